@@ -3,6 +3,8 @@ package sinks
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -201,6 +203,7 @@ func TestExternalTablesThatDoNotFit(t *testing.T) {
 		{"postgres", "*price* numeric(9,2)", "*price* numeric(9,1)", "SINK041 column price has type numeric(9,1), want numeric(9,2)"},
 		{"postgres", "*seen* timestamptz", "*seen* timestamptz(3)", "SINK041 column seen has type timestamp(3) with time zone, want timestamptz"},
 		{"postgres", "*all* text COLLATE *C*", "*all* text", "SINK041 column all has collation default, want C"},
+		{"postgres", "CREATE TABLE *totals", "CREATE UNLOGGED TABLE *totals", "SINK044"},
 		{"mysql", "*total* bigint", "*total* varchar(9)", "SINK041 column total has type varchar(9), want bigint"},
 		{"mysql", "*seen* datetime(6)", "*seen* datetime", "SINK041 column seen has type datetime, want datetime(6)"},
 		{"mysql", "PRIMARY KEY (*all*)", "PRIMARY KEY (*all*), UNIQUE (*total*)", "SINK042 it has another unique key (total)"},
@@ -319,4 +322,82 @@ func TestPromoteKeepsGrants(t *testing.T) {
 	catchUp(t, second, c)
 	require.NoError(t, second.Promote(t.Context()))
 	execute(t, db, "DO $$ BEGIN ASSERT (SELECT count(*) = 1 FROM information_schema.table_privileges WHERE table_name = 'totals' AND grantee = 'PUBLIC'); END $$")
+}
+
+// A table that a crash would empty, or that can't roll back, would no longer fit its mark (I7). Each start
+// refuses it, whoever has created the table, and prints a statement that helps.
+func TestTablesMustSurviveACrash(t *testing.T) {
+	for harm, db := range map[string]string{
+		"SET UNLOGGED": servers.PostgreSQL(t).NewDatabase(t),
+		"MODIFY `all` varchar(9) NOT NULL, ENGINE=MyISAM": servers.MariaDB(t).NewDatabase(t), // its keys must be short
+	} {
+		c := waltztest.New(t, 1).Client()
+		s := counter(t, db, "earliest", 1, "")
+		catchUp(t, s, c)
+		execute(t, db, "ALTER TABLE totals__v1 "+harm)
+		require.ErrorContains(t, s.Check(t.Context(), 1), "SINK044")
+		_, err := s.Open(t.Context(), c, applier.Options{})
+		require.ErrorContains(t, err, "SINK044")
+		execute(t, db, err.Error()[strings.Index(err.Error(), "ALTER TABLE"):])
+		catchUp(t, s, c)
+	}
+}
+
+// A sink with tables of one's own needs no right to create or drop them. It warns of too few rights and of
+// too many.
+func TestRights(t *testing.T) {
+	user := fmt.Sprint("sink", rand.Uint32())
+	for _, c := range []struct{ db, password, tables string }{
+		{servers.PostgreSQL(t).NewDatabase(t), "PASSWORD 'secret'", "ALL TABLES IN SCHEMA public"},
+		{servers.MariaDB(t).NewDatabase(t), "IDENTIFIED BY 'secret'", "*"},
+	} {
+		external := func(db string) *Sink {
+			s := counter(t, db, "earliest", 1, "")
+			s.file.Target.Tables.Value = "external"
+			return s
+		}
+		warnings := func(s *Sink) string {
+			require.NoError(t, s.Check(t.Context(), 1))
+			all, err := s.Rights(t.Context())
+			require.NoError(t, err)
+			return strings.Join(all, "\n")
+		}
+		log, owner := waltztest.New(t, 1).Client(), external(c.db)
+		execute(t, c.db, migrationOf(t, owner, 1))
+		catchUp(t, owner, log)
+		require.Contains(t, warnings(owner), "SINK043 this user may drop the table")
+
+		execute(t, c.db, fmt.Sprintf("CREATE USER %s %s;\nGRANT SELECT ON %s TO %[1]s", user, c.password, c.tables))
+		address, err := url.Parse(c.db)
+		require.NoError(t, err)
+		address.User = url.UserPassword(user, "secret")
+		s := external(address.String())
+		_, missing, _ := strings.Cut(warnings(s), "grant it ")
+		require.Equal(t, "INSERT, UPDATE, DELETE", missing)
+
+		execute(t, c.db, fmt.Sprintf("GRANT %s ON %s TO %s", missing, c.tables, user))
+		require.Empty(t, warnings(s))
+		appendNumbers(t, log, 1, 2)
+		catchUp(t, s, log)
+		require.Equal(t, "3", total(t, s))
+	}
+}
+
+// Back returns to the version that readers saw last, also if an earlier one was promoted from a machine
+// whose clock is an hour ahead.
+func TestBackWithAWrongClock(t *testing.T) {
+	onDatabases(t, func(t *testing.T, db string) {
+		c := waltztest.New(t, 1).Client()
+		first := counter(t, db, "earliest", 1, "")
+		catchUp(t, first, c)
+		execute(t, db, "UPDATE waltz_sinks SET shown_at = shown_at + 3600000")
+		for version := 2; version <= 3; version++ {
+			next := counter(t, db, "earliest", version, "")
+			catchUp(t, next, c)
+			require.NoError(t, next.Promote(t.Context()))
+		}
+		version, err := first.Back(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, 2, version)
+	})
 }

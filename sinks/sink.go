@@ -47,6 +47,7 @@ type Sink struct {
 	rules    *rules.Sink
 	options  Options
 	warnings []Mistake
+	folds    *tables.Folds
 }
 
 // Load reads a sink file and checks it. It connects to nothing. The error is [Mistakes] if the
@@ -61,7 +62,7 @@ func Load(path string, o Options) (*Sink, error) {
 
 // Parse is like Load, for a text that was read already. Paths in it begin in the folder of path.
 func Parse(path string, text []byte, o Options) (*Sink, error) {
-	s := &Sink{options: o}
+	s := &Sink{options: o, folds: new(tables.Folds)}
 	l := mistake.In(path, text)
 	if yamlfile.Decode(text, &s.file, yamlfile.Resolve, l) && (s.file.Source.Record.Given() || s.file.Source.Protobuf != nil) {
 		s.rules = rules.Compile(&s.file, filepath.Dir(path), l)
@@ -179,6 +180,10 @@ func (s *Sink) DB() string { return s.options.DB }
 
 // Warnings returns what is not wrong but should be looked at.
 func (s *Sink) Warnings() []Mistake { return s.warnings }
+
+// Folds returns how many changes the rules have made in this process, and how many rows were written for
+// them. All changes of a batch to one row are written as one. A batch that is tried again counts again.
+func (s *Sink) Folds() (changes, rows int64) { return s.folds.Changes.Load(), s.folds.Rows.Load() }
 
 // Tables returns the names of the tables, in the order of the file.
 func (s *Sink) Tables() []string {

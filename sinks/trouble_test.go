@@ -72,7 +72,7 @@ func runAll(t *testing.T, s *Sink, log [][]waltz.Committed, o applier.Options) (
 // the transaction, the rule and the column, and does not have the value.
 func TestValueTooLong(t *testing.T) {
 	onDatabases(t, func(t *testing.T, db string) {
-		const n, wrong = 2000, 1234
+		const n, wrong = 5000, 1234
 		all := make([]string, n)
 		for i := range all {
 			all[i] = fmt.Sprintf(`{"id":%d,"name":"abc"}`, i%100)
@@ -292,4 +292,13 @@ views:
 		require.NoError(t, err)
 		require.Equal(t, [][]Cell{{{Text: "1"}, {Text: "0"}}, {{Text: "2"}, {Text: "0"}}}, rows.Rows)
 	})
+}
+
+// All changes of a batch to one row are written as one.
+func TestFoldsAreCounted(t *testing.T) {
+	s := names(t, "sqlite://"+t.TempDir()+"/view.db", "stop")
+	_, err := runAll(t, s, given(`{"id":1,"name":"a"}`, `{"id":2,"name":"b"}`, `{"id":1,"name":"c"}`), applier.Options{})
+	require.NoError(t, err)
+	changes, rows := s.Folds()
+	require.Equal(t, [2]int64{3, 2}, [2]int64{changes, rows})
 }

@@ -83,6 +83,19 @@ func (s *Sink) Check(ctx context.Context, partitions int) error {
 	return s.inRegistry(func(r *tables.Registry) error { return r.Check(ctx, s.layout(d, partitions)) })
 }
 
+// Rights returns warnings about the rights of the database's user on tables of your own: those that the
+// sink may need and lacks, and the right to drop them. Call it after [Sink.Check]. Nothing is changed.
+func (s *Sink) Rights(ctx context.Context) (warnings []string, err error) {
+	if !s.external() { // the sink creates its tables, so it has all rights
+		return nil, nil
+	}
+	err = s.inRegistry(func(r *tables.Registry) error {
+		warnings, err = r.Rights(ctx, s.layout(r.Dialect, 1))
+		return err
+	})
+	return warnings, err
+}
+
 // letters opens the marks and the dead letters of the database.
 func (s *Sink) letters(ctx context.Context) (driver.Letters, error) {
 	switch d, err := dialectOf(s.options.DB); {

@@ -70,7 +70,7 @@ func (s *Sink) OpenLog(ctx context.Context, log applier.Log, o applier.Options) 
 func (s *Sink) external() bool { return s.file.Target.Tables.Value == "external" }
 
 func (s *Sink) layout(d tables.Dialect, partitions int) tables.Layout {
-	return tables.Layout{Sink: s.rules, Dialect: d, Partitions: partitions, External: s.external(), Meter: s.options.Meter}
+	return tables.Layout{Sink: s.rules, Dialect: d, Partitions: partitions, External: s.external(), Meter: s.options.Meter, Folds: s.folds}
 }
 
 // began moves the marks of a new view to those from which it begins.

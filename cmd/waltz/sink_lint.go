@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -17,8 +18,8 @@ func newSinkLint() *cobra.Command {
 exit code is 1 if a file can't be used, or if --strict is given and there are warnings.
 
 Nothing is connected to, unless --db is given. Then lint also looks whether that
-database would take the sink: its names, its version, and tables that you have created.
-Nothing is changed there.`,
+database would take the sink: its names, its version, and tables that you have created,
+with the user's rights on them. Nothing is changed there.`,
 		Example: "  waltz sink lint balances.yaml\n  waltz sink lint balances.yaml --db postgres://localhost/reports",
 		Args:    cobra.MinimumNArgs(1),
 		RunE:    runSinkLint,
@@ -32,7 +33,24 @@ Nothing is changed there.`,
 type lintResult struct {
 	Files    int             `json:"files"`
 	Mistakes []sinks.Mistake `json:"mistakes"`
-	Database []string        `json:"database"` // why the database would not take the sinks
+	Database []string        `json:"database"` // why the database would not take the sinks, and warnings
+}
+
+// checkDatabase adds what is wrong with the database of a sink, and reports whether the sink can use it.
+func (out *lintResult) checkDatabase(ctx context.Context, file string, s *sinks.Sink, partitions int, strict bool) bool {
+	var warnings []string
+	err := s.Check(ctx, partitions)
+	if err == nil {
+		warnings, err = s.Rights(ctx)
+	}
+	if err != nil {
+		out.Database = append(out.Database, file+": "+err.Error())
+		return false
+	}
+	for _, text := range warnings {
+		out.Database = append(out.Database, file+": warning: "+text)
+	}
+	return !strict || len(warnings) == 0
 }
 
 func runSinkLint(cmd *cobra.Command, files []string) error {
@@ -65,13 +83,8 @@ func runSinkLint(cmd *cobra.Command, files []string) error {
 			return err
 		default:
 			found = s.Warnings()
-			if db != "" {
-				err = s.Check(cmd.Context(), partitions)
-			}
-			if err != nil {
-				out.Database = append(out.Database, file+": "+err.Error())
-			}
-			if err != nil || strict && len(found) > 0 {
+			fits := db == "" || out.checkDatabase(cmd.Context(), file, s, partitions, strict)
+			if !fits || strict && len(found) > 0 {
 				wrong++
 			}
 		}

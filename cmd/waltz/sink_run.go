@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
@@ -146,7 +147,20 @@ func sinkPages(all []*runningSink) *http.ServeMux {
 	for i, r := range all {
 		views[i] = r
 	}
-	return pages(func() error { return healthySinks(all) }, metrics.New(views...))
+	return pages(func() error { return healthySinks(all) }, metrics.New(views...), foldMetrics(all))
+}
+
+// foldMetrics shows how much writing the sinks save by folding the changes of a row.
+func foldMetrics(all []*runningSink) prometheus.Collector {
+	made := prometheus.NewDesc("waltz_sink_changes_total", "Changes of rows that the rules have made.", []string{"view"}, nil)
+	folded := prometheus.NewDesc("waltz_sink_folded_rows_total", "Rows into which these changes were folded before they were written.", []string{"view"}, nil)
+	return prometheus.CollectorFunc(func(to chan<- prometheus.Metric) {
+		for _, r := range all {
+			changes, rows := r.Folds()
+			to <- prometheus.MustNewConstMetric(made, prometheus.CounterValue, float64(changes), r.Name())
+			to <- prometheus.MustNewConstMetric(folded, prometheus.CounterValue, float64(rows), r.Name())
+		}
+	})
 }
 
 func healthySinks(all []*runningSink) error {

@@ -17,8 +17,10 @@ import (
 // version, if somebody else uses its names, or if tables that the user creates are not as the sink needs
 // them. It changes nothing.
 func (r *Registry) Check(ctx context.Context, l Layout) error {
-	if done, err := r.installed(ctx, l); err != nil || done && !l.External {
+	if done, err := r.installed(ctx, l); err != nil {
 		return err
+	} else if done && !l.External {
+		return r.crashSafe(ctx, l)
 	}
 	all, err := r.Versions(ctx)
 	if err != nil {
@@ -66,7 +68,33 @@ func (r *Registry) check(ctx context.Context, l Layout) error {
 	if len(wrong) > 0 {
 		return fmt.Errorf("%w%s", errors.Join(wrong...), l.remedy())
 	}
-	return nil
+	return r.crashSafe(ctx, l)
+}
+
+// unsafeTable returns a row if a table is not crash-safe: what it is, and what changes that.
+var unsafeTable = [3]string{
+	PostgreSQL: `SELECT 'UNLOGGED', 'SET LOGGED' FROM pg_class WHERE oid = to_regclass('%s') AND relpersistence = 'u'`,
+	MySQL: `SELECT engine, 'ENGINE=InnoDB' FROM information_schema.tables
+	 WHERE table_schema = database() AND table_name = '%s' AND engine <> 'InnoDB'`,
+}
+
+// crashSafe returns an error if a table would no longer fit its mark after a crash (I7). PostgreSQL
+// empties an unlogged table then, and MyISAM keeps what should be rolled back.
+func (r *Registry) crashSafe(ctx context.Context, l Layout) error {
+	if r.Dialect == SQLite {
+		return nil
+	}
+	var wrong []error
+	for _, v := range l.Sink.Views {
+		var kind, remedy string
+		switch err := r.DB.QueryRowContext(ctx, fmt.Sprintf(unsafeTable[r.Dialect], l.Table(v))).Scan(&kind, &remedy); {
+		case err == nil:
+			wrong = append(wrong, fmt.Errorf("table %s: SINK044 it is %s, so a crash would leave wrong rows in it: ALTER TABLE %[1]s %[3]s", l.Table(v), kind, remedy))
+		case !errors.Is(err, sql.ErrNoRows):
+			return fmt.Errorf("look at the tables: %w", err)
+		}
+	}
+	return errors.Join(wrong...)
 }
 
 func (l Layout) remedy() string {

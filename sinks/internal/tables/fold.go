@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
@@ -18,6 +19,9 @@ type Folded struct {
 	Inserts []Row   // with a value for each column
 	Upserts [][]Row // the rows of each list have values for the same columns
 }
+
+// Folds counts how many changes were folded into how many rows.
+type Folds struct{ Changes, Rows atomic.Int64 }
 
 // Row has the values of a row's columns.
 type Row struct {
@@ -68,6 +72,7 @@ type loader func(v *rules.View, keys []Row) ([]Row, error)
 // others, Fold reads the rows with load.
 func Fold(l Layout, changes []rules.Change, load loader) ([]Folded, error) {
 	all := make([]Folded, 0, len(l.Sink.Views))
+	rows := 0
 	for _, v := range l.Sink.Views {
 		f := &folder{view: v, read: l.mustRead(v), rows: make(map[string]*entry)}
 		if err := f.load(changes, load); err != nil {
@@ -84,6 +89,11 @@ func Fold(l Layout, changes []rules.Change, load loader) ([]Folded, error) {
 		if len(f.rows) > 0 {
 			all = append(all, f.folded())
 		}
+		rows += len(f.rows)
+	}
+	if l.Folds != nil {
+		l.Folds.Changes.Add(int64(len(changes)))
+		l.Folds.Rows.Add(int64(rows))
 	}
 	return all, nil
 }

@@ -39,6 +39,7 @@ type Layout struct {
 	Partitions int          // of the log
 	External   bool         // the user creates the tables
 	Meter      *rules.Meter // nil: nothing is measured
+	Folds      *Folds       // nil: nothing is counted
 }
 
 // Spread returns how a table is spread over the partitions. With only one partition, there is

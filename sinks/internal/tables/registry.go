@@ -62,6 +62,9 @@ func (r *Registry) Install(ctx context.Context, l Layout, start func(context.Con
 	if done, err := r.installed(ctx, l); err != nil {
 		return err
 	} else if done {
+		if err := r.crashSafe(ctx, l); err != nil {
+			return err
+		}
 		return r.renew(ctx, l)
 	}
 	return r.migrator.While(ctx, func(ctx context.Context) error {
@@ -231,7 +234,7 @@ func (r *Registry) install(ctx context.Context, l Layout, start []int64) error {
 		l.Sink.Name, l.Sink.Version, l.Sink.Fingerprint(), strings.Join(names, " "), r.Dialect.quoteText(string(show)), marks, time.Now().UnixMilli(),
 	)
 	if statements = append(statements, insert); first && (!l.External || l.Sink.Version == 1) {
-		statements = append(statements, markShown(l.Sink.Name, l.Sink.Version))
+		statements = append(statements, markShown(all, l.Sink.Name, l.Sink.Version))
 	}
 	return r.execute(ctx, statements)
 }
@@ -257,9 +260,14 @@ func (l Layout) Migration() string {
 	return b.String()
 }
 
-// markShown returns the statement that notes which version readers see. Version 0 is none.
-func markShown(sink string, version int) string {
-	return fmt.Sprintf("UPDATE waltz_sinks SET shown_at = CASE WHEN version = %d THEN %d ELSE shown_at END, shown = CASE WHEN version = %[1]d THEN 1 ELSE 0 END WHERE name = '%[3]s'", version, time.Now().UnixMilli(), sink)
+// markShown returns the statement that notes which version readers see. Its time is later than that of all
+// other versions, even if a clock is wrong, because [Registry.Before] depends on the order.
+func markShown(all []Version, sink string, version int) string {
+	at := time.Now().UnixMilli()
+	for _, v := range all {
+		at = max(at, v.ShownAt.UnixMilli()+1)
+	}
+	return fmt.Sprintf("UPDATE waltz_sinks SET shown_at = CASE WHEN version = %d THEN %d ELSE shown_at END, shown = CASE WHEN version = %[1]d THEN 1 ELSE 0 END WHERE name = '%[3]s'", version, at, sink)
 }
 
 // execute executes statements, in one transaction where the database can do that.
@@ -326,7 +334,7 @@ func (r *Registry) Show(ctx context.Context, sink string, version int) error {
 				}
 			}
 		}
-		return r.execute(ctx, append(slices.Clone(statements), markShown(sink, version)))
+		return r.execute(ctx, append(slices.Clone(statements), markShown(all, sink, version)))
 	})
 }
 

@@ -101,8 +101,9 @@ func (p *partition[Tx, S]) setState(s State, f Fault, err error) {
 	if changed {
 		p.status.State, p.status.Since = s, time.Now()
 	}
-	changed = changed || s == StateRetrying && f.Class == ClassPage && p.status.Fault.Class != ClassPage
+	needed := p.status.NeedsSomebody()
 	p.status.Fault, p.status.Err = f, err
+	changed = changed || !needed && p.status.NeedsSomebody()
 	now := p.status
 	p.mu.Unlock()
 	if !changed {

@@ -66,7 +66,7 @@ type PartitionStatus struct {
 // NeedsSomebody reports whether somebody must do something: the partition has
 // stopped, or it has trouble that does not pass by itself, such as a full disk.
 func (s PartitionStatus) NeedsSomebody() bool {
-	return s.State == StateStopped || s.State == StateRetrying && s.Fault.Class == ClassPage
+	return s.State == StateStopped || s.State == StateRetrying && (s.Fault.Class == ClassPage || s.Fault.Cause == ClassPage)
 }
 
 // Lag says how far a partition of a view is behind the log.

@@ -58,6 +58,14 @@ type Fault struct {
 	// Locked means that the statement has waited too long for a lock that somebody else
 	// has.
 	Locked bool
+	// Cause is set by [Fault.AtCommit]. It is the class that the error would have in another statement.
+	Cause Class
+}
+
+// AtCommit returns the fault of a COMMIT that has failed with f, and whose outcome is not known.
+func (f Fault) AtCommit() Fault {
+	f.Cause, f.Class = f.Class, ClassUnknown
+	return f
 }
 
 // classified is an error with a class.

@@ -46,7 +46,7 @@ func (s server) fault(err error) (applier.Fault, bool) {
 	// If the server says that it has rolled back, the outcome is known. With any
 	// other error, the transaction may have been committed before the error.
 	if f.Class != applier.ClassRetry {
-		f.Class = applier.ClassUnknown
+		f = f.AtCommit()
 	}
 	return f, true
 }

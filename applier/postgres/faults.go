@@ -145,7 +145,7 @@ func fault(err error) (applier.Fault, bool) {
 		}
 	}
 	if e, commit := errors.AsType[*commitError](err); commit && e.unknown() {
-		f.Class, is = applier.ClassUnknown, true
+		f, is = f.AtCommit(), true
 	}
 	return f, is
 }

@@ -86,7 +86,7 @@ func fault(err error) (applier.Fault, bool) {
 		f.Text = ""
 	}
 	if _, commit := errors.AsType[*commitError](err); commit && r.class == applier.ClassPage {
-		f.Class = applier.ClassUnknown
+		f = f.AtCommit()
 	}
 	return f, true
 }

@@ -64,6 +64,9 @@ func (p Posting) Signed() int64 {
 	return -p.AmountMinor
 }
 
+// Lock returns the lock that guards whether the account is open.
+func (a Account) Lock() waltz.LockID { return standingLock.ID(uint64(a)) }
+
 // Lock returns the lock that guards the side of the account that the posting changes. The bank's own
 // accounts have no locks. For them, the name of the lock is empty.
 func (p Posting) Lock() waltz.LockID {

@@ -27,7 +27,7 @@ func (l *Transfers[S]) Open(ctx context.Context, a Account, depositMinor int64, 
 		case !bank.within(-depositMinor):
 			return txcontext.Decline(fmt.Errorf("account %d: %w", Bank(p), ErrLimit))
 		}
-		tx.Write(standingLock.ID(uint64(a)), debitsLock.ID(uint64(a)), creditsLock.ID(uint64(a)))
+		tx.Write(a.Lock(), debitsLock.ID(uint64(a)), creditsLock.ID(uint64(a)))
 		return e.put(tx)
 	}), opts...)
 }
@@ -50,7 +50,7 @@ func (l *Ledger[S]) Close(ctx context.Context, a Account, on Date, opts ...txcon
 		case pending || s.BalanceMinor != 0:
 			return txcontext.Decline(fmt.Errorf("account %d: %w", a, ErrNotEmpty))
 		}
-		tx.Write(standingLock.ID(uint64(a)), debitsLock.ID(uint64(a)), creditsLock.ID(uint64(a)))
+		tx.Write(a.Lock(), debitsLock.ID(uint64(a)), creditsLock.ID(uint64(a)))
 		return e.put(tx)
 	}), opts...)
 }

@@ -187,7 +187,7 @@ func (s Standing) refusal() string {
 // arrival puts the credit or the refusal into tx. In both cases it takes the standing lock for
 // read. So the log refuses the transaction if the account was opened or closed in the meantime.
 func (c *Crossing) arrival(there waltz.Partition, tx *txcontext.Builder) error {
-	tx.Read(standingLock.ID(uint64(c.To)))
+	tx.Read(c.To.Lock())
 	e := c.entry(KindIn)
 	if c.Reason != "" {
 		e.Kind, e.Reason, e.Postings = KindRefused, c.Reason, []Posting{}

@@ -145,7 +145,7 @@ func debit(s Standing, tx *txcontext.Builder, o Order) error {
 	if err := o.takesPart(s, o.From, o.To); err != nil {
 		return err
 	}
-	tx.Read(standingLock.ID(uint64(o.From)))
+	tx.Read(o.From.Lock())
 	if o.AllowOverdraft {
 		tx.Append(debitsLock.ID(uint64(o.From)))
 		return nil
@@ -166,7 +166,7 @@ func credit(s Standing, tx *txcontext.Builder, o Order) error {
 	if err := o.takesPart(s, o.To, o.From); err != nil {
 		return err
 	}
-	tx.Read(standingLock.ID(uint64(o.To)))
+	tx.Read(o.To.Lock())
 	tx.Append(creditsLock.ID(uint64(o.To)))
 	return nil
 }

@@ -46,7 +46,7 @@ func changes(c waltz.Committed) (all []memory.Change, err error) {
 			s.Known = true
 			s.Closed = s.Closed || closed
 			return s
-		}))
+		}).Under(e.Account.Lock()))
 	}
 	return all, nil
 }

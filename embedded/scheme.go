@@ -65,7 +65,7 @@ func (o Options) withURL(u *url.URL) (Options, error) {
 		return o, fmt.Errorf("%w: write file:///%s for an absolute folder", waltz.ErrAddress, strings.TrimPrefix(safeurl.Show(u.Opaque+u.Path), "/"))
 	}
 	if u.Host != "" && u.Host != "localhost" {
-		return o, fmt.Errorf("%w: %q is in the place of a host; write file:///%s for an absolute folder", waltz.ErrAddress, u.Host, u.Host+u.Path)
+		return o, fmt.Errorf("%w: %q is in the place of a host; write file:///%s for an absolute folder (a relative one is not possible)", waltz.ErrAddress, u.Host, u.Host+u.Path)
 	}
 	if !strings.HasPrefix(u.Path, "/") || u.Path == "/" {
 		return o, fmt.Errorf("%w: want an absolute folder, as in file:///var/lib/ledger", waltz.ErrAddress)

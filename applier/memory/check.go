@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// check compares a random value with the tables again and again, until ctx ends.
+// check compares values with the tables again and again, until ctx ends.
 func (v *View[S]) check(ctx context.Context) {
 	every := time.NewTicker(v.o.CheckEvery)
 	defer every.Stop()
@@ -20,14 +20,18 @@ func (v *View[S]) check(ctx context.Context) {
 	}
 }
 
-// check compares a random value with the tables.
+// check compares some values with the tables.
 func (p *partition[S]) check(ctx context.Context) {
 	p.mu.RLock()
-	e := p.values.any()
+	sample := p.values.sample()
 	p.mu.RUnlock()
-	if e == nil {
-		return
+	for _, e := range sample {
+		p.compare(ctx, e)
 	}
+}
+
+// compare logs an error if the value of an entity differs from the tables.
+func (p *partition[S]) compare(ctx context.Context, e entity) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	values, at, err := p.fromTables(ctx, []entity{e})

@@ -3,6 +3,7 @@ package memory
 import (
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"sync/atomic"
 
 	"github.com/waltz-log/waltz/waltz"
@@ -16,6 +17,7 @@ type values struct {
 	slots    map[entity]*slot
 	clock    []*slot // all slots; the hand goes round and round
 	hand     int
+	latest   [4]entity // those that were put last
 }
 
 // slot is the place of one value.
@@ -35,6 +37,8 @@ const slotBytes = 104
 func newValues(bytesMax int) values { return values{bytesMax: bytesMax, slots: map[entity]*slot{}} }
 
 func (v *values) put(e entity, value any, at waltz.ID) {
+	copy(v.latest[1:], v.latest[:])
+	v.latest[0] = e
 	s := v.slots[e]
 	if s == nil {
 		s = &slot{entity: e, index: int32(len(v.clock)), bytes: slotBytes + size(reflect.ValueOf(e))} //nolint:gosec // each slot has more than 100 bytes
@@ -90,12 +94,19 @@ func (v *values) change(c *changed) {
 	v.set(s, next, c.at)
 }
 
-// any returns a random entity whose value is in memory, or nil if there is none.
-func (v *values) any() entity {
+// sample returns a random entity whose value is in memory, and those that were read from the tables last.
+// So a developer who tries a new decision hears of a mistake at once.
+func (v *values) sample() []entity {
 	if len(v.clock) == 0 {
 		return nil
 	}
-	return v.clock[rand.IntN(len(v.clock))].entity
+	all := []entity{v.clock[rand.IntN(len(v.clock))].entity}
+	for _, e := range v.latest {
+		if v.slots[e] != nil && !slices.Contains(all, e) {
+			all = append(all, e)
+		}
+	}
+	return all
 }
 
 // size returns the number of bytes of a value. A value has no pointers other than those of texts.

@@ -40,7 +40,8 @@ type Options struct {
 	// them. The view remembers four times as many. Default 32,768 divided by the number of partitions,
 	// but at least 256 and at most 8,192.
 	BehindMax int
-	// CheckEvery is how often a random value is compared with the tables. Default 1s.
+	// CheckEvery is how often a few values of one partition are compared with the tables: a random one,
+	// and the newest ones. Default 1s.
 	CheckEvery time.Duration
 	// Logger gets an error if a value is wrong, or if a transaction has changed an entity without its
 	// lock. Default: no logging.

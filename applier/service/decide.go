@@ -80,6 +80,11 @@ func (i invalid) Unwrap() error { return i.error }
 //
 // txcontext.OutcomeOf says what the error means for the caller.
 func (s *Service) Decide(ctx context.Context, key string, decide func(d *Decision) error) (txcontext.Result, error) {
+	return s.decide(ctx, key, decide)
+}
+
+// decide is Decide, with further locks that the transaction takes for append.
+func (s *Service) decide(ctx context.Context, key string, decide func(d *Decision) error, locks ...waltz.LockID) (txcontext.Result, error) {
 	p := s.partitionOf(ctx, key, decide)
 	return s.runner.Run(ctx, txcontext.Work[state]{Partition: p, Key: key, Execute: func(ctx context.Context, st state, b *txcontext.Builder) error {
 		d := &Decision{ctx: ctx, service: s, state: st, partition: p}
@@ -87,6 +92,7 @@ func (s *Service) Decide(ctx context.Context, key string, decide func(d *Decisio
 		if err := cmp.Or(d.err, returned); err != nil {
 			return err
 		}
+		b.Append(locks...)
 		return d.build(b)
 	}})
 }

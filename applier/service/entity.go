@@ -72,8 +72,8 @@ func (e *Entity[K, V]) Read(d *Decision, key K) (value V, err error) {
 }
 
 // Get returns the value of an entity outside of a decision. It has the effects of everything that
-// was committed before the call. If the tables lack a transaction of the same partition because it can't
-// be applied, the error is a *txcontext.IncompleteError.
+// was committed before the call. If a transaction that changes the entity can't be applied, the error
+// is a *txcontext.IncompleteError. With MemoryMax: -1, any such transaction of the partition causes it.
 func (e *Entity[K, V]) Get(ctx context.Context, s *Service, key K) (value V, err error) {
 	name := e.use(key).name
 	p := s.log.PartitionFor(name)
@@ -85,6 +85,18 @@ func (e *Entity[K, V]) Get(ctx context.Context, s *Service, key K) (value V, err
 			return &txcontext.IncompleteError{Partition: p, Mark: at.Mark, Open: at.Open}
 		}
 		value, err = e.read(ctx, v, key)
+		return err
+	})
+	incomplete, is := errors.AsType[*txcontext.IncompleteError](err)
+	if !is || s.memory == nil {
+		return value, err
+	}
+	// The memory knows which entities the missing transactions change.
+	if err := s.memory.WaitFor(ctx, p, incomplete.Mark); err != nil {
+		return value, fmt.Errorf("read %s: %w", name, err)
+	}
+	err = s.memory.Snapshot(ctx, p, "", func(ctx context.Context, r *memory.Reads[View], _ txcontext.State) error {
+		value, err = e.memory.Get(ctx, r, key)
 		return err
 	})
 	return value, err

@@ -42,8 +42,9 @@ type Event struct {
 // opened with MemoryMax: -1.
 //
 // The log keeps transactions for ever. So never use a name again for something else, and change T
-// only by adding fields. Before you start a version of the service with a new kind, stop all
-// instances of the old one. They would leave such transactions out of the tables.
+// only by adding fields. When a version of the service with a new kind has started, instances of the old
+// one end with [ErrOutdated], before they could leave such a transaction out of the tables. They can only
+// notice that if both use the same database and [Options.Tables]. Otherwise, stop them first.
 func On[T any](name string, apply func(ctx context.Context, tx Tx, value T) error, changes ...Change[T]) Event {
 	return OnKind(waltz.NewKind[T](name), apply, changes...)
 }

@@ -23,41 +23,70 @@ const bodyMax = 1 << 20
 // JSON. The answer says whether the transaction is committed, as [Service.Answer] describes.
 //
 // If a request has the header Idempotency-Key, it is done only once, however often it is sent. The key
-// counts for one service and one pattern of its ServeMux. The bodies of two requests with the same key are not
-// compared, so callers must not share keys.
+// counts for one service, one pattern of its ServeMux and one partition. A request with the key of another
+// one that is done is answered with 422.
 func Handle[T any](s *Service, decide func(d *Decision, request T) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var request T
-		if err := readJSON(http.MaxBytesReader(w, r.Body, bodyMax), &request); err != nil {
+		body, err := readJSON(http.MaxBytesReader(w, r.Body, bodyMax), &request)
+		if err != nil {
 			s.write(w, http.StatusBadRequest, problem{Error: "the body is not the JSON that is expected here: " + err.Error()})
 			return
 		}
 		key := r.Header.Get("Idempotency-Key")
+		var locks []waltz.LockID
 		if key != "" {
+			locks = append(locks, fingerprint(body))
 			key = s.Name() + " " + r.Pattern + ":" + key // so that two kinds of requests never share a key
 		}
 		if len(key) > keyMax {
 			s.write(w, http.StatusBadRequest, problem{Error: fmt.Sprintf("Idempotency-Key is too long by %d bytes", len(key)-keyMax)})
 			return
 		}
-		res, err := s.Decide(r.Context(), key, func(d *Decision) error { return decide(d, request) })
+		res, err := s.decide(r.Context(), key, func(d *Decision) error { return decide(d, request) }, locks...)
+		if err == nil && res.AlreadyDone {
+			first, err := s.log.Fetch(r.Context(), res.Partition, []waltz.ID{res.ID})
+			if err != nil {
+				s.unavailable(w, err, notKnown)
+				return
+			}
+			if !first[0].Took(locks[0]) {
+				s.write(w, http.StatusUnprocessableEntity, problem{"nothing was done: this Idempotency-Key was used for a request with another body"})
+				return
+			}
+		}
 		s.Answer(w, done{res.Partition, res.ID, res.AlreadyDone}, err)
 	})
 }
 
-// readJSON reads one value. It refuses texts with the character U+0000, which PostgreSQL can't store.
-func readJSON(from io.Reader, to any) error {
+// fingerprint returns a lock that stands for the body of a request. The log keeps the locks of a
+// transaction, so a later request can be compared with the first one. Nobody reads this lock, so it causes
+// no conflicts. Spaces and the order of the fields don't count.
+func fingerprint(body []byte) waltz.LockID {
+	var value any
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.UseNumber()
+	_ = d.Decode(&value)           // readJSON has read it before
+	text, _ := json.Marshal(value) // it has come from JSON
+	return waltz.LockName("waltz.request").Text(string(text))
+}
+
+// readJSON reads one value, and returns its text. It refuses texts with the character U+0000, which
+// PostgreSQL can't store.
+func readJSON(from io.Reader, to any) ([]byte, error) {
 	var read bytes.Buffer
 	body := json.NewDecoder(io.TeeReader(from, &read))
 	body.DisallowUnknownFields()
 	if err := body.Decode(to); err != nil {
-		return err
+		return nil, err
 	}
 	if bytes.Contains(bytes.ReplaceAll(read.Bytes(), []byte(`\\`), nil), []byte(`\u0000`)) {
-		return errors.New("a text has the character U+0000")
+		return nil, errors.New("a text has the character U+0000")
 	}
-	return nil
+	return read.Bytes(), nil
 }
+
+const notKnown = "it is not known whether this was done: send it again with the same Idempotency-Key to find out"
 
 // keyMax is the largest business key, in bytes. See txcontext.Work.
 const keyMax = 255
@@ -92,7 +121,7 @@ func (s *Service) Answer(w http.ResponseWriter, value any, err error) {
 		declined, _ := errors.AsType[*txcontext.DeclinedError](err)
 		s.write(w, status, problem{declined.Reason.Error()})
 	case txcontext.Unknown:
-		s.unavailable(w, err, "it is not known whether this was done: send it again with the same Idempotency-Key to find out")
+		s.unavailable(w, err, notKnown)
 	default:
 		if s.passes(err) {
 			s.unavailable(w, err, "nothing was done: send it again")

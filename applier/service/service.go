@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/memory"
+	"github.com/waltz-log/waltz/internal/options"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -71,23 +72,26 @@ func Open(ctx context.Context, o Options, all ...Event) (_ *Service, err error) 
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
-	if o.RequestMax == 0 {
-		o.RequestMax = 10 * time.Second
-	}
-	if o.Database == nil {
-		return nil, fmt.Errorf("open service %s: Database is missing: use sqlite.At, postgres.At or mysql.At", o.Name)
+	var m options.Mistakes
+	options.AtLeast(&m, "RequestMax", &o.RequestMax, 10*time.Second, time.Millisecond)
+	m.Want(o.Database != nil, "Database is missing: use sqlite.At, postgres.At or mysql.At")
+	if err := m.Err("open service " + o.Name); err != nil {
+		return nil, err
 	}
 	s := &Service{logger: o.Logger.With("service", o.Name), requestMax: o.RequestMax}
 	if s.events, err = newEvents(all); err != nil {
 		return nil, fmt.Errorf("open service %s: %w", o.Name, err)
 	}
-	if err := createTables(ctx, o.Database, o.Name, o.Tables, s.events); err != nil {
-		return nil, fmt.Errorf("open service %s: %w", o.Name, err)
-	}
 	if s.log, err = waltz.Dial(ctx, o.Log, waltz.Options{Schemes: o.Schemes, Logger: o.Logger}); err != nil {
 		return nil, err
 	}
+	if err := createTables(ctx, o.Database, o.Name, o.Tables, s.events); err != nil {
+		return nil, errors.Join(fmt.Errorf("open service %s: %w", o.Name, err), s.log.Close())
+	}
 	log := applier.FromClient(s.log)
+	if len(o.Tables) > 0 { // otherwise the database does not have the kinds
+		log = &guardedLog{Log: log, s: s, query: kindsQuery(o.Database.dialect())}
+	}
 	s.view, err = o.Database.open(ctx, log, applier.Options{Name: o.Name, Policy: o.Policy, Logger: o.Logger}, s.events)
 	if err != nil {
 		return nil, errors.Join(err, s.log.Close())
@@ -146,7 +150,7 @@ func (s *Service) Read(ctx context.Context, read func(ctx context.Context, view 
 
 // Run applies committed transactions to the tables until ctx ends. Then it finishes the decisions
 // that have begun, closes the service and returns nil. If a transaction can't be applied, Run
-// returns the reason.
+// returns the reason. If a newer version of the service has taken over, it returns [ErrOutdated].
 func (s *Service) Run(ctx context.Context) error {
 	return s.run(ctx, func(ctx context.Context) error {
 		<-ctx.Done()
@@ -233,6 +237,9 @@ func (s *Service) follow(ctx context.Context) error {
 	}()
 	err := s.view.Run(ctx)
 	stop()
+	if stopped, is := errors.AsType[*applier.TransactionError](err); is {
+		err = fmt.Errorf("%w\nthis transaction stays in the log: change the apply function of %q or its table so that it succeeds, and start again", err, stopped.Kind)
+	}
 	if failed := <-remembered; !errors.Is(failed, waltz.ErrClosed) { // Close closes the log, too
 		err = errors.Join(err, failed)
 	}

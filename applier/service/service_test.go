@@ -121,13 +121,18 @@ func (s shop) order(d *service.Decision, v order) error {
 
 func file(t *testing.T) service.Database { return sqlite.At(filepath.Join(t.TempDir(), "shop.db")) }
 
-// Two instances sell the last three pieces to twenty customers, on each database.
-func TestNothingIsSoldTwice(t *testing.T) {
-	for name, d := range map[string]func() service.Database{
+// databases returns functions that make an empty database of each kind.
+func databases(t *testing.T) map[string]func() service.Database {
+	return map[string]func() service.Database{
 		"sqlite":     func() service.Database { return file(t) },
 		"postgresql": func() service.Database { return postgres.At(servers.PostgreSQL(t).NewDatabase(t)) },
 		"mariadb":    func() service.Database { return mysql.At(servers.MariaDB(t).NewDatabase(t)) },
-	} {
+	}
+}
+
+// Two instances sell the last three pieces to twenty customers, on each database.
+func TestNothingIsSoldTwice(t *testing.T) {
+	for name, d := range databases(t) {
 		t.Run(name, func(t *testing.T) {
 			log, d := waltztest.New(t, 4), d()
 			instances := []shop{open(t, log, d), open(t, log, d)}
@@ -273,6 +278,11 @@ func TestDeadLetter(t *testing.T) {
 		return incomplete
 	}, time.Minute, time.Millisecond)
 	require.NoError(t, buy("sofa"))
+	left, err := s.items.Get(t.Context(), s.Service, "sofa")
+	require.NoError(t, err)
+	require.EqualValues(t, 2, left)
+	_, err = s.items.Get(t.Context(), s.Service, "lamp")
+	require.ErrorAs(t, err, new(*txcontext.IncompleteError))
 }
 
 // Another program has forgotten a lock. The service says so.
@@ -291,6 +301,55 @@ func TestMissingLockIsReported(t *testing.T) {
 	_, err = s.Log().Append(t.Context(), 0, tx)
 	require.NoError(t, err)
 	require.Regexp(t, `a transaction has changed an entity without taking its lock.*entity="item sofa".*transaction_id=1 `, <-said)
+}
+
+// A developer has forgotten that orders change the item. The service says so soon after the first order,
+// although it has many other values.
+func TestForgottenChangeIsReported(t *testing.T) {
+	said := make(chan string, 1)
+	o := options(waltztest.New(t, 1), file(t), createItems)
+	o.Logger = slog.New(slog.NewTextHandler(errorLines(said), &slog.HandlerOptions{Level: slog.LevelError}))
+	items := service.NewEntity("item", func(ctx context.Context, v service.View, item string) (n int64, err error) {
+		err = v.QueryRow(ctx, `SELECT quantity FROM items WHERE item = $1`, item).Scan(&n)
+		return n, err
+	})
+	s, err := service.Open(t.Context(), o, service.On("ordered", insertOrder, service.ChangesNothing[order]()))
+	require.NoError(t, err)
+	run(t, s)
+	_, err = s.Decide(t.Context(), "", func(d *service.Decision) error {
+		for n := range 200 {
+			_, _ = items.Read(d, fmt.Sprint(n)) // Put returns the error
+		}
+		return d.Put(order{"199", 1, "ada"})
+	})
+	require.NoError(t, err)
+	select {
+	case line := <-said:
+		require.Contains(t, line, `entity="item 199" in_memory=0 in_tables=1`)
+	case <-time.After(20 * time.Second):
+		t.Fatal("nothing was reported")
+	}
+}
+
+func insertOrder(ctx context.Context, tx service.Tx, v order) error {
+	return tx.Exec(ctx, `INSERT INTO items (item, quantity) VALUES ($1, $2)`, v.Item, v.Quantity)
+}
+
+// An apply function fails. The error says what to do, and that helps.
+func TestApplyFails(t *testing.T) {
+	log := waltztest.New(t, 1)
+	var tx waltz.Transaction
+	require.NoError(t, waltz.NewKind[order]("ordered").Put(&tx, order{"lamp", -1, "ada"}))
+	log.Append(0, tx)
+	o := options(log, file(t), createItems)
+	o.Policy = applier.PolicyStop
+	s, err := service.Open(t.Context(), o, service.On("ordered", insertOrder, service.ChangesNothing[order]()))
+	require.NoError(t, err)
+	require.ErrorContains(t, s.Run(t.Context()), `change the apply function of "ordered"`)
+	s, err = service.Open(t.Context(), o, nothing[order]("ordered"))
+	require.NoError(t, err)
+	run(t, s)
+	require.NoError(t, s.CatchUp(t.Context()))
 }
 
 type errorLines chan string
@@ -383,6 +442,8 @@ func TestHTTP(t *testing.T) {
 	}{
 		{"a", `{"Item":"lamp","Quantity":2}`, 200, `{"partition":0,"id":1}`},
 		{"a", `{"Item":"lamp","Quantity":2}`, 200, `{"partition":0,"id":1,"already_done":true}`},
+		{"a", `{"Quantity": 2, "Item": "lamp"}`, 200, `{"partition":0,"id":1,"already_done":true}`},
+		{"a", `{"Item":"lamp","Quantity":1}`, 422, `{"error":"nothing was done: this Idempotency-Key was used for a request with another body"}`},
 		{"", `{"Item":"lamp","Quantity":1}`, 409, `{"error":"not enough in stock"}`},
 		{"", `{"Item":1}`, 400, `{"error":"the body is not the JSON that is expected here: json: cannot unmarshal number into Go struct field order.Item of type string"}`},
 		{"", `{"Item":"a\u0000"}`, 400, `{"error":"the body is not the JSON that is expected here: a text has the character U+0000"}`},
@@ -433,6 +494,58 @@ func TestTablesChange(t *testing.T) {
 	require.ErrorContains(t, err, `the kind "received" is missing: this service has had it`)
 	_, err = service.Open(t.Context(), options(log, file(t), `CREATE TABLEAU`), nothing[order]("x"))
 	require.ErrorContains(t, err, "create the tables, statement 1")
+}
+
+// An old instance passes over the transactions of other services. But it ends before it would leave a kind
+// of its own next version out of the tables (I7).
+func TestOldInstanceEnds(t *testing.T) {
+	for name, d := range databases(t) {
+		for _, key := range []string{"", "key"} { // the log omits the first, and sends the second without its data
+			t.Run(name+"/"+key, func(t *testing.T) {
+				log, d := waltztest.New(t, 1), d()
+				old, err := service.Open(t.Context(), options(log, d, createItems), nothing[order]("ordered"))
+				require.NoError(t, err)
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				ended := make(chan error, 1)
+				go func() { ended <- old.Run(ctx) }()
+				next := []service.Event{nothing[order]("ordered"), nothing[delivery]("received")}
+				_, err = service.Open(ctx, options(log, d, createItems, "CREATE TABLEAU"), next...)
+				require.Error(t, err, "a version that can't start does not count")
+				log.Append(0, waltz.Transaction{Header: 99, Data: []byte("of another service")})
+				require.NoError(t, old.CatchUp(ctx))
+
+				newer, err := service.Open(ctx, options(log, d, createItems), next...)
+				require.NoError(t, err)
+				require.NoError(t, newer.Close()) // so only the old instance applies
+				tx := waltz.Transaction{Key: key}
+				require.NoError(t, waltz.NewKind[delivery]("received").Put(&tx, delivery{"lamp", 3}))
+				log.Append(0, tx)
+				require.ErrorIs(t, <-ended, service.ErrOutdated)
+				s := open(t, log, d)
+				left, err := s.items.Get(ctx, s.Service, "lamp")
+				require.NoError(t, err)
+				require.EqualValues(t, 3, left)
+			})
+		}
+	}
+}
+
+// A kind was renamed, and the tables are built again. The service says that it leaves transactions out.
+func TestUnknownKindsAreReported(t *testing.T) {
+	log, said := waltztest.New(t, 1), make(chan string, 100)
+	log.Append(0, waltz.Transaction{Header: waltz.NewKind[order]("ordered").Header, Data: []byte("{}")})
+	o := options(log, file(t), createItems)
+	o.Logger = slog.New(slog.NewTextHandler(errorLines(said), nil))
+	s, err := service.Open(t.Context(), o, nothing[order]("bought"))
+	require.NoError(t, err)
+	run(t, s)
+	require.NoError(t, s.CatchUp(t.Context()))
+	var all string
+	for len(said) > 0 {
+		all += <-said
+	}
+	require.Contains(t, all, "wrong if a kind was renamed")
 }
 
 func none[T any](context.Context, service.Tx, T) error { return nil }

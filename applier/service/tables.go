@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/waltz-log/waltz/migrations"
 )
@@ -71,14 +72,15 @@ func createTables(ctx context.Context, d Database, service string, statements []
 		if err != nil {
 			return err
 		}
-		for _, kind := range fresh {
-			if _, err := db.ExecContext(ctx, fmt.Sprintf(insertKind, t.places(2)...), service, kind); err != nil {
-				return fmt.Errorf("remember the kind %q: %w", kind, err)
-			}
-		}
 		for number, statement := range statements[done:] {
 			if err := t.execute(ctx, done+number, statement); err != nil {
 				return fmt.Errorf("create the tables, statement %d: %w", done+number+1, err)
+			}
+		}
+		// The kinds come last. If a statement fails, the old version can go on.
+		for _, kind := range fresh {
+			if _, err := db.ExecContext(ctx, fmt.Sprintf(insertKind, t.places(2)...), service, kind); err != nil {
+				return fmt.Errorf("remember the kind %q: %w", kind, err)
 			}
 		}
 		return nil
@@ -112,30 +114,40 @@ func (t tables) done(ctx context.Context, statements []string) (n int, err error
 
 // newKinds returns the kinds that the service did not have before. If it has lost one, that is an
 // error, because the tables would lack its transactions when they are built again.
-func (t tables) newKinds(ctx context.Context, events *events) (fresh []string, err error) {
-	rows, err := t.db.QueryContext(ctx, fmt.Sprintf(selectKinds, t.places(1)...), t.service)
-	if err != nil {
-		return nil, err
+func (t tables) newKinds(ctx context.Context, events *events) ([]string, error) {
+	fresh, lost, err := events.compare(Standard(t.db).Query(ctx, kindsQuery(t.dialect), t.service))
+	if len(lost) > 0 {
+		return nil, fmt.Errorf("the kind %q is missing: this service has had it, so the log may have such transactions: declare it with On under its old name; or, if it was never used, start with an empty database", lost[0])
 	}
-	defer rows.Close()
-	known := map[string]bool{}
+	return fresh, err
+}
+
+// kindsQuery returns the query for the kinds of a service.
+func kindsQuery(d migrations.Dialect) string {
+	return fmt.Sprintf(selectKinds, tables{dialect: d}.places(1)...)
+}
+
+// compare reads the result of kindsQuery. It returns the kinds that only this instance has, and those that
+// only the database has.
+func (e *events) compare(rows Rows, err error) (here, there []string, _ error) {
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, event := range e.all {
+		here = append(here, event.name)
+	}
 	for rows.Next() {
 		var kind string
 		if err := rows.Scan(&kind); err != nil {
-			return nil, err
+			return nil, nil, errors.Join(err, rows.Close())
 		}
-		known[kind] = true
-	}
-	for _, e := range events.all {
-		if !known[e.name] {
-			fresh = append(fresh, e.name)
+		if i := slices.Index(here, kind); i >= 0 {
+			here = slices.Delete(here, i, i+1)
+		} else {
+			there = append(there, kind)
 		}
-		delete(known, e.name)
 	}
-	for kind := range known {
-		return nil, fmt.Errorf("the kind %q is missing: this service has had it, so the log may have such transactions: declare it with On under its old name", kind)
-	}
-	return fresh, rows.Err()
+	return here, there, errors.Join(rows.Err(), rows.Close())
 }
 
 // execute executes a statement and remembers that. On MySQL and MariaDB, a statement that creates a

@@ -8,7 +8,7 @@ BIN ?= bin
 TEST_TIMEOUT ?= 15m
 # These tests run in make check only, so that make test stays below six minutes. Each has its like
 # on another database, or in another package, that runs in both.
-LONG_TESTS := ^Test(Torture|BenchApplyScripts|GuaranteesBehindPgBouncer|LedgerInstancesOnSQLite|(LedgerInstances|Import|Sink)OnMariaDB(WithKills)?)$$
+LONG_TESTS := ^Test(Torture|BenchApplyScripts|GuaranteesBehindPgBouncer|LedgerInstancesOnSQLite|SinkOnFullServers|RestartDoesNotDependOnTheSizeOfTheLog|(LedgerInstances|Import|Sink)OnMariaDB(WithKills)?)$$
 SEEDS ?= 100000
 
 # A runnable main is built only once its folder exists.

@@ -6,9 +6,17 @@ set -euo pipefail
 # goroutines that are still running. The tests start a thousand processes.
 export GORACE="atexit_sleep_ms=10 ${GORACE:-}"
 
+# The short tests create and drop a thousand databases, which is faster in memory. A killed server
+# finds the same files there as on a disk. The longer forms use the disk.
+free_kib=$(df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 {print $4}' || true)
+if [ -z "${WALTZ_CHECK:-}${WALTZ_SOAK:-}" ] && [ "${free_kib:-0}" -ge $((6 << 20)) ]; then
+	export WALTZ_TEST_SERVERS_DIR=${WALTZ_TEST_SERVERS_DIR:-/dev/shm}
+fi
+
 # SQLite is C that was translated to Go. The race detector would watch each of its memory
 # accesses, which more than doubles the time of all tests that use it, and finds nothing in
-# it. So only SQLite is built without.
+# it. So SQLite is built without, and so are Go's parser and type checker, with which
+# internal/archtest reads the source. SQLite's flag is last, because testrun.BuildFlags sees only that.
 # Some packages wait for servers and processes, so two more than there are cores run at once.
 # Go's own checks of the source (vet) are left to make lint, which has them all.
-exec go test -vet=off -p $(($(getconf _NPROCESSORS_ONLN) + 2)) -race '-gcflags=modernc.org/...=-race=false' "$@"
+exec go test -vet=off -p $(($(getconf _NPROCESSORS_ONLN) + 2)) -race -gcflags=go/{types,parser,scanner}=-race=false '-gcflags=modernc.org/...=-race=false' "$@"

@@ -147,7 +147,7 @@ func eachFile(t *testing.T, tests bool, visit func(file string, f *ast.File, fse
 	for _, p := range project(t).own {
 		for _, file := range p.files(tests) {
 			fset := token.NewFileSet()
-			f, err := parser.ParseFile(fset, file, nil, parser.ParseComments)
+			f, err := parser.ParseFile(fset, file, nil, parser.ParseComments|parser.SkipObjectResolution)
 			require.NoError(t, err)
 			if !ast.IsGenerated(f) {
 				visit(file, f, fset)

@@ -30,12 +30,16 @@ if [ -s "$1/pid" ]; then
 fi
 n=0; until rm -rf "$1" || [ $n -ge 40 ]; do sleep 0.05; n=$((n+1)); done`
 
+// dirVariable is an environment variable. It names the folder in which the servers keep their data.
+// Default: the folder for temporary files.
+const dirVariable = "WALTZ_TEST_SERVERS_DIR"
+
 func newHome(name string, users ...string) (*home, error) {
 	as, err := credential(os.Getuid(), users...)
 	if err != nil {
 		return nil, err
 	}
-	dir, err := os.MkdirTemp("", "waltz-"+name+"-")
+	dir, err := os.MkdirTemp(os.Getenv(dirVariable), "waltz-"+name+"-")
 	if err != nil {
 		return nil, err
 	}

@@ -243,6 +243,11 @@ func TestDamageIsRemembered(t *testing.T) {
 // This test compares the damage of a replica with a simple set of IDs. If there are too
 // many ranges, some are merged, but no damaged record is forgotten.
 func TestDamageAgainstASet(t *testing.T) {
+	crowded := after(records(0, 5, 1)) // made once, because that takes long
+	for id := txn.ID(0); id < 3000; id += 2 {
+		crowded.AddDamage(&damage.Error{Partition: 1, First: id, Last: id})
+	}
+	require.LessOrEqual(t, len(crowded.Damage), 1000)
 	rapid.Check(t, func(t *rapid.T) {
 		r := after(records(0, 5, 1))
 		r.Now.Last = 5000
@@ -250,10 +255,11 @@ func TestDamageAgainstASet(t *testing.T) {
 		many := rapid.Bool().Draw(t, "many")
 		if many {
 			for id := txn.ID(0); id < 3000; id += 2 {
-				r.AddDamage(&damage.Error{Partition: 1, First: id, Last: id})
 				want[id] = true
 			}
-			require.LessOrEqual(t, len(r.Damage), 1000)
+			for _, d := range crowded.Damage {
+				r.Damage = append(r.Damage, new(*d))
+			}
 		}
 		for range rapid.IntRange(1, 20).Draw(t, "ops") {
 			first := txn.ID(rapid.IntRange(0, 60).Draw(t, "first"))

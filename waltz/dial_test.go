@@ -211,4 +211,6 @@ func TestClientFindsServersAgain(t *testing.T) {
 	defer cancel()
 	_, err = Dial(short, "find://x", Options{Schemes: []Scheme{none}})
 	require.ErrorContains(t, err, "no directory")
+	_, err = Dial(short, "find://x", Options{Schemes: []Scheme{none}})
+	require.ErrorIs(t, err, context.DeadlineExceeded, "the context has ended before any server was found")
 }

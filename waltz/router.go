@@ -64,6 +64,7 @@ func pause(ctx context.Context, b *backoff.ExponentialBackOff) error {
 func (r *router) start(ctx context.Context) error {
 	b := newBackOff()
 	b.Reset()
+	var why error
 	for {
 		d, addr, err := r.ask(ctx)
 		if err == nil {
@@ -81,8 +82,11 @@ func (r *router) start(ctx context.Context) error {
 			r.quiet = true
 			r.tellWaiting(ctx, err)
 		}
+		if why == nil || ctx.Err() == nil { // a try that was cut short says less than the one before
+			why = err
+		}
 		if pause(ctx, b) != nil {
-			return withTrouble(ctx.Err(), err)
+			return withTrouble(ctx.Err(), why)
 		}
 	}
 }
@@ -149,7 +153,7 @@ func (r *router) round() {
 func (r *router) ask(ctx context.Context) (*clientpb.DescribeResponse, string, error) {
 	servers := r.servers()
 	d, addr, err := r.askAll(ctx, servers)
-	if d != nil || r.c.transport.Find == nil || ctx.Err() != nil {
+	if d != nil || r.c.transport.Find == nil || err != nil && ctx.Err() != nil {
 		return d, addr, err
 	}
 	finding, cancel := context.WithTimeout(ctx, describeTimeout)

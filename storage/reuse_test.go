@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -87,8 +88,12 @@ func TestReadWhileMemoryIsUsedAgain(t *testing.T) {
 		m.append(3, 3000)
 	}
 	read()
-	got := <-answer
-	require.NoError(t, got.err)
-	require.True(t, bytes.Equal(want, got.f), "it has read other records")
+	select {
+	case got := <-answer:
+		require.NoError(t, got.err)
+		require.True(t, bytes.Equal(want, got.f), "it has read other records")
+	case <-time.After(30 * time.Second):
+		t.Fatal("the read does not end: it may have found a record of length 0 in overwritten memory")
+	}
 	require.NoError(t, s.Close())
 }

@@ -58,6 +58,7 @@ func (h *hunt) check(ctx context.Context, m mutant) error {
 		return fmt.Errorf("%s survived %s in %s", m.name, m.test, m.pkg)
 	}
 	if !died(output) {
+		fmt.Fprintf(h.out, "UNDECIDED %-36s %s %s\n", m.name, m.pkg, m.test)
 		return fmt.Errorf("%s: %s in %s did not fail as a test does: %w\n%s", m.name, m.test, m.pkg, err, output)
 	}
 	fmt.Fprintf(h.out, "caught    %-36s %s %s (%s)\n", m.name, m.pkg, m.test, time.Since(start).Round(time.Millisecond))

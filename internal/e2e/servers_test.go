@@ -3,7 +3,10 @@ package e2e
 import (
 	"context"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -74,8 +77,13 @@ func (s *severalServers) kill() {
 // start starts the killed process again.
 func (s *severalServers) start() {
 	s.t.Helper()
-	p := s.victim()
+	s.restart(s.victim())
 	s.kills++
+}
+
+// restart waits until a process has ended, and starts it again.
+func (s *severalServers) restart(p *localcluster.Process) {
+	s.t.Helper()
 	eventually(s.t, p.Name+" has ended", func() bool { _, running := p.Pid(); return !running })
 	require.NoError(s.t, p.Start())
 	ctx, cancel := context.WithTimeout(context.Background(), patience())
@@ -92,45 +100,114 @@ func TestKill9OnServers(t *testing.T) {
 	t.Run(name, func(t *testing.T) { kill9(t, startServers(t, 3), rounds) })
 }
 
+// load appends to all partitions until it is stopped, or the test ends. No append may fail.
+type load struct {
+	t    testing.TB
+	stop func() // returns when all appends are answered
+
+	mu       sync.Mutex
+	appended []int // by partition
+	slowest  time.Duration
+}
+
+// load starts a number of callers for each partition. size is that of their transactions, in bytes.
+func (s *severalServers) load(callers, size int) *load {
+	dialing, cancel := context.WithTimeout(context.Background(), patience())
+	defer cancel()
+	client, err := waltz.Dial(dialing, s.url(), waltz.Options{})
+	require.NoError(s.t, err)
+	var running sync.WaitGroup
+	var stopped atomic.Bool
+	l := &load{t: s.t, appended: make([]int, client.Partitions())}
+	l.stop = sync.OnceFunc(func() {
+		stopped.Store(true)
+		running.Wait()
+		require.NoError(s.t, client.Close())
+	})
+	s.t.Cleanup(l.stop)
+	data := make([]byte, size)
+	for n := range callers * client.Partitions() {
+		running.Go(func() {
+			for ok := true; ok && !stopped.Load(); {
+				ok = l.append(client, waltz.Partition(n/callers), data)
+			}
+		})
+	}
+	return l
+}
+
+func (l *load) append(client *waltz.Client, p waltz.Partition, data []byte) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), patience())
+	defer cancel()
+	began := time.Now()
+	_, err := client.Append(ctx, p, waltz.Transaction{Data: data})
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.appended[p]++
+	l.slowest = max(l.slowest, time.Since(began))
+	return assert.NoError(l.t, err)
+}
+
+func (l *load) counts() []int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.appended)
+}
+
+// goesOn waits until each partition has taken n more appends.
+func (l *load) goesOn(n int) {
+	for p, before := range l.counts() {
+		eventually(l.t, "appends go on", func() bool { return l.counts()[p] >= before+n })
+	}
+}
+
+// longest returns the time of the longest append since the last call.
+func (l *load) longest() (d time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	d, l.slowest = l.slowest, 0
+	return d
+}
+
 // A rolling restart of everything, under load: no client sees an error, and no append takes
 // long.
 func TestRollingRestart(t *testing.T) {
 	s := startServers(t, 3)
-	ctx, cancel := context.WithTimeout(context.Background(), patience())
-	defer cancel()
-	client, err := waltz.Dial(ctx, s.url(), waltz.Options{})
-	require.NoError(t, err)
-	defer func() { require.NoError(t, client.Close()) }()
-	stop, ended := make(chan struct{}), make(chan time.Duration, client.Partitions())
-	for p := range waltz.Partition(client.Partitions()) {
-		go func() {
-			longest := time.Duration(0)
-			defer func() { ended <- longest }()
-			for n := 0; ; n++ {
-				select {
-				case <-stop:
-					return
-				default:
-				}
-				began := time.Now()
-				_, err := client.Append(ctx, p, waltz.Transaction{Data: []byte("x")})
-				if !assert.NoError(t, err) {
-					return
-				}
-				longest = max(longest, time.Since(began))
-			}
-		}()
-	}
-	for _, p := range append(s.Servers[:len(s.Servers):len(s.Servers)], s.Storages...) {
+	load := s.load(1, 1)
+	for _, p := range slices.Concat(s.Servers, s.Storages) {
 		require.NoError(t, p.Stop())
-		require.NoError(t, p.Start())
-		require.NoError(t, p.Await(ctx))
+		s.restart(p)
 	}
-	close(stop)
-	for range client.Partitions() {
-		longest := <-ended
-		t.Logf("longest append: %v", longest)
-		require.Less(t, longest, 5*time.Second)
+	load.stop()
+	require.Less(t, load.longest(), 5*time.Second)
+}
+
+// A whole region, with its server and its storage, is gone and comes back. Appends go on, the status says
+// what is missing, and in the end the replicas are equal again.
+func TestRegionDiesAndComesBack(t *testing.T) {
+	s, program := startServers(t, 3), command(t, "./cmd/waltz")
+	load := s.load(1, 1)
+	load.goesOn(20)
+	region := []*localcluster.Process{s.Servers[0], s.Storages[0]} // its server is the controller
+	for _, p := range region {
+		require.NoError(t, p.Signal(syscall.SIGKILL))
+	}
+	load.goesOn(20)
+	status, _, _ := output(t, program, "cluster", "status", "--server", s.Servers[1].Address)
+	require.Contains(t, status, "degraded")
+	require.Contains(t, status, "start it again")
+	for _, p := range region {
+		s.restart(p)
+	}
+	load.goesOn(20)
+	load.stop()
+	eventually(t, "everything agrees", func() bool {
+		_, _, code := output(t, program, "cluster", "verify", "--server", s.Servers[0].Address)
+		return code == 0
+	})
+	logs := s.logs()
+	for p, n := range load.counts() {
+		require.Len(t, logs[waltz.Partition(p)], n, "I1, I4")
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/waltz-log/waltz/internal/e2e/cluster"
+	"github.com/waltz-log/waltz/internal/testrun"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/internal/vfs"
 	"github.com/waltz-log/waltz/proto/clientpb"
@@ -33,12 +34,7 @@ const patience = 60 * time.Second
 
 // sized returns the number for the short form of the tests, or with WALTZ_SOAK=1 the
 // number for the long form.
-func sized(test, soak int) int {
-	if os.Getenv("WALTZ_SOAK") == "1" {
-		return soak
-	}
-	return test
-}
+func sized(test, soak int) int { return testrun.Size(test, test, soak) }
 
 // start starts a cluster under load.
 func start(t *testing.T, o cluster.Options) (*cluster.Cluster, *cluster.Model) {

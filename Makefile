@@ -6,11 +6,6 @@ TOOL := go tool -modfile=tools/go.mod
 PKGS ?= ./...
 BIN ?= bin
 TEST_TIMEOUT ?= 15m
-# These tests run in make check only, so that make test stays below six minutes. Each has its like
-# on another database, or in another package, that runs in both.
-LONG_TESTS := Torture|BenchApplyScripts|GuaranteesBehindPgBouncer|LedgerInstancesOn(SQLite|MariaDB)
-LONG_TESTS := $(LONG_TESTS)|(ImportOnMariaDB|SinkOnMariaDB|SinkOnPostgreSQL)WithKills|SinkOnFullServers
-LONG_TESTS := $(LONG_TESTS)|RegionDiesAndComesBack|RestartDoesNotDependOnTheSizeOfTheLog
 SEEDS ?= 100000
 
 # A runnable main is built only once its folder exists.
@@ -49,7 +44,7 @@ install-deps: ## install what the tests need, or tell what to install
 test: install-deps ## everything, with the race detector
 	@if [ -f ../shared/data/berka/trans.asc ]; then echo "bank rows: ../shared/data/berka"; \
 	else echo "bank rows: made by ledger generate (../shared/data/berka is not there)"; fi
-	scripts/test.sh -timeout $(TEST_TIMEOUT) -skip '^Test($(LONG_TESTS))$$' $(PKGS)
+	scripts/test.sh -timeout $(TEST_TIMEOUT) -skip "$$(scripts/long-tests.sh)" $(PKGS)
 	$(if $(filter ./...,$(PKGS)),cd applier/sqltools && ../../scripts/test.sh .)
 
 .PHONY: check

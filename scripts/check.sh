@@ -11,14 +11,14 @@ step() { echo "== $1 ($((SECONDS - began)) s)"; }
 tests() { WALTZ_CHECK=1 scripts/test.sh -timeout 15m -run "$1" "${@:2}"; }
 
 step "longer forms"
-longer='Guarantees|Killed|Cut|Stopped|ServerAway|AtOnce|Crash|Flipped|Repair|Reset|Harm|Exact|Proposed|Large|Share|Promote|Restart'
-tests "$longer|Commands/guide/" -skip '^TestCommands/guide.md$' ./storage ./applier/{postgres,mysql,sqlite} ./docs ./sinks ./migrations ./embedded
+longer='Guarantees|Killed|Cut|Stopped|ServerAway|AtOnce|Crash|Flipped|Repair|Reset|Harm|Exact|Proposed|Large|Share|Promote|Restart|Schedules'
+tests "$longer|Commands/guide/" -skip '^TestCommands/guide.md$' ./storage ./applier/{postgres,mysql,sqlite} ./docs ./sinks ./migrations ./embedded ./internal/sim
 
 step "processes with the race detector, all rows of the bank"
 tests 'Import|Sink|Shop|Kill9|KilledAt|Dies|Failed|FullDisk' ./internal/e2e ./examples/ledger
 
 step "what make test leaves out"
-scripts/test.sh -timeout 15m -run '^Test(Torture|LedgerInstances|BenchApplyScripts)' ./internal/e2e ./cmd/waltz
+scripts/test.sh -timeout 15m -run "$(scripts/long-tests.sh whole)" ./internal/{e2e,archtest} ./cmd/waltz ./docs ./examples/ledger
 
 step "MySQL"
 if ! mysqld=$(scripts/get-mysql.sh); then

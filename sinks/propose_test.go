@@ -16,7 +16,7 @@ import (
 // Whatever JSON is in a log, the proposed file has no mistakes, and its test passes.
 func TestProposedFilesWork(t *testing.T) {
 	seed := rand.Uint64()
-	for i := range testrun.Size(5, 60, 2000) {
+	for i := range testrun.Size(2, 60, 2000) {
 		random := rand.New(rand.NewPCG(seed, uint64(i)))
 		shape := randomShape(random, 0)
 		var sample []waltz.Committed

@@ -17,7 +17,7 @@ func schedules() uint64 {
 	if os.Getenv("WALTZ_MUTANT") != "" {
 		return 500_000
 	}
-	return testrun.Size[uint64](1_000, 3_000, 1_000_000)
+	return testrun.Size[uint64](400, 3_000, 1_000_000)
 }
 
 // TestSchedules checks P1 to P7 and I1 to I6 in many schedules. If a seed fails, the test

@@ -11,6 +11,6 @@
 //	g.Stop()
 //
 // The work is done in other packages. Package partition orders transactions, feed
-// delivers them to subscribers, store replicates them, and wire encodes messages. This
-// package has the table of partitions, the gRPC handlers and all limits.
+// delivers them to subscribers, replication sends them to the storages, and wire encodes
+// messages. This package has the table of partitions, the gRPC handlers and all limits.
 package server

@@ -151,7 +151,7 @@ func (p *partition[S]) tellMissingLock(c *waltz.Committed, change Change) {
 	}
 	p.told = time.Now()
 	p.v.o.Logger.Error("a transaction has changed an entity without taking its lock: decisions of that moment may be wrong; the program that appended it must take the lock for write or append",
-		"entity", change.entity.String(), "lock", fmt.Sprintf("%s/%d", change.lock.Name, change.lock.ID), "partition", c.Partition, "transaction_id", c.ID, "header", c.Header)
+		"entity", change.entity.String(), "lock", fmt.Sprintf("%s/%d", change.lock.Name, change.lock.ID), "partition", c.Partition, "transaction_id", c.ID, "header", c.Header, "kind", p.v.o.Kinds[c.Header])
 }
 
 // notRunningMax is how long contexts wait for a call of Run.

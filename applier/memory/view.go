@@ -33,8 +33,11 @@ type Options struct {
 	// Headers are the headers of transactions that change entities. The log does not send the data of
 	// others. Default nil: all transactions change entities.
 	Headers []waltz.Header
+	// Kinds has the names of kinds of transactions, for messages. Default: they show only the header.
+	Kinds map[waltz.Header]string
 	// BytesMax limits the memory for values, in bytes. Default 256 MiB. All partitions have an equal
-	// share. The transactions that the view remembers may need as much again.
+	// share. The transactions that the view remembers may need as much again. The filter of business keys
+	// comes on top, with up to 7 bytes for each key.
 	BytesMax int
 	// BehindMax is how many transactions of a partition the tables may lack before contexts wait for
 	// them. The view remembers four times as many. Default 32,768 divided by the number of partitions,

@@ -174,9 +174,10 @@ func (e *Event) check() error {
 	return nil
 }
 
-func (e *events) headers() (all []waltz.Header) {
-	for header := range e.byHeader {
-		all = append(all, header)
+func (e *events) names() map[waltz.Header]string {
+	all := map[waltz.Header]string{}
+	for _, event := range e.all {
+		all[event.header] = event.name
 	}
 	return all
 }

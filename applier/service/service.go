@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
@@ -98,7 +100,10 @@ func Open(ctx context.Context, o Options, all ...Event) (_ *Service, err error) 
 	}
 	decisions := txcontext.View[state](fromTables{s.view})
 	if o.MemoryMax >= 0 {
-		s.memory, err = memory.New(log, s.view, memory.Options{Changes: s.events.remember, Headers: s.events.headers(), BytesMax: o.MemoryMax, Logger: s.logger})
+		kinds := s.events.names()
+		s.memory, err = memory.New(log, s.view, memory.Options{
+			Changes: s.events.remember, Headers: slices.Collect(maps.Keys(kinds)), Kinds: kinds, BytesMax: o.MemoryMax, Logger: s.logger,
+		})
 		decisions = fromMemory{s.memory}
 	}
 	if err == nil {

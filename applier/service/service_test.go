@@ -300,7 +300,7 @@ func TestMissingLockIsReported(t *testing.T) {
 	require.NoError(t, waltz.NewKind[order]("ordered").Put(&tx, order{"sofa", 1, "bob"}))
 	_, err = s.Log().Append(t.Context(), 0, tx)
 	require.NoError(t, err)
-	require.Regexp(t, `a transaction has changed an entity without taking its lock.*entity="item sofa".*transaction_id=1 `, <-said)
+	require.Regexp(t, `a transaction has changed an entity without taking its lock.*entity="item sofa".*transaction_id=1 .*kind=ordered`, <-said)
 }
 
 // A developer has forgotten that orders change the item. The service says so soon after the first order,

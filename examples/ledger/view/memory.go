@@ -16,9 +16,10 @@ var accounts = memory.NewEntity("account", func(ctx context.Context, s Snapshot,
 
 // Remember returns a view of the accounts in memory. v is the ledger's view in SQL.
 func Remember(log applier.Log, v View, o memory.Options) (*memory.View[Snapshot], error) {
-	o.Changes = changes
+	o.Changes, o.Kinds = changes, map[waltz.Header]string{}
 	for _, k := range ledger.Kinds() {
 		o.Headers = append(o.Headers, k.Header)
+		o.Kinds[k.Header] = k.Name
 	}
 	return memory.New(log, v, o)
 }

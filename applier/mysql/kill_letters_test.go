@@ -68,6 +68,12 @@ func admit(ctx context.Context, tx *Tx, r waltz.Record[hit]) error {
 // letters and some are retried. Each transaction up to the mark must be either
 // applied or a letter. At the end, each key has all of its transactions, in order.
 func TestKilledWithLetters(t *testing.T) {
+	for seed := range testrun.Size[uint64](1, 1, 60) { // a log is used up after some 20 kills
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { killedWithLetters(t, seed) })
+	}
+}
+
+func killedWithLetters(t *testing.T, seed uint64) {
 	url := servers.MariaDB(t).NewDatabase(t)
 	db := migrated(t, url)
 	for _, query := range []string{
@@ -77,8 +83,8 @@ func TestKilledWithLetters(t *testing.T) {
 		_, err := db.Exec(query)
 		require.NoError(t, err)
 	}
-	rng := rand.New(rand.NewPCG(7, 7))
-	killed, rounds := 0, kills()
+	rng := rand.New(rand.NewPCG(7, 7+seed))
+	killed, rounds := 0, min(kills(), 24)
 	for round := 0; ; round++ {
 		stage, at := driver.Stage(round%4), 1+rng.IntN(25)
 		if round >= rounds {

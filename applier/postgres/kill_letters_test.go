@@ -76,13 +76,19 @@ func admit(ctx context.Context, tx *Tx, r waltz.Record[hit]) error {
 // letters and some are retried. Each transaction up to the mark must be either
 // applied or a letter. At the end, each key has all of its transactions, in order.
 func TestKilledWithLetters(t *testing.T) {
+	for seed := range testrun.Size[uint64](1, 1, 60) { // a log is used up after some 20 kills
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { killedWithLetters(t, seed) })
+	}
+}
+
+func killedWithLetters(t *testing.T, seed uint64) {
 	address := migrated(t)
 	require.NoError(t, createTables(t.Context(), address))
 	h := newHits(t, address)
 	h.run(`CREATE TABLE ward (at bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY, id bigint NOT NULL UNIQUE, row bigint NOT NULL);
 		CREATE TABLE obstacles (id bigint PRIMARY KEY); INSERT INTO obstacles VALUES (9), (40), (41), (200), (205), (250)`)
-	rng := rand.New(rand.NewPCG(7, 7))
-	killed, rounds := 0, kills()
+	rng := rand.New(rand.NewPCG(7, 7+seed))
+	killed, rounds := 0, min(kills(), 16)
 	for round := 0; ; round++ {
 		stage, at := driver.Stage(round%4), 1+rng.IntN(25)
 		if round >= rounds {

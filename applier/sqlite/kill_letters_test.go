@@ -79,6 +79,12 @@ func admit(ctx context.Context, tx Tx, r waltz.Record[hit]) error {
 // letters and some are retried. Each transaction up to the mark must be either
 // applied or a letter. At the end, each key has all of its transactions, in order.
 func TestKilledWithLetters(t *testing.T) {
+	for seed := range testrun.Size[uint64](1, 1, 60) { // a log is used up after some 20 kills
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { killedWithLetters(t, seed) })
+	}
+}
+
+func killedWithLetters(t *testing.T, seed uint64) {
 	file := filepath.Join(t.TempDir(), "view.db")
 	db, err := OpenDB(file)
 	require.NoError(t, err)
@@ -86,7 +92,7 @@ func TestKilledWithLetters(t *testing.T) {
 	_, err = db.Exec(`CREATE TABLE hits (at INTEGER PRIMARY KEY, id INTEGER NOT NULL UNIQUE, row INTEGER NOT NULL) STRICT;
 		CREATE TABLE obstacles (id INTEGER PRIMARY KEY) STRICT; INSERT INTO obstacles VALUES (9), (40), (41), (200), (205), (333)`)
 	require.NoError(t, err)
-	rng := rand.New(rand.NewPCG(7, 7))
+	rng := rand.New(rand.NewPCG(7, 7+seed))
 	killed, rounds := 0, kills()
 	for round := 0; ; round++ {
 		stage, at := driver.Stage(round%4), 1+rng.IntN(25)

@@ -99,12 +99,18 @@ func victim(file string) int {
 }
 
 // kills returns how often the applier's process is killed.
-func kills() int { return testrun.Size(4, 24, 1000) }
+func kills() int { return testrun.Size(4, 24, 24) }
 
 // F10: the process is killed with SIGKILL at every stage and at random moments, again
 // and again on the same file. After each time, the view must be exactly what its
 // marks say. At the end, it has everything.
 func TestKilledAtEveryStage(t *testing.T) {
+	for seed := range testrun.Size[uint64](1, 1, 60) { // a log is used up after some 20 kills
+		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) { killedAtEveryStage(t, seed) })
+	}
+}
+
+func killedAtEveryStage(t *testing.T, seed uint64) {
 	file := filepath.Join(t.TempDir(), "view.db")
 	db, err := OpenDB(file)
 	require.NoError(t, err)
@@ -116,14 +122,14 @@ func TestKilledAtEveryStage(t *testing.T) {
 		require.NoError(t, db.QueryRow(query, args...).Scan(&n))
 		return n
 	}
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := rand.New(rand.NewPCG(1, 2+seed))
 	killed := 0
 	for stage := driver.StageMarked; ; stage = (stage + 1) % (driver.StageCommitted + 1) {
 		at := 1 + rng.IntN(6)
 		if stage == driver.StageStatement {
 			at = 1 + rng.IntN(80)
 		}
-		if killed >= min(kills(), 24) {
+		if killed >= kills() {
 			at = 1 << 30
 		}
 		survived := runVictim(t, file, stage, at)
@@ -145,7 +151,7 @@ func TestKilledAtEveryStage(t *testing.T) {
 		killed++
 	}
 	require.Equal(t, int64(killTransactions*killPartitions), count("SELECT count(*) FROM hits"))
-	require.GreaterOrEqual(t, killed, min(kills(), 24)/3)
+	require.GreaterOrEqual(t, killed, kills()/3)
 }
 
 func runVictim(t *testing.T, file string, stage driver.Stage, at int, env ...string) (survived bool) {

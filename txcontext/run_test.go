@@ -34,27 +34,29 @@ func TestRunCommitsWhatExecuteBuilt(t *testing.T) {
 // Another transaction wins and changes the decision. So Execute must run again, on a
 // snapshot that shows the winner (I5).
 func TestConflictExecutesOnNewSnapshot(t *testing.T) {
-	w := newWorld()
-	w.commit(t, move{1: 100}, writes(1))
-	r := w.runner(t, txcontext.Options{})
-	attempts := 0
-	c := withdraw(1, 60)
-	execute := c.Execute
-	c.Execute = func(ctx context.Context, s snapshot, b *txcontext.Builder) error {
-		if attempts++; attempts == 1 {
-			w.suspend()
-			id := w.commit(t, move{1: -60}, writes(1))
-			time.AfterFunc(time.Millisecond, func() { w.show(id) })
+	synctest.Test(t, func(t *testing.T) { // so the timer fires only when Run waits
+		w := newWorld()
+		w.commit(t, move{1: 100}, writes(1))
+		r := w.runner(t, txcontext.Options{})
+		attempts := 0
+		c := withdraw(1, 60)
+		execute := c.Execute
+		c.Execute = func(ctx context.Context, s snapshot, b *txcontext.Builder) error {
+			if attempts++; attempts == 1 {
+				w.suspend()
+				id := w.commit(t, move{1: -60}, writes(1))
+				time.AfterFunc(time.Millisecond, func() { w.show(id) })
+			}
+			return execute(ctx, s, b)
 		}
-		return execute(ctx, s, b)
-	}
-	_, err := r.Run(t.Context(), c)
-	require.ErrorIs(t, err, errOverdraft)
-	declined, is := errors.AsType[*txcontext.DeclinedError](err)
-	require.True(t, is)
-	require.Equal(t, waltz.ID(1), declined.Mark)
-	require.Equal(t, 2, attempts)
-	require.Contains(t, w.mu.waits, waltz.ID(1), "waited for the transaction that won")
+		_, err := r.Run(t.Context(), c)
+		require.ErrorIs(t, err, errOverdraft)
+		declined, is := errors.AsType[*txcontext.DeclinedError](err)
+		require.True(t, is)
+		require.Equal(t, waltz.ID(1), declined.Mark)
+		require.Equal(t, 2, attempts)
+		require.Contains(t, w.mu.waits, waltz.ID(1), "waited for the transaction that won")
+	})
 }
 
 func TestKeyCommitsOnce(t *testing.T) {
@@ -73,39 +75,43 @@ func TestKeyCommitsOnce(t *testing.T) {
 // A second process has an old view, which does not show the key. The key's lock must
 // refuse its transaction.
 func TestKeyCommitsOnceThoughViewIsBehind(t *testing.T) {
-	w := newWorld()
-	r := w.runner(t, txcontext.Options{})
-	w.suspend()
-	c := deposit(1, 100)
-	c.Key = "row 1"
-	first, err := r.Run(t.Context(), c)
-	require.NoError(t, err)
-	timer := time.AfterFunc(time.Millisecond, func() { w.show(first.ID) })
-	defer timer.Stop()
-	again, err := r.Run(t.Context(), c)
-	require.NoError(t, err)
-	require.True(t, again.AlreadyDone)
-	require.Equal(t, 1, again.Attempts)
-	require.Len(t, w.mu.log, 1)
+	synctest.Test(t, func(t *testing.T) { // so the timer fires only when Run waits
+		w := newWorld()
+		r := w.runner(t, txcontext.Options{})
+		w.suspend()
+		c := deposit(1, 100)
+		c.Key = "row 1"
+		first, err := r.Run(t.Context(), c)
+		require.NoError(t, err)
+		timer := time.AfterFunc(time.Millisecond, func() { w.show(first.ID) })
+		defer timer.Stop()
+		again, err := r.Run(t.Context(), c)
+		require.NoError(t, err)
+		require.True(t, again.AlreadyDone)
+		require.Equal(t, 1, again.Attempts)
+		require.Len(t, w.mu.log, 1)
+	})
 }
 
 func TestDeclineIsNotBasedOnAnOldView(t *testing.T) {
-	w := newWorld()
-	r := w.runner(t, txcontext.Options{})
-	w.suspend()
-	id := w.commit(t, move{1: 100}, writes(1)) // the view does not show it yet
-	_, err := r.Run(t.Context(), withdraw(1, 60), txcontext.DeclineAtOnce())
-	require.ErrorIs(t, err, errOverdraft, "true of the view, though not of the log")
+	synctest.Test(t, func(t *testing.T) { // so the timer fires only when Run waits
+		w := newWorld()
+		r := w.runner(t, txcontext.Options{})
+		w.suspend()
+		id := w.commit(t, move{1: 100}, writes(1)) // the view does not show it yet
+		_, err := r.Run(t.Context(), withdraw(1, 60), txcontext.DeclineAtOnce())
+		require.ErrorIs(t, err, errOverdraft, "true of the view, though not of the log")
 
-	timer := time.AfterFunc(time.Millisecond, func() { w.show(id) })
-	defer timer.Stop()
-	res, err := r.Run(t.Context(), withdraw(1, 60))
-	require.NoError(t, err)
-	require.Equal(t, id, res.Mark)
-	require.Equal(t, 2, res.Attempts)
-	w.show(res.ID)
-	_, err = r.Run(t.Context(), withdraw(1, 60))
-	require.ErrorIs(t, err, errOverdraft, "true of the log, too")
+		timer := time.AfterFunc(time.Millisecond, func() { w.show(id) })
+		defer timer.Stop()
+		res, err := r.Run(t.Context(), withdraw(1, 60))
+		require.NoError(t, err)
+		require.Equal(t, id, res.Mark)
+		require.Equal(t, 2, res.Attempts)
+		w.show(res.ID)
+		_, err = r.Run(t.Context(), withdraw(1, 60))
+		require.ErrorIs(t, err, errOverdraft, "true of the log, too")
+	})
 }
 
 func TestDeclineOnEmptyLog(t *testing.T) {
@@ -126,17 +132,19 @@ func TestDeclineWithoutTheLog(t *testing.T) {
 }
 
 func TestWaitAppliedReadsOwnWrite(t *testing.T) {
-	w := newWorld()
-	r := w.runner(t, txcontext.Options{})
-	w.suspend()
-	shown := false
-	w.answer = func(id waltz.ID, err error) error {
-		time.AfterFunc(time.Millisecond, func() { shown = true; w.show(id) })
-		return err
-	}
-	_, err := r.Run(t.Context(), deposit(1, 1), txcontext.WaitApplied())
-	require.NoError(t, err)
-	require.True(t, shown)
+	synctest.Test(t, func(t *testing.T) { // so the timer fires only when Run waits
+		w := newWorld()
+		r := w.runner(t, txcontext.Options{})
+		w.suspend()
+		shown := false
+		w.answer = func(id waltz.ID, err error) error {
+			time.AfterFunc(time.Millisecond, func() { shown = true; w.show(id) })
+			return err
+		}
+		_, err := r.Run(t.Context(), deposit(1, 1), txcontext.WaitApplied())
+		require.NoError(t, err)
+		require.True(t, shown)
+	})
 }
 
 func TestWaitAppliedTellsThatItCommitted(t *testing.T) {
@@ -156,17 +164,19 @@ func TestWaitAppliedTellsThatItCommitted(t *testing.T) {
 }
 
 func TestStaleIsNotAnAttempt(t *testing.T) {
-	w := newWorld()
-	r := w.runner(t, txcontext.Options{AttemptsMax: 1})
-	w.suspend()
-	id := w.commit(t, move{1: 100}, writes(1))
-	w.floor = func(mark waltz.ID) (waltz.ID, bool) { return id, mark < id }
-	timer := time.AfterFunc(time.Millisecond, func() { w.show(id) })
-	defer timer.Stop()
-	res, err := r.Run(t.Context(), deposit(2, 1))
-	require.NoError(t, err)
-	require.Equal(t, 1, res.Attempts)
-	require.Equal(t, []waltz.ID{id}, w.mu.waits)
+	synctest.Test(t, func(t *testing.T) { // so the timer fires only when Run waits
+		w := newWorld()
+		r := w.runner(t, txcontext.Options{AttemptsMax: 1})
+		w.suspend()
+		id := w.commit(t, move{1: 100}, writes(1))
+		w.floor = func(mark waltz.ID) (waltz.ID, bool) { return id, mark < id }
+		timer := time.AfterFunc(time.Millisecond, func() { w.show(id) })
+		defer timer.Stop()
+		res, err := r.Run(t.Context(), deposit(2, 1))
+		require.NoError(t, err)
+		require.Equal(t, 1, res.Attempts)
+		require.Equal(t, []waltz.ID{id}, w.mu.waits)
+	})
 }
 
 // conflicting refuses every append because of a transaction that the view shows at

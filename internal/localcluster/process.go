@@ -72,10 +72,18 @@ func (p *Process) Pid() (int, bool) {
 	}
 	if works, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid)); err == nil && works != p.dir {
 		return 0, false
-	} else if _, procs := os.Stat("/proc/self/cwd"); err != nil && procs == nil {
-		return 0, false // it has ended, and nobody has waited for it yet
+	} else if _, procs := os.Stat("/proc/self/cwd"); err != nil && procs == nil && (!errors.Is(err, fs.ErrNotExist) || ended(pid)) {
+		return 0, false
 	}
 	return pid, true
+}
+
+// ended reports whether all threads of a process have ended. A process that is killed loses its folder with
+// its first thread. But it keeps its files and their locks until the last one has ended, which may be
+// waiting for a disk.
+func ended(pid int) bool {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
+	return err != nil || strings.Contains(string(status), "\nState:\tZ") && strings.Contains(string(status), "\nThreads:\t1\n")
 }
 
 // Signal sends a signal to the process. It does nothing if the process is not running.

@@ -6,7 +6,7 @@ set -euo pipefail
 # goroutines that are still running. The tests start a thousand processes.
 export GORACE="atexit_sleep_ms=10 ${GORACE:-}"
 
-# The short tests create and drop a thousand databases, which is faster in memory. A killed server
+# The short tests create and drop many databases, which is faster in memory. A killed server
 # finds the same files there as on a disk. The longer forms use the disk.
 free_kib=$(df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 {print $4}' || true)
 if [ -z "${WALTZ_CHECK:-}${WALTZ_SOAK:-}" ] && [ "${free_kib:-0}" -ge $((6 << 20)) ]; then

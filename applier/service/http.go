@@ -23,8 +23,8 @@ const bodyMax = 1 << 20
 // JSON. The answer says whether the transaction is committed, as [Service.Answer] describes.
 //
 // If a request has the header Idempotency-Key, it is done only once, however often it is sent. The key
-// counts for one service, one pattern of its ServeMux and one partition. A request with the key of another
-// one that is done is answered with 422.
+// counts for one service, one pattern of its ServeMux and one partition. If the key was already used
+// with a different body, the answer is 422.
 func Handle[T any](s *Service, decide func(d *Decision, request T) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var request T

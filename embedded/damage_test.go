@@ -1,6 +1,7 @@
 package embedded_test
 
 import (
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -55,4 +56,29 @@ func TestDamagedRangeIsRefused(t *testing.T) {
 	}
 	_, err = client.Append(t.Context(), 0, waltz.Transaction{Unseen: last + 1})
 	require.NoError(t, err)
+}
+
+// A disk that was away for a while has lost nothing. After a restart, the log serves the
+// transactions that it took for damaged. Those that are really damaged stay refused.
+func TestDiskWorksAgain(t *testing.T) {
+	o := tail(t)
+	mem := o.FS.(*vfs.Mem)
+	damage(t, mem, "/log/storage/partitions/000000", 0, 4)
+	w := open(t, o)
+	client := dial(t, w, waltz.Options{})
+	fetch := func(p waltz.Partition) error {
+		_, err := client.Fetch(t.Context(), p, []waltz.ID{4})
+		return err
+	}
+	require.ErrorIs(t, fetch(0), waltz.ErrCorrupt)
+	require.NoError(t, fetch(1))
+	mem.Inject(vfs.Rule{Op: vfs.OpRead, Match: "*.seg", Err: syscall.EIO})
+	require.ErrorIs(t, fetch(1), waltz.ErrCorrupt)
+	mem.ClearRules()
+	require.NoError(t, client.Close())
+	require.NoError(t, w.Close(t.Context()))
+
+	client = dial(t, open(t, o), waltz.Options{})
+	require.ErrorIs(t, fetch(0), waltz.ErrCorrupt)
+	require.NoError(t, fetch(1))
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"path"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -27,7 +28,7 @@ func openStorage(ctx context.Context, o Options, c metadata.Cluster) (*storage.S
 		so.Logger = o.Logger
 	}
 	so.Remedies = storage.Remedies{
-		Records: "restore the folder from a backup; the other transactions are served",
+		Records: "check the disk and restart the log; if the damage stays, restore the folder from a backup; the other transactions are served",
 		Journal: orAccept(o.Dir),
 	}
 	s, err := storage.Open(ctx, so)
@@ -45,7 +46,27 @@ func openStorage(ctx context.Context, o Options, c metadata.Cluster) (*storage.S
 	if err := g.Wait(); err != nil {
 		return nil, errors.Join(fmt.Errorf("create replicas: %w", err), s.Close())
 	}
+	rereadDamaged(ctx, s)
 	return s, nil
+}
+
+// rereadMax limits how long rereadDamaged delays the start.
+const rereadMax = 5 * time.Second
+
+// rereadDamaged reads the records again that the storage knows as damaged. If the disk was only
+// away for a while, they are served again.
+func rereadDamaged(ctx context.Context, s *storage.Storage) {
+	ctx, cancel := context.WithTimeout(ctx, rereadMax)
+	defer cancel()
+	for _, r := range s.Replicas() {
+		for _, d := range r.Damage {
+			if r.ClosedBy != nil || ctx.Err() != nil {
+				break
+			}
+			// The storage logs the result. What is still damaged stays refused.
+			_, _ = s.Repair(ctx, storage.Repair{Partition: r.Partition, First: d.First, Last: d.Last, Committed: r.Promise.Last}, nil)
+		}
+	}
 }
 
 // checkStorage compares the storage with what the metadata says about it. If the

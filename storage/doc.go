@@ -64,6 +64,11 @@
 // On a full disk, appends are refused with [ErrFull]. The storage tries to write again
 // until there is room. Nothing that was acknowledged is at risk.
 //
+// A disk may also fail to read for a moment. That must lose nothing. So a part of the journal
+// is given up only if it can't be read twice, while the disk reads other parts of its file.
+// After other errors, the flusher ends the storage, and the next process reads the journal
+// again. Segments that can't be read stay on the disk, and Repair tries them again.
+//
 // Records that are damaged, or that the disk can't read, are refused with
 // [*DamagedError]. Repair replaces them with the records of another replica. If the
 // journal has lost a part of a replica, that replica takes no more messages, because a

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"path"
@@ -269,7 +270,7 @@ func (s *Storage) frame(p txn.Partition, c replicas.Chunk) (record.Frame, error)
 		return c.Frame, nil
 	}
 	b, err := journal.ReadBody(s.o.FS, s.folder.journal(), c.At, c.Len)
-	if err != nil && !vfs.Unreadable(err) {
+	if err != nil && !errors.Is(err, vfs.ErrBadSector) {
 		return nil, err
 	}
 	if err == nil {

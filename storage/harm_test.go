@@ -6,6 +6,7 @@ import (
 	"path"
 	"runtime"
 	"sync"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -108,6 +109,46 @@ func checkHarm(t *testing.T, x sample, h harm) {
 		}
 		if err := s.Close(); err != nil {
 			t.Errorf("%s%s: %v", h.name, time, err)
+		}
+	}
+}
+
+// TestReadErrorsThatPass lets the disk fail for some calls and then work again, beginning at
+// each open and each read in turn. The storage may fail. But the disk has lost nothing, so the
+// next process must have every record, without the help of another replica.
+func TestReadErrorsThatPass(t *testing.T) {
+	x := newSample(t)
+	use := func(fsys *vfs.Mem) {
+		s, err := storage.Open(t.Context(), x.options(fsys))
+		if err != nil {
+			return
+		}
+		for p := range x.want {
+			_, _ = s.Read(t.Context(), p, 0, 0, 1)
+			_, _ = s.Read(t.Context(), p, x.state[p].Last, x.state[p].Last, 1)
+		}
+		_, _ = s.Scrub(t.Context())
+		_ = s.Close()
+	}
+	counted := x.fs.Clone()
+	use(counted)
+	for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpRead} {
+		for skip := range int(counted.Count(op)) {
+			for _, times := range testrun.Size([]int{3}, []int{1, 3, 1000}, []int{1, 2, 3, 4, 5, 8, 13, 21, 34, 55, 1000}) {
+				t.Run(fmt.Sprintf("%s %d fails %d times", op, skip, times), func(t *testing.T) {
+					fsys := x.fs.Clone()
+					fsys.Inject(vfs.Rule{Op: op, Skip: skip, Times: times, Err: syscall.EIO})
+					use(fsys)
+					fsys.ClearRules()
+					s := open(t, x.options(fsys))
+					defer s.Close()
+					for p, want := range x.want {
+						_, err := s.Repair(t.Context(), storage.Repair{Partition: p}, nil)
+						require.NoError(t, err)
+						require.Equal(t, want, readAll(t, s, p, 1<<20))
+					}
+				})
+			}
 		}
 	}
 }

@@ -31,9 +31,9 @@ func (f osFile) direct() File {
 	return f
 }
 
-// openDirect opens the file again for direct writes. It does so through /proc, since the file
-// may have been renamed. It returns nil if the file system has no direct writes, or if /proc
-// is missing.
+// openDirect opens the file again, for reads and writes past the page cache. It does so through
+// /proc, since the file may have been renamed. It returns nil if the file system can't do this,
+// or if /proc is missing.
 func (f osFile) openDirect(flags int) *os.File {
 	again := fmt.Sprintf("/proc/self/fd/%d", f.Fd())
 	for {
@@ -45,6 +45,18 @@ func (f osFile) openDirect(flags int) *os.File {
 			return nil
 		}
 	}
+}
+
+// readUncached reads whole, aligned blocks from the disk. If the file system has no direct
+// reads, it uses the page cache.
+func (f osFile) readUncached(p []byte, off int64) (int, error) {
+	if disk := f.openDirect(0); disk != nil {
+		defer disk.Close()
+		if n, err := disk.ReadAt(p, off); !errors.Is(err, unix.EINVAL) {
+			return n, err
+		}
+	}
+	return f.ReadAt(p, off)
 }
 
 // largeMin is the size from which on writeLarge goes past the page cache. Smaller writes are

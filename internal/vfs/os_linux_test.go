@@ -27,3 +27,16 @@ func TestDirectFile(t *testing.T) {
 	_, err = direct.WriteAt(Aligned(Block)[:Block], 0)
 	require.ErrorContains(t, err, name)
 }
+
+// A real file can be read past the page cache, even if it ends within a block.
+func TestDiskWorks(t *testing.T) {
+	for _, size := range []int{100, 3 * Block} {
+		f, err := OS{}.Create(path.Join(t.TempDir(), "f"))
+		require.NoError(t, err)
+		_, err = f.WriteAt(make([]byte, size), 0)
+		require.NoError(t, err)
+		require.True(t, diskWorks(f), size)
+		require.NoError(t, f.Close())
+		require.False(t, diskWorks(f), size)
+	}
+}

@@ -44,8 +44,7 @@ type FS interface {
 }
 
 // Unreadable reports whether an error of ReadAt or Open says that the disk can't read its
-// data any more, for example because of a bad sector. Other parts of the same file can
-// often still be read.
+// data. The cause may last, like a bad sector, or pass. See [ReadFull].
 func Unreadable(err error) bool {
 	return slices.ContainsFunc(unreadable[:], func(errno syscall.Errno) bool { return errors.Is(err, errno) })
 }

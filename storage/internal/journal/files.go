@@ -3,6 +3,7 @@ package journal
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"path"
 	"slices"
@@ -57,8 +58,11 @@ func fileHeader(cluster string, number uint64) []byte {
 // checkHeader reads and verifies the first block of a journal file.
 func checkHeader(f vfs.File, cluster string, number uint64) error {
 	b := make([]byte, Block)
-	if n, err := f.ReadAt(b, 0); n < len(b) {
+	switch err := vfs.ReadFull(f, b, 0); {
+	case errors.Is(err, io.EOF), errors.Is(err, vfs.ErrBadSector):
 		return fmt.Errorf("%w: %w", header.ErrDamaged, err)
+	case err != nil:
+		return err
 	}
 	h, err := header.Decode(b, fileMagic, cluster)
 	if err != nil {
@@ -95,7 +99,8 @@ func ClusterKey(fsys vfs.FS, dir string) (string, error) {
 }
 
 // ReadBody reads n bytes of a journal file, usually a frame whose place Replay has
-// reported. The caller must verify them.
+// reported. The caller must verify them. If the disk has lost them, the error wraps
+// vfs.ErrBadSector.
 func ReadBody(fsys vfs.FS, dir string, at Place, n int) ([]byte, error) {
 	f, err := fsys.Open(path.Join(dir, FileName(at.File)))
 	if err != nil {
@@ -103,7 +108,7 @@ func ReadBody(fsys vfs.FS, dir string, at Place, n int) ([]byte, error) {
 	}
 	defer f.Close()
 	b := make([]byte, n)
-	if _, err := f.ReadAt(b, at.Offset); err != nil {
+	if err := vfs.ReadFull(f, b, at.Offset); err != nil {
 		return nil, fmt.Errorf("read journal file %d at %d: %w", at.File, at.Offset, err)
 	}
 	return b, nil

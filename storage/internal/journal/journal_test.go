@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"path"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -441,4 +442,14 @@ func FuzzReplay(f *testing.F) {
 			require.Equal(t, want, l.entries, "silently lost")
 		}
 	})
+}
+
+// A damaged group is read twice. If the disk fails the second time, Replay must fail, and not
+// give up the entries that could be saved.
+func TestSalvageOnAFailingDisk(t *testing.T) {
+	left, _ := killed(t)
+	require.NoError(t, left.Flip(path.Join("/j", FileName(1)), 2*Block+groupHeader+1, 1))
+	left.Inject(vfs.Rule{Op: vfs.OpOpen, Match: FileName(1), Skip: 1, Err: syscall.EIO})
+	_, err := Replay(left, "/j", "c", &list{})
+	require.ErrorIs(t, err, syscall.EIO)
 }

@@ -96,6 +96,7 @@ type scan struct {
 	pending []bad // places after newest where no complete group was found
 	win     window
 	lost    map[uint64]unread // first unreadable block of each file
+	failed  error             // the disk has failed, so what was found can't be trusted
 }
 
 // unread is a block that the disk can't read.
@@ -138,7 +139,7 @@ func (s *scan) run(numbers []uint64) error {
 		s.gap(Place{File: s.mark.file}, fmt.Sprintf("%s is missing", FileName(s.mark.file)))
 		s.found.Next = s.mark.file + 1
 	}
-	return nil
+	return s.failed
 }
 
 // end decides whether the places after the last complete group are damage. They are if they
@@ -174,9 +175,6 @@ func (s *scan) file(number uint64) (used bool, err error) {
 		return false, headErr
 	}
 	used, err = s.groups(number, size)
-	if err == nil && vfs.Unreadable(headErr) && !s.win.good {
-		return false, headErr // not a single byte: not a damaged sector, but a failing disk
-	}
 	if used && headErr != nil {
 		s.odd(Place{File: number}, headErr.Error())
 	}
@@ -264,6 +262,7 @@ func (s *scan) salvaged(b bad) bool {
 	}
 	raw, err := s.reread(b)
 	if err != nil {
+		s.failed = fmt.Errorf("read the damaged group in %s again: %w", b.at, err)
 		return false
 	}
 	s.started, s.found.Seq = true, b.head.seq+1

@@ -2,7 +2,6 @@ package journal
 
 import (
 	"errors"
-	"io"
 
 	"github.com/waltz-log/waltz/internal/vfs"
 )
@@ -15,8 +14,7 @@ type window struct {
 	size  int64
 	start int64
 	buf   []byte
-	good  bool // at least one byte could be read
-	// lost is called for each block that the disk can't read. Such a block is treated as
+	// lost is called for each block with a bad sector. Such a block is treated as
 	// zeros. Zeros are never a group, so the checksums and the mark show what was lost.
 	lost func(offset int64, why error)
 }
@@ -41,31 +39,22 @@ func (w *window) at(off int64, n int) ([]byte, error) {
 // read fills b from the file. If the disk can't read all of it at once, read continues
 // block by block.
 func (w *window) read(b []byte, off int64) error {
-	n, err := readFull(w.f, b, off)
-	w.good = w.good || n > 0
+	n, err := w.f.ReadAt(b, off)
+	if n == len(b) {
+		return nil
+	}
 	if !vfs.Unreadable(err) {
 		return err
 	}
 	for n &^= Block - 1; n < len(b); n += Block {
 		block := b[n:min(n+Block, len(b))]
-		switch _, err := readFull(w.f, block, off+int64(n)); {
-		case vfs.Unreadable(err):
+		switch err := vfs.ReadFull(w.f, block, off+int64(n)); {
+		case errors.Is(err, vfs.ErrBadSector):
 			clear(block)
 			w.lost(off+int64(n), err)
 		case err != nil:
 			return err
-		default:
-			w.good = true
 		}
 	}
 	return nil
-}
-
-// readFull fills b from the file, and returns how many bytes it has read.
-func readFull(f vfs.File, b []byte, off int64) (int, error) {
-	n, err := f.ReadAt(b, off)
-	if n == len(b) && errors.Is(err, io.EOF) {
-		err = nil
-	}
-	return n, err
 }

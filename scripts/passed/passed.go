@@ -45,19 +45,20 @@ func (p *Parts) Has(name string) bool { return p.names[name] }
 
 // Add remembers that a part has passed. It does nothing if there are uncommitted changes.
 func (p *Parts) Add(name string) error {
-	commit, err := head()
-	if err != nil || commit == "" || commit != p.commit {
+	now, err := Open(p.file) // another process may have added parts
+	if err != nil || now.commit == "" || now.commit != p.commit {
 		return err
 	}
+	p.names = now.names
 	if err := os.MkdirAll(filepath.Dir(p.file), 0o755); err != nil {
 		return err
 	}
 	p.names[name] = true
-	text := commit
+	text := p.commit
 	for name := range p.names {
 		text += "\n" + name
 	}
-	next := p.file + ".new"
+	next := fmt.Sprintf("%s.%d", p.file, os.Getpid())
 	return errors.Join(os.WriteFile(next, []byte(text), 0o644), os.Rename(next, p.file))
 }
 

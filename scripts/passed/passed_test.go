@@ -29,10 +29,10 @@ func TestPartsBelongToACommit(t *testing.T) {
 		return p
 	}
 
-	p := open()
+	p, other := open(), open() // two runs at the same time
 	require.False(t, p.Has("a"))
 	require.NoError(t, p.Add("a"))
-	require.NoError(t, p.Add("b c"))
+	require.NoError(t, other.Add("b c"))
 	p = open()
 	require.True(t, p.Has("a"))
 	require.True(t, p.Has("b c"))

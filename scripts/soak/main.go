@@ -5,6 +5,9 @@
 // A part is usually a package. If a package has tests with a long form, each of its tests
 // is a part.
 //
+// The tests are built without the race detector, which makes some long forms take more than
+// an hour. make test and make check run every test with it.
+//
 //	go run ./scripts/soak                            all parts that have not passed yet
 //	go run ./scripts/soak storage                    the parts of one package
 //	go run ./scripts/soak internal/e2e.TestKill9     one part, even if it has passed
@@ -32,6 +35,12 @@ import (
 // partMax is the longest time for a part. A part that takes longer fails, and must be
 // made smaller.
 const partMax = time.Hour
+
+// apart names subtests that are parts of their own, because their test would take longer
+// than partMax with them.
+var apart = map[string][]string{
+	"internal/e2e.TestTorture": {"every_fault_1", "every_fault_2", "every_fault_3", "every_fault_4"},
+}
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
@@ -63,6 +72,12 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
+	dir, err := os.MkdirTemp("", "waltz-soak-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	r := runner{program: filepath.Join(dir, "soak.test"), out: out}
 	var failed []string
 	for i, p := range chosen {
 		name := p.name()
@@ -75,14 +90,18 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 			continue
 		}
 		fmt.Fprintf(out, "part %d of %d: %s\n", i+1, len(chosen), name)
-		err := p.run(ctx, out)
+		began := time.Now()
+		err := r.run(ctx, p)
 		if ctx.Err() != nil {
 			return fmt.Errorf("stopped; start it again to go on with %s", name)
 		}
+		took := time.Since(began).Round(time.Second)
 		if err != nil {
+			fmt.Fprintf(out, "FAILED after %v: %s: %v\n", took, name, err)
 			failed = append(failed, name)
 			continue
 		}
+		fmt.Fprintf(out, "passed in %v: %s\n", took, name)
 		if err := done.Add(name); err != nil {
 			return err
 		}
@@ -93,7 +112,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	return nil
 }
 
-// part is a package or one of its tests. Each part is one run of go test.
+// part is a package, one of its tests, or a subtest. Each part runs in its own process.
 type part struct{ pkg, test string }
 
 func (p part) name() string {
@@ -103,14 +122,40 @@ func (p part) name() string {
 	return p.pkg + "." + p.test
 }
 
-func (p part) run(ctx context.Context, out io.Writer) error {
-	args := []string{"-count=1", "-timeout", partMax.String()}
+// flags returns the flags for the test program of the package.
+func (p part) flags() []string {
+	flags := []string{"-test.paniconexit0", "-test.timeout", partMax.String()}
 	if p.test != "" {
-		args = append(args, "-run", "^"+p.test+"$")
+		flags = append(flags, "-test.run", "^"+strings.ReplaceAll(p.test, "/", "$/^")+"$")
 	}
-	cmd := exec.CommandContext(ctx, "scripts/test.sh", append(args, "./"+p.pkg)...)
-	cmd.Env = append(os.Environ(), "WALTZ_SOAK=1")
-	cmd.Stdout, cmd.Stderr = out, out
+	if subtests := apart[p.name()]; subtests != nil {
+		flags = append(flags, "-test.skip", p.test+"/^("+strings.Join(subtests, "|")+")$")
+	}
+	return flags
+}
+
+// runner runs parts. It builds the tests of a package once for all of its parts.
+type runner struct {
+	program string // file of the test program
+	built   string // the package whose tests it has
+	out     io.Writer
+}
+
+func (r *runner) run(ctx context.Context, p part) error {
+	if r.built != p.pkg {
+		if err := r.exec(ctx, ".", "go", "test", "-vet=off", "-c", "-o", r.program, "./"+p.pkg); err != nil {
+			return fmt.Errorf("build the tests: %w", err)
+		}
+		r.built = p.pkg
+	}
+	return r.exec(ctx, p.pkg, r.program, p.flags()...)
+}
+
+func (r *runner) exec(ctx context.Context, dir, name string, args ...string) error {
+	cmd := exec.CommandContext(ctx, name, args...)
+	cmd.Dir = dir
+	cmd.Env = append(cmd.Environ(), "WALTZ_SOAK=1")
+	cmd.Stdout, cmd.Stderr = r.out, r.out
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	return cmd.Run()
 }
@@ -140,7 +185,11 @@ func parts(ctx context.Context) ([]part, error) {
 			return nil, err
 		}
 		for _, test := range tests {
-			all = append(all, part{pkg, test})
+			p := part{pkg, test}
+			all = append(all, p)
+			for _, sub := range apart[p.name()] {
+				all = append(all, part{pkg, test + "/" + sub})
+			}
 		}
 	}
 	return all, nil

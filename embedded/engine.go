@@ -53,8 +53,8 @@ func openStorage(ctx context.Context, o Options, c metadata.Cluster) (*storage.S
 // rereadMax limits how long rereadDamaged delays the start.
 const rereadMax = 5 * time.Second
 
-// rereadDamaged reads the records again that the storage knows as damaged. If the disk was only
-// away for a while, they are served again.
+// rereadDamaged tries again to read the records that are marked as damaged. If their whole
+// segment can be read now, they are served again.
 func rereadDamaged(ctx context.Context, s *storage.Storage) {
 	ctx, cancel := context.WithTimeout(ctx, rereadMax)
 	defer cancel()

@@ -159,15 +159,16 @@ func (s *Storage) commit(b *batch) error {
 	for {
 		began := time.Now()
 		err := s.journal.Commit(b.group)
+		if now := s.journal.Current(); now != file { // also after an error: a checkpoint makes room
+			file = now
+			s.requestCheckpoint()
+		}
 		if err == nil {
 			if waited {
 				s.setJournalFull(&s.mu.full.writing, nil)
 			}
 			if s.o.Events.Committed != nil {
 				s.o.Events.Committed(time.Since(began), b.group.Bytes(), b.appends)
-			}
-			if s.journal.Current() != file {
-				s.requestCheckpoint()
 			}
 			return nil
 		}

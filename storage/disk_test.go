@@ -244,7 +244,7 @@ func TestTooManyOpenFiles(t *testing.T) {
 // is nothing to remove.
 func TestNewStorageOnABadDisk(t *testing.T) {
 	fsys := vfs.NewMem()
-	fsys.Inject(vfs.Rule{Op: vfs.OpOpen, Match: "synced", Skip: 1, Times: 1, Err: syscall.EIO})
+	fsys.Inject(vfs.Rule{Op: vfs.OpOpen, Match: "synced", Skip: 1, Times: 3, Err: syscall.EIO})
 	s := open(t, small(fsys))
 	join(t, s, 0, 1).append(1, 10)
 	require.NoError(t, s.Close())
@@ -517,4 +517,30 @@ func TestDamagedLastGroupIsNotCut(t *testing.T) {
 	require.ErrorAs(t, err, &damaged)
 	require.NoError(t, s.Close())
 	_ = want
+}
+
+// A group that is larger than a journal file needs more room on the disk. However often the storage
+// tries to write it, it must begin only one new file, and go on when there is room.
+func TestLargeGroupOnFullDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fsys := vfs.NewMem()
+		o := small(fsys)
+		o.JournalFileBytes, o.JournalFilesMax = 32<<10, 2
+		s := open(t, o)
+		defer s.Close()
+		m := join(t, s, 0, 1)
+		synctest.Wait()
+		before := s.Stats()
+		fsys.SetSpace(fsys.Used() + 4*o.JournalFileBytes)
+		f := m.frame(1, 512<<10)
+		done := make(chan error, 1)
+		go func() { done <- m.try(f) }()
+		time.Sleep(100 * o.RetryInterval)
+		require.Empty(t, done)
+		require.Equal(t, before.Journal.Rolls+1, s.Stats().Journal.Rolls)
+		require.Greater(t, s.Stats().Checkpoints, before.Checkpoints, "old files are freed meanwhile")
+		fsys.SetSpace(-1)
+		require.NoError(t, <-done)
+		require.Equal(t, f, readAll(t, s, 0, 1<<20))
+	})
 }

@@ -65,7 +65,7 @@
 // until there is room. Nothing that was acknowledged is at risk.
 //
 // A disk may also fail to read for a moment. That must lose nothing. So a part of the journal
-// is given up only if it can't be read twice, while the disk reads other parts of its file.
+// is given up only if three reads fail, while the disk reads other parts of its file.
 // After other errors, the flusher ends the storage, and the next process reads the journal
 // again. Segments that can't be read stay on the disk, and Repair tries them again.
 //

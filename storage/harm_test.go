@@ -113,10 +113,10 @@ func checkHarm(t *testing.T, x sample, h harm) {
 	}
 }
 
-// TestReadErrorsThatPass lets the disk fail for some calls and then work again, beginning at
+// TestTemporaryReadErrors lets the disk fail for some calls and then work again, beginning at
 // each open and each read in turn. The storage may fail. But the disk has lost nothing, so the
 // next process must have every record, without the help of another replica.
-func TestReadErrorsThatPass(t *testing.T) {
+func TestTemporaryReadErrors(t *testing.T) {
 	x := newSample(t)
 	use := func(fsys *vfs.Mem) {
 		s, err := storage.Open(t.Context(), x.options(fsys))

@@ -25,38 +25,40 @@ func datasync(f *os.File) error {
 // direct opens the file a second time. With O_DSYNC, each write is its own sync. This saves
 // a call, and one wait for the disk.
 func (f osFile) direct() File {
-	if disk := f.openDirect(unix.O_DSYNC); disk != nil {
+	if disk, err := f.openDirect(unix.O_DSYNC); err == nil {
 		return &directFile{osFile: f, disk: disk}
 	}
 	return f
 }
 
 // openDirect opens the file again, for reads and writes past the page cache. It does so through
-// /proc, since the file may have been renamed. It returns nil if the file system can't do this,
+// /proc, since the file may have been renamed. It fails if the file system can't do this,
 // or if /proc is missing.
-func (f osFile) openDirect(flags int) *os.File {
+func (f osFile) openDirect(flags int) (*os.File, error) {
 	again := fmt.Sprintf("/proc/self/fd/%d", f.Fd())
 	for {
 		fd, err := unix.Open(again, unix.O_RDWR|unix.O_DIRECT|unix.O_CLOEXEC|flags, 0)
 		switch {
 		case err == nil:
-			return os.NewFile(uintptr(fd), f.Name())
+			return os.NewFile(uintptr(fd), f.Name()), nil
 		case !errors.Is(err, unix.EINTR):
-			return nil
+			return nil, err
 		}
 	}
 }
 
 // readUncached reads whole, aligned blocks from the disk. If the file system has no direct
 // reads, it uses the page cache.
-func (f osFile) readUncached(p []byte, off int64) (int, error) {
-	if disk := f.openDirect(0); disk != nil {
+func (f osFile) readUncached(p []byte, off int64) (n int, err error) {
+	disk, err := f.openDirect(0)
+	if err == nil {
 		defer disk.Close()
-		if n, err := disk.ReadAt(p, off); !errors.Is(err, unix.EINVAL) {
-			return n, err
-		}
+		n, err = disk.ReadAt(p, off)
 	}
-	return f.ReadAt(p, off)
+	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT) {
+		return f.ReadAt(p, off)
+	}
+	return n, err
 }
 
 // largeMin is the size from which on writeLarge goes past the page cache. Smaller writes are
@@ -73,8 +75,8 @@ func (f osFile) writeLarge(p []byte, off int64) (int, error) {
 	if to-from < largeMin || !aligned(p[from:to]) {
 		return f.WriteAt(p, off)
 	}
-	disk := f.openDirect(0)
-	if disk == nil {
+	disk, err := f.openDirect(0)
+	if err != nil {
 		return f.WriteAt(p, off)
 	}
 	defer disk.Close()

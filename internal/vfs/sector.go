@@ -8,23 +8,26 @@ import (
 // ErrBadSector means that the disk works, but can't read a part of a file.
 var ErrBadSector = errors.New("bad sector")
 
-// ReadFull fills p from f. It is for callers that give up for good what they can't read.
+// ReadFull fills p from f. It is for callers that discard what they can't read.
 //
-// A bad sector and a disk that is away for a moment cause the same errors. To tell them
-// apart, ReadFull reads another block of the file after an error, and then tries again.
-// Its error wraps [ErrBadSector] only if the other block could be read, and p still can't.
-func ReadFull(f File, p []byte, off int64) error {
-	n, err := f.ReadAt(p, off)
-	if n < len(p) && Unreadable(err) && diskWorks(f) {
-		if n, err = f.ReadAt(p, off); Unreadable(err) {
-			err = fmt.Errorf("%w: %w", ErrBadSector, err)
+// A bad sector and a short outage of the disk cause the same errors. To tell them apart,
+// ReadFull tries several times, and checks after each error that the disk can still read
+// some block of the file. The error wraps [ErrBadSector] only if it always could.
+func ReadFull(f File, p []byte, off int64) (err error) {
+	for range tries {
+		var n int
+		if n, err = f.ReadAt(p, off); n == len(p) {
+			return nil
+		}
+		if !Unreadable(err) || !diskWorks(f) {
+			return err
 		}
 	}
-	if n == len(p) {
-		return nil
-	}
-	return err
+	return fmt.Errorf("%w: %w", ErrBadSector, err)
 }
+
+// tries is how often a read must fail before its sector counts as bad.
+const tries = 3
 
 // probes is how many blocks diskWorks tries. On a failing disk, each try may take seconds.
 const probes = 8

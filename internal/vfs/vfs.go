@@ -44,7 +44,7 @@ type FS interface {
 }
 
 // Unreadable reports whether an error of ReadAt or Open says that the disk can't read its
-// data. The cause may last, like a bad sector, or pass. See [ReadFull].
+// data. The cause may be permanent or temporary. See [ReadFull].
 func Unreadable(err error) bool {
 	return slices.ContainsFunc(unreadable[:], func(errno syscall.Errno) bool { return errors.Is(err, errno) })
 }

@@ -453,3 +453,15 @@ func TestSalvageOnAFailingDisk(t *testing.T) {
 	_, err := Replay(left, "/j", "c", &list{})
 	require.ErrorIs(t, err, syscall.EIO)
 }
+
+// Without the mark, nobody would notice a file that has lost its end. So one error does not lose it.
+func TestMarkIsReadAgain(t *testing.T) {
+	for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpRead} {
+		left, _ := killed(t)
+		left.Inject(vfs.Rule{Op: op, Match: MarkName, Times: 1, Err: syscall.EIO})
+		l := &list{}
+		_, err := Replay(left, "/j", "c", l)
+		require.NoError(t, err)
+		require.Empty(t, l.trouble)
+	}
+}

@@ -66,6 +66,15 @@ const (
 // mark is zero. An empty file and a file of zeros are not damaged: a power cut leaves
 // them behind if the mark was new.
 func readMark(fsys vfs.FS, dir string) (m mark, state markState, err error) {
+	for range 3 { // an error of the disk may be temporary
+		if m, state, err = readMarkOnce(fsys, dir); state != markDamaged {
+			break
+		}
+	}
+	return m, state, err
+}
+
+func readMarkOnce(fsys vfs.FS, dir string) (m mark, state markState, err error) {
 	f, err := fsys.Open(path.Join(dir, MarkName))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

@@ -62,6 +62,7 @@ type Writer struct {
 
 	file vfs.File // the current file
 	end  int64    // size of the current file
+	used bool     // the current file has more than its first group
 	mark vfs.File
 	at   place // where the next group will be written
 
@@ -160,15 +161,18 @@ func rewrite(f vfs.File, from, to int64) error {
 }
 
 // Commit writes a group and syncs it. If it returns nil, all entries of the group are
-// durable. If [IsFull] is true for the error, nothing was changed, and Commit may be
+// durable. If [IsFull] is true for the error, the group is not written, and Commit may be
 // called again with the same group. After any other error the writer must not be used.
 func (w *Writer) Commit(g *Group) error {
-	if w.at.offset+int64(g.Bytes()) > w.end && w.at.offset > Block {
+	// A group that does not fit into a new file makes that file longer.
+	if w.at.offset+int64(g.Bytes()) > w.end && w.used {
 		if err := w.roll(); err != nil {
 			return fmt.Errorf("begin journal file: %w", err)
 		}
 	}
-	return w.write(g)
+	err := w.write(g)
+	w.used = w.used || err == nil
+	return err
 }
 
 // Roll begins the next file, so that all earlier files can be freed. It returns the same
@@ -261,6 +265,7 @@ func (w *Writer) roll() error {
 		w.prepared <- next
 		return err
 	}
+	w.used = false
 	state := w.at.offset - Block
 	w.mu.Lock()
 	w.mu.number = w.at.file

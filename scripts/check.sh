@@ -11,7 +11,7 @@ step() { echo "== $1 ($((SECONDS - began)) s)"; }
 tests() { WALTZ_CHECK=1 scripts/test.sh -timeout 15m -run "$1" "${@:2}"; }
 
 step "longer forms"
-longer='Guarantees|Killed|Cut|Stopped|ServerAway|AtOnce|Crash|Flipped|Repair|Reset|Harm|ReadErrors|Exact|Proposed|Large|Share|Promote|Restart|Schedules'
+longer='Guarantees|Killed|Cut|Stopped|ServerAway|AtOnce|Crash|Flipped|Repair|Reset|Harm|Columns|ReadErrors|Exact|Proposed|Large|Share|Promote|Restart|Schedules'
 tests "$longer|Commands/guide/" -skip '^TestCommands/guide.md$' ./storage ./applier/{postgres,mysql,sqlite} ./docs ./sinks ./migrations ./embedded ./internal/sim
 
 step "processes with the race detector, all rows of the bank"

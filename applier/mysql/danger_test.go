@@ -170,7 +170,7 @@ func (w *danger) deadlock(run func(then func())) {
 		}()
 		require.Eventually(w.t, func() bool {
 			return w.count("SELECT count(*) FROM information_schema.innodb_trx WHERE trx_state = 'LOCK WAIT'") > 0
-		}, patience, 150*time.Millisecond) // the server makes this table anew only if nobody has read it for 100 ms
+		}, patience, 150*time.Millisecond) // the server refreshes this table only if nobody has read it for 100 ms
 	})
 	require.NoError(w.t, <-waited)
 	_, err := heavy.ExecContext(context.Background(), "ROLLBACK")

@@ -10,8 +10,16 @@
 // one would be too large for the server.
 //
 // The tables are then the same as if each row had been written alone, in the order in
-// which it was added. So they never depend on where batches end, with one exception.
-// Changes of the same row in a batch are merged, so a CHECK sees only their result.
+// which it was added. So they don't depend on where batches end. There are two
+// exceptions, because Upsert, Update and Delete merge and sort their rows:
+//
+//   - A change that the server would refuse alone may pass in a batch. It may be a value
+//     that is too long, NULL or against a constraint, and that a later change replaces.
+//     Or it may be a sum that is out of range only for a while. So check values before
+//     they get into the log. Subtract from an unsigned column with Update: in an Upsert,
+//     the server refuses a negative number even if the row exists.
+//   - Triggers, AUTO_INCREMENT and the actions of foreign keys see the merged rows, in
+//     their sorted order. If that matters, call [Set.Exec] after each row.
 //
 // Rows with integer keys are sorted by key, and each row is written once. So if several
 // partitions write the same rows, they lock them in the same order, and there are no

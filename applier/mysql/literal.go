@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"bytes"
 	"database/sql/driver"
 	"encoding/json"
 	"errors"
@@ -50,6 +51,32 @@ func appendLiteral(b []byte, value any) ([]byte, error) {
 		return appendValuer(b, v)
 	}
 	return appendKind(b, reflect.ValueOf(value))
+}
+
+// literalType is the type that the server gives a literal.
+type literalType byte
+
+const (
+	nullLiteral literalType = iota
+	textLiteral
+	binaryLiteral
+	floatLiteral
+	integerLiteral
+)
+
+// typeOf returns the type of what appendLiteral has written.
+func typeOf(literal []byte) literalType {
+	switch {
+	case literal[0] == 'N':
+		return nullLiteral
+	case literal[0] == '\'':
+		return textLiteral
+	case literal[0] == '_':
+		return binaryLiteral
+	case bytes.IndexByte(literal, 'e') >= 0:
+		return floatLiteral
+	}
+	return integerLiteral
 }
 
 // appendKind appends values of named types, and of pointers, which stand for columns

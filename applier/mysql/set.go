@@ -23,6 +23,9 @@ type Set struct {
 	sums []int64 // the values of the columns to add; those of a row begin at row.sums
 	all  []row
 
+	types []literalType // of each column that an Update puts
+	mixed bool          // one of these columns has several types, so each row needs its own statement
+
 	otherKeys  bool  // some keys are not integers, so only the server knows which keys are equal
 	leadVaries bool  // keys that are equal to the server may have a different row.lead
 	err        error // first error
@@ -44,6 +47,7 @@ type statement struct {
 	head, tail string
 	before     string // text before the parenthesis of each row
 	complete   bool   // a row that is not found is an error
+	asTable    bool   // the values to put go through a table that the server makes of the rows
 }
 
 // row is one row. Its values are literals in buf.
@@ -75,7 +79,11 @@ func (s *Set) Add(values ...any) {
 	at := 0
 	r.key = s.literals(values, &at, s.keys)
 	r.null = s.otherKeys && hasNull(s.keyOf(r))
-	r.keep = s.literals(values, &at, s.puts)
+	if s.asTable {
+		r.keep = s.typedLiterals(values, &at)
+	} else {
+		r.keep = s.literals(values, &at, s.puts)
+	}
 	s.addSums(values[at : at+s.adds])
 	at += s.adds
 	r.to = s.literals(values, &at, s.keeps)
@@ -137,6 +145,22 @@ func (s *Set) literals(values []any, at *int, n int) int {
 		}
 		s.buf = append(s.buf, ',')
 		*at++
+	}
+	return len(s.buf)
+}
+
+// typedLiterals appends the values to put, and notes if a column has several types. The
+// server would convert them to one, so a float in one row would round an integer in another.
+func (s *Set) typedLiterals(values []any, at *int) int {
+	if len(s.all) == 0 {
+		s.types, s.mixed = make([]literalType, s.puts), false
+	}
+	for i, before := range s.types {
+		from := len(s.buf)
+		s.literals(values, at, 1)
+		if t := typeOf(s.buf[from:]); t != nullLiteral {
+			s.types[i], s.mixed = t, s.mixed || (before != nullLiteral && before != t)
+		}
 	}
 	return len(s.buf)
 }
@@ -228,7 +252,7 @@ func (s *Set) each(do func(query string, rows int) error) error {
 	for len(s.all) > 0 {
 		size := len(out)
 		rest := s.next(&out)
-		if len(out)+len(s.tail) > s.max {
+		if len(out)+len(s.tail) > s.max || (s.mixed && rows > 0) {
 			if rows == 0 {
 				return errRowTooLarge
 			}

@@ -93,7 +93,8 @@ func insertHead(table string, columns []string) string {
 // [*MissingRowsError]. Several changes of the same row may be added, and are merged. Keys
 // must be integers.
 //
-// A change has its values in the order Key, Put, Add.
+// A change has its values in the order Key, Put, Add. If the values of a column mix
+// integers, floats, strings or bytes, each row takes a statement, which is slower.
 type Update struct {
 	Table string
 	Key   []string // columns of the primary key, or a part of it that is unique
@@ -118,6 +119,7 @@ func (u Update) shape(s server) shape {
 			tail:     joined(u.Table, u.Key) + " SET " + strings.Join(changes, ", "),
 			before:   s.tableRow(),
 			complete: true,
+			asTable:  true,
 		},
 		table: u.Table, keys: len(u.Key), puts: len(u.Put), adds: len(u.Add), ordered: true, numberKeys: true,
 	}

@@ -45,7 +45,23 @@ func Arrays[T any](rows []T) []any {
 // in a numeric. For such keys, an upsert fails with 21000, and the applier tries
 // smaller batches until it succeeds. An UPDATE with FROM would change the row only
 // once, and DO NOTHING would keep the wrong row, both without an error. Fold such
-// rows in SQL, with GROUP BY.
+// rows in SQL instead. Group them by the key, with the type, precision and collation
+// of its column:
+//
+//	UPDATE stock AS t SET note = u.note, n = t.n + u.n
+//	FROM (SELECT (array_agg(code ORDER BY i))[1] AS code,      -- the first
+//	             (array_agg(note ORDER BY i DESC))[1] AS note, -- the last
+//	             sum(n) AS n
+//	      FROM unnest($1::text[], $2::text[], $3::bigint[]) WITH ORDINALITY AS r (code, note, n, i)
+//	      GROUP BY r.code::char(5)) AS u
+//	WHERE t.code = u.code::char(5)
+//
+// The same subquery works for an INSERT and a DELETE.
+//
+// In both ways, constraints and triggers see only the merged row. So a wrong value
+// passes if the same batch replaces it. And only exact sums are the same wherever
+// batches end: add floats, and numbers that the column rounds, with a statement for
+// each row. Leave the least or greatest of texts to the server, which has its own order.
 func Fold[T any, K cmp.Ordered](rows []T, key func(*T) K, add func(total, row *T)) []T {
 	type total struct {
 		key K

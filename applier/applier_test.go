@@ -35,6 +35,10 @@ func (l *script) HighWaterMark(context.Context, waltz.Partition) (waltz.ID, erro
 	return waltz.ID(len(l.all) - 1), nil
 }
 
+func (l *script) Stamp(context.Context, waltz.Partition, waltz.ID) (waltz.Stamp, error) {
+	return 0, nil
+}
+
 func (l *script) Subscribe(_ context.Context, o waltz.SubscribeOptions) (driver.Feed, error) {
 	return &scriptFeed{script: l, at: o.From - 1, o: o}, nil
 }

@@ -44,6 +44,11 @@ func (p *partition[Tx, S]) mustReturn(err error) bool {
 
 // stop logs why the partition stops, and also writes it to the database if possible.
 func (p *partition[Tx, S]) stop(ctx context.Context, err error) error {
+	if errors.Is(err, ErrDiverged) || errors.Is(err, waltz.ErrOutOfRange) {
+		for _, other := range p.a.partitions { // they stop too, and can't notice any more
+			other.verified.Store(false)
+		}
+	}
 	f := fault(err, p.a.db.Fault)
 	if t, is := errors.AsType[*TransactionError](err); is {
 		f = t.Fault
@@ -96,13 +101,11 @@ func (w *worker[Tx, S]) begin(ctx context.Context) error {
 	if err := w.reload(ctx); err != nil {
 		return err
 	}
-	mark, err := w.a.log.HighWaterMark(ctx, w.ref.Partition)
+	end, err := w.compare(ctx, w.row)
 	if err != nil {
-		return fmt.Errorf("view %s: %w", w.a.o.Name, err)
+		return err
 	}
-	if w.row.HighWaterMark > mark {
-		return aheadError(w.a.o.Name, w.ref.Partition, w.row.HighWaterMark, mark)
-	}
+	w.update(func(s *PartitionStatus) { s.StartMark, s.LogMark = end, max(s.LogMark, end) })
 	if w.a.o.Mode == ModeLease {
 		if err := w.standBy(ctx); err != nil {
 			return err

@@ -2,6 +2,7 @@ package applier
 
 import (
 	"context"
+	"errors"
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/waltz"
@@ -17,6 +18,9 @@ type Log interface {
 	// HighWaterMark returns the last committed transaction of a partition. If the log
 	// can't answer at the moment, it waits until ctx ends.
 	HighWaterMark(ctx context.Context, p waltz.Partition) (waltz.ID, error)
+	// Stamp returns the stamp of a committed transaction, or 0 if it is not known. It
+	// waits like HighWaterMark.
+	Stamp(ctx context.Context, p waltz.Partition, id waltz.ID) (waltz.Stamp, error)
 	// Subscribe starts a feed. It ends with Close or when ctx ends.
 	Subscribe(ctx context.Context, o waltz.SubscribeOptions) (driver.Feed, error)
 }
@@ -25,6 +29,15 @@ type Log interface {
 func FromClient(c *waltz.Client) Log { return clientLog{c} }
 
 type clientLog struct{ *waltz.Client }
+
+func (l clientLog) Stamp(ctx context.Context, p waltz.Partition, id waltz.ID) (waltz.Stamp, error) {
+	for c, err := range l.Read(ctx, p, id, id) {
+		if !errors.Is(err, waltz.ErrCorrupt) { // a view can go on after a damaged transaction
+			return c.Stamp, err
+		}
+	}
+	return 0, nil
+}
 
 func (l clientLog) Subscribe(ctx context.Context, o waltz.SubscribeOptions) (driver.Feed, error) {
 	s, err := l.Client.Subscribe(ctx, o)

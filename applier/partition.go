@@ -3,7 +3,9 @@ package applier
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
@@ -17,6 +19,8 @@ type partition[Tx, S any] struct {
 	ref driver.Ref
 
 	turn chan struct{} // has a token in it while a step of the partition is being executed
+
+	verified atomic.Bool // the log is known to have the transactions of the view
 
 	mu      sync.Mutex
 	status  PartitionStatus
@@ -34,9 +38,47 @@ type waiter struct {
 
 func newPartition[Tx, S any](a *Applier[Tx, S], row driver.Row) *partition[Tx, S] {
 	p := &partition[Tx, S]{a: a, ref: row.Ref, turn: make(chan struct{}, 1)}
-	p.status = PartitionStatus{Partition: row.Partition, Since: time.Now(), HighWaterMark: waltz.None, LogMark: waltz.None, IncompleteSince: waltz.None}
+	p.status = PartitionStatus{Partition: row.Partition, Since: time.Now(), HighWaterMark: waltz.None, LogMark: waltz.None, StartMark: waltz.None, IncompleteSince: waltz.None}
 	p.setRow(row)
+	p.verified.Store(row.HighWaterMark == waltz.None)
 	return p
+}
+
+// verify returns an [ErrDiverged] if the view has transactions that the log has lost. Locks can't
+// protect a decision on such a view. After it has succeeded once, it costs nothing.
+func (p *partition[Tx, S]) verify(ctx context.Context) error {
+	if p.verified.Load() {
+		return nil
+	}
+	row, err := p.a.db.Read(ctx, p.ref)
+	if err != nil {
+		return fmt.Errorf("view %s: read mark of partition %d: %w", p.a.o.Name, p.ref.Partition, err)
+	}
+	_, err = p.compare(ctx, row)
+	return err
+}
+
+// compare checks that the log has the last transaction of a row. It returns the log's high-water mark.
+func (p *partition[Tx, S]) compare(ctx context.Context, row driver.Row) (waltz.ID, error) {
+	name := p.a.o.Name
+	end, err := p.a.log.HighWaterMark(ctx, p.ref.Partition)
+	if err != nil {
+		return end, fmt.Errorf("view %s: %w", name, err)
+	}
+	if row.HighWaterMark > end {
+		return end, aheadError(name, p.ref.Partition, row.HighWaterMark, end)
+	}
+	if row.HighWaterMark != waltz.None && row.Stamp != 0 {
+		stamp, err := p.a.log.Stamp(ctx, p.ref.Partition, row.HighWaterMark)
+		if err != nil {
+			return end, fmt.Errorf("view %s: %w", name, err)
+		}
+		if stamp != 0 && stamp != row.Stamp {
+			return end, divergedError(name, p.ref.Partition, row.HighWaterMark, waltz.ErrDiverged)
+		}
+	}
+	p.verified.Store(true)
+	return end, nil
 }
 
 // setRow updates the status from a row. Its mark may be older than the known one.
@@ -166,6 +208,10 @@ const (
 )
 
 func (p *partition[Tx, S]) waitFor(ctx context.Context, id waltz.ID) error {
+	// Other errors are ignored, as in poll.
+	if err := p.verify(ctx); errors.Is(err, ErrDiverged) {
+		return p.waitError(id, err)
+	}
 	w, state := p.addWaiter(id)
 	if w == nil {
 		return nil

@@ -40,6 +40,7 @@ type PartitionStatus struct {
 	Err           error     // the error itself, which may have values of rows
 	HighWaterMark waltz.ID  // high-water mark of the view
 	LogMark       waltz.ID  // high-water mark of the log, as last reported; never below HighWaterMark
+	StartMark     waltz.ID  // high-water mark of the log when the partition last started; a view below it is catching up
 	Oldest        time.Time // commit time of the oldest transaction that has arrived and is not applied; zero if there is none
 	Epoch         int64
 	Owner         string // instance that applied last or has the lease, as last read

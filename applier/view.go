@@ -18,6 +18,9 @@ import (
 //
 // read can also read data of other partitions. But it does not get their marks, and
 // no lock protects that data.
+//
+// If the view has transactions that the log has lost, the error is [ErrDiverged]. To find
+// that out, Snapshot waits until the log has answered once since Open.
 func (a *Applier[Tx, S]) Snapshot(ctx context.Context, p waltz.Partition, key string, read func(ctx context.Context, s S, at txcontext.State) error) error {
 	part, err := a.partition(p)
 	if err != nil {
@@ -25,6 +28,9 @@ func (a *Applier[Tx, S]) Snapshot(ctx context.Context, p waltz.Partition, key st
 	}
 	if key != "" && a.o.NoKeys {
 		return a.errNoKeys()
+	}
+	if err := part.verify(ctx); err != nil {
+		return err
 	}
 	began := time.Now()
 	return a.db.Snapshot(ctx, part.ref, key, func(ctx context.Context, s S, at txcontext.State) error {
@@ -46,6 +52,9 @@ func (a *Applier[Tx, S]) EachKey(ctx context.Context, p waltz.Partition, each fu
 	}
 	if a.o.NoKeys {
 		return a.errNoKeys()
+	}
+	if err := part.verify(ctx); err != nil {
+		return err
 	}
 	if err := a.db.EachKey(ctx, part.ref, each); err != nil {
 		return fmt.Errorf("view %s: read the business keys of partition %d: %w", a.o.Name, p, err)
@@ -74,6 +83,7 @@ func (a *Applier[Tx, S]) HighWaterMark(ctx context.Context, p waltz.Partition) (
 //
 //   - ctx's error, if ctx has ended.
 //   - A [*StoppedError], if Run has stopped by itself.
+//   - [ErrDiverged], as for Snapshot.
 //   - [ErrNotRunning], if Run is not running here and no other instance has applied
 //     anything for some seconds.
 //

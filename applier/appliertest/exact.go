@@ -12,6 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -236,13 +237,40 @@ func (s *suite[Tx, S]) diverged() {
 	s.log.LoseEnd(0, 5)
 	s.post(0, 10)
 	for range 2 {
-		err := s.open(s.options()).start().stopped()
-		require.ErrorIs(s, err, applier.ErrDiverged)
+		err := s.refused()
 		require.ErrorContains(s, err, "transaction 9 of the log is another one now")
 		require.Equal(s, waltz.ID(9), s.mark(0))
 	}
 	s.exec("UPDATE waltz_high_water_marks SET stamp = 0") // a mark of an older release
-	s.open(s.options()).start().reach()
+	i = s.open(s.options()).start()
+	i.reach()
+	i.stop()
+	s.rebuild()
+}
+
+// refused opens a view that has transactions that the log has lost. Nobody may decide on it,
+// before Run or after it. refused returns the error of Run.
+func (s *suite[Tx, S]) refused() error {
+	i := s.open(s.options())
+	showsNothing := func() {
+		require.ErrorIs(s, i.Snapshot(s.Context(), 0, "", func(context.Context, S, txcontext.State) error { return nil }), applier.ErrDiverged)
+		require.ErrorIs(s, i.WaitFor(s.Context(), 0, 0), applier.ErrDiverged)
+	}
+	showsNothing()
+	err := i.start().stopped()
+	require.ErrorIs(s, err, applier.ErrDiverged)
+	showsNothing()
+	return err
+}
+
+// rebuild does what the errors advise: it opens the view with a higher version and empty tables.
+func (s *suite[Tx, S]) rebuild() {
+	o := s.options()
+	o.Version = 2
+	s.exec("DELETE FROM entries")
+	s.exec("UPDATE accounts SET balance = 0")
+	s.open(o).start().reach()
+	s.exact()
 }
 
 // damaged: a damaged view can't be opened. A new version can, as the error says.
@@ -253,12 +281,7 @@ func (s *suite[Tx, S]) damaged() {
 	s.exec("UPDATE waltz_high_water_marks SET stamp = -2 WHERE partition = 0")
 	_, err := applier.Open(s.Context(), s.log, s.connect(), s.options(), s.handlers()...)
 	require.ErrorIs(s, err, applier.ErrImplicitCommit)
-	o := s.options()
-	o.Version = 2
-	s.exec("DELETE FROM entries")
-	s.exec("UPDATE accounts SET balance = 0")
-	s.open(o).start().reach()
-	s.exact()
+	s.rebuild()
 }
 
 func (s *suite[Tx, S]) otherLog() {
@@ -278,12 +301,12 @@ func (s *suite[Tx, S]) ahead() {
 	i.stop()
 	s.log = NewLog("log-1", 2) // restored from an older state
 	s.post(0, 3)
-	err := s.open(s.options()).start().stopped()
-	require.ErrorIs(s, err, applier.ErrDiverged)
+	err := s.refused()
 	require.ErrorContains(s, err, "is at transaction 4, beyond the log's end")
 	require.ErrorContains(s, err, "the log ends at transaction 2")
 	require.Equal(s, waltz.ID(4), s.mark(0))
 	require.Equal(s, int64(5), s.count("SELECT count(*) FROM entries"))
+	s.rebuild()
 }
 
 func (s *suite[Tx, S]) swallowed() {

@@ -278,7 +278,7 @@ func (i *instance[Tx, S]) wait(p waltz.Partition, id waltz.ID) {
 // mark reads a mark from the database.
 func (s *suite[Tx, S]) mark(p waltz.Partition) waltz.ID {
 	s.Helper()
-	return waltz.ID(s.count("SELECT high_water_mark FROM waltz_high_water_marks WHERE name = 'bank' AND version = 1 AND partition = ?", int(p)))
+	return waltz.ID(s.count("SELECT high_water_mark FROM waltz_high_water_marks WHERE name = 'bank' AND partition = ? ORDER BY version DESC LIMIT 1", int(p)))
 }
 
 // exact checks I7 in the database. In each partition, the entries must be those of

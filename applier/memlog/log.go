@@ -103,6 +103,13 @@ func (l *Log) HighWaterMark(_ context.Context, p waltz.Partition) (waltz.ID, err
 	return waltz.ID(len(l.partitions[p]) - 1), nil
 }
 
+// Stamp implements applier.Log.
+func (l *Log) Stamp(_ context.Context, p waltz.Partition, id waltz.ID) (waltz.Stamp, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.partitions[p][id].Stamp, nil
+}
+
 // Subscribe implements applier.Log.
 func (l *Log) Subscribe(ctx context.Context, o waltz.SubscribeOptions) (driver.Feed, error) {
 	l.mu.Lock()

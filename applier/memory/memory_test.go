@@ -200,6 +200,10 @@ func (h *history) HighWaterMark(context.Context, waltz.Partition) (waltz.ID, err
 	return waltz.ID(h.fed.Load()), nil
 }
 
+func (h *history) Stamp(context.Context, waltz.Partition, waltz.ID) (waltz.Stamp, error) {
+	return 0, nil
+}
+
 func (h *history) Subscribe(ctx context.Context, o waltz.SubscribeOptions) (driver.Feed, error) {
 	return &feed{h, int(o.From)}, ctx.Err()
 }

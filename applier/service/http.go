@@ -136,10 +136,10 @@ func (s *Service) Answer(w http.ResponseWriter, value any, err error) {
 const behindMax = 1000
 
 // Ready answers 200 if this instance can serve, and otherwise 503 with the reason. Use it for a load
-// balancer, for example as GET /readyz. An instance is not ready while it builds its tables anew.
+// balancer, for example as GET /readyz. An instance is not ready while it rebuilds its tables.
 func (s *Service) Ready(w http.ResponseWriter, _ *http.Request) {
 	for _, p := range s.Status() {
-		if behind := p.Lag(time.Now()).Transactions; p.State != applier.StateApplying || behind > behindMax {
+		if behind := p.Lag(time.Now()).Transactions; p.State != applier.StateApplying || p.HighWaterMark < p.StartMark || behind > behindMax {
 			s.write(w, http.StatusServiceUnavailable, problem{fmt.Sprintf("partition %d is %s, and %d transactions behind the log", p.Partition, p.State, behind)})
 			return
 		}

@@ -480,6 +480,24 @@ func TestHTTP(t *testing.T) {
 	require.Equal(t, http.StatusServiceUnavailable, ready())
 }
 
+// An instance with new tables is not ready before they have everything, however short the log is.
+func TestNotReadyWhileTablesAreRebuilt(t *testing.T) {
+	log := waltztest.New(t, 1)
+	_, err := open(t, log, file(t)).receive(t.Context(), delivery{"lamp", 2})
+	require.NoError(t, err)
+	log.SuspendFeed()
+	s := open(t, log, file(t))
+	ready := func() bool {
+		w := httptest.NewRecorder()
+		s.Ready(w, nil)
+		return w.Code == http.StatusOK
+	}
+	require.Eventually(t, func() bool { return s.Status()[0].State == applier.StateApplying }, time.Minute, time.Millisecond)
+	require.False(t, ready())
+	log.ResumeFeed()
+	require.Eventually(t, ready, time.Minute, time.Millisecond)
+}
+
 func TestTablesChange(t *testing.T) {
 	log, d := waltztest.New(t, 1), file(t)
 	s := open(t, log, d)

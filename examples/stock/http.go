@@ -175,7 +175,7 @@ func (a *api) ready(w http.ResponseWriter, r *http.Request) {
 			http.Error(w, "the log can't be reached", http.StatusServiceUnavailable)
 			return
 		}
-		if end-s.HighWaterMark > behindMax {
+		if s.HighWaterMark < s.StartMark || end-s.HighWaterMark > behindMax {
 			http.Error(w, "the view is being rebuilt", http.StatusServiceUnavailable)
 			return
 		}

@@ -105,4 +105,16 @@ func TestNotReadyWhileTheViewIsRebuilt(t *testing.T) {
 	require.Contains(t, text, "being rebuilt")
 	log.ResumeFeed()
 	require.Eventually(t, ready, 10*time.Second, 10*time.Millisecond)
+
+	// A new view must have everything, however short the log is.
+	log = waltztest.New(t, 1)
+	_, err := start(t, log, newDatabase(t), applier.Options{}, handlers()...).Receive(t.Context(), "", Delivery{Item: 17, Quantity: 1})
+	require.NoError(t, err)
+	log.SuspendFeed()
+	s = start(t, log, newDatabase(t), applier.Options{}, handlers()...)
+	a = &api{s.Stock, s.view, s.client, slog.New(slog.DiscardHandler)}
+	require.Eventually(t, func() bool { return s.view.Status()[0].State == applier.StateApplying }, 10*time.Second, time.Millisecond)
+	require.False(t, ready())
+	log.ResumeFeed()
+	require.Eventually(t, ready, 10*time.Second, 10*time.Millisecond)
 }

@@ -56,6 +56,11 @@ func (l *Log) HighWaterMark(_ context.Context, p waltz.Partition) (waltz.ID, err
 	return waltz.None, nil
 }
 
+// Stamp implements [applier.Log]. This log has no stamps.
+func (l *Log) Stamp(context.Context, waltz.Partition, waltz.ID) (waltz.Stamp, error) {
+	return 0, nil
+}
+
 // Subscribe implements [applier.Log].
 func (l *Log) Subscribe(_ context.Context, o waltz.SubscribeOptions) (driver.Feed, error) {
 	f := &feed{log: l, partition: o.Partition, mark: o.From - 1, rest: l.partitions[o.Partition]}

@@ -21,6 +21,10 @@ func (*pieces) HighWaterMark(context.Context, waltz.Partition) (waltz.ID, error)
 	return waltz.None, nil
 }
 
+func (p *pieces) Stamp(context.Context, waltz.Partition, waltz.ID) (waltz.Stamp, error) {
+	return 0, nil
+}
+
 func (p *pieces) Subscribe(context.Context, waltz.SubscribeOptions) (driver.Feed, error) {
 	f := &pieceFeed{p.feeds[0]}
 	p.feeds = p.feeds[1:]

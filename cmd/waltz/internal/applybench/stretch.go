@@ -33,6 +33,11 @@ func (s stretch) HighWaterMark(ctx context.Context, p waltz.Partition) (waltz.ID
 	return s.shown(p, mark), err
 }
 
+// Stamp implements applier.Log. A benchmark needs no stamps.
+func (s stretch) Stamp(context.Context, waltz.Partition, waltz.ID) (waltz.Stamp, error) {
+	return 0, nil
+}
+
 // shown translates an ID of the log into an ID of the stretch, at most its last one.
 func (s stretch) shown(p waltz.Partition, id waltz.ID) waltz.ID {
 	id -= s.base[p] + 1

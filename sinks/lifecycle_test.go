@@ -12,6 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -400,4 +401,27 @@ func TestBackWithAWrongClock(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, 2, version)
 	})
+}
+
+// Verify says what to do if the marks don't fit the log.
+func TestVerifyNeedsTheMarksOfItsLog(t *testing.T) {
+	c, other := waltztest.New(t, 2).Client(), waltztest.New(t, 1).Client()
+	appendNumbers(t, c, 1, 2)
+	s := counter(t, "sqlite://"+t.TempDir()+"/reports.db", "earliest", 1, "")
+	catchUp(t, s, c)
+	_, err := s.Verify(t.Context(), other, 1)
+	require.ErrorContains(t, err, "2 and not 1: verify it with that log")
+	_, err = s.Open(t.Context(), other, applier.Options{})
+	require.Error(t, err, "to run the sink would not help")
+	_, err = s.Verify(t.Context(), c, 1)
+	require.NoError(t, err)
+
+	s = counter(t, s.DB(), "earliest", 2, "")
+	_, err = s.install(t.Context(), s.layout(tables.SQLite, 2), applier.FromClient(c)) // then the process dies
+	require.NoError(t, err)
+	_, err = s.Verify(t.Context(), c, 1)
+	require.ErrorContains(t, err, "waltz sink run creates it")
+	catchUp(t, s, c)
+	_, err = s.Verify(t.Context(), c, 1)
+	require.NoError(t, err)
 }

@@ -94,6 +94,10 @@ func (v *verifier) readMarks(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if len(v.start) != len(v.marks) {
+		return fmt.Errorf("version %d of sink %s was made from a log with another number of partitions, %d and not %d: verify it with that log",
+			v.sink.Version(), v.sink.Name(), len(v.start), len(v.marks))
+	}
 	if rows != len(v.marks) {
 		return fmt.Errorf("the database has no version %d of sink %s for this log: waltz sink run creates it", v.sink.Version(), v.sink.Name())
 	}

@@ -55,6 +55,7 @@ func operatorFlagsFor(cmd *cobra.Command, timeout time.Duration) {
 }
 
 // operatorArgs returns the flag with which cmd names its cluster, for commands in messages.
+// [withTLS] adds the flags of TLS.
 func operatorArgs(cmd *cobra.Command) string {
 	if server := cmd.Flag("server").Value.String(); server != "" {
 		return "--server " + safeurl.Show(server)
@@ -64,7 +65,7 @@ func operatorArgs(cmd *cobra.Command) string {
 
 // clusterCommand returns a command of waltz cluster for the cluster that cmd names.
 func clusterCommand(cmd *cobra.Command, name string) string {
-	return "waltz cluster " + name + " " + operatorArgs(cmd)
+	return "waltz cluster " + name + " " + operatorArgs(cmd) + sameTLS(cmd)
 }
 
 // operate runs f with the operator that --server or --metadata names.
@@ -77,6 +78,7 @@ func operate(cmd *cobra.Command, f func(context.Context, admin.Operator) error) 
 	if err != nil {
 		return err
 	}
+	defer func() { err = errorWithTLS(cmd, err) }()
 	ctx, cancel := withTimeout(cmd)
 	defer cancel()
 	if server != "" {

@@ -75,6 +75,9 @@ func printStatus(cmd *cobra.Command, s admin.Status) error {
 		return err
 	}
 	if f == "json" {
+		for _, p := range s.States {
+			replicasWithTLS(cmd, p.Replicas)
+		}
 		return printObject(cmd, s)
 	}
 	out := cmd.OutOrStdout()
@@ -193,7 +196,7 @@ func printProblems(cmd *cobra.Command, s admin.Status) {
 		fmt.Fprintln(out)
 	}
 	for _, finding := range findings {
-		fmt.Fprintln(out, finding)
+		fmt.Fprintln(out, withTLS(cmd, finding.String()))
 	}
 	for _, p := range s.States {
 		for _, r := range p.Recoveries {

@@ -74,6 +74,9 @@ func printVerifiedCluster(cmd *cobra.Command, v admin.Verified) error {
 	if err != nil {
 		return err
 	}
+	for i := range v.Findings {
+		v.Findings[i].Problem = withTLS(cmd, v.Findings[i].Problem)
+	}
 	if f == "json" {
 		return printObject(cmd, v)
 	}

@@ -13,7 +13,6 @@ import (
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
-	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -76,7 +75,7 @@ func onLetters(cmd *cobra.Command, do func(db driver.Letters, rows []driver.Row)
 // listCommand returns the command that lists the dead letters of the database that cmd was
 // asked about. It has no password.
 func listCommand(cmd *cobra.Command) string {
-	return "waltz dead list --db " + safeurl.Show(cmd.Flag("db").Value.String())
+	return "waltz dead list" + sameFlag(cmd, "db")
 }
 
 func selected(cmd *cobra.Command, db driver.Letters) ([]driver.Row, error) {

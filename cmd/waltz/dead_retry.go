@@ -112,7 +112,7 @@ func (t *retry) wait(most time.Duration) error {
 	tick := time.NewTicker(waitEvery)
 	defer tick.Stop()
 	for {
-		if err := t.look(); err != nil {
+		if err := t.countOutcomes(); err != nil {
 			return err
 		}
 		if t.result.Waiting == 0 {
@@ -128,7 +128,7 @@ func (t *retry) wait(most time.Duration) error {
 	}
 }
 
-func (t *retry) look() error {
+func (t *retry) countOutcomes() error {
 	t.result.Failed, t.result.Waiting = 0, 0
 	for _, r := range t.rows {
 		err := eachLetter(t.cmd.Context(), t.db, r.Ref, applier.LetterQuery{From: t.first, Limit: lettersPage}, func(l applier.Letter) bool {

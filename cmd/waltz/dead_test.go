@@ -175,6 +175,12 @@ func operated(t *testing.T, db string, open opener, code string) {
 
 	out, err = n.dead("retry", "--wait", "30s")
 	require.ErrorContains(t, err, "2 of 2 letters could not be applied", out)
+	_, remedy, _ := strings.Cut(err.Error(), "to see why: waltz ")
+	remedy = strings.Replace(remedy, "<as before>", db, 1)
+	require.Equal(t, "dead list --db "+db, remedy, "the user and the parameters are the same")
+	require.NotContains(t, err.Error(), "@")
+	out, said, _ := runHere(strings.Fields(remedy))
+	require.Contains(t, out, "4 dead letters", said)
 	n.wide.Store(true)
 	require.Equal(t, map[string]any{"asked": 1.0, "waited": true, "applied": 1.0, "failed": 0.0, "waiting": 0.0},
 		n.deadJSON("retry", "--partition", "1", "--id", "1", "--wait", "30s"))

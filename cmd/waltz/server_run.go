@@ -235,7 +235,7 @@ func foundingFromFlags(cmd *cobra.Command) (f admin.Founding, err error) {
 		return f, err
 	}
 	if !create {
-		return f, noCluster(metadataAddress(cmd))
+		return f, errorWithTLS(cmd, noCluster(metadataAddress(cmd)))
 	}
 	list, err := cmd.Flags().GetStringSlice("storages")
 	if err != nil {

@@ -47,7 +47,7 @@ func runSinkStatus(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	if len(out.Versions) == 0 {
-		return fmt.Errorf("the database has no sink %s: to create it: waltz sink run %s", s.Name(), args[0])
+		return fmt.Errorf("the database has no sink %s: to create it: waltz sink rebuild %s", s.Name(), args[0]+sameFlag(cmd, "db")+sameFlag(cmd, "log")+sameTLS(cmd))
 	}
 	if s.Log() != "" {
 		if out.LogEnds, err = logEnds(cmd, s); err != nil {

@@ -1,19 +1,24 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/dbtest"
+	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/secure/securetest"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -34,6 +39,7 @@ type secured struct {
 	members
 	ca    *securetest.Authority
 	files []waltz.TLS // of the server, then of the storages
+	dirs  []string    // of the storages
 }
 
 // startSecured starts a cluster from configuration files. Its storages take calls only from the
@@ -45,7 +51,8 @@ func startSecured(t *testing.T) *secured {
 	c.files = append(c.files, server)
 	for i := range 3 {
 		f := c.ca.Issue(t, fmt.Sprintf("waltz-storage-%d", i+1))
-		s := configured(t, f, "storage", fmt.Sprintf("name: s%d\ndir: %s\ntls-allow: [waltz-server, operator]", i+1, t.TempDir()))
+		c.dirs = append(c.dirs, t.TempDir())
+		s := configured(t, f, "storage", fmt.Sprintf("name: s%d\ndir: %s\ntls-allow: [waltz-server, operator]", i+1, c.dirs[i]))
 		s.start()
 		c.storages, c.files = append(c.storages, s), append(c.files, f)
 		list = append(list, fmt.Sprintf("s%d=%s", i+1, s.addr))
@@ -148,11 +155,69 @@ func TestCommandsWithTLS(t *testing.T) {
 	require.Equal(t, 2, code)
 	require.Contains(t, said, "tls-cert and tls-key: not set")
 
+	followRemedies(t, c, operator)
+
 	t.Setenv("WALTZ_TLS_CA", app.CA)
 	t.Setenv("WALTZ_TLS_CERT", app.Cert)
 	t.Setenv("WALTZ_TLS_KEY", app.Key)
 	said, code = asked(waltz.TLS{}, log...)
 	require.Zero(t, code, said)
+}
+
+// followRemedies makes trouble in a cluster, and ends it with the commands that are printed.
+func followRemedies(t *testing.T, c *secured, f waltz.TLS) {
+	files := []string{"--tls-ca", f.CA, "--tls-cert", f.Cert, "--tls-key", f.Key}
+	do := func(line string, more ...string) {
+		t.Helper()
+		_, said, code := runHere(append(strings.Fields(line), more...))
+		require.Zero(t, code, "%s: %s", line, said)
+	}
+	printed := func(command, pattern string) (found string) {
+		t.Helper()
+		require.EventuallyWithT(t, func(t *assert.CollectT) {
+			out, said, _ := runHere(append([]string{"cluster", command, "--server", c.server.addr}, files...))
+			found = regexp.MustCompile(pattern).FindString(out)
+			require.NotEmpty(t, found, out+said)
+		}, processGiveUp, 20*time.Millisecond)
+		return found
+	}
+	const healthy = `0 +1 +\d+ +s1,s2,s3\s+everything agrees`
+	do("log append original --log waltz://"+c.server.addr, files...)
+	printed("verify", healthy)
+
+	do("storage availability off --partition 0 --storage "+c.storages[0].addr, files...)
+	do(printed("status", "storage availability on .*"))
+	printed("verify", healthy)
+
+	require.Zero(t, c.storages[0].end(syscall.SIGTERM))
+	forge(t, c.dirs[0], "original")
+	c.storages[0].start()
+	_, reset, _ := strings.Cut(printed("verify", "has other bytes than on s2 and s3.*"), ": waltz ")
+	do(reset)
+	printed("verify", healthy)
+
+	do("cluster move --partition 0 --to s1,s2 --wait --server "+c.server.addr, files...)
+	do(printed("status", "cluster rebalance .*"))
+	printed("verify", healthy)
+}
+
+// forge changes the data of a record in a storage's folder. The checksum fits, so the storage
+// sees no damage.
+func forge(t *testing.T, dir, data string) {
+	require.NoError(t, filepath.WalkDir(dir, func(file string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		b, err := os.ReadFile(file)
+		for at := bytes.Index(b, []byte(data)); at >= 0; at-- {
+			if r, _, err := record.Decode(b[at:]); err == nil {
+				r.Data = bytes.ToUpper(r.Data)
+				copy(b[at:], record.Append(nil, &r, nil))
+				return os.WriteFile(file, b, 0o600)
+			}
+		}
+		return err
+	}))
 }
 
 // An address with zks:// reaches ZooKeeper with TLS, with the same files as everything else.
@@ -161,7 +226,10 @@ func TestZooKeeperWithTLS(t *testing.T) {
 	f, server := ca.Issue(t, "operator"), ca.Issue(t, "zookeeper")
 	zk := "zks://" + dbtest.SecureZooKeeper(t, ca.File, server.Cert, server.Key) + "/prod"
 	files := []string{"--tls-ca", f.CA, "--tls-cert", f.Cert, "--tls-key", f.Key}
-	said, code := jsonOf(t, nil, append([]string{"cluster", "create", "--zk", zk, "--storage", "s1=127.0.0.1:1"}, files...)...)
+	said, _ := jsonOf(t, nil, append([]string{"cluster", "status", "--zk", zk}, files...)...)
+	_, create, printed := strings.Cut(said, "to create one: waltz ")
+	require.True(t, printed, said)
+	said, code := jsonOf(t, nil, strings.Fields(strings.Replace(create, "name=host:port", "s1=127.0.0.1:1", 1))...)
 	require.Zero(t, code, said)
 	said, code = jsonOf(t, nil, append([]string{"cluster", "status", "--zk", zk}, files...)...)
 	require.Equal(t, 1, code)

@@ -113,6 +113,22 @@ func TestRebalanceGoesInSteps(t *testing.T) {
 	}
 }
 
+func TestRebalanceAsksForStorages(t *testing.T) {
+	c := create(t, admin.Founding{Partitions: 1, Storages: storages("a1")})
+	_, version, err := metadata.LoadStorage(t.Context(), c.Metadata, "a1")
+	require.NoError(t, err)
+	require.NoError(t, metadata.DeleteStorage(t.Context(), c.Metadata, "a1", version)) // no command removes the last one
+	for i, remedy := range []string{"add one first", "add storages first"} {
+		r := admin.Rebalance{Replicas: i + 1}
+		_, err := c.Rebalance(t.Context(), r)
+		require.ErrorContains(t, err, remedy)
+		require.NoError(t, c.PutStorage(t.Context(), storages("a1", "b1")[i], false))
+		plan, err := c.Rebalance(t.Context(), r)
+		require.NoError(t, err)
+		require.Len(t, plan.Changes, i)
+	}
+}
+
 func TestStoragesAreGuarded(t *testing.T) {
 	c := create(t, admin.Founding{Partitions: 2, Storages: storages("a1", "b1", "c1")})
 	require.ErrorIs(t, c.PutStorage(t.Context(), storages("a1")[0], false), admin.ErrRefused)

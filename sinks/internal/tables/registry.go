@@ -286,6 +286,11 @@ func (r *Registry) execute(ctx context.Context, statements []string) error {
 
 // Find returns a version of a sink.
 func (r *Registry) Find(ctx context.Context, sink string, version int) (Version, error) {
+	return r.find(ctx, sink, version, ": waltz sink rebuild makes it")
+}
+
+// find is Find. If the version is missing, the error ends with remedy.
+func (r *Registry) find(ctx context.Context, sink string, version int, remedy string) (Version, error) {
 	all, err := r.Versions(ctx)
 	if err != nil {
 		return Version{}, err
@@ -300,9 +305,9 @@ func (r *Registry) Find(ctx context.Context, sink string, version int) (Version,
 		}
 	}
 	if len(others) > 0 {
-		return Version{}, fmt.Errorf("the database has no version %d of sink %s, only %s: waltz sink rebuild makes it", version, sink, strings.Join(others, ", "))
+		return Version{}, fmt.Errorf("the database has no version %d of sink %s, only %s%s", version, sink, strings.Join(others, ", "), remedy)
 	}
-	return Version{}, fmt.Errorf("the database has no sink %s: waltz sink rebuild makes it", sink)
+	return Version{}, fmt.Errorf("the database has no sink %s%s", sink, remedy)
 }
 
 // Show makes readers see a version. They see either the old tables or the new ones, never a
@@ -440,7 +445,7 @@ func asInt(b bool) int {
 // Drop removes the tables of a version that readers don't see, with its marks and dead letters.
 func (r *Registry) Drop(ctx context.Context, sink string, version int) error {
 	return r.migrator.While(ctx, func(ctx context.Context) error {
-		v, err := r.Find(ctx, sink, version)
+		v, err := r.find(ctx, sink, version, "")
 		if err != nil {
 			return err
 		}

@@ -41,7 +41,7 @@ install-deps: ## install what the tests need, or tell what to install
 	@scripts/install-deps.sh
 
 .PHONY: test
-test: install-deps ## everything, with the race detector
+test: install-deps ## test every package, with the race detector
 	@if [ -f ../shared/data/berka/trans.asc ]; then echo "bank rows: ../shared/data/berka"; \
 	else echo "bank rows: made by ledger generate (../shared/data/berka is not there)"; fi
 	scripts/test.sh -timeout $(TEST_TIMEOUT) -skip "$$(scripts/long-tests.sh)" $(PKGS)

@@ -39,7 +39,7 @@ type member struct {
 	known      bool                // an assignment was read
 	alone      bool                // no other server can take partitions
 	leaving    bool
-	looked     time.Time       // when the last look succeeded
+	refreshed  time.Time       // when the last refresh succeeded
 	announced  metadata.Server // as last written
 	lost       <-chan struct{} // closed when another server has taken the name
 }
@@ -73,11 +73,11 @@ func (m *member) stop() {
 	m.peers.close()
 }
 
-// lookEvery is how often a member looks at the metadata without a reason.
-const lookEvery = time.Second
+// refreshEvery is how often a member reads the metadata without a reason.
+const refreshEvery = time.Second
 
 func (m *member) run() {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(refreshEvery)
 	defer tick.Stop()
 	for {
 		select {
@@ -86,7 +86,7 @@ func (m *member) run() {
 		case <-m.wake:
 		case <-tick.C:
 		}
-		m.report(m.look())
+		m.report(m.refresh())
 	}
 }
 
@@ -102,7 +102,7 @@ func (m *member) watch(key string) {
 		}
 		select {
 		case <-m.ctx.Done():
-		case <-time.After(lookEvery):
+		case <-time.After(refreshEvery):
 		}
 	}
 }
@@ -126,12 +126,12 @@ func (m *member) report(err error) {
 	m.said = says
 }
 
-// look reads the metadata and does what it says.
+// refresh reads the metadata and does what it says.
 //
-// If another server has taken the name, this one gets nothing any more. It still looks, so that
+// If another server has taken the name, this one gets nothing any more. It still reads, so that
 // it sends its clients to the new owners.
-func (m *member) look() error {
-	ctx, cancel := context.WithTimeout(m.ctx, lookMax)
+func (m *member) refresh() error {
+	ctx, cancel := context.WithTimeout(m.ctx, refreshMax)
 	defer cancel()
 	notAnnounced := m.announce(ctx)
 	if notAnnounced != nil && (!errors.Is(notAnnounced, metadata.ErrServerName) || !m.wasAnnounced()) {
@@ -169,8 +169,8 @@ func (m *member) self() metadata.Server {
 	return metadata.Server{Name: m.s.o.Name, Address: m.s.o.Address}
 }
 
-// lookMax limits one look. If the metadata does not answer, the next look follows.
-const lookMax = 10 * time.Second
+// refreshMax limits one refresh. If the metadata does not answer, the next refresh follows.
+const refreshMax = 10 * time.Second
 
 // announce writes the server's entry, if it is not there as it should be.
 func (m *member) announce(ctx context.Context) error {
@@ -206,7 +206,7 @@ func (m *member) wasAnnounced() bool {
 // if they can't be served here any more. Seen is for [Server.own].
 func (m *member) apply(a metadata.Assignment, living []assign.Server, seen uint64) {
 	m.mu.Lock()
-	m.assignment, m.known, m.looked = a, true, time.Now()
+	m.assignment, m.known, m.refreshed = a, true, time.Now()
 	m.alone = !slices.ContainsFunc(living, func(s assign.Server) bool { return s.Name != m.s.o.Name && !s.Leaving && !s.Away })
 	m.mu.Unlock()
 	for i, o := range a.Partitions {
@@ -255,14 +255,14 @@ func (m *member) leave(ctx context.Context) {
 		defer cancel()
 	}
 	m.mu.Lock()
-	m.leaving, m.looked = true, time.Now()
+	m.leaving, m.refreshed = true, time.Now()
 	m.mu.Unlock()
 	m.kick()
 	tick := time.NewTicker(readyPoll)
 	defer tick.Stop()
 	for {
 		m.mu.Lock()
-		alone := m.alone || !m.known || time.Since(m.looked) > leaveMax
+		alone := m.alone || !m.known || time.Since(m.refreshed) > leaveMax
 		m.mu.Unlock()
 		if alone || m.s.ownsNothing() {
 			return

@@ -259,7 +259,7 @@ func TestTwoServersWithOneName(t *testing.T) {
 	c.owners("a", "a")
 	first := c.all["a"]
 	second := c.start("a")
-	require.ErrorIs(t, second.member.look(), metadata.ErrServerName)
+	require.ErrorIs(t, second.member.refresh(), metadata.ErrServerName)
 	require.True(t, second.ownsNothing())
 	require.Equal(t, []string{"", ""}, second.owners(), "it does not send clients to itself")
 	require.NoError(t, first.Ready(c.ctx))
@@ -271,7 +271,7 @@ func TestTwoServersWithOneName(t *testing.T) {
 	require.Eventually(t, first.ownsNothing, waitMax, tick)
 	require.Equal(t, second.owners(), first.owners())
 	sessions := c.logs[0].Sessions()
-	require.ErrorIs(t, first.member.look(), metadata.ErrServerName)
+	require.ErrorIs(t, first.member.refresh(), metadata.ErrServerName)
 	require.Equal(t, sessions, c.logs[0].Sessions(), "they don't fight")
 }
 
@@ -290,7 +290,7 @@ func TestAllEntriesAreForgotten(t *testing.T) {
 	for _, name := range []string{"b", "a"} {
 		s := c.all[name]
 		c.reconnect(s)
-		require.Eventually(t, func() bool { return s.member.look() == nil }, waitMax, tick)
+		require.Eventually(t, func() bool { return s.member.refresh() == nil }, waitMax, tick)
 	}
 	after, _, err := metadata.LoadAssignment(c.ctx, c.meta)
 	require.NoError(t, err)
@@ -323,7 +323,7 @@ func TestStopDuringHandOver(t *testing.T) {
 
 // A server is asked for a partition while it looks at the metadata. What it has read is out of date
 // then, and it must not open the partition again.
-func TestLateLook(t *testing.T) {
+func TestLateRefresh(t *testing.T) {
 	c := startSeveral(t, 2, "a")
 	c.owners("a", "a")
 	a := c.all["a"]
@@ -360,9 +360,9 @@ func TestServersCannotReachEachOther(t *testing.T) {
 			require.NoError(t, err)
 		}
 	}
-	require.NoError(t, c.all["a"].member.look())
+	require.NoError(t, c.all["a"].member.refresh())
 	takes()
-	require.NoError(t, c.all["a"].member.look())
+	require.NoError(t, c.all["a"].member.refresh())
 	now, _, err := metadata.LoadAssignment(c.ctx, b)
 	require.NoError(t, err)
 	require.ElementsMatch(t, []string{"a", "b"}, []string{now.Partitions[0].Server, now.Partitions[1].Server}, "b has got partitions again, so it lives")

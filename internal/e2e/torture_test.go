@@ -39,6 +39,7 @@ func TestTorture(t *testing.T) {
 	t.Run("restarts", func(t *testing.T) {
 		torture(t, 1, "--hits", "4", "--transactions", "0", "--locks", "50", "--faults", "restart")
 	})
+	// scripts/soak names these subtests, to run each as a part of its own.
 	for seed := range testrun.Size(0, 1, 4) {
 		t.Run(fmt.Sprint("every_fault_", seed+1), func(t *testing.T) {
 			torture(t, seed+1, testrun.Size(nil, []string{"--transactions", "20000", "--hits", "1"}, nil)...)

@@ -51,7 +51,7 @@ func BuildFlags() []string {
 		switch {
 		case (s.Key == "-race" || s.Key == "-trimpath") && s.Value == "true":
 			flags = append(flags, s.Key)
-		case s.Key == "-gcflags":
+		case s.Key == "-gcflags" || s.Key == "-tags":
 			flags = append(flags, s.Key+"="+s.Value)
 		}
 	}

@@ -5,7 +5,6 @@ package txn
 
 import (
 	"encoding/hex"
-	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -28,15 +27,6 @@ type ID int64
 const None ID = -1
 
 func (id ID) String() string { return strconv.FormatInt(int64(id), 10) }
-
-// ParseID parses the text that ID.String returns. It refuses IDs below None.
-func ParseID(s string) (ID, error) {
-	n, err := strconv.ParseInt(s, 10, 64)
-	if err != nil || n < int64(None) {
-		return None, fmt.Errorf("parse transaction ID %q: want a whole number, 0 or more, or -1 for none", s)
-	}
-	return ID(n), nil
-}
 
 // Header is a number that the application gives to each transaction. Consumers use
 // it to choose the transactions that they want.

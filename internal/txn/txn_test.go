@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"pgregory.net/rapid"
 
 	"github.com/waltz-log/waltz/internal/txn"
 )
@@ -48,22 +47,6 @@ func TestHashLockTellsNamesAndNumbersApart(t *testing.T) {
 			require.False(t, taken, "%s %d has the hash of one of %s", name, id, other)
 			seen[h] = name
 		}
-	}
-}
-
-func TestIDTextRoundTrip(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		id := txn.ID(rapid.Int64Min(-1).Draw(t, "id"))
-		back, err := txn.ParseID(id.String())
-		require.NoError(t, err)
-		require.Equal(t, id, back)
-	})
-}
-
-func TestParseIDRefuses(t *testing.T) {
-	for _, s := range []string{"", "x", "-2", "1.5", "9223372036854775808", " 1", "1 ", "0x10"} {
-		_, err := txn.ParseID(s)
-		require.ErrorContains(t, err, "want a whole number", "%q", s)
 	}
 }
 

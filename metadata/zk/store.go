@@ -155,9 +155,9 @@ func (s *Store) read(ctx context.Context, key string) (node, error) {
 	return n, err
 }
 
-// look reads a node without its value, from whichever server answers. If there is no node, the
+// stat reads a node without its value, from whichever server answers. If there is no node, the
 // result is the zero node.
-func (s *Store) look(ctx context.Context, at string) (node, error) {
+func (s *Store) stat(ctx context.Context, at string) (node, error) {
 	return repeat(ctx, s.link, func(c *zookeeper.Conn) (n node, err error) {
 		exists, stat, err := c.Exists(at)
 		if exists {
@@ -203,7 +203,7 @@ func (s *Store) makeParent(ctx context.Context, at string) error {
 	if at == "/" {
 		return nil
 	}
-	n, err := s.look(ctx, at)
+	n, err := s.stat(ctx, at)
 	switch {
 	case err != nil:
 		return err

@@ -166,7 +166,7 @@ func (s *Store) renewOne(one *watch) error {
 // touch reads a node and those directly below it, so that ZooKeeper tells of their next
 // changes. If one of them has just vanished, it tells of that.
 func (s *Store) touch(at string) error {
-	n, err := s.look(s.ctx, at)
+	n, err := s.stat(s.ctx, at)
 	if err != nil || n.stat == nil || n.isKey() {
 		return err
 	}
@@ -175,7 +175,7 @@ func (s *Store) touch(at string) error {
 		return names, err
 	})
 	for _, name := range names {
-		if _, err := s.look(s.ctx, path.Join(at, name)); err != nil {
+		if _, err := s.stat(s.ctx, path.Join(at, name)); err != nil {
 			return err
 		}
 	}

@@ -44,8 +44,8 @@ func main() {
 func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("mutants", flag.ContinueOnError)
 	build := flags.Bool("build", false, "only compile the mutants")
-	fit := flags.Bool("refresh", false, "write the patches anew, after lines around their bugs were changed")
-	sim := flags.Bool("sim", false, "print the table of "+simTable+", made anew")
+	fit := flags.Bool("refresh", false, "write the patches again, after lines around their bugs were changed")
+	sim := flags.Bool("sim", false, "compute and print the table of "+simTable)
 	by := flags.String("by", "", "run this test, PACKAGE.TEST, instead of the one that the table names")
 	seeds := flags.Int("seeds", 500_000, "how many schedules of the simulator a mutant may survive")
 	if err := flags.Parse(args); err != nil {

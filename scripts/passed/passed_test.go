@@ -29,7 +29,7 @@ func TestPartsBelongToACommit(t *testing.T) {
 		return p
 	}
 
-	p, other := open(), open() // two runs at the same time
+	p, other := open(), open() // two runs that overlap
 	require.False(t, p.Has("a"))
 	require.NoError(t, p.Add("a"))
 	require.NoError(t, other.Add("b c"))

@@ -6,7 +6,7 @@
 // is a part.
 //
 // The tests are built without the race detector, which makes some long forms take more than
-// an hour. make test and make check run every test with it.
+// an hour. make test and make check run the shorter forms with it.
 //
 //	go run ./scripts/soak                            all parts that have not passed yet
 //	go run ./scripts/soak storage                    the parts of one package
@@ -36,9 +36,9 @@ import (
 // made smaller.
 const partMax = time.Hour
 
-// apart names subtests that are parts of their own, because their test would take longer
+// separateSubtests names subtests that are parts of their own, because their test would take longer
 // than partMax with them.
-var apart = map[string][]string{
+var separateSubtests = map[string][]string{
 	"internal/e2e.TestTorture": {"every_fault_1", "every_fault_2", "every_fault_3", "every_fault_4"},
 }
 
@@ -128,7 +128,7 @@ func (p part) flags() []string {
 	if p.test != "" {
 		flags = append(flags, "-test.run", "^"+strings.ReplaceAll(p.test, "/", "$/^")+"$")
 	}
-	if subtests := apart[p.name()]; subtests != nil {
+	if subtests := separateSubtests[p.name()]; subtests != nil {
 		flags = append(flags, "-test.skip", p.test+"/^("+strings.Join(subtests, "|")+")$")
 	}
 	return flags
@@ -143,7 +143,8 @@ type runner struct {
 
 func (r *runner) run(ctx context.Context, p part) error {
 	if r.built != p.pkg {
-		if err := r.exec(ctx, ".", "go", "test", "-vet=off", "-c", "-o", r.program, "./"+p.pkg); err != nil {
+		// With the tag, the storage overwrites buffers after their use, as with the race detector.
+		if err := r.exec(ctx, ".", "go", "test", "-vet=off", "-tags=poison", "-c", "-o", r.program, "./"+p.pkg); err != nil {
 			return fmt.Errorf("build the tests: %w", err)
 		}
 		r.built = p.pkg
@@ -187,7 +188,7 @@ func parts(ctx context.Context) ([]part, error) {
 		for _, test := range tests {
 			p := part{pkg, test}
 			all = append(all, p)
-			for _, sub := range apart[p.name()] {
+			for _, sub := range separateSubtests[p.name()] {
 				all = append(all, part{pkg, test + "/" + sub})
 			}
 		}

@@ -30,8 +30,8 @@ func TestPartsCoverEveryPackage(t *testing.T) {
 
 // A part that fails makes the run fail, and is the only one that the next run repeats.
 func TestFailedPartRunsAgain(t *testing.T) {
-	apart["a.TestBad"] = []string{"long"}
-	defer delete(apart, "a.TestBad")
+	separateSubtests["a.TestBad"] = []string{"long"}
+	defer delete(separateSubtests, "a.TestBad")
 	t.Chdir(t.TempDir())
 	require.NoError(t, os.Mkdir("a", 0o755))
 	for name, text := range map[string]string{

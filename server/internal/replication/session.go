@@ -309,6 +309,6 @@ func (s *Session) finishLocked(err error) {
 	s.cancel()
 	close(s.done)
 	if s.mu.isOpen {
-		s.c.Logger.Info("store session ended", "session", int64(s.mu.leader.Session()), "reason", err)
+		s.c.Logger.Info("store session ended", "session", int64(s.mu.leader.Session()), "error", err)
 	}
 }

@@ -133,7 +133,7 @@ func TestTemporaryReadErrors(t *testing.T) {
 	counted := x.fs.Clone()
 	use(counted)
 	for _, op := range []vfs.Op{vfs.OpOpen, vfs.OpRead} {
-		for skip := range int(counted.Count(op)) {
+		for skip := range counted.Count(op) {
 			for _, times := range testrun.Size([]int{3}, []int{1, 3, 1000}, []int{1, 2, 3, 4, 5, 8, 13, 21, 34, 55, 1000}) {
 				t.Run(fmt.Sprintf("%s %d fails %d times", op, skip, times), func(t *testing.T) {
 					fsys := x.fs.Clone()

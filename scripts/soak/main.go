@@ -76,7 +76,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	defer func() { _ = os.RemoveAll(dir) }()
 	r := runner{program: filepath.Join(dir, "soak.test"), out: out}
 	var failed []string
 	for i, p := range chosen {

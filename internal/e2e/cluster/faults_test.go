@@ -15,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
@@ -393,25 +394,33 @@ func TestFault(t *testing.T) {
 // TestFaults causes random faults one after the other, often before the cluster has
 // recovered from the last one.
 func TestFaults(t *testing.T) {
-	names := slices.Sorted(maps.Keys(faults))
+	// With t.Parallel, each subtest would keep its disks in memory until the last one has ended.
+	var running errgroup.Group
+	running.SetLimit(2)
 	for seed := range uint64(sized(2, 100)) {
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			t.Parallel()
-			c, m := start(t, cluster.Options{Partitions: 3})
-			r := rand.New(rand.NewPCG(seed, 4))
-			for range sized(5, 40) {
-				name := names[r.IntN(len(names))]
-				t.Log(name)
-				faults[name](t, c, m, r)
-				m.Progress(20, patience)
-				if name == wiped || name == closed || r.IntN(3) == 0 { // a wiped disk is lost until it is filled again, and the next fault may lose another one
-					sound(c, m)
-				}
-			}
-			m.Progress(100, patience)
-			m.Judge(patience)
+		running.Go(func() error {
+			t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { randomFaults(t, seed) })
+			return nil
 		})
 	}
+	require.NoError(t, running.Wait())
+}
+
+func randomFaults(t *testing.T, seed uint64) {
+	names := slices.Sorted(maps.Keys(faults))
+	c, m := start(t, cluster.Options{Partitions: 3})
+	r := rand.New(rand.NewPCG(seed, 4))
+	for range sized(5, 40) {
+		name := names[r.IntN(len(names))]
+		t.Log(name)
+		faults[name](t, c, m, r)
+		m.Progress(20, patience)
+		if name == wiped || name == closed || r.IntN(3) == 0 { // a wiped disk is lost until it is filled again, and the next fault may lose another one
+			sound(c, m)
+		}
+	}
+	m.Progress(100, patience)
+	m.Judge(patience)
 }
 
 // When all disks are full, appends wait and reads go on. When there is room again,

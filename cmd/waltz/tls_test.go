@@ -226,10 +226,13 @@ func TestZooKeeperWithTLS(t *testing.T) {
 	f, server := ca.Issue(t, "operator"), ca.Issue(t, "zookeeper")
 	zk := "zks://" + dbtest.SecureZooKeeper(t, ca.File, server.Cert, server.Key) + "/prod"
 	files := []string{"--tls-ca", f.CA, "--tls-cert", f.Cert, "--tls-key", f.Key}
-	said, _ := jsonOf(t, nil, append([]string{"cluster", "status", "--zk", zk}, files...)...)
+	// ZooKeeper's first TLS session can take longer than status waits. create waits for it.
+	said, code := jsonOf(t, nil, append([]string{"cluster", "create", "--zk", zk + "-other", "--storage", "s1=127.0.0.1:1"}, files...)...)
+	require.Zero(t, code, said)
+	said, _ = jsonOf(t, nil, append([]string{"cluster", "status", "--zk", zk}, files...)...)
 	_, create, printed := strings.Cut(said, "to create one: waltz ")
 	require.True(t, printed, said)
-	said, code := jsonOf(t, nil, strings.Fields(strings.Replace(create, "name=host:port", "s1=127.0.0.1:1", 1))...)
+	said, code = jsonOf(t, nil, strings.Fields(strings.Replace(create, "name=host:port", "s1=127.0.0.1:1", 1))...)
 	require.Zero(t, code, said)
 	said, code = jsonOf(t, nil, append([]string{"cluster", "status", "--zk", zk}, files...)...)
 	require.Equal(t, 1, code)

@@ -58,7 +58,7 @@ type history struct {
 	epoch   int64
 	skipped int64
 	lagging []applier.PartitionStatus // if not nil, Status does not know any more than this
-	next    func()                    // is called once, at the end of the next snapshot
+	reading func()                    // if not nil, is called while balances are read
 }
 
 // open returns the dead letters.
@@ -123,7 +123,8 @@ func (h *history) set(s state) {
 // tables is a snapshot of the tables.
 type tables struct {
 	state
-	mark waltz.ID
+	mark    waltz.ID
+	reading func()
 }
 
 // Snapshot has a random mark: behind the feed, or before it.
@@ -142,17 +143,12 @@ func (h *history) Snapshot(ctx context.Context, _ waltz.Partition, key string, r
 	mark = max(-1, min(mark, len(h.log)-1)-int(h.back.Swap(0)+h.lost.Load()))
 	h.mu.Lock()
 	at := txcontext.State{Mark: waltz.ID(mark), Done: waltz.None, Open: len(h.letters), Epoch: h.epoch}
-	next := h.next
-	h.next = nil
 	h.mu.Unlock()
-	if next != nil {
-		defer next()
-	}
 	var n int
 	if _, err := fmt.Sscanf(key, "key-%d", &n); err == nil && n <= mark {
 		at.Done = waltz.ID(n)
 	}
-	return read(ctx, tables{h.at(at.Mark), at.Mark}, at)
+	return read(ctx, tables{h.at(at.Mark), at.Mark, h.reading}, at)
 }
 
 func (h *history) WaitFor(ctx context.Context, _ waltz.Partition, _ waltz.ID) error {
@@ -237,6 +233,9 @@ func (f *feed) Next(ctx context.Context, _ int) (waltz.Batch, error) {
 
 var (
 	balances = memory.NewEntity("balance", func(_ context.Context, t tables, keys []int) (map[int]int, error) {
+		if t.reading != nil {
+			t.reading()
+		}
 		found := map[int]int{}
 		for _, k := range keys {
 			found[k] = t.balances[k]
@@ -519,11 +518,11 @@ func TestLetterIsAppliedDuringARead(t *testing.T) {
 	complete := h.at(999)
 	h.discard(poison)
 	h.setOpen(500)
-	h.lagging = h.Status()
-	h.next = func() {
+	h.lagging = []applier.PartitionStatus{{}} // so only the read tells of the letter
+	h.reading = sync.OnceFunc(func() {
 		h.set(complete)
 		h.setOpen()
-	}
+	})
 	run(t, v)
 	b, err := balance(t, v, poison.From)
 	require.NoError(t, err)

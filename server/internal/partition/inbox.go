@@ -19,6 +19,7 @@ type inbox struct {
 
 	mu     sync.Mutex
 	shut   *wire.Error // why it refuses groups; nil if it accepts them
+	ended  bool        // shut never changes again
 	groups []Group
 	spare  []Group // the slice that the owner took last, to be used again
 	bytes  int64   // room that is taken
@@ -79,9 +80,16 @@ func (b *inbox) done(g *Group) {
 // close refuses all waiting groups, and all new ones until open is called. Any goroutine
 // may call it, even while the owner handles the groups that it took. Those are not
 // affected.
-func (b *inbox) close(why *wire.Error) {
+func (b *inbox) close(why *wire.Error) { b.refuse(why, false) }
+
+// end is like close, but later calls of open and close do nothing.
+func (b *inbox) end(why *wire.Error) { b.refuse(why, true) }
+
+func (b *inbox) refuse(why *wire.Error, forEver bool) {
 	b.mu.Lock()
-	b.shut = why
+	if !b.ended {
+		b.shut, b.ended = why, forEver
+	}
 	waiting := b.groups
 	b.groups = nil
 	b.mu.Unlock()
@@ -93,7 +101,9 @@ func (b *inbox) close(why *wire.Error) {
 
 func (b *inbox) open() {
 	b.mu.Lock()
-	b.shut = nil
+	if !b.ended {
+		b.shut = nil
+	}
 	b.mu.Unlock()
 }
 

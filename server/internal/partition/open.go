@@ -47,7 +47,7 @@ func (o *owner) open(ctx context.Context) error {
 	p.counters.inFlight.Store(0)
 	p.o.Tail.Open(session.High())
 	p.closed.Store(nil)
-	p.takeIn()
+	p.inbox.open()
 	p.session.Store(&sessionRef{session}) // from now on Ready returns nil, so attempts must already be accepted
 	p.counters.opens.Add(1)
 	locks, requests := o.seq.Floors()
@@ -56,23 +56,8 @@ func (o *owner) open(ctx context.Context) error {
 	return nil
 }
 
-// takeIn makes the inbox accept attempts, unless the partition is being closed.
-func (p *Partition) takeIn() {
-	if !p.isClosing() {
-		p.inbox.open()
-	}
-	if p.isClosing() { // Close may have come in between, and must win
-		p.inbox.close(p.gone)
-	}
-}
-
-// keepOut refuses all attempts, including those in the inbox, until takeIn is called. If
-// the partition is being closed, Close has already done that.
-func (p *Partition) keepOut(why *wire.Error) {
-	if !p.isClosing() {
-		p.inbox.close(notOpen(why))
-	}
-}
+// keepOut refuses all attempts, including those in the inbox, until the inbox is opened again.
+func (p *Partition) keepOut(why *wire.Error) { p.inbox.close(notOpen(why)) }
 
 // notOpen changes the reason Unavailable to NotOpen, which says that nothing was done
 // with the attempt. So the client knows that this sending was not committed, and the log

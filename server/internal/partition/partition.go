@@ -203,7 +203,7 @@ func (p *Partition) Release(ctx context.Context) error {
 func (p *Partition) end(ctx context.Context, why *wire.Error) error {
 	p.once.Do(func() {
 		p.gone = why
-		p.inbox.close(why)
+		p.inbox.end(why)
 		close(p.closing)
 		p.stopOpening()
 	})

@@ -579,3 +579,15 @@ func requireReason(t *testing.T, err error, want wire.Reason) {
 	got, _ := wire.ReasonOf(err)
 	require.Equal(t, want, got, "%v", err)
 }
+
+// The owner may open or lose a session in the middle of Close. If that opened the inbox
+// again, nobody would ever answer the attempts in it.
+func TestEndedInboxStaysShut(t *testing.T) {
+	gone := wire.Refuse(wire.NotOwner, "partition 0")
+	b := newInbox(1<<10, make(chan struct{}, 1), nil)
+	b.end(gone)
+	b.open()
+	require.Same(t, gone, b.add(Group{}))
+	b.close(wire.Refuse(wire.NotOpen, "no storages"))
+	require.Same(t, gone, b.add(Group{}))
+}

@@ -20,7 +20,7 @@ func (o *owner) stall(cause error) {
 	case cause == nil:
 		o.patience = nil
 		if was != nil {
-			o.p.takeIn()
+			o.p.inbox.open()
 		}
 	case was == nil:
 		o.p.keepOut(refusal(o.p.o.Partition, cause))

@@ -72,7 +72,7 @@ func (p *peers) connLocked(address string) (*grpc.ClientConn, error) {
 	if conn := p.conns[address]; conn != nil {
 		return conn, nil
 	}
-	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(p.credentials))
+	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(p.credentials), wire.WithAwaitDeadline())
 	if err != nil {
 		return nil, err
 	}

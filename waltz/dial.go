@@ -16,6 +16,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/internal/secure"
+	"github.com/waltz-log/waltz/internal/wire"
 	"github.com/waltz-log/waltz/proto/clientpb"
 	"github.com/waltz-log/waltz/waltz/internal/codec"
 	"github.com/waltz-log/waltz/waltz/internal/monitor"
@@ -116,6 +117,7 @@ func (c *Client) dialServer(addr string) (*grpc.ClientConn, error) {
 		grpc.WithDisableServiceConfig(),
 		grpc.WithDisableRetry(),
 		grpc.WithIdleTimeout(0),
+		wire.WithAwaitDeadline(),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(codec.Codec{Pool: c.pool}), grpc.MaxCallRecvMsgSize(messageMax), grpc.MaxCallSendMsgSize(messageMax)),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoffConfig, MinConnectTimeout: connectTimeout}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/wire"
 	"github.com/waltz-log/waltz/waltz/internal/codec"
 )
 
@@ -155,6 +156,7 @@ func (c *Client) retry(ctx context.Context, p Partition, step func(context.Conte
 		if err == nil || permanent(err) {
 			return err
 		}
+		wire.AwaitDeadline(ctx) // step may have used a stream
 		if c.ctx.Err() != nil {
 			return ErrClosed
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/testrun"
 	"github.com/waltz-log/waltz/proto/clientpb"
 )
 
@@ -130,6 +131,16 @@ func TestQueries(t *testing.T) {
 	short, cancel := context.WithTimeout(ctx, 20*time.Millisecond)
 	defer cancel()
 	_, err = c.HighWaterMark(short, 0)
+	require.ErrorIs(t, err, context.DeadlineExceeded)
+	require.ErrorIs(t, err, ErrUnavailable)
+}
+
+// If time runs out during a call, the error still says that the log was unavailable.
+func TestTimeRunsOutDuringARead(t *testing.T) {
+	log := newFakeLog(1)
+	log.fill(0, 1, 20)
+	c := dial(t, log.start(t).addr, Options{})
+	_, err := c.Fetch(testrun.Overdue(t), 0, []ID{0})
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	require.ErrorIs(t, err, ErrUnavailable)
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/waltz-log/waltz/internal/secure"
 	"github.com/waltz-log/waltz/internal/storageclient"
 	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/wire"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/metadata/local"
 )
@@ -120,7 +121,7 @@ func operateServer(ctx context.Context, addr string, id *secure.Identity, f func
 	if err := checkAddress("server", addr); err != nil {
 		return err
 	}
-	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(id.Credentials()))
+	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(id.Credentials()), wire.WithAwaitDeadline())
 	if err != nil {
 		return usagef("--server %s: %w", addr, err)
 	}

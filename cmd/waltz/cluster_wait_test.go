@@ -2,11 +2,16 @@ package main
 
 import (
 	"context"
+	"net"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/adminrpc"
+	"github.com/waltz-log/waltz/internal/testrun"
 	"github.com/waltz-log/waltz/internal/txn"
 )
 
@@ -27,7 +32,9 @@ func (w *waiting) Status(context.Context, []txn.Partition) (admin.Status, error)
 }
 
 // A command that waits for a change fails if a replica stops the change for good.
-func TestWaitingEnds(t *testing.T) {
+func TestWaitingEnds(t *testing.T) { synctest.Test(t, waitingEnds) }
+
+func waitingEnds(t *testing.T) {
 	kept := admin.Replica{Storage: "s1", Role: admin.RoleMember}
 	target := []string{"s1", "s2"}
 	copied := admin.PartitionState{Partition: 3, Target: target, Replicas: []admin.Replica{kept, {Storage: "s2", Role: admin.RoleNewcomer, Problem: "is down"}}}
@@ -50,4 +57,18 @@ func TestWaitingEnds(t *testing.T) {
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	require.ErrorContains(t, err, "1 partition changing")
 	require.ErrorContains(t, err, "partition 3 "+waits)
+}
+
+// If time runs out during a call, the error still says that the change goes on.
+func TestTimeRunsOutDuringACall(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	s := grpc.NewServer()
+	adminrpc.Register(s, &waiting{})
+	go func() { _ = s.Serve(l) }()
+	defer s.Stop()
+	err = operateServer(testrun.Overdue(t), l.Addr().String(), nil, func(ctx context.Context, o admin.Operator) error {
+		return arrive(ctx, o, 3, "--server a:1")
+	})
+	require.ErrorContains(t, err, "the change of partition 3 is not complete")
 }

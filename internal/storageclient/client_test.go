@@ -1,6 +1,7 @@
 package storageclient_test
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/session"
+	"github.com/waltz-log/waltz/internal/testrun"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/internal/vfs"
 	"github.com/waltz-log/waltz/storage/host"
@@ -87,4 +89,13 @@ func TestFullDiskIsDescribed(t *testing.T) {
 	require.True(t, full())
 	fs.SetSpace(-1)
 	require.Eventually(t, func() bool { return !full() }, giveUp, time.Millisecond)
+}
+
+// A session looks at its context to tell a slow storage from one that failed.
+func TestContextHasEndedIfTimeRanOut(t *testing.T) {
+	c := client(t, start(t, vfs.NewMem(), nil), nil)
+	ctx := testrun.Overdue(t)
+	_, err := c.Describe(ctx)
+	require.ErrorIs(t, err, context.DeadlineExceeded)
+	require.Error(t, ctx.Err())
 }

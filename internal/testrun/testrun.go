@@ -1,5 +1,5 @@
 // Package testrun tells a test how the tests were started: in which size, and with which
-// flags they were built.
+// flags they were built. It also has contexts for tests of deadlines.
 //
 // The same test is short in make test, longer in make check, and as long as it can be in
 // make soak.

@@ -3,6 +3,7 @@ package applier
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -53,7 +54,9 @@ func TestMarkSetBackWhileIdle(t *testing.T) {
 }
 
 // WaitFor must not rely for ever on a mark that was read once.
-func TestWaitForReadsTheMark(t *testing.T) {
+func TestWaitForReadsTheMark(t *testing.T) { synctest.Test(t, testWaitForReadsTheMark) }
+
+func testWaitForReadsTheMark(t *testing.T) {
 	log, db := script{}, newMemory()
 	a, err := Open(t.Context(), &log, db, Options{Name: "a", LettersEvery: time.Nanosecond}, handlersOfWorld()...)
 	require.NoError(t, err)
@@ -63,6 +66,7 @@ func TestWaitForReadsTheMark(t *testing.T) {
 	require.NoError(t, a.WaitFor(t.Context(), 0, 9))
 
 	db.setBack(4)
+	time.Sleep(time.Microsecond) // the mark that was read is now too old
 	soon, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	var wait *WaitError

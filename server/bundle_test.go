@@ -57,7 +57,7 @@ func start(t *testing.T, partitions int, change func(*Options)) *bundle {
 	s, err := New(o)
 	require.NoError(t, err)
 	b.Server = s
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*waitMax)
 	b.ctx = ctx
 	s.Start()
 	l, g := memnet.Listen("test"), grpc.NewServer(s.GRPCOptions()...)

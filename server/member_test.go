@@ -100,7 +100,7 @@ func (c *several) reconnect(s *running) {
 }
 
 func startSeveral(t *testing.T, partitions int, names ...string) *several {
-	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(context.Background(), 3*waitMax)
 	c := &several{t: t, ctx: ctx, meta: local.NewMemory(), all: map[string]*running{}}
 	for range partitions {
 		c.logs = append(c.logs, fakestore.New())

@@ -350,7 +350,9 @@ func bumpFormat(t *testing.T, fsys *vfs.Mem, name string) bool {
 }
 
 // The queue has a limit. When it is reached, Append waits until its context ends.
-func TestAppendWaitsForRoom(t *testing.T) {
+func TestAppendWaitsForRoom(t *testing.T) { synctest.Test(t, testAppendWaitsForRoom) }
+
+func testAppendWaitsForRoom(t *testing.T) {
 	fsys := vfs.NewMem()
 	o := small(fsys)
 	o.QueueBytes = 64 << 10

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/testrun"
 	"github.com/waltz-log/waltz/proto/clientpb"
 )
 
@@ -46,12 +47,11 @@ func TestUnknownAndResolve(t *testing.T) {
 	log := newFakeLog(1)
 	f := log.start(t)
 	release := make(chan struct{})
+	ctx, expire := testrun.Expiring(t)
 	f.set(func(f *fake) {
-		f.onGroup = func(*clientpb.AppendRequest, *clientpb.AppendResponse) bool { <-release; return true }
+		f.onGroup = func(*clientpb.AppendRequest, *clientpb.AppendResponse) bool { expire(); <-release; return true }
 	})
 	c := dial(t, f.addr, Options{})
-	ctx, cancel := context.WithTimeout(context.Background(), 50*time.Millisecond)
-	defer cancel()
 	_, err := c.Append(ctx, 0, Transaction{})
 	var unknown *UnknownError
 	require.ErrorAs(t, err, &unknown)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/testrun"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -149,11 +150,11 @@ func TestTextsThatAreRefused(t *testing.T) {
 // step remains.
 func TestContextEndsInAStatement(t *testing.T) {
 	s := newSets(t, servers.MariaDB(t).NewDatabase(t))
-	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-	defer cancel()
+	ctx, expire := testrun.Expiring(t)
 	err := s.apply(ctx, func(ctx context.Context, tx *Tx) error {
 		_, err := tx.ExecContext(ctx, "INSERT INTO stock VALUES (1, '', 0, '')")
 		require.NoError(t, err)
+		time.AfterFunc(50*time.Millisecond, expire)
 		_, err = tx.ExecContext(ctx, "UPDATE stock SET n = SLEEP(1)")
 		return err
 	})
@@ -170,7 +171,7 @@ func TestContextEndsInAStatement(t *testing.T) {
 		return err
 	}), context.DeadlineExceeded)
 	// The context ends between two statements.
-	ctx, cancel = context.WithCancel(t.Context())
+	ctx, cancel := context.WithCancel(t.Context())
 	require.ErrorIs(t, s.apply(ctx, func(ctx context.Context, tx *Tx) error {
 		cancel()
 		_, err := tx.ExecContext(ctx, "DELETE FROM stock")

@@ -15,6 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -419,7 +420,9 @@ func TestPartitionOfAKeyWithAName(t *testing.T) {
 	}
 }
 
-func TestHTTP(t *testing.T) {
+func TestHTTP(t *testing.T) { synctest.Test(t, testHTTP) }
+
+func testHTTP(t *testing.T) {
 	log := waltztest.New(t, 1)
 	s := open(t, log, file(t))
 	mux := http.NewServeMux()

@@ -91,14 +91,16 @@ func (c *caller) lose(way *tcplink.Link, name string, stop func()) []lost {
 	require.NoError(c.t, err)
 	stop()
 	var out []lost
-	for i := range 10 {
+	for i := 0; len(out) < 10; i++ {
+		require.Less(c.t, i, 100, "no append is sent")
 		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
 		tx := waltz.Transaction{Unseen: 1, Locks: []waltz.Lock{seat.ID(uint64(i)).Write()}}
 		number, _, err := c.append(ctx, client, 0, fmt.Sprint(name, i), tx)
 		cancel()
-		unknown, is := errors.AsType[*waltz.UnknownError](err)
-		require.True(c.t, is, "%v", err)
-		out = append(out, lost{number: number, client: client, err: unknown})
+		require.ErrorIs(c.t, err, context.DeadlineExceeded)
+		if unknown, is := errors.AsType[*waltz.UnknownError](err); is { // otherwise time ran out before it was sent
+			out = append(out, lost{number: number, client: client, err: unknown})
+		}
 	}
 	return out
 }

@@ -2,6 +2,7 @@ package testrun
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"time"
 )
@@ -20,3 +21,28 @@ type overdue struct {
 }
 
 func (o overdue) Deadline() (time.Time, bool) { return o.deadline, true }
+
+// Expiring returns a context that ends with [context.DeadlineExceeded] when expire is called.
+// So a test lets time run out at the right step, however slow the machine is.
+func Expiring(t testing.TB) (ctx context.Context, expire func()) {
+	e := expiring{context.Background(), make(chan struct{})}
+	expire = sync.OnceFunc(func() { close(e.done) })
+	t.Cleanup(expire)
+	return e, expire
+}
+
+type expiring struct {
+	context.Context
+	done chan struct{}
+}
+
+func (e expiring) Done() <-chan struct{} { return e.done }
+
+func (e expiring) Err() error {
+	select {
+	case <-e.done:
+		return context.DeadlineExceeded
+	default:
+		return nil
+	}
+}

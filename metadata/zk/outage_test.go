@@ -260,12 +260,15 @@ func TestOtherUsersAreRefused(t *testing.T) {
 // An unreachable ZooKeeper is named, with the reason.
 func TestUnreachable(t *testing.T) {
 	s := open(t, "zk://u:Tr0ub@127.0.0.1:1/waltz")
-	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-	defer cancel()
-	_, _, err := s.Get(ctx, "k")
+	var err error
+	require.Eventually(t, func() bool { // the reason is known after the first try to connect
+		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+		defer cancel()
+		_, _, err = s.Get(ctx, "k")
+		return err != nil && strings.Contains(err.Error(), "refused")
+	}, 30*time.Second, time.Millisecond)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	require.ErrorContains(t, err, "127.0.0.1:1")
-	require.ErrorContains(t, err, "refused")
 	require.NotContains(t, err.Error(), "Tr0ub")
 	_, err = zk.Open(zk.Options{})
 	require.ErrorContains(t, err, "no server")

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -132,7 +133,9 @@ func TestFailAppends(t *testing.T) {
 	}
 }
 
-func TestDelay(t *testing.T) {
+func TestDelay(t *testing.T) { synctest.Test(t, testDelay) }
+
+func testDelay(t *testing.T) {
 	l := waltztest.New(t, 1)
 	c := l.Client()
 	l.Delay(time.Hour)

@@ -6,8 +6,8 @@ import (
 	"net"
 	"net/url"
 	"path/filepath"
-	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -18,23 +18,24 @@ import (
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
-// slowConn returns no data while hangs is locked.
+// slowConn returns no data while the channel hangs is full.
 type slowConn struct {
 	net.Conn
-	hangs *sync.RWMutex
+	hangs chan struct{}
 }
 
 func (c slowConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.hangs.RLock()
-	defer c.hangs.RUnlock()
+	c.hangs <- struct{}{}
+	<-c.hangs
 	return n, err
 }
 
 // If only the log hangs, the check of the database succeeds.
-func TestReadyBlamesWhatHangs(t *testing.T) {
-	t.Parallel()
-	var hangs sync.RWMutex
+func TestReadyBlamesWhatHangs(t *testing.T) { synctest.Test(t, testReadyBlamesWhatHangs) }
+
+func testReadyBlamesWhatHangs(t *testing.T) {
+	hangs := make(chan struct{}, 1)
 	scheme := waltztest.New(t, 1).Scheme()
 	slow := scheme
 	slow.Open = func(ctx context.Context, u *url.URL) (waltz.Transport, error) {
@@ -42,7 +43,7 @@ func TestReadyBlamesWhatHangs(t *testing.T) {
 		dial := transport.Dial
 		transport.Dial = func(ctx context.Context, address string) (net.Conn, error) {
 			conn, err := dial(ctx, address)
-			return slowConn{conn, &hangs}, err
+			return slowConn{conn, hangs}, err
 		}
 		return transport, err
 	}
@@ -55,11 +56,11 @@ func TestReadyBlamesWhatHangs(t *testing.T) {
 	s := &Service{Client: client, View: v, accounts: newAccountQueue(), logger: slog.New(slog.DiscardHandler)}
 	defer func() { require.NoError(t, s.Close()) }()
 
-	hangs.Lock()
+	hangs <- struct{}{}
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	checks := s.Ready(ctx)
 	cancel()
-	hangs.Unlock()
+	<-hangs
 	require.ErrorIs(t, checks["log"], context.DeadlineExceeded)
 	require.NoError(t, checks["database"])
 	require.NoError(t, checks["migrations"])

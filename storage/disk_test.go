@@ -546,3 +546,33 @@ func TestLargeGroupOnFullDisk(t *testing.T) {
 		require.Equal(t, f, readAll(t, s, 0, 1<<20))
 	})
 }
+
+// Appends wait for the disk behind everything that a checkpoint syncs at the same time.
+func TestLargeSegmentsAreSyncedAlone(t *testing.T) {
+	for bytes, want := range map[int]int{100: 4, 1 << 20: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			fsys := vfs.NewMem()
+			o := small(fsys)
+			o.JournalFileBytes, o.SegmentBytes = 8<<20, 8<<20
+			s := open(t, o)
+			for p := range txn.Partition(4) {
+				join(t, s, p, 1).append(1, bytes)
+			}
+			var syncs atomic.Int32
+			hold, closed := make(chan struct{}), make(chan error)
+			fsys.SetSyncHook(func(_ vfs.Op, name string) {
+				if strings.HasSuffix(name, ".seg") {
+					syncs.Add(1)
+					<-hold
+				}
+			})
+			go func() { closed <- s.Close() }() // it makes a checkpoint
+			synctest.Wait()
+			atOnce := syncs.Load()
+			close(hold)
+			require.NoError(t, <-closed)
+			require.EqualValues(t, want, atOnce, "segments of %d bytes", bytes)
+			require.EqualValues(t, 4, syncs.Load())
+		})
+	}
+}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -8,6 +9,7 @@ import (
 	"slices"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/txn"
@@ -140,15 +142,24 @@ func (s *Storage) checkpoint() error {
 	return nil
 }
 
-// syncsMax is how many segments are synced at the same time. The file system combines such
-// syncs into one write to its own journal.
-const syncsMax = 16
+// Limits for the segments that are synced at the same time. The file system combines such
+// syncs into one write to its own journal. But appends wait for the disk behind all of their
+// bytes, so a segment with many new bytes is synced alone.
+const (
+	syncsMax     = 16
+	syncBytesMax = 1 << 20
+)
 
 func syncAll(all []*replica) error {
 	var g errgroup.Group
-	g.SetLimit(syncsMax)
+	room := semaphore.NewWeighted(syncBytesMax)
 	for _, r := range all {
-		g.Go(r.log.Sync)
+		bytes := min(max(r.log.UnsyncedBytes(), syncBytesMax/syncsMax), syncBytesMax)
+		_ = room.Acquire(context.Background(), bytes) // it waits only for syncs, which can't be canceled
+		g.Go(func() error {
+			defer room.Release(bytes)
+			return r.log.Sync()
+		})
 	}
 	return g.Wait()
 }

@@ -27,6 +27,7 @@ type writer struct {
 	last    txn.ID  // last record in out
 
 	unsynced []*active // earlier segments that are not yet synced
+	written  int64     // bytes of records that were written since the last Sync
 	dirDirty bool      // the folder must be synced: files were created or removed
 }
 
@@ -135,6 +136,7 @@ func (l *Log) flush() error {
 		return fmt.Errorf("write index %s: %w", l.path(indexName(a.first)), err)
 	}
 	a.size += int64(w.out.len())
+	w.written += int64(w.out.len())
 	a.entries += len(w.index) / entrySize
 	a.dirty, a.indexDirty = true, true
 	a.sampler = w.sampler
@@ -241,8 +243,13 @@ func (l *Log) Sync() error {
 		}
 		w.dirDirty = false
 	}
+	w.written = 0
 	return nil
 }
+
+// UnsyncedBytes returns how many bytes of records were written since the last Sync. Only
+// the goroutine that writes may call it.
+func (l *Log) UnsyncedBytes() int64 { return l.w.written }
 
 // SyncAll is like Sync, but also syncs the segments that an earlier process has written.
 func (l *Log) SyncAll() error {

@@ -300,6 +300,8 @@ func TestFolderRefusals(t *testing.T) {
 	require.ErrorIs(t, err, storage.ErrLocked)
 	require.ErrorContains(t, err, "in use")
 	join(t, s, 0, 1).append(30, 500)
+	// Without a next journal file, Close leaves the records in the journal, and no start reads the segment.
+	require.Eventually(t, func() bool { return s.Stats().Journal.PreparedAhead }, time.Minute, time.Millisecond)
 	require.NoError(t, s.Close())
 
 	other := small(fsys)

@@ -141,6 +141,11 @@ func TestWatchSurvivesReconnects(t *testing.T) {
 	s, writer := open(t, p.URL()), open(t, address)
 	signals, err := s.Watch(t.Context(), "dir")
 	require.NoError(t, err)
+	select { // otherwise the watch might be set only after the connection was cut
+	case <-signals:
+	case <-testContext(t).Done():
+		require.FailNow(t, "the watch is not set")
+	}
 	version := metadata.Absent
 	for i := range 10 {
 		p.Cut()

@@ -24,9 +24,9 @@ import (
 
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
-	"github.com/waltz-log/waltz/internal/dbtest"
-	"github.com/waltz-log/waltz/internal/localcluster"
-	"github.com/waltz-log/waltz/internal/testrun"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/torture/localcluster"
 )
 
 var servers dbtest.Servers

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/internal/secure/securetest"
+	"github.com/waltz-log/waltz/internal/rpc/secure/securetest"
 	"github.com/waltz-log/waltz/internal/vfs"
 	"github.com/waltz-log/waltz/waltz"
 )

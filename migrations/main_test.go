@@ -4,7 +4,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/waltz-log/waltz/internal/dbtest"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
 var servers dbtest.Servers

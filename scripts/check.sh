@@ -12,13 +12,13 @@ tests() { WALTZ_CHECK=1 scripts/test.sh -timeout 15m -run "$1" "${@:2}"; }
 
 step "longer forms"
 longer='Guarantees|Killed|Cut|Stopped|ServerAway|AtOnce|Crash|Flipped|Repair|Reset|Harm|Columns|ReadErrors|Exact|Proposed|Large|Share|Promote|Restart|Schedules'
-tests "$longer|Commands/guide/" -skip '^TestCommands/guide.md$' ./storage ./applier/{postgres,mysql,sqlite} ./docs ./sinks ./migrations ./embedded ./internal/sim
+tests "$longer|Commands/guide/" -skip '^TestCommands/guide.md$' ./storage ./applier/{postgres,mysql,sqlite} ./docs ./sinks ./migrations ./embedded ./internal/test/sim
 
 step "processes with the race detector, all rows of the bank"
-tests 'Import|Sink|Shop|Kill9|KilledAt|Dies|Failed|FullDisk' ./internal/e2e ./examples/ledger
+tests 'Import|Sink|Shop|Kill9|KilledAt|Dies|Failed|FullDisk' ./internal/test/e2e ./examples/ledger
 
 step "what make test leaves out"
-scripts/test.sh -timeout 15m -run "$(scripts/long-tests.sh whole)" ./internal/{e2e,archtest} ./cmd/waltz ./docs ./examples/ledger
+scripts/test.sh -timeout 15m -run "$(scripts/long-tests.sh whole)" ./internal/test/{e2e,archtest} ./cmd/waltz ./docs ./examples/ledger
 
 step "MySQL"
 if ! mysqld=$(scripts/get-mysql.sh); then
@@ -29,6 +29,6 @@ echo "testing on $("$mysqld" --no-defaults --version)"
 export WALTZ_TEST_MYSQLD=$mysqld
 scripts/test.sh -timeout 15m -skip '^TestFaultsOfTheServer$' ./applier/mysql # the skipped test expects MariaDB's error texts
 scripts/test.sh -timeout 15m -run 'Exact|NewVersion|Start|Exclusive|Promote' ./sinks
-tests '^Test(Import|Sink)OnMariaDBWithKills$' ./internal/e2e
+tests '^Test(Import|Sink)OnMariaDBWithKills$' ./internal/test/e2e
 (cd applier/sqltools && ../../scripts/test.sh -run 'OnMariaDB$' .)
 step "done"

@@ -16,7 +16,7 @@ fi
 # SQLite is C that was translated to Go. The race detector would watch each of its memory
 # accesses, which more than doubles the time of all tests that use it, and finds nothing in
 # it. So SQLite is built without, and so are Go's parser and type checker, with which
-# internal/archtest reads the source. SQLite's flag is last, because testrun.BuildFlags sees only that.
+# internal/test/archtest reads the source. SQLite's flag is last, because testrun.BuildFlags sees only that.
 # Some packages wait for servers and processes, so two more than there are cores run at once.
 # Go's own checks of the source (vet) are left to make lint, which has them all.
 exec go test -vet=off -p $(($(getconf _NPROCESSORS_ONLN) + 2)) -race -gcflags=go/{types,parser,scanner}=-race=false '-gcflags=modernc.org/...=-race=false' "$@"

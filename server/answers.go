@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/waltz-log/waltz/internal/wire"
+	"github.com/waltz-log/waltz/internal/rpc/wire"
 )
 
 // answers collects what partitions answer to one append stream. Its size is bounded (I9).

@@ -3,34 +3,32 @@ package server
 import (
 	"context"
 
-	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/admin/status"
 	"github.com/waltz-log/waltz/internal/txn"
 )
 
-var _ admin.Leaders = (*Server)(nil)
-
 // Leaders describes the partitions that this server owns, for a server that is alone.
-func (s *Server) Leaders(context.Context) ([]admin.ServerStatus, map[txn.Partition]*admin.Leader, error) {
-	leaders := map[txn.Partition]*admin.Leader{}
+func (s *Server) Leaders(context.Context) ([]status.Server, map[txn.Partition]*status.Leader, error) {
+	leaders := map[txn.Partition]*status.Leader{}
 	for p := range txn.Partition(s.o.Partitions) {
 		if leader, owned := s.Leader(p); owned {
 			leaders[p] = &leader
 		}
 	}
-	return []admin.ServerStatus{}, leaders, nil
+	return []status.Server{}, leaders, nil
 }
 
 // Leader describes a partition for operators. It returns false if this server does not
 // own the partition.
-func (s *Server) Leader(p txn.Partition) (admin.Leader, bool) {
+func (s *Server) Leader(p txn.Partition) (status.Leader, bool) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if p < 0 || int(p) >= len(s.mu.owned) || s.mu.owned[p] == nil {
-		return admin.Leader{}, false
+		return status.Leader{}, false
 	}
 	owned := s.mu.owned[p]
 	is := owned.Stats()
-	leader := admin.Leader{Open: is.Open, Session: is.Session, HighWaterMark: is.HighWaterMark}
+	leader := status.Leader{Open: is.Open, Session: is.Session, HighWaterMark: is.HighWaterMark}
 	if session := owned.session.Load(); session != nil && session.Err() == nil {
 		leader.Unfit = session.Stats().Unfit
 	}

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/assign"
+	"github.com/waltz-log/waltz/internal/core/assign"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 )

@@ -16,7 +16,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/scratch"
+	"github.com/waltz-log/waltz/internal/sqldb/scratch"
 	"github.com/waltz-log/waltz/internal/yamlfile"
 	"github.com/waltz-log/waltz/sinks/internal/file"
 	"github.com/waltz-log/waltz/sinks/internal/givenlog"

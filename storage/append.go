@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/session"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/storage/internal/journal"
 )

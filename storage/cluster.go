@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/waltz-log/waltz/internal/session"
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/vfs"
 )
 

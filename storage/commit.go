@@ -6,7 +6,7 @@ import (
 	"runtime"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/session"
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/storage/internal/journal"
 	"github.com/waltz-log/waltz/storage/internal/replicas"
 )

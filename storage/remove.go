@@ -7,7 +7,7 @@ import (
 	"io/fs"
 	"path"
 
-	"github.com/waltz-log/waltz/internal/session"
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/storage/internal/damage"
 	"github.com/waltz-log/waltz/storage/internal/journal"

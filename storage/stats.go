@@ -3,7 +3,7 @@ package storage
 import (
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/session"
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/storage/internal/journal"
 	"github.com/waltz-log/waltz/storage/internal/replicas"

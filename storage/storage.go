@@ -13,7 +13,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/waltz-log/waltz/internal/session"
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/storage/internal/buffer"
 	"github.com/waltz-log/waltz/storage/internal/damage"

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/waltz-log/waltz/internal/options"
-	"github.com/waltz-log/waltz/internal/secure"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
 )
 
 // The default limits of a client.

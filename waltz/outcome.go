@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/waltz-log/waltz/internal/secure"
-	"github.com/waltz-log/waltz/internal/wire"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
+	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/waltz/internal/monitor"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/waltz-log/waltz/internal/wire"
+	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/waltz/internal/codec"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/internal/testrun"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // columnType is a kind of column, with values of several Go types that it takes.

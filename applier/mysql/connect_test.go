@@ -16,7 +16,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/dbtest"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
 // changeable returns the shared server. The test may change its global settings. They are

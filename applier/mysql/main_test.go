@@ -13,7 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/appliertest"
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/dbtest"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
 var servers dbtest.Servers

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/internal/dbtest"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
 // servers are the servers that the tests of this package share.

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/appliertest"
-	"github.com/waltz-log/waltz/internal/testrun"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // keys returns keys with one column, in the text form of the server.

@@ -8,7 +8,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/storageclient"
+	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/waltz-log/waltz/cmd/waltz/internal/measure"
+	"github.com/waltz-log/waltz/internal/bench/measure"
 	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/waltz"
 )

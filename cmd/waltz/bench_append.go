@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/cmd/waltz/internal/measure"
+	"github.com/waltz-log/waltz/internal/bench/measure"
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/cmd/waltz/internal/applybench"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/bench/applybench"
 	"github.com/waltz-log/waltz/waltz"
 )
 

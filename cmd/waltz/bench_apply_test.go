@@ -8,7 +8,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/cmd/waltz/internal/applybench"
+	"github.com/waltz-log/waltz/internal/bench/applybench"
 )
 
 // bench apply on real databases.

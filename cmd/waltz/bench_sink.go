@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/cmd/waltz/internal/sinkbench"
+	"github.com/waltz-log/waltz/internal/bench/sinkbench"
 	"github.com/waltz-log/waltz/waltz"
 )
 

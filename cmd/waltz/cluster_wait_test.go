@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/internal/admin"
-	"github.com/waltz-log/waltz/internal/adminrpc"
-	"github.com/waltz-log/waltz/internal/testrun"
+	"github.com/waltz-log/waltz/internal/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/txn"
 )
 

@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/safeurl"
-	"github.com/waltz-log/waltz/internal/secure"
 )
 
 // listenFlags are the flags of every command that is a process of a cluster.

@@ -12,10 +12,10 @@ import (
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/admin"
-	"github.com/waltz-log/waltz/internal/adminrpc"
+	"github.com/waltz-log/waltz/internal/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
+	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/safeurl"
-	"github.com/waltz-log/waltz/internal/secure"
-	"github.com/waltz-log/waltz/internal/storageclient"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server"
 )

@@ -10,11 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/rpc/storageclient"
+	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/internal/safeurl"
-	"github.com/waltz-log/waltz/internal/session"
-	"github.com/waltz-log/waltz/internal/storageclient"
 	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/internal/wire"
 )
 
 func newStorage() *cobra.Command {
@@ -125,7 +125,7 @@ func (d damageRow) String() string {
 	return fmt.Sprintf("partition %d from %d to %d: %s at %d: %s", d.Partition, d.First, d.Last, d.File, d.Offset, d.Reason)
 }
 
-func damageRows(all []wire.StorageDamage) []damageRow {
+func damageRows(all []storagewire.Damage) []damageRow {
 	rows := []damageRow{}
 	for _, d := range all {
 		rows = append(rows, damageRow{int32(d.Partition), d.First, d.Last, d.File, d.Offset, d.Reason})

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/storageclient"
+	"github.com/waltz-log/waltz/internal/rpc/storageclient"
+	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/internal/wire"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -43,7 +43,7 @@ is 1, and the partition's server repairs them within a minute.`,
 
 // damageLeft returns an error that names the partitions with damaged records. It ignores
 // damage that has lost no record, such as a damaged index.
-func damageLeft(all []wire.StorageDamage) error {
+func damageLeft(all []storagewire.Damage) error {
 	var partitions []txn.Partition
 	n := 0
 	for _, d := range all {

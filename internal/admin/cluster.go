@@ -7,7 +7,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/storageclient"
+	"github.com/waltz-log/waltz/internal/admin/status"
+	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -75,17 +76,7 @@ type Leaders interface {
 }
 
 // Leader is what the server of a partition knows about it.
-type Leader struct {
-	Server        string        `json:"server,omitempty"` // its name; empty if it is alone
-	Open          bool          `json:"open"`
-	Session       txn.SessionID `json:"session"`
-	HighWaterMark txn.ID        `json:"high_water_mark"`   // last committed transaction that it knows of
-	Problem       string        `json:"problem,omitempty"` // why the partition is not open, or can't append now
-	// Unfit has the replicas that can't take part until an operator does something about
-	// them: the names of their storages, with the reasons. Status copies this to the
-	// [Replica] values.
-	Unfit map[string]error `json:"-"`
-}
+type Leader = status.Leader
 
 // Cluster implements [Operator] on the metadata of a cluster. Fields that are not
 // required may be left out.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"github.com/waltz-log/waltz/internal/placement"
+	"github.com/waltz-log/waltz/internal/core/placement"
 	"github.com/waltz-log/waltz/metadata"
 )
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/placement"
-	"github.com/waltz-log/waltz/internal/session"
+	"github.com/waltz-log/waltz/internal/core/placement"
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 )

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/quorum"
-	"github.com/waltz-log/waltz/internal/session"
-	"github.com/waltz-log/waltz/internal/storageclient"
+	"github.com/waltz-log/waltz/internal/core/quorum"
+	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 )

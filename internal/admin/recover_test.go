@@ -6,10 +6,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/session"
-	"github.com/waltz-log/waltz/internal/storageclient"
+	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/rpc/storageclient"
+	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/internal/wire"
 	"github.com/waltz-log/waltz/metadata"
 )
 
@@ -49,7 +49,7 @@ func TestOnlyLostMembersAreGivenUp(t *testing.T) {
 	off := with(sound, func(r *storageclient.ReplicaReport) { r.Service = storageclient.OutOfService })
 	wiped := with(sound, func(r *storageclient.ReplicaReport) { r.Promise.Replica.Incarnation = 2 })
 	rolledBack := holds(4, 3, session.StampStart{Stamp: 4})
-	closed := with(sound, func(r *storageclient.ReplicaReport) { r.Closed = &wire.StorageDamage{} })
+	closed := with(sound, func(r *storageclient.ReplicaReport) { r.Closed = &storagewire.Damage{} })
 	for _, c := range []struct {
 		name   string
 		s2, s3 answer

@@ -11,11 +11,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/quorum"
-	"github.com/waltz-log/waltz/internal/session"
-	"github.com/waltz-log/waltz/internal/storageclient"
+	"github.com/waltz-log/waltz/internal/admin/status"
+	"github.com/waltz-log/waltz/internal/core/quorum"
+	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/rpc/storageclient"
+	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/internal/wire"
 	"github.com/waltz-log/waltz/metadata"
 )
 
@@ -38,11 +39,7 @@ type StorageStatus struct {
 }
 
 // ServerStatus describes a running server.
-type ServerStatus struct {
-	metadata.Server
-	Partitions int    `json:"partitions"`        // that it owns
-	Problem    string `json:"problem,omitempty"` // why it does not answer
-}
+type ServerStatus = status.Server
 
 // PartitionState describes a partition.
 type PartitionState struct {
@@ -354,7 +351,7 @@ func availabilityOn(address string, p txn.Partition) string {
 	return fmt.Sprintf("waltz storage availability on --storage %s --partition %d", address, p)
 }
 
-func damagedRanges(all []wire.StorageDamage) string {
+func damagedRanges(all []storagewire.Damage) string {
 	first, more := all[0], ""
 	if len(all) > 1 {
 		more = fmt.Sprintf(" and %d more ranges", len(all)-1)

@@ -8,10 +8,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/session"
-	"github.com/waltz-log/waltz/internal/storageclient"
+	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/rpc/storageclient"
+	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/internal/wire"
 )
 
 // The status shows a full disk at the storage and at each of its replicas. The replicas
@@ -44,7 +44,7 @@ func TestIncarnationsAreText(t *testing.T) {
 func TestRemedies(t *testing.T) {
 	m := three()
 	m.Target = []string{"s1", "s2", "s3"}
-	closed := with(sound, func(r *storageclient.ReplicaReport) { r.Closed = new(wire.StorageDamage) })
+	closed := with(sound, func(r *storageclient.ReplicaReport) { r.Closed = new(storagewire.Damage) })
 	closed.address = "s1:1"
 	var leader *Leader
 	problem := func(c *Cluster, s1, s2, s3 answer) string {

@@ -27,7 +27,7 @@ import (
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
 
-	"github.com/waltz-log/waltz/internal/mistake"
+	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
 )
 
 // Codes of mistakes.

@@ -9,7 +9,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
-	"github.com/waltz-log/waltz/internal/mistake"
+	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
 )
 
 // Text is a scalar. References in it are resolved: ${env:NAME}, ${env:NAME:-default} and

@@ -1,7 +1,7 @@
 // Package clientpb is the contract between clients and servers. It is generated from
 // client.proto.
 //
-// Packages internal/wire and waltz/internal/codec encode and decode the most frequent
+// Packages internal/rpc/wire and waltz/internal/codec encode and decode the most frequent
 // messages by hand. The bytes are the same. So if you change a number or a type of a field
 // here, change it there, too.
 package clientpb

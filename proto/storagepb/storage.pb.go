@@ -1767,7 +1767,7 @@ func (x *Failure) GetDamage() *Damage {
 type Refused struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Message       string                 `protobuf:"bytes,1,opt,name=message,proto3" json:"message,omitempty"` // the refused message: open, truncate, copy, install, confirm or append
-	Why           int32                  `protobuf:"varint,2,opt,name=why,proto3" json:"why,omitempty"`        // the reason, see Reason in internal/session
+	Why           int32                  `protobuf:"varint,2,opt,name=why,proto3" json:"why,omitempty"`        // the reason, see Reason in internal/core/session
 	Partition     int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
 	Session       int64                  `protobuf:"varint,4,opt,name=session,proto3" json:"session,omitempty"` // session of the message
 	Promised      int64                  `protobuf:"varint,5,opt,name=promised,proto3" json:"promised,omitempty"`

@@ -8,7 +8,7 @@
 //
 //	go run ./scripts/mutants [NAME...]            run the tests of all, or of some
 //	go run ./scripts/mutants -build [NAME...]     only compile them
-//	go run ./scripts/mutants -by internal/e2e.TestTorture NAME...    run another test than the table's
+//	go run ./scripts/mutants -by internal/test/e2e.TestTorture NAME...    run another test than the table's
 //	go run ./scripts/mutants -refresh [NAME...]   fit the patches to code that has moved
 //	go run ./scripts/mutants -sim [NAME...]       which seed of the simulator shows each
 package main

@@ -17,7 +17,7 @@ import (
 	"runtime/debug"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/sim"
+	"github.com/waltz-log/waltz/internal/test/sim"
 )
 
 func main() {

@@ -10,7 +10,7 @@
 //
 //	go run ./scripts/soak                            all parts that have not passed yet
 //	go run ./scripts/soak storage                    the parts of one package
-//	go run ./scripts/soak internal/e2e.TestKill9     one part, even if it has passed
+//	go run ./scripts/soak internal/test/e2e.TestKill9     one part, even if it has passed
 //	go run ./scripts/soak -list                      print the names of all parts
 package main
 
@@ -39,7 +39,7 @@ const partMax = time.Hour
 // separateSubtests names subtests that are parts of their own, because their test would take longer
 // than partMax with them.
 var separateSubtests = map[string][]string{
-	"internal/e2e.TestTorture": {"every_fault_1", "every_fault_2", "every_fault_3", "every_fault_4"},
+	"internal/test/e2e.TestTorture": {"every_fault_1", "every_fault_2", "every_fault_3", "every_fault_4"},
 }
 
 func main() {

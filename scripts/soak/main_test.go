@@ -17,13 +17,13 @@ func TestPartsCoverEveryPackage(t *testing.T) {
 	require.NoError(t, run(context.Background(), []string{"-list"}, &out))
 	names := strings.Fields(out.String())
 	require.Contains(t, names, "scripts/soak")
-	require.Contains(t, names, "internal/sim.TestSchedules", "a package with a long form is split")
-	require.NotContains(t, names, "internal/sim")
-	require.NotContains(t, names, "internal/sim.TestMain")
+	require.Contains(t, names, "internal/test/sim.TestSchedules", "a package with a long form is split")
+	require.NotContains(t, names, "internal/test/sim")
+	require.NotContains(t, names, "internal/test/sim.TestMain")
 
 	out.Reset()
-	require.NoError(t, run(context.Background(), []string{"-list", "internal/sim"}, &out))
-	require.Contains(t, out.String(), "internal/sim.TestSchedules\n")
+	require.NoError(t, run(context.Background(), []string{"-list", "internal/test/sim"}, &out))
+	require.Contains(t, out.String(), "internal/test/sim.TestSchedules\n")
 	require.NotContains(t, out.String(), "storage")
 	require.ErrorContains(t, run(context.Background(), []string{"-list", "nothing"}, &out), "no part")
 }

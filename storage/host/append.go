@@ -9,11 +9,11 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/ring"
-	"github.com/waltz-log/waltz/internal/session"
-	"github.com/waltz-log/waltz/internal/streams"
+	"github.com/waltz-log/waltz/internal/rpc/storagewire"
+	"github.com/waltz-log/waltz/internal/rpc/streams"
 	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/internal/wire"
 	"github.com/waltz-log/waltz/proto/storagepb"
 	"github.com/waltz-log/waltz/storage"
 )
@@ -31,7 +31,7 @@ func (s *service) Append(stream grpc.BidiStreamingServer[storagepb.AppendRequest
 	tick := time.NewTicker(fullEvery)
 	defer tick.Stop()
 	return status(s.streams.Serve(stream.Context(), streams.Stream{
-		Receive: func() error { return a.receive(stream, wire.NewStorageGroup(s.pool)) },
+		Receive: func() error { return a.receive(stream, storagewire.NewGroup(s.pool)) },
 		Send:    func() (done bool, err error) { return a.send(stream) },
 		Wake:    a.wake,
 		Look:    a.lookFull,
@@ -51,10 +51,10 @@ type appendStream struct {
 
 	mu         sync.Mutex
 	answered   []*lane // lanes with an answer to send
-	failed     []wire.StorageFailed
+	failed     []storagewire.Failed
 	unanswered int
 
-	sending wire.StorageAnswers // used by the sender only
+	sending storagewire.Answers // used by the sender only
 	full    bool                // used by the sender only; the server was told that the disk is full
 }
 
@@ -66,7 +66,7 @@ type lane struct {
 
 	// Guarded by appendStream.mu.
 	seqs   ring.Queue[uint64] // sequence numbers of appends that wait for the disk
-	answer wire.StorageAppended
+	answer storagewire.Appended
 	listed bool // in appendStream.answered
 }
 
@@ -81,7 +81,7 @@ func (a *appendStream) lane(p txn.Partition) *lane {
 }
 
 // receive passes appends to the storage until the server ends the stream.
-func (a *appendStream) receive(stream grpc.ServerStream, g *wire.StorageGroup) error {
+func (a *appendStream) receive(stream grpc.ServerStream, g *storagewire.Group) error {
 	defer g.Release()
 	for {
 		switch err := stream.RecvMsg(g); {
@@ -131,7 +131,7 @@ func (l *lane) takeBack(err error) {
 }
 
 func (l *lane) failLocked(seq uint64, err error) {
-	l.stream.failed = append(l.stream.failed, wire.StorageFailed{Partition: l.partition, Seq: seq, Error: failed(err)})
+	l.stream.failed = append(l.stream.failed, storagewire.Failed{Partition: l.partition, Seq: seq, Error: failed(err)})
 	l.stream.unanswered--
 }
 
@@ -145,7 +145,7 @@ func (l *lane) durable(done session.Appended, err error) {
 		l.failLocked(seq, err)
 	} else {
 		a.unanswered--
-		l.answer = wire.StorageAppended{Partition: l.partition, Replica: done.Replica, Last: done.Last, Seq: seq}
+		l.answer = storagewire.Appended{Partition: l.partition, Replica: done.Replica, Last: done.Last, Seq: seq}
 		if !l.listed {
 			l.listed = true
 			a.answered = append(a.answered, l)

@@ -6,7 +6,7 @@ import (
 
 	"google.golang.org/grpc/metadata"
 
-	"github.com/waltz-log/waltz/internal/wire"
+	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/storage"
 )
 
@@ -52,16 +52,16 @@ func (h *Host) of(ctx context.Context) (*storage.Storage, error) {
 	if err := h.checkCaller(ctx); err != nil {
 		return nil, err
 	}
-	key := first(ctx, wire.HeaderCluster)
+	key := first(ctx, storagewire.HeaderCluster)
 	if key == "" {
-		return nil, wire.FailStorage(wire.StorageInvalid, "the call has no header %s, the key of the caller's cluster", wire.HeaderCluster)
+		return nil, storagewire.Fail(storagewire.Invalid, "the call has no header %s, the key of the caller's cluster", storagewire.HeaderCluster)
 	}
 	return h.claim(ctx, key)
 }
 
 // ofAny is like of, but the caller does not have to name its cluster.
 func (h *Host) ofAny(ctx context.Context) (*storage.Storage, error) {
-	if first(ctx, wire.HeaderCluster) != "" {
+	if first(ctx, storagewire.HeaderCluster) != "" {
 		return h.of(ctx)
 	}
 	if err := h.checkCaller(ctx); err != nil {
@@ -70,7 +70,7 @@ func (h *Host) ofAny(ctx context.Context) (*storage.Storage, error) {
 	if st := h.Storage(); st != nil {
 		return st, nil
 	}
-	return nil, wire.FailStorage(wire.StorageNoCluster, "storage%s in %s belongs to no cluster yet: it will be that of the first server that calls", h.called(), h.o.Storage.Dir)
+	return nil, storagewire.Fail(storagewire.NoCluster, "storage%s in %s belongs to no cluster yet: it will be that of the first server that calls", h.called(), h.o.Storage.Dir)
 }
 
 // claim returns the storage if it belongs to the cluster with this key. If the storage
@@ -100,17 +100,17 @@ func (h *Host) claim(ctx context.Context, key string) (*storage.Storage, error) 
 // checkCaller refuses callers with another version of the protocol, and callers that want
 // another storage.
 func (h *Host) checkCaller(ctx context.Context) error {
-	if v := first(ctx, wire.HeaderProtocol); v != strconv.Itoa(wire.StorageProtocol) {
-		return wire.FailStorage(wire.StorageOtherProtocol, "storage%s knows version %d of the protocol, the caller's is %q: run the same release of Waltz on both", h.called(), wire.StorageProtocol, v)
+	if v := first(ctx, storagewire.HeaderProtocol); v != strconv.Itoa(storagewire.Protocol) {
+		return storagewire.Fail(storagewire.OtherProtocol, "storage%s knows version %d of the protocol, the caller's is %q: run the same release of Waltz on both", h.called(), storagewire.Protocol, v)
 	}
-	if name := first(ctx, wire.HeaderStorage); name != "" && h.o.Name != "" && name != h.o.Name {
-		return wire.FailStorage(wire.StorageOtherName, "this is storage %s, the caller wants storage %s: correct the address of one of them in the cluster's metadata", h.o.Name, name)
+	if name := first(ctx, storagewire.HeaderStorage); name != "" && h.o.Name != "" && name != h.o.Name {
+		return storagewire.Fail(storagewire.OtherName, "this is storage %s, the caller wants storage %s: correct the address of one of them in the cluster's metadata", h.o.Name, name)
 	}
 	return nil
 }
 
 func (h *Host) otherCluster(mine, asked string) error {
-	return wire.FailStorage(wire.StorageOtherCluster,
+	return storagewire.Fail(storagewire.OtherCluster,
 		"storage%s in %s belongs to the cluster with key %q, not %q: correct the storage's address in that cluster's metadata, or start the storage on an empty folder",
 		h.called(), h.o.Storage.Dir, mine, asked)
 }

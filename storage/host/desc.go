@@ -6,7 +6,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/waltz-log/waltz/internal/wire"
+	"github.com/waltz-log/waltz/internal/rpc/storagewire"
+	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/proto/storagepb"
 )
 
@@ -43,6 +44,6 @@ func handler[Request, Response any](method string, call func(*service, context.C
 }
 
 var (
-	_ wire.Unmarshaler = (*wire.StorageCopy)(nil)
-	_ wire.Marshaler   = (*wire.StorageFrame)(nil)
+	_ wire.Unmarshaler = (*storagewire.Copy)(nil)
+	_ wire.Marshaler   = (*storagewire.Frame)(nil)
 )

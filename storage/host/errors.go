@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/session"
-	"github.com/waltz-log/waltz/internal/wire"
+	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/storage"
 )
 
@@ -14,49 +14,49 @@ import (
 // corruption and refusals have more data. See failure.
 var sentinels = [...]struct {
 	err    error
-	reason wire.StorageReason
+	reason storagewire.Reason
 }{
-	{storage.ErrFull, wire.StorageDiskFull},
-	{storage.ErrNoReplica, wire.StorageNoReplica},
-	{storage.ErrOutOfRange, wire.StorageOutOfRange},
-	{storage.ErrWithoutData, wire.StorageWithoutData},
-	{storage.ErrFailed, wire.StorageHasFailed},
-	{storage.ErrClosed, wire.StorageClosed},
-	{storage.ErrOtherCluster, wire.StorageOtherCluster},
-	{session.ErrBusy, wire.StorageBusy},
-	{storage.ErrOutOfService, wire.StorageOutOfService},
-	{storage.ErrNeedsReset, wire.StorageNeedsReset},
-	{storage.ErrNotCommitted, wire.StorageNotCommitted},
-	{storage.ErrOtherRecords, wire.StorageOtherRecords},
-	{storage.ErrOtherIncarnation, wire.StorageOtherReplica},
-	{errors.ErrUnsupported, wire.StorageUnimplemented},
+	{storage.ErrFull, storagewire.DiskFull},
+	{storage.ErrNoReplica, storagewire.NoReplica},
+	{storage.ErrOutOfRange, storagewire.OutOfRange},
+	{storage.ErrWithoutData, storagewire.WithoutData},
+	{storage.ErrFailed, storagewire.HasFailed},
+	{storage.ErrClosed, storagewire.Closed},
+	{storage.ErrOtherCluster, storagewire.OtherCluster},
+	{session.ErrBusy, storagewire.Busy},
+	{storage.ErrOutOfService, storagewire.OutOfService},
+	{storage.ErrNeedsReset, storagewire.NeedsReset},
+	{storage.ErrNotCommitted, storagewire.NotCommitted},
+	{storage.ErrOtherRecords, storagewire.OtherRecords},
+	{storage.ErrOtherIncarnation, storagewire.OtherReplica},
+	{errors.ErrUnsupported, storagewire.Unimplemented},
 }
 
 // failure returns the form in which an error is sent to the caller, or nil if the
 // protocol has no reason for this error.
-func failure(err error) *wire.StorageError {
-	if e, ok := errors.AsType[*wire.StorageError](err); ok {
+func failure(err error) *storagewire.Error {
+	if e, ok := errors.AsType[*storagewire.Error](err); ok {
 		return e
 	}
 	if r, ok := errors.AsType[*session.RefusedError](err); ok {
-		return &wire.StorageError{Reason: wire.StorageRefused, Message: err.Error(), Refused: r}
+		return &storagewire.Error{Reason: storagewire.Refused, Message: err.Error(), Refused: r}
 	}
 	if d, ok := errors.AsType[*storage.DamagedError](err); ok {
-		return &wire.StorageError{Reason: wire.StorageDamaged, Message: err.Error(), Damage: damageOf(d)}
+		return &storagewire.Error{Reason: storagewire.Damaged, Message: err.Error(), Damage: damageOf(d)}
 	}
 	if c, ok := errors.AsType[*record.CorruptError](err); ok {
-		return &wire.StorageError{Reason: wire.StorageCorrupt, Message: err.Error(), Damage: &wire.StorageDamage{Offset: c.Offset, Reason: c.Reason}}
+		return &storagewire.Error{Reason: storagewire.Corrupt, Message: err.Error(), Damage: &storagewire.Damage{Offset: c.Offset, Reason: c.Reason}}
 	}
 	for _, s := range sentinels {
 		if errors.Is(err, s.err) {
-			return wire.FailStorage(s.reason, "%s", err)
+			return storagewire.Fail(s.reason, "%s", err)
 		}
 	}
 	return nil
 }
 
-func damageOf(d *storage.DamagedError) *wire.StorageDamage {
-	return &wire.StorageDamage{Partition: d.Partition, First: d.First, Last: d.Last, File: d.File, Offset: d.Offset, Reason: d.Reason}
+func damageOf(d *storage.DamagedError) *storagewire.Damage {
+	return &storagewire.Damage{Partition: d.Partition, First: d.First, Last: d.Last, File: d.File, Offset: d.Offset, Reason: d.Reason}
 }
 
 // status converts an error to the error that a gRPC handler returns.
@@ -65,19 +65,19 @@ func status(err error) error {
 		return nil
 	}
 	if f := failure(err); f != nil {
-		return wire.StorageStatus(f)
+		return storagewire.Status(f)
 	}
-	return wire.StorageStatus(err)
+	return storagewire.Status(err)
 }
 
 // failed converts the error of an append to the error in its answer. Unlike failure, it
 // never returns nil.
-func failed(err error) *wire.StorageError {
+func failed(err error) *storagewire.Error {
 	if f := failure(err); f != nil {
 		return f
 	}
 	if errors.Is(err, context.Canceled) {
 		return failure(storage.ErrClosed)
 	}
-	return wire.FailStorage(wire.StorageHasFailed, "%s", err)
+	return storagewire.Fail(storagewire.HasFailed, "%s", err)
 }

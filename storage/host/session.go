@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 
-	"github.com/waltz-log/waltz/internal/session"
+	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/internal/wire"
 	"github.com/waltz-log/waltz/proto/storagepb"
 	"github.com/waltz-log/waltz/storage"
 )
@@ -67,7 +67,7 @@ func (s *service) Install(ctx context.Context, r *storagepb.InstallRequest) (*st
 func (s *service) Confirm(ctx context.Context, r *storagepb.ConfirmRequest) (*storagepb.ConfirmResponse, error) {
 	st, err := s.of(ctx)
 	if err == nil && len(r.GetConfirms()) == 0 { // without this, an empty answer could pass for a yes
-		err = wire.FailStorage(wire.StorageInvalid, "confirm: it names no replica")
+		err = storagewire.Fail(storagewire.Invalid, "confirm: it names no replica")
 	}
 	if err != nil {
 		return nil, status(err)
@@ -92,7 +92,7 @@ func replicaOf(r interface {
 }
 
 // copyRecords implements Copy of the gRPC service. See serviceDesc.
-func (s *service) copyRecords(ctx context.Context, m *wire.StorageCopy) (*storagepb.CopyResponse, error) {
+func (s *service) copyRecords(ctx context.Context, m *storagewire.Copy) (*storagepb.CopyResponse, error) {
 	st, err := s.of(ctx)
 	if err == nil {
 		err = st.Copy(ctx, session.Copy(*m))
@@ -101,7 +101,7 @@ func (s *service) copyRecords(ctx context.Context, m *wire.StorageCopy) (*storag
 }
 
 // read implements Read of the gRPC service. See serviceDesc.
-func (s *service) read(ctx context.Context, r *storagepb.ReadRequest) (*wire.StorageFrame, error) {
+func (s *service) read(ctx context.Context, r *storagepb.ReadRequest) (*storagewire.Frame, error) {
 	st, err := s.of(ctx)
 	if err != nil {
 		return nil, status(err)
@@ -119,7 +119,7 @@ func (s *service) read(ctx context.Context, r *storagepb.ReadRequest) (*wire.Sto
 	if err != nil {
 		return nil, status(err)
 	}
-	return &wire.StorageFrame{Records: f}, nil
+	return &storagewire.Frame{Records: f}, nil
 }
 
 // admitRead waits until fewer than ReadsMax reads run.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/wire"
+	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/internal/memnet"
+	"github.com/waltz-log/waltz/internal/rpc/memnet"
+	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/vfs"
-	"github.com/waltz-log/waltz/internal/wire"
 	"github.com/waltz-log/waltz/storage"
 	"github.com/waltz-log/waltz/waltz"
 )

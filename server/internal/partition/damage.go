@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/internal/wire"
 )
 
 // DamagedError says that a partition stays closed, because everything that a store

@@ -3,7 +3,7 @@ package partition
 import (
 	"sync"
 
-	"github.com/waltz-log/waltz/internal/wire"
+	"github.com/waltz-log/waltz/internal/rpc/wire"
 )
 
 // doubter handles attempts whose high-water mark is beyond the end of the log. Refusing

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/internal/wire"
 )
 
 // Partition is a partition that this server owns. Use New to make one. All methods may be

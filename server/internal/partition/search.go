@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/internal/wire"
 )
 
 // searchChunkBytes is about how much one read brings.

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/waltz-log/waltz/internal/core/sequencer"
 	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/sequencer"
 	"github.com/waltz-log/waltz/internal/txn"
 )
 

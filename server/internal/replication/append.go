@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/waltz-log/waltz/internal/flow"
+	"github.com/waltz-log/waltz/internal/core/flow"
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/session"
 	"github.com/waltz-log/waltz/internal/txn"
 )
 

@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/options"
 	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/session"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 )

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/flow"
+	"github.com/waltz-log/waltz/internal/core/flow"
 	"github.com/waltz-log/waltz/internal/txn"
 )
 

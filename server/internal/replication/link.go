@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/flow"
-	"github.com/waltz-log/waltz/internal/session"
+	"github.com/waltz-log/waltz/internal/core/flow"
+	"github.com/waltz-log/waltz/internal/core/session"
 )
 
 // link is the connection to a replica that takes appends. Package flow decides what the

@@ -35,9 +35,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/flow"
+	"github.com/waltz-log/waltz/internal/core/flow"
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/session"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 )

@@ -3,7 +3,7 @@ package replication
 import (
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/session"
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/metadata"
 )
 

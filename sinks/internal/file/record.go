@@ -7,8 +7,8 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
-	"github.com/waltz-log/waltz/internal/mistake"
 	"github.com/waltz-log/waltz/internal/yamlfile"
+	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 

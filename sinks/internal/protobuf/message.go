@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"github.com/waltz-log/waltz/internal/mistake"
+	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 

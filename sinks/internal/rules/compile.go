@@ -11,8 +11,8 @@ import (
 
 	"cel.dev/cel-go/common/types"
 
-	"github.com/waltz-log/waltz/internal/mistake"
 	"github.com/waltz-log/waltz/internal/yamlfile"
+	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/sinks/internal/file"
 	"github.com/waltz-log/waltz/sinks/internal/protobuf"

@@ -17,8 +17,8 @@ import (
 	"slices"
 	"sort"
 
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/session"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/storage/internal/buffer"
 	"github.com/waltz-log/waltz/storage/internal/damage"

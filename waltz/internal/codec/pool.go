@@ -1,6 +1,6 @@
 package codec
 
-import "github.com/waltz-log/waltz/internal/bufpool"
+import "github.com/waltz-log/waltz/internal/rpc/bufpool"
 
 // Pool holds the buffers of messages. Use NewPool to make one.
 type Pool = bufpool.Pool

@@ -10,8 +10,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/spf13/pflag"
 
-	"github.com/waltz-log/waltz/internal/mistake"
 	"github.com/waltz-log/waltz/internal/yamlfile"
+	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
 )
 
 // value is what a file says about one flag: a text, or a list of them.

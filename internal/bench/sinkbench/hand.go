@@ -1,0 +1,157 @@
+package sinkbench
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/mysql"
+	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/bench/applybench"
+	"github.com/waltz-log/waltz/sinks"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// hand is the hand-written code for one kind of database.
+type hand struct {
+	name   string
+	openDB func(string) (*sql.DB, error)
+	open   opener
+}
+
+func handOf(address string) (*hand, error) {
+	switch {
+	case sqlite.IsURL(address):
+		return &hand{"sqlite", sqlite.OpenDB, func(ctx context.Context, log applier.Log, address string, o applier.Options) (sinks.View, error) {
+			return orError(sqlite.OpenLog(ctx, log, address, o, applier.OnBatch(entries, toSQLite)))
+		}}, nil
+	case postgres.IsURL(address):
+		return &hand{"postgres", postgres.OpenDB, func(ctx context.Context, log applier.Log, address string, o applier.Options) (sinks.View, error) {
+			return orError(postgres.OpenLog(ctx, log, address, o, applier.OnBatch(entries, toPostgreSQL)))
+		}}, nil
+	case mysql.IsURL(address):
+		return &hand{"mysql", mysql.OpenDB, func(ctx context.Context, log applier.Log, address string, o applier.Options) (sinks.View, error) {
+			return orError(mysql.OpenLog(ctx, log, address, o, applier.OnBatch(entries, toMySQL)))
+		}}, nil
+	}
+	return nil, applybench.ErrScheme
+}
+
+func orError[Tx, S any](v *applier.Applier[Tx, S], err error) (sinks.View, error) {
+	if err != nil {
+		return nil, err
+	}
+	return v, nil
+}
+
+// create creates the tables of the hand-written code.
+func (h *hand) create(ctx context.Context, address string) error {
+	return onDB(h.openDB, address, func(db *sql.DB) error {
+		for _, q := range []string{
+			"CREATE TABLE hand_balance (account bigint NOT NULL PRIMARY KEY, balance bigint NOT NULL, changes bigint NOT NULL)",
+			"CREATE TABLE hand_daily (day date NOT NULL, type varchar(16) NOT NULL, transactions bigint NOT NULL, amount_minor bigint NOT NULL, PRIMARY KEY (day, type))",
+		} {
+			if _, err := db.ExecContext(ctx, q); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// check returns an error unless the tables of the sink or those of the hand-written code have
+// everything.
+func (h *hand) check(ctx context.Context, address string, transactions int) error {
+	return onDB(h.openDB, address, func(db *sql.DB) error {
+		for _, prefix := range []string{"hand", "sink"} {
+			var changes, balance, booked int
+			err := db.QueryRowContext(ctx, fmt.Sprintf(
+				"SELECT (SELECT coalesce(sum(changes), 0) FROM %s_balance), (SELECT coalesce(sum(balance), 0) FROM %[1]s_balance), (SELECT coalesce(sum(transactions), 0) FROM %[1]s_daily)", prefix,
+			)).Scan(&changes, &balance, &booked)
+			if err == nil && changes == 2*transactions && balance == 0 && booked == transactions {
+				return nil
+			}
+			if prefix == "sink" {
+				return fmt.Errorf("the tables have %d changes and %d bookings of %d transactions, and the balances come to %d: %w", changes, booked, transactions, balance, err)
+			}
+		}
+		return nil
+	})
+}
+
+type balance struct{ Account, Balance, Changes int64 }
+
+type booked struct {
+	Day, Type            string
+	Transactions, Amount int64
+}
+
+// fold returns the rows that a batch changes, in the order of their keys.
+func fold(rs []waltz.Record[entry]) ([]balance, []booked) {
+	balances := make(map[int64]balance, 2*len(rs))
+	days := make(map[[2]string]booked)
+	for i := range rs {
+		e := &rs[i].Value
+		for _, p := range e.Postings {
+			amount := p.AmountMinor
+			if p.Side == "DR" {
+				amount = -amount
+			}
+			b := balances[p.Account]
+			balances[p.Account] = balance{p.Account, b.Balance + amount, b.Changes + 1}
+		}
+		key := [2]string{e.BookedOn, e.Type}
+		d := days[key]
+		days[key] = booked{e.BookedOn, e.Type, d.Transactions + 1, d.Amount + e.AmountMinor}
+	}
+	return slices.SortedFunc(maps.Values(balances), func(a, b balance) int { return cmp.Compare(a.Account, b.Account) }),
+		slices.SortedFunc(maps.Values(days), func(a, b booked) int { return cmp.Or(cmp.Compare(a.Day, b.Day), cmp.Compare(a.Type, b.Type)) })
+}
+
+const onConflict = `ON CONFLICT (account) DO UPDATE SET balance = hand_balance.balance + excluded.balance, changes = hand_balance.changes + excluded.changes`
+
+const onConflictDaily = `ON CONFLICT (day, type) DO UPDATE SET transactions = hand_daily.transactions + excluded.transactions, amount_minor = hand_daily.amount_minor + excluded.amount_minor`
+
+func toSQLite(ctx context.Context, tx sqlite.Tx, rs []waltz.Record[entry]) error {
+	balances, days := fold(rs)
+	for _, b := range balances {
+		if _, err := tx.ExecContext(ctx, "INSERT INTO hand_balance VALUES (?, ?, ?) "+onConflict, b.Account, b.Balance, b.Changes); err != nil {
+			return err
+		}
+	}
+	for _, d := range days {
+		if _, err := tx.ExecContext(ctx, "INSERT INTO hand_daily VALUES (?, ?, ?, ?) "+onConflictDaily, d.Day, d.Type, d.Transactions, d.Amount); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func toPostgreSQL(ctx context.Context, tx *postgres.Tx, rs []waltz.Record[entry]) error {
+	balances, days := fold(rs)
+	if err := tx.Queue(ctx, "INSERT INTO hand_balance SELECT * FROM unnest($1::bigint[], $2::bigint[], $3::bigint[]) "+onConflict, postgres.Arrays(balances)...); err != nil {
+		return err
+	}
+	return tx.Queue(ctx, "INSERT INTO hand_daily SELECT day::date, type, n, amount FROM unnest($1::text[], $2::text[], $3::bigint[], $4::bigint[]) AS u(day, type, n, amount) "+onConflictDaily, postgres.Arrays(days)...)
+}
+
+func toMySQL(ctx context.Context, tx *mysql.Tx, rs []waltz.Record[entry]) error {
+	balances, days := fold(rs)
+	set := mysql.Upsert{Table: "hand_balance", Key: []string{"account"}, Add: []string{"balance", "changes"}}.For(tx)
+	for _, b := range balances {
+		set.Add(b.Account, b.Balance, b.Changes)
+	}
+	if err := set.Exec(ctx); err != nil {
+		return err
+	}
+	set = mysql.Upsert{Table: "hand_daily", Key: []string{"day", "type"}, Add: []string{"transactions", "amount_minor"}}.For(tx)
+	for _, d := range days {
+		set.Add(d.Day, d.Type, d.Transactions, d.Amount)
+	}
+	return set.Exec(ctx)
+}

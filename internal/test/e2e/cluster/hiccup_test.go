@@ -1,0 +1,34 @@
+package cluster_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/e2e/cluster"
+	"github.com/waltz-log/waltz/internal/txn"
+)
+
+// All connections between the server and its storages break under load, again and again.
+// The store sessions must go on, and clients must notice only a delay.
+func TestHiccupEndsNoSession(t *testing.T) {
+	t.Parallel()
+	c, m := start(t, cluster.Options{Partitions: 3})
+	sessions := func() (all []txn.SessionID) {
+		for p := range m.Partitions() {
+			all = append(all, c.M(p).Session)
+		}
+		return all
+	}
+	before := sessions()
+	for range sized(10, 200) {
+		for _, s := range c.Storages {
+			for _, l := range s.Links() {
+				l.Break()
+			}
+		}
+		m.Progress(100, patience)
+	}
+	require.Equal(t, before, sessions())
+	m.Judge(patience)
+}

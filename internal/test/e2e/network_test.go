@@ -1,0 +1,56 @@
+package e2e
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/torture/history"
+	"github.com/waltz-log/waltz/internal/torture/tcplink"
+)
+
+// TestBrokenConnections cuts every connection after some kilobytes, in the middle of a
+// message or an answer. Appends that are sent again must be committed once (I4), and
+// feeds must go on where they were (I6).
+func TestBrokenConnections(t *testing.T) {
+	count, name := sized(2_000, 4_000, 400_000, "appends")
+	t.Run(name, func(t *testing.T) { brokenConnections(t, newServer(t, 2), count) })
+}
+
+func brokenConnections(t *testing.T, s *devServer, count int) {
+	const appenders = 2
+	var jobs []job
+	var workers []*process
+	var proxies []*tcplink.Link
+	for i := range appenders {
+		proxies = append(proxies, newProxy(t, s.addr, 64<<10))
+		jobs = append(jobs, job{
+			Kind: "append", Name: fmt.Sprint("appender-", i), Log: urlOf(proxies[i]), Calls: count / appenders,
+			Record: filepath.Join(t.TempDir(), "recording"), Seed: uint64(i), Goroutines: 16,
+		})
+		workers = append(workers, startWorker(t, jobs[i]))
+	}
+	proxies = append(proxies, newProxy(t, s.addr, 64<<10))
+	feeds := job{Kind: "feed", Name: "feeder", Log: urlOf(proxies[appenders]), Record: filepath.Join(t.TempDir(), "recording")}
+	feeder := startWorker(t, feeds)
+	for _, w := range workers {
+		w.wait(t)
+	}
+
+	h := recordings(t, jobs...)
+	h.Logs = s.logs()
+	proxies[appenders].LimitBytes(0)
+	awaitFeeds(t, feeder, h.Logs)
+	feeder.finish(t)
+	h.Feeds = recordings(t, feeds).Feeds
+	report(t, h)
+	cuts := proxies[0].Cuts() + proxies[1].Cuts()
+	t.Logf("%d connections of the appenders were cut, %d of the feeds", cuts, proxies[appenders].Cuts())
+	require.Positive(t, cuts)
+	require.NoError(t, h.Check())
+	for p := range h.Logs {
+		require.NoError(t, history.CheckLinear(h, p, 2000, patience()))
+	}
+}

@@ -1,0 +1,72 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/torture/localcluster"
+)
+
+// TestTorture runs waltz torture: in its short form with the faults that need no patience. In its long
+// form, every fault comes until a million transactions are done, with four seeds.
+func TestTorture(t *testing.T) {
+	some := []string{"--hits", "1", "--transactions", "5000", "--locks", "100", "--faults", "kill-server,kill-storage,kill-client,cut,lone-storage"}
+	t.Run("some_faults", func(t *testing.T) { torture(t, 1, some...) })
+	if testrun.Short() {
+		return
+	}
+	// Servers that were away come back to partitions that others own now.
+	t.Run("paused_servers", func(t *testing.T) {
+		torture(t, 3, "--duration", "50s", "--partitions", "2", "--clients", "3", "--faults", "pause-server")
+	})
+	t.Run("everything_killed", func(t *testing.T) {
+		torture(t, 1, "--hits", "6", "--transactions", "0", "--faults", "kill-all")
+	})
+	t.Run("paused_zookeeper", func(t *testing.T) {
+		torture(t, 1, "--hits", "1", "--transactions", "0", "--clients", "1", "--inflight", "16", "--faults", "zookeeper-pause")
+	})
+	t.Run("wiped_storages", func(t *testing.T) {
+		torture(t, 1, "--hits", "4", "--transactions", "0", "--faults", "wipe-storage")
+	})
+	// Partitions move while appends go on, and there are few locks, so that many appends meet.
+	t.Run("restarts", func(t *testing.T) {
+		torture(t, 1, "--hits", "4", "--transactions", "0", "--locks", "50", "--faults", "restart")
+	})
+	// scripts/soak names these subtests, to run each as a part of its own.
+	for seed := range testrun.Size(0, 1, 4) {
+		t.Run(fmt.Sprint("every_fault_", seed+1), func(t *testing.T) {
+			torture(t, seed+1, testrun.Size(nil, []string{"--transactions", "20000", "--hits", "1"}, nil)...)
+		})
+	}
+}
+
+func torture(t *testing.T, seed int, args ...string) {
+	dir := filepath.Join(t.TempDir(), "torture")
+	t.Cleanup(func() { // if the command was killed, its processes still run
+		if c, err := localcluster.Open(dir); err == nil {
+			require.NoError(t, c.Stop())
+		}
+	})
+	args = append([]string{"torture", "--seed", fmt.Sprint(seed), "--dir", dir}, args...)
+	var stderr strings.Builder
+	cmd := exec.CommandContext(t.Context(), command(t, "./cmd/waltz"), args...) // it gives up by itself
+	cmd.Stderr = &stderr
+	stdout, err := cmd.Output()
+	require.NoError(t, err, "%s\n%s", stderr.String(), stdout)
+	var summary struct {
+		Passed       bool
+		Transactions int
+		Faults       map[string]int
+	}
+	require.NoError(t, json.Unmarshal(stdout, &summary))
+	t.Logf("%d transactions; faults: %v", summary.Transactions, summary.Faults)
+	require.True(t, summary.Passed)
+	require.Positive(t, summary.Transactions)
+}

@@ -56,7 +56,7 @@ soak: install-deps ## the long form of the tests (hours): goes on where it was s
 	go run ./scripts/soak $(PART)
 
 .PHONY: mutants
-mutants: install-deps ## plant every bug of docs/mutants.md and demand that its test catches it (hours): goes on where it was stopped
+mutants: install-deps ## plant every bug of docs/internals/mutants.md and demand that its test catches it (hours): goes on where it was stopped
 	go run ./scripts/mutants $(PART)
 
 .PHONY: sim

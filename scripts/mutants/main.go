@@ -1,4 +1,4 @@
-// Command mutants checks that the tests catch bugs. It plants the bugs of docs/mutants.md
+// Command mutants checks that the tests catch bugs. It plants the bugs of docs/internals/mutants.md
 // in the code, one at a time, and runs the test that should catch each. It fails if a
 // test passes with its bug, or fails without any. Each bug is a patch in this folder. It
 // is applied only to a copy of the code.
@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	table    = "docs/mutants.md"
-	simTable = "docs/simulation.md"
+	table    = "docs/internals/mutants.md"
+	simTable = "docs/internals/simulation.md"
 )
 
 func main() {

@@ -35,7 +35,7 @@
 // # What is checked
 //
 // After every step, the simulator checks the invariants I1 to I6 of ARCHITECTURE.md and
-// the rules P1 to P7 of docs/simulation.md, as far as the step can have broken them.
+// the rules P1 to P7 of docs/internals/simulation.md, as far as the step can have broken them.
 //
 // # Seeds
 //

@@ -169,7 +169,7 @@ func newReader(t *testing.T) *reader {
 		}
 	})
 	r.replaced = []string{
-		"127.0.0.1:8080", freeAddress(t), "127.0.0.1:8081", freeAddress(t), "127.0.0.1:7171", freeAddress(t),
+		"127.0.0.1:8080", dbtest.FreeAddress(t), "127.0.0.1:8081", dbtest.FreeAddress(t), "127.0.0.1:7171", dbtest.FreeAddress(t),
 		"waltz=../waltz", "waltz=" + checkout, // by its real path its packages are found in the build cache
 		"/tmp/waltz", files, "/var/tmp", files, "bin/waltz", r.tools + "/waltz", "bin/ledger", r.tools + "/ledger",
 	}
@@ -200,13 +200,6 @@ func place(url string) string {
 }
 
 func database(url string) string { return place(url)[strings.Index(place(url), "/")+1:] }
-
-func freeAddress(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer l.Close()
-	return l.Addr().String()
-}
 
 func (r *reader) follow(e event) {
 	replace := strings.NewReplacer(r.replaced...).Replace

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -20,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -38,10 +38,7 @@ type member struct {
 // newMember returns a process that has not started yet. It keeps its address over
 // restarts.
 func newMember(t *testing.T, args ...string) *member {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer l.Close()
-	m := &member{t: t, addr: l.Addr().String(), said: os.Stderr}
+	m := &member{t: t, addr: dbtest.FreeAddress(t), said: os.Stderr}
 	m.args = slices.Concat(args[:2], []string{"--listen", m.addr, "--output", "json", "--log-level", "error"}, args[2:])
 	t.Cleanup(func() { m.end(syscall.SIGKILL) })
 	return m

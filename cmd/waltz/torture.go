@@ -47,8 +47,9 @@ healthy again. Then the folder of the run stays. It has the logs of all processe
 torture.log with every fault.
 
 The seed decides the order of the faults, their targets and their times. The command
-touches only the folder and the processes that it has made. It needs ZooKeeper's Java
-archive in /usr/share/java; in a copy of the project, make install-deps installs it.`,
+touches only the folder and the processes that it has made. It needs Linux, and
+ZooKeeper's Java archive in /usr/share/java; in a copy of the project,
+make install-deps installs it.`,
 		Example: `  waltz torture
   waltz torture --seed 7 --duration 1m --hits 1
   waltz torture --faults kill-server,kill-storage,cut --transactions 50000 --partitions 16`,
@@ -74,6 +75,9 @@ archive in /usr/share/java; in a copy of the project, make install-deps installs
 }
 
 func runTorture(cmd *cobra.Command, o torture.Options) (err error) {
+	if runtime.GOOS != "linux" {
+		return fmt.Errorf("waltz torture needs Linux, and this system is %s: run it in a Linux container or virtual machine", runtime.GOOS)
+	}
 	if o.Waltz, err = os.Executable(); err != nil {
 		return err
 	}
@@ -117,7 +121,7 @@ const inOwnMounts = "WALTZ_TORTURE_MOUNTS"
 // small file system. They vanish with the last process of the run. If the machine does not allow it,
 // ownMounts returns, and the mount will fail and say why.
 func ownMounts() error {
-	if runtime.GOOS != "linux" || os.Getenv(inOwnMounts) != "" {
+	if os.Getenv(inOwnMounts) != "" {
 		return nil
 	}
 	args := []string{"unshare", "--mount", "--propagation", "private"}

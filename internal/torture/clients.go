@@ -1,12 +1,10 @@
 package torture
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"sync"
@@ -14,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/process"
 	"github.com/waltz-log/waltz/internal/torture/callers"
 )
 
@@ -29,10 +28,8 @@ type clientProcess struct {
 
 	mu      sync.Mutex
 	lives   int
-	running *exec.Cmd
+	running *process.Child // the present life
 	stdin   io.Closer
-	ended   chan struct{} // closed when the present life has ended
-	err     error         // how it ended; read it only after ended is closed
 }
 
 // start begins the next life.
@@ -48,31 +45,15 @@ func (c *clientProcess) start(toEnd bool) error {
 	if err != nil {
 		return err
 	}
-	log, err := os.OpenFile(c.log(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
 	cmd := exec.Command(c.waltz, "torture", "client", string(text))
-	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Setsid: true} // Ctrl-C at the terminal is not for it
-	stdout, err := cmd.StdoutPipe()
-	if err != nil {
-		return err
-	}
 	if c.stdin, err = cmd.StdinPipe(); err != nil {
 		return err
 	}
-	if err := cmd.Start(); err != nil {
+	life, err := process.Start(cmd, process.Options{Log: c.log(), Detach: true, Line: func(string) { c.committed.Add(callers.Every) }})
+	if err != nil {
 		return fmt.Errorf("start %s: %w", c.name, err)
 	}
-	c.running, c.ended = cmd, make(chan struct{})
-	go func() { // until start is called again, which happens only after this has ended
-		defer close(c.ended)
-		for in := bufio.NewScanner(stdout); in.Scan(); {
-			c.committed.Add(callers.Every)
-		}
-		c.err = cmd.Wait()
-	}()
+	c.running = life
 	return nil
 }
 
@@ -80,16 +61,14 @@ func (c *clientProcess) start(toEnd bool) error {
 func (c *clientProcess) failed() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	select {
-	case <-c.ended:
+	if !c.running.Alive() {
 		return c.problem()
-	default:
-		return nil
 	}
+	return nil
 }
 
 func (c *clientProcess) problem() error {
-	return fmt.Errorf("%s.%d has ended by itself (%s); see %s", c.name, c.lives, c.running.ProcessState, c.log())
+	return fmt.Errorf("%s.%d has ended by itself (%s); see %s", c.name, c.lives, c.running.State(), c.log())
 }
 
 func (c *clientProcess) log() string { return filepath.Join(c.dir, c.name+".log") }
@@ -98,11 +77,9 @@ func (c *clientProcess) log() string { return filepath.Join(c.dir, c.name+".log"
 func (c *clientProcess) kill() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err := c.running.Process.Signal(syscall.SIGKILL); err != nil {
-		<-c.ended
+	if !c.running.Kill() {
 		return c.problem()
 	}
-	<-c.ended
 	return nil
 }
 
@@ -113,22 +90,18 @@ func (c *clientProcess) finish(ctx context.Context, ask bool) error {
 	if ask {
 		_ = c.stdin.Close()
 	}
-	select {
-	case <-c.ended:
-		if c.err != nil {
-			return fmt.Errorf("%s: %w; see %s", c.name, c.err, c.log())
-		}
-		return nil
-	case <-ctx.Done():
-		_ = c.running.Process.Signal(syscall.SIGQUIT) // its log then shows what it was doing
-		select {
-		case <-c.ended:
-		case <-time.After(time.Second):
-			_ = c.running.Process.Kill()
-			<-c.ended
-		}
-		return fmt.Errorf("%s does not end: %w; see %s", c.name, context.Cause(ctx), c.log())
+	err := c.running.Wait(ctx)
+	if c.running.Alive() {
+		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		_ = c.running.Stop(last, syscall.SIGQUIT) // its log then shows what it was doing
+		c.running.Kill()
+		return fmt.Errorf("%s does not end: %w; see %s", c.name, err, c.log())
 	}
+	if err != nil {
+		return fmt.Errorf("%s: %w; see %s", c.name, err, c.log())
+	}
+	return nil
 }
 
 // stop ends the client whatever it does.
@@ -136,7 +109,6 @@ func (c *clientProcess) stop() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.running != nil {
-		_ = c.running.Process.Kill() // it may have ended
-		<-c.ended
+		c.running.Kill()
 	}
 }

@@ -12,8 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/sys/unix"
-
+	"github.com/waltz-log/waltz/internal/process"
 	"github.com/waltz-log/waltz/internal/torture/localcluster"
 	"github.com/waltz-log/waltz/internal/torture/tcplink"
 )
@@ -151,7 +150,7 @@ func (r *run) killAll(ctx context.Context, rng *rand.Rand) (bool, error) {
 	}
 	var err error
 	for _, pid := range storages {
-		err = errors.Join(err, syscall.Kill(pid, syscall.SIGKILL))
+		err = errors.Join(err, process.Signal(pid, syscall.SIGKILL))
 	}
 	err = errors.Join(err, pause(ctx, between(rng, 0, 200*time.Millisecond)))
 	for _, p := range r.cluster.All() {
@@ -187,19 +186,12 @@ func (r *run) stopFor(ctx context.Context, rng *rand.Rand, all []*localcluster.P
 		return false, fmt.Errorf("%s had ended by itself; see %s", p.Name, p.Log())
 	}
 	r.say("%s is stopped for %s", p.Name, long)
-	if err := p.Signal(syscall.SIGSTOP); err != nil {
+	if err := p.Signal(process.Pause); err != nil {
 		return false, err
 	}
 	err := pause(ctx, long)
-	hit := stopped(pid)
-	return hit, errors.Join(err, p.Signal(syscall.SIGCONT))
-}
-
-// stopped reports whether SIGSTOP has stopped a process. Where there is no /proc, it believes so.
-func stopped(pid int) bool {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	_, state, _ := strings.Cut(string(text), ") ")
-	return err != nil || strings.HasPrefix(state, "T")
+	hit := process.Paused(pid)
+	return hit, errors.Join(err, p.Signal(process.Resume))
 }
 
 func (r *run) killClient(ctx context.Context, rng *rand.Rand) (bool, error) {
@@ -302,13 +294,13 @@ func (r *run) pauseZooKeeper(ctx context.Context, rng *rand.Rand) (bool, error) 
 	zk := r.cluster.ZooKeeper
 	pid, _ := zk.Pid()
 	r.say("zookeeper is stopped for %s, and then only %s reaches it for %s", long, one, alone)
-	if err := zk.Signal(syscall.SIGSTOP); err != nil {
+	if err := zk.Signal(process.Pause); err != nil {
 		return false, err
 	}
 	err = errors.Join(pause(ctx, long), r.awaitAppends(ctx))
-	hit := stopped(pid)
+	hit := process.Paused(pid)
 	r.onlyZooKeeperOf(one)
-	err = errors.Join(err, zk.Signal(syscall.SIGCONT), pause(ctx, alone), r.awaitAppends(ctx))
+	err = errors.Join(err, zk.Signal(process.Resume), pause(ctx, alone), r.awaitAppends(ctx))
 	r.onlyZooKeeperOf("")
 	if err = errors.Join(err, r.healthy(ctx)); err != nil {
 		return hit, err
@@ -503,24 +495,3 @@ func (r *run) fillDisk(ctx context.Context, rng *rand.Rand) (hit bool, err error
 
 // noticeMax is how long a storage may write until it needs more room than a full disk has.
 const noticeMax = 20 * time.Second
-
-// fill writes a file until the disk is full.
-func fill(name string) error {
-	f, err := os.Create(name)
-	if err != nil {
-		return err
-	}
-	for size, piece := int64(0), int64(64<<20); piece >= 4096; {
-		if err = unix.Fallocate(int(f.Fd()), 0, size, piece); err == nil {
-			size += piece
-		} else if errors.Is(err, syscall.ENOSPC) {
-			piece /= 2
-		} else {
-			break
-		}
-	}
-	if errors.Is(err, syscall.ENOSPC) {
-		err = nil
-	}
-	return errors.Join(err, f.Close())
-}

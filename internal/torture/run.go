@@ -10,12 +10,11 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
 
+	"github.com/waltz-log/waltz/internal/process"
 	"github.com/waltz-log/waltz/internal/torture/localcluster"
 	"github.com/waltz-log/waltz/internal/torture/tcplink"
 )
@@ -181,7 +180,7 @@ func (r *run) mount() error {
 		return err
 	}
 	size := int64(512<<20) + 1000*r.Transactions
-	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%d", size)); err != nil {
+	if err := mountSmall(dir, size); err != nil {
 		return fmt.Errorf("mount a small file system on %s: %w", dir, err)
 	}
 	r.mounted = dir
@@ -195,7 +194,7 @@ func (r *run) stop() (err error) {
 	}
 	if r.cluster != nil {
 		for _, p := range r.cluster.All() {
-			err = errors.Join(err, p.Signal(syscall.SIGCONT)) // a fault that was interrupted may have stopped it
+			err = errors.Join(err, p.Signal(process.Resume)) // a fault that was interrupted may have stopped it
 		}
 		err = errors.Join(err, r.cluster.Stop())
 	}
@@ -206,7 +205,7 @@ func (r *run) stop() (err error) {
 		err = errors.Join(err, l.Close())
 	}
 	if r.mounted != "" {
-		err = errors.Join(err, unix.Unmount(r.mounted, unix.MNT_DETACH))
+		err = errors.Join(err, unmount(r.mounted))
 	}
 	return err
 }

@@ -8,11 +8,12 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/process"
 )
 
 // The tests' account. It has all rights.
@@ -44,7 +45,7 @@ type Server struct {
 	port int
 
 	mu        sync.Mutex
-	run       *process
+	run       *process.Child
 	n         int                  // number of databases created so far
 	templates map[string]*template // by name
 }
@@ -60,11 +61,11 @@ type template struct {
 func launch(k kind, h *home) (*Server, error) {
 	var errs []error
 	for range 3 {
-		port, err := freePort()
+		ports, err := process.FreePorts(1)
 		if err != nil {
 			return nil, err
 		}
-		s := &Server{kind: k, home: h, port: port}
+		s := &Server{kind: k, home: h, port: ports[0]}
 		if err = s.Start(); err == nil {
 			return s, nil
 		}
@@ -74,7 +75,7 @@ func launch(k kind, h *home) (*Server, error) {
 }
 
 // Addr returns the server's address, host:port.
-func (s *Server) Addr() string { return "127.0.0.1:" + strconv.Itoa(s.port) }
+func (s *Server) Addr() string { return process.Address(s.port) }
 
 // URL returns the address of a database of this server.
 func (s *Server) URL(database string) string {
@@ -147,7 +148,7 @@ func (s *Server) execute(statement string) error {
 }
 
 // process returns the present run of the server, or the last one.
-func (s *Server) process() *process {
+func (s *Server) process() *process.Child {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.run
@@ -157,7 +158,7 @@ func (s *Server) process() *process {
 // paused.
 func (s *Server) Running() bool {
 	p := s.process()
-	return p != nil && p.alive()
+	return p != nil && p.Alive()
 }
 
 // Start starts a server that is down, on the same port. It returns when the server
@@ -170,27 +171,21 @@ func (s *Server) Start() error {
 	if err != nil {
 		return err
 	}
-	log, err := os.OpenFile(s.home.path("log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	c.Stdout, c.Stderr = log, log // with a pipe instead of a file, go test would wait for the server
-	p, err := start(c, s.kind.orphan)
+	p, err := process.Start(c, process.Options{Log: s.home.path("log"), Orphan: s.kind.orphan})
 	if err != nil {
 		return fmt.Errorf("start %s: %w", s.kind.name, err)
 	}
 	s.mu.Lock()
 	s.run = p
 	s.mu.Unlock()
-	if err := os.WriteFile(s.home.path("pid"), []byte(strconv.Itoa(p.pid)), 0o600); err != nil {
-		return errors.Join(err, p.killAll())
+	if err := os.WriteFile(s.home.path("pid"), []byte(strconv.Itoa(p.Pid())), 0o600); err != nil {
+		return errors.Join(err, patiently(p.KillAll))
 	}
-	err = until(p.ended, "start "+s.kind.name, func(ctx context.Context) error {
-		return s.kind.ping(ctx, s.URL(s.kind.database))
+	err = patiently(func(ctx context.Context) error {
+		return process.Until(ctx, p.Alive, func(ctx context.Context) error { return s.kind.ping(ctx, s.URL(s.kind.database)) })
 	})
 	if err != nil {
-		return errors.Join(fmt.Errorf("%w; end of its log:\n%s", err, s.Log()), p.killAll())
+		return errors.Join(fmt.Errorf("start %s: %w; end of its log:\n%s", s.kind.name, err, s.Log()), patiently(p.KillAll))
 	}
 	return nil
 }
@@ -198,23 +193,18 @@ func (s *Server) Start() error {
 // Stop shuts the server down cleanly. It does not wait for open connections.
 func (s *Server) Stop() error {
 	p := s.process()
-	if !p.alive() {
+	if !p.Alive() {
 		return nil
 	}
-	if err := syscall.Kill(p.pid, s.kind.stop); err != nil {
-		return fmt.Errorf("stop %s: %w", s.kind.name, err)
+	if err := patiently(func(ctx context.Context) error { return p.Stop(ctx, s.kind.stop) }); err != nil {
+		return errors.Join(fmt.Errorf("stop %s: %w; end of its log:\n%s", s.kind.name, err, s.Log()), patiently(p.KillAll))
 	}
-	select {
-	case <-p.ended:
-		return os.Remove(s.home.path("pid"))
-	case <-time.After(startTimeout):
-		return errors.Join(fmt.Errorf("stop %s: it went on for %s; end of its log:\n%s", s.kind.name, startTimeout, s.Log()), p.killAll())
-	}
+	return os.Remove(s.home.path("pid"))
 }
 
 // Kill kills the server and all its processes with SIGKILL.
 func (s *Server) Kill() error {
-	if err := s.process().killAll(); err != nil {
+	if err := patiently(s.process().KillAll); err != nil {
 		return fmt.Errorf("kill %s: %w", s.kind.name, err)
 	}
 	return os.Remove(s.home.path("pid"))
@@ -222,30 +212,33 @@ func (s *Server) Kill() error {
 
 // Pause pauses all processes of the server (SIGSTOP). Connections stay open but get no
 // answers, and new connections wait in the kernel.
-func (s *Server) Pause() error { return s.process().stopAll() }
+func (s *Server) Pause() error { return patiently(s.process().PauseAll) }
 
 // Resume lets a paused server go on.
-func (s *Server) Resume() error { return s.process().signalAll(syscall.SIGCONT) }
+func (s *Server) Resume() error { return s.process().ResumeAll() }
 
 // Folder returns the folder of everything that the server writes. A test may change it while the
 // server is stopped.
 func (s *Server) Folder() string { return s.home.dir }
 
 // Log returns the end of the server's log.
-func (s *Server) Log() string {
-	const most = 4000
-	b, err := os.ReadFile(s.home.path("log"))
-	if err != nil {
-		return err.Error()
-	}
-	return strings.TrimSpace(string(b[max(0, len(b)-most):]))
-}
+func (s *Server) Log() string { return process.Tail(s.home.path("log"), 40) }
 
 // close ends the server and removes its folder.
 func (s *Server) close() error {
-	err := s.process().killAll() // a clean stop is not needed, because the data is deleted
+	err := patiently(s.process().KillAll) // a clean stop is not needed, because the data is deleted
 	if err == nil {
 		err = os.RemoveAll(s.home.path("pid"))
 	}
 	return errors.Join(err, s.home.close())
+}
+
+// patience is the longest time that a server may take to start or to stop. It includes a
+// recovery on a busy machine.
+const patience = 2 * time.Minute
+
+func patiently(do func(context.Context) error) error {
+	ctx, cancel := context.WithTimeoutCause(context.Background(), patience, fmt.Errorf("not within %s", patience))
+	defer cancel()
+	return do(ctx)
 }

@@ -3,20 +3,19 @@ package dbtest
 import (
 	"context"
 	"fmt"
-	"io"
-	"net"
 	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/waltz-log/waltz/internal/process/zookeeper"
 )
 
 // ZooKeeper starts a server for this test only. settings are further lines of its
@@ -85,34 +84,10 @@ func ZooKeepers(t testing.TB) []*Server {
 	return servers
 }
 
-// zookeeperJar is where Debian installs ZooKeeper. The jar names all others that it needs,
-// except one that writes its log, and some of those for TLS.
-const (
-	zookeeperJar = "/usr/share/java/zookeeper.jar"
-	moreJars     = ":/usr/share/java/slf4j-simple.jar:/usr/share/java/netty-codec.jar:/usr/share/java/netty-resolver.jar"
-)
-
-// A tick is short, so that tests can have short sessions. All limits are in ticks, except the
-// last one.
-const zookeeperConfig = `dataDir=data
-clientPortAddress=127.0.0.1
-clientPort=%d
-tickTime=100
-initLimit=100
-syncLimit=50
-maxSessionTimeout=60000
-admin.enableServer=false
-preAllocSize=256
-`
+// zookeeperTick is short, so that tests can have short sessions.
+const zookeeperTick = 100 * time.Millisecond
 
 func newZooKeeper(settings ...string) (*Server, error) {
-	java, err := program("java")
-	if err != nil {
-		return nil, err
-	}
-	if _, err := os.Stat(zookeeperJar); err != nil {
-		return nil, fmt.Errorf("ZooKeeper is not installed, and these tests need the real one: run \"make install-deps\": %w", err)
-	}
 	h, err := newHome("zookeeper", "root") // unlike databases, it does not refuse to run as root
 	if err != nil {
 		return nil, err
@@ -120,62 +95,17 @@ func newZooKeeper(settings ...string) (*Server, error) {
 	return launch(kind{
 		name: "ZooKeeper", scheme: "zk", stop: syscall.SIGTERM, orphan: syscall.SIGKILL,
 		command: func(h *home, port int) (*exec.Cmd, error) {
-			if err := writeZooKeeperConfig(h, port, settings); err != nil {
-				return nil, err
-			}
-			return h.command(java, "-Xmx64m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xshare:auto",
-				"-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", zookeeperJar+moreJars, "org.apache.zookeeper.server.quorum.QuorumPeerMain", "zoo.cfg"), nil
+			java, args, err := zookeeper.Prepare(zookeeper.Config{Dir: h.path("data"), Port: port, Tick: zookeeperTick, Settings: settings})
+			return h.command(java, args...), err
 		},
-		ping:      pingZooKeeper,
+		ping: func(ctx context.Context, address string) error {
+			u, err := url.Parse(address)
+			if err != nil {
+				return err
+			}
+			return zookeeper.Ping(ctx, u.Host)
+		},
 		databases: func(context.Context, string, string) error { return nil }, // a root path needs no statement
 		drop:      "%s",
 	}, h)
-}
-
-// writeZooKeeperConfig writes the configuration. The setting myid has a file of its own.
-func writeZooKeeperConfig(h *home, port int, settings []string) error {
-	config := fmt.Sprintf(zookeeperConfig, port)
-	for _, line := range settings {
-		id, ok := strings.CutPrefix(line, "myid=")
-		if !ok {
-			config += line + "\n"
-			continue
-		}
-		if err := os.MkdirAll(h.path("data"), 0o700); err != nil {
-			return err
-		}
-		if err := h.write("data/myid", id); err != nil {
-			return err
-		}
-	}
-	return h.write("zoo.cfg", config)
-}
-
-// pingMax limits one attempt to reach ZooKeeper. If it is just starting, it may accept a
-// connection and never answer.
-const pingMax = 200 * time.Millisecond
-
-// pingZooKeeper asks a server for its state. A server that has no leader answers, too, but
-// says that it serves no requests.
-func pingZooKeeper(ctx context.Context, address string) error {
-	ctx, cancel := context.WithTimeout(ctx, pingMax)
-	defer cancel()
-	u, err := url.Parse(address)
-	if err != nil {
-		return err
-	}
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", u.Host)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
-	if _, err := io.WriteString(c, "srvr"); err != nil {
-		return err
-	}
-	answer, err := io.ReadAll(c)
-	if err == nil && !strings.Contains(string(answer), "Mode: ") {
-		err = fmt.Errorf("it is not serving: %q", answer)
-	}
-	return err
 }

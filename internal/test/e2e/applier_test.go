@@ -23,18 +23,18 @@ func TestApplierKilledAtEveryStep(t *testing.T) {
 	s := newServer(t, 2)
 	logs := fillBank(t, s, testrun.Size(60, 150, 150))
 	view, calm := filepath.Join(t.TempDir(), "view.db"), filepath.Join(t.TempDir(), "calm.db")
-	viewer := func(name, path string, stage driver.Stage, nth int) *process {
+	viewer := func(name, path string, stage driver.Stage, nth int) *child {
 		return startWorker(t, job{Kind: "view", Name: name, Log: s.url(), View: path, CrashStage: stage, CrashAt: nth, ToEnd: true})
 	}
 	deaths, died := 0, true
 	for ; died; deaths++ {
 		stage, nth := driver.Stage(deaths%4), 1+deaths/4
 		p := viewer(fmt.Sprintf("applier that dies at stage %d, time %d", stage, nth), view, stage, nth)
-		<-p.ended
+		<-p.Ended()
 		requireExact(t, view, logs)
 		lines, _ := p.have()
 		if died = len(lines) > 0; !died {
-			require.NoError(t, p.err, p.stderr())
+			require.NoError(t, p.Wait(t.Context()), p.stderr())
 		}
 	}
 	t.Logf("%d appliers were killed", deaths-1)

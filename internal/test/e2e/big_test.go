@@ -42,7 +42,7 @@ func bigLog(t *testing.T, count int) {
 
 	began = time.Now()
 	replay(t, client, count)
-	took, rss := time.Since(began), peakRSS(t, s.process.cmd.Process.Pid)
+	took, rss := time.Since(began), peakRSS(t, s.process.Pid())
 	t.Logf("%d transactions of 200 bytes: restart after SIGKILL in %s, replay at %.0f/s, VmHWM %d MB",
 		count, restart.Round(time.Millisecond), float64(count)/took.Seconds(), rss>>20)
 	if testrun.Soak() {

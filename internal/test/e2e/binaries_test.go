@@ -67,8 +67,18 @@ func command(t testing.TB, pkg string) string {
 // has the same flags, so that one build is enough for both.
 func plainCommand(t testing.TB, pkg string) string { return built(t, pkg, "-ldflags=-w") }
 
+// binVariable is an environment variable. If it names a folder, the tests run the programs waltz and
+// ledger from there, such as those of a release, and do not build them.
+const binVariable = "WALTZ_TEST_BIN"
+
 func built(t testing.TB, pkg string, flags ...string) string {
 	t.Helper()
+	if dir, name := os.Getenv(binVariable), filepath.Base(pkg); dir != "" && (name == "waltz" || name == "ledger") {
+		require.True(t, filepath.IsAbs(dir), "%s must be an absolute path", binVariable)
+		path := filepath.Join(dir, name)
+		require.FileExists(t, path, binVariable)
+		return path
+	}
 	path, err := commands.build(pkg, flags...)
 	require.NoError(t, err)
 	return path

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/torture/history"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -183,15 +184,15 @@ func TestFailedFsyncEndsTheProcess(t *testing.T) {
 
 // requireDiskFailure waits until a process has ended because a sync failed. It must say why,
 // with its folder, once, in its last line.
-func requireDiskFailure(t *testing.T, gate *syncGate, p *process, dir string) {
+func requireDiskFailure(t *testing.T, gate *syncGate, p *child, dir string) {
 	t.Helper()
 	select {
-	case <-p.ended:
+	case <-p.Ended():
 	case <-time.After(patience()):
 		require.Fail(t, "it goes on after a failed sync", p.stderr())
 	}
 	require.Positive(t, gate.failed.Load())
-	require.Equal(t, 1, p.cmd.ProcessState.ExitCode(), p.stderr())
+	require.Equal(t, 1, p.State().ExitCode(), p.stderr())
 	said := regexp.MustCompile(`(?m)^waltz: .*`).FindString(p.stderr())
 	for _, text := range []string{dir, "storage has failed", syscall.EIO.Error()} {
 		require.Contains(t, said, text)
@@ -203,7 +204,7 @@ func requireDiskFailure(t *testing.T, gate *syncGate, p *process, dir string) {
 // TestFailedFsyncEndsTheStorage does the same to a storage that has a process of its own.
 func TestFailedFsyncEndsTheStorage(t *testing.T) {
 	binary, dir := command(t, "./cmd/waltz"), t.TempDir()
-	storage, server := freeAddress(t), freeAddress(t)
+	storage, server := dbtest.FreeAddress(t), dbtest.FreeAddress(t)
 	leader := start(t, "server", nil, binary, "server", "run", "--create", "--metadata", "file://"+filepath.Join(dir, "m"),
 		"--storages", "s1="+storage, "--listen", server)
 	gate := newSyncGate(t)
@@ -217,7 +218,7 @@ func TestFailedFsyncEndsTheStorage(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	go func() {
-		<-s1.ended
+		<-s1.Ended()
 		cancel()
 	}()
 	_, err = c.Append(ctx, 0, waltz.Transaction{})

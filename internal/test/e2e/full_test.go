@@ -53,7 +53,7 @@ func TestFullDisk(t *testing.T) {
 	env, self := reexec(t, job{Kind: "mount", Dir: mounted, Size: testrun.Size[int64](240, 400, 400) << 20, Exec: s.command()})
 	s.process = startIn(t, ownMounts(), "waltz dev on a small file system", env, self[0])
 	s.ready()
-	inside := filepath.Join("/proc", strconv.Itoa(s.process.cmd.Process.Pid), "root", mounted)
+	inside := filepath.Join("/proc", strconv.Itoa(s.process.Pid()), "root", mounted)
 	refused := make(chan error, 1)
 	client := s.client(waltz.Options{Hooks: waltz.Hooks{Refused: func(_ waltz.Partition, err error) {
 		if errors.Is(err, waltz.ErrStorageFull) {

@@ -19,7 +19,7 @@ type instance struct {
 	name    string
 	argv    []string
 	url     string
-	process *process
+	process *child
 	starts  int
 }
 

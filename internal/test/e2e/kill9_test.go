@@ -31,7 +31,7 @@ type mortal interface {
 func kill9(t *testing.T, s mortal, rounds int) {
 	const partitions, appenders = 3, 2
 	var jobs []job
-	var workers []*process
+	var workers []*child
 	for i := range appenders {
 		jobs = append(jobs, job{
 			Kind: "append", Name: fmt.Sprint("appender-", i), Log: s.url(),
@@ -43,7 +43,7 @@ func kill9(t *testing.T, s mortal, rounds int) {
 	feeder := startWorker(t, feeds)
 
 	view := filepath.Join(t.TempDir(), "view.db")
-	viewer := func(toEnd bool) *process {
+	viewer := func(toEnd bool) *child {
 		return startWorker(t, job{Kind: "view", Name: "viewer", Log: s.url(), View: view, ToEnd: toEnd})
 	}
 	viewer(true).wait(t) // creates the tables first; a process that is killed while it does that keeps their lock for a while
@@ -85,7 +85,7 @@ func kill9(t *testing.T, s mortal, rounds int) {
 }
 
 // awaitFeeds waits until every feed has reached the end of the log.
-func awaitFeeds(t *testing.T, feeder *process, logs map[waltz.Partition][]history.Entry) {
+func awaitFeeds(t *testing.T, feeder *child, logs map[waltz.Partition][]history.Entry) {
 	t.Helper()
 	for p, log := range logs {
 		for _, kind := range []string{"all", "some"} {

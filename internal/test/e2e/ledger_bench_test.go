@@ -86,8 +86,8 @@ func benchmarkServe(b *testing.B, db string, partitions, accounts int) {
 		}
 	}
 	http.DefaultClient.CloseIdleConnections()
-	require.NoError(b, l.process.cmd.Process.Signal(syscall.SIGTERM))
+	require.NoError(b, l.process.Signal(syscall.SIGTERM))
 	l.process.wait(b)
-	used := l.process.cmd.ProcessState
+	used := l.process.State()
 	b.Logf("ledger serve used %s of CPU, %s of it in the kernel", used.UserTime()+used.SystemTime(), used.SystemTime())
 }

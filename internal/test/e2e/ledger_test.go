@@ -25,7 +25,7 @@ import (
 // newLedger returns a `ledger serve` process with an address of its own. It has not started yet.
 func newLedger(t testing.TB, log *devServer, db string) *instance {
 	t.Helper()
-	addr := freeAddress(t)
+	addr := dbtest.FreeAddress(t)
 	return &instance{t: t, name: "ledger serve", url: "http://" + addr, argv: []string{
 		command(t, "./examples/ledger"), "serve", "--log", log.url(), "--db", db, "--listen", addr, "--log-level", "error",
 	}}
@@ -145,7 +145,7 @@ func testLedgerInstances(t *testing.T, db string, others ...string) {
 		for _, l := range r.instances {
 			eventually(t, "readiness", func() bool { return callHTTP(ctx, "GET", l.url+"/readyz", "", "").status == http.StatusOK })
 			http.DefaultClient.CloseIdleConnections()
-			require.NoError(t, l.process.cmd.Process.Signal(syscall.SIGTERM))
+			require.NoError(t, l.process.Signal(syscall.SIGTERM))
 		}
 		for _, l := range r.instances {
 			l.process.wait(t)
@@ -242,7 +242,7 @@ func TestLedgerSetsPoisonAside(t *testing.T) {
 	waltz := command(t, "./cmd/waltz")
 	_, stderr, code := output(t, waltz, "log", "append", "--log", log.url(), "--header", "10", "garbage")
 	require.Zero(t, code, stderr)
-	_, stderr, code = output(t, command(t, "./examples/ledger"), "serve", "--log", log.url(), "--db", db, "--listen", freeAddress(t))
+	_, stderr, code = output(t, command(t, "./examples/ledger"), "serve", "--log", log.url(), "--db", db, "--listen", dbtest.FreeAddress(t))
 	require.Equal(t, 1, code)
 	require.Contains(t, stderr, "stopped before transaction 0 (header 10, ledger.posted)")
 
@@ -296,7 +296,7 @@ func TestLedgerDrains(t *testing.T) {
 		})
 	}
 	eventually(t, "some answers", func() bool { return answered.Load() > 50 })
-	require.NoError(t, l.process.cmd.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, l.process.Signal(syscall.SIGTERM))
 	l.process.wait(t)
 	clients.Wait()
 	l.launch()

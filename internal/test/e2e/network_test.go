@@ -22,7 +22,7 @@ func TestBrokenConnections(t *testing.T) {
 func brokenConnections(t *testing.T, s *devServer, count int) {
 	const appenders = 2
 	var jobs []job
-	var workers []*process
+	var workers []*child
 	var proxies []*tcplink.Link
 	for i := range appenders {
 		proxies = append(proxies, newProxy(t, s.addr, 64<<10))

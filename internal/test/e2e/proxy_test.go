@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/torture/tcplink"
 )
 
@@ -12,7 +13,7 @@ import (
 // each connection after a random number of bytes, in the middle of a message.
 func newProxy(t testing.TB, to string, bytesMax int64) *tcplink.Link {
 	t.Helper()
-	l, err := tcplink.Listen(freeAddress(t), to)
+	l, err := tcplink.Listen(dbtest.FreeAddress(t), to)
 	require.NoError(t, err)
 	l.LimitBytes(bytesMax)
 	t.Cleanup(func() { require.NoError(t, l.Close()) })

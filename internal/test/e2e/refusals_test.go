@@ -51,7 +51,7 @@ func TestMistakesAreToldClearly(t *testing.T) {
 		{"address in use", "dev --dir DIR2 --listen ADDR", 1, []string{"ADDR", "in use"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			place := strings.NewReplacer("URL", s.url(), "DIR2", filepath.Join(t.TempDir(), "other"), "DIR", s.dir, "ADDR", s.addr, "PID", strconv.Itoa(s.process.cmd.Process.Pid))
+			place := strings.NewReplacer("URL", s.url(), "DIR2", filepath.Join(t.TempDir(), "other"), "DIR", s.dir, "ADDR", s.addr, "PID", strconv.Itoa(s.process.Pid()))
 			args, fromFile := strings.CutSuffix(place.Replace(c.args), " <LARGE")
 			var stdin io.Reader
 			if fromFile {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/torture/callers"
 	"github.com/waltz-log/waltz/internal/torture/history"
 	"github.com/waltz-log/waltz/waltz"
@@ -23,7 +24,7 @@ type devServer struct {
 	dir        string
 	addr       string
 	partitions int
-	process    *process
+	process    *child
 	starts     int
 }
 
@@ -39,7 +40,7 @@ func unstarted(t testing.TB, partitions int, build func(testing.TB, string) stri
 	t.Helper()
 	return &devServer{
 		t: t, binary: build(t, "./cmd/waltz"), dir: filepath.Join(t.TempDir(), "log"),
-		addr: freeAddress(t), partitions: partitions,
+		addr: dbtest.FreeAddress(t), partitions: partitions,
 	}
 }
 

@@ -32,7 +32,7 @@ func startServers(t testing.TB, partitions int) *severalServers {
 	t.Helper()
 	c, err := localcluster.New(localcluster.Options{
 		Dir: filepath.Join(t.TempDir(), "cluster"), Waltz: command(t, "./cmd/waltz"),
-		Storages: 3, Servers: 3, Partitions: partitions, Replicas: 3,
+		Storages: 3, Servers: 3, Partitions: partitions, Replicas: 3, Temporary: true,
 	})
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(context.Background(), patience())

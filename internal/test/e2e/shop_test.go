@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/torture/history"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -43,7 +44,7 @@ const shopItems = 4
 // instances returns two instances of a service, which share a database.
 func (r *shopRun) instances(service, log, db string) (all []*instance) {
 	for range 2 {
-		addr := freeAddress(r)
+		addr := dbtest.FreeAddress(r)
 		all = append(all, &instance{t: r, name: service, url: "http://" + addr, argv: []string{
 			command(r, "./examples/shop/"+service), "-log", log, "-db", db, "-listen", addr,
 		}})
@@ -188,7 +189,7 @@ func TestShop(t *testing.T) {
 		}
 		http.DefaultClient.CloseIdleConnections()
 		for _, i := range all {
-			require.NoError(t, i.process.cmd.Process.Signal(syscall.SIGTERM))
+			require.NoError(t, i.process.Signal(syscall.SIGTERM))
 			i.process.wait(t)
 		}
 	})

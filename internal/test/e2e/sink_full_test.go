@@ -30,7 +30,7 @@ type countingSink struct {
 }
 
 func newCountingSink(t *testing.T, db string) *countingSink {
-	log, listen := newServer(t, 1), freeAddress(t)
+	log, listen := newServer(t, 1), dbtest.FreeAddress(t)
 	s := &countingSink{t: t, waltz: command(t, "./cmd/waltz"), file: filepath.Join(t.TempDir(), "counts.yaml"), url: "http://" + listen}
 	require.NoError(t, os.WriteFile(s.file, []byte(`
 sink: counts
@@ -92,7 +92,7 @@ func TestSinkOnFullDisk(t *testing.T) {
 	s := newCountingSink(t, "sqlite://"+mounted+"/counts.db")
 	env, self := reexec(t, job{Kind: "mount", Dir: mounted, Size: 32 << 20, Exec: s.argv})
 	run := startIn(t, ownMounts(), "sink on a small file system", env, self[0])
-	inside := filepath.Join("/proc", strconv.Itoa(run.cmd.Process.Pid), "root", mounted)
+	inside := filepath.Join("/proc", strconv.Itoa(run.Pid()), "root", mounted)
 	ballast := filepath.Join(inside, "ballast")
 	s.survives("SQLITE_FULL", func() { fill(t, ballast) }, func() { require.NoError(t, os.Remove(ballast)) })
 	copied := t.TempDir() // SQLite can't open a file of another mount namespace

@@ -31,7 +31,7 @@ func transfers(t *testing.T, s *devServer, count int, kill bool) {
 	dir := t.TempDir()
 	views := []string{filepath.Join(dir, "shared.db"), filepath.Join(dir, "shared.db"), filepath.Join(dir, "own.db")}
 	var jobs []job
-	var workers []*process
+	var workers []*child
 	for i := range processes {
 		jobs = append(jobs, job{
 			Kind: "move", Name: fmt.Sprint("mover-", i), Log: s.url(), View: views[i], Calls: count / processes, Accounts: 12,

@@ -69,7 +69,7 @@ func work(text string) error {
 }
 
 // startWorker starts this test binary again, as a worker with this job.
-func startWorker(t testing.TB, j job) *process {
+func startWorker(t testing.TB, j job) *child {
 	t.Helper()
 	env, argv := reexec(t, j)
 	return start(t, j.Name, env, argv[0])

@@ -10,8 +10,6 @@ import (
 	"os"
 	"sync/atomic"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/waltz-log/waltz/internal/torture/history"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/waltz"
@@ -109,13 +107,4 @@ func Hashes(locks []waltz.Lock) []txn.Lock {
 		out[i] = txn.Lock{Hash: txn.HashLock(string(l.Name), l.ID), Mode: l.Mode}
 	}
 	return out
-}
-
-// Now reads the monotonic clock. All processes on the machine share it, and nobody can set it.
-func Now() int64 {
-	var ts unix.Timespec
-	if err := unix.ClockGettime(unix.CLOCK_MONOTONIC, &ts); err != nil {
-		panic(err) // there is no machine without it
-	}
-	return ts.Nano()
 }

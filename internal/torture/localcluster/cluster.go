@@ -1,6 +1,6 @@
 // Package localcluster runs a whole cluster on this machine: ZooKeeper, storages and servers.
 // Each is a process of its own on a free port. All files are in one folder, which also says how
-// the processes are started again.
+// the processes are started again. There are also two smaller layouts without ZooKeeper.
 package localcluster
 
 import (
@@ -9,16 +9,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math/rand/v2"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
-	"time"
+	"syscall"
 
-	"golang.org/x/sync/errgroup"
+	"github.com/waltz-log/waltz/internal/process/zookeeper"
 )
 
 // Options describe a new cluster.
@@ -30,15 +29,31 @@ type Options struct {
 	// Links puts a link before every process: the other processes know it only by the link's
 	// address. The caller must serve all of [Cluster.Links] before it starts the cluster.
 	Links bool
+
+	Layout Layout
+	Flags  []string // further flags for every storage and server, such as --log-level=error
+
+	// Temporary makes Linux kill the processes when this process ends. Otherwise they live on.
+	Temporary bool
 }
+
+// Layout says which processes a cluster has.
+type Layout int
+
+// The layouts. Those without ZooKeeper ignore [Options].Servers and Replicas.
+const (
+	WithZooKeeper Layout = iota // ZooKeeper, storages and servers
+	OneServer                   // storages, and one server with the metadata in a folder
+	Dev                         // waltz dev alone, which counts as the server
+)
 
 // Cluster is a cluster on this machine.
 type Cluster struct {
-	Address   string     `json:"address"` // for clients: zk://host:port/path
-	ZooKeeper *Process   `json:"zookeeper"`
+	Address   string     `json:"address"`   // for clients: zk://host:port/path, or waltz://host:port
+	ZooKeeper *Process   `json:"zookeeper"` // nil in a layout without it
 	Storages  []*Process `json:"storages"`
 	Servers   []*Process `json:"servers"`
-	Create    []string   `json:"create"`          // the arguments of waltz that create it
+	Create    []string   `json:"create"`          // the arguments of waltz that create it; nil if the server does that
 	Links     []Link     `json:"links,omitempty"` // empty without [Options].Links
 
 	dir string
@@ -59,66 +74,31 @@ func New(o Options) (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	waltz, err := filepath.Abs(o.Waltz)
-	if err != nil {
+	if o.Waltz, err = filepath.Abs(o.Waltz); err != nil {
 		return nil, err
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return nil, err
 	}
 	c := &Cluster{dir: dir}
-	if err := c.plan(o, waltz); err != nil {
+	if err := c.plan(o); err != nil {
 		return nil, err
 	}
-	text, err := json.MarshalIndent(c, "", "  ")
-	if err != nil {
-		return nil, err
+	for _, p := range c.All() {
+		p.dir = dir
+		if o.Temporary {
+			p.orphan = syscall.SIGKILL
+		}
 	}
-	c.setDir()
-	return c, os.WriteFile(filepath.Join(dir, fileName), append(text, '\n'), 0o644)
+	return c, c.save()
 }
 
-// plan chooses the addresses, and how each process is started.
-func (c *Cluster) plan(o Options, waltz string) error {
-	ports, err := freePorts(2 + 2*o.Storages + 3*o.Servers)
+func (c *Cluster) save() error {
+	text, err := json.MarshalIndent(c, "", "  ")
 	if err != nil {
 		return err
 	}
-	next := func() string {
-		port := ports[0]
-		ports = ports[1:]
-		return fmt.Sprintf("127.0.0.1:%d", port)
-	}
-	via := func(name, to string) string { // returns the address at which others reach a process
-		if !o.Links {
-			return to
-		}
-		l := Link{Name: name, Listen: next(), To: to}
-		c.Links = append(c.Links, l)
-		return l.Listen
-	}
-	c.ZooKeeper = &Process{Name: "zookeeper", Address: next()}
-	if err := c.planZooKeeper(); err != nil {
-		return err
-	}
-	zk := c.ZooKeeper.Address
-	c.Address = "zk://" + via("clients to zookeeper", zk) + "/waltz"
-	c.Create = []string{"cluster", "create", "--zk", zk, "--partitions", fmt.Sprint(o.Partitions), "--replicas", fmt.Sprint(o.Replicas)}
-	for i := range o.Storages {
-		p := &Process{Name: fmt.Sprintf("storage-%d", i+1), Program: waltz, Address: next()}
-		p.Args = []string{"waltz", "storage", "run", "--name", p.Name, "--dir", filepath.Join(c.dir, p.Name), "--listen", p.Address}
-		c.Storages = append(c.Storages, p)
-		c.Create = append(c.Create, "--storage", p.Name+"="+via(p.Name, p.Address))
-	}
-	for i := range o.Servers {
-		p := &Process{Name: fmt.Sprintf("server-%d", i+1), Program: waltz, Address: next()}
-		p.Args = []string{
-			"waltz", "server", "run", "--name", p.Name, "--zk", via(p.Name+" to zookeeper", zk),
-			"--listen", p.Address, "--advertise", via(p.Name, p.Address),
-		}
-		c.Servers = append(c.Servers, p)
-	}
-	return nil
+	return os.WriteFile(filepath.Join(c.dir, fileName), append(text, '\n'), 0o644)
 }
 
 // Open returns the cluster that New has planned in a folder. The error is [fs.ErrNotExist] if
@@ -136,44 +116,74 @@ func Open(dir string) (*Cluster, error) {
 	if err := json.Unmarshal(text, c); err != nil {
 		return nil, fmt.Errorf("%s: %w", filepath.Join(dir, fileName), err)
 	}
-	c.setDir()
+	for _, p := range c.All() {
+		p.dir = dir
+	}
 	return c, nil
 }
 
-func (c *Cluster) setDir() {
-	for _, p := range c.All() {
-		p.dir = c.dir
-	}
-}
-
 // All returns all processes: ZooKeeper, the storages and the servers.
-func (c *Cluster) All() []*Process {
-	all := append([]*Process{c.ZooKeeper}, c.Storages...)
-	return append(all, c.Servers...)
+func (c *Cluster) All() []*Process { return slices.Concat(c.zooKeepers(), c.Storages, c.Servers) }
+
+func (c *Cluster) zooKeepers() []*Process {
+	if c.ZooKeeper == nil {
+		return nil
+	}
+	return []*Process{c.ZooKeeper}
 }
 
 // Start starts all processes that are not running, and creates the cluster if it is new. It
 // returns when the servers accept connections. The partitions may still be opening.
 func (c *Cluster) Start(ctx context.Context) error {
-	for _, p := range append([]*Process{c.ZooKeeper}, c.Storages...) {
-		if err := p.startIfDead(); err != nil {
+	if err := start(ctx, slices.Concat(c.zooKeepers(), c.Storages)...); err != nil {
+		return err
+	}
+	if c.ZooKeeper != nil {
+		if err := c.AwaitZooKeeper(ctx); err != nil {
+			return err
+		}
+		if err := c.create(ctx); err != nil {
 			return err
 		}
 	}
-	if err := c.AwaitZooKeeper(ctx); err != nil {
-		return err
-	}
-	if err := c.create(ctx); err != nil {
-		return err
-	}
-	var starting errgroup.Group
-	for _, p := range c.Servers {
-		if err := p.startIfDead(); err != nil {
+	return start(ctx, c.Servers...)
+}
+
+// start starts those processes that are not running, and waits until all accept connections.
+func start(ctx context.Context, all ...*Process) error {
+	for _, p := range all {
+		if p.running() {
+			continue
+		}
+		if err := p.Start(); err != nil {
 			return err
 		}
-		starting.Go(func() error { return p.Await(ctx) })
 	}
-	return starting.Wait()
+	for _, p := range all {
+		if err := p.Await(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Restart stops the storage or server with a name, such as server-1, and starts it with another
+// program waltz, which it keeps from then on. It returns when the process accepts connections.
+func (c *Cluster) Restart(ctx context.Context, name, waltz string) error {
+	all := slices.Concat(c.Storages, c.Servers)
+	i := slices.IndexFunc(all, func(p *Process) bool { return p.Name == name })
+	if i < 0 {
+		return fmt.Errorf("the cluster in %s has no storage or server %q", c.dir, name)
+	}
+	waltz, err := filepath.Abs(waltz)
+	if err != nil {
+		return err
+	}
+	all[i].Program = waltz
+	if err := errors.Join(all[i].Stop(), c.save()); err != nil {
+		return err
+	}
+	return start(ctx, all[i])
 }
 
 // create creates the cluster, unless that was done before.
@@ -192,7 +202,7 @@ func (c *Cluster) create(ctx context.Context) error {
 // Stop stops all processes: first the servers, then the storages and ZooKeeper. What they have
 // written stays in the folder.
 func (c *Cluster) Stop() error {
-	return errors.Join(stop(c.Servers), stop(c.Storages), c.ZooKeeper.Stop())
+	return errors.Join(stop(c.Servers), stop(c.Storages), stop(c.zooKeepers()))
 }
 
 func stop(all []*Process) error {
@@ -205,43 +215,7 @@ func stop(all []*Process) error {
 	return errors.Join(errs...)
 }
 
-// The ports are below those that the system gives to outgoing connections. Otherwise such a
-// connection could take a process's port while the process is down. It could even be a client of
-// the process, which would then be connected to itself.
-const (
-	portMin = 20_000
-	portMax = 32_000
-)
-
-// freePorts returns ports that nobody listens at.
-func freePorts(n int) (ports []int, err error) {
-	for tries := 0; len(ports) < n; tries++ {
-		port := portMin + rand.IntN(portMax-portMin)
-		l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", port))
-		if err != nil && tries > 10*n {
-			return nil, fmt.Errorf("find %d free ports: %w", n, err)
-		}
-		if err == nil {
-			defer l.Close() //nolint:gocritic // all stay open until the last one is found, so that they differ
-			ports = append(ports, port)
-		}
-	}
-	return ports, nil
-}
-
 // AwaitZooKeeper waits until ZooKeeper serves requests.
 func (c *Cluster) AwaitZooKeeper(ctx context.Context) error {
-	for {
-		if err := c.ZooKeeper.Await(ctx); err != nil {
-			return err
-		}
-		if serves(ctx, c.ZooKeeper.Address) {
-			return nil
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("ZooKeeper does not serve requests at %s: %w", c.ZooKeeper.Address, context.Cause(ctx))
-		case <-time.After(poll):
-		}
-	}
+	return c.ZooKeeper.await(ctx, zookeeper.Ping)
 }

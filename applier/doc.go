@@ -1,4 +1,5 @@
-// Package applier keeps tables in an SQL database up to date with a log. You write the
+// Package applier keeps projections of a log (materialized views, or read models) up to date
+// in an SQL database, and applies each transaction exactly once. You write the
 // handlers, which are functions that bring a transaction into your tables. The applier
 // calls them for each committed transaction, in the order of the log. Together, these
 // tables are called the view.
@@ -25,7 +26,7 @@
 // Their names begin with waltz_.
 //
 // For other databases, use package applier/postgres or applier/mysql instead of
-// applier/sqlite. The file docs/guide/parts.md builds a whole service step by step.
+// applier/sqlite. The file docs/services/low-level-api.md builds a whole service step by step.
 //
 // Only the handlers may write to the view. To read it, use any connection to the
 // database. [Applier.WaitFor] waits until the view shows a certain transaction. If a

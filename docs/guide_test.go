@@ -1,6 +1,5 @@
-// Package docs runs what its pages show. In docs/guide.md and the pages of docs/guide
-// every listing is a region of a file, every shell block is executed as a stranger
-// would, in an empty folder beside a checkout, and every output is compared. What the
+// Package docs runs what its pages show. Every listing is a region of a file, every shell block
+// is executed as a stranger would, in an empty folder, and every output is compared. What the
 // reader does not see is in comments in front of the blocks; see event.
 package docs
 
@@ -8,6 +7,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"net/http"
 	"os"
@@ -58,13 +58,29 @@ func run(m *testing.M) int {
 	return code
 }
 
-var pages = []string{"../README.md", "../examples/ledger/README.md", "../examples/shop/README.md", "sinks.md", "guide.md", "guide/parts.md", "guide/databases.md", "guide/topics.md", "operator.md", "protocol.md"}
+const readme = "../README.md"
+
+// untested are the pages whose commands change the machine, need another release, or measure for minutes.
+var untested = []string{"install.md", "operating/upgrading.md", "performance.md"}
+
+// pages returns the README, and the other pages of the manual and of the examples that are tested.
+func pages(t *testing.T) []string {
+	all := []string{readme}
+	for _, pattern := range []string{"*.md", "*/*.md", "../examples/*/README.md"} {
+		found, err := filepath.Glob(pattern)
+		require.NoError(t, err)
+		require.NotEmpty(t, found)
+		all = append(all, found...)
+	}
+	return slices.DeleteFunc(all, func(page string) bool { return slices.Contains(untested, page) })
+}
 
 // event is a fenced block, or a comment, of a page:
 //
 //	<!-- from FILE -->         the block is a region of FILE, as it is
 //	<!-- as NAME until URL --> the shell block goes on until it is stopped, and URL answers
 //	<!-- stop NAME -->         no block: Ctrl-C for that
+//	<!-- save FILE -->         no block: the README's listing is saved as FILE
 //	<!-- fails -->             the shell block ends with an error
 //	<!-- run in FOLDER -->     this shell block and those after it start in FOLDER
 //	<!-- on DATABASE -->       the SQL block is run there as who may do everything
@@ -81,7 +97,7 @@ type event struct {
 
 func (e event) String() string { return fmt.Sprintf("%s:%d", e.page, e.line) }
 
-var eventPattern = regexp.MustCompile("(?ms)^(?:<!-- ([^\n]*) -->\n)?```(\\w*)\n(.*?)^```$|^<!-- (stop [^\n]*) -->$")
+var eventPattern = regexp.MustCompile("(?ms)^(?:<!-- ([^\n]*) -->\n)?```(\\w*)\n(.*?)^```$|^<!-- ((?:stop|save) [^\n]*) -->$")
 
 func events(t *testing.T, page string) (all []event) {
 	t.Helper()
@@ -100,13 +116,12 @@ func events(t *testing.T, page string) (all []event) {
 			directive: strings.Fields(group(1) + group(4)), language: group(2), text: group(3),
 		})
 	}
-	require.NotEmpty(t, all)
 	return all
 }
 
 // Every listing is in the program, verbatim.
 func TestListings(t *testing.T) {
-	for _, page := range pages {
+	for _, page := range pages(t) {
 		for _, e := range events(t, page) {
 			switch {
 			case len(e.directive) == 2 && e.directive[0] == "from":
@@ -121,24 +136,38 @@ func TestListings(t *testing.T) {
 }
 
 // long are the pages that the short form of the tests leaves out, because they take longest.
-var long = []string{"guide/parts.md", "guide/databases.md"}
+var long = []string{"tutorial.md", "services/low-level-api.md", "services/databases.md", "services/migrations.md"}
+
+// sequels has, for a page, the one that goes on with its files and processes.
+var sequels = map[string]string{"sinks/tutorial.md": "sinks/versions.md"}
 
 // Every command does what the page says.
 func TestCommands(t *testing.T) {
-	for _, page := range pages {
+	for _, page := range pages(t) {
 		all := events(t, page)
-		if testrun.Short() && slices.Contains(long, page) || !slices.ContainsFunc(all, func(e event) bool { return e.language == "sh" }) {
+		if sequel, ok := sequels[page]; ok {
+			all = append(all, events(t, sequel)...)
+		}
+		isSequel := slices.Contains(slices.Collect(maps.Values(sequels)), page)
+		if isSequel || testrun.Short() && slices.Contains(long, page) || !slices.ContainsFunc(all, func(e event) bool { return e.language == "sh" }) {
 			continue
 		}
 		t.Run(page, func(t *testing.T) {
 			r := newReader(t)
-			if slices.ContainsFunc(all, func(e event) bool { return strings.Contains(e.text, "127.0.0.1:5432") }) {
-				r.startDatabases()
-			}
-			for _, e := range all {
-				r.follow(e)
-			}
+			r.useCheckout()
+			r.read(all)
 		})
+	}
+}
+
+// The README links to every page of the manual.
+func TestTableOfPages(t *testing.T) {
+	text, err := os.ReadFile(readme)
+	require.NoError(t, err)
+	for _, page := range append(pages(t), untested...) {
+		if !strings.HasPrefix(page, "../") && !strings.Contains(string(text), "(docs/"+page+")") {
+			t.Errorf("the README's table lacks docs/%s", page)
+		}
 	}
 }
 
@@ -151,15 +180,15 @@ type reader struct {
 	replaced []string // what the page says, and what stands for it here, in turns
 	running  map[string]*exec.Cmd
 	printed  string
-	urls     map[string]string // of databases, by kind
+	urls     map[string]string   // of databases, by kind
+	env      []string            // on top of the usual environment
+	adapt    func(string) string // changes a shell block before it is run
 }
 
-// newReader sits down in an empty folder with a checkout of Waltz beside it.
+// newReader sits down in an empty folder.
 func newReader(t *testing.T) *reader {
-	checkout, err := filepath.Abs("..")
-	require.NoError(t, err)
 	r := &reader{T: t, folder: t.TempDir(), running: map[string]*exec.Cmd{}}
-	require.NoError(t, os.Symlink(checkout, filepath.Join(r.folder, "waltz")))
+	r.adapt = func(text string) string { return text }
 	r.tools = tools // shared, so that make builds the programs only once
 	r.where = filepath.Join(t.TempDir(), "where")
 	files := t.TempDir()
@@ -170,7 +199,6 @@ func newReader(t *testing.T) *reader {
 	})
 	r.replaced = []string{
 		"127.0.0.1:8080", dbtest.FreeAddress(t), "127.0.0.1:8081", dbtest.FreeAddress(t), "127.0.0.1:7171", dbtest.FreeAddress(t),
-		"waltz=../waltz", "waltz=" + checkout, // by its real path its packages are found in the build cache
 		"/tmp/waltz", files, "/var/tmp", files, "bin/waltz", r.tools + "/waltz", "bin/ledger", r.tools + "/ledger",
 	}
 	t.Cleanup(func() {
@@ -179,6 +207,16 @@ func newReader(t *testing.T) *reader {
 		}
 	})
 	return r
+}
+
+// read follows the events of a page.
+func (r *reader) read(all []event) {
+	if slices.ContainsFunc(all, func(e event) bool { return strings.Contains(e.text, "127.0.0.1:5432") }) {
+		r.startDatabases()
+	}
+	for _, e := range all {
+		r.follow(e)
+	}
 }
 
 // startDatabases has a PostgreSQL and a MariaDB run where the page says they do.
@@ -221,7 +259,17 @@ func (r *reader) follow(e event) {
 		r.stop(e.directive[1])
 	case len(e.directive) == 2 && e.directive[0] == "on":
 		r.query(e, text, e.directive[1])
+	case len(e.directive) == 2 && e.directive[0] == "save":
+		r.save(e.directive[1])
 	}
+}
+
+// save writes the README's listing to a file.
+func (r *reader) save(name string) {
+	all := events(r.T, readme)
+	at := slices.IndexFunc(all, func(e event) bool { return e.language == "go" })
+	require.NotEqual(r, -1, at, "the README has no listing")
+	require.NoError(r, os.WriteFile(filepath.Join(r.dir(), name), []byte(all[at].text), 0o600))
 }
 
 // columns are the spaces between the columns of a table. Their number depends on the values.
@@ -247,25 +295,33 @@ func (r *reader) localise(dir string) {
 	}
 }
 
-func (r *reader) bash(ctx context.Context, text string) *exec.Cmd {
-	dir := r.folder
+// dir returns the folder that the reader is in.
+func (r *reader) dir() string {
 	if where, err := os.ReadFile(r.where); err == nil {
-		dir = strings.TrimSpace(string(where))
+		return strings.TrimSpace(string(where))
 	}
-	r.localise(dir)
-	c := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", text)
-	c.Dir = dir
-	c.Env = append(
-		os.Environ(), "WHERE="+r.where, "BIN="+r.tools,
-		"PATH="+r.tools+string(filepath.ListSeparator)+os.Getenv("PATH"),
-		"GOFLAGS="+strings.Join(append(testrun.ProgramFlags(), "-buildvcs=false"), " "),
-		// Sums of modules are those of this module's go.sum, checked when they were loaded.
-		"GONOSUMDB=*", "GOWORK=off",
-	)
+	return r.folder
+}
+
+func (r *reader) bash(ctx context.Context, text string) *exec.Cmd {
+	c := exec.CommandContext(ctx, "bash", "-euo", "pipefail", "-c", r.adapt(text))
+	c.Dir, c.Env = r.dir(), r.environment()
+	r.localise(c.Dir)
 	return c
 }
 
-const commandMax = 5 * time.Minute
+func (r *reader) environment() []string {
+	return slices.Concat(os.Environ(), []string{
+		"WHERE=" + r.where, "BIN=" + r.tools, "GOBIN=" + r.tools,
+		"PATH=" + r.tools + string(filepath.ListSeparator) + os.Getenv("PATH"),
+		"GOFLAGS=" + strings.Join(append(testrun.ProgramFlags(), "-buildvcs=false"), " "),
+		// Sums of modules are those of this module's go.sum, checked when they were loaded.
+		"GONOSUMDB=*", "GOWORK=off",
+	}, r.env)
+}
+
+// commandMax is enough for a build with an empty cache.
+const commandMax = 15 * time.Minute
 
 func (r *reader) run(e event, text string) {
 	printed, logged, err := r.execute(text)

@@ -41,7 +41,7 @@ func NewCluster(name string, partitions int) Cluster {
 	return Cluster{FormatVersion: FormatVersion, Key: hex.EncodeToString(key[:]), Name: name, Partitions: partitions}
 }
 
-// PartitionState is the entry of one partition. docs/protocol.md calls it M.
+// PartitionState is the entry of one partition. docs/internals/replication.md calls it M.
 type PartitionState = session.PartitionState
 
 // Member is a replica of the store session that opened last.

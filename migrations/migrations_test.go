@@ -99,7 +99,7 @@ func TestPartialUpGoesOn(t *testing.T) {
 	}
 }
 
-// F30: the application's own goose uses the same version numbers in the same
+// The application's own goose uses the same version numbers in the same
 // database. The order of the two does not matter, for up and for down.
 func TestBesideTheApplicationsOwn(t *testing.T) {
 	files := fstest.MapFS{

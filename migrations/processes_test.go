@@ -9,7 +9,7 @@ import (
 	"github.com/waltz-log/waltz/migrations"
 )
 
-// F30: several processes migrate an empty database at the same time. Each migration
+// Several processes migrate an empty database at the same time. Each migration
 // is applied by one of them.
 func TestProcessesAtOnce(t *testing.T) {
 	for _, d := range dialects {
@@ -37,7 +37,7 @@ func TestProcessesAtOnce(t *testing.T) {
 	}
 }
 
-// F30: an instance is killed before each statement that it sends to the database, and
+// An instance is killed before each statement that it sends to the database, and
 // another one takes over. On MariaDB, this can leave a migration without its version
 // row, or a version table without its first row. So there, it is killed before more of the
 // statements. The short form of the test leaves out some.

@@ -1,5 +1,5 @@
-// Package sinks builds report and summary tables from a log, as a YAML file says. No Go code is
-// needed.
+// Package sinks builds materialized views (projections) of a log, such as report and summary
+// tables, as a YAML file says. No Go code is needed.
 //
 //	sink: balances
 //	source:
@@ -13,7 +13,7 @@
 //	    add: { balance: 'p.side == "CR" ? p.amount : -p.amount' }
 //	    count: entries
 //
-// The command "waltz sink" runs such files. The file docs/sinks.md explains them step by step.
+// The command "waltz sink" runs such files. The file docs/sinks/tutorial.md explains them step by step.
 // A program can do the same:
 //
 //	sink, err := sinks.Load("balances.yaml", sinks.Options{})

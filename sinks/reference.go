@@ -27,7 +27,7 @@ func Reference() string {
 	var b strings.Builder
 	b.WriteString(`# Sink files: all keys
 
-This page is generated from the declaration of the file. [sinks.md](sinks.md) explains sinks step by
+This page is generated from the declaration of the file. [The tutorial](tutorial.md) explains sinks step by
 step.
 
 `)
@@ -83,8 +83,8 @@ var codes = [][2]string{
 	{"SINK040", "a table or a column that you have to create is missing"},
 	{"SINK041", "a column that you have created has a type that does not fit"},
 	{"SINK042", "a table that you have created has other keys than the sink needs"},
-	{"SINK043", "the database's user has too few or too many rights on a table that you have created"},
-	{"SINK044", "a table does not survive a crash together with its mark, such as MyISAM or UNLOGGED"},
+	{"SINK043", "the database's user has too few or too many privileges on a table that you have created"},
+	{"SINK044", "a table does not survive a crash together with its high-water mark, such as MyISAM or UNLOGGED"},
 	{"SINK050", "the rules have changed, but not the version"},
 	{"SINK051", "the file has no tests"},
 	{rules.CodeData, "the data of a transaction does not fit the record"},

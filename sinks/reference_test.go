@@ -10,7 +10,7 @@ import (
 // The reference page and the schema are those of the code. To write them again, run this test
 // with WALTZ_UPDATE=1.
 func TestReferenceIsUpToDate(t *testing.T) {
-	for path, want := range map[string]string{"../docs/sink-reference.md": Reference(), "../docs/sink.schema.json": string(Schema())} {
+	for path, want := range map[string]string{"../docs/sinks/reference.md": Reference(), "../docs/sink.schema.json": string(Schema())} {
 		if os.Getenv("WALTZ_UPDATE") != "" {
 			require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/waltz-log/waltz/storage"
 )
 
-// The caller gets every refusal of docs/protocol.md, and a refused message changes nothing.
+// The caller gets every refusal of docs/internals/replication.md, and a refused message changes nothing.
 func TestRefusals(t *testing.T) {
 	ctx := context.Background()
 	s := open(t, small(vfs.NewMem()))

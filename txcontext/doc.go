@@ -1,6 +1,6 @@
-// Package txcontext appends transactions that depend on the view. You write a transaction
-// context, which is a function that reads the view, decides, and builds a transaction or
-// declines. A [Runner] executes it:
+// Package txcontext appends transactions that depend on the view, with optimistic concurrency
+// control. You write a transaction context, which is a function that reads the view, decides,
+// and builds a transaction or declines. A [Runner] executes it:
 //
 //	res, err := runner.Run(ctx, txcontext.Work[sqlite.Snapshot]{
 //		Key: "order:4711", // so that this order is committed only once
@@ -23,7 +23,7 @@
 // until the transaction is committed, the function declines or fails, or no time or
 // attempts are left.
 //
-// The view comes from package applier. The file docs/guide/parts.md explains both step by step.
+// The view comes from package applier. The file docs/services/low-level-api.md explains both step by step.
 //
 // # What one attempt does
 //

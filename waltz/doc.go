@@ -1,6 +1,6 @@
 // Package waltz is the client of a Waltz log, which is a distributed, replicated
-// write-ahead log. The log refuses transactions that were computed from stale state,
-// so its content is serializable.
+// write-ahead log: an event store for event sourcing. With optimistic locks, the log refuses
+// transactions that were computed from stale state, so its content is serializable.
 //
 // [Dial] connects to a log. [Client.Append] appends a [Transaction] with the
 // locks that it depends on. [Client.Subscribe] delivers committed transactions in

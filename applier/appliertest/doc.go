@@ -1,7 +1,5 @@
 // Package appliertest has the tests that every database of package applier must pass.
-// [Run] runs them. Their names say what an applier guarantees. A number such as F13
-// stands for one requirement. Other tests of the same requirement have the same
-// number.
+// [Run] runs them. Their names say what an applier guarantees.
 //
 // The appliers get their transactions from a log in memory, which can also do things
 // that a real log never does. If an error must come from the database, the tests wrap

@@ -1,6 +1,7 @@
-// Package service builds a microservice on a Waltz log, in one file. It opens the log and the
+// Package service builds an event-sourced microservice on a Waltz log, in one file. In the terms
+// of CQRS, decisions are its commands, and tables its projection. It opens the log and the
 // database, creates the tables, brings committed transactions into them, and runs your decisions.
-// docs/guide.md begins with such a file.
+// docs/tutorial.md begins with such a file.
 //
 // You write three things:
 //

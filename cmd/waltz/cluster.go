@@ -27,8 +27,8 @@ import (
 func newCluster() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "cluster",
-		Short: "Create a cluster, see its state, and change its storages and replicas",
-		Long: `Create a cluster, see its state, and change its storages and replicas.
+		Short: "Create a cluster, see its state, and change its storage nodes and replicas",
+		Long: `Create a cluster, see its state, and change its storage nodes and replicas.
 
 Name the cluster by its metadata in ZooKeeper (--zk), or by one of its servers (--server).
 Metadata in a folder belongs to the running server. So name that server, or, if none runs,

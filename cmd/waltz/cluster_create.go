@@ -16,15 +16,16 @@ func newClusterCreate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "create",
 		Short: "Create a cluster",
-		Long: `Create a cluster. This chooses the number of partitions, the storages, and the storages
-that keep a replica of each partition. The cluster's metadata is in ZooKeeper (--zk), and
-several servers can share it, or in a folder (--metadata), which only one server can use.
+		Long: `Create a cluster. This chooses the number of partitions, the storage nodes, and the
+storage nodes that keep a replica of each partition. The cluster's metadata is in
+ZooKeeper (--zk), and several servers can share it, or in a folder (--metadata), which
+only one server can use.
 
-A group is a set of storages that may fail together, such as a rack. If there are enough
-groups, no two replicas of a partition are in the same one.
+A failure domain (group) is a set of storage nodes that may fail together, such as a rack.
+If there are enough failure domains, no two replicas of a partition are in the same one.
 
-The number of partitions can never be changed. Storages and replicas can. Next, start the
-storages (waltz storage run) and the servers (waltz server run).`,
+The number of partitions can never be changed. Storage nodes and replicas can. Next, start
+the storage nodes (waltz storage run) and the servers (waltz server run).`,
 		Example: `  waltz cluster create --metadata file:///var/lib/waltz/metadata --partitions 16 --replicas 3 --storage s1=10.0.0.1:7272/rack1 --storage s2=10.0.0.2:7272/rack2 --storage s3=10.0.0.3:7272/rack3
   waltz cluster create --zk 10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181 --partitions 16 --storage s1=10.0.0.1:7272 --storage s2=10.0.0.2:7272 --storage s3=10.0.0.3:7272`,
 		Args: cobra.NoArgs,
@@ -36,8 +37,8 @@ storages (waltz storage run) and the servers (waltz server run).`,
 	f.Duration("timeout", 30*time.Second, "how long the command may take")
 	f.String("name", "waltz", "name of the cluster, shown to people")
 	f.Int("partitions", 1, "number of partitions of the log")
-	f.Int("replicas", 0, "number of replicas of each partition (default: 3, or fewer if there are fewer storages)")
-	f.StringArray("storage", nil, "a storage, name=host:port/group; without a group, it is in a group of its own; repeat the flag for each storage")
+	f.Int("replicas", 0, "number of replicas of each partition (default: 3, or fewer if there are fewer storage nodes)")
+	f.StringArray("storage", nil, "a storage node, name=host:port/group; group is its failure domain, by default one of its own; repeat the flag for each storage node")
 	return cmd
 }
 

@@ -16,24 +16,25 @@ import (
 func newClusterMove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "move",
-		Short: "Choose the storages that keep a partition",
-		Long: `Choose the storages that keep a partition. You can replace all of them at once. The
-server copies the partition to the new storages while appends go on. When the copies are
-almost complete, the server switches to the new storages, in a pause of milliseconds.
+		Short: "Choose the storage nodes that keep a partition",
+		Long: `Choose the storage nodes that keep a partition. You can replace all of them at once. The
+server copies the partition to the new storage nodes while appends go on. When the copies
+are almost complete, the server switches to the new storage nodes, in a pause of
+milliseconds.
 
 With --wait, the command waits until that is done. It fails if you have to do something
 about a new replica first, such as reset it. Without --wait, look at waltz cluster status.
 
-If a new storage does not answer, the change waits for it, as long as it takes. Meanwhile
-the old storages serve the partition. To give up the change, move the partition back to
-the old storages.`,
+If a new storage node does not answer, the change waits for it, as long as it takes.
+Meanwhile the old storage nodes serve the partition. To give up the change, move the
+partition back to the old storage nodes.`,
 		Example: `  waltz cluster move --server 10.0.0.1:7171 --partition 3 --to s1,s2,s4 --wait --timeout 1h`,
 		Args:    cobra.NoArgs,
 		RunE:    runClusterMove,
 	}
 	operatorFlags(cmd)
 	cmd.Flags().String("partition", "", "partition, from 0")
-	cmd.Flags().StringSlice("to", nil, "names of the storages, s1,s2,...")
+	cmd.Flags().StringSlice("to", nil, "names of the storage nodes, s1,s2,...")
 	cmd.Flags().Bool("wait", false, "wait until the change is complete")
 	need(cmd, "partition")
 	return cmd

@@ -15,13 +15,13 @@ func newClusterPrefer() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "prefer",
 		Short: "Choose the server that owns a partition",
-		Long: `Choose the server that owns a partition, as long as that server is running. The
-partition moves there in a moment, and clients notice nothing but a short pause. While
-the server is away, another one has the partition.
+		Long: `Choose the server that owns a partition, as long as that server is running. The partition
+moves there in a moment, and clients notice nothing but a short pause. While the server is
+unreachable, another one has the partition.
 
 The choice holds until you make another one, or take it back with --undo. Then the
-partition stays where it is, unless another server has fewer. To choose the storages of
-a partition, use waltz cluster move.
+partition stays where it is, unless another server has fewer. To choose the storage nodes
+of a partition, use waltz cluster move.
 
 With --wait, the command waits until the server serves the partition.`,
 		Example: `  waltz cluster prefer --zk 10.0.0.1:2181 --partition 3 --to server-2 --wait

@@ -15,10 +15,10 @@ import (
 func newClusterRebalance() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rebalance",
-		Short: "Spread replicas over groups and storages, evenly, with few moves",
-		Long: `Spread the replicas evenly over groups and storages, with as few moves as possible, and
-empty the storages that are draining. The command prints the plan and begins with
---at-once partitions. Each step keeps a majority of a partition's replicas.
+		Short: "Spread replicas over failure domains and storage nodes, evenly, with few moves",
+		Long: `Spread the replicas evenly over failure domains and storage nodes, with as few moves as
+possible, and empty the storage nodes that are draining. The command prints the plan and
+begins with --at-once partitions. Each step keeps a majority of a partition's replicas.
 
 With --wait, it goes on until nothing is left to do. It fails if you have to do something
 about a new replica first, such as reset it. Without --wait, run it again to go on.`,

@@ -15,17 +15,18 @@ func newClusterRecover() *cobra.Command {
 		Use:   "force-recover",
 		Short: "Give up a majority of replicas that is lost for good, and go on with what is left",
 		Long: `Use this command only if the disks of a majority of a partition's replicas are destroyed.
-If the storages are only out of reach, wait for them. Otherwise you lose the transactions
-that only they have, even if those were acknowledged.
+If the storage nodes are only out of reach, wait for them. Otherwise you lose the
+transactions that only they have, even if those were acknowledged.
 
-The command asks the storages for their state. It prints which replica it would keep, and
-what may be lost. It changes nothing without --accept-data-loss, and it refuses while a
-majority answers. The partition then goes on with one replica: the one that has the most,
-or the one that --keep names.
+The command asks the storage nodes for their state. It prints which replica it would keep,
+and what may be lost. It changes nothing without --accept-data-loss, and it refuses while
+a majority answers. The partition then goes on with one replica: the one that has the
+most, or the one that --keep names.
 
-A replica counts as lost if its machine says that no storage runs there, or if it was
-wiped, reset or removed. If a storage gives no answer at all, it may still have its data,
-and the command refuses. If its disk is destroyed, name the storage with --lost.
+A replica counts as lost if its machine says that no storage node runs there, or if it was
+wiped, reset or removed. If a storage node gives no answer at all, it may still have its
+data, and the command refuses. If its disk is destroyed, name the storage node with
+--lost.
 
 Afterwards, give the partition new replicas (waltz cluster rebalance), and rebuild the
 views that had applied transactions that are lost now. waltz cluster status shows from
@@ -38,8 +39,8 @@ then on what was given up.`,
 	operatorFlags(cmd)
 	cmd.Flags().String("partition", "", "partition, from 0")
 	cmd.Flags().Bool("accept-data-loss", false, "do it, although transactions may be lost")
-	cmd.Flags().String("keep", "", "storage whose replica to keep (default: the one that has the most)")
-	cmd.Flags().StringSlice("lost", nil, "storages that give no answer and whose disks are destroyed, s1,s2,...")
+	cmd.Flags().String("keep", "", "storage node whose replica to keep (default: the one that has the most)")
+	cmd.Flags().StringSlice("lost", nil, "storage nodes that give no answer and whose disks are destroyed, s1,s2,...")
 	need(cmd, "partition")
 	return cmd
 }

@@ -16,15 +16,15 @@ import (
 func newClusterStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the storages and partitions of a cluster, and what to do if something is wrong",
-		Long: `Show the storages and partitions of a cluster. If something is wrong, the lines below the
-tables say what, and name the command that helps if there is one. With --partition, there
-is also a table of the partition's replicas.
+		Short: "Show the storage nodes and partitions of a cluster, and what to do if something is wrong",
+		Long: `Show the storage nodes and partitions of a cluster. If something is wrong, the lines below
+the tables say what, and name the command that helps if there is one. With --partition,
+there is also a table of the partition's replicas.
 
 The health of a partition:
   ok            nothing is wrong
   changing      replicas are being added or removed
-  degraded      it works, but a replica is missing, away or damaged, or its disk is full
+  degraded      it works, but a replica is missing, unreachable or damaged, or its disk is full
   unavailable   nothing can be appended
 
 The exit code is 1 if a partition is unavailable.`,

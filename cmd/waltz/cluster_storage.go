@@ -12,7 +12,7 @@ import (
 func newClusterStorage() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "storage",
-		Short:   "Add, drain, remove and list storages",
+		Short:   "Add, drain, remove and list storage nodes",
 		Example: "  waltz cluster storage add --server 10.0.0.1:7171 s4=10.0.0.4:7272/rack1",
 	}
 	asGroup(cmd)
@@ -30,12 +30,13 @@ type storageResult struct {
 func newClusterStorageAdd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add NAME=HOST:PORT[/GROUP]",
-		Short: "Add a storage to the cluster",
-		Long: `Add a storage to the cluster. Start it first, with the same name (waltz storage run). It
-gets no replicas until you run waltz cluster rebalance or waltz cluster move.
+		Short: "Add a storage node to the cluster",
+		Long: `Add a storage node to the cluster. Start it first, with the same name (waltz storage run).
+It gets no replicas until you run waltz cluster rebalance or waltz cluster move.
 
-With --update, the command changes the address and the group of a storage that the cluster
-has already. Use it if a storage was moved to another machine, with its disk.`,
+With --update, the command changes the address and the failure domain of a storage node
+that the cluster has already. Use it if a storage node was moved to another machine, with
+its disk.`,
 		Example: `  waltz cluster storage add --server 10.0.0.1:7171 s4=10.0.0.4:7272/rack1
   waltz cluster storage add --server 10.0.0.1:7171 --update s4=10.0.0.9:7272`,
 		Args: cobra.ExactArgs(1),
@@ -57,7 +58,7 @@ has already. Use it if a storage was moved to another machine, with its disk.`,
 		},
 	}
 	operatorFlags(cmd)
-	cmd.Flags().Bool("update", false, "change a storage that the cluster has already")
+	cmd.Flags().Bool("update", false, "change a storage node that the cluster has already")
 	return cmd
 }
 
@@ -78,7 +79,7 @@ func printStorage(ctx context.Context, cmd *cobra.Command, o admin.Operator, nam
 func newClusterStorageDrain() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "drain NAME",
-		Short: "Mark a storage to be emptied; then waltz cluster rebalance moves its replicas",
+		Short: "Mark a storage node to be emptied; then waltz cluster rebalance moves its replicas",
 		Example: `  waltz cluster storage drain --server 10.0.0.1:7171 s2
   waltz cluster storage drain --server 10.0.0.1:7171 --undo s2`,
 		Args: cobra.ExactArgs(1),
@@ -101,16 +102,16 @@ func newClusterStorageDrain() *cobra.Command {
 		},
 	}
 	operatorFlags(cmd)
-	cmd.Flags().Bool("undo", false, "let the storage have replicas again")
+	cmd.Flags().Bool("undo", false, "let the storage node have replicas again")
 	return cmd
 }
 
 func newClusterStorageRemove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
-		Short: "Remove an empty storage from the cluster",
-		Long: `Remove a storage from the cluster. First drain it, and wait until no partition uses it any
-more. Until then, the command refuses. The files on the storage's disk stay.`,
+		Short: "Remove an empty storage node from the cluster",
+		Long: `Remove a storage node from the cluster. First drain it, and wait until no partition uses
+it any more. Until then, the command refuses. The files on the storage node's disk stay.`,
 		Example: "  waltz cluster storage remove --server 10.0.0.1:7171 s2",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -129,7 +130,7 @@ more. Until then, the command refuses. The files on the storage's disk stay.`,
 func newClusterStorageList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
-		Short:   "List the storages, their groups, and whether they answer",
+		Short:   "List the storage nodes, their failure domains, and whether they answer",
 		Example: "  waltz cluster storage list --server 10.0.0.1:7171 --output json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

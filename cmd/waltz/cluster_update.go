@@ -14,19 +14,19 @@ import (
 func newClusterUpdate() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "update-metadata",
-		Short: "Update metadata that is older than the storages",
-		Long: `Update metadata that is older than the storages. It came from a backup, or it is a copy
-that another server has worked with since. Such metadata may name the wrong replicas, so
-no partition is opened with it, and waltz cluster status says so.
+		Short: "Update metadata that is older than the storage nodes",
+		Long: `Update metadata that is older than the storage nodes. It came from a backup, or it is a
+copy that another server has worked with since. Such metadata may name the wrong replicas,
+so no partition is opened with it, and waltz cluster status says so.
 
-The command asks all storages of the cluster and writes the metadata from their answers.
-All of them must answer, because any of them may have transactions that no other has. If
-the disk of a storage is destroyed, name the storage with --lost. If transactions may be
-lost, the command says which, and changes nothing without --accept-data-loss. Partitions
-whose metadata is up to date stay as they are.
+The command asks all storage nodes of the cluster and writes the metadata from their
+answers. All of them must answer, because any of them may have transactions that no other
+has. If the disk of a storage node is destroyed, name the storage node with --lost. If
+transactions may be lost, the command says which, and changes nothing without
+--accept-data-loss. Partitions whose metadata is up to date stay as they are.
 
-If the cluster got new storages after the backup was made, add them first (waltz cluster
-storage add). Never let two servers work on copies of one cluster's metadata.`,
+If the cluster got new storage nodes after the backup was made, add them first (waltz
+cluster storage add). Never let two servers work on copies of one cluster's metadata.`,
 		Example: `  waltz cluster update-metadata --server 10.0.0.1:7171
   waltz cluster update-metadata --server 10.0.0.1:7171 --lost s3 --accept-data-loss`,
 		Args: cobra.NoArgs,
@@ -35,7 +35,7 @@ storage add). Never let two servers work on copies of one cluster's metadata.`,
 	operatorFlags(cmd)
 	cmd.Flags().Int32Slice("partition", nil, "partitions to update, from 0 (default: all)")
 	cmd.Flags().Bool("accept-data-loss", false, "do it also where transactions may be lost")
-	cmd.Flags().StringSlice("lost", nil, "storages that give no answer and whose disks are destroyed, s1,s2,...")
+	cmd.Flags().StringSlice("lost", nil, "storage nodes that give no answer and whose disks are destroyed, s1,s2,...")
 	return cmd
 }
 

@@ -15,15 +15,15 @@ func newDeadDiscard() *cobra.Command {
 		Use:   "discard",
 		Short: "Give up a dead letter for good, and record why",
 		Long: `Give up a dead letter for good: the view will never have the effects of this transaction.
-The letter stays in the table as a record, with the reason. It no longer makes the view
-incomplete, and the transactions that were held behind it are applied.`,
+The dead letter stays in the table as a record, with the reason. It no longer makes the
+view incomplete, and the transactions that were held behind it are applied.`,
 		Example: `  waltz dead discard --db sqlite:///var/tmp/view.db --view ledger --partition 0 --id 4711 --reason booked_by_hand`,
 		Args:    cobra.NoArgs,
 		RunE:    runDeadDiscard,
 	}
 	deadFlags(cmd)
 	idFlag(cmd)
-	cmd.Flags().String("reason", "", "why the letter is given up; this is kept with the letter")
+	cmd.Flags().String("reason", "", "why the dead letter is given up; this is kept with the dead letter")
 	need(cmd, "id", "reason")
 	return cmd
 }

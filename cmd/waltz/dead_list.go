@@ -16,10 +16,10 @@ func newDeadList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "Print which views are incomplete, and why",
-		Long: `Print which views of a database are incomplete, and their dead letters. Each letter has a
+		Long: `Print which views of a database are incomplete, and their dead letters. Each dead letter has a
 state:
   dead        it could not be applied: retry or discard it
-  held        it waits behind an earlier letter that changes the same data
+  held        it waits behind an earlier dead letter that changes the same data
   retry       a retry was asked for, and no applier has tried it yet
   discarded   it will never be applied`,
 		Example: `  waltz dead list --db sqlite:///var/tmp/view.db
@@ -28,8 +28,8 @@ state:
 		RunE: runDeadList,
 	}
 	deadFlags(cmd)
-	cmd.Flags().Bool("discarded", false, "also print the letters that were discarded")
-	cmd.Flags().Int("limit", 1000, "print at most this many letters")
+	cmd.Flags().Bool("discarded", false, "also print the dead letters that were discarded")
+	cmd.Flags().Int("limit", 1000, "print at most this many dead letters")
 	return cmd
 }
 

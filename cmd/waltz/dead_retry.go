@@ -20,10 +20,11 @@ func newDeadRetry() *cobra.Command {
 		Short: "Ask the view's applier to try dead letters again",
 		Long: `Ask the view's applier to try dead letters again. The command can't do it itself, because
 only the application knows how to apply a transaction. A running applier does it within
-about a second. If none runs, the next one that starts does it. Letters are applied in
-order, with the transactions that were held behind them.
+about a second. If none runs, the next one that starts does it. Dead letters are applied
+in order, with the transactions that were held behind them.
 
-With --wait, the command prints what became of the letters, and fails if any are left.`,
+With --wait, the command prints what became of the dead letters, and fails if any are
+left.`,
 		Example: `  waltz dead retry --db sqlite:///var/tmp/view.db --view ledger
   waltz dead retry --db sqlite:///var/tmp/view.db --view ledger --partition 0 --id 4711 --wait 30s`,
 		Args: cobra.NoArgs,

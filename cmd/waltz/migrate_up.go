@@ -17,8 +17,8 @@ func newMigrateUp() *cobra.Command {
 the same time, and you can stop them at any time. If a migration fails, remove the cause
 and run the command again.
 
-The database user needs the right to create tables. An applier can run as another user,
-which needs only SELECT, INSERT, UPDATE and DELETE.`,
+The database user needs the privilege to create tables. An applier can run as another
+user, which needs only SELECT, INSERT, UPDATE and DELETE.`,
 		Example: `  waltz migrate up --db postgres://ddl@localhost/app
   waltz migrate up --db 'postgres://ddl@localhost/app?search_path=ledger'
   waltz migrate up --db mysql://ddl:secret@localhost:3306/app`,

@@ -53,12 +53,12 @@ func usagef(format string, args ...any) error {
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "waltz",
-		Short: "A write-ahead log that keeps microservices consistent",
-		Long: `A write-ahead log that keeps microservices consistent.
+		Short: "A replicated write-ahead log for event sourcing, with projections into SQL databases",
+		Long: `A replicated write-ahead log for event sourcing, with projections into SQL databases.
 
 Exit codes:
   0   success
-  2   a mistake in the command line or in a configuration file, such as a missing flag or
+  2   an error in the command line or in a configuration file, such as a missing flag or
       a malformed address
   1   every other error, such as a log that does not answer
 

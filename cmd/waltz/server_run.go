@@ -23,17 +23,18 @@ import (
 func newServerRun() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Serve the partitions of a cluster from its storages",
-		Long: `Serve the partitions of a cluster. The records are on the cluster's storages, which the
-metadata names. With metadata in ZooKeeper (--zk), several servers share the partitions,
-and take over from each other. Only one server at a time can use metadata in a folder.
+		Short: "Serve the partitions of a cluster from its storage nodes",
+		Long: `Serve the partitions of a cluster. The records are on the cluster's storage nodes, which
+the metadata names. With metadata in ZooKeeper (--zk), several servers share the
+partitions, and take over from each other. Only one server at a time can use metadata in a
+folder.
 
 When the server's partitions are open, the command prints one line on stdout, with its
-address. For this, a majority of each partition's storages must answer. The log says
+address. For this, a majority of each partition's storage nodes must answer. The log says
 which ones the server waits for.
 
 With --create, the command creates the cluster if there is none. It has --partitions
-partitions, and each of them has a replica on every storage of --storages. To choose
+partitions, and each of them has a replica on every storage node of --storages. To choose
 fewer replicas, use waltz cluster create.
 
 SIGTERM and SIGINT stop the process. It gives its partitions to the other servers,
@@ -48,7 +49,7 @@ answers the requests that it has accepted, and ends with exit code 0.`,
 	metadataFlags(cmd, "the cluster's metadata")
 	f.Bool("create", false, "create the cluster if there is none")
 	f.Int("partitions", 1, "number of partitions of a new cluster; an existing one must have this number")
-	f.StringSlice("storages", nil, "storages of a new cluster, name=host:port,...")
+	f.StringSlice("storages", nil, "storage nodes of a new cluster, name=host:port,...")
 	f.String("name", "", "name of this server, if there are several (default: from its address)")
 	f.String("advertise", "", "host:port at which clients and other servers reach this one (default: where it listens)")
 	listenFlags(cmd, "127.0.0.1:7171")

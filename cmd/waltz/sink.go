@@ -17,8 +17,9 @@ import (
 func newSink() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "sink",
-		Short: "Build report tables from a log, as a YAML file says",
-		Long: `Build report tables from a log, as a YAML file says. The file docs/sinks.md explains it.
+		Short: "Build materialized views (projections) from a log, as a YAML file says",
+		Long: `Build materialized views (projections) from a log, as a YAML file says. The file
+docs/sinks/tutorial.md explains it.
 
 To begin, let init write a file, look at it, and run it:
   waltz sink init --log waltz://127.0.0.1:7171 --db sqlite:///tmp/r.db > balances.yaml

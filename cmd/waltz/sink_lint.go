@@ -17,9 +17,9 @@ func newSinkLint() *cobra.Command {
 		Long: `Check sink files. Everything that is wrong is printed, with its place in the file. The
 exit code is 1 if a file can't be used, or if --strict is given and there are warnings.
 
-Nothing is connected to, unless --db is given. Then lint also looks whether that
-database would take the sink: its names, its version, and tables that you have created,
-with the user's rights on them. Nothing is changed there.`,
+Nothing is connected to, unless --db is given. Then lint also looks whether that database
+would take the sink: its names, its version, and tables that you have created, with the
+user's privileges on them. Nothing is changed there.`,
 		Example: "  waltz sink lint balances.yaml\n  waltz sink lint balances.yaml --db postgres://localhost/reports",
 		Args:    cobra.MinimumNArgs(1),
 		RunE:    runSinkLint,

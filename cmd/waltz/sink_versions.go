@@ -17,7 +17,7 @@ func newSinkStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status FILE",
 		Short: "Print how far the tables of a sink are",
-		Long: `Print the versions of a sink in its database, which one readers see, and how far each of
+		Long: `Print the versions of a sink in its database, which one is active, and how far each of
 them is. If the log answers, the number of transactions that a version lacks is printed,
 too.`,
 		Example: "  waltz sink status balances.yaml",
@@ -136,9 +136,8 @@ func sinkStep(use, short, long string, do func(cmd *cobra.Command, s *sinks.Sink
 }
 
 func newSinkPromote() *cobra.Command {
-	cmd := sinkStep("promote", "Let readers see the version of the file", `Let readers see the version of the file instead of the one that they see now. They never
-see an empty table, or a mixture of both. The old tables stay, and --back shows them
-again.
+	cmd := sinkStep("promote", "Make the version of the file the active one", `Make the version of the file the active one, which readers query. They never see an empty
+table, or a mixture of both. The old tables stay, and --back shows them again.
 
 The command fails if the new version lacks transactions that readers can see already.`, func(cmd *cobra.Command, s *sinks.Sink) (string, error) {
 		back, err := cmd.Flags().GetBool("back")
@@ -155,7 +154,7 @@ The command fails if the new version lacks transactions that readers can see alr
 		}
 		return fmt.Sprintf("readers see version %d", s.Version()), err
 	})
-	cmd.Flags().Bool("back", false, "let readers see the version that they saw before")
+	cmd.Flags().Bool("back", false, "make the previous version active again")
 	return cmd
 }
 

@@ -20,7 +20,7 @@ import (
 func newStorage() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "storage",
-		Short: "Run storages, and work on the replicas that they keep",
+		Short: "Run storage nodes, and work on the replicas that they keep",
 		Example: `  waltz storage run --dir /var/lib/waltz/s1 --name s1 --listen 10.0.0.1:7272
   waltz storage list --storage 10.0.0.1:7272`,
 	}
@@ -32,8 +32,8 @@ func newStorage() *cobra.Command {
 
 // storageFlags are the flags of every command that talks to one storage.
 func storageFlags(cmd *cobra.Command) {
-	cmd.Flags().String("storage", "", "address of the storage, host:port")
-	cmd.Flags().Duration("timeout", 10*time.Second, "how long to wait for the storage to answer")
+	cmd.Flags().String("storage", "", "address of the storage node, host:port")
+	cmd.Flags().Duration("timeout", 10*time.Second, "how long to wait for the storage node to answer")
 	need(cmd, "storage")
 	tlsFlags(cmd)
 }

@@ -14,7 +14,7 @@ import (
 func newStorageList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "list",
-		Short:   "List the replicas of a storage, and their state",
+		Short:   "List the replicas of a storage node, and their state",
 		Example: "  waltz storage list --storage 10.0.0.1:7272 --output json",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -18,10 +18,10 @@ import (
 func newStorageScrub() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "scrub",
-		Short: "Read and verify all records of a storage now",
-		Long: `Read and verify all records of a storage now, as fast as the disk allows. The storage also
-does this by itself, slowly, in the background. If records are damaged, the exit code
-is 1, and the partition's server repairs them within a minute.`,
+		Short: "Read and verify all records of a storage node now",
+		Long: `Read and verify all records of a storage node now, as fast as the disk allows. The storage
+node also does this by itself, slowly, in the background. If records are damaged, the exit
+code is 1, and the partition's server repairs them within a minute.`,
 		Example: "  waltz storage scrub --storage 10.0.0.1:7272 --timeout 1h",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -70,8 +70,8 @@ type scrubbed struct {
 func newStorageRepair() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "repair",
-		Short: "Repair damaged records with those of other storages",
-		Long: `Repair the damaged records of a replica with those of other storages. Every record is
+		Short: "Repair damaged records with those of other storage nodes",
+		Long: `Repair the damaged records of a replica with those of other storage nodes. Every record is
 verified, and only committed records are repaired. If damage is left, the exit code is 1.
 Normally the partition's server does this by itself.`,
 		Example: "  waltz storage repair --storage 10.0.0.1:7272 --partition 3 --source 10.0.0.2:7272,10.0.0.3:7272",
@@ -80,7 +80,7 @@ Normally the partition's server does this by itself.`,
 	}
 	replicaFlags(cmd)
 	f := cmd.Flags()
-	f.StringSlice("source", nil, "addresses of the storages to copy records from, host:port,...")
+	f.StringSlice("source", nil, "addresses of the storage nodes to copy records from, host:port,...")
 	f.Int64("from", 0, "first transaction ID to check")
 	f.Int64("to", -1, "last transaction ID to check (default: repair the damage that is known)")
 	f.Int64("committed", 0, "high-water mark of the partition, if the replica does not know it")

@@ -55,8 +55,8 @@ func newStorageRemove() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "remove",
 		Short: "Remove a replica, and delete or keep its files",
-		Long: `Remove a replica from a storage, and delete its files. First move the partition to other
-storages (waltz cluster move). Otherwise the server creates the replica again.
+		Long: `Remove a replica from a storage node, and delete its files. First move the partition to
+other storage nodes (waltz cluster move). Otherwise the server creates the replica again.
 
 With --keep, the files stay, and a replica that is created later uses them.`,
 		Example: "  waltz storage remove --storage 10.0.0.1:7272 --partition 3 --keep",
@@ -95,8 +95,8 @@ func newStorageAvailability() *cobra.Command {
 		Use:   "availability on|off",
 		Short: "Take a replica out of service, or back into it",
 		Long: `Take a replica out of service, for example to examine its disk. The replica keeps its
-records, and the partition goes on without it, as if the storage were down. When you take
-the replica back into service, it catches up.`,
+records, and the partition goes on without it, as if the storage node were down. When you
+take the replica back into service, it catches up.`,
 		Example:   "  waltz storage availability off --storage 10.0.0.1:7272 --partition 3",
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: []string{"on", "off"},

@@ -15,15 +15,15 @@ import (
 func newStorageRun() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Run a storage, which keeps replicas of partitions in a folder",
-		Long: `Run a storage, which keeps replicas of partitions in a folder. When it is ready, the
+		Short: "Run a storage node, which keeps replicas of partitions in a folder",
+		Long: `Run a storage node, which keeps replicas of partitions in a folder. When it is ready, the
 command prints one line on stdout, with its address.
 
-A new storage joins the cluster of the first server that calls it, unless --cluster-key
-names a cluster. From then on it refuses servers of other clusters.
+A new storage node joins the cluster of the first server that calls it, unless
+--cluster-key names a cluster. From then on it refuses servers of other clusters.
 
-With --name, it also refuses servers that look for another storage. So a mistyped address
-can't put two replicas on one disk.
+With --name, it also refuses servers that look for another storage node. So a mistyped
+address can't put two replicas on one disk.
 
 SIGTERM and SIGINT stop the process with exit code 0. If the disk fails, it ends with 1.
 Then check the disk, and start the process again.`,
@@ -33,9 +33,9 @@ Then check the disk, and start the process again.`,
 		RunE: runStorage,
 	}
 	f := cmd.Flags()
-	f.String("dir", "", "folder of the storage; it is created if it does not exist")
-	f.String("name", "", "name of the storage in the cluster (default: any)")
-	f.String("cluster-key", "", "key of the cluster that the storage belongs to (default: that of the folder, or of the first server that calls)")
+	f.String("dir", "", "folder of the storage node; it is created if it does not exist")
+	f.String("name", "", "name of the storage node in the cluster (default: any)")
+	f.String("cluster-key", "", "key of the cluster that the storage node belongs to (default: that of the folder, or of the first server that calls)")
 	listenFlags(cmd, "127.0.0.1:7272")
 	procsFlag(cmd)
 	need(cmd, "dir")

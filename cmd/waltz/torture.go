@@ -25,12 +25,12 @@ func newTorture() *cobra.Command {
 	o := torture.Options{}
 	cmd := &cobra.Command{
 		Use:   "torture",
-		Short: "Break a cluster on this machine again and again, and check every promise",
-		Long: `Break a cluster on this machine again and again, and check every promise.
+		Short: "Break a cluster on this machine again and again, and check every guarantee",
+		Long: `Break a cluster on this machine again and again, and check every guarantee.
 
-The command starts ZooKeeper, storages, servers and clients as processes. Clients append
-transactions with locks, and apply the log to views of their own. Meanwhile, these faults
-happen at random:
+The command starts ZooKeeper, storage nodes, servers and clients as processes. Clients
+append transactions with locks, and apply the log to views of their own. Meanwhile, these
+faults happen at random:
 
 ` + torture.Explain() + `
 If the cluster does not become healthy by itself, the command runs what waltz cluster
@@ -62,7 +62,7 @@ make install-deps installs it.`,
 	f.DurationVar(&o.Duration, "duration", 0, "end the faults after this time, whatever is done (default: no limit)")
 	f.IntVar(&o.Partitions, "partitions", 4, "partitions of the log")
 	f.IntVar(&o.Servers, "servers", 3, "number of servers")
-	f.IntVar(&o.Storages, "storages", 3, "number of storages")
+	f.IntVar(&o.Storages, "storages", 3, "number of storage nodes")
 	f.IntVar(&o.Clients, "clients", 2, "number of clients")
 	f.IntVar(&o.InFlight, "inflight", 64, "appends in flight of each client")
 	f.Uint64Var(&o.Locks, "locks", 1000, "number of different locks in each partition; with fewer, there are more conflicts")

@@ -81,7 +81,7 @@ func request(t *testing.T, method, url, key, body string) (int, string) {
 	return answer.StatusCode, strings.TrimSpace(string(text))
 }
 
-// The service as it is, but with files and a port of the test. docs/guide.md also runs it with several
+// The service as it is, but with files and a port of the test. docs/tutorial.md also runs it with several
 // instances and on PostgreSQL, and its commands are tested.
 func TestSeats(t *testing.T) {
 	dir, port := t.TempDir(), fmt.Sprint("127.0.0.1:", dbtest.FreePort(t))

@@ -92,7 +92,7 @@ func BenchmarkHashLock(b *testing.B) {
 	}
 }
 
-// docs/protocol.md has these numbers, so that people who write a client can check it.
+// docs/internals/client-protocol.md has these numbers, so that people who write a client can check it.
 func TestHashVectors(t *testing.T) {
 	require.EqualValues(t, uint64(14915953312076788449), txn.HashLock("account", 7))
 	require.EqualValues(t, uint64(7334721842763478972), txn.HashLock("account", 8))

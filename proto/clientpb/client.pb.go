@@ -4,7 +4,7 @@
 // 	protoc        (unknown)
 // source: clientpb/client.proto
 
-// The contract between clients and servers. docs/protocol.md explains how to write a
+// The contract between clients and servers. docs/internals/client-protocol.md explains how to write a
 // client.
 
 package clientpb

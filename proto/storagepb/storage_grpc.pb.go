@@ -46,7 +46,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// The calls of servers. docs/protocol.md has the rules by which a replica accepts or refuses
+// The calls of servers. docs/internals/replication.md has the rules by which a replica accepts or refuses
 // a message of a session.
 type StorageClient interface {
 	// Describe says which storage this is and how it is.
@@ -184,7 +184,7 @@ func (c *storageClient) At(ctx context.Context, in *AtRequest, opts ...grpc.Call
 // All implementations must embed UnimplementedStorageServer
 // for forward compatibility.
 //
-// The calls of servers. docs/protocol.md has the rules by which a replica accepts or refuses
+// The calls of servers. docs/internals/replication.md has the rules by which a replica accepts or refuses
 // a message of a session.
 type StorageServer interface {
 	// Describe says which storage this is and how it is.

@@ -1,5 +1,5 @@
 // Package session is the protocol between the server that owns a partition and the
-// storages that keep its replicas. docs/protocol.md describes it; the rules and steps
+// storages that keep its replicas. docs/internals/replication.md describes it; the rules and steps
 // that the comments here refer to by number are from there.
 //
 // The package is pure: it has no I/O, no clock, no goroutines and no randomness. So both
@@ -11,7 +11,7 @@
 //     the answers once the session is open. It takes events and returns outputs, which the
 //     caller carries out in order.
 //   - [PartitionState] is the partition's entry in the cluster's metadata. Comments call
-//     it M, as docs/protocol.md does.
+//     it M, as docs/internals/replication.md does.
 //   - [Map] lists which session wrote which part of a log.
 //
 // M decides which session is the latest and which replicas are its members. A majority of

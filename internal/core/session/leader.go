@@ -45,7 +45,7 @@ type Leader struct {
 	offered    bool           // Switchable was emitted for this target
 	next       PartitionState // M as the last ChangeM writes it
 	source     *replica       // the replica whose log was chosen; nil before the choice and if the partition is new
-	high       txn.ID         // the end of the chosen log; docs/protocol.md calls it h
+	high       txn.ID         // the end of the chosen log; docs/internals/replication.md calls it h
 	logMap     Map            // map of the chosen log and of what was appended since
 
 	last      txn.ID   // last appended transaction

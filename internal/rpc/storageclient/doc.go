@@ -27,7 +27,7 @@
 // All unanswered appends fail, since nobody knows what happened to them. The session
 // opens those replicas again and finds out. So this package never sends anything again.
 // Each message after the promise names the storage process that made it, and each answer
-// to an append names the process that gives it (rule 3 in docs/protocol.md). So an answer
+// to an append names the process that gives it (rule 3 in docs/internals/replication.md). So an answer
 // from before a restart of the storage never counts after it.
 //
 // Reads and copies have a connection of their own, so that they don't delay appends.

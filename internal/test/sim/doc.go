@@ -1,4 +1,4 @@
-// Package sim tests the protocol of docs/protocol.md by simulation. It runs many random
+// Package sim tests the protocol of docs/internals/replication.md by simulation. It runs many random
 // schedules, breaks something in each of them, and checks the rules after every step.
 //
 // A schedule is one partition with 3 to 7 storages, up to 3 servers that all want to own

@@ -60,7 +60,7 @@ func (w *world) setBack(a action) bool {
 
 // settled reports whether M may be copied now. If a session is claimed but not open yet,
 // it could open later, and the copy would not know. This case is excluded, see
-// docs/protocol.md.
+// docs/internals/replication.md.
 func (r *register) settled() bool { return len(r.m.Members) > 0 && r.m.Opened == r.m.Session }
 
 // copied reports whether a server works on a copy of M. During that time, no disk is

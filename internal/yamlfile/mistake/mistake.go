@@ -16,7 +16,7 @@ type Place struct {
 
 // Mistake is one thing that is wrong in a file.
 type Mistake struct {
-	Code    string `json:"code"` // such as SINK002; docs/sink-reference.md lists them. Configuration files have none
+	Code    string `json:"code"` // such as SINK002; docs/sinks/reference.md lists them. Configuration files have none
 	File    string `json:"file"`
 	Line    int    `json:"line"`
 	Column  int    `json:"column"`

@@ -1,5 +1,5 @@
 // Package fakestore is a log in memory with store sessions, for tests of the packages
-// above package store. A test can hold back commits, make opening fail, and end a
+// that use sessions. A test can hold back commits, make opening fail, and end a
 // session. When a session ends, the test chooses how many of the frames in flight are
 // committed. The package also checks that sessions get frames in order and without gaps.
 package fakestore

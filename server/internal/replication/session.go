@@ -1,7 +1,7 @@
 // Package replication opens and runs store sessions. A store session is the time during which
 // one server owns one partition.
 //
-// The rules of the protocol are in [session.Leader] and in docs/protocol.md. [flow.Flow]
+// The rules of the protocol are in [session.Leader] and in docs/internals/replication.md. [flow.Flow]
 // decides which records each replica gets. This package carries out what they decide: it
 // changes the metadata, sends messages to the storages and passes on their answers. It adds
 // goroutines and limits, but no rules. As in the protocol, M is the partition's entry in the

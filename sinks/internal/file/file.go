@@ -18,7 +18,7 @@ type (
 type File struct {
 	At mistake.Place
 
-	Sink    text      `key:"sink" need:"yes" doc:"name of the sink; it stands in the database, in metrics and in logs"`
+	Sink    text      `key:"sink" need:"yes" doc:"name of the sink; it appears in the database, in metrics and in logs"`
 	Version number    `key:"version" default:"1" doc:"generation of the tables; raise it when you change what they mean, then rebuild and promote"`
 	Source  Source    `key:"source" need:"yes" doc:"the log, and what is in it"`
 	Target  Target    `key:"target" need:"yes" doc:"the database"`
@@ -36,7 +36,7 @@ type Source struct {
 	_  struct{} `short:"log"`
 	At mistake.Place
 
-	Log      text      `key:"log" doc:"address of the log, such as waltz://127.0.0.1:7171; --log stands above it"`
+	Log      text      `key:"log" doc:"address of the log, such as waltz://127.0.0.1:7171; --log overrides it"`
 	Headers  []number  `key:"headers" default:"those of the record file, or all" doc:"headers of the transactions that are read"`
 	Record   Record    `key:"record" doc:"fields of the data, if it is JSON: here, or in a file"`
 	Protobuf *Protobuf `key:"protobuf" doc:"message of the data, if it is encoded with Protocol Buffers"`
@@ -53,7 +53,7 @@ type Protobuf struct {
 type Target struct {
 	_ struct{} `short:"db"`
 
-	DB     text `key:"db" doc:"address of the database: sqlite:///path, postgres://... or mysql://...; --db stands above it"`
+	DB     text `key:"db" doc:"address of the database: sqlite:///path, postgres://... or mysql://...; --db overrides it"`
 	Tables text `key:"tables" values:"managed,external" default:"managed" doc:"who creates the tables: the sink, or you, with the migrations that waltz sink plan --format goose prints"`
 }
 
@@ -159,7 +159,7 @@ type Given struct {
 	Tx        number       `key:"tx" default:"the next one" doc:"its ID"`
 	Header    number       `key:"header" default:"the first one of source.headers" doc:"its header"`
 	Time      text         `key:"time" default:"one second after the last one" doc:"when it was committed, such as 2026-03-01T10:00:00Z"`
-	Key       text         `key:"key" doc:"its business key"`
+	Key       text         `key:"key" doc:"its business key (idempotency key)"`
 	Data      yamlfile.Raw `key:"data" need:"yes" doc:"its data"`
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -66,9 +67,7 @@ func total(t *testing.T, s *Sink) string {
 // seen returns the total that readers see.
 func seen(t *testing.T, db string) (total string) {
 	t.Helper()
-	d, err := dialectOf(db)
-	require.NoError(t, err)
-	pool, err := openDB(db, d)
+	pool, err := sqldb.Open(db)
 	require.NoError(t, err)
 	require.NoError(t, pool.QueryRowContext(t.Context(), "SELECT total FROM totals").Scan(&total))
 	require.NoError(t, pool.Close())
@@ -155,9 +154,7 @@ func TestVerify(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []Verified{{Check: "all transactions", Wrong: []string{}}, {Check: "table totals", Rows: 1, Wrong: []string{}}}, checks)
 
-		d, err := dialectOf(db)
-		require.NoError(t, err)
-		pool, err := openDB(db, d)
+		pool, err := sqldb.Open(db)
 		require.NoError(t, err)
 		defer func() { require.NoError(t, pool.Close()) }()
 		_, err = pool.ExecContext(t.Context(), "UPDATE totals__v1 SET total = total + 9 WHERE total IN (1, 3)")
@@ -264,9 +261,7 @@ func TestMigrationFits(t *testing.T) {
 
 func execute(t *testing.T, db, script string) {
 	t.Helper()
-	d, err := dialectOf(db)
-	require.NoError(t, err)
-	pool, err := openDB(db, d)
+	pool, err := sqldb.Open(db)
 	require.NoError(t, err)
 	for _, q := range strings.Split(script, ";\n") {
 		if strings.TrimSpace(q) != "" {

@@ -7,11 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/applier/mysql"
-	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/yamlfile"
 	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/sinks/internal/file"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -206,19 +206,20 @@ func (s *Sink) names() []string {
 // ErrNoDatabase means that neither the file nor the options name a database.
 var ErrNoDatabase = errors.New("no database: write target: sqlite:///path in the file, or give --db")
 
+var dialects = map[migrations.Dialect]tables.Dialect{
+	migrations.SQLite: tables.SQLite, migrations.Postgres: tables.PostgreSQL, migrations.MySQL: tables.MySQL,
+}
+
 // dialectOf returns the kind of a database.
 func dialectOf(db string) (tables.Dialect, error) {
-	switch {
-	case db == "":
+	if db == "" {
 		return 0, ErrNoDatabase
-	case sqlite.IsURL(db):
-		return tables.SQLite, nil
-	case postgres.IsURL(db):
-		return tables.PostgreSQL, nil
-	case mysql.IsURL(db):
-		return tables.MySQL, nil
 	}
-	return 0, errors.New("the address of the database must begin with sqlite:///, postgres:// or mysql://")
+	d, err := sqldb.DialectOf(db)
+	if err != nil {
+		return 0, errors.New("the address of the database must begin with sqlite:///, postgres:// or mysql://")
+	}
+	return dialects[d], nil
 }
 
 // Migration returns the tables as a migration for goose, for a target with tables: external.

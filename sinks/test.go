@@ -3,7 +3,6 @@ package sinks
 import (
 	"cmp"
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -16,7 +15,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/sqldb/scratch"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/yamlfile"
 	"github.com/waltz-log/waltz/sinks/internal/file"
 	"github.com/waltz-log/waltz/sinks/internal/givenlog"
@@ -221,17 +220,11 @@ func (t *tester) run(ctx context.Context, size func() int) error {
 	return t.finish(ctx, db, size, nil)
 }
 
-func (t *tester) runOnServer(ctx context.Context, size func() int) (err error) {
-	d, err := dialectOf(t.server)
-	if err != nil {
+func (t *tester) runOnServer(ctx context.Context, size func() int) error {
+	if _, err := dialectOf(t.server); err != nil {
 		return err
 	}
-	place, err := scratch.New(ctx, t.server, "waltz_test_", func(addr string) (*sql.DB, error) { return openDB(addr, d) })
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, place.Drop(context.WithoutCancel(ctx))) }()
-	return t.finish(ctx, place.Address, size, nil)
+	return sqldb.WithScratch(ctx, t.server, "waltz_test_", func(db string) error { return t.finish(ctx, db, size, nil) })
 }
 
 // crash applies the transactions in batches of one. Before and after each commit, it copies the

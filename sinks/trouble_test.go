@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/givenlog"
 	"github.com/waltz-log/waltz/waltz"
@@ -193,9 +194,7 @@ func TestPromoteWhileReadersRead(t *testing.T) {
 		first, second := counter(t, db, "earliest", 1, ""), counter(t, db, "earliest", 2, "count: transactions")
 		catchUp(t, first, c)
 		catchUp(t, second, c)
-		d, err := dialectOf(db)
-		require.NoError(t, err)
-		pool, err := openDB(db, d)
+		pool, err := sqldb.Open(db)
 		require.NoError(t, err)
 		defer func() { require.NoError(t, pool.Close()) }()
 		ctx, stop := context.WithCancel(t.Context())

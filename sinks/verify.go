@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -35,7 +36,7 @@ func (s *Sink) Verify(ctx context.Context, client *waltz.Client, keys int) ([]Ve
 	if err != nil {
 		return nil, err
 	}
-	db, err := openDB(s.options.DB, d)
+	db, err := sqldb.Open(s.options.DB)
 	if err != nil {
 		return nil, err
 	}

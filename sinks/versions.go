@@ -16,9 +16,8 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/applier/mysql"
-	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/share"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -49,7 +48,7 @@ func (s *Sink) inRegistry(do func(r *tables.Registry) error) error {
 	if err != nil {
 		return err
 	}
-	db, err := openDB(s.options.DB, d)
+	db, err := sqldb.Open(s.options.DB)
 	if err != nil {
 		return err
 	}
@@ -98,15 +97,10 @@ func (s *Sink) Rights(ctx context.Context) (warnings []string, err error) {
 
 // letters opens the marks and the dead letters of the database.
 func (s *Sink) letters(ctx context.Context) (driver.Letters, error) {
-	switch d, err := dialectOf(s.options.DB); {
-	case err != nil:
+	if _, err := dialectOf(s.options.DB); err != nil {
 		return nil, err
-	case d == tables.SQLite:
-		return sqlite.OpenLetters(ctx, s.options.DB)
-	case d == tables.PostgreSQL:
-		return postgres.OpenLetters(ctx, s.options.DB)
 	}
-	return mysql.OpenLetters(ctx, s.options.DB)
+	return sqldb.OpenLetters(ctx, s.options.DB)
 }
 
 // Versions returns all versions of the sink in its database, in ascending order.

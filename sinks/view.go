@@ -2,7 +2,6 @@ package sinks
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"math"
@@ -210,17 +209,6 @@ func (s *Sink) first(ctx context.Context, log applier.Log, p waltz.Partition, en
 		return 0, errors.New("this log can't tell which transactions came after a time")
 	}
 	return l.At(ctx, p, at)
-}
-
-// openDB returns a pool for a database.
-func openDB(addr string, d tables.Dialect) (*sql.DB, error) {
-	switch d {
-	case tables.SQLite:
-		return sqlite.OpenDB(addr)
-	case tables.PostgreSQL:
-		return postgres.OpenDB(addr)
-	}
-	return mysql.OpenDB(addr)
 }
 
 // transaction has the changes of one transaction of the log.

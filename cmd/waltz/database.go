@@ -11,11 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/applier/mysql"
-	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
-	"github.com/waltz-log/waltz/internal/bench/applybench"
 	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -25,22 +23,14 @@ func dbFlags(cmd *cobra.Command) {
 	need(cmd, "db")
 }
 
-// openDB returns a handle for the database at an address. It does not connect yet. The
-// settings are those of the applier's own connections, so it also works with a pooler
-// in front of PostgreSQL.
+// openDB returns a pool for the database that --db names. It does not connect yet.
 func openDB(addr string) (*sql.DB, migrations.Dialect, error) {
-	switch {
-	case sqlite.IsURL(addr):
-		db, err := sqlite.OpenDB(addr)
-		return db, migrations.SQLite, asUsage(err)
-	case postgres.IsURL(addr):
-		db, err := postgres.OpenDB(addr)
-		return db, migrations.Postgres, asUsage(err)
-	case mysql.IsURL(addr):
-		db, err := mysql.OpenDB(addr)
-		return db, migrations.MySQL, asUsage(err)
+	dialect, err := sqldb.DialectOf(addr)
+	if err != nil {
+		return nil, "", asUsage(err)
 	}
-	return nil, "", usagef("--db: %w", applybench.ErrScheme)
+	db, err := sqldb.Open(addr)
+	return db, dialect, asUsage(err)
 }
 
 // checkDB checks the address of a database without connecting to it.

@@ -10,9 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/applier/mysql"
-	"github.com/waltz-log/waltz/applier/postgres"
-	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -36,13 +34,7 @@ func openLetters(ctx context.Context, addr string) (driver.Letters, error) {
 	if err := errors.Join(checkDB(addr), mustExist(addr, migrateUp(addr))); err != nil {
 		return nil, err
 	}
-	switch {
-	case postgres.IsURL(addr):
-		return postgres.OpenLetters(ctx, addr)
-	case mysql.IsURL(addr):
-		return mysql.OpenLetters(ctx, addr)
-	}
-	return sqlite.OpenLetters(ctx, addr)
+	return sqldb.OpenLetters(ctx, addr)
 }
 
 // deadFlags are the flags that select the views that a command is about.

@@ -97,6 +97,12 @@ var arrows = []arrow{
 		why:  "an application imports only its own database's driver",
 	},
 	{
+		from: []string{"applier/...", "embedded/...", "server/...", "storage/...", "metadata/..."},
+		to:   []string{"internal/sqldb"},
+		deep: true,
+		why:  "sqldb links the drivers of all databases",
+	},
+	{
 		from: []string{"migrations"},
 		to:   []string{"github.com/jackc/pgx/...", "github.com/go-sql-driver/mysql/...", "modernc.org/sqlite/..."},
 		deep: true,
@@ -129,7 +135,7 @@ var arrows = []arrow{
 		why: "the metadata knows no clients; only zk has an address scheme for them",
 	},
 	{
-		from: []string{"internal/..."}, except: []string{"internal/test/...", "internal/torture/...", "internal/bench/..."},
+		from: []string{"internal/..."}, except: []string{"internal/test/...", "internal/torture/...", "internal/bench/...", "internal/sqldb"},
 		to:  []string{"server/...", "storage/...", "waltz/...", "embedded/...", "txcontext/...", "applier/...", "migrations/...", "cmd/..."},
 		why: "the public packages use internal/, not the other way round",
 	},

@@ -1,0 +1,82 @@
+// Package sqldb opens a database of any kind by its address. It links the drivers of all
+// kinds, so it is only for code that learns the kind at run time: sinks and the command line.
+package sqldb
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/mysql"
+	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/migrations"
+)
+
+// ErrScheme is returned for an address of an unknown kind of database.
+var ErrScheme = errors.New("the address has an unknown scheme: want sqlite:///absolute/file, postgres://user:password@host:port/database or mysql://user:password@host:port/database")
+
+type kind struct {
+	dialect migrations.Dialect
+	pool    func(address string) (*sql.DB, error)
+	letters func(ctx context.Context, address string) (driver.Letters, error)
+}
+
+func kindOf(address string) (kind, error) {
+	switch {
+	case sqlite.IsURL(address):
+		return kind{migrations.SQLite, sqlite.OpenDB, sqlite.OpenLetters}, nil
+	case postgres.IsURL(address):
+		return kind{migrations.Postgres, postgres.OpenDB, postgres.OpenLetters}, nil
+	case mysql.IsURL(address):
+		return kind{migrations.MySQL, mysql.OpenDB, mysql.OpenLetters}, nil
+	}
+	return kind{}, ErrScheme
+}
+
+// DialectOf returns the kind of a database. It looks only at the scheme of the address.
+func DialectOf(address string) (migrations.Dialect, error) {
+	k, err := kindOf(address)
+	return k.dialect, err
+}
+
+// Open returns a pool for a database. It does not connect yet. The settings are those of the
+// applier's own connections, so it also works with a pooler in front of PostgreSQL.
+func Open(address string) (*sql.DB, error) {
+	k, err := kindOf(address)
+	if err != nil {
+		return nil, err
+	}
+	return k.pool(address)
+}
+
+// OpenLetters opens the high-water marks and the dead letters of a database.
+func OpenLetters(ctx context.Context, address string) (driver.Letters, error) {
+	k, err := kindOf(address)
+	if err != nil {
+		return nil, err
+	}
+	return k.letters(ctx, address)
+}
+
+// With calls do with a pool for a database, and closes the pool.
+func With(address string, do func(*sql.DB) error) error {
+	db, err := Open(address)
+	if err != nil {
+		return err
+	}
+	return errors.Join(do(db), db.Close())
+}
+
+// Exec executes statements in a database, and stops at the first error.
+func Exec(ctx context.Context, address string, statements ...string) error {
+	return With(address, func(db *sql.DB) error {
+		for _, s := range statements {
+			if _, err := db.ExecContext(ctx, s); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

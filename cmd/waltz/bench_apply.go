@@ -3,17 +3,13 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net/url"
 	"os"
-	"path/filepath"
 	"text/tabwriter"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/bench"
 	"github.com/waltz-log/waltz/internal/bench/applybench"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -82,48 +78,16 @@ func runBenchApply(cmd *cobra.Command, o applybench.Options) (err error) {
 		if _, err := benchPartitions(c, o.Partitions); err != nil {
 			return err
 		}
-		stop, err := profile(cmd.Flag("profile").Value.String())
-		if err != nil {
+		var f applybench.Figures
+		err := bench.Profile(cmd.Flag("profile").Value.String(), func() (err error) {
+			f, err = applybench.Run(cmd.Context(), o)
 			return err
-		}
-		f, err := applybench.Run(cmd.Context(), o)
-		if err := errors.Join(err, stop()); err != nil {
+		})
+		if err != nil {
 			return err
 		}
 		return printApply(cmd, f)
 	})
-}
-
-// benchLogFlags are the flags of a benchmark that writes to a log of its own, unless
-// --log names one.
-func benchLogFlags(cmd *cobra.Command) {
-	f := cmd.Flags()
-	f.String("log", "", "address of the log: zk://host:port,.../path, waltz://host:port,... or file:///dir (default: a temporary log)")
-	f.String("cluster", "", "fail unless the log has this cluster key")
-	f.Duration("timeout", 10*time.Second, "how long to wait for the log to answer")
-	tlsFlags(cmd)
-}
-
-// onBenchLog calls do with the log that --log names. If there is none, it uses a
-// temporary log in the folder.
-func onBenchLog(cmd *cobra.Command, folder string, partitions int, do func(c *waltz.Client) error) (err error) {
-	if cmd.Flag("log").Value.String() != "" {
-		return onLog(cmd, do)
-	}
-	dir, err := os.MkdirTemp(folder, "waltz_bench_")
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if dir, err = filepath.Abs(dir); err != nil {
-		return err
-	}
-	addr := (&url.URL{Scheme: embedded.Scheme.Name, Path: dir, RawQuery: fmt.Sprintf("partitions=%d", partitions)}).String()
-	c, err := waltz.Dial(cmd.Context(), addr, waltz.Options{Schemes: []waltz.Scheme{embedded.NewScheme(embedded.Options{Mode: embedded.OpenOrCreate})}})
-	if err != nil {
-		return err
-	}
-	return errors.Join(do(c), c.Close())
 }
 
 // figure is one value with its name in JSON.
@@ -191,11 +155,11 @@ func applyFigures(f applybench.Figures) figures {
 
 func idleFigures(i *applybench.Idle) figures {
 	return figures{
-		{"idle_applied_p50_ms", millis(i.AppliedP50)},
-		{"idle_applied_p99_ms", millis(i.AppliedP99)},
-		{"idle_commit_p50_ms", millis(i.CommitP50)},
-		{"idle_commit_p99_ms", millis(i.CommitP99)},
-		{"idle_beyond_p50_ms", millis(i.BeyondP50)},
-		{"idle_beyond_p99_ms", millis(i.BeyondP99)},
+		{"idle_applied_p50_ms", bench.Millis(i.AppliedP50)},
+		{"idle_applied_p99_ms", bench.Millis(i.AppliedP99)},
+		{"idle_commit_p50_ms", bench.Millis(i.CommitP50)},
+		{"idle_commit_p99_ms", bench.Millis(i.CommitP99)},
+		{"idle_beyond_p50_ms", bench.Millis(i.BeyondP50)},
+		{"idle_beyond_p99_ms", bench.Millis(i.BeyondP99)},
 	}
 }

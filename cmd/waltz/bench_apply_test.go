@@ -8,6 +8,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/bench"
 	"github.com/waltz-log/waltz/internal/bench/applybench"
 )
 
@@ -29,7 +30,7 @@ func TestBenchApplyScripts(t *testing.T) {
 func TestApplyFiguresAreOneFlatObject(t *testing.T) {
 	data, err := json.Marshal(applyFigures(applybench.Figures{
 		Database: "sqlite",
-		Cases:    []applybench.Case{{Way: applybench.PerBatch, Partitions: 4, Transactions: 100, View: applybench.Speed{PerSec: 90, CPU: 12}, Hand: applybench.Speed{PerSec: 120, CPU: 8}}},
+		Cases:    []applybench.Case{{Way: applybench.PerBatch, Partitions: 4, Transactions: 100, View: bench.Speed{PerSec: 90, CPU: 12}, Hand: bench.Speed{PerSec: 120, CPU: 8}}},
 		Idle:     &applybench.Idle{AppliedP50: 3 * time.Millisecond, CommitP50: time.Millisecond, BeyondP50: 2 * time.Millisecond},
 	}))
 	require.NoError(t, err)

@@ -1,12 +1,12 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"os"
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/bench"
 	"github.com/waltz-log/waltz/internal/bench/sinkbench"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -61,12 +61,12 @@ func runBenchSink(cmd *cobra.Command, o sinkbench.Options, partitions int) error
 	o.Progress = func(what string) { fmt.Fprintln(cmd.ErrOrStderr(), what) }
 	return onBenchLog(cmd, os.TempDir(), partitions, func(c *waltz.Client) error {
 		o.Client = c
-		stop, err := profile(cmd.Flag("profile").Value.String())
-		if err != nil {
+		var f sinkbench.Figures
+		err := bench.Profile(cmd.Flag("profile").Value.String(), func() (err error) {
+			f, err = sinkbench.Run(cmd.Context(), o)
 			return err
-		}
-		f, err := sinkbench.Run(cmd.Context(), o)
-		if err := errors.Join(err, stop()); err != nil {
+		})
+		if err != nil {
 			return err
 		}
 		return printObject(cmd, struct {
@@ -90,7 +90,7 @@ func runBenchSink(cmd *cobra.Command, o sinkbench.Options, partitions int) error
 		}{
 			f.Database, c.Partitions(), f.Transactions, f.Sink.PerSec, f.Hand.PerSec, f.Sink.PerSec / f.Hand.PerSec, f.Sink.Allocs, f.Hand.Allocs,
 			f.Sink.CPU, f.Hand.CPU, f.Decode, f.Evaluate, f.Fold, f.Write,
-			f.Split.PerSec, millis(f.Idle), millis(f.HandIdle),
+			f.Split.PerSec, bench.Millis(f.Idle), bench.Millis(f.HandIdle),
 		})
 	})
 }

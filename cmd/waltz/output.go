@@ -74,6 +74,11 @@ func fieldText(v any) string {
 	switch v := v.(type) {
 	case float64:
 		return strconv.FormatFloat(v, 'f', 3, 64)
+	case *float64:
+		if v == nil {
+			return "not measured"
+		}
+		return fieldText(*v)
 	case time.Time:
 		return v.Format(time.RFC3339Nano)
 	case map[string]float64:

@@ -12,6 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/bench"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
@@ -33,9 +35,7 @@ func databases(t *testing.T, few bool) map[string]func(t *testing.T) []string {
 	}
 	asks := func(address, query string) func(t *testing.T) []string {
 		return func(t *testing.T) (names []string) {
-			k, err := kindOf(address)
-			require.NoError(t, err)
-			require.NoError(t, onDB(k, address, func(db *sql.DB) error {
+			require.NoError(t, sqldb.With(address, func(db *sql.DB) error {
 				rows, err := db.QueryContext(t.Context(), query)
 				require.NoError(t, err)
 				defer rows.Close()
@@ -84,7 +84,7 @@ func TestMeasuresEveryCaseAndLeavesNothing(t *testing.T) {
 			require.Positive(t, got.View.PerSec)
 			require.Positive(t, got.Hand.PerSec)
 			require.InEpsilon(t, got.View.PerSec/got.Hand.PerSec, got.Ratio(), 1e-9)
-			got.View, got.Hand = Speed{}, Speed{}
+			got.View, got.Hand = bench.Speed{}, bench.Speed{}
 			require.Equal(t, want, got)
 		}
 		require.Positive(t, f.Idle.CommitP50)
@@ -114,11 +114,11 @@ func TestFailedWorkLeavesNothing(t *testing.T) {
 	for address, left := range databases(t, testrun.Size(true, false, false)) {
 		k, err := kindOf(address)
 		require.NoError(t, err)
-		b := &bench{Options: Options{Database: address}, kind: k}
+		b := &comparison{Options: Options{Database: address, Batch: batchMax}, kind: k}
 		boom := errors.New("boom")
-		_, err = b.inPlace(t.Context(), viewKeys, sums{}, func(ctx context.Context, p *place) (run, error) {
+		err = b.checked(t.Context(), viewKeys, sums{}, func(context.Context, string) error {
 			require.NotEmpty(t, left(t), address)
-			return run{}, boom
+			return boom
 		})
 		require.ErrorIs(t, err, boom)
 		require.Empty(t, left(t), address)
@@ -128,7 +128,7 @@ func TestFailedWorkLeavesNothing(t *testing.T) {
 // Wrong tables make a run fail. Here, a transfer was applied twice or a key was lost.
 func TestWrongTablesAreTold(t *testing.T) {
 	c := waltztest.New(t, 1).Client()
-	base, err := fill(t.Context(), c, []int{20})
+	base, err := Options{Client: c}.fill(t.Context(), []int{20})
 	require.NoError(t, err)
 	s := stretch{c, base, 20}
 	want, err := s.sums(t.Context())
@@ -142,10 +142,9 @@ func TestWrongTablesAreTold(t *testing.T) {
 		} {
 			k, err := kindOf(address)
 			require.NoError(t, err)
-			b := &bench{Options: Options{Database: address}, kind: k}
-			_, err = b.inPlace(t.Context(), handKeys, want, func(ctx context.Context, p *place) (run, error) {
-				r, err := b.runHand(ctx, p, s, PerBatch)
-				return r, errors.Join(err, p.on(func(db *sql.DB) error { return executeAll(ctx, db, []string{statement}) }))
+			b := &comparison{Options: Options{Database: address, Batch: batchMax}, kind: k}
+			err = b.checked(t.Context(), handKeys, want, func(ctx context.Context, place string) error {
+				return errors.Join(b.runHand(ctx, place, s, &Case{Way: PerBatch, Transactions: 20}), sqldb.Exec(ctx, place, statement))
 			})
 			if !wrong {
 				require.NoError(t, err, statement)
@@ -174,27 +173,10 @@ func TestOptionsAreChecked(t *testing.T) {
 	require.Error(t, err)
 }
 
-func TestBestRunCounts(t *testing.T) {
-	var s Speed
-	s.better(100, run{time.Second, 10 * time.Millisecond})
-	s.better(100, run{2 * time.Second, 5 * time.Millisecond})
-	require.Equal(t, Speed{PerSec: 100, CPU: 50}, s)
-}
-
 // The slow commit of one pair does not change the other pairs' differences.
 func TestIdleIsOfPairs(t *testing.T) {
 	const ms = time.Millisecond
 	require.Equal(t, &Idle{
 		AppliedP50: 4 * ms, AppliedP99: 9 * ms, CommitP50: 1 * ms, CommitP99: 30 * ms, BeyondP50: 3 * ms, BeyondP99: 8 * ms,
 	}, newIdle([]time.Duration{4 * ms, 9 * ms, 4 * ms, 4 * ms}, []time.Duration{1 * ms, 1 * ms, 30 * ms, 1 * ms}))
-}
-
-func TestQuantile(t *testing.T) {
-	all := make([]time.Duration, 200)
-	for i := range all {
-		all[len(all)-1-i] = time.Duration(i)
-	}
-	require.Equal(t, time.Duration(100), quantile(all, 50))
-	require.Equal(t, time.Duration(198), quantile(all, 99))
-	require.Equal(t, time.Duration(7), quantile([]time.Duration{7}, 99))
 }

@@ -1,20 +1,18 @@
 package applybench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"runtime/pprof"
-	"time"
+	"slices"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/mysql"
-	"github.com/waltz-log/waltz/applier/postgres"
-	"github.com/waltz-log/waltz/applier/sqlite"
-	"github.com/waltz-log/waltz/internal/bench/measure"
+	"github.com/waltz-log/waltz/internal/bench"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -30,8 +28,7 @@ const (
 // PartitionsMax is the highest number of partitions that can be applied at once.
 const PartitionsMax = 64
 
-// batchMax is the highest number of transactions in one SQL transaction. It is the
-// applier's default.
+// batchMax is the applier's default for the number of transactions in one SQL transaction.
 const batchMax = 5000
 
 // RecordShare says that only a fifth of the transactions is applied record by record.
@@ -46,6 +43,8 @@ type Options struct {
 	Transactions int           // number in each case; divided by RecordShare when applied record by record
 	Rounds       int           // number of runs of each kind; the fastest counts
 	Idle         int           // transactions for measuring an idle log; 0 leaves that out
+	Batch        int           // most transactions in one SQL transaction; default: that of the applier
+	NoKeys       bool          // the transactions have no business keys
 	Logger       *slog.Logger  // default: none
 	Progress     func(string)  // called with a text when a new step begins; default: none
 }
@@ -65,35 +64,11 @@ type Case struct {
 	Way          Way
 	Partitions   int
 	Transactions int
-	View, Hand   Speed
+	View, Hand   bench.Speed
 }
 
 // Ratio returns the speed of the applier, divided by the speed of the hand-written SQL.
 func (c Case) Ratio() float64 { return c.View.PerSec / c.Hand.PerSec }
-
-// Speed has the best figures of several runs.
-type Speed struct {
-	PerSec float64 // transactions per second
-	CPU    float64 // CPU time of this process for one transaction, in microseconds
-}
-
-// better replaces each figure that the run has improved.
-func (s *Speed) better(transactions int, r run) {
-	n := float64(transactions)
-	s.PerSec = max(s.PerSec, n/r.took.Seconds())
-	if cpu := float64(r.cpu.Microseconds()) / n; s.CPU == 0 || cpu < s.CPU {
-		s.CPU = cpu
-	}
-}
-
-// run is the time that a run took, and the CPU time that this process used meanwhile.
-type run struct{ took, cpu time.Duration }
-
-// clock starts to measure a run. The function that it returns ends the run.
-func clock() func() run {
-	began, cpu := time.Now(), measure.OwnCPU()
-	return func() run { return run{time.Since(began), measure.OwnCPU() - cpu} }
-}
 
 // Figures are the results of a benchmark.
 type Figures struct {
@@ -102,44 +77,42 @@ type Figures struct {
 	Idle     *Idle // nil if it was not measured
 }
 
-// bench is a run of the benchmark.
-type bench struct {
+// comparison is a run of the benchmark.
+type comparison struct {
 	Options
 	*kind
 	base []waltz.ID // high-water mark of each partition before the benchmark's transactions
 }
 
-func kindOf(address string) (*kind, error) {
-	switch {
-	case sqlite.IsURL(address):
-		return sqliteKind(), nil
-	case postgres.IsURL(address):
-		return postgresKind(), nil
-	case mysql.IsURL(address):
-		return mysqlKind(), nil
-	}
-	return nil, ErrScheme
-}
-
-// ErrScheme is returned for an address of an unknown kind of database.
-var ErrScheme = errors.New("the address has an unknown scheme: want sqlite:///absolute/file, postgres://user:password@host:port/database or mysql://user:password@host:port/database")
-
-// Run fills the log and measures every case. It leaves nothing in the database.
-func Run(ctx context.Context, o Options) (Figures, error) {
+// prepare appends the transactions that the cases need.
+func prepare(ctx context.Context, o Options) (*comparison, error) {
 	k, err := kindOf(o.Database)
 	if err != nil {
-		return Figures{}, err
+		return nil, err
 	}
 	if o.Progress == nil {
 		o.Progress = func(string) {}
 	}
-	b := &bench{Options: o, kind: k}
-	f := Figures{Database: k.name}
-	if err := b.fill(ctx); err != nil {
-		return f, fmt.Errorf("fill the log: %w", err)
+	o.Batch = cmp.Or(o.Batch, batchMax)
+	o.Progress(fmt.Sprintf("appending %d transactions", 2*o.Transactions))
+	counts := slices.Repeat([]int{o.Transactions / o.Partitions}, o.Partitions)
+	counts[0] = o.Transactions // one case applies partition 0 alone
+	base, err := o.fill(ctx, counts)
+	if err != nil {
+		return nil, fmt.Errorf("fill the log: %w", err)
 	}
+	return &comparison{o, k, base}, nil
+}
+
+// Run fills the log and measures every case. It leaves nothing in the database.
+func Run(ctx context.Context, o Options) (Figures, error) {
+	b, err := prepare(ctx, o)
+	if err != nil {
+		return Figures{}, err
+	}
+	f := Figures{Database: string(b.dialect)}
 	for _, way := range []Way{PerRecord, PerBatch} {
-		for _, partitions := range b.counts() {
+		for _, partitions := range slices.Compact([]int{1, o.Partitions}) {
 			c, err := b.compare(ctx, way, partitions)
 			if err != nil {
 				return f, fmt.Errorf("%s, %d partitions: %w", way, partitions, err)
@@ -155,29 +128,8 @@ func Run(ctx context.Context, o Options) (Figures, error) {
 	return f, nil
 }
 
-// counts returns the numbers of partitions to measure with.
-func (b *bench) counts() []int {
-	if b.Partitions == 1 {
-		return []int{1}
-	}
-	return []int{1, b.Partitions}
-}
-
-// fill appends the transactions that the cases need. Partition 0 gets more than the
-// others, because one case applies it alone.
-func (b *bench) fill(ctx context.Context) (err error) {
-	b.Progress(fmt.Sprintf("appending %d transactions", 2*b.Transactions))
-	counts := make([]int, b.Partitions)
-	for p := range counts {
-		counts[p] = b.Transactions / b.Partitions
-	}
-	counts[0] = b.Transactions
-	b.base, err = fill(ctx, b.Client, counts)
-	return err
-}
-
 // compare runs one case: the applier and the hand-written SQL in turns.
-func (b *bench) compare(ctx context.Context, way Way, partitions int) (Case, error) {
+func (b *comparison) compare(ctx context.Context, way Way, partitions int) (Case, error) {
 	n := b.Transactions / partitions
 	if way == PerRecord {
 		n /= RecordShare
@@ -188,95 +140,53 @@ func (b *bench) compare(ctx context.Context, way Way, partitions int) (Case, err
 	if err != nil {
 		return c, err
 	}
-	for round := range b.Rounds {
-		b.Progress(fmt.Sprintf("%s, partitions %d, round %d of %d", way, partitions, round+1, b.Rounds))
-		for turn := range 2 {
-			best, do, keys := &c.View, b.runView, viewKeys
-			if (round+turn)%2 == 1 {
-				best, do, keys = &c.Hand, b.runHand, handKeys
-			}
-			r, err := b.inPlace(ctx, keys, want, func(ctx context.Context, p *place) (run, error) { return do(ctx, p, s, way) })
-			if err != nil {
-				return c, err
-			}
-			best.better(c.Transactions, r)
-		}
-	}
-	return c, nil
+	err = bench.Turns(b.Rounds, func(round string) { b.Progress(fmt.Sprintf("%s, partitions %d, %s", way, partitions, round)) },
+		func() error {
+			return b.checked(ctx, viewKeys, want, func(ctx context.Context, address string) error { return b.runView(ctx, address, s, &c) })
+		},
+		func() error {
+			return b.checked(ctx, handKeys, want, func(ctx context.Context, address string) error { return b.runHand(ctx, address, s, &c) })
+		})
+	return c, err
 }
 
-// inPlace calls do with a new place, and then checks the tables. In CPU profiles, the
+// checked calls do with the address of empty tables, and then checks them. In CPU profiles, the
 // label "keys" tells the applier's work from the hand-written SQL's.
-func (b *bench) inPlace(ctx context.Context, keys string, want sums, do func(context.Context, *place) (run, error)) (r run, err error) {
-	p, err := b.newPlace(ctx, b.Database)
-	if err != nil {
-		return r, err
-	}
-	defer func() { err = errors.Join(err, p.close(ctx)) }()
-	pprof.Do(ctx, pprof.Labels("keys", keys), func(ctx context.Context) { r, err = do(ctx, p) })
-	if err != nil {
-		return r, err
-	}
-	return r, p.check(ctx, keys, want)
+func (b *comparison) checked(ctx context.Context, keys string, want sums, do func(ctx context.Context, address string) error) error {
+	return bench.WithTables(ctx, b.Database, b.tables, func(address string) (err error) {
+		pprof.Do(ctx, pprof.Labels("keys", keys), func(ctx context.Context) { err = do(ctx, address) })
+		if err != nil {
+			return err
+		}
+		return check(ctx, address, keys, want)
+	})
+}
+
+func (b *comparison) openView(ctx context.Context, address string, s stretch, way Way) (bench.View, error) {
+	return b.views[way](ctx, s, address, applier.Options{Name: "bench", BatchTransactionsMax: b.Batch, Logger: b.Logger})
 }
 
 // runView applies a stretch with an applier, and measures that.
-func (b *bench) runView(ctx context.Context, p *place, s stretch, way Way) (r run, err error) {
-	err = b.onView(ctx, p, s, way, func(ctx context.Context, v view, start func()) error {
-		stop := clock()
-		start()
-		for partition := range s.base {
-			if err := v.WaitFor(ctx, waltz.Partition(partition), waltz.ID(s.count)-1); err != nil {
-				return err
-			}
-		}
-		r = stop()
-		return nil
-	})
-	return r, err
-}
-
-// onView opens a view and calls do, which must call start to run the view. Afterwards,
-// onView stops and closes the view.
-func (b *bench) onView(ctx context.Context, p *place, s stretch, way Way, do func(ctx context.Context, v view, start func()) error) error {
-	v, err := p.open(ctx, s, p.Address, way, applier.Options{Name: "bench", BatchTransactionsMax: batchMax, Logger: b.Logger})
+func (b *comparison) runView(ctx context.Context, address string, s stretch, c *Case) error {
+	v, err := b.openView(ctx, address, s, c.Way)
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	started, ended := false, make(chan error, 1)
-	err = do(ctx, v, func() {
-		started = true
-		go func() {
-			err := v.Run(ctx)
-			cancel(err)
-			ended <- err
-		}()
-	})
-	cancel(nil)
-	if started {
-		if failed := <-ended; failed != nil {
-			err = failed // this is the cause of err, which only says that the wait was cut short
-		}
-	}
-	return errors.Join(err, v.Close())
+	return errors.Join(c.View.Apply(ctx, s, v, c.Transactions), v.Close())
 }
 
 // runHand applies a stretch with hand-written SQL, and measures that.
-func (b *bench) runHand(ctx context.Context, p *place, s stretch, way Way) (r run, err error) {
-	h, err := p.byHand(ctx, p.Address, way, len(s.base))
+func (b *comparison) runHand(ctx context.Context, address string, s stretch, c *Case) error {
+	h, err := b.byHand(ctx, address, c.Way, len(s.base))
 	if err != nil {
-		return r, err
+		return err
 	}
-	defer func() { err = errors.Join(err, h.close()) }()
-	stop := clock()
+	stop := c.Hand.Clock(c.Transactions)
 	g, ctx := errgroup.WithContext(ctx)
-	for partition := range s.base {
-		g.Go(func() error {
-			return s.each(ctx, waltz.Partition(partition), batchMax, func(rs []record) error { return h.apply(ctx, waltz.Partition(partition), rs) })
-		})
+	for p := range waltz.Partition(len(s.base)) {
+		g.Go(func() error { return s.each(ctx, p, b.Batch, func(rs []record) error { return h.apply(ctx, p, rs) }) })
 	}
 	err = g.Wait()
-	return stop(), err
+	stop()
+	return errors.Join(err, h.close())
 }

@@ -3,9 +3,9 @@ package applybench
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/bench"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -26,72 +26,35 @@ func newIdle(applied, commits []time.Duration) *Idle {
 		beyond[i] = applied[i] - commits[i]
 	}
 	return &Idle{
-		quantile(applied, 50), quantile(applied, 99), quantile(commits, 50), quantile(commits, 99),
-		quantile(beyond, 50), quantile(beyond, 99),
+		bench.Quantile(applied, 50), bench.Quantile(applied, 99), bench.Quantile(commits, 50), bench.Quantile(commits, 99),
+		bench.Quantile(beyond, 50), bench.Quantile(beyond, 99),
 	}
 }
 
-// idleWarmup is the number of first transactions that don't count. While they are
-// applied, statements are still being prepared.
-const idleWarmup = 10
-
 // idle measures how fast a view follows an idle log.
-func (b *bench) idle(ctx context.Context) (figures *Idle, err error) {
+func (b *comparison) idle(ctx context.Context) (figures *Idle, err error) {
 	b.Progress("an idle log")
-	p, err := b.newPlace(ctx, b.Database)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, p.close(ctx)) }()
-	h, err := p.byHand(ctx, p.Address, PerRecord, 1)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, h.close()) }()
 	mark, err := b.Client.HighWaterMark(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
 	s := stretch{b.Client, []waltz.ID{mark}, 0}
-	var applied, commits []time.Duration
-	err = b.onView(ctx, p, s, PerRecord, func(ctx context.Context, v view, start func()) error {
-		start()
-		for i := range idleWarmup + b.Idle {
-			a, c, err := b.idleOnce(ctx, s, v, h, i)
-			if err != nil {
-				return err
-			}
-			if i >= idleWarmup {
-				applied, commits = append(applied, a), append(commits, c)
-			}
+	put := func(ctx context.Context, i int) (waltz.ID, error) {
+		id, err := b.put(ctx, 0, b.Transactions+i, mark+waltz.ID(i))
+		return s.shown(0, id), err
+	}
+	err = bench.WithTables(ctx, b.Database, b.tables, func(address string) error {
+		h, err := b.byHand(ctx, address, PerRecord, 1)
+		if err != nil {
+			return err
 		}
-		return nil
+		v, err := b.openView(ctx, address, s, PerRecord)
+		if err != nil {
+			return errors.Join(err, h.close())
+		}
+		applied, commits, err := bench.Lags(ctx, s, v, b.Idle, put, h.commit)
+		figures = newIdle(applied, commits)
+		return errors.Join(err, v.Close(), h.close())
 	})
-	if err != nil {
-		return nil, err
-	}
-	return newIdle(applied, commits), nil
-}
-
-// idleOnce appends one transaction and waits until it is applied. Then it commits one SQL
-// transaction by hand.
-func (b *bench) idleOnce(ctx context.Context, s stretch, v view, h hand, i int) (applied, commit time.Duration, err error) {
-	id, err := put(ctx, b.Client, 0, b.Transactions+i, s.base[0]+waltz.ID(i))
-	if err != nil {
-		return 0, 0, err
-	}
-	answered := time.Now()
-	if err := v.WaitFor(ctx, 0, s.shown(0, id)); err != nil {
-		return 0, 0, err
-	}
-	applied = time.Since(answered)
-	began := time.Now()
-	err = h.commit(ctx)
-	return applied, time.Since(began), err
-}
-
-// quantile returns the quantile q, from 0 to 100.
-func quantile(all []time.Duration, q int) time.Duration {
-	sorted := slices.Sorted(slices.Values(all))
-	return sorted[min(len(sorted)-1, len(sorted)*q/100)]
+	return figures, err
 }

@@ -8,12 +8,14 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/mysql"
+	"github.com/waltz-log/waltz/internal/bench"
+	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 func mysqlKind() *kind {
 	return &kind{
-		name: "mysql", openDB: mysql.OpenDB, byHand: openMySQLHand,
+		dialect: migrations.MySQL, byHand: openMySQLHand,
 		tables: []string{
 			`CREATE TABLE account (account_id bigint NOT NULL PRIMARY KEY, partition_no int NOT NULL, opened_on char(10) NOT NULL, closed_on char(10),
 	balance_minor bigint NOT NULL, transactions bigint NOT NULL)` + innoDB,
@@ -25,9 +27,9 @@ func mysqlKind() *kind {
 			`CREATE TABLE hand_marks (partition_no int NOT NULL PRIMARY KEY, high_water_mark bigint NOT NULL)` + innoDB,
 			marks(),
 		},
-		open: func(ctx context.Context, log applier.Log, address string, way Way, o applier.Options) (view, error) {
-			handlers := map[Way]mysql.Handler{PerRecord: applier.On(posted, mysqlRecord), PerBatch: applier.OnBatch(posted, mysqlBatch)}
-			return onView(mysql.OpenLog(ctx, log, address, o, handlers[way]))
+		views: map[Way]bench.Opener{
+			PerRecord: bench.Applier(mysql.OpenLog, applier.On(posted, mysqlRecord)),
+			PerBatch:  bench.Applier(mysql.OpenLog, applier.OnBatch(posted, mysqlBatch)),
 		},
 	}
 }
@@ -150,12 +152,14 @@ func (h *mysqlHand) apply(ctx context.Context, p waltz.Partition, rs []record) e
 	if err := h.write(exec, rs); err != nil {
 		return err
 	}
-	keys := make([]any, 0, 3*len(rs))
-	for i := range rs {
-		keys = append(keys, int64(p), []byte(rs[i].Key), int64(rs[i].ID))
-	}
-	if err := exec(many(mysqlKeys, "(?,?,?)", len(rs)), keys...); err != nil {
-		return err
+	if rs[0].Key != "" {
+		keys := make([]any, 0, 3*len(rs))
+		for i := range rs {
+			keys = append(keys, int64(p), []byte(rs[i].Key), int64(rs[i].ID))
+		}
+		if err := exec(many(mysqlKeys, "(?,?,?)", len(rs)), keys...); err != nil {
+			return err
+		}
 	}
 	return tx.Commit()
 }

@@ -8,12 +8,14 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/internal/bench"
+	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 func postgresKind() *kind {
 	return &kind{
-		name: "postgres", openDB: postgres.OpenDB, byHand: openPostgresHand,
+		dialect: migrations.Postgres, byHand: openPostgresHand,
 		tables: []string{
 			`CREATE TABLE account (account_id bigint NOT NULL PRIMARY KEY, partition_no integer NOT NULL, opened_on text COLLATE "C" NOT NULL,
 	closed_on text COLLATE "C", balance_minor bigint NOT NULL, transactions bigint NOT NULL) WITH (fillfactor = 70)`,
@@ -25,9 +27,9 @@ func postgresKind() *kind {
 			`CREATE TABLE hand_marks (partition_no integer NOT NULL PRIMARY KEY, high_water_mark bigint NOT NULL)`,
 			marks(),
 		},
-		open: func(ctx context.Context, log applier.Log, address string, way Way, o applier.Options) (view, error) {
-			handlers := map[Way]postgres.Handler{PerRecord: applier.On(posted, pgRecord), PerBatch: applier.OnBatch(posted, pgBatch)}
-			return onView(postgres.OpenLog(ctx, log, address, o, handlers[way]))
+		views: map[Way]bench.Opener{
+			PerRecord: bench.Applier(postgres.OpenLog, applier.On(posted, pgRecord)),
+			PerBatch:  bench.Applier(postgres.OpenLog, applier.OnBatch(posted, pgBatch)),
 		},
 	}
 }
@@ -125,11 +127,13 @@ func (h *pgHand) commit(ctx context.Context) error {
 func (h *pgHand) apply(ctx context.Context, p waltz.Partition, rs []record) error {
 	b := &pgx.Batch{}
 	b.Queue(pgHandMark, int32(p), int64(rs[len(rs)-1].ID))
-	keys, ids := make([][]byte, len(rs)), make([]int64, len(rs))
-	for i := range rs {
-		keys[i], ids[i] = []byte(rs[i].Key), int64(rs[i].ID)
+	if rs[0].Key != "" {
+		keys, ids := make([][]byte, len(rs)), make([]int64, len(rs))
+		for i := range rs {
+			keys[i], ids[i] = []byte(rs[i].Key), int64(rs[i].ID)
+		}
+		b.Queue(pgHandKeys, int64(p), keys, ids)
 	}
-	b.Queue(pgHandKeys, int64(p), keys, ids)
 	h.write(b, rs)
 	return h.conns[p].SendBatch(ctx, b).Close()
 }

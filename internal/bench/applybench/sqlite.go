@@ -7,12 +7,14 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/bench"
+	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 func sqliteKind() *kind {
 	return &kind{
-		name: "sqlite", openDB: sqlite.OpenDB, byHand: openSQLiteHand,
+		dialect: migrations.SQLite, byHand: openSQLiteHand,
 		tables: []string{
 			`CREATE TABLE account (account_id INTEGER NOT NULL PRIMARY KEY, partition_no INTEGER NOT NULL, opened_on TEXT NOT NULL, closed_on TEXT,
 	balance_minor INTEGER NOT NULL, transactions INTEGER NOT NULL) STRICT`,
@@ -24,9 +26,9 @@ func sqliteKind() *kind {
 			`CREATE TABLE hand_marks (partition_no INTEGER NOT NULL PRIMARY KEY, high_water_mark INTEGER NOT NULL) STRICT`,
 			marks(),
 		},
-		open: func(ctx context.Context, log applier.Log, address string, way Way, o applier.Options) (view, error) {
-			handlers := map[Way]sqlite.Handler{PerRecord: applier.On(posted, sqliteRecord), PerBatch: applier.OnBatch(posted, sqliteBatch)}
-			return onView(sqlite.OpenLog(ctx, log, address, o, handlers[way]))
+		views: map[Way]bench.Opener{
+			PerRecord: bench.Applier(sqlite.OpenLog, applier.On(posted, sqliteRecord)),
+			PerBatch:  bench.Applier(sqlite.OpenLog, applier.OnBatch(posted, sqliteBatch)),
 		},
 	}
 }
@@ -148,11 +150,13 @@ func (h *sqliteHand) apply(ctx context.Context, p waltz.Partition, rs []record) 
 	w := &sqliteWriter{ctx: ctx, tx: tx, bound: map[*sql.Stmt]*sql.Stmt{}}
 	w.exec(h.mark, int64(rs[len(rs)-1].ID), int64(p))
 	h.write(h, w, rs)
-	keys := make([]any, 0, 3*len(rs))
-	for i := range rs {
-		keys = append(keys, int64(p), rs[i].Key, int64(rs[i].ID))
+	if rs[0].Key != "" {
+		keys := make([]any, 0, 3*len(rs))
+		for i := range rs {
+			keys = append(keys, int64(p), rs[i].Key, int64(rs[i].ID))
+		}
+		w.insert(h.keys, h.key, 3, keys)
 	}
-	w.insert(h.keys, h.key, 3, keys)
 	if w.err != nil {
 		return w.err
 	}

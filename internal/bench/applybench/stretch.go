@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/bench"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -90,14 +91,11 @@ func (f *feed) Next(ctx context.Context, most int) (waltz.Batch, error) {
 	return b, nil
 }
 
-// appenders is the number of concurrent appends to a partition while the log is filled.
-const appenders = 128
-
 // fill appends counts[p] transfers to each partition p. It returns the high-water marks
 // from before.
-func fill(ctx context.Context, c *waltz.Client, counts []int) (base []waltz.ID, err error) {
+func (o Options) fill(ctx context.Context, counts []int) (base []waltz.ID, err error) {
 	for p := range counts {
-		mark, err := c.HighWaterMark(ctx, waltz.Partition(p))
+		mark, err := o.Client.HighWaterMark(ctx, waltz.Partition(p))
 		if err != nil {
 			return nil, err
 		}
@@ -105,29 +103,21 @@ func fill(ctx context.Context, c *waltz.Client, counts []int) (base []waltz.ID, 
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for p, n := range counts {
-		g.Go(func() error { return fillPartition(ctx, c, waltz.Partition(p), n, base[p]) })
+		g.Go(func() error { return o.fillPartition(ctx, waltz.Partition(p), n, base[p]) })
 	}
 	return base, g.Wait()
 }
 
 // fillPartition appends n transfers, many of them concurrently.
-func fillPartition(ctx context.Context, c *waltz.Client, p waltz.Partition, n int, base waltz.ID) error {
-	g, ctx := errgroup.WithContext(ctx)
-	var next, last atomic.Int64
+func (o Options) fillPartition(ctx context.Context, p waltz.Partition, n int, base waltz.ID) error {
+	var last atomic.Int64
 	last.Store(int64(base))
-	for range appenders {
-		g.Go(func() error {
-			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
-				id, err := put(ctx, c, p, i, waltz.ID(last.Load()))
-				if err != nil {
-					return err
-				}
-				raise(&last, int64(id))
-			}
-			return nil
-		})
-	}
-	if err := g.Wait(); err != nil {
+	err := bench.Fill(ctx, n, func(ctx context.Context, i int) error {
+		id, err := o.put(ctx, p, i, waltz.ID(last.Load()))
+		bench.Raise(&last, int64(id))
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	if got := waltz.ID(last.Load()) - base; got != waltz.ID(n) {
@@ -136,21 +126,18 @@ func fillPartition(ctx context.Context, c *waltz.Client, p waltz.Partition, n in
 	return nil
 }
 
-// raise sets a to v if it is below v.
-func raise(a *atomic.Int64, v int64) {
-	for old := a.Load(); old < v && !a.CompareAndSwap(old, v); old = a.Load() {
-	}
-}
-
 // put appends one transfer. The high-water mark may be a little behind: no key is used
 // twice, so there are no conflicts.
-func put(ctx context.Context, c *waltz.Client, p waltz.Partition, i int, mark waltz.ID) (waltz.ID, error) {
+func (o Options) put(ctx context.Context, p waltz.Partition, i int, mark waltz.ID) (waltz.ID, error) {
 	t, key := nth(p, i)
+	if o.NoKeys {
+		key = ""
+	}
 	tx := waltz.Transaction{Key: key, Unseen: mark + 1}
 	if err := posted.Put(&tx, t); err != nil {
 		return waltz.None, err
 	}
-	return c.Append(ctx, p, tx)
+	return o.Client.Append(ctx, p, tx)
 }
 
 // each reads and decodes a partition of the stretch, and calls do with each batch.

@@ -9,7 +9,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/waltz-log/waltz/waltz"
-
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
@@ -18,7 +17,7 @@ import (
 func TestStretchIsALog(t *testing.T) {
 	c := waltztest.New(t, 2).Client()
 	for _, counts := range [][]int{{3, 2}, {7, 4}} {
-		base, err := fill(t.Context(), c, counts)
+		base, err := Options{Client: c}.fill(t.Context(), counts)
 		require.NoError(t, err)
 		for p, n := range counts {
 			p := waltz.Partition(p)
@@ -52,7 +51,7 @@ func mark(t *testing.T, c *waltz.Client, p waltz.Partition) waltz.ID {
 // After its end, a stretch is idle, whether or not the log goes on.
 func TestStretchEnds(t *testing.T) {
 	c := waltztest.New(t, 1).Client()
-	base, err := fill(t.Context(), c, []int{5})
+	base, err := Options{Client: c}.fill(t.Context(), []int{5})
 	require.NoError(t, err)
 	feed, err := stretch{c, base, 2}.Subscribe(t.Context(), waltz.SubscribeOptions{})
 	require.NoError(t, err)
@@ -74,7 +73,7 @@ func TestSomebodyElseAppends(t *testing.T) {
 	c := waltztest.New(t, 1).Client()
 	_, err := c.Append(t.Context(), 0, waltz.Transaction{})
 	require.NoError(t, err)
-	require.ErrorContains(t, fillPartition(t.Context(), c, 0, 2, waltz.None), "somebody else")
+	require.ErrorContains(t, Options{Client: c}.fillPartition(t.Context(), 0, 2, waltz.None), "somebody else")
 }
 
 func TestTransfersComeBackAsTheyWere(t *testing.T) {

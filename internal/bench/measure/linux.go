@@ -12,7 +12,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -49,15 +48,6 @@ func flushesOf(stat string) (int64, error) {
 		return 0, errors.New("this kernel does not count flushes")
 	}
 	return strconv.ParseInt(fields[flushField], 10, 64)
-}
-
-// OwnCPU returns the CPU time that this process has used.
-func OwnCPU() time.Duration {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		return 0
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
 const ticksPerSecond = 100 // USER_HZ; it is the same on every architecture that Go supports

@@ -1,6 +1,6 @@
 // Package measure measures the machine under a benchmark: how long the disk takes to
-// flush, how often it flushed, and how much CPU time a process used. All but the flush
-// times need Linux, because they come from the kernel.
+// flush, how often it flushed, and how much CPU time a process used. The number of flushes
+// and everything about other processes need Linux.
 package measure
 
 import (
@@ -17,6 +17,9 @@ const (
 	// FlushesMeasured is the number of flushes for one median.
 	FlushesMeasured = 2000
 )
+
+// ErrNeedsLinux is the error of a meter that this system does not have.
+var ErrNeedsLinux = errors.New("this measurement needs Linux")
 
 // FlushTimes are the times of single flushes, in the order of the flushes.
 type FlushTimes []time.Duration

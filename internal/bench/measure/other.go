@@ -3,7 +3,6 @@
 package measure
 
 import (
-	"errors"
 	"os"
 	"time"
 )
@@ -11,13 +10,10 @@ import (
 func datasync(f *os.File) error { return f.Sync() }
 
 // DiskFlushes works on Linux only.
-func DiskFlushes(string) (int64, error) { return 0, errors.ErrUnsupported }
-
-// OwnCPU works on Linux only. Elsewhere it returns 0.
-func OwnCPU() time.Duration { return 0 }
+func DiskFlushes(string) (int64, error) { return 0, ErrNeedsLinux }
 
 // ProcessCPU works on Linux only.
-func ProcessCPU(int) (time.Duration, error) { return 0, errors.ErrUnsupported }
+func ProcessCPU(int) (time.Duration, error) { return 0, ErrNeedsLinux }
 
 // Listener works on Linux only.
-func Listener(string) (int, error) { return 0, errors.ErrUnsupported }
+func Listener(string) (int, error) { return 0, ErrNeedsLinux }

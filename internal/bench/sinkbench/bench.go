@@ -10,17 +10,13 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"runtime"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/internal/bench/measure"
-	"github.com/waltz-log/waltz/internal/sqldb/scratch"
+	"github.com/waltz-log/waltz/internal/bench"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -34,25 +30,18 @@ type Options struct {
 	Progress     func(string)
 }
 
-// Speed has the best figures of several runs.
-type Speed struct {
-	PerSec float64 // transactions per second
-	CPU    float64 // CPU time of this process for one transaction, in microseconds
-	Allocs float64 // allocations of this process for one transaction
-}
-
 // Figures are the results. The parts are the time for one transaction, in microseconds. Decode and
 // Evaluate happen while the batch before is being written.
 type Figures struct {
 	Database               string
 	Transactions           int
-	Sink, Hand             Speed
+	Sink, Hand             bench.Speed
 	Decode, Evaluate, Fold float64
 	Write                  float64 // all that happens in the SQL transaction but Fold
 
 	// Split is the sink if each partition writes rows of its own, which are merged when they are read.
 	// Otherwise, the partitions change the same rows. With one partition, it is zero.
-	Split Speed
+	Split bench.Speed
 
 	// Idle and HandIdle are the median time from the answer to an append until the tables show the
 	// transaction, while nothing else happens.
@@ -110,183 +99,116 @@ func Run(ctx context.Context, o Options) (f Figures, err error) {
 	if o.Progress == nil {
 		o.Progress = func(string) {}
 	}
-	h, err := handOf(o.Database)
+	dialect, err := sqldb.DialectOf(o.Database)
 	if err != nil {
 		return f, err
 	}
-	f = Figures{Database: h.name, Transactions: o.Transactions}
+	f = Figures{Database: string(dialect), Transactions: o.Transactions}
 	o.Progress(fmt.Sprintf("appending %d transactions", o.Transactions))
-	if err := fill(ctx, o.Client, o.Transactions); err != nil {
+	err = bench.Fill(ctx, o.Transactions, func(ctx context.Context, i int) error {
+		_, err := put(ctx, o.Client, i%o.Client.Partitions(), i)
+		return err
+	})
+	if err != nil {
 		return f, err
 	}
-	for round := range o.Rounds {
-		o.Progress(fmt.Sprintf("round %d of %d", round+1, o.Rounds))
-		for turn := range 2 {
-			best, open := &f.Sink, openSink(file, nil)
-			if (round+turn)%2 == 1 {
-				best, open = &f.Hand, h.open
-			}
-			if _, err := run(ctx, o, h, open, best); err != nil {
-				return f, err
-			}
-		}
-		if o.Client.Partitions() > 1 {
-			if _, err := run(ctx, o, h, openSink(strings.ReplaceAll(file, "partitions: shared", "partitions: split"), nil), &f.Split); err != nil {
-				return f, err
-			}
-		}
+	sink, hand := sinkOf(file, nil), handOf(dialect)
+	runs := []func() error{
+		func() error { return o.run(ctx, sink, &f.Sink) },
+		func() error { return o.run(ctx, hand, &f.Hand) },
+	}
+	if o.Client.Partitions() > 1 {
+		split := sinkOf(strings.ReplaceAll(file, "partitions: shared", "partitions: split"), nil)
+		runs = append(runs, func() error { return o.run(ctx, split, &f.Split) })
+	}
+	if err := bench.Turns(o.Rounds, o.Progress, runs...); err != nil {
+		return f, err
 	}
 	o.Progress("measuring the parts")
-	if err := f.measureParts(ctx, o, h); err != nil {
+	if err := f.measureParts(ctx, o); err != nil {
 		return f, err
 	}
 	o.Progress("measuring an idle log")
-	if f.Idle, err = idle(ctx, o, h, openSink(file, nil)); err != nil {
+	if f.Idle, err = o.idle(ctx, sink); err != nil {
 		return f, err
 	}
-	f.HandIdle, err = idle(ctx, o, h, h.open)
+	f.HandIdle, err = o.idle(ctx, hand)
 	return f, err
 }
 
 // measureParts runs the sink once more with a meter.
-func (f *Figures) measureParts(ctx context.Context, o Options, h *hand) error {
+func (f *Figures) measureParts(ctx context.Context, o Options) error {
 	var m sinks.Meter
-	written, err := run(ctx, o, h, openSink(file, &m), new(Speed))
+	var written atomic.Int64 // time in SQL transactions
+	sink := sinkOf(file, &m)
+	sink.hooks.Applied = func(_ waltz.Partition, _ int, _ waltz.ID, took time.Duration) { written.Add(int64(took)) }
+	err := o.run(ctx, sink, new(bench.Speed))
 	micros := func(nanos int64) float64 { return float64(nanos) / 1000 / float64(o.Transactions) }
 	f.Decode, f.Evaluate, f.Fold = micros(m.Decode.Load()), micros(m.Evaluate.Load()), micros(m.Fold.Load())
-	f.Write = micros(int64(written)) - f.Fold
+	f.Write = micros(written.Load()) - f.Fold
 	return err
 }
 
-// opener opens a view in an empty database.
-type opener func(ctx context.Context, log applier.Log, address string, o applier.Options) (sinks.View, error)
+// writer is the sink, or the hand-written code.
+type writer struct {
+	prefix string   // of its tables' names
+	tables []string // a sink creates its own
+	open   bench.Opener
+	hooks  applier.Hooks
+}
 
-func openSink(file string, m *sinks.Meter) opener {
-	return func(ctx context.Context, log applier.Log, address string, o applier.Options) (sinks.View, error) {
+func sinkOf(file string, m *sinks.Meter) writer {
+	return writer{prefix: "sink", open: func(ctx context.Context, log applier.Log, address string, o applier.Options) (bench.View, error) {
 		s, err := sinks.Parse("bench.yaml", []byte(file), sinks.Options{DB: address, Meter: m})
 		if err != nil {
 			return nil, err
 		}
 		return s.OpenLog(ctx, log, o)
-	}
+	}}
 }
 
-// onView opens a view in an empty database and calls do, and then closes and removes everything.
-func onView(ctx context.Context, o Options, h *hand, open opener, hooks applier.Hooks, do func(v sinks.View, address string) error) (err error) {
-	place, err := scratch.New(ctx, o.Database, "waltz_bench_", h.openDB)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, place.Drop(context.WithoutCancel(ctx))) }()
-	if err := h.create(ctx, place.Address); err != nil {
-		return err
-	}
-	v, err := open(ctx, applier.FromClient(o.Client), place.Address, applier.Options{Name: "hand", NoKeys: true, Hooks: hooks})
-	if err != nil {
-		return err
-	}
-	return errors.Join(do(v, place.Address), v.Close())
-}
-
-// run applies the whole log to an empty database. written is the time in SQL transactions.
-func run(ctx context.Context, o Options, h *hand, open opener, best *Speed) (written time.Duration, err error) {
-	var spent atomic.Int64
-	hooks := applier.Hooks{Applied: func(_ waltz.Partition, _ int, _ waltz.ID, took time.Duration) { spent.Add(int64(took)) }}
-	err = onView(ctx, o, h, open, hooks, func(v sinks.View, address string) error {
-		var before, after runtime.MemStats
-		runtime.ReadMemStats(&before)
-		began, cpu := time.Now(), measure.OwnCPU()
-		if err := whileRunning(ctx, v, func() error { return catchUp(ctx, o.Client, v) }); err != nil {
-			return err
-		}
-		took, used := time.Since(began), measure.OwnCPU()-cpu
-		runtime.ReadMemStats(&after)
-		n := float64(o.Transactions)
-		if rate := n / took.Seconds(); rate > best.PerSec {
-			*best = Speed{rate, float64(used.Microseconds()) / n, float64(after.Mallocs-before.Mallocs) / n}
-		}
-		return h.check(ctx, address, o.Transactions)
-	})
-	return time.Duration(spent.Load()), err
-}
-
-// idleCount is the number of transactions that are appended to the idle log. The first tenth does not
-// count, because statements are still being prepared.
-const idleCount = 200
-
-// idle appends transactions one by one, and measures how soon the tables show them.
-func idle(ctx context.Context, o Options, h *hand, open opener) (median time.Duration, err error) {
-	err = onView(ctx, o, h, open, applier.Hooks{}, func(v sinks.View, _ string) error {
-		return whileRunning(ctx, v, func() error {
-			if err := catchUp(ctx, o.Client, v); err != nil {
-				return err
-			}
-			var all []time.Duration
-			for i := range idleCount {
-				id, err := put(ctx, o.Client, 0, i)
-				began := time.Now()
-				if err == nil {
-					err = v.WaitFor(ctx, 0, id)
-				}
-				if err != nil {
-					return err
-				}
-				all = append(all, time.Since(began))
-			}
-			all = all[idleCount/10:]
-			slices.Sort(all)
-			median = all[len(all)/2]
-			return nil
-		})
-	})
-	return median, err
-}
-
-// whileRunning calls do while the view applies the log.
-func whileRunning(ctx context.Context, v sinks.View, do func() error) error {
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	ended := make(chan error, 1)
-	go func() { ended <- v.Run(ctx) }()
-	err := do()
-	stop()
-	return errors.Join(<-ended, err)
-}
-
-// catchUp waits until the view has everything that is in the log.
-func catchUp(ctx context.Context, c *waltz.Client, v sinks.View) error {
-	for p := range c.Partitions() {
-		end, err := c.HighWaterMark(ctx, waltz.Partition(p))
-		if err == nil {
-			err = v.WaitFor(ctx, waltz.Partition(p), end)
-		}
+// onView opens a view with empty tables and calls do, and then closes and removes everything.
+func (o Options) onView(ctx context.Context, w writer, do func(log applier.Log, v bench.View, address string) error) error {
+	return bench.WithTables(ctx, o.Database, w.tables, func(address string) error {
+		log := applier.FromClient(o.Client)
+		v, err := w.open(ctx, log, address, applier.Options{Name: "hand", NoKeys: true, Hooks: w.hooks})
 		if err != nil {
 			return err
 		}
-	}
-	return nil
+		return errors.Join(do(log, v, address), v.Close())
+	})
 }
 
-// appenders is the number of concurrent appends to a partition while the log is filled.
-const appenders = 256
-
-// fill appends n transactions, spread over all partitions.
-func fill(ctx context.Context, c *waltz.Client, n int) error {
-	g, ctx := errgroup.WithContext(ctx)
-	for p := range c.Partitions() {
-		var next atomic.Int64
-		for range appenders {
-			g.Go(func() error {
-				for i := int(next.Add(1)-1)*c.Partitions() + p; i < n; i = int(next.Add(1)-1)*c.Partitions() + p {
-					if _, err := put(ctx, c, p, i); err != nil {
-						return err
-					}
-				}
-				return nil
-			})
+// run applies the whole log to empty tables, and checks that they have everything.
+func (o Options) run(ctx context.Context, w writer, best *bench.Speed) error {
+	return o.onView(ctx, w, func(log applier.Log, v bench.View, address string) error {
+		if err := best.Apply(ctx, log, v, o.Transactions); err != nil {
+			return err
 		}
-	}
-	return g.Wait()
+		return sqldb.With(address, func(db *sql.DB) error {
+			var changes, balance, booked int
+			err := db.QueryRowContext(ctx, fmt.Sprintf(
+				"SELECT coalesce(sum(changes), 0), coalesce(sum(balance), 0), (SELECT coalesce(sum(transactions), 0) FROM %s_daily) FROM %[1]s_balance", w.prefix,
+			)).Scan(&changes, &balance, &booked)
+			if err == nil && (changes != 2*o.Transactions || balance != 0 || booked != o.Transactions) {
+				err = fmt.Errorf("the tables have %d changes and %d bookings of %d transactions, and the balances come to %d", changes, booked, o.Transactions, balance)
+			}
+			return err
+		})
+	})
+}
+
+// idleCount is the number of transactions that are measured on the idle log.
+const idleCount = 180
+
+// idle appends transactions one by one, and measures how soon the tables show them.
+func (o Options) idle(ctx context.Context, w writer) (median time.Duration, err error) {
+	err = o.onView(ctx, w, func(log applier.Log, v bench.View, _ string) error {
+		lags, _, err := bench.Lags(ctx, log, v, idleCount, func(ctx context.Context, i int) (waltz.ID, error) { return put(ctx, o.Client, 0, i) }, nil)
+		median = bench.Quantile(lags, 50)
+		return err
+	})
+	return median, err
 }
 
 // put appends a transfer to a partition.
@@ -308,13 +230,4 @@ func nth(p, i int) entry {
 		BookedOn: time.Date(2024, 1, 1+i/200%365, 0, 0, 0, 0, time.UTC).Format(time.DateOnly),
 		Postings: []posting{{from, "DR", amount}, {to, "CR", amount}},
 	}
-}
-
-// onDB calls do with a pool for a database.
-func onDB(open func(string) (*sql.DB, error), address string, do func(*sql.DB) error) error {
-	db, err := open(address)
-	if err != nil {
-		return err
-	}
-	return errors.Join(do(db), db.Close())
 }

@@ -3,8 +3,6 @@ package sinkbench
 import (
 	"cmp"
 	"context"
-	"database/sql"
-	"fmt"
 	"maps"
 	"slices"
 
@@ -12,76 +10,25 @@ import (
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
-	"github.com/waltz-log/waltz/internal/bench/applybench"
-	"github.com/waltz-log/waltz/sinks"
+	"github.com/waltz-log/waltz/internal/bench"
+	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// hand is the hand-written code for one kind of database.
-type hand struct {
-	name   string
-	openDB func(string) (*sql.DB, error)
-	open   opener
-}
-
-func handOf(address string) (*hand, error) {
-	switch {
-	case sqlite.IsURL(address):
-		return &hand{"sqlite", sqlite.OpenDB, func(ctx context.Context, log applier.Log, address string, o applier.Options) (sinks.View, error) {
-			return orError(sqlite.OpenLog(ctx, log, address, o, applier.OnBatch(entries, toSQLite)))
-		}}, nil
-	case postgres.IsURL(address):
-		return &hand{"postgres", postgres.OpenDB, func(ctx context.Context, log applier.Log, address string, o applier.Options) (sinks.View, error) {
-			return orError(postgres.OpenLog(ctx, log, address, o, applier.OnBatch(entries, toPostgreSQL)))
-		}}, nil
-	case mysql.IsURL(address):
-		return &hand{"mysql", mysql.OpenDB, func(ctx context.Context, log applier.Log, address string, o applier.Options) (sinks.View, error) {
-			return orError(mysql.OpenLog(ctx, log, address, o, applier.OnBatch(entries, toMySQL)))
-		}}, nil
-	}
-	return nil, applybench.ErrScheme
-}
-
-func orError[Tx, S any](v *applier.Applier[Tx, S], err error) (sinks.View, error) {
-	if err != nil {
-		return nil, err
-	}
-	return v, nil
-}
-
-// create creates the tables of the hand-written code.
-func (h *hand) create(ctx context.Context, address string) error {
-	return onDB(h.openDB, address, func(db *sql.DB) error {
-		for _, q := range []string{
+// handOf returns the hand-written code for a kind of database.
+func handOf(dialect migrations.Dialect) writer {
+	return writer{
+		prefix: "hand",
+		tables: []string{
 			"CREATE TABLE hand_balance (account bigint NOT NULL PRIMARY KEY, balance bigint NOT NULL, changes bigint NOT NULL)",
 			"CREATE TABLE hand_daily (day date NOT NULL, type varchar(16) NOT NULL, transactions bigint NOT NULL, amount_minor bigint NOT NULL, PRIMARY KEY (day, type))",
-		} {
-			if _, err := db.ExecContext(ctx, q); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-}
-
-// check returns an error unless the tables of the sink or those of the hand-written code have
-// everything.
-func (h *hand) check(ctx context.Context, address string, transactions int) error {
-	return onDB(h.openDB, address, func(db *sql.DB) error {
-		for _, prefix := range []string{"hand", "sink"} {
-			var changes, balance, booked int
-			err := db.QueryRowContext(ctx, fmt.Sprintf(
-				"SELECT (SELECT coalesce(sum(changes), 0) FROM %s_balance), (SELECT coalesce(sum(balance), 0) FROM %[1]s_balance), (SELECT coalesce(sum(transactions), 0) FROM %[1]s_daily)", prefix,
-			)).Scan(&changes, &balance, &booked)
-			if err == nil && changes == 2*transactions && balance == 0 && booked == transactions {
-				return nil
-			}
-			if prefix == "sink" {
-				return fmt.Errorf("the tables have %d changes and %d bookings of %d transactions, and the balances come to %d: %w", changes, booked, transactions, balance, err)
-			}
-		}
-		return nil
-	})
+		},
+		open: map[migrations.Dialect]bench.Opener{
+			migrations.SQLite:   bench.Applier(sqlite.OpenLog, applier.OnBatch(entries, toSQLite)),
+			migrations.Postgres: bench.Applier(postgres.OpenLog, applier.OnBatch(entries, toPostgreSQL)),
+			migrations.MySQL:    bench.Applier(mysql.OpenLog, applier.OnBatch(entries, toMySQL)),
+		}[dialect],
+	}
 }
 
 type balance struct{ Account, Balance, Changes int64 }

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"golang.org/x/term"
+)
+
+// progress keeps one line on stderr up to date while a command works. The line must be ASCII, and is
+// cut to the width of the terminal. progress prints nothing if stderr is not a terminal.
+func progress(ctx context.Context, stderr io.Writer, line func() string) (stop func()) {
+	f, ok := stderr.(*os.File)
+	if !ok || !term.IsTerminal(int(f.Fd())) {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		tick := time.NewTicker(200 * time.Millisecond)
+		defer tick.Stop()
+		for {
+			select {
+			case <-tick.C:
+				text := line()
+				if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
+					text = text[:min(len(text), width-1)] // a line that wraps can't be drawn again
+				}
+				fmt.Fprintf(stderr, "\r%s\x1b[K", text)
+			case <-ctx.Done():
+				fmt.Fprint(stderr, "\r\x1b[K")
+				return
+			}
+		}
+	}()
+	return func() {
+		cancel()
+		<-done
+	}
+}

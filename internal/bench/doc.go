@@ -1,0 +1,8 @@
+// Package bench is the harness of the benchmarks: a closed-loop load with its latencies, CPU
+// meters, runs that take turns, and views in scratch tables. The workloads are in the packages below it:
+//
+//	logbench       appends and reads
+//	applybench     appliers against hand-written SQL
+//	sinkbench      a sink against hand-written handlers
+//	transferbench  a service against plain PostgreSQL
+package bench

@@ -1,0 +1,57 @@
+package transferbench
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+)
+
+// connections is the size of the pool. Further callers wait in the client, and not for a row.
+const connections = 16
+
+// sqlSchema has a function that makes a transfer in one round trip. It changes the higher account
+// first. So there are no deadlocks, and the busy account is locked for the shortest time. The CHECK
+// of the table refuses an overdraft.
+const sqlSchema = `
+CREATE TABLE transfers (request text COLLATE "C" PRIMARY KEY, payer bigint NOT NULL, payee bigint NOT NULL, amount bigint NOT NULL);
+CREATE FUNCTION pay(request text, payer bigint, payee bigint, amount bigint) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+	INSERT INTO transfers VALUES (request, payer, payee, amount) ON CONFLICT DO NOTHING;
+	IF NOT FOUND THEN
+		RETURN;
+	ELSIF payer > payee THEN
+		UPDATE accounts SET balance = balance - amount WHERE account = payer;
+		UPDATE accounts SET balance = balance + amount WHERE account = payee;
+	ELSE
+		UPDATE accounts SET balance = balance + amount WHERE account = payee;
+		UPDATE accounts SET balance = balance - amount WHERE account = payer;
+	END IF;
+END $$`
+
+// sqlBank has no log.
+type sqlBank struct{ pool *pgxpool.Pool }
+
+func openSQL(ctx context.Context, address string, do func(context.Context, bank) error) error {
+	config, err := pgxpool.ParseConfig(address)
+	if err != nil {
+		return err
+	}
+	config.MaxConns = connections
+	pool, err := pgxpool.NewWithConfig(ctx, config)
+	if err != nil {
+		return err
+	}
+	defer pool.Close()
+	if _, err := pool.Exec(ctx, sqlSchema); err != nil {
+		return err
+	}
+	return do(ctx, sqlBank{pool})
+}
+
+func (b sqlBank) pay(ctx context.Context, key string, t transfer) error {
+	_, err := b.pool.Exec(ctx, `SELECT pay($1, $2, $3, $4)`, key, t.Payer, t.Payee, t.Amount)
+	return err
+}
+
+// CatchUp implements bank.
+func (sqlBank) CatchUp(context.Context) error { return nil }

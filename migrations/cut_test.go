@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/torture/tcplink"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -21,7 +22,7 @@ func TestConnectionCut(t *testing.T) {
 		t.Run(string(d), func(t *testing.T) {
 			t.Parallel()
 			db := newDatabase(t, d)
-			for i, moment := range []dbtest.Moment{dbtest.BeforeSent, dbtest.InFlight, dbtest.Answered} {
+			for i, moment := range []tcplink.Moment{tcplink.BeforeSent, tcplink.InFlight, tcplink.Answered} {
 				for j, text := range []string{"waltz_keys (", "INSERT INTO waltz_schema_version", "owner = "} {
 					if testrun.Size(i != j, false, false) {
 						continue

@@ -4,9 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"io"
-	"math/rand/v2"
-	"net"
 	"sync"
 	"testing"
 	"time"
@@ -14,84 +11,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/torture/tcplink"
 )
 
-// proxy is between a client and a server. It cuts each connection after some bytes, in the
-// middle of a message.
-type proxy struct {
-	lis   net.Listener
-	to    string
-	tasks sync.WaitGroup
-
-	mu    sync.Mutex
-	rng   *rand.Rand
-	cutAt int // connections are cut after up to that many bytes; 0: never
-	conns map[net.Conn]bool
-	cuts  int
-}
-
-func startProxy(t testing.TB, to string, cutAt int) *proxy {
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
+// startProxy returns a link to a server. It cuts each connection in the middle of a message, after
+// up to cutAt bytes of requests or an eighth of that of answers. With 0, it never does.
+func startProxy(t testing.TB, to string, cutAt int64) *tcplink.Link {
+	l, err := tcplink.Listen("127.0.0.1:0", to)
 	require.NoError(t, err)
-	p := &proxy{lis: lis, to: to, rng: rand.New(rand.NewPCG(1, 2)), cutAt: cutAt, conns: map[net.Conn]bool{}}
-	p.tasks.Go(p.accept)
-	t.Cleanup(func() {
-		_ = lis.Close()
-		p.cut()
-		p.tasks.Wait()
-	})
-	return p
-}
-
-func (p *proxy) addr() string { return p.lis.Addr().String() }
-
-func (p *proxy) accept() {
-	for {
-		in, err := p.lis.Accept()
-		if err != nil {
-			return
-		}
-		out, err := net.Dial("tcp", p.to)
-		if err != nil {
-			_ = in.Close()
-			continue
-		}
-		p.mu.Lock()
-		p.conns[in], p.conns[out] = true, true
-		limit := int64(1 << 60)
-		if p.cutAt > 0 {
-			limit = 200 + p.rng.Int64N(int64(p.cutAt))
-		}
-		p.mu.Unlock()
-		forward := func(to, from net.Conn, limit int64) {
-			_, err := io.CopyN(to, from, limit)
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			if err == nil {
-				p.cuts++
-			}
-			_, _ = to.Close(), from.Close()
-			delete(p.conns, to)
-			delete(p.conns, from)
-		}
-		p.tasks.Go(func() { forward(out, in, limit) })
-		p.tasks.Go(func() { forward(in, out, limit/8+100) })
-	}
-}
-
-// cut ends all connections.
-func (p *proxy) cut() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for c := range p.conns {
-		_ = c.Close()
-	}
-}
-
-func (p *proxy) cutCount() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.cuts
+	l.LimitBytes(cutAt, cutAt/8)
+	t.Cleanup(func() { require.NoError(t, l.Close()) })
+	return l
 }
 
 // I2, I4, I8: connections break all the time, and some callers give up and call
@@ -99,7 +29,7 @@ func (p *proxy) cutCount() int {
 func TestAppendsOverBreakingConnections(t *testing.T) {
 	log := newFakeLog(3)
 	p := startProxy(t, log.start(t).addr, 40_000)
-	c := dial(t, p.addr(), Options{})
+	c := dial(t, p.Address(), Options{})
 	const goroutines, each = 16, 60
 	type answer struct {
 		p  Partition
@@ -134,7 +64,7 @@ func TestAppendsOverBreakingConnections(t *testing.T) {
 	}
 	require.Equal(t, goroutines*each, count)
 	require.Equal(t, count, log.len(0)+log.len(1)+log.len(2), "nothing is there twice")
-	require.Positive(t, p.cutCount(), "nothing was tested")
+	require.Positive(t, p.Cuts(), "nothing was tested")
 }
 
 // appendImpatiently appends with a short deadline, and calls Resolve if the outcome
@@ -159,13 +89,13 @@ func TestFeedOverBreakingConnections(t *testing.T) {
 	log := newFakeLog(1)
 	log.fill(0, 10000, 200)
 	p := startProxy(t, log.start(t).addr, 8_000_000)
-	c := dial(t, p.addr(), Options{})
+	c := dial(t, p.Address(), Options{})
 	all := follow(t, subscribe(t, c, SubscribeOptions{BufferBytes: 1 << 16}), 9999, 700)
 	requireDense(t, 0, 9999, all)
 	all, err := collect(t, c, 0, 0, 9999)
 	require.NoError(t, err)
 	requireDense(t, 0, 9999, all)
-	require.Positive(t, p.cutCount(), "nothing was tested")
+	require.Positive(t, p.Cuts(), "nothing was tested")
 }
 
 // If messages get lost without an error, the connection ends when the next sign of
@@ -174,13 +104,13 @@ func TestIdleSubscriptionFollowsACutConnection(t *testing.T) {
 	log := newFakeLog(1)
 	log.fill(0, 1, 8)
 	p := startProxy(t, log.start(t).addr, 0)
-	c := dial(t, p.addr(), Options{})
+	c := dial(t, p.Address(), Options{})
 	s := subscribe(t, c, SubscribeOptions{})
 	for want := range ID(5) {
 		b, err := s.Next(testContext(t), 0)
 		require.NoError(t, err)
 		require.Equal(t, want, b.HighWaterMark)
-		p.cut()
+		p.Cut()
 		id, err := c.Append(testContext(t), 0, Transaction{})
 		require.NoError(t, err)
 		require.Equal(t, want+1, id)

@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/appliertest"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/torture/tcplink"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -21,7 +22,7 @@ import (
 // the transaction was committed. Nothing may be lost or applied twice.
 func TestConnectionCutDuringCommit(t *testing.T) {
 	end := testrun.Size(100, 100, 10_000)
-	for moment, name := range map[dbtest.Moment]string{dbtest.BeforeSent: "before it is sent", dbtest.InFlight: "in flight", dbtest.Answered: "answered"} {
+	for moment, name := range map[tcplink.Moment]string{tcplink.BeforeSent: "before it is sent", tcplink.InFlight: "in flight", tcplink.Answered: "answered"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			url := servers.MariaDB(t).NewDatabase(t)
@@ -40,10 +41,10 @@ func TestConnectionCutDuringCommit(t *testing.T) {
 			}
 			require.Equal(t, []int64{int64(end - 1)}, exactHits(t, db, 1))
 			require.Contains(t, out.String(), "outcome of a commit was unknown", "%s", out.String())
-			if moment == dbtest.Answered {
+			if moment == tcplink.Answered {
 				require.Contains(t, out.String(), "it is in the database")
 			}
-			if moment == dbtest.BeforeSent {
+			if moment == tcplink.BeforeSent {
 				require.Contains(t, out.String(), "it is not in the database")
 			}
 		})
@@ -61,7 +62,7 @@ func TestConnectionCutAnywhere(t *testing.T) {
 	v.wait(0, 9)
 	end := 10
 	for _, text := range []string{"START TRANSACTION", "UPDATE waltz_high_water_marks", "SAVEPOINT waltz_step", "INSERT INTO hits", "UPDATE sums", "INSERT INTO `waltz_keys`", "RELEASE SAVEPOINT"} {
-		for _, moment := range []dbtest.Moment{dbtest.BeforeSent, dbtest.InFlight, dbtest.Answered} {
+		for _, moment := range []tcplink.Moment{tcplink.BeforeSent, tcplink.InFlight, tcplink.Answered} {
 			cut := proxy.CutAt(moment, text)
 			appendHits(log, 0, end, end+5)
 			end += 5

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier/appliertest"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/torture/tcplink"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -50,7 +51,7 @@ func TestCutInCommit(t *testing.T) {
 	reach(t, view, log) // so that only batches are committed from now on, and nothing of the start
 	n := 1
 	for round := range testrun.Size(2, 4, 4) {
-		for _, moment := range []dbtest.Moment{dbtest.BeforeSent, dbtest.InFlight, dbtest.Answered} {
+		for _, moment := range []tcplink.Moment{tcplink.BeforeSent, tcplink.InFlight, tcplink.Answered} {
 			cut := proxy.CutAt(moment, "COMMIT\x00") // not READ COMMITTED
 			appendHits(log, n, 30)
 			n += 30

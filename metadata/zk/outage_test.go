@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/torture/tcplink"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/metadata/zk"
 )
@@ -106,8 +107,8 @@ func TestLostAnswers(t *testing.T) {
 	address := servers.ZooKeeper(t).NewDatabase(t)
 	p := dbtest.NewProxy(t, address)
 	s := open(t, p.URL())
-	for moment, want := range map[dbtest.Moment][]string{
-		dbtest.BeforeSent: {"old"}, dbtest.InFlight: {"old", "new"}, dbtest.Answered: {"new"},
+	for moment, want := range map[tcplink.Moment][]string{
+		tcplink.BeforeSent: {"old"}, tcplink.InFlight: {"old", "new"}, tcplink.Answered: {"new"},
 	} {
 		key := fmt.Sprintf("k%d", moment)
 		version, err := s.Set(testContext(t), key, []byte("old"), metadata.Absent)

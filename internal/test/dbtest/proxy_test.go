@@ -2,15 +2,13 @@ package dbtest_test
 
 import (
 	"context"
-	"io"
-	"net"
-	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/torture/tcplink"
 )
 
 // The client gets an error in all three cases. Whether the server has committed depends
@@ -21,7 +19,7 @@ func TestProxyCutsAtTheMoment(t *testing.T) {
 	_, err := direct.Exec(t.Context(), "CREATE TABLE kept (a int)")
 	require.NoError(t, err)
 	p := dbtest.NewProxy(t, address)
-	for moment, rows := range map[dbtest.Moment][]int{dbtest.BeforeSent: {0}, dbtest.InFlight: {0, 1}, dbtest.Answered: {1}} {
+	for moment, rows := range map[tcplink.Moment][]int{tcplink.BeforeSent: {0}, tcplink.InFlight: {0, 1}, tcplink.Answered: {1}} {
 		_, err := direct.Exec(t.Context(), "TRUNCATE kept")
 		require.NoError(t, err)
 		c := connect(t, p.URL())
@@ -35,36 +33,6 @@ func TestProxyCutsAtTheMoment(t *testing.T) {
 		var n int
 		require.NoError(t, direct.QueryRow(t.Context(), "SELECT count(*) FROM kept").Scan(&n))
 		require.Contains(t, rows, n, "moment %d", moment)
-	}
-}
-
-// However fast the server is, a client that is cut never gets the answer.
-func TestProxyKeepsAnswersBack(t *testing.T) {
-	echo, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer func() { _ = echo.Close() }()
-	go func() {
-		for {
-			c, err := echo.Accept()
-			if err != nil {
-				return
-			}
-			go func() { _, _ = io.Copy(c, c); _ = c.Close() }()
-		}
-	}()
-	p := dbtest.NewProxy(t, "tcp://"+echo.Addr().String())
-	for range 1000 {
-		for _, moment := range []dbtest.Moment{dbtest.InFlight, dbtest.Answered} {
-			cut := p.CutAt(moment, "commit")
-			c, err := net.Dial("tcp", strings.TrimPrefix(p.URL(), "tcp://"))
-			require.NoError(t, err)
-			_, err = c.Write([]byte("commit"))
-			require.NoError(t, err)
-			<-cut
-			answer, _ := io.ReadAll(c) // the connection may be reset
-			require.Empty(t, answer, "moment %d", moment)
-			require.NoError(t, c.Close())
-		}
 	}
 }
 

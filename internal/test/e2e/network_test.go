@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/torture/history"
-	"github.com/waltz-log/waltz/internal/torture/tcplink"
 )
 
 // TestBrokenConnections cuts every connection after some kilobytes, in the middle of a
@@ -23,17 +23,19 @@ func brokenConnections(t *testing.T, s *devServer, count int) {
 	const appenders = 2
 	var jobs []job
 	var workers []*child
-	var proxies []*tcplink.Link
+	proxies := make([]*dbtest.Proxy, appenders+1)
+	for i := range proxies {
+		proxies[i] = dbtest.NewProxy(t, s.url())
+		proxies[i].LimitBytes(64<<10, 64<<10)
+	}
 	for i := range appenders {
-		proxies = append(proxies, newProxy(t, s.addr, 64<<10))
 		jobs = append(jobs, job{
-			Kind: "append", Name: fmt.Sprint("appender-", i), Log: urlOf(proxies[i]), Calls: count / appenders,
+			Kind: "append", Name: fmt.Sprint("appender-", i), Log: proxies[i].URL(), Calls: count / appenders,
 			Record: filepath.Join(t.TempDir(), "recording"), Seed: uint64(i), Goroutines: 16,
 		})
 		workers = append(workers, startWorker(t, jobs[i]))
 	}
-	proxies = append(proxies, newProxy(t, s.addr, 64<<10))
-	feeds := job{Kind: "feed", Name: "feeder", Log: urlOf(proxies[appenders]), Record: filepath.Join(t.TempDir(), "recording")}
+	feeds := job{Kind: "feed", Name: "feeder", Log: proxies[appenders].URL(), Record: filepath.Join(t.TempDir(), "recording")}
 	feeder := startWorker(t, feeds)
 	for _, w := range workers {
 		w.wait(t)
@@ -41,7 +43,7 @@ func brokenConnections(t *testing.T, s *devServer, count int) {
 
 	h := recordings(t, jobs...)
 	h.Logs = s.logs()
-	proxies[appenders].LimitBytes(0)
+	proxies[appenders].LimitBytes(0, 0)
 	awaitFeeds(t, feeder, h.Logs)
 	feeder.finish(t)
 	h.Feeds = recordings(t, feeds).Feeds

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/torture/tcplink"
 	"github.com/waltz-log/waltz/waltz"
@@ -37,7 +38,7 @@ func beyondTheWindow(t *testing.T, s *devServer) {
 	_, _, err := c.append(ctx, client, 0, "first", waltz.Transaction{Key: "k"})
 	require.NoError(t, err)
 
-	deaf, mute := newProxy(t, s.addr, 0), newProxy(t, s.addr, 0)
+	deaf, mute := dbtest.NewProxy(t, s.url()), dbtest.NewProxy(t, s.url())
 	unheard, unsaid := c.lose(deaf, "deaf", func() { deaf.Set(tcplink.Trouble{Deaf: true}) }), c.lose(mute, "mute", func() { mute.Set(tcplink.Trouble{Mute: true}) })
 	names := make([]string, testrun.Size(5_000, windowMax, windowMax))
 	for i := range names {
@@ -83,7 +84,7 @@ type lost struct {
 
 // lose makes appends through a proxy, and calls stop to make the proxy drop everything.
 // So their answers are lost.
-func (c *caller) lose(way *tcplink.Link, name string, stop func()) []lost {
+func (c *caller) lose(way *dbtest.Proxy, name string, stop func()) []lost {
 	c.t.Helper()
 	client := (&devServer{t: c.t, addr: way.Address()}).client(waltz.Options{})
 	c.t.Cleanup(func() { require.NoError(c.t, client.Close()) })

@@ -1,10 +1,9 @@
 // Package tcplink passes TCP connections on to a server, and breaks them when it is told to. It
-// can cut them, delay them, or drop everything that one side sends, so that the other side
-// believes that the connection still works.
+// can cut them, at once or at a certain text, delay them, or drop everything that one side sends,
+// so that the other side believes that the connection still works.
 package tcplink
 
 import (
-	"math/rand/v2"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -18,10 +17,12 @@ type Link struct {
 	to       string
 	running  sync.WaitGroup
 
-	trouble  atomic.Pointer[Trouble]
-	bytesMax atomic.Int64
-	cuts     atomic.Int64
-	harmed   atomic.Int64
+	trouble    atomic.Pointer[Trouble]
+	plan       atomic.Pointer[plan] // nil if there is none
+	sentMax    atomic.Int64
+	answersMax atomic.Int64
+	cuts       atomic.Int64
+	harmed     atomic.Int64
 
 	mu     sync.Mutex
 	pairs  map[*pair]bool // value: bytes were dropped
@@ -52,9 +53,12 @@ func Listen(address, to string) (*Link, error) {
 // Address returns the address where the link listens.
 func (l *Link) Address() string { return l.listener.Addr().String() }
 
-// LimitBytes makes the link cut each new connection after a random number of bytes, most in one
-// direction. With 0, there is no limit.
-func (l *Link) LimitBytes(most int64) { l.bytesMax.Store(most) }
+// LimitBytes makes the link cut each new connection after a random number of bytes: at most sent
+// from the client, or answers from the server. With 0, there is no limit.
+func (l *Link) LimitBytes(sent, answers int64) {
+	l.sentMax.Store(sent)
+	l.answersMax.Store(answers)
+}
 
 // Set changes the link's trouble. Connections stay open. But a connection that has lost bytes can't
 // be used any more, so it is cut as soon as the link is healthy again.
@@ -123,8 +127,7 @@ func (l *Link) accept() {
 			continue
 		}
 		l.add(p)
-		l.running.Go(func() { p.copy(p.server, p.client, func(t Trouble) bool { return t.Mute }) })
-		l.running.Go(func() { p.copy(p.client, p.server, func(t Trouble) bool { return t.Deaf }) })
+		l.running.Go(p.serve)
 	}
 }
 
@@ -133,78 +136,7 @@ func (l *Link) add(p *pair) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.pairs[p] = false
-	if l.closed {
+	if l.closed || p.trouble().Refuse { // it may have begun to refuse while the server was dialed
 		p.close()
 	}
-}
-
-// pair is one connection from a client through the link to the server.
-type pair struct {
-	link           *Link
-	client, server net.Conn
-	odd            bool
-}
-
-func (p *pair) close() {
-	_ = p.client.Close() // both may be closed already
-	_ = p.server.Close()
-}
-
-func (p *pair) trouble() Trouble {
-	t := *p.link.trouble.Load()
-	if t.Half && !p.odd {
-		return Trouble{}
-	}
-	return t
-}
-
-const pieceBytes = 64 << 10
-
-// copy passes bytes on in one direction, until one side is closed or the connection has used up its
-// bytes.
-func (p *pair) copy(to, from net.Conn, drops func(Trouble) bool) {
-	defer func() {
-		p.close()
-		p.link.mu.Lock()
-		delete(p.link.pairs, p)
-		p.link.mu.Unlock()
-	}()
-	left := int64(-1)
-	if most := p.link.bytesMax.Load(); most > 0 {
-		left = 1 + rand.Int64N(most)
-	}
-	for b := make([]byte, pieceBytes); left != 0; {
-		piece := b
-		if left > 0 {
-			piece = b[:min(left, pieceBytes)]
-		}
-		n, err := from.Read(piece)
-		if err != nil || !p.pass(to, piece[:n], drops) {
-			return
-		}
-		if left > 0 {
-			left -= int64(n)
-		}
-	}
-	p.link.cuts.Add(1)
-}
-
-// pass passes a piece on, as the link's trouble says. It returns false if the connection is broken.
-func (p *pair) pass(to net.Conn, piece []byte, drops func(Trouble) bool) bool {
-	t := p.trouble()
-	if t.Delay > 0 {
-		p.link.harmed.Add(1)
-		time.Sleep(t.Delay)
-	}
-	if drops(t) {
-		p.link.harmed.Add(1)
-		p.link.mu.Lock()
-		defer p.link.mu.Unlock()
-		if _, open := p.link.pairs[p]; open {
-			p.link.pairs[p] = true
-		}
-		return true
-	}
-	_, err := to.Write(piece)
-	return err == nil
 }

@@ -116,8 +116,37 @@ func TestHalfOfTheConnections(t *testing.T) {
 
 func TestLimitBytes(t *testing.T) {
 	l := echo(t)
-	l.LimitBytes(1000)
+	l.LimitBytes(1000, 1000)
 	_, err := answer(t, dial(t, l), string(make([]byte, 5000)), time.Minute)
 	require.Error(t, err)
 	require.Positive(t, l.Cuts())
+}
+
+// However fast the server is, a client that is cut never gets the answer.
+func TestCutAtKeepsAnswersBack(t *testing.T) {
+	l := echo(t)
+	for range 1000 {
+		for _, moment := range []Moment{InFlight, Answered} {
+			cut, c := l.CutAt(moment, "commit"), dial(t, l)
+			got, _ := answer(t, c, "commit", time.Minute)
+			require.Empty(t, got, "moment %d", moment)
+			<-cut
+			require.NoError(t, c.Close())
+		}
+	}
+}
+
+func TestCutAtATextInPieces(t *testing.T) {
+	l := echo(t)
+	c := dial(t, l)
+	_, err := answer(t, c, "commit", time.Minute)
+	require.NoError(t, err)
+	cut := l.CutAt(BeforeSent, "Commit")
+	for _, piece := range []string{"co", "MM"} {
+		_, err = answer(t, c, piece, time.Minute)
+		require.NoError(t, err, "what was sent before the plan does not count")
+	}
+	_, err = answer(t, c, "it", time.Minute)
+	require.Error(t, err)
+	<-cut
 }

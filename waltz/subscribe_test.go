@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -225,12 +226,14 @@ func TestSubscribeOtherPartitionsFrame(t *testing.T) {
 		f.onFeed = func(r *clientpb.SubscribeResponse) {
 			if !bent {
 				bent = true
-				r.Frame = log.parts[1].frames[0]
+				r.Frame = slices.Concat(log.parts[1].frames...) // the same IDs: only the partition is wrong
 			}
 		}
 	})
 	c := dial(t, f.addr, Options{})
-	for _, tx := range follow(t, subscribe(t, c, SubscribeOptions{}), 4, 0) {
+	all := follow(t, subscribe(t, c, SubscribeOptions{}), 4, 0)
+	requireDense(t, 0, 4, all)
+	for _, tx := range all {
 		require.Equal(t, Partition(0), tx.Partition)
 	}
 }

@@ -314,12 +314,16 @@ func TestHandOverLeavesNothingToCopy(t *testing.T) {
 func TestHandOverIsBounded(t *testing.T) {
 	c := newCluster(t, 3)
 	c.config.HandOverMax = 20 * time.Millisecond
+	c.config.AnswerMax = time.Hour // so the replica never counts as failed, which would also end the wait
 	s := c.open()
 	c.count(s)
 	c.storages["s3"].set(func() { c.storages["s3"].held = true })
 	c.append(s, 0, 9)
 	c.waitCommitted(9)
-	require.NoError(t, s.Close(t.Context()))
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	require.NoError(t, s.Close(ctx))
+	require.NoError(t, ctx.Err(), "Close has waited as long as its caller allowed")
 }
 
 // A replica in trouble is one line in the log, however often it is tried.

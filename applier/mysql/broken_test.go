@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/appliertest"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/killtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/torture/tcplink"
 	"github.com/waltz-log/waltz/waltz"
@@ -27,19 +28,19 @@ func TestConnectionCutDuringCommit(t *testing.T) {
 			t.Parallel()
 			url := servers.MariaDB(t).NewDatabase(t)
 			db := migrated(t, url)
-			hitTables(t, db)
+			killtest.HitTables(t, db)
 			proxy := dbtest.NewProxy(t, url)
 			var out logged
-			log := hitLog(1, 10)
+			log := killtest.HitLog(1, 10)
 			v := run(t, log, proxy.URL(), applier.Options{Logger: slog.New(slog.NewTextHandler(&out, nil))})
 			v.wait(0, 9)
 			for i := 10; i < end; i += 10 {
 				cut := proxy.CutAt(moment, commit)
-				appendHits(log, 0, i, i+10)
+				killtest.AppendHits(log, 0, i, i+10)
 				<-cut
 				v.wait(0, i+9)
 			}
-			require.Equal(t, []int64{int64(end - 1)}, exactHits(t, db, 1))
+			require.Equal(t, []int64{int64(end - 1)}, killtest.ExactHits(t, db, 1))
 			require.Contains(t, out.String(), "outcome of a commit was unknown", "%s", out.String())
 			if moment == tcplink.Answered {
 				require.Contains(t, out.String(), "it is in the database")
@@ -55,22 +56,22 @@ func TestConnectionCutDuringCommit(t *testing.T) {
 func TestConnectionCutAnywhere(t *testing.T) {
 	url := servers.MariaDB(t).NewDatabase(t)
 	db := migrated(t, url)
-	hitTables(t, db)
+	killtest.HitTables(t, db)
 	proxy := dbtest.NewProxy(t, url)
-	log := hitLog(1, 10)
+	log := killtest.HitLog(1, 10)
 	v := run(t, log, proxy.URL(), applier.Options{Policy: applier.PolicyDeadLetter})
 	v.wait(0, 9)
 	end := 10
 	for _, text := range []string{"START TRANSACTION", "UPDATE waltz_high_water_marks", "SAVEPOINT waltz_step", "INSERT INTO hits", "UPDATE sums", "INSERT INTO `waltz_keys`", "RELEASE SAVEPOINT"} {
 		for _, moment := range []tcplink.Moment{tcplink.BeforeSent, tcplink.InFlight, tcplink.Answered} {
 			cut := proxy.CutAt(moment, text)
-			appendHits(log, 0, end, end+5)
+			killtest.AppendHits(log, 0, end, end+5)
 			end += 5
 			<-cut
 			v.wait(0, end-1)
 		}
 	}
-	exactHits(t, db, 1)
+	killtest.ExactHits(t, db, 1)
 	require.Zero(t, v.Status()[0].Open)
 	require.GreaterOrEqual(t, v.Status()[0].Retries, uint64(10))
 }
@@ -106,20 +107,20 @@ func TestDatabaseKilledUnderLoad(t *testing.T) {
 	server := servers.MariaDB(t)
 	url := server.NewDatabase(t)
 	db := migrated(t, url)
-	hitTables(t, db)
+	killtest.HitTables(t, db)
 	const partitions = 4
 	log := appliertest.NewLog("hits", partitions)
 	v := run(t, log, url, applier.Options{Policy: applier.PolicyDeadLetter, BatchTransactionsMax: 20})
 	end, many := 0, testrun.Size(500, 1500, 1500)
 	for range testrun.Size(2, 3, 3) {
 		for p := range partitions {
-			appendHits(log, waltz.Partition(p), end, end+many)
+			killtest.AppendHits(log, waltz.Partition(p), end, end+many)
 		}
 		end += many
 		v.wait(0, end-many+100)
 		require.NoError(t, server.Kill())
 		for p := range partitions {
-			appendHits(log, waltz.Partition(p), end, end+100)
+			killtest.AppendHits(log, waltz.Partition(p), end, end+100)
 		}
 		end += 100
 		require.Eventually(t, func() bool {
@@ -135,7 +136,7 @@ func TestDatabaseKilledUnderLoad(t *testing.T) {
 		for p := range partitions {
 			v.wait(waltz.Partition(p), end-1)
 		}
-		exactHits(t, db, partitions)
+		killtest.ExactHits(t, db, partitions)
 	}
 	for _, s := range v.Status() {
 		require.Zero(t, s.Open)
@@ -149,12 +150,12 @@ func TestDatabasePaused(t *testing.T) {
 	server := servers.MariaDB(t)
 	url := server.NewDatabase(t)
 	db := migrated(t, url)
-	hitTables(t, db)
-	log := hitLog(1, 10)
+	killtest.HitTables(t, db)
+	log := killtest.HitLog(1, 10)
 	v := run(t, log, url, applier.Options{StopGrace: 50 * time.Millisecond})
 	v.wait(0, 9)
 	require.NoError(t, server.Pause())
-	appendHits(log, 0, 10, 20)
+	killtest.AppendHits(log, 0, 10, 20)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	require.ErrorIs(t, v.WaitFor(ctx, 0, 19), context.DeadlineExceeded)
@@ -163,5 +164,5 @@ func TestDatabasePaused(t *testing.T) {
 	require.NoError(t, server.Resume())
 	again := run(t, log, url, applier.Options{})
 	again.wait(0, 19)
-	exactHits(t, db, 1)
+	killtest.ExactHits(t, db, 1)
 }

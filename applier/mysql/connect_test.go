@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/killtest"
 )
 
 // changeable returns the shared server. The test may change its global settings. They are
@@ -46,14 +47,14 @@ func TestConnectionsAreSettled(t *testing.T) {
 	}
 	addr := server.NewDatabase(t)
 	check := migrated(t, addr)
-	hitTables(t, check)
+	killtest.HitTables(t, check)
 	var out logged
-	log := hitLog(2, 50)
+	log := killtest.HitLog(2, 50)
 	v := run(t, log, addr, applier.Options{Logger: slog.New(slog.NewTextHandler(&out, nil)), BatchTransactionsMax: 3})
 	for p := range 2 {
 		v.wait(0, 49)
 		v.wait(1, 49)
-		require.Equal(t, int64(49), exactHits(t, check, 2)[p])
+		require.Equal(t, int64(49), killtest.ExactHits(t, check, 2)[p])
 	}
 	require.Contains(t, out.String(), "innodb_flush_log_at_trx_commit=2")
 	d := v.Database().(*database)
@@ -82,7 +83,7 @@ func TestSettingsThatCantBeHad(t *testing.T) {
 	_, err = db.Exec("SET GLOBAL max_allowed_packet = 16384")
 	require.NoError(t, err)
 	require.NoError(t, db.Close())
-	_, err = OpenLog(t.Context(), hitLog(1, 1), addr, applier.Options{Name: "v"})
+	_, err = OpenLog(t.Context(), killtest.HitLog(1, 1), addr, applier.Options{Name: "v"})
 	e, is := errors.AsType[*SettingError](err)
 	require.True(t, is, "%v", err)
 	require.Equal(t, "max_allowed_packet", e.Setting)
@@ -153,7 +154,7 @@ func TestTablesAreChecked(t *testing.T) {
 		_, err := db.Exec(query)
 		require.NoError(t, err)
 	}
-	_, err := OpenLog(t.Context(), hitLog(1, 1), addr, applier.Options{Name: "v"})
+	_, err := OpenLog(t.Context(), killtest.HitLog(1, 1), addr, applier.Options{Name: "v"})
 	for _, want := range []string{
 		"engine of table waltz_keys is MyISAM, want InnoDB: ALTER TABLE waltz_keys ENGINE=InnoDB",
 		"collation of column waltz_high_water_marks.name is utf8mb4_general_ci, want utf8mb4_bin: ALTER TABLE waltz_high_water_marks CONVERT TO",
@@ -188,12 +189,12 @@ func TestOpenFails(t *testing.T) {
 		wrong := *u
 		change(&wrong)
 		for _, mode := range []applier.MigrateMode{applier.MigrateAuto, applier.MigrateCheck} {
-			_, err := OpenLog(t.Context(), hitLog(1, 1), wrong.String(), applier.Options{Name: "v", Migrate: mode})
+			_, err := OpenLog(t.Context(), killtest.HitLog(1, 1), wrong.String(), applier.Options{Name: "v", Migrate: mode})
 			require.ErrorContains(t, err, want)
 			require.NotContains(t, err.Error(), "wrong-password")
 		}
 	}
-	_, err = OpenLog(t.Context(), hitLog(1, 1), addr, applier.Options{Name: "v", Migrate: applier.MigrateCheck})
+	_, err = OpenLog(t.Context(), killtest.HitLog(1, 1), addr, applier.Options{Name: "v", Migrate: applier.MigrateCheck})
 	require.ErrorContains(t, err, "pending")
 	_, err = OpenLetters(t.Context(), "mysql://h")
 	require.Error(t, err)
@@ -203,10 +204,10 @@ func TestOpenFails(t *testing.T) {
 func TestUserWithoutDDL(t *testing.T) {
 	addr := servers.MariaDB(t).NewDatabase(t)
 	db := migrated(t, addr)
-	hitTables(t, db)
-	v := run(t, hitLog(1, 50), restricted(t, db, addr), applier.Options{Migrate: applier.MigrateCheck})
+	killtest.HitTables(t, db)
+	v := run(t, killtest.HitLog(1, 50), restricted(t, db, addr), applier.Options{Migrate: applier.MigrateCheck})
 	v.wait(0, 49)
-	exactHits(t, db, 1)
+	killtest.ExactHits(t, db, 1)
 }
 
 // restricted creates a user who may only read and write rows.

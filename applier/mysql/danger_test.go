@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/appliertest"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/test/killtest"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -273,16 +274,16 @@ func TestHiddenDDL(t *testing.T) {
 func TestHiddenDDLStopsTheView(t *testing.T) {
 	url := servers.MariaDB(t).NewDatabase(t)
 	db := migrated(t, url)
-	hitTables(t, db)
-	log := hitLog(1, 10)
+	killtest.HitTables(t, db)
+	log := killtest.HitLog(1, 10)
 	calls := 0
-	err := run(t, log, url, applier.Options{Policy: applier.PolicyDeadLetter}, applier.On(hitKind, func(ctx context.Context, tx *Tx, r waltz.Record[hit]) error {
+	err := run(t, log, url, applier.Options{Policy: applier.PolicyDeadLetter}, applier.On(killtest.HitKind, func(ctx context.Context, tx *Tx, r waltz.Record[killtest.Hit]) error {
 		if r.ID == 5 {
 			calls++
 			_, err := tx.c.exec(ctx, "CREATE TABLE hidden (id int)")
 			require.NoError(t, err)
 		}
-		return applyHit(ctx, tx, r)
+		return kills.ApplyHit(ctx, tx, r)
 	})).stopped()
 	require.ErrorIs(t, err, driver.ErrImplicitCommit)
 	require.Equal(t, 1, calls)
@@ -290,7 +291,7 @@ func TestHiddenDDLStopsTheView(t *testing.T) {
 	require.NoError(t, db.QueryRow("SELECT state, last_error_code FROM waltz_high_water_marks").Scan(&state, &code))
 	require.Equal(t, "stopped", state)
 	require.Equal(t, "implicit commit", code)
-	_, err = OpenLog(t.Context(), log, url, applier.Options{Name: "hits"}, applier.On(hitKind, applyHit))
+	_, err = OpenLog(t.Context(), log, url, applier.Options{Name: "hits"}, applier.On(killtest.HitKind, kills.ApplyHit))
 	require.ErrorIs(t, err, driver.ErrImplicitCommit, "the next start refuses the view")
 }
 
@@ -299,26 +300,26 @@ func TestHiddenDDLStopsTheView(t *testing.T) {
 func TestDeniedDDLStopsTheView(t *testing.T) {
 	addr := servers.MariaDB(t).NewDatabase(t)
 	db := migrated(t, addr)
-	hitTables(t, db)
+	killtest.HitTables(t, db)
 	denied := restricted(t, db, addr)
 	for _, hide := range []func(error) error{
 		func(err error) error { return err },
 		func(err error) error { return applier.WithClass(applier.ClassRetry, err) },
 		func(error) error { return errors.New("something else") },
 	} {
-		v := run(t, hitLog(1, 50), denied, applier.Options{Migrate: applier.MigrateCheck, Policy: applier.PolicyDeadLetter}, applier.On(hitKind, func(ctx context.Context, tx *Tx, r waltz.Record[hit]) error {
+		v := run(t, killtest.HitLog(1, 50), denied, applier.Options{Migrate: applier.MigrateCheck, Policy: applier.PolicyDeadLetter}, applier.On(killtest.HitKind, func(ctx context.Context, tx *Tx, r waltz.Record[killtest.Hit]) error {
 			if r.ID == 40 {
 				_, err := tx.c.exec(ctx, "CREATE TABLE hidden (id int)")
 				require.ErrorContains(t, err, "1142")
 				return hide(err)
 			}
-			return applyHit(ctx, tx, r)
+			return kills.ApplyHit(ctx, tx, r)
 		}))
 		require.ErrorIs(t, v.stopped(), driver.ErrImplicitCommit)
 		var mark, hits int64
 		require.NoError(t, db.QueryRow("SELECT high_water_mark, (SELECT count(*) FROM hits) FROM waltz_high_water_marks").Scan(&mark, &hits))
 		require.Equal(t, []int64{49, 40}, []int64{mark, hits}, "the damage is done, and the view has stopped")
-		forgetHits(t, db)
+		killtest.ForgetHits(t, db)
 	}
 }
 
@@ -327,20 +328,20 @@ func TestDeniedDDLStopsTheView(t *testing.T) {
 func TestDeadlocksAreTriedAgain(t *testing.T) {
 	url := servers.MariaDB(t).NewDatabase(t)
 	db := migrated(t, url)
-	hitTables(t, db)
+	killtest.HitTables(t, db)
 	log := appliertest.NewLog("hits", 2)
-	v := run(t, log, url, applier.Options{}, applier.On(hitKind, func(ctx context.Context, tx *Tx, r waltz.Record[hit]) error {
+	v := run(t, log, url, applier.Options{}, applier.On(killtest.HitKind, func(ctx context.Context, tx *Tx, r waltz.Record[killtest.Hit]) error {
 		// Rows up in one partition, down in the other.
-		for i := range int64(sumRows) {
+		for i := range int64(killtest.SumRows) {
 			row := i
 			if r.Partition == 1 {
-				row = sumRows - 1 - i
+				row = killtest.SumRows - 1 - i
 			}
-			if _, err := tx.ExecContext(ctx, "UPDATE sums SET sum = sum + ? WHERE row_number_ = ?", 0, row); err != nil {
+			if _, err := tx.ExecContext(ctx, "UPDATE sums SET sum = sum + ? WHERE slot = ?", 0, row); err != nil {
 				return err
 			}
 		}
-		return applyHit(ctx, tx, r)
+		return kills.ApplyHit(ctx, tx, r)
 	}))
 	const n = 300
 	retries := func() (n uint64) {
@@ -352,7 +353,7 @@ func TestDeadlocksAreTriedAgain(t *testing.T) {
 	for i := 0; i < n || retries() == 0; i++ {
 		require.Less(t, i, 100*n, "no deadlock came about")
 		for p := range 2 {
-			appendHits(log, waltz.Partition(p), i, i+1)
+			killtest.AppendHits(log, waltz.Partition(p), i, i+1)
 		}
 		v.wait(0, i)
 	}
@@ -361,5 +362,5 @@ func TestDeadlocksAreTriedAgain(t *testing.T) {
 		require.NoError(t, err)
 		v.wait(waltz.Partition(p), int(end))
 	}
-	exactHits(t, db, 2)
+	killtest.ExactHits(t, db, 2)
 }

@@ -21,9 +21,7 @@ var servers dbtest.Servers
 // TestMain is also the main function of the process that is killed, because the test
 // binary starts itself.
 func TestMain(m *testing.M) {
-	if url := os.Getenv("WALTZ_KILL_URL"); url != "" {
-		os.Exit(victim(url))
-	}
+	kills.Main()
 	os.Exit(servers.Run(m))
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/appliertest"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/test/killtest"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -373,15 +374,15 @@ func TestPartitionsShareRowsWithoutDeadlocks(t *testing.T) {
 	want := make(map[string]int64)
 	for p := range partitions {
 		for range transactions {
-			h := hit{Row: rng.Int64N(rows), Add: rng.Int64N(100)}
+			h := killtest.Hit{Row: rng.Int64N(rows), Add: rng.Int64N(100)}
 			want[fmt.Sprintf("row-%d", h.Row)] += h.Add
 			tx := waltz.Transaction{}
-			require.NoError(t, hitKind.Put(&tx, h))
+			require.NoError(t, killtest.HitKind.Put(&tx, h))
 			log.Append(waltz.Partition(p), tx)
 		}
 	}
 	summary := Upsert{Table: "summary", Key: []string{"id"}, Add: []string{"n"}}
-	v := run(t, log, url, applier.Options{BatchTransactionsMax: 60}, applier.OnBatch(hitKind, func(ctx context.Context, tx *Tx, rs []waltz.Record[hit]) error {
+	v := run(t, log, url, applier.Options{BatchTransactionsMax: 60}, applier.OnBatch(killtest.HitKind, func(ctx context.Context, tx *Tx, rs []waltz.Record[killtest.Hit]) error {
 		set := summary.For(tx)
 		for _, r := range rs {
 			set.Add(fmt.Sprintf("row-%d", r.Value.Row), r.Value.Add)

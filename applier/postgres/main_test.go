@@ -32,10 +32,6 @@ func migrated(t *testing.T) string {
 // TestMain is also the main function of the process that is killed, because the test
 // binary starts itself.
 func TestMain(m *testing.M) {
-	if address := os.Getenv(killURL); address != "" && os.Getenv(killWard) != "" {
-		os.Exit(wardVictim(address))
-	} else if address != "" {
-		os.Exit(victim(address))
-	}
+	kills.Main()
 	os.Exit(servers.Run(m))
 }

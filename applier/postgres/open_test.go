@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/appliertest"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/test/killtest"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -27,7 +28,7 @@ func TestAddresses(t *testing.T) {
 
 func TestOpenRefuses(t *testing.T) {
 	log := appliertest.NewLog("l", 1)
-	h := applier.On(hitKind, applyHit)
+	h := applier.On(killtest.HitKind, kills.ApplyHit)
 	pg := servers.PostgreSQL(t)
 
 	address := pg.NewDatabase(t)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/appliertest"
+	"github.com/waltz-log/waltz/internal/test/killtest"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -81,21 +82,21 @@ func TestPartitionsShareASummary(t *testing.T) {
 	for i := range 2000 {
 		for p := range 8 {
 			var tx waltz.Transaction
-			require.NoError(t, hitKind.Put(&tx, hit{Row: int64((i*7919 + p*31) % 50), Add: int64(i)}))
+			require.NoError(t, killtest.HitKind.Put(&tx, killtest.Hit{Row: int64((i*7919 + p*31) % 50), Add: int64(i)}))
 			log.Append(waltz.Partition(p), tx)
 		}
 	}
 	var retries atomic.Int32
 	o := applier.Options{Name: "summary", BatchTransactionsMax: 100}
 	o.Hooks.Retrying = func(waltz.Partition, applier.Fault, time.Duration) { retries.Add(1) }
-	view := runView(t, log, address, o, applier.OnBatch(hitKind, func(ctx context.Context, tx *Tx, rs []waltz.Record[hit]) error {
+	view := runView(t, log, address, o, applier.OnBatch(killtest.HitKind, func(ctx context.Context, tx *Tx, rs []waltz.Record[killtest.Hit]) error {
 		totals := make([]total, len(rs))
 		for i, r := range rs {
 			totals[i] = total{r.Value.Row, r.Value.Add}
 		}
 		totals = Fold(totals, func(t *total) int64 { return t.Row }, func(sum, t *total) { sum.Sum += t.Sum })
 		return tx.Queue(ctx, `INSERT INTO sums SELECT * FROM unnest($1::bigint[], $2::bigint[])
-			ON CONFLICT (row) DO UPDATE SET sum = sums.sum + excluded.sum`, Arrays(totals)...)
+			ON CONFLICT (slot) DO UPDATE SET sum = sums.sum + excluded.sum`, Arrays(totals)...)
 	}))
 	reach(t, view, log)
 	require.Zero(t, retries.Load())

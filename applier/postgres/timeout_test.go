@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/appliertest"
+	"github.com/waltz-log/waltz/internal/test/killtest"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -34,12 +35,12 @@ func TestBatchBeyondATimeout(t *testing.T) {
 			log := appliertest.NewLog("slow", 1)
 			log.Hold(true)
 			appendHits(log, 0, 20)
-			view := runView(t, log, address, quick(), applier.OnBatch(hitKind, func(ctx context.Context, tx *Tx, rs []waltz.Record[hit]) error {
+			view := runView(t, log, address, quick(), applier.OnBatch(killtest.HitKind, func(ctx context.Context, tx *Tx, rs []waltz.Record[killtest.Hit]) error {
 				if err := slow(ctx, tx, time.Duration(len(rs))*each); err != nil {
 					return err
 				}
 				for _, r := range rs {
-					if err := applyHit(ctx, tx, r); err != nil {
+					if err := kills.ApplyHit(ctx, tx, r); err != nil {
 						return err
 					}
 				}

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"runtime"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/appliertest"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/killtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/torture/tcplink"
 	"github.com/waltz-log/waltz/waltz"
@@ -46,7 +48,7 @@ func TestCutInCommit(t *testing.T) {
 			unknown.Add(1)
 		}
 	}
-	view := runView(t, log, proxy.URL(), o, applier.On(hitKind, applyHit))
+	view := runView(t, log, proxy.URL(), o, applier.On(killtest.HitKind, kills.ApplyHit))
 	appendHits(log, 0, 1)
 	reach(t, view, log) // so that only batches are committed from now on, and nothing of the start
 	n := 1
@@ -79,7 +81,7 @@ func TestCutAnywhere(t *testing.T) {
 			proxy.Cut()
 		}
 	}
-	view := runView(t, log, proxy.URL(), o, applier.On(hitKind, applyHit))
+	view := runView(t, log, proxy.URL(), o, applier.On(killtest.HitKind, kills.ApplyHit))
 	reach(t, view, log)
 	h.exact(3)
 }
@@ -99,7 +101,7 @@ func TestServerKilledUnderLoad(t *testing.T) {
 		default:
 		}
 	}
-	view := runView(t, log, address, o, applier.On(hitKind, applyHit))
+	view := runView(t, log, address, o, applier.On(killtest.HitKind, kills.ApplyHit))
 	n, more := 0, testrun.Size(500, 1000, 1000)
 	for range testrun.Size(2, 3, 50) {
 		appendHits(log, n, more)
@@ -112,7 +114,6 @@ func TestServerKilledUnderLoad(t *testing.T) {
 		}, 30*time.Second, time.Millisecond)
 		require.NoError(t, pg.Start())
 		reach(t, view, log)
-		h.conn = connect(t, address)
 		h.exact(3)
 	}
 }
@@ -126,7 +127,7 @@ func TestServerAway(t *testing.T) {
 	log := appliertest.NewLog("away", 3)
 	o := quick()
 	o.RetryMax = time.Second
-	view := runView(t, log, address, o, applier.On(hitKind, applyHit))
+	view := runView(t, log, address, o, applier.On(killtest.HitKind, kills.ApplyHit))
 	appendHits(log, 0, 100)
 	reach(t, view, log)
 	require.NoError(t, pg.Kill())
@@ -150,7 +151,6 @@ func TestServerAway(t *testing.T) {
 			require.Equal(t, since, view.Status()[0].Since, "one outage, one time")
 			require.NoError(t, pg.Start())
 			reach(t, view, log)
-			h.conn = connect(t, address)
 			h.exact(3)
 			return
 		case <-time.After(100 * time.Millisecond):
@@ -158,20 +158,37 @@ func TestServerAway(t *testing.T) {
 	}
 }
 
-// The applier notices a server that stops answering, if the wait has a limit.
+// A batch has no deadline, so it waits for a server that stops answering, and the status shows the
+// lag. A new connection has a limit: with it, the applier notices the trouble and reports it.
 func TestServerPaused(t *testing.T) {
 	pg := servers.PostgreSQL(t)
 	address := migrated(t)
 	h := newHits(t, address)
+	proxy := dbtest.NewProxy(t, address+"&connect_timeout=2")
 	log := appliertest.NewLog("paused", 1)
-	view := runView(t, log, address, quick(), applier.On(hitKind, applyHit))
+	view := runView(t, log, proxy.URL(), quick(), applier.On(killtest.HitKind, kills.ApplyHit))
+	pause := func(next int) {
+		reach(t, view, log)
+		require.NoError(t, pg.Pause())
+		appendHits(log, next, 100)
+		require.Eventually(t, func() bool { return view.Status()[0].LogMark >= waltz.ID(next) }, time.Minute, time.Millisecond)
+		require.Equal(t, waltz.ID(next-1), view.Status()[0].HighWaterMark)
+	}
+	defer func() { require.NoError(t, pg.Resume()) }() // other tests share the server
 	appendHits(log, 0, 100)
-	reach(t, view, log)
-	require.NoError(t, pg.Pause())
-	appendHits(log, 100, 100)
+
+	pause(100)
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	require.ErrorIs(t, view.WaitFor(ctx, 0, 199), context.DeadlineExceeded)
+	require.NoError(t, pg.Resume())
+
+	pause(200)
+	proxy.Cut()
+	require.Eventually(t, func() bool {
+		s := view.Status()[0]
+		return s.State == applier.StateRetrying && errors.Is(s.Err, context.DeadlineExceeded)
+	}, time.Minute, time.Millisecond, "the status must show the timeout")
 	require.NoError(t, pg.Resume())
 	reach(t, view, log)
 	h.exact(1)
@@ -182,14 +199,14 @@ func TestServerPaused(t *testing.T) {
 func TestTroubleThatPasses(t *testing.T) {
 	address := migrated(t)
 	h := newHits(t, address)
-	_, err := h.conn.Exec(t.Context(), `CREATE SEQUENCE tries; CREATE FUNCTION trouble() RETURNS trigger LANGUAGE plpgsql AS $$
+	_, err := h.db.ExecContext(t.Context(), `CREATE SEQUENCE tries; CREATE FUNCTION trouble() RETURNS trigger LANGUAGE plpgsql AS $$
 		DECLARE codes text[] := ARRAY['40001', '40P01', '53100', '53200', '55P03', '57014', '25006', '58030']; n bigint := nextval('tries');
 		BEGIN IF n <= 16 THEN RAISE EXCEPTION 'made by the test' USING ERRCODE = codes[1 + n % 8]; END IF; RETURN NEW; END$$;
 		CREATE TRIGGER trouble BEFORE INSERT ON hits FOR EACH ROW EXECUTE FUNCTION trouble()`)
 	require.NoError(t, err)
 	log := appliertest.NewLog("trouble", 1)
 	appendHits(log, 0, 100)
-	view := runView(t, log, address, quick(), applier.On(hitKind, applyHit))
+	view := runView(t, log, address, quick(), applier.On(killtest.HitKind, kills.ApplyHit))
 	reach(t, view, log)
 	h.exact(1)
 	// After 53200, 55P03 and 57014 the view may try a smaller batch instead of the same one.
@@ -207,15 +224,15 @@ func TestDeadlockVictim(t *testing.T) {
 		require.NoError(t, err)
 	}
 	begin("BEGIN")
-	begin("UPDATE sums SET sum = sum WHERE row = 4")
+	begin("UPDATE sums SET sum = sum WHERE slot = 4")
 	log := appliertest.NewLog("deadlock", 1)
 	appendHits(log, 0, 20) // takes rows 0 to 4 in order
 	o := quick()
 	victim := make(chan applier.Fault, 100)
 	o.Hooks.Retrying = func(_ waltz.Partition, f applier.Fault, _ time.Duration) { victim <- f }
-	view := runView(t, log, address, o, applier.On(hitKind, applyHit))
+	view := runView(t, log, address, o, applier.On(killtest.HitKind, kills.ApplyHit))
 	require.NoError(t, waitFor(t.Context(), address, "SELECT count(*) > 0 FROM pg_stat_activity WHERE wait_event_type = 'Lock' AND datname = current_database()"))
-	begin("UPDATE sums SET sum = sum WHERE row = 0")
+	begin("UPDATE sums SET sum = sum WHERE slot = 0")
 	f := <-victim
 	require.Equal(t, "40P01", f.Code)
 	require.Equal(t, applier.ClassRetry, f.Class)
@@ -238,13 +255,14 @@ func TestMarkLockedByAnother(t *testing.T) {
 		default:
 		}
 	}
-	view := runView(t, log, address, o, applier.On(hitKind, applyHit))
-	_, err := h.conn.Exec(t.Context(), "BEGIN; SELECT * FROM waltz_high_water_marks FOR UPDATE")
+	view := runView(t, log, address, o, applier.On(killtest.HitKind, kills.ApplyHit))
+	other := connect(t, address)
+	_, err := other.Exec(t.Context(), "BEGIN; SELECT * FROM waltz_high_water_marks FOR UPDATE")
 	require.NoError(t, err)
 	appendHits(log, 0, 20)
 	require.Equal(t, waltz.None, <-lost)
 	require.Zero(t, view.Status()[0].Retries)
-	_, err = h.conn.Exec(t.Context(), "COMMIT")
+	_, err = other.Exec(t.Context(), "COMMIT")
 	require.NoError(t, err)
 	reach(t, view, log)
 	h.exact(1)
@@ -255,19 +273,18 @@ func TestAlteredTable(t *testing.T) {
 	address := migrated(t)
 	h := newHits(t, address)
 	log := appliertest.NewLog("altered", 1)
-	view := runView(t, log, address, quick(), applier.On(hitKind, func(ctx context.Context, tx *Tx, r waltz.Record[hit]) error {
+	view := runView(t, log, address, quick(), applier.On(killtest.HitKind, func(ctx context.Context, tx *Tx, r waltz.Record[killtest.Hit]) error {
 		if err := tx.Queue(ctx, "INSERT INTO hits VALUES ($1, $2) RETURNING *", int(r.Partition), int64(r.ID)); err != nil {
 			return err
 		}
 		var row int64
-		return tx.QueryRow(ctx, "UPDATE sums SET sum = sum + $1 WHERE row = $2 RETURNING sums.*", r.Value.Add, r.Value.Row).Scan(&row, nil)
+		return tx.QueryRow(ctx, "UPDATE sums SET sum = sum + $1 WHERE slot = $2 RETURNING sums.*", r.Value.Add, r.Value.Row).Scan(&row, nil)
 	}))
 	for i, change := range []string{"", "ALTER TABLE hits ADD COLUMN note text", "ALTER TABLE hits ALTER COLUMN part TYPE bigint", "ALTER TABLE sums ALTER COLUMN sum TYPE numeric"} {
-		_, err := h.conn.Exec(t.Context(), change)
+		_, err := h.db.ExecContext(t.Context(), change)
 		require.NoError(t, err)
 		appendHits(log, 20*i, 20)
 		reach(t, view, log)
-		h.conn = connect(t, address)
 		h.exact(1)
 	}
 }

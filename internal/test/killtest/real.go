@@ -1,4 +1,4 @@
-package postgres
+package killtest
 
 import (
 	"context"
@@ -15,8 +15,6 @@ import (
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
-var _ txcontext.View[*Snapshot] = (*View)(nil)
-
 type taken struct{ Shelf, Pieces int64 }
 
 var (
@@ -29,15 +27,16 @@ var (
 
 const stock = 40
 
-// Everything together on the real log: contexts read the view, the log refuses stale
-// ones, the applier applies, and callers read what they have written. Nothing is sold
-// twice.
-func TestContextsOnTheRealLog(t *testing.T) {
+// ContextsOnTheRealLog tests everything together: contexts read the view, the log refuses stale
+// ones, the applier applies, and callers read what they have written. Nothing is sold twice.
+func (d Database[Tx, S]) ContextsOnTheRealLog(t *testing.T) {
 	log := waltztest.New(t, 2)
 	client := log.Client()
-	address := servers.PostgreSQL(t).NewDatabase(t)
-	schema(t, address)
-	view, err := Open(t.Context(), client, address, applier.Options{Name: "shop"}, applier.On(took, takePieces))
+	address, db := d.empty(t)
+	execute(t, db, "CREATE TABLE shelves (id int PRIMARY KEY, pieces int NOT NULL CHECK (pieces >= 0))", fmt.Sprintf("INSERT INTO shelves VALUES (0, %d), (1, %[1]d)", stock/2))
+	view, err := d.Open(t.Context(), client, address, applier.Options{Name: "shop"}, applier.On(took, func(ctx context.Context, tx Tx, r waltz.Record[taken]) error {
+		return d.Exec(ctx, tx, "UPDATE shelves SET pieces = pieces - ? WHERE id = ?", r.Value.Pieces, r.Value.Shelf)
+	}))
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
@@ -52,7 +51,7 @@ func TestContextsOnTheRealLog(t *testing.T) {
 	for w := range 8 {
 		wg.Go(func() {
 			for n := range 2 * stock / 8 {
-				res, err := runner.Run(t.Context(), buy(waltz.Partition(w%2), fmt.Sprintf("buy-%d-%d", w, n)), txcontext.WaitApplied())
+				res, err := runner.Run(t.Context(), d.buy(waltz.Partition(w%2), fmt.Sprintf("buy-%d-%d", w, n)), txcontext.WaitApplied())
 				mu.Lock()
 				switch {
 				case err == nil && res.AlreadyDone:
@@ -71,7 +70,11 @@ func TestContextsOnTheRealLog(t *testing.T) {
 	wg.Wait()
 	require.Equal(t, 1, already)
 	require.Equal(t, stock, sold, "refused %d", refused)
-	require.Equal(t, int64(0), left(t, view))
+	left := int64(-1)
+	require.NoError(t, view.Snapshot(t.Context(), 0, "", func(ctx context.Context, s S, _ txcontext.State) error {
+		return d.Scan(ctx, s, "SELECT sum(pieces) FROM shelves", &left)
+	}))
+	require.Zero(t, left)
 
 	require.NoError(t, runner.Close())
 	cancel()
@@ -79,22 +82,12 @@ func TestContextsOnTheRealLog(t *testing.T) {
 	require.NoError(t, view.Close())
 }
 
-func schema(t *testing.T, address string) {
-	t.Helper()
-	_, err := connect(t, address).Exec(t.Context(), fmt.Sprintf("CREATE TABLE shelves (id int PRIMARY KEY, pieces bigint NOT NULL CHECK (pieces >= 0)); INSERT INTO shelves VALUES (0, %[1]d), (1, %[1]d)", stock/2))
-	require.NoError(t, err)
-}
-
-func takePieces(ctx context.Context, tx *Tx, r waltz.Record[taken]) error {
-	return tx.Queue(ctx, "UPDATE shelves SET pieces = pieces - $1 WHERE id = $2", r.Value.Pieces, r.Value.Shelf)
-}
-
-func buy(p waltz.Partition, key string) txcontext.Work[*Snapshot] {
-	return txcontext.Work[*Snapshot]{
+func (d Database[Tx, S]) buy(p waltz.Partition, key string) txcontext.Work[S] {
+	return txcontext.Work[S]{
 		Partition: p, Key: key,
-		Execute: func(ctx context.Context, s *Snapshot, b *txcontext.Builder) error {
+		Execute: func(ctx context.Context, s S, b *txcontext.Builder) error {
 			var pieces int64
-			if err := s.QueryRow(ctx, "SELECT pieces FROM shelves WHERE id = $1", int(p)).Scan(&pieces); err != nil {
+			if err := d.Scan(ctx, s, fmt.Sprintf("SELECT pieces FROM shelves WHERE id = %d", p), &pieces); err != nil {
 				return err
 			}
 			if pieces == 0 {
@@ -104,12 +97,4 @@ func buy(p waltz.Partition, key string) txcontext.Work[*Snapshot] {
 			return took.Put(b, taken{Shelf: int64(p), Pieces: 1})
 		},
 	}
-}
-
-func left(t *testing.T, view *View) (pieces int64) {
-	t.Helper()
-	require.NoError(t, view.Snapshot(t.Context(), 0, "", func(ctx context.Context, s *Snapshot, _ txcontext.State) error {
-		return s.QueryRow(ctx, "SELECT sum(pieces)::bigint FROM shelves").Scan(&pieces)
-	}))
-	return pieces
 }

@@ -14,7 +14,7 @@ MAINS := ./cmd/waltz ./examples/ledger
 .DEFAULT_GOAL := help
 .PHONY: help
 help: ## list the targets
-	@awk 'BEGIN {FS = ":.*## "} /^[a-z-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk 'BEGIN {FS = ":.*## "} /^[a-z0-9-]+:.*## / {printf "  %-14s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 .PHONY: build
 build: ## build bin/waltz and bin/ledger
@@ -96,12 +96,12 @@ vulncheck: ## known vulnerabilities in dependencies (needs vuln.go.dev; not part
 	go run golang.org/x/vuln/cmd/govulncheck@v1.1.4 $(PKGS)
 
 .PHONY: bench
-bench: build ## the macro benchmarks of bench/: append, read, apply
+bench: build ## measure appends and reads on one node (BENCHFLAGS)
 	go run ./bench $(BENCHFLAGS)
 
 .PHONY: cluster3
 cluster3: build ## measure a server and three storages on this machine; one storage is killed under load
-	go run ./bench/cluster3 -kill $(BENCHFLAGS)
+	go run ./bench cluster3 -kill $(BENCHFLAGS)
 
 .PHONY: torture
 torture: install-deps build ## break a cluster on this machine until a million transactions are done, and check every promise (TORTUREFLAGS)

@@ -1,6 +1,10 @@
-// Command bench starts a log of its own and measures appends and reads on it, with
-// different numbers of concurrent appends and of partitions. It prints a table. With
-// -format bench it prints Go's benchmark format, for benchstat:
+// Command bench runs the benchmarks of docs/performance.md that start a log of their own:
+//
+//	go run ./bench                      appends and reads on one node (make bench)
+//	go run ./bench cluster3 -kill       the same on three storages, of which one is then killed (make cluster3)
+//	go run ./bench transfers -db URL    a service against well-written SQL on PostgreSQL
+//
+// It prints tables. With -format bench, the first two print Go's benchmark format, for benchstat:
 //
 //	make build
 //	go run ./bench -format bench -count 5 > old.txt

@@ -1,82 +1,104 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"os"
 	"os/exec"
+	"runtime"
+	"slices"
 	"strings"
-	"syscall"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/bench"
+	"github.com/waltz-log/waltz/internal/bench/logbench"
+	"github.com/waltz-log/waltz/internal/torture/localcluster"
 )
 
-// devLog is a running waltz dev process with a folder of its own.
-type devLog struct {
-	binary, dir, addr string
-	cmd               *exec.Cmd
-	stderr            io.Writer
+// load is one case: the number of concurrent appends, and of locks in each of them.
+type load struct{ inflight, locks int }
+
+const startMax = 30 * time.Second
+
+// onCluster calls do with a new log: waltz dev, or a server with its storages.
+func (o options) onCluster(ctx context.Context, partitions int, do func(*localcluster.Cluster) error) error {
+	if _, err := os.Stat(o.waltz); err != nil {
+		return fmt.Errorf("%w: make build makes it", err)
+	}
+	layout := localcluster.Dev
+	if o.storages > 0 {
+		layout = localcluster.OneServer
+	}
+	return bench.WithFolder(o.dir, func(dir string) error {
+		c, err := localcluster.New(localcluster.Options{Dir: dir, Waltz: o.waltz, Layout: layout, Storages: o.storages, Partitions: partitions, Temporary: true})
+		if err != nil {
+			return err
+		}
+		if err = start(ctx, c); err == nil {
+			err = do(c)
+		}
+		return errors.Join(err, c.Stop())
+	})
 }
 
-const stopMax = 30 * time.Second // if the process takes longer to stop, it is killed
-
-func startLog(ctx context.Context, o options, partitions int, stderr io.Writer) (*devLog, error) {
-	addr, err := freeAddress()
-	if err != nil {
-		return nil, err
-	}
-	dir, err := os.MkdirTemp(o.dir, "waltz-bench-")
-	if err != nil {
-		return nil, err
-	}
-	l := &devLog{binary: o.waltz, dir: dir, addr: addr, stderr: stderr}
-	l.cmd = exec.CommandContext(ctx, o.waltz, "dev", "--dir", dir+"/log", "--listen", addr, "--partitions", fmt.Sprint(partitions), "--log-level", "warn")
-	l.cmd.Cancel = func() error { return l.cmd.Process.Signal(syscall.SIGTERM) }
-	l.cmd.WaitDelay = stopMax
-	l.cmd.Stderr = stderr
-	out, err := l.cmd.StdoutPipe()
-	if err != nil {
-		return nil, err
-	}
-	if err := l.cmd.Start(); err != nil {
-		return nil, errors.Join(fmt.Errorf("start %s (make build makes it): %w", o.waltz, err), os.RemoveAll(dir))
-	}
-	line, err := bufio.NewReader(out).ReadString('\n')
-	if err != nil || !strings.Contains(line, addr) {
-		return nil, errors.Join(fmt.Errorf("waltz dev did not become ready: %q", line), err, l.stop())
-	}
-	return l, nil
+// start starts the processes that are not running.
+func start(ctx context.Context, c *localcluster.Cluster) error {
+	ctx, cancel := context.WithTimeout(ctx, startMax)
+	defer cancel()
+	return c.Start(ctx)
 }
 
-func freeAddress() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
+// measureLogs runs every case. It starts a new log for each round and each number of partitions.
+func (o options) measureLogs(ctx context.Context, stdout, stderr io.Writer) error {
+	p := &printer{out: stdout, bench: o.format == "bench", details: o.details}
+	counts := []int{o.partitions}
+	if o.partitions == 0 {
+		counts = []int{1, 64}
 	}
-	return l.Addr().String(), l.Close()
+	for _, partitions := range slices.Repeat(counts, o.count) {
+		err := o.onCluster(ctx, partitions, func(c *localcluster.Cluster) error { return o.measureLog(ctx, c, partitions, p, stderr) })
+		if err != nil {
+			return err
+		}
+	}
+	return p.flush()
 }
 
-// waltz runs a waltz command on the log and decodes the JSON object that it prints.
-func (l *devLog) waltz(ctx context.Context, figures any, args ...string) error {
-	cmd := exec.CommandContext(ctx, l.binary, append(args, "--log", "waltz://"+l.addr, "--output", "json")...)
-	cmd.Stderr = l.stderr
-	out, err := cmd.Output()
-	if err != nil {
-		return fmt.Errorf("waltz %s: %w", strings.Join(args, " "), err)
+func (o options) measureLog(ctx context.Context, c *localcluster.Cluster, partitions int, p *printer, stderr io.Writer) error {
+	// The client is the binary, too, so that -waltz measures all of another build.
+	waltzBench := func(figures any, args ...string) error {
+		cmd := exec.CommandContext(ctx, c.Servers[0].Program, slices.Concat([]string{"bench"}, args, []string{"--log", c.Address, "--output", "json"})...)
+		cmd.Stderr = stderr
+		out, err := cmd.Output()
+		if err != nil {
+			return fmt.Errorf("waltz bench %s: %w", strings.Join(args, " "), err)
+		}
+		return json.Unmarshal(out, figures)
 	}
-	return json.Unmarshal(out, figures)
-}
-
-// stop stops the process and removes its folder.
-func (l *devLog) stop() error {
-	if err := l.cmd.Process.Signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
+	loads := []load{{1, 1}, {64, 1}, {256, 1}, {1024, 1}}
+	if o.storages > 0 {
+		loads = append(loads, load{48, 2})
+	}
+	args := []string{"append", "--size", fmt.Sprint(o.size), "--duration", o.duration.String(), "--disk", o.dir}
+	if runtime.GOOS == "linux" { // elsewhere, waltz says that it measures only its own CPU time
+		for _, s := range c.Storages {
+			args = append(args, "--cpu-of", s.Name+"="+s.Address)
+		}
+	}
+	for _, l := range loads {
+		var f logbench.AppendFigures
+		if err := waltzBench(&f, append(args, "--inflight", fmt.Sprint(l.inflight), "--locks", fmt.Sprint(l.locks))...); err != nil {
+			return err
+		}
+		p.append(l, partitions, f)
+	}
+	var f logbench.ReadFigures
+	if err := waltzBench(&f, "read"); err != nil {
 		return err
 	}
-	kill := time.AfterFunc(stopMax, func() { _ = l.cmd.Process.Kill() }) // it may have just ended
-	defer kill.Stop()
-	return errors.Join(l.cmd.Wait(), os.RemoveAll(l.dir))
+	p.read(partitions, f)
+	return nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -10,6 +11,8 @@ import (
 	"os/signal"
 	"syscall"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/torture/localcluster"
 )
 
 func main() {
@@ -21,31 +24,48 @@ func main() {
 	}
 }
 
-// options of a run.
+// options of a run. The flags explain them.
 type options struct {
-	waltz    string // the binary
-	dir      string // folder for the log, on the disk to measure
-	duration time.Duration
-	count    int
-	format   string
+	command                           string // empty for one node
+	waltz, dir, db, format            string
+	duration                          time.Duration
+	count, partitions, storages, size int
+	kill, details                     bool
 }
 
-func parse(args []string, stderr io.Writer) (o options, err error) {
-	f := flag.NewFlagSet("bench", flag.ContinueOnError)
+func parse(args []string, stderr io.Writer) (options, error) {
+	o := options{format: "table"}
+	if len(args) > 0 && (args[0] == "cluster3" || args[0] == "transfers") {
+		o.command, args = args[0], args[1:]
+	}
+	f := flag.NewFlagSet("bench "+cmp.Or(o.command, "[cluster3|transfers]"), flag.ContinueOnError)
 	f.SetOutput(stderr)
-	f.StringVar(&o.waltz, "waltz", "bin/waltz", "the waltz binary to measure")
 	f.StringVar(&o.dir, "dir", os.TempDir(), "folder on the disk to measure")
 	f.DurationVar(&o.duration, "duration", 5*time.Second, "how long each case is measured")
 	f.IntVar(&o.count, "count", 1, "how often each case is measured")
-	f.StringVar(&o.format, "format", "table", "table or bench")
-	if err := f.Parse(args); err != nil {
+	if o.command == "cluster3" {
+		o.partitions = 1
+		f.IntVar(&o.storages, "storages", 3, "storages, each with a replica of every partition")
+		f.BoolVar(&o.kill, "kill", false, "also kill a storage under load and bring it back")
+	}
+	if o.command == "transfers" {
+		f.StringVar(&o.db, "db", "", "address of a PostgreSQL database; its tables are not touched")
+	} else {
+		f.StringVar(&o.waltz, "waltz", "bin/waltz", "the waltz binary to measure")
+		f.IntVar(&o.partitions, "partitions", o.partitions, "partitions of the log; 0 measures with 1 and with 64")
+		f.IntVar(&o.size, "size", 512, "bytes of data in each transaction")
+		f.StringVar(&o.format, "format", o.format, "table or bench")
+		f.BoolVar(&o.details, "details", false, "also print the disk's fdatasync and the CPU of each process")
+	}
+	switch err := f.Parse(args); {
+	case err != nil:
 		return o, err
-	}
-	if o.format != "table" && o.format != "bench" {
+	case f.NArg() > 0:
+		return o, errors.New("want cluster3, transfers or nothing, and then only flags")
+	case o.format != "table" && o.format != "bench":
 		return o, fmt.Errorf("-format %q: want table or bench", o.format)
-	}
-	if o.count < 1 || o.duration <= 0 {
-		return o, errors.New("want -count from 1 and -duration above 0")
+	case o.duration <= 0 || o.count < 1 || o.command == "cluster3" && o.storages < 1 || o.partitions < 0 || o.size < 0:
+		return o, errors.New("want -duration above 0, -count and -storages from 1, -partitions and -size from 0")
 	}
 	return o, nil
 }
@@ -58,43 +78,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) error {
 	if err != nil {
 		return err
 	}
-	p := &printer{out: stdout, bench: o.format == "bench"}
-	for range o.count {
-		if err := measure(ctx, o, stderr, p); err != nil {
-			return err
-		}
+	if o.command == "transfers" {
+		return o.compareTransfers(ctx, stdout, stderr)
 	}
-	return p.flush()
-}
-
-// measure runs every case once. It starts a new log for each number of partitions.
-func measure(ctx context.Context, o options, stderr io.Writer, p *printer) error {
-	for _, partitions := range []int{1, 64} {
-		log, err := startLog(ctx, o, partitions, stderr)
-		if err != nil {
-			return err
-		}
-		err = measureLog(ctx, o, log, partitions, p)
-		if err := errors.Join(err, log.stop()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func measureLog(ctx context.Context, o options, log *devLog, partitions int, p *printer) error {
-	for _, inflight := range []int{1, 64, 256, 1024} {
-		var f appendFigures
-		args := []string{"bench", "append", "--size", "512", "--locks", "1", "--inflight", fmt.Sprint(inflight), "--duration", o.duration.String(), "--disk", log.dir}
-		if err := log.waltz(ctx, &f, args...); err != nil {
-			return err
-		}
-		p.append(inflight, partitions, f)
-	}
-	var f readFigures
-	if err := log.waltz(ctx, &f, "bench", "read"); err != nil {
+	if err := o.measureLogs(ctx, stdout, stderr); err != nil || !o.kill {
 		return err
 	}
-	p.read(partitions, f)
-	return nil
+	return o.onCluster(ctx, max(o.partitions, 1), func(c *localcluster.Cluster) error { return o.killStorage(ctx, c, stdout) })
 }

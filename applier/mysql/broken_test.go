@@ -19,7 +19,7 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// F11: the connection is cut during COMMIT. The applier reads from the mark whether
+// The connection is cut during COMMIT. The applier reads from the mark whether
 // the transaction was committed. Nothing may be lost or applied twice.
 func TestConnectionCutDuringCommit(t *testing.T) {
 	end := testrun.Size(100, 100, 10_000)
@@ -101,7 +101,7 @@ func away() {
 	}
 }
 
-// F22: the database is killed under load, stays away for a while, and comes back.
+// The database is killed under load, stays away for a while, and comes back.
 // Everything must be applied once, and nothing may become a dead letter.
 func TestDatabaseKilledUnderLoad(t *testing.T) {
 	server := servers.MariaDB(t)

@@ -270,7 +270,7 @@ func TestHiddenDDL(t *testing.T) {
 }
 
 // After an implicit commit, the view must stop at once, whatever the policy is. Going
-// on would hide the damage (F17).
+// on would hide the damage.
 func TestHiddenDDLStopsTheView(t *testing.T) {
 	url := servers.MariaDB(t).NewDatabase(t)
 	db := migrated(t, url)

@@ -134,8 +134,7 @@ func TestLostConnectionsAreNamed(t *testing.T) {
 	require.Equal(t, "mysql://db.example:3306/app: invalid connection", f.Text)
 }
 
-// Real errors of MariaDB get the right class, and no value of a row gets into logs
-// (F25).
+// Real errors of MariaDB get the right class, and no value of a row gets into logs.
 func TestFaultsOfTheServer(t *testing.T) {
 	url := servers.MariaDB(t).NewDatabase(t)
 	db := migrated(t, url)

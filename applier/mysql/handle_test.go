@@ -117,7 +117,7 @@ func TestRowsEndWithTheirHandle(t *testing.T) {
 	require.Equal(t, "1242 ER_SUBQUERY_NO_1_ROW", f.Code)
 }
 
-// A text that is not a single statement on rows never gets to the server (F17, F18).
+// A text that is not a single statement on rows never gets to the server.
 // If one passes the guard, the server refuses it.
 func TestTextsThatAreRefused(t *testing.T) {
 	s := newTable(t)

@@ -33,7 +33,7 @@ func TestKilledWithLetters(t *testing.T) { kills.KilledWithLetters(t) }
 
 func TestContextsOnTheRealLog(t *testing.T) { kills.ContextsOnTheRealLog(t) }
 
-// F13: an instance with a lease is stopped in the middle of an SQL transaction for
+// An instance with a lease is stopped in the middle of an SQL transaction for
 // longer than the lease. The server releases its locks, and another instance goes on.
 // When the first one wakes up, it must do no harm.
 func TestStoppedLongerThanTheLease(t *testing.T) {

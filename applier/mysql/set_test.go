@@ -238,7 +238,7 @@ func TestSetsAreExact(t *testing.T) {
 }
 
 // The rows of a transaction are larger than max_allowed_packet. They are split into
-// several statements, which are still atomic (F27).
+// several statements, which are still atomic.
 func TestLargerThanAPacket(t *testing.T) {
 	s := newSets(t, servers.MariaDB(t).NewDatabase(t))
 	require.Equal(t, 16<<20, s.d.packet)
@@ -361,7 +361,7 @@ func FuzzText(f *testing.F) {
 	})
 }
 
-// F26: eight partitions add to fifty rows that they share, each in another order.
+// Eight partitions add to fifty rows that they share, each in another order.
 // Sets lock the rows in the same order, so there is no deadlock.
 func TestPartitionsShareRowsWithoutDeadlocks(t *testing.T) {
 	url := servers.MariaDB(t).NewDatabase(t)

@@ -74,7 +74,7 @@ func TestHandleKeepsTheOrder(t *testing.T) {
 	})
 }
 
-// F17, F18: no statement that ends the SQL transaction gets to the server, by any
+// No statement that ends the SQL transaction gets to the server, by any
 // method and in any disguise.
 func TestHandleLetsNothingOut(t *testing.T) {
 	both(t, func(t *testing.T, b *bench) {

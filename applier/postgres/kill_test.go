@@ -36,7 +36,7 @@ func TestKilledWithLetters(t *testing.T) { kills.KilledWithLetters(t) }
 
 func TestContextsOnTheRealLog(t *testing.T) { kills.ContextsOnTheRealLog(t) }
 
-// F13: a process is stopped in the middle of an SQL transaction for longer than its
+// A process is stopped in the middle of an SQL transaction for longer than its
 // leases. When the server has ended that transaction, another process goes on. When
 // the first one wakes up, it must do no harm.
 func TestStoppedBeyondItsLease(t *testing.T) {

@@ -72,7 +72,7 @@ func TestArraysOnTheServer(t *testing.T) {
 	require.Equal(t, int64(1), b.count(`SELECT count(*) FROM t WHERE id = 2 AND n = 3 AND x = '"x"'`))
 }
 
-// F26: eight partitions write the same summary, in folded batches. There must be no
+// Eight partitions write the same summary, in folded batches. There must be no
 // deadlock, and the sums must be exact.
 func TestPartitionsShareASummary(t *testing.T) {
 	type total struct{ Row, Sum int64 }

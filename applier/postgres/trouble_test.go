@@ -34,7 +34,7 @@ func reach(t *testing.T, view *View, log *appliertest.Log) {
 	}
 }
 
-// F11: the connection is cut at each moment of COMMIT. Nothing may be lost or applied
+// The connection is cut at each moment of COMMIT. Nothing may be lost or applied
 // twice, and the applier finds out whether the transaction was committed.
 func TestCutInCommit(t *testing.T) {
 	address := migrated(t)
@@ -86,7 +86,7 @@ func TestCutAnywhere(t *testing.T) {
 	h.exact(3)
 }
 
-// F22, short form: the server is killed under load and started again, three times.
+// The server is killed under load and started again, three times.
 // There must be no dead letter, and the view goes on by itself.
 func TestServerKilledUnderLoad(t *testing.T) {
 	pg := servers.PostgreSQL(t)
@@ -118,7 +118,7 @@ func TestServerKilledUnderLoad(t *testing.T) {
 	}
 }
 
-// F22: the server is away while the log grows. Memory must not grow, and the status
+// The server is away while the log grows. Memory must not grow, and the status
 // must show the trouble. When the server is back, the view soon catches up.
 func TestServerAway(t *testing.T) {
 	pg := servers.PostgreSQL(t)

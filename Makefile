@@ -42,13 +42,11 @@ install-deps: ## install what the tests need, or tell what to install
 
 .PHONY: test
 test: install-deps ## test every package, with the race detector
-	@if [ -f ../shared/data/berka/trans.asc ]; then echo "bank rows: ../shared/data/berka"; \
-	else echo "bank rows: made by ledger generate (../shared/data/berka is not there)"; fi
-	scripts/test.sh -timeout $(TEST_TIMEOUT) -skip "$$(scripts/long-tests.sh)" $(PKGS)
+	WALTZ_SKIP_LONG=1 scripts/test.sh -timeout $(TEST_TIMEOUT) $(PKGS)
 	$(if $(filter ./...,$(PKGS)),cd applier/sqltools && ../../scripts/test.sh .)
 
 .PHONY: check
-check: install-deps ## what takes longer than make test: larger samples, the bank's rows on every database, MySQL
+check: install-deps ## what takes longer than make test: long tests, larger samples, the torture, MySQL and PostgreSQL 18
 	@scripts/check.sh
 
 .PHONY: soak

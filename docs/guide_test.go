@@ -135,7 +135,7 @@ func TestListings(t *testing.T) {
 	}
 }
 
-// long are the pages that the short form of the tests leaves out, because they take longest.
+// long are the pages that make test leaves out, because they take longest.
 var long = []string{"tutorial.md", "services/low-level-api.md", "services/databases.md", "services/migrations.md"}
 
 // sequels has, for a page, the one that goes on with its files and processes.
@@ -143,13 +143,22 @@ var sequels = map[string]string{"sinks/tutorial.md": "sinks/versions.md"}
 
 // Every command does what the page says.
 func TestCommands(t *testing.T) {
-	for _, page := range pages(t) {
+	testCommands(t, slices.DeleteFunc(pages(t), func(page string) bool { return slices.Contains(long, page) }))
+}
+
+func TestCommandsOfLongPages(t *testing.T) {
+	testrun.Long(t)
+	testCommands(t, long)
+}
+
+func testCommands(t *testing.T, pages []string) {
+	for _, page := range pages {
 		all := events(t, page)
 		if sequel, ok := sequels[page]; ok {
 			all = append(all, events(t, sequel)...)
 		}
 		isSequel := slices.Contains(slices.Collect(maps.Values(sequels)), page)
-		if isSequel || testrun.Short() && slices.Contains(long, page) || !slices.ContainsFunc(all, func(e event) bool { return e.language == "sh" }) {
+		if isSequel || !slices.ContainsFunc(all, func(e event) bool { return e.language == "sh" }) {
 			continue
 		}
 		t.Run(page, func(t *testing.T) {

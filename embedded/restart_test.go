@@ -21,6 +21,7 @@ func scheme(tr waltz.Transport) waltz.Scheme {
 // A restart reads only what was not checkpointed, and the end of the log, to rebuild
 // locks and request IDs. The size of the log does not matter.
 func TestRestartDoesNotDependOnTheSizeOfTheLog(t *testing.T) {
+	testrun.Long(t)
 	steps := testrun.Size([]int{136_000, 68_000}, []int{160_000, 160_000}, []int{160_000, 160_000}) // the first is above what the server remembers
 	o := embedded.Options{Dir: "/log", FS: vfs.NewMem()}
 	o.Storage.JournalFileBytes = 4 << 20

@@ -1,34 +1,53 @@
 #!/usr/bin/env bash
-# Runs what takes too long for make test: the longer form of the tests that have one, all rows of
-# the bank, the race detector in the processes that are killed, and the tests for MariaDB on a
-# MySQL server. If it can't get a MySQL server, the last line says that MySQL was not tested.
+# Runs what takes too long for make test. The tests say themselves in which step they run: see
+# internal/test/testrun. If a database server can't be had, the last line says what was not tested.
+#
+#   scripts/check.sh            both parts
+#   scripts/check.sh long       long tests and longer forms, with the race detector in their processes
+#   scripts/check.sh servers    MySQL 8.4, PostgreSQL 18, and the MySQL of scripts/get-mysql.sh
 set -euo pipefail
 cd "$(dirname "$0")/.."
-began=$SECONDS
-step() { echo "== $1 ($((SECONDS - began)) s)"; }
+unset WALTZ_SKIP_LONG
+step() { echo "== $1 ($SECONDS s)"; }
+untested=
 
-# tests runs the tests of packages whose names fit a pattern.
-tests() { WALTZ_CHECK=1 scripts/test.sh -timeout 15m -run "$1" "${@:2}"; }
+# tests runs the tests of these steps.
+tests() {
+	local found
+	found=$(go run ./scripts/findtests "$@")
+	xargs scripts/test.sh -timeout 30m <<<"$found"
+}
 
-step "longer forms"
-longer='Guarantees|Killed|Cut|Stopped|ServerAway|AtOnce|Crash|Flipped|Repair|Reset|Harm|Columns|ReadErrors|Exact|Proposed|Large|Share|Promote|Restart|Schedules'
-tests "$longer|Commands/guide/" -skip '^TestCommands/guide.md$' ./storage ./applier/{postgres,mysql,sqlite} ./docs ./sinks ./migrations ./embedded ./internal/test/sim
+long() {
+	step "long tests and longer forms"
+	WALTZ_CHECK=1 tests InCheck
+}
 
-step "processes with the race detector, all rows of the bank"
-tests 'Import|Sink|Shop|Kill9|KilledAt|Dies|Failed|FullDisk' ./internal/test/e2e ./examples/ledger
+# on runs tests on a mysqld, and on a folder with the programs of PostgreSQL. Each may be "".
+on() (
+	[ -n "$1$2" ] || return 0
+	export WALTZ_TEST_MYSQLD=$1 WALTZ_TEST_POSTGRES_BIN=$2
+	[ -z "$1" ] || step "$("$1" --no-defaults --version)"
+	[ -z "$2" ] || step "$("$2/postgres" --version)"
+	tests ${1:+OnMySQL} ${2:+OnPostgreSQL}
+	cd applier/sqltools
+	../../scripts/test.sh .
+)
 
-step "what make test leaves out"
-scripts/test.sh -timeout 15m -run "$(scripts/long-tests.sh whole)" ./internal/test/{e2e,archtest} ./cmd/waltz ./docs ./examples/ledger
+servers() {
+	local mysqld postgres
+	mysqld=$(scripts/get-conda.sh mysql-server=8.4)/mysqld || mysqld='' untested+=", MySQL 8.4"
+	postgres=$(scripts/get-conda.sh postgresql=18) || untested+=", PostgreSQL 18"
+	on "$mysqld" "$postgres"
+	mysqld=$(scripts/get-mysql.sh) || untested+=", MySQL 9"
+	on "$mysqld" ""
+}
 
-step "MySQL"
-if ! mysqld=$(scripts/get-mysql.sh); then
-	echo "MySQL was NOT tested: no server could be had (see above)."
-	exit 0
-fi
-echo "testing on $("$mysqld" --no-defaults --version)"
-export WALTZ_TEST_MYSQLD=$mysqld
-scripts/test.sh -timeout 15m -skip '^TestFaultsOfTheServer$' ./applier/mysql # the skipped test expects MariaDB's error texts
-scripts/test.sh -timeout 15m -run 'Exact|NewVersion|Start|Exclusive|Promote' ./sinks
-tests '^Test(Import|Sink)OnMariaDBWithKills$' ./internal/test/e2e
-(cd applier/sqltools && ../../scripts/test.sh -run 'OnMariaDB$' .)
+echo "bank rows: ${WALTZ_TEST_BANK_DIR:-generated, because WALTZ_TEST_BANK_DIR is not set}"
+case ${1:-} in
+long | servers) "$1" ;;
+"") long; servers ;;
+*) echo "usage: $0 [long|servers]" >&2; exit 2 ;;
+esac
 step "done"
+[ -z "$untested" ] || echo "NOT tested, because no server could be had (see above): ${untested#, }"

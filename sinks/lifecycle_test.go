@@ -12,6 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -84,6 +85,7 @@ func appendNumbers(t *testing.T, c *waltz.Client, all ...int) {
 
 // A new version begins where its file says. It does not begin there again after a restart.
 func TestStart(t *testing.T) {
+	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
 	onDatabases(t, func(t *testing.T, db string) {
 		c := waltztest.New(t, 2).Client()
 		appendNumbers(t, c, 1, 2, 4, 8)
@@ -102,6 +104,7 @@ func TestStart(t *testing.T) {
 
 // Other rules need another version. It is built beside the old one, and readers see one of them.
 func TestNewVersion(t *testing.T) {
+	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
 	onDatabases(t, func(t *testing.T, db string) {
 		c := waltztest.New(t, 2).Client()
 		appendNumbers(t, c, 1, 2)
@@ -310,6 +313,7 @@ func TestDerivedViewsChange(t *testing.T) {
 
 // Promoting a version keeps the rights on its tables. The other databases keep them by themselves.
 func TestPromoteKeepsGrants(t *testing.T) {
+	testrun.Also(testrun.OnPostgreSQL)
 	db := servers.PostgreSQL(t).NewDatabase(t)
 	c := waltztest.New(t, 1).Client()
 	catchUp(t, counter(t, db, "earliest", 1, ""), c)

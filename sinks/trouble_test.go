@@ -188,6 +188,7 @@ views:
 
 // Readers see a whole version at any time, also while another one is promoted.
 func TestPromoteWhileReadersRead(t *testing.T) {
+	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
 	onDatabases(t, func(t *testing.T, db string) {
 		c := waltztest.New(t, 2).Client()
 		appendNumbers(t, c, 1, 2)
@@ -263,6 +264,7 @@ views: [{ table: t, key: { n: d.n }, count: x }]
 // A row of an exclusive table belongs to one partition. Another one can't change, delete or replace
 // it.
 func TestExclusiveRows(t *testing.T) {
+	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
 	onDatabases(t, func(t *testing.T, db string) {
 		s, err := Parse("exclusive.yaml", fmt.Appendf(nil, `
 sink: exclusive

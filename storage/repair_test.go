@@ -223,6 +223,7 @@ func TestDamagedHeaderIsDoneWithout(t *testing.T) {
 
 // Every single flipped bit is repaired. Afterwards the file has the same bytes as before.
 func TestRepairOfEveryByte(t *testing.T) {
+	testrun.Long(t)
 	w := newWhole(t)
 	for _, name := range w.segments(t, w.fs) {
 		before, err := w.fs.Bytes(name)
@@ -252,6 +253,7 @@ func TestRepairOfEveryByte(t *testing.T) {
 // disk during a repair. The storage must then have no wrong records and no new damage. A
 // second repair must complete the work, even if it is interrupted by another crash.
 func TestRepairCrashedAtEveryStep(t *testing.T) {
+	testrun.Long(t)
 	w := newWhole(t)
 	for _, c := range damages {
 		t.Run(c.name, func(t *testing.T) {

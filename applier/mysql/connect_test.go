@@ -51,11 +51,9 @@ func TestConnectionsAreSettled(t *testing.T) {
 	var out logged
 	log := killtest.HitLog(2, 50)
 	v := run(t, log, addr, applier.Options{Logger: slog.New(slog.NewTextHandler(&out, nil)), BatchTransactionsMax: 3})
-	for p := range 2 {
-		v.wait(0, 49)
-		v.wait(1, 49)
-		require.Equal(t, int64(49), killtest.ExactHits(t, check, 2)[p])
-	}
+	v.wait(0, 49)
+	v.wait(1, 49)
+	require.Equal(t, []int64{49, 49}, killtest.ExactHits(t, check, 2))
 	require.Contains(t, out.String(), "innodb_flush_log_at_trx_commit=2")
 	d := v.Database().(*database)
 	for pool, level := range map[string]string{"writes": "READ-COMMITTED", "reads": "REPEATABLE-READ"} {
@@ -182,7 +180,7 @@ func TestOpenFails(t *testing.T) {
 	u, err := url.Parse(addr)
 	require.NoError(t, err)
 	for want, change := range map[string]func(*url.URL){
-		"1045":             func(u *url.URL) { u.User = url.UserPassword("nobody", "wrong-password") },
+		"1045":             func(u *url.URL) { u.User = url.UserPassword(dbtest.User, "wrong-password") }, // for an unknown user, MySQL 8.4 may say 1524
 		"1049":             func(u *url.URL) { u.Path = "/no_such_database" },
 		"connection refus": func(u *url.URL) { u.Host = "127.0.0.1:1" },
 	} {

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
 // Important error numbers have the right class.
@@ -136,6 +137,9 @@ func TestLostConnectionsAreNamed(t *testing.T) {
 
 // Real errors of MariaDB get the right class, and no value of a row gets into logs.
 func TestFaultsOfTheServer(t *testing.T) {
+	if dbtest.IsMySQL() {
+		t.Skip("it expects the error texts of MariaDB")
+	}
 	url := servers.MariaDB(t).NewDatabase(t)
 	db := migrated(t, url)
 	d, err := open(t.Context(), url, applier.Options{})

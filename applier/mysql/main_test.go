@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/appliertest"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 var servers dbtest.Servers
@@ -21,6 +22,7 @@ var servers dbtest.Servers
 // TestMain is also the main function of the process that is killed, because the test
 // binary starts itself.
 func TestMain(m *testing.M) {
+	testrun.Also(testrun.OnMySQL)
 	kills.Main()
 	os.Exit(servers.Run(m))
 }

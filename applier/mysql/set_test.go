@@ -20,6 +20,7 @@ import (
 	"github.com/waltz-log/waltz/applier/appliertest"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/test/killtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -240,6 +241,7 @@ func TestSetsAreExact(t *testing.T) {
 // The rows of a transaction are larger than max_allowed_packet. They are split into
 // several statements, which are still atomic.
 func TestLargerThanAPacket(t *testing.T) {
+	testrun.Long(t)
 	s := newSets(t, servers.MariaDB(t).NewDatabase(t))
 	require.Equal(t, 16<<20, s.d.packet)
 	const rows = 6_000

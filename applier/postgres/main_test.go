@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // servers are the servers that the tests of this package share.
@@ -32,6 +33,7 @@ func migrated(t *testing.T) string {
 // TestMain is also the main function of the process that is killed, because the test
 // binary starts itself.
 func TestMain(m *testing.M) {
+	testrun.Also(testrun.OnPostgreSQL)
 	kills.Main()
 	os.Exit(servers.Run(m))
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/appliertest"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 func TestGuarantees(t *testing.T) {
@@ -20,6 +21,7 @@ func TestGuarantees(t *testing.T) {
 // The same tests through a pooler. It uses another process of the server for each
 // transaction.
 func TestGuaranteesBehindPgBouncer(t *testing.T) {
+	testrun.Long(t)
 	pg := servers.PostgreSQL(t)
 	bouncer := dbtest.PgBouncer(t, pg, "transaction")
 	run(t, 2, true, func(t *testing.T) string { return through(t, migrated(t), bouncer.Addr()) })

@@ -10,10 +10,12 @@ import (
 
 	"github.com/waltz-log/waltz/internal/bench"
 	"github.com/waltz-log/waltz/internal/bench/applybench"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // bench apply on real databases.
 func TestBenchApplyScripts(t *testing.T) {
+	testrun.Long(t)
 	testscript.Run(t, testscript.Params{
 		Dir:   "testdata/bench",
 		Setup: setUp,

@@ -25,6 +25,7 @@ func newPlace(t *testing.T) place {
 }
 
 func TestImportGivesTheExpectedBalances(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	trans, expected := bankFile(t)
 	p := newPlace(t)
@@ -71,6 +72,7 @@ func TestImportSurvivesKill(t *testing.T) {
 // A demo is killed while transfers are pending. The next demo in the same folder finishes
 // them, and all balances are right.
 func TestCrossingTransfersSurviveKill(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	p := place{"file://" + filepath.Join(dir, "log"), "sqlite://" + filepath.Join(dir, "view.db"), filepath.Join(dir, "view.db")}

@@ -134,14 +134,11 @@ func object(t *testing.T, text string) (o map[string]any) {
 }
 
 // bankFile returns a file to import, and the balances that it must give, as lines of
-// account_id, transactions, balance. In the longer forms they are the
-// bank's own rows, if their file is next to the checkout. Others are generated.
+// account_id, transactions, balance. They are generated, unless [testrun.BankDir] has real ones.
 func bankFile(t *testing.T) (trans, balances string) {
 	t.Helper()
-	dir, rows := filepath.Join("..", "..", "..", "shared", "data", "berka"), testrun.Size(800, 20_000, 20_000)
-	if _, err := os.Stat(filepath.Join(dir, "trans.asc")); err == nil && !testrun.Short() {
-		t.Logf("using the Berka bank's rows in %s", dir)
-	} else {
+	dir, rows := testrun.BankDir(t), testrun.Size(800, 20_000, 20_000)
+	if dir == "" {
 		dir = t.TempDir()
 		require.NoError(t, run(t.Context(), []string{"generate", "--rows", strconv.Itoa(rows), "--seed", "1993", "--dir", dir}, io.Discard, io.Discard))
 	}

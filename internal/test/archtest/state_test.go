@@ -17,6 +17,7 @@ import (
 // file. Only its declaration may set it. If it could change, two users of the package
 // would share state without knowing it.
 func TestNoPackageKeepsState(t *testing.T) {
+	testrun.Long(t)
 	pkgs, err := packages.Load(&packages.Config{
 		Dir:        root,
 		BuildFlags: testrun.BuildFlags(),

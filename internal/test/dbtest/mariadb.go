@@ -20,6 +20,9 @@ import (
 // the tests run that instead of MariaDB.
 const mysqldVariable = "WALTZ_TEST_MYSQLD"
 
+// IsMySQL reports whether a MySQL server runs in the place of MariaDB.
+func IsMySQL() bool { return os.Getenv(mysqldVariable) != "" }
+
 // MariaDB starts a server for this test only. The test may kill it and start it again.
 // The server ends with the test. If WALTZ_TEST_MYSQLD names the program of a MySQL
 // server, that is started instead.

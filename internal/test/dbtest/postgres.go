@@ -3,7 +3,9 @@ package dbtest
 import (
 	"context"
 	"errors"
+	"os"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"syscall"
 	"testing"
@@ -18,7 +20,14 @@ func PostgreSQL(t testing.TB) *Server {
 	return own(t, newPostgreSQL)
 }
 
+// postgresVariable is an environment variable. If it names a folder with the programs of
+// PostgreSQL, the tests run those instead of the installed ones.
+const postgresVariable = "WALTZ_TEST_POSTGRES_BIN"
+
 func postgresProgram(name string) (string, error) {
+	if dir := os.Getenv(postgresVariable); dir != "" {
+		return exec.LookPath(filepath.Join(dir, name))
+	}
 	return program(name, "/usr/lib/postgresql/*/bin", "/usr/pgsql-*/bin", "/usr/local/pgsql/bin")
 }
 

@@ -63,8 +63,8 @@ func command(t testing.TB, pkg string) string {
 	return built(t, pkg, testrun.ProgramFlags()...)
 }
 
-// plainCommand builds a command for benchmarks, without the race detector. In make test, command
-// has the same flags, so that one build is enough for both.
+// plainCommand builds a command for benchmarks and the torture, without the race detector. In make
+// test, command has the same flags, so that one build is enough for both.
 func plainCommand(t testing.TB, pkg string) string { return built(t, pkg, "-ldflags=-w") }
 
 // binVariable is an environment variable. If it names a folder, the tests run the programs waltz and

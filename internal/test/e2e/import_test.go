@@ -17,18 +17,16 @@ import (
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
-// bankRows returns a file to import and a file with the expected balances. In the longer
-// forms they are real rows of a bank, if these are beside the checkout. Others are
-// generated.
+// bankRows returns a file to import and a file with the expected balances. They are
+// generated, unless [testrun.BankDir] has real ones.
 func bankRows(t *testing.T, ledger string) (trans, balances string) {
 	t.Helper()
-	dir, rows := filepath.Join("..", "..", "..", "..", "shared", "data", "berka"), testrun.Size("1500", "20000", "20000")
-	if _, err := os.Stat(filepath.Join(dir, "trans.asc")); err != nil || testrun.Short() {
+	dir, rows := testrun.BankDir(t), testrun.Size("1500", "20000", "20000")
+	if dir == "" {
 		dir = t.TempDir()
 		_, stderr, code := output(t, ledger, "generate", "--rows", rows, "--seed", "1993", "--dir", dir)
 		require.Zero(t, code, stderr)
 	}
-	t.Logf("rows of %s", dir)
 	expected, err := os.ReadFile(filepath.Join(dir, "expected-balances.csv"))
 	require.NoError(t, err)
 	_, lines, _ := strings.Cut(string(expected), "\n")
@@ -58,7 +56,7 @@ func testImportWithKills(t *testing.T, server *dbtest.Server, open func(string) 
 	total := strings.Count(string(lines), "\n") - 1
 
 	kills := testrun.Size(3, 3, 9) // at least one of each kind
-	if testrun.Short() {
+	if total < 10_000 {
 		args = append(args, "--concurrency", "4") // slow enough that the kills come before the end
 	}
 	run := start(t, "import", nil, ledger, args...)
@@ -96,9 +94,13 @@ func testImportWithKills(t *testing.T, server *dbtest.Server, open func(string) 
 }
 
 func TestImportOnPostgreSQLWithKills(t *testing.T) {
+	testrun.Long(t)
+	testrun.Also(testrun.OnPostgreSQL)
 	testImportWithKills(t, dbtest.PostgreSQL(t), postgres.OpenDB)
 }
 
 func TestImportOnMariaDBWithKills(t *testing.T) {
+	testrun.Long(t)
+	testrun.Also(testrun.OnMySQL)
 	testImportWithKills(t, dbtest.MariaDB(t), mysql.OpenDB)
 }

@@ -156,6 +156,7 @@ func testLedgerInstances(t *testing.T, db string, others ...string) {
 }
 
 func TestLedgerInstancesOnSQLite(t *testing.T) {
+	testrun.Long(t)
 	testLedgerInstances(t, "sqlite://"+filepath.Join(t.TempDir(), "view.db"))
 }
 
@@ -170,6 +171,7 @@ func TestLedgerInstancesOnPostgreSQL(t *testing.T) {
 }
 
 func TestLedgerInstancesOnMariaDB(t *testing.T) {
+	testrun.Long(t)
 	testLedgerInstances(t, dbtest.MariaDB(t).NewDatabase(t))
 }
 

@@ -96,6 +96,7 @@ func (s *severalServers) logs() map[waltz.Partition][]history.Entry { return log
 // TestKill9OnServers is TestKill9 on a cluster: the servers and the storages are killed in
 // turn, and the other ones go on.
 func TestKill9OnServers(t *testing.T) {
+	testrun.Long(t)
 	rounds, name := sized(2, 12, 60, "rounds")
 	t.Run(name, func(t *testing.T) { kill9(t, startServers(t, 3), rounds) })
 }
@@ -185,6 +186,7 @@ func TestRollingRestart(t *testing.T) {
 // A whole region, with its server and its storage, is gone and comes back. Appends go on, the status says
 // what is missing, and in the end the replicas are equal again.
 func TestRegionDiesAndComesBack(t *testing.T) {
+	testrun.Long(t)
 	s, program := startServers(t, 3), command(t, "./cmd/waltz")
 	load := s.load(1, 1)
 	load.goesOn(20)

@@ -102,6 +102,7 @@ func TestSinkOnFullDisk(t *testing.T) {
 
 // The same on database servers. They run as other users, so a trigger raises the error of a full disk.
 func TestSinkOnFullServers(t *testing.T) {
+	testrun.Long(t)
 	for name, c := range map[string]struct {
 		start            func(testing.TB) *dbtest.Server
 		open             func(string) (*sql.DB, error)

@@ -136,11 +136,15 @@ func TestSinkOnSQLiteWithKills(t *testing.T) {
 }
 
 func TestSinkOnPostgreSQLWithKills(t *testing.T) {
+	testrun.Long(t)
+	testrun.Also(testrun.OnPostgreSQL)
 	s := dbtest.PostgreSQL(t)
 	testSinkWithKills(t, s.NewDatabase(t), s, postgres.OpenDB)
 }
 
 func TestSinkOnMariaDBWithKills(t *testing.T) {
+	testrun.Long(t)
+	testrun.Also(testrun.OnMySQL)
 	s := dbtest.MariaDB(t)
 	testSinkWithKills(t, s.NewDatabase(t), s, mysql.OpenDB)
 }

@@ -17,10 +17,17 @@ import (
 // TestTorture runs waltz torture: in its short form with the faults that need no patience. In its long
 // form, every fault comes until a million transactions are done, with four seeds.
 func TestTorture(t *testing.T) {
+	testrun.Long(t)
 	some := []string{"--hits", "1", "--transactions", "5000", "--locks", "100", "--faults", "kill-server,kill-storage,kill-client,cut,lone-storage"}
 	t.Run("some_faults", func(t *testing.T) { torture(t, 1, some...) })
 	if testrun.Short() {
 		return
+	}
+	// scripts/soak names these subtests, to run each as a part of its own.
+	for seed := range testrun.Size(0, 1, 4) {
+		t.Run(fmt.Sprint("every_fault_", seed+1), func(t *testing.T) {
+			torture(t, seed+1, testrun.Size(nil, []string{"--transactions", "20000", "--hits", "1"}, nil)...)
+		})
 	}
 	// Servers that were away come back to partitions that others own now.
 	t.Run("paused_servers", func(t *testing.T) {
@@ -39,15 +46,12 @@ func TestTorture(t *testing.T) {
 	t.Run("restarts", func(t *testing.T) {
 		torture(t, 1, "--hits", "4", "--transactions", "0", "--locks", "50", "--faults", "restart")
 	})
-	// scripts/soak names these subtests, to run each as a part of its own.
-	for seed := range testrun.Size(0, 1, 4) {
-		t.Run(fmt.Sprint("every_fault_", seed+1), func(t *testing.T) {
-			torture(t, seed+1, testrun.Size(nil, []string{"--transactions", "20000", "--hits", "1"}, nil)...)
-		})
-	}
 }
 
 func torture(t *testing.T, seed int, args ...string) {
+	if !testrun.Soak() {
+		t.Parallel() // much of a run is waiting
+	}
 	dir := filepath.Join(t.TempDir(), "torture")
 	t.Cleanup(func() { // if the command was killed, its processes still run
 		if c, err := localcluster.Open(dir); err == nil {
@@ -56,7 +60,7 @@ func torture(t *testing.T, seed int, args ...string) {
 	})
 	args = append([]string{"torture", "--seed", fmt.Sprint(seed), "--dir", dir}, args...)
 	var stderr strings.Builder
-	cmd := exec.CommandContext(t.Context(), command(t, "./cmd/waltz"), args...) // it gives up by itself
+	cmd := exec.CommandContext(t.Context(), plainCommand(t, "./cmd/waltz"), args...) // it gives up by itself
 	cmd.Stderr = &stderr
 	stdout, err := cmd.Output()
 	require.NoError(t, err, "%s\n%s", stderr.String(), stdout)

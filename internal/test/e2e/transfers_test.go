@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/torture/history"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -22,6 +23,7 @@ func TestTransfers(t *testing.T) {
 // TestTransfersWhileTheServerDies is like TestTransfers, but it also kills the server
 // again and again.
 func TestTransfersWhileTheServerDies(t *testing.T) {
+	testrun.Long(t)
 	count, name := sized(1_000, 1_500, 300_000, "movements")
 	t.Run(name, func(t *testing.T) { transfers(t, newServer(t, 2), count, true) })
 }

@@ -2,7 +2,8 @@
 // flags they were built. It also has contexts for tests of deadlines.
 //
 // The same test is short in make test, longer in make check, and as long as it can be in
-// make soak.
+// make soak. make check runs every test that uses [Long], [Size] or [Short], directly or through
+// other functions, and those that ask for it with [Also].
 package testrun
 
 import (

@@ -1,0 +1,23 @@
+package testrun
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// BankDir returns the folder that WALTZ_TEST_BANK_DIR names. It has a real bank's rows in trans.asc,
+// and expected-balances.csv. Without the variable, and in make test, BankDir returns "": the test
+// then generates its rows.
+func BankDir(t testing.TB) string {
+	t.Helper()
+	dir := os.Getenv("WALTZ_TEST_BANK_DIR")
+	if dir == "" || skipLong() {
+		return ""
+	}
+	if !filepath.IsAbs(dir) {
+		t.Fatalf("WALTZ_TEST_BANK_DIR is %s: want an absolute path", dir)
+	}
+	t.Logf("the bank's rows are those in %s", dir)
+	return dir
+}

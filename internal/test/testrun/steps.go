@@ -1,0 +1,31 @@
+package testrun
+
+import (
+	"os"
+	"testing"
+)
+
+// Long says that a test takes too long for make test, which skips it. make check runs it, and so
+// does a plain go test.
+func Long(t testing.TB) {
+	t.Helper()
+	if skipLong() {
+		t.Skip("it is long: make check runs it")
+	}
+}
+
+func skipLong() bool { return os.Getenv("WALTZ_SKIP_LONG") != "" }
+
+// Step is a step of make check.
+type Step int
+
+// The steps.
+const (
+	InCheck      Step = iota // with WALTZ_CHECK=1; a test that uses Long, Size or Short need not say it
+	OnMySQL                  // with MySQL servers in the place of MariaDB
+	OnPostgreSQL             // with a newer PostgreSQL than the installed one
+)
+
+// Also says in which steps of make check a test runs again. In TestMain, it speaks for all tests of
+// the package. The call does nothing: scripts/findtests reads it in the source.
+func Also(...Step) {}

@@ -1,0 +1,179 @@
+package main
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"go/types"
+	"io/fs"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const (
+	module  = "github.com/waltz-log/waltz/"
+	testrun = "internal/test/testrun"
+)
+
+// symbol is a function, a variable or a constant of the package in a folder. The name of a method
+// begins with a dot.
+type symbol struct{ pkg, name string }
+
+// graph says who uses what. It knows names and no types, so it may find a use too many.
+type graph struct {
+	users map[symbol][]symbol
+	tests []symbol
+}
+
+var testName = regexp.MustCompile(`^(Test|Fuzz|Example)`)
+
+// testsOf returns the tests of a step. It fails if something asks for the step, and no test is
+// found that would run it.
+func (g *graph) testsOf(step string) (all []symbol, err error) {
+	asking := g.users[symbol{testrun, step}]
+	if len(asking) == 0 {
+		return nil, fmt.Errorf("no test uses testrun.%s", step)
+	}
+	for _, s := range asking {
+		reached := map[symbol]bool{}
+		g.reach(s, reached)
+		before := len(all)
+		for _, test := range g.tests {
+			if reached[test] || reached[symbol{test.pkg, "TestMain"}] {
+				all = append(all, test)
+			}
+		}
+		if len(all) == before {
+			return nil, fmt.Errorf("%s in %s asks for the step %s, but no test of this module uses it by name", s.name, s.pkg, step)
+		}
+	}
+	return all, nil
+}
+
+func (g *graph) reach(s symbol, reached map[symbol]bool) {
+	if !reached[s] {
+		reached[s] = true
+		for _, user := range g.users[s] {
+			g.reach(user, reached)
+		}
+	}
+}
+
+// read parses all Go files below the root of the module.
+func read(root fs.FS) (*graph, error) {
+	g := &graph{users: map[symbol][]symbol{}}
+	return g, fs.WalkDir(root, ".", func(dir string, d fs.DirEntry, err error) error {
+		if err != nil || !d.IsDir() {
+			return err
+		}
+		if dir == testrun || d.Name() == "testdata" || dir != "." && strings.ContainsAny(d.Name()[:1], "._") {
+			return fs.SkipDir
+		}
+		return g.readPackage(root, dir)
+	})
+}
+
+func (g *graph) readPackage(root fs.FS, pkg string) error {
+	names, err := fs.Glob(root, path.Join(pkg, "*.go"))
+	if err != nil {
+		return err
+	}
+	var files []*ast.File
+	imports := map[string][]string{".": {pkg}} // folders by the name in any file; "." has all of them
+	for _, name := range names {
+		text, err := fs.ReadFile(root, name)
+		if err != nil {
+			return err
+		}
+		f, err := parser.ParseFile(token.NewFileSet(), name, text, parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		files = append(files, f)
+		for _, spec := range f.Imports {
+			dir, own := strings.CutPrefix(strings.Trim(spec.Path.Value, `"`), module)
+			as := path.Base(dir)
+			if spec.Name != nil {
+				as = spec.Name.Name
+			}
+			if own && !slices.Contains(imports[as], dir) {
+				imports[as], imports["."] = append(imports[as], dir), append(imports["."], dir)
+			}
+		}
+	}
+	for i, f := range files {
+		hasTests := strings.HasSuffix(names[i], "_test.go") && !inOtherModule(root, pkg)
+		ast.Inspect(f, func(n ast.Node) bool {
+			switch n := n.(type) {
+			case *ast.FuncDecl:
+				s := symbol{pkg, n.Name.Name}
+				if n.Recv != nil {
+					s.name = "." + s.name
+				}
+				if hasTests && testName.MatchString(s.name) && s.name != "TestMain" {
+					g.tests = append(g.tests, s)
+				}
+				if !strings.HasPrefix(s.name, "Benchmark") {
+					g.addUses(s, n, imports)
+				}
+				return false
+			case *ast.ValueSpec:
+				for _, name := range n.Names {
+					g.addUses(symbol{pkg, name.Name}, n, imports)
+				}
+				return false
+			}
+			return true
+		})
+	}
+	return nil
+}
+
+func inOtherModule(root fs.FS, dir string) bool {
+	_, err := fs.Stat(root, path.Join(dir, "go.mod"))
+	return dir != "." && (err == nil || inOtherModule(root, path.Dir(dir)))
+}
+
+// addUses notes everything that the declaration of user names.
+func (g *graph) addUses(user symbol, declaration ast.Node, imports map[string][]string) {
+	use := func(name string, pkgs ...string) {
+		for _, pkg := range pkgs {
+			s := symbol{pkg, name}
+			if pkg == testrun && (name == "Long" || name == "Short" || name == "Size") {
+				s.name = "InCheck"
+			}
+			g.users[s] = append(g.users[s], user)
+		}
+	}
+	ast.Inspect(declaration, func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.CallExpr:
+			return !onlySoakDiffers(n)
+		case *ast.Ident:
+			use(n.Name, user.pkg)
+		case *ast.SelectorExpr:
+			if x, is := n.X.(*ast.Ident); is {
+				use(n.Sel.Name, imports[x.Name]...)
+			}
+			use("."+n.Sel.Name, imports["."]...)
+			g.addUses(user, n.X, imports)
+			return false
+		}
+		return true
+	})
+}
+
+// onlySoakDiffers reports whether a call is like testrun.Size(2, 2, 60).
+func onlySoakDiffers(call *ast.CallExpr) bool {
+	if len(call.Args) != 3 || !strings.HasPrefix(types.ExprString(call.Fun), "testrun.Size") {
+		return false
+	}
+	switch call.Args[0].(type) {
+	case *ast.BasicLit, *ast.Ident: // ExprString shortens others
+		return types.ExprString(call.Args[0]) == types.ExprString(call.Args[1])
+	}
+	return false
+}

@@ -10,12 +10,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 const module = "github.com/waltz-log/waltz"
 
 // The README works without a checkout: the go command fetches the module with Git.
 func TestInstall(t *testing.T) {
+	testrun.Long(t)
 	r := newReader(t)
 	r.useRepository()
 	r.read(events(t, readme))

@@ -24,7 +24,7 @@ there is also a table of the partition's replicas.
 The health of a partition:
   ok            nothing is wrong
   changing      replicas are being added or removed
-  degraded      it works, but a replica is missing, unreachable or damaged, or its disk is full
+  degraded      it works, but a replica is missing, unreachable, damaged or out of space
   unavailable   nothing can be appended
 
 The exit code is 1 if a partition is unavailable.`,

@@ -16,7 +16,7 @@ func newDeadList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "Print which views are incomplete, and why",
-		Long: `Print which views of a database are incomplete, and their dead letters. Each dead letter has a
+		Long: `Print which views of a database are incomplete, and their dead letters. Each one has a
 state:
   dead        it could not be applied: retry or discard it
   held        it waits behind an earlier dead letter that changes the same data

@@ -11,7 +11,8 @@ func newSinkSchema() *cobra.Command {
 		Use:   "schema",
 		Short: "Print the JSON Schema of sink files, for editors",
 		Long: `Print the JSON Schema of sink files. With it, an editor completes the keys, explains
-them and shows validation errors. Many editors find it if this is the first line of a sink file:
+them and shows validation errors. Many editors find it if this is the first line of a
+sink file:
   # yaml-language-server: $schema=sink.schema.json`,
 		Example: "  waltz sink schema > sink.schema.json",
 		Args:    cobra.NoArgs,

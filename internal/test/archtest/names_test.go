@@ -122,6 +122,8 @@ func TestNoFileNamesAMachine(t *testing.T) {
 		if !slices.ContainsFunc(words, func(word string) bool { return bytes.Contains(text, []byte(word)) }) {
 			continue
 		}
+		// A folder that is found at run time names no machine.
+		text = bytes.ReplaceAll(text, []byte(`"GOPR`+`OXY=file://" + `), nil)
 		for i, line := range bytes.Split(text, []byte("\n")) {
 			if m := places.Find(line); m != nil {
 				t.Errorf("%s:%d names %q", file, i+1, m)

@@ -137,8 +137,11 @@ func TestLostConnectionsAreNamed(t *testing.T) {
 
 // Real errors of MariaDB get the right class, and no value of a row gets into logs.
 func TestFaultsOfTheServer(t *testing.T) {
+	check := applier.Fault{Class: applier.ClassData, Code: "4025 ER_CONSTRAINT_FAILED", Text: "*"}
+	table, invalid := "", check
 	if dbtest.IsMySQL() {
-		t.Skip("it expects the error texts of MariaDB")
+		table, check.Code = "t.", "3819 ER_CHECK_CONSTRAINT_VIOLATED"
+		invalid = applier.Fault{Class: applier.ClassData, Code: "3140 ER_INVALID_JSON_TEXT", Text: "*"}
 	}
 	url := servers.MariaDB(t).NewDatabase(t)
 	db := migrated(t, url)
@@ -155,15 +158,15 @@ func TestFaultsOfTheServer(t *testing.T) {
 		require.NoError(t, err)
 	}
 	for query, want := range map[string]applier.Fault{
-		"INSERT INTO t (id, s) VALUES (1, 'x')":               {Class: applier.ClassData, Code: "1062 ER_DUP_ENTRY", Text: "a value for key 'PRIMARY'"},
-		"INSERT INTO t (id, s) VALUES (2, 'secret')":          {Class: applier.ClassData, Code: "1062 ER_DUP_ENTRY", Text: "a value for key 'text_key'"},
+		"INSERT INTO t (id, s) VALUES (1, 'x')":               {Class: applier.ClassData, Code: "1062 ER_DUP_ENTRY", Text: "a value for key '" + table + "PRIMARY'"},
+		"INSERT INTO t (id, s) VALUES (2, 'secret')":          {Class: applier.ClassData, Code: "1062 ER_DUP_ENTRY", Text: "a value for key '" + table + "text_key'"},
 		"INSERT INTO t (id, s) VALUES (2, 'secret and long')": {Class: applier.ClassData, Code: "1406 ER_DATA_TOO_LONG", Text: "Data too long for column 's' at row 1"},
 		"INSERT INTO t (id, s, i) VALUES (2, 's', 200)":       {Class: applier.ClassData, Code: "1264 ER_WARN_DATA_OUT_OF_RANGE", Text: "Out of range value for column 'i' at row 1"},
 		"INSERT INTO t (id, s, i) VALUES (2, 's', 'secret')":  {Class: applier.ClassData, Code: "1366 ER_TRUNCATED_WRONG_VALUE_FOR_FIELD", Text: "*"},
 		"INSERT INTO t (id, s) VALUES (2, NULL)":              {Class: applier.ClassData, Code: "1048 ER_BAD_NULL_ERROR", Text: "Column 's' cannot be null"},
 		"INSERT INTO t (id) VALUES (2)":                       {Class: applier.ClassData, Code: "1364 ER_NO_DEFAULT_FOR_FIELD", Text: "Field 's' doesn't have a default value"},
-		"INSERT INTO t (id, s, i) VALUES (2, 's', 66)":        {Class: applier.ClassData, Code: "4025 ER_CONSTRAINT_FAILED", Text: "*"},
-		"INSERT INTO t (id, s, j) VALUES (2, 's', 'secret')":  {Class: applier.ClassData, Code: "4025 ER_CONSTRAINT_FAILED", Text: "*"},
+		"INSERT INTO t (id, s, i) VALUES (2, 's', 66)":        check,
+		"INSERT INTO t (id, s, j) VALUES (2, 's', 'secret')":  invalid,
 		"INSERT INTO t (id, s, p) VALUES (2, 's', 7)":         {Class: applier.ClassData, Code: "1452 ER_NO_REFERENCED_ROW_2", Text: "*"},
 		"INSERT INTO t (id, s) VALUES (2, 'bad')":             {Class: applier.ClassData, Code: "1644 ER_SIGNAL_EXCEPTION"},
 		"UPDATE t SET i = 1 / 0":                              {Class: applier.ClassData, Code: "1365 ER_DIVISION_BY_ZERO", Text: "Division by 0"},

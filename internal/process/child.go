@@ -32,6 +32,10 @@ type Options struct {
 	// Orphan is the signal that Linux sends to the child when this process ends. With 0, the child
 	// lives on.
 	Orphan syscall.Signal
+
+	// Thread prepares the thread that starts the child, for what a child inherits from it, such as a
+	// seccomp filter. Nothing else runs on that thread afterwards.
+	Thread func() error
 }
 
 // Child is one run of a command. Its methods may be called concurrently.
@@ -76,7 +80,14 @@ func Start(cmd *exec.Cmd, o Options) (*Child, error) {
 			defer runtime.UnlockOSThread()
 			orphan(cmd.SysProcAttr, o.Orphan)
 		}
-		err := cmd.Start()
+		var err error
+		if o.Thread != nil {
+			runtime.LockOSThread() // never unlocked, so the thread ends with the goroutine
+			err = o.Thread()
+		}
+		if err == nil {
+			err = cmd.Start()
+		}
 		started <- err
 		if err != nil {
 			return

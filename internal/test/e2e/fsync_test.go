@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -29,18 +28,38 @@ import (
 // O_DSYNC. Before each of them, the kernel asks the gate (user notification of seccomp).
 // The process runs the same program that users get, which does not notice the gate.
 type syncGate struct {
+	launch  launch
 	fd      int
 	failing atomic.Bool
 	failed  atomic.Int64 // number of calls that have failed
 }
 
-// newSyncGate returns a gate for all processes that this goroutine starts from now on.
-// The goroutine keeps its thread, and the thread ends with the goroutine, because the
-// kernel can't remove a filter from a thread.
+// newSyncGate returns a gate for one process. Start that with the gate's launch.
 func newSyncGate(t *testing.T) *syncGate {
 	t.Helper()
-	runtime.LockOSThread()
-	require.NoError(t, unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
+	g := &syncGate{}
+	stop, stopped := make(chan struct{}), make(chan error, 1)
+	g.launch.thread = func() (err error) {
+		if g.fd, err = filterSyncs(); err == nil {
+			go func() { stopped <- g.serve(stop) }()
+		}
+		return err
+	}
+	t.Cleanup(func() { // runs after the clean-up of the process, which is registered later
+		if g.fd > 0 {
+			close(stop)
+			require.NoError(t, errors.Join(<-stopped, unix.Close(g.fd)))
+		}
+	})
+	return g
+}
+
+// filterSyncs makes the kernel ask before each sync of this thread and of the processes that it
+// starts. It returns the file from which the questions are read.
+func filterSyncs() (int, error) {
+	if err := unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0); err != nil {
+		return 0, err
+	}
 	program := []unix.SockFilter{
 		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS, K: 0}, // the number of the call
 		{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_FSYNC, Jt: 3},
@@ -51,16 +70,10 @@ func newSyncGate(t *testing.T) *syncGate {
 	}
 	filter := unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]}
 	fd, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER, unix.SECCOMP_FILTER_FLAG_NEW_LISTENER, uintptr(unsafe.Pointer(&filter)))
-	require.Zero(t, errno, "this test needs Linux 5.5 with seccomp, and that no filter with a listener is there already: %v", errno)
-	g := &syncGate{fd: int(fd)}
-	stop, stopped := make(chan struct{}), make(chan error, 1)
-	go func() { stopped <- g.serve(stop) }()
-	t.Cleanup(func() { // runs after the clean-up of the processes, which is registered later
-		close(stop)
-		require.NoError(t, <-stopped)
-		require.NoError(t, unix.Close(g.fd))
-	})
-	return g
+	if errno != 0 {
+		return 0, fmt.Errorf("this test needs Linux 5.5 with seccomp, and that no filter with a listener is there already: %w", errno)
+	}
+	return int(fd), nil
 }
 
 // question and answer are the kernel's struct seccomp_notif and seccomp_notif_resp.
@@ -161,6 +174,7 @@ func TestFailedFsyncEndsTheProcess(t *testing.T) {
 	testrun.Also(testrun.InCheck) // with the race detector in the process
 	s := unstarted(t, 2, command)
 	gate := newSyncGate(t)
+	s.in = gate.launch
 	s.start()
 	client := s.client(waltz.Options{})
 	defer func() { require.NoError(t, client.Close()) }()
@@ -177,7 +191,7 @@ func TestFailedFsyncEndsTheProcess(t *testing.T) {
 	lines, _ := s.process.have()
 	require.Len(t, lines, 1, "nothing but that it was ready")
 
-	gate.failing.Store(false)
+	s.in = launch{}
 	s.start()
 	resumes(t, client, h)
 	h.Logs = s.logs()
@@ -211,7 +225,7 @@ func TestFailedFsyncEndsTheStorage(t *testing.T) {
 	leader := start(t, "server", nil, binary, "server", "run", "--create", "--metadata", "file://"+filepath.Join(dir, "m"),
 		"--storages", "s1="+storage, "--listen", server)
 	gate := newSyncGate(t)
-	s1 := start(t, "storage", nil, binary, "storage", "run", "--name", "s1", "--dir", filepath.Join(dir, "s1"), "--listen", storage)
+	s1 := startIn(t, gate.launch, "storage", nil, binary, "storage", "run", "--name", "s1", "--dir", filepath.Join(dir, "s1"), "--listen", storage)
 	leader.line(t, "the line that tells the address", func(line string) (string, bool) { return line, strings.Contains(line, server) })
 
 	gate.failing.Store(true)

@@ -51,7 +51,7 @@ func TestFullDisk(t *testing.T) {
 	s := unstarted(t, 1, command)
 	mounted := filepath.Dir(s.dir)
 	env, self := reexec(t, job{Kind: "mount", Dir: mounted, Size: testrun.Size[int64](240, 400, 400) << 20, Exec: s.command()})
-	s.process = startIn(t, ownMounts(), "waltz dev on a small file system", env, self[0])
+	s.process = startIn(t, launch{attr: ownMounts()}, "waltz dev on a small file system", env, self[0])
 	s.ready()
 	inside := filepath.Join("/proc", strconv.Itoa(s.process.Pid()), "root", mounted)
 	refused := make(chan error, 1)

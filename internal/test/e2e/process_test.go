@@ -46,18 +46,24 @@ type child struct {
 // start starts a command. Its stdin stays open until finish.
 func start(t testing.TB, name string, env []string, path string, args ...string) *child {
 	t.Helper()
-	return startIn(t, nil, name, env, path, args...)
+	return startIn(t, launch{}, name, env, path, args...)
 }
 
-// startIn is like start, but with process attributes such as a namespace.
-func startIn(t testing.TB, attr *syscall.SysProcAttr, name string, env []string, path string, args ...string) *child {
+// launch has the surroundings of a process.
+type launch struct {
+	attr   *syscall.SysProcAttr // such as a namespace
+	thread func() error         // see process.Options
+}
+
+// startIn is like start, but in other surroundings.
+func startIn(t testing.TB, in launch, name string, env []string, path string, args ...string) *child {
 	t.Helper()
 	cmd := exec.Command(path, args...)
-	cmd.Env, cmd.SysProcAttr = append(os.Environ(), env...), attr
+	cmd.Env, cmd.SysProcAttr = append(os.Environ(), env...), in.attr
 	stdin, err := cmd.StdinPipe()
 	require.NoError(t, err)
 	p := &child{name: name, stdin: stdin, output: filepath.Join(t.TempDir(), "stderr"), more: make(chan struct{})}
-	p.Child, err = process.Start(cmd, process.Options{Log: p.output, Line: p.add, Orphan: syscall.SIGKILL})
+	p.Child, err = process.Start(cmd, process.Options{Log: p.output, Line: p.add, Orphan: syscall.SIGKILL, Thread: in.thread})
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		p.kill()

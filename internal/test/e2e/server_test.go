@@ -24,6 +24,7 @@ type devServer struct {
 	dir        string
 	addr       string
 	partitions int
+	in         launch
 	process    *child
 	starts     int
 }
@@ -56,7 +57,7 @@ func (s *devServer) launch() {
 	s.t.Helper()
 	s.starts++
 	argv := s.command()
-	s.process = start(s.t, fmt.Sprintf("waltz dev, start %d", s.starts), nil, argv[0], argv[1:]...)
+	s.process = startIn(s.t, s.in, fmt.Sprintf("waltz dev, start %d", s.starts), nil, argv[0], argv[1:]...)
 }
 
 // command returns the command line that runs the server.

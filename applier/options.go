@@ -144,10 +144,20 @@ type Options struct {
 	// Hooks are functions that the applier calls when something happens, for metrics and
 	// alarms.
 	Hooks Hooks
+
+	// HA counts if Mode is not set.
+	//
+	// Deprecated: Use Mode.
+	HA Mode
+	// Meaning counts if Release is not set.
+	//
+	// Deprecated: Use Release.
+	Meaning string
 }
 
 // filled returns the options with defaults. Its error lists all mistakes.
 func (o Options) filled() (Options, error) {
+	o.takeDeprecated()
 	if o.Instance == "" {
 		o.Instance = instance()
 	}

@@ -86,6 +86,7 @@ func (p *partition[Tx, S]) setRow(row driver.Row) {
 	p.mu.Lock()
 	p.status.Epoch, p.status.Owner = row.Epoch, row.Owner
 	p.status.Open, p.status.Held, p.status.IncompleteSince, p.status.Skipped = row.Open, row.Held, row.FirstOpen, row.Skipped
+	p.status.Dead = row.Open
 	p.mu.Unlock()
 	p.setMark(row.HighWaterMark, time.Time{})
 }

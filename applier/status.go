@@ -62,6 +62,11 @@ type PartitionStatus struct {
 	Lost    uint64 // batches for which another instance was faster
 	Retries uint64 // attempts that the database's trouble made necessary
 	Retried uint64 // dead or held letters that were applied after all
+
+	// Dead is the same as Open.
+	//
+	// Deprecated: Use Open.
+	Dead int
 }
 
 // NeedsSomebody reports whether somebody must do something: the partition has

@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"cmp"
 	"log/slog"
 	"path"
 	"time"
@@ -35,7 +36,7 @@ type Options struct {
 	FS vfs.FS
 	// Mode says whether to open or to create a log. Default: OpenOrCreate.
 	Mode Mode
-	// Partitions is the number of partitions, up to PartitionsMax. A new log gets 1 by
+	// Partitions is the number of partitions, up to PartitionsMax for a new log, which gets 1 by
 	// default. An existing log must have this number, unless it is 0.
 	Partitions int
 	// ClusterName is the name of a new log, for people. Default: "embedded".
@@ -70,8 +71,11 @@ type Options struct {
 	unwatched bool // the caller can't see Done and Err, so a failure is logged
 }
 
-// PartitionsMax is the largest number of partitions that a log can have.
+// PartitionsMax is the largest number of partitions of a new log.
 const PartitionsMax = metadata.PartitionsMax
+
+// ExistingPartitionsMax is the largest number of partitions of a log that can be opened.
+const ExistingPartitionsMax = metadata.ExistingPartitionsMax
 
 const (
 	partitionsDefault = 1
@@ -82,7 +86,7 @@ const (
 func (o Options) withDefaults() (Options, error) {
 	var m options.Mistakes
 	m.Want(o.Dir != "", "Dir is not set")
-	m.Want(o.Partitions >= 0 && o.Partitions <= PartitionsMax, "Partitions is %d: want 1 to %d", o.Partitions, PartitionsMax)
+	m.Want(o.Partitions >= 0 && o.Partitions <= o.partitionsMax(), "Partitions is %d: want 1 to %d", o.Partitions, PartitionsMax)
 	m.Want(o.Mode <= CreateNew, "Mode is %d: want OpenOrCreate, OpenExisting or CreateNew", o.Mode)
 	options.AtLeast(&m, "ReadyMax", &o.ReadyMax, readyDefault, 0)
 	if o.FS == nil {
@@ -96,4 +100,14 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	o.Dir = path.Clean(o.Dir)
 	return o, m.Err("embedded options")
+}
+
+// partitionsMax returns the limit for Partitions, which depends on whether Dir has a log.
+func (o Options) partitionsMax() int {
+	if o.Partitions > PartitionsMax {
+		if _, err := cmp.Or[vfs.FS](o.FS, vfs.OS{}).Stat(path.Join(o.Dir, metadataDir)); err == nil {
+			return ExistingPartitionsMax
+		}
+	}
+	return PartitionsMax
 }

@@ -75,10 +75,10 @@ func (o Options) withURL(u *url.URL) (Options, error) {
 	}
 	for name, values := range u.Query() {
 		n, err := strconv.Atoi(values[0])
-		if name != "partitions" || len(values) > 1 || err != nil || n < 1 || n > PartitionsMax {
+		o.Partitions = n
+		if name != "partitions" || len(values) > 1 || err != nil || n < 1 || n > o.partitionsMax() {
 			return o, fmt.Errorf("%w: parameter %s: want partitions=N and nothing else, N from 1 to %d", waltz.ErrAddress, name, PartitionsMax)
 		}
-		o.Partitions = n
 	}
 	return o, nil
 }

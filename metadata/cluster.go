@@ -19,9 +19,13 @@ import (
 // with a newer version is refused.
 const FormatVersion = 1
 
-// PartitionsMax is the highest number of partitions of a cluster. One server owns all of
+// PartitionsMax is the highest number of partitions of a new cluster. One server may own all of
 // them, and each partition needs memory and open files in its storages.
 const PartitionsMax = 4096
+
+// ExistingPartitionsMax is the highest number of partitions of a cluster that can be opened. The
+// first release created clusters of that size.
+const ExistingPartitionsMax = 65536
 
 // ErrNewerFormat: the cluster was created or upgraded by a newer version of Waltz.
 var ErrNewerFormat = errors.New("cluster metadata has a newer format than this version knows")
@@ -106,7 +110,7 @@ const createInFlightMax = 256
 
 // Validate returns an error that names every mistake in f.
 func (f Founding) Validate() error {
-	errs := []error{f.Cluster.validate()}
+	errs := []error{f.Cluster.validate(PartitionsMax)}
 	if len(f.Targets) != f.Cluster.Partitions {
 		errs = append(errs, fmt.Errorf("%d targets for %d partitions", len(f.Targets), f.Cluster.Partitions))
 	}
@@ -173,13 +177,13 @@ func (f Founding) saveStorages(ctx context.Context, s Store) error {
 	return err
 }
 
-func (c Cluster) validate() error {
+func (c Cluster) validate(partitionsMax int) error {
 	var errs []error
 	if c.Key == "" {
 		errs = append(errs, errors.New("its key is empty"))
 	}
-	if c.Partitions < 1 || c.Partitions > PartitionsMax {
-		errs = append(errs, fmt.Errorf("%d partitions, want 1 to %d", c.Partitions, PartitionsMax))
+	if c.Partitions < 1 || c.Partitions > partitionsMax {
+		errs = append(errs, fmt.Errorf("%d partitions, want 1 to %d", c.Partitions, partitionsMax))
 	}
 	if c.FormatVersion > FormatVersion {
 		errs = append(errs, fmt.Errorf("%w: %d, this one knows up to %d", ErrNewerFormat, c.FormatVersion, FormatVersion))
@@ -209,7 +213,7 @@ func createPartition(ctx context.Context, s Store, p txn.Partition, target []str
 func LoadCluster(ctx context.Context, s Store) (Cluster, error) {
 	c, _, err := load[Cluster](ctx, s, clusterKey)
 	if err == nil {
-		err = c.validate()
+		err = c.validate(ExistingPartitionsMax)
 	}
 	return c, err
 }

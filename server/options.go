@@ -33,7 +33,7 @@ type Options struct {
 	// ClusterName is the name of the log for people. The default is "waltz".
 	ClusterName string
 	// Partitions is the number of partitions of the log, from 1 to
-	// metadata.PartitionsMax. Required.
+	// metadata.ExistingPartitionsMax. Required.
 	Partitions int
 
 	// Metadata is the store of the cluster's metadata. The server does not close it.
@@ -42,6 +42,10 @@ type Options struct {
 	// Storages has the storages, by their names in the metadata. Required, unless Find is
 	// set.
 	Storages map[string]Storage
+	// Replicas counts if Storages is not set.
+	//
+	// Deprecated: Use Storages.
+	Replicas map[string]Storage
 	// Find finds storages that are not in Storages, such as those that are added later.
 	// By default there are none.
 	Find FindFunc
@@ -147,8 +151,11 @@ func (o Options) withDefaults() (Options, error) {
 const groupOverhead = 64 << 10
 
 func (o *Options) require(m *options.Mistakes) {
+	if len(o.Storages) == 0 {
+		o.Storages = o.Replicas
+	}
 	m.Want(o.ClusterKey != "", "ClusterKey is not set")
-	options.Between(m, "Partitions", &o.Partitions, 0, 1, metadata.PartitionsMax)
+	options.Between(m, "Partitions", &o.Partitions, 0, 1, metadata.ExistingPartitionsMax)
 	if o.open == nil {
 		m.Want(o.Metadata != nil, "Metadata is not set")
 		m.Want(len(o.Storages) > 0 || o.Find != nil, "neither Storages nor Find is set")

@@ -28,6 +28,11 @@ type ReplicaReport struct {
 	Bytes          int64         // size of all records, in segments and in memory, without indexes
 	Oldest, Newest txn.Timestamp // of the first and last record; 0 if missing or unreadable
 	OldestReadable bool          // false if there is a first record that can't be read
+
+	// Info is a copy of ReplicaInfo.
+	//
+	// Deprecated: Use ReplicaInfo.
+	Info ReplicaInfo
 }
 
 // Describe describes the replica of a partition. The replica may be out of service, or
@@ -62,6 +67,7 @@ func (s *Storage) describe(ctx context.Context, r *replica) ReplicaReport {
 		d.Bytes += int64(max(c.Len, len(c.Frame)))
 	}
 	s.mu.Unlock()
+	d.Info = d.ReplicaInfo
 	d.Bytes += r.log.Bytes()
 	d.Oldest, d.Newest = s.timeOf(ctx, r, 0), s.timeOf(ctx, r, d.Promise.Last)
 	d.OldestReadable = d.Oldest != 0 || d.Promise.Last < 0
@@ -71,7 +77,7 @@ func (s *Storage) describe(ctx context.Context, r *replica) ReplicaReport {
 func (s *Storage) infoLocked(r *replica) ReplicaInfo {
 	return ReplicaInfo{
 		Partition: r.Now.Partition, Promise: r.Now.Promise(), Segments: len(r.log.Extents()),
-		Damage: slices.Clone(r.Damage), ClosedBy: r.ClosedBy,
+		Damage: slices.Clone(r.Damage), ClosedBy: r.ClosedBy, Closed: r.ClosedBy,
 	}
 }
 

@@ -101,7 +101,10 @@ func (h Hooks) filled() Hooks {
 // Option is an option of one run.
 type Option func(*settings)
 
-type settings struct{ declineAtOnce, waitApplied bool }
+type settings struct {
+	declineAtOnce, waitApplied bool
+	attemptsMax                int
+}
 
 // DeclineAtOnce makes Run return as soon as Execute declines. The decline may then be based on an
 // old view, for example because a deposit does not show yet. Without this option, Run first asks

@@ -67,5 +67,5 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 	}
 	h := c.handle(nil)
 	defer func() { _ = h.End(err) }() // if the reader goes on after an error, that does no harm
-	return read(ctx, &Snapshot{h}, at)
+	return read(ctx, &Snapshot{h, d.server}, at)
 }

@@ -87,15 +87,16 @@ func partition(cmd *cobra.Command) (waltz.Partition, error) {
 	if err != nil {
 		return 0, err
 	}
-	if p < 0 || p >= embedded.PartitionsMax {
-		return 0, usagef("--partition %d: partitions are numbered from 0 to %d", p, embedded.PartitionsMax-1)
+	if p < 0 || p >= embedded.ExistingPartitionsMax {
+		return 0, usagef("--partition %d: partitions are numbered from 0 to %d", p, embedded.ExistingPartitionsMax-1)
 	}
 	return waltz.Partition(p), nil
 }
 
-// checkPartitions returns an error if no log can have n partitions.
+// checkPartitions returns an error if no log can have n partitions. The message names the limit of a
+// new log, which is lower, and is checked when one is created.
 func checkPartitions(n, least int) error {
-	if n < least || n > embedded.PartitionsMax {
+	if n < least || n > embedded.ExistingPartitionsMax {
 		return usagef("--partitions %d: want %d to %d", n, least, embedded.PartitionsMax)
 	}
 	return nil

@@ -14,8 +14,9 @@ import (
 
 func newClusterCreate() *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "create",
-		Short: "Create a cluster",
+		Use:     "create",
+		Aliases: []string{"init"},
+		Short:   "Create a cluster",
 		Long: `Create a cluster. This chooses the number of partitions, the storage nodes, and the
 storage nodes that keep a replica of each partition. The cluster's metadata is in
 ZooKeeper (--zk), and several servers can share it, or in a folder (--metadata), which

@@ -50,7 +50,7 @@ answers the requests that it has accepted, and ends with exit code 0.`,
 	f.Bool("create", false, "create the cluster if there is none")
 	f.Int("partitions", 1, "number of partitions of a new cluster; an existing one must have this number")
 	f.StringSlice("storages", nil, "storage nodes of a new cluster, name=host:port,...")
-	f.String("name", "", "name of this server, if there are several (default: from its address)")
+	f.String("name", "", "with ZooKeeper: name of this server (default: from its address); with metadata in a folder: name of the cluster that --create creates (default: waltz)")
 	f.String("advertise", "", "host:port at which clients and other servers reach this one (default: where it listens)")
 	listenFlags(cmd, "127.0.0.1:7171")
 	procsFlag(cmd)
@@ -249,6 +249,9 @@ func foundingFromFlags(cmd *cobra.Command) (f admin.Founding, err error) {
 		return f, err
 	}
 	f.Name, f.Replicas = "waltz", len(list)
+	if name := cmd.Flag("name").Value.String(); name != "" && !isShared(metadataAddress(cmd)) {
+		f.Name = name // a server that is alone needs no name of its own
+	}
 	if err := f.Check(); err != nil {
 		return f, &usageError{err}
 	}

@@ -32,7 +32,7 @@ func PartitionsFlag(c *cobra.Command, to *int) {
 
 // CheckPartitions returns a usage error if no log can have this number of partitions.
 func CheckPartitions(c *cobra.Command, n int) error {
-	if n < 0 || n > embedded.PartitionsMax || c.Flags().Changed("partitions") && n == 0 {
+	if n < 0 || n > embedded.ExistingPartitionsMax || c.Flags().Changed("partitions") && n == 0 {
 		return Usagef("--partitions %d: want 1 to %d", n, embedded.PartitionsMax)
 	}
 	return nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/rpc/memnet"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/proto/clientpb"
 	"github.com/waltz-log/waltz/server/internal/fakestore"
@@ -29,10 +30,11 @@ const (
 // generated client. So they also check the encoding that is written by hand.
 type bundle struct {
 	*Server
-	t      *testing.T
-	logs   []*fakestore.Log
-	client clientpb.WaltzClient
-	ctx    context.Context
+	t        *testing.T
+	logs     []*fakestore.Log
+	client   clientpb.WaltzClient
+	listener *memnet.Listener
+	ctx      context.Context
 }
 
 func start(t *testing.T, partitions int, change func(*Options)) *bundle {
@@ -64,7 +66,8 @@ func start(t *testing.T, partitions int, change func(*Options)) *bundle {
 	s.Register(g)
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = g.Serve(l) })
-	conn := dial(t, l)
+	conn := dial(t, l, version.Announce())
+	b.listener = l
 	b.client = clientpb.NewWaltzClient(conn)
 	t.Cleanup(func() {
 		_ = s.Stop(ctx)
@@ -76,10 +79,10 @@ func start(t *testing.T, partitions int, change func(*Options)) *bundle {
 	return b
 }
 
-func dial(t *testing.T, l *memnet.Listener) *grpc.ClientConn {
+func dial(t *testing.T, l *memnet.Listener, opts ...grpc.DialOption) *grpc.ClientConn {
 	t.Helper()
-	conn, err := grpc.NewClient("passthrough:///memory", grpc.WithTransportCredentials(insecure.NewCredentials()),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.Dial(ctx) }))
+	conn, err := grpc.NewClient("passthrough:///memory", append(opts, grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return l.Dial(ctx) }))...)
 	require.NoError(t, err)
 	return conn
 }

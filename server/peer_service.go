@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/proto/serverpb"
@@ -37,7 +38,8 @@ func (s *peerService) Leaders(ctx context.Context, r *serverpb.LeadersRequest) (
 	if err := s.server.checkCluster(r.GetClusterKey()); err != nil {
 		return nil, wire.Status(err)
 	}
-	all := &serverpb.LeadersResponse{}
+	own := version.Own()
+	all := &serverpb.LeadersResponse{Protocol: int32(own.Protocol), Release: own.Release}
 	_, leaders, _ := s.server.Leaders(ctx) // never fails
 	for p, is := range leaders {
 		leader := &serverpb.Leader{Partition: int32(p), Open: is.Open, Session: int64(is.Session), HighWaterMark: int64(is.HighWaterMark), Problem: is.Problem}

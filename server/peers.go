@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/waltz-log/waltz/internal/core/assign"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
@@ -72,7 +73,7 @@ func (p *peers) connLocked(address string) (*grpc.ClientConn, error) {
 	if conn := p.conns[address]; conn != nil {
 		return conn, nil
 	}
-	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(p.credentials), wire.WithAwaitDeadline())
+	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(p.credentials), wire.WithAwaitDeadline(), version.Announce())
 	if err != nil {
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/proto/clientpb"
@@ -19,7 +20,9 @@ type service struct {
 
 // Describe implements clientpb.WaltzServer.
 func (s *service) Describe(context.Context, *clientpb.DescribeRequest) (*clientpb.DescribeResponse, error) {
+	own := version.Own()
 	return &clientpb.DescribeResponse{
+		Protocol: int32(own.Protocol), Release: own.Release,
 		Committed: s.committed(), Owners: s.owners(),
 		ClusterKey: s.o.ClusterKey, ClusterName: s.o.ClusterName, Partitions: int32(s.o.Partitions),
 		Limits: &clientpb.Limits{

@@ -56,9 +56,9 @@ func newRequestID() (id RequestID) {
 //   - [ErrCorrupt]: the partition is closed because it is damaged. Nothing was
 //     written.
 //   - [*UnknownError]: ctx ended, or the client was closed, before the answer came.
-//     The transaction may be committed. [Client.Resolve] finds out. If the error
-//     wraps [ErrCorrupt], the log is damaged where the transaction may have been
-//     committed.
+//     The transaction may be committed. [Client.Resolve] finds out. It also comes
+//     at once if an answer was lost, and the server can't tell what happened. If it wraps
+//     [ErrCorrupt], the log is damaged where the transaction may have been committed.
 //   - Any other error: ctx ended before anything could be committed. The error wraps
 //     ctx's error.
 func (c *Client) Append(ctx context.Context, p Partition, tx Transaction) (ID, error) {

@@ -78,7 +78,6 @@ func TestAppendAnswers(t *testing.T) {
 		{clientpb.Reason_REASON_INVALID, ErrInvalid, "smaller"},
 		{clientpb.Reason_REASON_NO_PARTITION, ErrNoPartition, "smaller"},
 		{clientpb.Reason_REASON_OTHER_CLUSTER, ErrOtherCluster, "smaller"},
-		{clientpb.Reason(99), nil, "doesn't know"},
 	} {
 		f.set(func(f *fake) {
 			f.onAppend = func(*clientpb.Transaction) *clientpb.Refused {
@@ -87,9 +86,7 @@ func TestAppendAnswers(t *testing.T) {
 		})
 		_, err := c.Append(ctx, 0, Transaction{})
 		require.ErrorContains(t, err, test.text)
-		if test.want != nil {
-			require.ErrorIs(t, err, test.want)
-		}
+		require.ErrorIs(t, err, test.want)
 	}
 	f.set(func(f *fake) {
 		f.onAppend = func(*clientpb.Transaction) *clientpb.Refused {

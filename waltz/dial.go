@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/waltz-log/waltz/internal/rpc/secure"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/proto/clientpb"
@@ -118,6 +119,7 @@ func (c *Client) dialServer(addr string) (*grpc.ClientConn, error) {
 		grpc.WithDisableRetry(),
 		grpc.WithIdleTimeout(0),
 		wire.WithAwaitDeadline(),
+		version.Announce(),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(codec.Codec{Pool: c.pool}), grpc.MaxCallRecvMsgSize(messageMax), grpc.MaxCallSendMsgSize(messageMax)),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoffConfig, MinConnectTimeout: connectTimeout}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: 10 * time.Second, Timeout: 5 * time.Second}),

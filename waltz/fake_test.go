@@ -116,15 +116,15 @@ func (l *fakeLog) len(p int) int {
 }
 
 // start serves a log on loopback until the test ends.
-func (l *fakeLog) start(t testing.TB) *fake {
+func (l *fakeLog) start(t testing.TB, opts ...grpc.ServerOption) *fake {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	return l.serve(t, lis)
+	return l.serve(t, lis, opts...)
 }
 
-func (l *fakeLog) serve(t testing.TB, lis net.Listener) *fake {
+func (l *fakeLog) serve(t testing.TB, lis net.Listener, opts ...grpc.ServerOption) *fake {
 	f := &fake{log: l, addr: lis.Addr().String()}
-	f.srv = grpc.NewServer(grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}))
+	f.srv = grpc.NewServer(append(opts, grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}))...)
 	clientpb.RegisterWaltzServer(f.srv, f)
 	done := make(chan struct{})
 	go func() { defer close(done); _ = f.srv.Serve(lis) }()

@@ -57,7 +57,7 @@ func kindOf(r wire.Reason) error {
 	case wire.NotOwner, wire.NotOpen, wire.Unavailable, wire.ShuttingDown, wire.MarkTooOld:
 		return ErrUnavailable
 	}
-	return fmt.Errorf("server refuses for a reason that this client doesn't know: %v", r)
+	return fmt.Errorf("%w: the server gives %v, which this client doesn't know", ErrUnavailable, r)
 }
 
 // errNotWaltz means that the server does not speak this protocol.

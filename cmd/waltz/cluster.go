@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/internal/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/internal/txn"
@@ -121,7 +122,7 @@ func operateServer(ctx context.Context, addr string, id *secure.Identity, f func
 	if err := checkAddress("server", addr); err != nil {
 		return err
 	}
-	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(id.Credentials()), wire.WithAwaitDeadline())
+	conn, err := grpc.NewClient("passthrough:///"+addr, grpc.WithTransportCredentials(id.Credentials()), wire.WithAwaitDeadline(), version.Announce())
 	if err != nil {
 		return usagef("--server %s: %w", addr, err)
 	}

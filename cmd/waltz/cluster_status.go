@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/txn"
 )
 
@@ -19,7 +21,8 @@ func newClusterStatus() *cobra.Command {
 		Short: "Show the storage nodes and partitions of a cluster, and what to do if something is wrong",
 		Long: `Show the storage nodes and partitions of a cluster. If something is wrong, the lines below
 the tables say what, and name the command that helps if there is one. With --partition,
-there is also a table of the partition's replicas.
+there is also a table of the partition's replicas. The columns protocol and release show
+which processes are upgraded. A process with protocol 1 does not tell its release.
 
 The health of a partition:
   ok            nothing is wrong
@@ -89,6 +92,9 @@ func printStatus(cmd *cobra.Command, s admin.Status) error {
 	if err := printServers(out, s.Servers); err != nil {
 		return err
 	}
+	if len(s.Servers) == 0 && s.Server.Protocol > 0 {
+		fmt.Fprintf(out, "server: protocol %d, release %s\n\n", s.Server.Protocol, cmp.Or(s.Server.Release, "unknown"))
+	}
 	if err := printPartitions(out, s.States); err != nil {
 		return err
 	}
@@ -120,9 +126,9 @@ func printOld(cmd *cobra.Command, states []admin.PartitionState) {
 
 func printStorages(out io.Writer, storages []admin.StorageStatus) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "storage\tgroup\taddress\tstate\treplicas\thealth")
+	fmt.Fprintln(w, "storage\tgroup\taddress\tstate\treplicas\thealth\tprotocol\trelease")
 	for _, one := range storages {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\n", one.Name, one.Group, one.Address, one.State, one.Replicas, soundOrNot(one.Problem))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\n", one.Name, one.Group, one.Address, one.State, one.Replicas, soundOrNot(one.Problem), versionColumns(one.Version))
 	}
 	return w.Flush()
 }
@@ -133,16 +139,24 @@ func printServers(out io.Writer, servers []admin.ServerStatus) error {
 		return nil
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "server\taddress\tpartitions\thealth")
+	fmt.Fprintln(w, "server\taddress\tpartitions\thealth\tprotocol\trelease")
 	for _, one := range servers {
 		health := soundOrNot(one.Problem)
 		if one.Leaving && one.Problem == "" {
 			health = "leaving"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%d\t%s\n", one.Name, one.Address, one.Partitions, health)
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", one.Name, one.Address, one.Partitions, health, versionColumns(one.Version))
 	}
 	fmt.Fprintln(w)
 	return w.Flush()
+}
+
+// versionColumns returns the columns protocol and release.
+func versionColumns(v version.Version) string {
+	if v.Protocol == 0 {
+		return "-\t-"
+	}
+	return fmt.Sprintf("%d\t%s", v.Protocol, orDash(v.Release))
 }
 
 // printPartitions prints one line for each partition, since a cluster can have thousands.

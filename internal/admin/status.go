@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -29,11 +30,14 @@ type Status struct {
 	Storages    []StorageStatus  `json:"storages"`
 	Servers     []ServerStatus   `json:"servers"` // empty if a single server owns everything
 	States      []PartitionState `json:"states"`
+	// Server is the version of the server that was asked. It is zero if the metadata was read directly.
+	Server version.Version `json:"server,omitzero"`
 }
 
 // StorageStatus describes a storage.
 type StorageStatus struct {
 	metadata.Storage
+	version.Version
 	Replicas int    `json:"replicas"`          // number of partitions that have it as a member or in their target
 	Problem  string `json:"problem,omitempty"` // why it does not answer, or can't write
 }
@@ -128,7 +132,9 @@ func (c *Cluster) Status(ctx context.Context, partitions []txn.Partition) (Statu
 	}
 	s.Servers = servers
 	for _, one := range storages {
-		s.Storages = append(s.Storages, StorageStatus{Storage: one, Replicas: replicasOf(states, one.Name), Problem: found[one.Name].problem()})
+		s.Storages = append(s.Storages, StorageStatus{
+			Storage: one, Version: found[one.Name].version, Replicas: replicasOf(states, one.Name), Problem: found[one.Name].problem(),
+		})
 	}
 	for _, p := range partitions {
 		if p < 0 || int(p) >= len(states) {
@@ -207,6 +213,7 @@ type answer struct {
 	full     bool   // the storage's disk is full
 	deserted bool   // the machine answers, but no storage runs there
 	address  string // address of the storage
+	version  version.Version
 }
 
 // problem returns why the storage can't be used now, and what to do. It returns "" if it can.
@@ -258,7 +265,7 @@ func (c *Cluster) askOne(ctx context.Context, name string, partitions []txn.Part
 	if err == nil {
 		var who storageclient.Storage
 		who, err = client.Describe(ctx)
-		a.full = who.Full
+		a.full, a.version = who.Full, who.Version
 	}
 	a.err, a.deserted = err, err != nil && client.Deserted(ctx)
 	for _, r := range replicas {

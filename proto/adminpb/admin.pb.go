@@ -80,7 +80,9 @@ type StatusResponse struct {
 	Replicas      int32                  `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"` // how many replicas each partition should have
 	Storages      []*Storage             `protobuf:"bytes,5,rep,name=storages,proto3" json:"storages,omitempty"`
 	States        []*Partition           `protobuf:"bytes,6,rep,name=states,proto3" json:"states,omitempty"`
-	Servers       []*Server              `protobuf:"bytes,7,rep,name=servers,proto3" json:"servers,omitempty"` // empty if a single server owns all partitions
+	Servers       []*Server              `protobuf:"bytes,7,rep,name=servers,proto3" json:"servers,omitempty"`    // empty if a single server owns all partitions
+	Protocol      int32                  `protobuf:"varint,8,opt,name=protocol,proto3" json:"protocol,omitempty"` // highest version of the protocol that the answering server speaks; 0 means 1
+	Release       string                 `protobuf:"bytes,9,opt,name=release,proto3" json:"release,omitempty"`    // its release, for people
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -164,6 +166,20 @@ func (x *StatusResponse) GetServers() []*Server {
 	return nil
 }
 
+func (x *StatusResponse) GetProtocol() int32 {
+	if x != nil {
+		return x.Protocol
+	}
+	return 0
+}
+
+func (x *StatusResponse) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
 type Server struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -171,6 +187,8 @@ type Server struct {
 	Leaving       bool                   `protobuf:"varint,3,opt,name=leaving,proto3" json:"leaving,omitempty"`       // it is being stopped
 	Partitions    int32                  `protobuf:"varint,4,opt,name=partitions,proto3" json:"partitions,omitempty"` // number of partitions that it owns
 	Problem       string                 `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`        // why it does not answer; empty if it does
+	Protocol      int32                  `protobuf:"varint,6,opt,name=protocol,proto3" json:"protocol,omitempty"`     // highest version of the protocol that it speaks; 0 if that is not known
+	Release       string                 `protobuf:"bytes,7,opt,name=release,proto3" json:"release,omitempty"`        // its release, for people
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -240,6 +258,20 @@ func (x *Server) GetProblem() string {
 	return ""
 }
 
+func (x *Server) GetProtocol() int32 {
+	if x != nil {
+		return x.Protocol
+	}
+	return 0
+}
+
+func (x *Server) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
+}
+
 type Storage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -248,6 +280,8 @@ type Storage struct {
 	State         string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`        // in_service, draining
 	Replicas      int32                  `protobuf:"varint,5,opt,name=replicas,proto3" json:"replicas,omitempty"` // number of partitions that have it as a member or in their target
 	Problem       string                 `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"`    // why it does not answer, or can't write; empty if it is healthy
+	Protocol      int32                  `protobuf:"varint,7,opt,name=protocol,proto3" json:"protocol,omitempty"` // highest version of the protocol that it speaks; 0 if that is not known
+	Release       string                 `protobuf:"bytes,8,opt,name=release,proto3" json:"release,omitempty"`    // its release, for people
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -320,6 +354,20 @@ func (x *Storage) GetReplicas() int32 {
 func (x *Storage) GetProblem() string {
 	if x != nil {
 		return x.Problem
+	}
+	return ""
+}
+
+func (x *Storage) GetProtocol() int32 {
+	if x != nil {
+		return x.Protocol
+	}
+	return 0
+}
+
+func (x *Storage) GetRelease() string {
+	if x != nil {
+		return x.Release
 	}
 	return ""
 }
@@ -1893,7 +1941,7 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\rStatusRequest\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\x05R\n" +
-	"partitions\"\xaa\x02\n" +
+	"partitions\"\xe0\x02\n" +
 	"\x0eStatusResponse\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\x12!\n" +
@@ -1904,7 +1952,9 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\breplicas\x18\x04 \x01(\x05R\breplicas\x123\n" +
 	"\bstorages\x18\x05 \x03(\v2\x17.waltz.admin.v1.StorageR\bstorages\x121\n" +
 	"\x06states\x18\x06 \x03(\v2\x19.waltz.admin.v1.PartitionR\x06states\x120\n" +
-	"\aservers\x18\a \x03(\v2\x16.waltz.admin.v1.ServerR\aservers\"\x8a\x01\n" +
+	"\aservers\x18\a \x03(\v2\x16.waltz.admin.v1.ServerR\aservers\x12\x1a\n" +
+	"\bprotocol\x18\b \x01(\x05R\bprotocol\x12\x18\n" +
+	"\arelease\x18\t \x01(\tR\arelease\"\xc0\x01\n" +
 	"\x06Server\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x18\n" +
@@ -1912,14 +1962,18 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x04 \x01(\x05R\n" +
 	"partitions\x12\x18\n" +
-	"\aproblem\x18\x05 \x01(\tR\aproblem\"\x99\x01\n" +
+	"\aproblem\x18\x05 \x01(\tR\aproblem\x12\x1a\n" +
+	"\bprotocol\x18\x06 \x01(\x05R\bprotocol\x12\x18\n" +
+	"\arelease\x18\a \x01(\tR\arelease\"\xcf\x01\n" +
 	"\aStorage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
 	"\x05group\x18\x03 \x01(\tR\x05group\x12\x14\n" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12\x1a\n" +
 	"\breplicas\x18\x05 \x01(\x05R\breplicas\x12\x18\n" +
-	"\aproblem\x18\x06 \x01(\tR\aproblem\"\x8a\x03\n" +
+	"\aproblem\x18\x06 \x01(\tR\aproblem\x12\x1a\n" +
+	"\bprotocol\x18\a \x01(\x05R\bprotocol\x12\x18\n" +
+	"\arelease\x18\b \x01(\tR\arelease\"\x8a\x03\n" +
 	"\tPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1e\n" +
 	"\n" +

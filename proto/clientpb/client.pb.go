@@ -6,6 +6,9 @@
 
 // The contract between clients and servers. docs/internals/client-protocol.md explains how to write a
 // client.
+//
+// Each call should have the header waltz-protocol-max: the highest version of the protocol that the
+// client speaks. This file describes version 2. A client without the header is sent version 1.
 
 package clientpb
 
@@ -56,6 +59,7 @@ const (
 	Reason_REASON_DIVERGED Reason = 15
 	// Only for appends: the partition is not open on the server now, for example because no
 	// majority of the storages answers. Nothing was done. Send the transaction again later.
+	// A client of version 1 gets SHUTTING_DOWN in its place, which asks for the same.
 	Reason_REASON_NOT_OPEN Reason = 16
 )
 
@@ -230,6 +234,8 @@ type DescribeResponse struct {
 	// server knows of none. Use it as Transaction.sent_high_water_mark. It may be too low:
 	// only HighWaterMark returns the exact mark. The list may be empty.
 	Committed     []int64 `protobuf:"zigzag64,6,rep,packed,name=committed,proto3" json:"committed,omitempty"`
+	Protocol      int32   `protobuf:"varint,7,opt,name=protocol,proto3" json:"protocol,omitempty"` // highest version of the protocol that the server speaks; 0 means 1
+	Release       string  `protobuf:"bytes,8,opt,name=release,proto3" json:"release,omitempty"`    // the server's release, for people
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -304,6 +310,20 @@ func (x *DescribeResponse) GetCommitted() []int64 {
 		return x.Committed
 	}
 	return nil
+}
+
+func (x *DescribeResponse) GetProtocol() int32 {
+	if x != nil {
+		return x.Protocol
+	}
+	return 0
+}
+
+func (x *DescribeResponse) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
 }
 
 type Limits struct {
@@ -686,7 +706,8 @@ func (x *Committed) GetFirstId() int64 {
 // A refused transaction. If the reason is UNAVAILABLE, the transaction may be committed,
 // now or later: send it again with resend. If the reason is NOT_OWNER, NOT_OPEN,
 // STORAGE_FULL or SHUTTING_DOWN, this sending did nothing: send the transaction again, with
-// resend only if an earlier sending may have been committed.
+// resend only if an earlier sending may have been committed. Treat a reason that you don't know
+// like UNAVAILABLE.
 //
 // Every error status of this service also has a Refused as its detail, without seq.
 type Refused struct {
@@ -1268,7 +1289,7 @@ var File_clientpb_client_proto protoreflect.FileDescriptor
 const file_clientpb_client_proto_rawDesc = "" +
 	"\n" +
 	"\x15clientpb/client.proto\x12\x0fwaltz.client.v1\"\x11\n" +
-	"\x0fDescribeRequest\"\xdd\x01\n" +
+	"\x0fDescribeRequest\"\x93\x02\n" +
 	"\x10DescribeResponse\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\x12!\n" +
@@ -1278,7 +1299,9 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"partitions\x12\x16\n" +
 	"\x06owners\x18\x04 \x03(\tR\x06owners\x12/\n" +
 	"\x06limits\x18\x05 \x01(\v2\x17.waltz.client.v1.LimitsR\x06limits\x12\x1c\n" +
-	"\tcommitted\x18\x06 \x03(\x12R\tcommitted\"s\n" +
+	"\tcommitted\x18\x06 \x03(\x12R\tcommitted\x12\x1a\n" +
+	"\bprotocol\x18\a \x01(\x05R\bprotocol\x12\x18\n" +
+	"\arelease\x18\b \x01(\tR\arelease\"s\n" +
 	"\x06Limits\x12$\n" +
 	"\x0edata_bytes_max\x18\x01 \x01(\x03R\fdataBytesMax\x12\x1b\n" +
 	"\tlocks_max\x18\x02 \x01(\x05R\blocksMax\x12&\n" +

@@ -6,6 +6,9 @@
 
 // The contract between clients and servers. docs/internals/client-protocol.md explains how to write a
 // client.
+//
+// Each call should have the header waltz-protocol-max: the highest version of the protocol that the
+// client speaks. This file describes version 2. A client without the header is sent version 1.
 
 package clientpb
 

@@ -167,6 +167,8 @@ func (x *LeadersRequest) GetClusterKey() string {
 type LeadersResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Leaders       []*Leader              `protobuf:"bytes,1,rep,name=leaders,proto3" json:"leaders,omitempty"`
+	Protocol      int32                  `protobuf:"varint,2,opt,name=protocol,proto3" json:"protocol,omitempty"` // highest version of the protocol that the server speaks; 0 means 1
+	Release       string                 `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`    // its release, for people
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -206,6 +208,20 @@ func (x *LeadersResponse) GetLeaders() []*Leader {
 		return x.Leaders
 	}
 	return nil
+}
+
+func (x *LeadersResponse) GetProtocol() int32 {
+	if x != nil {
+		return x.Protocol
+	}
+	return 0
+}
+
+func (x *LeadersResponse) GetRelease() string {
+	if x != nil {
+		return x.Release
+	}
+	return ""
 }
 
 type Leader struct {
@@ -368,9 +384,11 @@ const file_serverpb_server_proto_rawDesc = "" +
 	"\x10HandOverResponse\"1\n" +
 	"\x0eLeadersRequest\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
-	"clusterKey\"D\n" +
+	"clusterKey\"z\n" +
 	"\x0fLeadersResponse\x121\n" +
-	"\aleaders\x18\x01 \x03(\v2\x17.waltz.server.v1.LeaderR\aleaders\"\xc4\x01\n" +
+	"\aleaders\x18\x01 \x03(\v2\x17.waltz.server.v1.LeaderR\aleaders\x12\x1a\n" +
+	"\bprotocol\x18\x02 \x01(\x05R\bprotocol\x12\x18\n" +
+	"\arelease\x18\x03 \x01(\tR\arelease\"\xc4\x01\n" +
 	"\x06Leader\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x12\n" +
 	"\x04open\x18\x02 \x01(\bR\x04open\x12\x18\n" +

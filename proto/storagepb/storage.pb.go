@@ -6,7 +6,8 @@
 
 // The contract between servers and storages, and between operators and storages.
 //
-// Every call has two headers. waltz-protocol is the version of this contract, 1.
+// Every call has two headers. waltz-protocol is the lowest version of the protocol that the caller
+// speaks; the optional waltz-protocol-max is the highest. This file describes version 2.
 // waltz-cluster is the cluster's key. If the storage belongs to another cluster, it refuses
 // the call, and names both keys. A new storage belongs to the cluster of the first server
 // that calls it. Calls of StorageAdmin may leave out waltz-cluster.
@@ -235,6 +236,8 @@ type DescribeResponse struct {
 	Start         uint64                 `protobuf:"fixed64,3,opt,name=start,proto3" json:"start,omitempty"`                           // random number of this start of the process
 	Full          bool                   `protobuf:"varint,4,opt,name=full,proto3" json:"full,omitempty"`                              // its disk is full
 	Failed        string                 `protobuf:"bytes,5,opt,name=failed,proto3" json:"failed,omitempty"`                           // why it has stopped for good; empty if it works
+	Protocol      int32                  `protobuf:"varint,6,opt,name=protocol,proto3" json:"protocol,omitempty"`                      // highest version of the protocol that it speaks; 0 means 1
+	Release       string                 `protobuf:"bytes,7,opt,name=release,proto3" json:"release,omitempty"`                         // its release, for people
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -300,6 +303,20 @@ func (x *DescribeResponse) GetFull() bool {
 func (x *DescribeResponse) GetFailed() string {
 	if x != nil {
 		return x.Failed
+	}
+	return ""
+}
+
+func (x *DescribeResponse) GetProtocol() int32 {
+	if x != nil {
+		return x.Protocol
+	}
+	return 0
+}
+
+func (x *DescribeResponse) GetRelease() string {
+	if x != nil {
+		return x.Release
 	}
 	return ""
 }
@@ -1271,8 +1288,19 @@ func (*InstallResponse) Descriptor() ([]byte, []int) {
 }
 
 type ConfirmRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Confirms      []*Confirm             `protobuf:"bytes,5,rep,name=confirms,proto3" json:"confirms,omitempty"` // at least one
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Fields 1 to 4 ask one replica, and count only without confirms. Its refusal is the error of the
+	// call. Use confirms instead.
+	//
+	// Deprecated: Marked as deprecated in storagepb/storage.proto.
+	Partition int32 `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	// Deprecated: Marked as deprecated in storagepb/storage.proto.
+	Session int64 `protobuf:"varint,2,opt,name=session,proto3" json:"session,omitempty"`
+	// Deprecated: Marked as deprecated in storagepb/storage.proto.
+	Incarnation uint64 `protobuf:"fixed64,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	// Deprecated: Marked as deprecated in storagepb/storage.proto.
+	Start         uint64     `protobuf:"fixed64,4,opt,name=start,proto3" json:"start,omitempty"`
+	Confirms      []*Confirm `protobuf:"bytes,5,rep,name=confirms,proto3" json:"confirms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1305,6 +1333,38 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
 	return file_storagepb_storage_proto_rawDescGZIP(), []int{17}
+}
+
+// Deprecated: Marked as deprecated in storagepb/storage.proto.
+func (x *ConfirmRequest) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+// Deprecated: Marked as deprecated in storagepb/storage.proto.
+func (x *ConfirmRequest) GetSession() int64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+// Deprecated: Marked as deprecated in storagepb/storage.proto.
+func (x *ConfirmRequest) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+// Deprecated: Marked as deprecated in storagepb/storage.proto.
+func (x *ConfirmRequest) GetStart() uint64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
 }
 
 func (x *ConfirmRequest) GetConfirms() []*Confirm {
@@ -3137,14 +3197,16 @@ var File_storagepb_storage_proto protoreflect.FileDescriptor
 const file_storagepb_storage_proto_rawDesc = "" +
 	"\n" +
 	"\x17storagepb/storage.proto\x12\x10waltz.storage.v1\"\x11\n" +
-	"\x0fDescribeRequest\"\x89\x01\n" +
+	"\x0fDescribeRequest\"\xbf\x01\n" +
 	"\x10DescribeResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\vcluster_key\x18\x02 \x01(\tR\n" +
 	"clusterKey\x12\x14\n" +
 	"\x05start\x18\x03 \x01(\x06R\x05start\x12\x12\n" +
 	"\x04full\x18\x04 \x01(\bR\x04full\x12\x16\n" +
-	"\x06failed\x18\x05 \x01(\tR\x06failed\"`\n" +
+	"\x06failed\x18\x05 \x01(\tR\x06failed\x12\x1a\n" +
+	"\bprotocol\x18\x06 \x01(\x05R\bprotocol\x12\x18\n" +
+	"\arelease\x18\a \x01(\tR\arelease\"`\n" +
 	"\rAppendRequest\x12\x1b\n" +
 	"\tfirst_seq\x18\x01 \x01(\x04R\bfirstSeq\x122\n" +
 	"\aappends\x18\x02 \x03(\v2\x18.waltz.storage.v1.AppendR\aappends\"\xe4\x01\n" +
@@ -3214,9 +3276,13 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\vincarnation\x18\x03 \x01(\x06R\vincarnation\x12\x14\n" +
 	"\x05start\x18\x04 \x01(\x06R\x05start\x12\x12\n" +
 	"\x04last\x18\x05 \x01(\x12R\x04last\"\x11\n" +
-	"\x0fInstallResponse\"M\n" +
-	"\x0eConfirmRequest\x125\n" +
-	"\bconfirms\x18\x05 \x03(\v2\x19.waltz.storage.v1.ConfirmR\bconfirmsJ\x04\b\x01\x10\x05\"y\n" +
+	"\x0fInstallResponse\"\xc7\x01\n" +
+	"\x0eConfirmRequest\x12 \n" +
+	"\tpartition\x18\x01 \x01(\x05B\x02\x18\x01R\tpartition\x12\x1c\n" +
+	"\asession\x18\x02 \x01(\x03B\x02\x18\x01R\asession\x12$\n" +
+	"\vincarnation\x18\x03 \x01(\x06B\x02\x18\x01R\vincarnation\x12\x18\n" +
+	"\x05start\x18\x04 \x01(\x06B\x02\x18\x01R\x05start\x125\n" +
+	"\bconfirms\x18\x05 \x03(\v2\x19.waltz.storage.v1.ConfirmR\bconfirms\"y\n" +
 	"\aConfirm\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x03R\asession\x12 \n" +

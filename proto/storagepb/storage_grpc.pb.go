@@ -6,7 +6,8 @@
 
 // The contract between servers and storages, and between operators and storages.
 //
-// Every call has two headers. waltz-protocol is the version of this contract, 1.
+// Every call has two headers. waltz-protocol is the lowest version of the protocol that the caller
+// speaks; the optional waltz-protocol-max is the highest. This file describes version 2.
 // waltz-cluster is the cluster's key. If the storage belongs to another cluster, it refuses
 // the call, and names both keys. A new storage belongs to the cluster of the first server
 // that calls it. Calls of StorageAdmin may leave out waltz-cluster.

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/storage"
 )
 
@@ -97,11 +98,12 @@ func (h *Host) claim(ctx context.Context, key string) (*storage.Storage, error) 
 	return h.mu.storage, nil
 }
 
-// checkCaller refuses callers with another version of the protocol, and callers that want
-// another storage.
+// checkCaller refuses callers that speak no version of the protocol that this storage knows, and
+// callers that want another storage.
 func (h *Host) checkCaller(ctx context.Context) error {
-	if v := first(ctx, storagewire.HeaderProtocol); v != strconv.Itoa(storagewire.Protocol) {
-		return storagewire.Fail(storagewire.OtherProtocol, "storage%s knows version %d of the protocol, the caller's is %q: run the same release of Waltz on both", h.called(), storagewire.Protocol, v)
+	lowest := first(ctx, storagewire.HeaderProtocol)
+	if n, err := strconv.Atoi(lowest); err != nil || n < version.First || n > version.Protocol {
+		return storagewire.Fail(storagewire.OtherProtocol, "storage%s knows versions %d to %d of the protocol, the caller needs %q: upgrade the storage", h.called(), version.First, version.Protocol, lowest)
 	}
 	if name := first(ctx, storagewire.HeaderStorage); name != "" && h.o.Name != "" && name != h.o.Name {
 		return storagewire.Fail(storagewire.OtherName, "this is storage %s, the caller wants storage %s: correct the address of one of them in the cluster's metadata", h.o.Name, name)

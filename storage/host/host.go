@@ -19,6 +19,7 @@ import (
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/rpc/bufpool"
 	"github.com/waltz-log/waltz/internal/rpc/streams"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/proto/storagepb"
 	"github.com/waltz-log/waltz/storage"
@@ -207,7 +208,8 @@ func (h *healthService) Check(context.Context, *healthpb.HealthCheckRequest) (*h
 
 // Describe implements the gRPC service.
 func (s *service) Describe(context.Context, *storagepb.DescribeRequest) (*storagepb.DescribeResponse, error) {
-	r := &storagepb.DescribeResponse{Name: s.o.Name}
+	own := version.Own()
+	r := &storagepb.DescribeResponse{Name: s.o.Name, Protocol: int32(own.Protocol), Release: own.Release}
 	st := s.Storage()
 	if st == nil {
 		return r, nil

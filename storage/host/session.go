@@ -66,28 +66,39 @@ func (s *service) Install(ctx context.Context, r *storagepb.InstallRequest) (*st
 // Confirm implements the gRPC service.
 func (s *service) Confirm(ctx context.Context, r *storagepb.ConfirmRequest) (*storagepb.ConfirmResponse, error) {
 	st, err := s.of(ctx)
-	if err == nil && len(r.GetConfirms()) == 0 { // without this, an empty answer could pass for a yes
-		err = storagewire.Fail(storagewire.Invalid, "confirm: it names no replica")
-	}
 	if err != nil {
 		return nil, status(err)
+	}
+	if len(r.GetConfirms()) == 0 { // the deprecated form, in which an empty answer is a yes
+		m := confirmOf(r)
+		if m.Session == 0 {
+			return nil, status(storagewire.Fail(storagewire.Invalid, "confirm: it names no replica"))
+		}
+		return &storagepb.ConfirmResponse{}, status(st.Confirm(ctx, m))
 	}
 	answers := make([]*storagepb.Confirmed, len(r.GetConfirms()))
 	for i, m := range r.GetConfirms() {
 		answers[i] = &storagepb.Confirmed{Confirmed: true}
-		err := st.Confirm(ctx, session.Confirm{Partition: txn.Partition(m.GetPartition()), Session: txn.SessionID(m.GetSession()), Replica: replicaOf(m)})
-		if err != nil {
+		if err := st.Confirm(ctx, confirmOf(m)); err != nil {
 			answers[i] = &storagepb.Confirmed{Failure: failed(err).Proto()}
 		}
 	}
 	return &storagepb.ConfirmResponse{Answers: answers}, nil
 }
 
-func replicaOf(r interface {
+// addressed is a request to one replica.
+type addressed interface {
+	GetPartition() int32
+	GetSession() int64
 	GetIncarnation() uint64
 	GetStart() uint64
-},
-) session.Identity {
+}
+
+func confirmOf(r addressed) session.Confirm {
+	return session.Confirm{Partition: txn.Partition(r.GetPartition()), Session: txn.SessionID(r.GetSession()), Replica: replicaOf(r)}
+}
+
+func replicaOf(r addressed) session.Identity {
 	return session.Identity{Incarnation: session.Incarnation(r.GetIncarnation()), Start: session.Start(r.GetStart())}
 }
 

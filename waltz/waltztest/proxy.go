@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/proto/clientpb"
 )
 
@@ -26,7 +27,7 @@ type proxy struct {
 // startProxy serves the proxy on a listener in memory.
 func (l *Log) startProxy(node *embedded.Waltz) {
 	conn, err := grpc.NewClient("passthrough:///node",
-		grpc.WithContextDialer(node.Dial), grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithContextDialer(node.Dial), grpc.WithTransportCredentials(insecure.NewCredentials()), version.Announce(),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(messageMax), grpc.MaxCallSendMsgSize(messageMax)))
 	if err != nil {
 		l.t.Fatalf("waltztest: %v", err)

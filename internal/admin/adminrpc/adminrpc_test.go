@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/internal/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/rpc/memnet"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -109,9 +110,9 @@ func TestNothingIsLostOnTheWay(t *testing.T) {
 	recovery := session.Recovery{At: 1, Session: 2, Kept: "s1", Last: 3, LastStamp: 4, Installed: 5, Opened: 6, Gone: []string{"s2"}}
 	o := &operator{
 		status: admin.Status{
-			ClusterKey: "k", ClusterName: "n", Partitions: 2, Replicas: 3,
-			Servers:  []admin.ServerStatus{{Server: metadata.Server{Name: "a", Address: "a:1", Leaving: true}, Partitions: 2, Problem: "y"}},
-			Storages: []admin.StorageStatus{{Storage: metadata.Storage{Name: "s1", Address: "a:1", Group: "g", State: metadata.Draining}, Replicas: 4, Problem: "x"}},
+			ClusterKey: "k", ClusterName: "n", Partitions: 2, Replicas: 3, Server: version.Own(),
+			Servers:  []admin.ServerStatus{{Server: metadata.Server{Name: "a", Address: "a:1", Leaving: true}, Partitions: 2, Problem: "y", Version: version.Version{Protocol: 7, Release: "v7"}}},
+			Storages: []admin.StorageStatus{{Storage: metadata.Storage{Name: "s1", Address: "a:1", Group: "g", State: metadata.Draining}, Replicas: 4, Problem: "x", Version: version.Version{Protocol: 8, Release: "v8"}}},
 			States: []admin.PartitionState{{
 				Partition: 1, Generation: 2, Session: 3, Opened: 4, Target: []string{"s1"}, Replicas: []admin.Replica{replica},
 				Leader: &admin.Leader{Server: "a", Open: true, Session: 3, HighWaterMark: -1, Problem: "l"}, Health: admin.Degraded, Owner: "a", Prefer: "b", Recoveries: []session.Recovery{recovery}, Old: "o",

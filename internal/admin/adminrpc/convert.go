@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/admin"
 	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
@@ -88,6 +89,7 @@ func each[A, B any](all []A, convert func(A) B) []B {
 
 func statusTo(s admin.Status) *adminpb.StatusResponse {
 	return &adminpb.StatusResponse{
+		Protocol: int32(s.Server.Protocol), Release: s.Server.Release,
 		ClusterKey: s.ClusterKey, ClusterName: s.ClusterName, Partitions: int32(s.Partitions), Replicas: int32(s.Replicas),
 		Storages: each(s.Storages, storageTo), States: each(s.States, stateTo), Servers: each(s.Servers, serverTo),
 	}
@@ -95,6 +97,7 @@ func statusTo(s admin.Status) *adminpb.StatusResponse {
 
 func statusFrom(s *adminpb.StatusResponse) admin.Status {
 	return admin.Status{
+		Server:     version.OfSender(s),
 		ClusterKey: s.GetClusterKey(), ClusterName: s.GetClusterName(), Partitions: int(s.GetPartitions()), Replicas: int(s.GetReplicas()),
 		Storages: each(s.GetStorages(), storageFrom), States: each(s.GetStates(), stateFrom), Servers: each(s.GetServers(), serverFrom),
 	}
@@ -103,24 +106,28 @@ func statusFrom(s *adminpb.StatusResponse) admin.Status {
 func storageTo(s admin.StorageStatus) *adminpb.Storage {
 	return &adminpb.Storage{
 		Name: s.Name, Address: s.Address, Group: s.Group, State: string(s.State), Replicas: int32(s.Replicas), Problem: s.Problem,
+		Protocol: int32(s.Protocol), Release: s.Release,
 	}
 }
 
 func storageFrom(s *adminpb.Storage) admin.StorageStatus {
 	return admin.StorageStatus{
 		Storage:  metadata.Storage{Name: s.GetName(), Address: s.GetAddress(), Group: s.GetGroup(), State: metadata.StorageState(s.GetState())},
-		Replicas: int(s.GetReplicas()), Problem: s.GetProblem(),
+		Replicas: int(s.GetReplicas()), Problem: s.GetProblem(), Version: version.In(s),
 	}
 }
 
 func serverTo(s admin.ServerStatus) *adminpb.Server {
-	return &adminpb.Server{Name: s.Name, Address: s.Address, Leaving: s.Leaving, Partitions: int32(s.Partitions), Problem: s.Problem}
+	return &adminpb.Server{
+		Name: s.Name, Address: s.Address, Leaving: s.Leaving, Partitions: int32(s.Partitions), Problem: s.Problem,
+		Protocol: int32(s.Protocol), Release: s.Release,
+	}
 }
 
 func serverFrom(s *adminpb.Server) admin.ServerStatus {
 	return admin.ServerStatus{
 		Server:     metadata.Server{Name: s.GetName(), Address: s.GetAddress(), Leaving: s.GetLeaving()},
-		Partitions: int(s.GetPartitions()), Problem: s.GetProblem(),
+		Partitions: int(s.GetPartitions()), Problem: s.GetProblem(), Version: version.In(s),
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/admin"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
@@ -45,7 +46,9 @@ func (s *Servers) Leaders(ctx context.Context) ([]admin.ServerStatus, map[txn.Pa
 			var err error
 			if answers[i], err = s.ask(ctx, one.Address); err != nil {
 				all[i].Problem = err.Error()
+				return
 			}
+			all[i].Version = version.OfSender(answers[i])
 		})
 	}
 	wg.Wait()
@@ -64,7 +67,7 @@ func (s *Servers) Leaders(ctx context.Context) ([]admin.ServerStatus, map[txn.Pa
 }
 
 func (s *Servers) ask(ctx context.Context, address string) (*serverpb.LeadersResponse, error) {
-	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(s.Credentials))
+	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(s.Credentials), version.Announce())
 	if err != nil {
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/proto/adminpb"
@@ -25,6 +26,7 @@ type service struct {
 // Status implements the contract.
 func (s *service) Status(ctx context.Context, r *adminpb.StatusRequest) (*adminpb.StatusResponse, error) {
 	st, err := s.o.Status(ctx, partitionsFrom(r.GetPartitions()))
+	st.Server = version.Own()
 	return statusTo(st), toStatus(err)
 }
 

@@ -3,6 +3,7 @@
 package status
 
 import (
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -10,6 +11,7 @@ import (
 // Server describes a running server.
 type Server struct {
 	metadata.Server
+	version.Version
 	Partitions int    `json:"partitions"`        // that it owns
 	Problem    string `json:"problem,omitempty"` // why it does not answer
 }

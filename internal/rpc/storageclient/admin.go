@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/proto/storagepb"
 )
@@ -60,6 +61,7 @@ type Storage struct {
 	Start      session.Start
 	Full       bool
 	Failed     string // why it has stopped for good; empty if it has not
+	Version    version.Version
 }
 
 // Describe asks a storage for its name, cluster and state. Storages of all clusters
@@ -71,6 +73,7 @@ func (c *Client) Describe(ctx context.Context) (Storage, error) {
 	}
 	return Storage{
 		Name: r.GetName(), ClusterKey: r.GetClusterKey(), Start: session.Start(r.GetStart()), Full: r.GetFull(), Failed: r.GetFailed(),
+		Version: version.OfSender(r),
 	}, nil
 }
 

@@ -21,6 +21,7 @@ import (
 	"github.com/waltz-log/waltz/internal/rpc/bufpool"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/proto/storagepb"
@@ -72,7 +73,7 @@ func New(o Options) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{o: o, demand: make(chan struct{}, 1), work: make(chan struct{}, 1), headers: metadata.Pairs(
-		storagewire.HeaderProtocol, strconv.Itoa(storagewire.Protocol), storagewire.HeaderCluster, o.ClusterKey, storagewire.HeaderStorage, o.Name,
+		storagewire.HeaderProtocol, strconv.Itoa(version.First), storagewire.HeaderCluster, o.ClusterKey, storagewire.HeaderStorage, o.Name,
 	)}
 	if err := c.connect(); err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", o.which(), err)
@@ -99,6 +100,7 @@ func (c *Client) connect() (err error) {
 		grpc.WithDisableRetry(),
 		grpc.WithIdleTimeout(0),
 		wire.WithAwaitDeadline(),
+		version.Announce(),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(wire.Codec()), grpc.MaxCallRecvMsgSize(messageMax), grpc.MaxCallSendMsgSize(messageMax)),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoffConfig, MinConnectTimeout: connectTimeout}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveIdle, Timeout: keepaliveTimeout}),

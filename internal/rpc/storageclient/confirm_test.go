@@ -128,16 +128,54 @@ func TestUnclearAnswerDoesNotConfirm(t *testing.T) {
 	}
 }
 
-// A request without questions is refused, since its answer would have no refusal in it.
-func TestConfirmOfNothing(t *testing.T) {
-	p := start(t, vfs.NewMem(), nil)
+// confirmRaw sends a request to a storage, as a caller whose lowest version of the protocol is given.
+func confirmRaw(t *testing.T, p *process, protocol string, r *storagepb.ConfirmRequest) storagewire.Reason {
 	conn, err := grpc.NewClient("passthrough:///storage", grpc.WithContextDialer(p.dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
 	defer func() { require.NoError(t, conn.Close()) }()
-	ctx := metadata.AppendToOutgoingContext(t.Context(), storagewire.HeaderProtocol, "1", storagewire.HeaderCluster, cluster)
-	_, err = storagepb.NewStorageClient(conn).Confirm(ctx, &storagepb.ConfirmRequest{})
-	reason, _ := storagewire.ReasonOf(storagewire.FromStatus(err))
-	require.Equal(t, storagewire.Invalid, reason)
+	ctx := metadata.AppendToOutgoingContext(t.Context(), storagewire.HeaderProtocol, protocol, storagewire.HeaderCluster, cluster)
+	_, err = storagepb.NewStorageClient(conn).Confirm(ctx, r)
+	reason, refused := storagewire.ReasonOf(storagewire.FromStatus(err))
+	require.Equal(t, err != nil, refused, "%v", err)
+	return reason
+}
+
+// A request without questions is refused, since its answer would have no refusal in it.
+func TestConfirmOfNothing(t *testing.T) {
+	require.Equal(t, storagewire.Invalid, confirmRaw(t, start(t, vfs.NewMem(), nil), "1", &storagepb.ConfirmRequest{}))
+}
+
+func TestVersionsOfCallers(t *testing.T) {
+	p := start(t, vfs.NewMem(), nil)
+	r := &storagepb.ConfirmRequest{Confirms: []*storagepb.Confirm{{}}}
+	for lowest, want := range map[string]storagewire.Reason{"1": 0, "2": 0, "1000": storagewire.OtherProtocol, "": storagewire.OtherProtocol} {
+		require.Equal(t, want, confirmRaw(t, p, lowest, r), "version %q", lowest)
+	}
+}
+
+// With the deprecated fields, a call without an error is a yes. So a fenced session must get an error.
+func TestDeprecatedConfirm(t *testing.T) {
+	p := start(t, vfs.NewMem(), nil)
+	c := client(t, p, nil)
+	promise, err := c.Open(t.Context(), session.Open{Partition: 3, Session: 1})
+	require.NoError(t, err)
+	require.NoError(t, c.Install(t.Context(), session.Install{Partition: 3, Session: 1, Replica: promise.Replica, Last: txn.None}))
+	//nolint:staticcheck // the deprecated fields are the subject
+	r := &storagepb.ConfirmRequest{Partition: 3, Session: 1, Incarnation: uint64(promise.Replica.Incarnation), Start: uint64(promise.Replica.Start)}
+	require.Zero(t, confirmRaw(t, p, "1", r))
+	_, err = c.Open(t.Context(), session.Open{Partition: 3, Session: 2})
+	require.NoError(t, err)
+	require.Equal(t, storagewire.Refused, confirmRaw(t, p, "1", r))
+}
+
+// A storage that knows only the deprecated fields answers for partition 0, whatever it was asked.
+func TestStorageThatIsTooOld(t *testing.T) {
+	c := judged(t, judge{confirm: func(context.Context, *storagepb.ConfirmRequest) (*storagepb.ConfirmResponse, error) {
+		return nil, storagewire.Status(&storagewire.Error{Reason: storagewire.Refused, Refused: &session.RefusedError{Reason: session.Fenced, Promised: 9}})
+	}})
+	err := c.Confirm(t.Context(), session.Confirm{Partition: 3})
+	require.ErrorContains(t, err, "upgrade the storages before the servers")
+	require.NotErrorAs(t, err, new(*session.RefusedError))
 }
 
 // After Close nobody is asked.

@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/internal/vfs"
 	"github.com/waltz-log/waltz/storage"
@@ -89,7 +90,7 @@ func TestStorageOfAnotherCluster(t *testing.T) {
 	require.Nil(t, p.host.Storage())
 	who, err := client(t, p, nil).Describe(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, storageclient.Storage{Name: name}, who)
+	require.Equal(t, storageclient.Storage{Name: name, Version: version.Own()}, who)
 	open(t, client(t, p, nil), 0, 1)
 	require.Equal(t, cluster, p.host.Storage().ClusterKey())
 

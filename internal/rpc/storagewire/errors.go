@@ -15,12 +15,11 @@ import (
 	"github.com/waltz-log/waltz/proto/storagepb"
 )
 
-// The headers of every call to a storage, and the version of the contract.
+// The headers of every call to a storage.
 const (
-	HeaderProtocol = "waltz-protocol"
+	HeaderProtocol = "waltz-protocol" // the lowest version that the caller speaks; storages of version 1 take only "1"
 	HeaderCluster  = "waltz-cluster"
 	HeaderStorage  = "waltz-storage"
-	Protocol       = 1
 )
 
 // Reason says why a storage failed a call. The values are those of the contract.

@@ -70,6 +70,16 @@ func (r Reason) String() string {
 	return fmt.Sprintf("reason(%d)", int32(r))
 }
 
+// For returns the reason as it is sent to a client that speaks a version of the protocol. Clients of
+// version 1 report a reason that they don't know as a refusal for good, also if an earlier sending
+// was committed. So each new reason for appends needs an older one here that asks for the same.
+func (r Reason) For(protocol int) Reason {
+	if r == NotOpen && protocol < 2 {
+		return ShuttingDown
+	}
+	return r
+}
+
 // Label returns the name of the reason in metrics, for example lock_conflict. It returns
 // "" if the contract has no such reason.
 func (r Reason) Label() string {

@@ -19,32 +19,53 @@ const (
 // Reason says why a server refused. The numbers are those of the protocol.
 type Reason int32
 
-// The reasons that this package treats specially. All others are refusals for good.
+// The reasons that this version knows. proto/clientpb explains them.
 const (
-	Accepted     Reason = 0 // not refused
-	NotOwner     Reason = 7
-	Unavailable  Reason = 8
-	StorageFull  Reason = 9
-	ShuttingDown Reason = 11
-	MarkTooOld   Reason = 12 // SentMark is too old; the answer has an ID that is recent enough
-	Corrupt      Reason = 13 // the log is damaged where the transaction may have been committed
-	NotOpen      Reason = 16
+	Accepted Reason = iota // not refused
+	LockConflict
+	Stale
+	TooLarge
+	TooManyLocks
+	Invalid
+	NoPartition
+	NotOwner
+	Unavailable
+	StorageFull
+	OtherCluster
+	ShuttingDown
+	MarkTooOld // SentMark is too old; the answer has an ID that is recent enough
+	Corrupt    // the log is damaged where the transaction may have been committed
+	OutOfRange
+	Diverged
+	NotOpen
 )
 
-// ForNow reports whether the reason passes with time, so that the attempt is sent
-// again.
+func (r Reason) known() bool { return r >= Accepted && r <= NotOpen }
+
+// ForNow reports whether the attempt is sent again, because the reason passes with time.
+// A reason that this version does not know counts as Unavailable.
 func (r Reason) ForNow() bool {
 	switch r {
 	case NotOwner, NotOpen, Unavailable, StorageFull, ShuttingDown:
 		return true
 	}
-	return false
+	return !r.known()
 }
 
 // harmless reports whether a refusal for now proves that the server wrote nothing. If
 // it is Unavailable, the server may have written the transaction and then lost its
 // majority.
-func (r Reason) harmless() bool { return r != Unavailable }
+func (r Reason) harmless() bool { return r != Unavailable && r.known() }
+
+// settles reports whether an answer holds for earlier sends, too. A server gives these
+// only if the log does not have the request ID, or can't have it.
+func (r Reason) settles() bool {
+	switch r {
+	case Accepted, LockConflict, Stale, TooLarge, TooManyLocks, Invalid:
+		return true
+	}
+	return false
+}
 
 // Outcome is a server's answer to an attempt.
 type Outcome struct {
@@ -75,8 +96,8 @@ type Attempt struct {
 }
 
 // Undecided reports whether an answer leaves open if the transaction was committed. An
-// earlier answer was lost, and now the log is damaged.
-func (a *Attempt) Undecided() bool { return a.Unsure && a.Outcome.Reason == Corrupt }
+// earlier answer was lost, and this one says nothing about it: the log is damaged, for example.
+func (a *Attempt) Undecided() bool { return a.Unsure && !a.Outcome.Reason.settles() }
 
 // Reset prepares a used attempt for the next append. It keeps Shell and the memory of
 // Body.

@@ -1,0 +1,86 @@
+// Package version says which release this program is, and which version of the protocol it speaks.
+//
+// One number covers all contracts in proto/. A caller sends it in a header of each call, and the
+// other side answers with its own in Describe or Leaders. A peer that says nothing speaks [First].
+// docs/operating/upgrading.md lists what each version has added.
+package version
+
+import (
+	"context"
+	"runtime/debug"
+	"strconv"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+)
+
+// The versions of the protocol. Raise Protocol whenever a peer must not be sent something new unless
+// it understands it, such as a reason for a refusal.
+const (
+	First    = 1
+	Protocol = 2
+)
+
+// Header is the gRPC header with the highest version that the caller speaks.
+const Header = "waltz-protocol-max"
+
+// Version describes a process. It is zero if the process has not answered.
+type Version struct {
+	Protocol int    `json:"protocol,omitempty"` // the highest version that it speaks
+	Release  string `json:"release,omitempty"`  // its version of the Go module; empty with protocol 1
+}
+
+// Own returns the version of this process.
+func Own() Version { return Version{Protocol: Protocol, Release: release()} }
+
+// release finds Waltz among the modules of this program, which may be an application.
+func release() string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, m := range append(info.Deps, &info.Main) {
+			if m.Path == "github.com/waltz-log/waltz" && m.Version != "" {
+				return m.Version
+			}
+		}
+	}
+	return "unknown"
+}
+
+// Message is a message of a contract that has a version.
+type Message interface {
+	GetProtocol() int32
+	GetRelease() string
+}
+
+// In returns the version that a message has.
+func In(m Message) Version { return Version{Protocol: int(m.GetProtocol()), Release: m.GetRelease()} }
+
+// OfSender returns the version of a process that has described itself in m.
+func OfSender(m Message) Version {
+	v := In(m)
+	v.Protocol = max(v.Protocol, First)
+	return v
+}
+
+// OfCaller returns the highest version of the protocol that the caller of a gRPC method speaks.
+func OfCaller(ctx context.Context) int {
+	for _, text := range metadata.ValueFromIncomingContext(ctx, Header) {
+		if n, err := strconv.Atoi(text); err == nil {
+			return max(n, First)
+		}
+	}
+	return First
+}
+
+// Announce makes a connection send [Header] with each call.
+func Announce() grpc.DialOption {
+	return grpc.WithPerRPCCredentials(headers{Header: strconv.Itoa(Protocol)})
+}
+
+// headers uses gRPC's hook for credentials, because that is the only one for calls and streams alike.
+type headers map[string]string
+
+func (h headers) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return h, nil
+}
+
+func (headers) RequireTransportSecurity() bool { return false }

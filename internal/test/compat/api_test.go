@@ -1,0 +1,224 @@
+//go:build compat
+
+package compat
+
+import (
+	"fmt"
+	"go/types"
+	"os"
+	"path/filepath"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/exp/apidiff"
+	"golang.org/x/tools/go/packages"
+)
+
+func TestGoAPI(t *testing.T) {
+	eachBaseline(t, func(t *testing.T, old, now *release) {
+		before, after := publicAPI(t, old), publicAPI(t, now)
+		breaks := hiddenBreaks(before, after)
+		for _, c := range apidiff.ModuleChanges(before, after).Changes {
+			if what, is := apiBreak(c); is {
+				breaks = append(breaks, what)
+			}
+		}
+		requireNoBreaks(t, old, "api", breaks)
+	})
+}
+
+// private matches the packages that are no API. Examples are there to be copied.
+var private = regexp.MustCompile(`/(internal|examples|scripts)(/|$)`)
+
+func publicAPI(t *testing.T, r *release) *apidiff.Module {
+	loaded, err := packages.Load(&packages.Config{Context: t.Context(), Dir: r.source, Mode: packages.NeedName | packages.NeedTypes}, "./...")
+	require.NoError(t, err)
+	m := &apidiff.Module{Path: module}
+	for _, p := range loaded {
+		if p.Name != "main" && !private.MatchString(p.PkgPath) {
+			require.Empty(t, p.Errors)
+			m.Packages = append(m.Packages, p.Types)
+		}
+	}
+	require.NotEmpty(t, m.Packages)
+	return m
+}
+
+var (
+	changedType = regexp.MustCompile(`^(.*): changed from (.*) to (.*)$`)
+	// ownType matches the name of a type of this module, as apidiff writes it.
+	ownType = regexp.MustCompile(`(` + regexp.QuoteMeta(module) + `/[\w/]+\.)?\b[A-Z]\w*`)
+	// newCall matches a method that gRPC generates for a new call.
+	newCall = regexp.MustCompile(`^\./proto/\w+\.\w+(Client|Server)\.\w+: added$`)
+)
+
+// apiBreak returns the text of a change, and whether it breaks programs. apidiff takes a type that
+// has moved to another package for a different one, even behind an alias. hiddenBreaks judges those.
+func apiBreak(c apidiff.Change) (string, bool) {
+	if m := changedType.FindStringSubmatch(c.Message); m != nil && ownType.ReplaceAllString(m[2], "T") == ownType.ReplaceAllString(m[3], "T") {
+		return "", false
+	}
+	return strings.ReplaceAll(c.Message, module+"/", ""), !c.Compatible && !newCall.MatchString(c.Message)
+}
+
+// hiddenBreaks finds what apidiff does not look at: fields and methods of internal types that the
+// API hands out, and the tags that say how a field is named in JSON and numbered on the wire.
+func hiddenBreaks(before, after *apidiff.Module) []string {
+	now := map[string]*types.Package{}
+	for _, p := range after.Packages {
+		now[p.Path()] = p
+	}
+	w := &typeWalk{now: now, seen: map[[2]types.Type]bool{}}
+	for _, p := range before.Packages {
+		for _, name := range p.Scope().Names() {
+			if old := p.Scope().Lookup(name); old.Exported() && w.lookup(old) != nil {
+				w.compare(old.Type(), w.lookup(old).Type(), p.Name()+"."+name)
+			}
+		}
+	}
+	return w.breaks
+}
+
+// typeWalk goes through an old and a new type side by side.
+type typeWalk struct {
+	now    map[string]*types.Package
+	seen   map[[2]types.Type]bool
+	breaks []string
+}
+
+// lookup returns what has the name of an old object now, or nil.
+func (w *typeWalk) lookup(old types.Object) types.Object {
+	if p := w.now[old.Pkg().Path()]; p != nil {
+		return p.Scope().Lookup(old.Name())
+	}
+	return nil
+}
+
+func (w *typeWalk) broke(where, format string, args ...any) {
+	w.breaks = append(w.breaks, where+": "+strings.ReplaceAll(fmt.Sprintf(format, args...), module+"/", ""))
+}
+
+func (w *typeWalk) compare(old, now types.Type, where string) {
+	old, now = types.Unalias(old), types.Unalias(now)
+	if reflect.TypeOf(old) != reflect.TypeOf(now) {
+		w.broke(where, "is another kind of type")
+		return
+	}
+	switch old := old.(type) {
+	case *types.Named:
+		now := now.(*types.Named)
+		w.named(old.Origin(), now.Origin(), where)
+		for i := range min(old.TypeArgs().Len(), now.TypeArgs().Len()) {
+			w.compare(old.TypeArgs().At(i), now.TypeArgs().At(i), where)
+		}
+	case *types.Map:
+		w.compare(old.Key(), now.(*types.Map).Key(), where)
+		w.compare(old.Elem(), now.(*types.Map).Elem(), where)
+	case *types.Basic:
+		if old.Kind() != now.(*types.Basic).Kind() {
+			w.broke(where, "changed from %s to %s", old, now)
+		}
+	case *types.Signature:
+		w.compare(old.Params(), now.(*types.Signature).Params(), where)
+		w.compare(old.Results(), now.(*types.Signature).Results(), where)
+	case *types.Tuple:
+		if old.Len() != now.(*types.Tuple).Len() {
+			w.broke(where, "has other parameters or results")
+			return
+		}
+		for i := range old.Len() {
+			w.compare(old.At(i).Type(), now.(*types.Tuple).At(i).Type(), where)
+		}
+	case *types.Struct:
+		w.fields(old, now.(*types.Struct), where)
+	case interface{ Elem() types.Type }:
+		w.compare(old.Elem(), now.(interface{ Elem() types.Type }).Elem(), where)
+	}
+}
+
+func (w *typeWalk) named(old, now *types.Named, where string) {
+	name := old.Obj()
+	if name.Pkg() == nil || !strings.HasPrefix(name.Pkg().Path(), module) {
+		if old.String() != now.String() {
+			w.broke(where, "changed from %s to %s", old, now)
+		}
+		return
+	}
+	if public := w.lookup(name); public != nil && name.Exported() { // callers can write this name
+		if is, ok := types.Unalias(public.Type()).(*types.Named); !ok || is.Origin() != now {
+			w.broke(where, "changed from %s to %s", old, now)
+			return
+		}
+	}
+	if w.seen[[2]types.Type{old, now}] {
+		return
+	}
+	w.seen[[2]types.Type{old, now}] = true
+	where = name.Pkg().Name() + "." + name.Name()
+	w.compare(old.Underlying(), now.Underlying(), where)
+	methods := types.NewMethodSet(types.NewPointer(old))
+	if types.IsInterface(old) {
+		methods = types.NewMethodSet(old)
+	}
+	for m := range methods.Methods() {
+		if !m.Obj().Exported() {
+			continue
+		}
+		if found, _, _ := types.LookupFieldOrMethod(now, true, nil, m.Obj().Name()); found == nil {
+			w.broke(where+"."+m.Obj().Name(), "removed")
+		} else {
+			w.compare(m.Obj().Type(), found.Type(), where+"."+m.Obj().Name())
+		}
+	}
+}
+
+func (w *typeWalk) fields(old, now *types.Struct, where string) {
+	for i := range old.NumFields() {
+		f := old.Field(i)
+		if !f.Exported() {
+			continue
+		}
+		at := where + "." + f.Name()
+		found, index, _ := types.LookupFieldOrMethod(now, true, nil, f.Name())
+		if found == nil {
+			w.broke(at, "removed")
+			continue
+		}
+		w.compare(f.Type(), found.Type(), at)
+		for _, key := range []string{"json", "yaml", "protobuf"} {
+			if tag := reflect.StructTag(old.Tag(i)).Get(key); tag != "" && len(index) == 1 && tag != reflect.StructTag(now.Tag(index[0])).Get(key) {
+				w.broke(at, "no longer has the tag %s:%q", key, tag)
+			}
+		}
+	}
+}
+
+// The examples of a release compile with today's library. They are a module of their own here, as a
+// user's copy would be.
+func TestExamples(t *testing.T) {
+	eachBaseline(t, func(t *testing.T, old, now *release) {
+		dir := t.TempDir()
+		const script = `set -e; cd "$1"; cp -r "$2/examples" "$3/go.mod" "$3/go.sum" .; cat "$2/go.sum" >>go.sum
+			find . -name '*_test.go' -delete
+			find . -name '*.go' -exec sed -i.old "s,\"$4/examples/,\"example.com/copy/examples/," {} +
+			go mod edit -module example.com/copy -require "$4@v0.0.0" -replace "$4=$3"`
+		run(t, "bash", "-c", script, "bash", dir, old.source, now.source, module)
+		examples, err := os.ReadDir(filepath.Join(dir, "examples"))
+		require.NoError(t, err)
+		var breaks []string
+		for _, e := range examples {
+			for _, tag := range []string{"", "postgres", "mysql"} {
+				if _, err := try(t.Context(), "go", "-C", dir, "list", "-mod=mod", "-export", "-tags="+tag, "./examples/"+e.Name()+"/..."); err != nil {
+					t.Log(err)
+					breaks = append(breaks, e.Name()+" does not compile")
+					break
+				}
+			}
+		}
+		require.NotEmpty(t, examples)
+		requireNoBreaks(t, old, "example", breaks)
+	})
+}

@@ -1,0 +1,89 @@
+//go:build compat
+
+package compat
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Every command and flag in a release's help is still accepted, with the same type and default. It
+// may be hidden by now.
+func TestCommandsAndFlags(t *testing.T) {
+	eachBaseline(t, func(t *testing.T, old, now *release) {
+		var breaks []string
+		for before, after := range map[string]string{old.waltz(t): now.waltz(t), old.ledger(t): now.ledger(t)} {
+			pages := helpPages(t, before)
+			require.Greater(t, len(pages), 5)
+			for command, page := range pages {
+				for _, what := range lostFromCommand(t, after, strings.Fields(command), page) {
+					breaks = append(breaks, fmt.Sprintf("%s %s: %s", filepath.Base(before), command, what))
+				}
+			}
+		}
+		requireNoBreaks(t, old, "command", breaks)
+	})
+}
+
+var (
+	commandList = regexp.MustCompile(`(?s)\nAvailable Commands:\n(.*?)\n\n`)
+	usageLine   = regexp.MustCompile(`\nUsage:\n  \w+((?: [a-z][a-z-]*)*)\s`)
+	flagLine    = regexp.MustCompile(`(?m)^ +(?:(-\w), )?(--[\w-]+)(?: (\w+))?  .*?(?: \(default ([^()]*)\))?$`)
+)
+
+// helpPages returns the help of a command and of all below it, by their words.
+func helpPages(t *testing.T, program string, words ...string) map[string]string {
+	page := run(t, program, slices.Concat(words, []string{"--help"})...)
+	pages := map[string]string{strings.Join(words, " "): page}
+	if list := commandList.FindStringSubmatch(page); list != nil {
+		for line := range strings.Lines(list[1]) {
+			if name := strings.Fields(line)[0]; name != "help" {
+				for command, page := range helpPages(t, program, slices.Concat(words, []string{name})...) {
+					pages[command] = page
+				}
+			}
+		}
+	}
+	return pages
+}
+
+// flagHelp is what a help page says of a flag, apart from its meaning.
+type flagHelp struct{ short, kind, preset string }
+
+func flagsOn(page string) map[string]flagHelp {
+	_, list, _ := strings.Cut(page, "\nFlags:\n")
+	flags := map[string]flagHelp{}
+	for _, m := range flagLine.FindAllStringSubmatch(list, -1) {
+		flags[m[2]] = flagHelp{m[1], m[3], m[4]}
+	}
+	return flags
+}
+
+// lostFromCommand returns what a program lacks of an old help page.
+func lostFromCommand(t *testing.T, program string, words []string, oldPage string) (lost []string) {
+	help := slices.Concat(words, []string{"--help"})
+	page, err := try(patient(t), program, help...)
+	// For a command that it does not know, the program may print the help of the one above.
+	if usage := usageLine.FindStringSubmatch(page); err != nil || usage == nil || len(strings.Fields(usage[1])) != len(words) {
+		return []string{"removed"}
+	}
+	before, after := flagsOn(oldPage), flagsOn(page)
+	require.Contains(t, before, "--help", "the page can't be read: %s", oldPage)
+	for name, was := range before {
+		is, listed := after[name]
+		if !listed {
+			if _, err := try(patient(t), program, append(help, name+"=1")...); err != nil && strings.Contains(err.Error(), "unknown flag") {
+				lost = append(lost, name+" removed")
+			}
+		} else if was.kind != is.kind || was.preset != is.preset || was.short != "" && was.short != is.short {
+			lost = append(lost, fmt.Sprintf("%s changed from %+v to %+v", name, was, is))
+		}
+	}
+	return lost
+}

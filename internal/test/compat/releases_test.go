@@ -1,0 +1,144 @@
+//go:build compat
+
+package compat
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/dbtest"
+)
+
+// baselines are the commits of the releases, the oldest first. To add one, add a line.
+var baselines = []string{
+	"0461767",
+	"ae7903f",
+}
+
+const module = "github.com/waltz-log/waltz"
+
+var (
+	servers  dbtest.Servers
+	releases sync.Map // by commit, the functions that unpack them once
+)
+
+func TestMain(m *testing.M) { os.Exit(servers.Run(m)) }
+
+// release is a version of the source: a baseline, or the checkout.
+type release struct {
+	name   string
+	source string
+	bin    string // folder of its programs
+	built  sync.Map
+}
+
+// eachBaseline runs a test for each baseline. The tests of a baseline share what was built.
+func eachBaseline(t *testing.T, test func(t *testing.T, old, now *release)) {
+	t.Parallel()
+	for _, commit := range baselines {
+		t.Run(commit, func(t *testing.T) {
+			t.Parallel()
+			test(t, find(t, commit), find(t, checkout))
+		})
+	}
+}
+
+const checkout = "checkout"
+
+func find(t *testing.T, name string) *release {
+	t.Helper()
+	once, _ := releases.LoadOrStore(name, sync.OnceValues(func() (*release, error) { return unpack(name) }))
+	r, err := once.(func() (*release, error))()
+	require.NoError(t, err, "release %s; a shallow clone needs git fetch --unshallow", name)
+	return r
+}
+
+// unpack puts the source of a commit into the user's cache. Its path stays the same from run to run,
+// so the go command compiles it only once.
+func unpack(name string) (*release, error) {
+	root, err := filepath.Abs("../../..")
+	if err != nil {
+		return nil, err
+	}
+	r := &release{name: name, source: root, bin: filepath.Join(root, "bin", "compat", name)}
+	if name == checkout {
+		return r, nil
+	}
+	cache, err := os.UserCacheDir()
+	if err != nil {
+		return nil, err
+	}
+	r.source = filepath.Join(cache, "waltz", "releases", name)
+	if _, err := os.Stat(r.source); !errors.Is(err, fs.ErrNotExist) {
+		return r, err
+	}
+	const script = `set -eo pipefail; mkdir -p "$2.$$"; git archive "$1" | tar -x -C "$2.$$"; mv "$2.$$" "$2"`
+	cmd := exec.Command("bash", "-c", script, "bash", name, r.source)
+	cmd.Dir = root
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return nil, errors.Join(err, errors.New(string(out)))
+	}
+	return r, nil
+}
+
+// has reports whether the release has a folder. So tests find out what it can do.
+func (r *release) has(folder string) bool {
+	_, err := os.Stat(filepath.Join(r.source, folder))
+	return err == nil
+}
+
+func (r *release) waltz(t *testing.T) string  { return r.build(t, "waltz", "./cmd/waltz") }
+func (r *release) ledger(t *testing.T) string { return r.build(t, "ledger", "./examples/ledger") }
+
+// application builds a folder of this package with the release's library.
+func (r *release) application(t *testing.T, folder string) string {
+	main, err := filepath.Abs(filepath.Join(folder, "main.go"))
+	require.NoError(t, err)
+	return r.build(t, folder, main)
+}
+
+func (r *release) build(t *testing.T, name, pkg string) string {
+	t.Helper()
+	path := filepath.Join(r.bin, name)
+	once, _ := r.built.LoadOrStore(name, sync.OnceValues(
+		exec.Command("go", "-C", r.source, "build", "-buildvcs=false", "-ldflags=-w", "-o", path, pkg).CombinedOutput))
+	out, err := once.(func() ([]byte, error))()
+	require.NoError(t, err, "build %s of %s: %s", name, r.name, out)
+	return path
+}
+
+// requireNoBreaks fails unless the breaks of one kind are exactly those that the release's file in
+// testdata lists. A line there is the kind, a colon, a space and the break.
+func requireNoBreaks(t *testing.T, old *release, kind string, breaks []string) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("testdata", old.name+".txt"))
+	if !errors.Is(err, fs.ErrNotExist) {
+		require.NoError(t, err)
+	}
+	var known []string
+	for line := range strings.Lines(string(text)) {
+		if one, ok := strings.CutPrefix(strings.TrimSpace(line), kind+": "); ok {
+			known = append(known, one)
+		}
+	}
+	if found := without(breaks, known); len(found) > 0 {
+		t.Errorf("what was written against %s would break; add and deprecate instead:\n%s: %s", old.name, kind, strings.Join(found, "\n"+kind+": "))
+	}
+	if mended := without(known, breaks); len(mended) > 0 {
+		t.Errorf("testdata/%s.txt lists what is not broken:\n%s", old.name, strings.Join(mended, "\n"))
+	}
+}
+
+// without returns those of all that are not in others, sorted, and each once.
+func without(all, others []string) []string {
+	return slices.DeleteFunc(slices.Compact(slices.Sorted(slices.Values(all))), func(s string) bool { return slices.Contains(others, s) })
+}

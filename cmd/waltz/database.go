@@ -105,3 +105,23 @@ func asUsage(err error) error {
 	}
 	return usagef("--db: %w", err)
 }
+
+// blameSchema adds the remedy to an error if Waltz's tables are those of an earlier release. It is not
+// checked beforehand, because a command that can work on old tables should.
+func blameSchema(ctx context.Context, addr string, err error) error {
+	if _, usage := errors.AsType[*usageError](err); err == nil || usage {
+		return err
+	}
+	checked := sqldb.With(addr, func(db *sql.DB) error {
+		dialect, _ := sqldb.DialectOf(addr) // With has accepted the address
+		m, err := migrations.New(db, dialect, migrations.Options{})
+		if err != nil {
+			return err
+		}
+		return m.Check(ctx)
+	})
+	if e, is := errors.AsType[*migrations.SchemaError](checked); is && e.Database > 0 && e.Database < e.Known {
+		return fmt.Errorf("%w; Waltz's tables are those of an earlier release: stop its programs, and run %s", err, migrateUp(addr))
+	}
+	return err
+}

@@ -61,7 +61,7 @@ func onLetters(cmd *cobra.Command, do func(db driver.Letters, rows []driver.Row)
 	if err == nil {
 		err = do(db, rows)
 	}
-	return errors.Join(err, db.Close())
+	return errors.Join(blameSchema(cmd.Context(), addr, err), db.Close())
 }
 
 // listCommand returns the command that lists the dead letters of the database that cmd was

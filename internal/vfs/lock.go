@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 )
 
@@ -42,12 +41,12 @@ func (OS) Lock(path string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	err = tryLock(f)
 	switch {
 	case err == nil:
 		writeHolder(f)
 		return f, nil
-	case errors.Is(err, syscall.EWOULDBLOCK):
+	case errors.Is(err, errHeld):
 		err = &lockedError{path, readHolder(f)}
 	default:
 		err = fmt.Errorf("lock %s: %w", path, err)
@@ -73,7 +72,7 @@ func readHolder(f *os.File) string {
 	number, command, found := strings.Cut(strings.TrimSpace(string(text)), " ")
 	pid, errNumber := strconv.Atoi(number)
 	switch {
-	case errors.Join(err, errInfo, errNumber) != nil || !found || pid <= 0 || errors.Is(syscall.Kill(pid, 0), syscall.ESRCH):
+	case errors.Join(err, errInfo, errNumber) != nil || !found || pid <= 0 || !exists(pid):
 		return "another process"
 	case pid == os.Getpid():
 		return "this process"

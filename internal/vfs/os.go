@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"runtime"
 )
 
 // OS is the file system of the operating system.
@@ -56,6 +57,9 @@ func (OS) MkdirAll(dir string) error { return os.MkdirAll(dir, 0o755) }
 
 // SyncDir implements FS.
 func (OS) SyncDir(dir string) (err error) {
+	if runtime.GOOS == "windows" { // it refuses to sync a folder; NTFS has names in its own journal
+		return nil
+	}
 	d, err := os.Open(dir)
 	if err != nil {
 		return err

@@ -7,8 +7,9 @@ PKGS ?= ./...
 BIN ?= bin
 TEST_TIMEOUT ?= 15m
 SEEDS ?= 100000
+FUZZTIME ?= 30s
+PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
 
-# A runnable main is built only once its folder exists.
 MAINS := ./cmd/waltz ./examples/ledger
 
 .DEFAULT_GOAL := help
@@ -19,11 +20,16 @@ help: ## list the targets
 .PHONY: build
 build: ## build bin/waltz and bin/ledger
 	@echo "building (the first time takes two to five minutes: SQLite is compiled from source)"
-	go build -v -o $(BIN)/ $(MAINS)
+	@go mod download
+	@go build -o $(BIN)/ $(MAINS)
 
 .PHONY: demo
 demo: build ## build, then run the ledger demo on an embedded log and SQLite; LOG=zk://... takes a cluster's log
-	$(BIN)/ledger demo $(if $(LOG),--log "$(LOG)")
+	@$(BIN)/ledger demo $(if $(LOG),--log "$(LOG)")
+
+.PHONY: dist
+dist: ## build archives, Debian packages and checksums for PLATFORMS into dist/
+	@scripts/dist.sh $(PLATFORMS)
 
 CLUSTER_DIR ?= .cluster
 PARTITIONS ?= 4
@@ -48,6 +54,19 @@ test: install-deps ## test every package, with the race detector
 .PHONY: check
 check: install-deps ## what takes longer than make test: long tests, larger samples, the torture, MySQL and PostgreSQL 18
 	@scripts/check.sh
+
+.PHONY: compat
+compat: install-deps ## programs and data of earlier releases still work
+	go test -tags compat -count 1 -timeout $(TEST_TIMEOUT) $(TESTFLAGS) ./internal/test/compat
+
+.PHONY: check-dist
+check-dist: dist ## compile the examples for PLATFORMS, too, and run a log and a sink from the Debian package
+	@scripts/dist.sh -examples $(PLATFORMS)
+	go test -tags dist -count 1 ./packaging
+
+.PHONY: fuzz
+fuzz: ## run every fuzz target for FUZZTIME; PART=storage runs those in one folder
+	@scripts/fuzz.sh $(FUZZTIME) $(PART)
 
 .PHONY: soak
 soak: install-deps ## the long form of the tests (hours): goes on where it was stopped; PART=storage runs one part
@@ -106,5 +125,5 @@ torture: install-deps build ## break a cluster on this machine until a million t
 	$(BIN)/waltz torture $(TORTUREFLAGS)
 
 .PHONY: clean
-clean: ## remove what build made
-	rm -rf bin
+clean: ## remove what build and dist made
+	rm -rf bin dist

@@ -1,0 +1,23 @@
+# The Debian package. scripts/dist.sh sets the variables.
+name: waltz
+arch: ${ARCH}
+version: ${VERSION}
+section: database
+maintainer: The Waltz authors
+homepage: https://github.com/waltz-log/waltz
+license: Apache-2.0
+description: |
+  replicated write-ahead log for event sourcing
+  Services append transactions under optimistic locks. Waltz applies each one
+  exactly once to materialized views in PostgreSQL, MySQL, MariaDB or SQLite.
+depends: [adduser]
+umask: 0o022
+contents:
+  - { src: "dist/linux_${ARCH}/waltz", dst: /usr/bin/waltz, expand: true }
+  - { src: packaging/systemd/*.service, dst: /usr/lib/systemd/system/ }
+  - { src: packaging/etc/*.yaml, dst: /etc/waltz/, type: config|noreplace }
+  - { dst: /etc/waltz/sinks, type: dir }
+  - { src: LICENSE, dst: /usr/share/doc/waltz/copyright }
+scripts:
+  postinstall: packaging/deb/postinst
+  preremove: packaging/deb/prerm

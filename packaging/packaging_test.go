@@ -1,0 +1,176 @@
+//go:build dist
+
+package packaging
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/goccy/go-yaml"
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/process"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
+)
+
+const platform = runtime.GOOS + "_" + runtime.GOARCH
+
+func run(t *testing.T, dir string, words ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), words[0], words[1:]...)
+	cmd.Dir = dir
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s: %s", cmd, out)
+	return string(out)
+}
+
+// made returns the files in dist/ whose names end in a text.
+func made(t *testing.T, end string) []string {
+	t.Helper()
+	dist, err := filepath.Abs("../dist")
+	require.NoError(t, err)
+	files, err := filepath.Glob(filepath.Join(dist, "waltz_*"+end))
+	require.NoError(t, err)
+	require.NotEmpty(t, files, "run make dist")
+	return files
+}
+
+func read(t *testing.T, file string) string {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	return string(text)
+}
+
+func TestChecksums(t *testing.T) {
+	checked := run(t, "../dist", "sha256sum", "--check", "checksums.txt")
+	for _, file := range made(t, "") {
+		require.Contains(t, checked, filepath.Base(file)+": OK")
+	}
+}
+
+func TestArchive(t *testing.T) {
+	archive, dir := made(t, platform+".tar.gz")[0], t.TempDir()
+	run(t, dir, "tar", "-xf", archive, "--strip-components=1")
+	require.FileExists(t, filepath.Join(dir, "LICENSE"))
+	require.Contains(t, run(t, dir, "./waltz", "version"), strings.Split(filepath.Base(archive), "_")[1])
+	run(t, dir, "./ledger", "demo", "--transfers", "200")
+}
+
+// installed is the Debian package, unpacked into a folder.
+type installed struct {
+	*testing.T
+	root  string
+	moved *strings.Replacer // moves paths into the folder, and addresses to free ports
+}
+
+func unpack(t *testing.T) *installed {
+	root := t.TempDir()
+	run(t, root, "dpkg-deb", "--extract", made(t, platform+".deb")[0], root)
+	pairs := []string{"127.0.0.1:2181", dbtest.ZooKeeper(t).Addr()}
+	for _, folder := range []string{"/usr/bin/", "/etc/waltz/", "/var/lib/waltz/"} {
+		pairs = append(pairs, folder, root+folder)
+	}
+	for _, port := range []int{7171, 7172, 7272, 7273, 7373} {
+		pairs = append(pairs, process.Address(port), dbtest.FreeAddress(t))
+	}
+	p := &installed{t, root, strings.NewReplacer(pairs...)}
+	files, err := filepath.Glob(root + "/etc/waltz/*.yaml")
+	require.NoError(t, err)
+	for _, file := range files {
+		p.write(strings.TrimPrefix(file, root), read(t, file))
+	}
+	require.NoError(t, os.MkdirAll(root+"/var/lib/waltz", 0o750)) // as systemd does for StateDirectory
+	return p
+}
+
+func (p *installed) write(file, text string) {
+	require.NoError(p, os.WriteFile(p.root+file, []byte(p.moved.Replace(text)), 0o600))
+}
+
+func (p *installed) words(line string) []string { return strings.Fields(p.moved.Replace(line)) }
+
+// start runs the command of a unit. The function stops it as systemd does.
+func (p *installed) start(unit string) (stop func()) {
+	line := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindStringSubmatch(read(p.T, p.root+"/usr/lib/systemd/system/"+unit))
+	require.NotNil(p, line)
+	words, log := p.words(line[1]), filepath.Join(p.root, unit+".log")
+	child, err := process.Start(exec.Command(words[0], words[1:]...), process.Options{Log: log, Orphan: syscall.SIGKILL})
+	require.NoError(p, err)
+	p.Cleanup(func() {
+		if child.Kill(); p.Failed() {
+			p.Logf("%s: %s", unit, process.Tail(log, 20))
+		}
+	})
+	return func() {
+		require.NoError(p, child.Stop(p.Context(), syscall.SIGTERM))
+		require.Zero(p, child.State().ExitCode(), unit)
+	}
+}
+
+// fillsATable appends to the log, and waits until the unit for sinks has put that into a table.
+func (p *installed) fillsATable() {
+	p.write("/etc/waltz/sinks/seats.yaml", `sink: seats
+source: { log: "waltz://127.0.0.1:7171", record: { customer: text(20) } }
+target: sqlite:///var/lib/waltz/reports.db
+views: [{ table: customers, key: { customer: d.customer }, count: seats }]
+`)
+	for _, customer := range []string{"a", "b", "a"} {
+		run(p.T, "/", p.words(`/usr/bin/waltz log append --timeout 1m --log waltz://127.0.0.1:7171 {"customer":"`+customer+`"}`)...)
+	}
+	defer p.start("waltz-sink.service")()
+	ctx, cancel := context.WithTimeout(p.Context(), time.Minute)
+	defer cancel()
+	export := p.words("/usr/bin/waltz sink export /etc/waltz/sinks/seats.yaml")
+	require.NoError(p, process.Until(ctx, nil, func(ctx context.Context) error {
+		if out, _ := exec.CommandContext(ctx, export[0], export[1:]...).CombinedOutput(); string(out) != "customer,seats\na,2\nb,1\n" {
+			return fmt.Errorf("the table has %q", out)
+		}
+		return nil
+	}))
+}
+
+func TestPackageRunsALogAndASink(t *testing.T) {
+	p := unpack(t)
+	defer p.start("waltz.service")()
+	p.fillsATable()
+}
+
+func TestPackageRunsACluster(t *testing.T) {
+	p := unpack(t)
+	run(t, "/", p.words("/usr/bin/waltz cluster create --zk 127.0.0.1:2181 --storage s1=127.0.0.1:7272")...)
+	defer p.start("waltz-storage.service")()
+	defer p.start("waltz-server.service")()
+	p.fillsATable()
+}
+
+// An upgrade must not overwrite what the operator has set.
+func TestConfigurationIsKept(t *testing.T) {
+	kept := run(t, "/", "dpkg-deb", "--info", made(t, platform+".deb")[0], "conffiles")
+	require.ElementsMatch(t, []string{"/etc/waltz/log.yaml", "/etc/waltz/server.yaml", "/etc/waltz/sink.yaml", "/etc/waltz/storage.yaml"}, strings.Fields(kept))
+}
+
+// No container runs here. But waltz accepts each command of the compose file.
+func TestComposeCommands(t *testing.T) {
+	var file struct {
+		Services map[string]struct{ Command string }
+	}
+	require.NoError(t, yaml.Unmarshal([]byte(read(t, "compose.yaml")), &file))
+	commands := 0
+	for name, s := range file.Services {
+		if s.Command != "" {
+			require.Contains(t, run(t, ".", strings.Fields("../dist/"+platform+"/waltz "+s.Command+" --print-config")...), "name: "+name)
+			commands++
+		}
+	}
+	require.Equal(t, 6, commands)
+}

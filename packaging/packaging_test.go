@@ -62,7 +62,9 @@ func TestArchive(t *testing.T) {
 	archive, dir := made(t, platform+".tar.gz")[0], t.TempDir()
 	run(t, dir, "tar", "-xf", archive, "--strip-components=1")
 	require.FileExists(t, filepath.Join(dir, "LICENSE"))
-	require.Contains(t, run(t, dir, "./waltz", "version"), strings.Split(filepath.Base(archive), "_")[1])
+	version := strings.Split(filepath.Base(archive), "_")[1]
+	require.Regexp(t, `^\d+\.\d+\.\d+`, version)
+	require.Contains(t, run(t, dir, "./waltz", "version"), version)
 	run(t, dir, "./ledger", "demo", "--transfers", "200")
 }
 

@@ -8,7 +8,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # docs/install_test.go compiles with the same flags, so the two share the build cache.
-build() { CGO_ENABLED=0 GOOS=${platform%/*} GOARCH=${platform#*/} go build -trimpath -gcflags=all=-dwarf=false -ldflags='-s -w' "$@"; }
+build() { CGO_ENABLED=0 GOOS=${platform%/*} GOARCH=${platform#*/} go build -buildvcs=true -trimpath -gcflags=all=-dwarf=false -ldflags='-s -w' "$@"; }
 
 if [ "${1:-}" = -examples ]; then
 	for platform in "${@:2}"; do

@@ -71,7 +71,7 @@ linters:
       # A sentinel's comment may say when it occurs: "ErrClosed: the store was closed."
       - linters: [revive]
         text: comment on exported var Err
-      - path: (cmd|examples|bench|scripts)/
+      - path: (cmd|examples|bench|scripts|internal/test/compat)/
         linters: [forbidigo]
       - path: _test\.go
         linters: [bodyclose, forbidigo, errcheck, rowserrcheck, sqlclosecheck]

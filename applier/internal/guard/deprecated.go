@@ -16,7 +16,7 @@ func (r *Rows) Columns() []string {
 
 // Query is QueryContext with the result of the deprecated methods.
 func (h *Handle) Query(ctx context.Context, query string, args []any) (*Rows, error) {
-	rows, err := h.QueryContext(ctx, query, args...) //nolint:rowserrcheck,sqlclosecheck // the caller does both
+	rows, err := h.QueryContext(ctx, query, args...) //nolint:rowserrcheck // the caller does
 	if err != nil {
 		return nil, err
 	}

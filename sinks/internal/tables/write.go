@@ -10,7 +10,6 @@ import (
 	mysqldriver "github.com/go-sql-driver/mysql"
 
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // writer writes folded changes to one kind of database, within one SQL transaction.
@@ -236,23 +235,6 @@ func (l Layout) names(v *rules.View, columns []int) []string {
 		names = append(names, partitionColumn)
 	}
 	return names
-}
-
-// argument returns a value as the drivers for SQLite and MySQL take it.
-func (d Dialect) argument(v rules.Value, t *schema.Type) any {
-	switch {
-	case v.Null:
-		return nil
-	case t.Kind == schema.Bytes:
-		return []byte(v.Text)
-	case t.Kind == schema.Float64:
-		return v.Float()
-	case t.Kind == schema.Int64, t.Kind == schema.Int32, t.Kind == schema.Bool:
-		return v.Int
-	case t.Kind == schema.Timestamp && d == MySQL:
-		return strings.TrimSuffix(strings.Replace(v.Format(t), "T", " ", 1), "Z")
-	}
-	return v.Format(t)
 }
 
 // own returns a condition for the rows that a partition has written, if the table has a column for

@@ -17,6 +17,7 @@ const (
 	clusterKey     = "cluster"
 	partitionsKey  = "partitions"
 	replicationKey = "replication"
+	kindsKey       = "kinds"
 	// StoragesKey is the parent of the storages' keys.
 	StoragesKey = "storages"
 	// ServersKey is the parent of the servers' keys.

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 
-	"github.com/zeebo/xxh3"
+	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // Codec converts values of type T to transaction data and back.
@@ -32,10 +32,9 @@ type Kind[T any] struct {
 
 // NewKind returns the kind with a name, whose data is JSON. The header comes from the name: it is
 // between 2^30 and 2^31, and the lower 30 bits are those of the name's XXH3-64 hash. So the name must
-// never get another meaning.
+// never get another meaning. [Client.DeclareKinds] lets tools show the name.
 func NewKind[T any](name string) Kind[T] {
-	const bits = 1 << 30
-	return Kind[T]{Header: Header(bits | xxh3.HashString(name)&(bits-1)), Name: name}
+	return Kind[T]{Header: txn.HeaderOf(name), Name: name}
 }
 
 func (k Kind[T]) codec() Codec[T] {

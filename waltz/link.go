@@ -134,3 +134,13 @@ func (l *link) at(ctx context.Context, p Partition, t txn.Timestamp) (ID, error)
 	}
 	return ID(r.GetTransactionId()), nil
 }
+
+func (l *link) declareKinds(ctx context.Context, names []string) error {
+	_, err := l.api.DeclareKinds(ctx, &clientpb.DeclareKindsRequest{ClusterKey: l.c.cluster.key, Names: names})
+	return optionalCallError(err)
+}
+
+func (l *link) kinds(ctx context.Context) ([]string, error) {
+	r, err := l.api.Kinds(ctx, &clientpb.KindsRequest{ClusterKey: l.c.cluster.key})
+	return r.GetNames(), optionalCallError(err)
+}

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
@@ -66,10 +67,12 @@ type Service struct {
 	logger *slog.Logger
 
 	requestMax time.Duration
+	declared   bool // Open has told the log the names of the kinds
 }
 
-// Open opens the log and the database, and creates the tables. It does not apply or serve anything
-// yet: call [Service.Serve] or [Service.Run] for that. Decisions wait until one of them was called.
+// Open opens the log and the database, creates the tables, and tells the log the names of the kinds.
+// It does not apply or serve anything yet: call [Service.Serve] or [Service.Run] for that. Decisions
+// wait until one of them was called.
 func Open(ctx context.Context, o Options, all ...Event) (_ *Service, err error) {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
@@ -112,6 +115,9 @@ func Open(ctx context.Context, o Options, all ...Event) (_ *Service, err error) 
 	if err != nil {
 		return nil, errors.Join(err, s.view.Close(), s.log.Close())
 	}
+	declaring, cancel := context.WithTimeout(ctx, declareWait)
+	defer cancel()
+	s.declared = s.declare(declaring)
 	return s, nil
 }
 
@@ -218,6 +224,11 @@ func (s *Service) run(ctx context.Context, work func(context.Context) error) err
 		defer stopWork()
 		applied <- s.follow(applying)
 	}()
+	var declaring sync.WaitGroup
+	defer declaring.Wait() // it ends with applying
+	if !s.declared {
+		declaring.Go(func() { s.declare(applying) })
+	}
 	err := work(working)
 	drain, cancel := context.WithTimeout(applying, drainMax)
 	defer cancel()

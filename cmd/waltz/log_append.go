@@ -28,7 +28,7 @@ the log, so there is usually no conflict.
 
 The log checks --key like a write lock. A key that was used long ago is known only to the
 views, which store all keys. So this command can use it again.`,
-		Example: `  waltz log append --log waltz://127.0.0.1:7171 --partition 2 --header 10 '{"amount":100}'
+		Example: `  waltz log append --log waltz://127.0.0.1:7171 --partition 2 --header paid '{"amount":100}'
   waltz log append --log file:///var/tmp/waltz --write account:42 --hwm 1234 - < body.json`,
 		Args: cobra.MaximumNArgs(1),
 		RunE: runLogAppend,
@@ -36,7 +36,7 @@ views, which store all keys. So this command can use it again.`,
 	logFlags(cmd)
 	partitionFlag(cmd)
 	f := cmd.Flags()
-	f.Int32("header", 0, "transaction header, a number that the application chooses")
+	f.String("header", "", "name of the transaction's kind, or its header as a number (default: 0)")
 	f.String("key", "", "business key; it works like one more write lock")
 	f.StringArray("read", nil, "lock to take for read; may be repeated")
 	f.StringArray("write", nil, "lock to take for write; may be repeated")
@@ -55,11 +55,19 @@ func runLogAppend(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
+	header, kind, err := headerFlag(cmd)
+	if err != nil {
+		return err
+	}
 	tx, err := transactionFromFlags(cmd, args)
 	if err != nil {
 		return err
 	}
+	tx.Header = header
 	return onLog(cmd, func(c *waltz.Client) error {
+		if err := declareKind(cmd, c, kind); err != nil {
+			return err
+		}
 		ctx, cancel := withTimeout(cmd)
 		defer cancel()
 		if !cmd.Flags().Changed("hwm") {
@@ -79,10 +87,6 @@ func runLogAppend(cmd *cobra.Command, args []string) error {
 
 func transactionFromFlags(cmd *cobra.Command, args []string) (tx waltz.Transaction, err error) {
 	f := cmd.Flags()
-	header, err := f.GetInt32("header")
-	if err != nil {
-		return tx, err
-	}
 	hwm, err := f.GetInt64("hwm")
 	if err != nil {
 		return tx, err
@@ -90,7 +94,7 @@ func transactionFromFlags(cmd *cobra.Command, args []string) (tx waltz.Transacti
 	if hwm < int64(waltz.None) {
 		return tx, usagef("--hwm %d: high-water marks start at -1", hwm)
 	}
-	tx.Header, tx.Unseen, tx.Key = waltz.Header(header), waltz.ID(hwm)+1, f.Lookup("key").Value.String()
+	tx.Unseen, tx.Key = waltz.ID(hwm)+1, f.Lookup("key").Value.String()
 	for _, mode := range []waltz.LockMode{waltz.LockRead, waltz.LockWrite, waltz.LockAppend} {
 		locks, err := parseLocks(cmd, mode.String(), mode)
 		if err != nil {

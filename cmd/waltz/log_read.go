@@ -12,6 +12,8 @@ func newLogRead() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "read",
 		Short: "Print committed transactions of one partition",
+		Long: `Print committed transactions of one partition. If the name of a kind was declared, the
+table shows it in the place of the header, and JSON has it as "kind".`,
 		Example: `  waltz log read --log waltz://127.0.0.1:7171 --partition 0 --from 100 --to 199
   waltz log read --log file:///var/tmp/waltz --output json`,
 		Args: cobra.NoArgs,
@@ -64,7 +66,7 @@ func readRange(cmd *cobra.Command) (first, last waltz.ID, err error) {
 }
 
 func printRange(cmd *cobra.Command, c *waltz.Client, p waltz.Partition, first, last waltz.ID) error {
-	out, err := newRecordPrinter(cmd, p)
+	out, err := newRecordPrinter(cmd, p, newKindNames(cmd, c))
 	if err != nil {
 		return err
 	}

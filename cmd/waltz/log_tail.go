@@ -15,7 +15,7 @@ func newLogTail() *cobra.Command {
 		Use:   "tail",
 		Short: "Print transactions of one partition as they are committed",
 		Example: `  waltz log tail --log waltz://127.0.0.1:7171 --partition 0
-  waltz log tail --log waltz://127.0.0.1:7171 --from 0 --header 10 --count 5 --output json`,
+  waltz log tail --log waltz://127.0.0.1:7171 --from 0 --header ordered,10 --count 5 --output json`,
 		Args: cobra.NoArgs,
 		RunE: runLogTail,
 	}
@@ -24,7 +24,7 @@ func newLogTail() *cobra.Command {
 	f := cmd.Flags()
 	f.Int64("from", 0, "first transaction ID (default: the next one that is committed)")
 	f.Int("count", 0, "stop after this many transactions (default: run until Ctrl-C)")
-	f.Int32Slice("header", nil, "print only transactions with one of these headers")
+	f.StringSlice("header", nil, "print only transactions of these kinds: names, or headers as numbers")
 	f.Bool("headers-only", false, "print the transactions without their data")
 	return cmd
 }
@@ -34,6 +34,10 @@ const tailBatch = 1024 // most transactions that are taken from the feed at once
 func runLogTail(cmd *cobra.Command, _ []string) error {
 	o, err := tailOptions(cmd)
 	if err != nil {
+		return err
+	}
+	var names []string
+	if o.Headers, names, err = tailHeaders(cmd); err != nil {
 		return err
 	}
 	return onLog(cmd, func(c *waltz.Client) error {
@@ -46,21 +50,37 @@ func runLogTail(cmd *cobra.Command, _ []string) error {
 			}
 			o.From = mark + 1
 		}
-		return tail(cmd, c, o)
+		kinds := newKindNames(cmd, c)
+		kinds.warnOfUnknown(names)
+		return tail(cmd, c, o, kinds)
 	})
+}
+
+// tailHeaders returns the headers that --header chooses, and the names among its values.
+func tailHeaders(cmd *cobra.Command) (headers []waltz.Header, names []string, err error) {
+	texts, err := cmd.Flags().GetStringSlice("header")
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(texts) == 0 && cmd.Flags().Changed("header") {
+		texts = []string{""} // an unset variable in a script must not choose everything
+	}
+	for _, text := range texts {
+		h, name, err := headerArgument(text)
+		if err != nil {
+			return nil, nil, err
+		}
+		if headers = append(headers, h); name != "" {
+			names = append(names, name)
+		}
+	}
+	return headers, names, nil
 }
 
 func tailOptions(cmd *cobra.Command) (o waltz.SubscribeOptions, err error) {
 	f := cmd.Flags()
 	if o.Partition, err = partition(cmd); err != nil {
 		return o, err
-	}
-	headers, err := f.GetInt32Slice("header")
-	if err != nil {
-		return o, err
-	}
-	for _, h := range headers {
-		o.Headers = append(o.Headers, waltz.Header(h))
 	}
 	if o.HeadersOnly, err = f.GetBool("headers-only"); err != nil {
 		return o, err
@@ -76,12 +96,12 @@ func tailOptions(cmd *cobra.Command) (o waltz.SubscribeOptions, err error) {
 	return o, nil
 }
 
-func tail(cmd *cobra.Command, c *waltz.Client, o waltz.SubscribeOptions) error {
+func tail(cmd *cobra.Command, c *waltz.Client, o waltz.SubscribeOptions, kinds *kindNames) error {
 	count, err := cmd.Flags().GetInt("count")
 	if err != nil {
 		return err
 	}
-	out, err := newRecordPrinter(cmd, o.Partition)
+	out, err := newRecordPrinter(cmd, o.Partition, kinds)
 	if err != nil {
 		return err
 	}

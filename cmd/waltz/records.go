@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -47,33 +48,46 @@ type recordPrinter struct {
 	json      bool
 	partition waltz.Partition
 	count     int
+	kinds     *kindNames
+	width     int // of the column with headers and names
 }
 
-func newRecordPrinter(cmd *cobra.Command, p waltz.Partition) (*recordPrinter, error) {
+// The column with headers is as wide as the longest name, within these limits.
+const headerWidth, kindWidthMax = 10, 32
+
+func newRecordPrinter(cmd *cobra.Command, p waltz.Partition, kinds *kindNames) (*recordPrinter, error) {
 	f, err := format(cmd)
 	if err != nil {
 		return nil, err
 	}
-	r := &recordPrinter{out: cmd.OutOrStdout(), json: f == "json", partition: p}
+	r := &recordPrinter{out: cmd.OutOrStdout(), json: f == "json", partition: p, kinds: kinds, width: headerWidth}
+	for _, name := range kinds.all {
+		r.width = max(r.width, min(utf8.RuneCountInString(name), kindWidthMax))
+	}
 	if r.json {
 		_, err = fmt.Fprintf(r.out, `{"partition":%d,"transactions":[`, p)
 	} else {
-		_, err = fmt.Fprintf(r.out, "%12s  %10s  %-27s  %s\n", "id", "header", "time", "data")
+		_, err = fmt.Fprintf(r.out, "%12s  %*s  %-27s  %s\n", "id", r.width, "header", "time", "data")
 	}
 	return r, err
 }
 
 func (r *recordPrinter) print(c waltz.Committed) error {
 	r.count++
+	kind := r.kinds.of(c.Header)
 	if !r.json {
-		_, err := fmt.Fprintf(r.out, "%12d  %10d  %-27s  %s\n", c.ID, c.Header, c.Time.Format("2006-01-02T15:04:05.000000Z"), preview(c))
+		header := cmp.Or(kind, strconv.Itoa(int(c.Header)))
+		_, err := fmt.Fprintf(r.out, "%12d  %*s  %-27s  %s\n", c.ID, r.width, header, c.Time.Format("2006-01-02T15:04:05.000000Z"), preview(c))
 		return err
 	}
 	separator := ",\n"
 	if r.count == 1 {
 		separator = "\n"
 	}
-	text, err := json.Marshal(toJSON(c))
+	text, err := json.Marshal(struct {
+		recordJSON
+		Kind string `json:"kind,omitempty"`
+	}{toJSON(c), kind})
 	if err != nil {
 		return err
 	}

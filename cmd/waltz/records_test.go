@@ -24,7 +24,7 @@ func TestRecordsAreOneJSONObject(t *testing.T) {
 		cmd := newRoot()
 		cmd.SetOut(&out)
 		require.NoError(t, cmd.ParseFlags([]string{"--output", "json"}))
-		printer, err := newRecordPrinter(cmd, 3)
+		printer, err := newRecordPrinter(cmd, 3, &kindNames{})
 		require.NoError(t, err)
 		for _, c := range committed[:n] {
 			require.NoError(t, printer.print(c))

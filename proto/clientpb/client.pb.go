@@ -1284,6 +1284,182 @@ func (x *AtResponse) GetTransactionId() int64 {
 	return 0
 }
 
+type DeclareKindsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	Names         []string               `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"` // each has 1 to 255 bytes, is printable, and is not a number
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeclareKindsRequest) Reset() {
+	*x = DeclareKindsRequest{}
+	mi := &file_clientpb_client_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclareKindsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclareKindsRequest) ProtoMessage() {}
+
+func (x *DeclareKindsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclareKindsRequest.ProtoReflect.Descriptor instead.
+func (*DeclareKindsRequest) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *DeclareKindsRequest) GetClusterKey() string {
+	if x != nil {
+		return x.ClusterKey
+	}
+	return ""
+}
+
+func (x *DeclareKindsRequest) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+type DeclareKindsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeclareKindsResponse) Reset() {
+	*x = DeclareKindsResponse{}
+	mi := &file_clientpb_client_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclareKindsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclareKindsResponse) ProtoMessage() {}
+
+func (x *DeclareKindsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclareKindsResponse.ProtoReflect.Descriptor instead.
+func (*DeclareKindsResponse) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{17}
+}
+
+type KindsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KindsRequest) Reset() {
+	*x = KindsRequest{}
+	mi := &file_clientpb_client_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KindsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KindsRequest) ProtoMessage() {}
+
+func (x *KindsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KindsRequest.ProtoReflect.Descriptor instead.
+func (*KindsRequest) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *KindsRequest) GetClusterKey() string {
+	if x != nil {
+		return x.ClusterKey
+	}
+	return ""
+}
+
+type KindsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"` // sorted; at most 1,000
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KindsResponse) Reset() {
+	*x = KindsResponse{}
+	mi := &file_clientpb_client_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KindsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KindsResponse) ProtoMessage() {}
+
+func (x *KindsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KindsResponse.ProtoReflect.Descriptor instead.
+func (*KindsResponse) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *KindsResponse) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
 var File_clientpb_client_proto protoreflect.FileDescriptor
 
 const file_clientpb_client_proto_rawDesc = "" +
@@ -1378,7 +1554,17 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\atime_us\x18\x03 \x01(\x03R\x06timeUs\"3\n" +
 	"\n" +
 	"AtResponse\x12%\n" +
-	"\x0etransaction_id\x18\x01 \x01(\x12R\rtransactionId*\x95\x03\n" +
+	"\x0etransaction_id\x18\x01 \x01(\x12R\rtransactionId\"L\n" +
+	"\x13DeclareKindsRequest\x12\x1f\n" +
+	"\vcluster_key\x18\x01 \x01(\tR\n" +
+	"clusterKey\x12\x14\n" +
+	"\x05names\x18\x02 \x03(\tR\x05names\"\x16\n" +
+	"\x14DeclareKindsResponse\"/\n" +
+	"\fKindsRequest\x12\x1f\n" +
+	"\vcluster_key\x18\x01 \x01(\tR\n" +
+	"clusterKey\"%\n" +
+	"\rKindsResponse\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names*\x95\x03\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14REASON_LOCK_CONFLICT\x10\x01\x12\x10\n" +
@@ -1401,14 +1587,16 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\bDataMode\x12\x11\n" +
 	"\rDATA_MODE_ALL\x10\x00\x12\x12\n" +
 	"\x0eDATA_MODE_NONE\x10\x01\x12\x16\n" +
-	"\x12DATA_MODE_FILTERED\x10\x022\xe3\x03\n" +
+	"\x12DATA_MODE_FILTERED\x10\x022\x88\x05\n" +
 	"\x05Waltz\x12O\n" +
 	"\bDescribe\x12 .waltz.client.v1.DescribeRequest\x1a!.waltz.client.v1.DescribeResponse\x12M\n" +
 	"\x06Append\x12\x1e.waltz.client.v1.AppendRequest\x1a\x1f.waltz.client.v1.AppendResponse(\x010\x01\x12T\n" +
 	"\tSubscribe\x12!.waltz.client.v1.SubscribeRequest\x1a\".waltz.client.v1.SubscribeResponse0\x01\x12E\n" +
 	"\x04Read\x12\x1c.waltz.client.v1.ReadRequest\x1a\x1d.waltz.client.v1.ReadResponse0\x01\x12^\n" +
 	"\rHighWaterMark\x12%.waltz.client.v1.HighWaterMarkRequest\x1a&.waltz.client.v1.HighWaterMarkResponse\x12=\n" +
-	"\x02At\x12\x1a.waltz.client.v1.AtRequest\x1a\x1b.waltz.client.v1.AtResponseB+Z)github.com/waltz-log/waltz/proto/clientpbb\x06proto3"
+	"\x02At\x12\x1a.waltz.client.v1.AtRequest\x1a\x1b.waltz.client.v1.AtResponse\x12[\n" +
+	"\fDeclareKinds\x12$.waltz.client.v1.DeclareKindsRequest\x1a%.waltz.client.v1.DeclareKindsResponse\x12F\n" +
+	"\x05Kinds\x12\x1d.waltz.client.v1.KindsRequest\x1a\x1e.waltz.client.v1.KindsResponseB+Z)github.com/waltz-log/waltz/proto/clientpbb\x06proto3"
 
 var (
 	file_clientpb_client_proto_rawDescOnce sync.Once
@@ -1423,7 +1611,7 @@ func file_clientpb_client_proto_rawDescGZIP() []byte {
 }
 
 var file_clientpb_client_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_clientpb_client_proto_goTypes = []any{
 	(Reason)(0),                   // 0: waltz.client.v1.Reason
 	(DataMode)(0),                 // 1: waltz.client.v1.DataMode
@@ -1443,6 +1631,10 @@ var file_clientpb_client_proto_goTypes = []any{
 	(*HighWaterMarkResponse)(nil), // 15: waltz.client.v1.HighWaterMarkResponse
 	(*AtRequest)(nil),             // 16: waltz.client.v1.AtRequest
 	(*AtResponse)(nil),            // 17: waltz.client.v1.AtResponse
+	(*DeclareKindsRequest)(nil),   // 18: waltz.client.v1.DeclareKindsRequest
+	(*DeclareKindsResponse)(nil),  // 19: waltz.client.v1.DeclareKindsResponse
+	(*KindsRequest)(nil),          // 20: waltz.client.v1.KindsRequest
+	(*KindsResponse)(nil),         // 21: waltz.client.v1.KindsResponse
 }
 var file_clientpb_client_proto_depIdxs = []int32{
 	4,  // 0: waltz.client.v1.DescribeResponse.limits:type_name -> waltz.client.v1.Limits
@@ -1457,14 +1649,18 @@ var file_clientpb_client_proto_depIdxs = []int32{
 	12, // 9: waltz.client.v1.Waltz.Read:input_type -> waltz.client.v1.ReadRequest
 	14, // 10: waltz.client.v1.Waltz.HighWaterMark:input_type -> waltz.client.v1.HighWaterMarkRequest
 	16, // 11: waltz.client.v1.Waltz.At:input_type -> waltz.client.v1.AtRequest
-	3,  // 12: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
-	7,  // 13: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
-	11, // 14: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
-	13, // 15: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
-	15, // 16: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
-	17, // 17: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
-	12, // [12:18] is the sub-list for method output_type
-	6,  // [6:12] is the sub-list for method input_type
+	18, // 12: waltz.client.v1.Waltz.DeclareKinds:input_type -> waltz.client.v1.DeclareKindsRequest
+	20, // 13: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
+	3,  // 14: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
+	7,  // 15: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
+	11, // 16: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
+	13, // 17: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
+	15, // 18: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
+	17, // 19: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
+	19, // 20: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
+	21, // 21: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
+	14, // [14:22] is the sub-list for method output_type
+	6,  // [6:14] is the sub-list for method input_type
 	6,  // [6:6] is the sub-list for extension type_name
 	6,  // [6:6] is the sub-list for extension extendee
 	0,  // [0:6] is the sub-list for field type_name
@@ -1481,7 +1677,7 @@ func file_clientpb_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_clientpb_client_proto_rawDesc), len(file_clientpb_client_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   16,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

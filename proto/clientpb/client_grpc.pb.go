@@ -31,6 +31,8 @@ const (
 	Waltz_Read_FullMethodName          = "/waltz.client.v1.Waltz/Read"
 	Waltz_HighWaterMark_FullMethodName = "/waltz.client.v1.Waltz/HighWaterMark"
 	Waltz_At_FullMethodName            = "/waltz.client.v1.Waltz/At"
+	Waltz_DeclareKinds_FullMethodName  = "/waltz.client.v1.Waltz/DeclareKinds"
+	Waltz_Kinds_FullMethodName         = "/waltz.client.v1.Waltz/Kinds"
 )
 
 // WaltzClient is the client API for Waltz service.
@@ -55,6 +57,13 @@ type WaltzClient interface {
 	HighWaterMark(ctx context.Context, in *HighWaterMarkRequest, opts ...grpc.CallOption) (*HighWaterMarkResponse, error)
 	// At returns the ID of the first transaction that was committed at a time or later.
 	At(ctx context.Context, in *AtRequest, opts ...grpc.CallOption) (*AtResponse, error)
+	// DeclareKinds tells the log names of kinds of transactions, so that tools can show them. A
+	// kind's header is 2^30 plus the lower 30 bits of the XXH3-64 hash of its name. If a name is
+	// refused, the reason is INVALID, and the other names are kept all the same. Older servers
+	// answer this call and Kinds with gRPC's status UNIMPLEMENTED.
+	DeclareKinds(ctx context.Context, in *DeclareKindsRequest, opts ...grpc.CallOption) (*DeclareKindsResponse, error)
+	// Kinds returns the names that were declared.
+	Kinds(ctx context.Context, in *KindsRequest, opts ...grpc.CallOption) (*KindsResponse, error)
 }
 
 type waltzClient struct {
@@ -146,6 +155,26 @@ func (c *waltzClient) At(ctx context.Context, in *AtRequest, opts ...grpc.CallOp
 	return out, nil
 }
 
+func (c *waltzClient) DeclareKinds(ctx context.Context, in *DeclareKindsRequest, opts ...grpc.CallOption) (*DeclareKindsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeclareKindsResponse)
+	err := c.cc.Invoke(ctx, Waltz_DeclareKinds_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *waltzClient) Kinds(ctx context.Context, in *KindsRequest, opts ...grpc.CallOption) (*KindsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(KindsResponse)
+	err := c.cc.Invoke(ctx, Waltz_Kinds_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // WaltzServer is the server API for Waltz service.
 // All implementations must embed UnimplementedWaltzServer
 // for forward compatibility.
@@ -168,6 +197,13 @@ type WaltzServer interface {
 	HighWaterMark(context.Context, *HighWaterMarkRequest) (*HighWaterMarkResponse, error)
 	// At returns the ID of the first transaction that was committed at a time or later.
 	At(context.Context, *AtRequest) (*AtResponse, error)
+	// DeclareKinds tells the log names of kinds of transactions, so that tools can show them. A
+	// kind's header is 2^30 plus the lower 30 bits of the XXH3-64 hash of its name. If a name is
+	// refused, the reason is INVALID, and the other names are kept all the same. Older servers
+	// answer this call and Kinds with gRPC's status UNIMPLEMENTED.
+	DeclareKinds(context.Context, *DeclareKindsRequest) (*DeclareKindsResponse, error)
+	// Kinds returns the names that were declared.
+	Kinds(context.Context, *KindsRequest) (*KindsResponse, error)
 	mustEmbedUnimplementedWaltzServer()
 }
 
@@ -195,6 +231,12 @@ func (UnimplementedWaltzServer) HighWaterMark(context.Context, *HighWaterMarkReq
 }
 func (UnimplementedWaltzServer) At(context.Context, *AtRequest) (*AtResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method At not implemented")
+}
+func (UnimplementedWaltzServer) DeclareKinds(context.Context, *DeclareKindsRequest) (*DeclareKindsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeclareKinds not implemented")
+}
+func (UnimplementedWaltzServer) Kinds(context.Context, *KindsRequest) (*KindsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Kinds not implemented")
 }
 func (UnimplementedWaltzServer) mustEmbedUnimplementedWaltzServer() {}
 func (UnimplementedWaltzServer) testEmbeddedByValue()               {}
@@ -300,6 +342,42 @@ func _Waltz_At_Handler(srv interface{}, ctx context.Context, dec func(interface{
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Waltz_DeclareKinds_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeclareKindsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaltzServer).DeclareKinds(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waltz_DeclareKinds_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaltzServer).DeclareKinds(ctx, req.(*DeclareKindsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Waltz_Kinds_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(KindsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaltzServer).Kinds(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waltz_Kinds_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaltzServer).Kinds(ctx, req.(*KindsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Waltz_ServiceDesc is the grpc.ServiceDesc for Waltz service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -318,6 +396,14 @@ var Waltz_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "At",
 			Handler:    _Waltz_At_Handler,
+		},
+		{
+			MethodName: "DeclareKinds",
+			Handler:    _Waltz_DeclareKinds_Handler,
+		},
+		{
+			MethodName: "Kinds",
+			Handler:    _Waltz_Kinds_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -63,6 +63,14 @@ func (p *proxy) At(ctx context.Context, r *clientpb.AtRequest) (*clientpb.AtResp
 	return p.node.At(ctx, r)
 }
 
+func (p *proxy) DeclareKinds(ctx context.Context, r *clientpb.DeclareKindsRequest) (*clientpb.DeclareKindsResponse, error) {
+	return p.node.DeclareKinds(ctx, r)
+}
+
+func (p *proxy) Kinds(ctx context.Context, r *clientpb.KindsRequest) (*clientpb.KindsResponse, error) {
+	return p.node.Kinds(ctx, r)
+}
+
 func (p *proxy) Read(r *clientpb.ReadRequest, to grpc.ServerStreamingServer[clientpb.ReadResponse]) error {
 	from, err := p.node.Read(to.Context(), r)
 	if err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Every command and flag in a release's help is still accepted, with the same type and default. It
+// Every command and flag in a release's help is still accepted, with its values and its default. It
 // may be hidden by now.
 func TestCommandsAndFlags(t *testing.T) {
 	eachBaseline(t, func(t *testing.T, old, now *release) {
@@ -65,6 +65,12 @@ func flagsOn(page string) map[string]flagHelp {
 	return flags
 }
 
+// acceptsAllOf reports whether a flag of one type accepts every value of another type. A text can be
+// a number, so a flag may go on to take names, too.
+func acceptsAllOf(is, was string) bool {
+	return is == was || is == "string" && was == "int32" || is == "strings" && was == "int32Slice"
+}
+
 // lostFromCommand returns what a program lacks of an old help page.
 func lostFromCommand(t *testing.T, program string, words []string, oldPage string) (lost []string) {
 	help := slices.Concat(words, []string{"--help"})
@@ -81,7 +87,7 @@ func lostFromCommand(t *testing.T, program string, words []string, oldPage strin
 			if _, err := try(patient(t), program, append(help, name+"=1")...); err != nil && strings.Contains(err.Error(), "unknown flag") {
 				lost = append(lost, name+" removed")
 			}
-		} else if was.kind != is.kind || was.preset != is.preset || was.short != "" && was.short != is.short {
+		} else if !acceptsAllOf(is.kind, was.kind) || was.preset != is.preset || was.short != "" && was.short != is.short {
 			lost = append(lost, fmt.Sprintf("%s changed from %+v to %+v", name, was, is))
 		}
 	}

@@ -1,0 +1,33 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// declareWait is how long Open waits until the log has the names of the service's kinds. They are
+// only for people, so the service starts without them, and tries on while it runs.
+const declareWait = time.Second
+
+// declare tells the log the names of the service's kinds. It reports whether that is settled. It is
+// not if ctx has ended first.
+func (s *Service) declare(ctx context.Context) (settled bool) {
+	var names []string
+	for _, e := range s.events.all {
+		if e.header == txn.HeaderOf(e.name) { // a name can't stand for a header that was chosen freely
+			names = append(names, e.name)
+		}
+	}
+	err := s.log.DeclareKinds(ctx, names...)
+	if err != nil && (ctx.Err() != nil || errors.Is(err, waltz.ErrClosed)) {
+		return false
+	}
+	if err != nil {
+		s.logger.Warn("the log has refused the name of a kind, so tools show its header", "error", err)
+	}
+	return true
+}

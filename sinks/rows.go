@@ -2,9 +2,12 @@ package sinks
 
 import (
 	"context"
-	"database/sql"
+	"encoding/hex"
 	"fmt"
+	"math"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -76,31 +79,35 @@ func (s *Sink) each(ctx context.Context, r *tables.Registry, table string, heade
 		return fmt.Errorf("read table %s: %w", table, err)
 	}
 	defer rows.Close()
-	columns, err := rows.Columns()
+	found, err := rows.ColumnTypes()
 	if err != nil {
 		return err
 	}
-	floats := make([]bool, len(columns))
+	columns, kinds := make([]string, len(found)), make([]schema.Kind, len(found))
+	for i, c := range found {
+		columns[i], kinds[i] = c.Name(), resultKinds[c.DatabaseTypeName()]
+	}
+	text := derivedText
 	if v, is := s.rules.View(table); is {
-		columns = v.Names()
+		columns, text = v.Names(), tableText
 		for i, c := range v.Columns {
-			floats[i] = c.Type.Kind == schema.Float64
+			kinds[i] = c.Type.Kind
 		}
 	}
 	if err := header(columns); err != nil {
 		return err
 	}
-	texts, to, cells := make([]sql.NullString, len(columns)), make([]any, len(columns)), make([]Cell, len(columns))
-	for i := range texts {
-		to[i] = &texts[i]
+	values, to, cells := make([]any, len(columns)), make([]any, len(columns)), make([]Cell, len(columns))
+	for i := range values {
+		to[i] = &values[i]
 	}
 	for rows.Next() {
 		if err := rows.Scan(to...); err != nil {
 			return fmt.Errorf("read table %s: %w", table, err)
 		}
-		for i, t := range texts {
-			if cells[i] = (Cell{t.String, !t.Valid}); floats[i] && t.Valid { // each database writes them in its own way
-				cells[i].Text = normal(t.String, schema.Type{Kind: schema.Float64})
+		for i, v := range values {
+			if cells[i] = (Cell{Null: v == nil}); v != nil {
+				cells[i].Text = text(v, kinds[i])
 			}
 		}
 		if err := do(cells); err != nil {
@@ -108,6 +115,45 @@ func (s *Sink) each(ctx context.Context, r *tables.Registry, table string, heade
 		}
 	}
 	return rows.Err()
+}
+
+// tableText returns a value of a table, which the database has written as text.
+func tableText(v any, kind schema.Kind) string {
+	text, is := v.(string)
+	if !is {
+		text = fmt.Sprintf("%s", v)
+	}
+	if kind == schema.Float64 { // each database writes them in its own way
+		return normal(text, schema.Type{Kind: kind})
+	}
+	return text
+}
+
+// resultKinds has the types of results that drivers don't give in the form of a [Cell], by the
+// names that the databases have for them.
+var resultKinds = map[string]schema.Kind{
+	"DATE": schema.Date, "BYTEA": schema.Bytes, "BLOB": schema.Bytes, "LONGBLOB": schema.Bytes, "VARBINARY": schema.Bytes,
+}
+
+// derivedText returns a value of an SQL view in the form that it would have in a table.
+func derivedText(v any, kind schema.Kind) string {
+	switch v := v.(type) {
+	case time.Time:
+		if kind == schema.Date {
+			return v.Format(time.DateOnly)
+		}
+		return v.UTC().Format(rules.TimeLayout)
+	case []byte:
+		if kind == schema.Bytes {
+			return hex.EncodeToString(v)
+		}
+		return string(v)
+	case float64:
+		if size := math.Abs(v); size >= 1e-6 && size < 1e21 { // on SQLite, it can be an amount of money
+			return strconv.FormatFloat(v, 'f', -1, 64)
+		}
+	}
+	return fmt.Sprint(v)
 }
 
 // Empty reports whether the tables of the file's version have no rows.

@@ -144,7 +144,7 @@ func printDead(cmd *cobra.Command, out deadResult) error {
 	}
 	for _, l := range out.Letters {
 		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%s\t%s\t%s\t%d\t%s\t%s\n",
-			l.View, l.Version, l.Partition, l.TransactionID, l.State, l.Kind, l.Code, l.Attempts, l.FailedAt.Format(time.RFC3339), l.Reason)
+			l.View, l.Version, l.Partition, l.TransactionID, l.State, oneLine(l.Kind), oneLine(l.Code), l.Attempts, l.FailedAt.Format(time.RFC3339), oneLine(l.Reason))
 	}
 	if out.More {
 		fmt.Fprintln(w, "there are more: raise --limit")

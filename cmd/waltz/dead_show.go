@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -63,7 +64,9 @@ func printLetter(cmd *cobra.Command, l letterJSON) error {
 		{"changed by", l.ChangedBy},
 		{"data", data},
 	} {
-		if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%-12s %v\n", line.name, line.value); err != nil {
+		// Further lines of a value are indented, so that they can't pass for other fields.
+		value := strings.ReplaceAll(fmt.Sprint(line.value), "\n", fmt.Sprintf("\n%12s ", ""))
+		if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%-12s %s\n", line.name, value); err != nil {
 			return err
 		}
 	}

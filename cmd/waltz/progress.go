@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
 	"golang.org/x/term"
@@ -13,8 +12,8 @@ import (
 // progress keeps one line on stderr up to date while a command works. The line must be ASCII, and is
 // cut to the width of the terminal. progress prints nothing if stderr is not a terminal.
 func progress(ctx context.Context, stderr io.Writer, line func() string) (stop func()) {
-	f, ok := stderr.(*os.File)
-	if !ok || !term.IsTerminal(int(f.Fd())) {
+	f, ok := terminalOf(stderr)
+	if !ok {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -30,9 +29,9 @@ func progress(ctx context.Context, stderr io.Writer, line func() string) (stop f
 				if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
 					text = text[:min(len(text), width-1)] // a line that wraps can't be drawn again
 				}
-				fmt.Fprintf(stderr, "\r%s\x1b[K", text)
+				fmt.Fprintf(f, "\r%s\x1b[K", escapeControls([]byte(text)))
 			case <-ctx.Done():
-				fmt.Fprint(stderr, "\r\x1b[K")
+				fmt.Fprint(f, "\r\x1b[K")
 				return
 			}
 		}

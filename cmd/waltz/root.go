@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,9 +23,11 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	root := newRoot()
 	root.SetArgs(args)
 	root.SetIn(stdin)
-	root.SetOut(stdout)
-	root.SetErr(stderr)
-	return root.ExecuteContext(ctx)
+	out, errs := &printable{raw: stdout}, &printable{raw: stderr}
+	root.SetOut(out)
+	root.SetErr(errs)
+	err := root.ExecuteContext(ctx)
+	return cmp.Or(err, out.flush(), errs.flush())
 }
 
 // report prints an error on stderr and returns the exit code.
@@ -32,7 +35,7 @@ func report(err error, stderr io.Writer) int {
 	if err == nil {
 		return 0
 	}
-	fmt.Fprintln(stderr, "waltz:", err)
+	fmt.Fprintln(&printable{raw: stderr}, "waltz:", err)
 	var usage *usageError
 	if errors.As(err, &usage) || errors.Is(err, waltz.ErrAddress) {
 		return 2

@@ -83,7 +83,7 @@ func printRow(cmd *cobra.Command, sign string, columns, row []string) {
 	}
 	cells := make([]string, len(row))
 	for i := range row {
-		cells[i] = columns[i] + ": " + row[i]
+		cells[i] = columns[i] + ": " + oneLine(row[i])
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "  %s %s\n", sign, strings.Join(cells, ", "))
 }

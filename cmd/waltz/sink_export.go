@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/csv"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -16,20 +15,39 @@ func newSinkExport() *cobra.Command {
 		Use:   "export FILE",
 		Short: "Print the rows of a table",
 		Long: `Print the rows of a table, in the order of its key: as CSV with a header, or as one JSON
-object. Dates are written as 2026-03-01, and times in UTC.`,
-		Example: "  waltz sink export balances.yaml --table account_balance --output csv > balances.csv",
-		Args:    cobra.ExactArgs(1),
-		RunE:    runSinkExport,
+object. Dates are written as 2026-03-01, and times in UTC. In CSV, null is an empty field,
+and the empty text is "". In JSON, all values are strings, so numbers stay exact.
+
+CSV has every text exactly, unless it goes to a terminal. A spreadsheet would run a text
+such as =1+1 as a formula, so the command warns of those. With --spreadsheet, they get an
+apostrophe in front, control characters are escaped, and the file begins with a byte order
+mark.`,
+		Example: `  waltz sink export balances.yaml --table account_balance --output csv > balances.csv
+  waltz sink export balances.yaml --spreadsheet > for-excel.csv`,
+		Args: cobra.ExactArgs(1),
+		RunE: runSinkExport,
 	}
 	sinkFlags(cmd, false)
 	cmd.Flags().String("table", "", "table or SQL view of the file (default: the only one)")
 	cmd.Flags().StringP("output", "o", "csv", "format of the rows: csv or json") // in place of the common flag
+	cmd.Flags().Bool("spreadsheet", false, "write CSV for a spreadsheet, in which a text such as =1+1 stays text")
 	completeWith(cmd, "output", "csv", "json")
 	cmd.Annotations = map[string]string{ownFormats: "csv,json"}
 	return cmd
 }
 
 func runSinkExport(cmd *cobra.Command, args []string) error {
+	f, err := format(cmd)
+	if err != nil {
+		return err
+	}
+	spreadsheet, err := cmd.Flags().GetBool("spreadsheet")
+	if err != nil {
+		return err
+	}
+	if spreadsheet && f != "csv" {
+		return usagef("--spreadsheet writes CSV: leave out --output %s", f)
+	}
 	s, err := loadSink(cmd, args[0])
 	if err != nil {
 		return err
@@ -38,10 +56,6 @@ func runSinkExport(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	table := cmd.Flag("table").Value.String()
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
 	if all := s.Tables(); table == "" {
 		if len(all) > 1 {
 			return usagef("the file has several tables: add --table with one of %s", strings.Join(all, ", "))
@@ -51,23 +65,7 @@ func runSinkExport(cmd *cobra.Command, args []string) error {
 	if f == "json" {
 		return exportJSON(cmd, s, table)
 	}
-	w := csv.NewWriter(cmd.OutOrStdout())
-	var texts []string
-	header := func(columns []string) error {
-		texts = make([]string, len(columns))
-		return w.Write(columns)
-	}
-	err = s.Each(cmd.Context(), table, header, func(row []sinks.Cell) error {
-		for i, c := range row {
-			texts[i] = c.Text
-		}
-		return w.Write(texts)
-	})
-	w.Flush()
-	if err != nil {
-		return err
-	}
-	return w.Error()
+	return exportCSV(cmd, s, table, spreadsheet)
 }
 
 func exportJSON(cmd *cobra.Command, s *sinks.Sink, table string) error {

@@ -35,7 +35,7 @@ the file, and run the migration that --format goose prints with your own tool.`,
 			case "goose":
 				migration, err := s.Migration(partitions)
 				if err == nil {
-					fmt.Fprint(cmd.OutOrStdout(), migration)
+					fmt.Fprint(exactOutput(cmd), migration)
 				}
 				return err
 			default:
@@ -51,7 +51,7 @@ the file, and run the migration that --format goose prints with your own tool.`,
 				}{statements})
 			}
 			for _, q := range statements {
-				fmt.Fprintln(cmd.OutOrStdout(), q+";")
+				fmt.Fprintln(exactOutput(cmd), q+";")
 			}
 			return nil
 		},

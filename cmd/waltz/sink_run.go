@@ -17,7 +17,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/metrics"
@@ -323,7 +322,8 @@ func applied(v sinks.View) (n int64) {
 
 // showRebuild shows the progress in one line, if somebody is looking.
 func showRebuild(w io.Writer, begin, now, total int64, took time.Duration) {
-	if f, is := w.(*os.File); !is || !term.IsTerminal(int(f.Fd())) {
+	w, is := terminalOf(w)
+	if !is {
 		return
 	}
 	rate := float64(now-begin) / took.Seconds()

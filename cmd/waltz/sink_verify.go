@@ -80,7 +80,7 @@ func printVerified(cmd *cobra.Command, checks []sinks.Verified) error {
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "%s  %s%s\n", state, c.Check, rows)
 			for _, w := range c.Wrong {
-				fmt.Fprintf(cmd.OutOrStdout(), "        %s\n", w)
+				fmt.Fprintf(cmd.OutOrStdout(), "        %s\n", oneLine(w))
 			}
 		}
 	}

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"sync"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/term"
+)
+
+// printable is a writer that shows control characters as escapes, such as \u001b, except for line
+// feeds and tabs. All output of all commands passes one, so data can't move the cursor or change the
+// terminal, not even at the end of a pipe. JSON has such characters only in strings, where the escape
+// means the same. It may be used concurrently.
+type printable struct {
+	raw io.Writer
+
+	mu   sync.Mutex
+	rest []byte // the beginning of a character whose end comes with the next write
+}
+
+func (p *printable) Write(b []byte) (int, error) {
+	if _, err := p.raw.Write(escapeControls(p.whole(b))); err != nil {
+		return 0, err
+	}
+	return len(b), nil
+}
+
+// whole returns the whole characters of the last write's rest and b, and keeps the new rest.
+func (p *printable) whole(b []byte) []byte {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.rest) > 0 {
+		b, p.rest = append(p.rest, b...), nil
+	}
+	for i := len(b) - 1; i >= max(0, len(b)-utf8.UTFMax+1); i-- {
+		if utf8.RuneStart(b[i]) && !utf8.FullRune(b[i:]) {
+			p.rest = append(p.rest, b[i:]...)
+			return b[:i]
+		}
+	}
+	return b
+}
+
+// flush writes a character that has not been completed.
+func (p *printable) flush() error {
+	p.mu.Lock()
+	rest := p.rest
+	p.rest = nil
+	p.mu.Unlock()
+	if len(rest) == 0 {
+		return nil
+	}
+	_, err := p.raw.Write(escapeControls(rest))
+	return err
+}
+
+// escapeControls returns text with escapes for control characters, and for bytes that are not UTF-8.
+func escapeControls(text []byte) []byte {
+	var out []byte
+	copied := 0
+	for i := 0; i < len(text); {
+		if c := text[i]; c >= ' ' && c < 0x7f || c == '\n' || c == '\t' {
+			i++
+			continue
+		}
+		r, size := utf8.DecodeRune(text[i:])
+		switch {
+		case r == utf8.RuneError && size == 1:
+			out, copied = fmt.Appendf(append(out, text[copied:i]...), `\x%02x`, text[i]), i+size
+		case unicode.IsControl(r) || reordersText(r):
+			out, copied = fmt.Appendf(append(out, text[copied:i]...), `\u%04x`, r), i+size
+		}
+		i += size
+	}
+	if copied == 0 {
+		return text
+	}
+	return append(out, text[copied:]...)
+}
+
+// reordersText reports whether a character changes the direction of the text after it.
+func reordersText(r rune) bool { return r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069 }
+
+// oneLine returns a value for a line or a cell of a table, with escapes for line feeds and tabs.
+func oneLine(s string) string {
+	return strings.ReplaceAll(strings.ReplaceAll(s, "\n", `\n`), "\t", `\t`)
+}
+
+// terminalOf returns the terminal that a command's output goes to, if it is one. What is written
+// to the result is not escaped.
+func terminalOf(w io.Writer) (*os.File, bool) {
+	if p, is := w.(*printable); is {
+		w = p.raw
+	}
+	f, is := w.(*os.File)
+	return f, is && term.IsTerminal(int(f.Fd()))
+}
+
+// exactOutput returns stdout for formats that have no escapes, such as CSV and SQL. Files and pipes
+// get every byte as it is. A terminal still gets escapes.
+func exactOutput(cmd *cobra.Command) io.Writer {
+	out := cmd.OutOrStdout()
+	if p, is := out.(*printable); is {
+		if _, shown := terminalOf(p); !shown {
+			return p.raw
+		}
+	}
+	return out
+}

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"regexp"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/sinks"
+)
+
+func exportCSV(cmd *cobra.Command, s *sinks.Sink, table string, spreadsheet bool) error {
+	out := exactOutput(cmd)
+	if spreadsheet {
+		out = cmd.OutOrStdout()
+	}
+	w := newCSVWriter(out, spreadsheet)
+	err := s.Each(cmd.Context(), table, w.header, w.row)
+	if flushed := w.out.Flush(); err == nil {
+		err = flushed
+	}
+	if w.formulas > 0 && !spreadsheet {
+		fmt.Fprintf(cmd.ErrOrStderr(), "warning: a spreadsheet would take %s for formulas, the first in %s: add --spreadsheet to keep them text\n",
+			counted(w.formulas, "cell"), w.firstFormula)
+	}
+	return err
+}
+
+// csvWriter writes rows as CSV. As in PostgreSQL, null is an empty field, and the empty text is "".
+// encoding/csv can't tell them apart.
+type csvWriter struct {
+	out         *bufio.Writer
+	spreadsheet bool
+	columns     []string
+	rows        int // so far, with the header
+
+	formulas     int // number of cells that a spreadsheet would take for formulas
+	firstFormula string
+}
+
+func newCSVWriter(out io.Writer, spreadsheet bool) *csvWriter {
+	return &csvWriter{out: bufio.NewWriter(out), spreadsheet: spreadsheet}
+}
+
+func (w *csvWriter) header(columns []string) error {
+	w.columns = columns
+	cells := make([]sinks.Cell, len(columns))
+	for i, name := range columns {
+		cells[i].Text = name
+	}
+	if w.spreadsheet {
+		if _, err := w.out.WriteRune('\ufeff'); err != nil { // without it, Excel does not read UTF-8
+			return err
+		}
+	}
+	return w.row(cells)
+}
+
+func (w *csvWriter) row(cells []sinks.Cell) error {
+	w.rows++
+	line := w.out.AvailableBuffer()
+	for i, c := range cells {
+		if i > 0 {
+			line = append(line, ',')
+		}
+		if !c.Null {
+			line = append(line, w.field(i, c.Text)...)
+		}
+	}
+	_, err := w.out.Write(append(line, '\n'))
+	return err
+}
+
+// field returns the text of a column as it is written.
+func (w *csvWriter) field(column int, text string) string {
+	formula := isFormula(text)
+	if formula {
+		if w.formulas++; w.formulas == 1 {
+			w.firstFormula = fmt.Sprintf("row %d, column %s", w.rows, w.columns[column])
+		}
+	}
+	special := ",\"\r\n"
+	if w.spreadsheet {
+		special += ";\t" // in some countries, spreadsheets split there
+		if text = strings.ReplaceAll(text, "\r\n", "\n"); formula {
+			text = "'" + text
+		}
+	}
+	first, _ := utf8.DecodeRuneInString(text)
+	if text == "" || text == `\.` || unicode.IsSpace(first) || strings.ContainsAny(text, special) { // \. ends PostgreSQL's COPY
+		return `"` + strings.ReplaceAll(text, `"`, `""`) + `"`
+	}
+	return text
+}
+
+var negativeNumber = regexp.MustCompile(`^-\d+(\.\d+)?([eE][-+]?\d+)?$`)
+
+// isFormula reports whether a spreadsheet may take a cell for a formula.
+func isFormula(text string) bool {
+	first, _ := utf8.DecodeRuneInString(strings.TrimLeftFunc(text, unicode.IsSpace))
+	return strings.ContainsRune("=+-@＝＋－＠", first) && !negativeNumber.MatchString(text)
+}

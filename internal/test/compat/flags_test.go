@@ -60,7 +60,7 @@ func flagsOn(page string) map[string]flagHelp {
 	_, list, _ := strings.Cut(page, "\nFlags:\n")
 	flags := map[string]flagHelp{}
 	for _, m := range flagLine.FindAllStringSubmatch(list, -1) {
-		flags[m[2]] = flagHelp{m[1], m[3], m[4]}
+		flags[m[2]] = flagHelp{m[1], m[3], strings.TrimPrefix(m[4], "[]")} // only some types of lists show that they are empty
 	}
 	return flags
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/url"
 	"slices"
 	"sort"
@@ -18,11 +19,11 @@ import (
 // scheme is the scheme of addresses.
 const scheme = "mysql"
 
-// IsURL reports whether addr begins with "mysql:". Such an address is for this package,
-// even if it has mistakes.
+// IsURL reports whether addr begins with "mysql:" or "mariadb:". Such an address is for this
+// package, even if it has mistakes.
 func IsURL(addr string) bool {
 	name, _, found := strings.Cut(addr, ":")
-	return found && strings.EqualFold(name, scheme)
+	return found && (strings.EqualFold(name, scheme) || strings.EqualFold(name, "mariadb"))
 }
 
 // pinned are the parameters that must have a certain value, and why.
@@ -57,6 +58,9 @@ var passed = []string{
 	"serverPubKey", "connectionAttributes", "compress",
 }
 
+// unneeded are parameters that providers print for other clients, and that mean nothing here.
+var unneeded = []string{"reconnect", "connection_limit", "pool_timeout"}
+
 // connectTimeout limits connecting, unless the address has its own limit.
 const connectTimeout = 10 * time.Second
 
@@ -87,7 +91,7 @@ func parse(addr string) (*address, error) {
 	if err != nil {
 		return nil, fmt.Errorf("address of a database: %w", err)
 	}
-	if !strings.EqualFold(u.Scheme, scheme) || u.Opaque != "" {
+	if !IsURL(addr) || u.Opaque != "" {
 		return nil, fmt.Errorf("address of a database: it must be written as %s://user:password@host:port/database", scheme)
 	}
 	if strings.Contains(u.Host, ",") {
@@ -96,7 +100,7 @@ func parse(addr string) (*address, error) {
 	a := &address{text: safeurl.Text(u), session: session{mode: strictMode, lockWait: 10}}
 	q := u.Query()
 	name := strings.TrimPrefix(u.Path, "/")
-	wrong := a.parameters(q)
+	wrong := a.parameters(q, hostPort(u))
 	if name == "" || strings.Contains(name, "/") {
 		wrong = append(wrong, fmt.Errorf("%q is not the name of a database: want %s://user:password@host:port/database", name, scheme))
 	}
@@ -106,7 +110,6 @@ func parse(addr string) (*address, error) {
 	a.config.DBName = name
 	a.config.User = u.User.Username()
 	a.config.Passwd, _ = u.User.Password()
-	a.config.Net, a.config.Addr = "tcp", hostPort(u)
 	if path := q.Get("socket"); path != "" {
 		a.config.Net, a.config.Addr = "unix", path
 	}
@@ -128,13 +131,14 @@ func hostPort(u *url.URL) string {
 }
 
 // parameters reads the parameters of an address, and returns all mistakes.
-func (a *address) parameters(q url.Values) (wrong []error) {
+func (a *address) parameters(q url.Values, hostPort string) (wrong []error) {
 	given := make([]string, 0, len(q))
 	for name := range q {
 		given = append(given, name)
 	}
 	sort.Strings(given)
 	dsn := url.Values{}
+	var secure ssl
 	for _, name := range given {
 		value := q.Get(name)
 		switch pin, is := pinned[name]; {
@@ -142,21 +146,27 @@ func (a *address) parameters(q url.Values) (wrong []error) {
 			wrong = append(wrong, fmt.Errorf("%s is given %d times", name, len(q[name])))
 		case is && !slices.Contains(pin.values, value):
 			wrong = append(wrong, fmt.Errorf("%s=%s: leave it out, or write %s=%s: %s", name, value, name, pin.values[0], pin.why))
-		case is || name == "socket":
+		case is || name == "socket" || slices.Contains(unneeded, name):
 		case slices.Contains(passed, name):
 			dsn.Set(name, value)
 		default:
-			wrong = append(wrong, a.session.set(name, value))
+			aboutTLS, err := secure.set(name, value)
+			if !aboutTLS {
+				err = a.session.set(name, value)
+			}
+			wrong = append(wrong, err)
 		}
 	}
 	if c := q.Get("collation"); c != "" && !strings.HasPrefix(c, "utf8mb4_") {
 		wrong = append(wrong, fmt.Errorf("collation=%s: want one of utf8mb4's: others can't hold every text", c))
 	}
-	config, err := driver.ParseDSN("/?" + dsn.Encode())
-	if err != nil {
-		wrong = append(wrong, err)
+	// The driver takes the name that the server's certificate must have from this text.
+	config, err := driver.ParseDSN("tcp(" + hostPort + ")/?" + dsn.Encode())
+	if err == nil {
+		host, _, _ := net.SplitHostPort(hostPort)
+		err = secure.apply(config, host)
 	}
-	a.config = config
+	a.config, wrong = config, append(wrong, err)
 	return slices.DeleteFunc(wrong, func(err error) bool { return err == nil })
 }
 

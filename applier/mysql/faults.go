@@ -33,6 +33,18 @@ func (e *SettingError) Error() string {
 	return fmt.Sprintf("%s is %s, want %s: %s", e.Setting, e.Got, e.Want, e.Fix)
 }
 
+// statementFormat is the error of a write at READ COMMITTED that the binary log can't take. It is not
+// checked when connecting, because reading works, and so does a database that is not logged.
+const statementFormat = 1665
+
+// withSetting adds a [*SettingError] to an error of the server that one of its settings causes.
+func withSetting(err error) error {
+	if e, is := errors.AsType[*mysql.MySQLError](err); is && e.Number == statementFormat {
+		return fmt.Errorf("%w (%w)", &SettingError{"binlog_format", "STATEMENT", "ROW or MIXED", "change it on the server, with SET GLOBAL and in its configuration"}, err)
+	}
+	return err
+}
+
 // fault classifies an error of the server, the driver or the connection.
 func (s server) fault(err error) (applier.Fault, bool) {
 	f, is := s.cause(err)
@@ -55,11 +67,11 @@ func (s server) cause(err error) (applier.Fault, bool) {
 	if errors.Is(err, applier.ErrImplicitCommit) {
 		return applier.Fault{Class: applier.ClassBug, Code: "implicit commit", Text: applier.ErrImplicitCommit.Error()}, true
 	}
+	if e, is := errors.AsType[*SettingError](withSetting(err)); is {
+		return applier.Fault{Class: applier.ClassConfiguration, Code: e.Setting, Text: e.Error()}, true
+	}
 	if e, is := errors.AsType[*mysql.MySQLError](err); is {
 		return s.numbered(e), true
-	}
-	if e, is := errors.AsType[*SettingError](err); is {
-		return applier.Fault{Class: applier.ClassConfiguration, Code: e.Setting, Text: e.Error()}, true
 	}
 	if e, is := errors.AsType[*MissingRowsError](err); is {
 		return applier.Fault{Class: applier.ClassData, Code: "missing rows", Text: e.Error()}, true

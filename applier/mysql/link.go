@@ -55,7 +55,8 @@ func cutAfter(ctx context.Context, c *sql.Conn) (stop func() bool, err error) {
 
 // ExecContext implements driver.ExecerContext.
 func (l *link) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	return guard.Exec(ctx, l.driverConn, query, args)
+	r, err := guard.Exec(ctx, l.driverConn, query, args)
+	return r, withSetting(err)
 }
 
 // QueryContext implements driver.QueryerContext.

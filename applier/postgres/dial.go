@@ -17,9 +17,14 @@ const (
 	silence        = time.Minute      // longest time without a sign of life from the other machine
 )
 
+// keepAlive returns how a silent connection is probed, unless the address says otherwise.
+func keepAlive() net.KeepAliveConfig {
+	return net.KeepAliveConfig{Enable: true, Idle: silence / 4, Interval: silence / 4, Count: 3}
+}
+
 // watched returns a dial function whose TCP connections notice that the other machine is
 // dead.
-func watched(dial pgconn.DialFunc) pgconn.DialFunc {
+func watched(dial pgconn.DialFunc, probes net.KeepAliveConfig) pgconn.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := dial(ctx, network, address)
 		tcp, is := conn.(*net.TCPConn)
@@ -27,7 +32,7 @@ func watched(dial pgconn.DialFunc) pgconn.DialFunc {
 			return conn, err
 		}
 		err = errors.Join(
-			tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: silence / 4, Interval: silence / 4, Count: 3}),
+			tcp.SetKeepAliveConfig(probes),
 			limitUnanswered(tcp),
 		)
 		if err != nil {

@@ -13,6 +13,20 @@
 // [Arrays] and unnest. Statements are prepared once for each text, so the text should
 // not depend on the number of rows.
 //
+// # Addresses
+//
+// An address begins with postgres:// or postgresql://. It may have the parameters of pgx,
+// settings of the server, and these of other clients:
+//
+//	schema, currentSchema  the schema of the tables; each connection checks it
+//	pgbouncer=true         schema is not sent to the pooler, but only checked
+//	ssl                    true means sslmode=require, and false sslmode=disable
+//	gssencmode             disable or prefer
+//	keepalives, keepalives_idle, keepalives_interval, keepalives_count: as in libpq
+//
+// These have no effect: connection_limit, pool_timeout, supa, workaround, uselibpqcompat,
+// sslcompression, gsslib, fallback_application_name.
+//
 // # Timeouts
 //
 // The server ends a statement after 1 minute, and the wait for a lock after 10

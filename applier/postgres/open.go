@@ -34,7 +34,7 @@ type Handler = applier.Handler[*Tx]
 // apply the log.
 //
 // url is postgres://user:password@host:port/database, with the parameters of pgx and
-// its pool. pool_max_conns limits the connections for writing, and separately those
+// its pool, and those that the package comment lists. pool_max_conns limits the connections for writing, and separately those
 // for reading.
 //
 // The errors are those of the database and of [applier.Open], and
@@ -140,6 +140,10 @@ func parse(url string) (*pgxpool.Config, error) {
 	if _, err := safeurl.Parse(url); err != nil {
 		return nil, fmt.Errorf("address of a database: %w", err)
 	}
+	rest, more, err := takeOthers(rest)
+	if err != nil {
+		return nil, fmt.Errorf("address of a database: %w", err)
+	}
 	c, err := pgxpool.ParseConfig(strings.ToLower(scheme) + "://" + rest)
 	if e, is := errors.AsType[*pgconn.ParseConfigError](err); is {
 		e.ConnString = "" // the text would contain it, with passwords in parameters
@@ -151,7 +155,10 @@ func parse(url string) (*pgxpool.Config, error) {
 	if !strings.Contains(url, "pool_max_conns=") {
 		c.MaxConns = 0
 	}
-	return adopt(c)
+	if c, err = adopt(c); err == nil {
+		more.apply(c)
+	}
+	return c, err
 }
 
 // adopt returns a copy of a configuration, with the settings that all connections need.
@@ -164,7 +171,7 @@ func adopt(config *pgxpool.Config) (*pgxpool.Config, error) {
 	own := c.ConnConfig
 	own.DefaultQueryExecMode = unprepared
 	own.ConnectTimeout = cmp.Or(own.ConnectTimeout, connectTimeout)
-	own.DialFunc = watched(own.DialFunc)
+	own.DialFunc = watched(own.DialFunc, keepAlive())
 	// Without these caches, the driver refuses the queries of handlers.
 	own.StatementCacheCapacity = cmp.Or(own.StatementCacheCapacity, statementsMax)
 	own.DescriptionCacheCapacity = cmp.Or(own.DescriptionCacheCapacity, statementsMax)

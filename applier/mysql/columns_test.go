@@ -132,10 +132,10 @@ func TestMergingHidesRefusedChanges(t *testing.T) {
 	for code, refused := range map[string][]any{
 		"1406": {1, strings.Repeat("x", 51), 0, ""},
 		"1048": {1, nil, 0, ""},
-		"1264": {1, "", -1, ""},
+		"1264": {2, "", -1, ""},
 	} {
-		require.NoError(t, write(stockUpsert.For, refused, []any{1, "", 5, ""}))
 		require.ErrorContains(t, write(stockUpsert.For, refused), code)
+		require.NoError(t, write(stockUpsert.For, refused, []any{refused[0], "", 5, ""}))
 	}
 	require.NoError(t, write(stockUpdate.For, []any{1, "", -1}))
 

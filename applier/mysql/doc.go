@@ -16,8 +16,7 @@
 //   - A change that the server would refuse alone may pass in a batch. It may be a value
 //     that is too long, NULL or against a constraint, and that a later change replaces.
 //     Or it may be a sum that is out of range only for a while. So check values before
-//     they get into the log. Subtract from an unsigned column with Update: in an Upsert,
-//     the server refuses a negative number even if the row exists.
+//     they get into the log.
 //   - Triggers, AUTO_INCREMENT and the actions of foreign keys see the merged rows, in
 //     their sorted order. If that matters, call [Set.Exec] after each row.
 //
@@ -43,10 +42,15 @@
 //
 // # Addresses
 //
-// mysql://user:password@host:port/database names a database, which must exist. It may
-// have these parameters:
+// mysql://user:password@host:port/database names a database, which must exist. The scheme
+// may also be mariadb. An address may have these parameters:
 //
-//	tls                       true, false, skip-verify or preferred
+//	ssl-mode                  DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY;
+//	                          default: VERIFY_IDENTITY with a file below, else DISABLED
+//	ssl-ca                    PEM file with the CA of the server; default: those of the system
+//	ssl-cert, ssl-key         PEM files with a certificate of the client
+//	tls                       true, false, skip-verify or preferred: the driver's form of ssl-mode
+//	ssl, sslaccept            its forms in Node.js and Prisma
 //	timeout                   for connecting, such as 10s, which is the default
 //	readTimeout, writeTimeout for a network operation; default: none
 //	socket                    a path, instead of host and port
@@ -62,7 +66,14 @@
 // These parameters are allowed with one value only: clientFoundRows=true,
 // interpolateParams=true, multiStatements=false, parseTime=true, loc=UTC,
 // time_zone='+00:00', rejectReadOnly=true, autocommit=true, charset=utf8mb4,
-// maxAllowedPacket=0, transaction_isolation='READ-COMMITTED'. All others are refused.
+// maxAllowedPacket=0, transaction_isolation='READ-COMMITTED'. reconnect, connection_limit
+// and pool_timeout have no effect. All others are refused. ssl-mode and the names of files
+// may also be written like ssl_mode, sslMode and sslmode.
+//
+// # Times and days
+//
+// A time.Time is written in UTC, so a local midnight may be the day before. Pass the value of
+// a DATE column as text, day.Format(time.DateOnly). That means the same on every database.
 //
 // # Connections
 //

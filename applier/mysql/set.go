@@ -40,6 +40,8 @@ type shape struct {
 	ordered          bool // rows have a key, so rows with equal keys can be merged
 	binary           bool // the column compares keys byte by byte
 	numberKeys       bool // keys must be integers
+
+	upsert *Upsert // nil for other statements
 }
 
 // statement is the text around the rows.
@@ -207,6 +209,9 @@ func (s *Set) Exec(ctx context.Context) error {
 	}
 	err := s.each(func(query string, rows int) error {
 		r, err := s.tx.ExecContext(ctx, query)
+		if s.upsert != nil && len(s.upsert.Add)+len(s.upsert.Sum) > 0 && refusedAsNew(err) && s.tx.h.Forget(err) {
+			return s.writeAlone(ctx, query)
+		}
 		if err != nil || !s.complete {
 			return err
 		}

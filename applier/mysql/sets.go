@@ -30,6 +30,9 @@ func (i Insert) For(tx *Tx) *Set {
 //
 // A row has its values in the order Key, Put, Add, Keep, Sum, Least, Greatest, Same. With one of
 // the last four, rows are not merged, but written in the order in which they are added.
+//
+// An amount to add need not be a valid value itself, such as -3 for an unsigned column. But then
+// each row takes a statement, so [Update] is faster for such changes.
 type Upsert struct {
 	Table string
 	Key   []string // columns of the primary key
@@ -50,35 +53,41 @@ func (u Upsert) For(tx *Tx) *Set { return tx.set(u.shape(tx.server)) }
 func (u Upsert) rows(s server, max int) *Set { return &Set{shape: u.shape(s), max: max} }
 
 func (u Upsert) shape(s server) shape {
-	columns := slices.Concat(u.Key, u.Put, u.Add, u.Keep, u.Sum, u.Least, u.Greatest, u.Same)
+	columns := u.columns()
+	return shape{
+		statement: statement{
+			head: insertHead(u.Table, columns),
+			tail: s.upsertAlias() + " ON DUPLICATE KEY UPDATE " + u.changes(func(column string) string { return s.inserted(quote(column)) }),
+		},
+		table: u.Table, keys: len(u.Key), puts: len(u.Put), adds: len(u.Add), keeps: len(columns) - len(u.Key) - len(u.Put) - len(u.Add),
+		ordered: len(u.Sum)+len(u.Least)+len(u.Greatest)+len(u.Same) == 0,
+		upsert:  &u,
+	}
+}
+
+func (u *Upsert) columns() []string {
+	return slices.Concat(u.Key, u.Put, u.Add, u.Keep, u.Sum, u.Least, u.Greatest, u.Same)
+}
+
+// changes returns the assignments for a row that exists. given returns the expression for the value
+// that was added to the set.
+func (u *Upsert) changes(given func(column string) string) string {
 	var changes []string
-	for _, c := range u.Put {
-		changes = append(changes, quote(c)+" = "+s.inserted(quote(c)))
-	}
-	for _, c := range u.Add {
-		changes = append(changes, fmt.Sprintf("%s = %s.%[1]s + %[3]s", quote(c), quote(u.Table), s.inserted(quote(c))))
-	}
-	choose := func(columns []string, condition string) {
+	choose := func(columns []string, expression string) {
 		for _, c := range columns {
-			old, inserted := quote(u.Table)+"."+quote(c), s.inserted(quote(c))
-			changes = append(changes, quote(c)+" = "+strings.NewReplacer("old", old, "new", inserted).Replace(condition))
+			changes = append(changes, quote(c)+" = "+strings.NewReplacer("old", quote(u.Table)+"."+quote(c), "new", given(c)).Replace(expression))
 		}
 	}
+	choose(u.Put, "new")
+	choose(u.Add, "old + new")
 	choose(u.Sum, "old + new")
 	choose(u.Least, "IF(old IS NULL OR new < old, new, old)")
 	choose(u.Greatest, "IF(old IS NULL OR new > old, new, old)")
 	choose(u.Same, "IF(old = new, old, NULL)")
 	if len(changes) == 0 { // a row that exists is not changed, and is not an error
-		changes = append(changes, fmt.Sprintf("%s = %s.%[1]s", quote(u.Key[0]), quote(u.Table)))
+		choose(u.Key[:1], "old")
 	}
-	return shape{
-		statement: statement{
-			head: insertHead(u.Table, columns),
-			tail: s.upsertAlias() + " ON DUPLICATE KEY UPDATE " + strings.Join(changes, ", "),
-		},
-		table: u.Table, keys: len(u.Key), puts: len(u.Put), adds: len(u.Add), keeps: len(columns) - len(u.Key) - len(u.Put) - len(u.Add),
-		ordered: len(u.Sum)+len(u.Least)+len(u.Greatest)+len(u.Same) == 0,
-	}
+	return strings.Join(changes, ", ")
 }
 
 func insertHead(table string, columns []string) string {

@@ -84,6 +84,18 @@ func (g *Guard) Fail(err error) error {
 	return err
 }
 
+// Forget lets the handle be used again, if err is its first error. It reports whether that is so.
+// The caller must know that the database has undone only the one statement.
+func (g *Guard) Forget(err error) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	first := g.err == err //nolint:errorlint // an error that wraps the first one comes from a later statement
+	if first {
+		g.err = nil
+	}
+	return first
+}
+
 // End ends the handle. returned is the error of the handler. If the SQL transaction must
 // be rolled back, End returns the reason: the handler's error, together with the first
 // error of its statements. The handler may have ignored the latter, or returned only its

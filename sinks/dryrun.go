@@ -50,7 +50,7 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 		return nil, err
 	}
 	log := applier.FromClient(client)
-	l := tables.Layout{Sink: s.rules, Dialect: d, Partitions: client.Partitions()}
+	l := tables.Layout{Sink: s.rules, Dialect: d, Partitions: client.Partitions(), External: s.external()}
 	var rows []tables.Difference
 	switch d {
 	case tables.SQLite:

@@ -288,7 +288,7 @@ views:
 		_, err = runAll(t, s, log, applier.Options{})
 		var stopped *applier.TransactionError
 		require.ErrorAs(t, err, &stopped)
-		require.Equal(t, waltz.ID(1), stopped.ID)
+		require.Equal(t, waltz.ID(0), stopped.ID)
 		rows, err := s.Rows(t.Context(), "exclusive")
 		require.NoError(t, err)
 		require.Equal(t, [][]Cell{{{Text: "1"}, {Text: "0"}}, {{Text: "2"}, {Text: "0"}}}, rows.Rows)

@@ -3,13 +3,11 @@ package sinks
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -23,16 +21,47 @@ type Verified struct {
 	// Behind is the number of transactions in the log that the tables don't have yet. Only the first
 	// check has it.
 	Behind int64 `json:"behind,omitempty"`
+
+	// SampleOf is the number of rows in the table, if only a sample of them was checked. Otherwise it is 0.
+	SampleOf int `json:"sample_of,omitempty"`
 }
 
-// wrongMax is the largest number of wrong rows that are reported for a check.
-const wrongMax = 20
+// VerifyOptions are the options of [Sink.VerifyWith].
+type VerifyOptions struct {
+	// Sample asks for a random sample of about so many rows of each table. Default: all rows.
+	Sample int
+	// Progress is called now and then with a line that says how far the work is. Default: none.
+	Progress func(line string)
+}
 
-// Verify compares the tables with the log. First it looks for transactions that the tables lack. Then
-// it computes about keys rows of each table again from the whole log, and runs the checks of the file.
-// The tables are read in one state, so the sink can go on at the same time.
+const (
+	wrongMax       = 20       // largest number of wrong rows that are reported for a check
+	replayBytesMax = 32 << 20 // rows beyond that go to temporary files
+)
+
+// Verify is [Sink.VerifyWith] for a sample of about keys rows of each table. 0 means all rows.
 func (s *Sink) Verify(ctx context.Context, client *waltz.Client, keys int) ([]Verified, error) {
-	d, err := dialectOf(s.options.DB)
+	return s.VerifyWith(ctx, client, VerifyOptions{Sample: keys})
+}
+
+// VerifyWith compares the tables of the file's version with the log, even if readers see another version.
+// First it looks for transactions that the tables lack. Then it computes the rows again from the whole
+// log, and runs the checks of the file. The tables are read in one state, so the sink can go on at the
+// same time. Large tables need temporary files.
+func (s *Sink) VerifyWith(ctx context.Context, client *waltz.Client, o VerifyOptions) ([]Verified, error) {
+	return s.verify(ctx, client, o, replayBytesMax)
+}
+
+func (s *Sink) verify(ctx context.Context, client *waltz.Client, o VerifyOptions, bytesMax int) ([]Verified, error) {
+	if o.Progress == nil {
+		o.Progress = func(string) {}
+	}
+	v := &verifier{sink: s, client: client, options: o, bytesMax: bytesMax}
+	err := s.inRegistry(func(r *tables.Registry) error {
+		version, err := r.Find(ctx, s.Name(), s.Version())
+		v.layout, v.start, v.shown = s.layout(r.Dialect, client.Partitions()), version.Start, version.Shown
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -42,45 +71,42 @@ func (s *Sink) Verify(ctx context.Context, client *waltz.Client, keys int) ([]Ve
 	}
 	defer db.Close()
 	level := sql.LevelRepeatableRead
-	if d == tables.SQLite {
+	if v.layout.Dialect == tables.SQLite {
 		level = sql.LevelDefault // every read transaction sees one state there
+		// A check may sort a large table. The pool has only this connection, and uses it again.
+		if _, err := db.ExecContext(ctx, "PRAGMA temp_store = FILE"); err != nil {
+			return nil, err
+		}
 	}
-	tx, err := db.BeginTx(ctx, &sql.TxOptions{Isolation: level, ReadOnly: d != tables.SQLite})
-	if err != nil {
+	if v.tx, err = db.BeginTx(ctx, &sql.TxOptions{Isolation: level, ReadOnly: true}); err != nil {
 		return nil, err
 	}
-	defer func() { _ = tx.Rollback() }() // it has only read
-	v := &verifier{sink: s, dialect: d, tx: tx, client: client}
-	err = s.inRegistry(func(r *tables.Registry) error {
-		version, err := r.Find(ctx, s.Name(), s.Version())
-		v.start = version.Start
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
+	defer func() { _ = v.tx.Rollback() }() // it has only read
 	if err := v.readMarks(ctx); err != nil {
 		return nil, err
 	}
-	return v.all(ctx, keys)
+	return v.all(ctx)
 }
 
 type verifier struct {
-	sink    *Sink
-	dialect tables.Dialect
-	tx      *sql.Tx
-	client  *waltz.Client
-	start   []int64 // high-water marks from which the sink began
-	marks   []waltz.ID
-	missing map[waltz.Partition]map[waltz.ID]bool // transactions that the tables lack
-	open    map[waltz.Partition]int               // number of those that nobody has discarded
+	sink     *Sink
+	layout   tables.Layout
+	options  VerifyOptions
+	bytesMax int
+	tx       *sql.Tx
+	client   *waltz.Client
+	shown    bool    // readers see the file's version
+	start    []int64 // high-water marks from which the sink began
+	marks    []waltz.ID
+	missing  map[waltz.Partition]map[waltz.ID]bool // transactions that the tables lack
+	open     map[waltz.Partition]int               // number of those that nobody has discarded
 }
 
 // readMarks reads how far the tables are, and which transactions could not be applied.
 func (v *verifier) readMarks(ctx context.Context) error {
 	v.marks, v.missing, v.open = make([]waltz.ID, v.client.Partitions()), map[waltz.Partition]map[waltz.ID]bool{}, map[waltz.Partition]int{}
 	ref := fmt.Sprintf("name = '%s' AND version = %d", v.sink.Name(), v.sink.Version())
-	partition := v.dialect.Quote("partition")
+	partition := v.layout.Dialect.Quote("partition")
 	rows := 0
 	err := v.each(ctx, fmt.Sprintf("SELECT %s, high_water_mark, skipped FROM waltz_high_water_marks WHERE %s", partition, ref), func(n [3]int64) error {
 		rows++
@@ -149,146 +175,38 @@ func (v *verifier) complete(ctx context.Context) (Verified, error) {
 	return out, nil
 }
 
-func (v *verifier) all(ctx context.Context, keys int) ([]Verified, error) {
+func (v *verifier) all(ctx context.Context) ([]Verified, error) {
 	first, err := v.complete(ctx)
 	if err != nil {
 		return nil, err
 	}
-	out := []Verified{first}
-	layout := tables.Layout{Sink: v.sink.rules, Dialect: v.dialect, Partitions: len(v.marks)}
-	replays := make([]*tables.Replay, len(v.sink.rules.Views))
-	for i, view := range v.sink.rules.Views {
-		var rows int
-		if err := v.tx.QueryRowContext(ctx, "SELECT count(*) FROM "+v.dialect.Quote(layout.Table(view))).Scan(&rows); err != nil {
-			return nil, err
+	for _, d := range v.sink.rules.Derived {
+		if _, err := v.check(ctx, rules.Check{SQL: "SELECT * FROM " + v.layout.Dialect.Quote(d.Name) + " LIMIT 0"}); err != nil {
+			return nil, fmt.Errorf("derived view %s: %w", d.Name, err)
 		}
-		replays[i] = tables.NewReplay(layout, view, uint64(rows/max(1, keys)))
 	}
-	if err := v.replay(ctx, replays); err != nil {
+	compared, err := v.compare(ctx)
+	if err != nil {
 		return nil, err
 	}
-	for i, view := range v.sink.rules.Views {
-		r, err := v.compare(ctx, layout, view, replays[i])
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, r)
-	}
-	for _, c := range v.sink.rules.Verify {
+	out := append([]Verified{first}, compared...)
+	for i, c := range v.sink.rules.Verify {
+		v.options.Progress(fmt.Sprintf("running check %d of %d", i+1, len(v.sink.rules.Verify)))
 		r, err := v.check(ctx, c)
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("check %s: %w", c.Name, err)
 		}
 		out = append(out, r)
 	}
 	return out, nil
 }
 
-// replay reads the log up to the marks.
-func (v *verifier) replay(ctx context.Context, replays []*tables.Replay) error {
-	var headers []waltz.Header
-	for _, h := range v.sink.rules.Headers {
-		headers = append(headers, waltz.Header(h))
-	}
-	e := v.sink.rules.Evaluator()
-	for p, end := range v.marks {
-		start := waltz.ID(v.start[p])
-		if end <= start {
-			continue
-		}
-		feed, err := v.client.Subscribe(ctx, waltz.SubscribeOptions{Partition: waltz.Partition(p), From: start + 1, Headers: headers})
-		if err != nil {
-			return err
-		}
-		for mark := start; mark < end && err == nil; {
-			var b waltz.Batch
-			if b, err = feed.Next(ctx, 1000); err != nil {
-				break
-			}
-			mark = b.HighWaterMark
-			err = v.add(e, b.Transactions, end, replays)
-		}
-		if err = errors.Join(err, feed.Close()); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (v *verifier) add(e *rules.Evaluator, all []waltz.Committed, end waltz.ID, replays []*tables.Replay) error {
-	for _, c := range all {
-		if c.ID > end || c.Skipped || v.missing[c.Partition][c.ID] {
-			continue
-		}
-		changes, err := e.Changes(asTransaction(c))
-		for _, r := range replays {
-			if err == nil {
-				err = r.Add(int32(c.Partition), changes)
-			}
-		}
-		if err != nil {
-			return fmt.Errorf("transaction %d of partition %d, which was applied, can't be applied now: %w", c.ID, c.Partition, err)
-		}
-	}
-	return nil
-}
-
-// compare compares the rows of a table with those from the log.
-func (v *verifier) compare(ctx context.Context, l tables.Layout, view *rules.View, r *tables.Replay) (Verified, error) {
-	out := Verified{Check: "table " + view.Table, Wrong: []string{}}
-	wrong := func(key []rules.Value, got, want string) {
-		if len(out.Wrong) < wrongMax {
-			out.Wrong = append(out.Wrong, fmt.Sprintf("row %s has %s, and from the log %s", describe(view, key, 0, view.Keys), got, want))
-		}
-	}
-	rows, err := v.tx.QueryContext(ctx, l.SelectUnsorted(view))
-	if err != nil {
-		return out, err
-	}
-	defer rows.Close()
-	err = tables.EachRow(view, rows, func(got []rules.Value) error {
-		if !r.Keeps(got) {
-			return nil
-		}
-		out.Rows++
-		want := r.Take(got)
-		if want == nil {
-			wrong(got, describe(view, got, view.Keys, len(got)), "it does not exist")
-			return nil
-		}
-		for i := range want { // databases write JSON in another form
-			if rules.Compare(&view.Columns[i].Type, got[i], want[i]) != 0 && view.Columns[i].Type.Kind != schema.JSON {
-				wrong(got, describe(view, got, i, i+1), describe(view, want, i, i+1))
-			}
-		}
-		return nil
-	})
-	for _, want := range r.Rest() {
-		out.Rows++
-		wrong(want, "nothing", describe(view, want, view.Keys, len(want)))
-	}
-	return out, errors.Join(err, rows.Err())
-}
-
-// describe returns columns with their values.
-func describe(v *rules.View, cells []rules.Value, from, to int) string {
-	var all []string
-	for i := from; i < to; i++ {
-		text := "null"
-		if !cells[i].Null {
-			text = cells[i].Format(&v.Columns[i].Type)
-		}
-		all = append(all, v.Columns[i].Name+" "+text)
-	}
-	return strings.Join(all, ", ")
-}
-
 // check runs a check of the file. It must find no rows.
 func (v *verifier) check(ctx context.Context, c rules.Check) (Verified, error) {
 	out := Verified{Check: c.Name, Wrong: []string{}}
-	rows, err := v.tx.QueryContext(ctx, c.SQL)
+	rows, err := v.tx.QueryContext(ctx, v.layout.Bind(c.SQL, v.shown))
 	if err != nil {
-		return out, fmt.Errorf("check %s: %w", c.Name, err)
+		return out, err
 	}
 	defer rows.Close()
 	columns, err := rows.Columns()

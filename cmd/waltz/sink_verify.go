@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -13,25 +14,32 @@ func newSinkVerify() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify FILE",
 		Short: "Compare the tables of a sink with the log",
-		Long: `Compare the tables of a sink with the log: some rows of each table are computed again
-from the whole log, and the checks of the file are run. The sink can go on at the same
-time. The exit code is 1 if something is wrong.`,
-		Example: "  waltz sink verify balances.yaml --keys 10000",
+		Long: `Compare the tables of a sink with the log: all rows are computed again from the whole
+log, and the checks of the file are run. Both read the file's version, even if readers
+see another one. The sink can go on at the same time. Large tables need temporary files,
+in $TMPDIR. The exit code is 1 if something is wrong.`,
+		Example: "  waltz sink verify balances.yaml\n  waltz sink verify balances.yaml --sample 10000",
 		Args:    cobra.ExactArgs(1),
 		RunE:    runSinkVerify,
 	}
 	sinkFlags(cmd, true)
-	cmd.Flags().Int("keys", 1000, "about how many rows of each table to compute")
+	cmd.Flags().Int("sample", 0, "check only about so many rows of each table, chosen at random (default: all rows)")
+	cmd.Flags().Int("keys", 0, "the earlier name of --sample")
+	cmd.Flags().Lookup("keys").Hidden = true
 	return cmd
 }
 
 func runSinkVerify(cmd *cobra.Command, args []string) error {
-	keys, err := cmd.Flags().GetInt("keys")
+	flag := "sample"
+	if cmd.Flag("keys").Changed && !cmd.Flag(flag).Changed {
+		flag = "keys"
+	}
+	sample, err := cmd.Flags().GetInt(flag)
 	if err != nil {
 		return err
 	}
-	if keys < 1 {
-		return usagef("--keys %d: want 1 or more", keys)
+	if sample < 1 && cmd.Flag(flag).Changed {
+		return usagef("--%s %d: want 1 or more", flag, sample)
 	}
 	s, err := loadSink(cmd, args[0])
 	if err != nil {
@@ -44,7 +52,12 @@ func runSinkVerify(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	checks, err := s.Verify(cmd.Context(), c, keys)
+	var at atomic.Pointer[string]
+	o := sinks.VerifyOptions{Sample: sample, Progress: func(line string) { at.Store(&line) }}
+	o.Progress("reading the high-water marks")
+	stop := progress(cmd.Context(), cmd.ErrOrStderr(), func() string { return *at.Load() })
+	checks, err := s.VerifyWith(cmd.Context(), c, o)
+	stop()
 	if err = errors.Join(err, c.Close()); err != nil {
 		return err
 	}
@@ -74,6 +87,9 @@ func printVerified(cmd *cobra.Command, checks []sinks.Verified) error {
 			}
 			if c.Rows > 0 {
 				rows = fmt.Sprintf(" (%s)", counted(c.Rows, "row"))
+			}
+			if c.SampleOf > 0 {
+				rows = fmt.Sprintf(" (a sample: %d of %d rows)", c.Rows, c.SampleOf)
 			}
 			if c.Behind > 0 {
 				rows = fmt.Sprintf(" (%d of the log are not applied yet)", c.Behind)

@@ -1,7 +1,6 @@
 package tables
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,14 +9,15 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
-// Folded is all changes of a batch to one table, with at most one for each key. They are in the
-// order of their keys, so that two partitions which write the same rows never wait for each
-// other in a circle. Deletes comes first, then Inserts, then Upserts.
+// Folded is all changes of a batch to one table. A key is in only one of the lists, unless its row is
+// deleted and then inserted again. Rows are in the order of their keys, so that two partitions which
+// write the same rows never wait for each other in a circle.
 type Folded struct {
 	View    *rules.View
 	Deletes []Row
+	Updates [][]Row // with new values; the rows of each list have values for the same columns
 	Inserts []Row   // with a value for each column
-	Upserts [][]Row // the rows of each list have values for the same columns
+	Upserts [][]Row // like Updates, but the database merges the values with those of the row
 }
 
 // Folds counts how many changes were folded into how many rows.
@@ -36,17 +36,22 @@ func (r *Row) has(column int) bool { return r.Has&(1<<column) != 0 }
 type state uint8
 
 const (
-	unknown  state = iota // nothing; the changes so far are in the row
-	absent                // it does not exist
-	existing              // the row has all values
+	unknown state = iota // nothing; the changes so far are in the row
+	absent               // it does not exist
+	made                 // the batch has made it; the row has all values
+	stored               // it is in the database; the row has all values
+	foreign              // it is in the database, and belongs to another partition
 )
 
 // entry is a row that the batch changes.
 type entry struct {
 	Row
-	state  state
-	delete bool // the row must be deleted before it is written
-	own    bool // Cells belong to the entry, and not to a change that may be applied again
+	changed uint64 // columns of a stored row that rules have changed
+	state   state
+	read    bool // the row is read before it is changed
+	inserts bool // a rule needs the row to be new
+	delete  bool // the row must be deleted before it is written
+	own     bool // Cells belong to the entry, and not to a change that may be applied again
 }
 
 // set changes the value of a column.
@@ -57,39 +62,33 @@ func (e *entry) set(column int, v rules.Value) {
 	e.Cells[column], e.Has = v, e.Has|1<<column
 }
 
-// folder folds the changes of one table.
-type folder struct {
-	view *rules.View
-	read bool // each row is read before it is changed
-	rows map[string]*entry
-	key  []byte // of the last change
-}
-
-// loader returns the rows with these keys that exist.
-type loader func(v *rules.View, keys []Row) ([]Row, error)
+// loader calls found for each row with one of these keys. own is false if it belongs to another
+// partition. The cells are used again for the next row.
+type loader func(v *rules.View, keys []Row, found func(cells []rules.Value, own bool) error) error
 
 // Fold folds the changes of a batch. Most changes don't depend on the row as it is. For the
 // others, Fold reads the rows with load.
 func Fold(l Layout, changes []rules.Change, load loader) ([]Folded, error) {
 	all := make([]Folded, 0, len(l.Sink.Views))
+	entries := make([]*entry, len(changes))
 	rows := 0
 	for _, v := range l.Sink.Views {
-		f := &folder{view: v, read: l.mustRead(v), rows: make(map[string]*entry)}
-		if err := f.load(changes, load); err != nil {
+		f := &folder{Layout: l, view: v}
+		if f.collect(changes, entries); len(f.sorted) == 0 {
+			continue
+		}
+		if err := f.load(load); err != nil {
 			return nil, err
 		}
 		for i := range changes {
 			if changes[i].View != v {
 				continue
 			}
-			if err := f.add(&changes[i]); err != nil {
+			if err := entries[i].add(&changes[i], l.Dialect); err != nil {
 				return nil, err
 			}
 		}
-		if len(f.rows) > 0 {
-			all = append(all, f.folded())
-		}
-		rows += len(f.rows)
+		all, rows = append(all, f.folded()), rows+len(f.sorted)
 	}
 	if l.Folds != nil {
 		l.Folds.Changes.Add(int64(len(changes)))
@@ -98,123 +97,150 @@ func Fold(l Layout, changes []rules.Change, load loader) ([]Folded, error) {
 	return all, nil
 }
 
-// load reads the rows on whose values a change depends.
-func (f *folder) load(changes []rules.Change, load loader) error {
-	var keys []Row
+// folder folds the changes of one table.
+type folder struct {
+	Layout
+	view   *rules.View
+	rows   map[string]*entry
+	sorted []*entry // in the order of their keys
+}
+
+// contended reports whether several partitions may write a row at the same time.
+func (l Layout) contended(v *rules.View) bool {
+	return l.Spread(v) == rules.Shared && l.Partitions > 1 && l.Dialect != SQLite
+}
+
+// collect finds the row of each change to the table, and decides which rows are read.
+//
+// An upsert needs no reading. But a database takes it for an insert first: it runs BEFORE INSERT
+// triggers, and holds CHECK constraints against the amount to add. Tables of the user may have both.
+func (f *folder) collect(changes []rules.Change, entries []*entry) {
+	readUpserts := f.External || f.mustRead(f.view)
+	exclusive := f.Spread(f.view) == rules.Exclusive
+	f.rows = make(map[string]*entry)
+	var key []byte
 	for i := range changes {
 		c := &changes[i]
-		if c.View != f.view || !f.read && !c.NeedsRow() {
+		if c.View != f.view {
 			continue
 		}
-		if f.find(c) == nil {
-			keys = append(keys, Row{Cells: c.Cells})
-			f.rows[string(f.key)] = &entry{Row: Row{Cells: c.Cells}, state: absent}
+		key = f.Dialect.appendKey(key[:0], f.view, c.Cells)
+		e := f.rows[string(key)]
+		if e == nil {
+			e = &entry{Row: Row{Cells: c.Cells}}
+			f.rows[string(key)], f.sorted = e, append(f.sorted, e)
+		}
+		entries[i] = e
+		switch op := c.Op(); {
+		case c.NeedsRow(), op == rules.Upsert && readUpserts:
+			e.read = true
+		case op != rules.Upsert && exclusive: // only an upsert fails by itself on the row of another partition
+			e.read = true
+		case op == rules.Insert:
+			e.inserts = true
+		case op == rules.Delete && e.inserts: // the database will not see the insert, so it can't refuse it
+			e.read = true
+		}
+	}
+	slices.SortFunc(f.sorted, func(a, b *entry) int { return compareKeys(f.view, a.Cells, b.Cells) })
+}
+
+// load reads the rows on which a change depends.
+func (f *folder) load(load loader) error {
+	missing := absent
+	if f.contended(f.view) { // another partition may make the row at any time
+		missing = unknown
+	}
+	var keys []Row
+	for _, e := range f.sorted {
+		if e.read {
+			keys, e.state = append(keys, e.Row), missing
 		}
 	}
 	if len(keys) == 0 {
 		return nil
 	}
-	f.sort(keys)
-	rows, err := load(f.view, keys)
-	if err != nil {
-		return err
-	}
-	for _, r := range rows {
-		f.encode(r.Cells)
-		e := f.rows[string(f.key)]
+	var key []byte
+	return load(f.view, keys, func(cells []rules.Value, own bool) error {
+		key = f.Dialect.appendKey(key[:0], f.view, cells)
+		e := f.rows[string(key)]
 		if e == nil {
 			return fmt.Errorf("table %s: the database takes two different keys for equal", f.view.Table)
 		}
-		e.Row, e.state, e.delete, e.own = r, existing, true, true
+		e.Row, e.state, e.own = Row{slices.Clone(cells), 1<<len(cells) - 1}, stored, true
+		if !own {
+			e.state = foreign
+		}
+		return nil
+	})
+}
+
+func compareKeys(v *rules.View, a, b []rules.Value) int {
+	for i := range v.Keys {
+		if c := rules.Compare(&v.Columns[i].Type, a[i], b[i]); c != 0 {
+			return c
+		}
+	}
+	return 0
+}
+
+// exists reports whether the row is known to exist, with all its values.
+func (e *entry) exists() bool { return e.state == made || e.state == stored }
+
+// add applies a change to the row as far as it is known.
+func (e *entry) add(c *rules.Change, d Dialect) error {
+	if c.Err != nil {
+		return c.Err
+	}
+	if err := e.check(c, d); err != nil {
+		return err
+	}
+	first := e.state == unknown && e.Has == 0
+	switch {
+	case c.Op() == rules.Delete:
+		e.state, e.delete = absent, e.delete || e.state == stored || !e.read
+	case e.state == absent, first && c.Op() == rules.Insert: // if that row exists, the database reports it
+		e.make(c)
+	case first:
+		e.Row = Row{c.Cells, c.Has}
+	default:
+		return e.merge(c)
 	}
 	return nil
 }
 
-// find returns the row that a change belongs to, or nil.
-func (f *folder) find(c *rules.Change) *entry {
-	f.encode(c.Cells)
-	return f.rows[string(f.key)]
-}
-
-// encode stores the key of a row in f.key.
-func (f *folder) encode(cells []rules.Value) {
-	f.key = f.key[:0]
-	for _, v := range cells[:f.view.Keys] {
-		f.key = binary.AppendVarint(f.key, v.Int)
-		f.key = binary.AppendUvarint(f.key, uint64(len(v.Text)))
-		f.key = append(f.key, v.Text...)
-	}
-}
-
-// add applies a change to the row as far as it is known.
-func (f *folder) add(c *rules.Change) error {
-	if c.Err != nil {
-		return c.Err
-	}
-	e := f.find(c)
-	if e == nil {
-		e = &entry{}
-		f.rows[string(f.key)] = e
-		if c.Op() == rules.Upsert {
-			e.Row = Row{c.Cells, c.Has}
-			return nil
-		}
-		e.Cells = c.Cells
-	}
-	if err := f.check(c, e); err != nil {
-		return err
-	}
-	switch {
-	case c.Op() == rules.Delete:
-		e.state, e.delete = absent, true
-		return nil
-	case e.state == absent:
-		f.make(c, e)
-		return nil
-	case c.Op() == rules.Insert && e.Has == 0:
-		f.make(c, e) // if the row exists, the database reports that
-		return nil
-	}
-	return f.merge(c, e)
-}
-
 // check returns an error if the row is not what the change needs.
-func (f *folder) check(c *rules.Change, e *entry) error {
-	fail := func(code, text string) error {
-		return &rules.Error{Code: code, Rule: f.view.Table + "/" + c.Rule.Name, Err: errors.New(text)}
-	}
+func (e *entry) check(c *rules.Change, d Dialect) error {
 	switch {
-	case c.Op() == rules.Insert && (e.state == existing || e.Has != 0 && e.state != absent):
-		return fail(rules.CodeExists, "the row exists already")
-	case c.NeedsRow() && e.state == absent && !c.MissingOK():
-		return fail(rules.CodeAbsent, "the row does not exist")
-	}
-	if e.state != existing {
+	case e.state == foreign:
+		return failure(c, rules.CodePartition, "", errors.New(otherPartition))
+	case c.Op() == rules.Insert && e.Has != 0 && e.state != absent:
+		return failure(c, rules.CodeExists, "", errors.New(existsAlready))
+	case e.state == absent && c.NeedsRow() && !c.MissingOK():
+		return failure(c, rules.CodeAbsent, "", errors.New("the row does not exist"))
+	case !e.exists():
 		return nil
 	}
 	for _, want := range c.Expect {
-		column := &f.view.Columns[want.Column]
-		if rules.Compare(&column.Type, e.Cells[want.Column], want.Value) != 0 {
-			return &rules.Error{
-				Code: rules.CodeExpect, Rule: f.view.Table + "/" + c.Rule.Name, Column: column.Name,
-				Err: errors.New("the row does not have the value that the rule expects"),
-			}
+		column := &c.View.Columns[want.Column]
+		if !d.equal(&column.Type, e.Cells[want.Column], want.Value) {
+			return failure(c, rules.CodeExpect, column.Name, errors.New("the row does not have the value that the rule expects"))
 		}
 	}
 	return nil
 }
 
 // make fills the row as a new one.
-func (f *folder) make(c *rules.Change, e *entry) {
+func (e *entry) make(c *rules.Change) {
 	if c.Op() == rules.Update {
 		return // a missing row is not an error here, or check has found it
 	}
-	e.state, e.Row, e.own = existing, Row{c.Cells, c.Has}, false
-	for i := range f.view.Columns {
+	e.state, e.Row, e.own = made, Row{c.Cells, c.Has}, false
+	for i := range c.View.Columns {
 		if e.has(i) {
 			continue
 		}
-		if d := f.view.Columns[i].Default; d != nil {
+		if d := c.View.Columns[i].Default; d != nil {
 			e.set(i, *d)
 		} else {
 			e.set(i, rules.Null)
@@ -223,79 +249,92 @@ func (f *folder) make(c *rules.Change, e *entry) {
 }
 
 // merge adds a change to the earlier ones of the same row.
-func (f *folder) merge(c *rules.Change, e *entry) error {
-	for i := f.view.Keys; i < len(f.view.Columns); i++ {
-		column := &f.view.Columns[i]
+func (e *entry) merge(c *rules.Change) error {
+	for i := c.View.Keys; i < len(c.View.Columns); i++ {
+		column := &c.View.Columns[i]
 		if c.Has&(1<<i) == 0 || column.Role == rules.RoleOnce {
 			continue
 		}
+		e.changed |= 1 << i
 		if !e.has(i) {
 			e.set(i, c.Cells[i])
 			continue
 		}
 		sum, err := column.Merge(e.Cells[i], c.Cells[i])
 		if err != nil {
-			return fmt.Errorf("table %s, column %s: %w", f.view.Table, column.Name, err)
+			return failure(c, rules.CodeValue, column.Name, err)
 		}
 		e.set(i, sum)
 	}
 	return nil
 }
 
-// folded returns the result in the order of the keys.
+// shapesMax is the largest number of different upserts for the rows of a table, unless they set
+// different columns.
+const shapesMax = 16
+
+// folded returns the result.
 func (f *folder) folded() Folded {
 	out := Folded{View: f.view}
-	shapes := map[uint64]int{}
-	for _, e := range f.rows {
+	var updates, upserts shapes
+	for _, e := range f.sorted {
 		if e.delete {
 			out.Deletes = append(out.Deletes, e.Row)
 		}
-		switch e.state {
-		case existing:
+		switch {
+		case e.state == made:
 			out.Inserts = append(out.Inserts, e.Row)
-		case unknown:
-			f.neutral(e)
-			shape, has := shapes[e.Has]
-			if !has {
-				shape = len(out.Upserts)
-				shapes[e.Has] = shape
-				out.Upserts = append(out.Upserts, nil)
-			}
-			out.Upserts[shape] = append(out.Upserts[shape], e.Row)
+		case e.state == stored && e.changed != 0:
+			updates.add(Row{e.Cells, e.changed})
+		case e.state == unknown:
+			upserts.add(e.Row)
 		}
 	}
-	f.sort(out.Deletes)
-	f.sort(out.Inserts)
-	for _, rows := range out.Upserts {
-		f.sort(rows)
+	if n := len(upserts.lists); n > shapesMax || n > 1 && f.contended(f.view) {
+		upserts = f.neutral(upserts)
 	}
-	slices.SortFunc(out.Upserts, func(a, b []Row) int { return f.compare(a[0], b[0]) })
+	out.Updates, out.Upserts = updates.lists, upserts.lists
 	return out
 }
 
-// neutral gives values that change nothing to columns that the rules have not changed. So most
-// rows have the same shape.
-func (f *folder) neutral(e *entry) {
-	for i := f.view.Keys; i < len(f.view.Columns); i++ {
-		if e.has(i) {
+// neutral gives values that change nothing to sums, minima and maxima that only other rows change. So
+// one statement writes all rows of a shared table, in the order of their keys.
+func (f *folder) neutral(upserts shapes) (fewer shapes) {
+	var some Row
+	for has := range upserts.index {
+		some.Has |= has
+	}
+	for _, e := range f.sorted {
+		if e.state != unknown {
 			continue
 		}
-		switch f.view.Columns[i].Role {
-		case rules.RoleAdd:
-			e.set(i, rules.Value{})
-		case rules.RoleMin, rules.RoleMax:
-			e.set(i, rules.Null)
+		for i := f.view.Keys; i < len(f.view.Columns); i++ {
+			switch role := f.view.Columns[i].Role; {
+			case e.has(i) || !some.has(i):
+			case role == rules.RoleAdd:
+				e.set(i, rules.Value{})
+			case role == rules.RoleMin, role == rules.RoleMax:
+				e.set(i, rules.Null)
+			}
 		}
+		fewer.add(e.Row)
 	}
+	return fewer
 }
 
-func (f *folder) sort(rows []Row) { slices.SortFunc(rows, f.compare) }
+// shapes groups rows by the columns for which they have values.
+type shapes struct {
+	lists [][]Row
+	index map[uint64]int
+}
 
-func (f *folder) compare(a, b Row) int {
-	for i := range f.view.Keys {
-		if c := rules.Compare(&f.view.Columns[i].Type, a.Cells[i], b.Cells[i]); c != 0 {
-			return c
+func (s *shapes) add(r Row) {
+	i, known := s.index[r.Has]
+	if !known {
+		if i = len(s.lists); i == 0 {
+			s.index = make(map[uint64]int)
 		}
+		s.index[r.Has], s.lists = i, append(s.lists, nil)
 	}
-	return 0
+	s.lists[i] = append(s.lists[i], r)
 }

@@ -30,47 +30,76 @@ func (l Layout) TryPostgreSQL(ctx context.Context, tx *postgres.Tx, partition in
 	return l.try(ctx, &postgresWriter{l, tx, partition}, changes)
 }
 
-// keys returns the keys of rows as a table k, with its arguments.
-func (w *postgresWriter) keys(v *rules.View, rows []Row) (table, condition string, args []any) {
-	columns := columnsOf(v, rows[0])[:v.Keys]
+// given returns some columns of rows as a table k, with its arguments, and the condition that joins it
+// with the table t. The columns begin with those of the key.
+func (w *postgresWriter) given(v *rules.View, columns []int, rows []Row) (table, condition string, args []any) {
 	selected, from, args := unnest(v, columns, rows)
 	var on []string
-	for i := range columns {
-		name := w.Dialect.Quote(v.Columns[i].Name)
-		on = append(on, fmt.Sprintf("t.%s = k.%[1]s", name))
-		selected[i] += " AS " + name
+	for i, c := range columns {
+		name := w.Dialect.Quote(v.Columns[c].Name)
+		if selected[i] += " AS " + name; i < v.Keys {
+			on = append(on, fmt.Sprintf("t.%s = k.%[1]s", name))
+		}
 	}
 	return fmt.Sprintf("(SELECT %s FROM %s) AS k", strings.Join(selected, ", "), from), strings.Join(on, " AND "), args
 }
 
-func (w *postgresWriter) load(ctx context.Context, v *rules.View, keys []Row) ([]Row, error) {
-	table, condition, args := w.keys(v, keys)
-	rows, err := w.tx.Query(ctx, fmt.Sprintf("SELECT %s FROM (SELECT t.* FROM %s AS t, %s WHERE %s%s) AS found", w.Dialect.texts(v), w.Dialect.Quote(w.Table(v)), table, condition, w.own(v, w.partition)), args...)
+func (w *postgresWriter) query(ctx context.Context, query string, args []any, read func(scanner) error) error {
+	rows, err := w.tx.Query(ctx, query, args...)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer rows.Close()
-	return rowsOf(v, rows)
+	return read(rows)
+}
+
+func (w *postgresWriter) load(ctx context.Context, v *rules.View, keys []Row, read func(scanner) error) error {
+	table, condition, args := w.given(v, columnsOf(v, Row{}), keys)
+	selected, end := w.loaded(v, w.partition)
+	if w.contended(v) {
+		end += " ORDER BY t." + strings.Join(quotedAll(w.Dialect, v.KeyNames()), ", t.") + " FOR NO KEY UPDATE OF t"
+	}
+	return w.query(ctx, fmt.Sprintf("SELECT %s FROM (SELECT t.* FROM %s AS t, %s WHERE %s%s) AS found", selected, w.Dialect.Quote(w.Table(v)), table, condition, end), args, read)
 }
 
 func (w *postgresWriter) delete(ctx context.Context, v *rules.View, rows []Row) error {
-	table, condition, args := w.keys(v, rows)
-	return w.tx.Queue(ctx, fmt.Sprintf("DELETE FROM %s AS t USING %s WHERE %s%s", w.Dialect.Quote(w.Table(v)), table, condition, w.own(v, w.partition)), args...)
-}
-
-// insert waits for the answer, so that a row which exists already is told with its rule.
-func (w *postgresWriter) insert(ctx context.Context, v *rules.View, rows []Row) error {
-	query, args := w.statement(v, rows, "")
-	_, err := w.tx.Exec(ctx, query, args...)
+	table, condition, args := w.given(v, columnsOf(v, Row{}), rows)
+	_, err := w.tx.Exec(ctx, fmt.Sprintf("DELETE FROM %s AS t USING %s WHERE %s%s", w.Dialect.Quote(w.Table(v)), table, condition, w.own(v, w.partition)), args...)
 	return err
 }
 
-func (w *postgresWriter) upsert(ctx context.Context, v *rules.View, rows []Row) error {
-	query, args := w.statement(v, rows, fmt.Sprintf(" ON CONFLICT (%s) %s", w.conflict(v), w.changes(v, columnsOf(v, rows[0]))))
-	return w.tx.Queue(ctx, query, args...)
+// write waits for the answer to the last statement, so that an error is told with its table.
+func (w *postgresWriter) write(ctx context.Context, f *Folded) error {
+	left := len(f.Updates) + min(1, len(f.Inserts)) + len(f.Upserts)
+	send := func(build func(*rules.View, []Row) (string, []any)) statement {
+		return func(ctx context.Context, v *rules.View, rows []Row) error {
+			query, args := build(v, rows)
+			if left--; left > 0 {
+				return w.tx.Queue(ctx, query, args...)
+			}
+			_, err := w.tx.Exec(ctx, query, args...)
+			return err
+		}
+	}
+	return f.each(ctx, send(w.update), send(w.insert), send(w.upsert))
 }
 
-func (w *postgresWriter) statement(v *rules.View, rows []Row, conflict string) (query string, args []any) {
+func (w *postgresWriter) update(v *rules.View, rows []Row) (query string, args []any) {
+	columns := columnsOf(v, rows[0])
+	table, condition, args := w.given(v, columns, rows)
+	var set []string
+	for _, c := range columns[v.Keys:] {
+		set = append(set, fmt.Sprintf("%s = k.%[1]s", w.Dialect.Quote(v.Columns[c].Name)))
+	}
+	return fmt.Sprintf("UPDATE %s AS t SET %s FROM %s WHERE %s%s", w.Dialect.Quote(w.Table(v)), strings.Join(set, ", "), table, condition, w.own(v, w.partition)), args
+}
+
+func (w *postgresWriter) upsert(v *rules.View, rows []Row) (query string, args []any) {
+	query, args = w.insert(v, rows)
+	return fmt.Sprintf("%s ON CONFLICT (%s) %s", query, w.conflict(v), w.changes(v, columnsOf(v, rows[0]))), args
+}
+
+func (w *postgresWriter) insert(v *rules.View, rows []Row) (query string, args []any) {
 	columns := columnsOf(v, rows[0])
 	selected, from, args := unnest(v, columns, rows)
 	if w.Spread(v) != rules.Shared {
@@ -78,8 +107,8 @@ func (w *postgresWriter) statement(v *rules.View, rows []Row, conflict string) (
 		selected = append(selected, fmt.Sprintf("$%d::integer", len(args)))
 	}
 	return fmt.Sprintf(
-		"INSERT INTO %s (%s) SELECT %s FROM %s%s",
-		w.Dialect.Quote(w.Table(v)), w.Dialect.quoted(w.names(v, columns)...), strings.Join(selected, ", "), from, conflict,
+		"INSERT INTO %s (%s) SELECT %s FROM %s",
+		w.Dialect.Quote(w.Table(v)), w.Dialect.quoted(w.names(v, columns)...), strings.Join(selected, ", "), from,
 	), args
 }
 

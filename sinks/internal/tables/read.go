@@ -1,11 +1,8 @@
 package tables
 
 import (
-	"context"
 	"database/sql"
-	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -68,16 +65,6 @@ func (l Layout) SelectUnsorted(v *rules.View) string {
 	return fmt.Sprintf("SELECT %s FROM (%s) AS merged", l.Dialect.texts(v), l.read(v))
 }
 
-// rowsOf reads the rows of a query with the columns of texts.
-func rowsOf(v *rules.View, s scanner) ([]Row, error) {
-	var all []Row
-	err := EachRow(v, s, func(cells []rules.Value) error {
-		all = append(all, Row{slices.Clone(cells), 1<<len(cells) - 1})
-		return nil
-	})
-	return all, err
-}
-
 // EachRow calls do for each row of a query from Select. The slice is used again for the
 // next row.
 func EachRow(v *rules.View, s scanner, do func(cells []rules.Value) error) error {
@@ -105,36 +92,4 @@ func EachRow(v *rules.View, s scanner, do func(cells []rules.Value) error) error
 		}
 	}
 	return s.Err()
-}
-
-// querier is a handle of database/sql.
-type querier interface {
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-}
-
-// keysMax is the largest number of keys in a condition.
-const keysMax = 200
-
-// find returns the rows with these keys that exist.
-func (l Layout) find(ctx context.Context, db querier, v *rules.View, keys []Row, partition int32) ([]Row, error) {
-	var all []Row
-	for len(keys) > 0 {
-		n := min(len(keys), keysMax)
-		found, err := l.findSome(ctx, db, v, keys[:n], partition)
-		if err != nil {
-			return nil, err
-		}
-		all, keys = append(all, found...), keys[n:]
-	}
-	return all, nil
-}
-
-func (l Layout) findSome(ctx context.Context, db querier, v *rules.View, keys []Row, partition int32) (found []Row, err error) {
-	condition, args := l.where(v, keys)
-	rows, err := db.QueryContext(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE (%s)%s", l.Dialect.texts(v), l.Dialect.Quote(l.Table(v)), condition, l.own(v, partition)), args...)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, rows.Close(), rows.Err()) }()
-	return rowsOf(v, rows)
 }

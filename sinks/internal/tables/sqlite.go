@@ -27,15 +27,64 @@ func (l Layout) TrySQLite(ctx context.Context, tx sqlite.Tx, partition int32, ch
 	return l.try(ctx, &sqliteWriter{l, tx, partition}, changes)
 }
 
-func (w *sqliteWriter) load(ctx context.Context, v *rules.View, keys []Row) ([]Row, error) {
-	return w.find(ctx, w.tx, v, keys, w.partition)
+func (w *sqliteWriter) query(ctx context.Context, query string, args []any, read func(scanner) error) error {
+	rows, err := w.tx.QueryContext(ctx, query, args...)
+	return readRows(rows, err, read)
+}
+
+// load asks for 128, 16 or 1 keys at a time, so that there are only three texts to prepare.
+func (w *sqliteWriter) load(ctx context.Context, v *rules.View, keys []Row, read func(scanner) error) error {
+	selected, own := w.loaded(v, w.partition)
+	names, on := make([]string, v.Keys), make([]string, v.Keys)
+	for i := range on {
+		names[i] = fmt.Sprintf(`"key %d"`, i) // no column has a space in its name
+		on[i] = w.Dialect.Quote(v.Columns[i].Name) + " = " + names[i]
+	}
+	key := "(?" + strings.Repeat(", ?", v.Keys-1) + ")"
+	var args []any
+	for _, n := range []int{128, 16, 1} {
+		if len(keys) < n {
+			continue
+		}
+		query := fmt.Sprintf(`WITH "the keys" (%s) AS (VALUES %s) SELECT %s FROM "the keys" CROSS JOIN %s WHERE %s%s`,
+			strings.Join(names, ", "), key+strings.Repeat(", "+key, n-1), selected, w.Dialect.Quote(w.Table(v)), strings.Join(on, " AND "), own)
+		for ; len(keys) >= n; keys = keys[n:] {
+			args = w.Dialect.keyArguments(args[:0], v, keys[:n]...)
+			if err := w.query(ctx, query, args, read); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (w *sqliteWriter) delete(ctx context.Context, v *rules.View, rows []Row) error {
-	condition, _ := w.where(v, rows[:1])
-	query := fmt.Sprintf("DELETE FROM %s WHERE %s%s", w.Dialect.Quote(w.Table(v)), condition, w.own(v, w.partition))
-	for i := range rows {
-		_, args := w.where(v, rows[i:i+1])
+	return w.byKey(ctx, v, "DELETE FROM "+w.Dialect.Quote(w.Table(v)), nil, rows)
+}
+
+func (w *sqliteWriter) write(ctx context.Context, f *Folded) error {
+	return f.each(ctx, w.update, w.insert, w.upsert)
+}
+
+func (w *sqliteWriter) update(ctx context.Context, v *rules.View, rows []Row) error {
+	columns := columnsOf(v, rows[0])[v.Keys:]
+	set := make([]string, len(columns))
+	for i, c := range columns {
+		set[i] = w.Dialect.Quote(v.Columns[c].Name) + " = ?"
+	}
+	return w.byKey(ctx, v, fmt.Sprintf("UPDATE %s SET %s", w.Dialect.Quote(w.Table(v)), strings.Join(set, ", ")), columns, rows)
+}
+
+// byKey executes a statement for each row. head takes the values of columns.
+func (w *sqliteWriter) byKey(ctx context.Context, v *rules.View, head string, columns []int, rows []Row) error {
+	query := head + " WHERE " + w.where(v) + w.own(v, w.partition)
+	var args []any
+	for _, r := range rows {
+		args = args[:0]
+		for _, c := range columns {
+			args = append(args, w.Dialect.argument(r.Cells[c], &v.Columns[c].Type))
+		}
+		args = w.Dialect.keyArguments(args, v, r)
 		if _, err := w.tx.ExecContext(ctx, query, args...); err != nil {
 			return err
 		}
@@ -44,14 +93,14 @@ func (w *sqliteWriter) delete(ctx context.Context, v *rules.View, rows []Row) er
 }
 
 func (w *sqliteWriter) insert(ctx context.Context, v *rules.View, rows []Row) error {
-	return w.write(ctx, v, rows, "")
+	return w.put(ctx, v, rows, "")
 }
 
 func (w *sqliteWriter) upsert(ctx context.Context, v *rules.View, rows []Row) error {
-	return w.write(ctx, v, rows, fmt.Sprintf(" ON CONFLICT (%s) %s", w.conflict(v), w.changes(v, columnsOf(v, rows[0]))))
+	return w.put(ctx, v, rows, fmt.Sprintf(" ON CONFLICT (%s) %s", w.conflict(v), w.changes(v, columnsOf(v, rows[0]))))
 }
 
-func (w *sqliteWriter) write(ctx context.Context, v *rules.View, rows []Row, conflict string) error {
+func (w *sqliteWriter) put(ctx context.Context, v *rules.View, rows []Row, conflict string) error {
 	columns := columnsOf(v, rows[0])
 	names := w.names(v, columns)
 	query := fmt.Sprintf("INSERT INTO %s (%s) VALUES (?%s)%s", w.Dialect.Quote(w.Table(v)), w.Dialect.quoted(names...), strings.Repeat(", ?", len(names)-1), conflict)

@@ -1,0 +1,192 @@
+package sinks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/waltz-log/waltz/sinks/internal/rules"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// comparison compares the rows of the tables with those from the log.
+type comparison struct {
+	*verifier
+	replay   *tables.Replay
+	results  map[*rules.View]*Verified
+	one      map[*rules.View]uint64 // a sample has one of so many keys
+	compared int
+}
+
+// compare returns a result for each table.
+func (v *verifier) compare(ctx context.Context) (out []Verified, err error) {
+	c := &comparison{verifier: v, results: map[*rules.View]*Verified{}, one: map[*rules.View]uint64{}}
+	c.replay = tables.NewReplay(v.layout, v.bytesMax, c.note)
+	defer func() { err = errors.Join(err, c.replay.Close()) }()
+	out = make([]Verified, len(v.sink.rules.Views))
+	for i, view := range v.sink.rules.Views {
+		out[i], c.results[view] = Verified{Check: "table " + view.Table, Wrong: []string{}}, &out[i]
+		if err := c.chooseSample(ctx, view); err != nil {
+			return nil, err
+		}
+	}
+	if err := c.readLog(ctx); err != nil {
+		return nil, err
+	}
+	for _, view := range v.sink.rules.Views {
+		if err := c.readTable(ctx, view); err != nil {
+			return nil, err
+		}
+	}
+	return out, c.replay.Finish(ctx.Err)
+}
+
+// chooseSample decides how many rows of a table are compared.
+func (v *comparison) chooseSample(ctx context.Context, view *rules.View) error {
+	if v.options.Sample <= 0 {
+		return nil
+	}
+	var rows int
+	query := v.layout.Bind("SELECT count(*) FROM "+v.layout.Dialect.Quote(view.Table), false)
+	if err := v.tx.QueryRowContext(ctx, query).Scan(&rows); err != nil {
+		return fmt.Errorf("count the rows of table %s: %w", view.Table, err)
+	}
+	if one := rows / v.options.Sample; one > 1 {
+		v.one[view], v.results[view].SampleOf = uint64(one), rows
+	}
+	return nil
+}
+
+// chosen reports whether the key of a row is compared.
+func (v *comparison) chosen(view *rules.View, cells []rules.Value) bool {
+	one, sample := v.one[view]
+	return !sample || v.replay.Hash(view, cells)%one == 0
+}
+
+// readLog reads the log up to the marks.
+func (v *comparison) readLog(ctx context.Context) error {
+	var headers []waltz.Header
+	for _, h := range v.sink.rules.Headers {
+		headers = append(headers, waltz.Header(h))
+	}
+	e := v.sink.rules.Evaluator()
+	for p, end := range v.marks {
+		start := waltz.ID(v.start[p])
+		if end <= start {
+			continue
+		}
+		feed, err := v.client.Subscribe(ctx, waltz.SubscribeOptions{Partition: waltz.Partition(p), From: start + 1, Headers: headers})
+		if err != nil {
+			return err
+		}
+		for mark := start; mark < end && err == nil; {
+			var b waltz.Batch
+			if b, err = feed.Next(ctx, 1000); err != nil {
+				break
+			}
+			mark = b.HighWaterMark
+			err = v.add(e, b.Transactions, end)
+			v.options.Progress(fmt.Sprintf("partition %d: %d of %d transactions read", p, min(mark, end)-start, end-start))
+		}
+		if err = errors.Join(err, feed.Close()); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (v *comparison) add(e *rules.Evaluator, all []waltz.Committed, end waltz.ID) error {
+	for _, c := range all {
+		if c.ID > end || c.Skipped || v.missing[c.Partition][c.ID] {
+			continue
+		}
+		from := tables.Origin{Partition: int32(c.Partition), ID: int64(c.ID), Time: c.Time.UnixMicro()}
+		changes, err := e.Changes(asTransaction(c))
+		if err != nil {
+			return from.Failed(err)
+		}
+		for i := range changes {
+			if !v.chosen(changes[i].View, changes[i].Cells) {
+				continue
+			}
+			if err := v.replay.Add(from, &changes[i]); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// progressRows is the number of rows between two lines of progress.
+const progressRows = 10_000
+
+func (v *comparison) readTable(ctx context.Context, view *rules.View) error {
+	rows, err := v.tx.QueryContext(ctx, v.layout.SelectUnsorted(view))
+	if err != nil {
+		return fmt.Errorf("read table %s: %w", view.Table, err)
+	}
+	defer rows.Close()
+	read := 0
+	err = tables.EachRow(view, rows, func(cells []rules.Value) error {
+		if read++; read%progressRows == 0 {
+			v.options.Progress(fmt.Sprintf("table %s: %d rows read", view.Table, read))
+		}
+		if !v.chosen(view, cells) {
+			return nil
+		}
+		return v.replay.Compare(view, cells)
+	})
+	if err != nil {
+		return err
+	}
+	return rows.Err()
+}
+
+// note adds the result for one key to that of its table.
+func (v *comparison) note(c tables.Compared) {
+	out, keys := v.results[c.View], c.View.Keys
+	out.Rows++
+	if v.compared++; v.compared%progressRows == 0 {
+		v.options.Progress(fmt.Sprintf("%d rows compared", v.compared))
+	}
+	wrong := func(row []rules.Value, format string, args ...any) {
+		if len(out.Wrong) < wrongMax {
+			out.Wrong = append(out.Wrong, "row "+describe(c.View, row, 0, keys)+" "+fmt.Sprintf(format, args...))
+		}
+	}
+	const differs = "has %s, and from the log %s"
+	switch {
+	case c.Conflict != "":
+		wrong(c.Want, "%s", c.Conflict)
+	case c.Want == nil:
+		wrong(c.Got, differs, describeValues(c.View, c.Got), "it does not exist")
+	case c.Got == nil:
+		wrong(c.Want, differs, "nothing", describeValues(c.View, c.Want))
+	}
+	for _, i := range c.Columns {
+		wrong(c.Got, differs, describe(c.View, c.Got, i, i+1), describe(c.View, c.Want, i, i+1))
+	}
+}
+
+// describeValues describes the columns of a row that are not in its key.
+func describeValues(v *rules.View, cells []rules.Value) string {
+	if len(cells) == v.Keys {
+		return "only its key"
+	}
+	return describe(v, cells, v.Keys, len(cells))
+}
+
+// describe returns columns with their values.
+func describe(v *rules.View, cells []rules.Value, from, to int) string {
+	var all []string
+	for i := from; i < to; i++ {
+		text := "null"
+		if !cells[i].Null {
+			text = cells[i].Format(&v.Columns[i].Type)
+		}
+		all = append(all, v.Columns[i].Name+" "+text)
+	}
+	return strings.Join(all, ", ")
+}

@@ -55,6 +55,11 @@
 // same for all programs that use the tables. On MySQL and MariaDB, the tables are in
 // the database that the address names.
 //
+// # Sinks
+//
+// The table waltz_sinks has its own migrations ([Options.Sinks]) and its own version table
+// (waltz_sinks_version). So a program that only has appliers can share a database with a newer sink.
+//
 // # Versions
 //
 // The schema is never downgraded. If it is newer than this version of the module, all

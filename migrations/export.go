@@ -51,7 +51,7 @@ func (m *Migrator) SQL(from, to int64, format Format) ([]File, error) {
 		if format == Plain {
 			f.SQL = plain(f.SQL) + m.record(k.Version)
 		} else {
-			f.SQL = recording(f.SQL, m.record(k.Version), k.Version)
+			f.SQL = m.recording(f.SQL, k.Version)
 		}
 		out = append(out, f)
 	}
@@ -72,10 +72,10 @@ func plain(text string) string {
 
 // recording adds statements that update our version table to a migration for the
 // application's goose, both for up and for down.
-func recording(text, record string, version int64) string {
+func (m *Migrator) recording(text string, version int64) string {
 	up, down, _ := strings.Cut(text, "-- +goose Down")
-	return strings.TrimSpace(up) + "\n" + record + "\n-- +goose Down" + strings.TrimRight(down, "\n") +
-		fmt.Sprintf("\nDELETE FROM %s WHERE version_id = %d;\n", VersionTable, version)
+	return strings.TrimSpace(up) + "\n" + m.record(version) + "\n-- +goose Down" + strings.TrimRight(down, "\n") +
+		fmt.Sprintf("\nDELETE FROM %s WHERE version_id = %d;\n", m.table, version)
 }
 
 // versionColumns are the columns of the version table, as goose creates them.
@@ -87,21 +87,21 @@ var versionColumns = map[Dialect]string{
 
 // createVersions returns the statement that creates the version table, unless it
 // exists.
-func createVersions(d Dialect) string {
-	return "CREATE TABLE IF NOT EXISTS " + VersionTable + " " + versionColumns[d]
+func (m *Migrator) createVersions() string {
+	return "CREATE TABLE IF NOT EXISTS " + m.table + " " + versionColumns[m.dialect]
 }
 
 // insertVersion returns the statement that records a migration. goose needs a row
 // with version 0 first.
-func insertVersion(version int64) string {
-	return fmt.Sprintf("INSERT INTO %s (version_id, is_applied) VALUES (%d, true)", VersionTable, version)
+func (m *Migrator) insertVersion(version int64) string {
+	return fmt.Sprintf("INSERT INTO %s (version_id, is_applied) VALUES (%d, true)", m.table, version)
 }
 
 // record returns the statements that record a version as goose would. It does no harm
 // if a version is recorded twice.
 func (m *Migrator) record(version int64) string {
 	if version == 1 {
-		return createVersions(m.dialect) + ";\n" + insertVersion(0) + ";\n" + insertVersion(1) + ";\n"
+		return m.createVersions() + ";\n" + m.insertVersion(0) + ";\n" + m.insertVersion(1) + ";\n"
 	}
-	return insertVersion(version) + ";\n"
+	return m.insertVersion(version) + ";\n"
 }

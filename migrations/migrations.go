@@ -15,7 +15,7 @@ import (
 	"github.com/pressly/goose/v3/database"
 )
 
-//go:embed sqlite/*.sql postgres/*.sql mysql/*.sql
+//go:embed sqlite/*.sql postgres/*.sql mysql/*.sql sinks/*/*.sql
 var files embed.FS
 
 // Dialect is a kind of database.
@@ -34,10 +34,17 @@ const (
 	LockTable    = "waltz_schema_lock"
 )
 
+// sinksVersionTable is the version table of the registry of sinks.
+const sinksVersionTable = "waltz_sinks_version"
+
 // Options of a migrator. The zero value works.
 type Options struct {
 	// Logger gets a line for each migration that was applied. Default: no logging.
 	Logger *slog.Logger
+
+	// Sinks selects the migrations of waltz_sinks, the registry of sinks. They have versions of their
+	// own, so they never affect an applier. Default: the migrations of the tables that appliers need.
+	Sinks bool
 }
 
 // Migrator migrates one database. Use [New] to make one. Its methods may be called
@@ -46,6 +53,7 @@ type Migrator struct {
 	db      *sql.DB
 	dialect Dialect
 	log     *slog.Logger
+	table   string // has the versions
 	files   fs.FS
 	known   []Migration
 	lease   time.Duration // of the lock
@@ -64,17 +72,21 @@ type SchemaError struct {
 	Database, Known int64 // versions
 	Pending         []Migration
 
+	sinks  bool // it is the schema of the registry of sinks
 	hidden bool // the version table may exist, but the user has no right to see it
 }
 
 func (e *SchemaError) Error() string {
-	if e.Database > e.Known {
-		return fmt.Sprintf("the schema of Waltz's tables is at version %d, newer than the %d that this program knows: upgrade the program, because a schema is never downgraded", e.Database, e.Known)
+	what, remedy, table := "Waltz's tables", `run "waltz migrate up", or open with MigrateAuto`, VersionTable
+	if e.sinks {
+		what, remedy, table = "the registry of sinks", `run "waltz migrate up --sinks"`, sinksVersionTable
 	}
-	text := fmt.Sprintf("the schema of Waltz's tables is at version %d of %d, pending: %s: run \"waltz migrate up\", or open with MigrateAuto",
-		e.Database, e.Known, e.names())
+	if e.Database > e.Known {
+		return fmt.Sprintf("the schema of %s is at version %d, newer than the %d that this program knows: upgrade the program, because a schema is never downgraded", what, e.Database, e.Known)
+	}
+	text := fmt.Sprintf("the schema of %s is at version %d of %d, pending: %s: %s", what, e.Database, e.Known, e.names(), remedy)
 	if e.hidden {
-		text += "; if that was done, give this user the right SELECT on " + VersionTable
+		text += "; if that was done, give this user the right SELECT on " + table
 	}
 	return text
 }
@@ -92,11 +104,15 @@ func New(db *sql.DB, dialect Dialect, o Options) (*Migrator, error) {
 	if dialect != SQLite && dialect != Postgres && dialect != MySQL {
 		return nil, fmt.Errorf("migrations: unknown dialect %q: want sqlite, postgres or mysql", dialect)
 	}
-	sub, err := fs.Sub(files, string(dialect))
+	folder, table := string(dialect), VersionTable
+	if o.Sinks {
+		folder, table = "sinks/"+folder, sinksVersionTable
+	}
+	sub, err := fs.Sub(files, folder)
 	if err != nil {
 		return nil, fmt.Errorf("migrations: %w", err)
 	}
-	m := &Migrator{db: db, dialect: dialect, log: o.Logger, files: sub, lease: lockLease}
+	m := &Migrator{db: db, dialect: dialect, log: o.Logger, table: table, files: sub, lease: lockLease}
 	if m.log == nil {
 		m.log = slog.New(slog.DiscardHandler)
 	}
@@ -116,7 +132,7 @@ func (m *Migrator) Known() int64 { return m.known[len(m.known)-1].Version }
 func (m *Migrator) provider() (*goose.Provider, error) {
 	dialect := map[Dialect]database.Dialect{SQLite: goose.DialectSQLite3, Postgres: goose.DialectPostgres, MySQL: goose.DialectMySQL}[m.dialect]
 	p, err := goose.NewProvider(dialect, m.db, m.files,
-		goose.WithTableName(VersionTable), goose.WithDisableGlobalRegistry(true), goose.WithLogger(goose.NopLogger()))
+		goose.WithTableName(m.table), goose.WithDisableGlobalRegistry(true), goose.WithLogger(goose.NopLogger()))
 	if err != nil {
 		return nil, fmt.Errorf("migrations: %w", err)
 	}
@@ -188,16 +204,16 @@ func (m *Migrator) up(ctx context.Context) ([]Migration, error) {
 // it itself. If the process crashed after goose has created the table and before it has
 // inserted the first row, goose would fail for ever.
 func (m *Migrator) createVersionTable(ctx context.Context) error {
-	if _, err := m.db.ExecContext(ctx, createVersions(m.dialect)); err != nil {
-		return fmt.Errorf("migrations: create %s: %w", VersionTable, err)
+	if _, err := m.db.ExecContext(ctx, m.createVersions()); err != nil {
+		return fmt.Errorf("migrations: create %s: %w", m.table, err)
 	}
 	var rows int
-	err := m.db.QueryRowContext(ctx, "SELECT count(*) FROM "+VersionTable).Scan(&rows)
+	err := m.db.QueryRowContext(ctx, "SELECT count(*) FROM "+m.table).Scan(&rows)
 	if err == nil && rows == 0 {
-		_, err = m.db.ExecContext(ctx, insertVersion(0))
+		_, err = m.db.ExecContext(ctx, m.insertVersion(0))
 	}
 	if err != nil {
-		return fmt.Errorf("migrations: first row of %s: %w", VersionTable, err)
+		return fmt.Errorf("migrations: first row of %s: %w", m.table, err)
 	}
 	return nil
 }

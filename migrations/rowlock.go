@@ -1,6 +1,7 @@
 package migrations
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
@@ -102,14 +103,22 @@ func (l *rowLock) lock(ctx context.Context) error {
 // try takes the lock if it is free.
 func (l *rowLock) try(ctx context.Context) (bool, error) {
 	if !l.ready {
-		for _, statement := range []string{l.sql.create, l.sql.seed} {
-			if _, err := l.db.ExecContext(ctx, statement); err != nil {
-				return false, fmt.Errorf("create: %w", err)
-			}
+		if err := l.prepare(ctx); err != nil {
+			return false, fmt.Errorf("create: %w", err)
 		}
 		l.ready = true
 	}
 	return l.swap(ctx, l.sql.take, l.owner, l.lease.Microseconds(), l.owner)
+}
+
+// prepare creates the table and its row, if they are missing. CREATE TABLE IF NOT EXISTS needs the
+// privilege to create tables even if the table exists, so its error counts only if the row can't be inserted.
+func (l *rowLock) prepare(ctx context.Context) error {
+	_, create := l.db.ExecContext(ctx, l.sql.create)
+	if _, err := l.db.ExecContext(ctx, l.sql.seed); err != nil {
+		return cmp.Or(create, err)
+	}
+	return nil
 }
 
 // swap executes a compare-and-set, and reports whether it has changed the row.

@@ -59,7 +59,7 @@ func (m *Migrator) Check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	e := &SchemaError{Database: version, Known: m.Known(), hidden: version == 0 && m.dialect == MySQL}
+	e := &SchemaError{Database: version, Known: m.Known(), sinks: m.table == sinksVersionTable, hidden: version == 0 && m.dialect == MySQL}
 	for _, s := range status {
 		if !s.Applied {
 			e.Pending = append(e.Pending, s)
@@ -80,11 +80,11 @@ func pending(err error) bool {
 // find looks for the version table. It returns the schema in which new tables are
 // created, and the schema in which the table was found. They are "" if there is none.
 var find = map[Dialect]string{
-	SQLite: "SELECT 'main', coalesce((SELECT 'main' FROM sqlite_master WHERE type = 'table' AND name = '" + VersionTable + "'), '')",
+	SQLite: "SELECT 'main', coalesce((SELECT 'main' FROM sqlite_master WHERE type = 'table' AND name = '%s'), '')",
 	Postgres: "SELECT coalesce(current_schema(), ''), coalesce((SELECT n.nspname FROM pg_catalog.pg_class c " +
-		"JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = to_regclass('" + VersionTable + "')), '')",
+		"JOIN pg_catalog.pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = to_regclass('%s')), '')",
 	MySQL: "SELECT coalesce(database(), ''), coalesce((SELECT table_schema FROM information_schema.tables " +
-		"WHERE table_schema = database() AND table_name = '" + VersionTable + "'), '')",
+		"WHERE table_schema = database() AND table_name = '%s'), '')",
 }
 
 // exists reports whether there is a version table. It returns an error if search_path
@@ -93,8 +93,8 @@ var find = map[Dialect]string{
 // again.
 func (m *Migrator) exists(ctx context.Context) (bool, error) {
 	var current, found string
-	if err := m.db.QueryRowContext(ctx, find[m.dialect]).Scan(&current, &found); err != nil {
-		return false, fmt.Errorf("migrations: look for %s: %w", VersionTable, err)
+	if err := m.db.QueryRowContext(ctx, fmt.Sprintf(find[m.dialect], m.table)).Scan(&current, &found); err != nil {
+		return false, fmt.Errorf("migrations: look for %s: %w", m.table, err)
 	}
 	switch {
 	case current == "" && m.dialect == Postgres:
@@ -103,7 +103,7 @@ func (m *Migrator) exists(ctx context.Context) (bool, error) {
 		return false, errors.New("migrations: there is no database for the tables: add its name to the address")
 	case found != "" && found != current:
 		return false, fmt.Errorf("migrations: %s is in schema %s, but new tables would be created in %s: connect with search_path=%s to use the existing tables, or with search_path=%s to create new ones",
-			VersionTable, found, current, found, current)
+			m.table, found, current, found, current)
 	}
 	return found != "", nil
 }
@@ -114,21 +114,21 @@ func (m *Migrator) applied(ctx context.Context) (map[int64]bool, error) {
 	if there, err := m.exists(ctx); err != nil || !there {
 		return nil, err
 	}
-	rows, err := m.db.QueryContext(ctx, "SELECT version_id FROM "+VersionTable+" WHERE version_id > 0")
+	rows, err := m.db.QueryContext(ctx, "SELECT version_id FROM "+m.table+" WHERE version_id > 0")
 	if err != nil {
-		return nil, fmt.Errorf("migrations: read %s: %w", VersionTable, err)
+		return nil, fmt.Errorf("migrations: read %s: %w", m.table, err)
 	}
 	defer func() { _ = rows.Close() }() // rows.Err has the error
 	applied := make(map[int64]bool)
 	for rows.Next() {
 		var v int64
 		if err := rows.Scan(&v); err != nil {
-			return nil, fmt.Errorf("migrations: read %s: %w", VersionTable, err)
+			return nil, fmt.Errorf("migrations: read %s: %w", m.table, err)
 		}
 		applied[v] = true
 	}
 	if err := rows.Err(); err != nil {
-		return nil, fmt.Errorf("migrations: read %s: %w", VersionTable, err)
+		return nil, fmt.Errorf("migrations: read %s: %w", m.table, err)
 	}
 	return applied, nil
 }

@@ -21,6 +21,12 @@ func newMigrate() *cobra.Command {
 	return cmd
 }
 
+// migrateFlags are the flags that say what is migrated.
+func migrateFlags(cmd *cobra.Command) {
+	dbFlags(cmd)
+	cmd.Flags().Bool("sinks", false, "take the migrations of waltz_sinks, the registry of sinks, which have versions of their own")
+}
+
 // migrationsResult lists the migrations that up has applied, or all that status has
 // found.
 type migrationsResult struct {

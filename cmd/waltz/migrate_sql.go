@@ -22,7 +22,7 @@ command does not connect to the database. It uses --db only to choose the kind o
 		Args: cobra.NoArgs,
 		RunE: runMigrateSQL,
 	}
-	dbFlags(cmd)
+	migrateFlags(cmd)
 	f := cmd.Flags()
 	f.Int64("from", 1, "first version")
 	f.Int64("to", 0, "last version (default: the newest)")

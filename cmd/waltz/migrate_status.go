@@ -27,6 +27,6 @@ func newMigrateStatus() *cobra.Command {
 			})
 		},
 	}
-	dbFlags(cmd)
+	migrateFlags(cmd)
 	return cmd
 }

@@ -33,7 +33,7 @@ user, which needs only SELECT, INSERT, UPDATE and DELETE.`,
 			})
 		},
 	}
-	dbFlags(cmd)
+	migrateFlags(cmd)
 	return cmd
 }
 
@@ -42,5 +42,9 @@ func newMigrator(cmd *cobra.Command, db *sql.DB, dialect migrations.Dialect) (*m
 	if err != nil {
 		return nil, err
 	}
-	return migrations.New(db, dialect, migrations.Options{Logger: log})
+	sinks, err := cmd.Flags().GetBool("sinks")
+	if err != nil {
+		return nil, err
+	}
+	return migrations.New(db, dialect, migrations.Options{Logger: log, Sinks: sinks})
 }

@@ -15,9 +15,11 @@ SET @waltz = IF(
 PREPARE waltz FROM @waltz;
 EXECUTE waltz;
 DEALLOCATE PREPARE waltz;
+-- This changes all rows. With sql_safe_updates, it needs a LIMIT to do so.
 UPDATE waltz_high_water_marks m SET m.open_letters = (
   SELECT count(*) FROM waltz_dead_letters l
-  WHERE l.name = m.name AND l.version = m.version AND l.`partition` = m.`partition` AND l.state <> 'discarded');
+  WHERE l.name = m.name AND l.version = m.version AND l.`partition` = m.`partition` AND l.state <> 'discarded')
+LIMIT 9223372036854775807;
 
 -- +goose Down
 ALTER TABLE waltz_high_water_marks CHANGE open_letters dead bigint NOT NULL;

@@ -2,6 +2,7 @@ package sinks
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,6 +30,9 @@ type Options struct {
 
 	// Meter adds up the time that the parts of the sink take, for benchmarks. Default: none.
 	Meter *Meter
+
+	// Logger gets a warning while a change of the SQL views waits for readers. Default: no logging.
+	Logger *slog.Logger
 }
 
 // Meter has the time that the parts of a sink take, in nanoseconds.
@@ -48,6 +52,8 @@ type Sink struct {
 	options  Options
 	warnings []Mistake
 	folds    *tables.Folds
+
+	foreignSQL bool // the SQL views may be for another kind of database than the one in the options
 }
 
 // Load reads a sink file and checks it. It connects to nothing. The error is [Mistakes] if the
@@ -225,7 +231,10 @@ func dialectOf(db string) (tables.Dialect, error) {
 // Migration returns the tables as a migration for goose, for a target with tables: external.
 func (s *Sink) Migration(partitions int) (string, error) {
 	d, err := dialectOf(s.options.DB)
-	return tables.Layout{Sink: s.rules, Dialect: d, Partitions: partitions}.Migration(), err
+	if err != nil {
+		return "", err
+	}
+	return tables.Layout{Sink: s.rules, Dialect: d, Partitions: partitions}.Migration()
 }
 
 // Plan returns the SQL statements that create the sink's tables in its database, and the views

@@ -180,7 +180,7 @@ func (t *tester) committed(g *file.Given, at *time.Time) (waltz.Committed, error
 func (t *tester) on(db string) *Sink {
 	other, plain := *t.sink, *t.sink.rules
 	plain.Decode = nil
-	other.rules = &plain
+	other.rules, other.foreignSQL = &plain, t.server == ""
 	if other.options.DB = db; !strings.Contains(db, "://") {
 		other.options.DB = "sqlite://" + db
 	}

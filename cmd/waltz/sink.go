@@ -46,7 +46,11 @@ func sinkFlags(cmd *cobra.Command, log bool) {
 
 // loadSink loads the file that a command names. Only lint prints warnings.
 func loadSink(cmd *cobra.Command, file string) (*sinks.Sink, error) {
-	var o sinks.Options
+	log, err := logger(cmd)
+	if err != nil {
+		return nil, err
+	}
+	o := sinks.Options{Logger: log}
 	if f := cmd.Flag("log"); f != nil {
 		o.Log = f.Value.String()
 	}

@@ -18,8 +18,8 @@ func newSinkLint() *cobra.Command {
 exit code is 1 if a file can't be used, or if --strict is given and there are warnings.
 
 Nothing is connected to, unless --db is given. Then lint also looks whether that database
-would take the sink: its names, its version, and tables that you have created, with the
-user's privileges on them. Nothing is changed there.`,
+would take the sink: its names, its version, the SQL of its derived views, and tables that
+you have created, with the user's privileges on them. Nothing is changed there.`,
 		Example: "  waltz sink lint balances.yaml\n  waltz sink lint balances.yaml --db postgres://localhost/reports",
 		Args:    cobra.MinimumNArgs(1),
 		RunE:    runSinkLint,

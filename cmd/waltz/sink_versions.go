@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,7 +20,7 @@ func newSinkStatus() *cobra.Command {
 		Short: "Print how far the tables of a sink are",
 		Long: `Print the versions of a sink in its database, which one is active, and how far each of
 them is. If the log answers, the number of transactions that a version lacks is printed,
-too.`,
+too. Below the table is a line for each partition that an error has stopped.`,
 		Example: "  waltz sink status balances.yaml",
 		Args:    cobra.ExactArgs(1),
 		RunE:    runSinkStatus,
@@ -90,6 +91,14 @@ func printSinkStatus(cmd *cobra.Command, out sinkStatus) error {
 			}
 			fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%s\t%d\t%d\n", v.Version, yesNo(v.Shown), p.Partition, p.HighWaterMark+1, behind, p.Dead, p.Skipped)
 		}
+	}
+	for _, v := range out.Versions {
+		for _, p := range v.Partitions {
+			if p.Stopped {
+				fmt.Fprintf(w, "version %d has stopped in partition %d, before transaction %d (%s): waltz sink rebuild tries again, and says why it fails\n",
+					v.Version, p.Partition, p.HighWaterMark+1, cmp.Or(p.ErrorCode, "no error code"))
+			}
+		}
 		if v.Paused {
 			fmt.Fprintf(w, "version %d is paused: waltz sink resume lets it go on\n", v.Version)
 		}
@@ -139,22 +148,35 @@ func newSinkPromote() *cobra.Command {
 	cmd := sinkStep("promote", "Make the version of the file the active one", `Make the version of the file the active one, which readers query. They never see an empty
 table, or a mixture of both. The old tables stay, and --back shows them again.
 
-The command fails if the new version lacks transactions that readers can see already.`, func(cmd *cobra.Command, s *sinks.Sink) (string, error) {
-		back, err := cmd.Flags().GetBool("back")
-		if err != nil {
+The command fails if the new version lacks transactions that readers can see already, if it
+was built with other rules than those of the file, or if a reader's own SQL view would no
+longer work. If a reader's long transaction is in the way, it says whose, and tries again
+for a minute. Other readers go on meanwhile.`, func(cmd *cobra.Command, s *sinks.Sink) (string, error) {
+		back, err1 := cmd.Flags().GetBool("back")
+		incomplete, err2 := cmd.Flags().GetBool("allow-incomplete")
+		if err := errors.Join(err1, err2); err != nil {
 			return "", err
 		}
 		if back {
 			version, err := s.Back(cmd.Context())
 			return fmt.Sprintf("readers see version %d again", version), err
 		}
-		err = s.Promote(cmd.Context())
-		if errors.Is(err, sinks.ErrBehind) {
+		promote := s.Promote
+		if incomplete {
+			promote = s.PromoteIncomplete
+		}
+		err := promote(cmd.Context())
+		switch {
+		case errors.Is(err, sinks.ErrIncomplete):
+			err = fmt.Errorf("%w; --allow-incomplete promotes it as it is", err)
+		case errors.Is(err, sinks.ErrBehind):
 			err = fmt.Errorf("%w: keep the new version running, or bring it to the end of the log with waltz sink rebuild", err)
 		}
 		return fmt.Sprintf("readers see version %d", s.Version()), err
 	})
 	cmd.Flags().Bool("back", false, "make the previous version active again")
+	cmd.Flags().Bool("allow-incomplete", false, "accept a version that has set aside or skipped transactions that readers can see")
+	cmd.MarkFlagsMutuallyExclusive("back", "allow-incomplete")
 	return cmd
 }
 

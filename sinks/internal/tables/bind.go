@@ -6,51 +6,133 @@ import (
 	"strings"
 )
 
-var (
-	word = regexp.MustCompile(`\w+`)
-	// with finds the beginning of a query that has common table expressions of its own.
-	with = regexp.MustCompile(`(?is)^(?:\s|--[^\n]*\n|/\*(?:[^*]|\*+[^*/])*\*+/)*WITH\b(\s+RECURSIVE\b)?`)
-)
-
 // Bind returns a query in which the names of the sink's tables mean this version, and those of its
 // derived views mean the SQL of the file. shown says whether readers see this version anyway.
 //
 // It puts a common table expression in front for each name that the query needs. That takes no
 // privilege and no lock, as a temporary view would.
 func (l Layout) Bind(query string, shown bool) string {
-	needed := map[string]bool{}
-	need := func(sql string) {
-		for _, w := range word.FindAllString(sql, -1) {
-			needed[strings.ToLower(w)] = true
-		}
+	views, v := viewsOf(l.Show()), sqlView{SQL: query}
+	if shown {
+		views = views[len(l.Sink.Views):]
 	}
-	need(query)
-	for range l.Sink.Derived { // SQLite lets a view read one that comes later
-		for _, d := range l.Sink.Derived {
-			if needed[d.Name] {
-				need(d.SQL)
+	return l.Dialect.bind("", v.reads(views), v)
+}
+
+// mentions reports whether the SQL of a view has a name as a word. If not, it does not read that view.
+func (v sqlView) mentions(name string) bool {
+	return slices.Contains(strings.FieldsFunc(strings.ToLower(v.SQL), func(r rune) bool {
+		return r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z')
+	}), name)
+}
+
+// reads returns those of some views that a view may read, directly or through others, in their order.
+func (v sqlView) reads(views []sqlView) []sqlView {
+	reached := []sqlView{v}
+	for i := 0; i < len(reached); i++ {
+		for _, other := range views {
+			if !slices.Contains(reached, other) && reached[i].mentions(other.Name) {
+				reached = append(reached, other)
 			}
 		}
 	}
-	var bound []string
-	bind := func(name, sql string) {
-		if needed[name] {
-			bound = append(bound, l.Dialect.Quote(name)+" AS (\n"+sql+"\n)")
-		}
-	}
-	for _, v := range l.Sink.Views {
-		if !shown {
-			bind(v.Table, l.read(v))
-		}
-	}
-	for _, d := range l.Sink.Derived {
-		bind(d.Name, d.SQL)
-	}
-	if len(bound) == 0 {
+	return slices.DeleteFunc(slices.Clone(views), func(other sqlView) bool { return !slices.Contains(reached[1:], other) })
+}
+
+// bind returns the query of a view, in which the names of some views mean their SQL and not what the
+// database has under these names.
+func (d Dialect) bind(schema string, with []sqlView, v sqlView) string {
+	query := d.within(schema, with, v)
+	if len(with) == 0 {
 		return query
 	}
-	if own := with.FindStringSubmatch(query); own != nil {
-		return "WITH" + own[1] + " " + strings.Join(slices.Concat(bound, []string{query[len(own[0]):]}), ",\n")
+	code := d.blanked(query)
+	own := firstWith.FindStringIndex(code)
+	switch {
+	case own == nil:
+		return "WITH " + d.clauses(schema, with) + " " + query
+	case len(undefined(code, with)) == len(with):
+		return query[:own[1]] + " " + d.clauses(schema, with) + ", " + query[own[1]:]
 	}
-	return "WITH " + strings.Join(bound, ",\n") + "\n" + query
+	// One clause can't have a name twice.
+	return "WITH " + d.clauses(schema, with) + ", waltz_query AS (" + query + "\n) SELECT * FROM waltz_query"
+}
+
+// undefined returns those views whose names no WITH clause in some SQL defines.
+func undefined(code string, views []sqlView) []sqlView {
+	own := withName.FindAllStringSubmatch(code, -1)
+	return slices.DeleteFunc(slices.Clone(views), func(v sqlView) bool {
+		return slices.ContainsFunc(own, func(match []string) bool { return strings.EqualFold(v.Name, match[1]) })
+	})
+}
+
+// clauses returns views as the parts of a WITH clause.
+func (d Dialect) clauses(schema string, views []sqlView) string {
+	all := make([]string, len(views))
+	for i, v := range views {
+		all[i] = d.Quote(v.Name) + " AS (" + d.within(schema, views[:i], v) + "\n)"
+	}
+	return strings.Join(all, ", ")
+}
+
+var (
+	innerWith = regexp.MustCompile(`(?i)\(\s*with\s+(?:recursive\s+)?`)
+	firstWith = regexp.MustCompile(`(?i)^\s*with\b(?:\s+recursive\b)?`)
+	withName  = regexp.MustCompile(`(?i)(\w+)["\x60]?\s*(?:\([^()]*\))?\s*\bas\s*(?:not\s+)?(?:materialized\s*)?\(`)
+)
+
+// within returns the query of a view for a place where a WITH clause has defined some views. In MariaDB,
+// the WITH clause of a subquery does not see them, so it gets a copy.
+func (d Dialect) within(schema string, with []sqlView, v sqlView) string {
+	query := d.unqualified(v.SQL, schema, namesOf(with))
+	code := d.blanked(query)
+	places := innerWith.FindAllStringIndex(code, -1)
+	if d != MySQL || places == nil {
+		return query
+	}
+	with = undefined(code, v.reads(with))
+	for _, at := range slices.Backward(places) {
+		if len(with) > 0 {
+			query = query[:at[1]] + d.clauses(schema, with) + ", " + query[at[1]:]
+		}
+	}
+	return query
+}
+
+// unqualified returns the first statement of some SQL, without the schema before some names.
+func (d Dialect) unqualified(query, schema string, names []string) string {
+	code := d.blanked(query)
+	if end := strings.IndexByte(code, ';'); end >= 0 {
+		query, code = query[:end], code[:end]
+	}
+	if schema == "" {
+		return query
+	}
+	const quote = "[`\"]?"
+	qualified := regexp.MustCompile(`(?i)(?:^|[^\w.])(` + quote + regexp.QuoteMeta(schema) + quote + `\s*\.\s*)` + quote + `(\w+)`)
+	for _, m := range slices.Backward(qualified.FindAllStringSubmatchIndex(code, -1)) {
+		name := strings.ToLower(code[m[4]:m[5]])
+		// In totals.totals, the schema can't be told from a table with the same name.
+		if slices.Contains(names, name) && !slices.Contains(names, schema) {
+			query = query[:m[2]] + query[m[3]:]
+		}
+	}
+	return query
+}
+
+// notCode matches texts, comments and quoted names.
+var notCode = [3]*regexp.Regexp{
+	regexp.MustCompile(`(?s)'[^']*'|"[^"]*"|` + "`[^`]*`" + `|--[^\n]*|/\*.*?\*/`),
+	regexp.MustCompile(`(?s)\b[eE]'(?:[^'\\]|\\.|'')*'|'[^']*'|"[^"]*"|\$\w*\$.*?\$\w*\$|--[^\n]*|/\*.*?\*/`),
+	regexp.MustCompile(`(?s)'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|` + "`[^`]*`" + `|(?:--\s|#)[^\n]*|/\*.*?\*/`),
+}
+
+// blanked returns SQL with spaces in the place of its texts and comments, and of semicolons in names.
+func (d Dialect) blanked(query string) string {
+	return notCode[d].ReplaceAllStringFunc(query, func(part string) string {
+		if part[0] == '"' || part[0] == '`' {
+			return strings.ReplaceAll(part, ";", " ")
+		}
+		return strings.Repeat(" ", len(part))
+	})
 }

@@ -14,28 +14,40 @@ import (
 )
 
 // Check returns an error if the database can't take the sink: if its rules have changed without a new
-// version, if somebody else uses its names, or if tables that the user creates are not as the sink needs
-// them. It changes nothing.
+// version, if somebody else uses its names, if the database refuses the SQL of its views, or if tables
+// that the user creates are not as the sink needs them. It changes nothing.
 func (r *Registry) Check(ctx context.Context, l Layout) error {
-	if done, err := r.installed(ctx, l); err != nil {
+	if err := r.known(ctx); err != nil {
 		return err
-	} else if done && !l.External {
-		return r.crashSafe(ctx, l)
 	}
-	all, err := r.Versions(ctx)
+	all, v, err := r.installed(ctx, l)
 	if err != nil {
 		return err
 	}
-	if l.External {
-		if i := slices.IndexFunc(all, func(v Version) bool { return v.Sink == l.Sink.Name && v.Version == l.Sink.Version }); i >= 0 {
-			l.Partitions = len(all[i].Start)
+	if v != nil {
+		l.Partitions = len(v.Start)
+	}
+	switch {
+	case l.External:
+		err = errors.Join(unclaimed(all, l.Sink.Name, viewsOf(l.Show())), r.check(ctx, l))
+	case v != nil:
+		err = r.crashSafe(ctx, l)
+	default:
+		err = r.freeTables(ctx, l)
+	}
+	if err != nil {
+		return err
+	}
+	p := &publication{views: viewsOf(l.Show())}
+	if !l.External {
+		if p, err = r.plan(ctx, all, l.version()); err != nil {
+			return err
 		}
-		return r.check(ctx, l)
 	}
-	if slices.ContainsFunc(all, func(v Version) bool { return v.Sink == l.Sink.Name }) {
-		return nil
+	if err := r.tryLayout(ctx, l, p, p.views); err != nil && (!l.External || !refused(err)) { // another user creates external views
+		return err
 	}
-	return r.free(ctx, l)
+	return nil
 }
 
 // check returns an error unless the tables that the user has created are as [Layout.Migration] creates

@@ -37,6 +37,7 @@ type Layout struct {
 	Dialect    Dialect
 	Partitions int          // of the log
 	External   bool         // the user creates the tables
+	Untried    bool         // the SQL views need not be readable, because they may be for another kind of database
 	Meter      *rules.Meter // nil: nothing is measured
 	Folds      *Folds       // nil: nothing is counted
 }
@@ -80,6 +81,11 @@ func (l Layout) Create() []string {
 			name := fmt.Sprintf("%s_%d", l.Table(v), i+1)
 			all = append(all, fmt.Sprintf("CREATE INDEX %s ON %s (%s)", l.Dialect.Quote(name), l.Dialect.Quote(l.Table(v)), l.Dialect.quoted(columns...)))
 		}
+		for _, c := range v.Columns {
+			if c.Comment != "" && l.Dialect == PostgreSQL { // MySQL has it in the definition of the column
+				all = append(all, fmt.Sprintf("COMMENT ON COLUMN %s.%s IS %s", l.Dialect.Quote(l.Table(v)), l.Dialect.Quote(c.Name), l.Dialect.quoteText(c.Comment)))
+			}
+		}
 	}
 	return all
 }
@@ -117,7 +123,8 @@ func (l Layout) Drop() []string {
 	return all
 }
 
-// Show returns the statements that make the SQL views show this version.
+// Show returns the statements that make the SQL views show this version. The registry stores them, and
+// earlier releases run them as they are.
 func (l Layout) Show() []string {
 	var all []string
 	for i := len(l.Sink.Derived) - 1; i >= 0; i-- {

@@ -6,7 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
+	"log/slog"
 	"strconv"
 	"strings"
 	"time"
@@ -17,15 +17,59 @@ import (
 // Registry is the table waltz_sinks. It has a row for each version of each sink: the
 // fingerprint of its rules, its tables, and whether readers see it.
 type Registry struct {
-	DB       *sql.DB
-	Dialect  Dialect
-	migrator *migrations.Migrator
+	DB      *sql.DB
+	Dialect Dialect
+	log     *slog.Logger
+	marks   *migrations.Migrator // of the tables that every applier needs
+	own     *migrations.Migrator // of waltz_sinks
 }
 
 // OpenRegistry returns the registry of a database. It does not connect.
-func OpenRegistry(db *sql.DB, d Dialect) (*Registry, error) {
-	m, err := migrations.New(db, []migrations.Dialect{migrations.SQLite, migrations.Postgres, migrations.MySQL}[d], migrations.Options{})
-	return &Registry{DB: db, Dialect: d, migrator: m}, err
+func OpenRegistry(db *sql.DB, d Dialect, log *slog.Logger) (*Registry, error) {
+	marks, err1 := d.migrator(db, migrations.Options{})
+	own, err2 := d.migrator(db, migrations.Options{Sinks: true})
+	return &Registry{DB: db, Dialect: d, log: log, marks: marks, own: own}, errors.Join(err1, err2)
+}
+
+func (d Dialect) migrator(db *sql.DB, o migrations.Options) (*migrations.Migrator, error) {
+	return migrations.New(db, []migrations.Dialect{migrations.SQLite, migrations.Postgres, migrations.MySQL}[d], o)
+}
+
+// migrate creates or updates the tables of Waltz. The first migration of the registry only creates
+// waltz_sinks. So a database that has this table works without it, and its user needs no further privilege.
+func (r *Registry) migrate(ctx context.Context, l Layout) error {
+	if _, err := r.marks.Up(ctx); err != nil {
+		return err
+	}
+	if l.External {
+		return r.known(ctx)
+	}
+	_, err := r.own.Up(ctx)
+	if refused(err) {
+		if exists, failed := r.exists(ctx); exists || failed != nil {
+			return failed
+		}
+	}
+	return err
+}
+
+// known returns an error if a later release has migrated the registry.
+func (r *Registry) known(ctx context.Context) error {
+	err := r.own.Check(ctx)
+	if e, is := errors.AsType[*migrations.SchemaError](err); is && e.Database < e.Known || refused(err) {
+		return nil
+	}
+	return err
+}
+
+// locked calls do while no other process changes a sink of this database.
+func (r *Registry) locked(ctx context.Context, do func(context.Context) error) error {
+	return r.marks.While(ctx, func(ctx context.Context) error {
+		if err := r.known(ctx); err != nil {
+			return err
+		}
+		return do(ctx)
+	})
 }
 
 // Version is a version of a sink in a database.
@@ -40,6 +84,15 @@ type Version struct {
 	Created     time.Time
 	Start       []int64  // high-water marks from which it began, by partition
 	show        []string // the statements that show it
+	unfinished  bool     // readers see it, but the process that published it did not get to the end
+}
+
+// Fits returns a [*MeaningError] unless the tables of the version come from the rules of a layout.
+func (v *Version) Fits(l Layout) error {
+	if v.Fingerprint != l.Sink.Fingerprint() {
+		return &MeaningError{v.Sink, v.Version}
+	}
+	return nil
 }
 
 // MeaningError means that the rules of a sink have changed, but not its version.
@@ -52,110 +105,25 @@ func (e *MeaningError) Error() string {
 	return fmt.Sprintf("SINK050 the rules of sink %s have changed, but its version is still %d, whose tables come from the old rules: write version: %d in the file, run it beside the old version, and promote it when it is ready", e.Sink, e.Version, e.Version+1)
 }
 
-// Install creates the tables of a sink, unless they exist. Then start returns the high-water marks
-// from which the sink begins. Readers see the first version of a sink at once. If the database has the
-// same version with other rules, Install changes nothing and returns a [*MeaningError].
-func (r *Registry) Install(ctx context.Context, l Layout, start func(context.Context) ([]int64, error)) error {
-	if _, err := r.migrator.Up(ctx); err != nil {
-		return err
-	}
-	if done, err := r.installed(ctx, l); err != nil {
-		return err
-	} else if done {
-		if err := r.crashSafe(ctx, l); err != nil {
-			return err
-		}
-		return r.renew(ctx, l)
-	}
-	return r.migrator.While(ctx, func(ctx context.Context) error {
-		if exists, err := r.exists(ctx); err != nil {
-			return err
-		} else if !exists {
-			if l.External {
-				return r.check(ctx, l)
-			}
-			if _, err := r.DB.ExecContext(ctx, createRegistry[r.Dialect]); err != nil {
-				return fmt.Errorf("create waltz_sinks: %w", err)
-			}
-		}
-		if done, err := r.installed(ctx, l); done || err != nil {
-			return err
-		}
-		marks, err := start(ctx)
-		if err != nil {
-			return err
-		}
-		return r.install(ctx, l, marks)
-	})
-}
-
-var createRegistry = [3]string{
-	`CREATE TABLE IF NOT EXISTS waltz_sinks (name TEXT NOT NULL, version INTEGER NOT NULL, fingerprint TEXT NOT NULL, tables TEXT NOT NULL, show_sql TEXT NOT NULL, start_marks TEXT NOT NULL, shown INTEGER NOT NULL, shown_at INTEGER NOT NULL, paused INTEGER NOT NULL, created_at INTEGER NOT NULL, PRIMARY KEY (name, version)) STRICT`,
-	`CREATE TABLE IF NOT EXISTS waltz_sinks (name text NOT NULL, version integer NOT NULL, fingerprint text NOT NULL, tables text NOT NULL, show_sql text NOT NULL, start_marks text NOT NULL, shown integer NOT NULL, shown_at bigint NOT NULL, paused integer NOT NULL, created_at bigint NOT NULL, PRIMARY KEY (name, version))`,
-	`CREATE TABLE IF NOT EXISTS waltz_sinks (name varchar(64) NOT NULL, version int NOT NULL, fingerprint varchar(64) NOT NULL, tables text NOT NULL, show_sql longtext NOT NULL, start_marks text NOT NULL, shown int NOT NULL, shown_at bigint NOT NULL, paused int NOT NULL, created_at bigint NOT NULL, PRIMARY KEY (name, version)) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 COLLATE=utf8mb4_bin`,
-}
-
-// renew notes how a version is shown now, if that has changed. Its SQL views are not a part of its
-// meaning.
-func (r *Registry) renew(ctx context.Context, l Layout) error {
-	v, err := r.Find(ctx, l.Sink.Name, l.Sink.Version)
-	if err != nil || l.External || slices.Equal(v.show, l.Show()) {
-		return err
-	}
-	return r.migrator.While(ctx, func(ctx context.Context) error {
-		show, err := json.Marshal(l.Show())
-		if err != nil {
-			return err
-		}
-		statements := []string{fmt.Sprintf("UPDATE waltz_sinks SET show_sql = %s WHERE name = '%s' AND version = %d", r.Dialect.quoteText(string(show)), v.Sink, v.Version)}
-		if v.Shown {
-			statements = append(l.Show(), statements...)
-		}
-		return r.execute(ctx, statements)
-	})
-}
-
-// installed reports whether the database has this version with the same rules.
-func (r *Registry) installed(ctx context.Context, l Layout) (bool, error) {
-	all, err := r.Versions(ctx)
-	if err != nil {
-		return false, err
-	}
-	for _, v := range all {
-		switch {
-		case v.Sink == l.Sink.Name && v.Version == l.Sink.Version && v.Fingerprint != l.Sink.Fingerprint():
-			return false, &MeaningError{v.Sink, v.Version}
-		case v.Sink == l.Sink.Name && v.Version == l.Sink.Version:
-			return true, nil
-		}
-		for _, name := range viewsOf(v.show) {
-			if v.Sink != l.Sink.Name && slices.Contains(viewsOf(l.Show()), name) {
-				return false, fmt.Errorf("SINK030 the name %s belongs to sink %s: choose another one", name, v.Sink)
-			}
-		}
-	}
-	return false, nil
-}
-
-// free returns an error if the database has a table or a view with one of the names that readers
-// will use.
-func (r *Registry) free(ctx context.Context, l Layout) error {
-	for _, name := range viewsOf(l.Show()) {
-		if exists, err := r.has(ctx, name); err != nil {
-			return err
-		} else if exists {
-			return fmt.Errorf("SINK030 the database already has a table or view %s that no sink has made: choose another name", name)
-		}
-	}
-	return nil
-}
-
 // Versions returns all versions of all sinks. If there never was a sink, it returns none.
 func (r *Registry) Versions(ctx context.Context) ([]Version, error) {
 	exists, err := r.exists(ctx)
 	if err != nil || !exists {
 		return nil, err
 	}
+	swaps, err := r.swaps(ctx) // before the rows, because a swap is removed after they have it
+	if err != nil {
+		return nil, err
+	}
+	all, err := r.stored(ctx)
+	for _, s := range swaps {
+		s.correct(all)
+	}
+	return all, err
+}
+
+// stored returns the rows of the registry.
+func (r *Registry) stored(ctx context.Context) ([]Version, error) {
 	rows, err := r.DB.QueryContext(ctx, "SELECT name, version, fingerprint, tables, show_sql, start_marks, shown, shown_at, paused, created_at FROM waltz_sinks ORDER BY name, version")
 	if err != nil {
 		return nil, fmt.Errorf("read waltz_sinks: %w", err)
@@ -181,120 +149,32 @@ func (r *Registry) Versions(ctx context.Context) ([]Version, error) {
 	return all, rows.Err()
 }
 
-func (r *Registry) exists(ctx context.Context) (bool, error) { return r.has(ctx, "waltz_sinks") }
-
-// has reports whether there is a table or view with a name.
-func (r *Registry) has(ctx context.Context, name string) (bool, error) {
-	query := [3]string{
-		"SELECT count(*) FROM sqlite_schema WHERE name = '%s'",
-		"SELECT count(to_regclass('%s'))",
-		"SELECT count(*) FROM information_schema.tables WHERE table_schema = database() AND table_name = '%s'",
-	}[r.Dialect]
-	var n int
-	if err := r.DB.QueryRowContext(ctx, fmt.Sprintf(query, name)).Scan(&n); err != nil {
-		return false, fmt.Errorf("look for table %s: %w", name, err)
-	}
-	return n > 0, nil
-}
-
-// install creates the tables. Nobody else changes sinks at the same time. If the process dies
-// halfway on MySQL, where each statement commits by itself, the next one begins with Drop.
-func (r *Registry) install(ctx context.Context, l Layout, start []int64) error {
-	all, err := r.Versions(ctx)
-	if err != nil {
-		return err
-	}
-	first := !slices.ContainsFunc(all, func(v Version) bool { return v.Sink == l.Sink.Name })
-	show, err1 := json.Marshal(l.Show())
-	marks, err2 := json.Marshal(start)
-	if err := errors.Join(err1, err2); err != nil {
-		return err
-	}
-	names := make([]string, len(l.Sink.Views))
-	for i, v := range l.Sink.Views {
-		names[i] = v.Table
-	}
-	var statements []string
-	if l.External {
-		err = r.check(ctx, l)
-	} else {
-		statements = append(l.Drop(), l.Create()...)
-	}
-	if err != nil {
-		return err
-	}
-	if first && !l.External {
-		if err := r.free(ctx, l); err != nil {
-			return err
-		}
-		statements = append(statements, l.Show()...)
-	}
-	insert := fmt.Sprintf(
-		"INSERT INTO waltz_sinks (name, version, fingerprint, tables, show_sql, start_marks, shown, shown_at, paused, created_at) VALUES ('%s', %d, '%s', '%s', %s, '%s', 0, 0, 0, %d)",
-		l.Sink.Name, l.Sink.Version, l.Sink.Fingerprint(), strings.Join(names, " "), r.Dialect.quoteText(string(show)), marks, time.Now().UnixMilli(),
-	)
-	if statements = append(statements, insert); first && (!l.External || l.Sink.Version == 1) {
-		statements = append(statements, markShown(all, l.Sink.Name, l.Sink.Version))
-	}
-	return r.execute(ctx, statements)
-}
-
-// Migration returns the tables of a sink as a migration for goose. Each file can be run in a
-// database that has other sinks.
-func (l Layout) Migration() string {
-	var b strings.Builder
-	write := func(title string, statements []string) {
-		fmt.Fprintf(&b, "-- +goose %s\n", title)
-		for _, s := range statements {
-			b.WriteString(s + ";\n")
-		}
-	}
-	up, down := slices.Concat([]string{createRegistry[l.Dialect]}, l.Create()), l.Drop()
-	if l.Sink.Version == 1 { // waltz sink promote shows the later ones
-		up = append(up, l.Show()...)
-		down = append(slices.DeleteFunc(l.Show(), func(s string) bool { return !strings.HasPrefix(s, "DROP VIEW") }), down...)
-	}
-	write("Up", up)
-	b.WriteByte('\n')
-	write("Down", append(down, forget(l.Sink.Name, l.Sink.Version)...)) // without its marks, the version begins again
-	return b.String()
-}
-
-// markShown returns the statement that notes which version readers see. Its time is later than that of all
-// other versions, even if a clock is wrong, because [Registry.Before] depends on the order.
-func markShown(all []Version, sink string, version int) string {
-	at := time.Now().UnixMilli()
-	for _, v := range all {
-		at = max(at, v.ShownAt.UnixMilli()+1)
-	}
-	return fmt.Sprintf("UPDATE waltz_sinks SET shown_at = CASE WHEN version = %d THEN %d ELSE shown_at END, shown = CASE WHEN version = %[1]d THEN 1 ELSE 0 END WHERE name = '%[3]s'", version, at, sink)
-}
-
-// execute executes statements, in one transaction where the database can do that.
-func (r *Registry) execute(ctx context.Context, statements []string) error {
-	tx, err := r.DB.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	for _, s := range statements {
-		if _, err := tx.ExecContext(ctx, s); err != nil {
-			return errors.Join(fmt.Errorf("%w, in the statement:\n%s", err, s), tx.Rollback())
-		}
-	}
-	return tx.Commit()
+func (r *Registry) exists(ctx context.Context) (bool, error) {
+	found, err := r.objects(ctx, []string{"waltz_sinks"})
+	return len(found) > 0, err
 }
 
 // Find returns a version of a sink.
 func (r *Registry) Find(ctx context.Context, sink string, version int) (Version, error) {
-	return r.find(ctx, sink, version, ": waltz sink rebuild makes it")
-}
-
-// find is Find. If the version is missing, the error ends with remedy.
-func (r *Registry) find(ctx context.Context, sink string, version int, remedy string) (Version, error) {
 	all, err := r.Versions(ctx)
 	if err != nil {
 		return Version{}, err
 	}
+	return pick(all, sink, version, ": waltz sink rebuild makes it")
+}
+
+// shownOf returns the version of a sink that readers see. Its number is 0 if there is none.
+func shownOf(all []Version, sink string) Version {
+	for _, v := range all {
+		if v.Sink == sink && v.Shown {
+			return v
+		}
+	}
+	return Version{}
+}
+
+// pick returns a version of a sink. If it is missing, the error ends with remedy.
+func pick(all []Version, sink string, version int, remedy string) (Version, error) {
 	var others []string
 	for _, v := range all {
 		switch {
@@ -308,105 +188,6 @@ func (r *Registry) find(ctx context.Context, sink string, version int, remedy st
 		return Version{}, fmt.Errorf("the database has no version %d of sink %s, only %s%s", version, sink, strings.Join(others, ", "), remedy)
 	}
 	return Version{}, fmt.Errorf("the database has no sink %s%s", sink, remedy)
-}
-
-// Show makes readers see a version. They see either the old tables or the new ones, never a
-// mixture. Only the SQL views that the sink's file defines follow a moment later on MySQL.
-func (r *Registry) Show(ctx context.Context, sink string, version int) error {
-	return r.migrator.While(ctx, func(ctx context.Context) error {
-		all, err := r.Versions(ctx)
-		if err != nil {
-			return err
-		}
-		next, err := r.Find(ctx, sink, version)
-		if err != nil {
-			return err
-		}
-		statements := next.show
-		switch r.Dialect {
-		case MySQL:
-			statements, err = r.swap(ctx, &next)
-		case PostgreSQL:
-			statements, err = r.withGrants(ctx, next.show)
-		}
-		if err != nil {
-			return err
-		}
-		for _, v := range all {
-			for _, name := range viewsOf(v.show) {
-				if v.Sink == sink && v.Shown && !slices.Contains(viewsOf(next.show), name) {
-					statements = append([]string{"DROP VIEW IF EXISTS " + r.Dialect.Quote(name)}, statements...)
-				}
-			}
-		}
-		return r.execute(ctx, append(slices.Clone(statements), markShown(all, sink, version)))
-	})
-}
-
-// withGrants adds statements that give back the rights on views, which PostgreSQL forgets when they
-// are dropped.
-func (r *Registry) withGrants(ctx context.Context, show []string) ([]string, error) {
-	statements := slices.Clone(show)
-	rows, err := r.DB.QueryContext(ctx, `SELECT table_name, privilege_type, grantee FROM information_schema.table_privileges
-		WHERE table_schema = current_schema() AND grantee <> grantor`)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var view, right, who string
-		if err := rows.Scan(&view, &right, &who); err != nil {
-			return nil, err
-		}
-		if who != "PUBLIC" {
-			who = `"` + strings.ReplaceAll(who, `"`, `""`) + `"`
-		}
-		if slices.Contains(viewsOf(show), view) {
-			statements = append(statements, fmt.Sprintf("GRANT %s ON %s TO %s", right, r.Dialect.Quote(view), who))
-		}
-	}
-	return statements, rows.Err()
-}
-
-// viewsOf returns the names of the SQL views that statements create.
-func viewsOf(show []string) []string {
-	var names []string
-	for _, s := range show {
-		if rest, is := strings.CutPrefix(s, "CREATE VIEW "); is {
-			names = append(names, strings.Trim(strings.Fields(rest)[0], "`\""))
-		}
-	}
-	return names
-}
-
-// swap returns statements that show a version in one step on MySQL. Each DDL statement commits
-// by itself there, but RENAME TABLE can rename many views at once. So the new views are first
-// created under other names.
-func (r *Registry) swap(ctx context.Context, v *Version) ([]string, error) {
-	var before, renames, after []string
-	for _, s := range v.show {
-		names := viewsOf([]string{s})
-		switch {
-		case names == nil:
-			continue // the old views are dropped at the end
-		case !slices.Contains(v.Tables, names[0]): // it may read columns that only the new tables have
-			after = append(after, strings.Replace(s, "CREATE VIEW", "CREATE OR REPLACE VIEW", 1))
-			continue
-		}
-		name := names[0]
-		var old int
-		err := r.DB.QueryRowContext(ctx, "SELECT count(*) FROM information_schema.views WHERE table_schema = database() AND table_name = '"+name+"'").Scan(&old)
-		if err != nil {
-			return nil, err
-		}
-		before = append(before, "DROP VIEW IF EXISTS `"+name+"__old`", strings.Replace(s, "CREATE VIEW `"+name+"`", "CREATE OR REPLACE VIEW `"+name+"__new`", 1))
-		if old > 0 {
-			renames = append(renames, fmt.Sprintf("`%s` TO `%[1]s__old`", name))
-			after = append(after, "DROP VIEW IF EXISTS `"+name+"__old`")
-		}
-		renames = append(renames, fmt.Sprintf("`%s__new` TO `%[1]s`", name))
-	}
-	return slices.Concat(before, []string{"RENAME TABLE " + strings.Join(renames, ", ")}, after), nil
 }
 
 // Before returns the version that readers saw before the current one.
@@ -435,6 +216,12 @@ func (r *Registry) Pause(ctx context.Context, sink string, version int, paused b
 	return r.execute(ctx, []string{fmt.Sprintf("UPDATE waltz_sinks SET paused = %d WHERE name = '%s' AND version = %d", asInt(paused), sink, version)})
 }
 
+// Paused reports whether a version is paused.
+func (r *Registry) Paused(ctx context.Context, sink string, version int) (paused bool, err error) {
+	err = r.DB.QueryRowContext(ctx, fmt.Sprintf("SELECT paused <> 0 FROM waltz_sinks WHERE name = '%s' AND version = %d", sink, version)).Scan(&paused)
+	return paused, err
+}
+
 func asInt(b bool) int {
 	if b {
 		return 1
@@ -442,58 +229,16 @@ func asInt(b bool) int {
 	return 0
 }
 
-// Drop removes the tables of a version that readers don't see, with its marks and dead letters.
-func (r *Registry) Drop(ctx context.Context, sink string, version int) error {
-	return r.migrator.While(ctx, func(ctx context.Context) error {
-		v, err := r.find(ctx, sink, version, "")
-		if err != nil {
-			return err
-		}
-		if v.Shown {
-			return fmt.Errorf("readers see version %d of sink %s: promote another version first, or remove the whole sink with --all", version, sink)
-		}
-		return r.execute(ctx, append(r.dropTables(v), forget(sink, version)...))
-	})
-}
-
-// DropAll removes all versions of a sink, and the SQL views through which they are read.
-func (r *Registry) DropAll(ctx context.Context, sink string) error {
-	return r.migrator.While(ctx, func(ctx context.Context) error {
-		all, err := r.Versions(ctx)
-		if err != nil {
-			return err
-		}
-		all = slices.DeleteFunc(all, func(v Version) bool { return v.Sink != sink })
-		var views, tables, rows []string
-		for _, v := range all {
-			if v.Shown {
-				for _, name := range slices.Backward(viewsOf(v.show)) {
-					views = append(views, "DROP VIEW IF EXISTS "+r.Dialect.Quote(name))
-				}
-			}
-			tables = append(tables, r.dropTables(v)...)
-			rows = append(rows, forget(sink, v.Version)...)
-		}
-		if len(all) == 0 {
-			return fmt.Errorf("the database has no sink %s", sink)
-		}
-		return r.execute(ctx, slices.Concat(views, tables, rows))
-	})
-}
-
-func (r *Registry) dropTables(v Version) []string {
-	var statements []string
-	for _, t := range slices.Backward(v.Tables) {
-		statements = append(statements, "DROP TABLE IF EXISTS "+r.Dialect.Quote(fmt.Sprintf("%s__v%d", t, v.Version)))
+// execute executes statements, in one transaction where the database can do that.
+func (r *Registry) execute(ctx context.Context, statements []string) error {
+	tx, err := r.DB.BeginTx(ctx, nil)
+	if err != nil {
+		return err
 	}
-	return statements
-}
-
-// forget returns the statements that remove everything that is known of a version.
-func forget(sink string, version int) []string {
-	var statements []string
-	for _, t := range []string{"waltz_dead_letters", "waltz_high_water_marks", "waltz_sinks"} {
-		statements = append(statements, fmt.Sprintf("DELETE FROM %s WHERE name = '%s' AND version = %d", t, sink, version))
+	for _, s := range statements {
+		if _, err := tx.ExecContext(ctx, s); err != nil {
+			return errors.Join(fmt.Errorf("%w, in the statement:\n%s", err, s), tx.Rollback())
+		}
 	}
-	return statements
+	return tx.Commit()
 }

@@ -1,0 +1,61 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waltz-log/waltz/applier/metrics"
+)
+
+// sinkPages returns /metrics, and /healthz, which fails if a sink needs somebody. A sink that is
+// only behind is healthy.
+func sinkPages(all []*runningSink) *http.ServeMux {
+	var each []prometheus.Collector
+	for _, r := range all {
+		each = append(each, prometheus.WrapCollectorWith(r.labels, metrics.New(r)), prometheus.WrapCollectorWith(r.labels, foldMetrics(r)))
+	}
+	return pages(func() error { return healthySinks(all) }, undeclared(each))
+}
+
+// undeclared collects metrics without declaring their labels first, which differ from sink to sink.
+type undeclared []prometheus.Collector
+
+// Describe implements prometheus.Collector.
+func (undeclared) Describe(chan<- *prometheus.Desc) {}
+
+// Collect implements prometheus.Collector.
+func (all undeclared) Collect(to chan<- prometheus.Metric) {
+	for _, c := range all {
+		c.Collect(to)
+	}
+}
+
+// foldMetrics shows how much writing a sink saves by folding the changes of a row.
+func foldMetrics(r *runningSink) prometheus.Collector {
+	made := prometheus.NewDesc("waltz_sink_changes_total", "Changes of rows that the rules have made.", []string{"view"}, nil)
+	folded := prometheus.NewDesc("waltz_sink_folded_rows_total", "Rows into which these changes were folded before they were written.", []string{"view"}, nil)
+	return prometheus.CollectorFunc(func(to chan<- prometheus.Metric) {
+		changes, rows := r.Folds()
+		to <- prometheus.MustNewConstMetric(made, prometheus.CounterValue, float64(changes), r.Name())
+		to <- prometheus.MustNewConstMetric(folded, prometheus.CounterValue, float64(rows), r.Name())
+	})
+}
+
+func healthySinks(all []*runningSink) error {
+	var wrong []error
+	for _, r := range all {
+		if err := r.failed.Load(); err != nil {
+			wrong = append(wrong, fmt.Errorf("sink %s has ended; the log of this process says why", r))
+			continue
+		}
+		for _, p := range r.Status() {
+			if p.NeedsSomebody() {
+				wrong = append(wrong, fmt.Errorf("sink %s, partition %d: %s, %s %s", r, p.Partition, p.State, p.Fault.Code, p.Fault.Text))
+			}
+		}
+	}
+	return errors.Join(wrong...)
+}

@@ -1,0 +1,133 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/sinks"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+func newSinkRebuild() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "rebuild FILE",
+		Short: "Build the tables of a new version beside the old ones",
+		Long: `Build the tables of a new version beside the old ones, and end when they have everything
+that is in the log. Readers see the old tables until you promote the new ones:
+  waltz sink rebuild balances.yaml && waltz sink promote balances.yaml
+
+If the command is stopped, the next one goes on where it was.`,
+		Example: "  waltz sink rebuild balances.yaml",
+		Args:    cobra.ExactArgs(1),
+		RunE:    runSinkRebuild,
+	}
+	sinkFlags(cmd, true)
+	return cmd
+}
+
+func runSinkRebuild(cmd *cobra.Command, args []string) error {
+	s, err := loadSink(cmd, args[0])
+	if err != nil {
+		return err
+	}
+	c, err := reachSink(cmd, s)
+	if err != nil {
+		return err
+	}
+	out, err := rebuild(cmd, s, c)
+	if err = errors.Join(err, c.Close()); err != nil {
+		return err
+	}
+	return printObject(cmd, out)
+}
+
+type rebuildResult struct {
+	Sink         string  `json:"sink"`
+	Version      int     `json:"version"`
+	Transactions int64   `json:"transactions"`
+	Seconds      float64 `json:"seconds"`
+}
+
+// rebuild applies everything that is in the log now.
+func rebuild(cmd *cobra.Command, s *sinks.Sink, c *waltz.Client) (out rebuildResult, err error) {
+	log, err := logger(cmd)
+	if err != nil {
+		return out, err
+	}
+	v, err := s.Open(cmd.Context(), c, applier.Options{Logger: log})
+	if err != nil {
+		return out, err
+	}
+	defer func() { err = errors.Join(err, v.Close()) }()
+	ends := make([]waltz.ID, c.Partitions())
+	var total, begin int64
+	for p := range ends {
+		if ends[p], err = c.HighWaterMark(cmd.Context(), waltz.Partition(p)); err != nil {
+			return out, err
+		}
+		total += int64(ends[p]) + 1
+	}
+	begin = applied(v)
+	ctx, stop := context.WithCancel(cmd.Context())
+	defer stop()
+	ended := make(chan error, 1)
+	go func() { ended <- v.Run(ctx) }()
+	reached := make(chan struct{})
+	go func() {
+		defer close(reached)
+		for p, end := range ends {
+			if v.WaitFor(ctx, waltz.Partition(p), end) != nil {
+				<-ctx.Done() // Run has ended, and returns the reason
+			}
+		}
+	}()
+	start, tick := time.Now(), time.NewTicker(500*time.Millisecond)
+	defer tick.Stop()
+	for done := false; !done; {
+		select {
+		case <-reached:
+			done = true
+		case err := <-ended:
+			return out, errors.Join(err, context.Cause(cmd.Context()))
+		case <-tick.C:
+			showRebuild(cmd.ErrOrStderr(), begin, applied(v), total, time.Since(start))
+		}
+	}
+	stop()
+	if empty, err := s.Empty(cmd.Context()); err == nil && empty && total > 0 {
+		log.Warn("the tables are empty: if you expected rows, look at headers, when and start in the file, and at waltz dead list", "sink", s.Name())
+	}
+	out = rebuildResult{s.Name(), s.Version(), applied(v) - begin, time.Since(start).Seconds()}
+	return out, errors.Join(<-ended, context.Cause(cmd.Context()))
+}
+
+// applied returns how many transactions a view has, in all partitions.
+func applied(v sinks.View) (n int64) {
+	for _, p := range v.Status() {
+		n += int64(p.HighWaterMark) + 1
+	}
+	return n
+}
+
+// showRebuild shows the progress in one line, if somebody is looking.
+func showRebuild(w io.Writer, begin, now, total int64, took time.Duration) {
+	w, is := terminalOf(w)
+	if !is {
+		return
+	}
+	rate := float64(now-begin) / took.Seconds()
+	left := "?"
+	if rate > 0 {
+		left = time.Duration(float64(total-now) / rate * float64(time.Second)).Round(time.Second).String()
+	}
+	fmt.Fprintf(w, "\r\033[K%d of %d transactions, %.0f a second, %s left", now, total, rate, left)
+	if now >= total {
+		fmt.Fprintln(w)
+	}
+}

@@ -1,0 +1,64 @@
+package sinks
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/sinks/internal/rules"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// transaction has the changes of one transaction of the log.
+type transaction struct {
+	partition int32
+	changes   []rules.Change
+}
+
+// handler returns the handler that applies a sink's rules. Transactions are decoded and
+// evaluated while the database is committing the batch before.
+func handler[Tx any](s *rules.Sink, meter *rules.Meter, apply func(context.Context, Tx, int32, []rules.Change) error) applier.Handler[Tx] {
+	evaluators := sync.Pool{New: func() any { return s.Evaluator() }}
+	decode := func(c waltz.Committed) (transaction, error) {
+		e := evaluators.Get().(*rules.Evaluator)
+		defer evaluators.Put(e)
+		var changes []rules.Change
+		var err error
+		if meter == nil {
+			changes, err = e.Changes(asTransaction(c))
+		} else {
+			changes, err = e.Measured(asTransaction(c), meter)
+		}
+		return transaction{int32(c.Partition), changes}, err
+	}
+	write := func(ctx context.Context, tx Tx, all []transaction) error {
+		n := 0
+		for i := range all {
+			n += len(all[i].changes)
+		}
+		changes := make([]rules.Change, 0, n)
+		for i := range all {
+			changes = append(changes, all[i].changes...)
+		}
+		return apply(ctx, tx, all[0].partition, changes)
+	}
+	var headers []waltz.Header
+	for _, h := range s.Headers {
+		headers = append(headers, waltz.Header(h))
+	}
+	return applier.OnHeaders(headers, decode, write, func(t transaction) []string {
+		keys := make([]string, len(t.changes))
+		for i := range t.changes {
+			keys[i] = t.changes[i].Key()
+		}
+		return keys
+	})
+}
+
+// asTransaction returns a transaction as the rules take it.
+func asTransaction(c waltz.Committed) rules.Transaction {
+	return rules.Transaction{
+		Partition: int32(c.Partition), ID: int64(c.ID), Header: int32(c.Header), Time: c.Time.Truncate(time.Microsecond), Key: c.Key, Data: c.Data,
+	}
+}

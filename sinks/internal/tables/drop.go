@@ -1,0 +1,81 @@
+package tables
+
+import (
+	"context"
+	"fmt"
+	"slices"
+)
+
+// Drop removes the tables of a version that readers don't see, with its marks and dead letters.
+func (r *Registry) Drop(ctx context.Context, sink string, version int) error {
+	return r.locked(ctx, func(ctx context.Context) error {
+		all, err := r.settled(ctx, sink)
+		if err != nil {
+			return err
+		}
+		v, err := pick(all, sink, version, "")
+		if err != nil {
+			return err
+		}
+		if v.Shown {
+			return fmt.Errorf("readers see version %d of sink %s: promote another version first, or remove the whole sink with --all", version, sink)
+		}
+		return r.inUse(ctx, r.briefly(ctx, r.removal(v)), v.tables())
+	})
+}
+
+// DropAll removes all versions of a sink, and the SQL views through which they are read.
+func (r *Registry) DropAll(ctx context.Context, sink string) error {
+	return r.locked(ctx, func(ctx context.Context) error {
+		all, err := r.settled(ctx, sink)
+		if err != nil {
+			return err
+		}
+		p, err := r.plan(ctx, all, Version{Sink: sink})
+		if err != nil {
+			return err
+		}
+		for _, v := range all {
+			if v.Sink == sink {
+				p.then, p.tables = append(p.then, r.removal(v)...), append(p.tables, v.tables()...)
+			}
+		}
+		if p.then == nil {
+			return fmt.Errorf("the database has no sink %s", sink)
+		}
+		return r.publish(ctx, p)
+	})
+}
+
+// tables returns the names that the tables of a version have in the database.
+func (v *Version) tables() []string {
+	names := make([]string, len(v.Tables))
+	for i, t := range v.Tables {
+		names[i] = fmt.Sprintf("%s__v%d", t, v.Version)
+	}
+	return names
+}
+
+// removal returns the statements that remove a version. Its row in the registry is the last to go,
+// so they can be run again.
+func (r *Registry) removal(v Version) []string {
+	names := v.tables()
+	slices.Reverse(names)
+	if r.Dialect != SQLite { // one statement drops all tables or none
+		return append([]string{"DROP TABLE IF EXISTS " + r.Dialect.quoted(names...)}, forget(v.Sink, v.Version)...)
+	}
+	var statements []string
+	for _, name := range names {
+		statements = append(statements, "DROP TABLE IF EXISTS "+r.Dialect.Quote(name))
+	}
+	return append(statements, forget(v.Sink, v.Version)...)
+}
+
+// forget returns the statements that remove everything that is known of a version.
+func forget(sink string, version int) []string {
+	var statements []string
+	for _, t := range []string{"waltz_dead_letters", "waltz_high_water_marks", "waltz_sinks"} {
+		statements = append(statements, fmt.Sprintf("DELETE FROM %s WHERE name = '%s' AND version = %d", t, sink, version))
+	}
+	return statements
+}

@@ -1,0 +1,43 @@
+package tables
+
+import (
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/migrations"
+)
+
+// Migration returns the tables of a sink as a migration for goose. Each file can be run in a
+// database that has other sinks.
+func (l Layout) Migration() (string, error) {
+	m, err := l.Dialect.migrator(new(sql.DB), migrations.Options{Sinks: true}) // it only prints
+	if err != nil {
+		return "", err
+	}
+	files, err := m.SQL(1, 0, migrations.Plain)
+	if err != nil {
+		return "", err
+	}
+	var registry []string
+	for _, f := range files {
+		registry = append(registry, strings.TrimSuffix(f.SQL, ";\n"))
+	}
+	var b strings.Builder
+	write := func(title string, statements []string) {
+		fmt.Fprintf(&b, "-- +goose %s\n", title)
+		for _, s := range statements {
+			b.WriteString(s + ";\n")
+		}
+	}
+	up, down := slices.Concat(registry, l.Create()), l.Drop()
+	if l.Sink.Version == 1 { // waltz sink promote shows the later ones
+		up = append(up, l.Show()...)
+		down = append(slices.DeleteFunc(l.Show(), func(s string) bool { return !strings.HasPrefix(s, "DROP VIEW") }), down...)
+	}
+	write("Up", up)
+	b.WriteByte('\n')
+	write("Down", append(down, forget(l.Sink.Name, l.Sink.Version)...)) // without its marks, the version begins again
+	return b.String(), nil
+}

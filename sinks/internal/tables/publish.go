@@ -1,0 +1,272 @@
+package tables
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// sqlView is an SQL view through which readers see a sink.
+type sqlView struct{ Name, SQL string }
+
+// viewsOf returns the SQL views that the statements of [Layout.Show] create. A view comes after those
+// that it reads.
+func viewsOf(show []string) []sqlView {
+	var views []sqlView
+	for _, s := range show {
+		if rest, is := strings.CutPrefix(s, "CREATE VIEW "); is {
+			name, query, _ := strings.Cut(rest, " AS ")
+			views = append(views, sqlView{strings.Trim(name, "`\""), query})
+		}
+	}
+	return views
+}
+
+func namesOf(views []sqlView) []string {
+	names := make([]string, len(views))
+	for i, v := range views {
+		names[i] = v.Name
+	}
+	return names
+}
+
+// publication is the difference between the SQL views that readers see and those of a version. The first
+// start, an edit, a promotion and the removal of a sink are all made with one:
+//
+//  1. [Registry.plan] finds the difference, and refuses names that belong to somebody else.
+//  2. [Registry.try] lets the database check the new SQL, without a lock.
+//  3. [Registry.publish] makes the whole change in one step.
+type publication struct {
+	to      Version           // its number is 0 if the sink is removed
+	at      int64             // the new shown_at
+	old     []sqlView         // what readers see now
+	views   []sqlView         // what they will see
+	stale   []sqlView         // those of views that must be created or replaced
+	gone    []string          // views that must be dropped, each before those that it reads
+	found   map[string]object // what the database has under all these names
+	locks   []string          // the stale and gone views that exist, for whose readers the change must wait
+	tables  []string          // those that then drops
+	then    []string          // statements that follow, in the same transaction where the database can do that
+	upkeep  bool              // the file has not changed, and no view is missing
+	untried bool              // see [Layout.Untried]
+}
+
+// object is a table, a view, or something else that takes such a name.
+type object struct {
+	view     bool
+	borrowed bool   // MySQL: it is read with the privileges of another user, and breaks when that user is dropped
+	security string // MySQL: DEFINER or INVOKER
+}
+
+var findObjects = [3]string{
+	`SELECT lower(name), type = 'view', 0, '' FROM sqlite_schema WHERE lower(name) IN (%s) AND type <> 'trigger'`,
+	`SELECT name, relkind = 'v', false, '' FROM unnest(ARRAY[%s]) AS name JOIN pg_class ON oid = to_regclass(quote_ident(name))`,
+	`SELECT table_name, 0, 0, '' FROM information_schema.tables WHERE table_schema = database() AND table_name IN (%[1]s) AND table_type <> 'VIEW'
+	 UNION ALL SELECT table_name, 1, security_type = 'DEFINER' AND definer <> current_user(), security_type
+	 FROM information_schema.views WHERE table_schema = database() AND table_name IN (%[1]s)`,
+}
+
+// objects returns what the database has under some names.
+func (r *Registry) objects(ctx context.Context, names []string) (map[string]object, error) {
+	found := map[string]object{}
+	err := r.each(ctx, fmt.Sprintf(findObjects[r.Dialect], textList(names)), func(rows *sql.Rows) error {
+		var name string
+		var o object
+		err := rows.Scan(&name, &o.view, &o.borrowed, &o.security)
+		found[name] = o
+		return err
+	})
+	return found, err
+}
+
+// textList returns names of a sink as texts in SQL. They have no quotes.
+func textList(names []string) string { return "'" + strings.Join(names, "', '") + "'" }
+
+// plan returns what must change so that readers see a version. A sink owns the SQL views of the version
+// that is shown, and nothing else.
+func (r *Registry) plan(ctx context.Context, all []Version, to Version) (*publication, error) {
+	shown := shownOf(all, to.Sink)
+	p := &publication{to: to, at: time.Now().UnixMilli(), old: viewsOf(shown.show), views: viewsOf(to.show), upkeep: shown.Version == to.Version}
+	for _, v := range all { // later than all others, even if a clock is wrong: Before depends on the order
+		p.at = max(p.at, v.ShownAt.UnixMilli()+1)
+	}
+	err := unclaimed(all, to.Sink, p.views)
+	if err != nil {
+		return nil, err
+	}
+	owned, wanted := namesOf(p.old), namesOf(p.views)
+	if p.found, err = r.objects(ctx, slices.Concat(owned, wanted)); err != nil {
+		return nil, err
+	}
+	for _, name := range slices.Backward(owned) {
+		if p.found[name].view && !slices.Contains(wanted, name) {
+			p.gone, p.upkeep = append(p.gone, name), false
+		}
+	}
+	changed := slices.Clone(p.gone)
+	for _, v := range p.views {
+		o, exists := p.found[v.Name]
+		if exists && (!o.view || !slices.Contains(owned, v.Name)) {
+			return nil, foreignName(v.Name)
+		}
+		same := slices.Contains(p.old, v)
+		if !exists || !same && !slices.Contains(to.Tables, v.Name) {
+			p.upkeep = false
+		}
+		if !exists || !same || o.borrowed || slices.ContainsFunc(changed, v.mentions) {
+			p.stale, changed = append(p.stale, v), append(changed, v.Name)
+		}
+	}
+	p.locks = slices.DeleteFunc(changed, func(name string) bool { return !p.found[name].view })
+	return p, nil
+}
+
+// unclaimed returns an error if a sink wants a new name that a version of another sink has.
+func unclaimed(all []Version, sink string, views []sqlView) error {
+	wanted, owned := namesOf(views), namesOf(viewsOf(shownOf(all, sink).show))
+	for _, v := range all {
+		for _, name := range namesOf(viewsOf(v.show)) {
+			if v.Sink != sink && slices.Contains(wanted, name) && !slices.Contains(owned, name) {
+				return fmt.Errorf("SINK030 the name %s belongs to sink %s: choose another one", name, v.Sink)
+			}
+		}
+	}
+	return nil
+}
+
+func foreignName(name string) error {
+	return fmt.Errorf("SINK030 the database already has a table or view %s that no sink has made: choose another name, or drop it", name)
+}
+
+// errNeeded means that a reader's own view would no longer work.
+var errNeeded = errors.New("change or drop that first, or keep what it reads in the file")
+
+func needed(what string, cause any) error {
+	return fmt.Errorf("nothing was changed, because %s would no longer work (%s): %w", what, cause, errNeeded)
+}
+
+// Refresh brings the SQL views of an installed version up to date with its file. They are not a part of
+// its meaning. If readers see no version of the sink yet, they see this one afterwards.
+func (r *Registry) Refresh(ctx context.Context, l Layout) error {
+	if l.External {
+		return nil
+	}
+	all, err := r.Versions(ctx)
+	if err != nil {
+		return err
+	}
+	p, err := r.edit(ctx, all, l)
+	if p == nil || err != nil { // most starts need no lock
+		return err
+	}
+	err = r.locked(ctx, func(ctx context.Context) error {
+		all, err := r.settled(ctx, l.Sink.Name)
+		if err != nil {
+			return err
+		}
+		p, err := r.edit(ctx, all, l)
+		if p == nil || err != nil {
+			return err
+		}
+		if err := r.tryChanges(ctx, l, p); err != nil {
+			return err
+		}
+		if shown := shownOf(all, l.Sink.Name); shown.Version != 0 && shown.Version != l.Sink.Version {
+			return r.execute(ctx, []string{r.storeShow(p.to.Sink, p.to.Version, p.to.show)})
+		}
+		return r.publish(ctx, p)
+	})
+	if p.upkeep && (refused(err) || errors.Is(err, errNeeded)) { // nobody has asked for a change, so this must not stop the sink
+		r.log.Warn("the SQL views could not be renewed, and stay as they are", "sink", l.Sink.Name, "error", err)
+		return nil
+	}
+	return err
+}
+
+// edit returns the publication of a layout's version, or nil if Refresh has nothing to do.
+func (r *Registry) edit(ctx context.Context, all []Version, l Layout) (*publication, error) {
+	v, err := pick(all, l.Sink.Name, l.Sink.Version, "")
+	if err != nil {
+		return nil, err
+	}
+	l.Partitions = len(v.Start)
+	shown, same := shownOf(all, v.Sink), slices.Equal(v.show, l.Show())
+	if same && !v.Shown && shown.Version != 0 {
+		return nil, nil
+	}
+	p, err := r.plan(ctx, all, l.version())
+	if err != nil || same && v.Shown && !v.unfinished && len(p.stale) == 0 {
+		return nil, err
+	}
+	p.untried = l.Untried
+	return p, nil
+}
+
+// Promote makes readers see the version of a layout, with the SQL views of its file.
+func (r *Registry) Promote(ctx context.Context, l Layout) error {
+	return r.show(ctx, l.Sink.Name, l.Sink.Version, func(v Version) (Version, error) {
+		l.Partitions = len(v.Start)
+		return l.version(), v.Fits(l)
+	})
+}
+
+// Show makes readers see a version, with the SQL views that it had last.
+func (r *Registry) Show(ctx context.Context, sink string, version int) error {
+	return r.show(ctx, sink, version, func(v Version) (Version, error) { return v, nil })
+}
+
+// show publishes what as makes of a version in the registry.
+func (r *Registry) show(ctx context.Context, sink string, version int, as func(Version) (Version, error)) error {
+	return r.locked(ctx, func(ctx context.Context) error {
+		all, err := r.settled(ctx, sink)
+		if err != nil {
+			return err
+		}
+		to, err := pick(all, sink, version, "")
+		if err != nil {
+			return err
+		}
+		if to, err = as(to); err != nil {
+			return err
+		}
+		p, err := r.plan(ctx, all, to)
+		if err != nil {
+			return err
+		}
+		if err := r.try(ctx, nil, p, r.toTry(ctx, p)); err != nil {
+			return err
+		}
+		return r.publish(ctx, p)
+	})
+}
+
+// publish makes the change. Readers see either all of it or nothing, also if the process dies. If they
+// are in its way, the error is an [*InUseError]. The caller holds the lock of the registry.
+func (r *Registry) publish(ctx context.Context, p *publication) error {
+	var err error
+	switch r.Dialect {
+	case SQLite:
+		err = r.publishSQLite(ctx, p)
+	case PostgreSQL:
+		err = r.publishPostgreSQL(ctx, p)
+	case MySQL:
+		err = r.publishMySQL(ctx, p)
+	}
+	return r.inUse(ctx, err, slices.Concat(p.locks, p.tables))
+}
+
+// record returns the statements that note what readers see.
+func (r *Registry) record(sink string, version int, show []string, at int64) []string {
+	return []string{
+		r.storeShow(sink, version, show),
+		fmt.Sprintf("UPDATE waltz_sinks SET shown_at = CASE WHEN version = %d THEN %d ELSE shown_at END, shown = CASE WHEN version = %[1]d THEN 1 ELSE 0 END WHERE name = '%[3]s'", version, at, sink),
+	}
+}
+
+func (r *Registry) storeShow(sink string, version int, show []string) string {
+	return fmt.Sprintf("UPDATE waltz_sinks SET show_sql = %s WHERE name = '%s' AND version = %d", r.asJSON(show), sink, version)
+}

@@ -1,0 +1,136 @@
+package tables
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/sinks/internal/rules"
+	"github.com/waltz-log/waltz/sinks/internal/schema"
+)
+
+func wrongSQL(view string, cause error) error {
+	return fmt.Errorf("the database refuses the SQL view %s: %w", view, cause)
+}
+
+// tryChanges tries the views of a layout that a publication would change.
+func (r *Registry) tryChanges(ctx context.Context, l Layout, p *publication) error {
+	if l.Untried {
+		return nil
+	}
+	return r.tryLayout(ctx, l, p, r.toTry(ctx, p))
+}
+
+// toTry returns the views that must work after a publication. SQLite may have a view that only its readers
+// can run, with functions of their own. It is left alone as long as its SQL is the same.
+func (r *Registry) toTry(ctx context.Context, p *publication) []sqlView {
+	return slices.DeleteFunc(slices.Clone(p.stale), func(v sqlView) bool {
+		if r.Dialect != SQLite || !p.found[v.Name].view || !slices.Contains(p.old, v) {
+			return false
+		}
+		_, err := r.probe(ctx, "SELECT * FROM "+SQLite.Quote(v.Name))
+		return err != nil
+	})
+}
+
+// tryLayout is like try, for a layout whose tables may not exist yet.
+func (r *Registry) tryLayout(ctx context.Context, l Layout, p *publication, which []sqlView) error {
+	v := l.version()
+	found, err := r.objects(ctx, v.tables())
+	if err != nil {
+		return err
+	}
+	var missing []sqlView
+	for _, view := range l.Sink.Views {
+		if _, exists := found[l.Table(view)]; !exists {
+			missing = append(missing, l.standIn(view))
+		}
+	}
+	// The SQL of a table's own view is known to be right.
+	return r.try(ctx, missing, p, slices.DeleteFunc(slices.Clone(which), func(w sqlView) bool { return slices.Contains(v.Tables, w.Name) }))
+}
+
+// standIn returns a query with the name and the columns of a table.
+func (l Layout) standIn(v *rules.View) sqlView {
+	columns := []string{"0 AS " + partitionColumn}
+	for i := range v.Columns {
+		c := &v.Columns[i]
+		null := "CAST(NULL AS " + l.columnType(v, c, i < v.Keys) + ")"
+		if l.Dialect == MySQL { // its CAST knows other types than its tables
+			switch c.Type.Kind {
+			case schema.Int64, schema.Int32, schema.Bool:
+				null = "CAST(NULL AS SIGNED)"
+			case schema.Bytes:
+				null = "CAST(NULL AS BINARY)"
+			case schema.Text, schema.UUID, schema.JSON:
+				null = "CAST(NULL AS CHAR) COLLATE utf8mb4_bin"
+			}
+		}
+		columns = append(columns, null+" AS "+l.Dialect.Quote(c.Name))
+	}
+	return sqlView{l.Table(v), "SELECT " + strings.Join(columns, ", ")}
+}
+
+// try lets the database check some views of a publication, as they will be afterwards. It changes nothing,
+// and needs no privilege for DDL: a WITH clause gives each name its future meaning.
+func (r *Registry) try(ctx context.Context, tables []sqlView, p *publication, which []sqlView) error {
+	const absent = "waltz_absent" // the only column of a view that will not exist
+	if len(which) == 0 {
+		return nil
+	}
+	schema, err := r.schema(ctx)
+	if err != nil {
+		return err
+	}
+	for _, v := range which {
+		i := slices.Index(p.views, v)
+		before, hidden := p.views[:i], slices.Concat(p.gone, namesOf(p.views[i:]))
+		if r.Dialect == SQLite { // there a view may read a later one
+			before, hidden = slices.Delete(slices.Clone(p.views), i, i+1), append(slices.Clone(p.gone), v.Name)
+		}
+		known := slices.Concat(tables, before)
+		for _, name := range hidden {
+			if p.found[name].view {
+				known = append(known, sqlView{name, "SELECT 1 AS " + absent})
+			}
+		}
+		columns, err := r.probe(ctx, r.Dialect.bind(schema, v.reads(known), v))
+		switch {
+		case err != nil:
+		case slices.Contains(columns, absent):
+			err = errors.New("it reads a view that the file does not define before it")
+		case len(slices.Compact(slices.Sorted(slices.Values(columns)))) < len(columns):
+			err = errors.New("two of its columns have the same name")
+		}
+		if err != nil {
+			return wrongSQL(v.Name, err)
+		}
+	}
+	return nil
+}
+
+// probe returns the names of a query's columns. It reads no rows.
+func (r *Registry) probe(ctx context.Context, query string) ([]string, error) {
+	tx, err := r.DB.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = tx.Rollback() }() // it has only read
+	rows, err := tx.QueryContext(ctx, "SELECT * FROM ("+query+"\n) AS v LIMIT 0")
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	columns, err := rows.Columns()
+	rows.Next() // PostgreSQL may send its error after the columns
+	return columns, errors.Join(err, rows.Err())
+}
+
+// schema returns the name with which SQL can qualify the views of a sink.
+func (r *Registry) schema(ctx context.Context) (name string, err error) {
+	err = r.DB.QueryRowContext(ctx, [3]string{"SELECT 'main'", "SELECT current_schema()", "SELECT database()"}[r.Dialect]).Scan(&name)
+	return name, err
+}

@@ -1,0 +1,157 @@
+package sinks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// ErrBehind means that a version can't be promoted yet, because the one that readers see has
+// transactions that it lacks.
+var ErrBehind = errors.New("the new version is behind the one that readers see")
+
+// ErrIncomplete means that a version can't be promoted, because it has set aside or skipped
+// transactions that readers can see.
+var ErrIncomplete = errors.New("the new version lacks transactions that readers can see")
+
+// promoteWait is how long Promote waits without seeing the new version move.
+const promoteWait = time.Second
+
+// Promote makes readers see the version of the file, with the file's SQL views. They see either the
+// whole old version or the whole new one. If their transactions are in the way, it tries again for a
+// minute.
+//
+// It refuses a version that was built with other rules than those of the file. If the new version is behind
+// the old one, Promote waits as long as it moves. Then the error is [ErrBehind], because readers would go
+// back in time. The error is [ErrIncomplete] if the new version has dead letters that the old one has
+// applied, unless they were discarded, or if it has skipped more transactions.
+func (s *Sink) Promote(ctx context.Context) error { return s.promote(ctx, false) }
+
+// PromoteIncomplete is like [Sink.Promote], but accepts dead letters and skipped transactions.
+func (s *Sink) PromoteIncomplete(ctx context.Context) error { return s.promote(ctx, true) }
+
+func (s *Sink) promote(ctx context.Context, incomplete bool) error {
+	return s.patiently(ctx, func(r *tables.Registry) error {
+		v, err := r.Find(ctx, s.Name(), s.Version())
+		if err != nil {
+			return err
+		}
+		l := s.layout(r.Dialect, len(v.Start))
+		if err := v.Fits(l); err != nil {
+			return err
+		}
+		if err := s.caughtUp(ctx, r); err != nil {
+			return err
+		}
+		if !incomplete {
+			if err := s.complete(ctx, r); err != nil {
+				return err
+			}
+		}
+		return r.Promote(ctx, l)
+	})
+}
+
+// caughtUp waits until the file's version is as far as the one that readers see is now.
+func (s *Sink) caughtUp(ctx context.Context, r *tables.Registry) error {
+	shown, next, err := s.compared(ctx, r)
+	for moved := time.Now(); err == nil && shown != nil && next != nil; {
+		behind := next.behind(shown)
+		if behind == nil || time.Since(moved) > promoteWait || next.Paused {
+			return behind
+		}
+		before := next.transactions()
+		select {
+		case <-time.After(50 * time.Millisecond):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		_, next, err = s.compared(ctx, r) // the old version may go on meanwhile
+		if next != nil && next.transactions() > before {
+			moved = time.Now()
+		}
+	}
+	return err
+}
+
+// complete returns an error if the file's version has left out transactions that readers can see.
+func (s *Sink) complete(ctx context.Context, r *tables.Registry) error {
+	shown, next, err := s.compared(ctx, r)
+	if err != nil || shown == nil || next == nil {
+		return err
+	}
+	old, err := r.Find(ctx, s.Name(), shown.Version)
+	if err != nil {
+		return err
+	}
+	for i, p := range next.Partitions[:min(len(next.Partitions), len(shown.Partitions))] {
+		if skipped := shown.Partitions[i].Skipped; p.Skipped > skipped { // which ones is not stored
+			return fmt.Errorf("%w: in partition %d, version %d has skipped %d transactions, and version %d has skipped %d: correct the rules in a new version",
+				ErrIncomplete, p.Partition, next.Version, p.Skipped, shown.Version, skipped)
+		}
+		if p.Dead == 0 {
+			continue
+		}
+		n, first, err := r.Lacks(ctx, s.Name(), next.Version, old, int32(p.Partition))
+		if err != nil {
+			return err
+		}
+		if n > 0 {
+			return fmt.Errorf("%w: in partition %d, version %d has dead letters that version %d has applied (%d, from transaction %d on): waltz dead list shows them; retry or discard them, or correct the rules in a new version",
+				ErrIncomplete, p.Partition, next.Version, shown.Version, n, first)
+		}
+	}
+	return nil
+}
+
+// compared returns the version that readers see, and that of the file. Either may be nil.
+func (s *Sink) compared(ctx context.Context, r *tables.Registry) (shown, next *Version, err error) {
+	versions, err := s.versions(ctx, r)
+	for i, v := range versions {
+		if v.Shown {
+			shown = &versions[i]
+		}
+		if v.Version == s.Version() {
+			next = &versions[i]
+		}
+	}
+	return shown, next, err
+}
+
+// transactions returns how many transactions the version has, in all partitions.
+func (v *Version) transactions() (n int64) {
+	for _, p := range v.Partitions {
+		n += int64(p.HighWaterMark) + 1
+	}
+	return n
+}
+
+// behind returns an error if the version lacks transactions that another one has.
+func (v *Version) behind(other *Version) error {
+	for i, p := range other.Partitions {
+		mark := waltz.None
+		if i < len(v.Partitions) {
+			mark = v.Partitions[i].HighWaterMark
+		}
+		if mark < p.HighWaterMark {
+			return fmt.Errorf("%w: in partition %d, version %d has %d transactions, and version %d has %d",
+				ErrBehind, p.Partition, other.Version, p.HighWaterMark+1, v.Version, mark+1)
+		}
+	}
+	return nil
+}
+
+// Back makes readers see the version that they saw before the current one, and returns it.
+func (s *Sink) Back(ctx context.Context) (version int, err error) {
+	err = s.inRegistry(func(r *tables.Registry) error {
+		if version, err = r.Before(ctx, s.Name()); err != nil {
+			return err
+		}
+		return s.waiter(nil).retry(ctx, func() error { return r.Show(ctx, s.Name(), version) })
+	})
+	return version, err
+}

@@ -1,0 +1,121 @@
+package sinks
+
+import (
+	"context"
+	sqldriver "database/sql/driver"
+	"errors"
+	"net"
+	"strings"
+	"time"
+
+	mysqldriver "github.com/go-sql-driver/mysql"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
+)
+
+// pauseEvery is how often a running sink asks whether it is paused.
+const pauseEvery = time.Second
+
+// Run applies the log until ctx ends, as [Sink.Open] and Run of the view do. It also waits while
+// the sink is paused. opened is called with the view, and may be nil. Sinks that run in one process
+// can use the log of [Share].
+//
+// If readers are in the way of an edit of the SQL views, Run applies the log all the same, and makes the
+// edit when they are gone.
+func (s *Sink) Run(ctx context.Context, log applier.Log, o applier.Options, opened func(View)) error {
+	return s.inRegistry(func(r *tables.Registry) error {
+		e := &edit{waiter: s.waiter(o.Logger), layout: s.layout(r.Dialect, log.Partitions())}
+		v, err := s.openPatiently(ctx, log, o, e)
+		if err != nil {
+			return err
+		}
+		if opened != nil {
+			opened(v)
+		}
+		for ctx.Err() == nil && err == nil {
+			if !s.paused(ctx, r) {
+				err = s.runUntilPaused(ctx, r, v, e)
+				continue
+			}
+			select {
+			case <-time.After(pauseEvery):
+			case <-ctx.Done():
+			}
+		}
+		return errors.Join(err, v.Close())
+	})
+}
+
+// edit is a change of the SQL views that may have to wait for readers.
+type edit struct {
+	*waiter
+	layout  tables.Layout
+	pending bool
+}
+
+// try makes the change, or leaves it for later.
+func (e *edit) try(ctx context.Context, r *tables.Registry) error {
+	err := r.Refresh(ctx, e.layout)
+	if e.pending = e.inUse(err) || e.pending && (away(err) || ctx.Err() != nil); e.pending {
+		return nil
+	}
+	return err
+}
+
+// openPatiently opens the view. If the database does not answer or is starting, it waits for it.
+func (s *Sink) openPatiently(ctx context.Context, log applier.Log, o applier.Options, e *edit) (View, error) {
+	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
+		v, err := s.open(ctx, log, o, func(r *tables.Registry, _ tables.Layout) error { return e.try(ctx, r) })
+		if err == nil || !away(err) {
+			return v, err
+		}
+		if o.Logger != nil {
+			o.Logger.Warn("the database does not answer, trying again", "sink", s.Name(), "pause", pause, "error", err)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// away reports whether an error means that the database can't be reached at the moment.
+func away(err error) bool {
+	var postgres interface{ SQLState() string }
+	if errors.As(err, &postgres) {
+		return strings.HasPrefix(postgres.SQLState(), "57P") || strings.HasPrefix(postgres.SQLState(), "08")
+	}
+	var network net.Error
+	return errors.As(err, &network) || errors.Is(err, sqldriver.ErrBadConn) || errors.Is(err, mysqldriver.ErrInvalidConn)
+}
+
+func (s *Sink) runUntilPaused(ctx context.Context, r *tables.Registry, v View, e *edit) error {
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	ended := make(chan error, 1)
+	go func() { ended <- v.Run(running) }()
+	for {
+		select {
+		case err := <-ended:
+			return err
+		case <-time.After(pauseEvery):
+			if s.paused(ctx, r) {
+				stop()
+			} else if e.pending {
+				if err := e.try(ctx, r); err != nil {
+					stop()
+					return errors.Join(err, <-ended)
+				}
+			}
+		}
+	}
+}
+
+// paused reports whether the sink is paused. If the database does not answer, it is not: the applier
+// reports that trouble, and waits for its end.
+func (s *Sink) paused(ctx context.Context, r *tables.Registry) bool {
+	paused, err := r.Paused(ctx, s.Name(), s.Version())
+	return err == nil && paused
+}

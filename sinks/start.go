@@ -1,0 +1,99 @@
+package sinks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strconv"
+	"time"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/sinks/internal/share"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// start returns the high-water marks from which a new version begins, as the file says.
+func (s *Sink) start(ctx context.Context, log applier.Log) ([]int64, error) {
+	marks := make([]int64, log.Partitions())
+	for p := range marks {
+		end, err := log.HighWaterMark(ctx, waltz.Partition(p))
+		if err != nil {
+			return nil, err
+		}
+		first, err := s.first(ctx, log, waltz.Partition(p), end)
+		if err != nil {
+			return nil, err
+		}
+		marks[p] = int64(min(first-1, end))
+	}
+	return marks, nil
+}
+
+// latest is the ID that stands for the end of the log.
+const latest = waltz.ID(math.MaxInt64)
+
+// parseStart reads where a sink begins: at a transaction, or at a time.
+func parseStart(text string) (id waltz.ID, at time.Time, err error) {
+	switch text {
+	case "", "earliest":
+		return 0, at, nil
+	case "latest":
+		return latest, at, nil
+	}
+	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 0 {
+		return waltz.ID(n), at, nil
+	}
+	if at, err = time.Parse(time.RFC3339Nano, text); err != nil {
+		err = fmt.Errorf("start can't be %q: want earliest, latest, a transaction ID, or a time such as 2026-03-01T10:00:00Z", text)
+	}
+	return 0, at, err
+}
+
+// first returns the first transaction of a partition that a new version applies.
+func (s *Sink) first(ctx context.Context, log applier.Log, p waltz.Partition, end waltz.ID) (waltz.ID, error) {
+	id, at, err := parseStart(s.file.Source.Start.Value)
+	switch {
+	case err != nil:
+		return 0, err
+	case id == latest:
+		return end + 1, nil
+	case at.IsZero():
+		return id, nil
+	}
+	if shared, is := log.(*share.Log); is {
+		log = shared.Log
+	}
+	l, can := log.(interface {
+		At(context.Context, waltz.Partition, time.Time) (waltz.ID, error)
+	})
+	if !can {
+		return 0, errors.New("this log can't tell which transactions came after a time")
+	}
+	return l.At(ctx, p, at)
+}
+
+// began moves the marks of a new view to those from which it begins.
+func began[Tx, S any](ctx context.Context, v *applier.Applier[Tx, S], err error, start []int64) (View, error) {
+	if err != nil {
+		return nil, err
+	}
+	rows, err := v.Database().Rows(ctx, v.Name())
+	for _, r := range rows {
+		if err != nil || r.Version != v.Version() || r.HighWaterMark != waltz.None || waltz.ID(start[r.Partition]) == waltz.None {
+			continue
+		}
+		err = v.Database().Apply(ctx, &driver.Step[Tx]{
+			Ref: r.Ref, Old: waltz.None, New: waltz.ID(start[r.Partition]), Epoch: r.Epoch, Owner: "start",
+			Work: func(context.Context, Tx) error { return nil },
+		})
+		if errors.Is(err, driver.ErrLost) { // another instance was faster
+			err = nil
+		}
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("sink %s: move the marks to the start: %w", v.Name(), err), v.Close())
+	}
+	return v, nil
+}

@@ -1,0 +1,72 @@
+package sinks
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/sinks/internal/tables"
+)
+
+const (
+	// readersWait is how long a change is tried while readers are in its way.
+	readersWait = time.Minute
+	// readersPause is the time between two attempts, in which readers are not disturbed.
+	readersPause = time.Second
+	// remindEvery is how often the log says who is in the way.
+	remindEvery = 10 * time.Second
+)
+
+// logger returns an applier's logger, or else that of the options.
+func (s *Sink) logger(ofApplier *slog.Logger) *slog.Logger {
+	return cmp.Or(ofApplier, s.options.Logger, slog.New(slog.DiscardHandler))
+}
+
+// waiter says who is in the way of a change.
+type waiter struct {
+	log  *slog.Logger
+	said time.Time
+}
+
+func (s *Sink) waiter(log *slog.Logger) *waiter {
+	return &waiter{log: s.logger(log).With("sink", s.Name())}
+}
+
+// inUse reports whether an error means that readers were in the way.
+func (w *waiter) inUse(err error) bool {
+	e, is := errors.AsType[*tables.InUseError](err)
+	if is && time.Since(w.said) >= remindEvery {
+		w.log.Warn("waiting for the transactions of readers to end", "on", strings.Join(e.Names, ", "), "readers", e.By)
+		w.said = time.Now()
+	}
+	return is
+}
+
+// retry calls change until no reader is in its way, for at most [readersWait].
+func (w *waiter) retry(ctx context.Context, change func() error) error {
+	for began := time.Now(); ; {
+		err := change()
+		if !w.inUse(err) {
+			return err
+		}
+		if time.Since(began) > readersWait {
+			return fmt.Errorf("%w: try again when those transactions have ended", err)
+		}
+		select {
+		case <-time.After(readersPause):
+		case <-ctx.Done():
+			return errors.Join(err, context.Cause(ctx))
+		}
+	}
+}
+
+// patiently is like inRegistry, for a change that readers can be in the way of.
+func (s *Sink) patiently(ctx context.Context, change func(r *tables.Registry) error) error {
+	return s.inRegistry(func(r *tables.Registry) error {
+		return s.waiter(nil).retry(ctx, func() error { return change(r) })
+	})
+}

@@ -41,7 +41,7 @@ known. Others are accepted, too.
 
 ## Expressions
 
-Expressions are written in [CEL](https://cel.dev). They can read %s, the data of the transaction, %s,
+Expressions are written in [CEL](https://cel.dev), with [the values of SQL](expressions.md). They can read %s, the data of the transaction, %s,
 and the name after %s. %s has these fields: %s. An ID is unique only within its partition.
 
 Put an expression into single quotes if it begins with a double quote, or if it has %s or %s in it.
@@ -78,8 +78,12 @@ var codes = [][2]string{
 	{"SINK023", "a rule contradicts itself or another one"},
 	{"SINK024", "partitions can't share such rows"},
 	{"SINK025", "a sum of floating-point numbers"},
+	{"SINK026", "null is an error here, or does not behave as in SQL"},
+	{"SINK027", "a decimal is used as a text, or has more digits after the point than its column"},
 	{"SINK030", "the name of a table belongs to somebody else"},
 	{"SINK031", "a name that not every database allows"},
+	{"SINK032", "the database would refuse the table"},
+	{"SINK033", "the database has a limit for a column, or is not exact"},
 	{"SINK040", "a table or a column that you have to create is missing"},
 	{"SINK041", "a column that you have created has a type that does not fit"},
 	{"SINK042", "a table that you have created has other keys than the sink needs"},

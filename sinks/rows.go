@@ -119,10 +119,7 @@ func (s *Sink) each(ctx context.Context, r *tables.Registry, table string, heade
 
 // tableText returns a value of a table, which the database has written as text.
 func tableText(v any, kind schema.Kind) string {
-	text, is := v.(string)
-	if !is {
-		text = fmt.Sprintf("%s", v)
-	}
+	text := derivedText(v, schema.Text)
 	if kind == schema.Float64 { // each database writes them in its own way
 		return normal(text, schema.Type{Kind: kind})
 	}

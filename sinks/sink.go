@@ -70,11 +70,11 @@ func Load(path string, o Options) (*Sink, error) {
 func Parse(path string, text []byte, o Options) (*Sink, error) {
 	s := &Sink{options: o, folds: new(tables.Folds)}
 	l := mistake.In(path, text)
-	if yamlfile.Decode(text, &s.file, yamlfile.Resolve, l) && (s.file.Source.Record.Given() || s.file.Source.Protobuf != nil) {
+	if yamlfile.Decode(text, &s.file, yamlfile.Resolve, l) && (s.file.Source.Record.Given() || s.file.Source.Protobuf != nil || len(s.file.Source.Kinds) > 0) {
 		s.rules = rules.Compile(&s.file, filepath.Dir(path), l)
 	}
 	if l.Err() == nil && s.rules == nil {
-		l.Add(s.file.Source.At, yamlfile.CodeMissing, "source needs the key \"record\": the fields of the data")
+		l.Add(s.file.Source.At, yamlfile.CodeMissing, "source needs the key \"record\": the fields of the data, or \"kinds\": those of each kind")
 	}
 	if s.rules != nil {
 		s.rules.Decode = o.Decode
@@ -89,6 +89,10 @@ func Parse(path string, text []byte, o Options) (*Sink, error) {
 	}
 	if o.Log == "" {
 		s.options.Log = s.file.Source.Log.Value
+	}
+	if d, err := dialectOf(s.options.DB); err == nil && l.Err() == nil {
+		s.rules.NaN = d == tables.PostgreSQL
+		s.checkLimits(l, d)
 	}
 	if len(s.file.Tests) == 0 && l.Err() == nil {
 		l.Warn(s.file.At, "SINK051", "the file has no tests: waltz sink test shows that the tables are right")
@@ -128,6 +132,19 @@ func (s *Sink) checkAddresses(l *mistake.List) {
 	}
 }
 
+// checkLimits reports what the database can't do.
+func (s *Sink) checkLimits(l *mistake.List, d tables.Dialect) {
+	for i, v := range s.rules.Views {
+		for _, limit := range (tables.Layout{Sink: s.rules, Dialect: d, Partitions: 1}).Limits(v) {
+			if limit.Refused {
+				l.Add(s.file.Views[i].Table.At, "SINK032", "%s", limit.Text)
+			} else {
+				l.Warn(s.file.Views[i].Table.At, "SINK033", "%s", limit.Text)
+			}
+		}
+	}
+}
+
 // checkKeys warns about rows that two partitions would both make.
 func (s *Sink) checkKeys(l *mistake.List) {
 	check := func(key yamlfile.Pairs[yamlfile.Expr]) {
@@ -156,6 +173,11 @@ func (s *Sink) checkKeys(l *mistake.List) {
 func (s *Sink) checkTests(l *mistake.List) {
 	names := s.names()
 	for _, t := range s.file.Tests {
+		for _, g := range t.Given {
+			if _, err := s.headerOf(&g); err != nil {
+				l.Add(g.At, yamlfile.CodeUnknown, "%s", err)
+			}
+		}
 		for _, table := range t.Expect {
 			if !slices.Contains(names, table.Key) {
 				l.Add(table.At, yamlfile.CodeUnknown, "there is no table %q%s", table.Key, mistake.Suggestion(table.Key, names))

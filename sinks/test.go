@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/yamlfile"
+	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/sinks/internal/file"
 	"github.com/waltz-log/waltz/sinks/internal/givenlog"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -145,7 +146,7 @@ func (t *tester) prepare(ctx context.Context) error {
 
 func (t *tester) committed(g *file.Given, at *time.Time) (waltz.Committed, error) {
 	before := t.partitions[g.Partition.Value]
-	c := waltz.Committed{Partition: waltz.Partition(g.Partition.Value), Header: waltz.Header(g.Header.Value), Key: g.Key.Value, Stamp: 1}
+	c := waltz.Committed{Partition: waltz.Partition(g.Partition.Value), Key: g.Key.Value, Stamp: 1}
 	if len(before) > 0 {
 		c.ID = before[len(before)-1].ID + 1
 	}
@@ -155,9 +156,7 @@ func (t *tester) committed(g *file.Given, at *time.Time) (waltz.Committed, error
 		}
 		c.ID = waltz.ID(g.Tx.Value)
 	}
-	if !g.Header.Given && len(t.sink.rules.Headers) > 0 {
-		c.Header = waltz.Header(t.sink.rules.Headers[0])
-	}
+	c.Header, _ = t.sink.headerOf(g) // Parse has checked it
 	if g.Time.Value != "" {
 		given, err := time.Parse(time.RFC3339Nano, g.Time.Value)
 		if err != nil {
@@ -173,6 +172,24 @@ func (t *tester) committed(g *file.Given, at *time.Time) (waltz.Committed, error
 	}
 	c.DataLen = len(c.Data)
 	return c, err
+}
+
+// headerOf returns the header of a transaction of a test. With header, a test can give one that the sink
+// does not read.
+func (s *Sink) headerOf(g *file.Given) (waltz.Header, error) {
+	var header int32
+	var err error
+	switch {
+	case g.Kind.Value != "" && g.Header.Value != "":
+		err = errors.New("a transaction has a kind or a header, not both")
+	case g.Kind.Value != "":
+		header, err = s.rules.Header(g.Kind.Value)
+	case g.Header.Value != "":
+		header, err = expr.Kinds{}.Add(g.Header.Value)
+	case len(s.rules.Headers) > 0:
+		header = s.rules.Headers[0]
+	}
+	return waltz.Header(header), err
 }
 
 // on returns the sink with another database. The policy is to stop, so that the test sees

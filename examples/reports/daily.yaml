@@ -6,7 +6,7 @@ source:
 target: ${env:REPORTS_DB:-sqlite:///var/tmp/reports.db}
 views:
   - table: daily
-    when: d.type != null            # only bookings have a type
+    when: d.type != null && d.amount_minor != null   # only bookings have them
     key: { date: d.booked_on, type: d.type }
     count: transactions
     add: { amount_minor: d.amount_minor }

@@ -12,11 +12,11 @@ views:
     indexes: [booked_on]
     rules:
       - name: withdrawal
-        when: d.type == "VYBER" && d.amount_minor >= 2000000
+        when: d.type == "VYBER" && d.amount_minor >= 2000000 && d.from != null
         key: { account: d.from }
         set: { booked_on: d.booked_on, amount_minor: d.amount_minor, seen_at: tx.time }
       - name: money-came-back
-        when: d.type == "PRIJEM" && d.amount_minor >= 2000000
+        when: d.type == "PRIJEM" && d.amount_minor >= 2000000 && d.to != null
         key: { account: d.to }
         delete: true
         missing: ignore             # most accounts are not in the list

@@ -3,10 +3,10 @@ package expr
 import (
 	"bytes"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"cel.dev/cel-go/common/types"
@@ -33,7 +33,10 @@ func (e *Env) NewDecoder() *Decoder {
 
 // Decode decodes one record.
 func (d *Decoder) Decode(data []byte) (*Object, error) {
-	*d.buf = *bytes.NewBuffer(data)
+	if bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff")) {
+		return nil, errors.New("the data is in UTF-16, and JSON must be in UTF-8")
+	}
+	*d.buf = *bytes.NewBuffer(bytes.TrimPrefix(data, []byte("\ufeff"))) // some editors write a byte order mark
 	d.json.Reset(d.buf)
 	o, err := d.object(d.env.root)
 	if err != nil {
@@ -43,7 +46,7 @@ func (d *Decoder) Decode(data []byte) (*Object, error) {
 		return nil, err
 	}
 	if rest := bytes.TrimSpace(d.json.UnreadBuffer()); len(rest) > 0 {
-		return nil, fmt.Errorf("%d bytes follow the record", len(rest))
+		return nil, fmt.Errorf("%d bytes follow the record: a transaction has one, and waltz log import makes one of each line of a file", len(rest))
 	}
 	return o, nil
 }
@@ -55,7 +58,7 @@ func (d *Decoder) object(r *record) (*Object, error) {
 	if _, err := d.json.ReadToken(); err != nil {
 		return nil, err
 	}
-	o := &Object{typ: r.typ, values: make([]ref.Val, len(r.needed))}
+	o := &Object{of: r, values: make([]ref.Val, len(r.needed))}
 	next := 0 // fields usually come in the order of the schema
 	for d.json.PeekKind() == '"' {
 		name, err := d.json.ReadValue()
@@ -94,6 +97,9 @@ func (d *Decoder) object(r *record) (*Object, error) {
 // find returns the field with a quoted name, or -1. It begins with field next.
 func (r *record) find(quoted []byte, next int) int {
 	name := quoted[1 : len(quoted)-1]
+	if bytes.IndexByte(name, '\\') >= 0 {
+		name, _ = jsontext.AppendUnquote(nil, quoted) // the decoder has checked it
+	}
 	fields := r.schema.Fields
 	for n := range fields {
 		i := next + n
@@ -125,22 +131,33 @@ func (d *Decoder) value(t *schema.Type, field string) (ref.Val, error) {
 	case schema.JSON:
 		raw, err := d.json.ReadValue()
 		return types.String(raw), err
-	case schema.Bool:
-		if kind != 't' && kind != 'f' {
-			return nil, d.unexpected(field, t.String())
-		}
+	}
+	number := t.Number() || t.Enum // protobuf writes the number of a value that it does not know
+	switch {
+	case t.Kind == schema.Bool && (kind == 't' || kind == 'f'):
 		token, err := d.json.ReadToken()
 		return types.Bool(token.Bool()), err
-	case schema.Int64, schema.Int32, schema.Float64, schema.Decimal:
-		if kind != '0' && kind != '"' { // large numbers are often written as text
-			return nil, d.unexpected(field, t.String())
-		}
-		return d.number(t, field)
-	}
-	if kind != '"' {
+	case kind != '"' && (kind != '0' || !number): // large numbers are often written as text, and so is all of CSV
 		return nil, d.unexpected(field, t.String())
 	}
-	return d.text(t, field)
+	raw, err := d.json.ReadValue()
+	if err != nil {
+		return nil, err
+	}
+	text := []byte(raw)
+	if kind == '"' {
+		if text = raw[1 : len(raw)-1]; bytes.IndexByte(text, '\\') >= 0 {
+			text, _ = jsontext.AppendUnquote(nil, raw) // ReadValue has checked it
+		}
+	}
+	v, want := scalar(t, text)
+	switch {
+	case want == "":
+		return v, nil
+	case t.Null && len(text) == 0 && t.Kind != schema.Text: // an empty cell
+		return types.NullValue, nil
+	}
+	return nil, fmt.Errorf("field %s %s", field, want)
 }
 
 func (d *Decoder) list(t *schema.Type, field string) (ref.Val, error) {
@@ -162,60 +179,65 @@ func (d *Decoder) list(t *schema.Type, field string) (ref.Val, error) {
 	return types.NewRefValList(d.env.adapter, all), err
 }
 
-func (d *Decoder) number(t *schema.Type, field string) (ref.Val, error) {
-	value, err := d.json.ReadValue()
-	if err != nil {
-		return nil, err
-	}
-	raw := bytes.Trim(value, `"`)
+// scalar reads a value from its text. If that is not possible, it says why.
+func scalar(t *schema.Type, text []byte) (_ ref.Val, wrong string) {
 	switch t.Kind {
 	case schema.Decimal:
-		return types.String(raw), nil
+		return ParseDecimal(text), ""
+	case schema.Int64, schema.Int32:
+		return integer(t, text)
 	case schema.Float64:
-		f, err := strconv.ParseFloat(string(raw), 64)
-		return types.Double(f), err
+		f, err := strconv.ParseFloat(string(text), 64)
+		return types.Double(f), wrongIf(err != nil, "is not a float64")
+	case schema.Bool:
+		yes := bytes.EqualFold(text, []byte("true"))
+		return types.Bool(yes), wrongIf(!yes && !bytes.EqualFold(text, []byte("false")), "is not bool")
+	case schema.Date:
+		if day, err := ParseDate(string(text)); err == nil {
+			return day, ""
+		}
+		at, err := ParseTime(string(text)) // programs without a type for dates write midnight
+		hour, minute, second := at.Clock()
+		return dateOf(at), wrongIf(err != nil || hour+minute+second+at.Nanosecond() > 0, "is not a date of the form YYYY-MM-DD")
+	case schema.Timestamp:
+		at, err := ParseTime(string(text))
+		return types.Timestamp{Time: at.UTC()}, wrongIf(err != nil, "is not a time such as 2026-03-01T10:00:00Z or 2026-03-01 10:00:00+01")
+	case schema.Bytes:
+		b, err := base64.StdEncoding.AppendDecode([]byte{}, text)
+		return types.Bytes(b), wrongIf(err != nil, "is not base64")
 	}
-	bits := 64
-	if t.Kind == schema.Int32 {
-		bits = 32
+	if t.Length > 0 && len(text) > t.Length && utf8.RuneCount(text) > t.Length {
+		return nil, fmt.Sprintf("has more than %d characters", t.Length)
 	}
-	n, err := strconv.ParseInt(string(raw), 10, bits)
-	if err != nil {
-		return nil, fmt.Errorf("field %s does not fit into %s", field, t)
-	}
-	return types.Int(n), nil
+	return types.String(text), ""
 }
 
-func (d *Decoder) text(t *schema.Type, field string) (ref.Val, error) {
-	token, err := d.json.ReadToken()
-	if err != nil {
-		return nil, err
-	}
-	s := token.String()
-	switch t.Kind {
-	case schema.Date:
-		day, err := ParseDate(s)
-		if err != nil {
-			return nil, fmt.Errorf("field %s is not a date of the form YYYY-MM-DD", field)
+// integer reads a whole number, also if it is written as 3.0 or 1.2E7.
+func integer(t *schema.Type, text []byte) (_ ref.Val, wrong string) {
+	n, err := strconv.ParseInt(string(text), 10, 64)
+	fits := err == nil
+	if !fits {
+		d := ParseDecimal(text)
+		if !d.Valid() {
+			return nil, "is not a number"
 		}
-		return day, nil
-	case schema.Timestamp:
-		at, err := time.Parse(time.RFC3339Nano, s)
-		if err != nil {
-			return nil, fmt.Errorf("field %s is not a time of the form 2006-01-02T15:04:05Z", field)
+		small, large, exact := d.Scaled(0)
+		if !exact {
+			return nil, fmt.Sprintf("has digits after the point, so it does not fit into %s: make it a decimal", t)
 		}
-		return types.Timestamp{Time: at.UTC()}, nil
-	case schema.Bytes:
-		b, err := base64.StdEncoding.DecodeString(s)
-		if err != nil {
-			return nil, fmt.Errorf("field %s is not base64", field)
-		}
-		return types.Bytes(b), nil
+		n, fits = small, large == nil
 	}
-	if t.Length > 0 && len(s) > t.Length && utf8.RuneCountInString(s) > t.Length {
-		return nil, fmt.Errorf("field %s has more than %d characters", field, t.Length)
+	if !fits || t.Kind == schema.Int32 && n != int64(int32(n)) {
+		return nil, fmt.Sprintf("does not fit into %s", t)
 	}
-	return types.String(s), nil
+	return types.Int(n), ""
+}
+
+func wrongIf(wrong bool, text string) string {
+	if wrong {
+		return text
+	}
+	return ""
 }
 
 // unexpected says that a field has another type. It never has the value itself.

@@ -45,34 +45,40 @@ func habitsIn(text string) []Problem {
 		seen[hint] = true
 		before := text[:at[0]]
 		line := before[strings.LastIndex(before, "\n")+1:]
-		problems = append(problems, Problem{Line: 1 + strings.Count(before, "\n"), Column: utf8.RuneCountInString(line), Syntax: true, Text: hint})
+		problems = append(problems, Problem{Line: 1 + strings.Count(before, "\n"), Column: utf8.RuneCountInString(line), Class: Syntax, Text: hint})
 	}
 	return problems
 }
 
-// conversions say what to do with two types that don't work together.
+// conversions say what to do with types that don't work together. They are in alphabetical order.
 var conversions = map[string]string{
-	"(date, string)":      `write a date as date("2026-03-01")`,
-	"(string, date)":      `write a date as date("2026-03-01")`,
-	"(timestamp, string)": `write a time as timestamp("2026-03-01T10:00:00Z")`,
-	"(int, double)":       "keep whole numbers, and divide in an SQL view under derived",
+	"date, string":      `write a date as date("2026-03-01")`,
+	"date, timestamp":   "write date(time) for the day of a time, or timestamp(day) for the beginning of a day",
+	"string, timestamp": `write a time as timestamp("2026-03-01T10:00:00Z")`,
+	"double, int":       "a float64 is not exact: write double(integer), or make the field a decimal",
+	"decimal, double":   "a float64 is not exact: write decimal(float, digits), or double(decimal)",
+	"double":            "a float64 is not exact: write decimal(float, digits)",
 }
 
 // meant says what to write instead of a name that is not known.
-func (s *Scope) meant(name, text string) string {
-	if name == s.name {
+func (c *compiler) meant(name string) string {
+	if name == c.name {
 		return fmt.Sprintf("when is about the whole transaction. To choose elements, write each: { %s: 'd.list.filter(x, x.field > 0)' }", name)
 	}
-	for _, record := range []string{s.name, "d", "tx"} {
-		if _, issues := s.cel.Compile(record + "." + name); issues.Err() == nil {
-			return fmt.Sprintf("did you mean %s.%s?", record, name)
+	records := map[string]*record{"d": c.env.root, "tx": c.env.tx}
+	if c.elem != nil {
+		records[c.name] = c.env.provider.records[c.elem.cel.TypeName()]
+	}
+	for _, variable := range []string{c.name, "d", "tx"} {
+		if r := records[variable]; r != nil && r.fields[name] != nil {
+			return fmt.Sprintf("did you mean %s.%s?", variable, name)
 		}
 	}
 	known := "expressions use d (the data), tx (the transaction), the name after each, and functions"
 	switch {
-	case strings.Contains(text, name+"(") || strings.Contains(text, name+"."):
+	case strings.Contains(c.text, name+"(") || strings.Contains(c.text, name+"."):
 		return known
-	case text == name: // YAML removes the first quotes
+	case c.text == name: // YAML removes the first quotes
 		return fmt.Sprintf(`%s; a text needs quotes in quotes: '"%s"'`, known, name)
 	}
 	return fmt.Sprintf("%s; a text needs quotes: %q", known, name)

@@ -1,15 +1,36 @@
 package expr
 
 import (
-	"fmt"
+	"slices"
 
+	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
-	"cel.dev/cel-go/common/types/ref"
 
 	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
-// provider tells the type checker which fields records have, and reads them.
+// Stated returns the type that CEL's own checker gives the expression, for which a decimal field is a
+// text and no operator gives null. It returns false if that checker refuses the expression.
+//
+// The first release with sinks took the types of columns from there. They are a part of the
+// fingerprint of existing tables, so this must never change.
+func (p *Program) Stated() (schema.Type, bool) {
+	if p.stated == nil {
+		return schema.Type{}, false
+	}
+	checked := p.stated.NativeRep()
+	if x := checked.Expr(); x.Kind() == ast.SelectKind && !x.AsSelect().IsTestOnly() {
+		if r, has := p.env.provider.records[checked.GetType(x.AsSelect().Operand().ID()).TypeName()]; has {
+			f, _ := r.schema.Field(x.AsSelect().FieldName())
+			return f.Type, f.Type.Kind != schema.List && f.Type.Kind != schema.Record
+		}
+	}
+	t := p.stated.OutputType()
+	null := t.IsAssignableType(types.NullType) && t.Kind() != types.TimestampKind && t.Kind() != types.OpaqueKind
+	return schema.Type{Kind: kindOf(t), Null: null}, kindOf(t) != 0
+}
+
+// provider tells CEL's checker which fields records have.
 type provider struct {
 	types.Provider
 	records map[string]*record
@@ -27,48 +48,41 @@ type record struct {
 func (p *provider) add(t schema.Type) *record {
 	r := &record{typ: types.NewObjectType(t.Name), schema: t, fields: map[string]*types.FieldType{}, needed: make([]bool, len(t.Fields))}
 	p.records[t.Name] = r
-	for i, f := range t.Fields {
-		r.fields[f.Name] = &types.FieldType{
-			Type: p.typeOf(f.Type),
-			IsSet: func(target any) bool {
-				o, is := target.(*Object)
-				return is && o.values[i] != nil && o.values[i] != types.NullValue
-			},
-			GetFrom: func(target any) (any, error) {
-				o, is := target.(*Object)
-				if !is {
-					return nil, fmt.Errorf("%s is null", t.Name)
-				}
-				return o.values[i], nil
-			},
-		}
+	for _, f := range t.Fields {
+		r.fields[f.Name] = &types.FieldType{Type: p.typeOf(f.Type)}
 	}
 	return r
 }
 
-// typeOf returns the type that a field has in expressions.
+// needAll makes the decoder fill all fields of the records in a type.
+func (p *provider) needAll(t *schema.Type) {
+	if t.Elem != nil {
+		p.needAll(t.Elem)
+	}
+	if t.Kind == schema.Record {
+		p.records[t.Name].needed = slices.Repeat([]bool{true}, len(t.Fields))
+		for i := range t.Fields {
+			p.needAll(&t.Fields[i].Type)
+		}
+	}
+}
+
+// typeOf returns the type that a field has for CEL's checker.
 func (p *provider) typeOf(t schema.Type) *types.Type {
 	switch t.Kind {
 	case schema.List:
 		return types.NewListType(p.typeOf(*t.Elem))
 	case schema.Record:
 		return p.add(t).typ
-	case schema.Date:
-		return DateType
-	case schema.Timestamp:
-		return types.TimestampType
+	case schema.Date, schema.Timestamp:
+		return scalars[t.Kind]
+	case schema.Decimal:
+		t.Kind = schema.Text
 	}
-	scalar := scalars[t.Kind]
 	if t.Null {
-		return types.NewNullableType(scalar)
+		return types.NewNullableType(scalars[t.Kind])
 	}
-	return scalar
-}
-
-var scalars = map[schema.Kind]*types.Type{
-	schema.Int64: types.IntType, schema.Int32: types.IntType, schema.Bool: types.BoolType, schema.Text: types.StringType,
-	schema.Bytes: types.BytesType, schema.Decimal: types.StringType, schema.UUID: types.StringType, schema.JSON: types.StringType,
-	schema.Float64: types.DoubleType,
+	return scalars[t.Kind]
 }
 
 // FindStructType implements [types.Provider].
@@ -79,14 +93,6 @@ func (p *provider) FindStructType(name string) (*types.Type, bool) {
 	return p.Provider.FindStructType(name)
 }
 
-// FindStructFieldNames implements [types.Provider].
-func (p *provider) FindStructFieldNames(name string) ([]string, bool) {
-	if r, has := p.records[name]; has {
-		return r.schema.FieldNames(), true
-	}
-	return p.Provider.FindStructFieldNames(name)
-}
-
 // FindStructFieldType implements [types.Provider].
 func (p *provider) FindStructFieldType(name, field string) (*types.FieldType, bool) {
 	if r, has := p.records[name]; has {
@@ -94,12 +100,4 @@ func (p *provider) FindStructFieldType(name, field string) (*types.FieldType, bo
 		return f, has
 	}
 	return p.Provider.FindStructFieldType(name, field)
-}
-
-// NewValue implements [types.Provider]. Expressions can't make records.
-func (p *provider) NewValue(name string, fields map[string]ref.Val) ref.Val {
-	if _, has := p.records[name]; has {
-		return types.NewErr("an expression can't make a record")
-	}
-	return p.Provider.NewValue(name, fields)
 }

@@ -36,11 +36,12 @@ type Source struct {
 	_  struct{} `short:"log"`
 	At mistake.Place
 
-	Log      text      `key:"log" doc:"address of the log, such as waltz://127.0.0.1:7171; --log overrides it"`
-	Headers  []number  `key:"headers" default:"those of the record file, or all" doc:"headers of the transactions that are read"`
-	Record   Record    `key:"record" doc:"fields of the data, if it is JSON: here, or in a file"`
-	Protobuf *Protobuf `key:"protobuf" doc:"message of the data, if it is encoded with Protocol Buffers"`
-	Start    text      `key:"start" default:"earliest" doc:"where a new version begins: earliest, latest, a transaction ID, or a time such as 2026-03-01T10:00:00Z"`
+	Log      text                   `key:"log" doc:"address of the log, such as waltz://127.0.0.1:7171; --log overrides it"`
+	Headers  []text                 `key:"headers" default:"those of kinds or of the record file, or all" doc:"the transactions that are read, by their headers or the names of their kinds"`
+	Record   Record                 `key:"record" doc:"fields of the data, if it is JSON: here, or in a file"`
+	Kinds    yamlfile.Pairs[Record] `key:"kinds" doc:"in the place of record: the name or the header of each kind of transaction, with its own fields"`
+	Protobuf *Protobuf              `key:"protobuf" doc:"message of the data, if it is encoded with Protocol Buffers"`
+	Start    text                   `key:"start" default:"earliest" doc:"where a new version begins: earliest, latest, a transaction ID, or a time such as 2026-03-01T10:00:00Z"`
 }
 
 // Protobuf names the message that the data is.
@@ -114,6 +115,7 @@ type Rule struct {
 	At mistake.Place
 
 	Name       text                 `key:"name" doc:"name of the rule, for messages"`
+	Kind       []text               `key:"kind" default:"all" doc:"the kinds of transactions that the rule is for, by name or header"`
 	When       expr                 `key:"when" doc:"condition; without it, the rule matches every transaction"`
 	Each       yamlfile.Pairs[expr] `key:"each" doc:"a name and a list: the rule changes one row for each element"`
 	Key        yamlfile.Pairs[expr] `key:"key" doc:"which row is changed, if the view's key has no expressions"`
@@ -157,7 +159,8 @@ type Given struct {
 
 	Partition number       `key:"partition" default:"0" doc:"its partition"`
 	Tx        number       `key:"tx" default:"the next one" doc:"its ID"`
-	Header    number       `key:"header" default:"the first one of source.headers" doc:"its header"`
+	Header    text         `key:"header" default:"the first one of the source" doc:"its header"`
+	Kind      text         `key:"kind" doc:"the name of its kind, in the place of header"`
 	Time      text         `key:"time" default:"one second after the last one" doc:"when it was committed, such as 2026-03-01T10:00:00Z"`
 	Key       text         `key:"key" doc:"its business key (idempotency key)"`
 	Data      yamlfile.Raw `key:"data" need:"yes" doc:"its data"`

@@ -4,6 +4,8 @@
 package protobuf
 
 import (
+	"bytes"
+	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -13,6 +15,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
 
@@ -23,6 +26,8 @@ import (
 // Message is a type of message. It may be used concurrently.
 type Message struct {
 	descriptor protoreflect.MessageDescriptor
+	types      resolver
+	fields     schema.Type
 }
 
 // Load finds a message in a file with descriptors. "buf build -o FILE" and
@@ -40,9 +45,9 @@ func Load(file, message string) (*Message, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: protoc needs --include_imports", file, err)
 	}
-	found, err := files.FindDescriptorByName(protoreflect.FullName(message))
+	found, _ := files.FindDescriptorByName(protoreflect.FullName(message))
 	if m, is := found.(protoreflect.MessageDescriptor); is {
-		return &Message{m}, nil
+		return &Message{m, resolver{dynamicpb.NewTypes(files)}, record(m, "record", nil)}, nil
 	}
 	var all []string
 	files.RangeFiles(func(f protoreflect.FileDescriptor) bool {
@@ -51,32 +56,66 @@ func Load(file, message string) (*Message, error) {
 		}
 		return true
 	})
-	if err != nil {
-		err = fmt.Errorf("%s has no message %q%s", file, message, mistake.Suggestion(message, all))
-	}
-	return nil, err
+	return nil, fmt.Errorf("%s has no message %q%s", file, message, mistake.Suggestion(message, all))
 }
 
-// JSON turns an encoded message into JSON.
-func (m *Message) JSON(data []byte) ([]byte, error) {
+// resolver finds the type of an Any in the descriptors, or among the well-known types.
+type resolver struct{ *dynamicpb.Types }
+
+// FindMessageByURL implements [protoregistry.MessageTypeResolver].
+func (r resolver) FindMessageByURL(url string) (protoreflect.MessageType, error) {
+	if t, err := r.Types.FindMessageByURL(url); err == nil {
+		return t, nil
+	}
+	return protoregistry.GlobalTypes.FindMessageByURL(url)
+}
+
+// JSON turns an encoded message into JSON. It has only the fields that are read, so that the others
+// can't fail.
+func (m *Message) JSON(data []byte, reads func(record string, field int) bool) ([]byte, error) {
 	v := dynamicpb.NewMessage(m.descriptor)
 	if err := proto.Unmarshal(data, v); err != nil {
 		return nil, fmt.Errorf("the data is not a message %s", m.descriptor.FullName())
 	}
-	return protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true}.Marshal(v)
+	keep(v, &m.fields, reads)
+	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true, AllowPartial: true, Resolver: m.types}.Marshal(v)
+	if err != nil {
+		return nil, err
+	}
+	var compact bytes.Buffer // the spaces of protojson differ from build to build
+	err = json.Compact(&compact, text)
+	return compact.Bytes(), err
+}
+
+// keep clears the fields of a message that are not read.
+func keep(m protoreflect.Message, t *schema.Type, reads func(record string, field int) bool) {
+	for i := range t.Fields {
+		f, inner := m.Descriptor().Fields().Get(i), &t.Fields[i].Type
+		switch {
+		case !m.Has(f):
+		case !reads(t.Name, i):
+			m.Clear(f)
+		case inner.Kind == schema.Record:
+			keep(m.Get(f).Message(), inner, reads)
+		case inner.Kind == schema.List && inner.Elem.Kind == schema.Record:
+			for list, n := m.Get(f).List(), 0; n < list.Len(); n++ {
+				keep(list.Get(n).Message(), inner.Elem, reads)
+			}
+		}
+	}
 }
 
 // Encode encodes a message that is written as JSON, for tests.
 func (m *Message) Encode(data []byte) ([]byte, error) {
 	v := dynamicpb.NewMessage(m.descriptor)
-	if err := protojson.Unmarshal(data, v); err != nil {
+	if err := (protojson.UnmarshalOptions{Resolver: m.types}).Unmarshal(data, v); err != nil {
 		return nil, err
 	}
 	return proto.MarshalOptions{Deterministic: true}.Marshal(v)
 }
 
 // Type returns the fields of the message.
-func (m *Message) Type() schema.Type { return record(m.descriptor, "record", nil) }
+func (m *Message) Type() schema.Type { return m.fields }
 
 // record returns the type of a message. around are the messages around it.
 func record(m protoreflect.MessageDescriptor, name string, around []protoreflect.FullName) schema.Type {
@@ -87,12 +126,12 @@ func record(m protoreflect.MessageDescriptor, name string, around []protoreflect
 		elem := single(f, name+"."+string(f.Name()), around)
 		switch {
 		case f.IsMap():
-			elem = schema.Type{Kind: schema.JSON}
+			elem = schema.Type{Kind: schema.JSON, Implicit: true}
 		case f.IsList():
 			one := elem
-			elem = schema.Type{Kind: schema.List, Elem: &one}
+			elem = schema.Type{Kind: schema.List, Elem: &one, Implicit: true, Wrapper: one.Wrapper}
 		default:
-			elem.Null = f.HasPresence()
+			elem.Null, elem.Implicit = f.HasPresence(), !f.HasPresence()
 		}
 		t.Fields = append(t.Fields, schema.Field{Name: string(f.Name()), Type: elem})
 	}
@@ -106,12 +145,16 @@ func single(f protoreflect.FieldDescriptor, name string, around []protoreflect.F
 		switch {
 		case m.FullName() == "google.protobuf.Timestamp":
 			return schema.Type{Kind: schema.Timestamp}
+		case m.ParentFile().Path() == "google/protobuf/wrappers.proto":
+			t := single(m.Fields().Get(0), name, around)
+			t.Wrapper = true
+			return t
 		case slices.Contains(around, m.FullName()) || strings.HasPrefix(string(m.FullName()), "google.protobuf."):
 			return schema.Type{Kind: schema.JSON} // it contains itself, or has a form of its own in JSON
 		}
 		return record(m, name, around)
 	case protoreflect.EnumKind:
-		t := schema.Type{Kind: schema.Text}
+		t := schema.Type{Kind: schema.Text, Enum: true}
 		for i := range f.Enum().Values().Len() {
 			t.Values = append(t.Values, string(f.Enum().Values().Get(i).Name()))
 		}

@@ -18,8 +18,9 @@ type builder struct {
 	*compiler
 	view  *View
 	file  *file.View
-	given map[string]int // number of rules that give a value for a new row, by column
-	makes int            // number of rules that can make a new row
+	given map[string]int      // number of rules that give a value for a new row, by column
+	makes int                 // number of rules that can make a new row
+	wider map[int]schema.Type // by column: the digits and the null that Column.Type has beyond Column.Stated
 }
 
 // column returns the index of a column with a role. It adds the column if it is new.
@@ -42,44 +43,30 @@ func (b *builder) column(name string, role Role, at mistake.Place) int {
 			b.list.Add(declared.Type.At, yamlfile.CodeType, "%s%s", err, mistake.Suggestion(declared.Type.Value, schema.Names()))
 		}
 		t.Null = t.Null || declared.Null.Value
-		c.Type, c.Default = t, b.defaultOf(declared, &t)
+		c.Type = t
 	}
 	b.view.Columns = append(b.view.Columns, c)
 	return len(b.view.Columns) - 1
 }
 
-func (b *builder) defaultOf(c file.Column, t *schema.Type) *Value {
-	text, is := c.Default.Text()
-	if !is || c.Default.Null() {
-		return nil
-	}
-	v, err := Parse(text, t)
-	if err != nil {
-		b.list.Add(c.Default.At, codeType, "the default does not fit: %s", err)
-		return nil
-	}
-	return &v
-}
-
 // rule compiles a rule.
-func (b *builder) rule(f *file.Rule, number int) *Rule {
-	r := &Rule{Name: f.Name.Value, missing: f.Missing.Value == "ignore", goesOn: f.Continue.Value}
-	if r.Name == "" {
-		r.Name = fmt.Sprint(number + 1)
-	}
+func (b *builder) rule(f *file.Rule, r *Rule) {
 	b.reachable(f, r)
 	if len(f.Each) > 0 {
 		r.each = f.Each[0].Key
 	}
-	scope := b.env.Scope(r.each)
+	scope := r.input.env.Scope(r.each)
 	if f.When.Value != "" {
-		if r.when = b.compile(scope, f.When); r.when != nil && r.when.Type().TypeName() != "bool" {
-			b.list.Add(f.When.At, codeType, "when must be true or false, but this is %s", describe(r.when))
+		if r.when = b.compile(r, scope, f.When); r.when != nil {
+			if r.when.Column().Kind != schema.Bool {
+				b.list.Add(f.When.At, codeType, "when must be true or false, but this is %s", r.when.Describe())
+			}
+			scope = scope.When(r.when)
 		}
 	}
 	scope = b.each(f, r, scope)
 	if scope == nil {
-		return r
+		return
 	}
 	b.key(f, r, scope)
 	b.operation(f, r)
@@ -95,9 +82,7 @@ func (b *builder) rule(f *file.Rule, number int) *Rule {
 			b.cell(r, scope, i, *c.value)
 		} else {
 			r.counts = append(r.counts, i)
-			if b.view.Columns[i].Type.Kind == 0 {
-				b.view.Columns[i].Type.Kind = schema.Int64
-			}
+			b.count(i, c.at)
 		}
 		if r.op != Update {
 			b.given[c.name]++
@@ -109,17 +94,20 @@ func (b *builder) rule(f *file.Rule, number int) *Rule {
 			b.list.Add(e.At, yamlfile.CodeUnknown, "table %s has no column %q%s", b.view.Table, e.Key, mistake.Suggestion(e.Key, b.view.Names()))
 			continue
 		}
-		if p := b.compile(scope, e.Value); p != nil {
-			r.expect = append(r.expect, cell{i, p})
+		if p := b.compile(r, scope, e.Value); p != nil {
+			r.expect = append(r.expect, cell{i, b.expected(&b.view.Columns[i], p, e.Value.At)})
 		}
 	}
-	return r
 }
 
 // reachable reports a rule behind one that matches every transaction.
 func (b *builder) reachable(f *file.Rule, r *Rule) {
 	for i, earlier := range b.view.Rules {
-		if earlier.when == nil && !earlier.goesOn {
+		covers := earlier.headers == nil || r.headers != nil && !slices.ContainsFunc(r.headers, func(h int32) bool { return !slices.Contains(earlier.headers, h) })
+		if r.input.headers != nil && len(f.Kind) == 0 && len(b.sink.inputs) > 1 { // it is for the kinds that are left
+			covers = false
+		}
+		if covers && earlier.when == nil && !earlier.goesOn {
 			b.list.Add(f.At, codeUnreachable, "rule %s of table %s can never match, because rule %s (number %d) matches every transaction: give that one a condition, or continue: true", r.Name, b.view.Table, earlier.Name, i+1)
 			return
 		}
@@ -134,7 +122,7 @@ func (b *builder) each(f *file.Rule, r *Rule, scope *expr.Scope) *expr.Scope {
 	if len(f.Each) > 1 {
 		b.list.Add(f.Each[1].At, codeRule, "each takes one list")
 	}
-	if r.list = b.compile(scope, e.Value); r.list == nil {
+	if r.list = b.compile(r, scope, e.Value); r.list == nil {
 		return nil
 	}
 	inner, err := scope.Each(r.list)
@@ -215,49 +203,17 @@ func changes(f *file.Rule) []change {
 	return all
 }
 
-// cell compiles the expression for a column, and finds out the column's type.
-func (b *builder) cell(r *Rule, scope *expr.Scope, column int, e yamlfile.Expr) {
-	p := b.compile(scope, e)
-	if p == nil {
-		return
-	}
-	r.cells = append(r.cells, cell{column, p})
-	c := &b.view.Columns[column]
-	switch inferred := columnType(p); {
-	case inferred.Kind == 0:
-		b.list.Add(e.At, codeType, "column %s can't hold a value that is %s", c.Name, describe(p))
-		return
-	case c.Type.Kind == 0:
-		null := c.Type.Null
-		c.Type = inferred
-		c.Type.Values, c.Type.Null = nil, null || inferred.Null && c.Role != RoleKey && c.Role != RoleAdd
-		if c.Role == RoleAdd && inferred.Kind == schema.Int32 {
-			c.Type.Kind = schema.Int64
-		}
-	case !fits(c.Type, p):
-		b.list.Add(e.At, codeType, "column %s is %s, but the value is %s", c.Name, c.Type, describe(p))
-		return
-	}
-	if ordered := c.Type.Number() || c.Type.Kind == schema.Text || c.Type.Kind == schema.Date || c.Type.Kind == schema.Timestamp; (c.Role == RoleMin || c.Role == RoleMax) && !ordered {
-		b.list.Add(e.At, codeType, "%s needs a number, a text, a date or a time, but the value is %s", c.Role, describe(p))
-	}
-	if c.Role == RoleAdd && !c.Type.Number() {
-		b.list.Add(e.At, codeType, "add needs a number, but the value is %s", describe(p))
-	}
-	if c.Role == RoleAdd && c.Type.Kind == schema.Float64 {
-		b.list.Warn(e.At, codeFloat, "the sum of floating-point numbers depends on their order: use an integer or a decimal")
-	}
-}
-
 // finish settles what depends on all rules of the view.
 func (b *builder) finish() {
 	v := b.view
 	for _, declared := range b.file.Columns {
-		if v.Column(declared.Key) < 0 {
-			i := b.column(declared.Key, RoleSet, declared.At)
-			if v.Columns[i].Default == nil && !v.Columns[i].Type.Null {
-				b.list.Add(declared.At, codeNeverSet, "no rule gives column %s a value, and it has no default: remove it, or add null: true%s", declared.Key, mistake.Suggestion(declared.Key, v.Names()[:i]))
-			}
+		i, unused := v.Column(declared.Key), false
+		if unused = i < 0; unused {
+			i = b.column(declared.Key, RoleSet, declared.At)
+		}
+		b.settleDefault(&v.Columns[i], declared.Value)
+		if unused && v.Columns[i].Default == nil && !v.Columns[i].Type.Null {
+			b.list.Add(declared.At, codeNeverSet, "no rule gives column %s a value, and it has no default: remove it, or add null: true%s", declared.Key, mistake.Suggestion(declared.Key, v.Names()[:i]))
 		}
 	}
 	for i := range v.Columns[v.Keys:] {
@@ -279,6 +235,7 @@ func (b *builder) finish() {
 			c.Type.Null = true
 		}
 	}
+	b.settleTypes()
 	b.spread()
 }
 

@@ -2,14 +2,17 @@ package rules
 
 import (
 	"errors"
+	"fmt"
 	"math"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
 	"github.com/waltz-log/waltz/sinks/internal/expr"
@@ -72,56 +75,73 @@ type Meter struct{ Decode, Evaluate, Fold atomic.Int64 } // in nanoseconds
 
 // Evaluator finds the changes that transactions make. It is not for concurrent use.
 type Evaluator struct {
-	sink    *Sink
-	decoder *expr.Decoder
+	sink     *Sink
+	decoders map[*input]*expr.Decoder
+	values   expr.Values
+	changes  int // of the last transaction; the next one probably has as many
 }
 
 // Evaluator returns an evaluator.
-func (s *Sink) Evaluator() *Evaluator { return &Evaluator{s, s.env.NewDecoder()} }
+func (s *Sink) Evaluator() *Evaluator {
+	e := &Evaluator{sink: s, decoders: map[*input]*expr.Decoder{}}
+	for _, in := range s.inputs {
+		e.decoders[in] = in.env.NewDecoder()
+	}
+	return e
+}
 
 // Measured is like Changes, and adds the time that it takes to a meter.
 func (e *Evaluator) Measured(tx Transaction, m *Meter) ([]Change, error) {
 	begin := time.Now()
-	data, err := e.decode(tx.Data)
+	in, data, err := e.decode(tx)
 	decoded := time.Now()
 	m.Decode.Add(int64(decoded.Sub(begin)))
 	if err != nil {
 		return nil, &Error{Code: CodeData, Err: err}
 	}
 	defer func() { m.Evaluate.Add(int64(time.Since(decoded))) }()
-	return e.evaluate(tx, data)
+	return e.evaluate(tx, in, data)
 }
 
 // Changes returns the changes of a transaction, in their order. The error is an [*Error].
 func (e *Evaluator) Changes(tx Transaction) ([]Change, error) {
-	data, err := e.decode(tx.Data)
+	in, data, err := e.decode(tx)
 	if err != nil {
 		return nil, &Error{Code: CodeData, Err: err}
 	}
-	return e.evaluate(tx, data)
+	return e.evaluate(tx, in, data)
 }
 
-func (e *Evaluator) decode(data []byte) (*expr.Object, error) {
+// decode returns the data of a transaction, and which input it is.
+func (e *Evaluator) decode(tx Transaction) (in *input, _ *expr.Object, err error) {
+	if in = e.sink.inputOf(tx.Header); in == nil {
+		return nil, nil, fmt.Errorf("the file has no record for kind %s", e.sink.kinds.Name(tx.Header))
+	}
+	data := tx.Data
 	if e.sink.Decode != nil {
-		var err error
 		if data, err = e.sink.Decode(data); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	if e.sink.message != nil {
-		var err error
-		if data, err = e.sink.message.JSON(data); err != nil {
-			return nil, err
+		if data, err = e.sink.message.JSON(data, in.env.Reads); err != nil {
+			return nil, nil, err
 		}
 	}
-	return e.decoder.Decode(data)
+	o, err := e.decoders[in].Decode(data)
+	return in, o, err
 }
 
-func (e *Evaluator) evaluate(tx Transaction, data *expr.Object) ([]Change, error) {
-	values := e.sink.env.Values(data, tx.Partition, tx.Header, tx.ID, tx.Time, tx.Key)
-	var changes []Change
+func (e *Evaluator) evaluate(tx Transaction, in *input, data *expr.Object) ([]Change, error) {
+	values := &e.values
+	in.env.Bind(values, data, tx.Partition, tx.Header, tx.ID, tx.Time, tx.Key)
+	changes := make([]Change, 0, min(e.changes, 4))
+	defer func() { e.changes = len(changes) }()
 	for _, v := range e.sink.Views {
 		for _, r := range v.Rules {
+			if r.input != in || r.headers != nil && !slices.Contains(r.headers, tx.Header) {
+				continue
+			}
 			matches, err := r.matches(values)
 			if err != nil {
 				return nil, &Error{Code: CodeEval, Rule: v.Table + "/" + r.Name, Err: err}
@@ -129,7 +149,7 @@ func (e *Evaluator) evaluate(tx Transaction, data *expr.Object) ([]Change, error
 			if !matches {
 				continue
 			}
-			if changes, err = v.apply(r, values, changes); err != nil {
+			if changes, err = e.apply(v, r, changes); err != nil {
 				return nil, err
 			}
 			if !r.goesOn {
@@ -149,9 +169,10 @@ func (r *Rule) matches(values *expr.Values) (bool, error) {
 }
 
 // apply appends the changes of one rule.
-func (v *View) apply(r *Rule, values *expr.Values, changes []Change) ([]Change, error) {
+func (e *Evaluator) apply(v *View, r *Rule, changes []Change) ([]Change, error) {
+	values := &e.values
 	if r.list == nil {
-		c, err := v.change(r, values)
+		c, err := e.change(v, r)
 		return append(changes, c), err
 	}
 	out, err := r.list.Eval(values)
@@ -164,8 +185,8 @@ func (v *View) apply(r *Rule, values *expr.Values, changes []Change) ([]Change, 
 	}
 	n, _ := list.Size().(types.Int)
 	for i := range n {
-		values.Set(r.each, list.Get(i))
-		c, err := v.change(r, values)
+		values.Set(list.Get(i))
+		c, err := e.change(v, r)
 		if err != nil {
 			return nil, err
 		}
@@ -174,10 +195,10 @@ func (v *View) apply(r *Rule, values *expr.Values, changes []Change) ([]Change, 
 	return changes, nil
 }
 
-func (v *View) change(r *Rule, values *expr.Values) (Change, error) {
+func (e *Evaluator) change(v *View, r *Rule) (Change, error) {
 	c := Change{View: v, Rule: r, Cells: make([]Value, len(v.Columns))}
 	for _, cell := range r.cells { // those of the key come first
-		value, err := v.eval(cell, r, values)
+		value, err := e.eval(v, r, cell)
 		if err != nil && cell.column < v.Keys {
 			return c, err
 		}
@@ -185,13 +206,16 @@ func (v *View) change(r *Rule, values *expr.Values) (Change, error) {
 			c.Err = err
 			return c, nil //nolint:nilerr // the change has it
 		}
+		if value.Null && v.Columns[cell.column].Role == RoleAdd { // as in SQL's sum
+			value = Value{}
+		}
 		c.Cells[cell.column], c.Has = value, c.Has|1<<cell.column
 	}
 	for _, column := range r.counts {
-		c.Cells[column], c.Has = Value{Int: 1}, c.Has|1<<column
+		c.Cells[column], c.Has = v.Columns[column].one, c.Has|1<<column
 	}
 	for _, cell := range r.expect {
-		value, err := v.eval(cell, r, values)
+		value, err := e.eval(v, r, cell)
 		if err != nil {
 			c.Err = err
 			return c, nil //nolint:nilerr // the change has it
@@ -201,20 +225,38 @@ func (v *View) change(r *Rule, values *expr.Values) (Change, error) {
 	return c, nil
 }
 
-func (v *View) eval(c cell, r *Rule, values *expr.Values) (Value, error) {
+func (e *Evaluator) eval(v *View, r *Rule, c cell) (Value, error) {
 	column := &v.Columns[c.column]
-	out, err := c.value.Eval(values)
+	out, err := c.value.Eval(&e.values)
 	if err != nil {
 		return Value{}, &Error{Code: CodeEval, Rule: v.Table + "/" + r.Name, Column: column.Name, Err: err}
 	}
-	value, err := valueOf(out, &column.Type)
-	if err == nil && value.Null && column.Role == RoleAdd {
-		err = errors.New("the number to add is null")
-	}
+	value, err := column.valueOf(out, e.sink.NaN)
 	if err != nil {
 		return Value{}, &Error{Code: CodeValue, Rule: v.Table + "/" + r.Name, Column: column.Name, Err: err}
 	}
 	return value, nil
+}
+
+// valueOf converts the result of an expression. nan says whether the database can store NaN.
+func (c *Column) valueOf(out ref.Val, nan bool) (Value, error) {
+	switch out := out.(type) {
+	case types.Null:
+		if c.Role == RoleKey {
+			return Value{}, errors.New("the value is null, and a key can't be: use coalesce, or leave such transactions out with when")
+		}
+		if c.Role == RoleAdd {
+			return Null, nil
+		}
+	case types.Double:
+		if math.IsNaN(float64(out)) && (!nan || c.Role != RoleSet && c.Role != RoleOnce) {
+			return Value{}, errors.New("the value is not a number (NaN)")
+		}
+		if out == 0 && c.Role == RoleKey { // -0 is the same key
+			return Value{}, nil
+		}
+	}
+	return valueOf(out, &c.Type)
 }
 
 // ErrTooLarge means that a sum of changes does not fit into 64 bits. A smaller batch may fit.
@@ -227,11 +269,12 @@ func (c *Column) Merge(old, change Value) (Value, error) {
 		if c.Type.Kind == schema.Float64 {
 			return Value{Int: int64(math.Float64bits(old.Float() + change.Float()))}, nil
 		}
-		if c.Type.Kind == schema.Decimal {
+		sum := old.Int + change.Int
+		overflows := (sum > old.Int) != (change.Int > 0)
+		if c.Type.Kind == schema.Decimal && (overflows || old.Text != "" || change.Text != "") {
 			return ofBig(new(big.Int).Add(old.big(), change.big())), nil
 		}
-		sum := old.Int + change.Int
-		if (sum > old.Int) != (change.Int > 0) && change.Int != 0 {
+		if overflows {
 			return Value{}, ErrTooLarge
 		}
 		return Value{Int: sum}, nil

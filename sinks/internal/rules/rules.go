@@ -3,11 +3,13 @@
 package rules
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/sinks/internal/protobuf"
@@ -58,6 +60,12 @@ type Column struct {
 	Role    Role
 	Default *Value // of a new row; nil means null
 	Comment string
+
+	// Stated is the type that the first release with sinks gave the column. Tables of that time have it,
+	// and it stands in the fingerprint. Type may have more digits before the point, and may allow null.
+	Stated schema.Type
+
+	one Value // what count adds
 }
 
 // View is a table and its rules.
@@ -73,6 +81,9 @@ type View struct {
 // Rule says how a transaction changes rows of its view.
 type Rule struct {
 	Name    string
+	input   *input        // the data that its expressions are compiled for
+	headers []int32       // nil: all that have this input
+	kinds   []string      // the same, as the file writes them
 	when    *expr.Program // nil: always
 	each    string
 	list    *expr.Program // nil: once
@@ -99,7 +110,13 @@ type Sink struct {
 	Derived []Derived
 	Verify  []Check
 	Decode  func([]byte) ([]byte, error) // turns data into JSON; nil if it is JSON, or has a message
-	env     *expr.Env
+	// NaN says that the database can store a float64 that is not a number.
+	NaN bool
+	// Corrected says for what earlier releases gave these rules other results, which were wrong.
+	Corrected []string
+
+	inputs  []*input
+	kinds   expr.Kinds
 	message *protobuf.Message // nil if the data is JSON
 }
 
@@ -155,14 +172,20 @@ func (v *View) Indexed(column string) bool {
 }
 
 // Fingerprint is a hash of everything that decides which rows the sink writes. Comments, the
-// order of keys in the file and the limits of batches are not in it.
+// order of keys in the file and the limits of batches are not in it. It is stored, so for a file that
+// an earlier release accepted it must stay the same, unless the results are corrected.
 func (s *Sink) Fingerprint() string {
 	h := sha256.New()
-	fmt.Fprintln(h, "waltz sink 1", s.Headers, s.env.Read())
+	for _, in := range s.inputs {
+		fmt.Fprintln(h, "waltz sink 1", s.Headers, in.env.Read())
+	}
+	if len(s.Corrected) > 0 {
+		fmt.Fprintln(h, "corrected")
+	}
 	for _, v := range s.Views {
 		fmt.Fprintln(h, "table", v.Table, v.Spread, v.Keys, v.Indexes)
 		for _, c := range v.Columns {
-			fmt.Fprintf(h, "column %s %s %s", c.Name, c.Type, c.Role)
+			fmt.Fprintf(h, "column %s %s %s", c.Name, c.Stated, c.Role)
 			if c.Default != nil {
 				fmt.Fprintf(h, " %q", c.Default.Format(&c.Type))
 			}
@@ -170,6 +193,9 @@ func (s *Sink) Fingerprint() string {
 		}
 		for _, r := range v.Rules {
 			fmt.Fprintln(h, "rule", r.op, r.missing, r.goesOn, r.each, r.when, r.list, r.counts)
+			if r.headers != nil {
+				fmt.Fprintln(h, "kinds", r.headers)
+			}
 			for _, c := range r.cells {
 				fmt.Fprintln(h, c.column, c.value)
 			}
@@ -238,9 +264,14 @@ func (r *Rule) ReadsRow() bool {
 
 // Describe says when the rule matches, and what it does.
 func (r *Rule) Describe() (when, does string) {
-	if when = r.when.String(); when == "" {
-		when = "always"
+	var conditions []string
+	if r.kinds != nil {
+		conditions = append(conditions, "the kind is "+strings.Join(r.kinds, " or "))
 	}
+	if r.when != nil {
+		conditions = append(conditions, r.when.String())
+	}
+	when = cmp.Or(strings.Join(conditions, " and "), "always")
 	does = []string{"insert or change a row", "insert a row", "change a row", "delete a row"}[r.op]
 	if r.list != nil {
 		does += fmt.Sprintf(" for each %s in %s", r.each, r.list)

@@ -44,14 +44,25 @@ func valueOf(v ref.Val, t *schema.Type) (Value, error) {
 		return ofInt(int64(v), t)
 	case types.String:
 		return ofText(string(v), t)
+	case *expr.Decimal:
+		if t.Kind != schema.Decimal {
+			return ofText(v.String(), t)
+		}
+		return ofDecimal(v, t)
 	case types.Bool:
 		if v {
 			return Value{Int: 1}, nil
 		}
 		return Value{}, nil
 	case expr.Date:
+		if !v.InRange() {
+			return Value{}, errYear
+		}
 		return Value{Int: int64(v)}, nil
 	case types.Timestamp:
+		if year := v.UTC().Year(); year < 0 || year > 9999 {
+			return Value{}, errYear
+		}
 		return Value{Int: v.UnixMicro()}, nil
 	case types.Double:
 		return Value{Int: int64(math.Float64bits(float64(v)))}, nil
@@ -64,12 +75,14 @@ func valueOf(v ref.Val, t *schema.Type) (Value, error) {
 	return Value{}, fmt.Errorf("a value of type %s does not fit into %s", v.Type().TypeName(), t)
 }
 
+var errYear = errors.New("the value is not in the years 0 to 9999")
+
 func ofInt(n int64, t *schema.Type) (Value, error) {
 	switch {
 	case t.Kind == schema.Int32 && n != int64(int32(n)):
 		return Value{}, errors.New("the number does not fit into int32")
 	case t.Kind == schema.Decimal:
-		return decimal(strconv.FormatInt(n, 10), t)
+		return ofDecimal(expr.ParseDecimal(strconv.AppendInt(nil, n, 10)), t)
 	}
 	return Value{Int: n}, nil
 }
@@ -77,7 +90,7 @@ func ofInt(n int64, t *schema.Type) (Value, error) {
 func ofText(s string, t *schema.Type) (Value, error) {
 	switch {
 	case t.Kind == schema.Decimal:
-		return decimal(s, t)
+		return ofDecimal(expr.ParseDecimal([]byte(s)), t)
 	case t.Kind == schema.UUID && !uuid.MatchString(s):
 		return Value{}, errors.New("the value is not a UUID")
 	case t.Kind == schema.UUID:
@@ -90,23 +103,21 @@ func ofText(s string, t *schema.Type) (Value, error) {
 	return Value{Text: s}, nil
 }
 
-var (
-	uuid     = regexp.MustCompile(`^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$`)
-	decimals = regexp.MustCompile(`^-?\d+(\.\d+)?$`)
-)
+var uuid = regexp.MustCompile(`^[0-9a-fA-F]{8}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{4}-[0-9a-fA-F]{12}$`)
 
-// decimal reads a decimal number.
-func decimal(s string, t *schema.Type) (Value, error) {
-	if !decimals.MatchString(s) {
-		return Value{}, errors.New("the value is not a decimal number")
+// ofDecimal converts a decimal to the scale of a column. It never rounds.
+func ofDecimal(d *expr.Decimal, t *schema.Type) (Value, error) {
+	if !d.Valid() {
+		return Value{}, expr.ErrNotDecimal
 	}
-	whole, fraction, _ := strings.Cut(s, ".")
-	fraction = strings.TrimRight(fraction, "0")
-	if len(fraction) > t.Scale {
+	switch small, large, exact := d.Scaled(t.Scale); {
+	case !exact:
 		return Value{}, fmt.Errorf("the number has more than %d digits after the point", t.Scale)
+	case large != nil:
+		return ofBig(large), nil
+	default:
+		return Value{Int: small}, nil
 	}
-	n, _ := new(big.Int).SetString(whole+fraction+strings.Repeat("0", t.Scale-len(fraction)), 10)
-	return ofBig(n), nil
 }
 
 // ofBig returns a decimal. Most fit into Int. Larger ones are in Text.
@@ -139,7 +150,10 @@ func (v Value) Format(t *schema.Type) string {
 	case schema.Int64, schema.Int32:
 		return strconv.FormatInt(v.Int, 10)
 	case schema.Decimal:
-		return point(v.big().String(), t.Scale)
+		if v.Text != "" {
+			return point(v.Text, t.Scale)
+		}
+		return point(strconv.FormatInt(v.Int, 10), t.Scale)
 	}
 	if t.Kind == schema.Bytes {
 		return hex.EncodeToString([]byte(v.Text))
@@ -211,7 +225,7 @@ func Parse(text string, t *schema.Type) (Value, error) {
 		}
 		return Value{Int: int64(d)}, err
 	case schema.Timestamp:
-		at, err := time.Parse(time.RFC3339Nano, text)
+		at, err := expr.ParseTime(text)
 		if err != nil {
 			return Value{}, fmt.Errorf("%q is not a time such as 2026-03-01T10:00:00Z", text)
 		}

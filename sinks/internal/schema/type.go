@@ -45,6 +45,11 @@ type Type struct {
 	Null   bool
 	Values []string // all texts that may occur; nil means any
 
+	// Of the fields of protobuf messages.
+	Enum     bool // a value that is not in Values is a number
+	Implicit bool // there is no difference between its default and no value
+	Wrapper  bool // such as google.protobuf.StringValue
+
 	Elem   *Type   // of a list
 	Fields []Field // of a record
 	Name   string  // path of a record, such as record.postings

@@ -151,10 +151,10 @@ func (l Layout) wrongColumns(v *rules.View, found map[string]column) []string {
 		c := &wanted[i]
 		is, exists := found[c.Name]
 		want := l.columnType(v, c, i < v.Keys)
-		switch got := l.Dialect.plain(is.kind); {
+		switch {
 		case !exists:
 			wrong = append(wrong, "SINK040 there is no column "+c.Name)
-		case got != l.Dialect.plain(want):
+		case !l.accepts(v, c, i < v.Keys, is.kind):
 			wrong = append(wrong, fmt.Sprintf("SINK041 column %s has type %s, want %s", c.Name, is.kind, want))
 		case !c.Type.Null && !is.notNull:
 			wrong = append(wrong, fmt.Sprintf("SINK041 column %s must be NOT NULL", c.Name))

@@ -10,12 +10,30 @@ import (
 )
 
 // mustRead reports whether rows must be read before they are changed, because the database can't
-// calculate with a column. SQLite keeps decimals with a point as text.
+// calculate with a column.
 func (l Layout) mustRead(v *rules.View) bool {
-	return l.Dialect == SQLite && slices.ContainsFunc(v.Columns, func(c rules.Column) bool {
-		return c.Type.Kind == schema.Decimal && c.Type.Scale > 0 && (c.Role == rules.RoleAdd || c.Role == rules.RoleMin || c.Role == rules.RoleMax)
+	return slices.ContainsFunc(v.Columns, func(c rules.Column) bool {
+		return l.Dialect.keepsText(&c.Type) && (c.Role == rules.RoleAdd || c.Role == rules.RoleMin || c.Role == rules.RoleMax)
 	})
 }
+
+// keepsText reports whether a column has numbers as texts. SQLite has no decimals, so it keeps those as
+// text that its integers can't hold. Its older tables have integers for all without a point, which take
+// such texts, too.
+func (d Dialect) keepsText(t *schema.Type) bool {
+	return d == SQLite && t.Kind == schema.Decimal && (t.Scale > 0 || t.Digits > 18)
+}
+
+// number returns the expression by which a column is compared and sorted.
+func (d Dialect) number(c *rules.Column, prefix string) string {
+	if d.keepsText(&c.Type) {
+		return "CAST(" + prefix + d.Quote(c.Name) + " AS NUMERIC)"
+	}
+	return prefix + d.Quote(c.Name)
+}
+
+// keyLength is the length that MySQL is told for texts and bytes without one, where it needs one.
+const keyLength = 255
 
 // define returns the definition of a column.
 func (l Layout) define(v *rules.View, column int) string {
@@ -42,11 +60,30 @@ func (l Layout) define(v *rules.View, column int) string {
 
 // columnType returns the type of a column, which may be one of the key.
 func (l Layout) columnType(v *rules.View, c *rules.Column, key bool) string {
+	return l.Dialect.typeOf(l.limited(v, c, key))
+}
+
+// limited returns the type of a column, with a length if the database needs one.
+func (l Layout) limited(v *rules.View, c *rules.Column, key bool) schema.Type {
 	t := c.Type
-	if t.Kind == schema.Text && t.Length == 0 && l.Dialect == MySQL && (key || c.Default != nil || v.Indexed(c.Name)) {
-		t.Length = 255 // MySQL needs a limit here
+	if (t.Kind == schema.Text || t.Kind == schema.Bytes) && t.Length == 0 && l.Dialect == MySQL && (key || c.Default != nil || v.Indexed(c.Name)) {
+		t.Length = keyLength
 	}
-	return l.Dialect.typeOf(t)
+	return t
+}
+
+// accepts reports whether a table that the user has created may have this type for a column. It may
+// be the one that an earlier release asked for.
+func (l Layout) accepts(v *rules.View, c *rules.Column, key bool, found string) bool {
+	stated := *c
+	if c.Stated.Kind != 0 {
+		stated.Type = c.Stated
+	}
+	wanted := []string{l.columnType(v, c, key), l.columnType(v, &stated, key)}
+	if l.Dialect == SQLite && c.Type.Kind == schema.Decimal && c.Type.Scale == 0 {
+		wanted = append(wanted, "INTEGER")
+	}
+	return slices.ContainsFunc(wanted, func(want string) bool { return l.Dialect.plain(want) == l.Dialect.plain(found) })
 }
 
 // quoteText returns a text as SQL.
@@ -66,7 +103,15 @@ func (d Dialect) literal(v rules.Value, t *schema.Type) string {
 		return "NULL"
 	case t.Kind == schema.Bool && d == SQLite:
 		return fmt.Sprint(v.Int)
-	case t.Number() || t.Kind == schema.Bool:
+	case t.Kind == schema.Bytes && d == PostgreSQL:
+		return "decode('" + text + "', 'hex')"
+	case t.Kind == schema.Bytes:
+		return "X'" + text + "'"
+	case t.Kind == schema.Timestamp && d == MySQL:
+		return d.quoteText(d.argument(v, t).(string))
+	case t.Kind == schema.JSON && d == MySQL: // only an expression can be the default there
+		return "(" + d.quoteText(text) + ")"
+	case t.Number() && !d.keepsText(t) || t.Kind == schema.Bool:
 		return text
 	}
 	return d.quoteText(text)
@@ -80,7 +125,7 @@ func (d Dialect) typeOf(t schema.Type) string {
 	}
 	name := names[d]
 	switch {
-	case t.Kind == schema.Decimal && d == SQLite && t.Scale > 0:
+	case d.keepsText(&t):
 		return "TEXT"
 	case t.Kind == schema.Decimal && d != SQLite:
 		return fmt.Sprintf("%s(%d,%d)", name, t.Digits, t.Scale)
@@ -108,6 +153,20 @@ var typeNames = map[schema.Kind][3]string{
 
 // read returns the SELECT that gives the rows of a table as readers see them.
 func (l Layout) read(v *rules.View) string {
+	if l.Dialect != SQLite {
+		return l.exact(v)
+	}
+	columns := quotedAll(l.Dialect, v.Names())
+	for i := range v.Columns {
+		if c := &v.Columns[i]; l.Dialect.keepsText(&c.Type) {
+			columns[i] = l.Dialect.number(c, "") + " AS " + columns[i]
+		}
+	}
+	return fmt.Sprintf("SELECT %s FROM %s", strings.Join(columns, ", "), l.Dialect.Quote(l.Table(v)))
+}
+
+// exact is like read, but leaves the decimals of SQLite as the texts that they are.
+func (l Layout) exact(v *rules.View) string {
 	d := l.Dialect
 	if l.Spread(v) != rules.Split {
 		return fmt.Sprintf("SELECT %s FROM %s", d.quoted(v.Names()...), d.Quote(l.Table(v)))
@@ -133,8 +192,8 @@ func (d Dialect) merged(c rules.Column) string {
 	switch {
 	case whole && d == PostgreSQL: // the sum of bigint is numeric
 		return sum + "::bigint"
-	case whole && d == MySQL: // it is decimal here
-		return "CAST(" + sum + " AS SIGNED)"
+	case whole && d == MySQL: // it is decimal here; CAST would hide an overflow
+		return sum + " DIV 1"
 	}
 	return sum
 }

@@ -19,19 +19,29 @@ func (d Dialect) text(c *rules.Column) string {
 	case c.Type.Kind == schema.Bytes:
 		return "CASE WHEN " + name + " IS NOT NULL THEN lower(hex(" + name + ")) END" // the hex of null is empty in SQLite
 	case c.Type.Kind == schema.Timestamp && d == PostgreSQL:
-		return `to_char(` + name + ` AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')`
+		return withYearZero(name+" AT TIME ZONE 'UTC'", `-MM-DD"T"HH24:MI:SS.US"Z"`)
 	case c.Type.Kind == schema.Timestamp && d == MySQL:
 		return "DATE_FORMAT(" + name + ", '%Y-%m-%dT%H:%i:%s.%fZ')"
 	case c.Type.Kind == schema.Date && d == PostgreSQL:
-		return "to_char(" + name + ", 'YYYY-MM-DD')"
+		return withYearZero(name, "-MM-DD")
 	case c.Type.Kind == schema.Date && d == MySQL:
 		return "DATE_FORMAT(" + name + ", '%Y-%m-%d')"
 	case c.Type.Kind == schema.Bool && d != PostgreSQL:
 		return "CASE " + name + " WHEN 0 THEN 'false' WHEN 1 THEN 'true' END"
+	case c.Type.Kind == schema.Float64 && d == PostgreSQL: // its own text has fewer digits with extra_float_digits = 0
+		return fmt.Sprintf("CASE WHEN abs(%s) < 'Infinity' THEN ltrim(to_char(%[1]s, '9.9999999999999999EEEE')) ELSE CAST(%[1]s AS text) END", name)
+	case c.Type.Kind == schema.Float64 && d == SQLite: // database/sql writes all digits
+		return name
 	case d == MySQL:
 		return "CAST(" + name + " AS CHAR)"
 	}
 	return "CAST(" + name + " AS text)"
+}
+
+// withYearZero formats a date or a time in PostgreSQL, which calls the year 0 the year 1 BC. format is
+// what follows the year.
+func withYearZero(value, format string) string {
+	return fmt.Sprintf("CASE WHEN %s < '0001-01-01' THEN '0000' || to_char(%[1]s, '%[2]s') ELSE to_char(%[1]s, 'YYYY%[2]s') END", value, format)
 }
 
 // texts returns the expressions for all columns of a table.
@@ -47,10 +57,10 @@ func (d Dialect) texts(v *rules.View) string {
 // are in the order of the key.
 func (l Layout) Select(v *rules.View) string {
 	order := make([]string, v.Keys)
-	for i, name := range v.KeyNames() {
-		order[i] = "t." + l.Dialect.Quote(name) // without t, PostgreSQL sorts by the text of the result
+	for i := range order {
+		order[i] = l.Dialect.number(&v.Columns[i], "t.") // without t, PostgreSQL sorts by the text of the result
 	}
-	return fmt.Sprintf("SELECT %s FROM (%s) AS t ORDER BY %s", l.Dialect.texts(v), l.read(v), strings.Join(order, ", "))
+	return fmt.Sprintf("SELECT %s FROM (%s) AS t ORDER BY %s", l.Dialect.texts(v), l.exact(v), strings.Join(order, ", "))
 }
 
 // scanner is a row of a query whose columns are text.
@@ -62,7 +72,7 @@ type scanner interface {
 
 // SelectUnsorted is like Select, but in any order.
 func (l Layout) SelectUnsorted(v *rules.View) string {
-	return fmt.Sprintf("SELECT %s FROM (%s) AS merged", l.Dialect.texts(v), l.read(v))
+	return fmt.Sprintf("SELECT %s FROM (%s) AS merged", l.Dialect.texts(v), l.exact(v))
 }
 
 // EachRow calls do for each row of a query from Select. The slice is used again for the

@@ -1,0 +1,167 @@
+package rules
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/yamlfile"
+	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/sinks/internal/expr"
+	"github.com/waltz-log/waltz/sinks/internal/file"
+	"github.com/waltz-log/waltz/sinks/internal/protobuf"
+	"github.com/waltz-log/waltz/sinks/internal/schema"
+)
+
+// input is a type of data. A sink has one for all transactions, or one for each kind.
+type input struct {
+	headers []int32 // the one header of its kind; nil if it is for all
+	record  schema.Type
+	env     *expr.Env
+}
+
+// inputOf returns the input for a header, or nil.
+func (s *Sink) inputOf(header int32) *input {
+	for _, in := range s.inputs {
+		if in.headers == nil || in.headers[0] == header {
+			return in
+		}
+	}
+	return nil
+}
+
+// Header returns the header that a number or the name of a kind stands for. It must be one that the sink reads.
+func (s *Sink) Header(text string) (int32, error) {
+	header, err := expr.Kinds{}.Add(text)
+	if err != nil || s.Headers == nil || slices.Contains(s.Headers, header) {
+		return header, err
+	}
+	names := make([]string, len(s.Headers))
+	for i, h := range s.Headers {
+		names[i] = s.kinds.Name(h)
+	}
+	return header, fmt.Errorf("the source has no kind %q%s", text, mistake.Suggestion(text, names))
+}
+
+// source finds out which transactions the sink reads, and the types of their data. It returns false if
+// expressions can't be checked.
+func (c *compiler) source(f *file.Source, dir string) bool {
+	s := c.sink
+	for _, h := range f.Headers {
+		s.Headers = append(s.Headers, c.header(h))
+	}
+	given := 0
+	for _, is := range []bool{f.Record.Given(), f.Protobuf != nil, f.Kinds != nil} {
+		if is {
+			given++
+		}
+	}
+	if given > 1 {
+		c.list.Add(f.At, yamlfile.CodeType, "the data is a record, or a protobuf message, or one of kinds: keep only one of these keys")
+	}
+	if f.Kinds != nil && len(f.Headers) > 0 {
+		c.list.Add(f.Headers[0].At, yamlfile.CodeType, "the sink reads the transactions that kinds names: remove headers")
+	}
+	switch {
+	case f.Protobuf != nil:
+		return c.protobuf(f.Protobuf, dir)
+	case f.Kinds != nil:
+		return c.records(f.Kinds, dir)
+	}
+	record, headers := f.Record.Resolve(dir, c.list)
+	for _, h := range headers {
+		if len(f.Headers) == 0 {
+			s.Headers = append(s.Headers, c.header(yamlfile.Text{Value: h, At: f.Record.At}))
+		}
+	}
+	return c.input(nil, record, &f.Record)
+}
+
+func (c *compiler) records(kinds yamlfile.Pairs[file.Record], dir string) (ok bool) {
+	ok, c.sink.Headers = len(kinds) > 0, nil
+	for _, k := range kinds {
+		header := c.header(yamlfile.Text{Value: k.Key, At: k.At})
+		if slices.Contains(c.sink.Headers, header) {
+			c.list.Add(k.At, yamlfile.CodeDuplicate, "two kinds have the header %d", header)
+		}
+		c.sink.Headers = append(c.sink.Headers, header)
+		record, _ := k.Value.Resolve(dir, c.list)
+		ok = c.input([]int32{header}, record, &k.Value) && ok
+	}
+	return ok
+}
+
+func (c *compiler) protobuf(p *file.Protobuf, dir string) bool {
+	path := p.Descriptors.Value
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(dir, path)
+	}
+	m, err := protobuf.Load(path, p.Message.Value)
+	if err != nil {
+		c.list.Add(p.Message.At, yamlfile.CodeReference, "%s", err)
+		return false
+	}
+	c.sink.message = m
+	return c.input(nil, m.Type(), &file.Record{At: p.Message.At})
+}
+
+// input adds a type of data, which comes from f.
+func (c *compiler) input(headers []int32, record schema.Type, f *file.Record) bool {
+	if len(record.Fields) == 0 && f.Fields == nil {
+		if c.list.Err() == nil {
+			c.list.Add(f.At, yamlfile.CodeMissing, "the record has no fields")
+		}
+		return false
+	}
+	env, err := expr.New(record, c.sink.kinds)
+	if err != nil {
+		c.list.Add(f.At, yamlfile.CodeType, "%s", err)
+		return false
+	}
+	c.sink.inputs = append(c.sink.inputs, &input{headers, record, env})
+	return true
+}
+
+// header returns the header that a number or the name of a kind stands for.
+func (c *compiler) header(t yamlfile.Text) int32 {
+	header, err := c.sink.kinds.Add(t.Value)
+	if err != nil {
+		c.list.Add(t.At, yamlfile.CodeType, "%s", err)
+	}
+	return header
+}
+
+// known is like header, for a kind that the source must have.
+func (c *compiler) known(t yamlfile.Text) int32 {
+	header, err := c.sink.Header(t.Value)
+	if err != nil {
+		c.list.Add(t.At, yamlfile.CodeUnknown, "%s", err)
+		return header
+	}
+	return c.header(t)
+}
+
+// rulesOf returns empty rules for one of the file: one for each type of data that it is for.
+func (c *compiler) rulesOf(f *file.Rule, number int) (all []*Rule) {
+	var headers []int32
+	for _, k := range f.Kind {
+		headers = append(headers, c.known(k))
+	}
+	for _, in := range c.sink.inputs {
+		r := &Rule{Name: f.Name.Value, input: in, headers: headers, missing: f.Missing.Value == "ignore", goesOn: f.Continue.Value}
+		if r.Name == "" {
+			r.Name = fmt.Sprint(number + 1)
+		}
+		if in.headers != nil {
+			if headers != nil && !slices.Contains(headers, in.headers[0]) {
+				continue
+			}
+			r.headers = in.headers
+		}
+		for _, h := range r.headers {
+			r.kinds = append(r.kinds, c.sink.kinds.Name(h))
+		}
+		all = append(all, r)
+	}
+	return all
+}

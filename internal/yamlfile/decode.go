@@ -13,18 +13,17 @@
 //
 // Values are of type [Text], [Expr], [Flag], [Number], [Raw], [Pairs], struct, pointer to
 // struct, or slice of these. Where a list is expected, a single value is a list of one.
+//
+// A file may have a byte order mark, any line ends, anchors, aliases and merge keys. Its size and
+// its nesting are limited.
 package yamlfile
 
 import (
-	"errors"
-	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
 
 	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
@@ -43,84 +42,12 @@ const (
 // Decode reads a file into the struct that to points to. It adds what is wrong to l. It returns
 // false if the file is not even YAML.
 func Decode(text []byte, to any, resolve Resolver, l *mistake.List) bool {
-	file, err := parser.ParseBytes(text, 0, parser.AllowDuplicateMapKey())
-	if err != nil {
-		at, message := syntax(err, text)
-		l.Add(at, CodeSyntax, "%s", message)
-		return false
+	body, ok := parse(text, l)
+	if ok {
+		d := &Decoder{list: l, resolve: resolve}
+		d.value(reflect.ValueOf(to).Elem(), body, "the file")
 	}
-	d := &Decoder{list: l, resolve: resolve}
-	if len(file.Docs) > 1 {
-		l.Add(placeOf(file.Docs[1].Start), CodeSyntax, "the file has more than one document: put this one into a file of its own")
-	}
-	if len(file.Docs) == 0 || file.Docs[0].Body == nil {
-		l.Add(mistake.Place{Line: 1, Column: 1}, CodeSyntax, "the file is empty")
-		return false
-	}
-	if unquoted(file.Docs[0].Body, l) {
-		return false
-	}
-	d.value(reflect.ValueOf(to).Elem(), file.Docs[0].Body, "the file")
-	return true
-}
-
-// hints say what to do about messages of the YAML parser.
-var hints = map[string]string{
-	"',' or '}' must be specified":                     `a comma or a } is missing. An expression that begins with a quote needs single quotes around it, such as '"CR" == d.side'`,
-	"found character '\t' that cannot start any token": "a tab: YAML needs spaces here",
-	"unexpected key name":                              `want "key: value", with a space after the colon`,
-	"non-map value is specified":                       `want "key: value", with a space after the colon`,
-}
-
-// syntax returns where a file is not YAML, and what to do about it.
-func syntax(err error, text []byte) (mistake.Place, string) {
-	var syntax yaml.Error
-	if !errors.As(err, &syntax) || syntax.GetToken() == nil {
-		return mistake.Place{Line: 1, Column: 1}, err.Error()
-	}
-	t := syntax.GetToken()
-	at, message := placeOf(t), syntax.GetMessage()
-	if hint := hints[message]; hint != "" {
-		return at, hint
-	}
-	if !strings.Contains(message, "value is not allowed in this context") {
-		return at, message
-	}
-	if t.Next != nil && t.Next.Position.Line > at.Line { // the parser took the next line for a part of the value
-		at = mistake.Place{Line: t.Next.Position.Line}
-	}
-	lines := strings.Split(string(text), "\n")
-	if at.Line > len(lines) { // they end with \r only
-		return at, message
-	}
-	line := strings.TrimRight(lines[at.Line-1], "\r")
-	value := strings.TrimLeft(line, "- ")
-	if indent := len(line) - len(value); at.Column <= indent+1 {
-		return mistake.Place{Line: at.Line, Column: indent + 1, Width: len(line)}, "the indentation differs from the lines around it"
-	}
-	if _, after, is := strings.Cut(value, ": "); is {
-		value = after
-	}
-	if strings.ContainsAny(value, "{}") { // not an expression
-		return at, message
-	}
-	return at, fmt.Sprintf("put the whole value into single quotes: '%s'", strings.ReplaceAll(value, "'", "''"))
-}
-
-// unquoted reports expressions that YAML takes for something else, because they have no quotes.
-func unquoted(file ast.Node, l *mistake.List) (found bool) {
-	for _, n := range ast.Filter(ast.TagType, file) {
-		l.Add(place(n), CodeSyntax, "a value that begins with ! needs single quotes, such as '!d.open'")
-		found = true
-	}
-	for _, n := range ast.Filter(ast.MappingValueType, file) {
-		p := n.(*ast.MappingValueNode)
-		if name, at := keyOf(p); strings.HasSuffix(name, ")") && p.Value.Type() == ast.NullType {
-			l.Add(at, CodeSyntax, "a value with a comma needs single quotes inside { }, such as { a: 'coalesce(d.n, 0)' }")
-			found = true
-		}
-	}
-	return found
+	return ok
 }
 
 // Decoder reads the values of one file.

@@ -5,6 +5,8 @@ import (
 	"os"
 	"regexp"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/textfile"
 )
 
 // Resolver returns the value of a reference, such as env:NAME or file:/path.
@@ -29,8 +31,11 @@ func Resolve(named string) (string, error) {
 		}
 		return "", fmt.Errorf("the environment variable %s is not set", name)
 	case "file":
-		text, err := os.ReadFile(name)
-		return strings.TrimRight(string(text), "\r\n"), err
+		text, err := ReadFile(name)
+		if len(text) > bytesMax {
+			return "", fmt.Errorf("%s has more than %d MiB", name, bytesMax>>20)
+		}
+		return strings.TrimRight(string(textfile.Plain(text)), "\n"), err
 	}
 	return "", fmt.Errorf("unknown reference ${%s}: want ${env:NAME}, ${env:NAME:-default} or ${file:/path}", named)
 }

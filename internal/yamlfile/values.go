@@ -1,6 +1,7 @@
 package yamlfile
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strconv"
@@ -170,12 +171,26 @@ func appendJSON(b []byte, n ast.Node) ([]byte, error) {
 	case *ast.IntegerNode:
 		return fmt.Append(b, n.Value), nil
 	case *ast.FloatNode:
-		return strconv.AppendFloat(b, n.Value, 'g', -1, 64), nil
+		return appendDecimal(b, n.GetToken().Value), nil
 	}
 	if text, _, is := scalarOf(n); is {
 		return appendText(b, text), nil
 	}
 	return nil, fmt.Errorf("%s is not supported here", n.Type())
+}
+
+// appendDecimal appends a number with a point, with all its digits. YAML allows more forms than
+// JSON: +1.5, 1_000.5, 01.5, .5 and 5.
+func appendDecimal(b []byte, text string) []byte {
+	if text[0] == '-' {
+		b = append(b, '-')
+	}
+	whole, rest, _ := strings.Cut(strings.ReplaceAll(text, "_", ""), ".")
+	b = append(b, cmp.Or(strings.TrimLeft(whole, "+-0"), "0")...)
+	if rest != "" && '0' <= rest[0] && rest[0] <= '9' {
+		b = append(b, '.')
+	}
+	return append(b, rest...)
 }
 
 func appendText(b []byte, text string) []byte {

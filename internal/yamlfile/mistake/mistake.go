@@ -6,6 +6,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
+
+	"github.com/waltz-log/waltz/internal/textfile"
 )
 
 // Place is a piece of a file. Line and Column begin at 1. Column and Width count characters.
@@ -41,10 +44,23 @@ func (m Mistake) String() string {
 
 // Show returns the mistake with the line of the file under it, and a mark under the place.
 func (m Mistake) Show() string {
-	line := strings.ReplaceAll(m.source, "\t", " ")
+	line := []rune(strings.Map(printable, m.source))
+	first := min(max(0, m.Column-shownMax), len(line))
+	line = line[first:min(len(line), m.Column+shownMax)]
 	number := fmt.Sprintf("%5d", m.Line)
-	mark := strings.Repeat(" ", m.Column-1) + strings.Repeat("^", max(1, m.width))
-	return fmt.Sprintf("%s\n%s | %s\n%s | %s", m, number, line, strings.Repeat(" ", len(number)), mark)
+	mark := strings.Repeat(" ", m.Column-1-first) + strings.Repeat("^", min(max(1, m.width), shownMax))
+	return fmt.Sprintf("%s\n%s | %s\n%s | %s", m, number, string(line), strings.Repeat(" ", len(number)), mark)
+}
+
+// shownMax is how many characters of a line are shown on each side of a mistake.
+const shownMax = 200
+
+// printable replaces a control character, which a terminal would act on, by a space.
+func printable(r rune) rune {
+	if unicode.IsControl(r) {
+		return ' '
+	}
+	return r
 }
 
 // List collects the mistakes of one file.
@@ -57,7 +73,7 @@ type List struct {
 
 // In returns an empty list for a file with this text.
 func In(file string, text []byte) *List {
-	return &List{file: file, lines: strings.Split(string(text), "\n")}
+	return &List{file: file, lines: strings.Split(string(textfile.Plain(text)), "\n")}
 }
 
 // WithoutCodes makes the list leave out the codes of mistakes, and returns it.
@@ -82,7 +98,7 @@ func (l *List) add(at Place, m Mistake) {
 	}
 	m.File, m.Line, m.Column, m.width = l.file, max(1, at.Line), max(1, at.Column), at.Width
 	if m.Line <= len(l.lines) {
-		m.source = strings.TrimRight(l.lines[m.Line-1], "\r")
+		m.source = l.lines[m.Line-1]
 		m.width = min(m.width, len([]rune(m.source))-m.Column+1)
 	}
 	l.all = append(l.all, m)

@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -34,11 +33,11 @@ func (v *value) Read(d *yamlfile.Decoder, n ast.Node, what string) {
 // loadFile sets flags from a file, unless they are set already. It checks the values of the
 // others, too.
 func (s *Settings) loadFile(name string) []error {
-	text, err := os.ReadFile(name)
+	text, err := yamlfile.ReadFile(name)
 	if err != nil {
 		return []error{fmt.Errorf("--%s: %w", fileFlag, err)}
 	}
-	if onlyComments(string(text)) {
+	if yamlfile.Empty(text) {
 		return nil
 	}
 	l := mistake.In(name, text).WithoutCodes()
@@ -46,7 +45,7 @@ func (s *Settings) loadFile(name string) []error {
 	yamlfile.Decode(text, &pairs, yamlfile.Resolve, l)
 	wrongLines := map[int]bool{} // nothing more is said about them
 	for _, m := range l.All() {
-		wrongLines[m.Line] = true
+		wrongLines[m.Line] = wrongLines[m.Line] || !m.Warning
 	}
 	for _, p := range pairs {
 		if !wrongLines[p.At.Line] {
@@ -55,20 +54,14 @@ func (s *Settings) loadFile(name string) []error {
 	}
 	var wrong []error
 	for _, m := range l.All() {
+		if m.Warning {
+			continue // it is about a comment
+		}
 		// The parser's advice may repeat a value, which may be a password.
 		m.Text, _, _ = strings.Cut(m.Text, ": '")
 		wrong = append(wrong, errors.New(m.String()))
 	}
 	return wrong
-}
-
-func onlyComments(text string) bool {
-	for line := range strings.Lines(text) {
-		if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
-			return false
-		}
-	}
-	return true
 }
 
 // loadPair sets one flag from a file.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -77,8 +76,8 @@ func loadSink(cmd *cobra.Command, file string) (*sinks.Sink, error) {
 // checkSinkFile returns an error if somebody has written an address in place of a file. It may have a
 // password, which the error of opening it would print.
 func checkSinkFile(file string) error {
-	if shown := safeurl.Show(file); shown != file || strings.Contains(file, "://") {
-		return usagef("%q is not a sink file: addresses are given with --log and --db", shown)
+	if safeurl.IsAddress(file) {
+		return usagef("%q is not a sink file: addresses are given with --log and --db", safeurl.Show(file))
 	}
 	return nil
 }

@@ -10,6 +10,8 @@ package safeurl
 import (
 	"errors"
 	"net/url"
+	"os"
+	"path/filepath"
 	"strings"
 )
 
@@ -79,6 +81,17 @@ func Show(typed string) string {
 		return Text(u)
 	}
 	return hidden
+}
+
+// IsAddress reports whether somebody has typed an address where the path of a file is wanted. The
+// error of opening it would print its password. A path may have any character, so whatever exists
+// is a path.
+func IsAddress(typed string) bool {
+	if _, err := os.Stat(typed); err == nil {
+		return false
+	}
+	rest := typed[len(filepath.VolumeName(typed)):]
+	return strings.Contains(rest, "://") || strings.ContainsAny(rest, ":=") && !harmless(rest)
 }
 
 // harmless reports whether typed can't contain a password. It has no user and no

@@ -34,6 +34,9 @@ so no row is imported twice. The command ends when the view shows all rows.
 The rows of one account are imported in the order of the file. Different accounts are
 imported at the same time.
 
+The file may have been saved by a spreadsheet. It needs a header with the columns trans_id,
+account_id, date, type and amount, in any order.
+
 The whole file is checked first. If a row is malformed, the command prints its line and
 imports nothing. With --skip-bad, it leaves out the malformed rows and counts them.`,
 		Example: `  ledger import --log file:///tmp/bank/log --db sqlite:///tmp/bank/view.db --allow-overdraft trans.asc

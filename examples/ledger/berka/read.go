@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -32,9 +31,10 @@ func (b BadRow) Unwrap() error { return b.Err }
 // If two rows have the same trans_id, the second one is bad. Read returns an error if it can't
 // read the file, or if the file has another format.
 //
-// Editors and spreadsheets may have changed the form of the file. So Read accepts a byte order
-// mark, other line ends, more or fewer quotes, empty lines, and another separator. It finds the
-// separator in the header line.
+// Editors and spreadsheets may have changed the form of the file. So Read accepts UTF-16, a byte
+// order mark, other line ends, more or fewer quotes, spaces around fields, titles above the header,
+// empty rows, and another separator. The header line tells the separator and the columns. Its names
+// may have any letter case and any order, and only those that the ledger needs must be there.
 func Read(r io.Reader) (rows []Row, bad []BadRow, err error) {
 	f := newFields(r)
 	if err := f.header(); err != nil {
@@ -82,41 +82,21 @@ type fields struct {
 	text *strings.Reader
 	now  string // the current line
 	line int    // the number of the current line
+
+	width   int      // the number of fields in the header
+	places  []int    // where each of fieldNames is in a line, or -1
+	ordered []string // the current line's fields, in the order of fieldNames
 }
 
 func newFields(r io.Reader) *fields {
-	f := &fields{from: bufio.NewReaderSize(r, lineBytesMax), text: strings.NewReader("")}
+	f := &fields{from: bufio.NewReaderSize(plainText(r), lineBytesMax), text: strings.NewReader(""), ordered: make([]string, len(fieldNames))}
 	f.csv = csv.NewReader(f.text)
 	f.csv.FieldsPerRecord, f.csv.ReuseRecord = -1, true
 	return f
 }
 
-// separators has the separators that spreadsheets write.
-const separators = ";,\t|"
-
-// header reads the header, and finds the separator.
-func (f *fields) header() error {
-	err := f.read()
-	if errors.Is(err, io.EOF) {
-		return errors.New("file is empty: want a header line and rows")
-	}
-	f.now = strings.TrimPrefix(f.now, "\ufeff")
-	if err == nil && strings.HasPrefix(f.now, "sep=") { // some spreadsheets begin with this line
-		err = f.read()
-	}
-	for _, f.csv.Comma = range separators {
-		if found, wrong := f.split(); err == nil && wrong == nil && slices.Equal(found, fieldNames) {
-			return nil
-		}
-	}
-	if err == nil || errors.Is(err, io.EOF) {
-		err = fmt.Errorf("not the header of a transaction file, want %s", strings.Join(fieldNames, ";"))
-	}
-	return fmt.Errorf("line %d: %w", f.line, err)
-}
-
-// next returns the fields of the next line that is not empty. They are valid until the next
-// call. After the last line it returns io.EOF, and for a bad line a [*BadRow].
+// next returns the fields of the next row that is not empty, in the order of fieldNames. They are
+// valid until the next call. After the last line it returns io.EOF, and for a bad line a [*BadRow].
 func (f *fields) next() ([]string, error) {
 	for {
 		err := f.read()
@@ -127,12 +107,22 @@ func (f *fields) next() ([]string, error) {
 			return nil, err
 		case err != nil:
 			return nil, fmt.Errorf("line %d: %w", f.line, err)
+		case strings.Trim(f.now, separators+`" `) == "":
+			continue
 		}
 		found, err := f.split()
-		if errors.Is(err, io.EOF) {
-			continue // an empty line
+		if err != nil {
+			return nil, err
 		}
-		return found, err
+		if len(found) < f.width || strings.Join(found[f.width:], "") != "" {
+			return nil, &BadRow{Line: f.line, Err: fmt.Errorf("%d fields, want %d", len(found), f.width)}
+		}
+		for i, at := range f.places {
+			if f.ordered[i] = ""; at >= 0 {
+				f.ordered[i] = strings.TrimSpace(found[at])
+			}
+		}
+		return f.ordered, nil
 	}
 }
 
@@ -146,12 +136,9 @@ func (f *fields) split() ([]string, error) {
 	return found, err
 }
 
-// column returns the column in which a field of the line begins, or 0 if field is -1.
+// column returns the column in which one of fieldNames begins in the line.
 func (f *fields) column(field int) int {
-	if field < 0 {
-		return 0
-	}
-	_, column := f.csv.FieldPos(field)
+	_, column := f.csv.FieldPos(f.places[field])
 	return f.characters(column)
 }
 
@@ -179,6 +166,6 @@ func (f *fields) read() error {
 	case long:
 		return errLong
 	}
-	f.now = strings.TrimSuffix(strings.TrimSuffix(string(text), "\n"), "\r")
+	f.now = strings.TrimSuffix(string(text), "\n")
 	return nil
 }

@@ -50,12 +50,9 @@ func (r Row) Signed() int64 {
 
 var types = []string{Income, Expense, Withdrawal}
 
-// parseRow reads the fields of a row. With an error, wrong is the index of the wrong field, or
-// -1 if the mistake is not in a single field.
+// parseRow reads the fields of a row, in the order of fieldNames. With an error, wrong is the index
+// of the wrong field.
 func parseRow(fields []string) (r Row, wrong int, err error) {
-	if len(fields) != len(fieldNames) {
-		return r, -1, fmt.Errorf("%d fields, want %d", len(fields), len(fieldNames))
-	}
 	if r.TransID, err = number(fields[0]); err != nil {
 		return r, 0, fmt.Errorf("trans_id %w", err)
 	}
@@ -124,11 +121,12 @@ func date(s string) (ledger.Date, error) {
 	return ledger.DateOf(t), nil
 }
 
-// minor reads an amount with at most two decimals as minor units.
+// minor reads an amount with at most two decimals as minor units. The point may be a comma: a comma
+// that separates thousands would have three digits after it.
 func minor(s string) (int64, error) {
 	digits, negative := strings.CutPrefix(s, "-")
-	whole, decimals, _ := strings.Cut(digits, ".")
-	bad := fmt.Errorf("%s: want a number with at most two decimals", quoted(s))
+	whole, decimals, _ := strings.Cut(strings.Replace(digits, ",", ".", 1), ".")
+	bad := fmt.Errorf("%s: want a number with at most two decimals, and nothing between its thousands", quoted(s))
 	if len(decimals) > 2 || !isDigits(whole) || decimals != "" && !isDigits(decimals) {
 		return 0, bad
 	}

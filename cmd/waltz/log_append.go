@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -19,7 +20,7 @@ func newLogAppend() *cobra.Command {
 		Use:   "append [DATA|-]",
 		Short: "Append one transaction and print its ID",
 		Long: `Append one transaction. Its data is the argument, or what the command reads from stdin.
-The log must exist. waltz dev creates one.
+The log must exist. waltz dev creates one. For a file of rows, use waltz log import.
 
 Write a lock as NAME:NUMBER. The flag --hwm names the last transaction that you knew when
 you decided on this one. The log refuses this one if a later transaction took one of its
@@ -64,6 +65,9 @@ func runLogAppend(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	tx.Header = header
+	if rowfile.LooksLikeLines(tx.Data) {
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning: the data looks like JSON Lines, but all of it becomes one transaction: waltz log import appends one for each line")
+	}
 	return onLog(cmd, func(c *waltz.Client) error {
 		if err := declareKind(cmd, c, kind); err != nil {
 			return err
@@ -128,9 +132,7 @@ func dataArgument(cmd *cobra.Command, args []string) ([]byte, error) {
 	if len(args) == 1 && args[0] != "-" {
 		return []byte(args[0]), nil
 	}
-	if f, is := cmd.InOrStdin().(*os.File); is && term.IsTerminal(int(f.Fd())) {
-		fmt.Fprintln(cmd.ErrOrStderr(), "type the data, and end it with Enter and Ctrl-D; Ctrl-C gives up")
-	}
+	promptForStdin(cmd)
 	type input struct {
 		data []byte
 		err  error
@@ -149,5 +151,12 @@ func dataArgument(cmd *cobra.Command, args []string) ([]byte, error) {
 		return in.data, nil
 	case <-cmd.Context().Done():
 		return nil, errors.New("interrupted: nothing was appended")
+	}
+}
+
+// promptForStdin says what to do if stdin is a terminal.
+func promptForStdin(cmd *cobra.Command) {
+	if f, is := cmd.InOrStdin().(*os.File); is && term.IsTerminal(int(f.Fd())) {
+		fmt.Fprintln(cmd.ErrOrStderr(), "type the data, and end it with Enter and Ctrl-D; Ctrl-C gives up")
 	}
 }

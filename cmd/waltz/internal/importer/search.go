@@ -1,0 +1,133 @@
+package importer
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// locks has the names of an import's locks. The package comment explains them.
+type locks struct{ member, row, hash waltz.LockName }
+
+func locksOf(id string) locks {
+	return locks{waltz.LockName("waltz import " + id), waltz.LockName("waltz import row " + id), waltz.LockName("waltz import hash " + id)}
+}
+
+// partition is what the file has for a partition, and what the log has of it. One goroutine at a time
+// uses it.
+type partition struct {
+	im     *Import
+	number waltz.Partition
+
+	rows  int64  // how many the file has
+	chain uint64 // of the last one
+
+	mark  waltz.ID       // the log is known up to this transaction
+	next  int64          // the first row that the log lacks
+	ahead map[int64]bool // rows after next that it has, because next was refused for its key
+	last  int64          // the row that was found last
+
+	// The witness is the last row that both the file and the log have. Its hash lock tells whether
+	// they agree up to there.
+	witness    waltz.Committed
+	witnessRow int64 // -1 if there is nothing to compare
+}
+
+// missing returns how many rows of the file the log lacks.
+func (p *partition) missing() int64 {
+	n := max(0, p.rows-p.next)
+	for row := range p.ahead {
+		if row < p.rows {
+			n--
+		}
+	}
+	return n
+}
+
+func (p *partition) has(row int64) bool { return row < p.next || p.ahead[row] }
+
+// add notes that the log has a row.
+func (p *partition) add(row int64) {
+	if row > p.next {
+		if p.ahead == nil {
+			p.ahead = map[int64]bool{}
+		}
+		p.ahead[row] = true
+		return
+	}
+	for p.next++; p.ahead[p.next]; p.next++ {
+		delete(p.ahead, p.next)
+	}
+}
+
+// search reads the log from the mark to its end, without the data, and notes the import's rows.
+func (p *partition) search(ctx context.Context) error {
+	asking, cancel := p.im.withTimeout(ctx, 1)
+	end, err := p.im.log.HighWaterMark(asking, p.number)
+	if cancel(); err != nil || end <= p.mark {
+		return err
+	}
+	feed, err := p.im.log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p.number, From: p.mark + 1, HeadersOnly: true, BufferBytes: 1 << 20})
+	if err != nil {
+		return err
+	}
+	defer feed.Close()
+	for p.mark < end {
+		waiting, cancel := p.im.withTimeout(ctx, 1)
+		batch, err := feed.Next(waiting, 0)
+		if cancel(); err != nil {
+			return fmt.Errorf("read partition %d after transaction %d: %w", p.number, p.mark, err)
+		}
+		for i := range batch.Transactions {
+			if err := p.note(&batch.Transactions[i]); err != nil {
+				return err
+			}
+		}
+		if p.im.phase.Load() == searching {
+			p.im.done.Add(int64(batch.HighWaterMark - p.mark))
+		}
+		p.mark = batch.HighWaterMark
+	}
+	return nil
+}
+
+// note notes a transaction, if it is a row of the import.
+func (p *partition) note(tx *waltz.Committed) error {
+	if !tx.Took(p.im.locks.member.ID(0)) {
+		return nil
+	}
+	// The log has only the hash of the row's lock. But the row is one of a message that began at
+	// next or before, and most likely it follows the last one.
+	for i := range int64(messageRowsMax) {
+		row := p.next + (max(0, p.last+1-p.next)+i)%messageRowsMax
+		if p.has(row) || !tx.Took(p.im.locks.row.Int(row)) {
+			continue
+		}
+		p.add(row)
+		if p.last = row; p.witnessRow < row && row < p.rows {
+			p.witness, p.witnessRow = *tx, row
+		}
+		return nil
+	}
+	return fmt.Errorf("transaction %d of partition %d has the lock of the import %q, but is none of its next rows", tx.ID, p.number, p.im.o.ID)
+}
+
+// agrees reports whether the log is not known to have another chain for a row.
+func (p *partition) agrees(row int64, chain uint64) bool {
+	return row != p.witnessRow || p.witness.Took(p.im.locks.hash.ID(chain))
+}
+
+// compare returns an error if a row is the witness, and the log has other rows up to it.
+func (p *partition) compare(r *row) error {
+	if p.agrees(r.number, r.chain) {
+		return nil
+	}
+	return p.im.differs(fmt.Sprintf("up to line %d, its rows have other data, kinds, keys or partitions", r.Line))
+}
+
+// withTimeout returns a context that ends after the timeout, divided by parts.
+func (im *Import) withTimeout(ctx context.Context, parts time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, im.o.Timeout/parts)
+}

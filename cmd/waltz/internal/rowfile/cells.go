@@ -1,0 +1,143 @@
+package rowfile
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/zeebo/xxh3"
+)
+
+// The types of columns.
+const (
+	Text    = "text"
+	Number  = "number"
+	Boolean = "boolean"
+)
+
+// Column is a column that a CSV file must have.
+type Column struct {
+	Name string // as it is in the data; the header may have it in another letter case
+	// Type is what its cells become in JSON. By default that is Text, which a sink can read as a
+	// number, too. But it is Boolean if the column's first value is true or false.
+	Type string
+}
+
+// ParseColumns reads columns that are written as NAME or NAME:TYPE.
+func ParseColumns(texts []string) (all []Column, _ error) {
+	for _, text := range texts {
+		c := Column{Name: strings.TrimSpace(text)}
+		if i := strings.LastIndexByte(c.Name, ':'); i >= 0 {
+			c.Name, c.Type = c.Name[:i], c.Name[i+1:]
+		}
+		if c.Name == "" || !slices.Contains([]string{"", Text, Number, Boolean}, c.Type) {
+			return nil, fmt.Errorf("%q: want NAME, NAME:%s, NAME:%s or NAME:%s", text, Text, Number, Boolean)
+		}
+		if slices.ContainsFunc(all, func(other Column) bool { return strings.EqualFold(other.Name, c.Name) }) {
+			return nil, fmt.Errorf("%q is named twice", c.Name)
+		}
+		all = append(all, c)
+	}
+	return all, nil
+}
+
+// column turns the cells of a column into JSON.
+type column struct {
+	Column
+	cell    int    // its index in a row
+	member  []byte // its name in JSON, with the colon
+	seed    uint64 // for the hash of its cells
+	unnamed bool   // the header has no name for it
+	guessed bool   // Type comes from its first value
+	warned  bool
+}
+
+func newColumn(c Column, cell int) column {
+	return column{
+		Column: c, cell: cell, member: append(appendText(nil, c.Name), ':'), seed: xxh3.HashString(strings.ToLower(c.Name)), guessed: c.Type == "",
+	}
+}
+
+var booleans = map[string]string{
+	"true": "true", "t": "true", "yes": "true", "y": "true", "1": "true",
+	"false": "false", "f": "false", "no": "false", "n": "false", "0": "false",
+}
+
+// appendValue appends a cell as JSON.
+func (c *column) appendValue(b []byte, cell string, decimalComma bool) ([]byte, error) {
+	value := strings.TrimSpace(cell)
+	if cell == "" || value == "" && c.Type != Text && !c.guessed {
+		return append(b, "null"...), nil
+	}
+	spelled := strings.EqualFold(value, "true") || strings.EqualFold(value, "false")
+	if c.Type == "" {
+		if c.Type = Text; spelled {
+			c.Type = Boolean
+		}
+	}
+	switch c.Type {
+	case Number:
+		return appendNumber(b, value, decimalComma)
+	case Boolean:
+		if c.guessed && !spelled {
+			return nil, fmt.Errorf("%.40q is not true or false, as the column's first value is: to keep all as they are, give --columns %q", cell, c.Name+":"+Text)
+		}
+		if known := booleans[strings.ToLower(value)]; known != "" {
+			return append(b, known...), nil
+		}
+		return nil, fmt.Errorf("%.40q is not a boolean: want true or false, yes or no, 1 or 0", cell)
+	}
+	return appendText(b, cell), nil
+}
+
+// A number has a sign, a whole part that may be in groups of three digits, decimals and an exponent.
+var (
+	withPoint = regexp.MustCompile(`^([-+]?)(\d*|[1-9]\d{0,2}(?:[,'’\p{Zs}]\d{3})+)(?:\.(\d*))?([eE][-+]?\d+)?$`)
+	withComma = regexp.MustCompile(`^([-+]?)(\d*|[1-9]\d{0,2}(?:[.'’\p{Zs}]\d{3})+)(?:,(\d*))?([eE][-+]?\d+)?$`)
+)
+
+// appendNumber appends a number with all its digits.
+func appendNumber(b []byte, text string, decimalComma bool) ([]byte, error) {
+	form, advice := withComma, "with --decimal-comma, want one such as 1234,5 or 1.234,5"
+	if !decimalComma {
+		if plain := jsontext.Value(text); plain.Kind() == '0' && plain.IsValid() {
+			return append(b, text...), nil
+		}
+		form, advice = withPoint, "want one such as 1234.5 or 1,234.5, or give --decimal-comma"
+	}
+	parts := form.FindStringSubmatch(text)
+	if parts == nil || parts[2]+parts[3] == "" {
+		return nil, fmt.Errorf("%.40q is not a number: %s", text, advice)
+	}
+	if !decimalComma && strings.Count(text, ",") == 1 && !strings.Contains(text, ".") {
+		return nil, fmt.Errorf("in %q, the comma may be a point or separate thousands: give --decimal-comma, or save the numbers without separators", text)
+	}
+	if parts[1] == "-" {
+		b = append(b, '-')
+	}
+	whole := strings.Join(strings.FieldsFunc(parts[2], func(r rune) bool { return r < '0' || r > '9' }), "")
+	b = append(b, cmp.Or(strings.TrimLeft(whole, "0"), "0")...)
+	if parts[3] != "" {
+		b = append(append(b, '.'), parts[3]...)
+	}
+	return append(b, parts[4]...), nil
+}
+
+var (
+	numberWithComma = regexp.MustCompile(`^-?[\d.]*\d,[\d,.]*\d$`)
+	// looksLikeValue matches numbers and dates, which show that a row is not a header.
+	looksLikeValue = regexp.MustCompile(`^-?\d[\d.,:/ TZ+-]*$`)
+)
+
+// hasDecimalComma reports whether a cell is the first of its column that stays text by default, although
+// it looks like a number with a comma.
+func (c *column) hasDecimalComma(cell string) bool {
+	if !c.guessed || c.warned || len(cell) > 40 || !strings.Contains(cell, ",") {
+		return false
+	}
+	c.warned = numberWithComma.MatchString(cell)
+	return c.warned
+}

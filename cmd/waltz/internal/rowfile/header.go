@@ -1,0 +1,164 @@
+package rowfile
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/csv"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/textfile"
+)
+
+// header is the row of a CSV file that has the names of the columns.
+type header struct {
+	separator rune
+	names     []string // without the spaces around them
+	spaced    bool     // a space follows each separator
+	line      int
+	end       int // offset of what follows it
+	titles    int // rows above it that are not empty
+	rows      int // rows of the sample that have as many cells, with itself
+}
+
+const (
+	separators = ",;\t|"
+	sampleRows = 200 // the header is among them
+)
+
+// namedSeparator matches a first line that tells Excel the separator.
+var namedSeparator = regexp.MustCompile(`^"?sep=(.)"?\r?\n`)
+
+// findHeader finds the separator and the header in the beginning of a text. It reads nothing. The
+// separator is the one that gives the most rows as many cells as the header has.
+func findHeader(text *bufio.Reader, o Options) (header, error) {
+	sample, err := text.Peek(textfile.BufferBytes)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return header{}, err
+	}
+	if len(bytes.Trim(sample, separators+" \"\r\n")) == 0 {
+		return header{}, io.EOF
+	}
+	if bytes.IndexByte(sample, 0) >= 0 {
+		return header{}, errors.New("it is not a text file: want JSON Lines or CSV")
+	}
+	candidates := separators
+	if named := namedSeparator.FindSubmatch(sample); named != nil {
+		candidates = string(named[1])
+		sample = slices.Concat(bytes.Repeat([]byte(" "), len(named[0])-1), sample[len(named[0])-1:]) // an empty line
+	}
+	if o.Separator != 0 {
+		candidates = string(o.Separator)
+	}
+	var found []header
+	for _, separator := range candidates {
+		if h := headerFor(sample, separator, o.Columns, 2); h.rows > 0 {
+			found = append(found, h)
+		}
+	}
+	slices.SortStableFunc(found, func(a, b header) int { return b.fit() - a.fit() })
+	single := headerFor(sample, []rune(candidates)[0], o.Columns, 1)
+	switch {
+	case len(found) > 1 && found[0].fit() == found[1].fit():
+		return header{}, fmt.Errorf("the separator may be %q or %q: name it with --separator", found[0].separator, found[1].separator)
+	case len(found) > 0 && (found[0].titles == 0 || found[0].rows > 1):
+		return found[0], nil
+	case single.rows > 0:
+		return single, nil
+	}
+	return header{}, noHeader(sample, candidates, o.Columns)
+}
+
+// fit is higher for a header that explains more rows, and then for one that has more cells.
+func (h header) fit() int { return h.rows*textfile.BufferBytes + len(h.names) }
+
+// headerFor returns the first row with the wanted columns and with some cells that are not empty. The
+// rows above it are titles. If there is no such row, the result is the zero value.
+func headerFor(sample []byte, separator rune, wanted []Column, filledMin int) (h header) {
+	r := csv.NewReader(bytes.NewReader(sample))
+	r.Comma, r.FieldsPerRecord, r.LazyQuotes = separator, -1, true
+	titles := 0
+	for range sampleRows {
+		start := r.InputOffset()
+		cells, err := r.Read()
+		if err != nil {
+			break
+		}
+		switch n := filled(cells); {
+		case n == 0:
+		case h.rows > 0:
+			if len(cells) == len(h.names) {
+				h.rows++
+			}
+		default:
+			line, _ := r.FieldPos(0)
+			names, spaced := namesOf(sample[start:r.InputOffset()], cells, separator)
+			if n >= filledMin && missing(names, wanted) == "" {
+				h = header{separator: separator, names: names, spaced: spaced, line: line, end: int(r.InputOffset()), titles: titles, rows: 1}
+			}
+			titles++
+		}
+	}
+	return h
+}
+
+// namesOf returns the cells of a row as names, and whether a space follows each separator.
+func namesOf(row []byte, cells []string, separator rune) (names []string, spaced bool) {
+	spaced = len(cells) > 1 && separator != '\t' && bytes.Count(row, []byte(string(separator)+" ")) >= len(cells)-1
+	for _, cell := range cells {
+		if cell = strings.TrimSpace(cell); spaced {
+			cell = strings.Trim(cell, `"`)
+		}
+		names = append(names, cell)
+	}
+	return names, spaced
+}
+
+// filled returns how many cells have more than spaces.
+func filled(cells []string) (n int) {
+	for _, cell := range cells {
+		if strings.TrimSpace(cell) != "" {
+			n++
+		}
+	}
+	return n
+}
+
+// find returns the index of a name, or -1. Letter case counts only if that decides.
+func find(names []string, name string) int {
+	if i := slices.Index(names, name); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(names, func(other string) bool { return strings.EqualFold(other, name) })
+}
+
+// missing returns the first wanted column that is not among the names, or "".
+func missing(names []string, wanted []Column) string {
+	for _, c := range wanted {
+		if find(names, c.Name) < 0 {
+			return c.Name
+		}
+	}
+	return ""
+}
+
+// noHeader says why no row can be the header.
+func noHeader(sample []byte, candidates string, wanted []Column) error {
+	var best header
+	for _, separator := range candidates {
+		if h := headerFor(sample, separator, nil, 2); h.fit() > best.fit() {
+			best = h
+		}
+	}
+	if name := missing(best.names, wanted); best.rows > 0 && name != "" {
+		return fmt.Errorf("--columns: there is no column %q: line %d has %.40q", name, best.line, best.names[:min(len(best.names), 30)])
+	}
+	if wanted != nil {
+		return fmt.Errorf("--columns: none of the first %d rows is a header with these names", sampleRows)
+	}
+	return fmt.Errorf("none of the first %d rows is a header with the names of the columns", sampleRows)
+}

@@ -1,0 +1,166 @@
+package rowfile
+
+import (
+	"bufio"
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/go-json-experiment/json/jsontext"
+	"github.com/zeebo/xxh3"
+
+	"github.com/waltz-log/waltz/internal/textfile"
+)
+
+// lines reads JSON Lines. A row's data is its line, without the spaces around it.
+type lines struct {
+	text     *bufio.Reader
+	lineMax  int
+	exported bool
+	line     int    // number of the last line
+	long     []byte // a line that does not fit into the buffer of text
+
+	json  *jsontext.Decoder // reads input
+	input *bytes.Buffer
+}
+
+func newLines(text *bufio.Reader, lineMax int, exported bool) *lines {
+	input := new(bytes.Buffer)
+	return &lines{text: text, lineMax: lineMax, exported: exported, json: jsontext.NewDecoder(input), input: input}
+}
+
+func (l *lines) next(row *Row) error {
+	for len(row.Data) == 0 {
+		line, err := l.read()
+		if err != nil {
+			return err
+		}
+		// Files that were joined have a byte order mark in the middle.
+		row.Line, row.Data = l.line, bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff")))
+	}
+	row.Content = xxh3.Hash(row.Data)
+	var err error
+	if l.exported {
+		err = readExported(row)
+	} else {
+		err = l.check(row.Data)
+	}
+	if err != nil {
+		return &BadRowError{l.line, err}
+	}
+	return nil
+}
+
+// read returns the next line.
+func (l *lines) read() ([]byte, error) {
+	line, err := l.text.ReadSlice('\n')
+	if errors.Is(err, bufio.ErrBufferFull) {
+		l.long = append(l.long[:0], line...)
+		for errors.Is(err, bufio.ErrBufferFull) && len(l.long) <= l.lineMax {
+			line, err = l.text.ReadSlice('\n')
+			l.long = append(l.long, line...)
+		}
+		line = l.long
+	}
+	l.line++
+	switch {
+	case errors.Is(err, bufio.ErrBufferFull) && line[0] == '[':
+		return nil, fmt.Errorf("line %d: %w", l.line, errArray)
+	case errors.Is(err, bufio.ErrBufferFull):
+		return nil, fmt.Errorf("line %d has more than %d bytes, which is more than the log takes", l.line, l.lineMax)
+	case errors.Is(err, io.EOF) && len(line) > 0:
+		return line, nil
+	}
+	return line, err
+}
+
+var errArray = errors.New("this is a JSON array: want one object in each line, as jq -c '.[]' writes them")
+
+// check returns an error unless a line is one JSON object.
+func (l *lines) check(line []byte) error {
+	l.decode(line)
+	value, err := l.json.ReadValue()
+	switch syntax, _ := errors.AsType[*jsontext.SyntacticError](err); {
+	case err == nil && line[0] == '{' && len(value) == len(line):
+		return nil
+	case !utf8.Valid(line):
+		return errors.New(textfile.NotUTF8)
+	case line[0] == '[':
+		return errArray
+	case line[0] != '{':
+		return errors.New("want a JSON object, which begins with {")
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return errors.New("the JSON object does not end in this line: want one in each line, as jq -c writes them")
+	case syntax != nil:
+		return fmt.Errorf("not valid JSON in column %d: %w", utf8.RuneCount(line[:syntax.ByteOffset])+1, syntax.Err)
+	}
+	return fmt.Errorf("more follows the JSON object in column %d: want one in each line, as jq -c writes them", utf8.RuneCount(value)+1)
+}
+
+func (l *lines) decode(data []byte) {
+	*l.input = *bytes.NewBuffer(data)
+	l.json.Reset(l.input)
+}
+
+// field finds a member of the row's data. A name with dots can lead into objects.
+func (l *lines) field(row *Row, name string) (string, error) {
+	value := l.member(row.Data, name)
+	switch value.Kind() {
+	case '"':
+		text, err := jsontext.AppendUnquote(nil, value)
+		return string(text), err
+	case '0', 't', 'f':
+		return string(value), nil
+	case 'n':
+		return "", nil
+	case '{', '[':
+		return "", fmt.Errorf("the field %q is not a single value", name)
+	}
+	return "", fmt.Errorf("%w %q", errNoField, name)
+}
+
+// member returns the value at a path, or nil.
+func (l *lines) member(object []byte, path string) jsontext.Value {
+	l.decode(object)
+	if begin, err := l.json.ReadToken(); err != nil || begin.Kind() != '{' {
+		return nil
+	}
+	var inner jsontext.Value
+	var rest string
+	var buffer [64]byte
+	for l.json.PeekKind() == '"' {
+		quoted, _ := l.json.ReadValue() // after an error, there is no next name
+		name, _ := jsontext.AppendUnquote(buffer[:0], quoted)
+		value, _ := l.json.ReadValue()
+		if string(name) == path {
+			return value
+		}
+		if len(path) > len(name) && path[len(name)] == '.' && strings.HasPrefix(path, string(name)) {
+			inner, rest = bytes.Clone(value), path[len(name)+1:]
+		}
+	}
+	if inner == nil {
+		return nil
+	}
+	return l.member(inner, rest)
+}
+
+// LooksLikeLines reports whether data begins with two lines that are JSON objects.
+func LooksLikeLines(data []byte) bool {
+	objects := 0
+	for line := range bytes.Lines(bytes.TrimPrefix(data, []byte("\ufeff"))) {
+		if line = bytes.TrimSpace(line); len(line) == 0 {
+			continue
+		}
+		if line[0] != '{' || !jsontext.Value(line).IsValid() {
+			return false
+		}
+		if objects++; objects == 2 {
+			return true
+		}
+	}
+	return false
+}

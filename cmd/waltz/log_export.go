@@ -1,0 +1,133 @@
+package main
+
+import (
+	"bufio"
+	"compress/gzip"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
+	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+func newLogExport() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "export [FILE|-]",
+		Short: "Write transactions as JSON Lines, which waltz log import reads",
+		Long: `Write committed transactions as JSON Lines, one partition after the other. Each line has the
+partition, ID, kind, time, key and data of one. Data that is not one line of JSON is in
+base64. Locks are left out. waltz log import reads the lines, and gives the transactions new
+IDs and times.
+
+Without FILE, the lines go to stdout. FILE must be new, and appears only when it is whole.
+If its name ends with .gz, it is compressed.`,
+		Example: `  waltz log export --log waltz://127.0.0.1:7171 /var/tmp/log.jsonl.gz
+  waltz log export --log waltz://127.0.0.1:7171 --partition 0 --from 100 > rest.jsonl`,
+		Args: cobra.MaximumNArgs(1),
+		RunE: runLogExport,
+	}
+	logFlags(cmd)
+	cmd.Flags().Int32("partition", 0, "partition, from 0 (default: all)")
+	cmd.Flags().Int64("from", 0, "first transaction ID")
+	cmd.Flags().Int64("to", -1, "last transaction ID (default: the high-water mark)")
+	return cmd
+}
+
+type exportResult struct {
+	File string `json:"file"`
+	Rows int64  `json:"rows"`
+}
+
+// export writes a range of some partitions.
+type export struct {
+	cmd         *cobra.Command
+	partition   waltz.Partition // if the flag is given
+	first, last waltz.ID
+	rows        atomic.Int64
+}
+
+func runLogExport(cmd *cobra.Command, args []string) (err error) {
+	e := &export{cmd: cmd}
+	if e.partition, err = partition(cmd); err != nil {
+		return err
+	}
+	if e.first, e.last, err = readRange(cmd); err != nil {
+		return err
+	}
+	if len(args) == 0 || args[0] == "-" {
+		if f, _ := format(cmd); f == "json" {
+			return usagef("--output json prints one object, so the lines need a FILE: name one, or leave out --output")
+		}
+		return onLog(cmd, func(c *waltz.Client) error { return e.write(c, exactOutput(cmd)) })
+	}
+	name := args[0]
+	if safeurl.IsAddress(name) {
+		return usagef("%q is not a file: the address of the log is given with --log", safeurl.Show(name))
+	}
+	if _, err := os.Lstat(name); err == nil {
+		return fmt.Errorf("%s exists: remove it, or choose another name", name)
+	}
+	return onLog(cmd, func(c *waltz.Client) error {
+		if err := createWhole(name, func(to io.Writer) error { return e.write(c, to) }); err != nil {
+			return err
+		}
+		return printObject(cmd, exportResult{name, e.rows.Load()})
+	})
+}
+
+func (e *export) write(c *waltz.Client, to io.Writer) error {
+	if _, is := terminalOf(to); !is {
+		defer progress(e.cmd.Context(), e.cmd.ErrOrStderr(), func() string { return fmt.Sprintf("exporting: %d rows", e.rows.Load()) })()
+	}
+	first, end := waltz.Partition(0), waltz.Partition(c.Partitions())
+	if e.cmd.Flags().Changed("partition") {
+		first, end = e.partition, e.partition+1
+	}
+	out, kinds := bufio.NewWriterSize(to, 64<<10), newKindNames(e.cmd, c)
+	for p := first; p < end; p++ {
+		ctx, cancel := withTimeout(e.cmd)
+		mark, err := c.HighWaterMark(ctx, p)
+		if cancel(); err != nil {
+			return err
+		}
+		for tx, err := range c.Read(e.cmd.Context(), p, e.first, min(e.last, mark)) {
+			if err == nil {
+				_, err = out.Write(rowfile.Export(out.AvailableBuffer(), &tx, kinds.of(tx.Header)))
+			}
+			if err != nil {
+				return err
+			}
+			e.rows.Add(1)
+		}
+	}
+	return out.Flush()
+}
+
+// createWhole makes a file that has all that write writes, or makes none.
+func createWhole(name string, write func(io.Writer) error) error {
+	file, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".partial-")
+	if err != nil {
+		return err
+	}
+	if strings.HasSuffix(name, ".gz") {
+		packed := gzip.NewWriter(file)
+		err = errors.Join(write(packed), packed.Close())
+	} else {
+		err = write(file)
+	}
+	if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
+		err = os.Rename(file.Name(), name)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(file.Name()))
+	}
+	return nil
+}

@@ -1,0 +1,199 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/cmd/waltz/internal/importer"
+	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
+	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+type importFlags struct {
+	importer.Options
+	dryRun    bool
+	separator string
+	columns   []string
+}
+
+var importFormats = []string{rowfile.JSONLines, rowfile.CSV, rowfile.Exported}
+
+func newLogImport() *cobra.Command {
+	var o importFlags
+	cmd := &cobra.Command{
+		Use:   "import FILE|-",
+		Short: "Append the rows of a JSON Lines or CSV file, each once",
+		Long: `Append one transaction for each row of a file, in the order of the file. It may be JSON
+Lines, CSV with a header, or the output of waltz log export, also compressed with gzip.
+The whole file is checked first. If a row is malformed, nothing is appended.
+
+If the command is killed, run it again. The log remembers which rows it has, so none is
+appended twice. The log knows an import by the file's content, so a file that has changed
+is a new import. For a file that grows, give it a name with --id: then only new rows are
+appended.
+
+A row of CSV becomes a JSON object. An empty cell is null. A column that begins with true
+or false has booleans. Other cells are strings, which a sink can read as numbers, too.
+--columns gives columns another type. docs/operating/import.md has the details.`,
+		Example: `  waltz log import --log waltz://127.0.0.1:7171 --kind-field type events.jsonl
+  waltz log import --log waltz://127.0.0.1:7171 --id orders --kind ordered --partition-by customer orders.csv.gz
+  waltz log import --log file:///var/tmp/waltz --columns amount:number --decimal-comma --dry-run - < sales.csv`,
+		Args: cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error { return runLogImport(cmd, args[0], &o) },
+	}
+	logFlags(cmd)
+	partitionFlag(cmd)
+	f := cmd.Flags()
+	f.StringVar(&o.ID, "id", "", "name by which the log knows this import (default: a hash of the file's content)")
+	f.BoolVar(&o.dryRun, "dry-run", false, "check the file and count the new rows, but append nothing")
+	f.StringVar(&o.Rows.Format, "format", "", "format of the file: jsonl, csv or export (default: it is found out)")
+	f.StringVar(&o.Rows.Kind, "kind", "", "kind of all rows: a name, or a header as a number (default: header 0)")
+	f.StringVar(&o.Rows.KindField, "kind-field", "", "field that has the row's kind; a.b is the field b inside a")
+	f.StringVar(&o.Rows.Key, "key", "", "business key of all rows")
+	f.StringVar(&o.Rows.KeyField, "key-field", "", "field that has the row's business key")
+	f.StringVar(&o.Rows.PartitionField, "partition-field", "", "field that has the number of the row's partition")
+	f.StringVar(&o.Rows.PartitionBy, "partition-by", "", "field whose hash chooses the row's partition")
+	f.StringVar(&o.separator, "separator", "", "CSV: the character between cells, or tab (default: it is found out)")
+	f.StringSliceVar(&o.columns, "columns", nil, "CSV: columns that the header must have, in any order and case: NAME or NAME:text|number|boolean")
+	f.BoolVar(&o.Rows.DecimalComma, "decimal-comma", false, "CSV: columns of the type number are written as 1.234,5")
+	completeWith(cmd, "format", importFormats...)
+	return cmd
+}
+
+// read checks the flags, and completes the options.
+func (o *importFlags) read(cmd *cobra.Command) (err error) {
+	f := cmd.Flags()
+	for _, names := range [][]string{{"id"}, {"kind", "kind-field"}, {"key", "key-field"}, {"partition", "partition-field", "partition-by"}} {
+		given := slices.DeleteFunc(names, func(name string) bool { return !f.Changed(name) })
+		if len(given) > 1 {
+			return usagef("--%s: give only one of them", strings.Join(given, " and --"))
+		}
+		if len(given) == 1 && cmd.Flag(given[0]).Value.String() == "" { // such as a variable that is not set
+			return usagef("--%s is empty", given[0])
+		}
+	}
+	if f.Changed("format") && !slices.Contains(importFormats, o.Rows.Format) {
+		return usagef("--format %q: want jsonl, csv or export", o.Rows.Format)
+	}
+	if _, _, err := rowfile.ParseKind(o.Rows.Kind); err != nil && f.Changed("kind") {
+		return usagef("--kind: %w", err)
+	}
+	if len(o.Rows.Key) > record.KeyMax || len(o.ID) > record.KeyMax {
+		return usagef("--key and --id have at most %d bytes", record.KeyMax)
+	}
+	if f.Changed("partition") {
+		p, err := partition(cmd)
+		if err != nil {
+			return err
+		}
+		o.Rows.Partition = &p
+	}
+	if o.Timeout, err = f.GetDuration("timeout"); err != nil {
+		return err
+	}
+	return o.readCSV()
+}
+
+func (o *importFlags) readCSV() (err error) {
+	switch r, size := utf8.DecodeRuneInString(o.separator); {
+	case o.separator == "":
+	case o.separator == "tab" || o.separator == `\t`:
+		o.Rows.Separator = '\t'
+	case size < len(o.separator) || r == utf8.RuneError || strings.ContainsRune("\"\r\n", r):
+		return usagef("--separator %q: want one character, such as ';', or tab", o.separator)
+	default:
+		o.Rows.Separator = r
+	}
+	if o.Rows.Columns, err = rowfile.ParseColumns(o.columns); err != nil {
+		return usagef("--columns %w", err)
+	}
+	if o.Rows.DecimalComma && !slices.ContainsFunc(o.Rows.Columns, func(c rowfile.Column) bool { return c.Type == rowfile.Number }) {
+		return usagef("--decimal-comma needs to know the columns with numbers, such as --columns amount:number")
+	}
+	return nil
+}
+
+// importResult is what an import has done. Rows is the sum of Appended and Skipped.
+type importResult struct {
+	ID       string  `json:"id"`
+	Rows     int64   `json:"rows"`
+	Appended int64   `json:"appended"` // in a dry run: would be appended
+	Skipped  int64   `json:"skipped"`  // the log had them already
+	DryRun   bool    `json:"dry_run"`
+	Seconds  float64 `json:"seconds"`
+}
+
+func runLogImport(cmd *cobra.Command, name string, o *importFlags) error {
+	if err := o.read(cmd); err != nil {
+		return err
+	}
+	if safeurl.IsAddress(name) {
+		return usagef("%q is not a file: the address of the log is given with --log", safeurl.Show(name))
+	}
+	var warning sync.Mutex
+	o.Warn = func(text string) {
+		warning.Lock()
+		defer warning.Unlock()
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)
+	}
+	if name == "-" {
+		promptForStdin(cmd)
+	}
+	file, err := rowfile.Open(cmd.Context(), name, cmd.InOrStdin())
+	if err != nil {
+		return err
+	}
+	return errors.Join(onLog(cmd, func(c *waltz.Client) error {
+		if p := o.Rows.Partition; p != nil && int(*p) >= c.Partitions() {
+			return fmt.Errorf("--partition %d: the log has 0 to %d", *p, c.Partitions()-1)
+		}
+		result, err := importFile(cmd, c, file, o)
+		if err != nil {
+			return err
+		}
+		return printObject(cmd, result)
+	}), file.Close())
+}
+
+func importFile(cmd *cobra.Command, c *waltz.Client, file *rowfile.File, o *importFlags) (importResult, error) {
+	ctx, began := cmd.Context(), time.Now()
+	im := importer.New(c, file, o.Options)
+	defer progress(ctx, cmd.ErrOrStderr(), im.Progress)()
+	r := importResult{DryRun: o.dryRun}
+	if err := im.Check(ctx); ctx.Err() != nil {
+		return r, errors.New("interrupted: nothing was appended")
+	} else if err != nil {
+		return r, err
+	}
+	r.ID = im.ID()
+	if r.Rows, r.Appended = im.Rows(); r.Rows == 0 {
+		o.Warn(file.Name() + " has no rows")
+	}
+	if !o.dryRun {
+		declaring, cancel := context.WithTimeout(ctx, kindsWait)
+		defer cancel()
+		if err := c.DeclareKinds(declaring, im.Kinds()...); err != nil && ctx.Err() == nil {
+			o.Warn(fmt.Sprint("the log may show kinds as numbers: ", err))
+		}
+		if err := im.Append(ctx); err != nil {
+			if ctx.Err() != nil {
+				err = errors.New("interrupted")
+			}
+			_, missing := im.Rows()
+			return r, fmt.Errorf("%w\nthe log has at least %d of the %d rows: the same command appends the rest, and none twice", err, r.Rows-missing, r.Rows)
+		}
+		r.Appended = im.Appended()
+	}
+	r.Skipped, r.Seconds = r.Rows-r.Appended, time.Since(began).Seconds()
+	return r, nil
+}

@@ -70,21 +70,26 @@ func tooLarge(v *rules.View, changes []rules.Change, err error) (columns []strin
 		}
 	}
 	postgres, _ := errors.AsType[*pgconn.PgError](err)
-	var sums []string
-	for i := range v.Columns {
-		c := &v.Columns[i]
-		switch {
-		case !changed.has(i) || !c.Type.Number():
-		case postgres == nil && !mentions(err.Error(), c.Name):
-		case postgres != nil && !strings.Contains(postgres.Message+postgres.Detail, rangeOf(&c.Type)):
-		case c.Role == rules.RoleAdd:
-			sums = append(sums, c.Name)
-		default:
-			columns = append(columns, c.Name)
+	named := func(c *rules.Column) bool {
+		if postgres == nil {
+			return mentions(err.Error(), c.Name)
 		}
+		return strings.Contains(postgres.Message+postgres.Detail, rangeOf(&c.Type))
 	}
-	if len(sums) > 0 {
-		return sums
+	sum := func(c *rules.Column) bool { return c.Role == rules.RoleAdd }
+	for _, likely := range []func(*rules.Column) bool{
+		func(c *rules.Column) bool { return named(c) && sum(c) },
+		named,
+		func(c *rules.Column) bool { return postgres != nil && sum(c) }, // an older table, or another language
+	} {
+		for i := range v.Columns {
+			if c := &v.Columns[i]; changed.has(i) && c.Type.Number() && likely(c) {
+				columns = append(columns, c.Name)
+			}
+		}
+		if len(columns) > 0 {
+			break
+		}
 	}
 	return columns
 }

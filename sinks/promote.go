@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -145,11 +146,22 @@ func (v *Version) behind(other *Version) error {
 	return nil
 }
 
-// Back makes readers see the version that they saw before the current one, and returns it.
+// Back makes readers see the version that they saw before the current one, and returns it. Unlike
+// [Sink.Promote], it only warns if that version is behind.
 func (s *Sink) Back(ctx context.Context) (version int, err error) {
 	err = s.inRegistry(func(r *tables.Registry) error {
 		if version, err = r.Before(ctx, s.Name()); err != nil {
 			return err
+		}
+		all, err := s.versions(ctx, r)
+		if err != nil {
+			return err
+		}
+		shown := slices.IndexFunc(all, func(v Version) bool { return v.Shown })
+		for _, v := range all {
+			if v.Version == version && shown >= 0 && v.behind(&all[shown]) != nil {
+				s.logger(nil).Warn("readers go back in time, because the previous version is behind: run its file to let it catch up", "sink", s.Name(), "version", version)
+			}
 		}
 		return s.waiter(nil).retry(ctx, func() error { return r.Show(ctx, s.Name(), version) })
 	})

@@ -486,6 +486,29 @@ func TestLongReaderDoesNotStopOthers(t *testing.T) {
 	})
 }
 
+// A reader that takes the views in another order than the change does is not ended as a deadlock.
+func TestReaderIsNoVictimOfADeadlock(t *testing.T) {
+	onServers(t, func(r report) {
+		r.build(r.sink(1, plainSum, summed))
+		second := r.build(r.sink(2, tenfold, summed))
+		tx, err := r.pool.BeginTx(r.Context(), nil)
+		require.NoError(r, err)
+		require.NoError(r, tx.QueryRowContext(r.Context(), "SELECT amount FROM sales").Scan(new(string)))
+		promoted := make(chan error, 1)
+		go func() { promoted <- second.Promote(r.Context()) }()
+		waiting := "SELECT count(*) FROM information_schema.processlist WHERE db = database() AND state LIKE 'Waiting for%lock' AND info LIKE 'RENAME%'"
+		if r.on("postgres") {
+			waiting = "SELECT count(*) FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"
+		}
+		require.Eventually(r, func() bool { return r.ask(waiting) != "0" }, readersWait, readersPause/200)
+		var amount string
+		require.NoError(r, tx.QueryRowContext(r.Context(), "SELECT amount FROM summed").Scan(&amount))
+		require.Equal(r, "5", amount)
+		require.NoError(r, tx.Commit())
+		require.NoError(r, <-promoted)
+	})
+}
+
 // A sink that runs goes on applying while its edit waits for a reader.
 func TestRunAppliesWhileAnEditWaits(t *testing.T) {
 	onServers(t, func(r report) {

@@ -31,7 +31,7 @@ type Options struct {
 	// Meter adds up the time that the parts of the sink take, for benchmarks. Default: none.
 	Meter *Meter
 
-	// Logger gets a warning while a change of the SQL views waits for readers. Default: no logging.
+	// Logger gets warnings about readers, such as whose transaction a promotion waits for. Default: no logging.
 	Logger *slog.Logger
 }
 

@@ -15,7 +15,7 @@ import (
 const (
 	// readersWait is how long a change is tried while readers are in its way.
 	readersWait = time.Minute
-	// readersPause is the time between two attempts, in which readers are not disturbed.
+	// readersPause is the longest time between two attempts, in which readers are not disturbed.
 	readersPause = time.Second
 	// remindEvery is how often the log says who is in the way.
 	remindEvery = 10 * time.Second
@@ -48,7 +48,7 @@ func (w *waiter) inUse(err error) bool {
 
 // retry calls change until no reader is in its way, for at most [readersWait].
 func (w *waiter) retry(ctx context.Context, change func() error) error {
-	for began := time.Now(); ; {
+	for began, pause := time.Now(), readersPause/8; ; pause = min(2*pause, readersPause) {
 		err := change()
 		if !w.inUse(err) {
 			return err
@@ -57,7 +57,7 @@ func (w *waiter) retry(ctx context.Context, change func() error) error {
 			return fmt.Errorf("%w: try again when those transactions have ended", err)
 		}
 		select {
-		case <-time.After(readersPause):
+		case <-time.After(pause):
 		case <-ctx.Done():
 			return errors.Join(err, context.Cause(ctx))
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -77,35 +78,44 @@ func runSinkRun(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	var all []*sinks.Sink
-	for _, file := range files {
-		s, err := loadSink(cmd, file)
-		if err != nil {
-			return err
-		}
-		if i := slices.IndexFunc(all, func(o *sinks.Sink) bool {
-			return o.Name() == s.Name() && o.Version() == s.Version() && safeurl.Show(o.DB()) == safeurl.Show(s.DB())
-		}); i >= 0 {
-			return fmt.Errorf("%s and %s are both the sink %s, in version %d and for the same database", files[i], file, s.Name(), s.Version())
-		}
-		all = append(all, s)
+	running, err := loadRunning(cmd, files)
+	if err != nil {
+		return err
 	}
 	l, err := listenMetrics(cmd)
 	if err != nil {
 		return err
-	}
-	running := make([]*runningSink, len(all))
-	for i, s := range all {
-		running[i] = &runningSink{Sink: s}
-		if slices.ContainsFunc(all, func(o *sinks.Sink) bool { return o != s && o.Name() == s.Name() }) {
-			running[i].labels = map[string]string{"version": strconv.Itoa(s.Version()), "db": safeurl.Show(s.DB())}
-		}
 	}
 	err = runSinks(cmd, running, l, log)
 	if cmd.Context().Err() != nil && errors.Is(err, context.Canceled) {
 		return nil // it was stopped while it was still connecting
 	}
 	return err
+}
+
+// loadRunning loads the sinks that one process is to run.
+func loadRunning(cmd *cobra.Command, files []string) ([]*runningSink, error) {
+	labels := func(r *runningSink) map[string]string {
+		return map[string]string{"version": strconv.Itoa(r.Version()), "db": safeurl.Show(r.DB())}
+	}
+	var all []*runningSink
+	for _, file := range files {
+		s, err := loadSink(cmd, file)
+		if err != nil {
+			return nil, err
+		}
+		r := &runningSink{Sink: s}
+		for i, other := range all {
+			if other.Name() != r.Name() {
+				continue
+			}
+			if r.labels, other.labels = labels(r), labels(other); maps.Equal(r.labels, other.labels) {
+				return nil, fmt.Errorf("%s and %s are both the sink %s, in version %d and for the same database", files[i], file, s.Name(), s.Version())
+			}
+		}
+		all = append(all, r)
+	}
+	return all, nil
 }
 
 // runningSink is a sink that this process runs. Until its tables exist, it has no view.

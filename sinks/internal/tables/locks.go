@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -41,6 +42,10 @@ func isAny(err error, codes ...code) bool {
 	return slices.ContainsFunc(codes, func(c code) bool { return is(err, c) })
 }
 
+// limitLocks makes PostgreSQL give up before it looks for a deadlock, in which it could end the reader's
+// transaction.
+const limitLocks = "SELECT set_config('lock_timeout', least(%d, setting::int / 2 + 1)::text, true) FROM pg_settings WHERE name = 'deadlock_timeout';\n"
+
 // briefly executes statements that lock readers out, and gives up if it has to wait for more than
 // [lockWait]. They are one transaction where the database can do that.
 func (r *Registry) briefly(ctx context.Context, statements []string) error {
@@ -50,7 +55,7 @@ func (r *Registry) briefly(ctx context.Context, statements []string) error {
 	case r.Dialect == SQLite: // readers don't wait there
 		return r.execute(ctx, statements)
 	case r.Dialect == PostgreSQL: // statements that are sent together are one transaction
-		_, err := r.DB.ExecContext(ctx, fmt.Sprintf("SET LOCAL lock_timeout = %d;\n%s", lockWait.Milliseconds(), strings.Join(statements, ";\n")))
+		_, err := r.DB.ExecContext(ctx, fmt.Sprintf(limitLocks, lockWait.Milliseconds())+strings.Join(statements, ";\n"))
 		if e, is := errors.AsType[*pgconn.PgError](err); is && e.Code == "2BP01" {
 			return needed("another object", strings.ReplaceAll(e.Detail, "\n", ", "))
 		}
@@ -127,7 +132,8 @@ func (r *Registry) inUse(ctx context.Context, err error, names []string) error {
 		err := r.each(ctx, strings.Replace(query, "{names}", textList(names), 1), func(rows *sql.Rows) error {
 			var id, user, client string
 			err := rows.Scan(&id, &user, &client)
-			all = append(all, fmt.Sprintf("%s (user %q, client %q)", id, user, client))
+			about := strconv.Quote(strings.Trim("user "+user+", "+client, ", ")) // clients choose their names, so these may have control characters
+			all = append(all, fmt.Sprintf("%s (%s)", id, about[1:len(about)-1]))
 			return err
 		})
 		if err == nil && len(all) > 0 { // after an error, the user lacks the privilege for this query

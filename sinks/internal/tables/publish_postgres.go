@@ -19,8 +19,7 @@ func (r *Registry) publishPostgreSQL(ctx context.Context, p *publication) error 
 		Version          int
 		Stale            []sqlView
 		Gone, Own, Locks []string
-		LockWait         int64
-	}{p.to.Version, p.stale, p.gone, namesOf(slices.Concat(p.old, p.views)), p.locks, lockWait.Milliseconds()}
+	}{p.to.Version, p.stale, p.gone, namesOf(slices.Concat(p.old, p.views)), p.locks}
 	err := r.briefly(ctx, slices.Concat(
 		[]string{"SELECT set_config('waltz.change', " + r.asJSON(change) + ", true)"},
 		r.record(p.to.Sink, p.to.Version, p.to.show, p.at), []string{publishBlock}, p.then,

@@ -8,6 +8,8 @@ DECLARE
   locks   oid[] := ARRAY(SELECT to_regclass(quote_ident(n)) FROM jsonb_array_elements_text(change->'Locks') AS n);
   retired oid[] := ARRAY(SELECT to_regclass(quote_ident(n)) FROM jsonb_array_elements_text(change->'Gone') AS n);
   me      text := current_setting('role');
+  wait    interval := current_setting('lock_timeout')::interval;
+  began   timestamptz;
   theirs  jsonb; -- the readers' views that read the sink's, with their SQL before any name has changed
   v       record;
   x       record;
@@ -26,13 +28,14 @@ BEGIN
 
   -- Lock in the order in which a query does: a view before those that it reads. All locks share one
   -- time limit. LOCK TABLE would also lock the tables, so the view is given to its owner instead.
+  began := clock_timestamp();
   FOR x IN
     SELECT c.oid::regclass AS name, c.relowner::regrole AS owner FROM pg_class AS c
     WHERE c.oid = ANY (locks) OR c.oid IN (SELECT id FROM jsonb_to_recordset(theirs) AS t(id oid)) AND pg_has_role(c.relowner, 'USAGE')
     ORDER BY c.oid = ANY (retired) DESC, array_position(locks, c.oid) DESC NULLS FIRST, c.oid DESC
   LOOP
     EXECUTE format('ALTER VIEW %s OWNER TO %s', x.name, x.owner);
-    PERFORM set_config('lock_timeout', greatest(10, (change->>'LockWait')::int - 1000 * extract(epoch FROM clock_timestamp() - now()))::int::text, true);
+    PERFORM set_config('lock_timeout', greatest(5, 1000 * extract(epoch FROM wait - (clock_timestamp() - began)))::int::text, true);
   END LOOP;
 
   FOR v IN SELECT "Name" AS name, "SQL" AS sql FROM jsonb_to_recordset(change->'Stale') AS s("Name" text, "SQL" text) LOOP

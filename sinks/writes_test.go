@@ -3,7 +3,9 @@ package sinks
 import (
 	"database/sql"
 	"fmt"
+	"math/big"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -290,4 +292,41 @@ views:
 			require.ErrorContains(t, err, "SINK_VALUE: rule "+kind[:3]+"_sums/1, column total: ")
 		}
 	})
+}
+
+// On SQLite, sums, minima and maxima of decimals are exact for all lengths and scales, also when they
+// grow past what a float holds, and shrink again.
+func TestDecimalsOfAllLengthsAreExactOnSQLite(t *testing.T) {
+	random := rand.New(rand.NewPCG(5, 6))
+	w := newWorkbench(t, "sqlite://"+t.TempDir()+"/view.db")
+	for _, scale := range []int{0, 2, 7, 14, 18} {
+		s := w.sink(fmt.Sprintf(`
+sink: s%d
+source: { record: { id: int64, x: "decimal(30,%[1]d)" } }
+views: [{ table: t%[1]d, key: { id: d.id }, add: { total: d.x }, min: { least: d.x }, max: { most: d.x } }]
+`, scale))
+		const keys = 300
+		all, want := make([]string, 10*keys), make([][3]*big.Rat, keys)
+		for i := range all {
+			id := i % keys
+			x, _ := new(big.Rat).SetString(fmt.Sprintf("%de-%d", random.Int64()>>[]int{0, 10, 15, 16, 17, 18, 40, 61}[id%8]*int64(1-2*random.IntN(2)), scale))
+			if random.IntN(8) == 0 && want[id][0] != nil {
+				x.Neg(want[id][0])
+			}
+			all[i] = fmt.Sprintf(`{"id":%d,"x":%s}`, id, x.FloatString(scale))
+			row := &want[id]
+			if row[0] == nil {
+				*row = [3]*big.Rat{new(big.Rat), x, x}
+			}
+			row[0].Add(row[0], x)
+			row[1], row[2] = slices.MinFunc([]*big.Rat{row[1], x}, (*big.Rat).Cmp), slices.MaxFunc([]*big.Rat{row[2], x}, (*big.Rat).Cmp)
+		}
+		_, err := runAll(t, s, given(all...), applier.Options{BatchTransactionsMax: keys})
+		require.NoError(t, err)
+		got := w.column(fmt.Sprintf("SELECT total || ' ' || least || ' ' || most FROM t%d__v1 ORDER BY id", scale))
+		require.Len(t, got, keys)
+		for id, row := range want {
+			require.Equal(t, row[0].FloatString(scale)+" "+row[1].FloatString(scale)+" "+row[2].FloatString(scale), got[id], "scale %d, row %d", scale, id)
+		}
+	}
 }

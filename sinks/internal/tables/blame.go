@@ -27,6 +27,9 @@ func failure(c *rules.Change, code, column string, err error) error {
 // blame adds the table and the rule to an error of the database. If several rules can be the cause, it
 // names them all. The applier divides the batch until a transaction is alone, so those are few.
 func (l Layout) blame(v *rules.View, changes []rules.Change, err error) error {
+	if _, blamed := errors.AsType[*rules.Error](err); blamed {
+		return err
+	}
 	e := &rules.Error{Err: err}
 	suspect := func(*rules.Change) bool { return true }
 	inserts := func(c *rules.Change) bool { return c.Op() == rules.Insert }

@@ -9,14 +9,6 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
-// mustRead reports whether rows must be read before they are changed, because the database can't
-// calculate with a column.
-func (l Layout) mustRead(v *rules.View) bool {
-	return slices.ContainsFunc(v.Columns, func(c rules.Column) bool {
-		return l.Dialect.keepsText(&c.Type) && (c.Role == rules.RoleAdd || c.Role == rules.RoleMin || c.Role == rules.RoleMax)
-	})
-}
-
 // keepsText reports whether a column has numbers as texts. SQLite has no decimals, so it keeps those as
 // text that its integers can't hold. Its older tables have integers for all without a point, which take
 // such texts, too.

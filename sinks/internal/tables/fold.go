@@ -73,22 +73,14 @@ func Fold(l Layout, changes []rules.Change, load loader) ([]Folded, error) {
 	entries := make([]*entry, len(changes))
 	rows := 0
 	for _, v := range l.Sink.Views {
-		f := &folder{Layout: l, view: v}
-		if f.collect(changes, entries); len(f.sorted) == 0 {
-			continue
-		}
-		if err := f.load(load); err != nil {
+		// A database takes an upsert for an insert first: it runs BEFORE INSERT triggers, and holds CHECK
+		// constraints against the amount to add. Tables of the user may have both.
+		f := &folder{Layout: l, view: v, readUpserts: l.External}
+		folded, err := f.fold(changes, entries, load)
+		if err != nil {
 			return nil, err
 		}
-		for i := range changes {
-			if changes[i].View != v {
-				continue
-			}
-			if err := entries[i].add(&changes[i], l.Dialect); err != nil {
-				return nil, err
-			}
-		}
-		all, rows = append(all, f.folded()), rows+len(f.sorted)
+		all, rows = append(all, folded), rows+len(f.sorted)
 	}
 	if l.Folds != nil {
 		l.Folds.Changes.Add(int64(len(changes)))
@@ -100,9 +92,27 @@ func Fold(l Layout, changes []rules.Change, load loader) ([]Folded, error) {
 // folder folds the changes of one table.
 type folder struct {
 	Layout
-	view   *rules.View
-	rows   map[string]*entry
-	sorted []*entry // in the order of their keys
+	view        *rules.View
+	readUpserts bool // rows are also read for upserts, which then become updates and inserts
+	rows        map[string]*entry
+	sorted      []*entry // in the order of their keys
+}
+
+// fold folds those of the changes that are for the table. entries has room for one for each change.
+func (f *folder) fold(changes []rules.Change, entries []*entry, load loader) (Folded, error) {
+	f.collect(changes, entries)
+	if err := f.load(load); err != nil {
+		return Folded{}, err
+	}
+	for i := range changes {
+		if changes[i].View != f.view {
+			continue
+		}
+		if err := entries[i].add(&changes[i], f.Dialect); err != nil {
+			return Folded{}, err
+		}
+	}
+	return f.folded(), nil
 }
 
 // contended reports whether several partitions may write a row at the same time.
@@ -111,11 +121,7 @@ func (l Layout) contended(v *rules.View) bool {
 }
 
 // collect finds the row of each change to the table, and decides which rows are read.
-//
-// An upsert needs no reading. But a database takes it for an insert first: it runs BEFORE INSERT
-// triggers, and holds CHECK constraints against the amount to add. Tables of the user may have both.
 func (f *folder) collect(changes []rules.Change, entries []*entry) {
-	readUpserts := f.External || f.mustRead(f.view)
 	exclusive := f.Spread(f.view) == rules.Exclusive
 	f.rows = make(map[string]*entry)
 	var key []byte
@@ -132,7 +138,7 @@ func (f *folder) collect(changes []rules.Change, entries []*entry) {
 		}
 		entries[i] = e
 		switch op := c.Op(); {
-		case c.NeedsRow(), op == rules.Upsert && readUpserts:
+		case c.NeedsRow(), op == rules.Upsert && f.readUpserts:
 			e.read = true
 		case op != rules.Upsert && exclusive: // only an upsert fails by itself on the row of another partition
 			e.read = true

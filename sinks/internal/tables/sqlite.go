@@ -3,6 +3,7 @@ package tables
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
@@ -93,26 +94,54 @@ func (w *sqliteWriter) byKey(ctx context.Context, v *rules.View, head string, co
 }
 
 func (w *sqliteWriter) insert(ctx context.Context, v *rules.View, rows []Row) error {
-	return w.put(ctx, v, rows, "")
-}
-
-func (w *sqliteWriter) upsert(ctx context.Context, v *rules.View, rows []Row) error {
-	return w.put(ctx, v, rows, fmt.Sprintf(" ON CONFLICT (%s) %s", w.conflict(v), w.changes(v, columnsOf(v, rows[0]))))
-}
-
-func (w *sqliteWriter) put(ctx context.Context, v *rules.View, rows []Row, conflict string) error {
-	columns := columnsOf(v, rows[0])
-	names := w.names(v, columns)
-	query := fmt.Sprintf("INSERT INTO %s (%s) VALUES (?%s)%s", w.Dialect.Quote(w.Table(v)), w.Dialect.quoted(names...), strings.Repeat(", ?", len(names)-1), conflict)
-	args := make([]any, len(names))
-	args[len(args)-1] = w.partition // replaced if the table does not have the column
+	put := w.inserter(v, columnsOf(v, rows[0]), "")
 	for _, r := range rows {
-		for i, c := range columns {
-			args[i] = w.Dialect.argument(r.Cells[c], &v.Columns[c].Type)
-		}
-		if _, err := w.tx.ExecContext(ctx, query, args...); err != nil {
+		if _, err := put(ctx, r); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (w *sqliteWriter) upsert(ctx context.Context, v *rules.View, rows []Row) error {
+	columns := columnsOf(v, rows[0])
+	put := w.inserter(v, columns, fmt.Sprintf(" ON CONFLICT (%s) %s", w.conflict(v), w.changes(v, columns)))
+	decimals := slices.ContainsFunc(columns, func(i int) bool { return w.Dialect.mergesText(&v.Columns[i]) })
+	var rest []Row // with long decimals
+	for _, r := range rows {
+		if decimals && long(v, r) {
+			rest = append(rest, r)
+			continue
+		}
+		written, err := put(ctx, r)
+		if err != nil {
+			return err
+		}
+		if decimals && !written {
+			rest = append(rest, r)
+		}
+	}
+	if len(rest) == 0 {
+		return nil
+	}
+	return w.upsertByReading(ctx, v, rest)
+}
+
+// inserter returns a function that inserts some columns of a row. conflict ends the statement.
+func (w *sqliteWriter) inserter(v *rules.View, columns []int, conflict string) func(context.Context, Row) (written bool, err error) {
+	names := w.names(v, columns)
+	query := fmt.Sprintf("INSERT INTO %s (%s) VALUES (?%s)%s", w.Dialect.Quote(w.Table(v)), w.Dialect.quoted(names...), strings.Repeat(", ?", len(names)-1), conflict)
+	args := make([]any, len(names))
+	args[len(args)-1] = w.partition // replaced if the table does not have the column
+	return func(ctx context.Context, r Row) (bool, error) {
+		for i, c := range columns {
+			args[i] = w.Dialect.argument(r.Cells[c], &v.Columns[c].Type)
+		}
+		result, err := w.tx.ExecContext(ctx, query, args...)
+		if err != nil {
+			return false, err
+		}
+		n, err := result.RowsAffected()
+		return n > 0, err
+	}
 }

@@ -135,11 +135,16 @@ func (l Layout) changes(v *rules.View, columns []int) string {
 	if l.Dialect == SQLite { // min and max of two values are null there if one of them is
 		least, greatest = "min", "max"
 	}
-	var all []string
+	var all, conditions []string
 	for _, i := range columns[v.Keys:] {
 		c := &v.Columns[i]
 		name := l.Dialect.Quote(c.Name)
 		old, added := table+"."+name, "excluded."+name
+		if l.Dialect.mergesText(c) {
+			value, short := textChange(c, old, added)
+			all, conditions = append(all, name+" = "+value), append(conditions, short)
+			continue
+		}
 		switch c.Role {
 		case rules.RoleOnce:
 			continue
@@ -162,7 +167,11 @@ func (l Layout) changes(v *rules.View, columns []int) string {
 	if len(all) == 0 {
 		return "DO NOTHING"
 	}
-	return "DO UPDATE SET " + strings.Join(all, ", ")
+	set := "DO UPDATE SET " + strings.Join(all, ", ")
+	if len(conditions) > 0 {
+		set += " WHERE " + strings.Join(conditions, " AND ")
+	}
+	return set
 }
 
 // conflict returns the columns of the primary key.

@@ -36,7 +36,7 @@ func (f *fields) header() error {
 			f.csv.TrimLeadingSpace = f.csv.Comma != '\t' && strings.Contains(f.now, string(f.csv.Comma)+" ")
 			names, _ := f.split() // a title need not be CSV
 			for i, name := range names {
-				names[i] = strings.ToLower(strings.TrimSpace(name))
+				names[i] = strings.Join(strings.Fields(strings.ToLower(name)), "_")
 			}
 			if slices.Contains(names, neededNames[0]) || slices.Contains(names, neededNames[1]) {
 				return f.columns(names)

@@ -17,15 +17,17 @@ func TestReadWhatSpreadsheetsSave(t *testing.T) {
 	wide, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(header + body)
 	require.NoError(t, err)
 	for name, content := range map[string]string{
-		"UTF-16":              wide,
-		"lines of a Mac":      strings.ReplaceAll(header+body, "\n", "\r"),
-		"titles":              "The \"big\" bank, 1993\nExported;today;;;;;;;;\n\n" + header + body,
-		"empty rows":          ";;;\n" + header + strings.ReplaceAll(body, "\n", "\n  \n;;;;;;;;;\n\"\";\"\"\n"),
-		"letter case":         strings.ToUpper(header) + body,
-		"spaces":              strings.ReplaceAll(header+body, ";", "; "),
-		"a separator at ends": strings.ReplaceAll(header+body, "\n", ";\n"),
-		"decimal commas":      header + strings.ReplaceAll(body, ".", ","),
-		"other columns":       "note,amount,type,date,account_id,trans_id\nx,1.00,PRIJEM,930103,2,1\n,0.5,VYDAJ,930104,4,3",
+		"UTF-16":                     wide,
+		"lines of a Mac":             strings.ReplaceAll(header+body, "\n", "\r"),
+		"titles":                     "The \"big\" bank, 1993\nExported;today;;;;;;;;\n\n" + header + body,
+		"empty rows":                 ";;;\n" + header + strings.ReplaceAll(body, "\n", "\n  \n;;;;;;;;;\n\"\";\"\"\n"),
+		"letter case":                strings.ToUpper(header) + body,
+		"names as words":             strings.ReplaceAll(header, "_id", " ID") + body,
+		"whole numbers with a point": header + strings.ReplaceAll(body, "1;2;930103", "1.0;2.0;930103.0"),
+		"spaces":                     strings.ReplaceAll(header+body, ";", "; "),
+		"a separator at ends":        strings.ReplaceAll(header+body, "\n", ";\n"),
+		"decimal commas":             header + strings.ReplaceAll(body, ".", ","),
+		"other columns":              "note,amount,type,date,account_id,trans_id\nx,1.00,PRIJEM,930103,2,1\n,0.5,VYDAJ,930104,4,3",
 	} {
 		t.Run(name, func(t *testing.T) {
 			rows, bad, err := Read(strings.NewReader(content))

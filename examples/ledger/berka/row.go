@@ -85,7 +85,7 @@ func parseRow(fields []string) (r Row, wrong int, err error) {
 }
 
 func number(s string) (int64, error) {
-	n, err := strconv.ParseInt(s, 10, 64)
+	n, err := strconv.ParseInt(strings.TrimSuffix(s, ".0"), 10, 64) // as pandas writes whole numbers
 	if errors.Is(err, strconv.ErrRange) && n > 0 {
 		return 0, fmt.Errorf("%s: too large, want at most %d", quoted(s), int64(math.MaxInt64))
 	}
@@ -114,8 +114,8 @@ func quoted(s string) string {
 
 // date reads a date as yymmdd. All dates of the bank are in the twentieth century.
 func date(s string) (ledger.Date, error) {
-	t, err := time.Parse("20060102", "19"+s)
-	if err != nil || len(s) != 6 {
+	t, err := time.Parse("20060102", "19"+strings.TrimSuffix(s, ".0"))
+	if err != nil {
 		return "", fmt.Errorf("date %s: want it as yymmdd", quoted(s))
 	}
 	return ledger.DateOf(t), nil

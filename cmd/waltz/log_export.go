@@ -22,13 +22,13 @@ func newLogExport() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export [FILE|-]",
 		Short: "Write transactions as JSON Lines, which waltz log import reads",
-		Long: `Write committed transactions as JSON Lines, one partition after the other. Each line has the
-partition, ID, kind, time, key and data of one. Data that is not one line of JSON is in
-base64. Locks are left out. waltz log import reads the lines, and gives the transactions new
-IDs and times.
+		Long: `Write committed transactions as JSON Lines, one partition after the other. Each line has
+the partition, ID, kind, time, key and data of one. Data that is not one line of JSON is
+in base64. Locks are left out. waltz log import reads the lines, and gives the
+transactions new IDs and times.
 
-Without FILE, the lines go to stdout. FILE must be new, and appears only when it is whole.
-If its name ends with .gz, it is compressed.`,
+Without FILE, the lines go to stdout. FILE must be new, and appears only when it is
+complete. If its name ends with .gz, it is compressed.`,
 		Example: `  waltz log export --log waltz://127.0.0.1:7171 /var/tmp/log.jsonl.gz
   waltz log export --log waltz://127.0.0.1:7171 --partition 0 --from 100 > rest.jsonl`,
 		Args: cobra.MaximumNArgs(1),

@@ -52,7 +52,9 @@ type column struct {
 	seed    uint64 // for the hash of its cells
 	unnamed bool   // the header has no name for it
 	guessed bool   // Type comes from its first value
-	warned  bool
+
+	numbers, texts bool // what its cells were so far
+	warned         bool
 }
 
 func newColumn(c Column, cell int) column {
@@ -99,11 +101,16 @@ var (
 	withComma = regexp.MustCompile(`^([-+]?)(\d*|[1-9]\d{0,2}(?:[.'’\p{Zs}]\d{3})+)(?:,(\d*))?([eE][-+]?\d+)?$`)
 )
 
+func jsonNumber(text string) bool {
+	value := jsontext.Value(text)
+	return value.Kind() == '0' && value.IsValid() && strings.TrimSpace(text) == text
+}
+
 // appendNumber appends a number with all its digits.
 func appendNumber(b []byte, text string, decimalComma bool) ([]byte, error) {
 	form, advice := withComma, "with --decimal-comma, want one such as 1234,5 or 1.234,5"
 	if !decimalComma {
-		if plain := jsontext.Value(text); plain.Kind() == '0' && plain.IsValid() {
+		if jsonNumber(text) {
 			return append(b, text...), nil
 		}
 		form, advice = withPoint, "want one such as 1234.5 or 1,234.5, or give --decimal-comma"
@@ -132,12 +139,33 @@ var (
 	looksLikeValue = regexp.MustCompile(`^-?\d[\d.,:/ TZ+-]*$`)
 )
 
-// hasDecimalComma reports whether a cell is the first of its column that stays text by default, although
-// it looks like a number with a comma.
-func (c *column) hasDecimalComma(cell string) bool {
-	if !c.guessed || c.warned || len(cell) > 40 || !strings.Contains(cell, ",") {
-		return false
+// doubt returns a warning about the first cell of a column without a given type that a sink can't read as a
+// number, although the column seems to have numbers. Otherwise it returns "".
+func (c *column) doubt(cell string) string {
+	if !c.guessed || c.warned || cell == "" {
+		return ""
 	}
-	c.warned = numberWithComma.MatchString(cell)
-	return c.warned
+	if isDigits(cell) || c.numbers && !c.texts && jsonNumber(cell) {
+		c.numbers = true
+		return ""
+	}
+	advice := ""
+	switch {
+	case len(cell) <= 40 && strings.Contains(cell, ",") && numberWithComma.MatchString(cell):
+		advice = fmt.Sprintf("If it is one, give --columns %q, and --decimal-comma if the comma is its point", c.Name+":"+Number)
+	case c.numbers && !c.texts:
+		advice = fmt.Sprintf("The rows above it have numbers there. If it is right, give --columns %q", c.Name+":"+Text)
+	default:
+		c.texts = true
+		return ""
+	}
+	c.warned = true
+	return fmt.Sprintf("column %.40q has %.40q, which a sink can't read as a number. %s", c.Name, cell, advice)
+}
+
+// isDigits reports whether a text has digits, and nothing else but a minus before them and one point.
+func isDigits(text string) bool {
+	whole, decimals, _ := strings.Cut(strings.TrimPrefix(text, "-"), ".")
+	other := func(r rune) bool { return r < '0' || r > '9' }
+	return whole != "" && !strings.ContainsFunc(whole, other) && !strings.ContainsFunc(decimals, other)
 }

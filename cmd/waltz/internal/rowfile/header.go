@@ -43,8 +43,8 @@ func findHeader(text *bufio.Reader, o Options) (header, error) {
 	if len(bytes.Trim(sample, separators+" \"\r\n")) == 0 {
 		return header{}, io.EOF
 	}
-	if bytes.IndexByte(sample, 0) >= 0 {
-		return header{}, errors.New("it is not a text file: want JSON Lines or CSV")
+	if before, _, found := bytes.Cut(sample, []byte{0}); found {
+		return header{}, fmt.Errorf("line %d has a NUL byte, so this is not a text file: want JSON Lines or CSV", bytes.Count(before, []byte("\n"))+1)
 	}
 	candidates := separators
 	if named := namedSeparator.FindSubmatch(sample); named != nil {

@@ -48,6 +48,9 @@ func (l *lines) next(row *Row) error {
 	} else {
 		err = l.check(row.Data)
 	}
+	if errors.Is(err, errArray) { // its other lines would only add noise
+		return fmt.Errorf("line %d: %w", l.line, err)
+	}
 	if err != nil {
 		return &BadRowError{l.line, err}
 	}

@@ -144,6 +144,10 @@ func TestCellsBecomeJSON(t *testing.T) {
 	got := read(t, "a;b\n4,95;x\n5,95;y\n", Options{})
 	require.Len(t, got.warnings, 1)
 	require.Contains(t, got.warnings[0], `line 2: column "a" has "4,95", which a sink can't read as a number`)
+	got = read(t, "id,name\n1,ada\n1E2,7\nTotal,bob\n", Options{})
+	require.Empty(t, read(t, "id,name\nx,ada\n1,7\ny,bob\n", Options{}).warnings)
+	require.Len(t, got.warnings, 1)
+	require.Contains(t, got.warnings[0], `line 4: column "id" has "Total"`)
 	require.Equal(t, []string{`{"name":"ada"}`, `{"name":"bob"}`}, read(t, "name\nada\nbob\n", Options{}).data)
 	require.Equal(t, []string{`{"column_1":"0","a":"x","b":"y"}`}, read(t, ",a,b\n0,x,y\n", Options{}).data)
 }
@@ -191,8 +195,8 @@ func TestMistakesNameTheirLineAndCause(t *testing.T) {
 		{whole[:len(whole)-4], Options{}, "the compressed file is cut off"},
 		{"PK\x03\x04...", Options{}, "save the sheet as CSV"},
 		{"a,b\nK\xf6ln,1", Options{}, "line 2: this is not UTF-8"},
-		{"a,b\n1,2\n1,2,3\n1,2", Options{}, "line 3: the row has 3 cells, and the header in line 1 has 2"},
-		{"a,b\n1,2\n1", Options{}, "line 3: the row has 1 cells"},
+		{"a,b\n1,2\n1,2,3\n1,2", Options{}, "line 3: want 2 cells with ',' between them, as in the header, not 3"},
+		{"a,b\n1,2\n1", Options{}, "line 3: want 2 cells"},
 		{"a,,b\n1,2,3", Options{}, "line 2: column 2 has a value, but no name"},
 		{"a,b\n1,2\na,b", Options{}, "line 3: this is the header again"},
 		{"a,b\n1,5\" disk", Options{}, "line 2: a quote is inside a cell"},

@@ -128,8 +128,8 @@ func (t *table) read() ([]string, error) {
 func (t *table) check() error {
 	h := &t.header
 	if len(t.cells) < t.width || filled(t.cells[t.width:]) > 0 {
-		return fmt.Errorf("the row has %d cells, and the header in line %d has %d names, with %q between them. If that is not the header, name a column with --columns",
-			len(t.cells), h.line, t.width, h.separator)
+		return fmt.Errorf("want %d cells with %q between them, as in the header, not %d. If line %d is not the header, name a column with --columns",
+			t.width, h.separator, len(t.cells), h.line)
 	}
 	again := true
 	for i, cell := range t.cells[:t.width] {
@@ -163,9 +163,8 @@ func (t *table) encode(row *Row) (err error) {
 		if b, err = c.appendValue(append(b, c.member...), cell, t.o.DecimalComma); err != nil {
 			return fmt.Errorf("column %.40q: %w", c.Name, err)
 		}
-		if c.hasDecimalComma(cell) {
-			t.warn(fmt.Sprintf("line %d: column %.40q has %q, which a sink can't read as a number. If it is one, give --columns %q, and --decimal-comma if the comma is its point",
-				row.Line, c.Name, cell, c.Name+":"+Number))
+		if doubt := c.doubt(cell); doubt != "" {
+			t.warn(fmt.Sprintf("line %d: %s", row.Line, doubt))
 		}
 	}
 	t.data = append(b, '}')

@@ -3,7 +3,6 @@ package sinks
 import (
 	"errors"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -59,7 +58,7 @@ type Sink struct {
 // Load reads a sink file and checks it. It connects to nothing. The error is [Mistakes] if the
 // file is wrong.
 func Load(path string, o Options) (*Sink, error) {
-	text, err := os.ReadFile(path)
+	text, err := yamlfile.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}

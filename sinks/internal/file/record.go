@@ -1,7 +1,6 @@
 package file
 
 import (
-	"os"
 	"path/filepath"
 	"slices"
 
@@ -121,7 +120,7 @@ func (r *Record) Resolve(dir string, l *mistake.List) (t schema.Type, headers []
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(dir, path)
 	}
-	text, err := os.ReadFile(path)
+	text, err := yamlfile.ReadFile(path)
 	if err != nil {
 		l.Add(r.Path.At, yamlfile.CodeReference, "the record file can't be read: %s", err)
 		return t, nil

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
 // Processes of a release and of the checkout take turns with one registry, as in a rolling deployment.
@@ -17,7 +19,9 @@ func TestSinkVersionsInTurns(t *testing.T) {
 		if !old.has("sinks") {
 			return
 		}
-		log, db, dir := embeddedLog(t), newDB(), t.TempDir()
+		address, db, dir := dbtest.FreeAddress(t), newDB(), t.TempDir()
+		start(t, old.waltz(t), "dev", "--dir", t.TempDir(), "--listen", address, "--partitions", "2").says(t, "waltz://", 1)
+		log := "waltz://" + address
 		run(t, old.waltz(t), "log", "append", "--log", log, `{"n":5}`)
 		sink := func(r *release, verb string, version int, more ...string) string {
 			file := filepath.Join(dir, fmt.Sprint(version, ".yaml"))

@@ -1,6 +1,7 @@
 package applier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -314,7 +315,8 @@ func (r *runner[Tx]) atOnce(h int32) error {
 // kindOf returns the name of a header's kind, for errors.
 func (b *batch[Tx]) kindOf(h waltz.Header) string {
 	if handlers := b.handlersOf(h); len(handlers) > 0 {
-		return b.handlers[handlers[0]].kind
+		first := &b.handlers[handlers[0]]
+		return cmp.Or(first.names[h], first.kind)
 	}
 	return ""
 }

@@ -12,6 +12,7 @@ import (
 type Handler[Tx any] struct {
 	headers   []waltz.Header // nil: all
 	kind      string
+	names     map[waltz.Header]string // of kinds, in the place of kind
 	batched   bool
 	unordered bool
 	bucket    func() bucket[Tx]
@@ -101,6 +102,13 @@ func Keyed[T, Tx any](h Handler[Tx], keys func(r waltz.Record[T]) []string) Hand
 // [OnHeaders] have none by themselves.
 func (h Handler[Tx]) Named(kind string) Handler[Tx] {
 	h.kind = kind
+	return h
+}
+
+// NamedBy is like Named, with a name for each header. It is for handlers of [OnHeaders], so that errors
+// and dead letters say which kind a transaction has. Don't change names afterwards.
+func (h Handler[Tx]) NamedBy(names map[waltz.Header]string) Handler[Tx] {
+	h.names = names
 	return h
 }
 

@@ -56,15 +56,16 @@ func (s *Sink) open(ctx context.Context, log applier.Log, o applier.Options, pub
 	if err := s.inRegistry(func(r *tables.Registry) error { return publish(r, l) }); err != nil {
 		return nil, err
 	}
+	names := s.kindNames(ctx, log)
 	switch d {
 	case tables.SQLite:
-		v, err := sqlite.OpenLog(ctx, log, s.options.DB, o, handler(s.rules, s.options.Meter, l.ApplySQLite))
+		v, err := sqlite.OpenLog(ctx, log, s.options.DB, o, handler(s.rules, s.options.Meter, l.ApplySQLite).NamedBy(names))
 		return began(ctx, v, err, start)
 	case tables.PostgreSQL:
-		v, err := postgres.OpenLog(ctx, log, s.options.DB, o, handler(s.rules, s.options.Meter, l.ApplyPostgreSQL))
+		v, err := postgres.OpenLog(ctx, log, s.options.DB, o, handler(s.rules, s.options.Meter, l.ApplyPostgreSQL).NamedBy(names))
 		return began(ctx, v, err, start)
 	}
-	v, err := mysql.OpenLog(ctx, log, s.options.DB, o, handler(s.rules, s.options.Meter, l.ApplyMySQL))
+	v, err := mysql.OpenLog(ctx, log, s.options.DB, o, handler(s.rules, s.options.Meter, l.ApplyMySQL).NamedBy(names))
 	return began(ctx, v, err, start)
 }
 

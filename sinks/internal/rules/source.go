@@ -43,6 +43,9 @@ func (s *Sink) Header(text string) (int32, error) {
 	return header, fmt.Errorf("the source has no kind %q%s", text, mistake.Suggestion(text, names))
 }
 
+// KindNames returns the names of the kinds that the file mentions, by their headers.
+func (s *Sink) KindNames() map[int32]string { return s.kinds }
+
 // source finds out which transactions the sink reads, and the types of their data. It returns false if
 // expressions can't be checked.
 func (c *compiler) source(f *file.Source, dir string) bool {

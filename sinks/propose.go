@@ -1,57 +1,139 @@
 package sinks
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 
 	"github.com/waltz-log/waltz/sinks/internal/propose"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// sampleMax is how many transactions at the beginning and at the end of each partition are
-// looked at for a proposal.
-const sampleMax = 1000
+// Limits of the sample for a proposal. Of a larger log, it has pieces from the beginning to the end
+// of each partition.
+const (
+	sampleMax      = 20_000
+	sampleBytesMax = 16 << 20
+	samplePieces   = 10
+)
 
 // ProposeOptions say what a proposed sink file has.
 type ProposeOptions struct {
 	// Log and DB are written into the file. They must not have secrets, but can have references
 	// such as ${env:DB_URL}.
 	Log, DB string
-	// Real keeps the texts of the log's transactions in the file's test. By default, they are
-	// replaced, because they can be about people.
+	// Real keeps the values of the log's transactions in the file's test. By default, those that
+	// can be about people are replaced.
 	Real bool
 }
 
 // Propose returns a sink file for a log, with comments and a test. It looks at some transactions
-// to find out which fields they have, and proposes the table that says most about them: for a
-// ledger, the balance of each account.
+// to find out which kinds and fields they have, and proposes the table that says most about them: for
+// a ledger, the balance of each account.
 func Propose(ctx context.Context, client *waltz.Client, o ProposeOptions) ([]byte, error) {
-	var sample []waltz.Committed
-	for p := range client.Partitions() {
-		end, err := client.HighWaterMark(ctx, waltz.Partition(p))
-		if err != nil {
-			return nil, err
-		}
-		if sample, err = read(ctx, client, waltz.Partition(p), 0, min(end, sampleMax-1), sample); err != nil {
-			return nil, err
-		}
-		if sample, err = read(ctx, client, waltz.Partition(p), max(end-sampleMax+1, sampleMax), end, sample); err != nil {
-			return nil, err
-		}
+	sample, err := sampleOf(ctx, client)
+	if err != nil {
+		return nil, err
 	}
 	if len(sample) == 0 {
-		return nil, fmt.Errorf("the log is empty: append some transactions first, so that there is something to propose a table for")
+		return nil, errors.New("the log is empty: append some transactions first, so that there is something to propose a table for")
 	}
-	return proposeFor(ctx, sample, o)
+	return proposeFor(ctx, sample, declaredKinds(ctx, client), o)
 }
 
-func proposeFor(ctx context.Context, sample []waltz.Committed, o ProposeOptions) ([]byte, error) {
-	return propose.File(sample, propose.Options{Log: o.Log, DB: o.DB, Real: o.Real}, func(file []byte, table string) (string, error) {
-		return firstResult(ctx, file, table)
-	})
+func proposeFor(ctx context.Context, sample []waltz.Committed, names map[waltz.Header]string, o ProposeOptions) ([]byte, error) {
+	options := propose.Options{Log: o.Log, DB: o.DB, Real: o.Real, Names: names}
+	return propose.File(sample, options, func(file []byte, table string) ([]propose.Row, error) { return firstResult(ctx, file, table) })
+}
+
+// piece is a range of transactions of a partition.
+type piece struct {
+	partition   waltz.Partition
+	first, last waltz.ID
+}
+
+// sampleOf returns transactions from all over a log.
+func sampleOf(ctx context.Context, client *waltz.Client) (sample []waltz.Committed, err error) {
+	ends := make([]waltz.ID, client.Partitions())
+	for p := range ends {
+		if ends[p], err = client.HighWaterMark(ctx, waltz.Partition(p)); err != nil {
+			return nil, err
+		}
+	}
+	pieces, room := piecesOf(ends), sampleBytesMax
+	for i, p := range pieces {
+		if room <= 0 {
+			break
+		}
+		keep := room - room/(len(pieces)-i) // for the other pieces
+		for c, err := range client.Read(ctx, p.partition, p.first, p.last) {
+			if err != nil {
+				return nil, err
+			}
+			c.Data = bytes.Clone(c.Data) // or it would keep its whole message in memory
+			if sample, room = append(sample, c), room-len(c.Data); room <= keep {
+				break
+			}
+		}
+	}
+	return sample, nil
+}
+
+// piecesOf chooses what to read of partitions with these high-water marks.
+func piecesOf(ends []waltz.ID) (all []piece) {
+	var total waltz.ID
+	for _, end := range ends {
+		total += end + 1
+	}
+	for p, end := range ends {
+		size := end + 1
+		share := size
+		if total > sampleMax {
+			share = min(size, 1+waltz.ID(float64(size)/float64(total)*sampleMax))
+		}
+		n := min(samplePieces, (share+99)/100)
+		for i := range n {
+			// The first piece begins with the partition, and the last one ends with it.
+			first := share*i/n + (size-share)*i/max(n-1, 1)
+			all = append(all, piece{waltz.Partition(p), first, first + share*(i+1)/n - share*i/n - 1})
+		}
+	}
+	return all
+}
+
+// firstResult applies the transactions of a file's first test, and returns the rows of a table.
+func firstResult(ctx context.Context, text []byte, table string) (all []propose.Row, err error) {
+	s, err := Parse("proposal.yaml", text, Options{})
+	if err != nil {
+		return nil, fmt.Errorf("no table could be proposed, because the file would have mistakes:\n%w", err)
+	}
+	dir, err := os.MkdirTemp("", "waltz-sink-init-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	t := &tester{sink: s, test: &s.file.Tests[0], dir: dir}
+	if err := t.prepare(ctx); err != nil {
+		return nil, err
+	}
+	on := t.on(t.empty)
+	if err := t.apply(ctx, on, func() int { return 1 }, nil); err != nil {
+		return nil, err
+	}
+	rows, err := on.Rows(ctx, table)
+	if err != nil {
+		return nil, err
+	}
+	for _, cells := range rows.Rows {
+		row := make(propose.Row, len(cells))
+		for i, c := range cells {
+			row[i] = [2]string{rows.Columns[i], c.Text}
+		}
+		all = append(all, row)
+	}
+	return all, nil
 }
 
 // read appends the transactions from one ID to another.
@@ -63,40 +145,4 @@ func read(ctx context.Context, client *waltz.Client, p waltz.Partition, first, l
 		to = append(to, c)
 	}
 	return to, nil
-}
-
-// firstResult applies the transactions of a file's first test, and returns the rows as YAML.
-func firstResult(ctx context.Context, text []byte, table string) (yaml string, err error) {
-	s, err := Parse("proposal.yaml", text, Options{DB: "sqlite:///unused"})
-	if err != nil {
-		return "", fmt.Errorf("no table could be proposed, because the file would have mistakes:\n%w", err)
-	}
-	dir, err := os.MkdirTemp("", "waltz-sink-init-")
-	if err != nil {
-		return "", err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	t := &tester{sink: s, test: &s.file.Tests[0], dir: dir}
-	if err := t.prepare(ctx); err != nil {
-		return "", err
-	}
-	on := t.on(t.empty)
-	if err := t.apply(ctx, on, func() int { return 1 }, nil); err != nil {
-		return "", err
-	}
-	rows, err := on.Rows(ctx, table)
-	if err != nil {
-		return "", err
-	}
-	var out strings.Builder
-	for _, r := range rows.Rows {
-		cells := make([]string, len(r))
-		for i, c := range r {
-			if cells[i] = rows.Columns[i] + ": null"; !c.Null {
-				cells[i] = fmt.Sprintf("%s: %s", rows.Columns[i], propose.Scalar(c.Text))
-			}
-		}
-		fmt.Fprintf(&out, "        - { %s }\n", strings.Join(cells, ", "))
-	}
-	return out.String(), nil
 }

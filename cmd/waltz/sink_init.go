@@ -16,19 +16,21 @@ func newSinkInit() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "init",
 		Short: "Write a first sink file for a log",
-		Long: `Write a first sink file for a log to stdout, with comments and a test. It looks at some
-transactions to find out which fields they have, and proposes a table. The file works as
-it is.
+		Long: `Write a first sink file for a log to stdout, with comments and a test. It looks at up to
+20,000 transactions from all over the log to find out which kinds and fields they have,
+and proposes a table that keeps the kinds apart. The file works as it is. It describes up
+to 40 kinds and six levels of records and lists. What is deeper has the type json.
 
-Texts of transactions are replaced in the test, because they can be about people. Add
---real to keep them.`,
+Texts, dates and long numbers are replaced in the test, because they can be about people.
+Amounts stay, and so do the codes in fields such as type, status and currency. Add --real
+to keep everything.`,
 		Example: "  waltz sink init --log waltz://127.0.0.1:7171 --db sqlite:///var/tmp/reports.db > balances.yaml",
 		Args:    cobra.NoArgs,
 		RunE:    runSinkInit,
 	}
 	logFlags(cmd)
 	dbFlags(cmd)
-	cmd.Flags().Bool("real", false, "keep the texts of transactions in the test")
+	cmd.Flags().Bool("real", false, "keep the values of transactions in the test")
 	return cmd
 }
 

@@ -1,111 +1,93 @@
 package propose
 
 import (
-	"fmt"
-	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // table is a proposed table.
 type table struct {
-	name, why string
-	each      string      // path of a list, or ""
-	key       [][2]string // columns and their expressions
-	add       [][2]string
+	name     string
+	why      string // the first line of the file
+	hint     string // a comment on the rules
+	rules    []rule
+	anyKind  bool    // it counts transactions of all kinds, also of those that the sample lacks
+	examples []event // for the test
 }
 
-// Names that usually mean something.
-var (
-	things   = regexp.MustCompile(`(?i)^(account|customer|user|item|product|sku|merchant|warehouse|shop|store|owner|client|seat|order|device|sensor)(_?id|_?no|_?number)?$|_id$`)
-	measures = regexp.MustCompile(`(?i)(amount|quantity|qty|total|price|value|count|units|pieces|cents|minor|delta|change|points|bytes|seconds)`)
-	opposite = [][2]string{{"CR", "DR"}, {"CREDIT", "DEBIT"}, {"IN", "OUT"}, {"C", "D"}, {"BUY", "SELL"}, {"PLUS", "MINUS"}, {"+", "-"}}
-	names    = regexp.MustCompile(`[^a-z0-9_]+`)
-)
+// rule is a rule of a proposed table.
+type rule struct {
+	kinds    []*kind
+	when     string
+	each     string
+	key, add [][2]string // columns and their expressions
+	count    string
+	goesOn   bool
+}
 
-// best returns the table that says most about the data: what each thing has, or else how many
-// transactions there are of each kind.
-func best(r *record) table {
-	for _, f := range r.fields {
-		if f.kind() == "list" && f.inner != nil && selectable(f.name) {
-			if t, ok := sums(f.inner, "p", "d."+f.name); ok {
-				return t
-			}
+// counts proposes the number of transactions of each day. complete says that the sample has no other
+// kinds.
+func counts(kinds []*kind, complete bool) table {
+	taken := columns{"day": true, "transactions": true}
+	r := rule{kinds: kinds, key: [][2]string{{"day", "date(tx.time)"}}, count: "transactions"}
+	by := []string{"day (in UTC)"}
+	if days := commonFields(kinds, isDay); len(days) > 0 {
+		if r.key[0][1] = selector("d", days[0].name); days[0].kind() == schema.Timestamp {
+			r.key[0][1] = "date(" + r.key[0][1] + ")"
+		} else {
+			by[0] = "day"
 		}
 	}
-	if t, ok := sums(r, "d", ""); ok {
-		return t
+	if len(kinds) > 1 {
+		name := "kind"
+		if slices.ContainsFunc(kinds, func(k *kind) bool { return k.name == "" }) {
+			name = "header"
+		}
+		r.key, by = append(r.key, [2]string{taken.add(name), "tx." + name}), append(by, name)
 	}
-	return counts(r)
-}
-
-// sums proposes the sum of a number for each thing.
-func sums(r *record, variable, each string) (t table, ok bool) {
-	thing := r.find(func(f *field) bool {
-		return (f.kind() == "int64" || f.kind() == "text" || f.kind() == "uuid") && things.MatchString(f.name) && !r.optional(f)
-	})
-	if thing == nil {
-		return t, false
-	}
-	number := r.find(func(f *field) bool {
-		return f != thing && f.kind() == "int64" && measures.MatchString(f.name) && !r.optional(f)
-	})
-	if number == nil {
-		return t, false
-	}
-	value := variable + "." + number.name
-	t = table{each: each, key: [][2]string{{column(thing.name), variable + "." + thing.name}}}
-	if currency := r.find(func(f *field) bool { return strings.Contains(strings.ToLower(f.name), "currency") && !r.optional(f) }); currency != nil {
-		t.key = append(t.key, [2]string{column(currency.name), variable + "." + currency.name})
-	}
-	sum := column(number.name)
-	for _, f := range r.fields {
-		for _, pair := range opposite {
-			if all := f.enumeration(); len(all) == 2 && selectable(f.name) && !r.optional(f) && slices.Contains(upper(all), pair[0]) && slices.Contains(upper(all), pair[1]) {
-				plus := all[slices.Index(upper(all), pair[0])]
-				value = fmt.Sprintf("%s.%s == %q ? %s : -%[4]s", variable, f.name, plus, value)
-				sum = "balance"
-			}
+	types := commonFields(kinds, func(f *shape) bool { return eventTypes.MatchString(f.words) && f.codes() != nil })
+	for _, f := range types[:min(len(types), 2)] {
+		if !repeatsKind(kinds, f.name) {
+			r.key, by = append(r.key, [2]string{taken.add(f.name), selector("d", f.name)}), append(by, f.name)
 		}
 	}
-	name := strings.TrimSuffix(column(thing.name), "_id")
-	t.name, t.add = name+"_"+sum, [][2]string{{sum, value}}
-	t.why = fmt.Sprintf("The %s of each %s, and the number of changes.", strings.ReplaceAll(sum, "_", " "), strings.ReplaceAll(name, "_", " "))
-	return t, true
-}
-
-func upper(all []string) []string {
-	out := make([]string, len(all))
-	for i, s := range all {
-		out[i] = strings.ToUpper(s)
-	}
-	return out
-}
-
-// counts proposes the number of transactions by day, and by kind if there is one.
-func counts(r *record) table {
-	t := table{name: "transactions_by_day", why: "The number of transactions of each day, in UTC.", key: [][2]string{{"day", "date(tx.time)"}}}
-	if kind := r.find(func(f *field) bool { return f.enumeration() != nil && !r.optional(f) }); kind != nil {
-		t.key = append(t.key, [2]string{column(kind.name), "d." + kind.name})
-		t.why = fmt.Sprintf("The number of transactions of each day, in UTC, and %s.", kind.name)
+	t := table{name: "transactions_by_day", rules: []rule{r}, anyKind: complete && len(kinds) == 1}
+	t.why = "The number of transactions of each " + listed(by) + "."
+	for _, k := range kinds {
+		t.examples = append(t.examples, k.events...)
 	}
 	return t
 }
 
-func (r *record) find(is func(f *field) bool) *field {
-	for _, f := range r.fields {
-		if selectable(f.name) && is(f) {
-			return f
-		}
-	}
-	return nil
+func isDay(f *shape) bool {
+	return (f.kind() == schema.Date || f.kind() == schema.Timestamp) && !births.MatchString(f.words)
 }
 
-// column returns a name that is allowed for columns and tables.
-func column(name string) string {
-	name = strings.Trim(names.ReplaceAllString(strings.ToLower(name), "_"), "_")
-	if name == "" || name[0] >= '0' && name[0] <= '9' {
-		return "column_" + name
+// commonFields returns fields that every transaction of the kinds has, with the same type.
+func commonFields(kinds []*kind, is func(*shape) bool) (all []*shape) {
+	for _, f := range kinds[0].data.record.fields {
+		lacks := func(k *kind) bool {
+			own := k.data.record.byName[f.name]
+			return own == nil || k.data.record.optional(own) || own.kind() != f.kind() || !is(own)
+		}
+		if !slices.ContainsFunc(kinds, lacks) {
+			all = append(all, f)
+		}
 	}
-	return name[:min(len(name), 40)]
+	return all
+}
+
+// repeatsKind reports whether a common field only has the name of the kind.
+func repeatsKind(kinds []*kind, field string) bool {
+	return !slices.ContainsFunc(kinds, func(k *kind) bool { return !slices.Equal(k.data.record.byName[field].codes(), []string{k.name}) })
+}
+
+// listed returns "a, b and c".
+func listed(all []string) string {
+	if len(all) < 2 {
+		return strings.Join(all, "")
+	}
+	return strings.Join(all[:len(all)-1], ", ") + " and " + all[len(all)-1]
 }

@@ -2,267 +2,230 @@ package propose
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/waltz"
+	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
-// Options say what is written into the file.
-type Options struct {
-	Log, DB string // addresses, without secrets
-	Real    bool   // keep the texts of the sampled transactions in the test
-}
-
-// Expect returns the rows that the test's transactions give, as the lines of a list in YAML.
-type Expect func(file []byte, table string) (string, error)
-
-// File returns a sink file for a log from which all was sampled. Transactions whose data is not
-// a JSON object are left out.
-func File(all []waltz.Committed, o Options, expect Expect) ([]byte, error) {
-	r, headers := &record{}, []waltz.Header{}
-	var used []waltz.Committed
-	for _, c := range all {
-		one := &record{}
-		if one.add(c.Data) != nil {
-			continue
-		}
-		if err := r.add(c.Data); err != nil {
-			return nil, err
-		}
-		if used = append(used, c); !slices.Contains(headers, c.Header) {
-			headers = append(headers, c.Header)
-		}
-	}
-	if len(used) == 0 {
-		return nil, fmt.Errorf("none of the %d sampled transactions has JSON objects as data: sinks read JSON", len(all))
-	}
-	slices.Sort(headers)
-	t := best(r)
-	w := &writer{}
-	w.head(o, t, headers, len(used))
-	if r.readable() {
-		w.line("  record:")
-		w.record(r, "    ")
-	} else {
-		w.line("  record: {}")
-	}
-	w.table(t)
-	w.given(example(used, t), o.Real, r)
-	rows, err := expect(slices.Concat(w.Bytes(), []byte("    expect: { "+t.name+": none }\n")), t.name)
-	if err != nil {
-		return nil, err
-	}
-	w.line("    expect:")
-	w.line("      %s:", t.name)
-	w.WriteString(rows)
-	return w.Bytes(), nil
-}
-
+// writer writes the parts of a sink file.
 type writer struct{ bytes.Buffer }
 
 func (w *writer) line(format string, args ...any) { fmt.Fprintf(w, format+"\n", args...) }
 
-func (w *writer) head(o Options, t table, headers []waltz.Header, n int) {
-	w.line("# %s", t.why)
-	w.line("# Check it with \"waltz sink test FILE\", and start it with \"waltz sink run FILE\".")
-	w.line("sink: %s", strings.ReplaceAll(t.name, "_", "-"))
-	w.line("target: %s", Scalar(o.DB))
-	w.line("source:")
-	w.line("  log: %s", Scalar(o.Log))
-	text := make([]string, len(headers))
-	for i, h := range headers {
-		text[i] = fmt.Sprint(h)
+// comment writes a text as lines of a comment.
+func (w *writer) comment(indent, format string, args ...any) {
+	line := indent + "#"
+	for word := range strings.FieldsSeq(fmt.Sprintf(format, args...)) {
+		if len(line)+len(word) >= 100 {
+			w.line("%s", line)
+			line = indent + "#"
+		}
+		line += " " + word
 	}
-	w.line("  headers: [%s]", strings.Join(text, ", "))
-	w.line("  # The fields of the data, as %d transactions of the log show them. A field with ? may be", n)
-	w.line("  # null or missing. Fields that no rule reads can be removed.")
+	w.line("%s", line)
 }
 
-// readable reports whether expressions can read a field of the record.
-func (r *record) readable() bool {
-	return r != nil && slices.ContainsFunc(r.fields, func(f *field) bool { return selectable(f.name) })
+func (w *writer) head(db string, t table) {
+	w.comment("", "%s", t.why)
+	w.line("# Check it with \"waltz sink test FILE\", and start it with \"waltz sink run FILE\".")
+	w.line("sink: %s", scalar(strings.ReplaceAll(t.name, "_", "-")))
+	w.line("target: %s", scalar(db))
+}
+
+func (w *writer) source(log string, t table, kinds, leftOut []*kind) {
+	sampled, unreadable := 0, 0
+	for _, k := range kinds {
+		sampled, unreadable = sampled+len(k.events), unreadable+k.unreadable
+	}
+	if unreadable > 0 {
+		w.comment("", "Not all data in the log is a JSON object. Such transactions are set aside as dead letters.")
+		w.line("errors: { data: dead_letter, dead_max: %d }", max(100, 2*unreadable))
+	}
+	w.line("source:")
+	w.line("  log: %s", scalar(log))
+	w.comment("  ", "The fields of the data, as %d transactions of the log show them. A field with ? may be null or missing. Fields that no rule reads can be removed.", sampled)
+	if t.anyKind {
+		w.fields("  ", "record", kinds[0].data.record)
+		return
+	}
+	w.comment("  ", "Transactions of other kinds are left out. If the log gets a new kind, add it here.")
+	if len(leftOut) > 0 {
+		var names []string
+		for _, k := range leftOut[:min(len(leftOut), kindsMax)] {
+			names = append(names, k.String())
+		}
+		w.comment("  ", "These kinds are left out because they are rare or not JSON: %s.", listed(names))
+	}
+	w.line("  kinds:")
+	for _, k := range kinds {
+		w.fields("    ", k.scalar(), k.data.record)
+	}
+}
+
+// fields writes a key whose value is the fields of a record.
+func (w *writer) fields(indent, key string, r *record) {
+	if len(r.fields) == 0 {
+		w.line("%s%s: {}", indent, key)
+		return
+	}
+	w.line("%s%s:", indent, key)
+	for _, f := range r.fields {
+		w.field(indent+"  ", f, r.optional(f))
+	}
+	if r.partial {
+		w.line("%s  # The data has more fields here.", indent)
+	}
+}
+
+func (w *writer) field(indent string, f *shape, optional bool) {
+	name := scalar(f.name)
+	r, long := f.record, "record"
+	if f.kind() == schema.List {
+		r, long = f.elem.record, "list"
+	}
+	switch codes := f.codes(); {
+	case f.kind() == schema.Record && !optional && !r.ambiguous():
+		w.fields(indent, name, r)
+	case f.kind() == schema.Record || f.isListOfRecords():
+		w.line("%s%s:", indent, name)
+		w.line("%s  type: %s", indent, long)
+		if optional {
+			w.line("%s  null: true", indent)
+		}
+		w.fields(indent+"  ", "of", r)
+	case len(codes) > 1 && f.seen >= 3*len(codes): // each was seen so often that there are probably no others
+		w.line("%s%s: { type: %s, values: [%s] }", indent, name, f.shortType(optional), strings.Join(scalars(codes), ", "))
+	default:
+		w.line("%s%s: %s", indent, name, f.shortType(optional))
+	}
+}
+
+// shortType returns a type in one line. It is json if there is no such form.
+func (s *shape) shortType(optional bool) string {
+	t := s.scalarType()
+	if t.Kind == schema.List && !optional {
+		if s.elem.seen == 0 {
+			return "[json?]"
+		}
+		elem := s.elem.shortType(s.elem.nulls > 0)
+		if s.elem.kind() == schema.Decimal { // it has a comma
+			elem = scalar(elem)
+		}
+		return "[" + elem + "]"
+	}
+	if t.Null = optional; t.Kind == schema.List || t.Kind == schema.Record {
+		t.Kind = schema.JSON
+	}
+	return t.String()
 }
 
 // ambiguous reports whether the fields look like the long form of a single field.
 func (r *record) ambiguous() bool {
-	return !slices.ContainsFunc(r.fields, func(f *field) bool {
-		return selectable(f.name) && !slices.Contains([]string{"type", "null", "comment", "values", "of"}, f.name)
+	return !slices.ContainsFunc(r.fields, func(f *shape) bool {
+		return !slices.Contains([]string{"type", "null", "comment", "values", "of"}, f.name)
 	})
 }
 
-// record writes the fields of a record.
-func (w *writer) record(r *record, indent string) {
-	for _, f := range r.fields {
-		if !selectable(f.name) {
-			w.line("%s# %q can't be read by expressions", indent, f.name)
-			continue
-		}
-		null := ""
-		if r.optional(f) {
-			null = "?"
-		}
-		switch kind := f.kind(); {
-		case (kind == "list" && f.inner != nil || kind == "record") && !f.inner.readable():
-			w.line("%s%s: json%s", indent, f.name, null)
-		case kind == "list" && f.inner != nil && f.inner.ambiguous():
-			w.line("%s%s:\n%[1]s  - type: record\n%[1]s    of:", indent, f.name)
-			w.record(f.inner, indent+"      ")
-		case kind == "list" && f.inner != nil:
-			w.line("%s%s:", indent, f.name)
-			w.line("%s  - %s", indent, strings.TrimLeft(f.inner.block(indent+"    "), " "))
-		case kind == "list":
-			elem := "json"
-			if f.elems != nil {
-				elem = f.elems.kind()
-			}
-			w.line("%s%s: [%s]", indent, f.name, elem)
-		case kind == "record" && (null != "" || f.inner.ambiguous()):
-			w.line("%s%s:\n%[1]s  type: record\n%[1]s  null: %[3]t\n%[1]s  of:", indent, f.name, null != "")
-			w.record(f.inner, indent+"    ")
-		case kind == "record":
-			w.line("%s%s:", indent, f.name)
-			w.record(f.inner, indent+"  ")
-		case f.enumeration() != nil:
-			w.line("%s%s: { type: text%s, values: [%s] }", indent, f.name, null, strings.Join(scalars(f.enumeration()), ", "))
-		default:
-			w.line("%s%s: %s%s", indent, f.name, kind, null)
-		}
-	}
-}
-
-// selectable reports whether an expression can read a field with this name.
-func selectable(name string) bool {
-	return fieldName.MatchString(name) && !slices.Contains([]string{"true", "false", "null", "in"}, name)
-}
-
-var fieldName = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
-
-// block returns the fields of a record without the last line break.
-func (r *record) block(indent string) string {
-	var w writer
-	w.record(r, indent)
-	return strings.TrimRight(w.String(), "\n")
-}
-
-func (w *writer) table(t table) {
+func (w *writer) table(t table, kinds []*kind) {
 	w.line("views:")
-	w.line("  - table: %s", t.name)
-	if t.each != "" {
-		w.line("    each: { p: %s }  # one row for each element of the list", t.each)
+	w.line("  - table: %s", scalar(t.name))
+	first := t.rules[0]
+	if len(t.rules) == 1 {
+		w.rule("    ", first, kinds, true)
+		return
 	}
-	w.line("    key: %s", pairs(t.key))
-	if len(t.add) > 0 {
-		w.line("    add: %s", pairs(t.add))
-		w.line("    count: changes")
+	ownKeys := slices.ContainsFunc(t.rules, func(r rule) bool { return !slices.Equal(r.key, first.key) })
+	if ownKeys {
+		var names []string
+		for _, column := range first.key {
+			names = append(names, scalar(column[0]))
+		}
+		w.line("    key: [%s]", strings.Join(names, ", "))
 	} else {
-		w.line("    count: transactions")
+		w.line("    key: %s", pairs(first.key))
+	}
+	w.comment("    ", "%s", t.hint)
+	w.line("    rules:")
+	for _, r := range t.rules {
+		var one writer
+		one.rule("        ", r, kinds, ownKeys)
+		w.WriteString("      - " + strings.TrimLeft(one.String(), " "))
+	}
+}
+
+func (w *writer) rule(indent string, r rule, kinds []*kind, key bool) {
+	var names []string
+	for _, k := range r.kinds {
+		names = append(names, k.scalar())
+	}
+	switch {
+	case len(names) == len(kinds):
+	case len(names) == 1:
+		w.line("%skind: %s", indent, names[0])
+	default:
+		w.line("%skind: [%s]", indent, strings.Join(names, ", "))
+	}
+	if r.when != "" {
+		w.line("%swhen: %s", indent, scalar(r.when))
+	}
+	if r.each != "" {
+		w.line("%seach: { p: %s }  # one row for each element of the list", indent, scalar(r.each))
+	}
+	if key {
+		w.line("%skey: %s", indent, pairs(r.key))
+	}
+	if len(r.add) > 0 {
+		w.line("%sadd: %s", indent, pairs(r.add))
+	}
+	if r.count != "" {
+		w.line("%scount: %s", indent, r.count)
+	}
+	if r.goesOn {
+		w.line("%scontinue: true", indent)
+	}
+}
+
+func (w *writer) expect(t table, rows []Row) {
+	if len(rows) == 0 {
+		w.line("    expect: { %s: none }", scalar(t.name))
+		return
+	}
+	w.line("    expect:")
+	w.line("      %s:", scalar(t.name))
+	for _, r := range rows {
+		w.line("        - %s", pairs(r))
 	}
 }
 
 func pairs(all [][2]string) string {
 	text := make([]string, len(all))
 	for i, p := range all {
-		text[i] = p[0] + ": " + Scalar(p[1])
+		value := p[1]
+		if !bare.MatchString(value) {
+			value = scalar(value)
+		}
+		text[i] = scalar(p[0]) + ": " + value
 	}
 	return "{ " + strings.Join(text, ", ") + " }"
 }
 
-// example returns up to three transactions with small data that the table is about.
-func example(all []waltz.Committed, t table) []waltz.Committed {
-	list := strings.TrimPrefix(t.each, "d.")
-	var out []waltz.Committed
-	for _, c := range all {
-		var data map[string]json.RawMessage
-		if json.Unmarshal(c.Data, &data) != nil || len(c.Data) > 1000 || list != "" && len(data[list]) < 3 {
-			continue
-		}
-		if out = append(out, c); len(out) == 3 {
-			break
-		}
-	}
-	if len(out) == 0 {
-		return all[:1]
-	}
-	return out
-}
+var (
+	// plain are texts that need no quotes in YAML, also between braces.
+	plain = regexp.MustCompile(`^-?[A-Za-z_/][A-Za-z0-9_./()+-]*$|^[a-z]+://[A-Za-z0-9_./:@-]*[A-Za-z0-9]$`)
+	// bare are numbers and dates.
+	bare = regexp.MustCompile(`^-?(0|[1-9]\d*)(\.\d+)?$|^\d{4}-\d\d-\d\d$`)
+)
 
-// given writes the transactions of the test.
-func (w *writer) given(all []waltz.Committed, real bool, r *record) {
-	w.line("tests:")
-	w.line("  - name: %d transactions of the log", len(all))
-	w.line("    given:")
-	hide := &hider{texts: map[string]string{}, real: real}
-	for _, c := range all {
-		w.line("      - { header: %d, time: %s, data: %s }", c.Header, c.Time.UTC().Format("2006-01-02T15:04:05.999999Z"), hide.record(c.Data, r))
-	}
-}
-
-// hider replaces texts that can be about people. The same text always gets the same replacement.
-type hider struct {
-	texts map[string]string
-	real  bool // replace nothing
-}
-
-func (h *hider) record(data []byte, r *record) []byte {
-	var out bytes.Buffer
-	var values map[string]json.RawMessage
-	if json.Unmarshal(data, &values) != nil {
-		return data
-	}
-	out.WriteByte('{')
-	for _, f := range r.fields {
-		v, has := values[f.name]
-		if !has {
-			continue
-		}
-		if out.Len() > 1 {
-			out.WriteString(", ")
-		}
-		fmt.Fprintf(&out, "%q: %s", f.name, h.value(v, f))
-	}
-	out.WriteByte('}')
-	return out.Bytes()
-}
-
-func (h *hider) value(v json.RawMessage, f *field) []byte {
+// scalar returns a text as a scalar in YAML.
+func scalar(s string) string {
 	switch {
-	case v[0] == '{' && f.inner != nil:
-		return h.record(v, f.inner)
-	case v[0] == '[':
-		var all []json.RawMessage
-		if json.Unmarshal(v, &all) != nil {
-			return v
-		}
-		parts := make([][]byte, len(all))
-		for i, e := range all {
-			parts[i] = h.value(e, f)
-		}
-		return slices.Concat([]byte("["), bytes.Join(parts, []byte(", ")), []byte("]"))
-	case h.real || v[0] != '"' || f.enumeration() != nil || f.kind() == "date" || f.kind() == "timestamp" || f.kind() == "uuid":
-		return v
-	}
-	if _, has := h.texts[string(v)]; !has {
-		h.texts[string(v)] = fmt.Sprintf("%q", fmt.Sprintf("text %d", len(h.texts)+1))
-	}
-	return []byte(h.texts[string(v)])
-}
-
-// plain are scalars that need no quotes in YAML, also between braces.
-var plain = regexp.MustCompile(`^[A-Za-z_/][A-Za-z0-9_./()+-]*$|^[a-z]+://[A-Za-z0-9_./:@-]+$`)
-
-var numbers = regexp.MustCompile(`^-?\d+(\.\d+)?$|^\d{4}-\d\d-\d\d$`)
-
-// Scalar returns a text as a scalar in YAML.
-func Scalar(s string) string {
-	switch strings.ToLower(s) {
-	case "", "true", "false", "null", "yes", "no", "on", "off", "y", "n", "none":
-		return "'" + s + "'"
-	}
-	if plain.MatchString(s) || numbers.MatchString(s) {
+	case strings.ContainsFunc(s, func(r rune) bool { return !strconv.IsPrint(r) }):
+		return strconv.Quote(s)
+	case plain.MatchString(s) && !slices.Contains([]string{"true", "false", "null", "yes", "no", "on", "off", "none"}, strings.ToLower(s)):
 		return s
 	}
 	return "'" + strings.ReplaceAll(s, "'", "''") + "'"
@@ -271,7 +234,7 @@ func Scalar(s string) string {
 func scalars(all []string) []string {
 	out := make([]string, len(all))
 	for i, s := range all {
-		out[i] = Scalar(s)
+		out[i] = scalar(s)
 	}
 	return out
 }

@@ -1,0 +1,88 @@
+package propose
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// What the names of fields usually mean. The patterns match the result of words.
+var (
+	// things are what a table can have rows for. The first pattern is the best one.
+	things = []*regexp.Regexp{
+		regexp.MustCompile(`^(account|customer|user|item|product|sku|merchant|warehouse|shop|store|owner|client|seat|device|sensor)(_?id|_?no|_?number)?$`),
+		regexp.MustCompile(`^order(_?id|_?no|_?number)?$|._id$`),
+	}
+	// measures are numbers whose sum means something.
+	measures = []*regexp.Regexp{
+		regexp.MustCompile(`(^|_)(amount|total|subtotal|revenue)(_|$)`),
+		regexp.MustCompile(`(^|_)(quantity|qty|count|units|pieces|cents|minor|delta|change|points|bytes|seconds)(_|$)`),
+		regexp.MustCompile(`(^|_)(price|value|cost|fee)(_|$)`),
+	}
+	identifiers = regexp.MustCompile(`(^|_)(id|no|number|code)$`)
+	money       = regexp.MustCompile(`(^|_)(amount|total|subtotal|revenue|price|cost|fee|balance|tax|vat|discount|salary|payment|paid|charge|refund|tip|net|gross|debit|credit)s?(_|$)`)
+	// eventTypes say what has happened, as a kind does.
+	eventTypes = regexp.MustCompile(`^((event|message|transaction|entry|record)_?)?(type|kind)$|^(event|event_name|action|op|operation|table)$`)
+	// categories have texts that a program has chosen, and not a person.
+	categories = regexp.MustCompile(eventTypes.String() + `|^(status|side|direction|level|severity|unit|method|currency|currency_code)$`)
+	sides      = regexp.MustCompile(`^(side|direction|sign)$`)
+	births     = regexp.MustCompile(`birth|born|^dob$`)
+)
+
+// opposites are texts that say whether an amount is added or taken away.
+var opposites = [][2]string{{"CR", "DR"}, {"CREDIT", "DEBIT"}, {"IN", "OUT"}, {"C", "D"}, {"BUY", "SELL"}, {"PLUS", "MINUS"}, {"+", "-"}}
+
+var (
+	humps      = regexp.MustCompile(`([a-z0-9])([A-Z])`)
+	separators = regexp.MustCompile(`[^a-z0-9]+`)
+	identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+	// quotable are the names that expressions can read, in backticks.
+	quotable = regexp.MustCompile(`^[A-Za-z0-9_./ -]{1,64}$`)
+	// dataLike are names that are values, such as the keys of a map of phone numbers or hashes.
+	dataLike = regexp.MustCompile(`\d{4}|^[^A-Za-z]*$`)
+	// codes are texts such as OrderPlaced, order.placed or EUR.
+	codes = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.:/-]{0,63}$`)
+)
+
+// words returns a name in small letters, with _ between its words.
+func words(name string) string {
+	return strings.Trim(separators.ReplaceAllString(strings.ToLower(humps.ReplaceAllString(name, "${1}_$2")), "_"), "_")
+}
+
+// rank returns the number of the first pattern that matches, or -1.
+func rank(patterns []*regexp.Regexp, words string) int {
+	return slices.IndexFunc(patterns, func(p *regexp.Regexp) bool { return p.MatchString(words) })
+}
+
+// selector returns the expression that reads a path of fields.
+func selector(from string, path ...string) string {
+	for _, name := range path {
+		if !identifier.MatchString(name) || slices.Contains([]string{"true", "false", "null", "in"}, name) {
+			name = "`" + name + "`"
+		}
+		from += "." + name
+	}
+	return from
+}
+
+// sqlName returns a name that is allowed for columns and tables.
+func sqlName(name string) string {
+	if name = words(name); name == "" || name[0] <= '9' || strings.HasPrefix(name, "waltz_") {
+		name = "n_" + name
+	}
+	return strings.TrimRight(name[:min(len(name), 40)], "_")
+}
+
+// columns gives out names of columns that differ from each other.
+type columns map[string]bool
+
+func (c columns) add(name string) string {
+	name = sqlName(name)
+	free := name
+	for n := 2; c[free]; n++ {
+		free = fmt.Sprintf("%s_%d", name, n)
+	}
+	c[free] = true
+	return free
+}

@@ -34,7 +34,7 @@ func newLog(t *testing.T, partitions int) *waltz.Client {
 
 func numbered(n int) (lines []string) {
 	for i := range n {
-		lines = append(lines, fmt.Sprintf(`{"n":%d,"p":%d,"k":"k%d"}`, i, i%3, i%50))
+		lines = append(lines, fmt.Sprintf(`{"n":%d,"p":%d,"k":"k%d"}`, i, i%3, i*i%997))
 	}
 	return lines
 }

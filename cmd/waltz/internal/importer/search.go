@@ -73,7 +73,7 @@ func (p *partition) search(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer feed.Close()
+	defer func() { _ = feed.Close() }() // it never fails
 	for p.mark < end {
 		waiting, cancel := p.im.withTimeout(ctx, 1)
 		batch, err := feed.Next(waiting, 0)

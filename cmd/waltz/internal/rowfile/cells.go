@@ -149,7 +149,7 @@ func (c *column) doubt(cell string) string {
 		c.numbers = true
 		return ""
 	}
-	advice := ""
+	var advice string
 	switch {
 	case len(cell) <= 40 && strings.Contains(cell, ",") && numberWithComma.MatchString(cell):
 		advice = fmt.Sprintf("If it is one, give --columns %q, and --decimal-comma if the comma is its point", c.Name+":"+Number)

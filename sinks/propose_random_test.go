@@ -15,10 +15,10 @@ import (
 )
 
 // Whatever JSON is in a log, the proposed file has no mistakes and no warnings, its test passes, and
-// it applies the whole sample.
+// it applies the whole sample, with the same result on each database.
 func TestProposedFilesWork(t *testing.T) {
 	t.Parallel()
-	for seed := range testrun.Size(20, 200, 5000) {
+	for seed := range testrun.Size(18, 200, 5000) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			random := randomJSON{rand.New(rand.NewPCG(uint64(seed), 0))}
 			lines := random.log(t)
@@ -30,7 +30,14 @@ func TestProposedFilesWork(t *testing.T) {
 			real := random.IntN(2) == 0
 			p := proposed(t, sample, names, real)
 			p.passesItsTest()
-			require.Greater(t, len(p.rebuild(sample)), 1, "the table has rows:\n%s", p.text)
+			rows := p.rebuild(sample)
+			require.Greater(t, len(rows), 1, "the table has rows:\n%s", p.text)
+			switch seed % 6 {
+			case 0:
+				require.ElementsMatch(t, rows, p.on(servers.PostgreSQL(t).NewDatabase(t)).rebuild(sample), p.text)
+			case 1:
+				require.ElementsMatch(t, rows, p.on(servers.MariaDB(t).NewDatabase(t)).rebuild(sample), p.text)
+			}
 			require.True(t, real || !strings.Contains(p.text, "example.org"), p.text)
 		})
 	}

@@ -1,7 +1,6 @@
 package sinks
 
 import (
-	"bytes"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -42,11 +41,17 @@ func proposed(t *testing.T, sample []waltz.Committed, names map[waltz.Header]str
 	t.Helper()
 	text, err := proposeFor(t.Context(), sample, names, ProposeOptions{Log: "waltz://127.0.0.1:7171", DB: "${env:UNSET_DB}", Real: real})
 	require.NoError(t, err)
-	db := "sqlite://" + filepath.Join(t.TempDir(), "reports.db")
-	s, err := Parse("proposal.yaml", bytes.Replace(text, []byte("${env:UNSET_DB}"), []byte(db), 1), Options{})
-	require.NoError(t, err, "%s", text)
-	require.Empty(t, s.Warnings(), "%s", text)
-	return proposal{s, t, string(text)}
+	return proposal{t: t, text: string(text)}.on("sqlite://" + filepath.Join(t.TempDir(), "reports.db"))
+}
+
+// on returns the proposal for another database.
+func (p proposal) on(db string) proposal {
+	p.t.Helper()
+	var err error
+	p.Sink, err = Parse("proposal.yaml", []byte(strings.Replace(p.text, "${env:UNSET_DB}", db, 1)), Options{})
+	require.NoError(p.t, err, p.text)
+	require.Empty(p.t, p.Warnings(), p.text)
+	return p
 }
 
 // rebuild applies transactions, and returns the rows of the table, with the names of its columns first.
@@ -114,8 +119,9 @@ func TestWhatIsProposed(t *testing.T) {
 			rows: []string{"sku quantity changes", " 1 1", "a 2 1", "b 0 1"},
 		},
 		"a record can be missing, and have odd names": {
-			log:  []string{`{"in":{"order-id":7,"Net Amount":2}}`, `{"in":null}`, `{"x":1}`},
+			log:  []string{`{"in":{"order-id":7,"Net Amount":2}}`, `{"in":null}`, `{"@timestamp":1}`},
 			rows: []string{"order_id net_amount changes", "7 2 1"},
+			has:  []string{`# "@timestamp" can't be read`},
 		},
 		"a changed row is not counted twice": {
 			log: []string{

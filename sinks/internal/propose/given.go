@@ -16,6 +16,7 @@ const (
 	examplesMax   = 3
 	smallBytesMax = 1000 // larger data is used only if there is no other
 	itemsMax      = 5    // of a list
+	valuesMax     = 2000 // after so many, a list has only its first item
 	textMax       = 200  // characters of a text
 )
 
@@ -64,6 +65,7 @@ func (w *writer) given(t table, kinds []*kind, real bool) {
 // replacements, so they still meet in one row.
 type hider struct {
 	real    bool                           // replace nothing
+	written int                            // number of values so far
 	numbers map[schema.Kind]map[string]int // for each type, the values in the order in which they came
 }
 
@@ -79,15 +81,16 @@ func (h *hider) record(v *value, r *record) string {
 }
 
 func (h *hider) value(v *value, s *shape) string {
+	h.written++
 	switch {
 	case v.form == null:
 		return "null"
 	case v.form == boolean:
 		return v.text
 	case v.form == array:
-		items := make([]string, min(len(v.items), itemsMax))
-		for i := range items {
-			items[i] = h.value(v.items[i], s.elem)
+		var items []string
+		for i := 0; i < min(len(v.items), itemsMax) && (i == 0 || h.written < valuesMax); i++ {
+			items = append(items, h.value(v.items[i], s.elem))
 		}
 		return "[" + strings.Join(items, ", ") + "]"
 	case v.form == object && s.kind() == schema.Record:

@@ -37,10 +37,12 @@ var (
 	humps      = regexp.MustCompile(`([a-z0-9])([A-Z])`)
 	separators = regexp.MustCompile(`[^a-z0-9]+`)
 	identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
+	// nameLike are names that a program would give to a field.
+	nameLike = regexp.MustCompile(`^[@$#]?[\pL\pN_./ -]{1,64}$`)
 	// quotable are the names that expressions can read, in backticks.
 	quotable = regexp.MustCompile(`^[A-Za-z0-9_./ -]{1,64}$`)
 	// dataLike are names that are values, such as the keys of a map of phone numbers or hashes.
-	dataLike = regexp.MustCompile(`\d{4}|^[^A-Za-z]*$`)
+	dataLike = regexp.MustCompile(`\d{4}|^\PL*$`)
 	// codes are texts such as OrderPlaced, order.placed or EUR.
 	codes = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.:/-]{0,63}$`)
 )

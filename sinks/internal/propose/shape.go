@@ -42,7 +42,11 @@ type record struct {
 	byName  map[string]*shape
 	widest  int  // highest number of fields in one object
 	partial bool // it has fields that were left out
+
+	unreadable []string // some names that expressions can't have
 }
+
+const unreadableNamesMax = 5
 
 func newShape(name string) *shape {
 	return &shape{name: name, words: words(name), kinds: map[schema.Kind]bool{}, texts: map[string]bool{}}
@@ -96,8 +100,12 @@ func (in *inference) addObject(r *record, v *value) {
 	for _, name := range v.names { // before those of inner records, which matter less
 		switch {
 		case r.byName[name] != nil:
-		case in.room == 0 || !quotable.MatchString(name) || dataLike.MatchString(name):
+		case in.room == 0 || !nameLike.MatchString(name) || dataLike.MatchString(name):
 			r.partial = true
+		case !quotable.MatchString(name):
+			if len(r.unreadable) < unreadableNamesMax && !slices.Contains(r.unreadable, name) {
+				r.unreadable = append(r.unreadable, name)
+			}
 		default:
 			in.room--
 			r.byName[name] = newShape(name)

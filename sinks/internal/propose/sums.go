@@ -182,12 +182,16 @@ func (s *sum) findSide() {
 // apart returns further fields of the rows for the key. Amounts of different currencies are never
 // added up, and neither are those of sides whose signs are not known.
 func (s *sum) apart() (fields []string) {
-	for _, f := range s.places[0].record.fields {
-		if (strings.Contains(f.words, "currency") || s.side == "" && sides.MatchString(f.words)) && f.name != s.side && s.isText(f.name) {
-			fields = append(fields, f.name)
+	for _, is := range []func(words string) bool{
+		func(words string) bool { return strings.Contains(words, "currency") },
+		func(words string) bool { return s.side == "" && sides.MatchString(words) },
+	} {
+		all := s.places[0].record.fields
+		if i := slices.IndexFunc(all, func(f *shape) bool { return is(f.words) && f.name != s.side && s.isText(f.name) }); i >= 0 {
+			fields = append(fields, all[i].name)
 		}
 	}
-	return fields[:min(len(fields), 2)]
+	return fields
 }
 
 // eventType returns a field of the data that says what has happened, or "". Like kinds, its values
@@ -233,12 +237,20 @@ func (s *sum) table() table {
 	t.why = strings.ReplaceAll(fmt.Sprintf("The %s of each %s", measure, thing), "_", " ")
 	taken := columns{"changes": true}
 	names := ruleNames{thingColumn: taken.add(s.thing.name), apart: s.apart(), eventType: s.eventType(kinds)}
+	if names.eventType != "" { // a key in MySQL has room for three texts
+		names.apart = names.apart[:min(len(names.apart), 1)]
+	}
 	for _, field := range names.apart {
 		names.apartColumns = append(names.apartColumns, taken.add(field))
 	}
 	if names.eventType != "" {
 		names.typeColumn = taken.add(names.eventType)
 		t.why += " and " + names.eventType
+	}
+	for i, column := range slices.Concat([]string{names.thingColumn}, names.apartColumns, []string{names.typeColumn}) {
+		if column != "" && (i > 0 || s.thing.kind() == schema.Text) {
+			t.textKeys = append(t.textKeys, column)
+		}
 	}
 	if s.side != "" || len(kinds) == 1 {
 		t.rules = s.rules(s.places, names, taken.add(measure))

@@ -13,8 +13,9 @@ type table struct {
 	why      string // the first line of the file
 	hint     string // a comment on the rules
 	rules    []rule
-	anyKind  bool    // it counts transactions of all kinds, also of those that the sample lacks
-	examples []event // for the test
+	textKeys []string // columns of the key that are texts
+	anyKind  bool     // it counts transactions of all kinds, also of those that the sample lacks
+	examples []event  // for the test
 }
 
 // rule is a rule of a proposed table.
@@ -33,6 +34,7 @@ func counts(kinds []*kind, complete bool) table {
 	taken := columns{"day": true, "transactions": true}
 	r := rule{kinds: kinds, key: [][2]string{{"day", "date(tx.time)"}}, count: "transactions"}
 	by := []string{"day (in UTC)"}
+	t := table{name: "transactions_by_day", anyKind: complete && len(kinds) == 1}
 	if days := commonFields(kinds, isDay); len(days) > 0 {
 		if r.key[0][1] = selector("d", days[0].name); days[0].kind() == schema.Timestamp {
 			r.key[0][1] = "date(" + r.key[0][1] + ")"
@@ -53,7 +55,12 @@ func counts(kinds []*kind, complete bool) table {
 			r.key, by = append(r.key, [2]string{taken.add(f.name), selector("d", f.name)}), append(by, f.name)
 		}
 	}
-	t := table{name: "transactions_by_day", rules: []rule{r}, anyKind: complete && len(kinds) == 1}
+	for _, column := range r.key[1:] {
+		if column[1] != "tx.header" {
+			t.textKeys = append(t.textKeys, column[0])
+		}
+	}
+	t.rules = []rule{r}
 	t.why = "The number of transactions of each " + listed(by) + "."
 	for _, k := range kinds {
 		t.examples = append(t.examples, k.events...)

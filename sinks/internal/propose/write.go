@@ -76,6 +76,9 @@ func (w *writer) fields(indent, key string, r *record) {
 	for _, f := range r.fields {
 		w.field(indent+"  ", f, r.optional(f))
 	}
+	for _, name := range r.unreadable {
+		w.line("%s  # %q can't be read by expressions.", indent, name)
+	}
 	if r.partial {
 		w.line("%s  # The data has more fields here.", indent)
 	}
@@ -133,6 +136,9 @@ func (r *record) ambiguous() bool {
 func (w *writer) table(t table, kinds []*kind) {
 	w.line("views:")
 	w.line("  - table: %s", scalar(t.name))
+	if len(t.textKeys) > 0 { // MySQL needs a limit for them
+		w.line("    columns: { %s: text(255) }", strings.Join(scalars(t.textKeys), ": text(255), "))
+	}
 	first := t.rules[0]
 	if len(t.rules) == 1 {
 		w.rule("    ", first, kinds, true)
@@ -173,7 +179,7 @@ func (w *writer) rule(indent string, r rule, kinds []*kind, key bool) {
 		w.line("%swhen: %s", indent, scalar(r.when))
 	}
 	if r.each != "" {
-		w.line("%seach: { p: %s }  # one row for each element of the list", indent, scalar(r.each))
+		w.line(indent+"each: { p: %s }  # one row for each element of the list", scalar(r.each))
 	}
 	if key {
 		w.line("%skey: %s", indent, pairs(r.key))

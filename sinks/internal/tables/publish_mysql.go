@@ -132,8 +132,9 @@ func (r *Registry) checkDependents(ctx context.Context, schema string, p *public
 	return context.Cause(ctx)
 }
 
-// rename does step 2. While RENAME holds one view and waits for another, a reader's transaction that
-// goes the other way would end in a deadlock. So MariaDB first looks for a moment in which it need not wait.
+// rename does step 2. While RENAME holds one view and waits for another, a reader that
+// goes the other way is ended as a deadlock, or restarted with the old views that it has opened.
+// So MariaDB first looks for a moment in which it need not wait.
 // Then, and on MySQL, which has no such option, long transactions are waited for on one view at a time.
 func (r *Registry) rename(ctx context.Context, p *publication) error {
 	pair := func(from, to string) string { return MySQL.Quote(from) + " TO " + MySQL.Quote(to) }

@@ -3,6 +3,7 @@ package sinks
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -17,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/givenlog"
+	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -182,6 +184,35 @@ func TestEditsOfDerivedViews(t *testing.T) {
 
 		require.NoError(r, s.DropAll(r.Context()))
 		require.Empty(r, r.views())
+	})
+}
+
+// Processes that start together, at first and after an edit, don't take each other's views for a stranger's.
+func TestStartsAtTheSameTime(t *testing.T) {
+	onReports(t, func(r report) {
+		for _, derived := range [][]string{{summed}, {summed, "more: SELECT amount FROM summed"}} {
+			ended := make(chan error)
+			for range 4 {
+				s := r.sink(1, plainSum, derived...)
+				go func() { ended <- r.start(s) }()
+			}
+			require.NoError(r, errors.Join(<-ended, <-ended, <-ended, <-ended))
+		}
+		require.Equal(r, "more, sales, summed", r.views())
+	})
+}
+
+// Before its tables exist, the database can check SQL on columns of every type.
+func TestDerivedSQLOnEveryType(t *testing.T) {
+	onReports(t, func(r report) {
+		r.exec("CREATE TABLE other (id int)") // so that SQLite has a file
+		s, err := Load("testdata/everything.yaml", Options{DB: r.db})
+		require.NoError(r, err)
+		for _, table := range s.Tables() {
+			s.rules.Derived = append(s.rules.Derived, rules.Derived{Name: "all_" + table, SQL: "SELECT * FROM " + table})
+		}
+		require.NoError(r, s.Check(r.Context(), 1))
+		require.NoError(r, s.Check(r.Context(), 4))
 	})
 }
 

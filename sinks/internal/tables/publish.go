@@ -160,8 +160,8 @@ func (r *Registry) Refresh(ctx context.Context, l Layout) error {
 		return err
 	}
 	p, err := r.edit(ctx, all, l)
-	if p == nil || err != nil { // most starts need no lock
-		return err
+	if p == nil && err == nil { // most starts need no lock; an error may come from another process's publication
+		return nil
 	}
 	err = r.locked(ctx, func(ctx context.Context) error {
 		all, err := r.settled(ctx, l.Sink.Name)
@@ -180,7 +180,7 @@ func (r *Registry) Refresh(ctx context.Context, l Layout) error {
 		}
 		return r.publish(ctx, p)
 	})
-	if p.upkeep && (refused(err) || errors.Is(err, errNeeded)) { // nobody has asked for a change, so this must not stop the sink
+	if p != nil && p.upkeep && (refused(err) || errors.Is(err, errNeeded)) { // nobody has asked for a change, so this must not stop the sink
 		r.log.Warn("the SQL views could not be renewed, and stay as they are", "sink", l.Sink.Name, "error", err)
 		return nil
 	}

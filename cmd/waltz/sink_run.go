@@ -31,8 +31,8 @@ created if they don't exist. For a folder, all its .yaml files are run.
 
 You can stop or kill the process at any time, and start it again: the tables stay exact.
 Any number of processes may run the same file. A process with other rules and the same
-version is refused. One process can run several versions of a sink, or a sink for several
-databases. Then their metrics also have the labels version and db.`,
+version is refused. One process can run several versions of a sink, or a sink for
+several databases. Then their metrics also have the labels version and db.`,
 		Example: `  waltz sink run balances.yaml
   waltz sink run reports/ --metrics-listen 127.0.0.1:9090`,
 		Args: cobra.MinimumNArgs(1),

@@ -148,10 +148,10 @@ func newSinkPromote() *cobra.Command {
 	cmd := sinkStep("promote", "Make the version of the file the active one", `Make the version of the file the active one, which readers query. They never see an empty
 table, or a mixture of both. The old tables stay, and --back shows them again.
 
-The command fails if the new version lacks transactions that readers can see already, if it
-was built with other rules than those of the file, or if a reader's own SQL view would no
-longer work. If a reader's long transaction is in the way, it says whose, and tries again
-for a minute. Other readers go on meanwhile.`, func(cmd *cobra.Command, s *sinks.Sink) (string, error) {
+The command fails if the new version lacks transactions that readers can see already, if
+it was built with other rules than those of the file, or if a reader's own SQL view
+would no longer work. If a reader's long transaction is in the way, it says whose, and
+tries again for a minute. Other readers go on meanwhile.`, func(cmd *cobra.Command, s *sinks.Sink) (string, error) {
 		back, err1 := cmd.Flags().GetBool("back")
 		incomplete, err2 := cmd.Flags().GetBool("allow-incomplete")
 		if err := errors.Join(err1, err2); err != nil {

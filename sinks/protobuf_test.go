@@ -1,6 +1,7 @@
 package sinks
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -8,10 +9,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/encoding/prototext"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protodesc"
 	"google.golang.org/protobuf/types/descriptorpb"
+	"google.golang.org/protobuf/types/known/anypb"
 	"google.golang.org/protobuf/types/known/timestamppb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
 )
 
 const orderProto = `
@@ -68,4 +72,53 @@ func TestProtobuf(t *testing.T) {
 	wrong := strings.Replace(orderSink, "shop.Order", "shop.Oder", 1)
 	_, err = Parse(filepath.Join(dir, "sold.yaml"), []byte(wrong), Options{})
 	require.ErrorContains(t, err, `has no message "shop.Oder": did you mean "shop.Order"?`)
+}
+
+const userProto = `
+name: "user.proto" package: "shop" syntax: "proto3" dependency: ["google/protobuf/wrappers.proto", "google/protobuf/any.proto"]
+enum_type: { name: "Plan" value: { name: "FREE" number: 0 } }
+message_type: {
+  name: "User"
+  field: { name: "country" number: 1 type: TYPE_MESSAGE type_name: ".google.protobuf.StringValue" label: LABEL_OPTIONAL }
+  field: { name: "age" number: 2 type: TYPE_MESSAGE type_name: ".google.protobuf.Int64Value" label: LABEL_OPTIONAL }
+  field: { name: "plan" number: 3 type: TYPE_ENUM type_name: ".shop.Plan" label: LABEL_OPTIONAL }
+  field: { name: "more" number: 4 type: TYPE_MESSAGE type_name: ".google.protobuf.Any" label: LABEL_OPTIONAL }
+  field: { name: "name" number: 5 type: TYPE_STRING label: LABEL_OPTIONAL }
+  field: { name: "tags" number: 6 type: TYPE_STRING label: LABEL_REPEATED }
+}`
+
+func TestProtobufFollowsCEL(t *testing.T) {
+	dir, file := t.TempDir(), &descriptorpb.FileDescriptorProto{}
+	require.NoError(t, prototext.Unmarshal([]byte(userProto), file))
+	raw, err := proto.Marshal(&descriptorpb.FileDescriptorSet{File: []*descriptorpb.FileDescriptorProto{
+		protodesc.ToFileDescriptorProto(wrapperspb.File_google_protobuf_wrappers_proto), protodesc.ToFileDescriptorProto(anypb.File_google_protobuf_any_proto), file,
+	}})
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "user.binpb"), raw, 0o600))
+	inner := func(field protowire.Number, m proto.Message) []byte {
+		raw, err := proto.Marshal(m)
+		require.NoError(t, err)
+		return protowire.AppendBytes(protowire.AppendTag(nil, field, protowire.BytesType), raw)
+	}
+	for _, c := range []struct {
+		data             []byte
+		expression, want string
+	}{
+		{inner(1, wrapperspb.String("DE")), `d.country == "DE"`, "true"},
+		{inner(2, wrapperspb.Int64(41)), "d.age + 1", "42"},
+		{inner(2, wrapperspb.Int64(0)), "has(d.age)", "true"},
+		{nil, "d.age", "null"},
+		{nil, "has(d.name) || has(d.tags) || has(d.plan)", "false"},
+		{protowire.AppendVarint(protowire.AppendTag(nil, 3, protowire.VarintType), 7), "d.plan", "7"},
+		{inner(4, &anypb.Any{TypeUrl: "types/other.Unknown"}), "d.plan", "FREE"},
+		{inner(4, &anypb.Any{TypeUrl: "types/shop.User"}), `d.more.contains("shop.User")`, "true"},
+	} {
+		s, err := Parse(filepath.Join(dir, "s.yaml"), fmt.Appendf(nil, `
+sink: s
+source: { protobuf: { descriptors: user.binpb, message: shop.User } }
+target: sqlite:///unused.db
+views: [{ table: t, key: { k: 1 }, set: { x: %q } }]`, c.expression), Options{})
+		require.NoError(t, err)
+		require.Equal(t, c.want, cellOf(s, c.data), c.expression)
+	}
 }

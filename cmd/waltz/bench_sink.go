@@ -43,6 +43,7 @@ transfers, and should be empty at the beginning.`,
 	f.IntVar(&partitions, "partitions", 1, "number of partitions of a temporary log")
 	f.IntVar(&o.Transactions, "transactions", 200_000, "number of transactions, in all partitions together")
 	f.IntVar(&o.Rounds, "rounds", 3, "number of runs of each kind")
+	f.BoolVar(&o.Decimals, "decimals", false, "amounts are decimals such as 12.34, and no whole numbers")
 	f.String("profile", "", "write a CPU profile of this process to this file")
 	return cmd
 }

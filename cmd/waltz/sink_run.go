@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"maps"
 	"net"
@@ -60,11 +61,13 @@ func sinkFiles(args []string) ([]string, error) {
 			files = append(files, arg)
 			continue
 		}
-		in, err := filepath.Glob(filepath.Join(arg, "*.yaml"))
+		in, err := fs.Glob(os.DirFS(arg), "*.yaml") // the folder's name is no pattern
 		if err != nil || len(in) == 0 {
 			return nil, errors.Join(err, fmt.Errorf("%s has no .yaml files", arg))
 		}
-		files = append(files, in...)
+		for _, name := range in {
+			files = append(files, filepath.Join(arg, name))
+		}
 	}
 	return files, nil
 }

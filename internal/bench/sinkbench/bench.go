@@ -10,6 +10,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -21,12 +22,13 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Options of a benchmark. All must be set, except Progress.
+// Options of a benchmark. All must be set, except Decimals and Progress.
 type Options struct {
 	Client       *waltz.Client
 	Database     string
-	Transactions int // in all partitions together
-	Rounds       int // the fastest run of each kind counts
+	Transactions int  // in all partitions together
+	Rounds       int  // the fastest run of each kind counts
+	Decimals     bool // amounts are decimals such as 12.34, and no whole numbers
 	Progress     func(string)
 }
 
@@ -54,21 +56,23 @@ const header = 7010
 // accounts is the number of accounts in each partition.
 const accounts = 10_000
 
-type posting struct {
-	Account     int64  `json:"account"`
-	Side        string `json:"side"`
-	AmountMinor int64  `json:"amount_minor"`
+type posting[A amount] struct {
+	Account int64  `json:"account"`
+	Side    string `json:"side"`
+	Amount  A      `json:"amount"`
 }
 
-type entry struct {
-	Kind        string    `json:"kind"`
-	Type        string    `json:"type"`
-	BookedOn    string    `json:"booked_on"`
-	AmountMinor int64     `json:"amount_minor"`
-	Postings    []posting `json:"postings"`
+type entry[A amount] struct {
+	Kind     string       `json:"kind"`
+	Type     string       `json:"type"`
+	BookedOn string       `json:"booked_on"`
+	Amount   A            `json:"amount"`
+	Postings []posting[A] `json:"postings"`
 }
 
-var entries = waltz.Kind[entry]{Header: header, Name: "bench.entry", Codec: waltz.JSON[entry]()}
+func entries[A amount]() waltz.Kind[entry[A]] {
+	return waltz.Kind[entry[A]]{Header: header, Name: "bench.entry", Codec: waltz.JSON[entry[A]]()}
+}
 
 const file = `
 sink: bench
@@ -77,21 +81,21 @@ source:
   record:
     type: text(16)
     booked_on: date
-    amount_minor: int64
-    postings: [{ account: int64, side: text(2), amount_minor: int64 }]
+    amount: int64
+    postings: [{ account: int64, side: text(2), amount: int64 }]
 target: sqlite:///unused
 views:
   - table: sink_balance
     partitions: shared
     each: { p: d.postings }
     key: { account: p.account }
-    add: { balance: 'p.side == "CR" ? p.amount_minor : -p.amount_minor' }
+    add: { balance: 'p.side == "CR" ? p.amount : -p.amount' }
     count: changes
   - table: sink_daily
     partitions: shared
     key: { day: d.booked_on, type: d.type }
     count: transactions
-    add: { amount_minor: d.amount_minor }
+    add: { amount: d.amount }
 `
 
 // Run fills the log and measures. It leaves nothing in the database.
@@ -106,19 +110,22 @@ func Run(ctx context.Context, o Options) (f Figures, err error) {
 	f = Figures{Database: string(dialect), Transactions: o.Transactions}
 	o.Progress(fmt.Sprintf("appending %d transactions", o.Transactions))
 	err = bench.Fill(ctx, o.Transactions, func(ctx context.Context, i int) error {
-		_, err := put(ctx, o.Client, i%o.Client.Partitions(), i)
+		_, err := o.put(ctx, i%o.Client.Partitions(), i)
 		return err
 	})
 	if err != nil {
 		return f, err
 	}
-	sink, hand := sinkOf(file, nil), handOf(dialect)
+	sink, hand := o.sinkOf(file, nil), handOf[int64](dialect, "bigint")
+	if o.Decimals {
+		hand = handOf[cents](dialect, "decimal(38,2)")
+	}
 	runs := []func() error{
 		func() error { return o.run(ctx, sink, &f.Sink) },
 		func() error { return o.run(ctx, hand, &f.Hand) },
 	}
 	if o.Client.Partitions() > 1 {
-		split := sinkOf(strings.ReplaceAll(file, "partitions: shared", "partitions: split"), nil)
+		split := o.sinkOf(strings.ReplaceAll(file, "partitions: shared", "partitions: split"), nil)
 		runs = append(runs, func() error { return o.run(ctx, split, &f.Split) })
 	}
 	if err := bench.Turns(o.Rounds, o.Progress, runs...); err != nil {
@@ -140,7 +147,7 @@ func Run(ctx context.Context, o Options) (f Figures, err error) {
 func (f *Figures) measureParts(ctx context.Context, o Options) error {
 	var m sinks.Meter
 	var written atomic.Int64 // time in SQL transactions
-	sink := sinkOf(file, &m)
+	sink := o.sinkOf(file, &m)
 	sink.hooks.Applied = func(_ waltz.Partition, _ int, _ waltz.ID, took time.Duration) { written.Add(int64(took)) }
 	err := o.run(ctx, sink, new(bench.Speed))
 	micros := func(nanos int64) float64 { return float64(nanos) / 1000 / float64(o.Transactions) }
@@ -157,7 +164,10 @@ type writer struct {
 	hooks  applier.Hooks
 }
 
-func sinkOf(file string, m *sinks.Meter) writer {
+func (o Options) sinkOf(file string, m *sinks.Meter) writer {
+	if o.Decimals {
+		file = strings.ReplaceAll(file, "amount: int64", `amount: "decimal(12,2)"`)
+	}
 	return writer{prefix: "sink", open: func(ctx context.Context, log applier.Log, address string, o applier.Options) (bench.View, error) {
 		s, err := sinks.Parse("bench.yaml", []byte(file), sinks.Options{DB: address, Meter: m})
 		if err != nil {
@@ -186,12 +196,13 @@ func (o Options) run(ctx context.Context, w writer, best *bench.Speed) error {
 			return err
 		}
 		return sqldb.With(address, func(db *sql.DB) error {
-			var changes, balance, booked int
+			var changes, booked int
+			var balance float64 // SQLite adds decimals as such
 			err := db.QueryRowContext(ctx, fmt.Sprintf(
 				"SELECT coalesce(sum(changes), 0), coalesce(sum(balance), 0), (SELECT coalesce(sum(transactions), 0) FROM %s_daily) FROM %[1]s_balance", w.prefix,
 			)).Scan(&changes, &balance, &booked)
-			if err == nil && (changes != 2*o.Transactions || balance != 0 || booked != o.Transactions) {
-				err = fmt.Errorf("the tables have %d changes and %d bookings of %d transactions, and the balances come to %d", changes, booked, o.Transactions, balance)
+			if err == nil && (changes != 2*o.Transactions || math.Abs(balance) > 0.005 || booked != o.Transactions) {
+				err = fmt.Errorf("the tables have %d changes and %d bookings of %d transactions, and the balances come to %g", changes, booked, o.Transactions, balance)
 			}
 			return err
 		})
@@ -204,7 +215,7 @@ const idleCount = 180
 // idle appends transactions one by one, and measures how soon the tables show them.
 func (o Options) idle(ctx context.Context, w writer) (median time.Duration, err error) {
 	err = o.onView(ctx, w, func(log applier.Log, v bench.View, _ string) error {
-		lags, _, err := bench.Lags(ctx, log, v, idleCount, func(ctx context.Context, i int) (waltz.ID, error) { return put(ctx, o.Client, 0, i) }, nil)
+		lags, _, err := bench.Lags(ctx, log, v, idleCount, func(ctx context.Context, i int) (waltz.ID, error) { return o.put(ctx, 0, i) }, nil)
 		median = bench.Quantile(lags, 50)
 		return err
 	})
@@ -212,22 +223,26 @@ func (o Options) idle(ctx context.Context, w writer) (median time.Duration, err 
 }
 
 // put appends a transfer to a partition.
-func put(ctx context.Context, c *waltz.Client, p, i int) (waltz.ID, error) {
-	data, err := entries.Codec.Encode(nth(p, i))
+func (o Options) put(ctx context.Context, p, i int) (waltz.ID, error) {
+	encode := nth[int64]
+	if o.Decimals {
+		encode = nth[cents]
+	}
+	data, err := encode(p, i)
 	if err != nil {
 		return 0, err
 	}
-	return c.Append(ctx, waltz.Partition(p), waltz.Transaction{Header: header, Data: data})
+	return o.Client.Append(ctx, waltz.Partition(p), waltz.Transaction{Header: header, Data: data})
 }
 
 // nth returns a transfer between two accounts of a partition.
-func nth(p, i int) entry {
+func nth[A amount](p, i int) ([]byte, error) {
 	from := int64(p*accounts + i*7919%accounts)
 	to := int64(p*accounts + (i*31+1)%accounts)
-	amount := int64(i%99_999) + 1
-	return entry{
-		Kind: "TRANSFER", Type: []string{"PRIJEM", "VYDAJ", "VYBER"}[i%3], AmountMinor: amount,
+	amount := A(i%99_999) + 1
+	return entries[A]().Codec.Encode(entry[A]{
+		Kind: "TRANSFER", Type: []string{"PRIJEM", "VYDAJ", "VYBER"}[i%3], Amount: amount,
 		BookedOn: time.Date(2024, 1, 1+i/200%365, 0, 0, 0, 0, time.UTC).Format(time.DateOnly),
-		Postings: []posting{{from, "DR", amount}, {to, "CR", amount}},
-	}
+		Postings: []posting[A]{{from, "DR", amount}, {to, "CR", amount}},
+	})
 }

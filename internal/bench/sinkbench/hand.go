@@ -15,18 +15,18 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// handOf returns the hand-written code for a kind of database.
-func handOf(dialect migrations.Dialect) writer {
+// handOf returns the hand-written code for a kind of database. column is the type of the sums.
+func handOf[A amount](dialect migrations.Dialect, column string) writer {
 	return writer{
 		prefix: "hand",
 		tables: []string{
-			"CREATE TABLE hand_balance (account bigint NOT NULL PRIMARY KEY, balance bigint NOT NULL, changes bigint NOT NULL)",
-			"CREATE TABLE hand_daily (day date NOT NULL, type varchar(16) NOT NULL, transactions bigint NOT NULL, amount_minor bigint NOT NULL, PRIMARY KEY (day, type))",
+			"CREATE TABLE hand_balance (account bigint NOT NULL PRIMARY KEY, balance " + column + " NOT NULL, changes bigint NOT NULL)",
+			"CREATE TABLE hand_daily (day date NOT NULL, type varchar(16) NOT NULL, transactions bigint NOT NULL, amount " + column + " NOT NULL, PRIMARY KEY (day, type))",
 		},
 		open: map[migrations.Dialect]bench.Opener{
-			migrations.SQLite:   bench.Applier(sqlite.OpenLog, applier.OnBatch(entries, toSQLite)),
-			migrations.Postgres: bench.Applier(postgres.OpenLog, applier.OnBatch(entries, toPostgreSQL)),
-			migrations.MySQL:    bench.Applier(mysql.OpenLog, applier.OnBatch(entries, toMySQL)),
+			migrations.SQLite:   bench.Applier(sqlite.OpenLog, applier.OnBatch(entries[A](), toSQLite[A])),
+			migrations.Postgres: bench.Applier(postgres.OpenLog, applier.OnBatch(entries[A](), toPostgreSQL[A])),
+			migrations.MySQL:    bench.Applier(mysql.OpenLog, applier.OnBatch(entries[A](), toMySQL[A])),
 		}[dialect],
 	}
 }
@@ -39,13 +39,13 @@ type booked struct {
 }
 
 // fold returns the rows that a batch changes, in the order of their keys.
-func fold(rs []waltz.Record[entry]) ([]balance, []booked) {
+func fold[A amount](rs []waltz.Record[entry[A]]) ([]balance, []booked) {
 	balances := make(map[int64]balance, 2*len(rs))
 	days := make(map[[2]string]booked)
 	for i := range rs {
 		e := &rs[i].Value
 		for _, p := range e.Postings {
-			amount := p.AmountMinor
+			amount := int64(p.Amount)
 			if p.Side == "DR" {
 				amount = -amount
 			}
@@ -54,7 +54,7 @@ func fold(rs []waltz.Record[entry]) ([]balance, []booked) {
 		}
 		key := [2]string{e.BookedOn, e.Type}
 		d := days[key]
-		days[key] = booked{e.BookedOn, e.Type, d.Transactions + 1, d.Amount + e.AmountMinor}
+		days[key] = booked{e.BookedOn, e.Type, d.Transactions + 1, d.Amount + int64(e.Amount)}
 	}
 	return slices.SortedFunc(maps.Values(balances), func(a, b balance) int { return cmp.Compare(a.Account, b.Account) }),
 		slices.SortedFunc(maps.Values(days), func(a, b booked) int { return cmp.Or(cmp.Compare(a.Day, b.Day), cmp.Compare(a.Type, b.Type)) })
@@ -62,9 +62,10 @@ func fold(rs []waltz.Record[entry]) ([]balance, []booked) {
 
 const onConflict = `ON CONFLICT (account) DO UPDATE SET balance = hand_balance.balance + excluded.balance, changes = hand_balance.changes + excluded.changes`
 
-const onConflictDaily = `ON CONFLICT (day, type) DO UPDATE SET transactions = hand_daily.transactions + excluded.transactions, amount_minor = hand_daily.amount_minor + excluded.amount_minor`
+const onConflictDaily = `ON CONFLICT (day, type) DO UPDATE SET transactions = hand_daily.transactions + excluded.transactions, amount = hand_daily.amount + excluded.amount`
 
-func toSQLite(ctx context.Context, tx sqlite.Tx, rs []waltz.Record[entry]) error {
+// toSQLite keeps whole cents, because SQLite has no decimals.
+func toSQLite[A amount](ctx context.Context, tx sqlite.Tx, rs []waltz.Record[entry[A]]) error {
 	balances, days := fold(rs)
 	for _, b := range balances {
 		if _, err := tx.ExecContext(ctx, "INSERT INTO hand_balance VALUES (?, ?, ?) "+onConflict, b.Account, b.Balance, b.Changes); err != nil {
@@ -79,26 +80,30 @@ func toSQLite(ctx context.Context, tx sqlite.Tx, rs []waltz.Record[entry]) error
 	return nil
 }
 
-func toPostgreSQL(ctx context.Context, tx *postgres.Tx, rs []waltz.Record[entry]) error {
+func toPostgreSQL[A amount](ctx context.Context, tx *postgres.Tx, rs []waltz.Record[entry[A]]) error {
+	unit := ""
+	if _, is := any(A(0)).(cents); is {
+		unit = " * 0.01"
+	}
 	balances, days := fold(rs)
-	if err := tx.Queue(ctx, "INSERT INTO hand_balance SELECT * FROM unnest($1::bigint[], $2::bigint[], $3::bigint[]) "+onConflict, postgres.Arrays(balances)...); err != nil {
+	if err := tx.Queue(ctx, "INSERT INTO hand_balance SELECT account, balance"+unit+", changes FROM unnest($1::bigint[], $2::bigint[], $3::bigint[]) AS u(account, balance, changes) "+onConflict, postgres.Arrays(balances)...); err != nil {
 		return err
 	}
-	return tx.Queue(ctx, "INSERT INTO hand_daily SELECT day::date, type, n, amount FROM unnest($1::text[], $2::text[], $3::bigint[], $4::bigint[]) AS u(day, type, n, amount) "+onConflictDaily, postgres.Arrays(days)...)
+	return tx.Queue(ctx, "INSERT INTO hand_daily SELECT day::date, type, n, amount"+unit+" FROM unnest($1::text[], $2::text[], $3::bigint[], $4::bigint[]) AS u(day, type, n, amount) "+onConflictDaily, postgres.Arrays(days)...)
 }
 
-func toMySQL(ctx context.Context, tx *mysql.Tx, rs []waltz.Record[entry]) error {
+func toMySQL[A amount](ctx context.Context, tx *mysql.Tx, rs []waltz.Record[entry[A]]) error {
 	balances, days := fold(rs)
 	set := mysql.Upsert{Table: "hand_balance", Key: []string{"account"}, Add: []string{"balance", "changes"}}.For(tx)
 	for _, b := range balances {
-		set.Add(b.Account, b.Balance, b.Changes)
+		set.Add(b.Account, argument(A(b.Balance)), b.Changes)
 	}
 	if err := set.Exec(ctx); err != nil {
 		return err
 	}
-	set = mysql.Upsert{Table: "hand_daily", Key: []string{"day", "type"}, Add: []string{"transactions", "amount_minor"}}.For(tx)
+	set = mysql.Upsert{Table: "hand_daily", Key: []string{"day", "type"}, Add: []string{"transactions", "amount"}}.For(tx)
 	for _, d := range days {
-		set.Add(d.Day, d.Type, d.Transactions, d.Amount)
+		set.Add(d.Day, d.Type, d.Transactions, argument(A(d.Amount)))
 	}
 	return set.Exec(ctx)
 }

@@ -90,6 +90,9 @@ func (c *compiler) compile(x ast.Expr) *node {
 	if n != nil && n.path != "" && slices.Contains(c.notNull, n.path) {
 		n.null = false
 	}
+	if n != nil && n.kind() == types.DynKind && !slices.ContainsFunc(c.warnings, func(p Problem) bool { return p.Class == TypeWarning }) {
+		c.warn(x, TypeWarning, "the type of this value shows only when the sink runs, and so does a mistake: give all elements of a list or map one type")
+	}
 	return n
 }
 

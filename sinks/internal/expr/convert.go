@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
@@ -35,6 +36,9 @@ func (c *compiler) together(values []*node) []*node {
 // operands is together for the two sides of an operator.
 func (c *compiler) operands(x ast.Expr, a, b *node) []*node {
 	both := c.together([]*node{a, b})
+	if (a.uuid || b.uuid) && a.is(types.StringType) && b.is(types.StringType) {
+		return each(both, inSmallLetters)
+	}
 	if (a.is(DecimalType) || b.is(DecimalType)) && both[0].is(types.StringType) && both[1].is(types.StringType) {
 		c.warn(x, TextWarning, usedAsText)
 	}
@@ -123,4 +127,11 @@ func exactLiteral(f float64, source string) *node {
 		return decimalConstant(d)
 	}
 	return nil
+}
+
+// inSmallLetters converts a text that is compared with a UUID.
+func inSmallLetters(n *node) *node {
+	out := strict1(n.static, n, func(v ref.Val) ref.Val { return types.String(strings.ToLower(string(v.(types.String)))) })
+	out.path = n.path
+	return out
 }

@@ -225,7 +225,12 @@ func (c *compiler) inItems(x ast.Expr, value *node, items []*node) *node {
 		if item.null {
 			n.falseIfNull, n.ifTrue = false, nil
 		}
-		if tests = append(tests, c.equality(x, value, item, types.True)); slices.Contains(tests, nil) {
+		switch test := c.equality(x, value, item, types.True); {
+		case test != nil:
+			tests = append(tests, test)
+		case slices.ContainsFunc(items, func(other *node) bool { return !other.is(item.cel) }): // CEL allows that
+			c.warn(x, TypeWarning, "a value of type %s is never equal to the element of type %s", value.static, item.static)
+		default:
 			return nil
 		}
 	}

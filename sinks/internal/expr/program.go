@@ -75,6 +75,7 @@ const (
 	WrongType Class = iota
 	Syntax
 	NullWarning // null does not behave as in SQL here
+	TypeWarning // types are mixed
 	TextWarning // a decimal is used as a text
 )
 
@@ -130,6 +131,9 @@ func (p *Program) Describe() string {
 	}
 	return "of type " + p.root.static.String()
 }
+
+// IsUUID reports whether each result is a UUID, also if its column would be a text.
+func (p *Program) IsUUID() bool { return p.root.uuid }
 
 // IsNull reports whether the expression is only null.
 func (p *Program) IsNull() bool { return p.root.kind() == types.NullTypeKind }

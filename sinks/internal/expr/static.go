@@ -10,6 +10,7 @@ import (
 type static struct {
 	cel           *types.Type
 	null          bool    // it may be null
+	uuid          bool    // a text that is a UUID, in the case in which it was written
 	digits, scale int     // of a decimal: at most so many in all, and after the point
 	elem          *static // the elements of a list, or the values of a map; nil if there are none
 }
@@ -32,7 +33,7 @@ func kindOf(t *types.Type) schema.Kind {
 
 // ofField returns the type of a field.
 func (e *Env) ofField(t *schema.Type) static {
-	s := static{cel: scalars[t.Kind], digits: t.Digits, scale: t.Scale}
+	s := static{cel: scalars[t.Kind], uuid: t.Kind == schema.UUID, digits: t.Digits, scale: t.Scale}
 	switch t.Kind {
 	case schema.List:
 		s = listOf(e.ofField(t.Elem))
@@ -94,6 +95,7 @@ func join(a, b static) (static, bool) {
 	case a.is(DecimalType):
 		a = decimalOf(max(a.whole(), b.whole()), max(a.scale, b.scale))
 	case a.elem == nil:
+		b.uuid = a.uuid && b.uuid
 		a = b
 	case b.elem != nil:
 		elem, ok := join(*a.elem, *b.elem)

@@ -65,8 +65,11 @@ func (b *builder) infer(column int, p *expr.Program, at mistake.Place) {
 		case RoleAdd:
 			existed = false
 		default:
-			b.list.Warn(at, codeDecimal, "column %s is a text, as it was in earlier releases: give it a decimal type under columns, or write string(…)", c.Name)
+			b.list.Warn(at, codeDecimal, "column %s is a text, as it was in earlier releases: write decimal(…) around the value for a number, or string(…) to keep it", c.Name)
 		}
+	}
+	if p.IsUUID() && value.Kind == schema.Text && c.Role == RoleKey {
+		b.list.Warn(at, codeType, "column %s is a text, so a UUID in capitals is another key: give it the type uuid under columns", c.Name)
 	}
 	if !existed {
 		stated = value

@@ -138,6 +138,8 @@ func (c *compiler) compile(r *Rule, s *expr.Scope, e yamlfile.Expr) *expr.Progra
 		switch at := e.Place(p.Line, p.Column, 1); {
 		case p.Class == expr.NullWarning:
 			c.list.Warn(at, codeNull, "%s", p.Text)
+		case p.Class == expr.TypeWarning:
+			c.list.Warn(at, codeType, "%s", p.Text)
 		case p.Class == expr.TextWarning:
 			c.list.Warn(at, codeDecimal, "%s", p.Text)
 		case p.Class == expr.Syntax:

@@ -13,8 +13,8 @@ type amount interface{ int64 | cents }
 // is faster than any library for decimals.
 type cents int64
 
-// MarshalJSON implements [json.Marshaler].
-func (c cents) MarshalJSON() ([]byte, error) { return []byte(c.String()), nil }
+// MarshalJSON implements [json.Marshaler], for amounts that are not negative.
+func (c cents) MarshalJSON() ([]byte, error) { return fmt.Appendf(nil, "%d.%02d", c/100, c%100), nil }
 
 // UnmarshalJSON implements [json.Unmarshaler], for what MarshalJSON writes.
 func (c *cents) UnmarshalJSON(text []byte) error {
@@ -28,17 +28,10 @@ func (c *cents) UnmarshalJSON(text []byte) error {
 	return err
 }
 
-func (c cents) String() string {
-	if c < 0 {
-		return "-" + (-c).String()
+// unit returns what follows an amount in SQL, to make it the value of a column.
+func unit[A amount]() string {
+	if _, is := any(A(0)).(cents); is {
+		return " * 0.01"
 	}
-	return strconv.FormatInt(int64(c/100), 10) + "." + strconv.Itoa(int(100 + c%100))[1:]
-}
-
-// argument returns an amount as MySQL's driver takes it.
-func argument[A amount](a A) any {
-	if c, is := any(a).(cents); is {
-		return c.String()
-	}
-	return int64(a)
+	return ""
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/mysql"
@@ -81,29 +82,28 @@ func toSQLite[A amount](ctx context.Context, tx sqlite.Tx, rs []waltz.Record[ent
 }
 
 func toPostgreSQL[A amount](ctx context.Context, tx *postgres.Tx, rs []waltz.Record[entry[A]]) error {
-	unit := ""
-	if _, is := any(A(0)).(cents); is {
-		unit = " * 0.01"
-	}
 	balances, days := fold(rs)
-	if err := tx.Queue(ctx, "INSERT INTO hand_balance SELECT account, balance"+unit+", changes FROM unnest($1::bigint[], $2::bigint[], $3::bigint[]) AS u(account, balance, changes) "+onConflict, postgres.Arrays(balances)...); err != nil {
+	if err := tx.Queue(ctx, "INSERT INTO hand_balance SELECT account, balance"+unit[A]()+", changes FROM unnest($1::bigint[], $2::bigint[], $3::bigint[]) AS u(account, balance, changes) "+onConflict, postgres.Arrays(balances)...); err != nil {
 		return err
 	}
-	return tx.Queue(ctx, "INSERT INTO hand_daily SELECT day::date, type, n, amount"+unit+" FROM unnest($1::text[], $2::text[], $3::bigint[], $4::bigint[]) AS u(day, type, n, amount) "+onConflictDaily, postgres.Arrays(days)...)
+	return tx.Queue(ctx, "INSERT INTO hand_daily SELECT day::date, type, n, amount"+unit[A]()+" FROM unnest($1::text[], $2::text[], $3::bigint[], $4::bigint[]) AS u(day, type, n, amount) "+onConflictDaily, postgres.Arrays(days)...)
 }
 
 func toMySQL[A amount](ctx context.Context, tx *mysql.Tx, rs []waltz.Record[entry[A]]) error {
 	balances, days := fold(rs)
-	set := mysql.Upsert{Table: "hand_balance", Key: []string{"account"}, Add: []string{"balance", "changes"}}.For(tx)
+	args := make([]any, 0, 3*len(balances))
 	for _, b := range balances {
-		set.Add(b.Account, argument(A(b.Balance)), b.Changes)
+		args = append(args, b.Account, b.Balance, b.Changes)
 	}
-	if err := set.Exec(ctx); err != nil {
+	values := strings.Repeat(", (?, ?"+unit[A]()+", ?)", len(balances))[1:]
+	if _, err := tx.Exec(ctx, "INSERT INTO hand_balance VALUES"+values+" ON DUPLICATE KEY UPDATE balance = balance + VALUES(balance), changes = changes + VALUES(changes)", args...); err != nil {
 		return err
 	}
-	set = mysql.Upsert{Table: "hand_daily", Key: []string{"day", "type"}, Add: []string{"transactions", "amount"}}.For(tx)
+	args = args[:0]
 	for _, d := range days {
-		set.Add(d.Day, d.Type, d.Transactions, argument(A(d.Amount)))
+		args = append(args, d.Day, d.Type, d.Transactions, d.Amount)
 	}
-	return set.Exec(ctx)
+	values = strings.Repeat(", (?, ?, ?, ?"+unit[A]()+")", len(days))[1:]
+	_, err := tx.Exec(ctx, "INSERT INTO hand_daily VALUES"+values+" ON DUPLICATE KEY UPDATE transactions = transactions + VALUES(transactions), amount = amount + VALUES(amount)", args...)
+	return err
 }

@@ -27,7 +27,7 @@ func textChange(c *rules.Column, old, added string) (value, short string) {
 	default:
 		value = fmt.Sprintf("CASE WHEN %s IS NULL OR %s + 0 > %[1]s + 0 THEN %[2]s ELSE %[1]s END", old, added)
 	}
-	return value, fmt.Sprintf("coalesce(abs(%s), 0) < 1e%d", old, shortDigits-c.Type.Scale)
+	return value, fmt.Sprintf("coalesce(length(%s), 0) <= %d", old, shortDigits) // that is quicker than to read the number once more
 }
 
 // mergesText reports whether an upsert has to calculate with a column that has numbers as texts.

@@ -88,6 +88,9 @@ func (s *Sink) each(ctx context.Context, r *tables.Registry, table string, heade
 		columns[i], kinds[i] = c.Name(), resultKinds[c.DatabaseTypeName()]
 	}
 	text := derivedText
+	if r.Dialect == tables.SQLite && s.hasDecimals() {
+		text = withoutNoise
+	}
 	if v, is := s.rules.View(table); is {
 		columns, text = v.Names(), tableText
 		for i, c := range v.Columns {
@@ -151,6 +154,23 @@ func derivedText(v any, kind schema.Kind) string {
 		}
 	}
 	return fmt.Sprint(v)
+}
+
+func (s *Sink) hasDecimals() bool {
+	return slices.ContainsFunc(s.rules.Views, func(v *rules.View) bool {
+		return slices.ContainsFunc(v.Columns, func(c rules.Column) bool { return c.Type.Scale > 0 })
+	})
+}
+
+// withoutNoise is derivedText for SQLite, which calculates with decimals as floating-point numbers. If one
+// differs from a short number only after its 15th digit, as 0.1 + 0.2 does, that number is meant.
+func withoutNoise(v any, kind schema.Kind) string {
+	if f, is := v.(float64); is {
+		if short := strconv.FormatFloat(f, 'g', 13, 64); short == strconv.FormatFloat(f, 'g', 15, 64) {
+			v, _ = strconv.ParseFloat(short, 64) // it is a number
+		}
+	}
+	return derivedText(v, kind)
 }
 
 // Empty reports whether the tables of the file's version have no rows.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -393,9 +394,20 @@ func (r *Rows) match(want file.Expected, row []Cell) bool {
 		if r.types != nil {
 			text = normal(text, r.types[i])
 		}
-		if !row[i].Null && text != row[i].Text {
+		if !row[i].Null && text != row[i].Text && (r.types != nil || !sameNumber(text, row[i].Text)) {
 			return false
 		}
 	}
 	return true
+}
+
+// sameNumber reports whether an expected number with a point is the value of an SQL view. SQLite
+// writes 1.50 as 1.5.
+func sameNumber(want, got string) bool {
+	a, b := expr.ParseDecimal([]byte(want)), expr.ParseDecimal([]byte(got))
+	if !strings.Contains(want, ".") || !a.Valid() || !b.Valid() {
+		return false
+	}
+	f, _ := strconv.ParseFloat(want, 64) // it is a number
+	return a.Equal(b).Value() == true || got != derivedText(f, 0) && got == withoutNoise(f, 0)
 }

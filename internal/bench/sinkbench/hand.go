@@ -96,7 +96,7 @@ func toMySQL[A amount](ctx context.Context, tx *mysql.Tx, rs []waltz.Record[entr
 		args = append(args, b.Account, b.Balance, b.Changes)
 	}
 	values := strings.Repeat(", (?, ?"+unit[A]()+", ?)", len(balances))[1:]
-	if _, err := tx.Exec(ctx, "INSERT INTO hand_balance VALUES"+values+" ON DUPLICATE KEY UPDATE balance = balance + VALUES(balance), changes = changes + VALUES(changes)", args...); err != nil {
+	if _, err := tx.ExecContext(ctx, "INSERT INTO hand_balance VALUES"+values+" ON DUPLICATE KEY UPDATE balance = balance + VALUES(balance), changes = changes + VALUES(changes)", args...); err != nil {
 		return err
 	}
 	args = args[:0]
@@ -104,6 +104,6 @@ func toMySQL[A amount](ctx context.Context, tx *mysql.Tx, rs []waltz.Record[entr
 		args = append(args, d.Day, d.Type, d.Transactions, d.Amount)
 	}
 	values = strings.Repeat(", (?, ?, ?, ?"+unit[A]()+")", len(days))[1:]
-	_, err := tx.Exec(ctx, "INSERT INTO hand_daily VALUES"+values+" ON DUPLICATE KEY UPDATE transactions = transactions + VALUES(transactions), amount = amount + VALUES(amount)", args...)
+	_, err := tx.ExecContext(ctx, "INSERT INTO hand_daily VALUES"+values+" ON DUPLICATE KEY UPDATE transactions = transactions + VALUES(transactions), amount = amount + VALUES(amount)", args...)
 	return err
 }

@@ -207,8 +207,9 @@ func changes(f *file.Rule) []change {
 func (b *builder) finish() {
 	v := b.view
 	for _, declared := range b.file.Columns {
-		i, unused := v.Column(declared.Key), false
-		if unused = i < 0; unused {
+		i := v.Column(declared.Key)
+		unused := i < 0
+		if unused {
 			i = b.column(declared.Key, RoleSet, declared.At)
 		}
 		b.settleDefault(&v.Columns[i], declared.Value)

@@ -95,7 +95,8 @@ func TestStart(t *testing.T) {
 			appendNumbers(t, c, 16, 0)
 			catchUp(t, s, c)
 			if i > 0 {
-				require.NoError(t, s.Promote(t.Context()))
+				require.ErrorIs(t, s.Promote(t.Context()), ErrIncomplete, "readers would lose the first transactions")
+				require.NoError(t, s.PromoteIncomplete(t.Context()))
 			}
 			require.Equal(t, []string{"31", "44", "16"}[i], total(t, s), "start %s", start)
 		}

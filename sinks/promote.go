@@ -29,10 +29,10 @@ const promoteWait = time.Second
 // It refuses a version that was built with other rules than those of the file. If the new version is behind
 // the old one, Promote waits as long as it moves. Then the error is [ErrBehind], because readers would go
 // back in time. The error is [ErrIncomplete] if the new version has dead letters that the old one has
-// applied, unless they were discarded, or if it has skipped more transactions.
+// applied, unless they were discarded, if it has skipped more transactions, or if it starts later.
 func (s *Sink) Promote(ctx context.Context) error { return s.promote(ctx, false) }
 
-// PromoteIncomplete is like [Sink.Promote], but accepts dead letters and skipped transactions.
+// PromoteIncomplete is like [Sink.Promote], but accepts dead letters, skipped transactions and a later start.
 func (s *Sink) PromoteIncomplete(ctx context.Context) error { return s.promote(ctx, true) }
 
 func (s *Sink) promote(ctx context.Context, incomplete bool) error {
@@ -49,7 +49,7 @@ func (s *Sink) promote(ctx context.Context, incomplete bool) error {
 			return err
 		}
 		if !incomplete {
-			if err := s.complete(ctx, r); err != nil {
+			if err := s.complete(ctx, r, v.Start); err != nil {
 				return err
 			}
 		}
@@ -79,8 +79,9 @@ func (s *Sink) caughtUp(ctx context.Context, r *tables.Registry) error {
 	return err
 }
 
-// complete returns an error if the file's version has left out transactions that readers can see.
-func (s *Sink) complete(ctx context.Context, r *tables.Registry) error {
+// complete returns an error if the file's version has left out transactions that readers can see. It
+// began after the marks in start.
+func (s *Sink) complete(ctx context.Context, r *tables.Registry, start []int64) error {
 	shown, next, err := s.compared(ctx, r)
 	if err != nil || shown == nil || next == nil {
 		return err
@@ -90,6 +91,10 @@ func (s *Sink) complete(ctx context.Context, r *tables.Registry) error {
 		return err
 	}
 	for i, p := range next.Partitions[:min(len(next.Partitions), len(shown.Partitions))] {
+		if start[i] > old.Start[i] {
+			return fmt.Errorf("%w: in partition %d, version %d starts at transaction %d, and version %d at %d",
+				ErrIncomplete, p.Partition, next.Version, start[i]+1, shown.Version, old.Start[i]+1)
+		}
 		if skipped := shown.Partitions[i].Skipped; p.Skipped > skipped { // which ones is not stored
 			return fmt.Errorf("%w: in partition %d, version %d has skipped %d transactions, and version %d has skipped %d: correct the rules in a new version",
 				ErrIncomplete, p.Partition, next.Version, p.Skipped, shown.Version, skipped)
@@ -102,7 +107,7 @@ func (s *Sink) complete(ctx context.Context, r *tables.Registry) error {
 			return err
 		}
 		if n > 0 {
-			return fmt.Errorf("%w: in partition %d, version %d has dead letters that version %d has applied (%d, from transaction %d on): waltz dead list shows them; retry or discard them, or correct the rules in a new version",
+			return fmt.Errorf("%w: in partition %d, version %d has dead letters that are none in version %d (%d, from transaction %d on): waltz dead list shows them; retry or discard them, or correct the rules in a new version",
 				ErrIncomplete, p.Partition, next.Version, shown.Version, n, first)
 		}
 	}

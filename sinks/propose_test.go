@@ -121,7 +121,7 @@ func TestWhatIsProposed(t *testing.T) {
 		"a record can be missing, and have odd names": {
 			log:  []string{`{"in":{"order-id":7,"Net Amount":2}}`, `{"in":null}`, `{"@timestamp":1}`},
 			rows: []string{"order_id net_amount changes", "7 2 1"},
-			has:  []string{`# "@timestamp" can't be read`},
+			has:  []string{`d["in"]["Net Amount"]`, `@timestamp`},
 		},
 		"a changed row is not counted twice": {
 			log: []string{
@@ -165,7 +165,7 @@ func TestAProposalCopiesNothingAboutPeopleHoweverOftenItComes(t *testing.T) {
 	t.Parallel()
 	const data = `{"type":"booked","Customer":"c1@example.org","name":"Ada","status":"asked Lovelace","born":"1815-12-10",` +
 		`"seen":"1852-11-27T10:00:00Z","device":"6f1c2a6e-0000-4000-8000-00000000abcd","phone":420777123456,"lat":50.08804,"amount":12,` +
-		`"tags":["Byron",7],"votes":{"c2@example.org":1,"+420 777":2},"friends":{"%s":true},"notes":[[{"by":"Babbage"}]]}`
+		`"tags":["Byron",7],"splits":{"Ada Lovelace":1},"votes":{"c2@example.org":1,"+420 777":2},"friends":{"%s":true},"notes":[[{"by":"Babbage"}]]}`
 	var lines []string
 	for _, friend := range slices.Repeat([]string{"Faraday", "Dickens", "Somerville"}, 10) {
 		lines = append(lines, fmt.Sprintf(data, friend))

@@ -60,6 +60,7 @@ func TestValues(t *testing.T) {
 		{money, `{"a":2,"b":3}`, "d.a / d.b", "0.6666666666666667"},
 		{money, `{"a":-2.5}`, "round(d.a)", "-3"},
 		{money, `{"a":1,"b":0}`, "d.a / d.b", "rule t/1, column x: division by zero"},
+		{money, `{"a":" 4.95 "}`, "d.a", "4.95"},
 		{money, `{"a":1.2E7}`, "d.a", "12000000.00"},
 		{`{ a: "decimal(18,8)" }`, `{"a":5e-7}`, "d.a", "0.00000050"},
 		{"{ a: int64 }", `{"a":3.0}`, "d.a", "3"},
@@ -104,6 +105,7 @@ func TestLintKnowsTheLimits(t *testing.T) {
 		{sqlite, `key: { n: 'int([1, d.s][0])' }`, "SINK012 warning: the type of this value shows only when the sink runs"},
 		{sqlite, `key: { u: 'coalesce(d.u, d.u)' }`, "a UUID in capitals is another key"},
 		{sqlite, `key: { s: d.s }, columns: { x: "decimal(10,2)" }, set: { x: d.p * 0.19 }`, "use round(…, 2)"},
+		{sqlite, `key: { s: d.s }, columns: { x: text }, max: { x: d.p }`, "SINK027 warning: column x is a text, so 9 is more than 10"},
 		{postgres, "key: { xmin: d.s }", "SINK032 PostgreSQL has a column xmin in every table"},
 		{sqlite, "key: { xmin: d.s }", ""},
 		{mysql, "key: { a: d.s, b: d.s, c: d.s, e: d.s }", "SINK032 the key needs"},
@@ -159,6 +161,7 @@ func TestReadersCompareDecimalsAsNumbers(t *testing.T) {
 		require.Equal(t, "[[1 9.99] [2 100.00] [3 -0.50]]", w.rowsAfter(file, `{"id":1,"a":9.99}`, `{"id":2,"a":100}`, `{"id":3,"a":-0.5}`))
 		require.Equal(t, []string{"2"}, w.column("SELECT id FROM t WHERE a > 50"))
 		require.Equal(t, []string{"3", "1", "2"}, w.column("SELECT id FROM t ORDER BY a"))
+		require.Equal(t, []string{"2"}, w.column("SELECT id FROM t WHERE a / 8 = 12.5"))
 	})
 }
 
@@ -179,4 +182,15 @@ func TestMergedSumNeverSaturates(t *testing.T) {
 		_, err = s.Rows(t.Context(), "t")
 		require.ErrorContains(t, err, "out of range")
 	})
+}
+
+func TestTheOrderOfKindsDoesNotCount(t *testing.T) {
+	fingerprint := func(kinds string) string {
+		s, err := parseFor("sqlite:///unused", "\nsink: s\nsource: { kinds: { "+kinds+" } }\nviews: [{ table: t, key: { n: d.n } }]")
+		require.NoError(t, err)
+		return s.rules.Fingerprint()
+	}
+	first := fingerprint("paid: { n: int64 }, sold: { n: int64 }")
+	require.Equal(t, first, fingerprint("sold: { n: int64 }, paid: { n: int64 }"))
+	require.NotEqual(t, first, fingerprint("sold: { n: int64 }, lent: { n: int64 }"))
 }

@@ -175,7 +175,7 @@ tries again for a minute. Other readers go on meanwhile.`, func(cmd *cobra.Comma
 		return fmt.Sprintf("readers see version %d", s.Version()), err
 	})
 	cmd.Flags().Bool("back", false, "make the previous version active again")
-	cmd.Flags().Bool("allow-incomplete", false, "accept a version that has set aside or skipped transactions that readers can see")
+	cmd.Flags().Bool("allow-incomplete", false, "accept a version that lacks transactions that readers can see")
 	cmd.MarkFlagsMutuallyExclusive("back", "allow-incomplete")
 	return cmd
 }

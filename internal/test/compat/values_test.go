@@ -46,7 +46,7 @@ func TestSinksOfARelease(t *testing.T) {
 		put := func(id int, more string) {
 			run(t, old.waltz(t), "log", "append", "--log", log, fmt.Sprintf(`{"id":%d,"whole":7,"day":"2026-03-0%[1]d","token":"0000000A-0000-4000-8000-00000000000A",%s}`, id, more))
 		}
-		right, wrong := file("right", db, rightViews), file("wrong", db, `{ table: gross, key: { id: d.id }, when: d.price > "9", count: n }`)
+		right, wrong := file("right", db, rightViews), file("wrong", db, `{ table: gross, key: { id: d.id }, set: { twice: d.price + d.price } }`)
 		put(1, `"price":100`)
 		put(2, `"price":"4.50","offer":4,"n":3,"at":"2026-03-01T10:00:00+01:00"`)
 		run(t, old.waltz(t), "sink", "rebuild", right)
@@ -63,6 +63,6 @@ func TestSinksOfARelease(t *testing.T) {
 		}
 
 		_, err := try(patient(t), now.waltz(t), "sink", "rebuild", wrong)
-		require.ErrorContains(t, err, "decimals are added and compared as numbers, not as texts: write version: 2")
+		require.ErrorContains(t, err, "their rows may be wrong: now decimals are added and compared as numbers")
 	})
 }

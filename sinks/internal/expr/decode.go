@@ -151,6 +151,11 @@ func (d *Decoder) value(t *schema.Type, field string) (ref.Val, error) {
 		}
 	}
 	v, want := scalar(t, text)
+	if d, is := v.(*Decimal); is && !d.Valid() || want != "" && t.Kind != schema.Text {
+		if trimmed := bytes.TrimSpace(text); len(trimmed) > 0 && len(trimmed) < len(text) { // as in cells of a table
+			v, want = scalar(t, trimmed)
+		}
+	}
 	switch {
 	case want == "":
 		return v, nil

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -38,9 +39,9 @@ var (
 	separators = regexp.MustCompile(`[^a-z0-9]+`)
 	identifier = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_]*$`)
 	// nameLike are names that a program would give to a field.
-	nameLike = regexp.MustCompile(`^[@$#]?[\pL\pN_./ -]{1,64}$`)
-	// quotable are the names that expressions can read, in backticks.
-	quotable = regexp.MustCompile(`^[A-Za-z0-9_./ -]{1,64}$`)
+	nameLike = regexp.MustCompile(`^[@$#]?[\pL\pN_./ ()%€£¥-]{1,64}$`)
+	// personLike are names such as Ada Lovelace. In an inner record, they are the keys of a map.
+	personLike = regexp.MustCompile(`^\p{Lu}[\p{Ll}.]+([ -]\p{Lu}[\p{Ll}.]+)+$`)
 	// dataLike are names that are values, such as the keys of a map of phone numbers or hashes.
 	dataLike = regexp.MustCompile(`\d{4}|^\PL*$`)
 	// codes are texts such as OrderPlaced, order.placed or EUR.
@@ -52,6 +53,11 @@ func words(name string) string {
 	return strings.Trim(separators.ReplaceAllString(strings.ToLower(humps.ReplaceAllString(name, "${1}_$2")), "_"), "_")
 }
 
+// known reports whether a name is one that a proposal would use, such as Net Amount.
+func known(words string) bool {
+	return rank(things, words) >= 0 || rank(measures, words) >= 0 || money.MatchString(words) || identifiers.MatchString(words)
+}
+
 // rank returns the number of the first pattern that matches, or -1.
 func rank(patterns []*regexp.Regexp, words string) int {
 	return slices.IndexFunc(patterns, func(p *regexp.Regexp) bool { return p.MatchString(words) })
@@ -61,11 +67,20 @@ func rank(patterns []*regexp.Regexp, words string) int {
 func selector(from string, path ...string) string {
 	for _, name := range path {
 		if !identifier.MatchString(name) || slices.Contains([]string{"true", "false", "null", "in"}, name) {
-			name = "`" + name + "`"
+			from += "[" + strconv.Quote(name) + "]"
+		} else {
+			from += "." + name
 		}
-		from += "." + name
 	}
 	return from
+}
+
+// present returns the condition that the field of a selector has a value.
+func present(field string) string {
+	if strings.HasSuffix(field, "]") {
+		return field + " != null"
+	}
+	return "has(" + field + ")"
 }
 
 // sqlName returns a name that is allowed for columns and tables.

@@ -42,11 +42,8 @@ type record struct {
 	byName  map[string]*shape
 	widest  int  // highest number of fields in one object
 	partial bool // it has fields that were left out
-
-	unreadable []string // some names that expressions can't have
+	inner   bool // it is a field of another record
 }
-
-const unreadableNamesMax = 5
 
 func newShape(name string) *shape {
 	return &shape{name: name, words: words(name), kinds: map[schema.Kind]bool{}, texts: map[string]bool{}}
@@ -88,7 +85,7 @@ func (in *inference) add(s *shape, v *value) {
 		}
 	case object:
 		if s.kinds[schema.Record] = true; s.record == nil {
-			s.record = &record{byName: map[string]*shape{}}
+			s.record = &record{byName: map[string]*shape{}, inner: s.name != ""}
 		}
 		in.addObject(s.record, v)
 	}
@@ -100,12 +97,8 @@ func (in *inference) addObject(r *record, v *value) {
 	for _, name := range v.names { // before those of inner records, which matter less
 		switch {
 		case r.byName[name] != nil:
-		case in.room == 0 || !nameLike.MatchString(name) || dataLike.MatchString(name):
+		case in.room == 0 || !nameLike.MatchString(name) || dataLike.MatchString(name) || r.inner && personLike.MatchString(name) && !known(words(name)):
 			r.partial = true
-		case !quotable.MatchString(name):
-			if len(r.unreadable) < unreadableNamesMax && !slices.Contains(r.unreadable, name) {
-				r.unreadable = append(r.unreadable, name)
-			}
 		default:
 			in.room--
 			r.byName[name] = newShape(name)

@@ -303,7 +303,7 @@ func (s *sum) rule(places []place, path []string, names ruleNames, column, sign 
 		case r.each != "" || slices.Contains(names.apart, field):
 			return fmt.Sprintf("coalesce(%s, %s)", x, nothing)
 		default:
-			guards = append(guards, "has("+x+")")
+			guards = append(guards, present(x))
 		}
 		return x
 	}
@@ -337,7 +337,7 @@ func pathGuards(places []place, path []string) (guards []string) {
 			}
 			return r.optional(r.byName[path[n]])
 		}) {
-			guards = append(guards, "has("+selector("d", path[:n+1]...)+")")
+			guards = append(guards, present(selector("d", path[:n+1]...)))
 		}
 	}
 	return guards

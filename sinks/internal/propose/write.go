@@ -76,9 +76,6 @@ func (w *writer) fields(indent, key string, r *record) {
 	for _, f := range r.fields {
 		w.field(indent+"  ", f, r.optional(f))
 	}
-	for _, name := range r.unreadable {
-		w.line("%s  # %q can't be read by expressions.", indent, name)
-	}
 	if r.partial {
 		w.line("%s  # The data has more fields here.", indent)
 	}

@@ -147,6 +147,9 @@ func (b *builder) warnOfLoss(c *Column, value schema.Type, declared bool, at mis
 	if c.Type.Kind == schema.Decimal && value.Scale > c.Type.Scale {
 		b.list.Warn(at, codeDecimal, "the value has up to %d digits after the point, and column %s takes %d: more are an error, so use round(…, %[3]d)", value.Scale, c.Name, c.Type.Scale)
 	}
+	if value.Kind == schema.Decimal && c.Type.Kind == schema.Text && (c.Role == RoleMin || c.Role == RoleMax) {
+		b.list.Warn(at, codeDecimal, "column %s is a text, so 9 is more than 10 there: give it a decimal type", c.Name)
+	}
 	switch {
 	case !value.Null:
 	case c.Role == RoleKey:

@@ -174,22 +174,16 @@ func (v *View) Indexed(column string) bool {
 // Fingerprint is a hash of everything that decides which rows the sink writes. Comments, the
 // order of keys in the file and the limits of batches are not in it. It is stored, so for a file that
 // an earlier release accepted it must stay the same, unless the results are corrected.
-func (s *Sink) Fingerprint() string { return s.fingerprint(len(s.Corrected) > 0) }
-
-// CorrectedSince returns Corrected if a fingerprint is the one that an earlier release gave these rules.
-func (s *Sink) CorrectedSince(fingerprint string) []string {
-	if s.fingerprint(false) != fingerprint {
-		return nil
-	}
-	return s.Corrected
-}
-
-func (s *Sink) fingerprint(corrected bool) string {
+func (s *Sink) Fingerprint() string {
 	h := sha256.New()
 	for _, in := range s.inputs {
-		fmt.Fprintln(h, "waltz sink 1", s.Headers, in.env.Read())
+		headers := in.headers
+		if headers == nil {
+			headers = s.Headers
+		}
+		fmt.Fprintln(h, "waltz sink 1", headers, in.env.Read())
 	}
-	if corrected {
+	if len(s.Corrected) > 0 {
 		fmt.Fprintln(h, "corrected")
 	}
 	for _, v := range s.Views {

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -91,6 +92,7 @@ func (c *compiler) records(kinds yamlfile.Pairs[file.Record], dir string) (ok bo
 		record, _ := k.Value.Resolve(dir, c.list)
 		ok = c.input([]int32{header}, record, &k.Value) && ok
 	}
+	slices.SortFunc(c.sink.inputs, func(a, b *input) int { return cmp.Compare(a.headers[0], b.headers[0]) }) // the file's order does not count
 	return ok
 }
 

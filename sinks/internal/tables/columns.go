@@ -18,10 +18,14 @@ func (d Dialect) keepsText(t *schema.Type) bool {
 
 // number returns the expression by which a column is compared and sorted.
 func (d Dialect) number(c *rules.Column, prefix string) string {
-	if d.keepsText(&c.Type) {
-		return "CAST(" + prefix + d.Quote(c.Name) + " AS NUMERIC)"
+	name := prefix + d.Quote(c.Name)
+	switch {
+	case !d.keepsText(&c.Type):
+		return name
+	case c.Type.Scale > 0: // NUMERIC makes an integer of 10.00, and a quarter of that is 2
+		return "CAST(" + name + " AS REAL)"
 	}
-	return prefix + d.Quote(c.Name)
+	return "CAST(" + name + " AS NUMERIC)"
 }
 
 // keyLength is the length that MySQL is told for texts and bytes without one, where it needs one.

@@ -139,7 +139,7 @@ func unclaimed(all []Version, sink string, views []sqlView) error {
 }
 
 func foreignName(name string) error {
-	return fmt.Errorf("SINK030 the database already has a table or view %s that no sink has made: choose another name, or drop it", name)
+	return fmt.Errorf("SINK030 the database already has a table or view %s that this sink has not made: choose another name, or drop it", name)
 }
 
 // errNeeded means that a reader's own view would no longer work.
@@ -152,12 +152,15 @@ func needed(what string, cause any) error {
 // Refresh brings the SQL views of an installed version up to date with its file. They are not a part of
 // its meaning. If readers see no version of the sink yet, they see this one afterwards.
 func (r *Registry) Refresh(ctx context.Context, l Layout) error {
-	if l.External {
-		return nil
-	}
 	all, err := r.Versions(ctx)
 	if err != nil {
 		return err
+	}
+	if l.External {
+		if v := shownOf(all, l.Sink.Name); v.Version == l.Sink.Version && !slices.Equal(v.show, l.Show()) {
+			r.log.Warn("the SQL views are not those of the file and of this release: waltz sink promote renews them", "sink", l.Sink.Name)
+		}
+		return nil
 	}
 	p, err := r.edit(ctx, all, l)
 	if p == nil && err == nil { // most starts need no lock; an error may come from another process's publication

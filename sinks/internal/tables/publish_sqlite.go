@@ -21,6 +21,11 @@ func (r *Registry) publishSQLite(ctx context.Context, p *publication) error {
 	if err != nil {
 		return err
 	}
+	var triggers sql.NullString // of readers; they go with their views
+	if err := tx.QueryRowContext(ctx, "SELECT group_concat(sql, char(10) || ';') FROM sqlite_schema WHERE type = 'trigger' AND lower(tbl_name) IN (SELECT value FROM json_each(?))",
+		string(toJSON(namesOf(p.stale)))).Scan(&triggers); err != nil {
+		return err
+	}
 	for _, name := range slices.Concat(p.gone, namesOf(p.stale)) {
 		if _, err := tx.ExecContext(ctx, "DROP VIEW IF EXISTS "+SQLite.Quote(name)); err != nil {
 			return fmt.Errorf("drop the SQL view %s: %w", name, err)
@@ -29,6 +34,11 @@ func (r *Registry) publishSQLite(ctx context.Context, p *publication) error {
 	for _, v := range p.stale {
 		if _, err := tx.ExecContext(ctx, "CREATE VIEW "+SQLite.Quote(v.Name)+" AS "+v.SQL); err != nil {
 			return wrongSQL(v.Name, err)
+		}
+	}
+	if triggers.Valid {
+		if _, err := tx.ExecContext(ctx, triggers.String); err != nil {
+			return needed("a trigger", err)
 		}
 	}
 	after, err := brokenViews(ctx, tx)

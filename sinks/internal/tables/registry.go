@@ -90,7 +90,7 @@ type Version struct {
 // Fits returns a [*MeaningError] unless the tables of the version come from the rules of a layout.
 func (v *Version) Fits(l Layout) error {
 	if v.Fingerprint != l.Sink.Fingerprint() {
-		return &MeaningError{v.Sink, v.Version, l.Sink.CorrectedSince(v.Fingerprint)}
+		return &MeaningError{v.Sink, v.Version, l.Sink.Corrected}
 	}
 	return nil
 }
@@ -99,16 +99,16 @@ func (v *Version) Fits(l Layout) error {
 type MeaningError struct {
 	Sink    string
 	Version int
-	// Corrected is empty if the file has changed. Otherwise it says why the same rules give other results now.
+	// Corrected says for what the same rules had other results in earlier releases.
 	Corrected []string
 }
 
 func (e *MeaningError) Error() string {
-	why := fmt.Sprintf("the rules of sink %s have changed, but its version is still %d, whose tables come from the old rules", e.Sink, e.Version)
+	text := fmt.Sprintf("SINK050 the rules of sink %s have changed, but its version is still %d, whose tables come from the old rules: write version: %d in the file, run it beside the old version, and promote it when it is ready", e.Sink, e.Version, e.Version+1)
 	if len(e.Corrected) > 0 {
-		why = fmt.Sprintf("an earlier release built version %d of sink %s, and its rows may be wrong, as now %s", e.Version, e.Sink, strings.Join(e.Corrected, ", and "))
+		text += "\nIf you have not changed the file, an earlier release built these tables, and their rows may be wrong: now " + strings.Join(e.Corrected, ", and ")
 	}
-	return fmt.Sprintf("SINK050 %s: write version: %d in the file, run it beside the old version, and promote it when it is ready", why, e.Version+1)
+	return text
 }
 
 // Versions returns all versions of all sinks. If there never was a sink, it returns none.

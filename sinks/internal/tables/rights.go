@@ -44,7 +44,11 @@ var mayDrop = [3]string{
 	 ) AS rights WHERE privilege_type = 'DROP' AND replace(grantee, '''', '') = current_user()`,
 }
 
-var denied = code{postgres: "42501", mysql: 1142}
+var (
+	denied = code{postgres: "42501", mysql: 1142}
+	// noDefault comes from MariaDB's EXPLAIN of an INSERT without all columns, after the privileges were checked.
+	noDefault = code{mysql: 1364}
+)
 
 // missingRights returns the kinds of statements that the user may not run on a table. EXPLAIN needs the
 // same rights as its statement, and does not run it.
@@ -53,7 +57,7 @@ func (r *Registry) missingRights(ctx context.Context, table, column string) (mis
 		_, err := r.DB.ExecContext(ctx, "EXPLAIN "+fmt.Sprintf(statement, r.Dialect.Quote(table), r.Dialect.Quote(column)))
 		if is(err, denied) {
 			missing = append(missing, strings.Fields(statement)[0])
-		} else if err != nil {
+		} else if err != nil && !is(err, noDefault) {
 			return nil, err
 		}
 	}

@@ -65,12 +65,17 @@ func findHeader(text *bufio.Reader, o Options) (header, error) {
 	switch {
 	case len(found) > 1 && found[0].fit() == found[1].fit():
 		return header{}, fmt.Errorf("the separator may be %q or %q: name it with --separator", found[0].separator, found[1].separator)
-	case len(found) > 0 && (found[0].titles == 0 || found[0].rows > 1):
+	case len(found) > 0 && (found[0].titles == 0 || found[0].rows > 1 || single.endsWith(found[0].separator)):
 		return found[0], nil
 	case single.rows > 0:
 		return single, nil
 	}
 	return header{}, noHeader(sample, candidates, o.Columns)
+}
+
+// endsWith reports whether the last name ends with a character, as a title does with the separator.
+func (h header) endsWith(r rune) bool {
+	return len(h.names) > 0 && (strings.HasSuffix(h.names[len(h.names)-1], string(r)) || len(h.names) > 1 && h.separator == r)
 }
 
 // fit is higher for a header that explains more rows, and then for one that has more cells.
@@ -91,13 +96,14 @@ func headerFor(sample []byte, separator rune, wanted []Column, filledMin int) (h
 		switch n := filled(cells); {
 		case n == 0:
 		case h.rows > 0:
-			if len(cells) == len(h.names) {
+			if len(cells) == len(h.names) || len(cells) >= width(h.names) && width(cells) <= width(h.names) {
 				h.rows++
 			}
 		default:
 			line, _ := r.FieldPos(0)
 			names, spaced := namesOf(sample[start:r.InputOffset()], cells, separator)
-			if n >= filledMin && missing(names, wanted) == "" {
+			numbered := len(cells) == 2 && names[0] == "" // the first column has row labels, and no name
+			if (n >= filledMin || numbered) && missing(names, wanted) == "" {
 				h = header{separator: separator, names: names, spaced: spaced, line: line, end: int(r.InputOffset()), titles: titles, rows: 1}
 			}
 			titles++
@@ -126,6 +132,14 @@ func filled(cells []string) (n int) {
 		}
 	}
 	return n
+}
+
+// width returns the number of cells, without the empty ones at the end.
+func width(cells []string) int {
+	for len(cells) > 0 && strings.TrimSpace(cells[len(cells)-1]) == "" {
+		cells = cells[:len(cells)-1]
+	}
+	return len(cells)
 }
 
 // find returns the index of a name, or -1. Letter case counts only if that decides.

@@ -88,6 +88,7 @@ func TestCSVAsSpreadsheetsSaveIt(t *testing.T) {
 	forms["named separator"] = "sep=:\n" + strings.ReplaceAll(forms["semicolons"], ";", ":")
 	forms["spaces"] = strings.ReplaceAll(forms["semicolons"], ";", "; ")
 	forms["titles"] = "Sales\nMarch, 2026;;;\n;;;\n" + forms["semicolons"]
+	forms["title, and a separator after the header"] = "Sales\n" + strings.Replace(forms["semicolons"], "\n", ";\n", 1)
 	forms["empty rows"] = strings.ReplaceAll(text, "\n", "\n,,,\n")
 	forms["empty columns"] = ";" + strings.ReplaceAll(forms["semicolons"], "\n", ";;\n;")
 	for name, text := range forms {
@@ -102,6 +103,16 @@ func TestCSVAsSpreadsheetsSaveIt(t *testing.T) {
 	require.Equal(t, want.content, got.content)
 	require.Equal(t, []string{"line 2 is taken for the header, and what is above it is left out"}, got.warnings)
 	require.Equal(t, 4, got.rows[1].Line)
+}
+
+func TestATitleIsNoHeaderAndAHeaderNoTitle(t *testing.T) {
+	for _, empty := range []string{"Sales of May;;\nid;amount;city\n", "Sales of May,,\nid,amount,city\n"} {
+		require.Empty(t, read(t, empty, Options{}).data, empty)
+	}
+	got := read(t, ",text\na,hello\nb,world\nc,x\n", Options{})
+	require.NoError(t, got.err)
+	require.Len(t, got.data, 3)
+	require.JSONEq(t, `{"column_1":"a","text":"hello"}`, got.data[0])
 }
 
 func columns(t *testing.T, list string) []Column {

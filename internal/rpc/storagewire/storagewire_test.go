@@ -214,7 +214,7 @@ func FuzzStorageGroup(f *testing.F) {
 		g := NewGroup(bufpool.New())
 		defer g.Release()
 		want := &storagepb.AppendRequest{}
-		if g.UnmarshalWire(mem.BufferSlice{mem.SliceBuffer(b)}) != nil || proto.Unmarshal(b, want) != nil {
+		if g.UnmarshalWire(mem.BufferSlice{mem.SliceBuffer(b)}) != nil || (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(b, want) != nil {
 			return
 		}
 		require.Equal(t, want.GetFirstSeq(), g.FirstSeq)

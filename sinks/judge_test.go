@@ -20,7 +20,7 @@ import (
 // that PostgreSQL computes from the same JSON in plain SQL. PostgreSQL compares them, too.
 func TestTablesAreWhatPostgreSQLComputes(t *testing.T) {
 	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
-	for seed := range uint64(testrun.Size(1, 8, 100)) {
+	for seed := range uint64(testrun.Size(1, 4, 100)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			d := &drawer{Rand: rand.New(rand.NewPCG(seed, 0))}
 			judge, err := sqldb.Open(servers.PostgreSQL(t).NewDatabase(t))

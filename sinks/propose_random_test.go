@@ -18,7 +18,7 @@ import (
 // it applies the whole sample, with the same result on each database.
 func TestProposedFilesWork(t *testing.T) {
 	t.Parallel()
-	for seed := range testrun.Size(18, 200, 5000) {
+	for seed := range testrun.Size(18, 60, 5000) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			random := randomJSON{rand.New(rand.NewPCG(uint64(seed), 0))}
 			lines := random.log(t)

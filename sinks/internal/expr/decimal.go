@@ -179,8 +179,9 @@ func ofDecimal(f func(out, a *apd.Decimal)) func(ref.Val) ref.Val {
 
 // unrounded is an operation of apd. Its BaseContext has no limit on digits.
 func unrounded(op func(c *apd.Context, out, a, b *apd.Decimal) (apd.Condition, error)) func(x, y ref.Val) ref.Val {
+	exact := apd.BaseContext
 	return ofDecimals(func(out, a, b *apd.Decimal) error {
-		_, err := op(&apd.BaseContext, out, a, b)
+		_, err := op(&exact, out, a, b)
 		return err
 	})
 }

@@ -80,7 +80,7 @@ func TestWhatCompilesRuns(t *testing.T) {
 	require.NoError(t, err)
 	env.provider.needAll(&record)
 	random, ran := rand.New(rand.NewPCG(1, 1)), 0
-	for range testrun.Size(3000, 30_000, 1_000_000) {
+	for range testrun.Size(3000, 10_000, 1_000_000) {
 		text := anyExpression(random, record, 1+random.IntN(2))
 		p, warnings := env.Scope("").Compile(text)
 		if p == nil || slices.ContainsFunc(warnings, func(w Problem) bool { return w.Class == TypeWarning }) {

@@ -122,5 +122,6 @@
 //
 // # What was tested
 //
-// All tests run on MariaDB 10.11 and, in make check, on MySQL 8.4 and 9.7. The differences between MariaDB and MySQL are in dialect.go.
+// All tests run on MariaDB 10.11 and, in make check, on MySQL 8.4 and 9.7. The differences
+// between MariaDB and MySQL are in dialect.go.
 package mysql

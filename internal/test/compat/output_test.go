@@ -165,6 +165,10 @@ func (s *session) note(path string, value any) {
 	switch value := value.(type) {
 	case map[string]any:
 		for key, field := range value {
+			if _, isProperty := field.(map[string]any); key == "type" && !isProperty && strings.HasPrefix(path, "waltz sink schema") {
+				s.noteTypes(path, field)
+				continue
+			}
 			s.note(path+"."+key, field)
 		}
 	case []any:
@@ -175,6 +179,15 @@ func (s *session) note(path string, value any) {
 	case nil:
 	default:
 		s.shown = append(s.shown, fmt.Sprintf("%s as %T", path, value))
+	}
+}
+
+// noteTypes notes what a JSON Schema allows: one type, or a list of them. It may allow more than before.
+func (s *session) noteTypes(path string, types any) {
+	for _, name := range []string{"string", "number", "integer", "boolean", "array", "object", "null"} {
+		if all := fmt.Sprint(types); strings.Contains(all, name) || name == "integer" && strings.Contains(all, "number") {
+			s.shown = append(s.shown, path+" that allows "+name)
+		}
 	}
 }
 

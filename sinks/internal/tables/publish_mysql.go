@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -109,6 +110,8 @@ func (r *Registry) checkDependents(ctx context.Context, schema string, p *public
 	if err != nil {
 		return err
 	}
+	// MySQL 9 writes the schema even before an alias, and a WITH clause has none.
+	qualifiedColumn := regexp.MustCompile(regexp.QuoteMeta(MySQL.Quote(schema)) + "\\.(`[^`]+`\\.`)")
 	for _, d := range all {
 		reads := func(name string) bool { return strings.Contains(d.SQL, MySQL.Quote(schema)+"."+MySQL.Quote(name)) }
 		i := slices.IndexFunc(p.locks, reads)
@@ -125,6 +128,7 @@ func (r *Registry) checkDependents(ctx context.Context, schema string, p *public
 		if i := slices.IndexFunc(p.gone, reads); i >= 0 {
 			return needed(what, "it reads "+p.gone[i])
 		}
+		d.SQL = qualifiedColumn.ReplaceAllString(d.SQL, "$1")
 		if _, err := r.probe(ctx, MySQL.bind(schema, d.reads(p.stale), d.sqlView)); is(err, noColumn) {
 			return needed(what, err)
 		}

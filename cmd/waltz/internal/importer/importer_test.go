@@ -232,6 +232,17 @@ func TestRowsComeOnceAndInOrderThroughFailures(t *testing.T) {
 	}
 }
 
+func TestRowsKeepTheirOrderIfAKeyRepeats(t *testing.T) {
+	t.Parallel()
+	var lines []string
+	for i := range 200 {
+		lines = append(lines, fmt.Sprintf(`{"n":%d,"k":"k%d"}`, i, i-i%10/9*2))
+	}
+	c := newLog(t, 1)
+	must(t, 200, c, lines, Options{Rows: rowfile.Options{KeyField: "k"}})
+	require.Equal(t, lines, data(t, c, 0))
+}
+
 func TestTwoRunsAtOnceShareTheRows(t *testing.T) {
 	t.Parallel()
 	c, lines := newLog(t, 3), numbered(100)

@@ -55,6 +55,7 @@ type session struct {
 // play runs those commands that the old release has.
 func play(t *testing.T, r, old *release, layout localcluster.Layout, commands map[string]string) *session {
 	c := newCluster(t, r, layout)
+	c.Servers = c.Servers[:1] // it owns all partitions, so it has their metrics
 	s := &session{t: t, r: r, commands: commands, metrics: map[string]string{}}
 	for name, p := range map[string]*localcluster.Process{"waltz server run": c.Servers[0], "waltz storage run": c.Storages[0]} {
 		s.metrics[name] = dbtest.FreeAddress(t)

@@ -135,8 +135,10 @@ type Rule struct {
 
 // Derived is an SQL view.
 type Derived struct {
-	View text `key:"view" need:"yes" doc:"name of the SQL view"`
-	SQL  text `key:"sql" need:"yes" doc:"its SELECT"`
+	View         text    `key:"view" need:"yes" doc:"name of the SQL view"`
+	SQL          text    `key:"sql" need:"yes" doc:"its SELECT"`
+	Materialized flag    `key:"materialized" doc:"its rows are stored, and change together with the tables"`
+	Indexes      []Index `key:"indexes" doc:"indexes for the readers of a materialized view"`
 }
 
 // Verify is something that must always be true.

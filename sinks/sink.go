@@ -69,11 +69,11 @@ func Load(path string, o Options) (*Sink, error) {
 func Parse(path string, text []byte, o Options) (*Sink, error) {
 	s := &Sink{options: o, folds: new(tables.Folds)}
 	l := mistake.In(path, text)
-	if yamlfile.Decode(text, &s.file, yamlfile.Resolve, l) && (s.file.Source.Record.Given() || s.file.Source.Protobuf != nil || len(s.file.Source.Kinds) > 0) {
+	if yamlfile.Decode(text, &s.file, yamlfile.Resolve, l) && s.file.Source.Described() {
 		s.rules = rules.Compile(&s.file, filepath.Dir(path), l)
 	}
 	if l.Err() == nil && s.rules == nil {
-		l.Add(s.file.Source.At, yamlfile.CodeMissing, "source needs the key \"record\": the fields of the data, or \"kinds\": those of each kind")
+		l.Add(s.file.Source.At, yamlfile.CodeMissing, "source needs the key \"record\": the fields of the data, or \"kinds\": those of each kind, or \"changes\" for mirrors")
 	}
 	if s.rules != nil {
 		s.rules.Decode = o.Decode

@@ -33,11 +33,9 @@ func (e *Env) NewDecoder() *Decoder {
 
 // Decode decodes one record.
 func (d *Decoder) Decode(data []byte) (*Object, error) {
-	if bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff")) {
-		return nil, errors.New("the data is in UTF-16, and JSON must be in UTF-8")
+	if _, err := d.begin(data); err != nil {
+		return nil, err
 	}
-	*d.buf = *bytes.NewBuffer(bytes.TrimPrefix(data, []byte("\ufeff"))) // some editors write a byte order mark
-	d.json.Reset(d.buf)
 	o, err := d.object(d.env.root)
 	if err != nil {
 		if at := string(d.json.StackPointer()); strings.Count(at, "/") > 1 { // in a list or another record
@@ -45,10 +43,29 @@ func (d *Decoder) Decode(data []byte) (*Object, error) {
 		}
 		return nil, err
 	}
-	if rest := bytes.TrimSpace(d.json.UnreadBuffer()); len(rest) > 0 {
-		return nil, fmt.Errorf("%d bytes follow the record: a transaction has one, and waltz log import makes one of each line of a file", len(rest))
+	if err := d.end(); err != nil {
+		return nil, err
 	}
 	return o, nil
+}
+
+// begin makes the decoder read data. It returns the JSON in it.
+func (d *Decoder) begin(data []byte) ([]byte, error) {
+	if bytes.HasPrefix(data, []byte("\xff\xfe")) || bytes.HasPrefix(data, []byte("\xfe\xff")) {
+		return nil, errors.New("the data is in UTF-16, and JSON must be in UTF-8")
+	}
+	data = bytes.TrimPrefix(data, []byte("\ufeff")) // some editors write a byte order mark
+	*d.buf = *bytes.NewBuffer(data)
+	d.json.Reset(d.buf)
+	return data, nil
+}
+
+// end reports data after the record.
+func (d *Decoder) end() error {
+	if rest := bytes.TrimSpace(d.json.UnreadBuffer()); len(rest) > 0 {
+		return fmt.Errorf("%d bytes follow the record: a transaction has one, and waltz log import makes one of each line of a file", len(rest))
+	}
+	return nil
 }
 
 func (d *Decoder) object(r *record) (*Object, error) {

@@ -41,6 +41,7 @@ type Source struct {
 	Record   Record                 `key:"record" doc:"fields of the data, if it is JSON: here, or in a file"`
 	Kinds    yamlfile.Pairs[Record] `key:"kinds" doc:"in the place of record: the name or the header of each kind of transaction, with its own fields"`
 	Protobuf *Protobuf              `key:"protobuf" doc:"message of the data, if it is encoded with Protocol Buffers"`
+	Changes  *Changes               `key:"changes" doc:"says that the data is a change of a row, which mirrors copy: true, debezium, or where its parts are"`
 	Start    text                   `key:"start" default:"earliest" doc:"where a new version begins: earliest, latest, a transaction ID, or a time such as 2026-03-01T10:00:00Z"`
 }
 
@@ -78,6 +79,7 @@ type View struct {
 	At mistake.Place
 
 	Table      text                   `key:"table" need:"yes" doc:"name of the table"`
+	Mirror     *Mirror                `key:"mirror" doc:"in the place of rules: the table of source.changes whose rows it copies, or true for that of the same name"`
 	Partitions text                   `key:"partitions" values:"exclusive,split,shared" default:"split if all columns are sums, counts, min or max, else exclusive" doc:"which partitions write a row: only one; each a row of its own, which are merged when they are read; or all the same row"`
 	Key        Key                    `key:"key" need:"yes" doc:"primary key: a list of columns, or columns with their expressions"`
 	Columns    yamlfile.Pairs[Column] `key:"columns" default:"from the rules" doc:"types of columns, where they can't be found out or must be others"`
@@ -101,6 +103,8 @@ type Column struct {
 	Null    flag         `key:"null" doc:"whether the column may be null"`
 	Default yamlfile.Raw `key:"default" doc:"value of a new row if no rule gives one"`
 	Comment text         `key:"comment" doc:"what the column means; it is stored in the database where it can be"`
+	From    text         `key:"from" default:"its name, whatever the capitals and _ are" doc:"in a mirror, the field that the column is read from"`
+	Unit    text         `key:"unit" values:"days,s,ms,us,ns" doc:"in a mirror, the unit of a date or time that is a number since 1970"`
 }
 
 // Index is an index of a table.

@@ -50,7 +50,7 @@ func Compile(f *file.File, dir string, l *mistake.List) *Sink {
 		return s // each expression would be wrong, too
 	}
 	for i := range f.Views {
-		s.Views = append(s.Views, c.view(&f.Views[i], s.Views))
+		s.Views = append(s.Views, c.anyView(&f.Views[i], s.Views))
 	}
 	for _, d := range f.Derived {
 		c.name(d.View, "an SQL view", tableName)
@@ -88,8 +88,8 @@ func (c *compiler) name(t yamlfile.Text, what string, pattern *regexp.Regexp) {
 	}
 }
 
-// view compiles a table.
-func (c *compiler) view(f *file.View, before []*View) *View {
+// view compiles a table. rulesOf is [compiler.rulesOf], or the like for a mirror.
+func (c *compiler) view(f *file.View, before []*View, rulesOf func(*file.Rule, int) []*Rule) *View {
 	v := &View{Table: f.Table.Value}
 	c.name(f.Table, "a table", tableName)
 	if slices.ContainsFunc(before, func(b *View) bool { return b.Table == v.Table }) {
@@ -112,7 +112,7 @@ func (c *compiler) view(f *file.View, before []*View) *View {
 		c.list.Add(f.At, codeRule, "table %s has rules, and also a rule of its own: move that one into rules", v.Table)
 	}
 	for i := range all {
-		for _, r := range c.rulesOf(&all[i], i) {
+		for _, r := range rulesOf(&all[i], i) {
 			b.rule(&all[i], r)
 			v.Rules = append(v.Rules, r)
 		}

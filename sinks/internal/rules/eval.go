@@ -77,13 +77,21 @@ type Meter struct{ Decode, Evaluate, Fold atomic.Int64 } // in nanoseconds
 type Evaluator struct {
 	sink     *Sink
 	decoders map[*input]*expr.Decoder
+	mirrors  *mirrorDecoder // nil if the sink has none
+	decoded  []decoded      // of the current transaction
 	values   expr.Values
 	changes  int // of the last transaction; the next one probably has as many
 }
 
+// decoded is the data of a transaction, as the rules of one input see it.
+type decoded struct {
+	input *input
+	data  *expr.Object
+}
+
 // Evaluator returns an evaluator.
 func (s *Sink) Evaluator() *Evaluator {
-	e := &Evaluator{sink: s, decoders: map[*input]*expr.Decoder{}}
+	e := &Evaluator{sink: s, decoders: map[*input]*expr.Decoder{}, mirrors: s.mirrorDecoder()}
 	for _, in := range s.inputs {
 		e.decoders[in] = in.env.NewDecoder()
 	}
@@ -93,50 +101,70 @@ func (s *Sink) Evaluator() *Evaluator {
 // Measured is like Changes, and adds the time that it takes to a meter.
 func (e *Evaluator) Measured(tx Transaction, m *Meter) ([]Change, error) {
 	begin := time.Now()
-	in, data, err := e.decode(tx)
+	err := e.decode(tx)
 	decoded := time.Now()
 	m.Decode.Add(int64(decoded.Sub(begin)))
 	if err != nil {
 		return nil, &Error{Code: CodeData, Err: err}
 	}
 	defer func() { m.Evaluate.Add(int64(time.Since(decoded))) }()
-	return e.evaluate(tx, in, data)
+	return e.evaluate(tx)
 }
 
 // Changes returns the changes of a transaction, in their order. The error is an [*Error].
 func (e *Evaluator) Changes(tx Transaction) ([]Change, error) {
-	in, data, err := e.decode(tx)
-	if err != nil {
+	if err := e.decode(tx); err != nil {
 		return nil, &Error{Code: CodeData, Err: err}
 	}
-	return e.evaluate(tx, in, data)
+	return e.evaluate(tx)
 }
 
-// decode returns the data of a transaction, and which input it is.
-func (e *Evaluator) decode(tx Transaction) (in *input, _ *expr.Object, err error) {
-	if in = e.sink.inputOf(tx.Header); in == nil {
-		return nil, nil, fmt.Errorf("the file has no record for kind %s", e.sink.kinds.Name(tx.Header))
+// decode decodes the data of a transaction for each input that it belongs to.
+func (e *Evaluator) decode(tx Transaction) (err error) {
+	in := e.sink.inputOf(tx.Header)
+	if in == nil && len(e.sink.inputs) > 0 {
+		return fmt.Errorf("the file has no record for kind %s", e.sink.kinds.Name(tx.Header))
 	}
 	data := tx.Data
 	if e.sink.Decode != nil {
 		if data, err = e.sink.Decode(data); err != nil {
-			return nil, nil, err
+			return err
 		}
 	}
 	if e.sink.message != nil {
 		if data, err = e.sink.message.JSON(data, in.env.Reads); err != nil {
-			return nil, nil, err
+			return err
 		}
 	}
+	if e.decoded = e.decoded[:0]; e.mirrors != nil {
+		if e.decoded, err = e.mirrors.decode(e.decoded, tx.Header, data); err != nil {
+			return err
+		}
+	}
+	if in == nil {
+		return nil
+	}
 	o, err := e.decoders[in].Decode(data)
-	return in, o, err
+	e.decoded = append(e.decoded, decoded{in, o})
+	return err
 }
 
-func (e *Evaluator) evaluate(tx Transaction, in *input, data *expr.Object) ([]Change, error) {
+// evaluate returns the changes of the transaction that was decoded last.
+func (e *Evaluator) evaluate(tx Transaction) (changes []Change, err error) {
+	changes = make([]Change, 0, min(e.changes, 4))
+	for _, d := range e.decoded {
+		if changes, err = e.evaluateInput(tx, d.input, d.data, changes); err != nil {
+			return nil, err
+		}
+	}
+	e.changes = len(changes)
+	return changes, nil
+}
+
+// evaluateInput appends the changes that the rules of one input make.
+func (e *Evaluator) evaluateInput(tx Transaction, in *input, data *expr.Object, changes []Change) ([]Change, error) {
 	values := &e.values
 	in.env.Bind(values, data, tx.Partition, tx.Header, tx.ID, tx.Time, tx.Key)
-	changes := make([]Change, 0, min(e.changes, 4))
-	defer func() { e.changes = len(changes) }()
 	for _, v := range e.sink.Views {
 		for _, r := range v.Rules {
 			if r.input != in || r.headers != nil && !slices.Contains(r.headers, tx.Header) {

@@ -82,6 +82,7 @@ type View struct {
 type Rule struct {
 	Name    string
 	input   *input        // the data that its expressions are compiled for
+	table   string        // of the source, whose changes are the input of a mirror
 	headers []int32       // nil: all that have this input
 	kinds   []string      // the same, as the file writes them
 	when    *expr.Program // nil: always
@@ -118,6 +119,9 @@ type Sink struct {
 	inputs  []*input
 	kinds   expr.Kinds
 	message *protobuf.Message // nil if the data is JSON
+
+	envelope *expr.Envelope // nil if the data is no change of a row
+	mirrors  []*mirror
 }
 
 // Encode turns data that is written as JSON into the form in which it is in the log.
@@ -183,6 +187,7 @@ func (s *Sink) Fingerprint() string {
 		}
 		fmt.Fprintln(h, "waltz sink 1", headers, in.env.Read())
 	}
+	s.hashMirrors(h)
 	if len(s.Corrected) > 0 {
 		fmt.Fprintln(h, "corrected")
 	}
@@ -271,6 +276,9 @@ func (r *Rule) Describe() (when, does string) {
 	var conditions []string
 	if r.kinds != nil {
 		conditions = append(conditions, "the kind is "+strings.Join(r.kinds, " or "))
+	}
+	if r.table != "" {
+		conditions = append(conditions, "the table is "+r.table)
 	}
 	if r.when != nil {
 		conditions = append(conditions, r.when.String())

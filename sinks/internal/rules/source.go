@@ -66,7 +66,12 @@ func (c *compiler) source(f *file.Source, dir string) bool {
 	if f.Kinds != nil && len(f.Headers) > 0 {
 		c.list.Add(f.Headers[0].At, yamlfile.CodeType, "the sink reads the transactions that kinds names: remove headers")
 	}
+	if f.Changes != nil {
+		c.envelope(f)
+	}
 	switch {
+	case f.Changes != nil && !f.Record.Given() && len(f.Kinds) == 0:
+		return true
 	case f.Protobuf != nil:
 		return c.protobuf(f.Protobuf, dir)
 	case f.Kinds != nil:

@@ -67,6 +67,9 @@ func File(sample []waltz.Committed, o Options, expect Expect) ([]byte, error) {
 	if len(kinds) == 0 {
 		return nil, fmt.Errorf("too few of the %d sampled transactions have a JSON object as data: for Protocol Buffers, write a sink file with source.protobuf", len(sample))
 	}
+	if s, is := streamOf(kinds); is && len(leftOut) == 0 {
+		return s.file(o, expect)
+	}
 	for _, k := range kinds {
 		k.data = infer(k.events, fieldsMax/max(len(kinds), 4))
 	}

@@ -16,11 +16,11 @@ import (
 func newBench() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "bench",
-		Short:   "Measure a log and appliers",
+		Short:   "Measure a log, appliers and sinks",
 		Example: "  waltz bench append --log waltz://127.0.0.1:7171 --inflight 256 --duration 10s",
 	}
 	asGroup(cmd)
-	cmd.AddCommand(newBenchAppend(), newBenchRead(), newBenchApply(), newBenchSink())
+	cmd.AddCommand(newBenchAppend(), newBenchRead(), newBenchApply(), newBenchSink(), newBenchViews())
 	return cmd
 }
 

@@ -4,5 +4,6 @@
 //	logbench       appends and reads
 //	applybench     appliers against hand-written SQL
 //	sinkbench      a sink against hand-written handlers
+//	viewsbench     materialized views against no views, a full refresh and pg_ivm
 //	transferbench  a service against plain PostgreSQL
 package bench

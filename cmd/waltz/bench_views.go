@@ -1,0 +1,148 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/bench/viewsbench"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Limits of bench views. The changes of a round are made in memory.
+const (
+	benchOrdersMax = 1_000_000_000
+	benchRoundMax  = 10_000_000
+)
+
+func newBenchViews() *cobra.Command {
+	var o viewsbench.Options
+	var modes []string
+	cmd := &cobra.Command{
+		Use:   "views",
+		Short: "Measure what materialized views cost a sink",
+		Long: `Measure how fast a sink applies changes to customers, orders and items: 70% new orders
+with three items, 24% new statuses, 5% deleted orders and 1% customers who move. Each mode
+is a sink with the same tables, indexes and rules:
+
+  none      no views
+  revenue   a materialized view: sums over two joins, in a few large groups
+  summary   a materialized view: an outer join with max and count(DISTINCT), by customer
+  refresh   the view of revenue, computed again after each batch (up to two in a round)
+  pg_ivm    the view of revenue, kept by the extension pg_ivm, if the server has it
+
+The first orders are written straight into the tables. Then the view is added; fill_ms is
+the time for that. In each round, changes are appended to the log, and the modes take
+turns to apply them. Only that is timed. Rates and ratios are medians of the rounds. At
+the end, each view is compared with its SELECT, and a difference is an error.
+
+On PostgreSQL, none, refresh and pg_ivm try the planner as it is and with nested loops
+only, and go on with what was faster. The materialized views get the database as --db
+names it.
+
+The heap is the most that was live between SQL statements in a round of its own, less what
+was live before the sink was opened. So it has the feed's buffers, but not what the log
+stores, nor what the process loads only once. The idle figures are the time from the call
+that appends an order until the commit after which readers see it in the view.
+
+Your tables are not touched, as with waltz bench apply. If pg_ivm has to be created in the
+database, it is dropped again. A log that --log names must have one partition, and keeps
+the changes.`,
+		Example: `  waltz bench views --db postgres://app@localhost/app
+  waltz bench views --db mysql://app@localhost/app --orders 1000000 --output json
+  waltz bench views --db sqlite:///var/tmp/bench.db --modes revenue --profile cpu.prof`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return runBenchViews(cmd, o, modes) },
+	}
+	f := cmd.Flags()
+	benchLogFlags(cmd)
+	dbFlags(cmd)
+	f.StringSliceVar(&modes, "modes", benchModes(), "the modes to run")
+	f.IntVar(&o.Orders, "orders", 100_000, "number of orders at the beginning")
+	f.IntVar(&o.Batch, "batch", 1000, "number of transactions in a batch")
+	f.IntVar(&o.Batches, "batches", 10, "number of timed batches in a round")
+	f.IntVar(&o.Rounds, "rounds", 5, "number of rounds")
+	f.IntVar(&o.Idle, "idle", 200, "number of transactions to measure on the idle log; 0 leaves that out")
+	f.StringVar(&o.Profile, "profile", "", "write a CPU profile of this process during the timed rounds to this file")
+	return cmd
+}
+
+func benchModes() (names []string) {
+	for _, m := range viewsbench.Modes() {
+		names = append(names, string(m))
+	}
+	return names
+}
+
+func checkBenchViews(o viewsbench.Options, modes []string) error {
+	unknown := func(m string) bool { return !slices.Contains(benchModes(), m) }
+	switch {
+	case len(modes) == 0 || slices.ContainsFunc(modes, unknown):
+		return usagef("--modes %q: want one or more of %s", strings.Join(modes, ","), strings.Join(benchModes(), ","))
+	case o.Orders < 1 || o.Orders > benchOrdersMax:
+		return usagef("--orders %d: want 1 to %d", o.Orders, benchOrdersMax)
+	case o.Batch < 1:
+		return usagef("--batch %d: want 1 or more", o.Batch)
+	case o.Batches < 1:
+		return usagef("--batches %d: want 1 or more", o.Batches)
+	case o.Batches > benchRoundMax/o.Batch:
+		return usagef("--batch %d --batches %d: want at most %d transactions in a round", o.Batch, o.Batches, benchRoundMax)
+	case o.Rounds < 1:
+		return usagef("--rounds %d: want 1 or more", o.Rounds)
+	case o.Idle < 0 || o.Idle > benchRoundMax:
+		return usagef("--idle %d: want 0 to %d", o.Idle, benchRoundMax)
+	}
+	return nil
+}
+
+func runBenchViews(cmd *cobra.Command, o viewsbench.Options, modes []string) error {
+	out, err := format(cmd)
+	if err := cmp.Or(err, checkBenchViews(o, modes)); err != nil {
+		return err
+	}
+	for _, m := range modes {
+		o.Modes = append(o.Modes, viewsbench.Mode(m))
+	}
+	o.Database = cmd.Flag("db").Value.String()
+	if err := connectDB(cmd, o.Database); err != nil {
+		return err
+	}
+	o.Progress = func(what string) { fmt.Fprintln(cmd.ErrOrStderr(), what) }
+	return onBenchLog(cmd, os.TempDir(), 1, func(c *waltz.Client) error {
+		o.Client = c
+		f, err := viewsbench.Run(cmd.Context(), o)
+		if err != nil {
+			return err
+		}
+		if out == "json" {
+			return json.NewEncoder(cmd.OutOrStdout()).Encode(f)
+		}
+		return printViews(cmd, f)
+	})
+}
+
+func printViews(cmd *cobra.Command, f viewsbench.Figures) error {
+	measured := func(x float64, digits int) string {
+		if x == 0 {
+			return "-"
+		}
+		return strconv.FormatFloat(x, 'f', digits, 64)
+	}
+	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "MODE\tTX_PER_SEC\tTO_NONE\tTO_PG_IVM\tMEAN_BATCH\tFILL_MS\tHEAP_MIB\tIDLE_P50_MS\tIDLE_P99_MS\tPLANNER")
+	for _, r := range f.Modes {
+		fmt.Fprintf(w, "%s\t%.0f\t%s\t%s\t%.0f\t%s\t%.1f\t%s\t%s\t%s\n", r.Mode, r.PerSec, measured(r.ToNone, 3), measured(r.ToPgIVM, 3), r.MeanBatch,
+			measured(r.Fill, 0), float64(r.Heap)/(1<<20), measured(r.IdleP50, 2), measured(r.IdleP99, 2), cmp.Or(r.Planner, "-"))
+	}
+	for _, o := range f.LeftOut {
+		fmt.Fprintf(w, "%s was left out: %s\n", o.Mode, o.Reason)
+	}
+	return w.Flush()
+}

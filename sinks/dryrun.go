@@ -50,7 +50,8 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 		return nil, err
 	}
 	log := applier.FromClient(client)
-	l := tables.Layout{Sink: s.rules, Dialect: d, Partitions: client.Partitions(), External: s.external()}
+	l := s.layout(d, client.Partitions())
+	l.Meter, l.Folds, l.Keeper = nil, nil, new(tables.Keeper) // nothing of it counts
 	var rows []tables.Difference
 	switch d {
 	case tables.SQLite:
@@ -65,7 +66,7 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 	}
 	out := make([]Difference, len(rows))
 	for i, r := range rows {
-		out[i] = Difference{r.View.Table, r.View.Names(), texts(r.View, r.Before), texts(r.View, r.After)}
+		out[i] = Difference(r)
 	}
 	return out, err
 }
@@ -122,17 +123,4 @@ func try[Tx, S any](ctx context.Context, v *applier.Applier[Tx, S], openErr erro
 		return rows, nil
 	}
 	return nil, fmt.Errorf("the tables have no partition %d", p)
-}
-
-func texts(v *rules.View, cells []rules.Value) []string {
-	if cells == nil {
-		return nil
-	}
-	out := make([]string, len(cells))
-	for i, c := range cells {
-		if out[i] = "null"; !c.Null {
-			out[i] = c.Format(&v.Columns[i].Type)
-		}
-	}
-	return out
 }

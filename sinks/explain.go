@@ -36,11 +36,10 @@ type ExplainedRule struct {
 // Explain says how the tables are kept up to date in the sink's database. partitions is the number
 // of partitions of the log.
 func (s *Sink) Explain(partitions int) ([]Explanation, error) {
-	d, err := dialectOf(s.options.DB)
+	l, err := s.planned(partitions)
 	if err != nil {
 		return nil, err
 	}
-	l := tables.Layout{Sink: s.rules, Dialect: d, Partitions: partitions}
 	var all []Explanation
 	for _, v := range s.rules.Views {
 		e := Explanation{Table: v.Table, Partitions: spread(l, v), Write: l.Explain()}

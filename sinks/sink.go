@@ -51,6 +51,8 @@ type Sink struct {
 	options  Options
 	warnings []Mistake
 	folds    *tables.Folds
+	plans    *tables.Plans
+	keeper   *tables.Keeper
 
 	foreignSQL bool // the SQL views may be for another kind of database than the one in the options
 }
@@ -67,7 +69,7 @@ func Load(path string, o Options) (*Sink, error) {
 
 // Parse is like Load, for a text that was read already. Paths in it begin in the folder of path.
 func Parse(path string, text []byte, o Options) (*Sink, error) {
-	s := &Sink{options: o, folds: new(tables.Folds)}
+	s := &Sink{options: o, folds: new(tables.Folds), plans: new(tables.Plans), keeper: new(tables.Keeper)}
 	l := mistake.In(path, text)
 	if yamlfile.Decode(text, &s.file, yamlfile.Resolve, l) && s.file.Source.Described() {
 		s.rules = rules.Compile(&s.file, filepath.Dir(path), l)
@@ -92,6 +94,9 @@ func Parse(path string, text []byte, o Options) (*Sink, error) {
 	if d, err := dialectOf(s.options.DB); err == nil && l.Err() == nil {
 		s.rules.NaN = d == tables.PostgreSQL
 		s.checkLimits(l, d)
+	}
+	if l.Err() == nil {
+		s.checkMaterialized(l, text)
 	}
 	if len(s.file.Tests) == 0 && l.Err() == nil {
 		l.Warn(s.file.At, "SINK051", "the file has no tests: waltz sink test shows that the tables are right")
@@ -251,20 +256,29 @@ func dialectOf(db string) (tables.Dialect, error) {
 
 // Migration returns the tables as a migration for goose, for a target with tables: external.
 func (s *Sink) Migration(partitions int) (string, error) {
-	d, err := dialectOf(s.options.DB)
+	l, err := s.planned(partitions)
 	if err != nil {
 		return "", err
 	}
-	return tables.Layout{Sink: s.rules, Dialect: d, Partitions: partitions}.Migration()
+	return l.Migration()
 }
 
 // Plan returns the SQL statements that create the sink's tables in its database, and the views
 // through which they are read. partitions is the number of partitions of the log.
 func (s *Sink) Plan(partitions int) ([]string, error) {
-	d, err := dialectOf(s.options.DB)
+	l, err := s.planned(partitions)
 	if err != nil {
 		return nil, err
 	}
-	l := tables.Layout{Sink: s.rules, Dialect: d, Partitions: partitions}
-	return slices.Concat(l.Create(), l.Show()), nil
+	return slices.Concat(l.Create(), l.CreateSteps(), l.Show()), nil
+}
+
+// planned returns the layout for the sink's database.
+func (s *Sink) planned(partitions int) (tables.Layout, error) {
+	d, err := dialectOf(s.options.DB)
+	if err != nil {
+		return tables.Layout{}, err
+	}
+	l := s.layout(d, partitions)
+	return l, l.Refusal()
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/file"
 	"github.com/waltz-log/waltz/sinks/internal/givenlog"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -87,6 +88,7 @@ type tester struct {
 	partitions [][]waltz.Committed
 	empty      string // database with empty tables
 	copies     int
+	unkept     error // why SQLite can't keep the materialized views; it has ordinary ones then
 }
 
 // run is one way to apply the transactions.
@@ -137,8 +139,15 @@ func (t *tester) prepare(ctx context.Context) error {
 		}
 		t.partitions[p] = append(t.partitions[p], c)
 	}
+	if t.server != "" {
+		return nil
+	}
 	t.empty = filepath.Join(t.dir, fmt.Sprintf("%d.db", t.test.Name.At.Line))
 	v, err := t.on(t.empty).OpenLog(ctx, givenlog.New(t.partitions, nil), applier.Options{})
+	if d, _ := dialectOf(t.sink.options.DB); err != nil && d != tables.SQLite && t.sink.materializes() { // their SQL is for another database
+		t.empty, t.unkept = t.empty+".plain", err
+		v, err = t.on(t.empty).OpenLog(ctx, givenlog.New(t.partitions, nil), applier.Options{})
+	}
 	if err != nil {
 		return err
 	}
@@ -198,9 +207,11 @@ func (s *Sink) headerOf(g *file.Given) (waltz.Header, error) {
 func (t *tester) on(db string) *Sink {
 	other, plain := *t.sink, *t.sink.rules
 	plain.Decode = nil
-	other.rules, other.foreignSQL = &plain, t.server == ""
+	other.rules, other.foreignSQL = &plain, !strings.Contains(db, "://")
 	if other.options.DB = db; !strings.Contains(db, "://") {
-		other.options.DB = "sqlite://" + db
+		if other.options.DB = "sqlite://" + db; t.unkept != nil {
+			other.plans = nil
+		}
 	}
 	other.file.Errors, other.file.HA.Value = file.Errors{}, ""
 	other.file.Source.Start.Value, other.file.Target.Tables.Value = "", ""
@@ -333,6 +344,9 @@ func (t *tester) checkError(err error) error {
 func (t *tester) check(ctx context.Context, sink *Sink) error {
 	for _, table := range t.test.Expect {
 		got, err := sink.Rows(ctx, table.Key)
+		if err != nil && t.unkept != nil {
+			return fmt.Errorf("%w: the tests run on SQLite, so give --db for the SQL of another database", err)
+		}
 		if err != nil {
 			return err
 		}

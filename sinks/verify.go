@@ -24,6 +24,9 @@ type Verified struct {
 
 	// SampleOf is the number of rows in the table, if only a sample of them was checked. Otherwise it is 0.
 	SampleOf int `json:"sample_of,omitempty"`
+
+	// Note says what else to know about the check of a materialized view.
+	Note string `json:"note,omitempty"`
 }
 
 // VerifyOptions are the options of [Sink.VerifyWith].
@@ -46,7 +49,7 @@ func (s *Sink) Verify(ctx context.Context, client *waltz.Client, keys int) ([]Ve
 
 // VerifyWith compares the tables of the file's version with the log, even if readers see another version.
 // First it looks for transactions that the tables lack. Then it computes the rows again from the whole
-// log, and runs the checks of the file. The tables are read in one state, so the sink can go on at the
+// log, runs the checks of the file, and compares each materialized view with its SELECT. The tables are read in one state, so the sink can go on at the
 // same time. Large tables need temporary files.
 func (s *Sink) VerifyWith(ctx context.Context, client *waltz.Client, o VerifyOptions) ([]Verified, error) {
 	return s.verify(ctx, client, o, replayBytesMax)
@@ -180,6 +183,14 @@ func (v *verifier) all(ctx context.Context) ([]Verified, error) {
 	if err != nil {
 		return nil, err
 	}
+	filled, err := v.layout.Filled(ctx, v.tx)
+	if err != nil {
+		return nil, err
+	}
+	plan, _ := v.layout.Plan()
+	if plan != nil && len(filled) < len(plan.Views) {
+		v.layout = v.layout.Plain()
+	}
 	for _, d := range v.sink.rules.Derived {
 		if _, err := v.check(ctx, rules.Check{SQL: "SELECT * FROM " + v.layout.Dialect.Quote(d.Name) + " LIMIT 0"}); err != nil {
 			return nil, fmt.Errorf("derived view %s: %w", d.Name, err)
@@ -198,7 +209,8 @@ func (v *verifier) all(ctx context.Context) ([]Verified, error) {
 		}
 		out = append(out, r)
 	}
-	return out, nil
+	views, err := v.compareViews(ctx, plan, filled)
+	return append(out, views...), err
 }
 
 // check runs a check of the file. It must find no rows.

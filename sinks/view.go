@@ -2,6 +2,7 @@ package sinks
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -53,11 +54,30 @@ func (s *Sink) open(ctx context.Context, log applier.Log, o applier.Options, pub
 	if err != nil {
 		return nil, err
 	}
-	if err := s.inRegistry(func(r *tables.Registry) error { return publish(r, l) }); err != nil {
+	v, err := s.applierFor(ctx, log, o, l, start) // first, because a materialized view is filled while the marks are locked
+	if err != nil {
 		return nil, err
 	}
+	err = s.inRegistry(func(r *tables.Registry) error {
+		if err := publish(r, l); err != nil {
+			return err
+		}
+		later, err := s.unfilled(ctx, r)
+		if later {
+			v = &catchingUp{v, s, log, s.waiter(o.Logger)}
+		}
+		return err
+	})
+	if err != nil {
+		return nil, errors.Join(err, v.Close())
+	}
+	return v, nil
+}
+
+// applierFor opens the applier of the tables. A new one begins at the marks in start.
+func (s *Sink) applierFor(ctx context.Context, log applier.Log, o applier.Options, l tables.Layout, start []int64) (View, error) {
 	names := s.kindNames(ctx, log)
-	switch d {
+	switch l.Dialect {
 	case tables.SQLite:
 		v, err := sqlite.OpenLog(ctx, log, s.options.DB, o, handler(s.rules, s.options.Meter, l.ApplySQLite).NamedBy(names))
 		return began(ctx, v, err, start)
@@ -73,7 +93,10 @@ func (s *Sink) open(ctx context.Context, log applier.Log, o applier.Options, pub
 func (s *Sink) external() bool { return s.file.Target.Tables.Value == "external" }
 
 func (s *Sink) layout(d tables.Dialect, partitions int) tables.Layout {
-	return tables.Layout{Sink: s.rules, Dialect: d, Partitions: partitions, External: s.external(), Untried: s.foreignSQL, Meter: s.options.Meter, Folds: s.folds}
+	return tables.Layout{
+		Sink: s.rules, Dialect: d, Partitions: partitions, External: s.external(), Untried: s.foreignSQL, Meter: s.options.Meter, Folds: s.folds,
+		Plans: s.plans, Keeper: s.keeper,
+	}
 }
 
 // fill sets the options that the file decides.

@@ -11,7 +11,7 @@ import (
 
 // statementsMax limits the prepared statements of a connection. It also limits the
 // descriptions that are kept for poolers.
-const statementsMax = 256
+const statementsMax = 1024
 
 // preparedKey is the key under which a connection keeps its prepared statements.
 const preparedKey = "waltz"

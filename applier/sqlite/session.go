@@ -13,7 +13,7 @@ import (
 )
 
 // statementsMax is the largest number of prepared statements of a connection.
-const statementsMax = 256
+const statementsMax = 1024
 
 // driverConn has the methods of the driver's connections that database/sql uses.
 type driverConn interface {

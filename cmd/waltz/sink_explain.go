@@ -14,7 +14,10 @@ func newSinkExplain() *cobra.Command {
 		Use:   "explain FILE",
 		Short: "Print how the tables of a sink are kept up to date",
 		Long: `Print how the tables of a sink are kept up to date: the types of all columns, what each
-rule does, how the partitions of the log share the rows, and how they are written.`,
+rule does, how the partitions of the log share the rows, and how they are written.
+
+For each materialized view, it prints the steps, what their cost grows with, the indexes
+that Waltz adds, and the statements.`,
 		Example: "  waltz sink explain balances.yaml --partitions 4",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -33,12 +36,20 @@ rule does, how the partitions of the log share the rows, and how they are writte
 			if err != nil {
 				return err
 			}
+			views, err := s.ExplainMaterialized(partitions)
+			if err != nil {
+				return err
+			}
 			if f, err := format(cmd); err != nil || f == "json" {
 				return errors.Join(err, printObject(cmd, struct {
-					Tables []sinks.Explanation `json:"tables"`
-				}{all}))
+					Tables []sinks.Explanation   `json:"tables"`
+					Views  []sinks.ExplainedView `json:"materialized,omitempty"`
+				}{all, views}))
 			}
 			for _, e := range all {
+				fmt.Fprint(cmd.OutOrStdout(), e)
+			}
+			for _, e := range views {
 				fmt.Fprint(cmd.OutOrStdout(), e)
 			}
 			return nil

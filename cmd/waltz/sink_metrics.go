@@ -15,7 +15,7 @@ import (
 func sinkPages(all []*runningSink) *http.ServeMux {
 	var each []prometheus.Collector
 	for _, r := range all {
-		each = append(each, prometheus.WrapCollectorWith(r.labels, metrics.New(r)), prometheus.WrapCollectorWith(r.labels, foldMetrics(r)))
+		each = append(each, prometheus.WrapCollectorWith(r.labels, metrics.New(r)), prometheus.WrapCollectorWith(r.labels, sinkMetrics(r)))
 	}
 	return pages(func() error { return healthySinks(all) }, undeclared(each))
 }
@@ -33,11 +33,16 @@ func (all undeclared) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-// foldMetrics shows how much writing a sink saves by folding the changes of a row.
-func foldMetrics(r *runningSink) prometheus.Collector {
+// sinkMetrics shows how much writing a sink saves by folding the changes of a row, and what its materialized
+// views cost.
+func sinkMetrics(r *runningSink) prometheus.Collector {
 	made := prometheus.NewDesc("waltz_sink_changes_total", "Changes of rows that the rules have made.", []string{"view"}, nil)
 	folded := prometheus.NewDesc("waltz_sink_folded_rows_total", "Rows into which these changes were folded before they were written.", []string{"view"}, nil)
+	kept := prometheus.NewDesc("waltz_sink_materialized_seconds_total", "Time of the statements that keep a materialized view up to date.", []string{"view", "materialized"}, nil)
 	return prometheus.CollectorFunc(func(to chan<- prometheus.Metric) {
+		for name, took := range r.MaterializedTimes() {
+			to <- prometheus.MustNewConstMetric(kept, prometheus.CounterValue, took.Seconds(), r.Name(), name)
+		}
 		changes, rows := r.Folds()
 		to <- prometheus.MustNewConstMetric(made, prometheus.CounterValue, float64(changes), r.Name())
 		to <- prometheus.MustNewConstMetric(folded, prometheus.CounterValue, float64(rows), r.Name())

@@ -15,7 +15,8 @@ read. It shows everything that the file leaves out: types, keys and defaults. No
 changed.
 
 If the user of the sink must not create tables, write target: { tables: external } in
-the file, and run the migration that --format goose prints with your own tool.`,
+the file, and run the migration that --format goose prints with your own tool. After
+you have added or changed a materialized view, --materialized prints what it needs.`,
 		Example: "  waltz sink plan balances.yaml --db postgres://localhost/reports",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -30,10 +31,16 @@ the file, and run the migration that --format goose prints with your own tool.`,
 			if err := checkPartitions(partitions, 1); err != nil {
 				return err
 			}
+			plan, migrate := s.Plan, s.Migration
+			if cmd.Flag("materialized").Value.String() == "true" {
+				if plan, migrate = s.PlanMaterialized, s.MigrationMaterialized; len(s.Materialized()) == 0 {
+					return usagef("--materialized: the file has no view with materialized: true")
+				}
+			}
 			switch form := cmd.Flag("format").Value.String(); form {
 			case "plain":
 			case "goose":
-				migration, err := s.Migration(partitions)
+				migration, err := migrate(partitions)
 				if err == nil {
 					fmt.Fprint(exactOutput(cmd), migration)
 				}
@@ -41,7 +48,7 @@ the file, and run the migration that --format goose prints with your own tool.`,
 			default:
 				return usagef("--format %q: want plain or goose", form)
 			}
-			statements, err := s.Plan(partitions)
+			statements, err := plan(partitions)
 			if err != nil {
 				return err
 			}
@@ -60,5 +67,6 @@ the file, and run the migration that --format goose prints with your own tool.`,
 	cmd.Flags().String("format", "plain", "plain, or goose: a migration for your own tool")
 	completeWith(cmd, "format", "plain", "goose")
 	cmd.Flags().Int("partitions", 1, "number of partitions of the log")
+	cmd.Flags().Bool("materialized", false, "only the tables and indexes of the materialized views, unless they exist")
 	return cmd
 }

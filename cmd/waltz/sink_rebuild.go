@@ -22,12 +22,14 @@ func newSinkRebuild() *cobra.Command {
 that is in the log. Readers see the old tables until you promote the new ones:
   waltz sink rebuild balances.yaml && waltz sink promote balances.yaml
 
-If the command is stopped, the next one goes on where it was.`,
+If the command is stopped, the next one goes on where it was. It also fills materialized
+views that were added or changed.`,
 		Example: "  waltz sink rebuild balances.yaml",
 		Args:    cobra.ExactArgs(1),
 		RunE:    runSinkRebuild,
 	}
 	sinkFlags(cmd, true)
+	cmd.Flags().Bool("refill", false, "compute all materialized views again from the tables, after a change by hand")
 	return cmd
 }
 
@@ -100,11 +102,20 @@ func rebuild(cmd *cobra.Command, s *sinks.Sink, c *waltz.Client) (out rebuildRes
 		}
 	}
 	stop()
+	materialize := s.Materialize
+	if cmd.Flag("refill").Value.String() == "true" {
+		materialize = s.Rematerialize
+	}
+	if err = errors.Join(<-ended, context.Cause(cmd.Context())); err == nil {
+		err = materialize(cmd.Context())
+	}
+	if err != nil {
+		return out, err
+	}
 	if empty, err := s.Empty(cmd.Context()); err == nil && empty && total > 0 {
 		log.Warn("the tables are empty: if you expected rows, look at headers, when and start in the file, and at waltz dead list", "sink", s.Name())
 	}
-	out = rebuildResult{s.Name(), s.Version(), applied(v) - begin, time.Since(start).Seconds()}
-	return out, errors.Join(<-ended, context.Cause(cmd.Context()))
+	return rebuildResult{s.Name(), s.Version(), applied(v) - begin, time.Since(start).Seconds()}, nil
 }
 
 // applied returns how many transactions a view has, in all partitions.

@@ -95,6 +95,9 @@ func printVerified(cmd *cobra.Command, checks []sinks.Verified) error {
 				rows = fmt.Sprintf(" (%d of the log are not applied yet)", c.Behind)
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "%s  %s%s\n", state, c.Check, rows)
+			if c.Note != "" {
+				fmt.Fprintf(cmd.OutOrStdout(), "        %s\n", c.Note)
+			}
 			for _, w := range c.Wrong {
 				fmt.Fprintf(cmd.OutOrStdout(), "        %s\n", oneLine(w))
 			}

@@ -57,7 +57,18 @@ func Compile(f *file.File, dir string, l *mistake.List) *Sink {
 		if _, both := s.View(d.View.Value); both || slices.ContainsFunc(s.Derived, func(o Derived) bool { return o.Name == d.View.Value }) {
 			l.Add(d.View.At, yamlfile.CodeDuplicate, "the name %q is taken already", d.View)
 		}
-		s.Derived = append(s.Derived, Derived{d.View.Value, strings.TrimRight(strings.TrimSpace(d.SQL.Value), ";")})
+		derived := Derived{Name: d.View.Value, SQL: strings.TrimRight(strings.TrimSpace(d.SQL.Value), ";"), Materialized: d.Materialized.Value}
+		for _, index := range d.Indexes {
+			var columns []string
+			for _, name := range index.Columns {
+				columns = append(columns, name.Value)
+			}
+			derived.Indexes = append(derived.Indexes, columns)
+		}
+		if len(d.Indexes) > 0 && !derived.Materialized {
+			l.Add(d.View.At, yamlfile.CodeMissing, "view %s has indexes, so it needs materialized: true", d.View)
+		}
+		s.Derived = append(s.Derived, derived)
 	}
 	for _, v := range f.Verify {
 		s.Verify = append(s.Verify, Check{v.Name.Value, v.SQL.Value})

@@ -133,7 +133,11 @@ func (s *Sink) Encode(data []byte) ([]byte, error) {
 }
 
 // Derived is an SQL view over the tables.
-type Derived struct{ Name, SQL string }
+type Derived struct {
+	Name, SQL    string
+	Materialized bool
+	Indexes      [][]string
+}
 
 // Check is a SELECT that finds no rows if all is well.
 type Check struct{ Name, SQL string }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -22,13 +23,18 @@ var cascading = [3]string{
 // parts divides a batch where the order of its changes matters to a foreign key. The deletes of a
 // part are executed first. If a line has moved to another order, and the old order is then deleted,
 // ON DELETE CASCADE would take the line with it. So such a delete begins a new part.
-func (l Layout) parts(ctx context.Context, w writer, changes []rules.Change) ([][]rules.Change, error) {
+func (l Layout) parts(ctx context.Context, w writer, changes []rules.Change, p *program) ([][]rules.Change, error) {
 	if !l.External || !slices.ContainsFunc(changes, func(c rules.Change) bool { return c.Op() == rules.Delete }) {
 		return [][]rules.Change{changes}, nil
 	}
 	parents, err := l.parents(ctx, w)
 	if err != nil {
 		return nil, fmt.Errorf("look at the foreign keys: %w", err)
+	}
+	for child, all := range parents {
+		if p != nil && p.Reads[l.Table(child)] != nil { // the key was added while the sink was running
+			return nil, applier.WithClass(applier.ClassConfiguration, cascadeError(l.Table(child), l.Table(all[0])))
+		}
 	}
 	var parts [][]rules.Change
 	referred, from := map[*rules.View]bool{}, 0

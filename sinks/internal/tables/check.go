@@ -17,7 +17,7 @@ import (
 // version, if somebody else uses its names, if the database refuses the SQL of its views, or if tables
 // that the user creates are not as the sink needs them. It changes nothing.
 func (r *Registry) Check(ctx context.Context, l Layout) error {
-	if err := r.known(ctx); err != nil {
+	if err := errors.Join(l.Refusal(), r.known(ctx)); err != nil {
 		return err
 	}
 	all, v, err := r.installed(ctx, l)
@@ -80,7 +80,7 @@ func (r *Registry) check(ctx context.Context, l Layout) error {
 	if len(wrong) > 0 {
 		return fmt.Errorf("%w%s", errors.Join(wrong...), l.remedy())
 	}
-	return r.crashSafe(ctx, l)
+	return errors.Join(r.crashSafe(ctx, l), r.checkSteps(ctx, l))
 }
 
 // unsafeTable returns a row if a table is not crash-safe: what it is, and what changes that.

@@ -8,19 +8,15 @@ import (
 
 // Drop removes the tables of a version that readers don't see, with its marks and dead letters.
 func (r *Registry) Drop(ctx context.Context, sink string, version int) error {
-	return r.locked(ctx, func(ctx context.Context) error {
-		all, err := r.settled(ctx, sink)
-		if err != nil {
-			return err
-		}
-		v, err := pick(all, sink, version, "")
-		if err != nil {
-			return err
-		}
+	return r.withVersion(ctx, sink, version, func(ctx context.Context, _ []Version, v Version) error {
 		if v.Shown {
 			return fmt.Errorf("readers see version %d of sink %s: promote another version first, or remove the whole sink with --all", version, sink)
 		}
-		return r.inUse(ctx, r.briefly(ctx, r.removal(v)), v.tables())
+		removal, err := r.removal(ctx, v)
+		if err != nil {
+			return err
+		}
+		return r.inUse(ctx, r.briefly(ctx, removal), v.tables())
 	})
 }
 
@@ -36,9 +32,14 @@ func (r *Registry) DropAll(ctx context.Context, sink string) error {
 			return err
 		}
 		for _, v := range all {
-			if v.Sink == sink {
-				p.then, p.tables = append(p.then, r.removal(v)...), append(p.tables, v.tables()...)
+			if v.Sink != sink {
+				continue
 			}
+			removal, err := r.removal(ctx, v)
+			if err != nil {
+				return err
+			}
+			p.then, p.tables = append(p.then, removal...), append(p.tables, v.tables()...)
 		}
 		if p.then == nil {
 			return fmt.Errorf("the database has no sink %s", sink)
@@ -58,17 +59,18 @@ func (v *Version) tables() []string {
 
 // removal returns the statements that remove a version. Its row in the registry is the last to go,
 // so they can be run again.
-func (r *Registry) removal(v Version) []string {
-	names := v.tables()
+func (r *Registry) removal(ctx context.Context, v Version) ([]string, error) {
+	steps, err := r.steps(ctx, v.Sink, v.Version)
+	names := append(v.tables(), tablesAmong(steps)...)
 	slices.Reverse(names)
 	if r.Dialect != SQLite { // one statement drops all tables or none
-		return append([]string{"DROP TABLE IF EXISTS " + r.Dialect.quoted(names...)}, forget(v.Sink, v.Version)...)
+		return append([]string{"DROP TABLE IF EXISTS " + r.Dialect.quoted(names...)}, forget(v.Sink, v.Version)...), err
 	}
 	var statements []string
 	for _, name := range names {
 		statements = append(statements, "DROP TABLE IF EXISTS "+r.Dialect.Quote(name))
 	}
-	return append(statements, forget(v.Sink, v.Version)...)
+	return append(statements, forget(v.Sink, v.Version)...), err
 }
 
 // forget returns the statements that remove everything that is known of a version.

@@ -24,20 +24,26 @@ func (l Layout) Migration() (string, error) {
 	for _, f := range files {
 		registry = append(registry, strings.TrimSuffix(f.SQL, ";\n"))
 	}
-	var b strings.Builder
-	write := func(title string, statements []string) {
-		fmt.Fprintf(&b, "-- +goose %s\n", title)
-		for _, s := range statements {
-			b.WriteString(s + ";\n")
-		}
+	up, down := slices.Concat(registry, l.Create(), l.CreateSteps()), l.Drop()
+	for _, name := range l.stepTables() {
+		down = append(down, "DROP TABLE IF EXISTS "+l.Dialect.Quote(name))
 	}
-	up, down := slices.Concat(registry, l.Create()), l.Drop()
 	if l.Sink.Version == 1 { // waltz sink promote shows the later ones
 		up = append(up, l.Show()...)
 		down = append(slices.DeleteFunc(l.Show(), func(s string) bool { return !strings.HasPrefix(s, "DROP VIEW") }), down...)
 	}
-	write("Up", up)
-	b.WriteByte('\n')
-	write("Down", append(down, forget(l.Sink.Name, l.Sink.Version)...)) // without its marks, the version begins again
-	return b.String(), nil
+	return section("Up", up) + "\n" + section("Down", append(down, forget(l.Sink.Name, l.Sink.Version)...)), nil // without its marks, the version begins again
+}
+
+// StepsMigration returns a migration for materialized views that were added to a version or changed. It has no way
+// down, because it leaves out what exists, which other views may share.
+func (l Layout) StepsMigration() string { return section("Up", l.CreateSteps()) }
+
+func section(title string, statements []string) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "-- +goose %s\n", title)
+	for _, s := range statements {
+		b.WriteString(s + ";\n")
+	}
+	return b.String()
 }

@@ -15,6 +15,9 @@ import (
 // from which the sink begins. [Registry.Refresh] creates the SQL views. If the database has the
 // same version with other rules, Install changes nothing and returns a [*MeaningError].
 func (r *Registry) Install(ctx context.Context, l Layout, start func(context.Context) ([]int64, error)) error {
+	if err := l.Refusal(); err != nil {
+		return err
+	}
 	if err := r.migrate(ctx, l); err != nil {
 		return err
 	}
@@ -46,6 +49,9 @@ func (l Layout) version() Version {
 	v := Version{Sink: l.Sink.Name, Version: l.Sink.Version, Fingerprint: l.Sink.Fingerprint(), show: l.Show()}
 	for _, view := range l.Sink.Views {
 		v.Tables = append(v.Tables, view.Table)
+	}
+	if l.plan() != nil {
+		v.stamp = noPlan
 	}
 	return v
 }
@@ -132,10 +138,13 @@ func (r *Registry) freeTables(ctx context.Context, l Layout) error {
 
 // insertion returns the statement that adds a version to the registry.
 func (r *Registry) insertion(v Version) string {
-	now := time.Now().UnixMilli()
+	now, paused := time.Now().UnixMilli(), 0
+	if v.stamp != "" {
+		v.Fingerprint, paused = v.Fingerprint+stampSeparator+v.stamp, fenced
+	}
 	return fmt.Sprintf(
-		"INSERT INTO waltz_sinks (name, version, fingerprint, tables, show_sql, start_marks, shown, shown_at, paused, created_at) VALUES ('%s', %d, '%s', '%s', %s, %s, %d, %d, 0, %d)",
-		v.Sink, v.Version, v.Fingerprint, strings.Join(v.Tables, " "), r.asJSON(v.show), r.asJSON(v.Start), asInt(v.Shown), int64(asInt(v.Shown))*now, now,
+		"INSERT INTO waltz_sinks (name, version, fingerprint, tables, show_sql, start_marks, shown, shown_at, paused, created_at) VALUES ('%s', %d, '%s', '%s', %s, %s, %d, %d, %d, %d)",
+		v.Sink, v.Version, v.Fingerprint, strings.Join(v.Tables, " "), r.asJSON(v.show), r.asJSON(v.Start), asInt(v.Shown), int64(asInt(v.Shown))*now, paused, now,
 	)
 }
 

@@ -40,6 +40,11 @@ type Layout struct {
 	Untried    bool         // the SQL views need not be readable, because they may be for another kind of database
 	Meter      *rules.Meter // nil: nothing is measured
 	Folds      *Folds       // nil: nothing is counted
+
+	Plans  *Plans // nil: materialized views are ordinary ones
+	Keeper *Keeper
+	Fill   bool // they are filled even if nobody reads the version
+	Refill bool // and even if they were filled before
 }
 
 // Spread returns how a table is spread over the partitions. With only one partition, there is
@@ -137,6 +142,9 @@ func (l Layout) Show() []string {
 		all = append(all, fmt.Sprintf("CREATE VIEW %s AS %s", l.Dialect.Quote(v.Table), l.read(v)))
 	}
 	for _, d := range l.Sink.Derived {
+		if v := l.plan().View(d.Name); v != nil {
+			d.SQL = v.Select
+		}
 		all = append(all, fmt.Sprintf("CREATE VIEW %s AS %s", l.Dialect.Quote(d.Name), d.SQL))
 	}
 	return all
@@ -144,6 +152,9 @@ func (l Layout) Show() []string {
 
 // Explain says how the rows of a batch are written.
 func (l Layout) Explain() string {
+	if l.External {
+		return "the rows of a batch are read, and then written with UPDATE and INSERT"
+	}
 	switch l.Dialect {
 	case PostgreSQL:
 		return "one INSERT ... SELECT FROM unnest(...) ON CONFLICT for all rows of a batch"

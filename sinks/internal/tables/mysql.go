@@ -14,18 +14,19 @@ import (
 // mysqlWriter writes many rows with each statement.
 type mysqlWriter struct {
 	Layout
+	inTx
 	tx        *mysql.Tx
 	partition int32
 }
 
 // ApplyMySQL writes the changes of one partition.
 func (l Layout) ApplyMySQL(ctx context.Context, tx *mysql.Tx, partition int32, changes []rules.Change) error {
-	return l.apply(ctx, &mysqlWriter{l, tx, partition}, changes)
+	return l.apply(ctx, &mysqlWriter{l, inTx{tx}, tx, partition}, changes, nil)
 }
 
 // TryMySQL is like ApplyMySQL, and returns the rows that change. The caller rolls them back.
 func (l Layout) TryMySQL(ctx context.Context, tx *mysql.Tx, partition int32, changes []rules.Change) ([]Difference, error) {
-	return l.try(ctx, &mysqlWriter{l, tx, partition}, changes)
+	return l.try(ctx, &mysqlWriter{l, inTx{tx}, tx, partition}, changes)
 }
 
 // Limits of a statement that names its rows by their keys.
@@ -33,11 +34,6 @@ const (
 	namedRowsMax  = 100
 	namedBytesMax = 256 << 10 // of the texts that it sets
 )
-
-func (w *mysqlWriter) query(ctx context.Context, query string, args []any, read func(scanner) error) error {
-	rows, err := w.tx.QueryContext(ctx, query, args...)
-	return readRows(rows, err, read)
-}
 
 // anyOf returns a condition for the keys of n rows.
 func (w *mysqlWriter) anyOf(v *rules.View, n int) string {

@@ -21,7 +21,7 @@ type postgresWriter struct {
 
 // ApplyPostgreSQL writes the changes of one partition.
 func (l Layout) ApplyPostgreSQL(ctx context.Context, tx *postgres.Tx, partition int32, changes []rules.Change) error {
-	return l.apply(ctx, &postgresWriter{l, tx, partition}, changes)
+	return l.apply(ctx, &postgresWriter{l, tx, partition}, changes, nil)
 }
 
 // TryPostgreSQL is like ApplyPostgreSQL, and returns the rows that change. The caller rolls them
@@ -51,6 +51,11 @@ func (w *postgresWriter) query(ctx context.Context, query string, args []any, re
 	}
 	defer rows.Close()
 	return read(rows)
+}
+
+func (w *postgresWriter) exec(ctx context.Context, query string, args []any) (int64, error) {
+	tag, err := w.tx.Exec(ctx, query, args...)
+	return tag.RowsAffected(), err
 }
 
 func (w *postgresWriter) load(ctx context.Context, v *rules.View, keys []Row, read func(scanner) error) error {

@@ -84,6 +84,7 @@ type Version struct {
 	Created     time.Time
 	Start       []int64  // high-water marks from which it began, by partition
 	show        []string // the statements that show it
+	stamp       string   // of the plan of its materialized views; "" if it has none
 	unfinished  bool     // readers see it, but the process that published it did not get to the end
 }
 
@@ -146,7 +147,8 @@ func (r *Registry) stored(ctx context.Context) ([]Version, error) {
 		if err := errors.Join(json.Unmarshal([]byte(show), &v.show), json.Unmarshal([]byte(start), &v.Start)); err != nil {
 			return nil, fmt.Errorf("read waltz_sinks: sink %s version %d: %w", v.Sink, v.Version, err)
 		}
-		v.Tables, v.Shown, v.Paused, v.Created = strings.Fields(tables), shown != 0, paused != 0, time.UnixMilli(created).UTC()
+		v.Tables, v.Shown, v.Paused, v.Created = strings.Fields(tables), shown != 0, paused&pausedBit != 0, time.UnixMilli(created).UTC()
+		v.Fingerprint, v.stamp, _ = strings.Cut(v.Fingerprint, stampSeparator)
 		if shownAt > 0 {
 			v.ShownAt = time.UnixMilli(shownAt).UTC()
 		}
@@ -219,12 +221,12 @@ func (r *Registry) Pause(ctx context.Context, sink string, version int, paused b
 	if _, err := r.Find(ctx, sink, version); err != nil {
 		return err
 	}
-	return r.execute(ctx, []string{fmt.Sprintf("UPDATE waltz_sinks SET paused = %d WHERE name = '%s' AND version = %d", asInt(paused), sink, version)})
+	return r.execute(ctx, []string{fmt.Sprintf("UPDATE waltz_sinks SET paused = (paused & %d) | %d WHERE name = '%s' AND version = %d", fenced, asInt(paused)*pausedBit, sink, version)})
 }
 
 // Paused reports whether a version is paused.
 func (r *Registry) Paused(ctx context.Context, sink string, version int) (paused bool, err error) {
-	err = r.DB.QueryRowContext(ctx, fmt.Sprintf("SELECT paused <> 0 FROM waltz_sinks WHERE name = '%s' AND version = %d", sink, version)).Scan(&paused)
+	err = r.DB.QueryRowContext(ctx, fmt.Sprintf("SELECT (paused & %d) <> 0 FROM waltz_sinks WHERE name = '%s' AND version = %d", pausedBit, sink, version)).Scan(&paused)
 	return paused, err
 }
 

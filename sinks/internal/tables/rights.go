@@ -30,6 +30,23 @@ func (r *Registry) Rights(ctx context.Context, l Layout) ([]string, error) {
 			warnings = append(warnings, fmt.Sprintf("table %s: SINK043 this user may drop the table: run the sink as a user that has only SELECT, INSERT, UPDATE and DELETE", table))
 		}
 	}
+	steps, err := r.steps(ctx, l.Sink.Name, l.Sink.Version)
+	if err != nil {
+		return nil, err
+	}
+	for _, table := range tablesAmong(steps) {
+		column := "waltz_count"
+		if table == l.prefix() {
+			column = "plan"
+		}
+		missing, err := r.missingRights(ctx, table, column)
+		if err != nil {
+			return nil, fmt.Errorf("look at the rights on table %s: %w", table, err)
+		}
+		if len(missing) > 0 {
+			return append(warnings, fmt.Sprintf("table %s: SINK043 this user lacks rights that the materialized views need: grant it SELECT, INSERT, UPDATE and DELETE on all tables whose names begin with %s", table, l.prefix())), nil
+		}
+	}
 	return warnings, nil
 }
 

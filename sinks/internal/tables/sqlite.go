@@ -14,23 +14,19 @@ import (
 // a network, and each text is prepared only once.
 type sqliteWriter struct {
 	Layout
+	inTx
 	tx        sqlite.Tx
 	partition int32
 }
 
 // ApplySQLite writes the changes of one partition.
 func (l Layout) ApplySQLite(ctx context.Context, tx sqlite.Tx, partition int32, changes []rules.Change) error {
-	return l.apply(ctx, &sqliteWriter{l, tx, partition}, changes)
+	return l.apply(ctx, &sqliteWriter{l, inTx{tx}, tx, partition}, changes, nil)
 }
 
 // TrySQLite is like ApplySQLite, and returns the rows that change. The caller rolls them back.
 func (l Layout) TrySQLite(ctx context.Context, tx sqlite.Tx, partition int32, changes []rules.Change) ([]Difference, error) {
-	return l.try(ctx, &sqliteWriter{l, tx, partition}, changes)
-}
-
-func (w *sqliteWriter) query(ctx context.Context, query string, args []any, read func(scanner) error) error {
-	rows, err := w.tx.QueryContext(ctx, query, args...)
-	return readRows(rows, err, read)
+	return l.try(ctx, &sqliteWriter{l, inTx{tx}, tx, partition}, changes)
 }
 
 // load asks for 128, 16 or 1 keys at a time, so that there are only three texts to prepare.

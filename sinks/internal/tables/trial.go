@@ -49,8 +49,12 @@ func (r *Registry) tryLayout(ctx context.Context, l Layout, p *publication, whic
 			missing = append(missing, l.standIn(view))
 		}
 	}
-	// The SQL of a table's own view is known to be right.
-	return r.try(ctx, missing, p, slices.DeleteFunc(slices.Clone(which), func(w sqlView) bool { return slices.Contains(v.Tables, w.Name) }))
+	// The SQL of a table's own view is known to be right. Of a materialized view, the user's SELECT is tried.
+	plain := *p
+	plain.views = viewsOf(l.Plain().Show())
+	return r.try(ctx, missing, &plain, slices.DeleteFunc(slices.Clone(plain.views), func(w sqlView) bool {
+		return slices.Contains(v.Tables, w.Name) || !slices.Contains(namesOf(which), w.Name)
+	}))
 }
 
 // standIn returns a query with the name and the columns of a table.

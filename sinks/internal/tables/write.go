@@ -14,7 +14,7 @@ import (
 
 // writer writes folded changes to one kind of database, within one SQL transaction.
 type writer interface {
-	query(ctx context.Context, query string, args []any, read func(rows scanner) error) error
+	executor
 	// load calls read with the rows that have these keys, in the form of [Layout.loaded].
 	load(ctx context.Context, v *rules.View, keys []Row, read func(rows scanner) error) error
 	delete(ctx context.Context, v *rules.View, rows []Row) error
@@ -22,15 +22,32 @@ type writer interface {
 	write(ctx context.Context, f *Folded) error
 }
 
-// apply folds changes and writes them.
-func (l Layout) apply(ctx context.Context, w writer, changes []rules.Change) error {
-	parts, err := l.parts(ctx, w, changes)
-	for _, part := range parts {
-		if err == nil {
-			err = l.applyPart(ctx, w, part)
-		}
+// apply folds changes and writes them, also to the materialized views. prepare may be nil.
+func (l Layout) apply(ctx context.Context, w writer, changes []rules.Change, prepare func(*upkeep)) error {
+	if len(changes) == 0 {
+		return nil
 	}
-	return err
+	p, err := l.program(ctx, w)
+	if err != nil {
+		return err
+	}
+	write := func() error {
+		parts, err := l.parts(ctx, w, changes, p)
+		for _, part := range parts {
+			if err == nil {
+				err = l.applyPart(ctx, w, part)
+			}
+		}
+		return err
+	}
+	if p == nil {
+		return write()
+	}
+	u := l.newUpkeep(w, p, changes)
+	if prepare != nil {
+		prepare(u)
+	}
+	return u.around(ctx, write)
 }
 
 func (l Layout) applyPart(ctx context.Context, w writer, changes []rules.Change) error {
@@ -107,12 +124,28 @@ func (o *ownedRows) Scan(to ...any) error {
 	return o.scanner.Scan(o.to...)
 }
 
-// readRows calls read with the result of a query of database/sql, and closes it.
-func readRows(rows *sql.Rows, err error, read func(rows scanner) error) error {
+// inTx is an [executor] of database/sql.
+type inTx struct {
+	db interface {
+		QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+		ExecContext(ctx context.Context, query string, args ...any) (sql.Result, error)
+	}
+}
+
+func (t inTx) query(ctx context.Context, query string, args []any, read func(scanner) error) error {
+	rows, err := t.db.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err
 	}
 	return errors.Join(read(rows), rows.Close())
+}
+
+func (t inTx) exec(ctx context.Context, query string, args []any) (int64, error) {
+	result, err := t.db.ExecContext(ctx, query, args...)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
 }
 
 // columnsOf returns the indexes of the columns for which a row has values. Those of the key are

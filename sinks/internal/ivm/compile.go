@@ -1,0 +1,140 @@
+package ivm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/sinks/internal/sqltree"
+)
+
+// compiler plans one view.
+type compiler struct {
+	*Catalog
+	trees     map[string]*sqltree.Select // by view
+	steps     []*table
+	sources   int // how many were planned
+	ambiguous bool
+	problems  []Problem
+}
+
+// Compile plans the materialized views of a catalog. The plan lacks those with a problem that is no warning.
+func Compile(catalog *Catalog) (plan *Plan, problems []Problem) {
+	plan = &Plan{Format: Format, Reads: map[string][]string{}}
+	trees := map[string]*sqltree.Select{}
+	for i, v := range catalog.Views {
+		if v.Materialized {
+			c := &compiler{Catalog: catalog, trees: trees}
+			c.compile(plan, catalog.Views[:i+1])
+			problems = union(problems, c.problems...)
+		}
+	}
+	return plan, problems
+}
+
+// refuse ends the planning of a view.
+func refuse(at place, format string, args ...any) {
+	panic(Problem{View: at.view, At: at.at, Text: fmt.Sprintf(format, args...)})
+}
+
+func (c *compiler) warn(at place, format string, args ...any) {
+	c.problems = union(c.problems, Problem{at.view, at.at, fmt.Sprintf(format, args...), true})
+}
+
+// compile adds the last of some views to a plan.
+func (c *compiler) compile(plan *Plan, views []Definition) {
+	v := views[len(views)-1]
+	defer func() {
+		switch r := recover().(type) {
+		case nil:
+		case Problem:
+			if r.View != v.Name && !slices.ContainsFunc(views, func(d Definition) bool { return d.Name == r.View && d.Materialized }) {
+				r.Text = fmt.Sprintf("the materialized view %s reads this one: %s", v.Name, r.Text)
+			}
+			c.problems = []Problem{r}
+		default:
+			panic(r)
+		}
+	}()
+	q := c.definition(place{}, views)
+	for i, name := range q.names {
+		if name == "" {
+			refuse(q.outs[i].place, "column %d needs a name: write AS and one behind it", i+1)
+		}
+		if slices.ContainsFunc(q.names[:i], func(other string) bool { return strings.EqualFold(other, name) }) {
+			refuse(q.outs[i].place, "two columns have the name %s: give one of them another with AS", name)
+		}
+	}
+	indexed := mapped(v.Indexes, func(names []string) []int {
+		return mapped(names, func(name string) int {
+			i := slices.IndexFunc(q.names, func(have string) bool { return strings.EqualFold(have, name) })
+			if i < 0 {
+				refuse(place{v.Name, -1}, "view %s has no column %q%s", v.Name, name, mistake.Suggestion(name, q.names))
+			}
+			return i
+		})
+	})
+	if !c.readable(q) || slices.ContainsFunc(slices.Concat(indexed...), func(i int) bool { return q.outs[i].kind != sqltree.Column }) {
+		q = c.stored(q)
+	}
+	last := q.items[0].table
+	for i := 0; i < len(c.steps); i++ { // that can add more
+		c.settle(c.steps[i])
+	}
+	w := &writer{compiler: c}
+	if w.steps = inOrder(last, nil); len(w.steps) > stepsMax {
+		refuse(q.place, "the view needs more than %d steps: make it simpler", stepsMax)
+	}
+	steps := w.write()
+	for _, columns := range indexed {
+		outs := only(mapped(columns, func(i int) *expr { return q.outs[i] }), func(e *expr) bool { return e.column != nil })
+		w.index(last, ordered(union(nil, mapped(outs, func(e *expr) *column { return e.column })...)))
+	}
+	plan.add(w.view(v.Name, q), steps, w.indexes, w.reads)
+}
+
+// readable reports whether readers can compute a query from a step, row by row. Times are computed by the
+// sink, because the result can depend on a session's time zone.
+func (c *compiler) readable(q *query) bool {
+	timeless := func(e *expr) bool {
+		return e.kind == sqltree.Column || !e.has(func(part *expr) bool {
+			k := c.typeOf(part).kind
+			return k == moment || k == unknown || part.kind == sqltree.Subquery
+		})
+	}
+	return len(q.items) == 1 && q.items[0].table.form != base && len(q.where) == 0 && every(q.exprs(), timeless)
+}
+
+// inOrder appends the steps that a table needs, each after those that it reads.
+func inOrder(t *table, all []*table) []*table {
+	if t.form == base || t.form == series || slices.Contains(all, t) {
+		return all
+	}
+	for _, input := range t.inputs() {
+		all = inOrder(input, all)
+	}
+	return append(all, t)
+}
+
+// add adds a view. It may share steps and indexes with others.
+func (p *Plan) add(v *View, steps []*Step, indexes []*Index, reads map[string][]string) {
+	p.Views = append(p.Views, v)
+	for _, s := range steps {
+		if p.Step(s.Name) == nil {
+			p.Steps = append(p.Steps, s)
+		}
+		s = p.Step(s.Name)
+		s.Views = union(s.Views, v.Name)
+	}
+	for _, index := range indexes {
+		have := find(p.Indexes, func(other *Index) bool { return other.Name == index.Name })
+		if have == nil {
+			have, p.Indexes = index, append(p.Indexes, index)
+		}
+		have.Views = union(have.Views, v.Name)
+	}
+	for table, columns := range reads {
+		p.Reads[table] = union(p.Reads[table], columns...)
+	}
+}

@@ -1,0 +1,146 @@
+package ivm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// create adds the statements that create the tables of a step. The database finds the types of their columns.
+func (w *writer) create(s *Step, t *table, definition string) {
+	add := func(name, prefix, options, columns, from string) {
+		s.Tables = append(s.Tables, name)
+		s.Create = append(s.Create, fmt.Sprintf("CREATE %sTABLE IF NOT EXISTS %s%s AS SELECT %s FROM %s AS x LIMIT 0", prefix, w.quote(name), options, columns, from))
+	}
+	from := "(" + definition + ")"
+	if t.form != stream {
+		options := ""
+		switch {
+		case w.Dialect == PostgreSQL && t.form == groups: // leaves room for updates that change no index
+			options = " WITH (fillfactor = 80)"
+		case w.primary(t):
+			options = " (PRIMARY KEY (" + commas(w.cols("", t.find)) + ")) ENGINE=InnoDB"
+		case w.Dialect == MySQL:
+			options = " (`waltz_id` bigint NOT NULL AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB"
+		}
+		add(t.name, "", options, commas(w.cols("x", t.columns)), from)
+		if from = w.quote(t.name); w.Dialect == PostgreSQL { // a publication FOR ALL TABLES would refuse its updates
+			s.Create = append(s.Create, "ALTER TABLE "+from+" REPLICA IDENTITY FULL")
+		}
+		w.index(t, ordered(t.find))
+	}
+	if t.inline || t.constant() {
+		return
+	}
+	columns := commas(w.cols("x", t.with(value, counter)))
+	switch w.Dialect {
+	case SQLite:
+		add(t.changes(), "", "", columns, from)
+	case PostgreSQL: // it is empty at every commit, so a crash loses nothing
+		add(t.changes(), "UNLOGGED ", "", `CAST(0 AS bigint) AS "waltz_batch", `+columns, from)
+		w.changesIndex(t, nil)
+	case MySQL:
+		add(t.changes(), "", " (`waltz_batch` bigint NOT NULL, `waltz_id` bigint unsigned NOT NULL, PRIMARY KEY (`waltz_batch`, `waltz_id`)) ENGINE=InnoDB",
+			"0 AS `waltz_batch`, 0 AS `waltz_id`, "+columns, from)
+	}
+}
+
+// primary reports whether the key of a step is the primary key of its table.
+func (w *writer) primary(t *table) bool {
+	return w.Dialect == MySQL && len(t.key) > 0 && slices.Equal(t.find, t.key) && w.plain(t.key)
+}
+
+// indexed is a column of an index.
+type indexed struct {
+	*column
+	direction string
+	hashed    bool // PostgreSQL: the index has the hash of a long text
+}
+
+func ordered(columns []*column) []indexed {
+	return mapped(columns, func(c *column) indexed { return indexed{column: c} })
+}
+
+// index returns the name of an index that begins with some columns, or "" if there are none or the name is
+// not known. It adds an index if the table has none.
+func (w *writer) index(t *table, columns []indexed) string {
+	if len(columns) == 0 {
+		return ""
+	}
+	begins := func(have []*column) bool {
+		return len(have) >= len(columns) && slices.Equal(ordered(have[:len(columns)]), columns)
+	}
+	switch {
+	case begins(t.find) && (t.form == base || w.primary(t)):
+		return "PRIMARY"
+	case begins(t.find):
+		columns = ordered(t.find)
+	case slices.ContainsFunc(t.indexes, begins):
+		return ""
+	}
+	return w.addIndex(t.name, columns)
+}
+
+// changesIndex adds an index to the changes of a step.
+func (w *writer) changesIndex(t *table, columns []*column) string {
+	if w.Dialect != SQLite {
+		columns = append([]*column{batchColumn()}, columns...)
+	}
+	if len(columns) == 0 {
+		return ""
+	}
+	return w.addIndex(t.changes(), ordered(columns))
+}
+
+// hint returns what makes MySQL use an index. It would rather read a table that it believes to be small.
+func (w *writer) hint(index string) string {
+	if w.Dialect != MySQL || index == "" {
+		return ""
+	}
+	return " FORCE INDEX (" + w.quote(index) + ")"
+}
+
+func (w *writer) addIndex(table string, columns []indexed) string {
+	columns = columns[:min(len(columns), 2*plainMax)]
+	texts := mapped(columns, func(c indexed) string {
+		switch {
+		case c.hashed:
+			return "hashtext(" + w.col("", c.column) + ")"
+		case w.Dialect == SQLite: // its indexes have null first
+			return w.col("", c.column) + strings.TrimSuffix(strings.TrimSuffix(c.direction, " NULLS FIRST"), " NULLS LAST")
+		}
+		return w.col("", c.column) + c.direction
+	})
+	index := &Index{Name: w.Prefix + "_" + digest(table, texts), Table: table, Columns: texts}
+	if slices.ContainsFunc(w.indexes, func(have *Index) bool { return have.Name == index.Name }) {
+		return index.Name
+	}
+	index.Create = []string{fmt.Sprintf("CREATE INDEX IF NOT EXISTS %s ON %s (%s)", w.quote(index.Name), w.quote(table), commas(texts))}
+	if w.Dialect == MySQL {
+		index.Create = w.mysqlIndex(index, columns)
+	}
+	w.indexes = append(w.indexes, index)
+	return index.Name
+}
+
+// keyCharacters is how many characters the texts of an index in MySQL can have together.
+const keyCharacters = 720
+
+// mysqlIndex returns the statements that create an index on MySQL, which has no IF NOT EXISTS for that. It
+// takes only the beginning of a long text, and refuses to be told so for any other type.
+func (w *writer) mysqlIndex(index *Index, columns []indexed) []string {
+	of := fmt.Sprintf("table_schema = database() AND table_name = '%s'", index.Table)
+	length := min(shortMax, keyCharacters/max(1, len(only(columns, func(c indexed) bool { return !c.typ.small() }))))
+	parts := mapped(columns, func(c indexed) string {
+		if c.typ.small() {
+			return w.col("", c.column) + c.direction
+		}
+		return fmt.Sprintf("%s', (SELECT IF(character_maximum_length > %d, '(%[2]d)', '') FROM information_schema.columns WHERE %s AND column_name = '%s'), '%s",
+			w.col("", c.column), length, of, c.name, c.direction)
+	})
+	return []string{
+		fmt.Sprintf("SET @waltz = IF(EXISTS (SELECT 1 FROM information_schema.statistics WHERE %s AND index_name = '%s'), 'DO 0', CONCAT('CREATE INDEX %s ON %s (%s)'))",
+			of, index.Name, w.quote(index.Name), w.quote(index.Table), commas(parts)),
+		"PREPARE waltz FROM @waltz", "EXECUTE waltz", "DEALLOCATE PREPARE waltz",
+	}
+}

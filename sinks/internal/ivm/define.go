@@ -1,0 +1,150 @@
+package ivm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A step's definition is the SELECT for all its rows. It fills the step, gives its columns their types, and
+// is what verify compares it with. The database plans it as it likes.
+
+// aliases names the items of a block t1, t2, …
+func (w *writer) aliases(b *block) func(*expr) string {
+	return func(e *expr) string {
+		if e.like != nil { // PostgreSQL would take a plain NULL for a text
+			return fmt.Sprintf("(SELECT %s FROM %s AS x WHERE 1 = 0)", w.col("x", e.like.column), w.source(e.like.table))
+		}
+		return w.col(alias(b, e.item), e.column)
+	}
+}
+
+func alias(b *block, it *item) string { return fmt.Sprint("t", slices.Index(b.items, it)+1) }
+
+// source returns what stands for a table in FROM.
+func (w *writer) source(t *table) string {
+	switch t.form {
+	case stream:
+		return "(" + w.definition(t) + ")"
+	case series:
+		return fmt.Sprintf("(SELECT x AS %s FROM %s AS x)", w.col("", t.key[0]), t.name)
+	}
+	return w.quote(t.name)
+}
+
+func conditionsSQL(all []*expr, name func(*expr) string) []string {
+	return mapped(all, func(e *expr) string { return "(" + e.sql(name) + ")" })
+}
+
+// everything returns FROM and WHERE for all rows of a block.
+func (w *writer) everything(b *block) string {
+	var from strings.Builder
+	for i, it := range b.items {
+		table := w.source(it.table) + " AS " + alias(b, it)
+		switch {
+		case i == 0:
+			from.WriteString(" FROM " + table)
+		case it.left:
+			from.WriteString(" LEFT JOIN " + table + " ON " + allOf(conditionsSQL(it.on, w.aliases(b))))
+		default:
+			from.WriteString(" JOIN " + table + " ON 1 = 1")
+		}
+	}
+	if len(b.items) == 0 {
+		from.WriteString(" FROM (SELECT 1 AS one) AS t1")
+	}
+	return from.String() + where(conditionsSQL(b.where, w.aliases(b))...)
+}
+
+// selected returns the expressions of a part for some columns, with their names.
+func (w *writer) selected(p *part, columns []*column, name func(*expr) string) []string {
+	return mapped(columns, func(c *column) string { return p.exprs[c].sql(name) + " AS " + w.col("", c) })
+}
+
+func (w *writer) definition(t *table) string {
+	p := t.parts[0]
+	switch {
+	case t.again != nil:
+		return w.computed(t, w.everything(p.block))
+	case t.form != groups:
+		return strings.Join(mapped(t.parts, func(p *part) string {
+			return "SELECT " + commas(w.selected(p, t.columns, w.aliases(p.block))) + w.everything(p.block)
+		}), " UNION ALL ")
+	}
+	stored := t.with(value, counter)
+	query := fmt.Sprintf("SELECT %s FROM (SELECT %s%s) AS x", commas(mapped(stored, func(c *column) string {
+		name := w.col("x", c)
+		if c.distinct {
+			name = "DISTINCT " + name
+		}
+		switch {
+		case c.sum:
+			name = "COALESCE(sum(" + name + "), 0)"
+		case c.role == counter:
+			name = "count(" + name + ")"
+		}
+		return name + " AS " + w.col("", c)
+	})), commas(w.selected(p, stored, w.aliases(p.block))), w.everything(p.block)) + w.groupBy("x", t)
+	if len(t.key) == 0 && !t.global {
+		query += " HAVING count(*) > 0"
+	}
+	if len(stored) == len(t.columns) {
+		return query
+	}
+	return fmt.Sprintf("SELECT %s FROM (%s) AS d", commas(w.completed(t, "d")), query)
+}
+
+func (w *writer) groupBy(alias string, t *table) string {
+	return clause("GROUP BY", ", ", w.cols(alias, t.with(value)))
+}
+
+// completed returns all columns of a step, for a row that lacks those which are looked up.
+func (w *writer) completed(t *table, alias string) []string {
+	return mapped(t.columns, func(c *column) string {
+		if c.role == lookedUp {
+			return w.lookUp(t, c.lookup, alias) + " AS " + w.col("", c)
+		}
+		return w.col(alias, c)
+	})
+}
+
+// lookUp returns the subquery for a value of the group of a row.
+func (w *writer) lookUp(t *table, l *lookup, group string) string {
+	from := l.item.table
+	hint := w.hint(w.index(from, ordered(l.find)))
+	if l.value.column != nil {
+		hint = w.hint(w.index(from, ordered(from.find)))
+	}
+	rows := func(alias string, more ...string) string {
+		return fmt.Sprintf(" FROM %s AS %s%s", w.quote(from.name), alias, hint) + where(append(w.matchWith(alias, l.group, group, t.with(value)), more...)...)
+	}
+	if l.value.column == nil {
+		w.costs = union(w.costs, "all rows of the changed groups")
+		return "(SELECT " + l.value.sql(func(e *expr) string { return w.col("v", e.column) }) + rows("v") + ")"
+	}
+	direction := map[bool]string{true: " DESC"}[l.largest]
+	first := func(alias string, c *column, more ...string) string {
+		return fmt.Sprintf("(SELECT %s%s ORDER BY %[1]s%[3]s LIMIT 1)", w.col(alias, c), rows(alias, more...), direction)
+	}
+	if l.prefix == nil {
+		return first("v", l.value.column)
+	}
+	return first("v", l.value.column, w.col("v", l.prefix)+" = "+first("p", l.prefix))
+}
+
+// computed returns the rows of a step that is computed again, for some FROM of its input.
+func (w *writer) computed(t *table, from string) string {
+	p, a := t.parts[0], t.again
+	name := w.aliases(p.block)
+	query := "SELECT " + commas(w.selected(p, t.columns, name)) + from
+	if a.limit >= 0 {
+		query += orderBy(a.order, name) + fmt.Sprintf(" LIMIT %d OFFSET %d", a.limit, a.offset)
+	}
+	return fmt.Sprintf("SELECT %s FROM (%s) AS x", commas(w.cols("x", t.columns)), query) +
+		where(conditionsSQL(a.filter, func(e *expr) string { return w.col("x", e.column) })...)
+}
+
+func orderBy(keys []sortKey, name func(*expr) string) string {
+	keys = only(keys, func(k sortKey) bool { return !k.constant() })
+	return clause("ORDER BY", ", ", mapped(keys, func(k sortKey) string { return k.sql(name) + k.direction }))
+}

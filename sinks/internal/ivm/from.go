@@ -1,0 +1,216 @@
+package ivm
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/sinks/internal/sqltree"
+)
+
+// itemsMax is the largest number of tables in one join.
+const itemsMax = 32
+
+// from plans a source of rows, and returns its columns.
+func (c *compiler) from(f *sqltree.From, env *environment) (*block, []field) {
+	at := place{env.view, f.At}
+	if c.sources++; c.sources > 16*stepsMax {
+		refuse(at, "the view reads too many tables, views and subqueries: make it simpler")
+	}
+	var q *query
+	switch {
+	case f.Join != 0:
+		b, fields := c.joined(f, env)
+		if f.Alias == "" {
+			return b, fields
+		}
+		q = queryOf(at, b, (&scope{fields: fields}).visible(""))
+	case f.Query != nil:
+		q = c.query(f.Query, env)
+	case f.Function != nil:
+		q = c.series(f, env)
+	default:
+		q = c.named(at, f.Table, env)
+	}
+	if len(q.items) == 1 && q.items[0].table.form != base && slices.ContainsFunc(q.outs, func(e *expr) bool { return c.typeOf(e).kind == quotient }) {
+		q = c.stored(q) // that rounds it, as MySQL's own temporary table does
+	}
+	names := &scope{}
+	names.add(cmp.Or(f.Alias, f.Table), renamed(at, q.names, f.Columns), q.outs)
+	return q.block, names.fields
+}
+
+func queryOf(at place, b *block, fields []field) *query {
+	return &query{place: at, block: b, names: mapped(fields, func(f field) string { return f.name }), outs: mapped(fields, func(f field) *expr { return f.expr })}
+}
+
+func renamed(at place, names, first []string) []string {
+	if len(first) > len(names) {
+		refuse(at, "there are %d names for %d columns", len(first), len(names))
+	}
+	return slices.Concat(first, names[len(first):])
+}
+
+// named plans what a name in FROM means. A view or a query of WITH is planned each time that it is read.
+func (c *compiler) named(at place, name string, env *environment) *query {
+	for e := env; e.with != nil; e = e.before {
+		if e.with.Name == name {
+			q := c.query(e.with.Query, e.before)
+			q.names = renamed(at, q.names, e.with.Columns)
+			return q
+		}
+	}
+	if i := slices.IndexFunc(env.views, func(v Definition) bool { return v.Name == name }); i >= 0 {
+		return c.definition(at, env.views[:i+1])
+	}
+	if i := slices.IndexFunc(c.Tables, func(t Table) bool { return t.Name == name && t.Label == env.view }); i >= 0 {
+		b, it := over(c.table(at, &c.Tables[i]))
+		return &query{place: at, block: b, names: mapped(it.table.columns, func(c *column) string { return c.name }), outs: it.cols(it.table.columns)}
+	}
+	if slices.ContainsFunc(c.Views, func(v Definition) bool { return v.Name == name }) {
+		refuse(at, "a view reads only those before it: move %s up", name)
+	}
+	hint := mistake.Suggestion(name, mapped(env.views, func(v Definition) string { return v.Name }))
+	refuse(at, "the sink has no table %s%s", name, cmp.Or(hint, ": Waltz sees no changes of other tables, so bring its rows into the log, or join it in a view that is not materialized"))
+	return nil
+}
+
+// definition plans the last of some views. at is where it is read.
+func (c *compiler) definition(at place, views []Definition) *query {
+	v := views[len(views)-1]
+	tree := c.trees[v.Name]
+	if tree == nil {
+		var err error
+		if tree, err = sqltree.Parse(c.Dialect, v.SQL); err != nil {
+			e := err.(*sqltree.Error) //nolint:errorlint // Parse says so
+			refuse(place{v.Name, e.At}, "%s", e.Text)
+		}
+		c.trees[v.Name] = tree
+	}
+	q := c.query(tree, &environment{view: v.Name, views: views[:len(views)-1]})
+	if slices.ContainsFunc(c.Tables, func(t Table) bool { return t.Label == v.Name }) { // its SQL is not the user's
+		q.place, q.items[0].place, q.items[0].table.label = at, at, v.Name
+	}
+	return q
+}
+
+func (c *compiler) table(at place, from *Table) *table {
+	t := &table{place: at, form: base, name: from.Name, label: from.Label, named: from.Named}
+	for _, col := range from.Columns {
+		t.columns = append(t.columns, &column{name: col.Name, typ: c.columnType(col.Type)})
+	}
+	byName := func(name string) *column { return find(t.columns, func(c *column) bool { return c.name == name }) }
+	t.key = mapped(from.Key, byName)
+	t.find = t.key
+	t.indexes = mapped(from.Indexes, func(names []string) []*column { return mapped(names, byName) })
+	return t
+}
+
+// series plans generate_series with constants.
+func (c *compiler) series(f *sqltree.From, env *environment) *query {
+	at, call := place{env.view, f.At}, f.Function
+	if call.Kind != sqltree.Function || call.Name != "generate_series" || call.Call != nil || c.Dialect != PostgreSQL {
+		refuse(at, "a function in FROM can't be kept, except for PostgreSQL's generate_series with constants: let a rule with each make a table of the elements")
+	}
+	args := mapped(call.Args, func(arg *sqltree.Expr) *expr { return c.scalar(arg, &scope{environment: env}, "FROM") })
+	if !every(args, (*expr).constant) {
+		refuse(at, "generate_series can be kept only with constants")
+	}
+	t := &table{place: at, form: series, name: (&expr{text: call.Text, args: args}).sql(nil)}
+	t.key = []*column{t.newColumn("", nil, column{typ: common(mapped(args[:min(2, len(args))], c.typeOf))})}
+	b, it := over(t)
+	return c.stored(&query{place: at, block: b, names: []string{cmp.Or(f.Alias, call.Name)}, outs: it.cols(t.key)})
+}
+
+// joined plans a join.
+func (c *compiler) joined(f *sqltree.From, env *environment) (*block, []field) {
+	at := place{env.view, f.At}
+	b, left := c.from(f.Left, env)
+	other, right := c.from(f.Right, env)
+	var joined *item
+	switch f.Join {
+	case sqltree.Left:
+		joined = c.leftJoin(at, b, other, right)
+	case sqltree.Right:
+		joined, b = c.leftJoin(at, other, b, left), other
+	default:
+		b.items, b.where = append(b.items, other.items...), append(b.where, other.where...)
+	}
+	if len(b.items) > itemsMax {
+		refuse(at, "more than %d tables are joined: join some of them in a subquery with DISTINCT or GROUP BY", itemsMax)
+	}
+	fields, conditions := c.using(at, f, left, right)
+	conditions = append(conditions, conjuncts(c.scalar(f.On, &scope{environment: env, fields: fields}, "ON"))...)
+	switch {
+	case joined == nil:
+		c.filter(b, conditions)
+	case len(collect(sqltree.Subquery, conditions...)) > 0:
+		refuse(at, "a subquery in the condition of an outer join can't be kept: compute it in a subquery in FROM, and join that")
+	default:
+		joined.on = append(joined.on, conditions...)
+	}
+	return b, fields
+}
+
+// leftJoin adds the rows of a block to b as one left-joined item. It changes the fields to read that.
+func (c *compiler) leftJoin(at place, b, other *block, fields []field) *item {
+	for i, f := range fields { // a subquery stays on its side of the join
+		if f.expr.contains(sqltree.Subquery) {
+			fields[i].expr = c.attach(other, f.expr, false)
+		}
+	}
+	if len(other.items) != 1 || !every(fields, func(f field) bool { return f.expr.strict(other.items[0]) }) {
+		t := c.store(at, other)
+		var it *item
+		other, it = over(t)
+		for i, f := range fields { // even a constant is null without a partner
+			fields[i].expr = it.col(c.add(t, f.expr))
+		}
+	}
+	it := other.items[0]
+	it.on = other.where
+	c.addLeft(b, it)
+	return it
+}
+
+// addLeft left-joins an item to a block.
+func (c *compiler) addLeft(b *block, it *item) {
+	if len(b.items) == 0 { // a SELECT without FROM has one row
+		b.items = []*item{{place: it.place, table: c.store(it.place, &block{})}}
+	}
+	b.items, it.left = append(b.items, it), true
+}
+
+// using returns the columns of a join, and the conditions of USING or NATURAL.
+func (c *compiler) using(at place, f *sqltree.From, left, right []field) (fields []field, conditions []*expr) {
+	names := f.Using
+	for _, l := range left {
+		if f.Natural && !l.merged && (&scope{fields: right}).has(&sqltree.Expr{Kind: sqltree.Column, Name: l.name}) {
+			names = append(names, l.name)
+		}
+	}
+	for _, name := range names {
+		var pair [2]*expr
+		for i, side := range [][]field{left, right} {
+			found := (&scope{fields: side}).named(&sqltree.Expr{Name: name})
+			if len(found) != 1 {
+				refuse(at, "each side of the join must have one column %s", name)
+			}
+			pair[i], side[slices.Index(side, found[0])].merged = found[0].expr, true
+		}
+		merged := field{name: name, expr: pair[0]}
+		if f.Join == sqltree.Right {
+			merged.expr = pair[1]
+		}
+		if conditions = append(conditions, equal(pair[0], pair[1])); c.Dialect == SQLite { // it leaves the column in its place
+			i := slices.IndexFunc(left, func(l field) bool { return l.merged && l.expr == pair[0] })
+			left = slices.Insert(left, i, merged)
+		} else {
+			fields = append(fields, merged)
+		}
+	}
+	if f.Join == sqltree.Right && c.Dialect == MySQL && len(names) > 0 {
+		left, right = right, left
+	}
+	return slices.Concat(fields, left, right), conditions
+}

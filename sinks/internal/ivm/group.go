@@ -1,0 +1,276 @@
+package ivm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/sinks/internal/sqltree"
+)
+
+// grouping plans a GROUP BY. Its block reads the step.
+type grouping struct {
+	*compiler
+	*block
+	step     *table
+	input    *block
+	keys     []*expr                           // over input
+	reader   func() (*block, func(*expr) *expr) // of input, for each step that needs it
+	lift     func(*expr) *expr                 // for the step's own part
+	results  [][2]*expr                        // aggregates, and their values
+	values   []*values
+	rows     *lookup // the step with all rows; nil until an aggregate needs it
+	optional bool    // the step is left-joined, and a missing row stands for an empty group
+}
+
+// lookup is a subquery for the value of a group.
+type lookup struct {
+	item    *item
+	group   []*column // of the item's table: the same as those of the group's step
+	find    []*column // those of them that an index has
+	value   *expr     // an aggregate, or else the column by which the first row is chosen
+	prefix  *column   // of that column, or nil
+	largest bool
+	lift    func(*expr) *expr
+}
+
+// values is a step with the distinct values of an expression in each group.
+type values struct {
+	of *expr
+	lookup
+	counts *part // for the distinct counters; nil if there are none
+}
+
+// group plans the groups of a block, with the aggregates that some expressions have.
+func (c *compiler) group(at place, b *block, keys, exprs []*expr, global bool) *grouping {
+	g := &grouping{compiler: c, input: b, keys: only(keys, func(e *expr) bool { return !e.constant() })}
+	g.addDependents(exprs)
+	calls := collect(aggregate, exprs...)
+	attach := func(e *expr) *expr { return c.attach(b, e, false) }
+	rewrite(slices.Concat(g.keys, calls), attach)
+	g.reader = func() (*block, func(*expr) *expr) { return b, attach }
+	if !every(mapped(calls, attach), g.linear) { // several steps need the changes
+		reader := c.streamed(at, b)
+		g.reader = func() (*block, func(*expr) *expr) {
+			b, lift := reader()
+			return b, func(e *expr) *expr { return lift(attach(e)) }
+		}
+	}
+	var own *block
+	own, g.lift = g.reader()
+	g.step = c.newStep(at, groups, own)
+	g.step.key = c.addAll(g.step, mapped(g.keys, g.lift))
+	g.step.find, g.step.global, g.step.set = c.findBy(g.step, g.step.key), global, len(calls) == 0
+	g.block, _ = over(g.step)
+	for _, call := range calls {
+		g.results = append(g.results, [2]*expr{call, g.result(attach(call))})
+	}
+	return g
+}
+
+// addDependents adds the columns to the key that expressions read outside of aggregates. The key must
+// determine them.
+func (g *grouping) addDependents(exprs []*expr) {
+	keyed := only(g.input.items, func(it *item) bool {
+		return every(it.cols(it.table.key), func(e *expr) bool { return slices.ContainsFunc(g.keys, e.same) })
+	})
+	known := g.determined(g.input, keyed)
+	rewrite(exprs, func(e *expr) *expr {
+		switch {
+		case e.kind == aggregate, slices.ContainsFunc(g.keys, e.same):
+		case e.kind != sqltree.Column:
+			return nil
+		case len(g.keys) > 0 && slices.Contains(known, e.item):
+			g.keys = append(g.keys, e)
+		default:
+			refuse(e.place, "%s has several values in a group: put it into GROUP BY, or into an aggregate such as max", e.column.name)
+		}
+		return e
+	})
+}
+
+// translate returns an expression over the groups as one over the step.
+func (g *grouping) translate(e *expr) *expr {
+	return e.rewrite(func(e *expr) *expr {
+		if i := slices.IndexFunc(g.results, func(r [2]*expr) bool { return r[0].same(e) }); i >= 0 {
+			if g.optional && e.name == "count" {
+				return compose(typ{kind: integer}, "COALESCE(?, 0)", g.results[i][1])
+			}
+			return g.results[i][1]
+		}
+		if i := slices.IndexFunc(g.keys, e.same); i >= 0 {
+			return g.items[0].col(g.add(g.step, g.lift(g.keys[i])))
+		}
+		if e.kind == sqltree.Column {
+			refuse(e.place, "with DISTINCT, ORDER BY can have only what is selected: add %s to the columns", e.column.name)
+		}
+		return nil
+	})
+}
+
+// simple reports whether an aggregate has at most one argument, and no order.
+func simple(call *expr) bool { return call.call.arguments <= 1 && len(call.call.directions) == 0 }
+
+// counted reports whether counters can keep an aggregate.
+func (g *grouping) counted(call *expr) bool {
+	return simple(call) && (call.name == "count" || (call.name == "sum" || call.name == "avg") && g.summable(g.typeOf(call.args[0])))
+}
+
+func (g *grouping) linear(call *expr) bool { return g.counted(call) && !call.call.distinct }
+
+// result adds the columns for an aggregate, and returns its value.
+func (g *grouping) result(call *expr) *expr {
+	arg := integerOf(1)
+	if call.call.arguments > 0 {
+		arg = call.args[0]
+	}
+	t := g.typeOf(arg)
+	for _, condition := range call.filters() {
+		t.null = true
+		arg = compose(t, "CASE WHEN ? THEN ? END", condition, arg)
+	}
+	switch extreme := call.name == "min" || call.name == "max"; {
+	case g.counted(call) && call.name == "count":
+		return g.counter(arg, nil, call.call.distinct)
+	case g.counted(call):
+		return g.sum(call, arg, t)
+	case extreme && simple(call) && !arg.constant():
+		l := g.valuesOf(arg).lookup
+		l.largest, t.null = call.name == "max", t.null || g.step.global
+		return g.items[0].col(g.step.newColumn(call.name, nil, column{typ: t, role: lookedUp, lookup: &l}))
+	}
+	return g.recomputed(call)
+}
+
+// counter returns the count of the values of an expression, or the sum of a function of them.
+func (g *grouping) counter(arg *expr, summed func(*expr) *expr, distinct bool) *expr {
+	wanted, name := column{typ: typ{kind: integer}, role: counter, sum: summed != nil, distinct: distinct}, "count"
+	e, own := g.lift(arg), g.step.parts[0]
+	if summed != nil {
+		e, name = summed(e), "sum"
+		wanted.typ = g.typeOf(e)
+		wanted.typ.null = false
+	} else if !distinct && !g.typeOf(arg).null {
+		return g.items[0].col(g.step.count)
+	}
+	for _, col := range g.step.with(counter) {
+		if col.sum == wanted.sum && col.distinct == distinct && own.exprs[col].same(e) {
+			return g.items[0].col(col)
+		}
+	}
+	col := g.step.newColumn(name, nil, wanted)
+	if own.exprs[col] = e; distinct {
+		v := g.valuesOf(arg)
+		if v.counts == nil {
+			v.counts = &part{&block{items: []*item{v.item}}, map[*column]*expr{}}
+			for i, key := range g.step.with(value) {
+				v.counts.exprs[key] = v.item.col(v.group[i])
+			}
+			g.step.extra = append(g.step.extra, v.counts)
+		}
+		if v.counts.exprs[col] = v.value; summed != nil {
+			v.counts.exprs[col] = summed(v.value)
+		}
+	}
+	return g.items[0].col(col)
+}
+
+// sum returns the value of sum or avg, whose argument has the type t.
+func (g *grouping) sum(call, arg *expr, t typ) *expr {
+	total := func(t typ, template string) *expr {
+		return g.counter(arg, func(e *expr) *expr {
+			return compose(t, template, slices.Repeat([]*expr{e}, strings.Count(template, "?"))...)
+		}, call.call.distinct)
+	}
+	var sum *expr
+	switch result := (typ{kind: t.kind, scale: t.scale, wild: t.wild}); {
+	case g.Dialect == SQLite && t.kind == decimal: // whole numbers are exact there
+		unit := "1" + strings.Repeat("0", t.scale) + ".0"
+		sum = compose(result, "? / "+unit, total(typ{kind: decimal}, "round(? * "+unit+")"))
+		g.ambiguous = true
+	case t.wild: // these would never leave a sum again
+		special := func(value string) *expr {
+			return total(typ{kind: integer}, fmt.Sprintf("CASE WHEN ? = '%s'::numeric THEN 1 ELSE 0 END", value))
+		}
+		sum = compose(result, "? + CASE WHEN ? > 0 THEN 'NaN' ELSE 0::numeric END + CASE WHEN ? > 0 THEN 'Infinity' ELSE 0::numeric END - CASE WHEN ? > 0 THEN 'Infinity' ELSE 0::numeric END",
+			total(typ{kind: decimal}, "CASE WHEN abs(?) < 'Infinity'::numeric THEN ? END"), special("NaN"), special("Infinity"), special("-Infinity"))
+	default:
+		sum = g.counter(arg, func(e *expr) *expr { return e }, call.call.distinct)
+	}
+	if !t.null && !g.step.global && call.name == "sum" {
+		return sum
+	}
+	count := g.counter(arg, nil, call.call.distinct)
+	if t.null = true; call.name == "sum" {
+		return compose(t, "CASE WHEN ? > 0 THEN ? END", count, sum)
+	}
+	t.kind = [3]kind{SQLite: float, PostgreSQL: decimal, MySQL: quotient}[g.Dialect]
+	return compose(t, [3]string{SQLite: "CAST(? AS REAL)", PostgreSQL: "CAST(? AS numeric)", MySQL: "?"}[g.Dialect]+" / NULLIF(?, 0)", sum, count)
+}
+
+// helper returns a lookup in a new step that reads the stream and has the columns of the groups.
+func (g *grouping) helper(f form) *lookup {
+	b, lift := g.reader()
+	t := g.newStep(g.step.place, f, b)
+	_, it := over(t)
+	key := g.addAll(t, mapped(g.keys, lift))
+	l := &lookup{item: it, find: g.findBy(t, key), lift: lift}
+	l.group, t.set, t.inline = t.with(value), true, true
+	t.key, t.find = key, slices.Clone(l.find)
+	return l
+}
+
+// valuesOf returns the step with the distinct values of an expression.
+func (g *grouping) valuesOf(e *expr) *values {
+	if v := find(g.values, func(v *values) bool { return v.of.same(e) }); v != nil {
+		return v
+	}
+	v := &values{of: e, lookup: *g.helper(groups)}
+	t, lifted := v.item.table, v.lift(e)
+	col := g.add(t, lifted)
+	if col.typ.null {
+		t.parts[0].where = append(t.parts[0].where, notNull(lifted))
+	}
+	if !slices.Contains(t.key, col) {
+		col.typ.null, t.key = false, append(slices.Clone(t.key), col)
+		if prefix := g.prefix(lifted); prefix != nil {
+			v.prefix = g.add(t, prefix)
+			v.prefix.typ.null = false
+			t.find = append(t.find, v.prefix)
+		} else {
+			t.find = append(t.find, col)
+		}
+	}
+	v.value, g.values = v.item.col(col), append(g.values, v)
+	return v
+}
+
+// recomputed returns the value of an aggregate that has to read all rows of a group.
+func (g *grouping) recomputed(call *expr) *expr {
+	if g.rows == nil {
+		g.rows = g.helper(rows)
+		t := g.rows.item.table
+		t.key = g.addAll(t, mapped(g.lineage(g.input), g.rows.lift))
+		t.find = g.findBy(t, t.key)
+	}
+	l, t := *g.rows, typ{null: true}
+	stored := g.compiler.lift(l.item, l.lift(call))
+	var tieBreak []*expr
+	if slices.Contains(lists, call.name) {
+		if g.ambiguous = true; !call.call.distinct {
+			tieBreak = l.item.cols(l.item.table.key)
+		} else if len(call.call.directions) == 0 {
+			tieBreak = stored.arguments()[:1]
+		}
+	}
+	l.value = stored.spelled(tieBreak)
+	remedy := ""
+	if call.name == "sum" || call.name == "avg" {
+		remedy = [3]string{SQLite: ": write round(…, digits) around its argument", PostgreSQL: ": if it adds numbers, cast them to numeric", MySQL: ": cast its argument to decimal(P, S)"}[g.Dialect]
+		if g.ambiguous = true; g.typeOf(call.args[0]).number() {
+			t.kind = float
+		}
+	}
+	g.warn(call.place, "this %s can't be kept by differences, so each batch reads all rows of the groups that it changes%s", call.name, remedy)
+	return g.items[0].col(g.step.newColumn(call.name, nil, column{typ: t, role: lookedUp, lookup: &l}))
+}

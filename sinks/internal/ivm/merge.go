@@ -1,0 +1,95 @@
+package ivm
+
+import (
+	"fmt"
+	"slices"
+)
+
+// merge returns the statements that write the changes of a step into its table.
+func (w *writer) merge(t *table) []SQL {
+	var all []string
+	switch d := "(" + w.changed(t) + ") AS d"; {
+	case t.form == stream:
+	case t.form == rows:
+		all = []string{
+			w.remove(t, d, w.col("d", t.count)+" < 0"),
+			w.insert(t, nil) + fmt.Sprintf("SELECT %s FROM %s WHERE %s > 0", commas(w.cols("d", t.columns)), d, w.col("d", t.count)),
+		}
+	case w.Dialect == PostgreSQL:
+		all = []string{w.mergePostgreSQL(t, d)}
+	default:
+		if all = []string{w.upsert(t, d)}; !t.global {
+			all = append(all, w.remove(t, d, w.col("d", t.count)+" <= 0", w.col("s", t.count)+" = 0"))
+		}
+	}
+	return mapped(all, func(s string) SQL { return SQL(s) })
+}
+
+// insert returns the beginning of an INSERT of all columns of a step, after some others.
+func (w *writer) insert(t *table, before []string) string {
+	return fmt.Sprintf("INSERT INTO %s (%s) ", w.quote(t.name), commas(before, w.cols("", t.columns)))
+}
+
+// storedRow returns the join of the changes d with their rows s.
+func (w *writer) storedRow(t *table, left bool) string {
+	match := w.match("s", "d", t.identity())
+	if w.Dialect != PostgreSQL {
+		return w.probe(t, "s", w.index(t, ordered(t.find)), left, match, nil)
+	}
+	return fmt.Sprintf(" %sJOIN LATERAL (SELECT s.ctid AS waltz_row, %s FROM %s AS s%s LIMIT 1) AS s ON 1 = 1",
+		map[bool]string{true: "LEFT "}[left], w.col("s", t.count), w.quote(t.name), where(match...))
+}
+
+// remove returns the statement that deletes the rows of some changes.
+func (w *writer) remove(t *table, d string, conditions ...string) string {
+	return fmt.Sprintf([3]string{
+		SQLite:     "DELETE FROM %s WHERE _rowid_ IN (SELECT s._rowid_ FROM %s)",
+		PostgreSQL: "DELETE FROM %s WHERE ctid = ANY (ARRAY(SELECT s.waltz_row FROM %s))",
+		MySQL:      "DELETE s FROM %[2]s",
+	}[w.Dialect], w.quote(t.name), d+w.storedRow(t, false)+where(conditions...))
+}
+
+// assignments returns the SET of a group whose row is old, for the change change.
+func (w *writer) assignments(t *table, old, change string) []string {
+	return mapped(t.with(counter, lookedUp), func(c *column) string {
+		to, value := w.col("", c), w.col(change, c)
+		if w.Dialect == MySQL {
+			to = w.col(old, c)
+		}
+		if c.role == counter {
+			value = w.col(old, c) + " + " + value
+		}
+		if w.Dialect == SQLite && c.sum && c.typ.kind == integer { // + would go on with a floating-point number, where sum fails
+			value = fmt.Sprintf("CASE typeof(%s) WHEN 'real' THEN abs(-9223372036854775807 - (%s IS NOT NULL)) ELSE %[1]s END", value, w.col(old, c))
+		}
+		return to + " = " + value
+	})
+}
+
+// mergePostgreSQL returns one statement that finds each group once, and deletes, updates or inserts it.
+func (w *writer) mergePostgreSQL(t *table, d string) string {
+	name, count := w.quote(t.name), w.col("m", t.count)
+	gone, stays := "", "m.waltz_row IS NOT NULL"
+	if !t.global {
+		gone = fmt.Sprintf(" gone AS (DELETE FROM %s WHERE ctid = ANY (ARRAY(SELECT m.waltz_row FROM m WHERE m.waltz_before + %s = 0))),", name, count)
+		stays = "m.waltz_before + " + count + " <> 0"
+	}
+	return fmt.Sprintf("WITH m AS MATERIALIZED (SELECT s.waltz_row, %s AS waltz_before, %s FROM %s%s),%s changed AS (UPDATE %s AS s SET %s FROM m WHERE s.ctid = m.waltz_row AND %s) %sSELECT %s FROM m WHERE m.waltz_row IS NULL AND %s > 0",
+		w.col("s", t.count), commas(w.completed(t, "d")), d, w.storedRow(t, true), gone, name, commas(w.assignments(t, "s", "m")), stays,
+		w.insert(t, nil), commas(w.cols("m", t.columns)), count)
+}
+
+// upsert returns the statement that adds changes to their groups. Unless the key is the primary key, it finds
+// the number of each row first.
+func (w *writer) upsert(t *table, d string) string {
+	var id, found []string
+	if !w.primary(t) {
+		id = []string{[3]string{SQLite: "_rowid_", MySQL: "waltz_id"}[w.Dialect]}
+		found, d = []string{"s." + id[0]}, d+w.storedRow(t, true)
+	}
+	query := fmt.Sprintf("SELECT %s FROM %s", commas(slices.Concat(found, w.completed(t, "d"))), d)
+	if w.Dialect == SQLite {
+		return w.insert(t, id) + query + " WHERE true ON CONFLICT DO UPDATE SET " + commas(w.assignments(t, w.quote(t.name), "excluded"))
+	}
+	return w.insert(t, id) + "SELECT * FROM (" + query + ") AS m ON DUPLICATE KEY UPDATE " + commas(w.assignments(t, w.quote(t.name), "m"))
+}

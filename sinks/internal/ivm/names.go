@@ -1,0 +1,195 @@
+package ivm
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/sinks/internal/sqltree"
+)
+
+// environment has the queries that a name in FROM can mean.
+type environment struct {
+	view   string         // whose SQL this is
+	views  []Definition   // those before it
+	with   *sqltree.Named // the last query of a WITH clause; nil if there is none
+	before *environment   // of that query
+}
+
+// field is a column that a name can mean.
+type field struct {
+	table, name string
+	expr        *expr
+	merged      bool // by USING, so it has to be named with its table
+}
+
+// scope has the columns that an expression can read.
+type scope struct {
+	*environment
+	fields       []field
+	aliases      *query // whose outputs count if no column has the name; may be nil
+	aliasesFirst bool
+	outer        *correlation // may be nil
+}
+
+// correlation notes the columns that a subquery reads from the query around it.
+type correlation struct {
+	scope *scope
+	args  []*expr
+}
+
+func (s *scope) add(table string, names []string, exprs []*expr) {
+	for i, name := range names {
+		s.fields = append(s.fields, field{table: table, name: name, expr: exprs[i]})
+	}
+}
+
+// visible returns the fields of a table, or for "" those that need no table.
+func (s *scope) visible(table string) []field {
+	return only(s.fields, func(f field) bool { return table == "" && !f.merged || table != "" && f.table == table })
+}
+
+// named returns the fields that a column can mean. PostgreSQL's own check of the SELECT tells capitals apart.
+func (s *scope) named(e *sqltree.Expr) []field {
+	all := s.visible(e.Table)
+	if exact := only(all, func(f field) bool { return f.name == e.Name }); len(exact) > 0 {
+		return exact
+	}
+	return only(all, func(f field) bool { return strings.EqualFold(f.name, e.Name) })
+}
+
+func (s *scope) has(e *sqltree.Expr) bool { return e.Kind == sqltree.Column && len(s.named(e)) > 0 }
+
+func (s *scope) star(e *sqltree.Expr) []field {
+	all := s.visible(e.Table)
+	if len(all) == 0 {
+		refuse(place{s.view, e.At}, "FROM has no table %s", e.Table)
+	}
+	return all
+}
+
+// output returns the output of a query that a name means, or nil. q may be nil.
+func (c *compiler) output(q *query, e *sqltree.Expr) *expr {
+	if q == nil || e.Kind != sqltree.Column || e.Table != "" {
+		return nil
+	}
+	i := slices.IndexFunc(q.names, func(name string) bool { return name == e.Name || c.Dialect != PostgreSQL && strings.EqualFold(name, e.Name) })
+	if i < 0 {
+		return nil
+	}
+	return q.outs[i]
+}
+
+// resolve returns what a column means, or nil.
+func (c *compiler) resolve(e *sqltree.Expr, s *scope) *expr {
+	switch found, alias := s.named(e), c.output(s.aliases, e); {
+	case alias != nil && (s.aliasesFirst || len(found) == 0 && c.Dialect != PostgreSQL):
+		return alias
+	case len(found) > 1:
+		refuse(place{s.view, e.At}, "several tables have a column %s: write its table before it", e.Name)
+	case len(found) == 1:
+		return found[0].expr
+	case s.outer != nil:
+		if arg := c.resolve(e, s.outer.scope); arg != nil {
+			s.outer.args = append(s.outer.args, arg)
+			return &expr{kind: parameter, number: len(s.outer.args) - 1, typ: c.typeOf(arg)}
+		}
+	}
+	return nil
+}
+
+// bind resolves the names in an expression. e may be nil.
+func (c *compiler) bind(e *sqltree.Expr, s *scope) *expr {
+	if e == nil {
+		return nil
+	}
+	out := &expr{place: place{s.view, e.At}, kind: e.Kind, name: e.Name, text: e.Text}
+	switch isAggregate := slices.Contains(aggregates, e.Name) || slices.Contains(lists, e.Name); {
+	case e.Kind == sqltree.Star:
+		refuse(out.place, "* can't stand here: name the columns")
+	case e.Kind == sqltree.Column:
+		return c.bindColumn(e, s)
+	case e.Kind == sqltree.Function && (e.Call != nil || isAggregate && (len(e.Args) == 1 || e.Name != "min" && e.Name != "max")):
+		return c.bindCall(out, e, s, isAggregate)
+	}
+	out.args = mapped(e.Args, func(arg *sqltree.Expr) *expr { return c.bind(arg, s) })
+	switch c.checkClock(out); {
+	case e.Kind == sqltree.Subquery:
+		c.bindSubquery(out, e.Query, s)
+	case e.Kind == sqltree.Function:
+		c.checkFunction(out)
+	case e.Kind == sqltree.Cast && strings.HasPrefix(e.Name, "reg"):
+		refuse(out.place, "the type %s reads the database's catalog: leave the view unmaterialized", e.Name)
+	}
+	if c.Dialect == MySQL && out.divides() { // a division by zero gives null in a SELECT, but an error in an INSERT
+		t := c.typeOf(out.args[1])
+		t.null = true
+		out.args[1] = compose(t, "NULLIF(?, 0)", out.args[1])
+	}
+	return out
+}
+
+func (c *compiler) bindColumn(e *sqltree.Expr, s *scope) *expr {
+	at, found := place{s.view, e.At}, c.resolve(e, s)
+	if found == nil {
+		name := strings.TrimPrefix(e.Table+"."+e.Name, ".")
+		refuse(at, "there is no column %s here%s", name, mistake.Suggestion(e.Name, mapped(s.visible(e.Table), func(f field) string { return f.name })))
+	}
+	here := *braced(found)
+	if here.kind == sqltree.Column || here.kind == parameter {
+		here.place = at
+	}
+	return &here
+}
+
+// bindCall resolves an aggregate or a window function.
+func (c *compiler) bindCall(out *expr, e *sqltree.Expr, s *scope, isAggregate bool) *expr {
+	clauses := sqltree.Call{}
+	if e.Call != nil {
+		clauses = *e.Call
+	}
+	if out.kind, out.text = aggregate, nil; clauses.Over {
+		out.kind = window
+	} else {
+		inner := *s
+		inner.aliasesFirst, s = false, &inner
+	}
+	if !isAggregate && (!clauses.Over || !slices.Contains(slices.Concat(ranks, positions, picks), e.Name)) {
+		refuse(out.place, "%s is not known to depend only on its arguments: use it in a view that is not materialized", e.Name)
+	}
+	bind := func(all ...*sqltree.Expr) (n int) {
+		for _, arg := range all {
+			if arg != nil {
+				out.args, n = append(out.args, c.bind(arg, s)), n+1
+			}
+		}
+		return n
+	}
+	out.call = &call{distinct: clauses.Distinct, within: clauses.Within, frame: clauses.Frame}
+	out.call.arguments, out.call.filters, out.call.partition = bind(e.Args...), bind(clauses.Filter), bind(clauses.Partition...)
+	for _, by := range clauses.Order {
+		bind(by.Expr)
+		out.call.directions = append(out.call.directions, by.Direction)
+	}
+	for _, arg := range out.args {
+		if arg.contains(window) || out.kind == aggregate && arg.contains(aggregate) {
+			refuse(arg.place, "this function can't stand inside of %s: compute it in a subquery in FROM", e.Name)
+		}
+	}
+	if out.call.arguments == 0 && isAggregate && e.Name != "count" && !clauses.Within {
+		refuse(out.place, "%s needs an argument", e.Name)
+	}
+	return out
+}
+
+// scalar is like bind, for a clause that is about single rows.
+func (c *compiler) scalar(e *sqltree.Expr, s *scope, clause string) *expr {
+	return c.refuseCalls(c.bind(e, s), clause)
+}
+
+func (c *compiler) refuseCalls(e *expr, clause string) *expr {
+	if e != nil && (e.contains(aggregate) || e.contains(window)) {
+		refuse(e.place, "%s can't have an aggregate or a window function: compute it in a subquery in FROM", clause)
+	}
+	return e
+}

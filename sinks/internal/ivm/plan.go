@@ -1,0 +1,233 @@
+package ivm
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/sinks/internal/schema"
+	"github.com/waltz-log/waltz/sinks/internal/sqltree"
+)
+
+// Format is the version of stored plans. It is a part of each step's name. Raise it if the same definition
+// gets other columns, or if a plan needs something new of the code that runs it.
+const Format = 1
+
+// Dialect is a kind of database.
+type Dialect = sqltree.Dialect
+
+// The dialects.
+const (
+	SQLite     = sqltree.SQLite
+	PostgreSQL = sqltree.PostgreSQL
+	MySQL      = sqltree.MySQL
+)
+
+// Catalog has everything that a view can read.
+type Catalog struct {
+	Dialect Dialect
+	Prefix  string // of the names of steps and indexes
+	Tables  []Table
+	Views   []Definition // each reads only tables and the views before it
+}
+
+// Table is a table that the sink's rules write.
+type Table struct {
+	Name    string // in the database
+	Label   string // for people
+	Columns []Column
+	Key     []string // the primary key
+	Named   int      // a batch names its rows by so many columns of the key
+	Indexes [][]string
+}
+
+// Column is a column of a [Table].
+type Column struct {
+	Name string
+	Type schema.Type
+}
+
+// Definition is a name for a SELECT.
+type Definition struct {
+	Name, SQL    string
+	Materialized bool
+	Indexes      [][]string
+}
+
+// Problem is something in a view that can't be kept, or that is slow.
+type Problem struct {
+	View    string
+	At      int // offset in its SQL, in bytes; -1 if it is about its indexes
+	Text    string
+	Warning bool
+}
+
+// Plan says how all materialized views of a sink are kept. Its JSON has what a batch needs, and is stored in
+// the database.
+type Plan struct {
+	Format  int                 `json:"format"`
+	Reads   map[string][]string `json:"reads"` // by table: the columns that matter
+	Steps   []*Step             `json:"steps"` // each comes after those that it reads
+	Views   []*View             `json:"views"`
+	Indexes []*Index            `json:"-"`
+}
+
+// Step is a stored part of a query.
+type Step struct {
+	Name    string   `json:"name"`
+	Views   []string `json:"views"`
+	Follows string   `json:"follows,omitempty"` // the stream that has its changes, if it has no table for them
+	Feeds   []Feed   `json:"feeds,omitempty"`   // note its changes
+	Merge   []SQL    `json:"merge,omitempty"`   // write them
+	Clear   SQL      `json:"clear,omitempty"`   // removes them at the end of the batch
+
+	Method string      `json:"-"`
+	Cost   string      `json:"-"` // what the time of a batch grows with
+	Tables []string    `json:"-"`
+	Create []string    `json:"-"` // these can be run again
+	Fill   string      `json:"-"` // "" for a stream
+	Check  *Comparison `json:"-"` // with the steps that it reads; nil for a stream
+}
+
+// Feed is a statement that runs in the turn of a table or a step.
+type Feed struct {
+	On    string `json:"on"`
+	After bool   `json:"after"` // the changes are written; otherwise it runs before that
+	SQL   SQL    `json:"sql"`
+}
+
+// View is a materialized view.
+type View struct {
+	Name    string   `json:"name"`
+	Columns []string `json:"columns"`
+	Changes []Feed   `json:"changes"` // queries for the rows that change: the columns, and then a key
+	Keys    int      `json:"keys"`    // how many columns that key has
+
+	Select    string `json:"-"` // what readers get
+	Exact     []bool `json:"-"` // by column: it is no floating-point number
+	Ambiguous bool   `json:"-"` // ties or rounding can give the SELECT other rows, which are as right
+}
+
+// Comparison has two queries that must give the same rows.
+type Comparison struct {
+	Stored, Wanted string
+	Columns        []string
+	Exact          []bool
+}
+
+// Index is an index that the views need.
+type Index struct {
+	Name, Table string
+	Columns     []string
+	Views       []string
+	Create      []string // for one connection; they can be run again
+}
+
+// View returns a view by its name, or nil. p may be nil.
+func (p *Plan) View(name string) *View {
+	if p == nil {
+		return nil
+	}
+	return find(p.Views, func(v *View) bool { return v.Name == name })
+}
+
+// Step returns a step by its name, or nil. p may be nil.
+func (p *Plan) Step(name string) *Step {
+	if p == nil {
+		return nil
+	}
+	return find(p.Steps, func(s *Step) bool { return s.Name == name })
+}
+
+// With returns a plan that also keeps the steps of another one, which may be nil.
+func (p *Plan) With(other *Plan) *Plan {
+	if other == nil {
+		return p
+	}
+	both := &Plan{Format: Format, Reads: map[string][]string{}, Steps: slices.Clone(p.Steps), Views: p.Views}
+	for _, s := range other.Steps {
+		if p.Step(s.Name) == nil {
+			both.Steps = append(both.Steps, s)
+		}
+	}
+	for _, reads := range []map[string][]string{p.Reads, other.Reads} {
+		for table, columns := range reads {
+			both.Reads[table] = union(both.Reads[table], columns...)
+		}
+	}
+	return both
+}
+
+// SQL is a statement with holes for what differs from batch to batch.
+type SQL string
+
+// Hole is a kind of hole in a statement.
+type Hole string
+
+// The holes.
+const (
+	Batch Hole = "batch" // a number; it should grow from batch to batch, so that no old change has to be skipped
+	Keys  Hole = "keys"  // a subquery with the keys that the batch changes in a table, as k1, k2, …
+	List  Hole = "list"  // the same for the right side of IN
+)
+
+// hole returns a hole. The zero byte is in no user's SQL.
+func hole(h Hole, table string) string { return "\x00" + string(h) + " " + table + "\x00" }
+
+// Fill returns the statement with what fill returns for each hole.
+func (s SQL) Fill(fill func(h Hole, table string) string) string {
+	parts := strings.Split(string(s), "\x00")
+	for i := 1; i < len(parts); i += 2 {
+		h, table, _ := strings.Cut(parts[i], " ")
+		parts[i] = fill(Hole(h), table)
+	}
+	return strings.Join(parts, "")
+}
+
+// String returns the statement with the names of its holes in braces.
+func (s SQL) String() string {
+	return s.Fill(func(h Hole, table string) string {
+		if h == Batch {
+			return "{batch}"
+		}
+		return "{changed keys of " + table + "}"
+	})
+}
+
+func find[T any](all []*T, is func(*T) bool) *T {
+	if i := slices.IndexFunc(all, is); i >= 0 {
+		return all[i]
+	}
+	return nil
+}
+
+// union appends those elements that a list lacks.
+func union[T comparable](list []T, more ...T) []T {
+	for _, x := range more {
+		if !slices.Contains(list, x) {
+			list = append(list, x)
+		}
+	}
+	return list
+}
+
+func mapped[T, R any](all []T, f func(T) R) []R {
+	out := make([]R, len(all))
+	for i, x := range all {
+		out[i] = f(x)
+	}
+	return out
+}
+
+// only returns the elements for which keep is true, in a new list.
+func only[T any](all []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(all), func(x T) bool { return !keep(x) })
+}
+
+func every[T any](all []T, is func(T) bool) bool {
+	return !slices.ContainsFunc(all, func(x T) bool { return !is(x) })
+}
+
+// within reports whether all elements of a list are in another one.
+func within[T comparable](some, all []T) bool {
+	return every(some, func(x T) bool { return slices.Contains(all, x) })
+}

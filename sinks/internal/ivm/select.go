@@ -1,0 +1,172 @@
+package ivm
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+
+	"github.com/waltz-log/waltz/sinks/internal/sqltree"
+)
+
+// query is a SELECT that needs no further step: expressions over a block. A query that reads it takes
+// over the block.
+type query struct {
+	place
+	*block
+	names []string
+	outs  []*expr
+	order []sortKey
+}
+
+// on returns the query over another block.
+func (q *query) on(b *block, translate func(*expr) *expr) *query {
+	return &query{q.place, b, q.names, mapped(q.outs, translate), mapped(q.order, func(k sortKey) sortKey { return sortKey{translate(k.expr), k.direction} })}
+}
+
+func (q *query) exprs() []*expr { return slices.Concat(q.outs, sorted(q.order)) }
+
+// clauses is a SELECT whose names are resolved, and whose FROM and WHERE are planned.
+type clauses struct {
+	*query
+	tree       *sqltree.Select
+	groupBy    []*expr
+	having     []*expr
+	distinctOn []*expr
+}
+
+func (s *clauses) aggregated() bool {
+	return len(s.groupBy) > 0 || len(s.having) > 0 || len(collect(aggregate, slices.Concat(s.exprs(), s.distinctOn)...)) > 0
+}
+
+// query plans a SELECT that reads no column of another one.
+func (c *compiler) query(tree *sqltree.Select, env *environment) *query {
+	return c.finish(c.clauses(tree, env, nil))
+}
+
+// clauses resolves the names of a SELECT. outer is for those of the query around it, and may be nil.
+func (c *compiler) clauses(tree *sqltree.Select, env *environment, outer *correlation) *clauses {
+	for i := range tree.With {
+		env = &environment{view: env.view, views: env.views, with: &tree.With[i], before: env}
+	}
+	at := place{env.view, tree.At}
+	s := &clauses{query: &query{place: at, block: &block{}}, tree: tree}
+	names := &scope{environment: env, outer: outer}
+	if tree.Union != nil {
+		s.query = c.union(at, c.branches(tree, env))
+		names.add("", s.names, s.outs)
+	} else {
+		if tree.From != nil {
+			s.block, names.fields = c.from(tree.From, env)
+		}
+		c.outputs(s, names)
+		names.aliases = s.query
+		c.filter(s.block, conjuncts(c.scalar(tree.Where, names, "WHERE")))
+	}
+	for _, e := range tree.GroupBy {
+		s.groupBy = append(s.groupBy, c.refuseCalls(c.listed(e, s.query, names, !names.has(e)), "GROUP BY"))
+	}
+	for _, e := range tree.DistinctOn {
+		s.distinctOn = append(s.distinctOn, c.listed(e, s.query, names, true))
+	}
+	for _, by := range tree.OrderBy {
+		if e := c.listed(by.Expr, s.query, names, true); !e.constant() {
+			s.order = append(s.order, sortKey{e, by.Direction})
+		}
+	}
+	names.aliasesFirst = c.Dialect == MySQL
+	s.having = conjuncts(c.bind(tree.Having, names))
+	return s
+}
+
+// branches plans the SELECTs of a UNION, and those of a UNION ALL among them.
+func (c *compiler) branches(tree *sqltree.Select, env *environment) (all []*query) {
+	for _, b := range tree.Union {
+		if b.Union != nil && (!b.Distinct || tree.Distinct) && b.With == nil && b.Limit < 0 && b.Offset == 0 {
+			all = append(all, c.branches(b, env)...)
+		} else {
+			all = append(all, c.query(b, env))
+		}
+	}
+	return all
+}
+
+func (c *compiler) outputs(s *clauses, names *scope) {
+	for _, out := range s.tree.Columns {
+		if out.Expr.Kind == sqltree.Star {
+			for _, f := range names.star(out.Expr) {
+				s.names, s.outs = append(s.names, f.name), append(s.outs, f.expr)
+			}
+			continue
+		}
+		named := out.Expr
+		for named.Kind == sqltree.Cast && c.Dialect == PostgreSQL {
+			named = named.Args[0]
+		}
+		name := ""
+		if named.Kind == sqltree.Column || named.Kind == sqltree.Function && c.Dialect == PostgreSQL {
+			name = named.Name
+		}
+		s.names, s.outs = append(s.names, cmp.Or(out.Name, name)), append(s.outs, c.bind(out.Expr, names))
+	}
+}
+
+// listed resolves an element of GROUP BY or ORDER BY, which can be the number of an output, or with byName
+// its name.
+func (c *compiler) listed(e *sqltree.Expr, q *query, names *scope, byName bool) *expr {
+	if e.Kind == sqltree.Constant && e.Name == "integer" {
+		n, err := strconv.Atoi(e.Text[0])
+		if err != nil || n < 1 || n > len(q.outs) {
+			refuse(place{names.view, e.At}, "the SELECT has no column %s", e.Text[0])
+		}
+		return q.outs[n-1]
+	}
+	if out := c.output(q, e); out != nil && byName {
+		return out
+	}
+	return c.bind(e, names)
+}
+
+// filter adds conditions to a block. One that reads only a step which is computed again becomes a part of
+// that step, so that the other rows are not even stored.
+func (c *compiler) filter(b *block, conditions []*expr) {
+	for _, e := range conditions {
+		if e.kind == sqltree.Subquery && e.name != "scalar" {
+			c.join(b, e, false)
+			continue
+		}
+		e = c.attach(b, e, true)
+		if items := itemsOf(e); len(items) == 1 && !items[0].left && items[0].table.again != nil && !e.contains(parameter) {
+			items[0].table.again.filter = append(items[0].table.again.filter, e)
+		} else {
+			b.where = append(b.where, e)
+		}
+	}
+}
+
+// finish plans what comes after WHERE.
+func (c *compiler) finish(s *clauses) *query {
+	q := s.query
+	if s.aggregated() {
+		g := c.group(q.place, q.block, s.groupBy, slices.Concat(q.exprs(), s.having, s.distinctOn), len(s.groupBy) == 0)
+		q, s.distinctOn = q.on(g.block, g.translate), mapped(s.distinctOn, g.translate)
+		c.filter(q.block, mapped(s.having, g.translate))
+	}
+	n := len(q.outs)
+	q.outs = slices.Concat(q.outs, s.distinctOn)
+	if q = c.windows(q); len(s.distinctOn) > 0 {
+		number := &expr{place: q.place, kind: window, name: "row_number", args: slices.Concat(q.outs[n:], sorted(q.order))}
+		number.call = &call{partition: len(s.distinctOn), directions: mapped(q.order, func(k sortKey) string { return k.direction })}
+		q.outs = append(q.outs[:n], number)
+		q = c.windows(q)
+		c.filter(q.block, []*expr{equal(q.outs[n], integerOf(1))})
+		q.outs = q.outs[:n]
+	}
+	if s.tree.Distinct {
+		g := c.group(q.place, q.block, q.outs, nil, false)
+		q = q.on(g.block, g.translate)
+	}
+	if s.tree.Limit >= 0 || s.tree.Offset > 0 {
+		q = c.limit(q, s.tree.Limit, s.tree.Offset)
+	}
+	return q
+}

@@ -1,0 +1,197 @@
+package ivm
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/sinks/internal/sqltree"
+)
+
+// writer writes the statements of a view's steps.
+type writer struct {
+	*compiler
+	steps   []*table
+	indexes []*Index
+	reads   map[string][]string
+	costs   []string // of the current step
+}
+
+var nullSafe = [3]string{SQLite: "IS", PostgreSQL: "IS NOT DISTINCT FROM", MySQL: "<=>"}
+
+func (w *writer) quote(name string) string {
+	if w.Dialect == MySQL {
+		return "`" + name + "`"
+	}
+	return `"` + name + `"`
+}
+
+// col returns a column of a table with an alias, which may be "".
+func (w *writer) col(alias string, c *column) string {
+	return strings.TrimPrefix(alias+"."+w.quote(c.name), ".")
+}
+
+func (w *writer) cols(alias string, all []*column) []string {
+	return mapped(all, func(c *column) string { return w.col(alias, c) })
+}
+
+func commas(all ...[]string) string { return strings.Join(slices.Concat(all...), ", ") }
+
+// clause returns a keyword with its list, or "" if that is empty.
+func clause(keyword, separator string, all []string) string {
+	if len(all) == 0 {
+		return ""
+	}
+	return " " + keyword + " " + strings.Join(all, separator)
+}
+
+func where(all ...string) string { return clause("WHERE", " AND ", all) }
+
+func allOf(conditions []string) string {
+	if len(conditions) == 0 {
+		return "1 = 1"
+	}
+	return strings.Join(conditions, " AND ")
+}
+
+// match returns the conditions that two rows have the same values in some columns.
+func (w *writer) match(a, b string, columns []*column) []string {
+	return w.matchWith(a, columns, b, columns)
+}
+
+func (w *writer) matchWith(a string, columns []*column, b string, others []*column) []string {
+	all := make([]string, len(columns))
+	for i, c := range columns {
+		operator := "="
+		if c.typ.null {
+			operator = nullSafe[w.Dialect]
+		}
+		all[i] = w.col(a, c) + " " + operator + " " + w.col(b, others[i])
+	}
+	return all
+}
+
+// identity returns the columns that tell the rows of a step apart.
+func (t *table) identity() []*column { return union(slices.Clone(t.find), t.key...) }
+
+func digest(parts ...any) string { return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendln(nil, parts...)))[:12] }
+
+// write names the steps, and returns them.
+func (w *writer) write() (steps []*Step) {
+	w.reads = map[string][]string{}
+	for _, t := range w.steps {
+		definition := w.definition(t)
+		t.name = w.Prefix + "_" + digest(Format, t.form, t.inline, w.cols("", t.find), definition)
+		s := &Step{Name: t.name, Method: t.method()}
+		w.costs = nil
+		w.create(s, t, definition)
+		switch {
+		case t.constant():
+		case t.inline:
+			s.Follows, s.Merge = t.parts[0].items[0].table.name, w.merge(t)
+		default:
+			s.Feeds, s.Merge, s.Clear = w.feeds(t), w.merge(t), SQL("DELETE FROM "+w.quote(t.changes())+w.ofBatch(""))
+		}
+		if t.form != stream {
+			s.Fill = fmt.Sprintf("INSERT INTO %s (%s) %s", w.quote(t.name), commas(w.cols("", t.columns)), definition)
+			s.Check = &Comparison{
+				Stored: fmt.Sprintf("SELECT %s FROM %s", commas(w.cols("", t.columns)), w.quote(t.name)), Wanted: definition,
+				Columns: mapped(t.columns, func(c *column) string { return c.name }), Exact: mapped(t.columns, func(c *column) bool { return w.exact(c.typ) }),
+			}
+		}
+		s.Cost = strings.Join(union([]string{t.cost()}, w.costs...), "; ")
+		w.checkDivisions(t)
+		steps = append(steps, s)
+	}
+	return steps
+}
+
+// changes returns the name of the table for the changes of a step.
+func (t *table) changes() string { return t.name + "_changes" }
+
+// ofBatch returns the condition for the changes of this batch. SQLite keeps no others.
+func (w *writer) ofBatch(alias string, more ...string) string {
+	if w.Dialect != SQLite {
+		more = append([]string{w.col(alias, batchColumn()) + " = " + hole(Batch, "")}, more...)
+	}
+	return where(more...)
+}
+
+func batchColumn() *column { return &column{name: "waltz_batch", typ: typ{kind: integer}} }
+
+// method says how a step is kept.
+func (t *table) method() string {
+	switch {
+	case t.constant():
+		return "constant rows"
+	case t.form == stream:
+		return "differences, passed on and not stored"
+	case t.again != nil && t.again.limit >= 0:
+		return "the first rows, read again from an index"
+	case t.again != nil:
+		return "window functions, computed again for changed partitions"
+	case t.form == rows:
+		return "rows, by differences"
+	case t.set:
+		return "distinct values, by differences"
+	case len(t.with(lookedUp)) > 0:
+		return "groups, by differences and lookups"
+	}
+	return "groups, by differences"
+}
+
+// cost says what the time for a step grows with, apart from what its statements add.
+func (t *table) cost() string {
+	switch {
+	case t.constant():
+		return "nothing"
+	case t.again != nil && t.again.limit >= 0:
+		return "LIMIT and OFFSET"
+	case t.again != nil:
+		return "the changed partitions"
+	case slices.ContainsFunc(t.parts, func(p *part) bool { return len(p.items) > 1 }):
+		return "the changed rows and their join partners"
+	}
+	return "the changed rows"
+}
+
+// checkDivisions warns of those that can stop the sink. Only PostgreSQL takes them as errors.
+func (w *writer) checkDivisions(t *table) {
+	for _, p := range t.parts {
+		all := p.conditions()
+		t.change(p, func(e *expr) *expr { all = append(all, e); return e })
+		rewrite(all, func(e *expr) *expr {
+			if e.kind == sqltree.Case { // that is how a division is guarded
+				return e
+			}
+			if w.Dialect == PostgreSQL && e.divides() && (e.args[1].column == nil || e.args[1].column != e.args[1].item.table.count) {
+				w.warn(e.args[1].place, "if this is 0 at the end of a batch, the transaction that made it so can't be applied: write nullif(…, 0)")
+			}
+			return nil
+		})
+	}
+}
+
+// view returns a view whose query reads one step.
+func (w *writer) view(name string, q *query) *View {
+	it := q.items[0]
+	stored := w.aliases(q.block)
+	v := &View{Name: name, Columns: q.names, Keys: len(it.table.key), Exact: mapped(q.outs, func(e *expr) bool { return w.exact(w.typeOf(e)) })}
+	outs := make([]string, len(q.outs))
+	for i, e := range q.outs {
+		quote := w.quote("")[:1]
+		outs[i] = e.sql(stored) + " AS " + w.quote(strings.ReplaceAll(q.names[i], quote, quote+quote))
+	}
+	v.Select = fmt.Sprintf("SELECT %s FROM %s AS t1", commas(outs), w.quote(it.table.name)) + orderBy(q.order, stored)
+	v.Ambiguous = w.ambiguous || slices.ContainsFunc(w.steps, func(t *table) bool {
+		return slices.ContainsFunc(t.columns, func(c *column) bool { return c.computed && c.typ.kind == float })
+	})
+	for _, after := range []bool{false, true} {
+		if !it.table.constant() {
+			x := w.term(q.block, it, after, false)
+			v.Changes = append(v.Changes, Feed{it.table.name, after, SQL("SELECT " + commas(outs, w.cols("t1", it.table.key)) + x.from())})
+		}
+	}
+	return v
+}

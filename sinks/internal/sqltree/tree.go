@@ -1,0 +1,132 @@
+// Package sqltree reads a SELECT with PostgreSQL's grammar, for any database.
+//
+// An expression keeps the text that the user has written between its operands. So it can be written again
+// with other columns, and still means what it meant in its own database.
+package sqltree
+
+import "fmt"
+
+// Dialect is a kind of database.
+type Dialect int
+
+// The dialects. MySQL is for MariaDB, too.
+const (
+	SQLite Dialect = iota
+	PostgreSQL
+	MySQL
+)
+
+// Error says what can't be read, and what to write instead.
+type Error struct {
+	At   int // offset in the SQL, in bytes
+	Text string
+}
+
+func (e *Error) Error() string { return e.Text }
+
+// Select is a query.
+type Select struct {
+	At    int
+	With  []Named
+	Union []*Select // the branches of UNION, or the rows of VALUES; then only Distinct, OrderBy and the limits are set
+
+	Distinct   bool
+	DistinctOn []*Expr
+	Columns    []Output
+	From       *From // may be nil
+	Where      *Expr
+	GroupBy    []*Expr
+	Having     *Expr
+	OrderBy    []Sort
+	Limit      int64 // -1: none
+	Offset     int64
+}
+
+// Named is a query of a WITH clause.
+type Named struct {
+	Name    string
+	Columns []string
+	Query   *Select
+}
+
+// Output is an element of the select list.
+type Output struct {
+	Name string // as it is written; "" without AS
+	Expr *Expr
+}
+
+// Sort is an element of ORDER BY.
+type Sort struct {
+	Expr      *Expr
+	Direction string // "", or what follows the expression, such as " DESC NULLS LAST"
+}
+
+// Join says how two sources are joined.
+type Join int
+
+// The joins.
+const (
+	Inner Join = iota + 1
+	Left
+	Right
+)
+
+// From is a source of rows: a table, a query, a function or a join.
+type From struct {
+	At       int
+	Table    string
+	Query    *Select
+	Function *Expr
+	Alias    string
+	Columns  []string // new names of the first columns
+
+	Join        Join
+	Left, Right *From
+	On          *Expr
+	Using       []string
+	Natural     bool
+}
+
+// Kind is the kind of an expression.
+type Kind int
+
+// The kinds, and what the Name of the expression is.
+const (
+	Other    Kind = iota
+	Column        // the column
+	Star          // * or t.*
+	Constant      // integer, decimal, float, string, boolean or null
+	Operator      // such as +, like, in, and, not or is
+	Function      // the function, in small letters
+	Case
+	Cast     // the type
+	Subquery // exists, in or scalar
+)
+
+// Expr is an expression.
+type Expr struct {
+	At    int
+	Kind  Kind
+	Name  string
+	Table string   // qualifies a column or a star
+	Args  []*Expr  // in the order of the text
+	Text  []string // what stands before, between and after Args; nil for a column, a subquery, or with Call
+	Call  *Call    // of a function that is written as only an aggregate or a window function can be
+	Query *Select
+}
+
+// Call has the clauses of an aggregate or a window function.
+type Call struct {
+	Distinct  bool
+	Within    bool // Order is that of WITHIN GROUP
+	Over      bool
+	Filter    *Expr
+	Partition []*Expr
+	Order     []Sort // of the window, or else of the aggregate
+	Frame     string // such as ROWS 2 PRECEDING
+}
+
+// refuse ends [Parse] with an error.
+func refuse(at int, format string, args ...any) {
+	panic(&Error{max(at, 0), fmt.Sprintf(format, args...)})
+}

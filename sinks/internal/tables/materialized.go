@@ -1,0 +1,125 @@
+package tables
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/waltz-log/waltz/sinks/internal/ivm"
+	"github.com/waltz-log/waltz/sinks/internal/rules"
+	"github.com/waltz-log/waltz/sinks/internal/schema"
+)
+
+// Plans has the plans for the materialized views of one sink file. Each is compiled when it is first needed.
+type Plans struct {
+	mu  sync.Mutex
+	all map[planKey]func() (*ivm.Plan, []ivm.Problem)
+}
+
+type planKey struct {
+	dialect Dialect
+	spread  bool // the log has several partitions
+}
+
+// Plan returns how the materialized views of the file are kept, or nil if it has none.
+func (l Layout) Plan() (*ivm.Plan, []ivm.Problem) {
+	if l.Plans == nil || !slices.ContainsFunc(l.Sink.Derived, func(d rules.Derived) bool { return d.Materialized }) {
+		return nil, nil
+	}
+	key := planKey{l.Dialect, l.Partitions > 1}
+	l.Plans.mu.Lock()
+	if l.Plans.all == nil {
+		l.Plans.all = map[planKey]func() (*ivm.Plan, []ivm.Problem){}
+	}
+	if l.Plans.all[key] == nil {
+		l.Plans.all[key] = sync.OnceValues(func() (*ivm.Plan, []ivm.Problem) { return ivm.Compile(l.catalog()) })
+	}
+	compile := l.Plans.all[key]
+	l.Plans.mu.Unlock()
+	return compile()
+}
+
+func (l Layout) plan() *ivm.Plan {
+	plan, _ := l.Plan()
+	return plan
+}
+
+// Refusal returns an error if a materialized view can't be kept. Lint has looked only at one partition.
+func (l Layout) Refusal() error {
+	_, problems := l.Plan()
+	for _, p := range problems {
+		if !p.Warning {
+			return fmt.Errorf("SINK060 view %s: %s", p.View, p.Text)
+		}
+	}
+	return nil
+}
+
+// Plain returns the layout with ordinary SQL views in the place of materialized ones.
+func (l Layout) Plain() Layout {
+	l.Plans = nil
+	return l
+}
+
+// prefix begins the names of the steps of a version, and of their indexes. It is also the name of the table
+// with its plan.
+func prefix(sink string, version int) string {
+	return fmt.Sprintf("waltz_%x", sha256.Sum256(fmt.Appendln(nil, sink, version)))[:16]
+}
+
+func (l Layout) prefix() string { return prefix(l.Sink.Name, l.Sink.Version) }
+
+// catalog describes the sink to the compiler. A view reads a table as readers do, so the rows of a split table
+// are a GROUP BY like any other.
+func (l Layout) catalog() *ivm.Catalog {
+	c := &ivm.Catalog{Dialect: ivm.Dialect(l.Dialect), Prefix: l.prefix()}
+	for _, v := range l.Sink.Views {
+		t := ivm.Table{Name: l.Table(v), Label: v.Table, Key: v.KeyNames(), Named: v.Keys, Indexes: v.Indexes}
+		for i := range v.Columns {
+			t.Columns = append(t.Columns, ivm.Column{Name: v.Columns[i].Name, Type: l.limited(v, &v.Columns[i], i < v.Keys)})
+		}
+		if l.Spread(v) == rules.Split {
+			t.Columns, t.Key = append(t.Columns, ivm.Column{Name: partitionColumn, Type: schema.Type{Kind: schema.Int32}}), append(t.Key, partitionColumn)
+		}
+		c.Tables, c.Views = append(c.Tables, t), append(c.Views, ivm.Definition{Name: v.Table, SQL: l.read(v)})
+	}
+	for _, d := range l.Sink.Derived {
+		c.Views = append(c.Views, ivm.Definition(d))
+	}
+	return c
+}
+
+func (l Layout) createPlanTable() string {
+	return fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s (id int PRIMARY KEY, plan %s NOT NULL)%s",
+		l.Dialect.Quote(l.prefix()), l.Dialect.typeOf(schema.Type{Kind: schema.Text}), [3]string{MySQL: MySQL.tableOptions()}[l.Dialect])
+}
+
+// CreateSteps returns the statements that create what the materialized views need. They leave alone what exists.
+func (l Layout) CreateSteps() []string {
+	plan := l.plan()
+	if plan == nil {
+		return nil
+	}
+	all := []string{l.createPlanTable()}
+	for _, s := range plan.Steps {
+		all = append(all, s.Create...)
+	}
+	for _, index := range plan.Indexes {
+		all = append(all, index.Create...)
+	}
+	return all
+}
+
+// stepTables returns the names of the tables that [Layout.CreateSteps] creates.
+func (l Layout) stepTables() []string {
+	plan := l.plan()
+	if plan == nil {
+		return nil
+	}
+	names := []string{l.prefix()}
+	for _, s := range plan.Steps {
+		names = append(names, s.Tables...)
+	}
+	return names
+}

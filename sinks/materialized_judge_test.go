@@ -1,0 +1,300 @@
+package sinks
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"math"
+	"math/big"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/goccy/go-yaml"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/memlog"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// derivedView is an entry of derived in a sink file.
+type derivedView struct {
+	View, SQL    string
+	Materialized bool
+}
+
+// viewJudge is a reader who compares the materialized views of a sink file with their SELECTs.
+type viewJudge struct {
+	report
+	file  string
+	views []derivedView
+
+	about   string                     // what has happened last, for failures
+	results map[string]map[string]bool // of each view, all that it has shown
+}
+
+func newViewJudge(t *testing.T, db, file string) *viewJudge {
+	var parsed struct{ Derived []derivedView }
+	require.NoError(t, yaml.Unmarshal([]byte(file), &parsed))
+	j := &viewJudge{report: newReport(t, db), file: file, results: map[string]map[string]bool{}, about: "at the start"}
+	for _, v := range parsed.Derived {
+		if v.Materialized {
+			j.views, j.results[v.View] = append(j.views, v), map[string]bool{}
+		}
+	}
+	require.NotEmpty(t, j.views)
+	return j
+}
+
+// must ends the test after an error, with all that is needed to understand it.
+func (j *viewJudge) must(err error) {
+	j.Helper()
+	if err != nil {
+		_, derived, _ := strings.Cut(j.file, "\nderived:\n")
+		j.Fatalf("%s: %v\n%s\nall views:\n%s", j.Name(), err, abridged(j.about), derived)
+	}
+}
+
+// compare reads each view and runs its SELECT, all in one snapshot. A view over another one is judged by the
+// rows which that one shows, and those are judged before.
+func (j *viewJudge) compare() {
+	j.Helper()
+	j.inSnapshot(func(conn *sql.Conn) {
+		j.Helper()
+		for _, v := range j.views {
+			got, want := j.read(conn, "SELECT * FROM "+v.View), j.read(conn, v.SQL)
+			if wrong := got.differences(want); wrong != "" {
+				j.must(fmt.Errorf("view %s is not its SELECT\n%s\n%s", v.View, v.SQL, wrong))
+			}
+			j.results[v.View][want.String()] = true
+		}
+	})
+}
+
+// lively reports whether a view has had rows, and then other rows.
+func (j *viewJudge) lively(view string) bool {
+	n := len(j.results[view])
+	return n > 2 || n == 2 && !j.results[view][""]
+}
+
+func (j *viewJudge) inSnapshot(do func(conn *sql.Conn)) {
+	j.Helper()
+	begin := []string{"BEGIN"}
+	switch {
+	case j.on("postgres"):
+		begin = []string{"BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", "SET LOCAL jit = off"}
+	case j.on("mysql"):
+		begin = []string{
+			"SET SESSION max_sort_length = 32768, sort_buffer_size = 16777216", // by default, only the beginning of a text counts
+			"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ", "START TRANSACTION WITH CONSISTENT SNAPSHOT",
+		}
+	}
+	conn, err := j.pool.Conn(j.Context())
+	j.must(err)
+	defer conn.Close()
+	defer conn.ExecContext(j.Context(), "ROLLBACK")
+	for _, statement := range begin {
+		_, err := conn.ExecContext(j.Context(), statement)
+		j.must(err)
+	}
+	do(conn)
+}
+
+// shows returns the rows of a query, sorted, as in `1 "a", 2 null`.
+func (j *viewJudge) shows(query string) (rows string) {
+	j.Helper()
+	j.inSnapshot(func(conn *sql.Conn) { rows = j.read(conn, query).String() })
+	return rows
+}
+
+func (j *viewJudge) read(conn *sql.Conn, query string) queryResult {
+	j.Helper()
+	result, err := readResult(j.Context(), conn, query)
+	if err != nil {
+		j.must(fmt.Errorf("%s: %w", query, err))
+	}
+	return result
+}
+
+// queryResult has the rows of a query, without their order.
+type queryResult struct {
+	columns []string
+	rows    []resultRow
+}
+
+type resultRow struct {
+	text  string
+	cells []resultCell
+}
+
+// resultCell is a value. Equal numbers have the same text, whatever their types are.
+type resultCell struct {
+	text    string
+	number  float64 // NaN if it is none
+	rounded bool
+}
+
+func readResult(ctx context.Context, conn *sql.Conn, query string) (result queryResult, err error) {
+	rows, err := conn.QueryContext(ctx, query)
+	if err != nil {
+		return result, err
+	}
+	defer rows.Close()
+	types, err := rows.ColumnTypes()
+	if err != nil {
+		return result, err
+	}
+	values, to := make([]any, len(types)), make([]any, len(types))
+	for i, c := range types {
+		result.columns, to[i] = append(result.columns, c.Name()), &values[i]
+	}
+	for rows.Next() {
+		if err := rows.Scan(to...); err != nil {
+			return result, err
+		}
+		cells, texts := make([]resultCell, len(values)), make([]string, len(values))
+		for i, v := range values {
+			cells[i] = newResultCell(v, types[i].DatabaseTypeName())
+			texts[i] = cells[i].text
+		}
+		result.rows = append(result.rows, resultRow{strings.Join(texts, " "), cells})
+	}
+	slices.SortFunc(result.rows, func(a, b resultRow) int { return strings.Compare(a.text, b.text) })
+	return result, rows.Err()
+}
+
+func newResultCell(value any, typ string) resultCell {
+	switch v := value.(type) {
+	case nil:
+		return resultCell{text: "null", number: math.NaN()}
+	case []byte:
+		return newResultCell(string(v), typ)
+	case time.Time: // SQLite's driver gives a time or a text for the same date, depending on the column
+		return newResultCell(strings.TrimSuffix(v.UTC().Format(time.RFC3339Nano), "T00:00:00Z"), "")
+	case float64:
+		return resultCell{text: strconv.FormatFloat(v, 'f', -1, 64), number: v, rounded: true}
+	case int64, uint64:
+		return newResultCell(fmt.Sprint(v), "NUMERIC")
+	case string:
+		if typ == "NUMERIC" || typ == "DECIMAL" {
+			if n, ok := new(big.Rat).SetString(v); ok {
+				digits, _ := n.FloatPrec()
+				number, _ := n.Float64()
+				return resultCell{text: n.FloatString(digits), number: number, rounded: digits > 12} // only a quotient has so many
+			}
+		}
+		return resultCell{text: `"` + v + `"`, number: math.NaN()}
+	}
+	return resultCell{text: fmt.Sprint(value), number: math.NaN()}
+}
+
+// near allows rounded numbers a relative error of 1e-9, and one of 1e-12 where terms cancel each other.
+func (c resultCell) near(d resultCell) bool {
+	return c.text == d.text || (c.rounded || d.rounded) && math.Abs(c.number-d.number) <= 1e-9*max(math.Abs(c.number), math.Abs(d.number), 1e-3)
+}
+
+func (r queryResult) String() string {
+	texts := make([]string, len(r.rows))
+	for i, row := range r.rows {
+		texts[i] = row.text
+	}
+	return strings.Join(texts, ", ")
+}
+
+// differences returns the rows that only a view or only its SELECT has. Equal rows count each.
+func (r queryResult) differences(want queryResult) string {
+	if !slices.Equal(r.columns, want.columns) {
+		return fmt.Sprintf("the view has the columns %q, and the SELECT %q", r.columns, want.columns)
+	}
+	missing, extra := slices.Clone(want.rows), []resultRow(nil)
+	for _, row := range r.rows {
+		switch i := slices.IndexFunc(missing, func(m resultRow) bool { return slices.EqualFunc(m.cells, row.cells, resultCell.near) }); i {
+		case -1:
+			extra = append(extra, row)
+		case 0:
+			missing = missing[1:]
+		default:
+			missing = slices.Delete(missing, i, i+1)
+		}
+	}
+	if len(missing)+len(extra) == 0 {
+		return ""
+	}
+	some := func(rows []resultRow) string {
+		return fmt.Sprintf("%d rows: %s", len(rows), abridged(queryResult{rows: rows[:min(len(rows), 10)]}.String()))
+	}
+	return fmt.Sprintf("columns %v; the SELECT has %d rows\nonly in the view, %s\nonly in the SELECT, %s", r.columns, len(want.rows), some(extra), some(missing))
+}
+
+var longRun = regexp.MustCompile(`[xX]{100,}`)
+
+// abridged shortens the long texts.
+func abridged(s string) string {
+	return longRun.ReplaceAllStringFunc(s, func(run string) string { return fmt.Sprintf("%c{%d}", run[0], len(run)) })
+}
+
+// judgedSink is a running sink whose views are compared after each batch.
+type judgedSink struct {
+	*viewJudge
+	log     *memlog.Log
+	view    View
+	running context.Context // ends with the sink, with its error as the cause
+	batches int
+}
+
+// startJudged runs a sink file until the end of the test.
+func startJudged(t *testing.T, db, file string, partitions int) *judgedSink {
+	t.Helper()
+	s := &judgedSink{viewJudge: newViewJudge(t, db, file), log: memlog.New("judged", partitions)}
+	sink, err := Parse("judged.yaml", []byte(file), Options{DB: db})
+	s.must(err)
+	s.view, err = sink.OpenLog(t.Context(), s.log, applier.Options{})
+	s.must(err)
+	running, end := context.WithCancelCause(context.WithoutCancel(t.Context()))
+	s.running = running
+	go func() { end(s.view.Run(t.Context())) }()
+	t.Cleanup(func() {
+		<-running.Done()
+		require.NoError(t, s.view.Close())
+	})
+	s.compare()
+	return s
+}
+
+// apply gives each partition its transactions as one batch, all at the same time. Then it compares.
+func (s *judgedSink) apply(partitions ...[]waltz.Transaction) {
+	s.Helper()
+	s.batches++
+	s.about = fmt.Sprintf("after batch %d:", s.batches)
+	marks := map[waltz.Partition]waltz.ID{}
+	for p, all := range partitions {
+		for _, tx := range all {
+			s.about += fmt.Sprintf("\n  partition %d: %s", p, strings.ReplaceAll(emptyList.ReplaceAllString(string(tx.Data), ""), ",}", "}"))
+		}
+	}
+	for p, all := range partitions {
+		if len(all) > 0 {
+			marks[waltz.Partition(p)] = s.log.Append(waltz.Partition(p), all...)
+		}
+	}
+	ctx, cancel := context.WithTimeout(s.running, 3*time.Minute) // a sink that tries again forever must say why
+	defer cancel()
+	for p, mark := range marks {
+		if err := s.view.WaitFor(ctx, p, mark); err != nil {
+			for _, status := range s.view.Status() {
+				if status.Err != nil {
+					err = fmt.Errorf("%w\npartition %d: %w", err, status.Partition, status.Err)
+				}
+			}
+			cancel()
+			s.must(fmt.Errorf("the sink does not go on: %w (%w)", err, context.Cause(ctx)))
+		}
+	}
+	s.compare()
+}
+
+var emptyList = regexp.MustCompile(`"\w+":\[\],?`)

@@ -1,0 +1,77 @@
+package sinks
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
+)
+
+// seedVariable has one seed, or a range such as 100-199, to run in the place of the usual ones.
+const seedVariable = "WALTZ_TEST_SEED"
+
+// onSeeds runs a test with the first n seeds. A seed draws the same in each size of the tests.
+func onSeeds(t *testing.T, n int, test func(t *testing.T, seed uint64)) {
+	first, last := 0, n-1
+	if given := os.Getenv(seedVariable); given != "" {
+		ends := strings.Split(given, "-")
+		var err error
+		first, err = strconv.Atoi(ends[0])
+		require.NoError(t, err)
+		last, err = strconv.Atoi(ends[len(ends)-1])
+		require.NoError(t, err)
+	}
+	for seed := first; seed <= last; seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			t.Cleanup(func() {
+				if t.Failed() {
+					t.Logf("to run it again: %s=%d go test ./sinks -run %s", seedVariable, seed, t.Name())
+				}
+			})
+			test(t, uint64(seed))
+		})
+	}
+}
+
+func seeded(seed, stream uint64) *drawer { return &drawer{Rand: rand.New(rand.NewPCG(seed, stream))} }
+
+// Queries and changes are drawn at random. After each batch, each view has the rows that the database
+// itself finds for its SELECT. Even seeds have one partition, and odd ones have four.
+func TestMaterializedViewsAreTheirSelects(t *testing.T) {
+	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
+	var views, lively atomic.Int64
+	onSeeds(t, testrun.Size(2, 12, 300), func(t *testing.T, seed uint64) {
+		onDatabases(t, func(t *testing.T, db string) {
+			queries, changes := &queryDrawer{drawer: seeded(seed, 0), db: db}, newStockDrawer(seeded(seed, 1), 1+3*int(seed%2))
+			s := startJudged(t, db, queries.file(8), changes.partitions)
+			for batch := range 20 {
+				switch batch {
+				case 1, 17:
+					s.apply(changes.batch(40)...)
+				case 11:
+					s.apply(changes.emptying(stockTables[changes.IntN(3)])...)
+				case 15:
+					s.apply(changes.emptying(stockTables[:3]...)...)
+				default:
+					s.apply(changes.batch(oneOf(changes.drawer, 1, 1, 1, 3, 8, 20))...)
+				}
+			}
+			for _, v := range s.views {
+				if views.Add(1); s.lively(v.View) {
+					lively.Add(1)
+				}
+			}
+		})
+	})
+	t.Logf("%d of %d views had rows that changed", lively.Load(), views.Load())
+	if views.Load() >= 48 { // one seed alone may be dull
+		require.Greater(t, 2*lively.Load(), views.Load(), "too many views are empty or constant to prove anything")
+	}
+}

@@ -1,0 +1,352 @@
+package sinks
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// queryDrawer draws SELECTs over the tables of stockFile. Each has only one right result.
+type queryDrawer struct {
+	*drawer
+	db      string
+	views   []sqlRelation // those drawn so far
+	due     []sqlRelation // of WITH, which the next FROM has to read
+	aliases int
+	sources int // so many more may be read, before the query stops growing
+}
+
+// sqlRelation is a query, or the name of something to read.
+type sqlRelation struct {
+	sql     string
+	columns sqlScope
+	rows    int // a guess, which keeps joins small
+	sources int // of a view: how many it reads
+}
+
+// Outputs are named like the columns of the tables, so that USING finds them, and so that names hide each other.
+var namesOfKinds = map[string][]string{
+	"int": {"g", "n", "id", "hits"}, "text": {"name", "note"}, "decimal": {"price"}, "float": {"ratio"}, "date": {"born"}, "rank": {"place"},
+}
+
+func (t stockTable) relation() sqlRelation {
+	r := sqlRelation{sql: t.name, rows: 12}
+	for _, column := range slices.Concat(t.key, t.others) {
+		for kind, names := range namesOfKinds {
+			if slices.Contains(names, column) {
+				r.columns = append(r.columns, sqlValue{column, kind})
+			}
+		}
+	}
+	return r
+}
+
+// file draws a sink file with n materialized views, and some plain ones between them.
+func (d *queryDrawer) file(n int) string {
+	file := stockFile
+	for n > 0 {
+		v := derivedView{View: fmt.Sprint("v", len(d.views)), Materialized: !d.oneIn(6)}
+		const sources = 5
+		d.aliases, d.sources = 0, sources
+		depth, with := oneOf(d.drawer, 1, 2, 2, 3), ""
+		if d.oneIn(5) {
+			depth--
+			common := d.query(depth)
+			with, common.sql = "WITH w AS ("+common.sql+") ", "w"
+			d.due = slices.Repeat([]sqlRelation{common}, 1+d.IntN(2))
+		}
+		r := d.query(depth)
+		v.SQL, r.sql = with+r.sql, v.View
+		if v.Materialized {
+			n--
+		} else {
+			r.sources = sources - d.sources
+		}
+		d.views, file = append(d.views, r), file+v.entry()
+	}
+	return file
+}
+
+// sqlFrom is a FROM with its WHERE.
+type sqlFrom struct {
+	sql     string
+	where   []string
+	columns sqlScope
+	always  []sqlScope // the sources that an outer join never fills with nulls
+	rows    int
+}
+
+func (f sqlFrom) String() string {
+	if len(f.where) == 0 {
+		return "FROM " + f.sql
+	}
+	return "FROM " + f.sql + " WHERE " + strings.Join(f.where, " AND ")
+}
+
+// source draws a table, a view or a subquery, with an alias.
+func (d *queryDrawer) source(depth int) sqlFrom {
+	r := oneOf(d.drawer, stockTables...).relation()
+	switch {
+	case len(d.due) > 0:
+		r, d.due = d.due[0], d.due[1:]
+	case depth > 0 && d.sources > 0 && d.oneIn(2):
+		r = d.query(depth - 1)
+		r.sql, r.sources = "("+r.sql+")", -1 // they are counted
+	case len(d.views) > 0 && d.sources > 0 && d.oneIn(5):
+		r = oneOf(d.drawer, d.views...)
+	}
+	d.sources -= 1 + r.sources
+	d.aliases++
+	alias := fmt.Sprint("t", d.aliases)
+	f := sqlFrom{sql: r.sql + d.pick(" ", " AS ") + alias, rows: r.rows}
+	for _, c := range r.columns {
+		f.columns = append(f.columns, sqlValue{alias + "." + c.sql, c.kind})
+	}
+	f.always = []sqlScope{f.columns}
+	return f
+}
+
+// joined draws sources and their joins.
+func (d *queryDrawer) joined(depth, joins int) sqlFrom {
+	f := d.source(depth)
+	for i := 0; len(d.due) > 0 || i < joins && d.sources > 0 && f.rows < 100; i++ {
+		next := d.source(depth)
+		join, on := d.pick("JOIN", "JOIN", "INNER JOIN", "LEFT JOIN", "LEFT JOIN", "LEFT JOIN", "RIGHT JOIN"), []string{d.relating(f.columns, next.columns, "=")}
+		switch d.IntN(10) {
+		case 0:
+			on = append(on, d.relating(f.columns, next.columns, d.pick("<=", "<", "<>")))
+		case 1:
+			on = append(on, d.condition(oneOf(d.drawer, f.columns, next.columns), 0))
+		case 2:
+			on = append(on, d.relating(f.columns, next.columns, "="))
+		}
+		switch common := d.commonNames(f.columns, next.columns); {
+		case i == 0 && len(common) > 0 && d.oneIn(3):
+			f.sql += fmt.Sprintf(" %s %s USING (%s)", join, next.sql, strings.Join(common[:min(len(common), oneOf(d.drawer, 1, 1, 1, 2))], ", "))
+		case i >= joins-1 && d.oneIn(6): // only at the end, because a later ON could not see across the comma
+			join, f.sql, f.where = ",", f.sql+", "+next.sql, on
+		default:
+			f.sql += fmt.Sprintf(" %s %s ON %s", join, next.sql, strings.Join(on, " AND "))
+		}
+		switch join {
+		case "LEFT JOIN":
+		case "RIGHT JOIN":
+			f.always = next.always
+		default:
+			f.always = append(f.always, next.columns)
+		}
+		f.columns, f.rows = slices.Concat(f.columns, next.columns), max(f.rows, next.rows, f.rows*next.rows/5)
+	}
+	return f
+}
+
+// commonNames returns the names of exact columns that two sources have, in a random order.
+func (d *queryDrawer) commonNames(a, b sqlScope) (names []string) {
+	for _, i := range d.Perm(len(a)) {
+		_, name, _ := strings.Cut(a[i].sql, ".")
+		if d.exact(a[i].kind) && slices.ContainsFunc(b.of(a[i].kind), func(v sqlValue) bool { return strings.HasSuffix(v.sql, "."+name) }) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// from draws a FROM with its WHERE.
+func (d *queryDrawer) from(depth int) sqlFrom {
+	f := d.joined(depth, oneOf(d.drawer, 0, 0, 0, 1, 1, 1, 2, 3))
+	if d.oneIn(3) {
+		f.where = append(f.where, d.condition(f.columns, 1))
+	}
+	for d.sources > 0 && d.oneIn(4) {
+		f.where = append(f.where, d.conjunct(f, depth))
+	}
+	return f
+}
+
+// conjunct draws a condition with a subquery.
+func (d *queryDrawer) conjunct(outer sqlFrom, depth int) string {
+	switch d.IntN(7) {
+	case 0:
+		return "(" + d.condition(outer.columns, 0) + " OR " + d.exists(outer, depth) + ")"
+	case 1, 2:
+		inner := d.inner(depth)
+		kind := d.exactKind(outer.columns, inner.columns)
+		return fmt.Sprintf("%s IN (SELECT %s AS x %s)", d.expression(outer.columns, kind, 1), d.expression(inner.columns, kind, 1), inner)
+	case 3:
+		return d.expression(outer.columns, "int", 0) + d.pick(" <= ", " >= ", " <> ") + d.scalar(outer, depth)
+	}
+	return d.exists(outer, depth)
+}
+
+// inner draws the FROM of a subquery in an expression.
+func (d *queryDrawer) inner(depth int) sqlFrom {
+	f := d.joined(depth-1, oneOf(d.drawer, 0, 0, 1))
+	if d.oneIn(3) {
+		f.where = append(f.where, d.condition(f.columns, 0))
+	}
+	return f
+}
+
+func (d *queryDrawer) exists(outer sqlFrom, depth int) string {
+	inner, columns := d.inner(depth), outer.columns
+	switch d.IntN(5) {
+	case 0:
+		inner.where = append(inner.where, d.relating(columns, inner.columns, "="))
+	case 1: // what is no equality is kept only toward one table that is always there
+		columns = oneOf(d.drawer, outer.always...)
+		inner.where = append(inner.where, d.relating(columns, inner.columns, d.pick("<", ">=", "<>")))
+	}
+	inner.where = append(inner.where, d.relating(columns, inner.columns, "="))
+	return fmt.Sprintf("%s (SELECT %s %s)", d.pick("EXISTS", "NOT EXISTS"), d.pick("1", "*"), inner)
+}
+
+// scalar draws a subquery that gives an int.
+func (d *queryDrawer) scalar(outer sqlFrom, depth int) string {
+	inner := d.inner(depth)
+	if !d.oneIn(4) {
+		inner.where = append(inner.where, d.relating(outer.columns, inner.columns, "="))
+	}
+	return fmt.Sprintf("(SELECT %s AS x %s)", d.aggregate(inner.columns, "int"), inner)
+}
+
+// sqlSelect is a SELECT whose outputs have no names yet.
+type sqlSelect struct {
+	outputs sqlScope
+	from    sqlFrom
+	rest    string // GROUP BY and HAVING
+	grouped bool
+}
+
+func (s sqlSelect) relation(distinct string) sqlRelation {
+	r := sqlRelation{rows: s.from.rows}
+	var list []string
+	for i, v := range s.outputs {
+		name := fmt.Sprint("c", i)
+		if n, names := len(s.outputs[:i].of(v.kind)), namesOfKinds[v.kind]; n < len(names) {
+			name = names[n]
+		}
+		list, r.columns = append(list, v.sql+" AS "+name), append(r.columns, sqlValue{name, v.kind})
+	}
+	if s.grouped {
+		r.rows = min(r.rows, 10)
+	}
+	r.sql = fmt.Sprintf("SELECT %s%s %s%s", distinct, strings.Join(list, ", "), s.from, s.rest)
+	return r
+}
+
+// kinds draws those of the outputs of a SELECT.
+func (d *queryDrawer) kinds(s sqlScope, exact bool) []string {
+	kinds := []string{"int"}
+	for range 1 + d.IntN(4) {
+		if kind := oneOf(d.drawer, s...).kind; !exact || d.exact(kind) {
+			kinds = append(kinds, kind)
+		}
+	}
+	return kinds
+}
+
+func (d *queryDrawer) projected(f sqlFrom, kinds []string) sqlSelect {
+	s := sqlSelect{from: f}
+	for _, kind := range kinds {
+		s.outputs = append(s.outputs, sqlValue{d.expression(f.columns, kind, d.IntN(3)), kind})
+	}
+	return s
+}
+
+func (d *queryDrawer) grouped(f sqlFrom, kinds []string, whole bool) sqlSelect {
+	s := sqlSelect{from: f, grouped: true}
+	var keys []string
+	for i, kind := range kinds {
+		v := sqlValue{d.aggregate(f.columns, kind), kind}
+		if !whole && d.exact(kind) && len(keys) < min(2, len(kinds)-1) && d.oneIn(2) {
+			v.sql = d.expression(f.columns, kind, 1)
+			keys = append(keys, d.pick(v.sql, v.sql, fmt.Sprint(i+1)))
+		}
+		s.outputs = append(s.outputs, v)
+	}
+	if !whole {
+		if len(keys) == 0 || d.oneIn(8) { // a key that the result does not show
+			keys = append(keys, d.expression(f.columns, d.exactKind(f.columns), 1))
+		}
+		s.rest = " GROUP BY " + strings.Join(keys, ", ")
+	}
+	if d.oneIn(4) {
+		s.rest += " HAVING " + d.pick("count(*) > 1", "count(*) < 3", d.aggregate(f.columns, "int")+d.pick(" > 0", " <> 1"))
+	}
+	return s
+}
+
+// selected draws a SELECT with or without aggregates.
+func (d *queryDrawer) selected(f sqlFrom, kinds []string) sqlSelect {
+	if d.oneIn(3) {
+		return d.grouped(f, kinds, false)
+	}
+	return d.projected(f, kinds)
+}
+
+// query draws one with subqueries to a depth.
+func (d *queryDrawer) query(depth int) sqlRelation {
+	f, limited := d.from(depth), d.oneIn(7)
+	var r sqlRelation
+	var hidden []string // decides about the order, and is no output
+	switch d.IntN(12) {
+	case 0, 1, 2:
+		s := d.projected(f, d.kinds(f.columns, limited))
+		if d.sources > 0 && d.oneIn(3) {
+			s.outputs = append(s.outputs, sqlValue{d.subqueryOutput(f, depth), "int"})
+		}
+		if r = s.relation(""); d.oneIn(2) {
+			hidden = []string{d.expression(f.columns, d.exactKind(f.columns), 1)}
+		}
+	case 3, 4, 5, 6:
+		whole := d.oneIn(5)
+		s := d.grouped(f, d.kinds(f.columns, limited), whole)
+		if !limited && d.oneIn(3) {
+			s.outputs = append(s.outputs, sqlValue{"avg(" + d.expression(f.columns, oneOf(d.drawer, slices.Concat(f.columns.of("int"), f.columns.of("decimal"))...).kind, 1) + ")", "float"})
+		}
+		r = s.relation("")
+	case 7:
+		r = d.selected(f, d.kinds(f.columns, true)).relation("DISTINCT ")
+	case 8, 9:
+		r = d.union(f, depth, limited)
+	default:
+		s := d.selected(f, d.kinds(f.columns, true))
+		plain := slices.Clone(s.outputs)
+		if s.outputs = append(s.outputs, d.window(plain, d.oneIn(2))); d.oneIn(3) {
+			s.outputs = append(s.outputs, d.window(plain, false))
+		}
+		r = s.relation("")
+	}
+	if limited { // the order has all outputs, so only equal rows tie
+		for i, c := range r.columns {
+			hidden = append(hidden, d.pick(c.sql, fmt.Sprint(i+1)))
+		}
+		r.sql += fmt.Sprintf(" ORDER BY %s LIMIT %d%s", d.order(hidden), 1+d.IntN(6), d.pick("", "", " OFFSET 1", " OFFSET 2"))
+		r.rows = 5
+	}
+	return r
+}
+
+func (d *queryDrawer) subqueryOutput(f sqlFrom, depth int) string {
+	if d.oneIn(2) {
+		return d.scalar(f, depth)
+	}
+	return "CASE WHEN " + d.exists(f, depth) + " THEN 1 ELSE 0 END"
+}
+
+func (d *queryDrawer) union(first sqlFrom, depth int, exact bool) sqlRelation {
+	froms, operators := []sqlFrom{first}, []string{""}
+	for range oneOf(d.drawer, 1, 1, 1, 2) {
+		froms, operators = append(froms, d.from(depth-1)), append(operators, d.pick(" UNION ALL ", " UNION ALL ", " UNION "))
+	}
+	kinds := d.kinds(first.columns, exact || slices.Contains(operators, " UNION "))
+	for _, f := range froms {
+		kinds = slices.DeleteFunc(kinds, func(kind string) bool { return len(f.columns.of(kind)) == 0 })
+	}
+	var r sqlRelation
+	for i, f := range froms {
+		arm := d.selected(f, kinds).relation("")
+		r = sqlRelation{sql: r.sql + operators[i] + arm.sql, columns: arm.columns, rows: r.rows + arm.rows}
+	}
+	return r
+}

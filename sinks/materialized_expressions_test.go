@@ -80,7 +80,7 @@ func (d *queryDrawer) expression(s sqlScope, kind string, depth int) string {
 	switch way := d.IntN(7); {
 	case way == 0:
 		return fmt.Sprintf("CASE WHEN %s THEN %s%s END", d.condition(s, depth-1), a, d.pick("", " ELSE "+b, " ELSE "+b))
-	case way == 1 && d.exact(kind):
+	case way == 1 && d.exact(kind) && a != b:
 		return fmt.Sprintf("nullif(%s, %s)", a, b)
 	case way <= 2 || kind == "date":
 		return fmt.Sprintf("coalesce(%s, %s)", a, b)
@@ -114,7 +114,9 @@ func (d *queryDrawer) condition(s sqlScope, depth int) string {
 	case way == 4:
 		return fmt.Sprintf("%s %s (%s, %s)", a, d.pick("IN", "NOT IN"), d.constant(kind), d.constant(kind))
 	case way == 5:
-		return fmt.Sprintf("%s %s %s", a, d.pick("<=", ">=", "<>"), d.expression(s, kind, depth))
+		if b := d.expression(s, kind, depth); a != b {
+			return fmt.Sprintf("%s %s %s", a, d.pick("<=", ">=", "<>"), b)
+		}
 	}
 	return fmt.Sprintf("%s %s %s", a, d.pick("<=", ">=", ">=", ">", "<>", "<>"), d.constant(kind))
 }

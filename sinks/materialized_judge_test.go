@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
 	"github.com/goccy/go-yaml"
+	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/memlog"
@@ -55,7 +55,7 @@ func (j *viewJudge) must(err error) {
 	j.Helper()
 	if err != nil {
 		_, derived, _ := strings.Cut(j.file, "\nderived:\n")
-		j.Fatalf("%s: %v\n%s\nall views:\n%s", j.Name(), err, abridged(j.about), derived)
+		j.Fatalf("%s: %v\n%s\nall views:\n%s", j.Name(), err, j.about, derived)
 	}
 }
 
@@ -79,6 +79,13 @@ func (j *viewJudge) compare() {
 func (j *viewJudge) lively(view string) bool {
 	n := len(j.results[view])
 	return n > 2 || n == 2 && !j.results[view][""]
+}
+
+func (j *viewJudge) allLively() {
+	j.Helper()
+	for _, v := range j.views {
+		require.True(j, j.lively(v.View), "view %s was empty or constant, which proves nothing", v.View)
+	}
 }
 
 func (j *viewJudge) inSnapshot(do func(conn *sql.Conn)) {
@@ -210,6 +217,9 @@ func (r queryResult) differences(want queryResult) string {
 	if !slices.Equal(r.columns, want.columns) {
 		return fmt.Sprintf("the view has the columns %q, and the SELECT %q", r.columns, want.columns)
 	}
+	if r.String() == want.String() {
+		return ""
+	}
 	missing, extra := slices.Clone(want.rows), []resultRow(nil)
 	for _, row := range r.rows {
 		switch i := slices.IndexFunc(missing, func(m resultRow) bool { return slices.EqualFunc(m.cells, row.cells, resultCell.near) }); i {
@@ -230,7 +240,7 @@ func (r queryResult) differences(want queryResult) string {
 	return fmt.Sprintf("columns %v; the SELECT has %d rows\nonly in the view, %s\nonly in the SELECT, %s", r.columns, len(want.rows), some(extra), some(missing))
 }
 
-var longRun = regexp.MustCompile(`[xX]{100,}`)
+var longRun = regexp.MustCompile(`xxxx+|XXXX+`)
 
 // abridged shortens the long texts.
 func abridged(s string) string {
@@ -273,7 +283,7 @@ func (s *judgedSink) apply(partitions ...[]waltz.Transaction) {
 	marks := map[waltz.Partition]waltz.ID{}
 	for p, all := range partitions {
 		for _, tx := range all {
-			s.about += fmt.Sprintf("\n  partition %d: %s", p, strings.ReplaceAll(emptyList.ReplaceAllString(string(tx.Data), ""), ",}", "}"))
+			s.about += fmt.Sprintf("\n  partition %d: %.2000s", p, strings.ReplaceAll(emptyList.ReplaceAllString(abridged(string(tx.Data)), ""), ",}", "}"))
 		}
 	}
 	for p, all := range partitions {

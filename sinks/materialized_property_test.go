@@ -1,9 +1,11 @@
 package sinks
 
 import (
+	"database/sql"
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -42,6 +44,37 @@ func onSeeds(t *testing.T, n int, test func(t *testing.T, seed uint64)) {
 
 func seeded(seed, stream uint64) *drawer { return &drawer{Rand: rand.New(rand.NewPCG(seed, stream))} }
 
+// drawnViewsFile returns a sink file with n materialized views. Many drawn queries can't have rows, so each is
+// tried on a sample first. The database is empty again afterwards.
+func drawnViewsFile(t *testing.T, db string, seed uint64, n int) string {
+	trial := &viewJudge{report: newReport(t, db), about: "while the queries are drawn"}
+	sink, err := Parse("trial.yaml", []byte(strings.TrimSuffix(stockFile, "derived:\n")), Options{DB: db})
+	require.NoError(t, err)
+	var sample []string
+	for _, tx := range newStockDrawer(seeded(seed, 2), 1).batch(60)[0] {
+		sample = append(sample, string(tx.Data))
+	}
+	applyAll(t, sink, given(sample...), seeded(seed, 3).Rand)
+
+	var drops []string
+	queries := &queryDrawer{drawer: seeded(seed, 0), db: db}
+	file := queries.file(n, func(v derivedView) bool {
+		var rows []resultRow
+		trial.inSnapshot(func(conn *sql.Conn) { rows = trial.read(conn, v.SQL).rows })
+		rows = slices.CompactFunc(rows, func(a, b resultRow) bool { return a.text == b.text })
+		if len(rows) == 0 || len(rows) == 1 && !slices.ContainsFunc(rows[0].cells, func(c resultCell) bool { return c.number > 3 }) {
+			return false // a single row needs a count or a sum of several
+		}
+		_, err := trial.pool.ExecContext(t.Context(), "CREATE VIEW "+v.View+" AS "+v.SQL)
+		require.NoError(t, err, v.SQL)
+		drops = slices.Insert(drops, 0, "DROP VIEW "+v.View)
+		return true
+	})
+	trial.exec(drops...)
+	require.NoError(t, sink.DropAll(t.Context()))
+	return file
+}
+
 // Queries and changes are drawn at random. After each batch, each view has the rows that the database
 // itself finds for its SELECT. Even seeds have one partition, and odd ones have four.
 func TestMaterializedViewsAreTheirSelects(t *testing.T) {
@@ -49,8 +82,8 @@ func TestMaterializedViewsAreTheirSelects(t *testing.T) {
 	var views, lively atomic.Int64
 	onSeeds(t, testrun.Size(2, 12, 300), func(t *testing.T, seed uint64) {
 		onDatabases(t, func(t *testing.T, db string) {
-			queries, changes := &queryDrawer{drawer: seeded(seed, 0), db: db}, newStockDrawer(seeded(seed, 1), 1+3*int(seed%2))
-			s := startJudged(t, db, queries.file(8), changes.partitions)
+			changes := newStockDrawer(seeded(seed, 1), 1+3*int(seed%2))
+			s := startJudged(t, db, drawnViewsFile(t, db, seed, 8), changes.partitions)
 			for batch := range 20 {
 				switch batch {
 				case 1, 17:
@@ -72,6 +105,6 @@ func TestMaterializedViewsAreTheirSelects(t *testing.T) {
 	})
 	t.Logf("%d of %d views had rows that changed", lively.Load(), views.Load())
 	if views.Load() >= 48 { // one seed alone may be dull
-		require.Greater(t, 2*lively.Load(), views.Load(), "too many views are empty or constant to prove anything")
+		require.Greater(t, 4*lively.Load(), 3*views.Load(), "too many views are empty or constant to prove anything")
 	}
 }

@@ -41,8 +41,9 @@ func (t stockTable) relation() sqlRelation {
 	return r
 }
 
-// file draws a sink file with n materialized views, and some plain ones between them.
-func (d *queryDrawer) file(n int) string {
+// file draws a sink file with n materialized views, and some plain ones between them. It has only
+// those that accept takes.
+func (d *queryDrawer) file(n int, accept func(v derivedView) bool) string {
 	file := stockFile
 	for n > 0 {
 		v := derivedView{View: fmt.Sprint("v", len(d.views)), Materialized: !d.oneIn(6)}
@@ -57,6 +58,9 @@ func (d *queryDrawer) file(n int) string {
 		}
 		r := d.query(depth)
 		v.SQL, r.sql = with+r.sql, v.View
+		if !accept(v) {
+			continue
+		}
 		if v.Materialized {
 			n--
 		} else {
@@ -311,6 +315,11 @@ func (d *queryDrawer) query(depth int) sqlRelation {
 		r = d.union(f, depth, limited)
 	default:
 		s := d.selected(f, d.kinds(f.columns, true))
+		if d.on("mysql") { // MariaDB's own result is wrong for a window function beside HAVING with DISTINCT
+			if before, having, _ := strings.Cut(s.rest, " HAVING "); strings.Contains(having, "DISTINCT") {
+				s.rest = before
+			}
+		}
 		plain := slices.Clone(s.outputs)
 		if s.outputs = append(s.outputs, d.window(plain, d.oneIn(2))); d.oneIn(3) {
 			s.outputs = append(s.outputs, d.window(plain, false))

@@ -96,7 +96,10 @@ func (j *viewJudge) inSnapshot(do func(conn *sql.Conn)) {
 		begin = []string{"BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", "SET LOCAL jit = off"}
 	case j.on("mysql"):
 		begin = []string{
-			"SET SESSION max_sort_length = 32768, sort_buffer_size = 16777216", // by default, only the beginning of a text counts
+			// By default, only the beginning of a text counts.
+			"SET SESSION max_sort_length = 32768, sort_buffer_size = 16777216",
+			// With these optimizations, MariaDB gets some SELECTs wrong.
+			"SET SESSION optimizer_switch = 'semijoin=off' /*M! , optimizer_switch = 'semijoin=off,exists_to_in=off,split_materialized=off,condition_pushdown_for_derived=off' */",
 			"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ", "START TRANSACTION WITH CONSISTENT SNAPSHOT",
 		}
 	}

@@ -263,8 +263,10 @@ func (d *queryDrawer) grouped(f sqlFrom, kinds []string, whole bool) sqlSelect {
 	for i, kind := range kinds {
 		v := sqlValue{d.aggregate(f.columns, kind), kind}
 		if !whole && d.exact(kind) && len(keys) < min(2, len(kinds)-1) && d.oneIn(2) {
-			v.sql = d.expression(f.columns, kind, 1)
-			keys = append(keys, d.pick(v.sql, v.sql, fmt.Sprint(i+1)))
+			// MariaDB mixes up the names of outputs if a key is there twice.
+			if key := d.expression(f.columns, kind, 1); !slices.Contains(s.outputs.texts(), key) {
+				v.sql, keys = key, append(keys, d.pick(key, key, fmt.Sprint(i+1)))
+			}
 		}
 		s.outputs = append(s.outputs, v)
 	}
@@ -315,10 +317,8 @@ func (d *queryDrawer) query(depth int) sqlRelation {
 		r = d.union(f, depth, limited)
 	default:
 		s := d.selected(f, d.kinds(f.columns, true))
-		if d.on("mysql") { // MariaDB's own result is wrong for a window function beside HAVING with DISTINCT
-			if before, having, _ := strings.Cut(s.rest, " HAVING "); strings.Contains(having, "DISTINCT") {
-				s.rest = before
-			}
+		if d.on("mysql") { // MariaDB's own result can be wrong for a window function beside HAVING
+			s.rest, _, _ = strings.Cut(s.rest, " HAVING ")
 		}
 		plain := slices.Clone(s.outputs)
 		if s.outputs = append(s.outputs, d.window(plain, d.oneIn(2))); d.oneIn(3) {

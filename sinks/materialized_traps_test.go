@@ -309,7 +309,7 @@ func TestMaterializedTextsThatDifferLittle(t *testing.T) {
 	onViews(t, 1, []string{
 		"grouped: SELECT note AS note, count(*) AS n FROM items GROUP BY note",
 		"pairs: SELECT count(*) AS n, count(DISTINCT i.note) AS notes FROM items i JOIN tags t USING (note)",
-		"last_one: SELECT id AS id FROM items WHERE note LIKE 'x%' ORDER BY note DESC, id LIMIT 1",
+		"last_one: SELECT id AS id FROM items WHERE note = (SELECT max(note) FROM items WHERE note LIKE 'x%')",
 	}, func(s *judgedSink) {
 		long := strings.Repeat("x", 4999)
 		for id, note := range []string{"a", "A", "a ", "😀", "😁", long + "a", long + "b"} {

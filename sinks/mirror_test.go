@@ -97,7 +97,13 @@ func TestMirrorReadsChanges(t *testing.T) {
 			var got []string
 			for _, change := range changes {
 				require.NoError(t, change.Err, data)
-				if cells := texts(change.View, change.Cells); change.Op() == rules.Delete {
+				var cells []string
+				for i, c := range change.Cells {
+					if cells = append(cells, "null"); !c.Null {
+						cells[i] = c.Format(&change.View.Columns[i].Type)
+					}
+				}
+				if change.Op() == rules.Delete {
 					got = append(got, "delete "+cells[0])
 				} else {
 					got = append(got, "put "+strings.Join(cells, " "))

@@ -91,45 +91,48 @@ func (w *writer) definition(t *table) string {
 	if len(stored) == len(t.columns) {
 		return query
 	}
-	return fmt.Sprintf("SELECT %s FROM (%s) AS d", commas(w.completed(t, "d")), query)
+	return fmt.Sprintf("SELECT %s FROM (%s) AS d", commas(w.completed(t, false)), query)
 }
 
 func (w *writer) groupBy(alias string, t *table) string {
 	return clause("GROUP BY", ", ", w.cols(alias, t.with(value)))
 }
 
-// completed returns all columns of a step, for a row that lacks those which are looked up.
-func (w *writer) completed(t *table, alias string) []string {
+// completed returns all columns of a step, for a row d that lacks those which are looked up. Without hinted, the
+// indexes need not exist yet.
+func (w *writer) completed(t *table, hinted bool) []string {
 	return mapped(t.columns, func(c *column) string {
 		if c.role == lookedUp {
-			return w.lookUp(t, c.lookup, alias) + " AS " + w.col("", c)
+			return w.lookUp(t, c.lookup, hinted) + " AS " + w.col("", c)
 		}
-		return w.col(alias, c)
+		return w.col("d", c)
 	})
 }
 
-// lookUp returns the subquery for a value of the group of a row.
-func (w *writer) lookUp(t *table, l *lookup, group string) string {
+// lookUp returns the subquery for a value of the group d.
+func (w *writer) lookUp(t *table, l *lookup, hinted bool) string {
 	from := l.item.table
-	hint := w.hint(w.index(from, ordered(l.find)))
+	index := w.index(from, ordered(l.find))
 	if l.value.column != nil {
-		hint = w.hint(w.index(from, ordered(from.find)))
+		index = w.index(from, ordered(from.find))
+	}
+	if !hinted {
+		index = ""
 	}
 	rows := func(alias string, more ...string) string {
-		return fmt.Sprintf(" FROM %s AS %s%s", w.quote(from.name), alias, hint) + where(append(w.matchWith(alias, l.group, group, t.with(value)), more...)...)
+		return fmt.Sprintf(" FROM %s AS %s%s", w.quote(from.name), alias, w.hint(index)) + where(append(w.matchWith(alias, l.group, "d", t.with(value)), more...)...)
 	}
 	if l.value.column == nil {
 		w.costs = union(w.costs, "all rows of the changed groups")
 		return "(SELECT " + l.value.sql(func(e *expr) string { return w.col("v", e.column) }) + rows("v") + ")"
 	}
-	direction := map[bool]string{true: " DESC"}[l.largest]
-	first := func(alias string, c *column, more ...string) string {
-		return fmt.Sprintf("(SELECT %s%s ORDER BY %[1]s%[3]s LIMIT 1)", w.col(alias, c), rows(alias, more...), direction)
+	first := func(alias string, c *column) string {
+		return fmt.Sprintf("(SELECT %s%s ORDER BY %[1]s%[3]s LIMIT 1)", w.col(alias, c), rows(alias), map[string]string{"max": " DESC"}[l.extreme])
 	}
 	if l.prefix == nil {
 		return first("v", l.value.column)
 	}
-	return first("v", l.value.column, w.col("v", l.prefix)+" = "+first("p", l.prefix))
+	return fmt.Sprintf("(SELECT %s(%s)%s)", l.extreme, w.col("v", l.value.column), rows("v", w.col("v", l.prefix)+" = "+first("p", l.prefix)))
 }
 
 // computed returns the rows of a step that is computed again, for some FROM of its input.

@@ -30,7 +30,7 @@ type lookup struct {
 	find    []*column // those of them that an index has
 	value   *expr     // an aggregate, or else the column by which the first row is chosen
 	prefix  *column   // of that column, or nil
-	largest bool
+	extreme string    // min or max
 	lift    func(*expr) *expr
 }
 
@@ -136,7 +136,7 @@ func (g *grouping) result(call *expr) *expr {
 		return g.sum(call, arg, t)
 	case extreme && simple(call) && !arg.constant():
 		l := g.valuesOf(arg).lookup
-		l.largest, t.null = call.name == "max", t.null || g.step.global
+		l.extreme, t.null = call.name, t.null || g.step.global
 		return g.items[0].col(g.step.newColumn(call.name, nil, column{typ: t, role: lookedUp, lookup: &l}))
 	}
 	return g.recomputed(call)
@@ -184,9 +184,11 @@ func (g *grouping) sum(call, arg *expr, t typ) *expr {
 	}
 	var sum *expr
 	switch result := (typ{kind: t.kind, scale: t.scale, wild: t.wild}); {
-	case g.Dialect == SQLite && t.kind == decimal: // whole numbers are exact there
+	case g.Dialect == SQLite && t.kind == decimal: // only whole numbers are exact there; in two parts, they have 85 bits
 		unit := "1" + strings.Repeat("0", t.scale) + ".0"
-		sum = compose(result, "? / "+unit, total(typ{kind: decimal}, "round(? * "+unit+")"))
+		high := "round(? * " + unit + " / 4294967296.0)"
+		sum = compose(result, "(? * 4294967296.0 + ?) / "+unit,
+			total(typ{kind: decimal}, high), total(typ{kind: integer}, "CAST(round(? * "+unit+") - "+high+" * 4294967296.0 AS INTEGER)"))
 		g.ambiguous = true
 	case t.wild: // these would never leave a sum again
 		special := func(value string) *expr {

@@ -75,7 +75,7 @@ func (w *writer) mergePostgreSQL(t *table, d string) string {
 		stays = "m.waltz_before + " + count + " <> 0"
 	}
 	return fmt.Sprintf("WITH m AS MATERIALIZED (SELECT s.waltz_row, %s AS waltz_before, %s FROM %s%s),%s changed AS (UPDATE %s AS s SET %s FROM m WHERE s.ctid = m.waltz_row AND %s) %sSELECT %s FROM m WHERE m.waltz_row IS NULL AND %s > 0",
-		w.col("s", t.count), commas(w.completed(t, "d")), d, w.storedRow(t, true), gone, name, commas(w.assignments(t, "s", "m")), stays,
+		w.col("s", t.count), commas(w.completed(t, true)), d, w.storedRow(t, true), gone, name, commas(w.assignments(t, "s", "m")), stays,
 		w.insert(t, nil), commas(w.cols("m", t.columns)), count)
 }
 
@@ -87,9 +87,12 @@ func (w *writer) upsert(t *table, d string) string {
 		id = []string{[3]string{SQLite: "_rowid_", MySQL: "waltz_id"}[w.Dialect]}
 		found, d = []string{"s." + id[0]}, d+w.storedRow(t, true)
 	}
-	query := fmt.Sprintf("SELECT %s FROM %s", commas(slices.Concat(found, w.completed(t, "d"))), d)
+	query := fmt.Sprintf("SELECT %s FROM %s", commas(slices.Concat(found, w.completed(t, true))), d)
 	if w.Dialect == SQLite {
 		return w.insert(t, id) + query + " WHERE true ON CONFLICT DO UPDATE SET " + commas(w.assignments(t, w.quote(t.name), "excluded"))
+	}
+	if !w.primary(t) || len(t.with(lookedUp)) > 0 { // without it, MariaDB runs a lookup again for the UPDATE, with another row
+		query += " LIMIT 9223372036854775807"
 	}
 	return w.insert(t, id) + "SELECT * FROM (" + query + ") AS m ON DUPLICATE KEY UPDATE " + commas(w.assignments(t, w.quote(t.name), "m"))
 }

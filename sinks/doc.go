@@ -35,6 +35,11 @@
 // [Sink.Test] shows that for the transactions of the file's tests: it applies them one by one,
 // all at once, in random batches, and with crashes, and the rows must be the same.
 //
+// # Materialized views
+//
+// An SQL view of the file with "materialized: true" has stored rows, which change in that same SQL transaction.
+// docs/sinks/materialized-views.md says which SELECTs can be kept.
+//
 // # Changing the rules
 //
 // The database has a fingerprint of the rules. A sink with other rules and the same version does

@@ -41,6 +41,11 @@ var arrows = []arrow{
 		why:  "a protocol core is pure: events in, outputs out, so that transcripts and simulation can drive it",
 	},
 	{
+		from: []string{"sinks/internal/ivm", "sinks/internal/sqltree"},
+		to:   outside,
+		why:  "the planner of materialized views is pure, so that transcripts can test it and sink plan needs no database",
+	},
+	{
 		from:   []string{"internal/txn", "internal/record"},
 		to:     outside,
 		except: []string{"time"},

@@ -67,6 +67,9 @@ func (c *compiler) named(at place, name string, env *environment) *query {
 		b, it := over(c.table(at, &c.Tables[i]))
 		return &query{place: at, block: b, names: mapped(it.table.columns, func(c *column) string { return c.name }), outs: it.cols(it.table.columns)}
 	}
+	if name == env.view {
+		refuse(at, "a view can't read itself: join the table with itself once for each level")
+	}
 	if slices.ContainsFunc(c.Views, func(v Definition) bool { return v.Name == name }) {
 		refuse(at, "a view reads only those before it: move %s up", name)
 	}
@@ -90,6 +93,11 @@ func (c *compiler) definition(at place, views []Definition) *query {
 	q := c.query(tree, &environment{view: v.Name, views: views[:len(views)-1]})
 	if slices.ContainsFunc(c.Tables, func(t Table) bool { return t.Label == v.Name }) { // its SQL is not the user's
 		q.place, q.items[0].place, q.items[0].table.label = at, at, v.Name
+		for i, p := range c.problems {
+			if p.View == v.Name {
+				c.problems[i].View, c.problems[i].At = at.view, at.at
+			}
+		}
 	}
 	return q
 }

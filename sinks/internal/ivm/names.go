@@ -136,9 +136,7 @@ func (c *compiler) bindColumn(e *sqltree.Expr, s *scope) *expr {
 		refuse(at, "there is no column %s here%s", name, mistake.Suggestion(e.Name, mapped(s.visible(e.Table), func(f field) string { return f.name })))
 	}
 	here := *braced(found)
-	if here.kind == sqltree.Column || here.kind == parameter {
-		here.place = at
-	}
+	here.place = at
 	return &here
 }
 

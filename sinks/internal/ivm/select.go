@@ -94,7 +94,9 @@ func (c *compiler) outputs(s *clauses, names *scope) {
 	for _, out := range s.tree.Columns {
 		if out.Expr.Kind == sqltree.Star {
 			for _, f := range names.star(out.Expr) {
-				s.names, s.outs = append(s.names, f.name), append(s.outs, f.expr)
+				here := *f.expr
+				here.place = place{names.view, out.Expr.At}
+				s.names, s.outs = append(s.names, f.name), append(s.outs, &here)
 			}
 			continue
 		}

@@ -149,7 +149,7 @@ func (t *table) cost() string {
 	case t.again != nil && t.again.limit >= 0:
 		return "LIMIT and OFFSET"
 	case t.again != nil:
-		return "the changed partitions"
+		return "the number of changed partitions"
 	case slices.ContainsFunc(t.parts, func(p *part) bool { return len(p.items) > 1 }):
 		return "the changed rows and their join partners"
 	}

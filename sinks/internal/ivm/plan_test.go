@@ -1,0 +1,122 @@
+package ivm
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/cockroachdb/datadriven"
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/sinks/internal/schema"
+)
+
+// shop returns a catalog with a view v. A text before its SELECT, up to a semicolon, is the view earlier.
+func shop(d Dialect, query string) *Catalog {
+	c := &Catalog{Dialect: d, Prefix: "waltz"}
+	for _, text := range []string{
+		"customers 1 id:int64 name:text region:text(20)? score:float64?",
+		"orders 1 id:int64 customer:int64 status:text(10) made:timestamp note:json?",
+		"lines 2 ord:int64 pos:int32 qty:int64 price:decimal(10,2)",
+	} {
+		fields := strings.Fields(text)
+		t := Table{Name: fields[0] + "__v1", Label: fields[0], Named: int(fields[1][0] - '0')}
+		for i, f := range fields[2:] {
+			name, kind, _ := strings.Cut(f, ":")
+			parsed, _ := schema.Parse(kind)
+			if t.Columns = append(t.Columns, Column{name, parsed}); i < t.Named {
+				t.Key = append(t.Key, name)
+			}
+		}
+		c.Tables, c.Views = append(c.Tables, t), append(c.Views, Definition{Name: t.Label, SQL: "SELECT * FROM " + t.Name})
+	}
+	if earlier, rest, has := strings.Cut(query, ";\n"); has {
+		c.Views, query = append(c.Views, Definition{Name: "earlier", SQL: earlier}), rest
+	}
+	c.Views = append(c.Views, Definition{Name: "v", SQL: query, Materialized: true})
+	return c
+}
+
+var hashed = regexp.MustCompile(`waltz_[0-9a-f]{12}`)
+
+// Each case in testdata is a command with a database, and a SELECT. "steps" prints the steps and the indexes on the
+// sink's tables, and "sql" also all statements. To write the results again, run this test with -rewrite.
+//
+// A changed definition gives a step another name, so users' databases fill it again, and those with tables of their
+// own need a migration. Changed statements for the same definition cost nothing.
+func TestTranscripts(t *testing.T) {
+	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
+		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
+			dialect, known := map[string]Dialect{"sqlite": SQLite, "postgres": PostgreSQL, "mysql": MySQL}[d.CmdArgs[0].Key]
+			require.True(t, known)
+			catalog := shop(dialect, d.Input)
+			plan, problems := Compile(catalog)
+			again, _ := Compile(catalog)
+			require.Equal(t, plan, again)
+			var b strings.Builder
+			for _, p := range problems {
+				sql := find(mapped(catalog.Views, func(v Definition) *Definition { return &v }), func(v *Definition) bool { return v.Name == p.View }).SQL
+				fmt.Fprintf(&b, "%s at %.14q: %s\n", map[bool]string{false: "refused", true: "warning"}[p.Warning], sql[p.At:], p.Text)
+			}
+			transcribe(&b, plan, d.Cmd == "sql")
+			return b.String()
+		})
+	})
+}
+
+func transcribe(out *strings.Builder, plan *Plan, statements bool) {
+	var b strings.Builder
+	for _, s := range plan.Steps {
+		fmt.Fprintf(&b, "%s: %s; grows with %s\n", s.Name, s.Method, s.Cost)
+		if !statements {
+			continue
+		}
+		for _, create := range s.Create {
+			fmt.Fprintf(&b, "  %s\n", create)
+		}
+		for _, f := range s.Feeds {
+			fmt.Fprintf(&b, "  %s %s: %s\n", map[bool]string{false: "before", true: "after"}[f.After], f.On, f.SQL)
+		}
+		for _, merge := range s.Merge {
+			fmt.Fprintf(&b, "  merge: %s\n", merge)
+		}
+	}
+	for _, index := range plan.Indexes {
+		if statements || !hashed.MatchString(index.Table) {
+			fmt.Fprintf(&b, "index on %s (%s)\n", index.Table, strings.Join(index.Columns, ", "))
+		}
+	}
+	text := b.String()
+	for _, v := range plan.Views {
+		text += "read: " + v.Select + "\n"
+	}
+	for i, s := range plan.Steps {
+		if text = strings.ReplaceAll(text, s.Name, fmt.Sprint("step", i+1)); statements {
+			text += fmt.Sprintf("step%d is %s\n", i+1, s.Name)
+		}
+	}
+	out.WriteString(text)
+}
+
+// Whatever the text is, it is planned or refused with a place in it.
+func FuzzCompile(f *testing.F) {
+	for _, query := range []string{
+		"SELECT c.region, count(DISTINCT o.status) AS n, max(o.made) AS m FROM customers c LEFT JOIN orders o ON o.customer = c.id GROUP BY 1 HAVING count(*) > 1",
+		"WITH a AS (SELECT ord, sum(qty * price) AS s FROM lines GROUP BY ord) SELECT *, rank() OVER (PARTITION BY ord % 2 ORDER BY s) AS r FROM a ORDER BY 2 LIMIT 3",
+		"SELECT id FROM orders o WHERE NOT EXISTS (SELECT 1 FROM lines l WHERE l.ord = o.id AND l.qty > o.id) OR id IN (SELECT id FROM customers) UNION SELECT 1",
+		"SELECT DISTINCT CASE WHEN `id` DIV 2 = 1 THEN \"a\" END AS k, (SELECT avg(qty) FROM lines) AS a FROM orders NATURAL RIGHT JOIN customers # no more",
+	} {
+		f.Add(query)
+	}
+	f.Fuzz(func(t *testing.T, query string) {
+		for _, d := range []Dialect{SQLite, PostgreSQL, MySQL} {
+			plan, problems := Compile(shop(d, query))
+			for _, p := range problems {
+				require.LessOrEqual(t, p.At, len(query))
+				require.NotEmpty(t, p.Text)
+			}
+			require.Equal(t, every(problems, func(p Problem) bool { return p.Warning }), plan.View("v") != nil)
+		}
+	})
+}

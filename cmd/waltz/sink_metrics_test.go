@@ -15,7 +15,7 @@ import (
 func TestMetricsOfSinksWithOneName(t *testing.T) {
 	var files []string
 	for i, head := range []string{
-		"sink: alone\ntarget: sqlite:///a.db", "sink: s\ntarget: sqlite:///a.db",
+		"sink: alone\ntarget: sqlite:///a.db\nderived: [{ view: big, materialized: true, sql: SELECT n FROM t }]", "sink: s\ntarget: sqlite:///a.db",
 		"sink: s\nversion: 2\ntarget: sqlite:///a.db", "sink: s\ntarget: postgres://u:secret@localhost/b",
 	} {
 		files = append(files, filepath.Join(t.TempDir(), fmt.Sprint(i, ".yaml")))
@@ -31,6 +31,7 @@ func TestMetricsOfSinksWithOneName(t *testing.T) {
 	require.Contains(t, page.Body.String(), `waltz_sink_changes_total{view="alone"} 0`)
 	require.Contains(t, page.Body.String(), `waltz_sink_changes_total{db="sqlite:///a.db",version="1",view="s"} 0`)
 	require.Contains(t, page.Body.String(), `waltz_sink_changes_total{db="sqlite:///a.db",version="2",view="s"} 0`)
+	require.Contains(t, page.Body.String(), `waltz_sink_materialized_seconds_total{materialized="big",view="alone"} 0`)
 	require.NotContains(t, page.Body.String(), "secret")
 
 	_, err = loadRunning(cmd, append(files, files[1]))

@@ -152,11 +152,8 @@ func (v *catchingUp) wait(ctx context.Context) error {
 	}
 }
 
-// unshown returns the SELECT for a materialized view of a version that readers don't see, or "".
-func (s *Sink) unshown(ctx context.Context, r *tables.Registry, version tables.Version, name string) (string, error) {
-	if version.Shown || !slices.Contains(s.Materialized(), name) {
-		return "", nil
-	}
+// selectMaterialized returns the SELECT for a materialized view of the file's version.
+func (s *Sink) selectMaterialized(ctx context.Context, r *tables.Registry, version tables.Version, name string) (string, error) {
 	tx, err := r.DB.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
 	if err != nil {
 		return "", err

@@ -202,8 +202,8 @@ func (s *Sink) query(ctx context.Context, r *tables.Registry, table string) (str
 	if v, is := s.rules.View(table); is {
 		return s.layout(r.Dialect, len(version.Start)).Select(v), nil
 	}
-	if query, err := s.unshown(ctx, r, version, table); query != "" || err != nil {
-		return query, err
+	if s.plans != nil && slices.Contains(s.Materialized(), table) {
+		return s.selectMaterialized(ctx, r, version, table)
 	}
 	if !version.Shown {
 		return "", fmt.Errorf("the SQL view %s shows another version of sink %s: promote version %d first", table, s.Name(), s.Version())

@@ -63,6 +63,19 @@ func printable(r rune) rune {
 	return r
 }
 
+var password = regexp.MustCompile(`://[^/:@\s]*:(\S+)@|(?i:password=)([^&\s"']+)`)
+
+// withoutPasswords returns a text with a star for each character of the passwords in its addresses. A reference
+// such as ${env:SECRET} stays.
+func withoutPasswords(text string) string {
+	for _, m := range slices.Backward(password.FindAllStringSubmatchIndex(text, -1)) {
+		if from, to := max(m[2], m[4]), max(m[3], m[5]); !strings.HasPrefix(text[from:], "${") {
+			text = text[:from] + strings.Repeat("*", len([]rune(text[from:to]))) + text[to:]
+		}
+	}
+	return text
+}
+
 // List collects the mistakes of one file.
 type List struct {
 	file    string
@@ -96,9 +109,10 @@ func (l *List) add(at Place, m Mistake) {
 	if l.noCodes {
 		m.Code = ""
 	}
+	m.Text = withoutPasswords(m.Text)
 	m.File, m.Line, m.Column, m.width = l.file, max(1, at.Line), max(1, at.Column), at.Width
 	if m.Line <= len(l.lines) {
-		m.source = l.lines[m.Line-1]
+		m.source = withoutPasswords(l.lines[m.Line-1])
 		m.width = min(m.width, len([]rune(m.source))-m.Column+1)
 	}
 	l.all = append(l.all, m)

@@ -71,6 +71,11 @@ func (c *compiler) windows(q *query) *query {
 			n := e.call.arguments + e.call.filters
 			call.args = slices.Concat(mapped(e.args[:n], func(e *expr) *expr { return c.lift(from, c.attach(q.block, e, false)) }),
 				mapped(e.args[n:], func(e *expr) *expr { return from.col(c.add(from.table, e)) }))
+			if c.Dialect == MySQL && slices.ContainsFunc(a.partition, func(col *column) bool { return col.typ.long }) { // it compares only their beginnings
+				hashed := *e.call
+				hashed.partition++
+				call.call, call.args = &hashed, slices.Insert(call.args, n, from.col(a.find[0]))
+			}
 			here = append(here, &call)
 			return &call
 		})

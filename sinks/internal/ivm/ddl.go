@@ -23,7 +23,7 @@ func (w *writer) create(s *Step, t *table, definition string) {
 		case w.Dialect == MySQL:
 			options = " (`waltz_id` bigint NOT NULL AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB"
 		}
-		add(t.name, "", options, commas(w.cols("x", t.columns)), from)
+		add(t.name, "", options, commas(mapped(t.columns, func(c *column) string { return w.declared(t, c) })), from)
 		if from = w.quote(t.name); w.Dialect == PostgreSQL { // a publication FOR ALL TABLES would refuse its updates
 			s.Create = append(s.Create, "ALTER TABLE "+from+" REPLICA IDENTITY FULL")
 		}
@@ -45,9 +45,24 @@ func (w *writer) create(s *Step, t *table, definition string) {
 	}
 }
 
+// declared returns what is selected to give a column its type.
+func (w *writer) declared(t *table, c *column) string {
+	switch name, k := w.col("x", c), c.typ.kind; {
+	case w.Dialect == SQLite && len(t.parts) > 1 && (k == decimal || k == float): // the affinity of a UNION would make 3 of 3.0
+		return "CAST(" + name + " AS REAL) AS " + w.col("", c)
+	case w.Dialect == SQLite && len(t.parts) > 1 && k == unknown:
+		return "+" + name + " AS " + w.col("", c)
+	case w.Dialect == MySQL && c.computed && (k == moment || k == unknown): // without null, the default would be a date of zeros
+		return "NULLIF(" + name + ", NULL) AS " + w.col("", c)
+	default:
+		return name
+	}
+}
+
 // primary reports whether the key of a step is the primary key of its table.
 func (w *writer) primary(t *table) bool {
-	return w.Dialect == MySQL && len(t.key) > 0 && slices.Equal(t.find, t.key) && w.plain(t.key)
+	return w.Dialect == MySQL && len(t.key) > 0 && slices.Equal(t.find, t.key) && w.plain(t.key) &&
+		every(t.key, func(c *column) bool { return w.declared(t, c) == w.col("x", c) })
 }
 
 // indexed is a column of an index.

@@ -210,7 +210,7 @@ func conjuncts(e *expr) (all []*expr) {
 
 // sides returns the operands of an equality in both orders, and nothing for another condition.
 func (e *expr) sides() [][2]*expr {
-	if !e.is("=") || len(e.args) != 2 || e.args[0].kind == sqltree.Other || e.args[1].kind == sqltree.Other { // such as (a, b)
+	if !e.is("=") || len(e.args) != 2 || e.args[0].name == "row" || e.args[1].name == "row" {
 		return nil
 	}
 	return [][2]*expr{{e.args[0], e.args[1]}, {e.args[1], e.args[0]}}

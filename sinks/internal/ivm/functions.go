@@ -22,7 +22,7 @@ var functions = kinds(map[kind]string{
 		tan`,
 	unknown: `abs adddate addtime age array_append array_cat array_position array_remove ceil ceiling coalesce convert_tz date_add
 		date_sub datetime decode div elt extract field find_in_set floor from_days from_unixtime gcd glob greatest if ifnull iif
-		isfinite isnull json json_array json_contains json_extract json_quote json_type json_unquote json_valid json_value
+		isfinite isnull json json_array json_contains json_extract json_object json_quote json_type json_unquote json_valid json_value
 		jsonb_build_array jsonb_build_object jsonb_extract_path jsonb_extract_path_text jsonb_path_exists jsonb_path_query_first
 		jsonb_strip_nulls jsonb_typeof justify_days justify_hours justify_interval lcm least like make_interval make_time
 		makedate max min mod normalize nullif overlaps regexp_like regexp_match regexp_split_to_array round scale sec_to_time
@@ -48,7 +48,7 @@ var (
 
 	// aggregates don't depend on the order of rows.
 	aggregates = strings.Fields(`avg bit_and bit_or bit_xor bool_and bool_or corr count covar_pop covar_samp every max min mode
-		percentile_cont percentile_disc regr_intercept regr_r2 regr_slope stddev stddev_pop stddev_samp sum var_pop var_samp variance`)
+		percentile_cont percentile_disc regr_intercept regr_r2 regr_slope std stddev stddev_pop stddev_samp sum total var_pop var_samp variance`)
 	// lists are the aggregates that do.
 	lists = strings.Fields("array_agg group_concat json_arrayagg jsonb_agg string_agg")
 
@@ -72,6 +72,9 @@ func (c *compiler) checkFunction(e *expr) {
 	most, clocked := clockedAlone[e.name]
 	if slices.Contains(clocks, e.name) || clocked && len(e.args) <= most {
 		refuse(e.place, "the result of %s %s", e.name, noClock)
+	}
+	if e.name == "json_agg" {
+		refuse(e.place, "PostgreSQL can't compare values of the type json: write jsonb_agg")
 	}
 	if _, known := functions[e.name]; !known {
 		refuse(e.place, "%s is not known to depend only on its arguments: compute the value in a rule, or use the function in a view that is not materialized", e.name)

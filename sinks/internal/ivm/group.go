@@ -108,8 +108,10 @@ func (g *grouping) translate(e *expr) *expr {
 	})
 }
 
-// simple reports whether an aggregate has at most one argument, and no order.
-func simple(call *expr) bool { return call.call.arguments <= 1 && len(call.call.directions) == 0 }
+// simple reports whether an aggregate has at most one argument, which is no row such as (a, b), and no order.
+func simple(call *expr) bool {
+	return call.call.arguments <= 1 && len(call.call.directions) == 0 && every(call.arguments(), func(e *expr) bool { return e.name != "row" })
+}
 
 // counted reports whether counters can keep an aggregate.
 func (g *grouping) counted(call *expr) bool {
@@ -183,7 +185,7 @@ func (g *grouping) sum(call, arg *expr, t typ) *expr {
 		}, call.call.distinct)
 	}
 	var sum *expr
-	switch result := (typ{kind: t.kind, scale: t.scale, wild: t.wild}); {
+	switch result := (typ{kind: t.kind, scale: t.scale, wild: t.wild, divided: t.divided}); {
 	case g.Dialect == SQLite && t.kind == decimal: // only whole numbers are exact there; in two parts, they have 85 bits
 		unit := "1" + strings.Repeat("0", t.scale) + ".0"
 		high := "round(? * " + unit + " / 4294967296.0)"
@@ -206,7 +208,7 @@ func (g *grouping) sum(call, arg *expr, t typ) *expr {
 	if t.null = true; call.name == "sum" {
 		return compose(t, "CASE WHEN ? > 0 THEN ? END", count, sum)
 	}
-	t.kind = [3]kind{SQLite: float, PostgreSQL: decimal, MySQL: quotient}[g.Dialect]
+	t.kind, t.divided = [3]kind{SQLite: float, PostgreSQL: decimal, MySQL: quotient}[g.Dialect], g.Dialect == PostgreSQL
 	return compose(t, [3]string{SQLite: "CAST(? AS REAL)", PostgreSQL: "CAST(? AS numeric)", MySQL: "?"}[g.Dialect]+" / NULLIF(?, 0)", sum, count)
 }
 
@@ -267,6 +269,9 @@ func (g *grouping) recomputed(call *expr) *expr {
 	}
 	l.value = stored.spelled(tieBreak)
 	remedy := ""
+	if call.name == "count" {
+		t.kind, remedy = integer, ": count the rows of a subquery with SELECT DISTINCT"
+	}
 	if call.name == "sum" || call.name == "avg" {
 		remedy = [3]string{SQLite: ": write round(…, digits) around its argument", PostgreSQL: ": if it adds numbers, cast them to numeric", MySQL: ": cast its argument to decimal(P, S)"}[g.Dialect]
 		if g.ambiguous = true; g.typeOf(call.args[0]).number() {

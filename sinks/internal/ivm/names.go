@@ -1,6 +1,7 @@
 package ivm
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -118,6 +119,8 @@ func (c *compiler) bind(e *sqltree.Expr, s *scope) *expr {
 		c.bindSubquery(out, e.Query, s)
 	case e.Kind == sqltree.Function:
 		c.checkFunction(out)
+	case e.Kind == sqltree.Cast && c.Dialect == PostgreSQL && slices.Contains([]string{"json", "money", "bit", "varbit", "xml", "point"}, e.Name):
+		refuse(out.place, "PostgreSQL can't hash values of the type %s: use jsonb, numeric or text", e.Name)
 	case e.Kind == sqltree.Cast && strings.HasPrefix(e.Name, "reg"):
 		refuse(out.place, "the type %s reads the database's catalog: leave the view unmaterialized", e.Name)
 	}
@@ -153,7 +156,8 @@ func (c *compiler) bindCall(out *expr, e *sqltree.Expr, s *scope, isAggregate bo
 		inner.aliasesFirst, s = false, &inner
 	}
 	if !isAggregate && (!clauses.Over || !slices.Contains(slices.Concat(ranks, positions, picks), e.Name)) {
-		refuse(out.place, "%s is not known to depend only on its arguments: use it in a view that is not materialized", e.Name)
+		refuse(out.place, "%s is no aggregate or window function that can be kept%s", e.Name,
+			cmp.Or(mistake.Suggestion(e.Name, slices.Concat(aggregates, lists, ranks, positions, picks)), ": use it in a view that is not materialized"))
 	}
 	bind := func(all ...*sqltree.Expr) (n int) {
 		for _, arg := range all {

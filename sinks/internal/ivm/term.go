@@ -243,11 +243,18 @@ func (x *term) found(it *item, a access, name func(*expr) string) (conditions []
 		}
 		conditions = append(conditions, own+" = "+other)
 	}
-	if len(a.columns) == 0 && !t.few() {
-		changed, read := x.driver.table.describe(), t.describe()
-		x.costs = union(x.costs, fmt.Sprintf("all rows of %s, for each change in %s", read, changed))
+	changed, read := x.driver.table.describe(), t.describe()
+	switch {
+	case t.few():
+		return conditions, x.index(t, columns)
+	case len(a.columns) == 0:
 		x.warn(it.place, "no equality leads from %s to %s, so each change there reads all rows here: join them with = too, for example by a day or a customer", changed, read)
+	case x.converted(a.columns[0].typ, x.typeOf(a.values[0])):
+		x.warn(a.used[0].place, "the two sides have different types, so each change in %s reads all rows of %s: cast one to the type of the other", changed, read)
+	default:
+		return conditions, x.index(t, columns)
 	}
+	x.costs = union(x.costs, fmt.Sprintf("all rows of %s, for each change in %s", read, changed))
 	return conditions, x.index(t, columns)
 }
 

@@ -34,6 +34,8 @@ type typ struct {
 	null  bool // it may be null
 	long  bool // a text that may not fit into an index
 	wild  bool // PostgreSQL: a decimal that may be NaN or infinite
+
+	divided bool // PostgreSQL: its number of digits depends on those of values that a sum once had
 }
 
 func (t typ) number() bool { return t.kind >= integer && t.kind <= float }
@@ -77,7 +79,15 @@ func (c *compiler) summable(t typ) bool {
 
 // exact reports whether the database always computes the same value, whatever the order of rows is.
 func (c *compiler) exact(t typ) bool {
-	return t.kind != unknown && t.kind != float && t.kind != quotient && (t.kind != decimal || c.Dialect != SQLite)
+	return t.kind != unknown && t.kind != float && t.kind != quotient && !t.divided && (t.kind != decimal || c.Dialect != SQLite)
+}
+
+// converted reports whether the database converts a column to compare it with a value, and so has no use for its index.
+func (c *compiler) converted(column, value typ) bool {
+	if c.Dialect == PostgreSQL {
+		return column.number() && value.number() && column.kind < value.kind
+	}
+	return column.kind == text && value.number()
 }
 
 // alike reports whether a value of one type equals at most one value of another.
@@ -147,6 +157,7 @@ func common(all []typ) typ {
 			out.kind = unknown
 		}
 		out.scale, out.null, out.long, out.wild = max(out.scale, t.scale), out.null || t.null, out.long || t.long, out.wild || t.wild
+		out.divided = out.divided || t.divided
 	}
 	return out
 }
@@ -169,7 +180,7 @@ func (c *compiler) operatorType(e *expr, args []typ) typ {
 	case e.name == "/" && c.Dialect == MySQL:
 		t.kind, t.null = max(t.kind, quotient), true
 	case e.name != "+" && e.name != "-":
-		if t.null = true; c.Dialect == SQLite && t.kind != integer {
+		if t.null, t.divided = true, t.divided || t.kind == decimal; c.Dialect == SQLite && t.kind != integer {
 			t.kind = float
 		}
 	}

@@ -93,7 +93,11 @@ func (r *reader) operands(parent *ast.Node) (all []operand) {
 
 // function returns the name of a function, with its schema unless that is the built-in one.
 func (r *reader) function(call *ast.FuncCall) string {
-	return strings.TrimPrefix(strings.Join(r.names(call.GetFuncname()), "."), "pg_catalog.")
+	name := strings.TrimPrefix(strings.Join(r.names(call.GetFuncname()), "."), "pg_catalog.")
+	if strings.HasPrefix(name, "_") && r.dialect != PostgreSQL { // see mask
+		return r.word(r.index(call.Location))
+	}
+	return name
 }
 
 var operators = map[ast.A_Expr_Kind]string{
@@ -138,7 +142,9 @@ func (r *reader) describe(e *Expr, n *ast.Node) {
 		refuse(e.At, "grouping sets can't be kept: write a SELECT for each, with UNION ALL")
 	case *ast.Node_ParamRef:
 		refuse(e.At, "a view has no parameters: write the value")
-	case *ast.Node_AArrayExpr, *ast.Node_RowExpr, *ast.Node_AIndirection:
+	case *ast.Node_RowExpr:
+		e.Name = "row"
+	case *ast.Node_AArrayExpr, *ast.Node_AIndirection:
 	default:
 		refuse(e.At, "this expression can't be kept: write it with functions, or leave the view unmaterialized")
 	}

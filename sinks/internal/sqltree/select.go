@@ -56,7 +56,7 @@ func Parse(d Dialect, sql string) (query *Select, err error) {
 
 var grammar = [3]string{
 	SQLite: ": a materialized view is read with PostgreSQL's grammar, so write standard SQL, such as IS NOT DISTINCT FROM for IS, or LIKE for GLOB",
-	MySQL:  ": a materialized view is read with PostgreSQL's grammar, so write standard SQL, such as INTERVAL '1' DAY, or group_concat without SEPARATOR",
+	MySQL:  ": a materialized view is read with PostgreSQL's grammar, so write standard SQL, such as CAST for CONVERT, or group_concat without SEPARATOR",
 }
 
 // reader turns the parser's tree into a [Select].

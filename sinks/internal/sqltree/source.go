@@ -1,7 +1,6 @@
 package sqltree
 
 import (
-	"regexp"
 	"slices"
 	"sort"
 	"strings"
@@ -20,54 +19,6 @@ type source struct {
 	tokens  []*ast.ScanToken // without comments
 }
 
-// foreign matches texts, quoted names and comments, and the operators that PostgreSQL spells otherwise.
-var foreign = [3]*regexp.Regexp{
-	SQLite: regexp.MustCompile(`(?is)'[^']*'|"[^"]*"|` + "`[^`]*`" + `|--[^\n]*|/\*.*?\*/`),
-	MySQL:  regexp.MustCompile(`(?is)'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|` + "`[^`]*`" + `|(?:--\s|#)[^\n]*|/\*.*?\*/|--|\|\||&&|@|\s(?:div|mod|regexp|rlike)\s`),
-}
-
-// mask returns SQL in PostgreSQL's spelling.
-func mask(d Dialect, sql string) string {
-	if d == PostgreSQL {
-		return sql
-	}
-	out := []byte(sql)
-	for _, m := range foreign[d].FindAllStringIndex(sql, -1) {
-		part, to := sql[m[0]:m[1]], out[m[0]:m[1]]
-		fill := func(edge, inner byte) {
-			for i := range to {
-				to[i] = inner
-			}
-			to[0], to[len(to)-1] = edge, edge
-		}
-		switch word := strings.ToLower(strings.TrimSpace(part)); {
-		case part[0] == '`':
-			to[0], to[len(to)-1] = '"', '"'
-		case d == SQLite:
-		case part[0] == '"', part[0] == '\'' && strings.Contains(part, `\`):
-			fill('\'', '_')
-		case part[0] == '\'':
-		case part == "||", part == "&&":
-			refuse(m[0], "what %s means depends on the server's sql_mode: write concat(), OR or AND", part)
-		case part == "--":
-			refuse(m[0], "MySQL takes -- without a space for two minus signs: put a space behind it, or between them")
-		case part == "@":
-			refuse(m[0], "a variable can change while the tables don't: write its value")
-		case strings.HasPrefix(part, "/*!"), strings.HasPrefix(part, "/*M!"):
-			refuse(m[0], "MySQL executes this comment: write its content without it")
-		case word == "div", word == "mod":
-			fill(' ', ' ')
-			to[1] = '/'
-		case word == "regexp", word == "rlike":
-			fill(' ', ' ')
-			to[1] = '~'
-		default:
-			fill(' ', ' ')
-		}
-	}
-	return string(out)
-}
-
 // scan finds the tokens.
 func (s *source) scan() error {
 	scanned, err := oliphant.Scan(s.masked)
@@ -78,7 +29,7 @@ func (s *source) scan() error {
 		return t.Token == ast.Token_SQL_COMMENT || t.Token == ast.Token_C_COMMENT
 	})
 	for _, t := range s.tokens { // an operator that is a word was masked by one character
-		for s.masked[t.Start] != s.sql[t.Start] && strings.IndexByte("/~", s.masked[t.Start]) >= 0 && s.sql[t.End] > ' ' {
+		for s.masked[t.Start] != s.sql[t.Start] && strings.IndexByte("/~+", s.masked[t.Start]) >= 0 && isLetter(s.sql[t.End]) {
 			t.End++
 		}
 	}

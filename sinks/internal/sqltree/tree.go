@@ -92,7 +92,7 @@ type Kind int
 
 // The kinds, and what the Name of the expression is.
 const (
-	Other    Kind = iota
+	Other    Kind = iota // "row" for (a, b)
 	Column        // the column
 	Star          // * or t.*
 	Constant      // integer, decimal, float, string, boolean or null

@@ -27,9 +27,11 @@ func (w *writer) create(s *Step, t *table, definition string) {
 		if from = w.quote(t.name); w.Dialect == PostgreSQL { // a publication FOR ALL TABLES would refuse its updates
 			s.Create = append(s.Create, "ALTER TABLE "+from+" REPLICA IDENTITY FULL")
 		}
-		w.index(t, ordered(t.find))
+		if w.index(t, ordered(t.find)); w.Dialect == SQLite && t.form == groups && !t.global && !t.constant() { // it finds the groups that have become empty
+			s.Create = append(s.Create, fmt.Sprintf("CREATE INDEX IF NOT EXISTS %s ON %s (%s) WHERE %[3]s = 0", w.quote(t.name+"_empty"), from, w.col("", t.count)))
+		}
 	}
-	if t.inline || t.constant() {
+	if !t.notes() {
 		return
 	}
 	columns := commas(w.cols("x", t.with(value, counter)))
@@ -65,6 +67,11 @@ func (w *writer) primary(t *table) bool {
 		every(t.key, func(c *column) bool { return w.declared(t, c) == w.col("x", c) })
 }
 
+// uniqueKey reports whether an upsert can find a group by itself.
+func (w *writer) uniqueKey(t *table) bool {
+	return w.primary(t) || w.Dialect == SQLite && t.form == groups && len(t.key) > 0 && every(t.key, func(c *column) bool { return !c.typ.null })
+}
+
 // indexed is a column of an index.
 type indexed struct {
 	*column
@@ -89,11 +96,11 @@ func (w *writer) index(t *table, columns []indexed) string {
 	case begins(t.find) && (t.form == base || w.primary(t)):
 		return "PRIMARY"
 	case begins(t.find):
-		columns = ordered(t.find)
+		return w.addIndex(t.name, ordered(t.find), w.uniqueKey(t))
 	case slices.ContainsFunc(t.indexes, begins):
 		return ""
 	}
-	return w.addIndex(t.name, columns)
+	return w.addIndex(t.name, columns, false)
 }
 
 // changesIndex adds an index to the changes of a step.
@@ -104,7 +111,7 @@ func (w *writer) changesIndex(t *table, columns []*column) string {
 	if len(columns) == 0 {
 		return ""
 	}
-	return w.addIndex(t.changes(), ordered(columns))
+	return w.addIndex(t.changes(), ordered(columns), false)
 }
 
 // hint returns what makes MySQL use an index. It would rather read a table that it believes to be small.
@@ -115,8 +122,11 @@ func (w *writer) hint(index string) string {
 	return " FORCE INDEX (" + w.quote(index) + ")"
 }
 
-func (w *writer) addIndex(table string, columns []indexed) string {
-	columns = columns[:min(len(columns), 2*plainMax)]
+func (w *writer) addIndex(table string, columns []indexed, unique bool) string {
+	kind := "UNIQUE INDEX"
+	if !unique {
+		kind, columns = "INDEX", columns[:min(len(columns), 2*plainMax)]
+	}
 	texts := mapped(columns, func(c indexed) string {
 		switch {
 		case c.hashed:
@@ -130,7 +140,7 @@ func (w *writer) addIndex(table string, columns []indexed) string {
 	if slices.ContainsFunc(w.indexes, func(have *Index) bool { return have.Name == index.Name }) {
 		return index.Name
 	}
-	index.Create = []string{fmt.Sprintf("CREATE INDEX IF NOT EXISTS %s ON %s (%s)", w.quote(index.Name), w.quote(table), commas(texts))}
+	index.Create = []string{fmt.Sprintf("CREATE %s IF NOT EXISTS %s ON %s (%s)", kind, w.quote(index.Name), w.quote(table), commas(texts))}
 	if w.Dialect == MySQL {
 		index.Create = w.mysqlIndex(index, columns)
 	}

@@ -14,17 +14,15 @@ func (w *writer) feeds(t *table) (all []Feed) {
 	for _, p := range slices.Concat(t.parts, t.extra) {
 		for _, it := range p.items {
 			for _, after := range []bool{false, true} {
-				if it.table.constant() || it.table.form == stream && !after {
+				if it.table.constant() || it.table.weighted() && !after {
 					continue
 				}
-				x := w.term(p.block, it, after, false)
+				x := w.term(p, it, after, false)
 				all = append(all, Feed{it.table.name, after, w.note(t, w.weighted(t, p, x.from(), x.name, after))})
 				if !it.left || rejectsNull(p.where, it) {
 					continue
 				}
-				var exprs []*expr
-				t.change(p, func(e *expr) *expr { exprs = append(exprs, e); return e })
-				from, name := w.term(p.block, it, after, true).displaced(exprs)
+				from, name := w.term(p, it, after, true).displaced(t.exprsOf(p))
 				all = append(all, Feed{it.table.name, after, w.note(t, w.weighted(t, p, from, name, !after))})
 			}
 		}
@@ -43,7 +41,7 @@ func (w *writer) note(t *table, query string) SQL {
 // weighted returns the changes that some rows of a part make, if they are added or else taken away.
 func (w *writer) weighted(t *table, p *part, from string, name func(*expr) string, added bool) string {
 	sign, weight := map[bool]string{false: "-"}[added], ""
-	if it := p.items[0]; it.table.form == stream {
+	if it := p.items[0]; it.table.weighted() {
 		weight = name(it.col(it.table.count))
 	}
 	stored := t.with(value, counter)
@@ -94,7 +92,7 @@ func (w *writer) weighted(t *table, p *part, from string, name func(*expr) strin
 func (w *writer) changed(t *table) string {
 	if t.inline {
 		p := t.parts[0]
-		x := w.term(p.block, p.items[0], true, false)
+		x := w.term(p, p.items[0], true, false)
 		query := w.weighted(t, p, x.from(), x.name, true)
 		if t.form == groups {
 			return query

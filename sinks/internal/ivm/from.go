@@ -105,7 +105,7 @@ func (c *compiler) definition(at place, views []Definition) *query {
 func (c *compiler) table(at place, from *Table) *table {
 	t := &table{place: at, form: base, name: from.Name, label: from.Label, named: from.Named}
 	for _, col := range from.Columns {
-		t.columns = append(t.columns, &column{name: col.Name, typ: c.columnType(col.Type)})
+		t.columns = append(t.columns, &column{name: col.Name, typ: c.columnType(col.Type), declared: col.Type.Kind})
 	}
 	byName := func(name string) *column { return find(t.columns, func(c *column) bool { return c.name == name }) }
 	t.key = mapped(from.Key, byName)

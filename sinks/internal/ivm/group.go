@@ -168,7 +168,7 @@ func (g *grouping) counter(arg *expr, summed func(*expr) *expr, distinct bool) *
 			for i, key := range g.step.with(value) {
 				v.counts.exprs[key] = v.item.col(v.group[i])
 			}
-			g.step.extra = append(g.step.extra, v.counts)
+			g.step.extra, v.item.table.flips = append(g.step.extra, v.counts), true
 		}
 		if v.counts.exprs[col] = v.value; summed != nil {
 			v.counts.exprs[col] = summed(v.value)

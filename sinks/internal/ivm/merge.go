@@ -18,7 +18,14 @@ func (w *writer) merge(t *table) []SQL {
 	case w.Dialect == PostgreSQL:
 		all = []string{w.mergePostgreSQL(t, d)}
 	default:
-		if all = []string{w.upsert(t, d)}; !t.global {
+		if t.flips {
+			all = []string{w.noteFlips(t, "d", w.col("s", t.count), d+w.storedRow(t, true))}
+		}
+		switch all = append(all, w.upsert(t, d)); {
+		case t.global:
+		case w.Dialect == SQLite:
+			all = append(all, fmt.Sprintf("DELETE FROM %s WHERE %s = 0", w.quote(t.name), w.col("", t.count)))
+		default:
 			all = append(all, w.remove(t, d, w.col("d", t.count)+" <= 0", w.col("s", t.count)+" = 0"))
 		}
 	}
@@ -49,6 +56,12 @@ func (w *writer) remove(t *table, d string, conditions ...string) string {
 	}[w.Dialect], w.quote(t.name), d+w.storedRow(t, false)+where(conditions...))
 }
 
+// noteFlips returns the statement that notes which rows some changes make come and go. before is their count so far.
+func (w *writer) noteFlips(t *table, change, before, from string) string {
+	return string(w.note(t, fmt.Sprintf("SELECT CASE WHEN %s IS NULL THEN 1 ELSE -1 END, %s FROM %s WHERE %[1]s IS NULL OR %[1]s + %[4]s = 0",
+		before, commas(w.cols(change, t.with(value))), from, w.col(change, t.count))))
+}
+
 // assignments returns the SET of a group whose row is old, for the change change.
 func (w *writer) assignments(t *table, old, change string) []string {
 	return mapped(t.with(counter, lookedUp), func(c *column) string {
@@ -74,16 +87,19 @@ func (w *writer) mergePostgreSQL(t *table, d string) string {
 		gone = fmt.Sprintf(" gone AS (DELETE FROM %s WHERE ctid = ANY (ARRAY(SELECT m.waltz_row FROM m WHERE m.waltz_before + %s = 0))),", name, count)
 		stays = "m.waltz_before + " + count + " <> 0"
 	}
+	if t.flips {
+		gone += " flips AS (" + w.noteFlips(t, "m", "m.waltz_before", "m") + "),"
+	}
 	return fmt.Sprintf("WITH m AS MATERIALIZED (SELECT s.waltz_row, %s AS waltz_before, %s FROM %s%s),%s changed AS (UPDATE %s AS s SET %s FROM m WHERE s.ctid = m.waltz_row AND %s) %sSELECT %s FROM m WHERE m.waltz_row IS NULL AND %s > 0",
 		w.col("s", t.count), commas(w.completed(t, true)), d, w.storedRow(t, true), gone, name, commas(w.assignments(t, "s", "m")), stays,
 		w.insert(t, nil), commas(w.cols("m", t.columns)), count)
 }
 
-// upsert returns the statement that adds changes to their groups. Unless the key is the primary key, it finds
+// upsert returns the statement that adds changes to their groups. Without a unique key, it finds
 // the number of each row first.
 func (w *writer) upsert(t *table, d string) string {
 	var id, found []string
-	if !w.primary(t) {
+	if !w.uniqueKey(t) {
 		id = []string{[3]string{SQLite: "_rowid_", MySQL: "waltz_id"}[w.Dialect]}
 		found, d = []string{"s." + id[0]}, d+w.storedRow(t, true)
 	}

@@ -163,7 +163,8 @@ type SQL string
 // Hole is a kind of hole in a statement.
 type Hole string
 
-// The holes.
+// The holes. After its table, Keys can have references, such as "lines orders:0". Then it leaves out the keys whose
+// columns with these numbers are the key of a changed row of that other table.
 const (
 	Batch Hole = "batch" // a number; it should grow from batch to batch, so that no old change has to be skipped
 	Keys  Hole = "keys"  // a subquery with the keys that the batch changes in a table, as k1, k2, …
@@ -188,6 +189,10 @@ func (s SQL) String() string {
 	return s.Fill(func(h Hole, table string) string {
 		if h == Batch {
 			return "{batch}"
+		}
+		table, references, has := strings.Cut(table, " ")
+		if has {
+			table += ", unless they refer to one of " + references
 		}
 		return "{changed keys of " + table + "}"
 	})

@@ -228,14 +228,18 @@ func (c *compiler) streamed(at place, b *block) func() (*block, func(*expr) *exp
 func (c *compiler) settle(t *table) {
 	for _, p := range t.parts {
 		c.indexable(t, p)
-		exprs := only(mapped(t.columns, func(col *column) *expr { return p.exprs[col] }), func(e *expr) bool { return e != nil })
-		if t.form == stream || !p.phantoms() || !slices.ContainsFunc(exprs, c.risky) && !slices.ContainsFunc(p.where, func(e *expr) bool { return c.later(p.block, e) }) {
+		if t.form == stream || !p.phantoms() || !slices.ContainsFunc(t.exprsOf(p), c.risky) && !slices.ContainsFunc(p.where, func(e *expr) bool { return c.later(p.block, e) }) {
 			continue
 		}
 		var lift func(*expr) *expr
 		p.block, lift = c.streamed(t.place, p.block)()
 		t.change(p, lift)
 	}
+}
+
+// exprsOf returns the expressions of a part.
+func (t *table) exprsOf(p *part) []*expr {
+	return only(mapped(t.columns, func(col *column) *expr { return p.exprs[col] }), func(e *expr) bool { return e != nil })
 }
 
 // change replaces the expressions of a part.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/sinks/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/sqltree"
 )
 
@@ -38,6 +39,7 @@ type table struct {
 	set    bool    // readers see no counter, so a row changes only by coming and going
 	global bool    // groups: its one row is there even without input
 	inline bool    // its changes are computed from a stream whenever they are needed
+	flips  bool    // inline: its table of changes gets the rows that come and go, for one who reads it like a stream
 	again  *again  // rows: it is kept by computing partitions again
 }
 
@@ -54,7 +56,8 @@ type column struct {
 	name     string
 	typ      typ
 	role     role
-	computed bool // no column of the sink has its type
+	computed bool        // no column of the sink has its type
+	declared schema.Kind // in a table of the sink
 
 	sum, distinct bool    // counter: it sums or counts the values of its expression
 	lookup        *lookup // lookedUp

@@ -3,6 +3,7 @@ package ivm
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -25,18 +26,25 @@ type term struct {
 	*block
 	driver     *item
 	after      bool
+	selects    []*expr // in no order
 	unchanged  []*item
 	conditions []*expr
 	on         map[*item][]*expr // of the items that are still left-joined
 	placed     []*item
 	joins      strings.Builder
 	filters    []string
+	orphans    []string // the keys of the driver leave out those that refer to these: see [Keys]
+	netted     bool // the changes of a stream are summed first, so that phantom rows cancel
+	byValue    bool // the driver has a row for each value that it is joined by, if no unchanged row has that
 }
 
 // term plans the rows that a turn changes through one item. With displaced, the other conditions see nulls for
 // that item.
-func (w *writer) term(b *block, driver *item, after, displaced bool) *term {
+func (w *writer) term(p *part, driver *item, after, displaced bool) *term {
+	b := p.block
 	x := &term{writer: w, block: b, driver: driver, after: after, conditions: slices.Clone(b.where), on: map[*item][]*expr{}}
+	x.selects = slices.Collect(maps.Values(p.exprs))
+	x.netted = slices.ContainsFunc(slices.Concat(b.where, x.selects), w.risky)
 	for _, it := range w.turnOrder(b) {
 		if it == driver {
 			break
@@ -55,7 +63,8 @@ func (w *writer) term(b *block, driver *item, after, displaced bool) *term {
 	if displaced {
 		x.conditions = rewrite(x.conditions, x.nulled)
 	}
-	x.conditions = append(x.conditions, driver.on...)
+	own := x.begin(displaced)
+	x.conditions = append(x.conditions, only(driver.on, func(e *expr) bool { return !slices.Contains(own, e) })...)
 	for again := true; again; {
 		again = false
 		for _, it := range b.items {
@@ -65,7 +74,7 @@ func (w *writer) term(b *block, driver *item, after, displaced bool) *term {
 			}
 		}
 	}
-	for x.begin(); len(x.placed) < len(b.items); {
+	for len(x.placed) < len(b.items) {
 		x.join(x.next())
 	}
 	x.filters = append(x.filters, x.unindexed(x.conditions)...)
@@ -112,7 +121,11 @@ func (x *term) name(e *expr) string {
 	return x.col(alias(x.block, e.item), e.column)
 }
 
-func (x *term) from() string { return " FROM " + x.joins.String() + where(x.filters...) }
+func (x *term) from() string {
+	joins, t := x.joins.String(), x.driver.table
+	joins = strings.Replace(joins, hole(Keys, t.name), hole(Keys, strings.Join(append([]string{t.name}, x.orphans...), " ")), 1)
+	return " FROM " + joins + where(x.filters...)
+}
 
 // unindexed returns conditions for which SQLite takes no index. It has no statistics to choose the better one.
 func (x *term) unindexed(conditions []*expr) []string {
@@ -123,27 +136,65 @@ func (x *term) unindexed(conditions []*expr) []string {
 	return all
 }
 
-// begin writes the changed rows of the driver.
-func (x *term) begin() {
-	t, own := x.driver.table, alias(x.block, x.driver)
-	x.placed = []*item{x.driver}
-	switch t.form {
-	case stream:
-		x.joins.WriteString("(" + x.changed(t) + ") AS " + own)
-	case base:
-		x.reads[t.name] = union(x.reads[t.name], t.key[0].name)
-		var keys []string
-		for i, c := range t.key[:t.named] {
-			keys = append(keys, fmt.Sprintf("%s = k.k%d", x.col(own, c), i+1))
+// begin writes the changed rows of the driver. It returns those of its join conditions that this has dealt with.
+func (x *term) begin(displaced bool) (own []*expr) {
+	r, name := x.driver, alias(x.block, x.driver)
+	x.placed = []*item{r}
+	others := only(x.items, func(it *item) bool { return it != r })
+	own = only(r.on, func(e *expr) bool { return within(itemsOf(e), x.placed) })
+	a := x.lookups(r, r.on, others)
+	x.byValue = displaced && len(a.columns) > 0 && !x.unique(r, r.on, others) && every(r.on, func(e *expr) bool {
+		i := slices.Index(a.used, e)
+		return i >= 0 && alike(a.columns[i].typ, x.typeOf(a.values[i])) || slices.Contains(own, e) || !slices.Contains(itemsOf(e), r)
+	})
+	if !x.byValue {
+		x.joins.WriteString(x.changedRows())
+		return nil
+	}
+	// Few values have no unchanged row. So that is asked before anything is joined.
+	used := collect(sqltree.Column, slices.Concat(x.block.conditions(), x.selects)...)
+	columns := mapped(only(r.table.columns, func(c *column) bool { return slices.ContainsFunc(used, r.col(c).same) }), func(c *column) string {
+		if slices.Contains(a.columns, c) {
+			return x.col(name, c)
 		}
-		x.joins.WriteString(hole(Keys, t.name) + " AS k" + x.probe(t, own, "PRIMARY", false, keys, nil))
-	default:
+		return "CASE WHEN 1 = 0 THEN " + x.col(name, c) + " END AS " + x.col("", c)
+	})
+	fmt.Fprintf(&x.joins, "(SELECT DISTINCT %s FROM %s%s) AS %s", commas(columns), x.changedRows(), where(x.unindexed(own)...), name)
+	same := &item{place: r.place, table: r.table}
+	partner := append(rewrite(own, func(e *expr) *expr {
+		if e.item == r {
+			return same.col(e.column)
+		}
+		return nil
+	}), mapped(a.columns, func(c *column) *expr { return equal(same.col(c), r.col(c)) })...)
+	x.filters = append(x.filters, x.noPartner(same, partner, x.placed, x.name))
+	return own
+}
+
+// changedRows returns the FROM for the rows of the driver that this turn changes.
+func (x *term) changedRows() string {
+	t, own := x.driver.table, alias(x.block, x.driver)
+	switch {
+	case t.form == stream && x.netted:
+		return "(" + x.changed(t) + ") AS " + own
+	case t.weighted():
+		return fmt.Sprintf("(SELECT * FROM %s AS c%s) AS %s", x.quote(t.changes()), x.ofBatch("c"), own)
+	case t.form != base:
 		var also []string
 		if t.set {
 			also = []string{x.flips(t, x.col("k", t.count), own)}
 		}
-		x.joins.WriteString("(" + x.changed(t) + ") AS k" + x.probe(t, own, x.index(t, ordered(t.find)), false, x.match(own, "k", t.with(value)), also))
+		return "(" + x.changed(t) + ") AS k" + x.probe(t, own, x.index(t, ordered(t.find)), false, x.match(own, "k", t.with(value)), also)
 	}
+	x.reads[t.name] = union(x.reads[t.name], t.key[0].name)
+	if x.Dialect == PostgreSQL && t.named == 1 { // one scan of the index is quicker than one for each key
+		return fmt.Sprintf("(SELECT * FROM %s WHERE %s = ANY (ARRAY(SELECT k1 FROM %s AS k)) OFFSET 0) AS %s", x.quote(t.name), x.col("", t.key[0]), hole(Keys, t.name), own)
+	}
+	var keys []string
+	for i, c := range t.key[:t.named] {
+		keys = append(keys, fmt.Sprintf("%s = k.k%d", x.col(own, c), i+1))
+	}
+	return hole(Keys, t.name) + " AS k" + x.probe(t, own, "PRIMARY", false, keys, nil)
 }
 
 // flips returns the condition that a change makes a row go, or has made it come.
@@ -151,165 +202,27 @@ func (x *term) flips(t *table, change, row string) string {
 	return change + map[bool]string{false: " = -", true: " = "}[x.after] + x.col(row, t.count)
 }
 
-// probe returns a join that looks up the rows of a table by some conditions, for each row so far.
-func (w *writer) probe(t *table, alias, index string, left bool, lookups, also []string) string {
-	table := w.quote(t.name) + " AS " + alias + w.hint(index)
-	if w.Dialect == PostgreSQL && len(lookups) > 0 { // it does not look into a subquery with OFFSET
-		table, lookups = fmt.Sprintf("LATERAL (SELECT * FROM %s%s OFFSET 0) AS %s", table, where(lookups...), alias), nil
-	}
-	join := [3]string{SQLite: " CROSS JOIN ", PostgreSQL: " JOIN ", MySQL: " STRAIGHT_JOIN "}[w.Dialect]
-	if left {
-		join = " LEFT JOIN "
-	}
-	return join + table + " ON " + allOf(slices.Concat(lookups, also))
-}
-
-// conditionsOf returns those that can find the rows of an item.
-func (x *term) conditionsOf(it *item) []*expr {
-	if on, left := x.on[it]; left {
-		return on
-	}
-	return x.conditions
-}
-
-// next chooses the item to join: one with at most one row before one with an index before any other.
-func (x *term) next() *item {
-	var best *item
-	bestRank := 0
-	for _, it := range x.items {
-		on, left := x.on[it]
-		if slices.Contains(x.placed, it) || !within(itemsOf(on...), append(slices.Clone(x.placed), it)) {
-			continue
-		}
-		rank := 0
-		switch columns, _, _ := equalities(it, x.conditionsOf(it), x.placed); {
-		case within(it.table.key, columns):
-			rank = 6
-		case len(x.lookups(it, x.conditionsOf(it), x.placed).columns) > 0:
-			rank = 4
-		case it.table.few():
-			rank = 2
-		}
-		if left { // it removes no rows
-			rank--
-		}
-		if best == nil || rank > bestRank {
-			best, bestRank = it, rank
-		}
-	}
-	return best
-}
-
-// few reports whether the number of rows in a table does not grow with the data.
-func (t *table) few() bool {
-	return t.constant() || len(t.key) == 0 || t.again != nil && t.again.limit >= 0
-}
-
-// access is how the rows of an item are found.
-type access struct {
-	columns      []*column
-	values, used []*expr
-}
-
-// lookups chooses the equalities that an index serves: those of the key if they cover it, and else those with
-// other items.
-func (w *writer) lookups(it *item, conditions []*expr, known []*item) (a access) {
-	columns, values, used := equalities(it, conditions, known)
-	t := it.table
-	wanted := only(columns, func(c *column) bool { return !values[slices.Index(columns, c)].constant() })
-	if len(t.find) > 0 && within(t.find, columns) {
-		wanted = t.find
-	} else if n := len(wanted); n <= len(t.find) && within(wanted, t.find[:n]) {
-		wanted = t.find[:n]
-	}
-	for _, c := range wanted[:min(len(wanted), 2*plainMax)] {
-		i := slices.Index(columns, c)
-		a = access{append(a.columns, c), append(a.values, values[i]), append(a.used, used[i])}
-	}
-	return a
-}
-
-// found returns the conditions of an access and its index. name gives the text of a column.
-func (x *term) found(it *item, a access, name func(*expr) string) (conditions []string, index string) {
-	t, columns := it.table, ordered(a.columns)
-	keyed := len(a.columns) <= len(t.find) && slices.Equal(a.columns, t.find[:len(a.columns)])
-	for i, c := range a.columns {
-		own, other := name(it.col(c)), "("+a.values[i].sql(name)+")"
-		switch {
-		case x.Dialect == SQLite && c.computed: // its index is of no use for a comparison with affinity
-			other = "+" + other
-		case x.Dialect == PostgreSQL && c.typ.long && c.typ.kind == text && !keyed:
-			columns[i].hashed, conditions = true, append(conditions, fmt.Sprintf("hashtext(%s) = hashtext(%s)", own, other))
-		}
-		conditions = append(conditions, own+" = "+other)
-	}
-	changed, read := x.driver.table.describe(), t.describe()
-	switch {
-	case t.few():
-		return conditions, x.index(t, columns)
-	case len(a.columns) == 0:
-		x.warn(it.place, "no equality leads from %s to %s, so each change there reads all rows here: join them with = too, for example by a day or a customer", changed, read)
-	case x.converted(a.columns[0].typ, x.typeOf(a.values[0])):
-		x.warn(a.used[0].place, "the two sides have different types, so each change in %s reads all rows of %s: cast one to the type of the other", changed, read)
-	default:
-		return conditions, x.index(t, columns)
-	}
-	x.costs = union(x.costs, fmt.Sprintf("all rows of %s, for each change in %s", read, changed))
-	return conditions, x.index(t, columns)
-}
-
-// describe names a table for people.
-func (t *table) describe() string {
-	if t.label != "" {
-		return t.label
-	}
-	var labels []string
-	for _, input := range t.inputs() {
-		labels = union(labels, strings.TrimPrefix(input.describe(), "the subquery over "))
-	}
-	return "the subquery over " + strings.Join(labels, " and ")
-}
-
-// join writes the join with an item.
-func (x *term) join(it *item) {
-	_, left := x.on[it]
-	a := x.lookups(it, x.conditionsOf(it), x.placed)
-	rest := only(x.conditionsOf(it), func(e *expr) bool { return !slices.Contains(a.used, e) })
-	lookups, index := x.found(it, a, x.name)
-	var also []string
-	if slices.Contains(x.unchanged, it) {
-		also = []string{x.isUnchanged(it, alias(x.block, it))}
-		if early := x.referred(it, a); early != nil && !left {
-			x.filters, also = append(x.filters, x.outside(it.table, early)), nil
-		}
-	}
-	if left {
-		also = append(also, x.unindexed(rest)...)
-	} else {
-		x.conditions = rest
-	}
-	x.joins.WriteString(x.probe(it.table, alias(x.block, it), index, left, lookups, also))
-	x.placed = append(x.placed, it)
-}
-
-// referred returns the columns of other items that have the key of an item's row, or nil. So it need not be
-// read to see whether it has changed.
-func (x *term) referred(it *item, a access) (key []string) {
+// leaveOutChanged drops the rows that refer to a changed row of an item, without reading that. It reports whether it
+// could. If the driver's key refers to it, the database does not even get those keys.
+func (x *term) leaveOutChanged(it *item, a access) bool {
 	t, driver := it.table, x.driver.table
 	if t.form != base || len(a.columns) < t.named || !slices.Equal(a.columns[:t.named], t.key[:t.named]) {
-		return nil
+		return false
 	}
+	reference, inKey := t.name, !x.byValue
 	for i, v := range a.values[:t.named] {
 		if k := t.key[i].typ.kind; v.kind != sqltree.Column || v.item.table.form != base || v.column.typ.kind != k || k != integer && k != text {
-			return nil
+			return false
 		}
-		if n := slices.Index(driver.key[:driver.named], v.column); n >= 0 && v.item == x.driver {
-			key = append(key, fmt.Sprint("k.k", n+1))
-		} else {
-			key = append(key, x.name(v))
-		}
+		n := slices.Index(driver.key[:driver.named], v.column)
+		reference, inKey = fmt.Sprint(reference, ":", n), inKey && n >= 0 && v.item == x.driver && v.column.declared == t.key[i].declared
 	}
-	return key
+	if inKey {
+		x.orphans = append(x.orphans, reference)
+	} else {
+		x.filters = append(x.filters, x.outside(t, mapped(a.values[:t.named], x.name)))
+	}
+	return true
 }
 
 // outside returns the condition that a key is not among those that the batch changes in a table.
@@ -337,7 +250,7 @@ func (x *term) displaced(exprs []*expr) (from string, name func(*expr) string) {
 	r := x.driver
 	others := only(x.items, func(it *item) bool { return it != r })
 	needed := slices.Concat(exprs, only(collect(sqltree.Column, r.on...), func(e *expr) bool { return e.item != r }))
-	single := x.unique(r, r.on, others)
+	single := x.byValue || x.unique(r, r.on, others)
 	for _, it := range others {
 		if !single {
 			needed = append(needed, it.cols(it.table.key)...)
@@ -357,15 +270,20 @@ func (x *term) displaced(exprs []*expr) (from string, name func(*expr) string) {
 	if single {
 		return fmt.Sprintf(" FROM (SELECT %s%s) AS n", commas(selected), x.from()), name
 	}
+	return fmt.Sprintf(" FROM (SELECT DISTINCT %s%s) AS n WHERE %s", commas(selected), x.from(), x.noPartner(r, r.on, others, name)), name
+}
+
+// noPartner returns the condition that no unchanged row of an item meets some conditions. name gives the columns of
+// the known items.
+func (x *term) noPartner(r *item, on []*expr, known []*item, name func(*expr) string) string {
 	partner := func(e *expr) string {
 		if e.item == r {
 			return x.col("r", e.column)
 		}
 		return name(e)
 	}
-	a := x.lookups(r, r.on, others)
+	a := x.lookups(r, on, known)
 	conditions, index := x.found(r, a, partner)
-	conditions = append(conditions, conditionsSQL(only(r.on, func(e *expr) bool { return !slices.Contains(a.used, e) }), partner)...)
-	return fmt.Sprintf(" FROM (SELECT DISTINCT %s%s) AS n WHERE (SELECT 1 FROM %s AS r%s%s LIMIT 1) IS NULL",
-		commas(selected), x.from(), x.quote(r.table.name), x.hint(index), where(append(conditions, x.isUnchanged(r, "r"))...)), name
+	conditions = append(conditions, conditionsSQL(only(on, func(e *expr) bool { return !slices.Contains(a.used, e) }), partner)...)
+	return fmt.Sprintf("(SELECT 1 FROM %s AS r%s%s LIMIT 1) IS NULL", x.quote(r.table.name), x.hint(index), where(append(conditions, x.isUnchanged(r, "r"))...))
 }

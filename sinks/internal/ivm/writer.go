@@ -82,7 +82,7 @@ func (w *writer) write() (steps []*Step) {
 	w.reads = map[string][]string{}
 	for _, t := range w.steps {
 		definition := w.definition(t)
-		t.name = w.Prefix + "_" + digest(Format, t.form, t.inline, w.cols("", t.find), definition)
+		t.name = w.Prefix + "_" + digest(Format, t.form, t.inline, t.flips, w.cols("", t.find), definition)
 		s := &Step{Name: t.name, Method: t.method()}
 		w.costs = nil
 		w.create(s, t, definition)
@@ -91,7 +91,10 @@ func (w *writer) write() (steps []*Step) {
 		case t.inline:
 			s.Follows, s.Merge = t.parts[0].items[0].table.name, w.merge(t)
 		default:
-			s.Feeds, s.Merge, s.Clear = w.feeds(t), w.merge(t), SQL("DELETE FROM "+w.quote(t.changes())+w.ofBatch(""))
+			s.Feeds, s.Merge = w.feeds(t), w.merge(t)
+		}
+		if t.notes() {
+			s.Clear = SQL("DELETE FROM " + w.quote(t.changes()) + w.ofBatch(""))
 		}
 		if t.form != stream {
 			s.Fill = fmt.Sprintf("INSERT INTO %s (%s) %s", w.quote(t.name), commas(w.cols("", t.columns)), definition)
@@ -109,6 +112,12 @@ func (w *writer) write() (steps []*Step) {
 
 // changes returns the name of the table for the changes of a step.
 func (t *table) changes() string { return t.name + "_changes" }
+
+// notes reports whether a step has that table.
+func (t *table) notes() bool { return !t.constant() && (!t.inline || t.flips) }
+
+// weighted reports whether the readers of a step get its changes with their weights, and don't look at its rows.
+func (t *table) weighted() bool { return t.form == stream || t.flips }
 
 // ofBatch returns the condition for the changes of this batch. SQLite keeps no others.
 func (w *writer) ofBatch(alias string, more ...string) string {
@@ -159,9 +168,7 @@ func (t *table) cost() string {
 // checkDivisions warns of those that can stop the sink. Only PostgreSQL takes them as errors.
 func (w *writer) checkDivisions(t *table) {
 	for _, p := range t.parts {
-		all := p.conditions()
-		t.change(p, func(e *expr) *expr { all = append(all, e); return e })
-		rewrite(all, func(e *expr) *expr {
+		rewrite(append(p.conditions(), t.exprsOf(p)...), func(e *expr) *expr {
 			if e.kind == sqltree.Case { // that is how a division is guarded
 				return e
 			}
@@ -189,7 +196,7 @@ func (w *writer) view(name string, q *query) *View {
 	})
 	for _, after := range []bool{false, true} {
 		if !it.table.constant() {
-			x := w.term(q.block, it, after, false)
+			x := w.term(&part{block: q.block}, it, after, false)
 			v.Changes = append(v.Changes, Feed{it.table.name, after, SQL("SELECT " + commas(outs, w.cols("t1", it.table.key)) + x.from())})
 		}
 	}

@@ -122,9 +122,11 @@ type upkeep struct {
 	*program
 	db      executor
 	number  int64
-	keys    map[string]*keySet // by table, for those that the plan reads
-	changed map[string]bool    // steps
-	all     bool               // every statement runs, even without changes
+	rows    map[string]*changedRows // by table, for those that the plan reads
+	keys    map[turn]*keySet        // by the name of their hole
+	written bool                    // the tables have the changes
+	changed map[string]bool         // steps
+	all     bool                    // every statement runs, even without changes
 	watch   func(ctx context.Context, at turn) error
 }
 
@@ -138,10 +140,10 @@ const byIndexes = `set_config('enable_seqscan', 'off', true), set_config('enable
 	set_config('max_parallel_workers_per_gather', '0', true), set_config('plan_cache_mode', 'force_generic_plan', true)`
 
 func (l Layout) newUpkeep(db executor, p *program, changes []rules.Change) *upkeep {
-	u := &upkeep{Layout: l, program: p, db: db, number: time.Now().UnixMicro(), keys: map[string]*keySet{}, changed: map[string]bool{}}
+	u := &upkeep{Layout: l, program: p, db: db, number: time.Now().UnixMicro(), rows: map[string]*changedRows{}, keys: map[turn]*keySet{}, changed: map[string]bool{}}
 	for _, v := range l.Sink.Views {
 		if columns, read := p.Reads[l.Table(v)]; read {
-			u.keys[l.Table(v)] = l.changedKeys(v, columns, changes)
+			u.rows[l.Table(v)] = l.changedRows(v, columns, changes)
 		}
 	}
 	return u
@@ -149,7 +151,7 @@ func (l Layout) newUpkeep(db executor, p *program, changes []rules.Change) *upke
 
 // around calls write, which writes the changes to the tables, and makes the same change to the views.
 func (u *upkeep) around(ctx context.Context, write func() error) error {
-	tables := slices.DeleteFunc(slices.Sorted(maps.Keys(u.keys)), func(table string) bool { return len(u.keys[table].rows) == 0 && !u.all })
+	tables := slices.DeleteFunc(slices.Sorted(maps.Keys(u.rows)), func(table string) bool { return len(u.rows[table].rows) == 0 && !u.all })
 	if len(tables) == 0 {
 		return write()
 	}
@@ -223,6 +225,7 @@ func (u *upkeep) turn(ctx context.Context, tables []string, write func() error) 
 			if err := write(); err != nil {
 				return err
 			}
+			u.written = true
 		}
 	}
 	return nil
@@ -231,6 +234,9 @@ func (u *upkeep) turn(ctx context.Context, tables []string, write func() error) 
 func (u *upkeep) run(ctx context.Context, s *ivm.Step, statement ivm.SQL) (int64, error) {
 	began := time.Now()
 	query, args := u.filled(statement)
+	if query == "" {
+		return 0, nil
+	}
 	n, err := u.db.exec(ctx, query, args)
 	u.Keeper.add(s.Views, time.Since(began))
 	if err != nil {

@@ -1,195 +1,83 @@
 package tables
 
 import (
-	"encoding/hex"
-	"fmt"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/sinks/internal/ivm"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
-// keySet has the keys of the rows that a batch changes in a table, each once.
-type keySet struct {
-	view *rules.View
-	rows []Row
-
-	// These are made when a statement needs them.
-	args        []any
-	query, list string
+// changedRows has the rows that a batch changes in a table, each once.
+type changedRows struct {
+	view  *rules.View
+	rows  []*changedRow // in the order of their keys
+	byKey map[string]*changedRow
 }
 
-// changedKeys returns the keys of some changes. It leaves out updates that touch none of some columns.
-func (l Layout) changedKeys(v *rules.View, columns []string, changes []rules.Change) *keySet {
+type changedRow struct {
+	Row
+	first, last rules.Op
+}
+
+// changedRows leaves out updates that touch none of some columns.
+func (l Layout) changedRows(v *rules.View, columns []string, changes []rules.Change) *changedRows {
 	var read uint64
 	for _, name := range columns {
 		if i := v.Column(name); i >= v.Keys {
 			read |= 1 << i
 		}
 	}
-	k, seen := &keySet{view: v}, map[string]bool{}
+	all := &changedRows{view: v, byKey: map[string]*changedRow{}}
 	var key []byte
 	for i := range changes {
 		c := &changes[i]
 		if c.View != v || c.Op() == rules.Update && c.Has&read == 0 {
 			continue
 		}
-		if key = l.Dialect.appendKey(key[:0], v, c.Cells); !seen[string(key)] {
-			seen[string(key)], k.rows = true, append(k.rows, Row{Cells: c.Cells})
+		key = l.Dialect.appendKey(key[:0], v, c.Cells)
+		r := all.byKey[string(key)]
+		if r == nil {
+			r = &changedRow{Row: Row{Cells: c.Cells}, first: c.Op()}
+			all.byKey[string(key)], all.rows = r, append(all.rows, r)
+		}
+		r.last = c.Op()
+	}
+	slices.SortFunc(all.rows, func(a, b *changedRow) int { return compareKeys(v, a.Cells, b.Cells) })
+	return all
+}
+
+// keysOf returns the keys for a hole, which may name references: see ivm.Keys. It leaves out the rows that are known
+// not to exist at this moment. If an insert finds one all the same, the batch fails.
+func (u *upkeep) keysOf(name string) *keySet {
+	at := turn{name, u.written}
+	if u.keys[at] != nil {
+		return u.keys[at]
+	}
+	references := strings.Fields(name)
+	all := u.rows[references[0]]
+	k := &keySet{view: all.view}
+	for _, r := range all.rows {
+		if u.written && r.last != rules.Delete || !u.written && r.first != rules.Insert {
+			k.rows = append(k.rows, r.Row)
 		}
 	}
-	slices.SortFunc(k.rows, func(a, b Row) int { return compareKeys(v, a.Cells, b.Cells) })
-	return k
-}
-
-// filled returns a statement with the values of this batch.
-func (u *upkeep) filled(statement ivm.SQL) (query string, args []any) {
-	first := map[string]int{} // by table: the number of its first argument
-	add := func(name string, values ...any) int {
-		if first[name] == 0 {
-			first[name], args = len(args)+1, append(args, values...)
+	var key []byte
+	for _, reference := range references[1:] {
+		parts := strings.Split(reference, ":")
+		parent, columns := u.rows[parts[0]], make([]int, len(parts)-1)
+		for i := range columns {
+			columns[i], _ = strconv.Atoi(parts[i+1]) // the compiler has written it
 		}
-		return first[name]
-	}
-	query = statement.Fill(func(h ivm.Hole, table string) string {
-		switch k := u.keys[table]; {
-		case h == ivm.Batch && u.Dialect == MySQL:
-			return strconv.FormatInt(u.number, 10)
-		case h == ivm.Batch:
-			return fmt.Sprintf("$%d::bigint", add("", u.number))
-		case u.Dialect == PostgreSQL:
-			return k.postgres(add(table, k.arrays()...))
-		case u.Dialect == SQLite:
-			return k.sqlite(add(table, k.jsonArgument()))
-		case h == ivm.List:
-			return k.mysqlList()
-		default:
-			return k.mysqlTable()
-		}
-	})
-	return query, args
-}
-
-// each joins a text for each column of the key. n begins at 1.
-func (k *keySet) each(text func(n int, t *schema.Type) string) string {
-	all := make([]string, k.view.Keys)
-	for i := range all {
-		all[i] = text(i+1, &k.view.Columns[i].Type)
-	}
-	return strings.Join(all, ", ")
-}
-
-func (k *keySet) arrays() []any {
-	for i := len(k.args); i < k.view.Keys; i++ {
-		k.args = append(k.args, arrayOf(&k.view.Columns[i].Type, k.rows, i))
-	}
-	return k.args
-}
-
-func (k *keySet) postgres(first int) string {
-	return fmt.Sprintf("(SELECT %s FROM unnest(%s) AS u(%s))",
-		k.each(func(n int, t *schema.Type) string { _, cast := arrayType(t); return fmt.Sprintf("c%d%s AS k%[1]d", n, cast) }),
-		k.each(func(n int, t *schema.Type) string { array, _ := arrayType(t); return fmt.Sprintf("$%d::%s[]", first+n-1, array) }),
-		k.each(func(n int, _ *schema.Type) string { return fmt.Sprint("c", n) }))
-}
-
-// json returns the keys as an array. A key of several columns is an array, too.
-func (k *keySet) json(d Dialect) string {
-	b := []byte{'['}
-	for i, r := range k.rows {
-		if i > 0 {
-			b = append(b, ',')
-		}
-		if k.view.Keys > 1 {
-			b = append(b, '[')
-		}
-		for c := range k.view.Keys {
-			if c > 0 {
-				b = append(b, ',')
+		cells := make([]rules.Value, len(columns))
+		k.rows = slices.DeleteFunc(k.rows, func(r Row) bool {
+			for i, c := range columns {
+				cells[i] = r.Cells[c]
 			}
-			b = appendKeyJSON(b, d.argument(r.Cells[c], &k.view.Columns[c].Type))
-		}
-		if k.view.Keys > 1 {
-			b = append(b, ']')
-		}
+			key = u.Dialect.appendKey(key[:0], parent.view, cells)
+			return parent.byKey[string(key)] != nil
+		})
 	}
-	return string(append(b, ']'))
-}
-
-func appendKeyJSON(b []byte, value any) []byte {
-	switch v := value.(type) {
-	case int64:
-		return strconv.AppendInt(b, v, 10)
-	case float64:
-		if math.IsInf(v, 0) {
-			return fmt.Appendf(b, "%.0fe999", math.Copysign(9, v))
-		}
-		return strconv.AppendFloat(b, v, 'e', -1, 64)
-	case []byte:
-		value = hex.EncodeToString(v)
-	}
-	return append(b, toJSON(value)...)
-}
-
-func (k *keySet) jsonArgument() any {
-	if k.args == nil {
-		k.args = []any{k.json(SQLite)}
-	}
-	return k.args[0]
-}
-
-func (k *keySet) sqlite(argument int) string {
-	return fmt.Sprintf("(SELECT %s FROM json_each(?%d))", k.each(func(n int, t *schema.Type) string {
-		value := "value"
-		if k.view.Keys > 1 {
-			value = fmt.Sprint("value ->> ", n-1)
-		}
-		if t.Kind == schema.Bytes {
-			value = "unhex(" + value + ")"
-		}
-		return fmt.Sprint(value, " AS k", n)
-	}), argument)
-}
-
-func (k *keySet) mysqlTable() string {
-	if k.query != "" {
-		return k.query
-	}
-	k.query = fmt.Sprintf("(SELECT %s FROM JSON_TABLE(%s, '$[*]' COLUMNS (%s)) AS j)", k.each(func(n int, t *schema.Type) string {
-		if t.Kind == schema.Bytes {
-			return fmt.Sprintf("UNHEX(c%d) AS k%[1]d", n)
-		}
-		return fmt.Sprintf("c%d AS k%[1]d", n)
-	}), MySQL.quoteText(k.json(MySQL)), k.each(func(n int, t *schema.Type) string {
-		kind, path := MySQL.typeOf(*t), "$"
-		if t.Kind == schema.Text || t.Kind == schema.UUID || t.Kind == schema.Bytes {
-			kind = fmt.Sprintf("varchar(%d) CHARACTER SET utf8mb4 %s", 2*max(t.Length, keyLength), strings.ReplaceAll(collation, "=", " "))
-		}
-		if k.view.Keys > 1 {
-			path = fmt.Sprintf("$[%d]", n-1)
-		}
-		return fmt.Sprintf("c%d %s PATH '%s'", n, kind, path)
-	}))
-	return k.query
-}
-
-// mysqlList returns the keys as constants, which MySQL sorts and searches. It could run a subquery once for
-// each row.
-func (k *keySet) mysqlList() string {
-	if k.list != "" {
-		return k.list
-	}
-	all := make([]string, len(k.rows))
-	for i, r := range k.rows {
-		all[i] = k.each(func(n int, t *schema.Type) string { return MySQL.literal(r.Cells[n-1], t) })
-	}
-	if len(all) == 0 {
-		all = []string{k.each(func(int, *schema.Type) string { return "NULL" })}
-	}
-	k.list = "((" + strings.Join(all, "),(") + "))"
-	return k.list
+	u.keys[at] = k
+	return k
 }

@@ -96,7 +96,9 @@ func (r *Registry) dropSteps(ctx context.Context, l Layout) error {
 		table := found[name]
 		drop := "DROP TABLE IF EXISTS " + r.Dialect.Quote(name)
 		switch {
-		case slices.Contains(wanted, name), table != name && found[table] != "" && !slices.Contains(wanted, table): // it goes with its table
+		case slices.Contains(wanted, name):
+			continue
+		case table != name && (strings.HasPrefix(name, table+"_") || found[table] != "" && !slices.Contains(wanted, table)): // it comes and goes with its table
 			continue
 		case table != name:
 			drop = "DROP INDEX " + r.Dialect.Quote(name) + [3]string{MySQL: " ON " + MySQL.Quote(table)}[r.Dialect]

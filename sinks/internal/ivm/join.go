@@ -1,0 +1,145 @@
+package ivm
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// probe returns a join that looks up the rows of a table by some conditions, for each row so far.
+func (w *writer) probe(t *table, alias, index string, left bool, lookups, also []string) string {
+	table := w.quote(t.name) + " AS " + alias + w.hint(index)
+	if w.Dialect == PostgreSQL && len(lookups) > 0 { // it does not look into a subquery with OFFSET
+		table, lookups = fmt.Sprintf("LATERAL (SELECT * FROM %s%s OFFSET 0) AS %s", table, where(lookups...), alias), nil
+	}
+	join := [3]string{SQLite: " CROSS JOIN ", PostgreSQL: " JOIN ", MySQL: " STRAIGHT_JOIN "}[w.Dialect]
+	if left {
+		join = " LEFT JOIN "
+	}
+	return join + table + " ON " + allOf(slices.Concat(lookups, also))
+}
+
+// conditionsOf returns those that can find the rows of an item.
+func (x *term) conditionsOf(it *item) []*expr {
+	if on, left := x.on[it]; left {
+		return on
+	}
+	return x.conditions
+}
+
+// next chooses the item to join: one with at most one row before one with an index before any other.
+func (x *term) next() *item {
+	var best *item
+	bestRank := 0
+	for _, it := range x.items {
+		on, left := x.on[it]
+		if slices.Contains(x.placed, it) || !within(itemsOf(on...), append(slices.Clone(x.placed), it)) {
+			continue
+		}
+		rank := 0
+		switch columns, _, _ := equalities(it, x.conditionsOf(it), x.placed); {
+		case within(it.table.key, columns):
+			rank = 6
+		case len(x.lookups(it, x.conditionsOf(it), x.placed).columns) > 0:
+			rank = 4
+		case it.table.few():
+			rank = 2
+		}
+		if left { // it removes no rows
+			rank--
+		}
+		if best == nil || rank > bestRank {
+			best, bestRank = it, rank
+		}
+	}
+	return best
+}
+
+// few reports whether the number of rows in a table does not grow with the data.
+func (t *table) few() bool {
+	return t.constant() || len(t.key) == 0 || t.again != nil && t.again.limit >= 0
+}
+
+// access is how the rows of an item are found.
+type access struct {
+	columns      []*column
+	values, used []*expr
+}
+
+// lookups chooses the equalities that an index serves: those of the key if they cover it, and else those with
+// other items.
+func (w *writer) lookups(it *item, conditions []*expr, known []*item) (a access) {
+	columns, values, used := equalities(it, conditions, known)
+	t := it.table
+	wanted := only(columns, func(c *column) bool { return !values[slices.Index(columns, c)].constant() })
+	if len(t.find) > 0 && within(t.find, columns) {
+		wanted = t.find
+	} else if n := len(wanted); n <= len(t.find) && within(wanted, t.find[:n]) {
+		wanted = t.find[:n]
+	}
+	for _, c := range wanted[:min(len(wanted), 2*plainMax)] {
+		i := slices.Index(columns, c)
+		a = access{append(a.columns, c), append(a.values, values[i]), append(a.used, used[i])}
+	}
+	return a
+}
+
+// found returns the conditions of an access and its index. name gives the text of a column.
+func (x *term) found(it *item, a access, name func(*expr) string) (conditions []string, index string) {
+	t, columns := it.table, ordered(a.columns)
+	keyed := len(a.columns) <= len(t.find) && slices.Equal(a.columns, t.find[:len(a.columns)])
+	for i, c := range a.columns {
+		own, other := name(it.col(c)), "("+a.values[i].sql(name)+")"
+		switch {
+		case x.Dialect == SQLite && c.computed: // its index is of no use for a comparison with affinity
+			other = "+" + other
+		case x.Dialect == PostgreSQL && c.typ.long && c.typ.kind == text && !keyed:
+			columns[i].hashed, conditions = true, append(conditions, fmt.Sprintf("hashtext(%s) = hashtext(%s)", own, other))
+		}
+		conditions = append(conditions, own+" = "+other)
+	}
+	changed, read := x.driver.table.describe(), t.describe()
+	switch {
+	case t.few():
+		return conditions, x.index(t, columns)
+	case len(a.columns) == 0:
+		x.warn(it.place, "no equality leads from %s to %s, so each change there reads all rows here: join them with = too, for example by a day or a customer", changed, read)
+	case x.converted(a.columns[0].typ, x.typeOf(a.values[0])):
+		x.warn(a.used[0].place, "the two sides have different types, so each change in %s reads all rows of %s: cast one to the type of the other", changed, read)
+	default:
+		return conditions, x.index(t, columns)
+	}
+	x.costs = union(x.costs, fmt.Sprintf("all rows of %s, for each change in %s", read, changed))
+	return conditions, x.index(t, columns)
+}
+
+// describe names a table for people.
+func (t *table) describe() string {
+	if t.label != "" {
+		return t.label
+	}
+	var labels []string
+	for _, input := range t.inputs() {
+		labels = union(labels, strings.TrimPrefix(input.describe(), "the subquery over "))
+	}
+	return "the subquery over " + strings.Join(labels, " and ")
+}
+
+// join writes the join with an item.
+func (x *term) join(it *item) {
+	_, left := x.on[it]
+	a := x.lookups(it, x.conditionsOf(it), x.placed)
+	rest := only(x.conditionsOf(it), func(e *expr) bool { return !slices.Contains(a.used, e) })
+	lookups, index := x.found(it, a, x.name)
+	var also []string
+	if slices.Contains(x.unchanged, it) && (left || !x.leaveOutChanged(it, a)) {
+		also = []string{x.isUnchanged(it, alias(x.block, it))}
+	}
+	if left {
+		also = append(also, x.unindexed(rest)...)
+	} else {
+		x.conditions = rest
+	}
+	x.joins.WriteString(x.probe(it.table, alias(x.block, it), index, left, lookups, also))
+	x.placed = append(x.placed, it)
+}

@@ -11,6 +11,7 @@ func TestMaterializedViewsInEachDialect(t *testing.T) {
 		"halves: SELECT price / 2 AS half FROM (SELECT price FROM items UNION ALL SELECT -price FROM parts UNION ALL SELECT 3 FROM tags) x",
 		"days: SELECT born AS born FROM totals WHERE born IS NOT NULL UNION SELECT coalesce(born, (SELECT max(born) FROM parts)) FROM items",
 		"labels: SELECT v.column1 AS label, count(i.id) AS n FROM (SELECT 1 AS column1 UNION ALL SELECT 2) v LEFT JOIN items i ON i.g = v.column1 GROUP BY 1",
+		"above: SELECT i.id AS id, t.name AS name FROM items i LEFT JOIN tags t ON t.g = i.g WHERE NOT EXISTS (SELECT 1 FROM parts p WHERE p.id = i.id AND (p.n < t.n OR t.n IS NULL))",
 		"board: SELECT (SELECT count(*) FROM items) AS items, (SELECT max(name) FROM tags) AS last",
 	}
 	own := map[string][]string{

@@ -85,7 +85,7 @@ func (c *compiler) join(b *block, e *expr, left bool) *expr {
 			return fields[0].expr
 		}
 	} else {
-		pairs = c.decorrelate(e, s, args)
+		pairs = c.decorrelate(b, e, s, args)
 	}
 	for i, outer := range tested {
 		pairs = append(pairs, pair{inner: q.outs[i], outer: outer})
@@ -119,9 +119,9 @@ type pair struct {
 	nullSafe     bool
 }
 
-// decorrelate takes the columns of the outer query out of a subquery. If it only equates them with its own,
-// these become its key. Otherwise it joins the outer table itself, and has that table's key.
-func (c *compiler) decorrelate(e *expr, s *clauses, args []*expr) (pairs []pair) {
+// decorrelate takes the columns of the outer block out of a subquery. If it only equates them with its own,
+// these become its key. Otherwise it joins the outer tables itself, and has their key.
+func (c *compiler) decorrelate(b *block, e *expr, s *clauses, args []*expr) (pairs []pair) {
 	correlated := func(e *expr) bool { return e.contains(parameter) }
 	outs := s.outs
 	if e.name == "exists" {
@@ -154,19 +154,26 @@ func (c *compiler) decorrelate(e *expr, s *clauses, args []*expr) (pairs []pair)
 		s.where = only(s.where, func(e *expr) bool { return !correlated(e) })
 		return pairs
 	}
-	items := itemsOf(args...)
-	if len(items) != 1 || items[0].left {
-		refuse(e.place, "with conditions other than =, a subquery can read only one table of the query around it, which is not outer-joined: write a join, or compare with =")
+	outer := &block{items: itemsOf(args...)}
+	if len(outer.items) != 1 || outer.items[0].left {
+		outer = &block{items: b.items, where: only(b.where, func(e *expr) bool { return !correlated(e) })}
 	}
-	outer, inner := items[0], &item{place: e.place, table: items[0].table}
-	s.items = append(s.items, inner)
-	s.where = rewrite(s.where, given(rewrite(args, func(e *expr) *expr {
-		if e.item == outer {
-			return inner.col(e.column)
+	again := mapped(outer.items, func(it *item) *item { return &item{place: e.place, table: it.table, left: it.left} })
+	inside := func(e *expr) *expr {
+		if i := slices.Index(outer.items, e.item); i >= 0 {
+			return again[i].col(e.column)
 		}
 		return nil
-	})))
-	return mapped(union(slices.Clone(outer.table.find), outer.table.key...), func(col *column) pair {
-		return pair{inner.col(col), outer.col(col), col.typ.null}
-	})
+	}
+	for i, it := range outer.items {
+		again[i].on = rewrite(it.on, inside)
+	}
+	s.items, s.where = append(s.items, again...), append(rewrite(s.where, given(rewrite(args, inside))), rewrite(outer.where, inside)...)
+	pairs = nil
+	for _, it := range c.needed(outer) {
+		for _, key := range it.cols(it.table.identity()) {
+			pairs = append(pairs, pair{inside(key), key, c.typeOf(key).null})
+		}
+	}
+	return pairs
 }

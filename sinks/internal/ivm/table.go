@@ -142,8 +142,8 @@ func (c *compiler) determined(b *block, known []*item) []*item {
 	return known
 }
 
-// lineage returns a unique key for the rows of a block.
-func (c *compiler) lineage(b *block) (key []*expr) {
+// needed returns items whose rows determine those of all others.
+func (c *compiler) needed(b *block) []*item {
 	needed := b.items
 	for _, it := range slices.Backward(b.items) {
 		others := only(needed, func(other *item) bool { return other != it })
@@ -151,7 +151,12 @@ func (c *compiler) lineage(b *block) (key []*expr) {
 			needed = others
 		}
 	}
-	for _, it := range needed {
+	return needed
+}
+
+// lineage returns a unique key for the rows of a block.
+func (c *compiler) lineage(b *block) (key []*expr) {
+	for _, it := range c.needed(b) {
 		key = append(key, it.cols(it.table.key)...)
 	}
 	return key

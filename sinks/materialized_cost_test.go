@@ -57,7 +57,9 @@ func TestMaterializedViewsReadFewRows(t *testing.T) {
 		change["drop_items"] = []stockRow{{"id": 0}}
 		changes, err := sink.changes([]waltz.Committed{{Header: 1, Data: change.transaction().Data}})
 		require.NoError(r, err)
-		require.Less(r, rowsRead(r, sink, s.log, changes), size/2)
+		read := rowsRead(r, sink, s.log, changes)
+		r.Logf("%d rows were read", read)
+		require.Less(r, read, size/2)
 	})
 }
 

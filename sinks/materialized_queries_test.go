@@ -76,7 +76,6 @@ type sqlFrom struct {
 	sql     string
 	where   []string
 	columns sqlScope
-	always  []sqlScope // the sources that an outer join never fills with nulls
 	rows    int
 }
 
@@ -106,7 +105,6 @@ func (d *queryDrawer) source(depth int) sqlFrom {
 	for _, c := range r.columns {
 		f.columns = append(f.columns, sqlValue{alias + "." + c.sql, c.kind})
 	}
-	f.always = []sqlScope{f.columns}
 	return f
 }
 
@@ -128,16 +126,9 @@ func (d *queryDrawer) joined(depth, joins int) sqlFrom {
 		case i == 0 && len(common) > 0 && d.oneIn(3):
 			f.sql += fmt.Sprintf(" %s %s USING (%s)", join, next.sql, strings.Join(common[:min(len(common), oneOf(d.drawer, 1, 1, 1, 2))], ", "))
 		case i >= joins-1 && d.oneIn(6): // only at the end, because a later ON could not see across the comma
-			join, f.sql, f.where = ",", f.sql+", "+next.sql, on
+			f.sql, f.where = f.sql+", "+next.sql, on
 		default:
 			f.sql += fmt.Sprintf(" %s %s ON %s", join, next.sql, strings.Join(on, " AND "))
-		}
-		switch join {
-		case "LEFT JOIN":
-		case "RIGHT JOIN":
-			f.always = next.always
-		default:
-			f.always = append(f.always, next.columns)
 		}
 		f.columns, f.rows = slices.Concat(f.columns, next.columns), max(f.rows, next.rows, f.rows*next.rows/5)
 	}
@@ -196,8 +187,7 @@ func (d *queryDrawer) exists(outer sqlFrom, depth int) string {
 	switch d.IntN(5) {
 	case 0:
 		inner.where = append(inner.where, d.relating(columns, inner.columns, "="))
-	case 1: // what is no equality is kept only toward one table that is always there
-		columns = oneOf(d.drawer, outer.always...)
+	case 1:
 		inner.where = append(inner.where, d.relating(columns, inner.columns, d.pick("<", ">=", "<>")))
 	}
 	inner.where = append(inner.where, d.relating(columns, inner.columns, "="))

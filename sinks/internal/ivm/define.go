@@ -127,7 +127,12 @@ func (w *writer) lookUp(t *table, l *lookup, hinted bool) string {
 		return "(SELECT " + l.value.sql(func(e *expr) string { return w.col("v", e.column) }) + rows("v") + ")"
 	}
 	first := func(alias string, c *column) string {
-		return fmt.Sprintf("(SELECT %s%s ORDER BY %[1]s%[3]s LIMIT 1)", w.col(alias, c), rows(alias), map[string]string{"max": " DESC"}[l.extreme])
+		order := []*column{c}
+		if w.Dialect == MySQL { // it does not see that the group's columns are constant, and would sort
+			order = union(slices.Clone(l.find), c)
+		}
+		direction := map[string]string{"max": " DESC"}[l.extreme]
+		return fmt.Sprintf("(SELECT %s%s ORDER BY %s LIMIT 1)", w.col(alias, c), rows(alias), strings.Join(w.cols(alias, order), direction+", ")+direction)
 	}
 	if l.prefix == nil {
 		return first("v", l.value.column)

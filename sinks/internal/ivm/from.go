@@ -138,8 +138,10 @@ func (c *compiler) joined(f *sqltree.From, env *environment) (*block, []field) {
 	var joined *item
 	switch f.Join {
 	case sqltree.Left:
+		c.attachFields(b, left)
 		joined = c.leftJoin(at, b, other, right)
 	case sqltree.Right:
+		c.attachFields(other, right)
 		joined, b = c.leftJoin(at, other, b, left), other
 	default:
 		b.items, b.where = append(b.items, other.items...), append(b.where, other.where...)
@@ -162,11 +164,7 @@ func (c *compiler) joined(f *sqltree.From, env *environment) (*block, []field) {
 
 // leftJoin adds the rows of a block to b as one left-joined item. It changes the fields to read that.
 func (c *compiler) leftJoin(at place, b, other *block, fields []field) *item {
-	for i, f := range fields { // a subquery stays on its side of the join
-		if f.expr.contains(sqltree.Subquery) {
-			fields[i].expr = c.attach(other, f.expr, false)
-		}
-	}
+	c.attachFields(other, fields)
 	if len(other.items) != 1 || !every(fields, func(f field) bool { return f.expr.strict(other.items[0]) }) {
 		t := c.store(at, other)
 		var it *item
@@ -179,6 +177,13 @@ func (c *compiler) leftJoin(at place, b, other *block, fields []field) *item {
 	it.on = other.where
 	c.addLeft(b, it)
 	return it
+}
+
+// attachFields keeps the subqueries of some fields on their side of an outer join.
+func (c *compiler) attachFields(b *block, fields []field) {
+	for i, f := range fields {
+		fields[i].expr = c.attach(b, f.expr, false)
+	}
 }
 
 // addLeft left-joins an item to a block.

@@ -62,11 +62,15 @@ func (s *Sink) MigrationMaterialized(partitions int) (string, error) {
 
 // Materialize fills the materialized views of the file's version, unless they are filled. A version that nobody
 // reads does that by itself when it has caught up, and so does [Sink.Promote]. No batch is applied meanwhile.
-func (s *Sink) Materialize(ctx context.Context) error { return s.materialize(ctx, s.waiter(nil), false) }
+func (s *Sink) Materialize(ctx context.Context) error {
+	return s.materialize(ctx, s.waiter(nil), false)
+}
 
 // Rematerialize is like [Sink.Materialize], but computes all views again from the tables. That repairs them after
 // somebody has changed a table by hand. Readers see the old rows until it is done.
-func (s *Sink) Rematerialize(ctx context.Context) error { return s.materialize(ctx, s.waiter(nil), true) }
+func (s *Sink) Rematerialize(ctx context.Context) error {
+	return s.materialize(ctx, s.waiter(nil), true)
+}
 
 func (s *Sink) materialize(ctx context.Context, w *waiter, again bool) error {
 	if !s.materializes() {

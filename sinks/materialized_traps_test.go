@@ -352,3 +352,23 @@ func TestMaterializedViewsWithoutSuperuser(t *testing.T) {
 		keepsMixedViews(r.T, owner.db)
 	})
 }
+
+// Rows change within a group, leave it, and lose one partner of two.
+func TestMaterializedViewsOfEachRule(t *testing.T) {
+	onViews(t, 1, []string{
+		"high: SELECT g AS g, max(n) AS high FROM items GROUP BY g",
+		"used: SELECT t.name AS name FROM tags t WHERE EXISTS (SELECT 1 FROM items i WHERE i.g = t.g)",
+		"placed: SELECT id AS id, rank() OVER (PARTITION BY g ORDER BY n) AS place FROM items",
+		"best: SELECT id AS id FROM items ORDER BY n DESC LIMIT 2",
+		"both_kinds: SELECT g AS g FROM items UNION ALL SELECT g FROM tags",
+	}, func(s *judgedSink) {
+		s.commit(stockChange{"tags": {{"name": "a", "g": 1}}, "items": {{"id": 1, "g": 1, "n": 1}, {"id": 2, "g": 1, "n": 2}, {"id": 3, "g": 2, "n": 0}}})
+		s.commit(stockChange{"items": {{"id": 2, "g": 1, "n": 5}}})
+		s.has("high", "1 5, 2 0")
+		s.commit(stockChange{"drop_items": {{"id": 1}}})
+		s.has("used", `"a"`)
+		s.has("placed", "2 1, 3 1")
+		s.has("best", "2, 3")
+		s.has("both_kinds", "1, 1, 2")
+	})
+}

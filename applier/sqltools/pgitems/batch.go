@@ -12,9 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-var (
-	ErrBatchAlreadyClosed = errors.New("batch already closed")
-)
+var ErrBatchAlreadyClosed = errors.New("batch already closed")
 
 const take = `-- name: Take :batchexec
 UPDATE items SET quantity = quantity - $1 WHERE item = $2

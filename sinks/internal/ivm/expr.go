@@ -62,7 +62,9 @@ type sortKey struct {
 
 func (e *expr) arguments() []*expr { return e.args[:e.call.arguments] }
 func (e *expr) filters() []*expr   { return e.args[e.call.arguments:][:e.call.filters] }
-func (e *expr) partition() []*expr { return e.args[e.call.arguments+e.call.filters:][:e.call.partition] }
+func (e *expr) partition() []*expr {
+	return e.args[e.call.arguments+e.call.filters:][:e.call.partition]
+}
 
 func (e *expr) order() []sortKey {
 	keys := make([]sortKey, len(e.call.directions))

@@ -14,10 +14,10 @@ type grouping struct {
 	*block
 	step     *table
 	input    *block
-	keys     []*expr                           // over input
+	keys     []*expr                            // over input
 	reader   func() (*block, func(*expr) *expr) // of input, for each step that needs it
-	lift     func(*expr) *expr                 // for the step's own part
-	results  [][2]*expr                        // aggregates, and their values
+	lift     func(*expr) *expr                  // for the step's own part
+	results  [][2]*expr                         // aggregates, and their values
 	values   []*values
 	rows     *lookup // the step with all rows; nil until an aggregate needs it
 	optional bool    // the step is left-joined, and a missing row stands for an empty group

@@ -74,7 +74,9 @@ func (c *compiler) output(q *query, e *sqltree.Expr) *expr {
 	if q == nil || e.Kind != sqltree.Column || e.Table != "" {
 		return nil
 	}
-	i := slices.IndexFunc(q.names, func(name string) bool { return name == e.Name || c.Dialect != PostgreSQL && strings.EqualFold(name, e.Name) })
+	i := slices.IndexFunc(q.names, func(name string) bool {
+		return name == e.Name || c.Dialect != PostgreSQL && strings.EqualFold(name, e.Name)
+	})
 	if i < 0 {
 		return nil
 	}

@@ -34,8 +34,8 @@ type term struct {
 	joins      strings.Builder
 	filters    []string
 	orphans    []string // the keys of the driver leave out those that refer to these: see [Keys]
-	netted     bool // the changes of a stream are summed first, so that phantom rows cancel
-	byValue    bool // the driver has a row for each value that it is joined by, if no unchanged row has that
+	netted     bool     // the changes of a stream are summed first, so that phantom rows cancel
+	byValue    bool     // the driver has a row for each value that it is joined by, if no unchanged row has that
 }
 
 // term plans the rows that a turn changes through one item. With displaced, the other conditions see nulls for

@@ -75,7 +75,9 @@ func (w *writer) matchWith(a string, columns []*column, b string, others []*colu
 // identity returns the columns that tell the rows of a step apart.
 func (t *table) identity() []*column { return union(slices.Clone(t.find), t.key...) }
 
-func digest(parts ...any) string { return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendln(nil, parts...)))[:12] }
+func digest(parts ...any) string {
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendln(nil, parts...)))[:12]
+}
 
 // write names the steps, and returns them.
 func (w *writer) write() (steps []*Step) {

@@ -93,11 +93,11 @@ type Kind int
 // The kinds, and what the Name of the expression is.
 const (
 	Other    Kind = iota // "row" for (a, b)
-	Column        // the column
-	Star          // * or t.*
-	Constant      // integer, decimal, float, string, boolean or null
-	Operator      // such as +, like, in, and, not or is
-	Function      // the function, in small letters
+	Column               // the column
+	Star                 // * or t.*
+	Constant             // integer, decimal, float, string, boolean or null
+	Operator             // such as +, like, in, and, not or is
+	Function             // the function, in small letters
 	Case
 	Cast     // the type
 	Subquery // exists, in or scalar

@@ -131,7 +131,7 @@ func (w *writer) comparedAgain(t *table) string {
 		return mapped(columns, func(c *column) *column { return w.add(t, t.parts[0].items[0].col(c)) })
 	}
 	partition := union(slices.Clone(a.find), a.partition...)
-	changed, now, before := "", w.everything(t.parts[0].block), " FROM "+w.quote(t.name)+" AS t1"
+	now, before := w.everything(t.parts[0].block), " FROM "+w.quote(t.name)+" AS t1"
 	inOrder := slices.Concat(ordered(a.find), mapped(only(a.order, func(k sortKey) bool { return k.column != nil }), func(k sortKey) indexed {
 		return indexed{column: k.column, direction: k.direction}
 	}))
@@ -144,7 +144,7 @@ func (w *writer) comparedAgain(t *table) string {
 	case len(partition) == 0:
 		w.costs = append(w.costs, "all rows of "+input.describe())
 	default:
-		changed = fmt.Sprintf(" FROM (SELECT DISTINCT %s FROM (%s) AS d) AS k", commas(w.cols("d", partition)), w.changed(input))
+		changed := fmt.Sprintf(" FROM (SELECT DISTINCT %s FROM (%s) AS d) AS k", commas(w.cols("d", partition)), w.changed(input))
 		before = changed + w.probe(t, "t1", w.index(t, ordered(own(a.find))), false, w.matchWith("t1", own(partition), "k", partition), nil)
 		if top == 0 || w.Dialect == MySQL {
 			w.costs = append(w.costs, "all rows in them")

@@ -3,7 +3,6 @@ package tables
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -137,7 +136,11 @@ func (t inTx) query(ctx context.Context, query string, args []any, read func(sca
 	if err != nil {
 		return err
 	}
-	return errors.Join(read(rows), rows.Close())
+	defer rows.Close()
+	if err := read(rows); err != nil {
+		return err
+	}
+	return rows.Err()
 }
 
 func (t inTx) exec(ctx context.Context, query string, args []any) (int64, error) {

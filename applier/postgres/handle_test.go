@@ -151,7 +151,7 @@ func TestStatementsAreBounded(t *testing.T) {
 		for round := range 2 {
 			require.NoError(t, b.step(waltz.ID(round-1), func(ctx context.Context, tx *Tx) error {
 				for i := range statementsMax + 50 {
-					if err := tx.Queue(ctx, fmt.Sprintf("INSERT INTO t VALUES (%d, $1)", i+1000*round), i); err != nil {
+					if err := tx.Queue(ctx, fmt.Sprintf("INSERT INTO t VALUES (%d, $1)", i+2*statementsMax*round), i%100); err != nil {
 						return err
 					}
 				}

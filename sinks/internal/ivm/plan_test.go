@@ -106,6 +106,14 @@ func FuzzCompile(f *testing.F) {
 		"WITH a AS (SELECT ord, sum(qty * price) AS s FROM lines GROUP BY ord) SELECT *, rank() OVER (PARTITION BY ord % 2 ORDER BY s) AS r FROM a ORDER BY 2 LIMIT 3",
 		"SELECT id FROM orders o WHERE NOT EXISTS (SELECT 1 FROM lines l WHERE l.ord = o.id AND l.qty > o.id) OR id IN (SELECT id FROM customers) UNION SELECT 1",
 		"SELECT DISTINCT CASE WHEN `id` DIV 2 = 1 THEN \"a\" END AS k, (SELECT avg(qty) FROM lines) AS a FROM orders NATURAL RIGHT JOIN customers # no more",
+		"SELECT \xff\xff (", "SELECT", "SELECT FROM orders", "SELECT 1 AS a", "VALUES (1)", "TABLE orders", "SELECT DISTINCT 1 AS a FROM orders ORDER BY 1 LIMIT 0",
+		"SELECT sum(*) AS a, round() AS b, if() AS c FROM orders", "SELECT lag() OVER () AS a, max(*) OVER () AS b, count() AS c FROM orders",
+		"SELECT mode() WITHIN GROUP (ORDER BY id) AS a, string_agg(DISTINCT status, ',') AS b, max(1) AS c, count(DISTINCT 1) AS d FROM orders",
+		"SELECT id FROM orders WHERE id IN (SELECT FROM lines) OR (id, 1) IN (SELECT ord, 1 FROM lines)", "SELECT 1 AS a FROM orders WHERE EXISTS (SELECT) GROUP BY ()",
+		"SELECT * FROM generate_series() g", "SELECT (SELECT 1 LIMIT 1) AS a, (SELECT count(*)) AS b", "SELECT * FROM (SELECT 1 AS a) x LEFT JOIN (SELECT 2 AS b) y ON true",
+		"SELECT row_number() OVER (PARTITION BY 1 ORDER BY 2) AS a", "SELECT id FROM orders o WHERE id IN (SELECT o.id FROM lines UNION SELECT 1)", "SELECT FROM orders UNION SELECT FROM lines",
+		"SELECT id FROM orders WHERE id NOT IN (SELECT ord FROM lines WHERE qty = id)", "SELECT sum() WITHIN GROUP (ORDER BY id) AS a, if(1) AS b, -id AS c FROM orders GROUP BY id",
+		"SELECT id FROM orders o WHERE id NOT IN (SELECT max(ord) FROM lines WHERE qty < o.id GROUP BY pos)", "SELECT (SELECT max(o.id) FROM lines) AS a FROM orders o",
 	} {
 		f.Add(query)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/sqlc-dev/oliphant"
 	"github.com/sqlc-dev/oliphant/ast"
@@ -34,6 +35,9 @@ func Parse(d Dialect, sql string) (query *Select, err error) {
 	}
 	if at := strings.IndexByte(sql, 0); at >= 0 {
 		refuse(at, "the SELECT has a zero byte: remove it")
+	}
+	if !utf8.ValidString(sql) {
+		refuse(0, "the SELECT is not in UTF-8: save the file in that encoding")
 	}
 	r := &reader{source: source{dialect: d, sql: sql, masked: mask(d, sql)}}
 	tree, err := oliphant.Parse(r.masked)

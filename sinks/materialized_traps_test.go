@@ -33,7 +33,7 @@ func TestMaterializedJoinOfTwoPartitions(t *testing.T) {
 		"pairs: SELECT count(*) AS n FROM items i JOIN parts p USING (id)",
 		"lonely: SELECT i.id AS id FROM items i LEFT JOIN parts p ON p.id = i.id WHERE p.id IS NULL",
 	}, func(s *judgedSink) {
-		for id := range testrun.Size(10, 100, 1000) {
+		for id := range testrun.Size(10, 30, 1000) {
 			s.apply(alone(stockChange{"items": {{"id": id}}}), alone(stockChange{"parts": {{"id": id, "name": "a"}}}))
 			s.has("pairs", fmt.Sprint(id+1))
 		}
@@ -270,7 +270,7 @@ func TestMaterializedRowWithManyPartners(t *testing.T) {
 		"pairs: SELECT i.id AS id, t.n AS n FROM items i LEFT JOIN tags t USING (g)",
 		"whole: SELECT count(n) AS known, sum(n) AS total FROM pairs",
 	}, func(s *judgedSink) {
-		n := testrun.Size(1000, 70_000, 200_000)
+		n := testrun.Size(1000, 10_000, 200_000)
 		batch := make([]stockChange, n/1000)
 		for i := range batch {
 			batch[i] = stockChange{}

@@ -37,6 +37,8 @@ func (s *suite[Tx, S]) comesLate() {
 	s.eventually("the late instance sees that everything is applied", func() bool { return second.Status()[0].Lost == 1 })
 	end := s.post(0, 5)
 	second.wait(0, end)
+	// WaitFor may see the mark in the database before the instance has counted its batch.
+	s.eventually("the late instance counts what it has applied", func() bool { return second.Status()[0].Applied >= 5 })
 	status := second.Status()[0]
 	require.Equal(s, uint64(500), status.Already+status.Applied-5, "its batch was applied already")
 	require.Equal(s, uint64(5), status.Applied)

@@ -48,7 +48,7 @@ func TestMaterializedViewsSurviveKills(t *testing.T) {
 		return
 	}
 	kills := testrun.Size(2, 5, 100) // of each instance
-	const batchesMax = 8              // in the life of a process
+	const batchesMax = 8             // in the life of a process
 	onDatabases(t, func(t *testing.T, db string) {
 		log, changes := waltztest.New(t, 4), newStockDrawer(seeded(0, 0), 4)
 		client := log.Client()

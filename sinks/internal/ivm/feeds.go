@@ -88,7 +88,7 @@ func (w *writer) weighted(t *table, p *part, from string, name func(*expr) strin
 	return query
 }
 
-// changed returns the changes of a step in this batch, with one row for each of its own that they concern.
+// changed returns the changes of a step in this batch, summed for each row of the step.
 func (w *writer) changed(t *table) string {
 	if t.inline {
 		p := t.parts[0]
@@ -116,7 +116,8 @@ func (w *writer) netted(t *table, from string) string {
 	})), from, w.groupBy("c", t), w.differs(t, "c"))
 }
 
-// differs returns the condition that the changes of a row don't cancel. Of what is looked up, they tell nothing.
+// differs returns the condition that the changes of a row don't cancel. A value that is looked up can change even if
+// they do, so then any change counts.
 func (w *writer) differs(t *table, alias string) string {
 	if len(t.with(lookedUp)) > 0 {
 		return "count(*) > 0"

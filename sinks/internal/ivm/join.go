@@ -19,7 +19,7 @@ func (w *writer) probe(t *table, alias, index string, left bool, lookups, also [
 	return join + table + " ON " + allOf(slices.Concat(lookups, also))
 }
 
-// conditionsOf returns those that can find the rows of an item.
+// conditionsOf returns the conditions that can find the rows of an item.
 func (x *term) conditionsOf(it *item) []*expr {
 	if on, left := x.on[it]; left {
 		return on
@@ -27,7 +27,7 @@ func (x *term) conditionsOf(it *item) []*expr {
 	return x.conditions
 }
 
-// next chooses the item to join: one with at most one row before one with an index before any other.
+// next chooses the item to join. It prefers one that is found by its key, and then one that an index can find.
 func (x *term) next() *item {
 	var best *item
 	bestRank := 0
@@ -98,19 +98,24 @@ func (x *term) found(it *item, a access, name func(*expr) string) (conditions []
 		}
 		conditions = append(conditions, own+" = "+other)
 	}
-	changed, read := x.driver.table.describe(), t.describe()
+	x.checkScan(it, a)
+	return conditions, x.index(t, columns)
+}
+
+// checkScan warns if no index can serve an access, so that it reads a whole table.
+func (x *term) checkScan(it *item, a access) {
+	changed, read := x.driver.table.describe(), it.table.describe()
 	switch {
-	case t.few():
-		return conditions, x.index(t, columns)
+	case it.table.few():
+		return
 	case len(a.columns) == 0:
 		x.warn(it.place, "no equality leads from %s to %s, so each change there reads all rows here: join them with = too, for example by a day or a customer", changed, read)
 	case x.converted(a.columns[0].typ, x.typeOf(a.values[0])):
 		x.warn(a.used[0].place, "the two sides have different types, so each change in %s reads all rows of %s: cast one to the type of the other", changed, read)
 	default:
-		return conditions, x.index(t, columns)
+		return
 	}
 	x.costs = union(x.costs, fmt.Sprintf("all rows of %s, for each change in %s", read, changed))
-	return conditions, x.index(t, columns)
 }
 
 // describe names a table for people.

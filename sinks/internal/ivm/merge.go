@@ -56,7 +56,7 @@ func (w *writer) remove(t *table, d string, conditions ...string) string {
 	}[w.Dialect], w.quote(t.name), d+w.storedRow(t, false)+where(conditions...))
 }
 
-// noteFlips returns the statement that notes which rows some changes make come and go. before is their count so far.
+// noteFlips returns the statement that notes which rows appear and disappear. before is a row's count before the change.
 func (w *writer) noteFlips(t *table, change, before, from string) string {
 	return string(w.note(t, fmt.Sprintf("SELECT CASE WHEN %s IS NULL THEN 1 ELSE -1 END, %s FROM %s WHERE %[1]s IS NULL OR %[1]s + %[4]s = 0",
 		before, commas(w.cols(change, t.with(value))), from, w.col(change, t.count))))

@@ -39,7 +39,7 @@ type table struct {
 	set    bool    // readers see no counter, so a row changes only by coming and going
 	global bool    // groups: its one row is there even without input
 	inline bool    // its changes are computed from a stream whenever they are needed
-	flips  bool    // inline: its table of changes gets the rows that come and go, for one who reads it like a stream
+	flips  bool    // inline: it notes which of its rows appear and disappear, and its reader takes those as a stream
 	again  *again  // rows: it is kept by computing partitions again
 }
 

@@ -33,9 +33,9 @@ type term struct {
 	placed     []*item
 	joins      strings.Builder
 	filters    []string
-	orphans    []string // the keys of the driver leave out those that refer to these: see [Keys]
+	references []string // from the driver's key to other tables. Keys that refer to a changed row are left out: see [Keys]
 	netted     bool     // the changes of a stream are summed first, so that phantom rows cancel
-	byValue    bool     // the driver has a row for each value that it is joined by, if no unchanged row has that
+	byValue    bool     // the driver gives only its distinct join values, and of those only the ones that no unchanged row has
 }
 
 // term plans the rows that a turn changes through one item. With displaced, the other conditions see nulls for
@@ -123,7 +123,7 @@ func (x *term) name(e *expr) string {
 
 func (x *term) from() string {
 	joins, t := x.joins.String(), x.driver.table
-	joins = strings.Replace(joins, hole(Keys, t.name), hole(Keys, strings.Join(append([]string{t.name}, x.orphans...), " ")), 1)
+	joins = strings.Replace(joins, hole(Keys, t.name), hole(Keys, strings.Join(append([]string{t.name}, x.references...), " ")), 1)
 	return " FROM " + joins + where(x.filters...)
 }
 
@@ -136,7 +136,7 @@ func (x *term) unindexed(conditions []*expr) []string {
 	return all
 }
 
-// begin writes the changed rows of the driver. It returns those of its join conditions that this has dealt with.
+// begin writes the changed rows of the driver. It returns the join conditions that it has already applied.
 func (x *term) begin(displaced bool) (own []*expr) {
 	r, name := x.driver, alias(x.block, x.driver)
 	x.placed = []*item{r}
@@ -151,7 +151,7 @@ func (x *term) begin(displaced bool) (own []*expr) {
 		x.joins.WriteString(x.changedRows())
 		return nil
 	}
-	// Few values have no unchanged row. So that is asked before anything is joined.
+	// Most join values also occur in an unchanged row, and so displace nothing. They are dropped before the join.
 	used := collect(sqltree.Column, slices.Concat(x.block.conditions(), x.selects)...)
 	columns := mapped(only(r.table.columns, func(c *column) bool { return slices.ContainsFunc(used, r.col(c).same) }), func(c *column) string {
 		if slices.Contains(a.columns, c) {
@@ -218,7 +218,7 @@ func (x *term) leaveOutChanged(it *item, a access) bool {
 		reference, inKey = fmt.Sprint(reference, ":", n), inKey && n >= 0 && v.item == x.driver && v.column.declared == t.key[i].declared
 	}
 	if inKey {
-		x.orphans = append(x.orphans, reference)
+		x.references = append(x.references, reference)
 	} else {
 		x.filters = append(x.filters, x.outside(t, mapped(a.values[:t.named], x.name)))
 	}

@@ -99,7 +99,10 @@ func (r *Registry) fill(ctx context.Context, l Layout, v Version) error {
 }
 
 func (r *Registry) fillSteps(ctx context.Context, tx inTx, plan *ivm.Plan, steps []*ivm.Step) error {
-	analyze := func(table string) (err error) { // the sink may have written the rows a moment ago
+	if len(steps) == 0 {
+		return nil
+	}
+	analyze := func(table string) (err error) { // PostgreSQL has no statistics yet of rows that were just written
 		if r.Dialect != PostgreSQL {
 			return nil
 		}
@@ -110,9 +113,6 @@ func (r *Registry) fillSteps(ctx context.Context, tx inTx, plan *ivm.Plan, steps
 		return err
 	}
 	for _, table := range slices.Sorted(maps.Keys(plan.Reads)) {
-		if len(steps) == 0 {
-			break
-		}
 		if err := analyze(table); err != nil {
 			return err
 		}
@@ -173,7 +173,8 @@ func (r *Registry) prune(ctx context.Context, l Layout, v Version) error {
 	return r.execute(ctx, []string{r.setStamp(v, stampOf(plan))})
 }
 
-// Unlimited returns the statements with which a transaction begins that computes whole views.
+// Unlimited returns the statements that prepare a transaction to compute whole views. They lift the time limits, and
+// give expressions the same settings as in a batch.
 func (d Dialect) Unlimited() []string {
 	if d != PostgreSQL {
 		return nil
@@ -196,7 +197,7 @@ func (r *Registry) alone(ctx context.Context, l Layout, v Version, change func(t
 		return err
 	}
 	defer func() { _ = begun.Rollback() }() // it does nothing after the commit
-	tx, marks := inTx{begun}, fmt.Sprintf("waltz_high_water_marks WHERE name = '%s' AND version = %d", v.Sink, v.Version)
+	tx, ofVersion := inTx{begun}, fmt.Sprintf("WHERE name = '%s' AND version = %d", v.Sink, v.Version)
 	run := func(statements ...string) error {
 		for _, s := range statements {
 			if _, err := tx.exec(ctx, s, nil); err != nil {
@@ -205,10 +206,11 @@ func (r *Registry) alone(ctx context.Context, l Layout, v Version, change func(t
 		}
 		return nil
 	}
-	if err := run(append(r.Dialect.Unlimited(), "UPDATE "+strings.Replace(marks, " WHERE", " SET epoch = epoch WHERE", 1))...); err != nil {
+	lockMarks := "UPDATE waltz_high_water_marks SET epoch = epoch " + ofVersion
+	if err := run(append(r.Dialect.Unlimited(), lockMarks)...); err != nil {
 		return err
 	}
-	if locked, err := firstText(ctx, tx, "SELECT count(*) FROM "+marks); err != nil || locked != fmt.Sprint(len(v.Start)) {
+	if locked, err := firstText(ctx, tx, "SELECT count(*) FROM waltz_high_water_marks "+ofVersion); err != nil || locked != fmt.Sprint(len(v.Start)) {
 		return errors.Join(err, fmt.Errorf("version %d of sink %s has not run yet: waltz sink rebuild starts it", v.Version, v.Sink))
 	}
 	old, err := l.stored(ctx, tx)

@@ -122,7 +122,7 @@ func (w *worker[Tx, S]) persist(ctx context.Context, b *batch[Tx], p part, aside
 		began := time.Now()
 		at, err = w.try(b, p, aside)
 		if err == nil {
-			w.committed(p, aside, time.Since(began))
+			w.committed(b, p, aside, time.Since(began))
 			return at, nil
 		}
 		f := fault(err, w.a.db.Fault)
@@ -145,7 +145,7 @@ func (w *worker[Tx, S]) persist(ctx context.Context, b *batch[Tx], p part, aside
 				return at, err
 			}
 			if done {
-				w.moved(p, p.to-p.from-aside.items(), time.Since(began))
+				w.moved(p, max(0, b.effects(p)-aside.items()), time.Since(began))
 				return at, w.reloadLetters(ctx)
 			}
 		}
@@ -158,7 +158,7 @@ func (w *worker[Tx, S]) try(b *batch[Tx], p part, aside *setAside) (at int, err 
 	at, w.handlersRan = unknown, false
 	s := &driver.Step[Tx]{
 		Ref: w.ref, Old: p.old, New: p.new, Stamp: b.stampOf(p.new), Epoch: w.epoch, Owner: w.a.o.Instance,
-		Transactions: p.to - p.from - aside.items(), Skipped: aside.skipped, Release: w.row.Release,
+		Transactions: max(0, b.effects(p)-aside.items()), Skipped: aside.skipped, Release: w.row.Release,
 		Keys: b.keysOf(p), Letters: aside.letters, Reached: w.reached(),
 		Work: func(context.Context, Tx) error { return nil },
 	}
@@ -167,6 +167,8 @@ func (w *worker[Tx, S]) try(b *batch[Tx], p part, aside *setAside) (at int, err 
 	}
 	if s.Transactions > 0 {
 		s.Release = w.a.o.Release
+	}
+	if p.to-p.from > aside.items() {
 		s.Work = func(ctx context.Context, tx Tx) (err error) {
 			w.handlersRan = true
 			at, err = b.run(ctx, tx, p)
@@ -194,9 +196,9 @@ func graceful(ctx context.Context, grace time.Duration) (context.Context, func()
 }
 
 // committed records the results of a step.
-func (w *worker[Tx, S]) committed(p part, aside *setAside, took time.Duration) {
+func (w *worker[Tx, S]) committed(b *batch[Tx], p part, aside *setAside, took time.Duration) {
 	w.noteSetAside(aside)
-	w.moved(p, p.to-p.from-aside.items(), took)
+	w.moved(p, max(0, b.effects(p)-aside.items()), took)
 }
 
 // moved records that the mark has moved. n is the number of transactions with

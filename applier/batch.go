@@ -42,6 +42,7 @@ type item struct {
 	c     waltz.Committed
 	calls int32 // index of its first call
 	err   error // why it could not be decoded, or nil
+	idle  bool  // handlers only look at it
 }
 
 // call is a call of a handler with a record.
@@ -107,6 +108,10 @@ func (b *batch[Tx]) add(c waltz.Committed) {
 	switch {
 	case len(handlers) > 0:
 		it.err = b.decode(c, handlers)
+		if effects := b.handlers[handlers[0]].effects; effects != nil && len(handlers) == 1 {
+			_, counts := effects[c.Header]
+			it.idle = !counts
+		}
 	case b.unknown == StopUnknown:
 		it.err = &itemError{CodeNoHandler, fmt.Errorf("header %d has no handler", c.Header)}
 	default:
@@ -179,6 +184,16 @@ func (b *batch[Tx]) stampOf(mark waltz.ID) waltz.Stamp {
 		return before.Stamp
 	}
 	return 0
+}
+
+// effects returns how many transactions of a part change the tables.
+func (b *batch[Tx]) effects(p part) (n int) {
+	for i := p.from; i < p.to; i++ {
+		if !b.items[i].idle {
+			n++
+		}
+	}
+	return n
 }
 
 func (b *batch[Tx]) keysOf(p part) []driver.Key {

@@ -304,8 +304,8 @@ func (w *worker[Tx, S]) applyBatch(ctx context.Context, b *batch[Tx]) error {
 // countAlready counts the transactions of a batch above mark that other instances have
 // applied.
 func (w *worker[Tx, S]) countAlready(b *batch[Tx], mark waltz.ID) {
-	n := b.above(w.row.HighWaterMark).from - b.above(mark).from
-	w.update(func(s *PartitionStatus) { s.Already += uint64(max(0, n)) })
+	n := b.effects(part{from: b.above(mark).from, to: b.above(w.row.HighWaterMark).from})
+	w.update(func(s *PartitionStatus) { s.Already += uint64(n) })
 }
 
 // lost reads the state again after another instance was faster. That is normal,

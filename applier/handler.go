@@ -13,6 +13,7 @@ type Handler[Tx any] struct {
 	headers   []waltz.Header // nil: all
 	kind      string
 	names     map[waltz.Header]string // of kinds, in the place of kind
+	effects   map[waltz.Header]string // nil: all its transactions count as applied
 	batched   bool
 	unordered bool
 	bucket    func() bucket[Tx]
@@ -109,6 +110,13 @@ func (h Handler[Tx]) Named(kind string) Handler[Tx] {
 // and dead letters say which kind a transaction has. Don't change names afterwards.
 func (h Handler[Tx]) NamedBy(names map[waltz.Header]string) Handler[Tx] {
 	h.names = names
+	return h
+}
+
+// Watching is like [Handler.NamedBy], for a handler that gets all transactions, and only looks at those whose
+// headers are not in names. They don't count as applied.
+func (h Handler[Tx]) Watching(names map[waltz.Header]string) Handler[Tx] {
+	h.names, h.effects, h.kind = names, names, ""
 	return h
 }
 

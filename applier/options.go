@@ -91,6 +91,9 @@ type Options struct {
 	DeadMax int
 	// DeadWindow is the time for which DeadMax counts dead letters. Default 1h.
 	DeadWindow time.Duration
+	// AnyInARow lets any number of transactions in a row become dead letters. Without it, the eleventh
+	// with the same error code stops the view. Set it if strangers can cause such transactions.
+	AnyInARow bool
 	// IKnowThisLosesData must be true for the policy [PolicySkip].
 	IKnowThisLosesData bool
 	// QuarantineMax limits how many transactions of a partition may wait with

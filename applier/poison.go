@@ -2,11 +2,21 @@ package applier
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/waltz-log/waltz/applier/driver"
 )
+
+// Quarantine returns the error with which a handler says that a transaction itself is wrong, and will fail
+// in the same way on every instance. It is treated as with [PolicyQuarantineKey], whatever the policy is, and
+// never taken for a sign of a wrong configuration. Only Options.QuarantineMax limits how many there may be.
+func Quarantine(err error) error { return quarantined{err} }
+
+type quarantined struct{ error }
+
+func (q quarantined) Unwrap() error { return q.error }
 
 // poison lets the policy decide about a transaction that can't be applied.
 func (w *worker[Tx, S]) poison(ctx context.Context, b *batch[Tx], p part, err error) error {
@@ -15,13 +25,15 @@ func (w *worker[Tx, S]) poison(ctx context.Context, b *batch[Tx], p part, err er
 		View: w.a.o.Name, Partition: w.ref.Partition, ID: it.c.ID, Header: it.c.Header, Kind: b.kindOf(it.c.Header),
 		Fault: ofHandler(fault(err, w.a.db.Fault)), Err: err,
 	}
-	if w.a.o.Policy == PolicyStop || stop.Fault.Class != ClassData {
+	var aside *setAside
+	switch _, always := errors.AsType[quarantined](err); {
+	case stop.Fault.Class != ClassData, w.a.o.Policy == PolicyStop && !always:
 		return stop
+	case always:
+		aside, err = w.deadLetter(b, p, stop, true)
+	default:
+		aside, err = w.decide(ctx, b, p, stop)
 	}
-	if err := w.checkConfiguration(stop); err != nil {
-		return err
-	}
-	aside, err := w.decide(ctx, b, p, stop)
 	if err != nil {
 		return err
 	}
@@ -42,7 +54,7 @@ func (w *worker[Tx, S]) checkConfiguration(stop *TransactionError) error {
 	switch {
 	case !w.proven && w.row.Release != w.a.o.Release:
 		stop.First = true
-	case w.inARow >= inARowMax && w.code == stop.Fault.Code:
+	case w.inARow >= inARowMax && w.code == stop.Fault.Code && !w.a.o.AnyInARow:
 		stop.InARow = w.inARow + 1
 	default:
 		return nil
@@ -54,11 +66,23 @@ func (w *worker[Tx, S]) checkConfiguration(stop *TransactionError) error {
 // decide returns what the policy does with a transaction that can't be applied. Its
 // error means that the view must stop.
 func (w *worker[Tx, S]) decide(ctx context.Context, b *batch[Tx], p part, stop *TransactionError) (*setAside, error) {
+	if err := w.checkConfiguration(stop); err != nil {
+		return nil, err
+	}
 	if w.a.o.Policy == PolicySkip {
 		return &setAside{skipped: 1}, nil
 	}
+	aside, err := w.deadLetter(b, p, stop, w.a.o.Policy == PolicyQuarantineKey)
+	if err != nil {
+		return nil, err
+	}
+	return aside, w.checkDeadMax(ctx, stop)
+}
+
+// deadLetter makes a dead letter of a transaction. If it is keyed, later ones with its keys wait.
+func (w *worker[Tx, S]) deadLetter(b *batch[Tx], p part, stop *TransactionError, keyed bool) (*setAside, error) {
 	var keys []string
-	if w.a.o.Policy == PolicyQuarantineKey {
+	if keyed {
 		if b.items[p.from].err != nil { // it has no decoded data, so nobody knows which keys it changes
 			return nil, stop
 		}
@@ -67,9 +91,6 @@ func (w *worker[Tx, S]) decide(ctx context.Context, b *batch[Tx], p part, stop *
 			stop.Err = err
 			return nil, stop
 		}
-	}
-	if err := w.checkDeadMax(ctx, stop); err != nil {
-		return nil, err
 	}
 	l := w.a.letter(stop.Fault, stop.Err)
 	l.Committed, l.State, l.Kind, l.ViewKeys = b.items[p.from].c, LetterDead, cut(stop.Kind, kindMax), encodeKeys(keys)

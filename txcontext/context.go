@@ -52,8 +52,16 @@ type Result struct {
 // Builder collects the transaction of one execution. Don't use it after Execute has
 // returned.
 type Builder struct {
-	put  bool
-	last waltz.Transaction
+	put    bool
+	last   waltz.Transaction
+	append func(context.Context, waltz.Transaction) (waltz.ID, error)
+}
+
+// AppendWith makes the runner call send in the place of its log's Append, after the snapshot was closed.
+// send returns what Append would, or [Again]. It is for layers that keep track of their appends, as
+// package applier/service does.
+func (b *Builder) AppendWith(send func(ctx context.Context, tx waltz.Transaction) (waltz.ID, error)) {
+	b.append = send
 }
 
 // Write takes locks for write: the transaction depends on what the locks guard, and

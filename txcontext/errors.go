@@ -1,6 +1,7 @@
 package txcontext
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -152,3 +153,14 @@ type decline struct{ reason error }
 
 func (d *decline) Error() string { return "declined: " + d.reason.Error() }
 func (d *decline) Unwrap() error { return d.reason }
+
+// Again returns the error with which Execute gives up an execution, because it has to wait for
+// something in its own process. The runner closes the snapshot, calls wait, and executes again. The
+// execution does not count as an attempt.
+func Again(wait func(ctx context.Context) error) error { return &again{wait} }
+
+type again struct{ wait func(context.Context) error }
+
+func (*again) Error() string {
+	return "the decision has to wait: return this error, and the function is called again"
+}

@@ -1,6 +1,7 @@
 package txcontext
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,11 +18,12 @@ type run[S any] struct {
 	work      Work[S]
 	began     time.Time
 	res       Result
-	tx        waltz.Transaction // transaction of the last execution
-	conflicts int               // number of lock conflicts
-	refusal   error             // the last refusal
-	end       waltz.ID          // the log's end when it was asked after the first decline
-	asked     bool              // whether end is known
+	tx        waltz.Transaction                                          // transaction of the last execution
+	send      func(context.Context, waltz.Transaction) (waltz.ID, error) // appends it; nil: the log does
+	conflicts int                                                        // number of lock conflicts
+	refusal   error                                                      // the last refusal
+	end       waltz.ID                                                   // the log's end when it was asked after the first decline
+	asked     bool                                                       // whether end is known
 }
 
 func (r *Runner[S]) newRun(work Work[S], opts []Option) *run[S] {
@@ -66,14 +68,20 @@ func (w *run[S]) commit(ctx context.Context) error {
 				continue
 			}
 		}
-		if err != nil || w.res.AlreadyDone {
-			return w.runError(ctx, err)
+		executed := err == nil && !w.res.AlreadyDone
+		if executed {
+			err = w.append(ctx)
 		}
-		err = w.append(ctx)
 		if err == nil {
 			return nil
 		}
-		if err := w.awaitRetry(ctx, err); err != nil {
+		if a, is := errors.AsType[*again](err); is {
+			w.res.Attempts--
+			err = cmp.Or(ctx.Err(), a.wait(ctx))
+		} else if executed {
+			err = w.awaitRetry(ctx, err)
+		}
+		if err != nil {
 			return w.runError(ctx, err)
 		}
 	}
@@ -113,7 +121,7 @@ func (w *run[S]) waitFor(ctx context.Context, id waltz.ID) error {
 // execute calls Execute on a new snapshot. The transaction gets the snapshot's
 // high-water mark (I5).
 func (w *run[S]) execute(ctx context.Context) error {
-	again := false // the view has a newer state, and calls the function again
+	repeated := false // the view has a newer state, and calls the function again
 	return w.view.Snapshot(ctx, w.work.Partition, w.work.Key, func(ctx context.Context, s S, at State) error {
 		w.res.Mark = at.Mark
 		// The log may have a transaction with this key that the snapshot does not
@@ -126,10 +134,10 @@ func (w *run[S]) execute(ctx context.Context) error {
 		if at.Open > 0 {
 			return &IncompleteError{Partition: w.work.Partition, Mark: at.Mark, Open: at.Open}
 		}
-		if again && w.usedUp() {
+		if repeated && w.usedUp() {
 			return w.noAttempts()
 		}
-		again = true
+		repeated = true
 		w.res.Attempts++
 		var b Builder
 		began := time.Now()
@@ -138,6 +146,7 @@ func (w *run[S]) execute(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		w.send = b.append
 		w.tx, err = b.transaction(w.work.Key, at.Mark)
 		return err
 	})
@@ -145,9 +154,17 @@ func (w *run[S]) execute(ctx context.Context) error {
 
 // append appends the transaction. If the outcome is unknown, it asks for it as long
 // as ctx lives (I8).
-func (w *run[S]) append(ctx context.Context) error {
+func (w *run[S]) append(ctx context.Context) (err error) {
 	began := time.Now()
-	id, err := w.log.Append(ctx, w.work.Partition, w.tx)
+	var id waltz.ID
+	if w.send == nil {
+		id, err = w.log.Append(ctx, w.work.Partition, w.tx)
+	} else {
+		id, err = w.send(ctx, w.tx)
+	}
+	if _, is := errors.AsType[*again](err); is {
+		return err
+	}
 	if unknown, is := errors.AsType[*waltz.UnknownError](err); is {
 		id, err = w.resolve(ctx, unknown)
 	}

@@ -50,6 +50,7 @@ func (p *partition[S]) compare(ctx context.Context, e entity) {
 	}
 	p.v.o.Logger.Error("a value in memory was wrong, and is read again: either a transaction changes the entity and does not say so, or it computes another value than its handler",
 		"entity", e.String(), "in_memory", s.value, "in_tables", want, "partition", p.number, "last_change", s.changed)
+	p.stats.wrong.Add(1)
 	p.values.remove(s)
 }
 

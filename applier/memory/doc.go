@@ -42,7 +42,8 @@
 //
 // # Bounds
 //
-// Values use a limited amount of memory. When it is full, values that were not read lately make room.
+// Values and business keys use a limited amount of memory. When it is full, values that were not read lately
+// make room.
 //
 // Contexts don't wait for the tables, unless these are more than some thousand transactions behind.
 //

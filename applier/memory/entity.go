@@ -95,6 +95,23 @@ func (e Entity[S, K, V]) Get(ctx context.Context, r *Reads[S], key K) (value V, 
 	return value, nil
 }
 
+// Blocked returns a *txcontext.IncompleteError if a dead letter is known to change an entity. Get does that,
+// too. Blocked is for entities that a transaction changes without reading them.
+func (e Entity[S, K, V]) Blocked(r *Reads[S], key K) error {
+	r.p.mu.RLock()
+	defer r.p.mu.RUnlock()
+	if r.p.letters.open == 0 {
+		return nil
+	}
+	if open := r.p.letters.of(id[K, V]{e.kind, key}); open > 0 {
+		return r.incomplete(id[K, V]{e.kind, key}, open)
+	}
+	return nil
+}
+
+// Shared reports whether contexts share the values. They do if V has no pointers, slices or maps.
+func (e Entity[S, K, V]) Shared() bool { return e.kept }
+
 // Ask says that Get will soon be called for some entities. Those that are not in memory are then read
 // together.
 func (e Entity[S, K, V]) Ask(r *Reads[S], keys ...K) {

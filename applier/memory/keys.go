@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/bits-and-blooms/bloom/v3"
@@ -12,24 +13,40 @@ import (
 )
 
 // keys tells of most business keys that were never used that they are new. It needs 10 to 50 bits for
-// each key. It never says that a used key is new.
+// each key. It never says that a used key is new. When it has reached its size, it takes more and more new keys
+// for used ones, and those are looked up in the tables.
 type keys struct {
-	filters []*bloom.BloomFilter // each is four times as large as the one before
-	room    uint                 // number of keys that fit into the last one
+	filters  []*bloom.BloomFilter // each is four times as large as the one before
+	room     uint                 // number of keys that fit into the last one
+	bytes    int
+	bytesMax int
 }
 
 const (
 	firstFilter = 1 << 14 // keys
 	falseRate   = 0.01    // of each filter
+	keyBits     = 10      // for each key, at this rate
+	keysShare   = 4       // the filters get at most a quarter of the memory
 )
 
 func (k *keys) add(key string) {
 	if k.room == 0 {
-		k.room = firstFilter << (2 * len(k.filters))
-		k.filters = append(k.filters, bloom.NewWithEstimates(k.room, falseRate))
+		k.grow()
 	}
 	k.room--
 	k.filters[len(k.filters)-1].AddString(key)
+}
+
+// grow adds a filter. The last one gets all memory that is left, and all further keys.
+func (k *keys) grow() {
+	fitting := uint(max(1, (k.bytesMax-k.bytes)*8/keyBits))
+	k.room = firstFilter << (2 * len(k.filters))
+	size := k.room
+	if 2*size > fitting {
+		size, k.room = fitting, math.MaxUint
+	}
+	f := bloom.NewWithEstimates(size, falseRate)
+	k.filters, k.bytes = append(k.filters, f), k.bytes+int(f.Cap()/8)
 }
 
 // used reports whether a key may have been added.
@@ -47,6 +64,7 @@ func (p *partition[S]) addKey(key string) {
 	for _, k := range []*keys{p.keys, p.collecting} {
 		if k != nil {
 			k.add(key)
+			p.values.reserve(k.bytes)
 		}
 	}
 }
@@ -75,9 +93,9 @@ func (p *partition[S]) collectOnce(ctx context.Context) error {
 	// From now on, the keys of new transactions are added, too. So only those up to the window's floor
 	// must come from the tables.
 	p.mu.Lock()
-	p.collecting = &keys{}
+	p.collecting = &keys{bytesMax: p.values.bytesMax / keysShare}
 	for key := range p.recent.used {
-		p.collecting.add(key)
+		p.addKey(key)
 	}
 	floor := p.recent.floor
 	p.mu.Unlock()
@@ -96,7 +114,7 @@ func (p *partition[S]) collectOnce(ctx context.Context) error {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		for _, key := range batch {
-			p.collecting.add(key)
+			p.addKey(key)
 		}
 		batch = batch[:0]
 	}

@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -150,6 +151,11 @@ func (p *partition[S]) readOnce(ctx context.Context, batch []*request) ([]*reque
 		all[i] = q.entity
 	}
 	values, at, err := p.fromTables(ctx, all)
+	if _, own := errors.AsType[loadError](err); own {
+		if until := p.lastChange(all); until > at.Mark { // the error is one of an old state
+			return batch, p.v.tables.WaitFor(ctx, p.number, until)
+		}
+	}
 	if err != nil {
 		return batch, err
 	}
@@ -159,6 +165,24 @@ func (p *partition[S]) readOnce(ctx context.Context, batch []*request) ([]*reque
 		err = p.v.tables.WaitFor(ctx, p.number, until)
 	}
 	return left, err
+}
+
+// loadError is an error of the application's function that reads values.
+type loadError struct{ error }
+
+func (e loadError) Unwrap() error { return e.error }
+
+// lastChange returns the last transaction that may have changed one of some entities.
+func (p *partition[S]) lastChange(all []entity) waltz.ID {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	last := p.recent.floor
+	for _, e := range all {
+		if c := p.recent.last[e]; c != nil {
+			last = max(last, c.at)
+		}
+	}
+	return last
 }
 
 // ofTables returns the state of the tables, with the transaction that has a business key.
@@ -176,8 +200,10 @@ func (p *partition[S]) fromTables(ctx context.Context, all []entity) (values map
 	read := all[0].of().read.(reader[S])
 	err = p.v.tables.Snapshot(ctx, p.number, "", func(ctx context.Context, s S, state txcontext.State) error {
 		at = state
-		values, err = try(func() (map[entity]any, error) { return read(ctx, s, all) })
-		return err
+		if values, err = try(func() (map[entity]any, error) { return read(ctx, s, all) }); err != nil {
+			return loadError{err}
+		}
+		return nil
 	})
 	if err != nil {
 		return nil, at, err

@@ -36,7 +36,7 @@ type partition[S any] struct {
 }
 
 // stats count what happened.
-type stats struct{ moved, loaded, paced atomic.Int64 }
+type stats struct{ moved, loaded, paced, wrong, unlocked atomic.Int64 }
 
 type waiter struct {
 	id   waltz.ID
@@ -114,7 +114,9 @@ func (p *partition[S]) advance(b waltz.Batch) {
 // forget forgets everything up to the present position, so it must come from the tables. p.mu must be
 // locked.
 func (p *partition[S]) forget() {
+	reserved := p.values.reserved
 	p.values = newValues(p.values.bytesMax)
+	p.values.reserve(reserved)
 	p.recent = newWindow(p.recent.size, p.recent.bytesMax, p.at())
 }
 
@@ -146,6 +148,7 @@ func (p *partition[S]) changes(c *waltz.Committed) ([]Change, error) {
 const toldEvery = 10 * time.Second
 
 func (p *partition[S]) tellMissingLock(c *waltz.Committed, change Change) {
+	p.stats.unlocked.Add(1)
 	if time.Since(p.told) < toldEvery {
 		return
 	}

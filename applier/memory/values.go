@@ -14,6 +14,7 @@ import (
 type values struct {
 	bytesMax int
 	bytes    int
+	reserved int // of bytesMax, for the filter of business keys
 	slots    map[entity]*slot
 	clock    []*slot // all slots; the hand goes round and round
 	hand     int
@@ -54,7 +55,13 @@ func (v *values) set(s *slot, value any, at waltz.ID) {
 	more := size(reflect.ValueOf(value)) - size(reflect.ValueOf(s.value))
 	s.value, s.changed, s.bytes = value, at, s.bytes+more
 	v.bytes += more
-	for v.bytes > v.bytesMax && len(v.clock) > 0 {
+	v.reserve(v.reserved)
+}
+
+// reserve leaves some of the memory to others, and removes values until the rest is enough.
+func (v *values) reserve(bytes int) {
+	v.reserved = bytes
+	for v.bytes+bytes > v.bytesMax && len(v.clock) > 0 {
 		v.makeRoom()
 	}
 }

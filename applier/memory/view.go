@@ -35,9 +35,10 @@ type Options struct {
 	Headers []waltz.Header
 	// Kinds has the names of kinds of transactions, for messages. Default: they show only the header.
 	Kinds map[waltz.Header]string
-	// BytesMax limits the memory for values, in bytes. Default 256 MiB. All partitions have an equal
-	// share. The transactions that the view remembers may need as much again. The filter of business keys
-	// comes on top, with up to 7 bytes for each key.
+	// BytesMax limits the memory for values and for the filter of business keys, in bytes. Default 256 MiB. All
+	// partitions have an equal share. The filter takes up to a quarter, which is enough for one key in 5 bytes of
+	// BytesMax. With more keys, more and more of them are looked up in the tables. The transactions that the
+	// view remembers may need as much as BytesMax again.
 	BytesMax int
 	// BehindMax is how many transactions of a partition the tables may lack before contexts wait for
 	// them. The view remembers four times as many. Default 32,768 divided by the number of partitions,
@@ -200,7 +201,7 @@ func (r *Reads[S]) get(ctx context.Context, e entity) (any, error) {
 		value, changed, open = q.value, q.changed, q.open
 	}
 	if open > 0 {
-		return nil, fmt.Errorf("%s: %w", e, &txcontext.IncompleteError{Partition: r.p.number, Mark: r.at, Open: open})
+		return nil, r.incomplete(e, open)
 	}
 	if changed > r.at {
 		r.moved = true
@@ -208,6 +209,13 @@ func (r *Reads[S]) get(ctx context.Context, e entity) (any, error) {
 	}
 	return value, nil
 }
+
+func (r *Reads[S]) incomplete(e entity, open int) error {
+	return fmt.Errorf("%s: %w", e, &txcontext.IncompleteError{Partition: r.p.number, Mark: r.at, Open: open})
+}
+
+// Position returns the last transaction that the values have.
+func (r *Reads[S]) Position() waltz.ID { return r.at }
 
 // ask asks for an entity that is not in memory.
 func (r *Reads[S]) ask(e entity) {
@@ -237,6 +245,9 @@ type Stats struct {
 	Read      int64 // values that were read from the tables
 	Repeated  int64 // executions that had to begin again, because something has changed
 	Waited    int64 // contexts that have waited for the tables
+	KeyBytes  int   // for the filter of business keys
+	Wrong     int64 // values that differed from the tables
+	Unlocked  int64 // changes whose transaction did not take the lock
 }
 
 // Stats returns the state of all partitions, in order.
@@ -244,7 +255,10 @@ func (v *View[S]) Stats() []Stats {
 	all := make([]Stats, len(v.partitions))
 	for i, p := range v.partitions {
 		p.mu.RLock()
-		all[i] = Stats{p.number, p.at(), len(p.values.clock), p.values.bytes, p.stats.loaded.Load(), p.stats.moved.Load(), p.stats.paced.Load()}
+		all[i] = Stats{
+			p.number, p.at(), len(p.values.clock), p.values.bytes, p.stats.loaded.Load(), p.stats.moved.Load(), p.stats.paced.Load(),
+			p.values.reserved, p.stats.wrong.Load(), p.stats.unlocked.Load(),
+		}
 		p.mu.RUnlock()
 	}
 	return all

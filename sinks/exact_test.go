@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/givenlog"
@@ -116,7 +117,7 @@ func (m model) apply(c *rules.Change) bool {
 		case !exists && column.Default != nil:
 			fresh[i] = *column.Default
 		case !exists:
-			fresh[i] = rules.Null
+			fresh[i] = schema.Null
 		case !given || column.Role == rules.RoleOnce || i < c.View.Keys:
 			fresh[i] = row[i]
 		case column.Role == rules.RoleAdd:

@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
@@ -142,7 +142,7 @@ func derivedText(v any, kind schema.Kind) string {
 		if kind == schema.Date {
 			return v.Format(time.DateOnly)
 		}
-		return v.UTC().Format(rules.TimeLayout)
+		return v.UTC().Format(schema.TimeLayout)
 	case []byte:
 		if kind == schema.Bytes {
 			return hex.EncodeToString(v)

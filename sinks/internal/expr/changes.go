@@ -13,7 +13,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"github.com/go-json-experiment/json/jsontext"
 
-	"github.com/waltz-log/waltz/sinks/internal/schema"
+	"github.com/waltz-log/waltz/internal/schema"
 )
 
 // Changes of rows are decoded in two steps, because the types of a row's fields depend on its table,

@@ -23,7 +23,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/ext"
 
-	"github.com/waltz-log/waltz/sinks/internal/schema"
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -12,8 +12,8 @@ import (
 	"cel.dev/cel-go/common/types"
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/internal/test/testrun"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // anything has a field of each type, and one that may be null, with _n after its name.

@@ -3,7 +3,7 @@ package expr
 import (
 	"cel.dev/cel-go/common/types"
 
-	"github.com/waltz-log/waltz/sinks/internal/schema"
+	"github.com/waltz-log/waltz/internal/schema"
 )
 
 // static is what is known of a value before the sink runs.

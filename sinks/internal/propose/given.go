@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/sinks/internal/schema"
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/waltz"
 )
 

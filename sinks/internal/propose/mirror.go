@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // Limits of proposed mirrors.

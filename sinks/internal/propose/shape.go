@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // codesMax is the largest number of different texts of a category.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/sinks/internal/schema"
+	"github.com/waltz-log/waltz/internal/schema"
 )
 
 // table is a proposed table.

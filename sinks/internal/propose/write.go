@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/sinks/internal/schema"
+	"github.com/waltz-log/waltz/internal/schema"
 )
 
 // writer writes the parts of a sink file.

@@ -3,11 +3,11 @@ package rules
 import (
 	"cel.dev/cel-go/common/types"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/internal/yamlfile"
 	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/sinks/internal/file"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // The types of columns. While a view is built, Column.Type is what becomes Column.Stated.

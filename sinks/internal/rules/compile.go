@@ -6,11 +6,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/internal/yamlfile"
 	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/sinks/internal/file"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // Codes of mistakes in a sink file. Those of its form are in package yamlfile.

@@ -15,8 +15,8 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // Op is what a rule does with a row.
@@ -274,7 +274,7 @@ func (c *Column) valueOf(out ref.Val, nan bool) (Value, error) {
 			return Value{}, errors.New("the value is null, and a key can't be: use coalesce, or leave such transactions out with when")
 		}
 		if c.Role == RoleAdd {
-			return Null, nil
+			return schema.Null, nil
 		}
 	case types.Double:
 		if math.IsNaN(float64(out)) && (!nan || c.Role != RoleSet && c.Role != RoleOnce) {
@@ -300,7 +300,7 @@ func (c *Column) Merge(old, change Value) (Value, error) {
 		sum := old.Int + change.Int
 		overflows := (sum > old.Int) != (change.Int > 0)
 		if c.Type.Kind == schema.Decimal && (overflows || old.Text != "" || change.Text != "") {
-			return ofBig(new(big.Int).Add(old.big(), change.big())), nil
+			return schema.OfBig(new(big.Int).Add(old.Big(), change.Big())), nil
 		}
 		if overflows {
 			return Value{}, ErrTooLarge

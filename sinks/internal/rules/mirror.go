@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/internal/yamlfile"
 	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/sinks/internal/file"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // mirror is a view that copies a table of the source. It has ordinary rules, and an input of its own, so

@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/sinks/internal/protobuf"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // Role says how the rules change a column. A column has one role in all rules. So all changes of

@@ -9,8 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // Check returns an error if the database can't take the sink: if its rules have changed without a new

@@ -10,8 +10,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // appendKey appends the key of a row. Keys that are the same to the database have the same bytes.
@@ -60,7 +60,7 @@ func appendJSON(b []byte, value any) []byte {
 // equal reports whether two values are the same. Databases write JSON in their own form, so it is
 // compared by value.
 func (d Dialect) equal(t *schema.Type, a, b rules.Value) bool {
-	if rules.Compare(t, a, b) == 0 {
+	if schema.Compare(t, a, b) == 0 {
 		return true
 	}
 	if t.Kind != schema.JSON || a.Null || b.Null {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -183,7 +184,7 @@ func (f *folder) load(load loader) error {
 
 func compareKeys(v *rules.View, a, b []rules.Value) int {
 	for i := range v.Keys {
-		if c := rules.Compare(&v.Columns[i].Type, a[i], b[i]); c != 0 {
+		if c := schema.Compare(&v.Columns[i].Type, a[i], b[i]); c != 0 {
 			return c
 		}
 	}
@@ -249,7 +250,7 @@ func (e *entry) make(c *rules.Change) {
 		if d := c.View.Columns[i].Default; d != nil {
 			e.set(i, *d)
 		} else {
-			e.set(i, rules.Null)
+			e.set(i, schema.Null)
 		}
 	}
 }
@@ -320,7 +321,7 @@ func (f *folder) neutral(upserts shapes) (fewer shapes) {
 			case role == rules.RoleAdd:
 				e.set(i, rules.Value{})
 			case role == rules.RoleMin, role == rules.RoleMax:
-				e.set(i, rules.Null)
+				e.set(i, schema.Null)
 			}
 		}
 		fewer.add(e.Row)

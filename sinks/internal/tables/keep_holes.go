@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/ivm"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // keySet has keys of a table, for the holes of statements.

@@ -10,8 +10,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // Dialect is a kind of database.

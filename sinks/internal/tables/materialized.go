@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/ivm"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // Plans has the plans for the materialized views of one sink file. Each is compiled when it is first needed.

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier/mysql"
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // mysqlWriter writes many rows with each statement.

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // postgresWriter writes all rows of a table with one statement, which gets an array for each

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // text returns the expression that gives a column in the form of [rules.Value.Format], whatever
@@ -88,7 +88,7 @@ func EachRow(v *rules.View, s scanner, do func(cells []rules.Value) error) error
 			return err
 		}
 		for i, t := range texts {
-			cells[i] = rules.Null
+			cells[i] = schema.Null
 			if !t.Valid {
 				continue
 			}

@@ -9,8 +9,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 // Replay computes the rows of a sink from its log, and compares them with those of the tables. Call Add

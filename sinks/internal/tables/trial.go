@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/schema"
 )
 
 func wrongSQL(view string, cause error) error {

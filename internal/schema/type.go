@@ -1,4 +1,4 @@
-// Package schema has the types of record fields and table columns.
+// Package schema has the types of record fields and table columns, and the values of columns.
 package schema
 
 import (

@@ -82,6 +82,13 @@ func (w *worker[Tx, S]) lastChance(ctx context.Context, b *batch[Tx], p part) er
 	if err == nil || !w.divisible(err) {
 		return err
 	}
+	if len(w.a.partitions) > 1 && w.violatesForeignKey(err) {
+		refused, failed := w.afterOthers(ctx, b, p)
+		if refused == nil {
+			return failed
+		}
+		err = refused
+	}
 	return w.poison(ctx, b, p, err)
 }
 

@@ -259,13 +259,18 @@ func (w *worker[Tx, S]) wait(ctx context.Context, q *queue[Tx], renew, letters *
 	case <-letters.C:
 		return w.refresh(ctx) // letters may have changed, and the database may have lost commits
 	case <-renew.C:
-		mark := w.row.HighWaterMark
-		mine, err := w.acquire(ctx)
-		if err == nil && (!mine || w.row.HighWaterMark != mark) {
-			err = w.fenced()
-		}
-		return err
+		return w.renew(ctx)
 	}
+}
+
+// renew renews the lease. It ends the worker if another instance has had it.
+func (w *worker[Tx, S]) renew(ctx context.Context) error {
+	mark := w.row.HighWaterMark
+	mine, err := w.acquire(ctx)
+	if err == nil && (!mine || w.row.HighWaterMark != mark) {
+		err = w.fenced()
+	}
+	return err
 }
 
 // fenced ends the worker, because another instance has had the lease.

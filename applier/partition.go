@@ -22,6 +22,8 @@ type partition[Tx, S any] struct {
 
 	verified atomic.Bool // the log is known to have the transactions of the view
 
+	refusedAt atomic.Pointer[time.Time] // when its last attempt began, while a foreign key makes it wait; otherwise nil
+
 	mu      sync.Mutex
 	status  PartitionStatus
 	asOf    time.Time  // the database had the mark in status at this time, or later

@@ -152,7 +152,7 @@ func (p *partition[Tx, S]) timeOf(ctx context.Context, id waltz.ID) time.Time {
 	if err != nil {
 		return time.Time{}
 	}
-	defer feed.Close()
+	defer func() { _ = feed.Close() }() // it was only read
 	for {
 		in, err := feed.Next(ctx, 1)
 		if err != nil {

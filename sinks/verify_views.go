@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/sinks/internal/ivm"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 const (
@@ -24,7 +25,7 @@ func (v *verifier) compareViews(ctx context.Context, plan *ivm.Plan, filled []*i
 	if plan == nil {
 		return nil, nil
 	}
-	for _, statement := range v.layout.Dialect.Unlimited() {
+	for _, statement := range tables.Unlimited(v.layout.Dialect) {
 		if _, err := v.tx.ExecContext(ctx, statement); err != nil {
 			return nil, err
 		}

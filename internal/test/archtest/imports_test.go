@@ -108,6 +108,18 @@ var arrows = []arrow{
 		why:  "sqldb links the drivers of all databases",
 	},
 	{
+		from: []string{"applier/service", "internal/schema", "internal/sqltable"},
+		to:   []string{"github.com/jackc/pgx/...", "github.com/go-sql-driver/mysql/...", "modernc.org/sqlite/..."},
+		deep: true,
+		why:  "a service links only the driver that it names",
+	},
+	{
+		from: []string{"applier/...", "internal/schema", "internal/sqltable"},
+		to:   []string{"sinks/...", "cel.dev/cel-go/...", "github.com/sqlc-dev/oliphant/..."},
+		deep: true,
+		why:  "a service shares types and writers with sinks, but links neither CEL nor the SQL parser",
+	},
+	{
 		from: []string{"migrations"},
 		to:   []string{"github.com/jackc/pgx/...", "github.com/go-sql-driver/mysql/...", "modernc.org/sqlite/..."},
 		deep: true,

@@ -8,7 +8,6 @@ import (
 	"encoding/hex"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/schema"
@@ -173,11 +172,6 @@ func (v *View) Names() []string {
 
 // KeyNames returns the names of the columns in the key.
 func (v *View) KeyNames() []string { return v.Names()[:v.Keys] }
-
-// Indexed reports whether a column is in an index.
-func (v *View) Indexed(column string) bool {
-	return slices.ContainsFunc(v.Indexes, func(index []string) bool { return slices.Contains(index, column) })
-}
 
 // Fingerprint is a hash of everything that decides which rows the sink writes. Comments, the
 // order of keys in the file and the limits of batches are not in it. It is stored, so for a file that

@@ -16,7 +16,7 @@ func (l Layout) Bind(query string, shown bool) string {
 	if shown {
 		views = views[len(l.Sink.Views):]
 	}
-	return l.Dialect.bind("", v.reads(views), v)
+	return bind(l.Dialect, "", v.reads(views), v)
 }
 
 // mentions reports whether the SQL of a view has a name as a word. If not, it does not read that view.
@@ -41,21 +41,21 @@ func (v sqlView) reads(views []sqlView) []sqlView {
 
 // bind returns the query of a view, in which the names of some views mean their SQL and not what the
 // database has under these names.
-func (d Dialect) bind(schema string, with []sqlView, v sqlView) string {
-	query := d.within(schema, with, v)
+func bind(d Dialect, schema string, with []sqlView, v sqlView) string {
+	query := within(d, schema, with, v)
 	if len(with) == 0 {
 		return query
 	}
-	code := d.blanked(query)
+	code := blanked(d, query)
 	own := firstWith.FindStringIndex(code)
 	switch {
 	case own == nil:
-		return "WITH " + d.clauses(schema, with) + " " + query
+		return "WITH " + clauses(d, schema, with) + " " + query
 	case len(undefined(code, with)) == len(with):
-		return query[:own[1]] + " " + d.clauses(schema, with) + ", " + query[own[1]:]
+		return query[:own[1]] + " " + clauses(d, schema, with) + ", " + query[own[1]:]
 	}
 	// One clause can't have a name twice.
-	return "WITH " + d.clauses(schema, with) + ", waltz_query AS (" + query + "\n) SELECT * FROM waltz_query"
+	return "WITH " + clauses(d, schema, with) + ", waltz_query AS (" + query + "\n) SELECT * FROM waltz_query"
 }
 
 // undefined returns those views whose names no WITH clause in some SQL defines.
@@ -67,10 +67,10 @@ func undefined(code string, views []sqlView) []sqlView {
 }
 
 // clauses returns views as the parts of a WITH clause.
-func (d Dialect) clauses(schema string, views []sqlView) string {
+func clauses(d Dialect, schema string, views []sqlView) string {
 	all := make([]string, len(views))
 	for i, v := range views {
-		all[i] = d.Quote(v.Name) + " AS (" + d.within(schema, views[:i], v) + "\n)"
+		all[i] = d.Quote(v.Name) + " AS (" + within(d, schema, views[:i], v) + "\n)"
 	}
 	return strings.Join(all, ", ")
 }
@@ -83,9 +83,9 @@ var (
 
 // within returns the query of a view for a place where a WITH clause has defined some views. In MariaDB,
 // the WITH clause of a subquery does not see them, so it gets a copy.
-func (d Dialect) within(schema string, with []sqlView, v sqlView) string {
-	query := d.unqualified(v.SQL, schema, namesOf(with))
-	code := d.blanked(query)
+func within(d Dialect, schema string, with []sqlView, v sqlView) string {
+	query := unqualified(d, v.SQL, schema, namesOf(with))
+	code := blanked(d, query)
 	places := innerWith.FindAllStringIndex(code, -1)
 	if d != MySQL || places == nil {
 		return query
@@ -93,15 +93,15 @@ func (d Dialect) within(schema string, with []sqlView, v sqlView) string {
 	with = undefined(code, v.reads(with))
 	for _, at := range slices.Backward(places) {
 		if len(with) > 0 {
-			query = query[:at[1]] + d.clauses(schema, with) + ", " + query[at[1]:]
+			query = query[:at[1]] + clauses(d, schema, with) + ", " + query[at[1]:]
 		}
 	}
 	return query
 }
 
 // unqualified returns the first statement of some SQL, without the schema before some names.
-func (d Dialect) unqualified(query, schema string, names []string) string {
-	code := d.blanked(query)
+func unqualified(d Dialect, query, schema string, names []string) string {
+	code := blanked(d, query)
 	if end := strings.IndexByte(code, ';'); end >= 0 {
 		query, code = query[:end], code[:end]
 	}
@@ -128,7 +128,7 @@ var notCode = [3]*regexp.Regexp{
 }
 
 // blanked returns SQL with spaces in the place of its texts and comments, and of semicolons in names.
-func (d Dialect) blanked(query string) string {
+func blanked(d Dialect, query string) string {
 	return notCode[d].ReplaceAllStringFunc(query, func(part string) string {
 		if part[0] == '"' || part[0] == '`' {
 			return strings.ReplaceAll(part, ";", " ")

@@ -112,7 +112,7 @@ func rangeOf(t *schema.Type) string {
 	case schema.Float64:
 		return "out of range: overflow"
 	}
-	return PostgreSQL.typeOf(*t) + " out of range"
+	return PostgreSQL.TypeOf(*t) + " out of range"
 }
 
 // code is the code of an error in each kind of database.

@@ -142,19 +142,19 @@ func (r *Registry) columns(ctx context.Context, table string) (map[string]column
 }
 
 func (l Layout) wrongColumns(v *rules.View, found map[string]column) []string {
-	wanted := slices.Clone(v.Columns)
+	wanted := *v
 	if l.Spread(v) != rules.Shared {
-		wanted = append(wanted, rules.Column{Name: partitionColumn, Type: schema.Type{Kind: schema.Int32}})
+		wanted.Columns = append(slices.Clone(v.Columns), rules.Column{Name: partitionColumn, Type: schema.Type{Kind: schema.Int32}})
 	}
 	var wrong []string
-	for i := range wanted {
-		c := &wanted[i]
+	for i := range wanted.Columns {
+		c := &wanted.Columns[i]
 		is, exists := found[c.Name]
-		want := l.columnType(v, c, i < v.Keys)
+		want := l.columnType(&wanted, i)
 		switch {
 		case !exists:
 			wrong = append(wrong, "SINK040 there is no column "+c.Name)
-		case !l.accepts(v, c, i < v.Keys, is.kind):
+		case !l.accepts(&wanted, i, is.kind):
 			wrong = append(wrong, fmt.Sprintf("SINK041 column %s has type %s, want %s", c.Name, is.kind, want))
 		case !c.Type.Null && !is.notNull:
 			wrong = append(wrong, fmt.Sprintf("SINK041 column %s must be NOT NULL", c.Name))
@@ -173,8 +173,8 @@ var bytewise = [3][]string{{""}, {"C", "POSIX"}, {"utf8mb4_nopad_bin", "utf8mb4_
 
 var displayWidth = regexp.MustCompile(`^((?:big|tiny)?int)\(\d+\)$`)
 
-// plain returns a type in one of the forms in which databases write it.
-func (d Dialect) plain(kind string) string {
+// plainType returns a type in one of the forms in which databases write it.
+func plainType(d Dialect, kind string) string {
 	kind = displayWidth.ReplaceAllString(strings.ToLower(kind), "$1")
 	switch {
 	case d == PostgreSQL && strings.HasPrefix(kind, "varchar"):

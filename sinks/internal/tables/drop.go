@@ -64,7 +64,7 @@ func (r *Registry) removal(ctx context.Context, v Version) ([]string, error) {
 	names := append(v.tables(), tablesAmong(steps)...)
 	slices.Reverse(names)
 	if r.Dialect != SQLite { // one statement drops all tables or none
-		return append([]string{"DROP TABLE IF EXISTS " + r.Dialect.quoted(names...)}, forget(v.Sink, v.Version)...), err
+		return append([]string{"DROP TABLE IF EXISTS " + r.Dialect.List(names...)}, forget(v.Sink, v.Version)...), err
 	}
 	var statements []string
 	for _, name := range names {

@@ -15,7 +15,7 @@ import (
 )
 
 // appendKey appends the key of a row. Keys that are the same to the database have the same bytes.
-func (d Dialect) appendKey(key []byte, v *rules.View, cells []rules.Value) []byte {
+func appendKey(d Dialect, key []byte, v *rules.View, cells []rules.Value) []byte {
 	for i, c := range cells[:v.Keys] {
 		switch kind := v.Columns[i].Type.Kind; {
 		case kind == schema.Float64 && c.Float() == 0: // also -0
@@ -59,7 +59,7 @@ func appendJSON(b []byte, value any) []byte {
 
 // equal reports whether two values are the same. Databases write JSON in their own form, so it is
 // compared by value.
-func (d Dialect) equal(t *schema.Type, a, b rules.Value) bool {
+func equal(d Dialect, t *schema.Type, a, b rules.Value) bool {
 	if schema.Compare(t, a, b) == 0 {
 		return true
 	}
@@ -68,7 +68,7 @@ func (d Dialect) equal(t *schema.Type, a, b rules.Value) bool {
 	}
 	x, okX := decodeJSON(a.Text)
 	y, okY := decodeJSON(b.Text)
-	return okX && okY && d.equalJSON(x, y)
+	return okX && okY && equalJSON(d, x, y)
 }
 
 func decodeJSON(text string) (value any, ok bool) {
@@ -78,14 +78,15 @@ func decodeJSON(text string) (value any, ok bool) {
 	return value, err == nil && strings.TrimSpace(text[d.InputOffset():]) == ""
 }
 
-func (d Dialect) equalJSON(a, b any) bool {
+func equalJSON(d Dialect, a, b any) bool {
+	same := func(x, y any) bool { return equalJSON(d, x, y) }
 	switch a := a.(type) {
 	case map[string]any:
 		b, is := b.(map[string]any)
-		return is && maps.EqualFunc(a, b, d.equalJSON)
+		return is && maps.EqualFunc(a, b, same)
 	case []any:
 		b, is := b.([]any)
-		return is && slices.EqualFunc(a, b, d.equalJSON)
+		return is && slices.EqualFunc(a, b, same)
 	case json.Number:
 		b, is := b.(json.Number)
 		return is && (canonical(string(a)) == canonical(string(b)) || d == MySQL && sameDouble(a, b))

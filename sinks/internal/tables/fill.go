@@ -130,7 +130,7 @@ func (r *Registry) fillSteps(ctx context.Context, tx inTx, plan *ivm.Plan, steps
 			err = analyze(s.Name)
 		}
 		if stop(); err != nil {
-			return fmt.Errorf("fill the %w", r.Dialect.failedView(s.Views, err))
+			return fmt.Errorf("fill the %w", failedView(r.Dialect, s.Views, err))
 		}
 	}
 	return nil
@@ -175,7 +175,7 @@ func (r *Registry) prune(ctx context.Context, l Layout, v Version) error {
 
 // Unlimited returns the statements that prepare a transaction to compute whole views. They lift the time limits, and
 // give expressions the same settings as in a batch.
-func (d Dialect) Unlimited() []string {
+func Unlimited(d Dialect) []string {
 	if d != PostgreSQL {
 		return nil
 	}
@@ -207,7 +207,7 @@ func (r *Registry) alone(ctx context.Context, l Layout, v Version, change func(t
 		return nil
 	}
 	lockMarks := "UPDATE waltz_high_water_marks SET epoch = epoch " + ofVersion
-	if err := run(append(r.Dialect.Unlimited(), lockMarks)...); err != nil {
+	if err := run(append(Unlimited(r.Dialect), lockMarks)...); err != nil {
 		return err
 	}
 	if locked, err := firstText(ctx, tx, "SELECT count(*) FROM waltz_high_water_marks "+ofVersion); err != nil || locked != fmt.Sprint(len(v.Start)) {

@@ -131,7 +131,7 @@ func (f *folder) collect(changes []rules.Change, entries []*entry) {
 		if c.View != f.view {
 			continue
 		}
-		key = f.Dialect.appendKey(key[:0], f.view, c.Cells)
+		key = appendKey(f.Dialect, key[:0], f.view, c.Cells)
 		e := f.rows[string(key)]
 		if e == nil {
 			e = &entry{Row: Row{Cells: c.Cells}}
@@ -169,7 +169,7 @@ func (f *folder) load(load loader) error {
 	}
 	var key []byte
 	return load(f.view, keys, func(cells []rules.Value, own bool) error {
-		key = f.Dialect.appendKey(key[:0], f.view, cells)
+		key = appendKey(f.Dialect, key[:0], f.view, cells)
 		e := f.rows[string(key)]
 		if e == nil {
 			return fmt.Errorf("table %s: the database takes two different keys for equal", f.view.Table)
@@ -230,7 +230,7 @@ func (e *entry) check(c *rules.Change, d Dialect) error {
 	}
 	for _, want := range c.Expect {
 		column := &c.View.Columns[want.Column]
-		if !d.equal(&column.Type, e.Cells[want.Column], want.Value) {
+		if !equal(d, &column.Type, e.Cells[want.Column], want.Value) {
 			return failure(c, rules.CodeExpect, column.Name, errors.New("the row does not have the value that the rule expects"))
 		}
 	}

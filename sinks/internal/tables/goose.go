@@ -12,7 +12,7 @@ import (
 // Migration returns the tables of a sink as a migration for goose. Each file can be run in a
 // database that has other sinks.
 func (l Layout) Migration() (string, error) {
-	m, err := l.Dialect.migrator(new(sql.DB), migrations.Options{Sinks: true}) // it only prints
+	m, err := migrator(l.Dialect, new(sql.DB), migrations.Options{Sinks: true}) // it only prints
 	if err != nil {
 		return "", err
 	}

@@ -149,7 +149,7 @@ func (r *Registry) insertion(v Version) string {
 }
 
 // asJSON returns a text in SQL that has a value as JSON.
-func (r *Registry) asJSON(value any) string { return r.Dialect.quoteText(string(toJSON(value))) }
+func (r *Registry) asJSON(value any) string { return r.Dialect.QuoteText(string(toJSON(value))) }
 
 // toJSON encodes a value that consists of texts and whole numbers, which can't fail.
 func toJSON(value any) []byte {

@@ -240,7 +240,7 @@ func (u *upkeep) run(ctx context.Context, s *ivm.Step, statement ivm.SQL) (int64
 	n, err := u.db.exec(ctx, query, args)
 	u.Keeper.add(s.Views, time.Since(began))
 	if err != nil {
-		return 0, u.Dialect.failedView(s.Views, err)
+		return 0, failedView(u.Dialect, s.Views, err)
 	}
 	return n, nil
 }
@@ -264,7 +264,7 @@ func (e *viewError) Unwrap() error { return e.err }
 func (e *viewError) FaultCode() (code, text string) { return e.code, e.text }
 
 // failedView adds the names of views to an error of their statement.
-func (d Dialect) failedView(views []string, err error) error {
+func failedView(d Dialect, views []string, err error) error {
 	e := &viewError{text: "materialized view " + strings.Join(views, " and "), err: err}
 	if d == SQLite && is(err, code{sqlite: 1}) && (strings.Contains(err.Error(), "integer overflow") || strings.Contains(err.Error(), "JSON")) {
 		return applier.WithClass(applier.ClassData, e) // it has the same code as wrong SQL

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/ivm"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
@@ -71,7 +72,7 @@ func (k *keySet) each(text func(n int, t *schema.Type) string) string {
 
 func (k *keySet) arrays() []any {
 	for i := len(k.args); i < k.view.Keys; i++ {
-		k.args = append(k.args, arrayOf(&k.view.Columns[i].Type, k.rows, i))
+		k.args = append(k.args, sqltable.Array(&k.view.Columns[i].Type, cellsOf(k.rows), i))
 	}
 	return k.args
 }
@@ -79,11 +80,11 @@ func (k *keySet) arrays() []any {
 func (k *keySet) postgres(first int) string {
 	return fmt.Sprintf("(SELECT %s FROM unnest(%s) AS u(%s))",
 		k.each(func(n int, t *schema.Type) string {
-			_, cast := arrayType(t)
+			_, cast := sqltable.ArrayType(t)
 			return fmt.Sprintf("c%d%s AS k%[1]d", n, cast)
 		}),
 		k.each(func(n int, t *schema.Type) string {
-			array, _ := arrayType(t)
+			array, _ := sqltable.ArrayType(t)
 			return fmt.Sprintf("$%d::%s[]", first+n-1, array)
 		}),
 		k.each(func(n int, _ *schema.Type) string { return fmt.Sprint("c", n) }))
@@ -103,7 +104,7 @@ func (k *keySet) json(d Dialect) string {
 			if c > 0 {
 				b = append(b, ',')
 			}
-			b = appendKeyJSON(b, d.argument(r.Cells[c], &k.view.Columns[c].Type))
+			b = appendKeyJSON(b, d.Argument(r.Cells[c], &k.view.Columns[c].Type))
 		}
 		if k.view.Keys > 1 {
 			b = append(b, ']')
@@ -156,10 +157,10 @@ func (k *keySet) mysqlTable() string {
 			return fmt.Sprintf("UNHEX(c%d) AS k%[1]d", n)
 		}
 		return fmt.Sprintf("c%d AS k%[1]d", n)
-	}), MySQL.quoteText(k.json(MySQL)), k.each(func(n int, t *schema.Type) string {
-		kind, path := MySQL.typeOf(*t), "$"
+	}), MySQL.QuoteText(k.json(MySQL)), k.each(func(n int, t *schema.Type) string {
+		kind, path := MySQL.TypeOf(*t), "$"
 		if t.Kind == schema.Text || t.Kind == schema.UUID || t.Kind == schema.Bytes {
-			kind = fmt.Sprintf("varchar(%d) CHARACTER SET utf8mb4 %s", 2*max(t.Length, keyLength), strings.ReplaceAll(collation, "=", " "))
+			kind = fmt.Sprintf("varchar(%d) CHARACTER SET utf8mb4 %s", 2*max(t.Length, sqltable.KeyLength), strings.ReplaceAll(sqltable.Collation, "=", " "))
 		}
 		if k.view.Keys > 1 {
 			path = fmt.Sprintf("$[%d]", n-1)
@@ -177,7 +178,7 @@ func (k *keySet) mysqlList() string {
 	}
 	all := make([]string, len(k.rows))
 	for i, r := range k.rows {
-		all[i] = k.each(func(n int, t *schema.Type) string { return MySQL.literal(r.Cells[n-1], t) })
+		all[i] = k.each(func(n int, t *schema.Type) string { return MySQL.Literal(r.Cells[n-1], t) })
 	}
 	if len(all) == 0 {
 		all = []string{k.each(func(int, *schema.Type) string { return "NULL" })}

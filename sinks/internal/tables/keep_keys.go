@@ -35,7 +35,7 @@ func (l Layout) changedRows(v *rules.View, columns []string, changes []rules.Cha
 		if c.View != v || c.Op() == rules.Update && c.Has&read == 0 {
 			continue
 		}
-		key = l.Dialect.appendKey(key[:0], v, c.Cells)
+		key = appendKey(l.Dialect, key[:0], v, c.Cells)
 		r := all.byKey[string(key)]
 		if r == nil {
 			r = &changedRow{Row: Row{Cells: c.Cells}, first: c.Op()}
@@ -74,7 +74,7 @@ func (u *upkeep) keysOf(name string) *keySet {
 			for i, c := range columns {
 				cells[i] = r.Cells[c]
 			}
-			key = u.Dialect.appendKey(key[:0], parent.view, cells)
+			key = appendKey(u.Dialect, key[:0], parent.view, cells)
 			return parent.byKey[string(key)] != nil
 		})
 	}

@@ -8,24 +8,21 @@ package tables
 
 import (
 	"fmt"
-	"strings"
 
 	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
 // Dialect is a kind of database.
-type Dialect int
+type Dialect = sqltable.Dialect
 
 // The dialects. MySQL is for MariaDB, too.
 const (
-	SQLite Dialect = iota
-	PostgreSQL
-	MySQL
+	SQLite     = sqltable.SQLite
+	PostgreSQL = sqltable.PostgreSQL
+	MySQL      = sqltable.MySQL
 )
-
-// String returns the name of the database.
-func (d Dialect) String() string { return []string{"SQLite", "PostgreSQL", "MySQL"}[d] }
 
 // partitionColumn is the column with the partition that has written a row. Tables have it if
 // several partitions write them, unless the rows are shared.
@@ -59,24 +56,6 @@ func (l Layout) Spread(v *rules.View) rules.Spread {
 // Table returns the name of a table in the database.
 func (l Layout) Table(v *rules.View) string { return fmt.Sprintf("%s__v%d", v.Table, l.Sink.Version) }
 
-// Quote quotes a name.
-func (d Dialect) Quote(name string) string {
-	if d == MySQL {
-		return "`" + name + "`"
-	}
-	return `"` + name + `"`
-}
-
-func (d Dialect) quoted(names ...string) string { return strings.Join(quotedAll(d, names), ", ") }
-
-func quotedAll(d Dialect, names []string) []string {
-	all := make([]string, len(names))
-	for i, n := range names {
-		all[i] = d.Quote(n)
-	}
-	return all
-}
-
 // Create returns the statements that create the tables, one after the other.
 func (l Layout) Create() []string {
 	var all []string
@@ -84,11 +63,11 @@ func (l Layout) Create() []string {
 		all = append(all, l.createTable(v))
 		for i, columns := range v.Indexes {
 			name := fmt.Sprintf("%s_%d", l.Table(v), i+1)
-			all = append(all, fmt.Sprintf("CREATE INDEX %s ON %s (%s)", l.Dialect.Quote(name), l.Dialect.Quote(l.Table(v)), l.Dialect.quoted(columns...)))
+			all = append(all, l.described(v).CreateIndex(name, columns))
 		}
 		for _, c := range v.Columns {
 			if c.Comment != "" && l.Dialect == PostgreSQL { // MySQL has it in the definition of the column
-				all = append(all, fmt.Sprintf("COMMENT ON COLUMN %s.%s IS %s", l.Dialect.Quote(l.Table(v)), l.Dialect.Quote(c.Name), l.Dialect.quoteText(c.Comment)))
+				all = append(all, fmt.Sprintf("COMMENT ON COLUMN %s.%s IS %s", l.Dialect.Quote(l.Table(v)), l.Dialect.Quote(c.Name), l.Dialect.QuoteText(c.Comment)))
 			}
 		}
 	}
@@ -96,27 +75,14 @@ func (l Layout) Create() []string {
 }
 
 func (l Layout) createTable(v *rules.View) string {
-	var lines []string
-	for i := range v.Columns {
-		lines = append(lines, l.define(v, i))
-	}
-	key := v.KeyNames()
+	t, key := l.described(v), v.KeyNames()
 	if spread := l.Spread(v); spread != rules.Shared {
-		lines = append(lines, fmt.Sprintf("%s %s NOT NULL", l.Dialect.Quote(partitionColumn), l.Dialect.typeOf(schema.Type{Kind: schema.Int32})))
+		t.Columns = append(t.Columns, sqltable.Column{Name: partitionColumn, Type: schema.Type{Kind: schema.Int32}})
 		if spread == rules.Split {
 			key = append(key, partitionColumn)
 		}
 	}
-	lines = append(lines, fmt.Sprintf("PRIMARY KEY (%s)", l.Dialect.quoted(key...)))
-	return fmt.Sprintf("CREATE TABLE %s (\n  %s\n)%s", l.Dialect.Quote(l.Table(v)), strings.Join(lines, ",\n  "), l.Dialect.tableOptions())
-}
-
-// collation compares texts byte by byte, with their spaces. MariaDB and MySQL have different names
-// for it. Each of them reads only one of these comments.
-const collation = "/*M! COLLATE=utf8mb4_nopad_bin */ /*!80017 COLLATE=utf8mb4_0900_bin */"
-
-func (d Dialect) tableOptions() string {
-	return []string{" STRICT, WITHOUT ROWID", "", " ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 " + collation}[d]
+	return t.CreateWithKey(key)
 }
 
 // Drop returns the statements that remove the tables of this version.

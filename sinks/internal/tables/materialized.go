@@ -77,7 +77,7 @@ func (l Layout) catalog() *ivm.Catalog {
 	for _, v := range l.Sink.Views {
 		t := ivm.Table{Name: l.Table(v), Label: v.Table, Key: v.KeyNames(), Named: v.Keys, Indexes: v.Indexes}
 		for i := range v.Columns {
-			t.Columns = append(t.Columns, ivm.Column{Name: v.Columns[i].Name, Type: l.limited(v, &v.Columns[i], i < v.Keys)})
+			t.Columns = append(t.Columns, ivm.Column{Name: v.Columns[i].Name, Type: l.described(v).Limited(i)})
 		}
 		if l.Spread(v) == rules.Split {
 			t.Columns, t.Key = append(t.Columns, ivm.Column{Name: partitionColumn, Type: schema.Type{Kind: schema.Int32}}), append(t.Key, partitionColumn)
@@ -92,7 +92,7 @@ func (l Layout) catalog() *ivm.Catalog {
 
 func (l Layout) createPlanTable() string {
 	return fmt.Sprintf("CREATE TABLE IF NOT EXISTS %s (id int PRIMARY KEY, plan %s NOT NULL)%s",
-		l.Dialect.Quote(l.prefix()), l.Dialect.typeOf(schema.Type{Kind: schema.Text}), [3]string{MySQL: MySQL.tableOptions()}[l.Dialect])
+		l.Dialect.Quote(l.prefix()), l.Dialect.TypeOf(schema.Type{Kind: schema.Text}), [3]string{MySQL: MySQL.TableOptions()}[l.Dialect])
 }
 
 // CreateSteps returns the statements that create what the materialized views need. They leave alone what exists.

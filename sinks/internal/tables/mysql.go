@@ -2,9 +2,6 @@ package tables
 
 import (
 	"context"
-	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/internal/schema"
@@ -29,86 +26,24 @@ func (l Layout) TryMySQL(ctx context.Context, tx *mysql.Tx, partition int32, cha
 	return l.try(ctx, &mysqlWriter{l, inTx{tx}, tx, partition}, changes)
 }
 
-// Limits of a statement that names its rows by their keys.
-const (
-	namedRowsMax  = 100
-	namedBytesMax = 256 << 10 // of the texts that it sets
-)
-
-// anyOf returns a condition for the keys of n rows.
-func (w *mysqlWriter) anyOf(v *rules.View, n int) string {
-	one := w.where(v)
-	return "(" + one + strings.Repeat(" OR "+one, n-1) + ")"
-}
-
 func (w *mysqlWriter) load(ctx context.Context, v *rules.View, keys []Row, read func(scanner) error) error {
 	selected, end := w.loaded(v, w.partition)
 	if w.contended(v) {
 		end += " FOR UPDATE"
 	}
-	for some := range slices.Chunk(keys, namedRowsMax) {
-		query := fmt.Sprintf("SELECT %s FROM %s WHERE %s%s", selected, w.Dialect.Quote(w.Table(v)), w.anyOf(v, len(some)), end)
-		if err := w.query(ctx, query, w.Dialect.keyArguments(nil, v, some...), read); err != nil {
-			return err
-		}
-	}
-	return nil
+	return w.described(v).SelectMySQL(ctx, conn{w}, selected, end, cellsOf(keys), read)
 }
 
 func (w *mysqlWriter) delete(ctx context.Context, v *rules.View, rows []Row) error {
-	for some := range slices.Chunk(rows, namedRowsMax) {
-		if err := w.byKey(ctx, v, "DELETE FROM "+w.Dialect.Quote(w.Table(v)), nil, some); err != nil {
-			return err
-		}
-	}
-	return nil
+	return w.described(v).DeleteMySQL(ctx, conn{w}, w.own(v, w.partition), cellsOf(rows))
 }
 
 func (w *mysqlWriter) write(ctx context.Context, f *Folded) error {
 	return f.each(ctx, w.update, w.insert, w.upsert)
 }
 
-// update chooses the value of each row with CASE. A join with a table of values would compare texts in
-// the collation of the connection.
 func (w *mysqlWriter) update(ctx context.Context, v *rules.View, rows []Row) error {
-	columns := columnsOf(v, rows[0])[v.Keys:]
-	when := " WHEN " + w.where(v) + " THEN ?"
-	for len(rows) > 0 {
-		some := rows[:fitting(rows, columns)]
-		var args []any
-		set := make([]string, len(columns))
-		for i, c := range columns {
-			set[i] = w.Dialect.Quote(v.Columns[c].Name) + " = CASE" + strings.Repeat(when, len(some)) + " END"
-			for _, r := range some {
-				args = append(w.Dialect.keyArguments(args, v, r), w.Dialect.argument(r.Cells[c], &v.Columns[c].Type))
-			}
-		}
-		if err := w.byKey(ctx, v, fmt.Sprintf("UPDATE %s SET %s", w.Dialect.Quote(w.Table(v)), strings.Join(set, ", ")), args, some); err != nil {
-			return err
-		}
-		rows = rows[len(some):]
-	}
-	return nil
-}
-
-// fitting returns how many rows the next statement takes. It is at least one.
-func fitting(rows []Row, columns []int) int {
-	size := 0
-	for n, r := range rows[:min(len(rows), namedRowsMax)] {
-		for _, c := range columns {
-			size += len(r.Cells[c].Text)
-		}
-		if size > namedBytesMax {
-			return max(1, n)
-		}
-	}
-	return min(len(rows), namedRowsMax)
-}
-
-// byKey executes one statement for some rows. head takes args.
-func (w *mysqlWriter) byKey(ctx context.Context, v *rules.View, head string, args []any, rows []Row) error {
-	_, err := w.tx.ExecContext(ctx, head+" WHERE "+w.anyOf(v, len(rows))+w.own(v, w.partition), w.Dialect.keyArguments(args, v, rows...)...)
-	return err
+	return w.described(v).UpdateMySQL(ctx, conn{w}, columnsOf(v, rows[0])[v.Keys:], w.own(v, w.partition), cellsOf(rows))
 }
 
 func (w *mysqlWriter) insert(ctx context.Context, v *rules.View, rows []Row) error {
@@ -164,7 +99,7 @@ func (w *mysqlWriter) put(ctx context.Context, v *rules.View, set *mysql.Set, co
 				args[i] = w.partition
 				continue
 			}
-			args[i] = w.Dialect.argument(r.Cells[c], &v.Columns[c].Type)
+			args[i] = w.Dialect.Argument(r.Cells[c], &v.Columns[c].Type)
 		}
 		set.Add(args...)
 	}

@@ -69,7 +69,7 @@ func (r *Registry) stage(ctx context.Context, p *publication, s *swap) error {
 	for i, v := range p.stale {
 		query := v.SQL
 		if with := v.reads(p.stale[:i]); len(with) > 0 {
-			query, s.Bound = MySQL.bind(schema, with, v), append(s.Bound, v.Name)
+			query, s.Bound = bind(MySQL, schema, with, v), append(s.Bound, v.Name)
 		}
 		if _, err := r.DB.ExecContext(ctx, replaceView(newPrefix+v.Name, p.found[v.Name], query)); err != nil {
 			return wrongSQL(v.Name, err)
@@ -129,7 +129,7 @@ func (r *Registry) checkDependents(ctx context.Context, schema string, p *public
 			return needed(what, "it reads "+p.gone[i])
 		}
 		d.SQL = qualifiedColumn.ReplaceAllString(d.SQL, "$1")
-		if _, err := r.probe(ctx, MySQL.bind(schema, d.reads(p.stale), d.sqlView)); is(err, noColumn) {
+		if _, err := r.probe(ctx, bind(MySQL, schema, d.reads(p.stale), d.sqlView)); is(err, noColumn) {
 			return needed(what, err)
 		}
 	}
@@ -199,7 +199,7 @@ func (r *Registry) sweep(ctx context.Context, more ...string) error {
 	if names = append(names, more...); err != nil || len(names) == 0 {
 		return err
 	}
-	return r.briefly(ctx, []string{"DROP VIEW IF EXISTS " + MySQL.quoted(names...)})
+	return r.briefly(ctx, []string{"DROP VIEW IF EXISTS " + MySQL.List(names...)})
 }
 
 // viewsNamed returns the views whose names have one of these prefixes.

@@ -26,12 +26,12 @@ type Registry struct {
 
 // OpenRegistry returns the registry of a database. It does not connect.
 func OpenRegistry(db *sql.DB, d Dialect, log *slog.Logger) (*Registry, error) {
-	marks, err1 := d.migrator(db, migrations.Options{})
-	own, err2 := d.migrator(db, migrations.Options{Sinks: true})
+	marks, err1 := migrator(d, db, migrations.Options{})
+	own, err2 := migrator(d, db, migrations.Options{Sinks: true})
 	return &Registry{DB: db, Dialect: d, log: log, marks: marks, own: own}, errors.Join(err1, err2)
 }
 
-func (d Dialect) migrator(db *sql.DB, o migrations.Options) (*migrations.Migrator, error) {
+func migrator(d Dialect, db *sql.DB, o migrations.Options) (*migrations.Migrator, error) {
 	return migrations.New(db, []migrations.Dialect{migrations.SQLite, migrations.Postgres, migrations.MySQL}[d], o)
 }
 

@@ -64,7 +64,7 @@ func NewReplay(l Layout, bytesMax int, result func(Compared)) *Replay {
 
 // Hash returns a hash of the key of a row.
 func (r *Replay) Hash(v *rules.View, cells []rules.Value) uint64 {
-	r.key = r.layout.Dialect.appendKey(r.key[:0], v, cells)
+	r.key = appendKey(r.layout.Dialect, r.key[:0], v, cells)
 	return maphash.Bytes(r.seed, r.key)
 }
 
@@ -91,7 +91,7 @@ func (r *Replay) Compare(v *rules.View, cells []rules.Value) error {
 
 func (r *Replay) take(rec *record) error {
 	v := r.layout.Sink.Views[rec.View]
-	r.key = r.layout.Dialect.appendKey(binary.AppendUvarint(r.key[:0], uint64(rec.View)), v, rec.Row.Cells)
+	r.key = appendKey(r.layout.Dialect, binary.AppendUvarint(r.key[:0], uint64(rec.View)), v, rec.Row.Cells)
 	if r.spill != nil {
 		return r.spill.write(r.key, rec)
 	}
@@ -178,7 +178,7 @@ func (r *Replay) judge(v *rules.View, got []rules.Value, all []*history) {
 		}
 		for c := range got {
 			rounded := h.masses != nil && h.masses[c] > 0 && math.Abs(got[c].Float()-h.Cells[c].Float()) <= rounding*h.masses[c]
-			if !rounded && !r.layout.Dialect.equal(&v.Columns[c].Type, got[c], h.Cells[c]) {
+			if !rounded && !equal(r.layout.Dialect, &v.Columns[c].Type, got[c], h.Cells[c]) {
 				out.Columns = append(out.Columns, c)
 			}
 		}

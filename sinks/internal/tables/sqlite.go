@@ -29,30 +29,9 @@ func (l Layout) TrySQLite(ctx context.Context, tx sqlite.Tx, partition int32, ch
 	return l.try(ctx, &sqliteWriter{l, inTx{tx}, tx, partition}, changes)
 }
 
-// load asks for 128, 16 or 1 keys at a time, so that there are only three texts to prepare.
 func (w *sqliteWriter) load(ctx context.Context, v *rules.View, keys []Row, read func(scanner) error) error {
 	selected, own := w.loaded(v, w.partition)
-	names, on := make([]string, v.Keys), make([]string, v.Keys)
-	for i := range on {
-		names[i] = fmt.Sprintf(`"key %d"`, i) // no column has a space in its name
-		on[i] = w.Dialect.Quote(v.Columns[i].Name) + " = " + names[i]
-	}
-	key := "(?" + strings.Repeat(", ?", v.Keys-1) + ")"
-	var args []any
-	for _, n := range []int{128, 16, 1} {
-		if len(keys) < n {
-			continue
-		}
-		query := fmt.Sprintf(`WITH "the keys" (%s) AS (VALUES %s) SELECT %s FROM "the keys" CROSS JOIN %s WHERE %s%s`,
-			strings.Join(names, ", "), key+strings.Repeat(", "+key, n-1), selected, w.Dialect.Quote(w.Table(v)), strings.Join(on, " AND "), own)
-		for ; len(keys) >= n; keys = keys[n:] {
-			args = w.Dialect.keyArguments(args[:0], v, keys[:n]...)
-			if err := w.query(ctx, query, args, read); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return w.described(v).SelectSQLite(ctx, conn{w}, selected, own, cellsOf(keys), read)
 }
 
 func (w *sqliteWriter) delete(ctx context.Context, v *rules.View, rows []Row) error {
@@ -74,19 +53,7 @@ func (w *sqliteWriter) update(ctx context.Context, v *rules.View, rows []Row) er
 
 // byKey executes a statement for each row. head takes the values of columns.
 func (w *sqliteWriter) byKey(ctx context.Context, v *rules.View, head string, columns []int, rows []Row) error {
-	query := head + " WHERE " + w.where(v) + w.own(v, w.partition)
-	var args []any
-	for _, r := range rows {
-		args = args[:0]
-		for _, c := range columns {
-			args = append(args, w.Dialect.argument(r.Cells[c], &v.Columns[c].Type))
-		}
-		args = w.Dialect.keyArguments(args, v, r)
-		if _, err := w.tx.ExecContext(ctx, query, args...); err != nil {
-			return err
-		}
-	}
-	return nil
+	return w.described(v).ExecSQLite(ctx, conn{w}, head, columns, w.own(v, w.partition), cellsOf(rows))
 }
 
 func (w *sqliteWriter) insert(ctx context.Context, v *rules.View, rows []Row) error {
@@ -102,7 +69,7 @@ func (w *sqliteWriter) insert(ctx context.Context, v *rules.View, rows []Row) er
 func (w *sqliteWriter) upsert(ctx context.Context, v *rules.View, rows []Row) error {
 	columns := columnsOf(v, rows[0])
 	put := w.inserter(v, columns, fmt.Sprintf(" ON CONFLICT (%s) %s", w.conflict(v), w.changes(v, columns)))
-	decimals := slices.ContainsFunc(columns, func(i int) bool { return w.Dialect.mergesText(&v.Columns[i]) })
+	decimals := slices.ContainsFunc(columns, func(i int) bool { return mergesText(w.Dialect, &v.Columns[i]) })
 	var rest []Row // with long decimals
 	for _, r := range rows {
 		if decimals && long(v, r) {
@@ -126,12 +93,12 @@ func (w *sqliteWriter) upsert(ctx context.Context, v *rules.View, rows []Row) er
 // inserter returns a function that inserts some columns of a row. conflict ends the statement.
 func (w *sqliteWriter) inserter(v *rules.View, columns []int, conflict string) func(context.Context, Row) (written bool, err error) {
 	names := w.names(v, columns)
-	query := fmt.Sprintf("INSERT INTO %s (%s) VALUES (?%s)%s", w.Dialect.Quote(w.Table(v)), w.Dialect.quoted(names...), strings.Repeat(", ?", len(names)-1), conflict)
+	query := fmt.Sprintf("INSERT INTO %s (%s) VALUES (?%s)%s", w.Dialect.Quote(w.Table(v)), w.Dialect.List(names...), strings.Repeat(", ?", len(names)-1), conflict)
 	args := make([]any, len(names))
 	args[len(args)-1] = w.partition // replaced if the table does not have the column
 	return func(ctx context.Context, r Row) (bool, error) {
 		for i, c := range columns {
-			args[i] = w.Dialect.argument(r.Cells[c], &v.Columns[c].Type)
+			args[i] = w.Dialect.Argument(r.Cells[c], &v.Columns[c].Type)
 		}
 		result, err := w.tx.ExecContext(ctx, query, args...)
 		if err != nil {

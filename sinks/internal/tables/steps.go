@@ -48,7 +48,7 @@ func (r *Registry) createSteps(ctx context.Context, l Layout) error {
 	create := func(views []string, locks string, statements ...string) error {
 		defer r.report("creating tables and indexes for a materialized view", "view", strings.Join(views, ", "))()
 		if err := r.briefly(ctx, slices.Concat([3][]string{PostgreSQL: {"SET LOCAL statement_timeout = 0"}}[r.Dialect], statements)); err != nil {
-			return r.inUse(ctx, fmt.Errorf("create the %w", r.Dialect.failedView(views, err)), []string{locks})
+			return r.inUse(ctx, fmt.Errorf("create the %w", failedView(r.Dialect, views, err)), []string{locks})
 		}
 		return nil
 	}

@@ -62,7 +62,7 @@ func (l Layout) standIn(v *rules.View) sqlView {
 	columns := []string{"0 AS " + partitionColumn}
 	for i := range v.Columns {
 		c := &v.Columns[i]
-		null := "CAST(NULL AS " + l.columnType(v, c, i < v.Keys) + ")"
+		null := "CAST(NULL AS " + l.columnType(v, i) + ")"
 		if l.Dialect == MySQL { // its CAST knows other types than its tables
 			switch c.Type.Kind {
 			case schema.Int64, schema.Int32, schema.Bool:
@@ -101,7 +101,7 @@ func (r *Registry) try(ctx context.Context, tables []sqlView, p *publication, wh
 				known = append(known, sqlView{name, "SELECT 1 AS " + absent})
 			}
 		}
-		columns, err := r.probe(ctx, r.Dialect.bind(schema, v.reads(known), v))
+		columns, err := r.probe(ctx, bind(r.Dialect, schema, v.reads(known), v))
 		switch {
 		case err != nil:
 		case slices.Contains(columns, absent):

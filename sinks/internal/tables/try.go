@@ -78,7 +78,7 @@ func (w *watcher) watch(u *upkeep) {
 				}
 				query, args := u.filled(f.SQL)
 				if err := u.db.query(ctx, query, args, func(rows scanner) error { return w.read(v, at.after, rows) }); err != nil {
-					return u.Dialect.failedView([]string{v.Name}, err)
+					return failedView(u.Dialect, []string{v.Name}, err)
 				}
 			}
 		}

@@ -96,9 +96,9 @@ func (f *Folded) each(ctx context.Context, update, insert, upsert statement) (er
 // other partitions have for themselves.
 func (l Layout) loaded(v *rules.View, partition int32) (selected, condition string) {
 	if l.Spread(v) != rules.Exclusive {
-		return l.Dialect.texts(v) + ", 0", l.own(v, partition)
+		return l.described(v).Texts() + ", 0", l.own(v, partition)
 	}
-	return fmt.Sprintf("%s, CASE %s WHEN %d THEN 0 ELSE 1 END", l.Dialect.texts(v), l.Dialect.Quote(partitionColumn), partition), ""
+	return fmt.Sprintf("%s, CASE %s WHEN %d THEN 0 ELSE 1 END", l.described(v).Texts(), l.Dialect.Quote(partitionColumn), partition), ""
 }
 
 func loaderOf(ctx context.Context, w writer) loader {
@@ -151,6 +151,29 @@ func (t inTx) exec(ctx context.Context, query string, args []any) (int64, error)
 	return result.RowsAffected()
 }
 
+// conn makes a [sqltable.Conn] of an executor.
+type conn struct{ executor }
+
+// Exec implements sqltable.Conn.
+func (c conn) Exec(ctx context.Context, query string, args ...any) error {
+	_, err := c.exec(ctx, query, args)
+	return err
+}
+
+// Query implements sqltable.Conn.
+func (c conn) Query(ctx context.Context, query string, args []any, read func(scanner) error) error {
+	return c.query(ctx, query, args, read)
+}
+
+// cellsOf returns the cells of rows.
+func cellsOf(rows []Row) [][]rules.Value {
+	cells := make([][]rules.Value, len(rows))
+	for i := range rows {
+		cells[i] = rows[i].Cells
+	}
+	return cells
+}
+
 // columnsOf returns the indexes of the columns for which a row has values. Those of the key are
 // always there.
 func columnsOf(v *rules.View, row Row) []int {
@@ -176,7 +199,7 @@ func (l Layout) changes(v *rules.View, columns []int) string {
 		c := &v.Columns[i]
 		name := l.Dialect.Quote(c.Name)
 		old, added := table+"."+name, "excluded."+name
-		if l.Dialect.mergesText(c) {
+		if mergesText(l.Dialect, c) {
 			value, short := textChange(c, old, added)
 			all, conditions = append(all, name+" = "+value), append(conditions, short)
 			continue
@@ -216,7 +239,7 @@ func (l Layout) conflict(v *rules.View) string {
 	if l.Spread(v) == rules.Split {
 		key = append(key, partitionColumn)
 	}
-	return l.Dialect.quoted(key...)
+	return l.Dialect.List(key...)
 }
 
 // names returns the names of columns, with the one of the partition if the table has it.
@@ -238,19 +261,4 @@ func (l Layout) own(v *rules.View, partition int32) string {
 		return ""
 	}
 	return fmt.Sprintf(" AND %s = %d", l.Dialect.Quote(partitionColumn), partition)
-}
-
-// where returns a condition for the key of one row.
-func (l Layout) where(v *rules.View) string {
-	return "(" + strings.Join(quotedAll(l.Dialect, v.KeyNames()), " = ? AND ") + " = ?)"
-}
-
-// keyArguments appends the keys of rows to the arguments of a statement.
-func (d Dialect) keyArguments(args []any, v *rules.View, rows ...Row) []any {
-	for _, r := range rows {
-		for i := range v.Keys {
-			args = append(args, d.argument(r.Cells[i], &v.Columns[i].Type))
-		}
-	}
-	return args
 }

@@ -36,6 +36,7 @@ func newAnswers(ctx context.Context, unansweredMax int) *answers {
 
 // Committed implements partition.Answerer.
 func (a *answers) Committed(c wire.Committed) {
+	c.Contended = c.Contended && a.protocol >= version.Chains
 	a.mu.Lock()
 	a.collecting.Commit(c)
 	a.mu.Unlock()

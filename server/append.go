@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/internal/rpc/streams"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/proto/clientpb"
@@ -17,6 +18,9 @@ import (
 
 // Append implements clientpb.WaltzServer.
 func (s *service) Append(stream grpc.BidiStreamingServer[clientpb.AppendRequest, clientpb.AppendResponse]) error {
+	if err := version.Tell(stream); err != nil {
+		return wire.Status(err)
+	}
 	a := newAnswers(stream.Context(), s.o.StreamInFlightMax)
 	return wire.Status(s.streams.Serve(stream.Context(), streams.Stream{
 		Receive: func() error { return s.receive(stream, a) },

@@ -80,7 +80,7 @@ func (c *Client) append(ctx context.Context, p Partition, tx *Transaction) (ID, 
 		return None, err
 	}
 	a := c.calls.Get().(*attempt)
-	if err := c.encode(a, p, tx); err != nil {
+	if err := c.encode(a, p, tx, nil); err != nil {
 		return None, err
 	}
 	if err := c.submit(a); err != nil {
@@ -114,7 +114,7 @@ const (
 	messageOverhead = codec.Framing + 11 + 256
 )
 
-func (c *Client) encode(a *attempt, p Partition, tx *Transaction) (err error) {
+func (c *Client) encode(a *attempt, p Partition, tx *Transaction, after []txn.After) (err error) {
 	if a.locks, err = hashLocks(a.locks[:0], tx.Locks); err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func (c *Client) encode(a *attempt, p Partition, tx *Transaction) (err error) {
 	a.SentMark = max(ID(c.known[p].Load()), tx.Unseen-1)
 	a.Body = codec.AppendBody(a.Body[:0], &codec.Transaction{
 		Partition: p, Request: a.request, ClientHWM: tx.Unseen - 1,
-		Header: tx.Header, Locks: a.locks, Key: tx.Key, Data: tx.Data,
+		Header: tx.Header, Locks: a.locks, Key: tx.Key, Data: tx.Data, After: after,
 	})
 	if groupMax := c.cluster.limits.GroupBytesMax; groupMax > 0 && int64(len(a.Body)+messageOverhead) > groupMax {
 		return fmt.Errorf("%w: with locks and key it has %d bytes, a message takes %d", ErrTooLarge, len(a.Body), groupMax-messageOverhead)
@@ -153,11 +153,8 @@ func (c *Client) submit(a *attempt) error {
 		l.wakeSenderLocked()
 	}
 	c.mu.Unlock()
-	if mine && l.pump() {
-		c.mu.Lock()
-		l.sending = false
-		l.wakeSenderLocked()
-		c.mu.Unlock()
+	if mine {
+		l.pumpOnce()
 	}
 	return nil
 }

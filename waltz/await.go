@@ -30,15 +30,22 @@ func (c *Client) finish(a *attempt) (ID, error) {
 	}
 	id, err := outcome(a.Partition, a.Outcome)
 	if a.Undecided() { // an earlier send may have committed it (I8)
+		c.mu.Lock()
+		c.monitor.Abandon(&a.Attempt) // from now on, an append that rests on it may send it again
+		c.mu.Unlock()
 		return None, unknownOutcome(a, err)
 	}
 	c.recycle(a)
 	return id, err
 }
 
-// recycle keeps an answered attempt for another call, unless its buffer is large or an
-// [UnknownError] still refers to it.
+// recycle keeps an answered attempt for another call, unless its buffer is large, or an
+// [UnknownError] or a [Pending] still refers to it.
 func (c *Client) recycle(a *attempt) {
+	if a.Chain != nil {
+		a.Body = nil // a Pending may live long
+		return
+	}
 	if a.turn != nil || cap(a.Body) > bodyKeep {
 		return
 	}
@@ -49,9 +56,13 @@ func (c *Client) recycle(a *attempt) {
 // giveUp ends a call before its answer has come. cause is the reason.
 func (c *Client) giveUp(a *attempt, cause error) (ID, error) {
 	c.mu.Lock()
-	state := c.monitor.Abandon(&a.Attempt)
+	state := monitor.Answered
+	if a.State != monitor.Answered {
+		state = c.monitor.Abandon(&a.Attempt)
+	}
 	unsure := a.Unsure || state == monitor.Sent
 	trouble := c.troubleLocked(a)
+	c.wakeDoneLocked()
 	c.wakeSendersLocked()
 	c.mu.Unlock()
 	if state == monitor.Answered {
@@ -118,7 +129,9 @@ func (c *Client) resume(a *attempt) error {
 	case <-a.wake: // a token of an earlier Resolve, or of an answer that nobody waited for
 	default:
 	}
-	if c.monitor.Adopt(&a.Attempt) == monitor.Answered {
+	state := c.monitor.Adopt(&a.Attempt)
+	c.wakeDoneLocked()
+	if state == monitor.Answered {
 		notify(a.wake)
 		return nil
 	}

@@ -60,7 +60,7 @@ func (c *Client) encodeBatch(g *codec.Group, p Partition, txs []Transaction) (in
 	known := ID(c.known[p].Load())
 	var a attempt
 	for i := range txs[:n] {
-		if err := c.encode(&a, p, &txs[i]); err != nil {
+		if err := c.encode(&a, p, &txs[i], nil); err != nil {
 			return 0, err
 		}
 		g.Add(a.Body, known, false)

@@ -132,7 +132,7 @@ func (c *Client) shutLocked() []*monitor.Attempt {
 	for _, l := range c.links {
 		lanes = append(lanes, l.lane)
 	}
-	return c.monitor.Shut(lanes)
+	return append(c.monitor.Shut(lanes), c.monitor.TakeDone()...)
 }
 
 // spawn runs f in a goroutine that Close waits for.

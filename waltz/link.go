@@ -37,6 +37,7 @@ type link struct {
 	first   bool              // nothing was sent on the stream yet
 	sending bool              // a goroutine is in pump
 	trouble error             // why the last stream ended or could not be opened
+	chains  bool              // the server took After when it last told its version; only for CanRest
 }
 
 func (c *Client) addLink(addr string) error {

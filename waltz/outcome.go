@@ -54,7 +54,7 @@ func kindOf(r wire.Reason) error {
 		return ErrOutOfRange
 	case wire.Diverged:
 		return ErrDiverged
-	case wire.NotOwner, wire.NotOpen, wire.Unavailable, wire.ShuttingDown, wire.MarkTooOld:
+	case wire.NotOwner, wire.NotOpen, wire.Unavailable, wire.ShuttingDown, wire.MarkTooOld, wire.TooEarly:
 		return ErrUnavailable
 	}
 	return fmt.Errorf("%w: the server gives %v, which this client doesn't know", ErrUnavailable, r)

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/waltz/internal/codec"
 	"github.com/waltz-log/waltz/waltz/internal/monitor"
 )
@@ -55,6 +56,7 @@ func (l *link) runStream() (answered bool, err error) {
 		return false, err
 	}
 	l.opened(stream)
+	l.told(version.OfStream(stream))
 	answered, err = l.receiveAnswers(stream)
 	err = fmt.Errorf("appends to %s: %w", l.addr, callError(err))
 	l.broken(err)
@@ -74,6 +76,16 @@ func (l *link) opened(stream grpc.ClientStream) {
 	}
 }
 
+// told notes the version of the protocol that the stream's server speaks.
+func (l *link) told(protocol int) {
+	l.c.mu.Lock()
+	defer l.c.mu.Unlock()
+	if l.chains = protocol >= version.Chains; l.chains {
+		l.lane.TakesChains()
+		l.c.wakeSendersLocked()
+	}
+}
+
 // broken stops using a stream that has ended. The appends without an answer will be sent
 // again (I4).
 func (l *link) broken(err error) {
@@ -81,6 +93,7 @@ func (l *link) broken(err error) {
 	out := l.lane.Out()
 	l.stream, l.trouble = nil, err
 	l.lane.Break()
+	l.c.wakeDoneLocked()
 	l.c.wakeSendersLocked()
 	l.c.mu.Unlock()
 	if hook := l.c.opts.Hooks.Disconnected; hook != nil {
@@ -128,12 +141,12 @@ func (l *link) record(r *received) error {
 	r.ended, r.changes = r.ended[:0], r.changes[:0]
 	l.c.mu.Lock()
 	defer l.c.mu.Unlock()
-	held := l.c.monitor.Held()
+	elsewhere := l.c.monitor.Held() > 0 || len(l.c.links) > 1 && l.c.monitor.Resting()+len(r.answers.Refused) > 0
 	err := l.recordLocked(r)
 	for _, a := range l.c.monitor.TakeDone() {
 		r.ended = append(r.ended, a.Shell.(*attempt))
 	}
-	if held > 0 {
+	if elsewhere { // the answers may let an append to another server go on
 		l.c.wakeSendersLocked()
 	} else {
 		l.wakeSenderLocked() // a refused append may wait again
@@ -145,6 +158,9 @@ func (l *link) record(r *received) error {
 func (l *link) recordLocked(r *received) error {
 	for i := range r.answers.Committed {
 		a := &r.answers.Committed[i]
+		if a.Contended {
+			l.lane.Contended(a.FirstSeq, a.Count)
+		}
 		if err := l.lane.Committed(a.FirstSeq, a.Count, a.Partition, a.FirstID); err != nil {
 			return err
 		}
@@ -175,5 +191,13 @@ func (l *link) recordLocked(r *received) error {
 func (c *Client) wakeSendersLocked() {
 	for _, l := range c.links {
 		l.wakeSenderLocked()
+	}
+}
+
+// wakeDoneLocked wakes the callers of appends that have ended without an answer of their own,
+// because they rest on one that has failed.
+func (c *Client) wakeDoneLocked() {
+	for _, a := range c.monitor.TakeDone() {
+		notify(a.Shell.(*attempt).wake)
 	}
 }

@@ -288,6 +288,7 @@ func (r *router) install(d *clientpb.DescribeResponse, answering string) error {
 	for p, mark := range d.GetCommitted() {
 		r.c.learn(Partition(p), ID(mark)) // before the first append to it is encoded
 	}
+	r.c.described(answering, int(d.GetProtocol()))
 	owned := r.c.route(owners)
 	if hook := r.c.opts.Hooks.Routed; hook != nil {
 		hook(owned, len(owners))

@@ -51,18 +51,28 @@ func (l *link) send() {
 	}
 }
 
+// pumpOnce sends one message, and leaves the rest to the sender. The caller must have
+// claimed the link.
+func (l *link) pumpOnce() {
+	if l.pump() {
+		l.c.mu.Lock()
+		l.sending = false
+		l.wakeSenderLocked()
+		l.c.mu.Unlock()
+	}
+}
+
 // pump sends one message of waiting appends. The caller must have claimed the link.
 // If pump returns true, there is more to send, and the caller still has the claim.
 func (l *link) pump() bool {
 	l.c.mu.Lock()
 	stream := l.stream
-	if stream == nil || !l.lane.Sendable() {
+	g := codec.Group{Pool: l.c.pool}
+	if stream == nil || !l.lane.Sendable() || !l.fillLocked(&g) {
 		l.sending = false
 		l.c.mu.Unlock()
 		return false
 	}
-	g := codec.Group{Pool: l.c.pool}
-	l.fillLocked(&g)
 	l.c.mu.Unlock()
 
 	err := stream.SendMsg(&g) // if it fails, the receiver gets the reason
@@ -78,9 +88,13 @@ func (l *link) pump() bool {
 }
 
 // fillLocked encodes the next message. It copies the bodies while it holds the lock,
-// because afterwards their attempts may be answered and used again.
-func (l *link) fillLocked(g *codec.Group) {
+// because afterwards their attempts may be answered and used again. It returns false
+// if all attempts wait for others that they rest on.
+func (l *link) fillLocked(g *codec.Group) bool {
 	first, group := l.lane.Next(groupBytes)
+	if len(group) == 0 {
+		return false
+	}
 	size := 0
 	for _, a := range group {
 		size += len(a.Body) + codec.Framing
@@ -91,6 +105,10 @@ func (l *link) fillLocked(g *codec.Group) {
 	}
 	g.Begin(size, first, key)
 	for _, a := range group {
+		if a.BasesCommitted() {
+			codec.SetAfterCommitted(a.Body)
+		}
 		g.Add(a.Body, a.SentMark, a.Unsure)
 	}
+	return true
 }

@@ -39,7 +39,7 @@ func TestSendFailsAfterTheNextStreamOpened(t *testing.T) {
 	}})
 
 	a := newAttempt()
-	require.NoError(t, c.encode(a, 0, &Transaction{}))
+	require.NoError(t, c.encode(a, 0, &Transaction{}, nil))
 	require.NoError(t, c.submit(a))
 	require.Equal(t, 1, l.lane.Waiting())
 	require.Len(t, l.work, 1, "the sender is wanted")

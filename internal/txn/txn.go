@@ -112,6 +112,13 @@ type Lock struct {
 	Mode LockMode
 }
 
+// After says that a lock was read on top of a request, which may still be in flight. The lock
+// passes only if that request is the last one that took it (I5).
+type After struct {
+	Lock    LockHash
+	Request RequestID
+}
+
 // Attempt is a transaction that a client wants to append. It has no ID yet. Its request ID
 // identifies it.
 type Attempt struct {
@@ -123,6 +130,9 @@ type Attempt struct {
 	Locks     []Lock
 	Key       []byte // business key; may be empty
 	Data      []byte
+
+	After          []After // locks for which ClientHWM does not count
+	AfterCommitted bool    // the requests of After are committed, at or below SentHWM
 }
 
 // Floor returns an ID that the attempt is certainly above, if it is in the log. All
@@ -133,5 +143,6 @@ func (a *Attempt) Floor() ID { return max(a.SentHWM, a.ClientHWM) }
 func (a *Attempt) Clone() Attempt {
 	c := *a
 	c.Locks, c.Key, c.Data = slices.Clone(a.Locks), slices.Clone(a.Key), slices.Clone(a.Data)
+	c.After = slices.Clone(a.After)
 	return c
 }

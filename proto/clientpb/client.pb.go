@@ -8,7 +8,7 @@
 // client.
 //
 // Each call should have the header waltz-protocol-max: the highest version of the protocol that the
-// client speaks. This file describes version 2. A client without the header is sent version 1.
+// client speaks. This file describes version 3. A client without the header is sent version 1.
 
 package clientpb
 
@@ -61,6 +61,10 @@ const (
 	// majority of the storages answers. Nothing was done. Send the transaction again later.
 	// A client of version 1 gets SHUTTING_DOWN in its place, which asks for the same.
 	Reason_REASON_NOT_OPEN Reason = 16
+	// Only for transactions with after, and without after_committed: the server does not know
+	// one of the requests. Nothing was done, and this is not final, since that request may still
+	// arrive. Send the transaction again behind it. If it is refused for good, so is this one.
+	Reason_REASON_TOO_EARLY Reason = 17
 )
 
 // Enum value maps for Reason.
@@ -83,6 +87,7 @@ var (
 		14: "REASON_OUT_OF_RANGE",
 		15: "REASON_DIVERGED",
 		16: "REASON_NOT_OPEN",
+		17: "REASON_TOO_EARLY",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":    0,
@@ -102,6 +107,7 @@ var (
 		"REASON_OUT_OF_RANGE":   14,
 		"REASON_DIVERGED":       15,
 		"REASON_NOT_OPEN":       16,
+		"REASON_TOO_EARLY":      17,
 	}
 )
 
@@ -463,8 +469,17 @@ type Transaction struct {
 	AppendLocks       []uint64 `protobuf:"fixed64,10,rep,packed,name=append_locks,json=appendLocks,proto3" json:"append_locks,omitempty"`
 	Key               string   `protobuf:"bytes,11,opt,name=key,proto3" json:"key,omitempty"` // business key, at most 255 bytes
 	Data              []byte   `protobuf:"bytes,12,opt,name=data,proto3" json:"data,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// Since version 3: locks that were read on top of other transactions, which may still be
+	// in flight. An older server ignores these three fields. So with after, set
+	// client_high_water_mark to -1. And without after_committed, send the transaction only on a
+	// stream whose server has told version 3 or more.
+	After              []*After `protobuf:"bytes,13,rep,name=after,proto3" json:"after,omitempty"`
+	AfterHighWaterMark int64    `protobuf:"zigzag64,14,opt,name=after_high_water_mark,json=afterHighWaterMark,proto3" json:"after_high_water_mark,omitempty"` // with after, it replaces client_high_water_mark
+	// The client knows that all requests of after are committed. sent_high_water_mark must
+	// be at least the highest of their IDs.
+	AfterCommitted bool `protobuf:"varint,15,opt,name=after_committed,json=afterCommitted,proto3" json:"after_committed,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Transaction) Reset() {
@@ -581,6 +596,90 @@ func (x *Transaction) GetData() []byte {
 	return nil
 }
 
+func (x *Transaction) GetAfter() []*After {
+	if x != nil {
+		return x.After
+	}
+	return nil
+}
+
+func (x *Transaction) GetAfterHighWaterMark() int64 {
+	if x != nil {
+		return x.AfterHighWaterMark
+	}
+	return 0
+}
+
+func (x *Transaction) GetAfterCommitted() bool {
+	if x != nil {
+		return x.AfterCommitted
+	}
+	return false
+}
+
+// After names the request on top of which a read or write lock was read. The lock passes if
+// that request is the last one that took it for write or append, and did so in the server's
+// current store session. No high-water mark counts for this lock.
+type After struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lock          uint64                 `protobuf:"fixed64,1,opt,name=lock,proto3" json:"lock,omitempty"`
+	RequestIdHi   uint64                 `protobuf:"fixed64,2,opt,name=request_id_hi,json=requestIdHi,proto3" json:"request_id_hi,omitempty"`
+	RequestIdLo   uint64                 `protobuf:"fixed64,3,opt,name=request_id_lo,json=requestIdLo,proto3" json:"request_id_lo,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *After) Reset() {
+	*x = After{}
+	mi := &file_clientpb_client_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *After) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*After) ProtoMessage() {}
+
+func (x *After) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use After.ProtoReflect.Descriptor instead.
+func (*After) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *After) GetLock() uint64 {
+	if x != nil {
+		return x.Lock
+	}
+	return 0
+}
+
+func (x *After) GetRequestIdHi() uint64 {
+	if x != nil {
+		return x.RequestIdHi
+	}
+	return 0
+}
+
+func (x *After) GetRequestIdLo() uint64 {
+	if x != nil {
+		return x.RequestIdLo
+	}
+	return 0
+}
+
 type AppendResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Committed     []*Committed           `protobuf:"bytes,1,rep,name=committed,proto3" json:"committed,omitempty"`
@@ -591,7 +690,7 @@ type AppendResponse struct {
 
 func (x *AppendResponse) Reset() {
 	*x = AppendResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[5]
+	mi := &file_clientpb_client_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -603,7 +702,7 @@ func (x *AppendResponse) String() string {
 func (*AppendResponse) ProtoMessage() {}
 
 func (x *AppendResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[5]
+	mi := &file_clientpb_client_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -616,7 +715,7 @@ func (x *AppendResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendResponse.ProtoReflect.Descriptor instead.
 func (*AppendResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{5}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *AppendResponse) GetCommitted() []*Committed {
@@ -636,18 +735,21 @@ func (x *AppendResponse) GetRefused() []*Refused {
 // A range of committed transactions. Those with the numbers first_seq, first_seq+1, …
 // have the IDs first_id, first_id+1, …
 type Committed struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	FirstSeq      uint64                 `protobuf:"varint,1,opt,name=first_seq,json=firstSeq,proto3" json:"first_seq,omitempty"`
-	Count         uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
-	Partition     int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
-	FirstId       int64                  `protobuf:"varint,4,opt,name=first_id,json=firstId,proto3" json:"first_id,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	FirstSeq  uint64                 `protobuf:"varint,1,opt,name=first_seq,json=firstSeq,proto3" json:"first_seq,omitempty"`
+	Count     uint32                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	Partition int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	FirstId   int64                  `protobuf:"varint,4,opt,name=first_id,json=firstId,proto3" json:"first_id,omitempty"`
+	// Since version 3, a hint: another stream has lately lost a conflict on a write lock of each
+	// of these transactions.
+	Contended     bool `protobuf:"varint,5,opt,name=contended,proto3" json:"contended,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_clientpb_client_proto_msgTypes[6]
+	mi := &file_clientpb_client_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -659,7 +761,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[6]
+	mi := &file_clientpb_client_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -672,7 +774,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{6}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Committed) GetFirstSeq() uint64 {
@@ -703,6 +805,13 @@ func (x *Committed) GetFirstId() int64 {
 	return 0
 }
 
+func (x *Committed) GetContended() bool {
+	if x != nil {
+		return x.Contended
+	}
+	return false
+}
+
 // A refused transaction. If the reason is UNAVAILABLE, the transaction may be committed,
 // now or later: send it again with resend. If the reason is NOT_OWNER, NOT_OPEN,
 // STORAGE_FULL or SHUTTING_DOWN, this sending did nothing: send the transaction again, with
@@ -723,7 +832,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_clientpb_client_proto_msgTypes[7]
+	mi := &file_clientpb_client_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -735,7 +844,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[7]
+	mi := &file_clientpb_client_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -748,7 +857,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{7}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Refused) GetSeq() uint64 {
@@ -803,7 +912,7 @@ type SubscribeRequest struct {
 
 func (x *SubscribeRequest) Reset() {
 	*x = SubscribeRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[8]
+	mi := &file_clientpb_client_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -815,7 +924,7 @@ func (x *SubscribeRequest) String() string {
 func (*SubscribeRequest) ProtoMessage() {}
 
 func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[8]
+	mi := &file_clientpb_client_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -828,7 +937,7 @@ func (x *SubscribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeRequest.ProtoReflect.Descriptor instead.
 func (*SubscribeRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{8}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *SubscribeRequest) GetPartition() int32 {
@@ -892,7 +1001,7 @@ type SubscribeResponse struct {
 
 func (x *SubscribeResponse) Reset() {
 	*x = SubscribeResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[9]
+	mi := &file_clientpb_client_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -904,7 +1013,7 @@ func (x *SubscribeResponse) String() string {
 func (*SubscribeResponse) ProtoMessage() {}
 
 func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[9]
+	mi := &file_clientpb_client_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -917,7 +1026,7 @@ func (x *SubscribeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SubscribeResponse.ProtoReflect.Descriptor instead.
 func (*SubscribeResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{9}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *SubscribeResponse) GetFrame() []byte {
@@ -970,7 +1079,7 @@ type ReadRequest struct {
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[10]
+	mi := &file_clientpb_client_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -982,7 +1091,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[10]
+	mi := &file_clientpb_client_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -995,7 +1104,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{10}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ReadRequest) GetPartition() int32 {
@@ -1049,7 +1158,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[11]
+	mi := &file_clientpb_client_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1061,7 +1170,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[11]
+	mi := &file_clientpb_client_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1074,7 +1183,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{11}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReadResponse) GetFrame() []byte {
@@ -1094,7 +1203,7 @@ type HighWaterMarkRequest struct {
 
 func (x *HighWaterMarkRequest) Reset() {
 	*x = HighWaterMarkRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[12]
+	mi := &file_clientpb_client_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1106,7 +1215,7 @@ func (x *HighWaterMarkRequest) String() string {
 func (*HighWaterMarkRequest) ProtoMessage() {}
 
 func (x *HighWaterMarkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[12]
+	mi := &file_clientpb_client_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1119,7 +1228,7 @@ func (x *HighWaterMarkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HighWaterMarkRequest.ProtoReflect.Descriptor instead.
 func (*HighWaterMarkRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{12}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HighWaterMarkRequest) GetPartition() int32 {
@@ -1145,7 +1254,7 @@ type HighWaterMarkResponse struct {
 
 func (x *HighWaterMarkResponse) Reset() {
 	*x = HighWaterMarkResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[13]
+	mi := &file_clientpb_client_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1157,7 +1266,7 @@ func (x *HighWaterMarkResponse) String() string {
 func (*HighWaterMarkResponse) ProtoMessage() {}
 
 func (x *HighWaterMarkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[13]
+	mi := &file_clientpb_client_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1170,7 +1279,7 @@ func (x *HighWaterMarkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HighWaterMarkResponse.ProtoReflect.Descriptor instead.
 func (*HighWaterMarkResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{13}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *HighWaterMarkResponse) GetHighWaterMark() int64 {
@@ -1191,7 +1300,7 @@ type AtRequest struct {
 
 func (x *AtRequest) Reset() {
 	*x = AtRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[14]
+	mi := &file_clientpb_client_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1203,7 +1312,7 @@ func (x *AtRequest) String() string {
 func (*AtRequest) ProtoMessage() {}
 
 func (x *AtRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[14]
+	mi := &file_clientpb_client_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1216,7 +1325,7 @@ func (x *AtRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AtRequest.ProtoReflect.Descriptor instead.
 func (*AtRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{14}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *AtRequest) GetPartition() int32 {
@@ -1249,7 +1358,7 @@ type AtResponse struct {
 
 func (x *AtResponse) Reset() {
 	*x = AtResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[15]
+	mi := &file_clientpb_client_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1261,7 +1370,7 @@ func (x *AtResponse) String() string {
 func (*AtResponse) ProtoMessage() {}
 
 func (x *AtResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[15]
+	mi := &file_clientpb_client_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1274,7 +1383,7 @@ func (x *AtResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AtResponse.ProtoReflect.Descriptor instead.
 func (*AtResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{15}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *AtResponse) GetTransactionId() int64 {
@@ -1294,7 +1403,7 @@ type DeclareKindsRequest struct {
 
 func (x *DeclareKindsRequest) Reset() {
 	*x = DeclareKindsRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[16]
+	mi := &file_clientpb_client_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1306,7 +1415,7 @@ func (x *DeclareKindsRequest) String() string {
 func (*DeclareKindsRequest) ProtoMessage() {}
 
 func (x *DeclareKindsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[16]
+	mi := &file_clientpb_client_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1319,7 +1428,7 @@ func (x *DeclareKindsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareKindsRequest.ProtoReflect.Descriptor instead.
 func (*DeclareKindsRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{16}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeclareKindsRequest) GetClusterKey() string {
@@ -1344,7 +1453,7 @@ type DeclareKindsResponse struct {
 
 func (x *DeclareKindsResponse) Reset() {
 	*x = DeclareKindsResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[17]
+	mi := &file_clientpb_client_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1356,7 +1465,7 @@ func (x *DeclareKindsResponse) String() string {
 func (*DeclareKindsResponse) ProtoMessage() {}
 
 func (x *DeclareKindsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[17]
+	mi := &file_clientpb_client_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1369,7 +1478,7 @@ func (x *DeclareKindsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeclareKindsResponse.ProtoReflect.Descriptor instead.
 func (*DeclareKindsResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{17}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{18}
 }
 
 type KindsRequest struct {
@@ -1381,7 +1490,7 @@ type KindsRequest struct {
 
 func (x *KindsRequest) Reset() {
 	*x = KindsRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[18]
+	mi := &file_clientpb_client_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1393,7 +1502,7 @@ func (x *KindsRequest) String() string {
 func (*KindsRequest) ProtoMessage() {}
 
 func (x *KindsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[18]
+	mi := &file_clientpb_client_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1406,7 +1515,7 @@ func (x *KindsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KindsRequest.ProtoReflect.Descriptor instead.
 func (*KindsRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{18}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *KindsRequest) GetClusterKey() string {
@@ -1425,7 +1534,7 @@ type KindsResponse struct {
 
 func (x *KindsResponse) Reset() {
 	*x = KindsResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[19]
+	mi := &file_clientpb_client_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1437,7 +1546,7 @@ func (x *KindsResponse) String() string {
 func (*KindsResponse) ProtoMessage() {}
 
 func (x *KindsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[19]
+	mi := &file_clientpb_client_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1450,7 +1559,7 @@ func (x *KindsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KindsResponse.ProtoReflect.Descriptor instead.
 func (*KindsResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{19}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *KindsResponse) GetNames() []string {
@@ -1486,7 +1595,7 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\tfirst_seq\x18\x01 \x01(\x04R\bfirstSeq\x12@\n" +
 	"\ftransactions\x18\x02 \x03(\v2\x1c.waltz.client.v1.TransactionR\ftransactions\x12\x1f\n" +
 	"\vcluster_key\x18\x03 \x01(\tR\n" +
-	"clusterKey\"\x92\x03\n" +
+	"clusterKey\"\x9c\x04\n" +
 	"\vTransaction\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\"\n" +
 	"\rrequest_id_hi\x18\x02 \x01(\x06R\vrequestIdHi\x12\"\n" +
@@ -1502,15 +1611,23 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\fappend_locks\x18\n" +
 	" \x03(\x06R\vappendLocks\x12\x10\n" +
 	"\x03key\x18\v \x01(\tR\x03key\x12\x12\n" +
-	"\x04data\x18\f \x01(\fR\x04data\"~\n" +
+	"\x04data\x18\f \x01(\fR\x04data\x12,\n" +
+	"\x05after\x18\r \x03(\v2\x16.waltz.client.v1.AfterR\x05after\x121\n" +
+	"\x15after_high_water_mark\x18\x0e \x01(\x12R\x12afterHighWaterMark\x12'\n" +
+	"\x0fafter_committed\x18\x0f \x01(\bR\x0eafterCommitted\"c\n" +
+	"\x05After\x12\x12\n" +
+	"\x04lock\x18\x01 \x01(\x06R\x04lock\x12\"\n" +
+	"\rrequest_id_hi\x18\x02 \x01(\x06R\vrequestIdHi\x12\"\n" +
+	"\rrequest_id_lo\x18\x03 \x01(\x06R\vrequestIdLo\"~\n" +
 	"\x0eAppendResponse\x128\n" +
 	"\tcommitted\x18\x01 \x03(\v2\x1a.waltz.client.v1.CommittedR\tcommitted\x122\n" +
-	"\arefused\x18\x02 \x03(\v2\x18.waltz.client.v1.RefusedR\arefused\"w\n" +
+	"\arefused\x18\x02 \x03(\v2\x18.waltz.client.v1.RefusedR\arefused\"\x95\x01\n" +
 	"\tCommitted\x12\x1b\n" +
 	"\tfirst_seq\x18\x01 \x01(\x04R\bfirstSeq\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\rR\x05count\x12\x1c\n" +
 	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12\x19\n" +
-	"\bfirst_id\x18\x04 \x01(\x03R\afirstId\"\xa3\x01\n" +
+	"\bfirst_id\x18\x04 \x01(\x03R\afirstId\x12\x1c\n" +
+	"\tcontended\x18\x05 \x01(\bR\tcontended\"\xa3\x01\n" +
 	"\aRefused\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12/\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x17.waltz.client.v1.ReasonR\x06reason\x12%\n" +
@@ -1564,7 +1681,7 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\"%\n" +
 	"\rKindsResponse\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names*\x95\x03\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names*\xab\x03\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14REASON_LOCK_CONFLICT\x10\x01\x12\x10\n" +
@@ -1583,7 +1700,8 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x0eREASON_CORRUPT\x10\r\x12\x17\n" +
 	"\x13REASON_OUT_OF_RANGE\x10\x0e\x12\x13\n" +
 	"\x0fREASON_DIVERGED\x10\x0f\x12\x13\n" +
-	"\x0fREASON_NOT_OPEN\x10\x10*I\n" +
+	"\x0fREASON_NOT_OPEN\x10\x10\x12\x14\n" +
+	"\x10REASON_TOO_EARLY\x10\x11*I\n" +
 	"\bDataMode\x12\x11\n" +
 	"\rDATA_MODE_ALL\x10\x00\x12\x12\n" +
 	"\x0eDATA_MODE_NONE\x10\x01\x12\x16\n" +
@@ -1611,7 +1729,7 @@ func file_clientpb_client_proto_rawDescGZIP() []byte {
 }
 
 var file_clientpb_client_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_clientpb_client_proto_goTypes = []any{
 	(Reason)(0),                   // 0: waltz.client.v1.Reason
 	(DataMode)(0),                 // 1: waltz.client.v1.DataMode
@@ -1620,50 +1738,52 @@ var file_clientpb_client_proto_goTypes = []any{
 	(*Limits)(nil),                // 4: waltz.client.v1.Limits
 	(*AppendRequest)(nil),         // 5: waltz.client.v1.AppendRequest
 	(*Transaction)(nil),           // 6: waltz.client.v1.Transaction
-	(*AppendResponse)(nil),        // 7: waltz.client.v1.AppendResponse
-	(*Committed)(nil),             // 8: waltz.client.v1.Committed
-	(*Refused)(nil),               // 9: waltz.client.v1.Refused
-	(*SubscribeRequest)(nil),      // 10: waltz.client.v1.SubscribeRequest
-	(*SubscribeResponse)(nil),     // 11: waltz.client.v1.SubscribeResponse
-	(*ReadRequest)(nil),           // 12: waltz.client.v1.ReadRequest
-	(*ReadResponse)(nil),          // 13: waltz.client.v1.ReadResponse
-	(*HighWaterMarkRequest)(nil),  // 14: waltz.client.v1.HighWaterMarkRequest
-	(*HighWaterMarkResponse)(nil), // 15: waltz.client.v1.HighWaterMarkResponse
-	(*AtRequest)(nil),             // 16: waltz.client.v1.AtRequest
-	(*AtResponse)(nil),            // 17: waltz.client.v1.AtResponse
-	(*DeclareKindsRequest)(nil),   // 18: waltz.client.v1.DeclareKindsRequest
-	(*DeclareKindsResponse)(nil),  // 19: waltz.client.v1.DeclareKindsResponse
-	(*KindsRequest)(nil),          // 20: waltz.client.v1.KindsRequest
-	(*KindsResponse)(nil),         // 21: waltz.client.v1.KindsResponse
+	(*After)(nil),                 // 7: waltz.client.v1.After
+	(*AppendResponse)(nil),        // 8: waltz.client.v1.AppendResponse
+	(*Committed)(nil),             // 9: waltz.client.v1.Committed
+	(*Refused)(nil),               // 10: waltz.client.v1.Refused
+	(*SubscribeRequest)(nil),      // 11: waltz.client.v1.SubscribeRequest
+	(*SubscribeResponse)(nil),     // 12: waltz.client.v1.SubscribeResponse
+	(*ReadRequest)(nil),           // 13: waltz.client.v1.ReadRequest
+	(*ReadResponse)(nil),          // 14: waltz.client.v1.ReadResponse
+	(*HighWaterMarkRequest)(nil),  // 15: waltz.client.v1.HighWaterMarkRequest
+	(*HighWaterMarkResponse)(nil), // 16: waltz.client.v1.HighWaterMarkResponse
+	(*AtRequest)(nil),             // 17: waltz.client.v1.AtRequest
+	(*AtResponse)(nil),            // 18: waltz.client.v1.AtResponse
+	(*DeclareKindsRequest)(nil),   // 19: waltz.client.v1.DeclareKindsRequest
+	(*DeclareKindsResponse)(nil),  // 20: waltz.client.v1.DeclareKindsResponse
+	(*KindsRequest)(nil),          // 21: waltz.client.v1.KindsRequest
+	(*KindsResponse)(nil),         // 22: waltz.client.v1.KindsResponse
 }
 var file_clientpb_client_proto_depIdxs = []int32{
 	4,  // 0: waltz.client.v1.DescribeResponse.limits:type_name -> waltz.client.v1.Limits
 	6,  // 1: waltz.client.v1.AppendRequest.transactions:type_name -> waltz.client.v1.Transaction
-	8,  // 2: waltz.client.v1.AppendResponse.committed:type_name -> waltz.client.v1.Committed
-	9,  // 3: waltz.client.v1.AppendResponse.refused:type_name -> waltz.client.v1.Refused
-	0,  // 4: waltz.client.v1.Refused.reason:type_name -> waltz.client.v1.Reason
-	1,  // 5: waltz.client.v1.SubscribeRequest.data:type_name -> waltz.client.v1.DataMode
-	2,  // 6: waltz.client.v1.Waltz.Describe:input_type -> waltz.client.v1.DescribeRequest
-	5,  // 7: waltz.client.v1.Waltz.Append:input_type -> waltz.client.v1.AppendRequest
-	10, // 8: waltz.client.v1.Waltz.Subscribe:input_type -> waltz.client.v1.SubscribeRequest
-	12, // 9: waltz.client.v1.Waltz.Read:input_type -> waltz.client.v1.ReadRequest
-	14, // 10: waltz.client.v1.Waltz.HighWaterMark:input_type -> waltz.client.v1.HighWaterMarkRequest
-	16, // 11: waltz.client.v1.Waltz.At:input_type -> waltz.client.v1.AtRequest
-	18, // 12: waltz.client.v1.Waltz.DeclareKinds:input_type -> waltz.client.v1.DeclareKindsRequest
-	20, // 13: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
-	3,  // 14: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
-	7,  // 15: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
-	11, // 16: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
-	13, // 17: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
-	15, // 18: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
-	17, // 19: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
-	19, // 20: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
-	21, // 21: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
-	14, // [14:22] is the sub-list for method output_type
-	6,  // [6:14] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	7,  // 2: waltz.client.v1.Transaction.after:type_name -> waltz.client.v1.After
+	9,  // 3: waltz.client.v1.AppendResponse.committed:type_name -> waltz.client.v1.Committed
+	10, // 4: waltz.client.v1.AppendResponse.refused:type_name -> waltz.client.v1.Refused
+	0,  // 5: waltz.client.v1.Refused.reason:type_name -> waltz.client.v1.Reason
+	1,  // 6: waltz.client.v1.SubscribeRequest.data:type_name -> waltz.client.v1.DataMode
+	2,  // 7: waltz.client.v1.Waltz.Describe:input_type -> waltz.client.v1.DescribeRequest
+	5,  // 8: waltz.client.v1.Waltz.Append:input_type -> waltz.client.v1.AppendRequest
+	11, // 9: waltz.client.v1.Waltz.Subscribe:input_type -> waltz.client.v1.SubscribeRequest
+	13, // 10: waltz.client.v1.Waltz.Read:input_type -> waltz.client.v1.ReadRequest
+	15, // 11: waltz.client.v1.Waltz.HighWaterMark:input_type -> waltz.client.v1.HighWaterMarkRequest
+	17, // 12: waltz.client.v1.Waltz.At:input_type -> waltz.client.v1.AtRequest
+	19, // 13: waltz.client.v1.Waltz.DeclareKinds:input_type -> waltz.client.v1.DeclareKindsRequest
+	21, // 14: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
+	3,  // 15: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
+	8,  // 16: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
+	12, // 17: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
+	14, // 18: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
+	16, // 19: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
+	18, // 20: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
+	20, // 21: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
+	22, // 22: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
+	15, // [15:23] is the sub-list for method output_type
+	7,  // [7:15] is the sub-list for method input_type
+	7,  // [7:7] is the sub-list for extension type_name
+	7,  // [7:7] is the sub-list for extension extendee
+	0,  // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_clientpb_client_proto_init() }
@@ -1677,7 +1797,7 @@ func file_clientpb_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_clientpb_client_proto_rawDesc), len(file_clientpb_client_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -8,7 +8,7 @@
 // client.
 //
 // Each call should have the header waltz-protocol-max: the highest version of the protocol that the
-// client speaks. This file describes version 2. A client without the header is sent version 1.
+// client speaks. This file describes version 3. A client without the header is sent version 1.
 
 package clientpb
 
@@ -46,6 +46,9 @@ type WaltzClient interface {
 	// answers each of them once, in any order. If the stream breaks, the transactions
 	// without an answer may or may not be committed. Send them again with the same request
 	// ID and with resend.
+	//
+	// From version 3 on, the server begins each stream with the header waltz-protocol-max, if
+	// the client has sent 3 or more.
 	Append(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[AppendRequest, AppendResponse], error)
 	// Subscribe streams the committed transactions of a partition above a high-water mark,
 	// in order and without gaps. The stream does not end at the end of the log.
@@ -186,6 +189,9 @@ type WaltzServer interface {
 	// answers each of them once, in any order. If the stream breaks, the transactions
 	// without an answer may or may not be committed. Send them again with the same request
 	// ID and with resend.
+	//
+	// From version 3 on, the server begins each stream with the header waltz-protocol-max, if
+	// the client has sent 3 or more.
 	Append(grpc.BidiStreamingServer[AppendRequest, AppendResponse]) error
 	// Subscribe streams the committed transactions of a partition above a high-water mark,
 	// in order and without gaps. The stream does not end at the end of the log.

@@ -141,6 +141,9 @@ func (p *proxy) Append(down grpc.BidiStreamingServer[clientpb.AppendRequest, cli
 	if err != nil {
 		return err
 	}
+	if err := version.Tell(down); err != nil { // the node is of this release, too
+		return err
+	}
 	r := &relay{p: p, down: down, up: up, sent: make(chan flight, inFlightMax), out: make(chan *clientpb.AppendResponse, 64)}
 	r.came = make(chan arrival, inFlightMax)
 	ended := make(chan error, 3)
@@ -290,6 +293,7 @@ func (r *relay) answer(ctx context.Context) error {
 				}
 				out.Committed = append(out.Committed, &clientpb.Committed{
 					FirstSeq: f.downSeq, Count: 1, Partition: c.GetPartition(), FirstId: c.GetFirstId() + int64(i),
+					Contended: c.GetContended(),
 				})
 			}
 		}

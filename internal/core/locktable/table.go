@@ -77,7 +77,7 @@ func (t *Table) Check(locks []txn.Lock, hwm txn.ID) (Verdict, txn.ID) {
 			continue
 		}
 		checks = true
-		cause = max(cause, t.last(l.Hash))
+		cause = max(cause, t.Last(l.Hash))
 	}
 	switch {
 	case !checks:
@@ -90,9 +90,9 @@ func (t *Table) Check(locks []txn.Lock, hwm txn.ID) (Verdict, txn.ID) {
 	return OK, txn.None
 }
 
-// last returns the last transaction that took a lock, or None if the table knows
+// Last returns the last transaction that took a lock, or None if the table knows
 // of none.
-func (t *Table) last(hash txn.LockHash) txn.ID {
+func (t *Table) Last(hash txn.LockHash) txn.ID {
 	s := t.find(hash)
 	if s < 0 {
 		return txn.None

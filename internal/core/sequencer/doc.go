@@ -21,6 +21,16 @@
 //   - *stale* waits for everything in flight, since transactions in flight may have raised
 //     the floor
 //
+// # Chains
+//
+// A lock of an attempt may name a request ([txn.After]). It passes if that request is the last
+// one that took the lock. If the request is not in the window, it may still come, so the attempt
+// is only too early. If the client knows that the request is committed, it was forgotten, and
+// the attempt is stale.
+//
+// The request must also be of the current session. A server of an older protocol refuses all such
+// attempts. Without this rule, its successor could commit a late copy of a refused attempt (I8).
+//
 // # Between sessions
 //
 // When a session ends, what is in flight stays unanswered. When the next one has opened,

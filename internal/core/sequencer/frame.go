@@ -18,23 +18,24 @@ type Frame struct {
 
 // span is a run of attempts of one client, with consecutive numbers and consecutive IDs.
 type span struct {
-	to    Client
-	seq   uint64
-	count uint32
-	first txn.ID
+	to      Client
+	seq     uint64
+	count   uint32
+	outcome Outcome // Committed or Contended
+	first   txn.ID
 }
 
 // answer notes whom to tell when a transaction is committed. The transaction must be the
 // last one in the frame.
-func (f *Frame) answer(to Client, seq uint64, id txn.ID) {
+func (f *Frame) answer(to Client, seq uint64, id txn.ID, outcome Outcome) {
 	if n := len(f.spans); n > 0 {
 		s := &f.spans[n-1]
-		if s.to == to && s.seq+uint64(s.count) == seq && s.first+txn.ID(s.count) == id {
+		if s.to == to && s.seq+uint64(s.count) == seq && s.first+txn.ID(s.count) == id && s.outcome == outcome {
 			s.count++
 			return
 		}
 	}
-	f.spans = append(f.spans, span{to: to, seq: seq, count: 1, first: id})
+	f.spans = append(f.spans, span{to: to, seq: seq, count: 1, outcome: outcome, first: id})
 }
 
 // wait is an answer that has to wait until an earlier transaction is committed.

@@ -41,7 +41,7 @@ type Owner interface {
 type Answer struct {
 	To      Client
 	Seq     uint64 // the client's number of the first attempt
-	Count   uint32 // number of attempts with consecutive numbers; above 1 only if Committed
+	Count   uint32 // number of attempts with consecutive numbers; above 1 only if Committed or Contended
 	Outcome Outcome
 	ID      txn.ID // see Outcome
 }
@@ -53,6 +53,7 @@ type Outcome uint8
 // or one of the last ones.
 const (
 	Committed Outcome = 1 + iota // ID is the transaction, or the first one of several
+	Contended                    // like Committed; another client has lately lost on one of its write locks
 	Again                        // it was sent before, and committed as ID
 	Conflict                     // transaction ID took one of its locks
 	Stale                        // it was computed from a state below the floor, which is ID
@@ -64,6 +65,7 @@ const (
 	MarkTooOld   // it may be a late copy: the client must send it with a newer high-water mark
 	TooLarge     // its data exceeds DataBytesMax
 	TooManyLocks // its locks exceed LocksMax
+	TooEarly     // it rests on a request that is not there, but may still come
 )
 
 // Sequencer orders the transactions of one partition. Use New to make one, and Open before
@@ -73,6 +75,7 @@ type Sequencer struct {
 	owner Owner
 
 	session   txn.SessionID
+	first     txn.ID        // ID of the session's first transaction
 	next      txn.ID        // ID of the next transaction
 	stamp     txn.SessionID // of the last transaction
 	committed txn.ID
@@ -83,7 +86,10 @@ type Sequencer struct {
 	frame     Frame // is being built; Records is nil if there is none
 	expected  int   // see Expect
 	waiting   int   // answers that wait for another transaction
+	losers    losers
 	scratch   []txn.Lock
+	named     []txn.LockHash // memory of unnamed
+	others    []txn.Lock     // the same
 }
 
 // inFlightShare limits the transactions in flight to about a quarter of those that are
@@ -151,15 +157,25 @@ func (s *Sequencer) Take(from Client, seq uint64, a *txn.Attempt, searched txn.I
 		return refused
 	}
 	locks := s.withKeyLock(a)
-	switch verdict, id := s.locks.Check(locks, a.ClientHWM); verdict {
+	if len(a.After) > 0 {
+		return s.takeAfter(from, seq, a, locks)
+	}
+	verdict, id := s.locks.Check(locks, a.ClientHWM)
+	s.decide(from, seq, a, locks, verdict, id)
+	return Accepted
+}
+
+// decide takes or refuses an attempt, as the verdict on its locks says.
+func (s *Sequencer) decide(from Client, seq uint64, a *txn.Attempt, locks []txn.Lock, verdict locktable.Verdict, id txn.ID) {
+	switch verdict {
 	case locktable.Conflict:
+		s.noteLoss(from, a)
 		s.await(id, wait{Answer{from, seq, 1, Conflict, id}, a.Request})
 	case locktable.Stale:
 		s.await(s.next-1, wait{Answer{from, seq, 1, Stale, id}, a.Request})
 	default:
 		s.take(from, seq, a, locks)
 	}
-	return Accepted
 }
 
 // excessive returns the limit that an attempt exceeds, or 0. Limits may have been lowered
@@ -169,7 +185,7 @@ func (s *Sequencer) excessive(a *txn.Attempt) Outcome {
 	switch {
 	case len(a.Data) > s.o.DataBytesMax:
 		return TooLarge
-	case len(a.Locks) > s.o.LocksMax:
+	case max(len(a.Locks), len(a.After)) > s.o.LocksMax:
 		return TooManyLocks
 	}
 	return 0
@@ -204,7 +220,11 @@ func (s *Sequencer) take(from Client, seq uint64, a *txn.Attempt, locks []txn.Lo
 	}
 	f.Records = record.Append(f.Records, &rec, locks)
 	f.Last = s.next
-	f.answer(from, seq, s.next)
+	outcome := Committed
+	if s.losers.won(from, a.Locks, s.time) {
+		outcome = Contended
+	}
+	f.answer(from, seq, s.next, outcome)
 	s.locks.Take(locks, s.next)
 	s.window.Add(a.Request)
 	s.next, s.stamp = s.next+1, s.session
@@ -258,7 +278,7 @@ func (s *Sequencer) Commit(id txn.ID) {
 		s.committed = f.Last
 		s.owner.Publish(&f)
 		for _, one := range f.spans {
-			s.owner.Answer(Answer{one.to, one.seq, one.count, Committed, one.first})
+			s.owner.Answer(Answer{one.to, one.seq, one.count, one.outcome, one.first})
 		}
 		s.waiting -= len(f.waits)
 		for i := range f.waits {

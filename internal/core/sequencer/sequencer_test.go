@@ -15,7 +15,7 @@ type told []string
 func (t *told) Publish(f *Frame) { *t = append(*t, fmt.Sprintf("publish %d-%d", f.First, f.Last)) }
 
 func (t *told) Answer(a Answer) {
-	names := map[Outcome]string{Committed: "committed", Again: "again", Conflict: "conflict", Stale: "stale", Unknown: "unknown"}
+	names := map[Outcome]string{Committed: "committed", Contended: "contended", Again: "again", Conflict: "conflict", Stale: "stale", Unknown: "unknown"}
 	*t = append(*t, fmt.Sprintf("%v %d+%d %s %d", a.To, a.Seq, a.Count, names[a.Outcome], a.ID))
 }
 

@@ -48,6 +48,7 @@ func (s *Sequencer) Open(session txn.SessionID, high txn.ID, stamp txn.SessionID
 		s.resolve(&f)
 	}
 	s.waiting, s.expected = 0, 0
+	s.first = high + 1
 }
 
 func (s *Sequencer) resolve(f *Frame) {

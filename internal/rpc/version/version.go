@@ -18,7 +18,8 @@ import (
 // it understands it, such as a reason for a refusal.
 const (
 	First    = 1
-	Protocol = 2
+	Chains   = 3 // appends may rest on appends in flight
+	Protocol = 3
 )
 
 // Header is the gRPC header with the highest version that the caller speaks.
@@ -63,7 +64,27 @@ func OfSender(m Message) Version {
 
 // OfCaller returns the highest version of the protocol that the caller of a gRPC method speaks.
 func OfCaller(ctx context.Context) int {
-	for _, text := range metadata.ValueFromIncomingContext(ctx, Header) {
+	return parse(metadata.ValueFromIncomingContext(ctx, Header))
+}
+
+// Tell sends [Header] at the start of a stream, if the caller looks for it. Only that tells the caller
+// who is at the other end of this stream: the process at an address may change at any time.
+func Tell(stream grpc.ServerStream) error {
+	if OfCaller(stream.Context()) < Chains {
+		return nil
+	}
+	return stream.SendHeader(metadata.Pairs(Header, strconv.Itoa(Protocol)))
+}
+
+// OfStream returns the version that the server of a stream has told, or [First]. If the server tells
+// none, OfStream waits for its first message, or for the end of the stream.
+func OfStream(stream grpc.ClientStream) int {
+	header, _ := stream.Header() // if it fails, RecvMsg returns the reason
+	return parse(header.Get(Header))
+}
+
+func parse(values []string) int {
+	for _, text := range values {
 		if n, err := strconv.Atoi(text); err == nil {
 			return max(n, First)
 		}

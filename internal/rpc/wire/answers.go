@@ -14,6 +14,7 @@ type Committed struct {
 	Count     uint32
 	Partition txn.Partition
 	FirstID   txn.ID
+	Contended bool // another client has lately lost on a lock of each
 }
 
 // Refused says that one attempt is refused, and why.
@@ -32,7 +33,8 @@ type Answers struct {
 func (a *Answers) Commit(c Committed) {
 	if n := len(a.Committed); n > 0 {
 		last := &a.Committed[n-1]
-		if last.Partition == c.Partition && last.FirstSeq+uint64(last.Count) == c.FirstSeq && last.FirstID+txn.ID(last.Count) == c.FirstID {
+		if last.Partition == c.Partition && last.Contended == c.Contended &&
+			last.FirstSeq+uint64(last.Count) == c.FirstSeq && last.FirstID+txn.ID(last.Count) == c.FirstID {
 			last.Count += c.Count
 			return
 		}
@@ -74,7 +76,8 @@ func (c *Committed) append(b []byte) []byte {
 	b = AppendVarint(b, 1, c.FirstSeq)
 	b = AppendVarint(b, 2, uint64(c.Count))
 	b = AppendVarint(b, 3, uint64(c.Partition))
-	return AppendVarint(b, 4, uint64(c.FirstID))
+	b = AppendVarint(b, 4, uint64(c.FirstID))
+	return AppendVarint(b, 5, protowire.EncodeBool(c.Contended))
 }
 
 func (r *Refused) append(b []byte) []byte {

@@ -17,8 +17,13 @@ import (
 func transactions() *rapid.Generator[*clientpb.Transaction] {
 	return rapid.Custom(func(t *rapid.T) *clientpb.Transaction {
 		locks := rapid.SliceOfN(rapid.Uint64(), 0, 4)
+		after := rapid.Custom(func(t *rapid.T) *clientpb.After {
+			return &clientpb.After{Lock: rapid.Uint64().Draw(t, "lock"), RequestIdHi: rapid.Uint64().Draw(t, "hi"), RequestIdLo: rapid.Uint64().Draw(t, "lo")}
+		})
 		return &clientpb.Transaction{
-			Partition: rapid.Int32().Draw(t, "partition"), Header: rapid.Int32().Draw(t, "header"),
+			After: rapid.SliceOfN(after, 0, 2).Draw(t, "after"), AfterHighWaterMark: rapid.Int64().Draw(t, "mark"),
+			AfterCommitted: rapid.Bool().Draw(t, "committed"),
+			Partition:      rapid.Int32().Draw(t, "partition"), Header: rapid.Int32().Draw(t, "header"),
 			RequestIdHi: rapid.Uint64().Draw(t, "hi"), RequestIdLo: rapid.Uint64().Draw(t, "lo"),
 			ClientHighWaterMark: rapid.Int64().Draw(t, "client"), SentHighWaterMark: rapid.Int64().Draw(t, "sent"),
 			Resend:     rapid.Bool().Draw(t, "resend"),
@@ -42,7 +47,16 @@ func (a *Attempt) same(t require.TestingT, want *clientpb.Transaction) {
 	require.Equal(t, request, a.Request)
 	require.Equal(t, txn.Partition(want.GetPartition()), a.Partition)
 	require.Equal(t, txn.Header(want.GetHeader()), a.Header)
-	require.Equal(t, txn.ID(want.GetClientHighWaterMark()), a.ClientHWM)
+	hwm := want.GetClientHighWaterMark()
+	require.Len(t, a.After, len(want.GetAfter()))
+	for i, after := range want.GetAfter() {
+		binary.BigEndian.PutUint64(request[:], after.GetRequestIdHi())
+		binary.BigEndian.PutUint64(request[8:], after.GetRequestIdLo())
+		require.Equal(t, txn.After{Lock: txn.LockHash(after.GetLock()), Request: request}, a.After[i])
+		hwm = want.GetAfterHighWaterMark()
+	}
+	require.Equal(t, want.GetAfterCommitted(), a.AfterCommitted)
+	require.Equal(t, txn.ID(hwm), a.ClientHWM)
 	require.Equal(t, txn.ID(want.GetSentHighWaterMark()), a.SentHWM)
 	require.Equal(t, want.GetResend(), a.Resend)
 	require.Equal(t, want.GetKey(), string(a.Key))
@@ -79,9 +93,9 @@ func TestAnswersMatchTheContract(t *testing.T) {
 		var a Answers
 		want := &clientpb.AppendResponse{}
 		for range rapid.IntRange(0, 5).Draw(t, "committed") {
-			c := Committed{rapid.Uint64().Draw(t, "seq"), rapid.Uint32Min(1).Draw(t, "count"), txn.Partition(rapid.Int32Min(0).Draw(t, "partition")), txn.ID(rapid.Int64Min(0).Draw(t, "id"))}
+			c := Committed{rapid.Uint64().Draw(t, "seq"), rapid.Uint32Min(1).Draw(t, "count"), txn.Partition(rapid.Int32Min(0).Draw(t, "partition")), txn.ID(rapid.Int64Min(0).Draw(t, "id")), rapid.Bool().Draw(t, "contended")}
 			a.Committed = append(a.Committed, c)
-			want.Committed = append(want.Committed, &clientpb.Committed{FirstSeq: c.FirstSeq, Count: c.Count, Partition: int32(c.Partition), FirstId: int64(c.FirstID)})
+			want.Committed = append(want.Committed, &clientpb.Committed{FirstSeq: c.FirstSeq, Count: c.Count, Partition: int32(c.Partition), FirstId: int64(c.FirstID), Contended: c.Contended})
 		}
 		for range rapid.IntRange(0, 5).Draw(t, "refused") {
 			e := Error{Reason(rapid.Int32Range(1, 14).Draw(t, "reason")), txn.ID(rapid.Int64().Draw(t, "id")), rapid.Int64().Draw(t, "limit"), rapid.String().Draw(t, "message")}
@@ -101,7 +115,9 @@ func TestCommittedRangesMerge(t *testing.T) {
 	a.Commit(Committed{FirstSeq: 12, Count: 1, Partition: 1, FirstID: 17}) // a number between
 	a.Commit(Committed{FirstSeq: 13, Count: 1, Partition: 2, FirstID: 18}) // another partition
 	require.Equal(t, []uint32{5, 1, 1, 1}, []uint32{a.Committed[0].Count, a.Committed[1].Count, a.Committed[2].Count, a.Committed[3].Count})
-	require.Equal(t, 8, a.Len())
+	a.Commit(Committed{FirstSeq: 14, Count: 1, Partition: 2, FirstID: 19, Contended: true})
+	require.Len(t, a.Committed, 5, "the hint is only for the last one")
+	require.Equal(t, 9, a.Len())
 	a.Reset()
 	require.Zero(t, a.Len())
 }
@@ -137,6 +153,7 @@ func TestOtherMessagesPass(t *testing.T) {
 func FuzzAppendGroup(f *testing.F) {
 	seed, err := proto.Marshal(&clientpb.AppendRequest{FirstSeq: 3, ClusterKey: "k", Transactions: []*clientpb.Transaction{
 		{RequestIdHi: 1, Partition: 2, WriteLocks: []uint64{1, 2}, Data: []byte("data"), Key: "key", ClientHighWaterMark: -1},
+		{WriteLocks: []uint64{1}, After: []*clientpb.After{{Lock: 1, RequestIdHi: 1}}, AfterHighWaterMark: 7, AfterCommitted: true},
 	}})
 	require.NoError(f, err)
 	f.Add(seed)

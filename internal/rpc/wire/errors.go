@@ -34,6 +34,7 @@ const (
 	OutOfRange    = Reason(clientpb.Reason_REASON_OUT_OF_RANGE)
 	Diverged      = Reason(clientpb.Reason_REASON_DIVERGED)
 	NotOpen       = Reason(clientpb.Reason_REASON_NOT_OPEN)
+	TooEarly      = Reason(clientpb.Reason_REASON_TOO_EARLY)
 	reasonUnknown = Reason(clientpb.Reason_REASON_UNSPECIFIED)
 )
 
@@ -59,6 +60,7 @@ var reasons = [...]struct {
 	{OutOfRange, codes.OutOfRange, "transaction is beyond the log's end"},
 	{Diverged, codes.FailedPrecondition, "log has another transaction at the high-water mark"},
 	{NotOpen, codes.Unavailable, "partition is not open"},
+	{TooEarly, codes.Unavailable, "transaction rests on one that has not arrived"},
 }
 
 func (r Reason) String() string {
@@ -74,6 +76,9 @@ func (r Reason) String() string {
 // version 1 report a reason that they don't know as a refusal for good, also if an earlier sending
 // was committed. So each new reason for appends needs an older one here that asks for the same.
 func (r Reason) For(protocol int) Reason {
+	if r == TooEarly && protocol < 3 {
+		r = NotOpen
+	}
 	if r == NotOpen && protocol < 2 {
 		return ShuttingDown
 	}

@@ -14,14 +14,16 @@ import (
 	"github.com/waltz-log/waltz/internal/txn"
 )
 
-// Attempt is an attempt with its place in a client's stream. Locks, Key and Data share the
+// Attempt is an attempt with its place in a client's stream. Its slices share the
 // memory of the group that it came in.
 type Attempt struct {
 	Seq       uint64 // number that the client gave it in the stream
 	Partition txn.Partition
 	txn.Attempt
 
-	locksFrom, locksTo int // indexes in the group's locks, used while decoding
+	locksFrom, locksTo int    // indexes in the group's locks, used while decoding
+	afterFrom, afterTo int    // the same for after
+	afterHWM           txn.ID // replaces ClientHWM if there is an After
 }
 
 // Clone returns a copy that shares no memory with a.
@@ -39,6 +41,7 @@ type AppendGroup struct {
 	Attempts   []Attempt
 
 	locks []txn.Lock
+	after []txn.After
 	buf   mem.Buffer
 	refs  atomic.Int32
 }
@@ -67,6 +70,7 @@ func (g *AppendGroup) Release() {
 	}
 	clear(g.Attempts)
 	g.ClusterKey, g.Attempts, g.locks = "", g.Attempts[:0], g.locks[:0]
+	g.after = g.after[:0]
 	groups.Put(g)
 }
 
@@ -104,6 +108,9 @@ func (g *AppendGroup) decode(b []byte) error {
 		a := &g.Attempts[i]
 		a.Seq = firstSeq + uint64(i)
 		a.Locks = g.locks[a.locksFrom:a.locksTo:a.locksTo]
+		if a.afterFrom < a.afterTo {
+			a.After, a.ClientHWM = g.after[a.afterFrom:a.afterTo:a.afterTo], a.afterHWM
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("decode append request: %w", err)
@@ -116,9 +123,9 @@ func (g *AppendGroup) decodeAttempt(a *Attempt, v Value) error {
 	if err != nil {
 		return err
 	}
-	a.locksFrom = len(g.locks)
+	a.locksFrom, a.afterFrom = len(g.locks), len(g.after)
 	err = Fields(b, func(num protowire.Number, v Value) error { return g.decodeField(a, num, v) })
-	a.locksTo = len(g.locks)
+	a.locksTo, a.afterTo = len(g.locks), len(g.after)
 	return err
 }
 
@@ -156,7 +163,40 @@ func (g *AppendGroup) decodeField(a *Attempt, num protowire.Number, v Value) (er
 		a.Key, err = v.Bytes()
 	case 12:
 		a.Data, err = v.Bytes()
+	case 13:
+		err = g.decodeAfter(v)
+	case 14:
+		n, err = v.Uint64()
+		a.afterHWM = txn.ID(protowire.DecodeZigZag(n))
+	case 15:
+		n, err = v.Uint64()
+		a.AfterCommitted = n != 0
 	}
+	return err
+}
+
+func (g *AppendGroup) decodeAfter(v Value) error {
+	b, err := v.Bytes()
+	if err != nil {
+		return err
+	}
+	var after txn.After
+	err = Fields(b, func(num protowire.Number, v Value) (err error) {
+		var n uint64
+		switch num {
+		case 1:
+			n, err = v.Fixed64()
+			after.Lock = txn.LockHash(n)
+		case 2:
+			n, err = v.Fixed64()
+			binary.BigEndian.PutUint64(after.Request[:8], n)
+		case 3:
+			n, err = v.Fixed64()
+			binary.BigEndian.PutUint64(after.Request[8:], n)
+		}
+		return err
+	})
+	g.after = append(g.after, after)
 	return err
 }
 

@@ -86,6 +86,9 @@ type Group struct {
 	encoded        int    // upper limit for the size of its records
 }
 
+// afterBytes is the memory that one [txn.After] takes.
+const afterBytes = 24
+
 // size computes weight and encoded.
 func (g *Group) size(weightMax int64) {
 	g.weight, g.encoded = 0, 0
@@ -93,7 +96,7 @@ func (g *Group) size(weightMax int64) {
 		a := &g.Attempts[i]
 		n := record.Size(len(a.Locks)+min(len(a.Key), 1), len(a.Key), len(a.Data)) // the business key is a lock, too
 		g.encoded += n
-		g.weight += int64(n + attemptOverhead)
+		g.weight += int64(n + attemptOverhead + afterBytes*len(a.After))
 	}
 	g.weight = min(g.weight, weightMax)
 }

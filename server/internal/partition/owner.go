@@ -176,7 +176,9 @@ func (o *owner) take(g *Group, a *wire.Attempt) *wire.Error {
 	case sequencer.TooLarge:
 		return limited(wire.TooLarge, o.p.o.DataBytesMax, "data has %d bytes, at most %d are allowed", len(a.Data), o.p.o.DataBytesMax)
 	case sequencer.TooManyLocks:
-		return limited(wire.TooManyLocks, o.p.o.LocksMax, "it takes %d locks, at most %d are allowed", len(a.Locks), o.p.o.LocksMax)
+		return limited(wire.TooManyLocks, o.p.o.LocksMax, "it takes %d locks, at most %d are allowed", max(len(a.Locks), len(a.After)), o.p.o.LocksMax)
+	case sequencer.TooEarly:
+		return &wire.Error{Reason: wire.TooEarly}
 	}
 	return nil
 }
@@ -214,8 +216,10 @@ func (o *owner) Answer(a sequencer.Answer) {
 	case sequencer.Again:
 		o.p.counters.duplicates.Add(1)
 		fallthrough
-	case sequencer.Committed:
-		to.Committed(wire.Committed{FirstSeq: a.Seq, Count: a.Count, Partition: o.p.o.Partition, FirstID: a.ID})
+	case sequencer.Committed, sequencer.Contended:
+		to.Committed(wire.Committed{
+			FirstSeq: a.Seq, Count: a.Count, Partition: o.p.o.Partition, FirstID: a.ID, Contended: a.Outcome == sequencer.Contended,
+		})
 	case sequencer.Conflict:
 		o.refuse(to, a.Seq, wire.Error{Reason: wire.LockConflict, TransactionID: a.ID})
 	case sequencer.Stale:

@@ -10,7 +10,7 @@ import (
 )
 
 // reasonsMax is larger than the number of any reason.
-const reasonsMax = 17
+const reasonsMax = 18
 
 // LatencyBounds are the upper bounds of the buckets for commit latencies. One more bucket
 // counts what is above them.

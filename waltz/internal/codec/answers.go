@@ -13,6 +13,7 @@ type Committed struct {
 	Count     uint32
 	Partition txn.Partition
 	FirstID   txn.ID
+	Contended bool
 }
 
 // Refused is one refused transaction.
@@ -53,6 +54,8 @@ func (a *Answers) decodeCommitted(b []byte) error {
 			c.Partition = txn.Partition(value)
 		case 4:
 			c.FirstID = txn.ID(value)
+		case 5:
+			c.Contended = value != 0
 		}
 		return nil
 	})

@@ -44,7 +44,16 @@ func TestGroupIsProtobuf(t *testing.T) {
 				to := map[txn.LockMode]*[]uint64{txn.LockWrite: &m.WriteLocks, txn.LockRead: &m.ReadLocks, txn.LockAppend: &m.AppendLocks}[l.Mode]
 				*to = append(*to, uint64(l.Hash))
 			}
+			for range rapid.IntRange(0, 2).Draw(t, "after") {
+				a := &clientpb.After{Lock: rapid.Uint64().Draw(t, "lock"), RequestIdHi: rapid.Uint64().Draw(t, "hi"), RequestIdLo: rapid.Uint64().Draw(t, "lo")}
+				request := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, a.RequestIdHi), a.RequestIdLo)
+				tx.After = append(tx.After, txn.After{Lock: txn.LockHash(a.Lock), Request: txn.RequestID(request)})
+				m.After, m.ClientHighWaterMark, m.AfterHighWaterMark = append(m.After, a), -1, int64(tx.ClientHWM)
+			}
 			body := AppendBody(nil, &tx)
+			if m.AfterCommitted = len(m.After) > 0 && rapid.Bool().Draw(t, "committed"); m.AfterCommitted {
+				SetAfterCommitted(body)
+			}
 			bodies, marks, size = append(bodies, body), append(marks, txn.ID(m.SentHighWaterMark)), size+len(body)+Framing
 			want.Transactions = append(want.Transactions, m)
 		}
@@ -86,10 +95,10 @@ func TestAnswersAreProtobuf(t *testing.T) {
 		for range rapid.IntRange(0, 4).Draw(t, "committed") {
 			m := &clientpb.Committed{
 				FirstSeq: rapid.Uint64().Draw(t, "seq"), Count: rapid.Uint32().Draw(t, "count"),
-				Partition: rapid.Int32().Draw(t, "partition"), FirstId: rapid.Int64().Draw(t, "id"),
+				Partition: rapid.Int32().Draw(t, "partition"), FirstId: rapid.Int64().Draw(t, "id"), Contended: rapid.Bool().Draw(t, "contended"),
 			}
 			in.Committed = append(in.Committed, m)
-			want.Committed = append(want.Committed, Committed{m.FirstSeq, m.Count, txn.Partition(m.Partition), txn.ID(m.FirstId)})
+			want.Committed = append(want.Committed, Committed{m.FirstSeq, m.Count, txn.Partition(m.Partition), txn.ID(m.FirstId), m.Contended})
 		}
 		for range rapid.IntRange(0, 4).Draw(t, "refused") {
 			m := &clientpb.Refused{
@@ -144,7 +153,7 @@ func TestPool(t *testing.T) {
 
 func FuzzAnswers(f *testing.F) {
 	b, _ := proto.Marshal(&clientpb.AppendResponse{
-		Committed: []*clientpb.Committed{{FirstSeq: 1, Count: 2, Partition: 3, FirstId: 4}},
+		Committed: []*clientpb.Committed{{FirstSeq: 1, Count: 2, Partition: 3, FirstId: 4, Contended: true}},
 		Refused:   []*clientpb.Refused{{Seq: 9, Reason: 1, TransactionId: 5, Message: "m"}},
 	})
 	f.Add(b)

@@ -9,22 +9,27 @@ import (
 	"github.com/waltz-log/waltz/internal/txn"
 )
 
-// Tags of the fields of AppendRequest and Transaction. proto/clientpb/client.proto
+// Tags of the fields of AppendRequest, Transaction and After. proto/clientpb/client.proto
 // has their numbers.
 const (
 	tagFirstSeq     = 1<<3 | byte(protowire.VarintType)
 	tagTransactions = 2<<3 | byte(protowire.BytesType)
 	tagClusterKey   = 3<<3 | byte(protowire.BytesType)
 
-	tagPartition = 1<<3 | byte(protowire.VarintType)
-	tagRequestHi = 2<<3 | byte(protowire.Fixed64Type)
-	tagRequestLo = 3<<3 | byte(protowire.Fixed64Type)
-	tagClientHWM = 4<<3 | byte(protowire.VarintType)
-	tagSentHWM   = 5<<3 | byte(protowire.VarintType)
-	tagResend    = 6<<3 | byte(protowire.VarintType)
-	tagHeader    = 7<<3 | byte(protowire.VarintType)
-	tagKey       = 11<<3 | byte(protowire.BytesType)
-	tagData      = 12<<3 | byte(protowire.BytesType)
+	tagPartition      = 1<<3 | byte(protowire.VarintType)
+	tagRequestHi      = 2<<3 | byte(protowire.Fixed64Type)
+	tagRequestLo      = 3<<3 | byte(protowire.Fixed64Type)
+	tagClientHWM      = 4<<3 | byte(protowire.VarintType)
+	tagSentHWM        = 5<<3 | byte(protowire.VarintType)
+	tagResend         = 6<<3 | byte(protowire.VarintType)
+	tagHeader         = 7<<3 | byte(protowire.VarintType)
+	tagKey            = 11<<3 | byte(protowire.BytesType)
+	tagData           = 12<<3 | byte(protowire.BytesType)
+	tagAfter          = 13<<3 | byte(protowire.BytesType)
+	tagAfterHWM       = 14<<3 | byte(protowire.VarintType)
+	tagAfterCommitted = 15<<3 | byte(protowire.VarintType)
+
+	tagAfterLock = 1<<3 | byte(protowire.Fixed64Type) // the request ID has the same tags as in Transaction
 )
 
 var tagLocks = [...]byte{
@@ -42,17 +47,19 @@ type Transaction struct {
 	Locks     []txn.Lock
 	Key       string
 	Data      []byte
+	After     []txn.After
 }
 
 // AppendBody appends the encoded transaction to dst. [Group.Add] adds the remaining
 // fields.
 func AppendBody(dst []byte, t *Transaction) []byte {
 	dst = protowire.AppendVarint(append(dst, tagPartition), uint64(t.Partition))
-	dst = append(dst, tagRequestHi)
-	dst = binary.LittleEndian.AppendUint64(dst, binary.BigEndian.Uint64(t.Request[:8]))
-	dst = append(dst, tagRequestLo)
-	dst = binary.LittleEndian.AppendUint64(dst, binary.BigEndian.Uint64(t.Request[8:]))
-	dst = protowire.AppendVarint(append(dst, tagClientHWM), protowire.EncodeZigZag(int64(t.ClientHWM)))
+	dst = appendRequest(dst, &t.Request)
+	hwm := t.ClientHWM
+	if len(t.After) > 0 {
+		hwm = txn.None // so a server that ignores After finds a conflict with what the transaction rests on
+	}
+	dst = protowire.AppendVarint(append(dst, tagClientHWM), protowire.EncodeZigZag(int64(hwm)))
 	dst = protowire.AppendVarint(append(dst, tagHeader), protowire.EncodeZigZag(int64(t.Header)))
 	for mode := txn.LockRead; mode <= txn.LockAppend; mode++ {
 		dst = appendLocks(dst, t.Locks, mode)
@@ -60,8 +67,32 @@ func AppendBody(dst []byte, t *Transaction) []byte {
 	if t.Key != "" {
 		dst = protowire.AppendString(append(dst, tagKey), t.Key)
 	}
-	return protowire.AppendBytes(append(dst, tagData), t.Data)
+	dst = protowire.AppendBytes(append(dst, tagData), t.Data)
+	if len(t.After) > 0 {
+		dst = appendAfter(dst, t)
+	}
+	return dst
 }
+
+func appendRequest(dst []byte, r *txn.RequestID) []byte {
+	dst = binary.LittleEndian.AppendUint64(append(dst, tagRequestHi), binary.BigEndian.Uint64(r[:8]))
+	return binary.LittleEndian.AppendUint64(append(dst, tagRequestLo), binary.BigEndian.Uint64(r[8:]))
+}
+
+// appendAfter ends a body. Its last byte is the value of after_committed.
+func appendAfter(dst []byte, t *Transaction) []byte {
+	const size = 3 * (1 + 8)
+	for i := range t.After {
+		dst = binary.LittleEndian.AppendUint64(append(dst, tagAfter, size, tagAfterLock), uint64(t.After[i].Lock))
+		dst = appendRequest(dst, &t.After[i].Request)
+	}
+	dst = protowire.AppendVarint(append(dst, tagAfterHWM), protowire.EncodeZigZag(int64(t.ClientHWM)))
+	return append(dst, tagAfterCommitted, 0)
+}
+
+// SetAfterCommitted makes the body of a transaction with After say that all that it rests on is
+// committed.
+func SetAfterCommitted(body []byte) { body[len(body)-1] = 1 }
 
 func appendLocks(dst []byte, locks []txn.Lock, mode txn.LockMode) []byte {
 	n := 0

@@ -11,6 +11,7 @@ const (
 	Held                  // waits because the limits are reached
 	Waiting               // waits to be sent
 	Parked                // refused for now, waits for Release
+	Resting               // waits for an attempt that it rests on
 	Sent                  // sent, not answered
 	Answered              // has an answer, which is in Outcome
 	Dropped               // given up and removed without an answer
@@ -38,9 +39,10 @@ const (
 	OutOfRange
 	Diverged
 	NotOpen
+	TooEarly // the server lacks an attempt that this one rests on
 )
 
-func (r Reason) known() bool { return r >= Accepted && r <= NotOpen }
+func (r Reason) known() bool { return r >= Accepted && r <= TooEarly }
 
 // ForNow reports whether the attempt is sent again, because the reason passes with time.
 // A reason that this version does not know counts as Unavailable.
@@ -75,7 +77,7 @@ type Outcome struct {
 	Message string // what to do, from the server
 }
 
-// Attempt is one append with one request ID. The caller sets the first four fields,
+// Attempt is one append with one request ID. The caller sets the first five fields,
 // and does not change them until the attempt has left the monitor. The caller only
 // reads the others.
 type Attempt struct {
@@ -83,11 +85,14 @@ type Attempt struct {
 	Body      []byte // the encoded transaction with its request ID
 	SentMark  txn.ID // the transaction's own ID will be above this one; the monitor may raise it
 	Shell     any    // for the caller, to find its own data
+	Chain     *Chain // nil if it rests on none, and none may rest on it
 
 	State   State
 	Unsure  bool    // an answer was lost, so the transaction may be committed (I8)
 	Outcome Outcome // valid when Answered
 	Trouble Outcome // last refusal for now, or the Undecided answer; Accepted if none
+
+	Contended bool // the hint of the answer that it is committed
 
 	abandoned  bool // nobody waits for the answer
 	admitted   bool // counts for the limits

@@ -12,6 +12,7 @@ type Lane struct {
 	monitor *Monitor
 	waiting list
 	open    bool
+	chains  bool       // see TakesChains
 	base    uint64     // number of the transaction in sent[head]
 	head    int        // everything in sent[:head] is answered
 	sent    []*Attempt // nil if answered
@@ -31,19 +32,28 @@ func (l *Lane) Waiting() int { return l.waiting.n }
 func (l *Lane) Out() int { return l.out }
 
 // Next takes waiting attempts for the next message. It takes up to bytesMax bytes,
-// but at least one attempt. It returns them with the number of the first one. The
-// slice is valid until the next call of any method, so copy the bodies before.
+// but at least one attempt, unless all must rest. It returns them with the number of
+// the first one. The slice is valid until the next call of any method, so copy the
+// bodies before.
 func (l *Lane) Next(bytesMax int) (first uint64, group []*Attempt) {
 	first = l.base + uint64(len(l.sent)-l.head)
 	l.compact()
 	start, size := len(l.sent), 0
 	for a := l.waiting.head; a != nil && l.open; a = l.waiting.head {
+		if l.mustRest(a) {
+			l.waiting.remove(a)
+			l.monitor.rest(a)
+			continue
+		}
 		if size += a.size(); size > bytesMax && len(l.sent) > start {
 			break
 		}
 		l.waiting.remove(a)
 		a.State = Sent
 		l.sent = append(l.sent, a)
+		if a.Chain != nil {
+			l.sending(a)
+		}
 	}
 	group = l.sent[start:]
 	l.out += len(group)
@@ -64,7 +74,7 @@ func (l *Lane) compact() {
 // Attempts that somebody waits for go back to the front of the queue, in the same
 // order.
 func (l *Lane) Break() {
-	l.open = false
+	l.open, l.chains = false, false
 	lost := l.sent[l.head:]
 	for i := len(lost) - 1; i >= 0; i-- {
 		if a := lost[i]; a != nil {
@@ -77,8 +87,7 @@ func (l *Lane) Break() {
 
 func (l *Lane) lose(a *Attempt) {
 	a.Unsure = true
-	if a.abandoned {
-		l.monitor.leave(a, Dropped)
+	if l.monitor.ended(a) {
 		return
 	}
 	a.State = Waiting
@@ -130,6 +139,10 @@ func (l *Lane) Refused(seq uint64, o Outcome) (txn.Partition, error) {
 	switch {
 	case o.Reason == Accepted:
 		return 0, violation("number %d was refused without a reason", seq)
+	case o.Reason == TooEarly && (a.Chain == nil || !a.Chain.early):
+		return 0, violation("number %d is too early, but rests on nothing in flight", seq)
+	case o.Reason == TooEarly:
+		l.tooEarly(seq, a)
 	case o.Reason == MarkTooOld && !a.Unsure && o.ID > a.SentMark:
 		l.sendWithMark(seq, a, o.ID)
 	case o.Reason.ForNow(), o.Reason == MarkTooOld:
@@ -168,9 +181,7 @@ func (l *Lane) advance() {
 
 func (l *Lane) answer(seq uint64, a *Attempt, o Outcome) {
 	l.clear(seq)
-	a.Outcome = o
-	l.monitor.leave(a, Answered)
-	l.monitor.done = append(l.monitor.done, a)
+	l.monitor.answer(a, o)
 }
 
 // sendWithMark sends an attempt again with a newer SentMark, as if for the first time.
@@ -178,8 +189,7 @@ func (l *Lane) answer(seq uint64, a *Attempt, o Outcome) {
 func (l *Lane) sendWithMark(seq uint64, a *Attempt, mark txn.ID) {
 	l.clear(seq)
 	a.SentMark = mark
-	if a.abandoned {
-		l.monitor.leave(a, Dropped)
+	if l.monitor.ended(a) {
 		return
 	}
 	a.State = Waiting
@@ -192,8 +202,7 @@ func (l *Lane) park(seq uint64, a *Attempt, o Outcome) {
 	l.clear(seq)
 	a.Trouble = o
 	a.Unsure = a.Unsure || !o.Reason.harmless()
-	if a.abandoned {
-		l.monitor.leave(a, Dropped)
+	if l.monitor.ended(a) {
 		return
 	}
 	a.State = Parked

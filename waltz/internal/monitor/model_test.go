@@ -127,12 +127,12 @@ func (w *world) refuse() {
 		return
 	}
 	a := w.onWire[i][seq]
-	reason := rapid.SampledFrom([]Reason{NotOwner, Unavailable, StorageFull, ShuttingDown, Corrupt, NoPartition, NotOpen + 1, LockConflict}).Draw(w.t, "reason")
+	reason := rapid.SampledFrom([]Reason{NotOwner, Unavailable, StorageFull, ShuttingDown, Corrupt, NoPartition, TooEarly + 1, LockConflict}).Draw(w.t, "reason")
 	if _, done := w.committed[a]; done && reason == LockConflict {
 		return // no server refuses for good what it has committed
 	}
 	delete(w.onWire[i], seq)
-	if reason == Unavailable || reason > NotOpen {
+	if reason == Unavailable || reason > TooEarly {
 		w.maybe[a] = true
 		if rapid.Bool().Draw(w.t, "it was committed before") {
 			w.commit(a)

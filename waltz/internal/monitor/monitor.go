@@ -17,6 +17,7 @@ type Monitor struct {
 	held     list
 	unrouted list // attempts whose partition has no known owner
 	parked   list
+	resting  list
 	owners   []*Lane // owner of each partition; nil if there is none
 	done     []*Attempt
 }
@@ -32,7 +33,20 @@ func (m *Monitor) NewLane() *Lane { return &Lane{monitor: m} }
 // Add adds a new attempt, or one that was dropped and is wanted again.
 func (m *Monitor) Add(a *Attempt) {
 	a.abandoned = false
-	if m.held.n > 0 || !m.fits(a) {
+	m.add(a)
+}
+
+func (m *Monitor) add(a *Attempt) {
+	if a.Chain != nil {
+		a.State = Fresh
+		m.follow(a)
+		if o, doomed := a.doom(); doomed {
+			m.answer(a, o)
+			return
+		}
+	}
+	// An attempt with followers is never held, because they may be what fills the limits.
+	if (m.held.n > 0 || !m.fits(a)) && !a.followed() {
 		a.State = Held
 		m.held.pushBack(a)
 		return
@@ -61,6 +75,27 @@ func (m *Monitor) queueOf(a *Attempt) *list {
 	return &m.unrouted
 }
 
+// answer ends an attempt that is in no queue.
+func (m *Monitor) answer(a *Attempt, o Outcome) {
+	a.Outcome = o
+	m.done = append(m.done, a)
+	m.leave(a, Answered)
+}
+
+// ended is called for a sent attempt that did not get its final answer. It removes the
+// attempt if there is no reason to send it again, and reports whether it did.
+func (m *Monitor) ended(a *Attempt) bool {
+	if o, doomed := a.doom(); doomed {
+		m.answer(a, o)
+		return true
+	}
+	if a.unwanted() {
+		m.leave(a, Dropped)
+		return true
+	}
+	return false
+}
+
 // leave removes an attempt from the limits, and lets held ones in.
 func (m *Monitor) leave(a *Attempt, s State) {
 	a.State = s
@@ -68,6 +103,9 @@ func (m *Monitor) leave(a *Attempt, s State) {
 		a.admitted = false
 		m.attempts--
 		m.bytes -= a.size()
+	}
+	if a.Chain != nil {
+		m.part(a)
 	}
 	for h := m.held.head; h != nil && m.fits(h); h = m.held.head {
 		m.held.remove(h)
@@ -118,14 +156,16 @@ func (m *Monitor) Unanswered() (attempts, bytes int) { return m.attempts, m.byte
 //   - Answered: Outcome has the answer.
 //   - Dropped: the attempt was removed. It was not committed, unless Unsure is true.
 //   - Sent: the answer may still come.
+//   - Any other: it is Unsure, and goes on because others rest on it.
 func (m *Monitor) Abandon(a *Attempt) State {
-	switch a.State {
-	case Held, Waiting, Parked:
-		a.list.remove(a)
-		m.leave(a, Dropped)
-	case Sent:
-		a.abandoned = true
+	a.abandoned = true
+	if a.Chain != nil && !a.Unsure && a.list != nil {
+		a.Chain.withdrawn = true
+	} else if a.list == nil || a.followed() {
+		return a.State
 	}
+	a.list.remove(a)
+	m.leave(a, Dropped)
 	return a.State
 }
 
@@ -136,6 +176,9 @@ func (m *Monitor) Adopt(a *Attempt) State {
 	a.abandoned = false
 	if a.State == Answered && a.Undecided() {
 		a.State, a.Trouble = Dropped, a.Outcome
+	}
+	if a.Chain != nil && a.Chain.withdrawn { // its followers were refused, so it must stay out
+		a.State, a.Outcome = Answered, a.unfounded()
 	}
 	if a.State == Dropped {
 		m.Add(a)
@@ -154,8 +197,12 @@ func (m *Monitor) TakeDone() []*Attempt {
 // Held returns the number of attempts that wait because the limits are reached.
 func (m *Monitor) Held() int { return m.held.n }
 
+// Resting returns the number of attempts that wait for others that they rest on.
+func (m *Monitor) Resting() int { return m.resting.n }
+
 // Shut removes all attempts, because the client closes. It returns those that
-// somebody waits for. They are Dropped, and those that were sent are Unsure.
+// somebody waits for. They are Dropped, and those that were sent are Unsure. Others may be
+// in TakeDone.
 func (m *Monitor) Shut(lanes []*Lane) []*Attempt {
 	for _, l := range lanes {
 		l.Break()
@@ -164,7 +211,7 @@ func (m *Monitor) Shut(lanes []*Lane) []*Attempt {
 	for _, l := range lanes {
 		all = l.waiting.drain(all)
 	}
-	all = m.parked.drain(m.unrouted.drain(all))
+	all = m.resting.drain(m.parked.drain(m.unrouted.drain(all)))
 	for _, a := range all {
 		a.State, a.admitted = Dropped, false
 	}

@@ -43,7 +43,7 @@ func addAll(m *Monitor, s string) (all []*Attempt) {
 }
 
 func states(all []*Attempt) string {
-	text := [...]string{"fresh", "held", "waiting", "parked", "sent", "answered", "dropped"}
+	text := [...]string{"fresh", "held", "waiting", "parked", "resting", "sent", "answered", "dropped"}
 	var s []string
 	for _, a := range all {
 		s = append(s, text[a.State])

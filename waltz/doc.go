@@ -18,7 +18,7 @@
 //     again or the partition moves to another server (I4).
 //   - A transaction with high-water mark h commits only if no transaction above h
 //     took one of its read or write locks for write or append (I5). Locks guard their
-//     own partition only.
+//     own partition only. A lock that is named in an [After] has its own rule.
 //   - A subscriber that starts from h gets h+1, h+2, … of what it asked for. None is
 //     missing, none comes twice, none is uncommitted (I6). The client checks this
 //     itself, with checksums and IDs. If a feed has a gap, the client asks again.
@@ -42,5 +42,6 @@
 // Appends that wait at the same time are sent as one message. No timer delays them.
 //
 // Each Append waits until its transaction is durable, and many transactions share one
-// flush of the disks. So to append more per second, append from more goroutines.
+// flush of the disks. So to append more per second, append from more goroutines. If the
+// appends change the same thing, [Client.Start] lets each rest on the one before it.
 package waltz

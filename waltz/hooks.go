@@ -6,7 +6,7 @@ import "time"
 // alarms. Each may be nil. They are called concurrently and without a lock held. They
 // must return quickly, because the client waits for them.
 type Hooks struct {
-	// Appended is called when a call of [Client.Append] ends. err is what Append returns:
+	// Appended is called when a call of [Client.Append] or [Pending.Wait] ends. err is what it returns:
 	// nil if the transaction was committed. took is the whole time, including waits
 	// and resends.
 	Appended func(p Partition, took time.Duration, err error)

@@ -49,7 +49,7 @@ func Client(ctx context.Context, j Job, stdout io.Writer, log *slog.Logger) erro
 	if err != nil {
 		return errors.Join(err, rec.Close(), client.Close())
 	}
-	a := &callers.Appender{Name: j.Name, Client: client, Recorder: rec, Seed: j.Seed, Goroutines: j.Goroutines, Locks: j.Locks}
+	a := &callers.Appender{Name: j.Name, Client: client, Recorder: rec, Seed: j.Seed, Goroutines: j.Goroutines, Locks: j.Locks, Chains: true}
 	g, running := errgroup.WithContext(ctx)
 	g.Go(func() error { return a.Run(running) })
 	g.Go(func() error { return ignoreEnd(ctx, view.Run(running)) })

@@ -55,7 +55,7 @@ func (t *serverSession) appendSome(n int, b uint16) {
 	for i := range n {
 		if c := t.w.clients[i%len(t.w.clients)]; len(c.open) < attemptsMax && t.server.process.seq.Room() {
 			try := c.begin(b + uint16(i))
-			t.server.process.attempt(try, sending{mark: try.mark}, txn.None)
+			t.server.process.attempt(try, try.sending(), txn.None)
 			try.later()
 			t.flush()
 			t.sendDirect()

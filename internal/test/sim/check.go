@@ -281,10 +281,11 @@ func (w *world) checkTransaction(r *rec) {
 		panic(violation{"P6", fmt.Sprintf("request %d was refused and is committed as %d", a.n, r.id)})
 	}
 	for _, l := range a.locks {
-		if taken := w.lastTaken[l.Hash-1]; l.Mode.Checks() && taken > a.hwm {
+		if taken := w.lastTaken[l.Hash-1]; l.Mode.Checks() && !a.rests(l.Hash) && taken > a.hwm {
 			panic(violation{"I5", fmt.Sprintf("request %d of high-water mark %d is committed as %d, though %d took its lock", a.n, a.hwm, r.id, taken)})
 		}
 	}
+	w.checkBases(r)
 	w.mark(r)
 }
 

@@ -20,8 +20,9 @@ type client struct {
 	epoch      int // number of its last subscription
 	subscribed bool
 	open       []*attempt
-	sendings   []*attempt // everything that servers have got from it
-	guess      int        // server that seems to own the partition
+	sendings   []*attempt      // everything that servers have got from it
+	guess      int             // server that seems to own the partition
+	lastOn     [locks]*attempt // its last attempt that took each lock for write or append
 }
 
 // attempt is one request ID.
@@ -30,12 +31,16 @@ type attempt struct {
 	request    txn.RequestID
 	n          uint64
 	locks      []txn.Lock
+	bases      []base
 	hwm        txn.ID // high-water mark of the view that it was computed from
 	mark       txn.ID // high-water mark when it was first sent
 	unsure     bool   // it was sent before, and may have been committed
 	waiting    bool   // its timer runs
 	timer      packet // it has only one, so there is no need for a new one each time
+	resting    bool   // it waits for the answers of its bases
 	done       bool
+	failed     bool   // it is done, and its client was told that it is refused
+	told       txn.ID // the ID in its client's answer
 	committed  txn.ID // its transaction ID
 	refused    bool   // a server has refused it, which is final
 	recoveries int    // number of forced recoveries before it
@@ -43,8 +48,9 @@ type attempt struct {
 
 // sending has the fields that can differ between two sendings of an attempt.
 type sending struct {
-	mark   txn.ID
-	resent bool
+	mark           txn.ID
+	resent         bool
+	basesCommitted bool // also true if it has none
 }
 
 // answer is the result of an append.
@@ -60,6 +66,7 @@ const (
 	conflictAnswer
 	staleAnswer
 	markTooOld
+	tooEarly
 	unknownAnswer // it may be committed, now or later
 )
 
@@ -78,6 +85,7 @@ func (c *client) begin(b uint16) *attempt {
 	c.open = append(c.open, try)
 	c.w.attempts[try.request] = try
 	c.w.note("client %d appends request %d, high-water mark %d", int64(c.index+1), int64(n), int64(c.hwm))
+	c.chain(try)
 	return try
 }
 
@@ -102,7 +110,7 @@ func drawLocks(b uint16) []txn.Lock {
 func (a *attempt) send() {
 	w := a.c.w
 	server := w.servers[a.c.guess%len(w.servers)]
-	w.push(&packet{kind: attemptSent, server: server, c: a.c, try: a, sent: sending{mark: a.mark, resent: a.unsure}})
+	w.push(&packet{kind: attemptSent, server: server, c: a.c, try: a, sent: a.sending()})
 }
 
 // later sends the attempt again after a while.
@@ -136,6 +144,10 @@ func (c *client) answered(p *packet) {
 		return
 	}
 	c.guess = p.t.server.index
+	if p.answer.what == tooEarly {
+		a.behindBases()
+		return
+	}
 	if p.answer.what == unknownAnswer {
 		a.later()
 		return
@@ -147,13 +159,19 @@ func (c *client) answered(p *packet) {
 		a.send()
 		return
 	}
-	a.done = true
+	c.finish(a, p.answer)
+}
+
+// finish ends an attempt with its final answer.
+func (c *client) finish(a *attempt, final answer) {
+	a.done, a.failed, a.told = true, final.what != committedAnswer, final.id
 	for i, other := range c.open {
 		if other == a {
 			c.open = append(c.open[:i], c.open[i+1:]...)
 			break
 		}
 	}
+	c.tellFollowers(a)
 }
 
 // subscription is a session's feed to one client. Only one message is under way at a time.

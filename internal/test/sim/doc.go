@@ -21,6 +21,8 @@
 //   - The entry of a server vanishes from the metadata while the server lives, or stays
 //     there for a while after it has died. Servers don't answer each other. Several of them
 //     act as the controller, or it dies halfway.
+//   - An attempt rests on others, and arrives before them or long after them. One of the servers
+//     may speak an older protocol, which has no such attempts.
 //   - A compare-and-set takes effect, but its answer is lost.
 //   - The operator wants other replicas, or assigns the partition to another server.
 //     While the newcomers get their copy, they crash, lose their disks, and lose or

@@ -16,6 +16,7 @@ type Result struct {
 	Learners Learners
 	Flows    Flows
 	Owners   Owners
+	Chains   Chains
 	Forced   int   // number of forced recoveries
 	Renewed  int   // how often the metadata was brought up to date with the storages
 	Closed   bool  // no session could open at the end, because too many disks were lost
@@ -63,7 +64,7 @@ func (r *Result) play(run *running, next func(*world) (action, bool)) {
 		if w != nil {
 			r.Messages, r.Faults, r.Hash, r.Closed = w.messages, w.faults, w.trace.hash, w.closed
 			r.Learners, r.Flows, r.Forced = w.learners, w.flows, w.recoveries
-			r.Renewed, r.Owners = w.renewed, w.changes
+			r.Renewed, r.Owners, r.Chains = w.renewed, w.changes, w.chains
 		}
 		switch v := recover().(type) {
 		case nil:

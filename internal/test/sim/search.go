@@ -11,6 +11,7 @@ type Progress struct {
 	Learners                    Learners
 	Flows                       Flows
 	Owners                      Owners
+	Chains                      Chains
 	Forced                      uint64 // forced recoveries
 	Closed                      uint64 // schedules that ended without a session, because too many disks were lost
 }
@@ -71,6 +72,7 @@ func (s *search) finish(r *Result) {
 	s.done.Learners.add(r.Learners)
 	s.done.Flows.add(r.Flows)
 	s.done.Owners.add(r.Owners)
+	s.done.Chains.add(r.Chains)
 	s.done.Forced += uint64(r.Forced)
 	if r.Closed {
 		s.done.Closed++

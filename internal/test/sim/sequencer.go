@@ -96,14 +96,24 @@ func (s *server) attempt(p *packet) {
 // attempt commits or refuses an attempt. If the log was searched for it, searched is the
 // ID after the last one that was searched.
 func (q *sequencing) attempt(try *attempt, from sending, searched txn.ID) {
-	a := txn.Attempt{Request: try.request, ClientHWM: try.hwm, SentHWM: from.mark, Resend: from.resent, Locks: try.locks}
+	if q.t.server.outdated() && !from.basesCommitted { // a real client knows the server's version, and holds it back
+		try.behindBases()
+		return
+	}
+	a := q.t.server.decode(try, from)
 	q.seq.Advance(q.clock())
 	next, seq := q.seq.Next(), try.c.number(try)
 	switch outcome := q.seq.Take(try.c, seq, &a, searched); outcome {
 	case sequencer.Accepted:
 		if q.seq.Next() > next {
 			q.w.push(&packet{kind: flushTimer, t: q.t})
+			if !from.basesCommitted {
+				q.w.chains.InFlight++
+			}
 		}
+	case sequencer.TooEarly:
+		q.w.chains.TooEarly++
+		q.w.answer(q.t, try, answer{tooEarly, 0})
 	case sequencer.Beyond:
 		q.w.checkBeyond(q.t, try)
 		try.later()
@@ -164,7 +174,7 @@ func (q *sequencing) Answer(a sequencer.Answer) {
 	for i := range uint64(a.Count) {
 		try := c.sendings[a.Seq+i]
 		switch a.Outcome {
-		case sequencer.Committed, sequencer.Again:
+		case sequencer.Committed, sequencer.Contended, sequencer.Again:
 			q.w.answer(q.t, try, answer{committedAnswer, a.ID + txn.ID(i)})
 		case sequencer.Conflict:
 			q.w.answer(q.t, try, answer{conflictAnswer, a.ID})

@@ -46,6 +46,11 @@ func TestSchedules(t *testing.T) {
 	require.Greater(t, done.Owners.HandedOver, done.Schedules/10, "partitions are handed over")
 	require.Greater(t, done.Owners.Taken, done.Schedules/50, "last owners don't answer")
 	require.Greater(t, done.Owners.Orphaned, done.Schedules/200, "controllers die halfway")
+	require.Greater(t, done.Chains.Committed, done.Schedules/2, "attempts rest on others")
+	require.Greater(t, done.Chains.InFlight, done.Schedules/5, "also on those in flight")
+	require.Greater(t, done.Chains.TooEarly, done.Schedules/5, "they overtake them")
+	require.Greater(t, done.Chains.Doomed, done.Schedules/5, "they are refused with them")
+	require.Greater(t, done.Chains.Outdated, done.Schedules/5, "servers don't know chains")
 }
 
 // A seed determines the whole schedule. It runs in the same way every time, from the seed

@@ -46,6 +46,7 @@ type world struct {
 	renewed          int           // how often the operator has brought M up to date
 	learners         Learners
 	flows            Flows
+	chains           Chains
 }
 
 const (

@@ -29,6 +29,7 @@ type Appender struct {
 	Goroutines int
 	Calls      int    // number of calls after which Run returns; 0: it runs until its context ends
 	Locks      uint64 // number of different locks in each partition
+	Chains     bool   // a tenth of the calls are chains of transactions that rest on each other
 
 	marks []atomic.Int64 // the highest ID that the appender knows of, for each partition
 	calls atomic.Int64
@@ -57,29 +58,41 @@ func (a *Appender) run(ctx context.Context, n int) error {
 				return err
 			}
 		}
-		if err := a.append(ctx, r, p, fmt.Sprintf("%s/%d/%d", a.Name, n, i)); err != nil {
+		call := a.append
+		if a.Chains && r.IntN(10) == 0 {
+			call = a.chain
+		}
+		if err := call(ctx, r, p, fmt.Sprintf("%s/%d/%d", a.Name, n, i)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// append makes one call. A fifth of the calls give up early, so that many outcomes are
-// unknown while the server is away. Half of these calls then ask for the outcome.
+// append makes one call.
 func (a *Appender) append(ctx context.Context, r *rand.Rand, p waltz.Partition, name string) error {
 	tx := a.transaction(r, p, name)
-	op := history.Op{
+	if err := a.Recorder.Begin(a.op(p, name, &tx)); err != nil {
+		return err
+	}
+	return a.await(ctx, r, p, name, func(ctx context.Context) (waltz.ID, error) { return a.Client.Append(ctx, p, tx) })
+}
+
+func (a *Appender) op(p waltz.Partition, name string, tx *waltz.Transaction) history.Op {
+	return history.Op{
 		Client: a.Name, Name: name, Partition: p, Header: tx.Header, Data: tx.Data, Key: tx.Key,
 		Locks: Hashes(tx.Locks), Mark: tx.Unseen - 1,
 	}
-	if err := a.Recorder.Begin(op); err != nil {
-		return err
-	}
+}
+
+// await records the answer of a call. A fifth of the calls give up early, so that many outcomes
+// are unknown while the server is away. Half of these calls then ask for the outcome.
+func (a *Appender) await(ctx context.Context, r *rand.Rand, p waltz.Partition, name string, wait func(context.Context) (waltz.ID, error)) error {
 	call, cancel := ctx, context.CancelFunc(func() {})
 	if r.IntN(5) == 0 {
 		call, cancel = context.WithTimeout(ctx, time.Duration(1+r.IntN(20))*time.Millisecond)
 	}
-	id, err := a.Client.Append(call, p, tx)
+	id, err := wait(call)
 	cancel()
 	if unknown, is := errors.AsType[*waltz.UnknownError](err); is && r.IntN(2) == 0 {
 		id, err = a.Client.Resolve(ctx, unknown)

@@ -35,6 +35,7 @@ func (c *checker) conflict(o *Op) {
 	switch {
 	case cause == nil:
 		c.breach(Truthful, o.Partition, o.ID, "%q was refused because of it, but it is not in the log", o.Name)
+	case c.excused(o):
 	case o.ID <= o.Mark:
 		c.breach(Truthful, o.Partition, o.ID, "%q was refused because of it, but had seen it: its mark is %d", o.Name, o.Mark)
 	case cause.Invoked > o.Returned:
@@ -53,6 +54,7 @@ func overlap(a, b []lock) bool {
 func (c *checker) stale(o *Op) {
 	end := txn.ID(len(c.Logs[o.Partition]) - 1)
 	switch {
+	case c.excused(o):
 	case o.ID <= o.Mark:
 		c.breach(Truthful, o.Partition, o.ID, "%q was called stale, but its mark %d is not below the floor", o.Name, o.Mark)
 	case len(o.checks()) == 0:

@@ -132,6 +132,7 @@ func (c *checker) serializable(p txn.Partition) {
 				c.breach(Serializable, p, id, "%q was computed at %d, but %d had taken lock %s", o.Name, o.Mark, by, l)
 			}
 		}
+		c.follows(o, id, last)
 		for _, l := range o.marks() {
 			last[l] = id
 		}

@@ -23,7 +23,8 @@ import (
 //
 // An append that was refused belongs to the window of the transaction that caused the
 // conflict. It must have happened after that transaction and before the next one that
-// took the same lock. Answers of stale are checked only by [History.Check].
+// took the same lock. Answers of stale, and all that concerns [Op.After], are checked only
+// by [History.Check].
 //
 // timeout is the longest time for one window. A window that takes longer is an error.
 func CheckLinear(h *History, p txn.Partition, size int, timeout time.Duration) error {
@@ -138,7 +139,7 @@ func (b *builder) window() window {
 func (c *checker) refusals(p txn.Partition) map[txn.ID][]*Op {
 	out := make(map[txn.ID][]*Op)
 	for i := range c.Ops {
-		if o := &c.Ops[i]; o.Partition == p && o.Outcome == Conflict {
+		if o := &c.Ops[i]; o.Partition == p && o.Outcome == Conflict && len(o.After) == 0 {
 			out[o.ID] = append(out[o.ID], o)
 		}
 	}

@@ -3,6 +3,7 @@ package history
 import (
 	"bytes"
 	"math"
+	"slices"
 
 	"github.com/waltz-log/waltz/internal/txn"
 )
@@ -32,9 +33,10 @@ type Op struct {
 	Data      []byte
 	Key       string // business key, or ""; it acts like a write lock
 	Locks     []txn.Lock
-	Mark      txn.ID // client high-water mark
-	Invoked   int64  // time when the call began
-	Returned  int64  // time when the call ended, or Pending
+	After     []After `json:",omitempty"`
+	Mark      txn.ID  // client high-water mark
+	Invoked   int64   // time when the call began
+	Returned  int64   // time when the call ended, or Pending
 	Outcome   Outcome
 	ID        txn.ID // see Outcome
 }
@@ -92,9 +94,9 @@ type lock struct {
 	key  string
 }
 
-// checks returns the locks that o took for read or write, and marks those that it took
-// for write or append.
-func (o *Op) checks() []lock { return o.locks(txn.LockMode.Checks) }
+// checks returns the locks that o took for read or write and that have no base, and marks
+// those that it took for write or append.
+func (o *Op) checks() []lock { return slices.DeleteFunc(o.locks(txn.LockMode.Checks), o.rests) }
 func (o *Op) marks() []lock  { return o.locks(txn.LockMode.Marks) }
 
 func (o *Op) locks(take func(txn.LockMode) bool) []lock {

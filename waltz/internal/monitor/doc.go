@@ -18,6 +18,11 @@
 // An attempt that was Sent stays until it is answered or the stream breaks, because
 // its answer may still come.
 //
+// An attempt may rest on others, its bases (see [Chain]). It is sent behind them, and
+// only to a server that checks them, or else after they were committed. Until then it
+// is Resting, and so it is after a server has missed one of its bases. If a base ends
+// without a commit, the attempt gets its answer from that base, and not from a server.
+//
 // Two facts make appends safe (I4, I8). First, an attempt's body contains its request
 // ID and is encoded only once. Second, Unsure becomes true when an answer is lost,
 // and never becomes false again. From then on the transaction may have been

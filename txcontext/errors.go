@@ -149,6 +149,15 @@ func Decline(reason error) error {
 	return &decline{reason}
 }
 
+// Final returns an error of Execute as a run would end with it: one of [Decline] becomes a [*DeclinedError]. It is for
+// tests that call Execute themselves.
+func Final(err error) error {
+	if d, is := errors.AsType[*decline](err); is {
+		return &DeclinedError{Mark: waltz.None, Reason: d.reason}
+	}
+	return err
+}
+
 type decline struct{ reason error }
 
 func (d *decline) Error() string { return "declined: " + d.reason.Error() }

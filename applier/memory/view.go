@@ -217,6 +217,9 @@ func (r *Reads[S]) incomplete(e entity, open int) error {
 // Position returns the last transaction that the values have.
 func (r *Reads[S]) Position() waltz.ID { return r.at }
 
+// Moved reports whether a value has changed since, so that the context begins again, whatever it returns.
+func (r *Reads[S]) Moved() bool { return r.moved }
+
 // ask asks for an entity that is not in memory.
 func (r *Reads[S]) ask(e entity) {
 	if _, _, _, here := r.p.value(e); !here {

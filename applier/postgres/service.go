@@ -3,6 +3,8 @@ package postgres
 import (
 	"context"
 	"database/sql"
+	"errors"
+	"fmt"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -13,27 +15,43 @@ import (
 )
 
 // At returns the database at an address, for package service. [Open] describes the address.
-func At(url string) service.Database { return at(url, OpenDB, OpenLog) }
+func At(url string) service.Database {
+	return at(func() (*pgxpool.Config, error) {
+		c, err := parse(url)
+		if err != nil {
+			return nil, fmt.Errorf("open the database: %w", err)
+		}
+		return c, nil
+	})
+}
 
 // AtConfig returns the database of a configuration, for package service. [OpenConfig]
 // describes the configuration.
 func AtConfig(config *pgxpool.Config) service.Database {
-	openDB := func(string) (*sql.DB, error) {
-		c, err := adopt(config)
-		if err != nil {
-			return nil, err
-		}
-		return standard(c, nil), nil
-	}
-	openView := func(ctx context.Context, log applier.Log, _ string, o applier.Options, handlers ...Handler) (*View, error) {
-		return OpenConfig(ctx, log, config, o, handlers...)
-	}
-	return at("", openDB, openView)
+	return at(func() (*pgxpool.Config, error) { return adopt(config) })
 }
 
-func at(url string, openDB func(url string) (*sql.DB, error), openView func(context.Context, applier.Log, string, applier.Options, ...Handler) (*View, error)) service.Database {
+// at returns a database. Each call of configure must return a configuration of its own.
+func at(configure func() (*pgxpool.Config, error)) service.Database {
 	return service.Driver[*Tx, *Snapshot]{
-		Address: url, Dialect: migrations.Postgres, OpenDB: openDB, OpenView: openView,
+		Dialect: migrations.Postgres,
+		OpenDB: func(string) (*sql.DB, error) {
+			c, err := configure()
+			if err != nil {
+				return nil, err
+			}
+			return standard(c, nil), nil
+		},
+		OpenView: func(ctx context.Context, log applier.Log, _ string, o applier.Options, handlers ...Handler) (*View, error) {
+			c, err := configure()
+			if err != nil {
+				return nil, err
+			}
+			return open(ctx, log, c, o, handlers)
+		},
+		Beside: func(ctx context.Context, suffix string) (service.Database, string, error) {
+			return beside(ctx, configure, suffix)
+		},
 		Write: func(tx *Tx) service.SQL { return handled[*Tx]{tx, tx.Queue} },
 		Read: func(s *Snapshot) service.SQL {
 			return handled[*Snapshot]{s, func(ctx context.Context, query string, args ...any) error {
@@ -42,6 +60,56 @@ func at(url string, openDB func(url string) (*sql.DB, error), openView func(cont
 			}}
 		},
 	}.Database()
+}
+
+// beside returns the schema whose name has a suffix. It alone is in the search path, so that no table of another version is found.
+func beside(ctx context.Context, configure func() (*pgxpool.Config, error), suffix string) (service.Database, string, error) {
+	c, err := configure()
+	if err != nil {
+		return nil, "", err
+	}
+	db := standard(c, nil)
+	defer db.Close()
+	var name string
+	var found bool
+	const look = `SELECT name, EXISTS (SELECT FROM pg_namespace WHERE nspname = name) FROM (SELECT left(current_schema(), 50) || $1::text AS name) AS n`
+	err = db.QueryRowContext(ctx, look, suffix).Scan(&name, &found)
+	path := pgx.Identifier{name}.Sanitize()
+	if err == nil && !found {
+		if _, err = db.ExecContext(ctx, "CREATE SCHEMA "+path); err != nil && db.QueryRowContext(ctx, look, suffix).Scan(&name, &found) == nil && found {
+			err = nil // another instance was faster
+		}
+	}
+	if err != nil {
+		return nil, "", fmt.Errorf("create the schema %s: %w", name, err)
+	}
+	return at(func() (*pgxpool.Config, error) {
+		c, err := configure()
+		if err != nil {
+			return nil, err
+		}
+		first := hooks{c.Copy()}
+		c.AfterConnect = func(ctx context.Context, conn *pgx.Conn) error {
+			if err := first.after(ctx, conn); err != nil {
+				return err
+			}
+			if err := refusePooler(ctx, conn); err != nil {
+				return err
+			}
+			_, err := conn.Exec(ctx, "SET search_path = "+path, unprepared)
+			return err
+		}
+		return c, nil
+	}), "the schema " + name, nil
+}
+
+// refusePooler returns an error if a setting of the connection would reach other clients, or not stay with this one.
+func refusePooler(ctx context.Context, conn *pgx.Conn) error {
+	var process uint32
+	if err := conn.QueryRow(ctx, "SELECT pg_backend_pid()", unprepared).Scan(&process); err != nil || process == conn.PgConn().PID() {
+		return err
+	}
+	return errors.New("behind a pooler, a Version can't choose its schema: give it a database or a role with a search_path of its own, and set OwnDatabase")
 }
 
 // handled makes a service.SQL of a Tx or a Snapshot.

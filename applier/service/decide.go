@@ -4,155 +4,134 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"slices"
+	"net/http"
+	"time"
 
+	"github.com/waltz-log/waltz/applier/service/internal/inflight"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Decision is one execution of a function that decides. It reads entities with [Entity.Read], and
-// then calls [Decision.Put] or returns [Decline]. Use it only in one goroutine, and only until the
-// function returns.
-type Decision struct {
-	ctx       context.Context
-	service   *Service
-	state     state
+// call is one request for a decision, with all its executions.
+type call struct {
+	s           *Service
+	decide      func(*Decision) error
+	caller      string
+	key         string         // the business key, or ""
+	fingerprint []waltz.LockID // stands for the request
+	request     *http.Request
+	sandbox     *Sandbox
+
+	now       time.Time
+	seed      string // of new IDs
 	partition waltz.Partition
-	placing   bool  // this execution only finds out the partition
-	read      []use // entities that the decision depends on
-	put       any
-	event     *Event
-	changed   []use // entities that the transaction changes
-	err       error // the first error; it counts whatever the function returns
+	first     use // that has chosen the partition
+	ticket    *inflight.Ticket
+	last      *put // of the last execution
 }
-
-// use is an entity in a decision.
-type use struct {
-	lock waltz.LockID
-	name string // in messages; it also chooses the partition; "" if it is no entity
-}
-
-// Context returns the context of the caller of [Service.Decide].
-func (d *Decision) Context() context.Context { return d.ctx }
-
-// Put says which transaction to commit. Its type must be declared with [On]. If Put is called
-// again, the last call counts.
-func (d *Decision) Put(value any) error {
-	if d.err != nil {
-		return d.err
-	}
-	event, err := d.service.events.of(value)
-	if err != nil {
-		return d.fail(err)
-	}
-	d.put, d.event, d.changed = value, event, event.changes(value)
-	for _, u := range d.changed {
-		if err := d.place(u); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// Decline returns the error with which a decision ends without a transaction. reason is for the
-// caller, for example that an item is sold out.
-func Decline(reason error) error { return txcontext.Decline(reason) }
-
-// Invalid is like [Decline], for a request that can never succeed, for example because a name is
-// missing. In HTTP, the answer is 400 and not 409.
-func Invalid(reason error) error { return txcontext.Decline(invalid{reason}) }
-
-type invalid struct{ error }
-
-func (i invalid) Unwrap() error { return i.error }
 
 // Decide calls decide, and commits the transaction that it puts. Result has the transaction's
 // partition and ID.
 //
-// If another transaction has changed one of the entities that decide has read, decide is called
+// If another transaction has changed one of the rows or entities that decide has read, decide is called
 // again with their new values. So it may run several times, and must change nothing outside of d.
-// If decide declines, this is based on everything that was committed before the call.
+// If decide declines, this is based on everything that was committed before the call, and on nothing that is not committed.
 //
 // key is a business key of at most 255 bytes, or "" for none. In each partition, only one transaction
 // with the same key commits, for ever. So a caller that had no answer can repeat its request with the
-// same key.
+// same key. If ctx has a caller ([WithCaller]), the key counts only for that one.
 //
-// txcontext.OutcomeOf says what the error means for the caller.
+// [Service.CodeOf] and txcontext.OutcomeOf say what the error means for the caller.
 func (s *Service) Decide(ctx context.Context, key string, decide func(d *Decision) error) (txcontext.Result, error) {
-	return s.decide(ctx, key, decide)
+	c := s.newCall(ctx, key, decide)
+	began := time.Now()
+	c.place(ctx)
+	res, err := c.run(ctx)
+	s.count(res, err, began)
+	return res, err
 }
 
-// decide is Decide, with further locks that the transaction takes for append.
-func (s *Service) decide(ctx context.Context, key string, decide func(d *Decision) error, locks ...waltz.LockID) (txcontext.Result, error) {
-	p := s.partitionOf(ctx, key, decide)
-	return s.runner.Run(ctx, txcontext.Work[state]{Partition: p, Key: key, Execute: func(ctx context.Context, st state, b *txcontext.Builder) error {
-		d := &Decision{ctx: ctx, service: s, state: st, partition: p}
-		returned := decide(d)
-		if err := cmp.Or(d.err, returned); err != nil {
-			return err
-		}
-		b.Append(locks...)
-		return d.build(b)
-	}})
+func (s *Service) newCall(ctx context.Context, key string, decide func(*Decision) error) *call {
+	c := &call{s: s, decide: decide, key: key, now: s.now().UTC().Truncate(time.Microsecond)}
+	if c.caller, _ = ctx.Value(callerKey{}).(string); c.caller != "" && key != "" {
+		c.key = scoped(c.caller, key)
+	}
+	c.seed = c.key
+	return c
 }
 
-// build puts the transaction into b. It takes an entity's lock for read if the decision has read it,
-// for append if the transaction changes it, and for write if both are true.
-func (d *Decision) build(b *txcontext.Builder) error {
-	if d.event == nil {
-		return txcontext.ErrNothingPut
+// place finds the partition of a decision: that of the first row or entity that it uses. It executes
+// decide until there. Nothing is read for that. Without one, the business key chooses.
+func (c *call) place(ctx context.Context) {
+	if c.s.partitions == 1 {
+		return
 	}
-	for _, u := range d.read {
-		if !slices.Contains(d.changed, u) {
-			b.Read(u.lock)
-		}
+	d := &Decision{call: c, ctx: ctx, placing: true}
+	_ = c.decide(d) // if it declines or fails without an entity, it will do so again
+	switch {
+	case c.first.of != nil:
+		c.partition = c.s.partition(&c.first)
+	case c.s.events.spread || len(c.s.events.subjects) == 0:
+		c.partition = c.s.log.PartitionFor(c.key)
 	}
-	for _, u := range d.changed {
-		switch {
-		case u.name == "":
-		case slices.Contains(d.read, u):
-			b.Write(u.lock)
-		default:
-			b.Append(u.lock)
-		}
-	}
-	return d.event.put(b, d.put)
 }
 
-// errPlaced ends an execution when the partition is known.
-var errPlaced = errors.New("return this error")
-
-// partitionOf returns the partition of a decision: that of the first entity that it uses. It executes
-// decide until there. Nothing is read for that. Without an entity, the business key chooses.
-func (s *Service) partitionOf(ctx context.Context, key string, decide func(*Decision) error) waltz.Partition {
-	if s.log.Partitions() == 1 {
-		return 0
+// run executes the decision until it ends.
+func (c *call) run(ctx context.Context) (txcontext.Result, error) {
+	if err := c.s.rebuilt(ctx); err != nil {
+		return txcontext.Result{Partition: c.partition, ID: waltz.None, Mark: waltz.None}, &txcontext.ExpiredError{Partition: c.partition, Cause: err}
 	}
-	d := &Decision{ctx: ctx, service: s, placing: true, partition: s.log.PartitionFor(key)}
-	_ = decide(d) // if it declines or fails without an entity, it will do so again
-	return d.partition
+	if c.s.inFlight != nil {
+		c.ticket = c.s.inFlight[c.partition].Ticket()
+		defer c.ticket.End()
+	}
+	res, err := c.s.runner.Run(ctx, txcontext.Work[state]{Partition: c.partition, Key: c.key, Execute: c.execute})
+	if err != nil && errors.Is(err, errUnchanged) {
+		err = nil
+	}
+	return res, err
 }
 
-func (d *Decision) fail(err error) error {
-	if d.err == nil {
-		d.err = err
+func (c *call) execute(ctx context.Context, st state, b *txcontext.Builder) (err error) {
+	d := &Decision{call: c, ctx: ctx, state: st}
+	if c.ticket != nil {
+		c.ticket.Begin(st.reads.Position())
+		defer func() {
+			// Nobody checks an error or a panic. So neither may rest on a transaction that might never commit.
+			if errors.Is(err, inflight.ErrWait) || !st.reads.Moved() && (err != nil || !d.ended) && c.ticket.Doubt() {
+				_ = recover()
+				err = txcontext.Again(c.ticket.Wait)
+			}
+		}()
 	}
-	return d.err
+	returned := c.decide(d)
+	d.end()
+	c.last = d.put
+	if err := cmp.Or(d.err, returned); err != nil {
+		return err
+	}
+	changes, err := d.build(b)
+	if err == nil && c.ticket != nil {
+		b.AppendWith(func(ctx context.Context, tx waltz.Transaction) (waltz.ID, error) {
+			id, err := c.ticket.Append(ctx, tx, changes)
+			if errors.Is(err, inflight.ErrWait) {
+				err = txcontext.Again(c.ticket.Wait)
+			}
+			return id, err
+		})
+	}
+	return err
 }
 
-// place checks that an entity is in the partition of the decision.
-func (d *Decision) place(u use) error {
-	if d.err != nil || u.name == "" {
-		return d.err
+// rebuilt waits until new tables have caught up once in all partitions. Only then it is known that the program
+// places rows where their transactions are.
+func (s *Service) rebuilt(ctx context.Context) error {
+	if !s.rebuilding.Load() {
+		return nil
 	}
-	p := d.service.log.PartitionFor(u.name)
-	if d.placing {
-		d.partition = p
-		return d.fail(errPlaced)
+	err := s.CatchUp(ctx)
+	if err == nil {
+		s.rebuilding.Store(false)
 	}
-	if p != d.partition {
-		return d.fail(fmt.Errorf("%s is in partition %d, but the decision began in partition %d: a transaction can only use entities of one partition", u.name, p, d.partition))
-	}
-	return nil
+	return err
 }

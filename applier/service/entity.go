@@ -13,13 +13,14 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Entity is a kind of thing that a service decides on, such as an item, an account or a seat. K is
+// Entity is a kind of thing that a service with its own SQL decides on, such as an item, an account or a seat. K is
 // the type of its key, a text or a whole number, and V that of its value. An Entity may be used
 // concurrently, and by several services.
 type Entity[K Key, V any] struct {
-	name   waltz.LockName
-	load   func(ctx context.Context, view View, key K) (V, error)
-	memory memory.Entity[View, K, V]
+	subject subject
+	home    func(K) string
+	load    func(ctx context.Context, view View, key K) (V, error)
+	memory  memory.Entity[View, K, V]
 }
 
 // Key is the type of an entity's key.
@@ -28,7 +29,8 @@ type Key interface {
 }
 
 // NewEntity declares a kind of entity. Two services that decide on the same entities must use the
-// same name for them.
+// same name for them. Its name and its key choose the partition of an entity, unless you call
+// [Entity.Together] or [Entity.PartitionBy].
 //
 // load reads the value of one entity from the tables. If there is no row (sql.ErrNoRows), the value
 // is the zero value of V.
@@ -37,7 +39,7 @@ type Key interface {
 // depend on anything else, such as the time, or rows that belong to other entities. One call serves several
 // decisions, so ctx is not that of a caller.
 func NewEntity[K Key, V any](name string, load func(ctx context.Context, view View, key K) (V, error)) *Entity[K, V] {
-	e := &Entity[K, V]{name: waltz.LockName(name), load: load}
+	e := &Entity[K, V]{subject: subject{name: waltz.LockName(name), placement: byOwnKey}, load: load}
 	e.memory = memory.NewEntity(name, func(ctx context.Context, view View, keys []K) (map[K]V, error) {
 		values := make(map[K]V, len(keys))
 		for _, key := range keys {
@@ -49,6 +51,27 @@ func NewEntity[K Key, V any](name string, load func(ctx context.Context, view Vi
 		}
 		return values, nil
 	})
+	e.subject.changed = func(key any) (memory.Change, bool) {
+		v, t := reflect.ValueOf(key), reflect.TypeFor[K]()
+		if (v.Kind() == reflect.String) != (t.Kind() == reflect.String) {
+			return memory.Change{}, false
+		}
+		return e.memory.Changed(v.Convert(t).Interface().(K)), true
+	}
+	return e
+}
+
+// Together keeps the entities in one partition with all tables and entities that stay together. So one
+// decision can use any of them, however many partitions the log has. Call it before Open. It returns e.
+func (e *Entity[K, V]) Together() *Entity[K, V] {
+	e.subject.placement, e.home = together, nil
+	return e
+}
+
+// PartitionBy spreads the entities over the partitions, as [Table.PartitionBy] does with rows. Call it before Open.
+// It returns e.
+func (e *Entity[K, V]) PartitionBy(partitionKey func(K) string) *Entity[K, V] {
+	e.subject.placement, e.home = byFunc, partitionKey
 	return e
 }
 
@@ -56,46 +79,60 @@ func NewEntity[K Key, V any](name string, load func(ctx context.Context, view Vi
 // commit: if one does, the decision is made again. The decision must return the error.
 func (e *Entity[K, V]) Read(d *Decision, key K) (value V, err error) {
 	u := e.use(key)
-	if err := d.place(u); err != nil {
-		return value, err
+	v, err := d.read(&u, func() (any, error) {
+		switch {
+		case d.sandbox != nil:
+			return d.sandbox.entities[u.name()], nil
+		case d.state.reads == nil:
+			return e.read(d.ctx, d.state.view, key)
+		case d.s.events.unseen(&e.subject):
+			return e.readFresh(d, key)
+		}
+		return e.memory.Get(d.ctx, d.state.reads, key)
+	})
+	value, _ = v.(V) // v is nil after an error, and can be if V is an interface
+	return value, err
+}
+
+// readFresh reads an entity whose changes the memory does not learn of, because the kinds name another
+// declaration of it. The tables may be ahead of the decision. Then its lock tells whether that matters.
+func (e *Entity[K, V]) readFresh(d *Decision, key K) (value V, err error) {
+	if at := d.state.reads.Position(); at != waltz.None {
+		if err := d.s.view.WaitFor(d.ctx, d.partition, at); err != nil {
+			return value, err
+		}
 	}
-	d.read = append(d.read, u)
-	if d.state.reads != nil {
-		value, err = e.memory.Get(d.ctx, d.state.reads, key)
-	} else {
-		value, err = e.read(d.ctx, d.state.view, key)
-	}
-	if err != nil {
-		return value, d.fail(err)
-	}
-	return value, nil
+	err = d.s.complete(d.ctx, d.partition, func(ctx context.Context, v View) error {
+		value, err = e.read(ctx, v, key)
+		return err
+	})
+	return value, err
 }
 
 // Get returns the value of an entity outside of a decision. It has the effects of everything that
 // was committed before the call. If a transaction that changes the entity can't be applied, the error
 // is a *txcontext.IncompleteError. With MemoryMax: -1, any such transaction of the partition causes it.
+//
+// With the context of a decision in the same partition, Get does the same as [Entity.Read].
 func (e *Entity[K, V]) Get(ctx context.Context, s *Service, key K) (value V, err error) {
-	name := e.use(key).name
-	p := s.log.PartitionFor(name)
-	if err := s.catchUp(ctx, p); err != nil {
-		return value, fmt.Errorf("read %s: %w", name, err)
+	u := e.use(key)
+	if s.within(ctx, &u, func(d *Decision) { value, err = e.Read(d, key) }) {
+		return value, err
 	}
-	err = s.view.Snapshot(ctx, p, "", func(ctx context.Context, v View, at txcontext.State) error {
-		if at.Open > 0 {
-			return &txcontext.IncompleteError{Partition: p, Mark: at.Mark, Open: at.Open}
-		}
+	p := s.partition(&u)
+	if err := s.catchUp(ctx, p); err != nil {
+		return value, fmt.Errorf("read %s: %w", u.name(), err)
+	}
+	err = s.complete(ctx, p, func(ctx context.Context, v View) error {
 		value, err = e.read(ctx, v, key)
 		return err
 	})
 	incomplete, is := errors.AsType[*txcontext.IncompleteError](err)
-	if !is || s.memory == nil {
+	if !is || s.memory == nil || s.events.unseen(&e.subject) {
 		return value, err
 	}
 	// The memory knows which entities the missing transactions change.
-	if err := s.memory.WaitFor(ctx, p, incomplete.Mark); err != nil {
-		return value, fmt.Errorf("read %s: %w", name, err)
-	}
-	err = s.memory.Snapshot(ctx, p, "", func(ctx context.Context, r *memory.Reads[View], _ txcontext.State) error {
+	err = s.remembered(ctx, p, incomplete.Mark, func(ctx context.Context, r *memory.Reads[View]) error {
 		value, err = e.memory.Get(ctx, r, key)
 		return err
 	})
@@ -103,26 +140,125 @@ func (e *Entity[K, V]) Get(ctx context.Context, s *Service, key K) (value V, err
 }
 
 func (e *Entity[K, V]) read(ctx context.Context, v View, key K) (V, error) {
-	value, err := e.load(ctx, v, key)
-	if errors.Is(err, sql.ErrNoRows) {
-		return *new(V), nil
+	noting := &notingRows{SQL: v.sql}
+	value, err := e.load(ctx, View{noting, v.dialect}, key)
+	switch {
+	case err == nil:
+		return value, nil
+	case !errors.Is(err, sql.ErrNoRows):
+		return value, fmt.Errorf("read %s %v: %w", e.subject.name, key, err)
+	case noting.found && !reflect.ValueOf(&value).Elem().IsZero():
+		return value, fmt.Errorf("read %s %v: its function has found a part of the value, and then returned sql.ErrNoRows, which would stand for no value at all: handle the row that may be missing", e.subject.name, key)
 	}
-	if err != nil {
-		return value, fmt.Errorf("read %s %v: %w", e.name, key, err)
-	}
-	return value, nil
+	return *new(V), nil
 }
+
+// notingRows notes whether a query has found a row.
+type notingRows struct {
+	SQL
+	found bool
+}
+
+func (n *notingRows) QueryRow(ctx context.Context, query string, args ...any) Row {
+	return notedRow{n.SQL.QueryRow(ctx, query, args...), n}
+}
+
+func (n *notingRows) Query(ctx context.Context, query string, args ...any) (Rows, error) {
+	rows, err := n.SQL.Query(ctx, query, args...)
+	if err != nil {
+		return rows, err
+	}
+	return notedRows{rows, n}, nil
+}
+
+func (n *notingRows) note(err error) error {
+	n.found = n.found || err == nil
+	return err
+}
+
+type notedRow struct {
+	Row
+	by *notingRows
+}
+
+func (r notedRow) Scan(to ...any) error { return r.by.note(r.Row.Scan(to...)) }
+
+type notedRows struct {
+	Rows
+	by *notingRows
+}
+
+func (r notedRows) Scan(to ...any) error { return r.by.note(r.Rows.Scan(to...)) }
 
 // use returns an entity as a decision uses it. If K has a method String, that does not count, because
 // another service may have another type for the same key.
 func (e *Entity[K, V]) use(key K) use {
-	name := string(e.name) + ":"
+	u := use{of: &e.subject}
 	switch v := reflect.ValueOf(key); v.Kind() {
 	case reflect.String:
-		return use{e.name.Text(v.String()), name + v.String()}
+		u.key, u.lock = v.String(), e.subject.name.Text(v.String())
 	case reflect.Uint32, reflect.Uint64:
-		return use{e.name.ID(v.Uint()), name + strconv.FormatUint(v.Uint(), 10)}
+		u.key, u.lock = strconv.FormatUint(v.Uint(), 10), e.subject.name.ID(v.Uint())
 	default:
-		return use{e.name.Int(v.Int()), name + strconv.FormatInt(v.Int(), 10)}
+		u.key, u.lock = strconv.FormatInt(v.Int(), 10), e.subject.name.Int(v.Int())
 	}
+	if e.home != nil {
+		u.home = e.home(key)
+	}
+	return u
+}
+
+// Change says that a kind of transaction changes an entity. [Changes], [ChangesEach], [Updates] and
+// [ChangesNothing] make one.
+type Change[T any] struct {
+	of   *subject // nil: nothing
+	each func(v T, to []change) []change
+}
+
+// change is what a transaction does to one entity.
+type change struct {
+	use
+	typedKey any
+	remember memory.Change
+	next     func(old any) any // nil: the new value must be read
+}
+
+// Changes says which entity a transaction changes. key returns its key.
+func Changes[T any, K Key, V any](e *Entity[K, V], key func(T) K) Change[T] {
+	return Change[T]{&e.subject, func(v T, to []change) []change { return append(to, e.change(key(v))) }}
+}
+
+// ChangesEach is like [Changes], for any number of entities, such as the seats of a cart.
+func ChangesEach[T any, K Key, V any](e *Entity[K, V], keys func(T) []K) Change[T] {
+	return Change[T]{&e.subject, func(v T, to []change) []change {
+		for _, key := range keys(v) {
+			to = append(to, e.change(key))
+		}
+		return to
+	}}
+}
+
+func (e *Entity[K, V]) change(key K) change {
+	return change{use: e.use(key), typedKey: key, remember: e.memory.Changed(key)}
+}
+
+// Updates is like [Changes], and also says what becomes of the entity. After a change, the next decision
+// on the same entity then need not wait for the tables. Use it for entities that change often. update
+// must return what the entity's function would read after the transaction.
+func Updates[T any, K Key, V any](e *Entity[K, V], key func(T) K, update func(old V, value T) V) Change[T] {
+	return Change[T]{&e.subject, func(v T, to []change) []change {
+		k := key(v)
+		c := e.change(k)
+		c.remember = e.memory.Becomes(k, func(old V) V { return update(old, v) })
+		if e.memory.Shared() {
+			c.next = func(old any) any { return update(old.(V), v) }
+		}
+		return append(to, c)
+	}}
+}
+
+// ChangesNothing says that no decision depends on what a transaction changes, for example because it
+// only writes a report.
+func ChangesNothing[T any]() Change[T] {
+	return Change[T]{each: func(_ T, to []change) []change { return to }}
 }

@@ -8,11 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"time"
+	"reflect"
 
-	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/memory"
-	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -20,55 +17,64 @@ import (
 const bodyMax = 1 << 20
 
 // Handle returns a handler that makes a decision for each request. The body of a request is a T, as
-// JSON. The answer says whether the transaction is committed, as [Service.Answer] describes.
+// JSON. The answer says whether the transaction is committed, as [Service.Answer] describes. It comes within
+// [Options.RequestMax], in any router.
 //
 // If a request has the header Idempotency-Key, it is done only once, however often it is sent. The key
-// counts for one service, one pattern of its ServeMux and one partition. If the key was already used
-// with a different body, the answer is 422.
+// counts for one service, one caller ([WithCaller]), one pattern of a ServeMux and one partition. If the key was already used
+// with a different body, method, path or query, the answer is 422.
 func Handle[T any](s *Service, decide func(d *Decision, request T) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var request T
-		body, err := readJSON(http.MaxBytesReader(w, r.Body, bodyMax), &request)
+		once, request, err := readRequest[T](s, w, r)
 		if err != nil {
-			s.write(w, http.StatusBadRequest, problem{Error: "the body is not the JSON that is expected here: " + err.Error()})
+			s.Answer(w, nil, err)
 			return
 		}
-		key := r.Header.Get("Idempotency-Key")
-		var locks []waltz.LockID
-		if key != "" {
-			locks = append(locks, fingerprint(body))
-			key = s.Name() + " " + r.Pattern + ":" + key // so that two kinds of requests never share a key
-		}
-		if len(key) > keyMax {
-			s.write(w, http.StatusBadRequest, problem{Error: fmt.Sprintf("Idempotency-Key is too long by %d bytes", len(key)-keyMax)})
-			return
-		}
-		res, err := s.decide(r.Context(), key, func(d *Decision) error { return decide(d, request) }, locks...)
-		if err == nil && res.AlreadyDone {
-			first, err := s.log.Fetch(r.Context(), res.Partition, []waltz.ID{res.ID})
-			if err != nil {
-				s.unavailable(w, err, notKnown)
-				return
-			}
-			if !first[0].Took(locks[0]) {
-				s.write(w, http.StatusUnprocessableEntity, problem{"nothing was done: this Idempotency-Key was used for a request with another body"})
-				return
-			}
-		}
-		s.Answer(w, done{res.Partition, res.ID, res.AlreadyDone}, err)
+		res, _, err := s.once(r.Context(), once, func(d *Decision) error { return decide(d, request()) })
+		s.Answer(w, done{res.Partition, res.ID, res.AlreadyDone, res.ID == waltz.None}, err)
 	})
 }
 
-// fingerprint returns a lock that stands for the body of a request. The log keeps the locks of a
-// transaction, so a later request can be compared with the first one. Nobody reads this lock, so it causes
-// no conflicts. Spaces and the order of the fields don't count.
-func fingerprint(body []byte) waltz.LockID {
-	var value any
-	d := json.NewDecoder(bytes.NewReader(body))
-	d.UseNumber()
-	_ = d.Decode(&value)           // readJSON has read it before
-	text, _ := json.Marshal(value) // it has come from JSON
-	return waltz.LockName("waltz.request").Text(string(text))
+// Respond is like [Handle], but the answer is the transaction that decide returns, as with [Do]. A repeated
+// request gets the same answer, with the header Idempotent-Replayed: true.
+func Respond[T, Answer any](s *Service, decide func(d *Decision, request T) (Answer, error)) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		once, request, err := readRequest[T](s, w, r)
+		if err != nil {
+			s.Answer(w, nil, err)
+			return
+		}
+		answer, res, err := answered(r.Context(), s, once, func(d *Decision) (Answer, error) { return decide(d, request()) })
+		if err == nil && res.AlreadyDone {
+			w.Header().Set("Idempotent-Replayed", "true")
+		}
+		s.Answer(w, answer, err)
+	})
+}
+
+// readRequest reads the body and the key. Each call of request returns a value of its own, which an execution may change.
+func readRequest[T any](s *Service, w http.ResponseWriter, r *http.Request) (_ *keyed, request func() T, _ error) {
+	unused := new(T)
+	body, err := readJSON(http.MaxBytesReader(w, r.Body, bodyMax), unused)
+	if errors.Is(err, io.EOF) && reflect.TypeFor[T]().Size() == 0 { // all is in the path
+		body, err = []byte("{}"), nil
+	}
+	if err != nil {
+		return nil, nil, Invalid(fmt.Errorf("the body is not the JSON that is expected here: %w", err))
+	}
+	once := &keyed{call: func(c *call) { c.request = r }}
+	if key := r.Header.Get("Idempotency-Key"); key != "" {
+		once.key = s.Name() + " " + r.Pattern + ":" + key // so that two kinds of requests never share a key
+		once.fingerprint = []waltz.LockID{fingerprintOf(body), routeLock.Text(r.Method + " " + r.URL.EscapedPath() + "?" + r.URL.Query().Encode())}
+	}
+	return once, func() (value T) {
+		if unused != nil {
+			value, unused = *unused, nil
+		} else {
+			_, _ = readJSON(bytes.NewReader(body), &value) // it was read before
+		}
+		return value
+	}, nil
 }
 
 // readJSON reads one value, and returns its text. It refuses texts with the character U+0000, which
@@ -86,16 +92,12 @@ func readJSON(from io.Reader, to any) ([]byte, error) {
 	return read.Bytes(), nil
 }
 
-const notKnown = "it is not known whether this was done: send it again with the same Idempotency-Key to find out"
-
-// keyMax is the largest business key, in bytes. See txcontext.Work.
-const keyMax = 255
-
-// done is the answer to a request whose transaction is committed.
+// done is the answer to a request whose transaction is committed, or that had nothing to do.
 type done struct {
 	Partition   waltz.Partition `json:"partition"`
 	ID          waltz.ID        `json:"id"`
 	AlreadyDone bool            `json:"already_done,omitempty"`
+	Unchanged   bool            `json:"unchanged,omitempty"`
 }
 
 type problem struct {
@@ -106,64 +108,44 @@ type problem struct {
 // request:
 //
 //	400  declined with [Invalid], with the reason
+//	404  declined with [NotFound], with the reason
 //	409  declined, with the reason
+//	422  the idempotency key belongs to another request
 //	503  not done, or nobody knows; the text says which of them, and the request can be repeated
 //	500  a mistake in the service, which is logged
 func (s *Service) Answer(w http.ResponseWriter, value any, err error) {
-	switch txcontext.OutcomeOf(err) {
-	case txcontext.Committed:
-		s.write(w, http.StatusOK, value)
-	case txcontext.Declined:
-		status := http.StatusConflict
-		if _, is := errors.AsType[invalid](err); is {
-			status = http.StatusBadRequest
-		}
-		declined, _ := errors.AsType[*txcontext.DeclinedError](err)
-		s.write(w, status, problem{declined.Reason.Error()})
-	case txcontext.Unknown:
-		s.unavailable(w, err, notKnown)
-	default:
-		if s.passes(err) {
-			s.unavailable(w, err, "nothing was done: send it again")
-			return
-		}
-		s.logger.Error("request failed; to refuse it on purpose, return service.Decline", "error", err)
-		s.write(w, http.StatusInternalServerError, problem{"nothing was done: there is a mistake in the service, see its log"})
+	code, text := s.Explain(err)
+	if code != CodeOK {
+		value = problem{text}
 	}
+	if code.HTTPStatus() == http.StatusServiceUnavailable {
+		w.Header().Set("Retry-After", "1")
+	}
+	s.write(w, code.HTTPStatus(), value)
 }
 
-// behindMax is how many transactions the tables of an instance that is ready may lack.
-const behindMax = 1000
-
 // Ready answers 200 if this instance can serve, and otherwise 503 with the reason. Use it for a load
-// balancer, for example as GET /readyz. An instance is not ready while it rebuilds its tables.
-func (s *Service) Ready(w http.ResponseWriter, _ *http.Request) {
-	for _, p := range s.Status() {
-		if behind := p.Lag(time.Now()).Transactions; p.State != applier.StateApplying || p.HighWaterMark < p.StartMark || behind > behindMax {
-			s.write(w, http.StatusServiceUnavailable, problem{fmt.Sprintf("partition %d is %s, and %d transactions behind the log", p.Partition, p.State, behind)})
-			return
-		}
+// balancer, for example as GET /readyz. See [Service.Check].
+func (s *Service) Ready(w http.ResponseWriter, r *http.Request) {
+	ctx := context.Background()
+	if r != nil {
+		ctx = r.Context()
+	}
+	if err := s.Check(ctx); err != nil {
+		s.write(w, http.StatusServiceUnavailable, problem{err.Error()})
+		return
 	}
 	s.write(w, http.StatusOK, map[string]bool{"ready": true})
 }
 
-// passes reports whether a request can succeed when it is sent again.
-func (s *Service) passes(err error) bool {
-	_, expired := errors.AsType[*txcontext.ExpiredError](err)
-	_, incomplete := errors.AsType[*txcontext.IncompleteError](err)
-	_, behind := errors.AsType[*applier.WaitError](err)
-	for _, other := range []error{context.DeadlineExceeded, memory.ErrEnded, txcontext.ErrClosed, waltz.ErrClosed, waltz.ErrUnavailable, waltz.ErrStorageFull} {
-		if errors.Is(err, other) {
-			return true
-		}
-	}
-	return expired || incomplete || behind || s.view.passes(err)
-}
-
-func (s *Service) unavailable(w http.ResponseWriter, err error, text string) {
-	s.logger.Warn("request not done", "error", err)
-	w.Header().Set("Retry-After", "1")
-	s.write(w, http.StatusServiceUnavailable, problem{text})
+// Limit returns a handler whose requests end after [Options.RequestMax]. [Service.Serve] does that for all.
+// In another server, use it for handlers of your own that call [Service.Read] or [Entity.Get].
+func (s *Service) Limit(handler http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		ctx, cancel := context.WithTimeout(r.Context(), s.requestMax)
+		defer cancel()
+		handler.ServeHTTP(w, r.WithContext(ctx))
+	})
 }
 
 func (s *Service) write(w http.ResponseWriter, status int, value any) {

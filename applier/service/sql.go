@@ -3,9 +3,11 @@ package service
 import (
 	"context"
 	"database/sql"
+	"errors"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/memory"
+	"github.com/waltz-log/waltz/internal/sqltable"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -13,7 +15,10 @@ import (
 
 // View reads the tables as they are at one moment. Use it only in one goroutine, and only until the
 // function that got it returns.
-type View struct{ sql SQL }
+type View struct {
+	sql     SQL
+	dialect sqltable.Dialect
+}
 
 // QueryRow executes a query for one row. Scan returns its error. If there is no row, that is
 // sql.ErrNoRows on every database.
@@ -100,8 +105,11 @@ func (s standard[H]) Native() any { return s.h }
 type Database interface {
 	dialect() migrations.Dialect
 	openDB() (*sql.DB, error)
-	open(ctx context.Context, log applier.Log, o applier.Options, events *events) (view, error)
+	beside(ctx context.Context, suffix string) (Database, string, error)
+	open(ctx context.Context, s *Service, o applier.Options) (view, error)
 }
+
+var dialects = map[migrations.Dialect]sqltable.Dialect{migrations.SQLite: sqltable.SQLite, migrations.Postgres: sqltable.PostgreSQL, migrations.MySQL: sqltable.MySQL}
 
 // Driver makes a [Database] of the functions of its package. W and R are the types with which
 // handlers write and contexts read.
@@ -112,6 +120,9 @@ type Driver[W, R any] struct {
 	OpenView func(ctx context.Context, log applier.Log, address string, o applier.Options, handlers ...applier.Handler[W]) (*applier.Applier[W, R], error)
 	Write    func(W) SQL
 	Read     func(R) SQL
+	// Beside returns a database for other tables with the same names, and creates it if need be. Its name is that
+	// of this one with a suffix. place describes it for people. See [Options.Version].
+	Beside func(ctx context.Context, suffix string) (_ Database, place string, _ error)
 }
 
 // Database returns the database.
@@ -122,44 +133,44 @@ type database[W, R any] struct{ d Driver[W, R] }
 func (b database[W, R]) dialect() migrations.Dialect { return b.d.Dialect }
 func (b database[W, R]) openDB() (*sql.DB, error)    { return b.d.OpenDB(b.d.Address) }
 
-func (b database[W, R]) open(ctx context.Context, log applier.Log, o applier.Options, events *events) (view, error) {
-	apply := func(ctx context.Context, tx W, all []decoded) error {
-		for _, e := range all {
-			if err := e.apply(ctx, Tx{View{b.d.Write(tx)}, e.c}); err != nil {
-				return err
-			}
-		}
-		return nil
+func (b database[W, R]) beside(ctx context.Context, suffix string) (Database, string, error) {
+	if b.d.Beside == nil {
+		return nil, "", errors.New("its driver can't do that")
 	}
-	var handlers []applier.Handler[W]
-	for _, e := range events.all {
-		h := applier.OnHeaders([]waltz.Header{e.header}, e.decode, apply, decoded.keys)
-		handlers = append(handlers, h.Named(e.name))
+	return b.d.Beside(ctx, suffix)
+}
+
+// open opens the view. Its handler gets all transactions, because their locks tell whether the service may leave them out.
+func (b database[W, R]) open(ctx context.Context, s *Service, o applier.Options) (view, error) {
+	apply := func(ctx context.Context, tx W, batch []*decoded) error {
+		return s.apply(ctx, View{b.d.Write(tx), s.dialect}, batch)
 	}
-	a, err := b.d.OpenView(ctx, log, b.d.Address, o, handlers...)
+	handler := applier.OnHeaders(nil, s.decode, apply, (*decoded).keys).Watching(s.events.names())
+	a, err := b.d.OpenView(ctx, applier.FromClient(s.log), b.d.Address, o, handler)
 	if err != nil {
 		return nil, err
 	}
-	return applied[W, R]{a, b.d.Read}, nil
+	return applied[W, R]{a, func(r R) View { return View{b.d.Read(r), s.dialect} }}, nil
 }
 
 // view is an applier of any database.
 type view interface {
 	memory.Tables[View]
-	Name() string
+	HighWaterMark(ctx context.Context, p waltz.Partition) (waltz.ID, error)
 	Run(ctx context.Context) error
 	Close() error
 	passes(err error) bool
+	contended(err error) bool
 }
 
 type applied[W, R any] struct {
 	*applier.Applier[W, R]
-	read func(R) SQL
+	read func(R) View
 }
 
 func (a applied[W, R]) Snapshot(ctx context.Context, p waltz.Partition, key string, read func(context.Context, View, txcontext.State) error) error {
 	return a.Applier.Snapshot(ctx, p, key, func(ctx context.Context, s R, at txcontext.State) error {
-		return read(ctx, View{a.read(s)}, at)
+		return read(ctx, a.read(s), at)
 	})
 }
 
@@ -167,6 +178,12 @@ func (a applied[W, R]) Snapshot(ctx context.Context, p waltz.Partition, key stri
 func (a applied[W, R]) passes(err error) bool {
 	fault, is := a.Database().Fault(err)
 	return is && fault.Class.Transient()
+}
+
+// contended reports whether a statement has only lost to others that wanted the same locks.
+func (a applied[W, R]) contended(err error) bool {
+	fault, is := a.Database().Fault(err)
+	return is && (fault.Locked || fault.Class == applier.ClassRetry)
 }
 
 // state is what a decision reads. Only one of the fields is set.

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
@@ -29,6 +30,12 @@ func At(file string) service.Database {
 			return OpenLog(ctx, log, file, o, handlers...)
 		},
 		Write: service.Standard[Tx], Read: service.Standard[Snapshot],
+		Beside: func(_ context.Context, suffix string) (service.Database, string, error) {
+			path, err := Path(file)
+			extension := filepath.Ext(path)
+			path = strings.TrimSuffix(path, extension) + suffix + extension
+			return At(path), "the file " + path, err
+		},
 	}.Database()
 }
 

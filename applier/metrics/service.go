@@ -1,0 +1,82 @@
+package metrics
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waltz-log/waltz/applier/memory"
+	"github.com/waltz-log/waltz/applier/service"
+)
+
+// ForServices returns a collector for services: for their decisions, their memory, and their tables as [New] has
+// them. Register it once, in the place of that one.
+func ForServices(all ...*service.Service) prometheus.Collector {
+	c := &services{all: all, views: New()}
+	for _, s := range all {
+		c.views.views = append(c.views.views, s)
+	}
+	return c
+}
+
+type services struct {
+	all   []*service.Service
+	views *Collector
+}
+
+func ofService(name, help string, more ...string) *prometheus.Desc {
+	return prometheus.NewDesc("waltz_service_"+name, help, append([]string{"service"}, more...), nil)
+}
+
+var (
+	decisions = ofService("decisions_total", "Requests for a decision, by how they have ended.", "code")
+	durations = ofService("decision_seconds", "Time from a request for a decision to its end.")
+	retries   = ofService("retries_total", "Executions that were repeated, because another transaction has come between.")
+	rested    = ofService("chained_total", "Transactions that were decided on top of others in flight.")
+)
+
+// ofMemory are the metrics that are summed over the partitions.
+var ofMemory = []struct {
+	desc  *prometheus.Desc
+	kind  prometheus.ValueType
+	value func(memory.Stats) int64
+}{
+	{ofService("memory_bytes", "Memory for rows, entities and the filter of business keys."), prometheus.GaugeValue, func(s memory.Stats) int64 { return int64(s.Bytes + s.KeyBytes) }},
+	{ofService("loads_total", "Rows and entities that were read from the tables."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.Read }},
+	{ofService("wrong_values_total", "Values in memory that differed from the tables. It must be 0."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.Wrong }},
+	{ofService("missing_locks_total", "Changes whose transaction did not take the lock."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.Unlocked }},
+}
+
+// Describe implements prometheus.Collector.
+func (c *services) Describe(to chan<- *prometheus.Desc) {
+	c.views.Describe(to)
+	for _, d := range []*prometheus.Desc{decisions, durations, retries, rested} {
+		to <- d
+	}
+	for _, m := range ofMemory {
+		to <- m.desc
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *services) Collect(to chan<- prometheus.Metric) {
+	c.views.Collect(to)
+	for _, s := range c.all {
+		stats, count, buckets := s.Stats(), uint64(0), map[float64]uint64{}
+		for code, n := range stats.Decisions {
+			count += n
+			to <- prometheus.MustNewConstMetric(decisions, prometheus.CounterValue, float64(n), s.Name(), code.String())
+		}
+		for limit, n := range stats.Within {
+			buckets[limit.Seconds()] = n
+		}
+		to <- prometheus.MustNewConstHistogram(durations, count, stats.Took.Seconds(), buckets, s.Name())
+		to <- prometheus.MustNewConstMetric(retries, prometheus.CounterValue, float64(stats.Retries), s.Name())
+		to <- prometheus.MustNewConstMetric(rested, prometheus.CounterValue, float64(stats.Rested), s.Name())
+		for _, m := range ofMemory {
+			var sum int64
+			for _, p := range stats.Memory {
+				sum += m.value(p)
+			}
+			to <- prometheus.MustNewConstMetric(m.desc, m.kind, float64(sum), s.Name())
+		}
+	}
+}

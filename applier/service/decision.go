@@ -1,0 +1,180 @@
+package service
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/google/uuid"
+
+	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
+)
+
+// Decision is one execution of a function that decides. It reads rows with [Table.Read] and entities with
+// [Entity.Read], and then calls [Decision.Put] or returns [Decline]. Use it only in one goroutine, and only until the
+// function returns.
+type Decision struct {
+	*call
+	ctx     context.Context
+	state   state
+	placing bool   // this execution only finds out the partition
+	home    use    // the first row that it has used
+	reads   []read // what it depends on
+	put     *put
+	ids     uint64 // number of new IDs
+	err     error  // the first error; it counts whatever the function returns
+
+	shared sync.Mutex // for those who reach it through its context
+	ended  bool
+}
+
+// read is a row or an entity that a decision has read.
+type read struct {
+	use
+	value any
+}
+
+// decisionKey is the key of a Decision in its context.
+type decisionKey struct{}
+
+// Context returns the context of the caller of [Service.Decide].
+func (d *Decision) Context() context.Context { return context.WithValue(d.ctx, decisionKey{}, d) }
+
+// Now returns the time of the request, in UTC and in microseconds. It is the same in each execution. If a row needs
+// it, put it into the transaction. [Options.Now] lets a test set it.
+func (d *Decision) Now() time.Time { return d.now }
+
+// NewID returns an ID for something new. Each call returns another one. They follow from the caller and the
+// idempotency key, so a repeated request gets the same ones. Without a key, they are random. Don't use them as secrets.
+func (d *Decision) NewID() uuid.UUID {
+	if d.seed == "" {
+		d.seed = rand.Text()
+	}
+	sum := sha256.Sum256(append(binary.BigEndian.AppendUint64(make([]byte, 0, 128), d.ids), d.seed...))
+	d.ids++
+	id := uuid.UUID(sum[:16])
+	id[6], id[8] = id[6]&0x0f|0x80, id[8]&0x3f|0x80 // version 8 of RFC 9562
+	return id
+}
+
+// Caller returns who has asked, as [WithCaller] says, or "".
+func (d *Decision) Caller() string { return d.caller }
+
+// Request returns the HTTP request, for its path and its headers. It is nil unless the decision is one of
+// [Handle] or [Respond]. Its body was read already.
+func (d *Decision) Request() *http.Request { return d.request }
+
+func (d *Decision) fail(err error) error {
+	if d.err == nil {
+		d.err = err
+	}
+	return d.err
+}
+
+// errPlaced ends an execution when the partition is known.
+var errPlaced = errors.New("return this error")
+
+// read makes the decision depend on a row or an entity, and returns its value. committed reads it, unless
+// a transaction in flight changes it.
+func (d *Decision) read(u *use, committed func() (any, error)) (value any, err error) {
+	if err := d.place(u); err != nil {
+		return nil, err
+	}
+	if by := d.s.events.unprotected[u.of.name]; by != nil && by.Load() != nil {
+		return nil, d.fail(fmt.Errorf("another service changes the entity %q with the kind %q, and does not take its lock: give the entity the same name in all services, or declare the kind with AcceptUnlocked", u.of.name, by.Load().name))
+	}
+	inFlight := false
+	if d.ticket != nil {
+		value, inFlight, err = d.ticket.Read(u.inFlight(), u.of.table == nil)
+	}
+	if err == nil && !inFlight {
+		value, err = committed()
+	}
+	if err != nil {
+		return nil, d.fail(err)
+	}
+	d.reads = append(d.reads, read{*u, value})
+	return value, nil
+}
+
+func (d *Decision) readRow(u *use) (rowtype.Row, error) {
+	t := u.of.table
+	if i := slices.IndexFunc(d.reads, func(r read) bool { return r.id() == u.id() }); i >= 0 && d.err == nil {
+		return d.reads[i].value.(rowtype.Row), nil
+	}
+	if err := d.s.events.known(t); err != nil {
+		return rowtype.Missing, d.fail(err)
+	}
+	value, err := d.read(u, func() (any, error) {
+		switch {
+		case d.sandbox != nil:
+			return d.sandbox.rows[u.id()], nil
+		case d.state.reads != nil:
+			return t.memory.Get(d.ctx, d.state.reads, u.key)
+		}
+		rows, err := t.load(d.ctx, d.state.view, []string{u.key})
+		return rows[u.key], err
+	})
+	row, _ := value.(rowtype.Row)
+	return row, err
+}
+
+// Prefetch says that a decision is going to read some rows. Those that are not in memory are then loaded together.
+func (t *Table[K, R]) Prefetch(d *Decision, keys ...K) {
+	for _, key := range keys {
+		if u, err := t.use(key); err == nil && d.s.events.known(&t.table) == nil && d.s.partition(&u) == d.partition {
+			d.ask(&u)
+		}
+	}
+}
+
+// ask says that a row will be read, so that several are loaded together.
+func (d *Decision) ask(u *use) {
+	if d.state.reads != nil {
+		u.of.table.memory.Ask(d.state.reads, u.key)
+	}
+}
+
+// blocked returns an error if a dead letter changes a row.
+func (d *Decision) blocked(u *use) error {
+	if d.state.reads == nil {
+		return nil
+	}
+	return u.of.table.memory.Blocked(d.state.reads, u.key)
+}
+
+// within calls read if ctx is that of a decision which can take the lock of a row, and reports whether it has.
+func (s *Service) within(ctx context.Context, u *use, read func(*Decision)) bool {
+	d, is := ctx.Value(decisionKey{}).(*Decision)
+	if !is || d.s != s || d.placing {
+		return false
+	}
+	d.shared.Lock()
+	defer d.shared.Unlock()
+	switch {
+	case d.ended:
+		return false
+	case u == nil || s.partition(u) != d.partition:
+		s.warnOnce(warning{what: "unlocked read"}, "a decision reads with Service.Read, or with Get from another partition: no lock protects that, so it must not decide on it")
+		return false
+	}
+	home, first := d.home, d.first
+	d.home, d.first = use{}, use{} // the partition is right, and that is all that Get asks for
+	read(d)
+	d.home, d.first = home, first
+	return true
+}
+
+// end ends what its context may do.
+func (d *Decision) end() {
+	d.shared.Lock()
+	defer d.shared.Unlock()
+	d.ended = true
+}

@@ -1,0 +1,106 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/memory"
+	"github.com/waltz-log/waltz/txcontext"
+)
+
+const (
+	// behindMax is how many transactions the tables of an instance that is ready may lack, unless they are younger than behindTime.
+	behindMax  = 1000
+	behindTime = time.Second
+	// checkMax is how long Check waits for the log.
+	checkMax = time.Second
+)
+
+// Check returns nil if this instance can serve: the log answers, and the tables follow it and are not far behind.
+// So an instance is not ready while it rebuilds its tables. The error may be shown to anybody. Use it for the
+// health service of gRPC; [Service.Ready] does so for HTTP.
+func (s *Service) Check(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, min(checkMax, s.requestMax))
+	defer cancel()
+	var all errgroup.Group
+	all.SetLimit(16)
+	for _, p := range s.Status() {
+		all.Go(func() error {
+			if p.State != applier.StateApplying && p.State != applier.StateStandingBy {
+				return fmt.Errorf("partition %d is %s, and %d transactions behind the log", p.Partition, p.State, p.Lag(time.Now()).Transactions)
+			}
+			end, err := s.log.HighWaterMark(ctx, p.Partition)
+			if err != nil {
+				return fmt.Errorf("partition %d of the log does not answer", p.Partition)
+			}
+			fresh := p.State == applier.StateApplying && !p.Oldest.IsZero() && time.Since(p.Oldest) < behindTime
+			if behind := end - p.HighWaterMark; p.HighWaterMark < p.StartMark || behind > behindMax && !fresh {
+				return fmt.Errorf("partition %d is %s, and %d transactions behind the log", p.Partition, p.State, behind)
+			}
+			return nil
+		})
+	}
+	return all.Wait()
+}
+
+// Stats counts what an instance has done since Open. Package applier/metrics gives it to Prometheus.
+type Stats struct {
+	Decisions map[Code]uint64
+	Retries   uint64 // executions after the first one, because another transaction has come between
+	Rested    uint64 // transactions that were sent on top of others in flight
+	// Within has the number of decisions that took at most each of some times. Took is the time of all together.
+	Within map[time.Duration]uint64
+	Took   time.Duration
+	Memory []memory.Stats // for each partition; nil with MemoryMax: -1
+}
+
+// durations are the limits of Stats.Within.
+var durations = [...]time.Duration{
+	500 * time.Microsecond, time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond, 10 * time.Millisecond, 25 * time.Millisecond,
+	50 * time.Millisecond, 100 * time.Millisecond, 250 * time.Millisecond, time.Second, 2500 * time.Millisecond, 10 * time.Second,
+}
+
+type counters struct {
+	decisions [len(meanings)]atomic.Uint64
+	within    [len(durations) + 1]atomic.Uint64
+	retries   atomic.Uint64
+	took      atomic.Int64
+}
+
+func (s *Service) count(res txcontext.Result, err error, began time.Time) {
+	took := time.Since(began)
+	bucket, _ := slices.BinarySearch(durations[:], took)
+	s.counters.decisions[s.CodeOf(err)].Add(1)
+	s.counters.within[bucket].Add(1)
+	s.counters.took.Add(int64(took))
+	if res.Attempts > 1 {
+		s.counters.retries.Add(uint64(res.Attempts - 1))
+	}
+}
+
+// Stats returns what this instance has done.
+func (s *Service) Stats() Stats {
+	c := &s.counters
+	stats := Stats{Decisions: map[Code]uint64{}, Within: map[time.Duration]uint64{}, Retries: c.retries.Load(), Took: time.Duration(c.took.Load())}
+	var sum uint64
+	for i, limit := range durations {
+		sum += c.within[i].Load()
+		stats.Within[limit] = sum
+	}
+	for code := range c.decisions {
+		stats.Decisions[Code(code)] = c.decisions[code].Load()
+	}
+	for _, p := range s.inFlight {
+		stats.Rested += uint64(p.Rested())
+	}
+	if s.memory != nil {
+		stats.Memory = s.memory.Stats()
+	}
+	return stats
+}

@@ -1,0 +1,15 @@
+// Package inflight knows what the transactions of one instance will change, from the moment they are sent until
+// the instance sees them in the log. With that, its decisions on the same row don't fight.
+//
+// If the new value of a row is known, the next decision reads it, and its transaction rests on the one in
+// flight. So one flush commits many transactions on one row. If the value is not known, decisions wait for their
+// turn, the oldest one first.
+//
+// Nothing here is needed for safety. The log checks each lock, against the high-water mark or against the
+// transaction that was rested on. So this package may forget a transaction, or lose its patience, and the price
+// is a conflict. There is one exception: a decision that has read a value in flight and appends nothing is
+// checked by nobody. It must call [Ticket.Doubt], and is then made again on what is committed.
+//
+// A chain that never ends would starve other instances. The log says when another client has lost a conflict.
+// The instance then leaves these rows alone for a moment, and twice as long if that was not enough.
+package inflight

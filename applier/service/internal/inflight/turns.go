@@ -1,0 +1,144 @@
+package inflight
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// turns is a decision's place in the lines. Most decisions never need one. Turns are taken in the order of their
+// locks, so no two decisions wait for each other.
+type turns struct {
+	lost    atomic.Int32   // how often others have come between
+	wanted  []waltz.LockID // for which it has had to wait, in order
+	queues  bool           // it takes their turns
+	unknown bool           // it has met a change whose value it can't use
+	held    []*line        // whose turn it has had; it is over if the line has another holder
+	granted chan struct{}
+}
+
+// lossesMax is how often others may come between before a decision keeps them out.
+const lossesMax = 3
+
+func compareLocks(a, b waltz.LockID) int {
+	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
+}
+
+func (t *turns) want(lock waltz.LockID, queue bool) error {
+	if i, has := slices.BinarySearchFunc(t.wanted, lock, compareLocks); !has {
+		t.wanted = slices.Insert(t.wanted, i, lock)
+	}
+	t.queues = t.queues || queue
+	return ErrWait
+}
+
+func (t *turns) lose(lock waltz.LockID, unknown bool) error {
+	t.lost.Add(1)
+	t.unknown = t.unknown || unknown
+	return t.want(lock, unknown)
+}
+
+// takeTurns waits for the turn of each lock that the decision wants.
+func (t *Ticket) takeTurns(ctx context.Context) error {
+	if !t.queues && t.lost.Load() < lossesMax {
+		return nil
+	}
+	t.p.mu.Lock()
+	kept := 0
+	for kept < len(t.held) && t.held[kept].lock == t.wanted[kept] && t.held[kept].holder == t {
+		kept++
+	}
+	t.releaseLocked(kept, nil)
+	t.p.mu.Unlock()
+	for _, lock := range t.wanted[kept:] {
+		if !t.join(lock) {
+			select {
+			case <-t.granted:
+			case <-ctx.Done():
+				return context.Cause(ctx) // End takes it out of the line
+			}
+		}
+	}
+	return nil
+}
+
+// join puts the ticket into a line, and reports whether it is its turn.
+func (t *Ticket) join(lock waltz.LockID) bool {
+	t.p.mu.Lock()
+	defer t.p.mu.Unlock()
+	l := t.p.useLocked(lock)
+	t.held = append(t.held, l)
+	if l.holder == nil {
+		t.p.grantLocked(l, t)
+		return true
+	}
+	if t.granted == nil {
+		t.granted = make(chan struct{}, 1)
+	}
+	i, _ := slices.BinarySearchFunc(l.waiting, t, func(a, b *Ticket) int { return cmp.Compare(a.age, b.age) })
+	l.waiting = slices.Insert(l.waiting, i, t)
+	return false
+}
+
+func (p *Partition) grantLocked(l *line, t *Ticket) {
+	l.holder = t
+	l.tenure = time.AfterFunc(patience, func() { // the decision may wait for one that waits here
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if l.holder == t {
+			p.nextLocked(l)
+		}
+	})
+}
+
+// nextLocked ends the holder's turn.
+func (p *Partition) nextLocked(l *line) {
+	l.tenure.Stop()
+	l.holder = nil
+	if len(l.waiting) > 0 {
+		next := l.waiting[0]
+		l.waiting = slices.Delete(l.waiting, 0, 1)
+		p.grantLocked(l, next)
+		next.granted <- struct{}{}
+	}
+}
+
+// releaseLocked leaves the lines from one on. If the ticket has had the turn of one for nothing, everybody in it
+// goes on at once. So decisions that only read a row, or decline, don't stay in a convoy.
+func (t *Ticket) releaseLocked(from int, forNothing func(*line) bool) {
+	for _, l := range t.held[from:] {
+		if l.holder != t {
+			l.waiting = slices.DeleteFunc(l.waiting, func(other *Ticket) bool { return other == t })
+		} else {
+			if forNothing != nil && forNothing(l) {
+				for _, other := range l.waiting {
+					other.granted <- struct{}{}
+				}
+				l.waiting = nil
+			}
+			t.p.nextLocked(l)
+		}
+		t.p.leaveLocked(l)
+	}
+	t.held = t.held[:from]
+}
+
+// passLocked ends all turns, after a transaction was sent.
+func (t *Ticket) passLocked(changes []Change) {
+	t.releaseLocked(0, func(l *line) bool {
+		return !slices.ContainsFunc(changes, func(c Change) bool { return c.line == l })
+	})
+}
+
+// End ends the decision.
+func (t *Ticket) End() {
+	if len(t.held) > 0 {
+		t.p.mu.Lock()
+		defer t.p.mu.Unlock()
+		t.passLocked(nil)
+	}
+}

@@ -1,0 +1,255 @@
+package registry
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Start describes the circumstances in which a program starts.
+type Start struct {
+	Partitions int
+	Applied    bool // the tables have a high-water mark
+	// Before are the names of the kinds that a release without a record has declared. Nil means that nobody knows.
+	Before map[waltz.Header]string
+	// New are the tables that the program's statements are about to create. Those that they leave empty are true.
+	New map[string]bool
+	// Migrated means that the program has migrations of its own, so any table may be new.
+	Migrated bool
+	// Passed reports whether the log has a transaction of a kind below the tables' marks. If path is not "", it must have that field.
+	Passed func(h waltz.Header, path string) bool
+}
+
+// admission is one call of Admit.
+type admission struct {
+	*Record
+	Start
+	program  *Program
+	adopting bool // the tables are older than the record
+	newKinds bool
+	refusals []error
+	warnings []string
+}
+
+// Admit declares the parts of a program. If it returns an error, the program must not start, and the record must
+// not be stored.
+func (r *Record) Admit(p *Program, s Start) (warnings []string, _ error) {
+	a := &admission{Record: r, Start: s, program: p, adopting: r.Format == 0 && s.Applied}
+	if r.Format == 0 {
+		r.Format, r.Version, r.Partial = format, p.Version, s.Applied
+	}
+	if r.Version != p.Version {
+		return nil, fmt.Errorf("these tables are those of Version %d, and the program has Version %d: give it a database of its own, or leave out OwnDatabase", r.Version, p.Version)
+	}
+	for h, name := range s.Before {
+		if r.Kinds[h] == nil {
+			r.Kinds[h] = &Kind{Name: name, State: inherited}
+		}
+	}
+	a.newKinds = slices.ContainsFunc(p.Kinds, func(k *Declared) bool { return r.Kinds[k.Header] == nil })
+	for _, k := range p.Kinds {
+		a.kind(k)
+	}
+	for _, h := range slices.Sorted(maps.Keys(r.Kinds)) {
+		if was := r.Kinds[h]; p.Kind(h) == nil && !p.Ignored[h] && a.used(&was.State, h, "") {
+			a.refuse("the kind %q is missing: this service has had it, and the tables have such transactions: declare it under its old name, or leave it out on purpose with Ignore(%[1]q)", was.Name)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(p.Tables)) {
+		a.table(name)
+	}
+	return a.warnings, errors.Join(a.refusals...)
+}
+
+func (a *admission) refuse(format string, args ...any) {
+	a.refusals = append(a.refusals, fmt.Errorf(format, args...))
+}
+
+// object refuses what is wrong for certain, and otherwise warns.
+func (a *admission) object(certain bool, format string, args ...any) {
+	if certain {
+		a.refuse(format, args...)
+	} else {
+		a.warnings = append(a.warnings, fmt.Sprintf(format, args...))
+	}
+}
+
+// used reports whether a part was used. If the record does not know that, it asks the log.
+func (a *admission) used(state *State, h waltz.Header, path string) bool {
+	if *state == inherited {
+		*state = declared
+		if a.Passed(h, path) {
+			*state = used
+		}
+	}
+	return *state == used
+}
+
+func (a *admission) kind(k *Declared) {
+	was := a.Kinds[k.Header]
+	switch {
+	case was == nil && a.adopting && a.Before == nil:
+		was = &Kind{State: inherited}
+	case was == nil && a.Partial && a.Passed(k.Header, ""):
+		was = &Kind{State: skipped}
+	case was == nil:
+		was = &Kind{State: declared}
+	}
+	a.Kinds[k.Header], was.Name = was, k.Name
+	if was.State == skipped {
+		if !k.FromNowOn {
+			a.object(len(k.Changes) > 0, "the kind %q is new to these tables, but such transactions have passed, and the tables lack them: %s; or, if the past does not matter, declare the kind with FromNowOn", k.Name, a.rebuild())
+		}
+		was.State, was.Fields = declared, nil
+	}
+	first := declared
+	if was.State == inherited && was.Fields == nil && was.Changes == nil {
+		first = inherited
+	}
+	a.fields(k, was, first)
+	a.changes(k, was, first)
+}
+
+// fields compares the fields of a kind with the record. first is the state of new ones.
+func (a *admission) fields(k *Declared, was *Kind, first State) {
+	for _, f := range k.Fields {
+		part := was.Fields[f.Path]
+		switch {
+		case part == nil:
+			part = &Part{State: first}
+			put(&was.Fields, f.Path, part)
+		case part.State == skipped && k.FromNowOn:
+			part.State = declared
+		case part.State == skipped:
+			a.object(k.Keeps, "the field %s of the kind %q is new to these tables, but transactions with it have passed: %s; or, if the past does not matter, declare the kind with FromNowOn", f.Path, k.Name, a.rebuild())
+		case part.Type != f.Type && part.Type != "any" && f.Type != "any" && a.used(&part.State, k.Header, f.Path):
+			a.refuse("the field %s of the kind %q is a %s, but the log has transactions in which it is a %s: keep its type, and add another field", f.Path, k.Name, f.Type, part.Type)
+		}
+		part.Type = f.Type
+	}
+	for _, path := range slices.Sorted(maps.Keys(was.Fields)) {
+		if !k.hasField(path) && !k.Ignores(path) && a.used(&was.Fields[path].State, k.Header, path) {
+			a.refuse("the field %s of the kind %q is missing, and the log has transactions with it: if it was renamed, keep its old name in a json tag; to leave it out on purpose, declare the kind with Ignoring(%[1]q)", path, k.Name)
+			return // what is below it would be named, too
+		}
+	}
+}
+
+// changes compares what a kind changes with the record.
+func (a *admission) changes(k *Declared, was *Kind, first State) {
+	past := func() bool { return a.used(&was.State, k.Header, "") }
+	var gained []Subject
+	for _, s := range k.Changes {
+		part := was.Changes[s.ID()]
+		switch {
+		case part == nil && first == inherited && s.Sort == Entity:
+			part = &Part{State: declared}
+		case part == nil, part.State == skipped:
+			part, gained = &Part{State: declared, Guards: s.Sort == Kept || a.Migrated}, append(gained, s)
+		case part.Type != s.Placement && a.Partitions > 1 && past():
+			a.refuse("the %s was placed %s, and would now be placed %s. It has transactions, and those can't move to other partitions: keep its placement", s.ID(), part.Type, s.Placement)
+		}
+		part.Type = s.Placement
+		put(&was.Changes, s.ID(), part)
+	}
+	if len(gained) > 0 && !k.FromNowOn && past() {
+		a.gained(k, gained)
+	}
+	for name := range a.New {
+		if k.SQL && first != inherited && past() {
+			state := withdrawn // the table is probably for the new kinds
+			if len(gained) > 0 || !a.newKinds {
+				state = declared
+			}
+			put(&was.Changes, Subject{Sort: ownTable, Name: name}.ID(), &Part{State: state, Guards: true})
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(was.Changes)) {
+		if !a.program.has(k, id) {
+			a.lost(k, was, id, len(gained) > 0 && past())
+		}
+	}
+}
+
+// gained checks what a kind with a past has not changed before.
+func (a *admission) gained(k *Declared, gained []Subject) {
+	for _, s := range gained {
+		if s.Sort == Kept {
+			a.refuse("the kind %q now changes the %s, which lacks the transactions that have passed: %s; or, if the past does not matter, declare the kind with FromNowOn", k.Name, s.ID(), a.rebuild())
+			continue
+		}
+		for _, name := range slices.Sorted(maps.Keys(a.New)) {
+			if a.New[name] {
+				a.refuse("the kind %q now changes the %s, and the new table %s would lack the transactions that have passed: fill it with a further statement in Tables; or %s; or, if the past does not matter, declare the kind with FromNowOn", k.Name, s.ID(), name, a.rebuild())
+			}
+		}
+		if a.Migrated {
+			a.object(false, "the kind %q now changes the %s: if that reads a new table, fill it with what the earlier transactions would have written", k.Name, s.ID())
+		}
+	}
+}
+
+// lost handles something that a kind has changed, and that the program lacks.
+func (a *admission) lost(k *Declared, was *Kind, id string, renamed bool) {
+	part := was.Changes[id]
+	_, name := split(id)
+	switch {
+	case k.Ignores(name), part.State == skipped:
+	case renamed:
+		a.refuse("the kind %q has changed the %s, and now changes something else: a name chooses the locks and the partition, so keep the old one; if it is not renamed, declare the kind with Ignoring(%q)", k.Name, id, name)
+	case !part.Guards:
+		delete(was.Changes, id)
+	case part.State == used:
+		a.refuse("the kind %q has changed the %s, which this program would leave incomplete: start the version that has it, or declare the kind with Ignoring(%q)", k.Name, id, name)
+	default:
+		part.State = withdrawn
+	}
+}
+
+// table checks the columns of a table that Waltz keeps. One without transactions is made again.
+func (a *admission) table(name string) {
+	was, columns := a.Tables[name], a.program.Tables[name]
+	switch {
+	case was != nil && was.Columns == columns:
+	case was != nil && a.Written(name):
+		a.refuse("the table %s has transactions, and its columns have changed: %s. It had %s; now it has %s", name, a.rebuild(), was.Columns, columns)
+	default:
+		a.Tables[name] = &Table{Columns: columns}
+	}
+}
+
+// Written reports whether transactions were applied that may have changed a table that Waltz keeps.
+func (r *Record) Written(table string) bool {
+	for _, k := range r.Kinds {
+		if part := k.Changes[Subject{Sort: Kept, Name: table}.ID()]; part != nil && part.State == used {
+			return true
+		}
+	}
+	return false
+}
+
+// TakeBack undoes what a program has declared that could not start after all. was is the record before it.
+func (r *Record) TakeBack(was string) error {
+	old, err := Parse(was)
+	if err != nil {
+		return err
+	}
+	for h, k := range r.Kinds {
+		before := old.Kinds[h]
+		if before == nil && k.State == declared {
+			delete(r.Kinds, h)
+		} else if before != nil {
+			maps.DeleteFunc(k.Fields, func(path string, p *Part) bool { return before.Fields[path] == nil && p.State == declared })
+			maps.DeleteFunc(k.Changes, func(id string, p *Part) bool { return before.Changes[id] == nil && p.State != used })
+		}
+	}
+	return nil
+}
+
+// Applies reports whether the tables have all kinds of a program.
+func (r *Record) Applies(p *Program) bool {
+	return !slices.ContainsFunc(p.Kinds, func(k *Declared) bool { return r.Kinds[k.Header] == nil || r.Kinds[k.Header].State == skipped })
+}

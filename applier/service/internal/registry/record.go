@@ -1,0 +1,187 @@
+// Package registry knows what has gone into the tables of a service, and so which programs may go on with them. It
+// does no I/O. The service keeps the [Record] in its database, beside the high-water marks.
+//
+// A part is a kind of transaction, a field of one, or a table or entity that it changes. [Record.Admit] declares the
+// parts of a program when it starts. [Record.Pass] is called in the SQL transaction that applies a batch, and the
+// first transaction with a part settles its state:
+//
+//	              applied by a program that has it
+//	declared ──────────────────────────────────────► used       programs without it are refused
+//	    │         left out on purpose
+//	 (none) ───────────────────────────────────────► skipped    programs with it are refused
+//
+// A program that meets a declared or used part which it lacks stops before that transaction. So a canary harms
+// nobody until one of its transactions is in the log.
+package registry
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// format is the version of the stored form.
+const format = 1
+
+// State is the state of a part.
+type State string
+
+// The states, as they are stored.
+const (
+	declared  State = "declared"
+	used      State = "used"
+	skipped   State = "skipped"
+	inherited State = "inherited" // it is older than the record, so only the log knows whether it was used
+	withdrawn State = "withdrawn" // it is declared, but programs without it may pass
+)
+
+// Record is what is known about the tables of one service.
+type Record struct {
+	Format  int `json:"format"`
+	Version int `json:"version"`
+	// Partial means that kinds may have been skipped which are not in Kinds.
+	Partial bool                   `json:"partial,omitempty"`
+	Kinds   map[waltz.Header]*Kind `json:"kinds"`
+	Tables  map[string]*Table      `json:"tables"`
+}
+
+// Kind is the record of a kind of transaction.
+type Kind struct {
+	Name    string           `json:"name,omitempty"`
+	State   State            `json:"state"`
+	Fields  map[string]*Part `json:"fields,omitempty"`
+	Changes map[string]*Part `json:"changes,omitempty"` // by [Subject.ID]
+	// Samples are transactions of the service itself. They show whether a program places them as it did.
+	Samples map[waltz.Partition]waltz.ID `json:"samples,omitempty"`
+}
+
+// Part is the record of a field, or of something that a kind changes.
+type Part struct {
+	State State  `json:"state"`
+	Type  string `json:"type,omitempty"` // of a field; or the placement
+	// Guards means that a program without this part would leave a table incomplete.
+	Guards bool `json:"guards,omitempty"`
+}
+
+// Table is the record of a table that Waltz keeps.
+type Table struct {
+	Columns string   `json:"columns"`
+	Made    bool     `json:"made"` // the database has it with these columns
+	Indexes []string `json:"indexes,omitempty"`
+}
+
+// Parse reads a record. An empty text is the record of a service that has none yet.
+func Parse(text string) (*Record, error) {
+	r := &Record{Kinds: map[waltz.Header]*Kind{}, Tables: map[string]*Table{}}
+	if text == "" {
+		return r, nil
+	}
+	if err := json.Unmarshal([]byte(text), r); r.Format > format {
+		return nil, fmt.Errorf("the record of the service has format %d, and this program knows %d: %w", r.Format, format, ErrOutdated)
+	} else if err != nil {
+		return nil, fmt.Errorf("the record of the service is damaged: %w", err)
+	}
+	return r, nil
+}
+
+// String returns the stored form.
+func (r *Record) String() string {
+	text, _ := json.Marshal(r) // its types can't fail
+	return string(text)
+}
+
+// ErrOutdated means that the program lacks a part of a transaction.
+var ErrOutdated = errors.New("a newer version of the service uses the database: start that version instead")
+
+// Program is what a program declares.
+type Program struct {
+	Version int
+	Kinds   []*Declared
+	Ignored map[waltz.Header]bool
+	Tables  map[string]string // that Waltz keeps, with their columns
+	Own     map[string]bool   // tables that its own statements create
+}
+
+// Declared is a kind of a program.
+type Declared struct {
+	Header    waltz.Header
+	Name      string
+	Fields    []Field
+	Changes   []Subject
+	Keeps     bool // it changes tables that Waltz keeps
+	SQL       bool // it has own SQL
+	FromNowOn bool // it does not need the past
+	// Ignores reports whether a field, entity or table is left out on purpose.
+	Ignores func(name string) bool
+}
+
+// Field is a field of a kind.
+type Field struct{ Path, Type string }
+
+// Subject is something that a kind changes.
+type Subject struct{ Sort, Name, Placement string }
+
+// The sorts of subjects.
+const (
+	Entity   = "entity"
+	Kept     = "table"
+	ownTable = "own table"
+)
+
+// ID identifies the subject in a record, and names it in messages.
+func (s Subject) ID() string { return s.Sort + " " + s.Name }
+
+// Kind returns a kind of the program, or nil.
+func (p *Program) Kind(h waltz.Header) *Declared {
+	for _, k := range p.Kinds {
+		if k.Header == h {
+			return k
+		}
+	}
+	return nil
+}
+
+// has reports whether a kind of the program has a subject.
+func (p *Program) has(k *Declared, id string) bool {
+	if sort, name := split(id); sort == ownTable {
+		return p.Own[name]
+	}
+	for _, s := range k.Changes {
+		if s.ID() == id {
+			return true
+		}
+	}
+	return false
+}
+
+func split(id string) (sort, name string) {
+	for _, sort := range []string{Entity, Kept, ownTable} {
+		if len(id) > len(sort) && id[:len(sort)+1] == sort+" " {
+			return sort, id[len(sort)+1:]
+		}
+	}
+	return "", id
+}
+
+func (k *Declared) hasField(path string) bool {
+	for _, f := range k.Fields {
+		if f.Path == path {
+			return true
+		}
+	}
+	return false
+}
+
+func put[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = map[K]V{}
+	}
+	(*m)[key] = value
+}
+
+// rebuild is the remedy for tables that lack something.
+func (r *Record) rebuild() string {
+	return fmt.Sprintf("set Options.Version to %d, which builds new tables from the log beside the old ones", r.Version+1)
+}

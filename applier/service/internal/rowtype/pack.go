@@ -1,0 +1,171 @@
+package rowtype
+
+import (
+	"encoding/binary"
+	"fmt"
+	"reflect"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/schema"
+)
+
+// Row is a packed row without its key. It begins with a byte 1. Then each column has one of these:
+//
+//	0                   null
+//	1, varint           Value.Int
+//	2, uvarint, bytes   Value.Text
+//
+// It is never stored.
+type Row string
+
+// Missing stands for a row that does not exist.
+const Missing Row = ""
+
+// Limits that hold on every database, in bytes.
+const (
+	RowMax   = 1 << 20
+	IndexMax = 2000 // for the texts of the key, and for those of an index
+)
+
+// The parts of a key have a slash between them.
+var (
+	escape   = strings.NewReplacer("%", "%25", "/", "%2F")
+	unescape = strings.NewReplacer("%25", "%", "%2F", "/")
+)
+
+// Key returns the text of a key, which must be addressable.
+func (t *Type) Key(key reflect.Value) (text string, _ error) {
+	for i := range t.Keys {
+		f := &t.fields[i]
+		v, err := f.get(f.in(key), &f.column)
+		if err != nil {
+			return "", fmt.Errorf("column %s: %w", t.Columns[i].Name, err)
+		}
+		switch part := v.Format(&f.column); {
+		case t.Keys == 1:
+			text = part
+		case i == 0:
+			text = escape.Replace(part)
+		default:
+			text += "/" + escape.Replace(part)
+		}
+	}
+	if len(text) > IndexMax {
+		return "", fmt.Errorf("the key has more than %d bytes", IndexMax)
+	}
+	return text, nil
+}
+
+// Cells appends the values of a key's columns, and then those of the row if it is not missing.
+func (t *Type) Cells(to []schema.Value, key string, row Row) []schema.Value {
+	for i := range t.Keys {
+		part := key
+		if t.Keys > 1 {
+			part, key, _ = strings.Cut(key, "/")
+			part = unescape.Replace(part)
+		}
+		v := schema.Value{Text: part}
+		if kind := t.Columns[i].Type.Kind; kind != schema.Text && kind != schema.UUID {
+			v, _ = schema.ParseValue(part, &t.Columns[i].Type) // Key has made it
+		}
+		to = append(to, v)
+	}
+	for rest := row[min(1, len(row)):]; rest != ""; {
+		var v schema.Value
+		v, rest = next(rest)
+		to = append(to, v)
+	}
+	return to
+}
+
+// OfCells is the reverse of Cells.
+func (t *Type) OfCells(cells []schema.Value) (key string, row Row) {
+	key = cells[0].Format(&t.Columns[0].Type)
+	if t.Keys > 1 {
+		key = escape.Replace(key)
+		for i := 1; i < t.Keys; i++ {
+			key += "/" + escape.Replace(cells[i].Format(&t.Columns[i].Type))
+		}
+	}
+	return key, pack(cells[t.Keys:])
+}
+
+func pack(cells []schema.Value) Row {
+	packed := append(make([]byte, 0, 128), 1)
+	for _, v := range cells {
+		switch {
+		case v.Null:
+			packed = append(packed, 0)
+		case v.Text == "":
+			packed = binary.AppendVarint(append(packed, 1), v.Int)
+		default:
+			packed = append(binary.AppendUvarint(append(packed, 2), uint64(len(v.Text))), v.Text...)
+		}
+	}
+	return Row(packed)
+}
+
+func next(r Row) (v schema.Value, rest Row) {
+	head := []byte(r[1:min(len(r), 1+binary.MaxVarintLen64)])
+	switch r[0] {
+	case 0:
+		return schema.Null, r[1:]
+	case 1:
+		n, size := binary.Varint(head)
+		return schema.Value{Int: n}, r[1+size:]
+	}
+	n, size := binary.Uvarint(head)
+	r = r[1+size:]
+	return schema.Value{Text: string(r[:n])}, r[n:]
+}
+
+// Pack packs a row, which must be addressable. Its error says which value fits no column, and does not have the value.
+func (t *Type) Pack(key string, row reflect.Value) (Row, error) {
+	cells := t.Cells(make([]schema.Value, 0, 16), key, Missing)
+	for i := range t.echoes {
+		e := &t.echoes[i]
+		if v, err := e.get(e.in(row), &e.codec.column); !e.in(row).IsZero() && (err != nil || v.Int != cells[e.column].Int || v.Text != cells[e.column].Text) {
+			return Missing, fmt.Errorf("column %s is not what the key says", t.Columns[e.column].Name)
+		}
+	}
+	for i := t.Keys; i < len(t.fields); i++ {
+		f := &t.fields[i]
+		v, err := f.get(f.in(row), &f.column)
+		if err != nil {
+			return Missing, fmt.Errorf("column %s: %w", t.Columns[i].Name, err)
+		}
+		cells = append(cells, v)
+	}
+	for n, index := range t.indexed {
+		size := 0
+		for _, i := range index {
+			size += len(cells[i].Text)
+		}
+		if size > IndexMax {
+			return Missing, fmt.Errorf("the index on %s would have more than %d bytes", strings.Join(t.Indexes[n], ", "), IndexMax)
+		}
+	}
+	packed := pack(cells[t.Keys:])
+	if len(packed) > RowMax {
+		return Missing, fmt.Errorf("the row has more than %d bytes", RowMax)
+	}
+	return packed, nil
+}
+
+// Unpack fills a zero row, which must be addressable. Of a missing row, it fills only the fields that repeat the key.
+func (t *Type) Unpack(key string, packed Row, row reflect.Value) error {
+	cells := t.Cells(make([]schema.Value, 0, 16), key, packed)
+	for i := range t.echoes {
+		e := &t.echoes[i]
+		if err := e.set(e.in(row), cells[e.column], &e.codec.column); err != nil {
+			return fmt.Errorf("column %s: %w", t.Columns[e.column].Name, err)
+		}
+	}
+	for i := t.Keys; i < len(cells); i++ {
+		f := &t.fields[i]
+		if err := f.set(f.in(row), cells[i], &f.column); err != nil {
+			return fmt.Errorf("column %s: %w", t.Columns[i].Name, err)
+		}
+	}
+	return nil
+}

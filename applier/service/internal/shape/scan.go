@@ -1,0 +1,120 @@
+package shape
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/go-json-experiment/json/jsontext"
+)
+
+// Found says which fields some transactions have.
+type Found struct {
+	Unknown []string // paths that the type lacks; at most UnknownMax
+
+	low  uint64 // bit i is set for Shape.Fields[i]
+	high []int  // the indexes of the others
+}
+
+// UnknownMax is the largest number of unknown fields that are told apart.
+const UnknownMax = 100
+
+// Has reports whether Shape.Fields[i] was found.
+func (f *Found) Has(i int) bool {
+	if i < 64 {
+		return f.low&(1<<i) != 0
+	}
+	return slices.Contains(f.high, i)
+}
+
+func (f *Found) add(i int) {
+	if i < 64 {
+		f.low |= 1 << i
+	} else if !f.Has(i) {
+		f.high = append(f.high, i)
+	}
+}
+
+func (f *Found) addUnknown(path string) {
+	if len(f.Unknown) < UnknownMax && !slices.Contains(f.Unknown, path) {
+		f.Unknown = append(f.Unknown, path)
+	}
+}
+
+// Add adds what was found in another transaction.
+func (f *Found) Add(other *Found) {
+	f.low |= other.low
+	for _, i := range other.high {
+		f.add(i)
+	}
+	for _, path := range other.Unknown {
+		f.addUnknown(path)
+	}
+}
+
+type scanner struct {
+	in    bytes.Buffer
+	json  jsontext.Decoder
+	found Found
+}
+
+var scanners = sync.Pool{New: func() any { return new(scanner) }}
+
+// lenient accepts what encoding/json accepts.
+var lenient = []jsontext.Options{jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true)}
+
+// Scan returns the fields that some JSON has, up to its first mistake.
+func (s *Shape) Scan(data []byte) Found {
+	c := scanners.Get().(*scanner)
+	defer scanners.Put(c)
+	c.in, c.found = *bytes.NewBuffer(data), Found{}
+	c.json.Reset(&c.in, lenient...)
+	_ = c.value(s.root) // decoding reports it
+	return c.found
+}
+
+func (c *scanner) value(n *node) error {
+	kind := c.json.PeekKind()
+	if kind != '{' && kind != '[' || n.elem == nil && (n.members == nil || kind == '[') {
+		return c.json.SkipValue()
+	}
+	_, err := c.json.ReadToken()
+	for err == nil && c.json.PeekKind() != '}' && c.json.PeekKind() != ']' {
+		below := n.elem
+		if kind == '{' {
+			below, err = c.name(n)
+		}
+		if err == nil {
+			err = c.value(below)
+		}
+	}
+	if err == nil {
+		_, err = c.json.ReadToken()
+	}
+	return err
+}
+
+// name reads a name in an object, and returns the node of its value.
+func (c *scanner) name(n *node) (*node, error) {
+	quoted, err := c.json.ReadValue()
+	if err != nil || n.members == nil {
+		return n.elem, err
+	}
+	if m, known := n.members[string(quoted[1:len(quoted)-1])]; known {
+		c.found.add(m.index)
+		return m.node, nil
+	}
+	name, _ := jsontext.AppendUnquote(nil, quoted) // it replaces what is not UTF-8
+	for own, m := range n.members {
+		if strings.EqualFold(own, string(name)) { // as encoding/json does
+			c.found.add(m.index)
+			return m.node, nil
+		}
+	}
+	c.found.addUnknown(join(n.path, string(name[:min(len(name), nameMax)])))
+	return &node{}, nil
+}
+
+// nameMax limits the name of an unknown field in messages and in the database, in bytes.
+const nameMax = 100

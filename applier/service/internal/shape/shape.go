@@ -1,0 +1,152 @@
+// Package shape knows the fields of a Go type as they are in the log. It finds types that would lose data there,
+// compares a value with what was read back, and tells which fields a transaction has.
+package shape
+
+import (
+	"cmp"
+	"encoding"
+	"encoding/json"
+	"reflect"
+	"strings"
+)
+
+// Field is a field at any depth.
+type Field struct {
+	Path string // such as Lines.Price; lists and maps have no name of their own
+	Type string // as JSON has it: number, text, bool, list, object, or any
+}
+
+// Shape describes the fields of a type.
+type Shape struct {
+	Fields []Field
+	root   *node
+}
+
+// node is a value inside the type. If it has neither members nor an element, what is in it does not matter.
+type node struct {
+	path    string
+	members map[string]member // of a struct
+	elem    *node             // of a list or a map
+}
+
+type member struct {
+	index int // in Shape.Fields
+	*node
+}
+
+// Of returns the shape of a type. If it has no JSON in the log, fields have the numbers that protobuf gives them,
+// or their names in Go.
+func Of(t reflect.Type, asJSON bool) *Shape {
+	b := builder{asJSON: asJSON, open: map[reflect.Type]*node{}}
+	root := b.node(t, "")
+	return &Shape{b.fields, root}
+}
+
+type builder struct {
+	asJSON bool
+	fields []Field
+	open   map[reflect.Type]*node // types that are being described, so that a tree ends
+}
+
+// fieldsMax limits the fields that are described. Types that refer to each other can have very many paths.
+const fieldsMax = 2000
+
+func (b *builder) node(t reflect.Type, path string) *node {
+	t = pointee(t)
+	if n := b.open[t]; n != nil {
+		return n
+	}
+	n := &node{path: path}
+	if encodesItself(t) || len(b.fields) > fieldsMax {
+		return n
+	}
+	b.open[t] = n
+	defer delete(b.open, t)
+	switch t.Kind() {
+	case reflect.Slice, reflect.Array, reflect.Map:
+		n.elem = b.node(t.Elem(), path)
+	case reflect.Struct:
+		n.members = map[string]member{}
+		for _, f := range members(t, b.asJSON) {
+			below, index := join(path, f.name), len(b.fields)
+			b.fields = append(b.fields, Field{below, typeName(f.Type, f.quoted)})
+			n.members[f.name] = member{index, b.node(f.Type, below)}
+		}
+	}
+	return n
+}
+
+func join(path, name string) string {
+	if path == "" {
+		return name
+	}
+	return path + "." + name
+}
+
+func pointee(t reflect.Type) reflect.Type {
+	for t.Kind() == reflect.Pointer {
+		t = t.Elem()
+	}
+	return t
+}
+
+// encodesItself reports whether a type has methods for its JSON.
+func encodesItself(t reflect.Type) bool {
+	p := reflect.PointerTo(t)
+	return p.Implements(reflect.TypeFor[json.Marshaler]()) || p.Implements(reflect.TypeFor[json.Unmarshaler]()) ||
+		p.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+}
+
+func typeName(t reflect.Type, quoted bool) string {
+	switch t = pointee(t); {
+	case encodesItself(t), t.Kind() == reflect.Interface:
+		return "any"
+	case quoted, t.Kind() == reflect.String, t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
+		return "text"
+	case t.Kind() == reflect.Bool:
+		return "bool"
+	case t.Kind() == reflect.Slice, t.Kind() == reflect.Array:
+		return "list"
+	case t.Kind() == reflect.Struct, t.Kind() == reflect.Map:
+		return "object"
+	}
+	return "number"
+}
+
+// named is a field of a struct, with its name in the log.
+type named struct {
+	reflect.StructField
+	name   string
+	quoted bool
+}
+
+// members returns the fields of a struct that are stored. Those of embedded structs count as its own, unless it
+// has one with the same name.
+func members(t reflect.Type, asJSON bool) (all []named) {
+	taken, visited := map[string]bool{}, map[reflect.Type]bool{}
+	for level := []reflect.Type{t}; len(level) > 0; level = level[1:] {
+		if visited[level[0]] {
+			continue
+		}
+		visited[level[0]] = true
+		for f := range level[0].Fields() {
+			name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+			if !asJSON {
+				_, number, _ := strings.Cut(f.Tag.Get("protobuf"), ",")
+				name, _, _ = strings.Cut(number, ",")
+			}
+			switch own := cmp.Or(name, f.Name); {
+			case asJSON && leftOut(f):
+			case f.Anonymous && name == "" && pointee(f.Type).Kind() == reflect.Struct:
+				level = append(level, pointee(f.Type))
+			case f.IsExported() && !taken[own]:
+				taken[own] = true
+				all = append(all, named{f, own, strings.Contains(options, "string")})
+			}
+		}
+	}
+	return all
+}
+
+// leftOut reports whether a field is left out of the JSON on purpose.
+func leftOut(f reflect.StructField) bool { return f.Tag.Get("json") == "-" }

@@ -1,0 +1,89 @@
+package service
+
+import (
+	"log/slog"
+	"math"
+	"time"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/options"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Options of a service. Name, Log and Database are required.
+type Options struct {
+	// Name is the name of the service, of up to 64 letters, digits, '.', '_' and '-'. All
+	// instances have the same. Two services can use one database if their names differ.
+	Name string
+	// Log is the address of the log, such as waltz://host:port.
+	Log string
+	// Schemes are further forms of addresses for Log. With embedded.Scheme, the address
+	// file:///folder keeps the log in this process.
+	Schemes []waltz.Scheme
+	// Database is the database for the tables. The function At of package applier/sqlite,
+	// applier/postgres or applier/mysql returns one.
+	Database Database
+	// Version is the version of the tables. Raise it if they must be built again, for example for a new column, or
+	// because a function was wrong. The new version builds its tables from the log, while instances of the old one
+	// go on with theirs. They are beside Database, under its name with _v2 and so on: in a schema of PostgreSQL, a
+	// database of MySQL or a file of SQLite. Default 1.
+	Version int
+	// OwnDatabase says that Database is for this Version alone, so that nothing is made beside it.
+	OwnDatabase bool
+	// Tables are the statements that create the tables for your own SQL, one statement in each string. Each is
+	// executed once. To change the tables later, add statements at the end. An application that
+	// has its own migrations runs them before Open, and leaves Tables empty.
+	//
+	// On MySQL and MariaDB, write CREATE TABLE IF NOT EXISTS, because a statement may be executed again
+	// if the process was killed right after it.
+	Tables []string
+	// Policy says what happens if your own SQL can't apply a transaction because of its data. Default
+	// applier.PolicyStop. With applier.PolicyQuarantineKey, all others go on. Only transactions that
+	// change the same entities wait, and decisions on these entities are refused, until the transaction
+	// is applied or discarded.
+	Policy applier.Policy
+	// RequestMax limits the time for a request of [Handle], [Respond], [Do] and [Table.Get], and for every request to
+	// [Service.Serve]. After that, the request's context ends, and [Service.Answer] tells the caller what is known. Default 10s.
+	RequestMax time.Duration
+	// MemoryMax limits the memory for what decisions have read and for the filter of business keys, in bytes. A value that is in memory is as
+	// exact as one in the tables, and is there at once. Default 256 MiB. With -1, decisions always
+	// read the tables, and don't take turns. Then a transaction that can't be applied refuses all decisions of its partition,
+	// whatever Policy is.
+	MemoryMax int
+	// Now is the clock of [Decision.Now]. Default: time.Now.
+	Now func() time.Time
+	// Tune may change the options of the applier that writes the tables, such as Mode, Migrate or Hooks. Name, Version,
+	// NoKeys and UnknownHeaders stay as they are.
+	Tune func(o *applier.Options)
+	// Logger gets what an operator should know. Default: slog.Default().
+	Logger *slog.Logger
+}
+
+func (o Options) filled() (Options, error) {
+	if o.Logger == nil {
+		o.Logger = slog.Default()
+	}
+	if o.Now == nil {
+		o.Now = time.Now
+	}
+	var m options.Mistakes
+	options.AtLeast(&m, "RequestMax", &o.RequestMax, 10*time.Second, time.Millisecond)
+	options.Between(&m, "Version", &o.Version, 1, 1, 1<<30)
+	m.Want(o.Database != nil, "Database is missing: use sqlite.At, postgres.At or mysql.At")
+	return o, m.Err("open service " + o.Name)
+}
+
+// quarantineMax is how many rows dead letters may block in a partition, with some 50 bytes of memory for each.
+const quarantineMax = 1 << 20
+
+func (o *Options) applier() applier.Options {
+	a := applier.Options{Policy: o.Policy, QuarantineMax: quarantineMax, Logger: o.Logger}
+	if o.Policy == applier.PolicyQuarantineKey { // strangers send the requests, and must not be able to stop the service
+		a.AnyInARow, a.DeadMax = true, math.MaxInt
+	}
+	if o.Tune != nil {
+		o.Tune(&a)
+	}
+	a.Name, a.Version, a.NoKeys, a.UnknownHeaders = o.Name, 1, false, applier.SkipUnknown
+	return a
+}

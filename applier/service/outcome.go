@@ -1,0 +1,156 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"net/http"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/memory"
+	"github.com/waltz-log/waltz/txcontext"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Decline returns the error with which a decision ends without a transaction. reason is for the
+// caller, for example that an item is sold out.
+func Decline(reason error) error { return txcontext.Decline(reason) }
+
+// Invalid is like [Decline], for a request that can never succeed, for example because a name is
+// missing. In HTTP, the answer is 400 and not 409.
+func Invalid(reason error) error { return txcontext.Decline(refusal{reason, CodeInvalid}) }
+
+// NotFound is like [Decline], for a request that names something which does not exist. In HTTP, the answer is 404.
+// errors.Is finds [ErrNotFound] in it.
+func NotFound(reason error) error { return txcontext.Decline(refusal{reason, CodeNotFound}) }
+
+// ErrNotFound is in the errors of [NotFound].
+var ErrNotFound = errors.New("not found")
+
+// Unchanged returns the error with which a decision says that all is as the caller wants it already. Nothing is
+// committed, and the call succeeds with the ID waltz.None. Like a decline, this is based on everything that was
+// committed before the call.
+func Unchanged() error { return txcontext.Decline(errUnchanged) }
+
+var errUnchanged = errors.New("nothing to do")
+
+// refusal is the reason of a decline that has a code of its own.
+type refusal struct {
+	error
+	code Code
+}
+
+func (r refusal) Unwrap() error { return r.error }
+
+func (r refusal) Is(target error) bool { return target == ErrNotFound && r.code == CodeNotFound }
+
+// Code says what the end of a request means for its caller.
+type Code int
+
+// The codes. After all but CodeOK and CodeUnknown, nothing was done.
+const (
+	CodeOK          Code = iota // it is committed, or there was nothing to do
+	CodeInvalid                 // it can never succeed
+	CodeNotFound                // it names something that does not exist
+	CodeDeclined                // the decision has said no
+	CodeKeyReused               // its idempotency key belongs to another request
+	CodeUnavailable             // it can be sent again
+	CodeUnknown                 // it may be committed; sending it again with the same key tells
+	CodeInternal                // there is a mistake in the service
+)
+
+var meanings = [...]struct {
+	name string
+	http int
+	grpc codes.Code
+	text string // for the caller, unless the error has a reason
+}{
+	CodeOK:          {"ok", http.StatusOK, codes.OK, ""},
+	CodeInvalid:     {"invalid", http.StatusBadRequest, codes.InvalidArgument, ""},
+	CodeNotFound:    {"not_found", http.StatusNotFound, codes.NotFound, ""},
+	CodeDeclined:    {"declined", http.StatusConflict, codes.FailedPrecondition, ""},
+	CodeKeyReused:   {"key_reused", http.StatusUnprocessableEntity, codes.AlreadyExists, ""},
+	CodeUnavailable: {"unavailable", http.StatusServiceUnavailable, codes.Unavailable, "nothing was done: send it again"},
+	CodeUnknown:     {"unknown", http.StatusServiceUnavailable, codes.DeadlineExceeded, "it is not known whether this was done: send it again with the same Idempotency-Key to find out"},
+	CodeInternal:    {"internal", http.StatusInternalServerError, codes.Internal, "nothing was done: there is a mistake in the service, see its log"},
+}
+
+// String returns the name of the code, as it is in metrics.
+func (c Code) String() string { return meanings[c].name }
+
+// HTTPStatus returns the status of the code in HTTP.
+func (c Code) HTTPStatus() int { return meanings[c].http }
+
+// CodeOf says what the error of a decision or of a read means for the caller.
+func (s *Service) CodeOf(err error) Code {
+	switch outcome := txcontext.OutcomeOf(err); outcome {
+	case txcontext.Committed:
+		return CodeOK
+	case txcontext.Unknown:
+		return CodeUnknown
+	default:
+		r, refused := errors.AsType[refusal](err)
+		switch {
+		case outcome == txcontext.Declined && !refused:
+			return CodeDeclined
+		case outcome != txcontext.Declined && s.passes(err):
+			return CodeUnavailable
+		case refused:
+			return r.code
+		case errors.Is(err, ErrKeyReused):
+			return CodeKeyReused
+		case errors.Is(err, waltz.ErrTooLarge), errors.Is(err, waltz.ErrTooManyLocks):
+			return CodeInvalid
+		}
+		return CodeInternal
+	}
+}
+
+// passes reports whether a request can succeed when it is sent again.
+func (s *Service) passes(err error) bool {
+	_, expired := errors.AsType[*txcontext.ExpiredError](err)
+	_, incomplete := errors.AsType[*txcontext.IncompleteError](err)
+	_, behind := errors.AsType[*applier.WaitError](err)
+	for _, other := range []error{context.DeadlineExceeded, context.Canceled, memory.ErrEnded, txcontext.ErrClosed, waltz.ErrClosed, waltz.ErrUnavailable, waltz.ErrStorageFull} {
+		if errors.Is(err, other) {
+			return true
+		}
+	}
+	return expired || incomplete || behind || s.view != nil && s.view.passes(err)
+}
+
+// Explain returns the code of an error, and a text that may be shown to the caller. What the caller must not see is logged.
+func (s *Service) Explain(err error) (Code, string) {
+	code := s.CodeOf(err)
+	switch code {
+	case CodeOK:
+	case CodeUnavailable, CodeUnknown:
+		s.logger.Warn("request not done", "error", err)
+	case CodeInternal:
+		s.logger.Error("request failed; to refuse it on purpose, return service.Decline", "error", err)
+	default:
+		if declined, is := errors.AsType[*txcontext.DeclinedError](err); is {
+			err = declined.Reason
+		} else if r, is := errors.AsType[refusal](err); is {
+			err = r
+		}
+		return code, err.Error()
+	}
+	return code, meanings[code].text
+}
+
+// GRPCError returns an error as a gRPC server passes it on, with the text of [Service.Explain]. It is nil if the request is done.
+//
+//	CodeInvalid      InvalidArgument
+//	CodeNotFound     NotFound
+//	CodeDeclined     FailedPrecondition
+//	CodeKeyReused    AlreadyExists
+//	CodeUnavailable  Unavailable
+//	CodeUnknown      DeadlineExceeded
+//	CodeInternal     Internal
+func (s *Service) GRPCError(err error) error {
+	code, text := s.Explain(err)
+	return status.Error(meanings[code].grpc, text)
+}

@@ -1,0 +1,184 @@
+package service
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/waltz-log/waltz/txcontext"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// callerKey is the key of the caller in a context.
+type callerKey struct{}
+
+// WithCaller returns a context that says who asks, such as the ID of a user. Call it in the middleware or the
+// interceptor that authenticates. Idempotency keys and new IDs then count for that caller alone, so nobody gets
+// the answer of another. The log has only a hash of it.
+func WithCaller(ctx context.Context, caller string) context.Context {
+	return context.WithValue(ctx, callerKey{}, caller)
+}
+
+// scoped returns the business key for the key of a caller. It is in the log for ever.
+func scoped(caller, key string) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%d:%s%s", len(caller), caller, key))
+	return "caller:" + base64.RawURLEncoding.EncodeToString(sum[:18])
+}
+
+// keyMax is the largest business key, in bytes. See txcontext.Work.
+const keyMax = 255
+
+// ErrKeyReused means that nothing was done, because the idempotency key belongs to another request.
+var ErrKeyReused = errors.New("nothing was done: this Idempotency-Key was used for a request with another body")
+
+// errOtherRoute is ErrKeyReused for the same body.
+type errOtherRoute struct{}
+
+func (errOtherRoute) Error() string {
+	return "nothing was done: this Idempotency-Key was used for a request with another method, path or query"
+}
+
+func (errOtherRoute) Unwrap() error { return ErrKeyReused }
+
+// Request describes a request for [Do].
+type Request struct {
+	// Key is the idempotency key, or "" for none. It counts for one service, one caller ([WithCaller]) and one partition.
+	Key string
+	// Body is what was asked for. It must be possible to write it as JSON. A repeat with another Body ends with [ErrKeyReused].
+	Body any
+}
+
+// Do is like [Service.Decide], for a decision that answers with a value. decide returns the transaction to commit,
+// and does not call Put. Do returns that transaction as the log has it, also for a repeated request. So put
+// into it whatever the caller must learn, such as a new ID or the number of an invoice. With [Unchanged], nothing
+// is committed, and Do returns the value as it is.
+//
+// Do waits at most for [Options.RequestMax]. It is meant for gRPC and other servers: see [Service.GRPCError].
+func Do[T any](ctx context.Context, s *Service, r Request, decide func(d *Decision) (T, error)) (answer T, _ txcontext.Result, _ error) {
+	var fingerprint []waltz.LockID
+	if r.Key != "" {
+		body, err := json.Marshal(r.Body)
+		if err != nil {
+			return answer, txcontext.Result{ID: waltz.None, Mark: waltz.None}, fmt.Errorf("compare the request with an earlier one: %w", err)
+		}
+		fingerprint, r.Key = []waltz.LockID{fingerprintOf(body)}, s.Name()+":"+r.Key
+	}
+	return answered(ctx, s, &keyed{key: r.Key, fingerprint: fingerprint}, decide)
+}
+
+func answered[T any](ctx context.Context, s *Service, r *keyed, decide func(*Decision) (T, error)) (answer T, _ txcontext.Result, _ error) {
+	var returned T
+	r.answers = true
+	res, value, err := s.once(ctx, r, func(d *Decision) (err error) {
+		if returned, err = decide(d); err != nil {
+			return err
+		}
+		return d.Put(returned)
+	})
+	if err != nil {
+		return answer, res, err
+	}
+	if res.ID == waltz.None {
+		return returned, res, nil
+	}
+	answer, is := value.(T)
+	if !is {
+		err = ErrKeyReused
+	}
+	return answer, res, err
+}
+
+// keyed is a request that is done only once.
+type keyed struct {
+	key         string
+	fingerprint []waltz.LockID // of its body, and of its route if it has one
+	answers     bool           // the caller gets the transaction
+	call        func(*call)    // completes the call; may be nil
+}
+
+// once makes a decision within RequestMax. If its key was used, it checks that this was the same request. It
+// returns the transaction's value if the request answers with it.
+func (s *Service) once(ctx context.Context, r *keyed, decide func(*Decision) error) (res txcontext.Result, value any, err error) {
+	began := time.Now()
+	defer func() { s.count(res, err, began) }()
+	ctx, cancel := context.WithTimeout(ctx, s.requestMax)
+	defer cancel()
+	c := s.newCall(ctx, r.key, decide)
+	if len(c.key) > keyMax {
+		return txcontext.Result{ID: waltz.None, Mark: waltz.None}, nil, Invalid(fmt.Errorf("Idempotency-Key is too long by %d bytes", len(c.key)-keyMax))
+	}
+	if c.fingerprint = r.fingerprint; r.call != nil {
+		r.call(c)
+	}
+	c.place(ctx)
+	if c.key != r.key && !r.answers && len(r.key) <= keyMax {
+		if res, err = s.doneWithoutCaller(ctx, c.partition, r); err != nil || res.AlreadyDone {
+			return res, nil, err
+		}
+	}
+	switch res, err = c.run(ctx); {
+	case err != nil || res.ID == waltz.None:
+		return res, nil, err
+	case !res.AlreadyDone:
+		return res, c.last.value, nil
+	}
+	first, err := s.first(ctx, res, r)
+	if err != nil || !r.answers {
+		return res, nil, err
+	}
+	k := s.events.byHeader[first.Header]
+	if k == nil {
+		return res, nil, ErrKeyReused
+	}
+	value, err = k.decode(*first)
+	return res, value, err
+}
+
+// first returns the transaction that has the key of a request, if it has come from the same request.
+func (s *Service) first(ctx context.Context, res txcontext.Result, r *keyed) (*waltz.Committed, error) {
+	all, err := s.log.Fetch(ctx, res.Partition, []waltz.ID{res.ID})
+	if err != nil {
+		return nil, &waltz.UnknownError{Partition: res.Partition, Err: err}
+	}
+	first := &all[0]
+	switch {
+	case !first.Took(r.fingerprint[0]):
+		return nil, ErrKeyReused
+	case len(r.fingerprint) > 1 && !first.Took(r.fingerprint[1]) && s.signature.own(first): // one that is not signed has no route
+		return nil, errOtherRoute{}
+	}
+	return first, nil
+}
+
+// doneWithoutCaller looks whether the same request was done before the service has told its callers apart.
+func (s *Service) doneWithoutCaller(ctx context.Context, p waltz.Partition, r *keyed) (txcontext.Result, error) {
+	res := txcontext.Result{Partition: p, ID: waltz.None, Mark: waltz.None}
+	done := res
+	err := s.decisions.Snapshot(ctx, p, r.key, func(_ context.Context, _ state, at txcontext.State) error {
+		done.ID, done.Mark, done.AlreadyDone = at.Done, at.Mark, at.Done != waltz.None
+		return nil
+	})
+	if err != nil || !done.AlreadyDone {
+		return res, err
+	}
+	if _, err = s.first(ctx, done, r); errors.Is(err, ErrKeyReused) {
+		return res, nil
+	}
+	return done, err
+}
+
+// fingerprintOf returns a lock that stands for the body of a request. The log keeps the locks of a
+// transaction, so a later request can be compared with the first one. Spaces and the order of the fields don't count.
+func fingerprintOf(body []byte) waltz.LockID {
+	var value any
+	d := json.NewDecoder(bytes.NewReader(body))
+	d.UseNumber()
+	_ = d.Decode(&value)           // it was read before
+	text, _ := json.Marshal(value) // it has come from JSON
+	return requestLock.Text(string(text))
+}

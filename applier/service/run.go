@@ -1,0 +1,129 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Run applies committed transactions to the tables until ctx ends. Then it finishes the decisions
+// that have begun, closes the service and returns nil. If a transaction can't be applied, Run
+// returns the reason. Before one that it does not fully understand, it returns [ErrOutdated].
+func (s *Service) Run(ctx context.Context) error {
+	return s.run(ctx, func(ctx context.Context) error {
+		<-ctx.Done()
+		return nil
+	})
+}
+
+// Serve does the same as [Service.Run], and serves HTTP at an address like 127.0.0.1:8080. When ctx
+// ends, it first answers the requests that it has accepted. If handler is nil, it serves
+// http.DefaultServeMux.
+func (s *Service) Serve(ctx context.Context, address string, handler http.Handler) error {
+	if handler == nil {
+		handler = http.DefaultServeMux
+	}
+	listener, err := net.Listen("tcp", address)
+	if err != nil {
+		return errors.Join(fmt.Errorf("serve HTTP: %w", err), s.Close())
+	}
+	return s.run(ctx, func(ctx context.Context) error {
+		server := &http.Server{Handler: s.Limit(handler), ReadHeaderTimeout: s.requestMax}
+		served := make(chan error, 1)
+		go func() { served <- server.Serve(listener) }()
+		s.logger.Info("serving HTTP", "address", "http://"+listener.Addr().String())
+		select {
+		case err := <-served:
+			return fmt.Errorf("serve HTTP: %w", err)
+		case <-ctx.Done():
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainMax)
+		defer cancel()
+		err := server.Shutdown(ctx)
+		if end := <-served; !errors.Is(end, http.ErrServerClosed) {
+			err = errors.Join(err, end)
+		}
+		return err
+	})
+}
+
+// drainMax is how long requests and decisions that have begun may take after the context has ended.
+const drainMax = 10 * time.Second
+
+// run applies the log while work runs. work ends when its context does. That is when ctx ends or
+// when the view stops.
+func (s *Service) run(ctx context.Context, work func(context.Context) error) error {
+	working, stopWork := context.WithCancel(ctx)
+	defer stopWork()
+	applying, stopApplying := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopApplying()
+	applied := make(chan error, 1)
+	go func() {
+		defer stopWork()
+		applied <- s.follow(applying)
+	}()
+	var declaring sync.WaitGroup
+	defer declaring.Wait() // it ends with applying
+	if !s.declared {
+		declaring.Go(func() { s.declare(applying) })
+	}
+	err := work(working)
+	drain, cancel := context.WithTimeout(applying, drainMax)
+	defer cancel()
+	err = errors.Join(err, s.runner.Shutdown(drain))
+	stopApplying()
+	return errors.Join(err, <-applied, s.Close())
+}
+
+// follow brings committed transactions into the tables and into the memory.
+func (s *Service) follow(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var (
+		others     sync.WaitGroup
+		remembered error
+		reason     *stop
+	)
+	others.Go(func() {
+		defer cancel()
+		select {
+		case reason = <-s.stopped:
+		case <-ctx.Done():
+		}
+	})
+	if s.memory != nil {
+		others.Go(func() {
+			defer cancel()
+			remembered = s.memory.Run(ctx)
+		})
+	}
+	err := s.view.Run(ctx)
+	cancel()
+	others.Wait()
+	if reason == nil {
+		reason, _ = errors.AsType[*stop](err)
+	}
+	if reason != nil {
+		return fmt.Errorf("service %s has stopped: %w", s.name, s.named(ctx, reason))
+	}
+	if stopped, is := errors.AsType[*applier.TransactionError](err); is && stopped.Fault.Class != applier.ClassConfiguration {
+		err = fmt.Errorf("%w\nthis transaction stays in the log: change the apply function of %q or its table so that it succeeds, and start again", err, stopped.Kind)
+	}
+	if !errors.Is(remembered, waltz.ErrClosed) { // Close closes the log, too
+		err = errors.Join(err, remembered)
+	}
+	return err
+}
+
+// Close closes a service at once, without waiting for decisions to end. After Run or Serve it does
+// nothing.
+func (s *Service) Close() error {
+	return errors.Join(s.runner.Close(), s.view.Close(), s.log.Close())
+}

@@ -1,0 +1,92 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
+	"github.com/waltz-log/waltz/txcontext"
+)
+
+// Sandbox tests decisions without a log and without a database: given these transactions, this request gives that.
+// It checks each transaction as a service does, and examines each call of a function of [Apply] for
+// changes that depend on other rows, on the clock or on chance. Use it in one goroutine.
+type Sandbox struct {
+	// Now is what [Decision.Now] returns, and Caller what [Decision.Caller] does. A test may set them at any time.
+	Now    time.Time
+	Caller string
+
+	s        *Service
+	err      error // of the declarations
+	rows     map[rowID]rowtype.Row
+	entities map[string]any
+	requests int
+}
+
+// defaultLocksMax is how many locks a log allows, unless it is told otherwise.
+const defaultLocksMax = 256
+
+// NewSandbox returns a sandbox with empty tables. If Open would refuse the kinds, its methods return that error.
+func NewSandbox(all ...Event) *Sandbox {
+	b := &Sandbox{Now: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC), rows: map[rowID]rowtype.Row{}, entities: map[string]any{}}
+	b.s = &Service{partitions: 1, locksMax: defaultLocksMax, logger: slog.New(slog.DiscardHandler), now: func() time.Time { return b.Now }}
+	b.s.events, b.err = newEvents(all)
+	return b
+}
+
+// Given applies transactions that have happened before.
+func (b *Sandbox) Given(transactions ...any) error {
+	for i, value := range transactions {
+		if _, err := b.When(func(d *Decision) error { return d.Put(value) }); err != nil {
+			return fmt.Errorf("given transaction %d: %w", i+1, err)
+		}
+	}
+	return b.err
+}
+
+// When makes a decision, applies its transaction, and returns it. With [Unchanged], that is nil. The
+// errors are those of [Service.Decide]. New IDs are the same in each run of a test.
+func (b *Sandbox) When(decide func(d *Decision) error) (transaction any, _ error) {
+	if b.err != nil {
+		return nil, b.err
+	}
+	b.requests++
+	ctx := WithCaller(context.Background(), b.Caller)
+	d := &Decision{call: b.s.newCall(ctx, fmt.Sprint("request ", b.requests), decide), ctx: ctx}
+	d.sandbox = b
+	returned := decide(d)
+	err := cmp.Or(d.err, returned)
+	if err == nil {
+		_, err = d.build(new(txcontext.Builder))
+	}
+	if errors.Is(err, errUnchanged) {
+		return nil, nil
+	} else if err != nil {
+		return nil, txcontext.Final(err)
+	}
+	for _, r := range d.put.rows {
+		b.rows[r.id()] = r.after
+	}
+	return d.put.value, nil
+}
+
+// CodeOf is [Service.CodeOf].
+func (b *Sandbox) CodeOf(err error) Code { return b.s.CodeOf(err) }
+
+// In returns a row of a sandbox.
+func (t *Table[K, R]) In(b *Sandbox, key K) (row R, found bool) {
+	if u, err := t.use(key); err == nil {
+		row, found, _ = t.unpack(&u, b.rows[u.id()]) // it was packed by this table
+	}
+	return row, found
+}
+
+// Set sets the value that decisions in a sandbox read. A sandbox runs no SQL, so transactions don't change it.
+func (e *Entity[K, V]) Set(b *Sandbox, key K, value V) {
+	u := e.use(key)
+	b.entities[u.name()] = value
+}

@@ -1,0 +1,192 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"regexp"
+	"strings"
+	"sync"
+
+	"github.com/waltz-log/waltz/applier/memory"
+	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
+	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Table is a table that Waltz creates, reads and writes. K is the type of its key, and R that of its rows. A Table
+// keeps no rows itself, so it may be used concurrently, and by several services.
+type Table[K comparable, R any] struct {
+	table
+	home func(K) string
+}
+
+// AnyTable is a [Table] of any type.
+type AnyTable interface{ untyped() *table }
+
+// table is the part of a Table that does not depend on its types.
+type table struct {
+	name    string
+	subject subject
+	indexes [][]string
+	memory  memory.Entity[View, string, rowtype.Row]
+
+	keyType, rowsType reflect.Type
+	once              sync.Once
+	rows              *rowtype.Type // is set by rowType
+	err               error
+}
+
+// NewTable declares a table. [Apply] says which transactions change it, and Open creates it.
+//
+// A key is a text, an integer, a UUID, or a struct of these. Keys are equal only if all their bytes are, on every
+// database. R is a struct with a field for each column. docs/services/tables.md has the types, tags and limits.
+//
+// The name is also that of the rows' locks. So services that decide on the same things give their tables the
+// same name and key, and may keep different columns.
+//
+// All rows stay together in one partition, so one decision can use any of them. [Table.PartitionBy] spreads them.
+func NewTable[K comparable, R any](name string) *Table[K, R] {
+	t := &Table[K, R]{table: table{name: name, keyType: reflect.TypeFor[K](), rowsType: reflect.TypeFor[R]()}}
+	t.subject = subject{name: waltz.LockName(name), placement: together, table: &t.table}
+	t.memory = memory.NewEntity(name, t.load)
+	return t
+}
+
+func (t *table) untyped() *table { return t }
+
+// PartitionBy spreads the rows over the partitions of the log. Rows with the same partition key, such as their
+// tenant, stay together, also those of different tables. A decision that uses two partition keys fails, even if
+// the log has one partition. Once a row has transactions, its partition key must never change. Call it before
+// Open. It returns t.
+func (t *Table[K, R]) PartitionBy(partitionKey func(K) string) *Table[K, R] {
+	t.subject.placement, t.home = byFunc, partitionKey
+	return t
+}
+
+// Index adds an index on some columns, for your own queries. Call it before Open. It returns t.
+func (t *Table[K, R]) Index(columns ...string) *Table[K, R] {
+	t.indexes = append(t.indexes, columns)
+	return t
+}
+
+// LockName gives the rows' locks another name than the table has, such as that of an entity which the table replaces. Call
+// it before Open. It returns t.
+func (t *Table[K, R]) LockName(name string) *Table[K, R] {
+	t.subject.name = waltz.LockName(name)
+	return t
+}
+
+var tableName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,47}$`)
+
+// rowType returns the columns, or why a database could not have the table.
+func (t *table) rowType() (*rowtype.Type, error) {
+	t.once.Do(func() {
+		if !tableName.MatchString(t.name) || strings.HasPrefix(t.name, "waltz_") || strings.HasPrefix(t.name, "sqlite_") {
+			t.err = fmt.Errorf("table %q: want a name of up to 48 small letters, digits and '_', which begins with a letter, and not with waltz_ or sqlite_", t.name)
+			return
+		}
+		if t.rows, t.err = rowtype.Of(t.keyType, t.rowsType, t.indexes); t.err != nil {
+			t.err = fmt.Errorf("table %s: %w", t.name, t.err)
+			return
+		}
+		for _, d := range []sqltable.Dialect{sqltable.SQLite, sqltable.PostgreSQL, sqltable.MySQL} { // so that a program runs on all
+			if refusals := t.in(d).Refusals(); len(refusals) > 0 {
+				t.err = fmt.Errorf("table %s: %s", t.name, refusals[0])
+			}
+		}
+	})
+	return t.rows, t.err
+}
+
+func (t *Table[K, R]) use(key K) (use, error) {
+	rows, err := t.rowType()
+	if err != nil {
+		return use{}, err
+	}
+	u, v := use{of: &t.subject}, reflect.ValueOf(&key).Elem()
+	switch u.key, err = rows.Key(v); {
+	case err != nil:
+		return u, Invalid(fmt.Errorf("table %s: %w", t.name, err))
+	case v.CanInt():
+		u.lock = t.subject.name.Int(v.Int())
+	case v.CanUint():
+		u.lock = t.subject.name.ID(v.Uint())
+	default:
+		u.lock = t.subject.name.Text(u.key)
+	}
+	if t.home != nil {
+		u.home = t.home(key)
+	}
+	return u, nil
+}
+
+// Read reads a row in a decision. No other transaction can change it between this read and the commit: if one does,
+// the decision is made again. If there is no such row, the error is one of [NotFound], which the decision can return as it is.
+func (t *Table[K, R]) Read(d *Decision, key K) (R, error) {
+	row, found, err := t.Find(d, key)
+	if err == nil && !found {
+		u, _ := t.use(key) // Find has checked it
+		err = missing(&u)
+	}
+	return row, err
+}
+
+// Find is like [Table.Read], for a row that may be missing. The decision then depends on that, too.
+func (t *Table[K, R]) Find(d *Decision, key K) (row R, found bool, _ error) {
+	u, err := t.use(key)
+	if err != nil {
+		return row, false, d.fail(err)
+	}
+	packed, err := d.readRow(&u)
+	if err != nil {
+		return row, false, err
+	}
+	if row, found, err = t.unpack(&u, packed); err != nil {
+		err = d.fail(err)
+	}
+	return row, found, err
+}
+
+// Has reports in a decision whether a row exists. If that can't be found out, it returns false, and the decision
+// ends with the error, whatever its function returns.
+func (t *Table[K, R]) Has(d *Decision, key K) bool {
+	_, found, _ := t.Find(d, key)
+	return found
+}
+
+// Get returns a row outside of a decision. It has the effects of everything that was committed before the call. It
+// waits at most for [Options.RequestMax]. If there is no such row, the error is one of [NotFound]. If a dead letter blocks
+// the row, it is a *txcontext.IncompleteError.
+//
+// With the context of a decision in the same partition, Get does the same as [Table.Read].
+func (t *Table[K, R]) Get(ctx context.Context, s *Service, key K) (row R, _ error) {
+	if err := s.events.known(&t.table); err != nil {
+		return row, err
+	}
+	u, err := t.use(key)
+	if err != nil || s.within(ctx, &u, func(d *Decision) { row, err = t.Read(d, key) }) {
+		return row, err
+	}
+	packed, err := s.getRow(ctx, &u)
+	if err != nil {
+		return row, fmt.Errorf("read %s: %w", &u, err)
+	}
+	row, found, err := t.unpack(&u, packed)
+	if err == nil && !found {
+		err = missing(&u)
+	}
+	return row, err
+}
+
+func (t *Table[K, R]) unpack(u *use, packed rowtype.Row) (row R, found bool, _ error) {
+	if packed == rowtype.Missing {
+		return row, false, nil
+	}
+	if err := t.rows.Unpack(u.key, packed, reflect.ValueOf(&row).Elem()); err != nil {
+		return *new(R), false, fmt.Errorf("read %s: %w", u, err)
+	}
+	return row, true, nil
+}
+
+func missing(u *use) error { return NotFound(fmt.Errorf("%s does not exist", u)) }

@@ -9,29 +9,20 @@ import (
 	"github.com/waltz-log/waltz/internal/bench/transferbench"
 )
 
-// compareTransfers runs the cases of package transferbench, and prints their medians.
+// compareTransfers compares SQL with both ways to write a service with own SQL, and prints the medians. "waltz bench service" does more.
 func (o options) compareTransfers(ctx context.Context, stdout, stderr io.Writer) error {
 	var rows []string
-	for _, c := range []transferbench.Case{
-		{Callers: 64, Accounts: 10_000},
-		{Callers: 64, Accounts: 100},
-		{Callers: 64, Accounts: 10_000, Busy: true},
-		{Callers: 1, Accounts: 10_000},
-	} {
-		name := fmt.Sprintf("callers %d, accounts %d", c.Callers, c.Accounts)
-		if c.Busy {
-			name += ", one pays all"
-		}
+	for _, name := range []string{"spread", "crowded", "hot", "single"} {
 		r, err := transferbench.Run(ctx, transferbench.Options{
 			Database: o.db, Dir: o.dir, Duration: o.duration, Rounds: o.count,
 			Progress: func(round string) { fmt.Fprintf(stderr, "%s: %s\n", name, round) },
-		}, c)
+		}, transferbench.Cases[name], transferbench.Changes, transferbench.Updates)
 		if err != nil {
 			return err
 		}
-		row := fmt.Sprintf("%s\t%.0f\t%.1f\t", name, r.SQL.PerSec, bench.Millis(r.SQL.P99))
-		for _, f := range []transferbench.Figures{r.Changes, r.Updates} {
-			row += fmt.Sprintf("%.0f\t%.1f\t%.2f\t", f.PerSec, bench.Millis(f.P99), f.PerSec/r.SQL.PerSec)
+		row := fmt.Sprintf("%s\t%.0f\t%.1f\t", name, r[transferbench.SQL].PerSec, bench.Millis(r[transferbench.SQL].P99))
+		for _, f := range []transferbench.Figures{r[transferbench.Changes], r[transferbench.Updates]} {
+			row += fmt.Sprintf("%.0f\t%.1f\t%.2f\t", f.PerSec, bench.Millis(f.P99), f.PerSec/r[transferbench.SQL].PerSec)
 		}
 		rows = append(rows, row)
 	}

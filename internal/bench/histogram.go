@@ -66,6 +66,11 @@ func NewLatencies(workers int) Latencies {
 // Record adds a time.
 func (l Latencies) Record(worker int, d time.Duration) { l.micros.Record(worker, d.Microseconds()) }
 
+// Mean returns the mean of all latencies.
+func (l Latencies) Mean() time.Duration {
+	return time.Duration(l.micros.Merged().Mean() * float64(time.Microsecond))
+}
+
 // Quantile returns the quantile q, from 0 to 100.
 func (l Latencies) Quantile(q float64) time.Duration {
 	return time.Duration(l.micros.Merged().ValueAtQuantile(q)) * time.Microsecond

@@ -23,8 +23,10 @@ func small(t *testing.T) Options {
 // Run fails if a balance is wrong, or if transfers in both directions end in a deadlock.
 func TestAllImplementationsAreExact(t *testing.T) {
 	o := small(t)
-	_, err := Run(t.Context(), o, Case{Callers: 8, Accounts: 3})
+	o.Instances = 2
+	r, err := Run(t.Context(), o, Case{Callers: 8, Accounts: 3}, Tables, Changes, Updates)
 	require.NoError(t, err)
+	require.Len(t, r, 4)
 	left, err := os.ReadDir(o.Dir)
 	require.NoError(t, err)
 	require.Empty(t, left)
@@ -33,11 +35,11 @@ func TestAllImplementationsAreExact(t *testing.T) {
 func TestWrongTablesFailTheRun(t *testing.T) {
 	o := small(t)
 	for statement, want := range map[string]string{
-		`UPDATE accounts SET balance = balance + account - 1`: "and 2 wrong balances", // their sum is right
-		`INSERT INTO transfers VALUES ('stray', 0, 1, 0)`:     "and 0 wrong balances",
+		`UPDATE accounts SET balance = balance + id - 1`:  "and 2 wrong balances", // their sum is right
+		`INSERT INTO transfers VALUES ('stray', 0, 1, 0)`: "and 0 wrong balances",
 	} {
 		_, err := o.run(t.Context(), Case{Callers: 2, Accounts: 3, Busy: true}, func(ctx context.Context, address string, do func(context.Context, bank) error) error {
-			return openSQL(ctx, address, func(ctx context.Context, b bank) error {
+			return Case{Accounts: 3}.openSQL(ctx, address, func(ctx context.Context, b bank) error {
 				require.NoError(t, sqldb.Exec(ctx, address, statement))
 				return do(ctx, b)
 			})

@@ -3,8 +3,11 @@ package transferbench
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"log/slog"
+	"net/url"
+	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/service"
@@ -14,66 +17,103 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-var balances = service.NewEntity("balance", func(ctx context.Context, view service.View, account int64) (balance int64, err error) {
-	err = view.QueryRow(ctx, `SELECT balance FROM accounts WHERE account = $1`, account).Scan(&balance)
-	return balance, err
-})
-
-func book(ctx context.Context, tx service.Tx, t transfer) error {
-	const add = `UPDATE accounts SET balance = balance + $1 WHERE account = $2`
-	return cmp.Or(
-		tx.Exec(ctx, add, -t.Amount, t.Payer),
-		tx.Exec(ctx, add, t.Amount, t.Payee),
-		tx.Exec(ctx, `INSERT INTO transfers VALUES ($1, $2, $3, $4)`, int64(tx.ID), t.Payer, t.Payee, t.Amount),
-	)
+// program is one way to write the bank as a service.
+type program struct {
+	tables []string
+	events []service.Event
+	decide func(d *service.Decision, t transfer) error
+	// open opens the accounts from one to before another. It is nil if the tables have them.
+	open func(d *service.Decision, from, to int64) error
 }
 
-func payer(t transfer) int64 { return t.Payer }
-func payee(t transfer) int64 { return t.Payee }
+var errOverdrawn = errors.New("the account would be overdrawn")
 
-func withChanges() service.Event {
-	return service.On("paid", book, service.Changes(balances, payer), service.Changes(balances, payee))
+// serviceBank has default options, unless the case says otherwise. Callers take its instances in turn.
+type serviceBank struct {
+	program
+	instances []*service.Service
+	calls     atomic.Uint64
 }
 
-func withUpdates() service.Event {
-	return service.On("paid", book,
-		service.Updates(balances, payer, func(old int64, t transfer) int64 { return old - t.Amount }),
-		service.Updates(balances, payee, func(old int64, t transfer) int64 { return old + t.Amount }))
-}
-
-// serviceBank is written as the README teaches, with default options and an embedded log.
-type serviceBank struct{ *service.Service }
-
-// serviceIn returns an opener for a service whose log is in a temporary folder below parent.
-func serviceIn(parent string, paid service.Event) opener {
+// service returns an opener for a service. Its kinds and locks have names of their own, so that it can use a log with earlier runs.
+func (o Options) service(c Case, write func(c Case, name string) program) opener {
 	return func(ctx context.Context, address string, do func(context.Context, bank) error) error {
-		return bench.WithLog(parent, 1, func(log string) error {
-			s, err := service.Open(ctx, service.Options{
-				Name: "bench", Log: log, Schemes: []waltz.Scheme{embedded.Scheme}, Database: postgres.At(address), Logger: slog.New(slog.DiscardHandler),
-				Tables: []string{`CREATE TABLE transfers (id bigint PRIMARY KEY, payer bigint NOT NULL, payee bigint NOT NULL, amount bigint NOT NULL)`},
-			}, paid)
-			if err != nil {
-				return err
+		name := "bench-" + rand.Text()[:8]
+		b := &serviceBank{program: write(c, name)}
+		return o.withLog(ctx, func(log string, schemes ...waltz.Scheme) error {
+			options := service.Options{
+				Name: name, Log: log, Schemes: schemes, Database: postgres.At(address), Tables: b.tables,
+				MemoryMax: c.MemoryMax, Logger: slog.New(slog.DiscardHandler),
 			}
-			return bench.While(ctx, s.Run, func(ctx context.Context) error { return do(ctx, serviceBank{s}) })
+			return b.run(ctx, options, max(1, o.Instances), func(ctx context.Context) error {
+				if err := b.fill(ctx, c); err != nil {
+					return err
+				}
+				return do(ctx, b)
+			})
 		})
 	}
 }
 
-// pay asks again if a decision has lost too many conflicts, as a caller would.
-func (b serviceBank) pay(ctx context.Context, key string, t transfer) error {
-	for {
-		_, err := b.Decide(ctx, key, func(d *service.Decision) error {
-			switch balance, err := balances.Read(d, t.Payer); {
-			case err != nil:
-				return err
-			case balance < t.Amount:
-				return service.Decline(errors.New("the account would be overdrawn"))
-			}
-			return d.Put(t)
+// withLog calls do with the log of the options, or with a temporary one in this process.
+func (o Options) withLog(ctx context.Context, do func(address string, schemes ...waltz.Scheme) error) error {
+	if o.Log != "" {
+		return do(o.Log, o.Schemes...)
+	}
+	return bench.WithFolder(o.Dir, func(dir string) error {
+		log, err := embedded.Open(ctx, embedded.Options{Dir: dir, Partitions: 1})
+		if err != nil {
+			return err
+		}
+		shared := waltz.Scheme{Name: "bench", Open: func(context.Context, *url.URL) (waltz.Transport, error) {
+			return waltz.Transport{Addresses: []string{"embedded:0"}, Dial: log.Dial}, nil
+		}}
+		return errors.Join(do("bench://", shared), log.Close(context.WithoutCancel(ctx)))
+	})
+}
+
+// run calls do while n more instances run.
+func (b *serviceBank) run(ctx context.Context, o service.Options, n int, do func(context.Context) error) error {
+	if n == 0 {
+		return do(ctx)
+	}
+	s, err := service.Open(ctx, o, b.events...)
+	if err != nil {
+		return err
+	}
+	b.instances = append(b.instances, s)
+	return bench.While(ctx, s.Run, func(ctx context.Context) error { return b.run(ctx, o, n-1, do) })
+}
+
+// openedAtOnce is the number of accounts that one transaction opens.
+const openedAtOnce = 200
+
+func (b *serviceBank) fill(ctx context.Context, c Case) error {
+	for from := 0; b.open != nil && from < c.Accounts; from += openedAtOnce {
+		_, err := b.instances[0].Decide(ctx, "", func(d *service.Decision) error {
+			return b.open(d, int64(from), int64(min(from+openedAtOnce, c.Accounts)))
 		})
-		if !errors.Is(err, txcontext.ErrAttempts) {
+		if err != nil {
 			return err
 		}
 	}
+	return b.CatchUp(ctx)
+}
+
+// pay asks again if a decision has lost too many conflicts, as a caller would.
+func (b *serviceBank) pay(ctx context.Context, key string, t transfer) error {
+	s := b.instances[b.calls.Add(1)%uint64(len(b.instances))]
+	for {
+		if _, err := s.Decide(ctx, key, func(d *service.Decision) error { return b.decide(d, t) }); !errors.Is(err, txcontext.ErrAttempts) {
+			return err
+		}
+	}
+}
+
+// CatchUp implements bank.
+func (b *serviceBank) CatchUp(ctx context.Context) (err error) {
+	for _, s := range b.instances {
+		err = cmp.Or(err, s.CatchUp(ctx))
+	}
+	return err
 }

@@ -2,6 +2,7 @@ package transferbench
 
 import (
 	"context"
+	"strings"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 )
@@ -11,27 +12,25 @@ const connections = 16
 
 // sqlSchema has a function that makes a transfer in one round trip. It changes the higher account
 // first. So there are no deadlocks, and the busy account is locked for the shortest time. The CHECK
-// of the table refuses an overdraft.
+// of the table refuses an overdraft, and the primary key a repeated request.
 const sqlSchema = `
 CREATE TABLE transfers (request text COLLATE "C" PRIMARY KEY, payer bigint NOT NULL, payee bigint NOT NULL, amount bigint NOT NULL);
 CREATE FUNCTION pay(request text, payer bigint, payee bigint, amount bigint) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-	INSERT INTO transfers VALUES (request, payer, payee, amount) ON CONFLICT DO NOTHING;
-	IF NOT FOUND THEN
-		RETURN;
-	ELSIF payer > payee THEN
-		UPDATE accounts SET balance = balance - amount WHERE account = payer;
-		UPDATE accounts SET balance = balance + amount WHERE account = payee;
+	INSERT INTO transfers VALUES (request, payer, payee, amount);
+	IF payer > payee THEN
+		UPDATE accounts SET balance = balance - amount WHERE id = payer;
+		UPDATE accounts SET balance = balance + amount WHERE id = payee;
 	ELSE
-		UPDATE accounts SET balance = balance + amount WHERE account = payee;
-		UPDATE accounts SET balance = balance - amount WHERE account = payer;
+		UPDATE accounts SET balance = balance + amount WHERE id = payee;
+		UPDATE accounts SET balance = balance - amount WHERE id = payer;
 	END IF;
 END $$`
 
 // sqlBank has no log.
 type sqlBank struct{ pool *pgxpool.Pool }
 
-func openSQL(ctx context.Context, address string, do func(context.Context, bank) error) error {
+func (c Case) openSQL(ctx context.Context, address string, do func(context.Context, bank) error) error {
 	config, err := pgxpool.ParseConfig(address)
 	if err != nil {
 		return err
@@ -42,7 +41,7 @@ func openSQL(ctx context.Context, address string, do func(context.Context, bank)
 		return err
 	}
 	defer pool.Close()
-	if _, err := pool.Exec(ctx, sqlSchema); err != nil {
+	if _, err := pool.Exec(ctx, strings.Join(append(c.accounts(), sqlSchema), ";")); err != nil {
 		return err
 	}
 	return do(ctx, sqlBank{pool})

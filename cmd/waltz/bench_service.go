@@ -1,0 +1,131 @@
+package main
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/bench"
+	"github.com/waltz-log/waltz/internal/bench/transferbench"
+	"github.com/waltz-log/waltz/metadata/zk"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+func newBenchService() *cobra.Command {
+	o := transferbench.Options{Schemes: []waltz.Scheme{zk.Scheme, embedded.Scheme}}
+	var cases []string
+	var way string
+	cmd := &cobra.Command{
+		Use:   "service",
+		Short: "Compare a service with well-written SQL on PostgreSQL",
+		Long: `Make transfers between accounts, with a service and with a function in PostgreSQL that takes
+one round trip. A transfer has an idempotency key, must not overdraw the payer, adds a row and
+changes two balances. Both sync it to disk before they answer. A rate includes the time until
+the tables show every transfer, and every balance is checked. The two take turns, and the
+medians count.
+
+The cases, with 64 callers:
+
+  spread    10,000 accounts
+  crowded   100 accounts
+  hot       10,000 accounts, and one of them pays all
+  large     200,000 accounts, ten times as many as the service may keep in memory
+  single    10,000 accounts, and only one caller
+
+The service keeps its tables as the README teaches. With --way changes or updates, it has its
+own SQL, and service.Changes or service.Updates.
+
+Your tables are not touched. A log that --log names keeps the transfers.`,
+		Example: `  waltz bench service --db postgres://app@localhost/app
+  waltz bench service --db postgres://app@localhost/app --cases hot --instances 2 --output json`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return runBenchService(cmd, o, cases, transferbench.Way(way))
+		},
+	}
+	f := cmd.Flags()
+	dbFlags(cmd)
+	f.StringVar(&o.Log, "log", "", "address of the log: zk://host:port,.../path or waltz://host:port,... (default: a temporary log in this process)")
+	f.StringVar(&o.Dir, "dir", os.TempDir(), "folder for the temporary log")
+	f.StringSliceVar(&cases, "cases", []string{"spread", "crowded", "hot"}, "the loads to measure")
+	f.StringVar(&way, "way", string(transferbench.Tables), "how the service is written: tables, changes or updates")
+	f.IntVar(&o.Instances, "instances", 1, "number of instances of the service, all in this process")
+	f.DurationVar(&o.Duration, "duration", 3*time.Second, "of one run; a warm-up of a quarter of it comes first")
+	f.IntVar(&o.Rounds, "rounds", 3, "number of runs of each kind")
+	f.String("profile", "", "write a CPU profile of this process to this file")
+	return cmd
+}
+
+// serviceCase is a row of the result.
+type serviceCase struct {
+	Case      string  `json:"case"`
+	PerSec    float64 `json:"tx_per_sec"`
+	SQLPerSec float64 `json:"sql_tx_per_sec"`
+	Ratio     float64 `json:"ratio"`
+	Mean      float64 `json:"mean_ms"`
+	P99       float64 `json:"p99_ms"`
+	SQLP99    float64 `json:"sql_p99_ms"`
+}
+
+// benchInstancesMax keeps the connections of all instances within what PostgreSQL allows by default.
+const benchInstancesMax = 4
+
+func checkBenchService(o transferbench.Options, cases []string, way transferbench.Way) error {
+	switch {
+	case len(cases) == 0 || slices.ContainsFunc(cases, func(name string) bool { return transferbench.Cases[name].Callers == 0 }):
+		return usagef("--cases %q: want one or more of spread, crowded, hot, large and single", strings.Join(cases, ","))
+	case !way.Valid():
+		return usagef("--way %q: want tables, changes or updates", way)
+	case o.Instances < 1 || o.Instances > benchInstancesMax:
+		return usagef("--instances %d: want 1 to %d", o.Instances, benchInstancesMax)
+	case o.Duration <= 0:
+		return usagef("--duration %s: want a time above 0", o.Duration)
+	case o.Rounds < 1:
+		return usagef("--rounds %d: want 1 or more", o.Rounds)
+	}
+	return nil
+}
+
+func runBenchService(cmd *cobra.Command, o transferbench.Options, cases []string, way transferbench.Way) error {
+	out, err := format(cmd)
+	if err := cmp.Or(err, checkBenchService(o, cases, way)); err != nil {
+		return err
+	}
+	o.Database = cmd.Flag("db").Value.String()
+	if err := connectDB(cmd, o.Database); err != nil {
+		return err
+	}
+	var rows []serviceCase
+	err = bench.Profile(cmd.Flag("profile").Value.String(), func() error {
+		for _, name := range cases {
+			o.Progress = func(round string) { fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", name, round) }
+			r, err := transferbench.Run(cmd.Context(), o, transferbench.Cases[name], way)
+			if err != nil {
+				return err
+			}
+			ours, sql := r[way], r[transferbench.SQL]
+			rows = append(rows, serviceCase{name, ours.PerSec, sql.PerSec, ours.PerSec / sql.PerSec, bench.Millis(ours.Mean), bench.Millis(ours.P99), bench.Millis(sql.P99)})
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if out == "json" {
+		return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"way": way, "instances": o.Instances, "cases": rows})
+	}
+	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "CASE\tTX_PER_SEC\tSQL_TX_PER_SEC\tRATIO\tMEAN_MS\tP99_MS\tSQL_P99_MS")
+	for _, r := range rows {
+		fmt.Fprintf(w, "%s\t%.0f\t%.0f\t%.2f\t%.1f\t%.1f\t%.1f\n", r.Case, r.PerSec, r.SQLPerSec, r.Ratio, r.Mean, r.P99, r.SQLP99)
+	}
+	return w.Flush()
+}

@@ -1,0 +1,94 @@
+package transferbench
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/google/uuid"
+
+	"github.com/waltz-log/waltz/applier/service"
+)
+
+// withTables is the bank as the README teaches it.
+func withTables(_ Case, name string) program {
+	type account struct{ Balance int64 }
+	type opened struct{ From, To int64 }
+	type paid struct {
+		ID                   uuid.UUID
+		Payer, Payee, Amount int64
+	}
+	accounts := service.NewTable[int64, account]("accounts").LockName(name + " accounts")
+	transfers := service.NewTable[uuid.UUID, transfer]("transfers").LockName(name + " transfers")
+	return program{
+		events: []service.Event{
+			service.Apply(name+" opened", func(w *service.Writes, o opened) {
+				for id := o.From; id < o.To; id++ {
+					accounts.Put(w, id, account{deposit})
+				}
+			}, accounts),
+			service.Apply(name+" paid", func(w *service.Writes, p paid) {
+				accounts.Update(w, p.Payer, func(a *account) { a.Balance -= p.Amount })
+				accounts.Update(w, p.Payee, func(a *account) { a.Balance += p.Amount })
+				transfers.Put(w, p.ID, transfer{p.Payer, p.Payee, p.Amount})
+			}, accounts, transfers),
+		},
+		open: func(d *service.Decision, from, to int64) error { return d.Put(opened{from, to}) },
+		decide: func(d *service.Decision, t transfer) error {
+			switch payer, err := accounts.Read(d, t.Payer); {
+			case err != nil:
+				return err
+			case payer.Balance < t.Amount:
+				return service.Decline(errOverdrawn)
+			}
+			return d.Put(paid{d.NewID(), t.Payer, t.Payee, t.Amount})
+		},
+	}
+}
+
+func payer(t transfer) int64 { return t.Payer }
+func payee(t transfer) int64 { return t.Payee }
+
+func withChanges(c Case, name string) program {
+	return withSQL(c, name, func(balances *service.Entity[int64, int64]) []service.Change[transfer] {
+		return []service.Change[transfer]{service.Changes(balances, payer), service.Changes(balances, payee)}
+	})
+}
+
+func withUpdates(c Case, name string) program {
+	return withSQL(c, name, func(balances *service.Entity[int64, int64]) []service.Change[transfer] {
+		return []service.Change[transfer]{
+			service.Updates(balances, payer, func(old int64, t transfer) int64 { return old - t.Amount }),
+			service.Updates(balances, payee, func(old int64, t transfer) int64 { return old + t.Amount }),
+		}
+	})
+}
+
+// withSQL is the bank with its own SQL.
+func withSQL(c Case, name string, changes func(*service.Entity[int64, int64]) []service.Change[transfer]) program {
+	balances := service.NewEntity(name+" balance", func(ctx context.Context, view service.View, account int64) (balance int64, err error) {
+		err = view.QueryRow(ctx, `SELECT balance FROM accounts WHERE id = $1`, account).Scan(&balance)
+		return balance, err
+	}).Together()
+	return program{
+		tables: append(c.accounts(), `CREATE TABLE transfers (id bigint PRIMARY KEY, payer bigint NOT NULL, payee bigint NOT NULL, amount bigint NOT NULL)`),
+		events: []service.Event{service.On(name+" paid", book, changes(balances)...)},
+		decide: func(d *service.Decision, t transfer) error {
+			switch balance, err := balances.Read(d, t.Payer); {
+			case err != nil:
+				return err
+			case balance < t.Amount:
+				return service.Decline(errOverdrawn)
+			}
+			return d.Put(t)
+		},
+	}
+}
+
+func book(ctx context.Context, tx service.Tx, t transfer) error {
+	const add = `UPDATE accounts SET balance = balance + $1 WHERE id = $2`
+	return cmp.Or(
+		tx.Exec(ctx, add, -t.Amount, t.Payer),
+		tx.Exec(ctx, add, t.Amount, t.Payee),
+		tx.Exec(ctx, `INSERT INTO transfers VALUES ($1, $2, $3, $4)`, int64(tx.ID), t.Payer, t.Payee, t.Amount),
+	)
+}

@@ -108,9 +108,12 @@ func (c *call) execute(ctx context.Context, st state, b *txcontext.Builder) (err
 	d.end()
 	c.last = d.put
 	if err := cmp.Or(d.err, returned); err != nil {
-		return err
+		return d.checkDecline(err)
 	}
 	changes, err := d.build(b)
+	if err == nil {
+		err = d.checkPut()
+	}
 	if err == nil && c.ticket != nil {
 		b.AppendWith(func(ctx context.Context, tx waltz.Transaction) (waltz.ID, error) {
 			id, err := c.ticket.Append(ctx, tx, changes)

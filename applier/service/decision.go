@@ -96,6 +96,7 @@ func (d *Decision) read(u *use, committed func() (any, error)) (value any, err e
 	}
 	if err == nil && !inFlight {
 		value, err = committed()
+		err = d.s.blameKey(u, err)
 	}
 	if err != nil {
 		return nil, d.fail(err)

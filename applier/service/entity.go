@@ -17,10 +17,11 @@ import (
 // the type of its key, a text or a whole number, and V that of its value. An Entity may be used
 // concurrently, and by several services.
 type Entity[K Key, V any] struct {
-	subject subject
-	home    func(K) string
-	load    func(ctx context.Context, view View, key K) (V, error)
-	memory  memory.Entity[View, K, V]
+	subject   subject
+	home      func(K) string
+	normalize func(K) K
+	load      func(ctx context.Context, view View, key K) (V, error)
+	memory    memory.Entity[View, K, V]
 }
 
 // Key is the type of an entity's key.
@@ -38,8 +39,12 @@ type Key interface {
 // A value stays in memory until a transaction changes the entity, as [Changes] says. So load must not
 // depend on anything else, such as the time, or rows that belong to other entities. One call serves several
 // decisions, so ctx is not that of a caller.
+//
+// If keys are texts, Open calls load with made-up keys and without a database, to see which column it compares them with. If
+// the database takes several spellings of a key for one, only the first one may decide. See [Entity.Normalize].
 func NewEntity[K Key, V any](name string, load func(ctx context.Context, view View, key K) (V, error)) *Entity[K, V] {
 	e := &Entity[K, V]{subject: subject{name: waltz.LockName(name), placement: byOwnKey}, load: load}
+	e.subject.entity = e
 	e.memory = memory.NewEntity(name, func(ctx context.Context, view View, keys []K) (map[K]V, error) {
 		values := make(map[K]V, len(keys))
 		for _, key := range keys {
@@ -56,7 +61,7 @@ func NewEntity[K Key, V any](name string, load func(ctx context.Context, view Vi
 		if (v.Kind() == reflect.String) != (t.Kind() == reflect.String) {
 			return memory.Change{}, false
 		}
-		return e.memory.Changed(v.Convert(t).Interface().(K)), true
+		return e.memory.Changed(e.normal(v.Convert(t).Interface().(K))), true
 	}
 	return e
 }
@@ -78,6 +83,7 @@ func (e *Entity[K, V]) PartitionBy(partitionKey func(K) string) *Entity[K, V] {
 // Read reads an entity in a decision. No other transaction can change it between this read and the
 // commit: if one does, the decision is made again. The decision must return the error.
 func (e *Entity[K, V]) Read(d *Decision, key K) (value V, err error) {
+	key = e.normal(key)
 	u := e.use(key)
 	v, err := d.read(&u, func() (any, error) {
 		switch {
@@ -115,6 +121,7 @@ func (e *Entity[K, V]) readFresh(d *Decision, key K) (value V, err error) {
 //
 // With the context of a decision in the same partition, Get does the same as [Entity.Read].
 func (e *Entity[K, V]) Get(ctx context.Context, s *Service, key K) (value V, err error) {
+	key = e.normal(key)
 	u := e.use(key)
 	if s.within(ctx, &u, func(d *Decision) { value, err = e.Read(d, key) }) {
 		return value, err
@@ -129,14 +136,14 @@ func (e *Entity[K, V]) Get(ctx context.Context, s *Service, key K) (value V, err
 	})
 	incomplete, is := errors.AsType[*txcontext.IncompleteError](err)
 	if !is || s.memory == nil || s.events.unseen(&e.subject) {
-		return value, err
+		return value, s.blameKey(&u, err)
 	}
 	// The memory knows which entities the missing transactions change.
 	err = s.remembered(ctx, p, incomplete.Mark, func(ctx context.Context, r *memory.Reads[View]) error {
 		value, err = e.memory.Get(ctx, r, key)
 		return err
 	})
-	return value, err
+	return value, s.blameKey(&u, err)
 }
 
 func (e *Entity[K, V]) read(ctx context.Context, v View, key K) (V, error) {
@@ -239,6 +246,7 @@ func ChangesEach[T any, K Key, V any](e *Entity[K, V], keys func(T) []K) Change[
 }
 
 func (e *Entity[K, V]) change(key K) change {
+	key = e.normal(key)
 	return change{use: e.use(key), typedKey: key, remember: e.memory.Changed(key)}
 }
 
@@ -247,7 +255,7 @@ func (e *Entity[K, V]) change(key K) change {
 // must return what the entity's function would read after the transaction.
 func Updates[T any, K Key, V any](e *Entity[K, V], key func(T) K, update func(old V, value T) V) Change[T] {
 	return Change[T]{&e.subject, func(v T, to []change) []change {
-		k := key(v)
+		k := e.normal(key(v))
 		c := e.change(k)
 		c.remember = e.memory.Becomes(k, func(old V) V { return update(old, v) })
 		if e.memory.Shared() {

@@ -80,9 +80,11 @@ func ApplyKind[T any](kind waltz.Kind[T], write func(w *Writes, value T), tables
 // new number. It decides nothing, and changes nothing but the tables. The transaction's effects and
 // its position in the log are committed together, so nothing is applied twice.
 //
-// What a decision puts into the log must fit into the tables. So decisions check, for example, the
-// length of texts. If apply returns an error that the data has caused, [Options.Policy] decides. By
-// default, the service stops. Correct apply and start the service again: it goes on where it stopped.
+// apply may also be called for a transaction that is not committed yet, in an SQL transaction that is rolled back.
+// Such a rehearsal is made for a value unlike those that have fitted so far, such as a longer text. If a column can't
+// hold it, the request is refused with [Invalid]. [Options.NoRehearsals] turns that off. Decisions must still check
+// what depends on other rows, such as unique keys and sums. If apply returns an error that committed data has caused,
+// [Options.Policy] decides. By default, the service stops. Correct apply and start the service again: it goes on where it stopped.
 //
 // changes say which entities apply changes, with one [Changes] for each. If one is missing, decisions
 // that depend on this entity could commit although they contradict each other, also if one comes long

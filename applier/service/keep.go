@@ -16,6 +16,9 @@ func (s *Service) apply(ctx context.Context, tx View, batch []*decoded) error {
 	if err != nil {
 		return err
 	}
+	if err := s.recordSpellings(ctx, tx, batch); err != nil {
+		return err
+	}
 	k := &keeper{view: tx}
 	if err := k.load(ctx, batch); err != nil {
 		return err

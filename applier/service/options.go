@@ -42,6 +42,9 @@ type Options struct {
 	// change the same entities wait, and decisions on these entities are refused, until the transaction
 	// is applied or discarded.
 	Policy applier.Policy
+	// NoRehearsals says that an apply function of [On] must never be called for a transaction that is not committed.
+	// Then a value that fits no column is left to Policy, and a forgotten [Changes] is not refused.
+	NoRehearsals bool
 	// RequestMax limits the time for a request of [Handle], [Respond], [Do] and [Table.Get], and for every request to
 	// [Service.Serve]. After that, the request's context ends, and [Service.Answer] tells the caller what is known. Default 10s.
 	RequestMax time.Duration

@@ -12,7 +12,8 @@ import (
 type subject struct {
 	name      waltz.LockName
 	placement placement
-	table     *table // nil for an entity
+	table     *table    // nil for an entity
+	entity    anyEntity // nil for a table
 	// changed says that the value in memory must be read again. It is false if key has another type.
 	changed func(key any) (memory.Change, bool)
 }

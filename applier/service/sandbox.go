@@ -87,6 +87,6 @@ func (t *Table[K, R]) In(b *Sandbox, key K) (row R, found bool) {
 
 // Set sets the value that decisions in a sandbox read. A sandbox runs no SQL, so transactions don't change it.
 func (e *Entity[K, V]) Set(b *Sandbox, key K, value V) {
-	u := e.use(key)
+	u := e.use(e.normal(key))
 	b.entities[u.name()] = value
 }

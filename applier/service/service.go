@@ -36,6 +36,7 @@ type Service struct {
 	view       view
 	dialect    sqltable.Dialect
 	record     record
+	checks     checks
 	rebuilding atomic.Bool // see rebuilt
 
 	memory    *memory.View[View]    // nil if decisions read the tables
@@ -95,6 +96,9 @@ func (s *Service) openTables(ctx context.Context, o *Options) (err error) {
 		return err
 	}
 	if err := s.deploy(ctx, database, o.Tables); err != nil {
+		return errors.Join(err, s.view.Close())
+	}
+	if err := s.openChecks(ctx, database, o); err != nil {
 		return errors.Join(err, s.view.Close())
 	}
 	return nil

@@ -309,6 +309,7 @@ func TestMissingLockIsReported(t *testing.T) {
 func TestForgottenChangeIsReported(t *testing.T) {
 	said := make(chan string, 1)
 	o := options(waltztest.New(t, 1), file(t), createItems)
+	o.NoRehearsals = true // they would refuse the order
 	o.Logger = slog.New(slog.NewTextHandler(errorLines(said), &slog.HandlerOptions{Level: slog.LevelError}))
 	items := service.NewEntity("item", func(ctx context.Context, v service.View, item string) (n int64, err error) {
 		err = v.QueryRow(ctx, `SELECT quantity FROM items WHERE item = $1`, item).Scan(&n)

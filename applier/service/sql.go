@@ -150,7 +150,7 @@ func (b database[W, R]) open(ctx context.Context, s *Service, o applier.Options)
 	if err != nil {
 		return nil, err
 	}
-	return applied[W, R]{a, func(r R) View { return View{b.d.Read(r), s.dialect} }}, nil
+	return applied[W, R]{a, func(r R) View { return View{b.d.Read(r), s.dialect} }, b.d.Write}, nil
 }
 
 // view is an applier of any database.
@@ -165,7 +165,8 @@ type view interface {
 
 type applied[W, R any] struct {
 	*applier.Applier[W, R]
-	read func(R) View
+	read  func(R) View
+	write func(W) SQL
 }
 
 func (a applied[W, R]) Snapshot(ctx context.Context, p waltz.Partition, key string, read func(context.Context, View, txcontext.State) error) error {

@@ -1,0 +1,37 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+)
+
+// Aside calls work in an SQL transaction that is no step, and moves no mark. Without keep, it is
+// always rolled back, and waits only briefly for locks. Package service checks decisions with it.
+func (d *database) Aside(ctx context.Context, keep bool, work func(context.Context, *Tx) error) error {
+	c, err := d.writers.Acquire(ctx)
+	if err != nil {
+		return markConnecting(err)
+	}
+	defer c.Release()
+	s := d.session(c.Conn())
+	err = s.begin(ctx, readCommitted)
+	if err == nil && !keep {
+		err = s.sendText(ctx, "SET LOCAL lock_timeout = 250")
+	}
+	if err == nil {
+		h := &handle{s: s}
+		err = h.end(work(ctx, &Tx{h}))
+		_ = s.sync() // s.failed has its error
+	}
+	if s.failed != nil && !errors.Is(err, s.failed) {
+		err = errors.Join(s.failed, err)
+	}
+	if err == nil && keep {
+		err = s.commit(ctx)
+	}
+	if err != nil || !keep {
+		s.rollback(ctx)
+		d.afterError(ctx, s, err)
+	}
+	return err
+}

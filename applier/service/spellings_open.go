@@ -1,0 +1,184 @@
+package service
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"reflect"
+	"strconv"
+	"strings"
+
+	"github.com/waltz-log/waltz/applier/service/internal/catalog"
+	"github.com/waltz-log/waltz/applier/service/internal/spelling"
+	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// openSpellings finds out how the database compares the keys of each entity. An entity that no kind names
+// never changes, so its spellings can't contradict each other.
+func (s *Service) openSpellings(ctx context.Context, c conn) error {
+	s.checks.spellings = map[waltz.LockName]*spellings{}
+	for name, twins := range s.events.subjects {
+		sp := &spellings{}
+		for _, twin := range twins {
+			if twin.entity == nil || !twin.entity.hasTextKey() {
+				continue
+			}
+			columns, err := s.keyColumns(ctx, c, twin)
+			if err != nil {
+				return err
+			}
+			sp.columns = append(sp.columns, columns...)
+		}
+		for _, j := range spelling.Judges(string(name), sp.columns) {
+			if err := s.openJudge(ctx, c, name, sp, j); err != nil {
+				return err
+			}
+		}
+		if len(sp.columns) > 0 {
+			s.checks.spellings[name] = sp
+		}
+	}
+	return nil
+}
+
+func (s *Service) openJudge(ctx context.Context, c conn, name waltz.LockName, sp *spellings, j *spelling.Judge) error {
+	err := j.Try(ctx, c)
+	if err != nil {
+		created := c.Exec(ctx, j.Create()) // another instance may be faster
+		if err = j.Try(ctx, c); err != nil {
+			err = errors.Join(created, err)
+		}
+	}
+	const problem = "the database takes several spellings of a key for one, and locks don't"
+	about := []any{"entity", name, "comparison", j.Column().String(), "remedy", s.exactRemedy(ctx, c), "table", j.Table}
+	if err != nil {
+		return s.goWithout(ctx, err, problem+", so decisions can contradict each other: create the table, and grant SELECT, INSERT and UPDATE on it", append(about, "statement", j.Create())...)
+	}
+	s.logger.Warn(problem+": the first spelling wins, others are refused, and each new key costs a write", about...)
+	sp.judges = append(sp.judges, j)
+	return nil
+}
+
+func (s *Service) exactRemedy(ctx context.Context, c conn) string {
+	column := "TEXT without a collation"
+	if s.dialect == sqltable.MySQL {
+		column = "VARCHAR with COLLATE utf8mb4_nopad_bin"
+		if v, _ := catalog.Texts(ctx, c, 1, "SELECT VERSION()"); len(v) > 0 && !strings.Contains(v[0][0], "MariaDB") { // it is only for a message
+			column = "VARCHAR with COLLATE utf8mb4_0900_bin"
+		}
+	}
+	return "make the column " + column + ", and compare it with the key as it is; or use a Table; Entity.Normalize makes spellings meet"
+}
+
+// probeKeys are tried one after the other, because a function may check or parse its key.
+var probeKeys = [...]string{"7A1b2C3d-4E5f-4A6b-8C7d-9E0f1A2b3C4d", "7a1b2c3d-4e5f-4a6b-8c7d-9e0f1a2b3c4d", "Qz7", "7041776"}
+
+// keyColumns calls the function of an entity without a database, and returns the columns that its queries compare with the key.
+func (s *Service) keyColumns(ctx context.Context, c conn, of *subject) (all []*spelling.Column, _ error) {
+	const unknown = "the service can't tell how the database compares the keys of an entity: if it takes two spellings for one, decisions can contradict each other"
+	asks := false
+	for _, key := range probeKeys {
+		r := &recorder{}
+		_ = unpanicked(func() error { // only its queries matter
+			_, err := of.entity.loadText(ctx, View{r, s.dialect}, key)
+			return err
+		})
+		for _, q := range r.queries {
+			found, err := spelling.Find(ctx, c, s.dialect, q.text, placesOf(key, q.args))
+			if err != nil {
+				return nil, s.goWithout(ctx, err, unknown, "entity", of.name)
+			}
+			all = append(all, found...)
+		}
+		if asks = asks || r.native || len(r.queries) > 0; len(all) > 0 {
+			return all, nil
+		}
+	}
+	if asks && s.dialect == sqltable.MySQL { // the others are exact unless somebody asks for something else
+		s.logger.Warn(unknown, "entity", of.name, "remedy", s.exactRemedy(ctx, c))
+	}
+	return nil, nil
+}
+
+// placesOf returns the placeholders that get a key, as [spelling.Find] needs them.
+func placesOf(key string, args []any) map[string]string {
+	places := map[string]string{}
+	var note func(place string, v reflect.Value)
+	note = func(place string, v reflect.Value) {
+		switch kind := v.Kind(); {
+		case !v.IsValid():
+		case kind == reflect.Pointer, kind == reflect.Interface:
+			note(place, v.Elem())
+		case v.Type() == reflect.TypeFor[sql.NamedArg]():
+			note(v.FieldByName("Name").String(), v.FieldByName("Value"))
+		case kind == reflect.Map: // named arguments of pgx
+			for each := v.MapRange(); each.Next(); {
+				note(each.Key().String(), each.Value())
+			}
+		case kind == reflect.Slice && v.Len() == 1:
+			note(place, v.Index(0))
+		default:
+			text := fmt.Sprint(v)
+			if kind == reflect.String {
+				text = v.String()
+			}
+			switch text {
+			case key:
+				places[place] = ""
+			case strings.ToLower(key):
+				places[place] = "lower"
+			case strings.ToUpper(key):
+				places[place] = "upper"
+			}
+		}
+	}
+	for i, arg := range args {
+		note(strconv.Itoa(i+1), reflect.ValueOf(arg))
+	}
+	return places
+}
+
+// recorder is an SQL without a database. It notes the queries.
+type recorder struct {
+	queries []recorded
+	native  bool
+}
+
+type recorded struct {
+	text string
+	args []any
+}
+
+// recordedMax ends a function that would ask for ever.
+const recordedMax = 16
+
+func (r *recorder) Exec(_ context.Context, query string, args ...any) error {
+	if len(r.queries) == recordedMax {
+		return errors.New("there is no database")
+	}
+	r.queries = append(r.queries, recorded{query, args})
+	return nil
+}
+
+// QueryRow seems to find a row, so that the function goes on to its next query.
+func (r *recorder) QueryRow(ctx context.Context, query string, args ...any) Row {
+	return noRows{r.Exec(ctx, query, args...)}
+}
+
+func (r *recorder) Query(ctx context.Context, query string, args ...any) (Rows, error) {
+	return noRows{}, r.Exec(ctx, query, args...)
+}
+
+func (r *recorder) Native() any {
+	r.native = true
+	return nil
+}
+
+type noRows struct{ err error }
+
+func (noRows) Next() bool          { return false }
+func (n noRows) Scan(...any) error { return n.err }
+func (noRows) Err() error          { return nil }
+func (noRows) Close() error        { return nil }

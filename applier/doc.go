@@ -101,8 +101,8 @@
 // # How a partition is applied
 //
 // One goroutine receives and decodes transactions, while another one writes a batch to
-// the database. There is no timer: a batch is everything that arrived while the last one
-// was being committed. So a single transaction is applied at once, and a backlog is
+// the database. Unless Options.Linger is set, there is no timer: a batch is everything that arrived while the
+// last one was being committed. So a single transaction is applied at once, and a backlog is
 // applied in large batches. Both have limits (I9).
 //
 // A partition is always in one of these states:

@@ -228,9 +228,12 @@ func (w *worker[Tx, S]) consume(ctx context.Context, q *queue[Tx]) error {
 		case b == nil:
 			err = w.wait(ctx, q, renew, letters)
 		default:
+			began, n := time.Now(), len(b.items)
 			err = w.applyBatch(ctx, b)
 			b.reset()
-			spare = b
+			if spare = b; err == nil {
+				w.linger(ctx, began, n)
+			}
 		}
 		if err != nil {
 			return err

@@ -133,6 +133,10 @@ type Options struct {
 	// memory: one batch is in the database, one is decoded, and one is arriving.
 	// Default 8 MiB, range from 1.
 	BatchBytesMax int
+	// Linger is the least time from one batch to the next, while a partition is busy and no call of
+	// [Applier.WaitFor] waits. Larger batches cost the database less, and other readers see a transaction
+	// later by up to this time. Default 0.
+	Linger time.Duration
 
 	// RetryMin and RetryMax limit the pauses before an SQL transaction is tried
 	// again. Default 50ms and 10s.

@@ -20,6 +20,8 @@ type partition[Tx, S any] struct {
 
 	turn chan struct{} // has a token in it while a step of the partition is being executed
 
+	wanted chan struct{} // gets a token when somebody begins to wait for the tables
+
 	verified atomic.Bool // the log is known to have the transactions of the view
 
 	refusedAt atomic.Pointer[time.Time] // when its last attempt began, while a foreign key makes it wait; otherwise nil
@@ -39,7 +41,7 @@ type waiter struct {
 }
 
 func newPartition[Tx, S any](a *Applier[Tx, S], row driver.Row) *partition[Tx, S] {
-	p := &partition[Tx, S]{a: a, ref: row.Ref, turn: make(chan struct{}, 1)}
+	p := &partition[Tx, S]{a: a, ref: row.Ref, turn: make(chan struct{}, 1), wanted: make(chan struct{}, 1)}
 	p.status = PartitionStatus{Partition: row.Partition, Since: time.Now(), HighWaterMark: waltz.None, LogMark: waltz.None, StartMark: waltz.None, IncompleteSince: waltz.None}
 	p.setRow(row)
 	p.verified.Store(row.HighWaterMark == waltz.None)
@@ -279,6 +281,7 @@ func (p *partition[Tx, S]) addWaiter(id waltz.ID) (*waiter, State) {
 	}
 	w := &waiter{id, make(chan struct{})}
 	p.waiters = append(p.waiters, w)
+	notify(p.wanted)
 	return w, p.status.State
 }
 

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"reflect"
 	"runtime/debug"
-	"time"
 
+	"github.com/waltz-log/waltz/applier/internal/plain"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -21,7 +21,8 @@ type kind struct {
 	// kept is false if the value has pointers, slices or maps. Contexts could change what they point
 	// to, so each one gets a value of its own.
 	kept bool
-	read any // a reader[S]
+	read any  // a reader[S]
+	bulk bool // reading many costs hardly more than reading one
 }
 
 // reader reads the values of entities. Those that are not in the result have the zero value.
@@ -50,7 +51,7 @@ func (i id[K, V]) String() string { return fmt.Sprintf("%s %v", i.kind.name, i.k
 // Values are kept in memory if V has no pointers, slices or maps. Others are read from the tables
 // each time.
 func NewEntity[S any, K comparable, V any](name string, load func(ctx context.Context, s S, keys []K) (map[K]V, error)) Entity[S, K, V] {
-	return Entity[S, K, V]{&kind{name, plain(reflect.TypeFor[V]()), reader[S](func(ctx context.Context, s S, all []entity) (map[entity]any, error) {
+	return Entity[S, K, V]{&kind{name: name, kept: plain.Is(reflect.TypeFor[V]()), read: reader[S](func(ctx context.Context, s S, all []entity) (map[entity]any, error) {
 		keys := make([]K, len(all))
 		for i, e := range all {
 			keys[i] = e.(id[K, V]).key
@@ -64,24 +65,11 @@ func NewEntity[S any, K comparable, V any](name string, load func(ctx context.Co
 	})}}
 }
 
-// plain reports whether values of a type can be copied by an assignment.
-func plain(t reflect.Type) bool {
-	switch t.Kind() {
-	case reflect.Pointer, reflect.Slice, reflect.Map, reflect.Interface, reflect.Chan, reflect.Func, reflect.UnsafePointer:
-		return false
-	case reflect.Array:
-		return plain(t.Elem())
-	case reflect.Struct:
-		if t == reflect.TypeFor[time.Time]() {
-			return true // its pointer is to a time zone, which never changes
-		}
-		for f := range t.Fields() {
-			if !plain(f.Type) {
-				return false
-			}
-		}
-	}
-	return true
+// InBulk says that load reads all its keys with one query. Then it pays to let requests gather while one query is under
+// way. Call it before the entity is used. It returns e.
+func (e Entity[S, K, V]) InBulk() Entity[S, K, V] {
+	e.bulk = true
+	return e
 }
 
 // Get returns the value of an entity. Execute must return the error, and is called again if the value

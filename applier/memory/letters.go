@@ -54,6 +54,7 @@ func (v *View[S]) watchLetters(ctx context.Context) {
 		}
 		for _, s := range v.tables.Status() {
 			p, was, now := v.partitions[s.Partition], &seen[s.Partition], lettersSeen{s.Epoch, s.Open, s.Skipped}
+			p.trim(s.HighWaterMark)
 			if now == *was {
 				continue
 			}

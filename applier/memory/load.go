@@ -27,8 +27,23 @@ type loads struct {
 	waiting []*request
 	shared  map[entity]*request // requests that others may join
 	readers int                 // number of goroutines that read
+	bulk    int                 // of those, how many were started for an entity that is read in bulk
 	wait    sync.WaitGroup      // for them
 	ended   bool
+
+	mark    waltz.ID              // the tables have had this one
+	reading map[*request]waltz.ID // for the first request of each batch that is being read, the mark when it began
+}
+
+// oldest records a mark of the tables, and returns the lowest one that a read under way may see.
+func (l *loads) oldest(mark waltz.ID) waltz.ID {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.mark = mark
+	for _, began := range l.reading {
+		mark = min(mark, began)
+	}
+	return mark
 }
 
 // Limits of loads, for each partition.
@@ -59,9 +74,12 @@ func (p *partition[S]) request(e entity) *request {
 		l.shared[e] = q
 	}
 	l.waiting = append(l.waiting, q)
-	if l.readers < readersMax {
+	if l.readers < readersMax && (!e.of().bulk || l.bulk == 0 || len(l.waiting) > readMax) {
 		l.readers++
-		l.wait.Go(p.readAll)
+		if e.of().bulk {
+			l.bulk++
+		}
+		l.wait.Go(func() { p.readAll(e.of().bulk) })
 	}
 	return q
 }
@@ -84,9 +102,12 @@ func (l *loads) end() {
 }
 
 // next returns requests for different entities of one kind. If there are none, the reader must end.
-func (l *loads) next() (batch []*request) {
+func (l *loads) next(bulk bool, done []*request) (batch []*request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if done != nil {
+		delete(l.reading, done[0])
+	}
 	var kept []*request
 	taken := map[entity]bool{} // each of two contexts needs a value of its own, unless they share a request
 	for _, q := range l.waiting {
@@ -99,7 +120,12 @@ func (l *loads) next() (batch []*request) {
 	l.waiting = kept
 	if len(batch) == 0 {
 		l.readers--
+		if bulk {
+			l.bulk--
+		}
+		return nil
 	}
+	l.reading[batch[0]] = l.mark
 	return batch
 }
 
@@ -115,8 +141,8 @@ func (l *loads) close(batch []*request) {
 	}
 }
 
-func (p *partition[S]) readAll() {
-	for batch := p.loads.next(); len(batch) > 0; batch = p.loads.next() {
+func (p *partition[S]) readAll(bulk bool) {
+	for batch := p.loads.next(bulk, nil); len(batch) > 0; batch = p.loads.next(bulk, batch) {
 		ctx, cancel := context.WithTimeout(p.v.life, readTimeout)
 		p.answer(ctx, batch)
 		cancel()

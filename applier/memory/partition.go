@@ -45,9 +45,14 @@ type waiter struct {
 
 func newPartition[S any](v *View[S], n waltz.Partition) *partition[S] {
 	p := &partition[S]{v: v, number: n, begun: make(chan struct{}), waiters: map[*waiter]struct{}{}}
-	p.values = newValues(max(1, v.o.BytesMax/v.log.Partitions()))
+	share := v.o.BytesMax / v.o.Busy
+	if int(n) >= v.o.Busy {
+		share /= 1000
+	}
+	p.values = newValues(max(1, share))
 	p.tables.Store(int64(waltz.None))
 	p.letters = letters{epoch: -1}
+	p.loads.reading = map[*request]waltz.ID{}
 	return p
 }
 
@@ -118,6 +123,19 @@ func (p *partition[S]) forget() {
 	p.values = newValues(p.values.bytesMax)
 	p.values.reserve(reserved)
 	p.recent = newWindow(p.recent.size, p.recent.bytesMax, p.at())
+}
+
+// windowMin is how many transactions the window keeps at least, for contexts and queries that have begun a while ago.
+const windowMin = 2048
+
+// trim forgets transactions that the tables have. A large window costs time in its maps and in the garbage collector.
+func (p *partition[S]) trim(mark waltz.ID) {
+	oldest := p.loads.oldest(mark)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for len(p.recent.past) > windowMin && p.recent.past[windowMin].id <= oldest {
+		p.recent.forget()
+	}
 }
 
 // read returns what the view remembers of a transaction.

@@ -40,6 +40,9 @@ type Options struct {
 	// BytesMax. With more keys, more and more of them are looked up in the tables. The transactions that the
 	// view remembers may need as much as BytesMax again.
 	BytesMax int
+	// Busy is how many partitions have values. They are the first ones, and share BytesMax and the default of
+	// BehindMax. Each other one gets a thousandth of their share. Default: all.
+	Busy int
 	// BehindMax is how many transactions of a partition the tables may lack before contexts wait for
 	// them. The view remembers four times as many. Default 32,768 divided by the number of partitions,
 	// but at least 256 and at most 8,192.
@@ -59,7 +62,8 @@ func (o Options) filled(partitions int) (Options, error) {
 	var m options.Mistakes
 	m.Want(o.Changes != nil, "Changes is missing")
 	options.AtLeast(&m, "BytesMax", &o.BytesMax, 256<<20, 1)
-	options.AtLeast(&m, "BehindMax", &o.BehindMax, min(max(32_768/partitions, 256), 8_192), 1)
+	options.Between(&m, "Busy", &o.Busy, partitions, 1, partitions)
+	options.AtLeast(&m, "BehindMax", &o.BehindMax, min(max(32_768/max(1, o.Busy), 256), 8_192), 1)
 	options.AtLeast(&m, "CheckEvery", &o.CheckEvery, time.Second, 1)
 	return o, m.Err("memory options")
 }

@@ -27,7 +27,7 @@ type call struct {
 	partition waltz.Partition
 	first     use // that has chosen the partition
 	ticket    *inflight.Ticket
-	last      *put // of the last execution
+	last      *put // the last one that was prepared
 }
 
 // Decide calls decide, and commits the transaction that it puts. Result has the transaction's
@@ -106,7 +106,7 @@ func (c *call) execute(ctx context.Context, st state, b *txcontext.Builder) (err
 	}
 	returned := c.decide(d)
 	d.end()
-	c.last = d.put
+	c.last = cmp.Or(d.put, c.last)
 	if err := cmp.Or(d.err, returned); err != nil {
 		return err
 	}

@@ -100,6 +100,9 @@ func (d *Decision) read(u *use, committed func() (any, error)) (value any, err e
 	if err != nil {
 		return nil, d.fail(err)
 	}
+	if d.reads == nil {
+		d.reads = make([]read, 0, 2)
+	}
 	d.reads = append(d.reads, read{*u, value})
 	return value, nil
 }

@@ -80,6 +80,7 @@ func (d *deployment) openRecord(ctx context.Context) error {
 	if has {
 		_, err = d.s.readRecord(ctx, Standard(d.db))
 	}
+	d.s.record.query = selectForBatch(d.s.dialect)
 	switch d.s.record.kept = err == nil; {
 	case err == nil:
 	case len(d.s.events.tables) > 0 || ctx.Err() != nil || d.s.view.passes(err):

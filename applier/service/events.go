@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/waltz-log/waltz/applier/internal/plain"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/shape"
 	"github.com/waltz-log/waltz/waltz"
@@ -34,6 +35,7 @@ type kind struct {
 	Event
 	shape  *shape.Shape
 	fields waltz.LockID // stands for the shape, if the data is not JSON
+	plain  bool         // its values have no pointers
 	tried  atomic.Int32 // decisions for which its function was examined
 }
 
@@ -78,7 +80,7 @@ func (e *events) add(event Event) error {
 	if other := e.byHeader[event.header]; other != nil {
 		return fmt.Errorf("%q and %q have the same header %d: choose another name for one of them", other.name, event.name, event.header)
 	}
-	k := &kind{Event: event, shape: shape.Of(event.value, event.json)}
+	k := &kind{Event: event, shape: shape.Of(event.value, event.json), plain: plain.Is(event.value)}
 	k.fields = fieldsLock.Text(fmt.Sprint(k.shape.Fields))
 	e.all, e.byType[event.value], e.byHeader[event.header] = append(e.all, k), k, k
 	return nil

@@ -8,18 +8,19 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// examinedMax is for how many decisions of each kind a service examines the function. A sandbox does it for all.
-const examinedMax = 16
+// examinedMax is for how many decisions of each kind a service examines the function, and for how many of their rows. A
+// sandbox does it for all.
+const examinedMax = 8
 
 // examine looks for a function that breaks the rules of [Apply]. It has put p, on the rows in before. It is
 // called again in other ways, and must give the same rows: with each row changed alone, as the memory does it,
-// and with each one changed at once, as its author may think.
-func (p *put) examine(before map[rowID]rowtype.Row) error {
+// and with each one changed at once, as its author may think. most limits the rows that are changed alone.
+func (p *put) examine(before map[rowID]rowtype.Row, most int) error {
 	want := map[rowID]rowtype.Row{}
 	for _, c := range p.rows {
 		want[c.id()] = c.after
 	}
-	for _, c := range p.rows {
+	for _, c := range p.rows[max(0, len(p.rows)-most):] {
 		rows, err := p.replay(before, false, &c.use)
 		if err != nil || len(rows) != len(want) || rows[c.id()] != c.after || slices.ContainsFunc(p.rows, func(r changedRow) bool { _, has := rows[r.id()]; return !has }) {
 			return p.broken(&c.use)

@@ -12,12 +12,12 @@ import (
 
 // apply brings a batch into the tables, within one SQL transaction.
 func (s *Service) apply(ctx context.Context, tx View, batch []*decoded) error {
-	watch, err := s.pass(ctx, tx, batch)
+	watch, now, err := s.pass(ctx, tx, batch)
 	if err != nil {
 		return err
 	}
-	k := &keeper{view: tx}
-	if err := k.load(ctx, batch); err != nil {
+	k, known := &keeper{view: tx}, s.written.take(batch, now)
+	if err := k.load(ctx, batch, known); err != nil {
 		return err
 	}
 	for _, d := range batch {
@@ -38,6 +38,7 @@ func (s *Service) apply(ctx context.Context, tx View, batch []*decoded) error {
 	if err := k.flush(ctx); err != nil {
 		return err
 	}
+	s.written.keep(batch[0].c.Partition, known, k.all)
 	return s.noteWatched(ctx, tx, watch)
 }
 
@@ -45,6 +46,7 @@ func (s *Service) apply(ctx context.Context, tx View, batch []*decoded) error {
 type keeper struct {
 	view  View
 	rows  map[rowID]*keptRow
+	all   []keptRow
 	dirty []*keptRow
 }
 
@@ -52,11 +54,12 @@ type keptRow struct {
 	rowID
 	row    rowtype.Row
 	absent bool // the database is known not to have it
+	read   bool // from the database, or from the written rows
 	dirty  bool
 }
 
-// load reads the rows whose first write depends on them.
-func (k *keeper) load(ctx context.Context, batch []*decoded) error {
+// load reads the rows whose first write depends on them, unless they are known.
+func (k *keeper) load(ctx context.Context, batch []*decoded, known *written) error {
 	n := 0
 	for _, d := range batch {
 		n += len(d.writes)
@@ -65,14 +68,18 @@ func (k *keeper) load(ctx context.Context, batch []*decoded) error {
 		return nil
 	}
 	k.rows = make(map[rowID]*keptRow, n)
-	all, needed := make([]keptRow, 0, n), map[*subject][]string{}
+	k.all = make([]keptRow, 0, n)
+	needed := map[*subject][]string{}
 	for _, d := range batch {
 		for i := range d.writes {
-			if w := &d.writes[i]; k.rows[w.id()] == nil {
-				all = append(all, keptRow{rowID: w.id()})
-				if k.rows[w.id()] = &all[len(all)-1]; w.needs != needsNothing {
-					needed[w.of] = append(needed[w.of], w.key)
-				}
+			w := &d.writes[i]
+			if k.rows[w.id()] != nil {
+				continue
+			}
+			row, read := known.get(w.id())
+			k.all = append(k.all, keptRow{rowID: w.id(), row: row, absent: read && row == rowtype.Missing, read: read || w.needs != needsNothing})
+			if k.rows[w.id()] = &k.all[len(k.all)-1]; !read && w.needs != needsNothing {
+				needed[w.of] = append(needed[w.of], w.key)
 			}
 		}
 	}

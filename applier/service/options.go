@@ -73,11 +73,16 @@ func (o Options) filled() (Options, error) {
 	return o, m.Err("open service " + o.Name)
 }
 
+const memoryMax = 256 << 20
+
+// linger is how much later the tables of a busy service may show a transaction to other programs.
+const linger = 25 * time.Millisecond
+
 // quarantineMax is how many rows dead letters may block in a partition, with some 50 bytes of memory for each.
 const quarantineMax = 1 << 20
 
 func (o *Options) applier() applier.Options {
-	a := applier.Options{Policy: o.Policy, QuarantineMax: quarantineMax, Logger: o.Logger}
+	a := applier.Options{Policy: o.Policy, QuarantineMax: quarantineMax, Linger: linger, Logger: o.Logger}
 	if o.Policy == applier.PolicyQuarantineKey { // strangers send the requests, and must not be able to stop the service
 		a.AnyInARow, a.DeadMax = true, math.MaxInt
 	}

@@ -14,12 +14,10 @@ import (
 
 // put is the transaction of a decision.
 type put struct {
-	kind     *kind
-	data     []byte
-	value    any // as it reads back
-	entities []change
-	rows     []changedRow
-	reads    int // how many the decision had made
+	*parsed // as it reads back
+	data    []byte
+	rows    []changedRow
+	reads   int // how many the decision had made
 }
 
 // changedRow is a row as the transaction leaves it.
@@ -50,7 +48,13 @@ func (d *Decision) Put(value any) error {
 	if err != nil {
 		return d.fail(err)
 	}
-	p, err := k.prepare(value)
+	var p *put
+	if was := d.last; was != nil && was.kind == k && k.plain && value == was.value { // most executions put the same as the one before
+		p = &put{parsed: was.parsed, data: was.data}
+	} else if p, err = k.prepare(value); err == nil {
+		d.last = p
+		d.s.recent.add(p.parsed, p.data)
+	}
 	if err == nil {
 		err = d.mayReplace(p)
 	}
@@ -69,26 +73,25 @@ func (d *Decision) Put(value any) error {
 
 // prepare encodes a transaction, and checks that it reads back.
 func (k *kind) prepare(value any) (_ *put, err error) {
-	p := &put{kind: k}
+	p := &put{}
 	if p.data, err = k.encode(value); err != nil {
 		return nil, Invalid(err)
 	}
-	if p.value, err = k.decode(waltz.Committed{Header: k.header, Data: p.data}); err != nil {
+	if p.parsed, err = k.parse(&waltz.Committed{Header: k.header, Data: p.data}); err != nil {
 		return nil, Invalid(fmt.Errorf("the transaction would not read back: %w", errors.Unwrap(err)))
+	}
+	if k.plain && value == p.value {
+		return p, p.failed
 	}
 	if k.write != nil {
 		if path, differs := shape.Differs(value, p.value); differs {
 			return nil, Invalid(fmt.Errorf("the field %s would not read back as it was written: a text must be UTF-8, and an interface loses its type", path))
 		}
 	}
-	if k.changes == nil {
-		return p, nil
-	}
-	p.entities = k.changes(p.value)
-	if !slices.EqualFunc(k.changes(value), p.entities, func(a, b change) bool { return a.use == b.use }) {
+	if k.changes != nil && !slices.EqualFunc(k.changes(value), p.entities, func(a, b change) bool { return a.use == b.use }) {
 		return nil, Invalid(errors.New("a key would not read back as it was written: a text must be UTF-8, and each field must be stored"))
 	}
-	return p, nil
+	return p, p.failed
 }
 
 // mayReplace returns an error if an earlier Put was probably meant to count, too.
@@ -110,14 +113,14 @@ func (d *Decision) mayReplace(next *put) error {
 
 // changeRows computes the rows after the transaction. So it depends on each row that it needs for that. Once it is
 // committed, it can't fail.
-func (d *Decision) changeRows(p *put) error {
-	writes, err := p.kind.writes(p.value, nil)
-	if err != nil || len(writes) == 0 {
-		return err
+func (d *Decision) changeRows(p *put) (err error) {
+	writes := p.writes
+	if len(writes) == 0 {
+		return nil
 	}
 	p.rows = make([]changedRow, 0, min(len(writes), d.s.locksMax))
-	places := make([]int, len(writes)) // of each write's row
-	var needed []int                   // the writes for which a row must be read
+	places := append(make([]int, 0, 8), make([]int, len(writes))...) // of each write's row
+	needed := make([]int, 0, 8)                                      // the writes for which a row must be read
 	for i := range writes {
 		w := &writes[i]
 		if places[i] = slices.IndexFunc(p.rows, func(r changedRow) bool { return r.id() == w.id() }); places[i] >= 0 {
@@ -160,8 +163,11 @@ func (d *Decision) changeRows(p *put) error {
 	if before == nil {
 		return nil
 	}
+	if d.sandbox != nil {
+		return p.examine(before, len(p.rows))
+	}
 	p.kind.tried.Add(1)
-	return p.examine(before)
+	return p.examine(before, examinedMax)
 }
 
 // build puts the transaction into b, and returns what it changes. It takes a lock for read if the decision has
@@ -198,7 +204,9 @@ func (d *Decision) build(b *txcontext.Builder) ([]inflight.Change, error) {
 	if most := d.s.locksMax - min(1, len(d.fingerprint)); len(locks) > most {
 		return nil, fmt.Errorf("%w: it uses %d rows, the log takes %d", waltz.ErrTooManyLocks, len(locks), most)
 	}
-	b.Append(d.signed(changes, d.s.locksMax-len(locks))...)
+	room := d.s.locksMax - len(locks)
+	locks = d.signed(locks[:0], changes)
+	b.Append(locks[:min(len(locks), room)]...)
 	b.Put(p.kind.header, p.data)
 	return changes, nil
 }
@@ -233,9 +241,9 @@ func tryNext(next func(any) any, old any) (value any, ok bool) {
 	return next(old), true
 }
 
-// signed returns the locks that tell about a transaction, as many as there is room for.
-func (d *Decision) signed(changes []inflight.Change, room int) []waltz.LockID {
-	all := append(append(make([]waltz.LockID, 0, 8), d.fingerprint...), d.s.signature.service, d.s.signature.version)
+// signed appends the locks that tell about a transaction. If there is no room for all, the last ones are left out.
+func (d *Decision) signed(all []waltz.LockID, changes []inflight.Change) []waltz.LockID {
+	all = append(append(all, d.fingerprint...), d.s.signature.service, d.s.signature.version)
 	if !d.put.kind.json {
 		all = append(all, d.put.kind.fields)
 	}
@@ -244,5 +252,5 @@ func (d *Decision) signed(changes []inflight.Change, room int) []waltz.LockID {
 			all = append(all, marker)
 		}
 	}
-	return all[:min(len(all), room)]
+	return all
 }

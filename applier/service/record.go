@@ -35,10 +35,17 @@ func createRecords(d sqltable.Dialect) string {
 	return `CREATE TABLE IF NOT EXISTS waltz_service_records (service VARCHAR(64) PRIMARY KEY, record TEXT NOT NULL)`
 }
 
+// selectForBatch returns the query for the record and the row of a mark.
+func selectForBatch(d sqltable.Dialect) string {
+	return d.Placeholders(`SELECT coalesce((SELECT record FROM waltz_service_records WHERE service = m.name), ''), high_water_mark, applied, epoch
+		FROM waltz_high_water_marks m WHERE name = ? AND version = 1 AND ` + d.Quote("partition") + ` = ?`)
+}
+
 // record is the record as this instance has last read it.
 type record struct {
 	program *registry.Program
-	kept    bool // the database has a record
+	kept    bool   // the database has a record
+	query   string // see selectForBatch
 
 	mu     sync.Mutex
 	text   string
@@ -54,14 +61,18 @@ func (s *Service) readRecord(ctx context.Context, from SQL) (text string, _ erro
 	return text, nil
 }
 
-// pass records that a batch goes into the tables, or returns why it must not.
-func (s *Service) pass(ctx context.Context, tx View, batch []*decoded) (*watch, error) {
+// pass records that a batch goes into the tables, or returns why it must not. It also returns the row of the batch's mark.
+func (s *Service) pass(ctx context.Context, tx View, batch []*decoded) (w *watch, now standing, _ error) {
 	if !s.record.kept {
-		return nil, nil
+		return nil, now, nil
+	}
+	var text string
+	err := tx.sql.QueryRow(ctx, s.record.query, s.name, int64(batch[0].c.Partition)).Scan(&text, (*int64)(&now.mark), &now.applied, &now.epoch)
+	if err != nil {
+		return nil, now, fmt.Errorf("read %s: %w", recordsTable, err)
 	}
 	all := s.seen(batch)
-	var w *watch
-	err := s.amend(ctx, tx, func(p *registry.Passage) error {
+	err = s.amend(ctx, tx, text, func(p *registry.Passage) error {
 		for _, seen := range all {
 			if err := p.Pass(seen); err != nil {
 				return err
@@ -72,7 +83,7 @@ func (s *Service) pass(ctx context.Context, tx View, batch []*decoded) (*watch, 
 		}
 		return nil
 	})
-	return w, err
+	return w, now, err
 }
 
 // seen returns what the transactions of each kind have.
@@ -106,16 +117,19 @@ func (s *Service) seen(batch []*decoded) (all []*registry.Seen) {
 	return all
 }
 
-// amend calls change with the record. If that changes it, amend locks it, calls change again, and stores the result.
-func (s *Service) amend(ctx context.Context, tx View, change func(*registry.Passage) error) error {
-	p, err := s.passage(ctx, tx, change)
+// amend calls change with the record that was read. If that changes it, amend locks it, calls change again, and stores the result.
+func (s *Service) amend(ctx context.Context, tx View, text string, change func(*registry.Passage) error) error {
+	p, err := s.passage(text, change)
 	if err != nil || !p.Changed {
 		return err
 	}
 	if err := tx.sql.Exec(ctx, s.dialect.Placeholders(lockRecord), s.name); err != nil {
 		return err
 	}
-	if p, err = s.passage(ctx, tx, change); err != nil || !p.Changed {
+	if text, err = s.readRecord(ctx, tx.sql); err != nil {
+		return err
+	}
+	if p, err = s.passage(text, change); err != nil || !p.Changed {
 		return err
 	}
 	for _, text := range p.Warnings {
@@ -124,12 +138,8 @@ func (s *Service) amend(ctx context.Context, tx View, change func(*registry.Pass
 	return tx.sql.Exec(ctx, s.dialect.Placeholders(updateRecord), p.Record.String(), s.name)
 }
 
-// passage reads the record, and calls change. A record that has changed belongs to the caller.
-func (s *Service) passage(ctx context.Context, tx View, change func(*registry.Passage) error) (*registry.Passage, error) {
-	text, err := s.readRecord(ctx, tx.sql)
-	if err != nil {
-		return nil, err
-	}
+// passage calls change. A record that has changed belongs to the caller.
+func (s *Service) passage(text string, change func(*registry.Passage) error) (_ *registry.Passage, err error) {
 	r := &s.record
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -204,7 +214,11 @@ func (s *Service) noteWatched(ctx context.Context, tx View, w *watch) error {
 	if w == nil || len(w.named) == 0 {
 		return nil
 	}
-	return s.amend(ctx, tx, func(p *registry.Passage) error {
+	text, err := s.readRecord(ctx, tx.sql)
+	if err != nil {
+		return err
+	}
+	return s.amend(ctx, tx, text, func(p *registry.Passage) error {
 		for h, tables := range w.named {
 			for _, table := range tables {
 				p.Wrote(h, table)

@@ -36,6 +36,8 @@ type Service struct {
 	view       view
 	dialect    sqltable.Dialect
 	record     record
+	recent     recent
+	written    writtenRows
 	rebuilding atomic.Bool // see rebuilt
 
 	memory    *memory.View[View]    // nil if decisions read the tables
@@ -104,7 +106,12 @@ func (s *Service) openDecisions(o *Options) (err error) {
 	s.decisions = fromTables{s.view}
 	runs := txcontext.Options{Logger: o.Logger}
 	if o.MemoryMax >= 0 {
-		s.memory, err = memory.New(applier.FromClient(s.log), s.view, memory.Options{Changes: s.remember, Kinds: s.events.names(), BytesMax: o.MemoryMax, Logger: s.logger})
+		bytes := cmp.Or(o.MemoryMax, memoryMax)
+		if len(s.events.tables) > 0 {
+			s.written = writtenRows{make([]atomic.Pointer[written], s.partitions), bytes / writtenShare / 2 / s.usedPartitions()}
+			bytes -= bytes / writtenShare
+		}
+		s.memory, err = memory.New(applier.FromClient(s.log), s.view, memory.Options{Changes: s.remember, Kinds: s.events.names(), BytesMax: bytes, Busy: s.usedPartitions(), Logger: s.logger})
 		if err != nil {
 			return err
 		}
@@ -118,6 +125,14 @@ func (s *Service) openDecisions(o *Options) (err error) {
 	}
 	s.runner, err = txcontext.NewRunner(s.log, s.decisions, runs)
 	return err
+}
+
+// usedPartitions returns how many partitions have rows or entities of the service. They are the first ones.
+func (s *Service) usedPartitions() int {
+	if s.events.spread || len(s.events.subjects) == 0 {
+		return s.partitions
+	}
+	return 1
 }
 
 // Log returns the client of the log, for example to subscribe to it.

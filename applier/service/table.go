@@ -49,7 +49,7 @@ type table struct {
 func NewTable[K comparable, R any](name string) *Table[K, R] {
 	t := &Table[K, R]{table: table{name: name, keyType: reflect.TypeFor[K](), rowsType: reflect.TypeFor[R]()}}
 	t.subject = subject{name: waltz.LockName(name), placement: together, table: &t.table}
-	t.memory = memory.NewEntity(name, t.load)
+	t.memory = memory.NewEntity(name, t.load).InBulk()
 	return t
 }
 

@@ -9,7 +9,6 @@ import (
 	"github.com/waltz-log/waltz/applier/memory"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
-	"github.com/waltz-log/waltz/applier/service/internal/shape"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -19,14 +18,13 @@ var ErrOutdated = registry.ErrOutdated
 
 // decoded is a transaction from the log.
 type decoded struct {
-	c        waltz.Committed
-	kind     *kind // nil if the service leaves it out
-	value    any
-	found    shape.Found
-	entities []change
-	writes   []write
-	failed   error // why it becomes a dead letter
+	c waltz.Committed
+	*parsed
+	failed error // why it becomes a dead letter
 }
+
+// leftOut stands for the data of a kind that the service does not have.
+var leftOut = &parsed{}
 
 // keys returns the names of the rows and entities that the transaction changes. If it becomes a dead letter,
 // later transactions with the same ones wait.
@@ -64,13 +62,12 @@ func (s *Service) decode(c waltz.Committed) (*decoded, error) {
 
 // understand reads a transaction. It judges only by the log, so it does the same on every instance and in every rebuild.
 func (s *Service) understand(c waltz.Committed) (_ *decoded, err error) {
-	d := &decoded{c: c, kind: s.events.byHeader[c.Header]}
-	k := d.kind
+	d, k := &decoded{c: c, parsed: leftOut}, s.events.byHeader[c.Header]
 	if k == nil {
 		return d, s.mayLeaveOut(&d.c)
 	}
 	own := s.signature.own(&d.c)
-	if d.value, err = k.decode(c); err != nil {
+	if d.parsed, err = s.recent.parse(k, &d.c); err != nil {
 		switch {
 		case own, k.write != nil && s.changedTable(&d.c) != nil: // it was read back before its append
 			return d, outdated(&d.c, "this instance can't read the kind %q: %v", k.name, err)
@@ -79,18 +76,12 @@ func (s *Service) understand(c waltz.Committed) (_ *decoded, err error) {
 		}
 		return d, err
 	}
-	if k.json {
-		d.found = k.shape.Scan(c.Data)
-	}
 	for _, path := range d.found.Unknown {
 		if (own || k.write != nil) && !k.ignores(path) {
 			return d, outdated(&d.c, "this instance does not know the field %q of the kind %q: start the version that has it; if it was renamed, keep its old name in a json tag; to leave it out on purpose, declare the kind with Ignoring(%[1]q)", path, k.name)
 		}
 	}
-	if k.changes != nil {
-		d.entities = k.changes(d.value)
-	}
-	d.writes, d.failed = k.writes(d.value, nil)
+	d.failed = d.parsed.failed
 	if c.Stamp == 0 { // a dead letter is retried, and has lost its locks
 		return d, nil
 	}

@@ -20,7 +20,7 @@ import (
 )
 
 func newBenchService() *cobra.Command {
-	o := transferbench.Options{Schemes: []waltz.Scheme{zk.Scheme, embedded.Scheme}}
+	o := transferbench.Options{Schemes: []waltz.Scheme{zk.NewScheme(zk.Options{}), embedded.Scheme}}
 	var cases []string
 	var way string
 	cmd := &cobra.Command{

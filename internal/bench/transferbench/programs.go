@@ -23,7 +23,7 @@ func withTables(_ Case, name string) program {
 		events: []service.Event{
 			service.Apply(name+" opened", func(w *service.Writes, o opened) {
 				for id := o.From; id < o.To; id++ {
-					accounts.Put(w, id, account{deposit})
+					accounts.Insert(w, id, account{deposit})
 				}
 			}, accounts),
 			service.Apply(name+" paid", func(w *service.Writes, p paid) {

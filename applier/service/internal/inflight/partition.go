@@ -23,6 +23,7 @@ type Partition struct {
 
 	mu      sync.Mutex
 	lines   map[waltz.LockID]*line
+	spare   []*line   // that are not in use
 	ended   []*flight // that lines still refer to, oldest first
 	bytes   int       // of those
 	seen    waltz.ID  // decisions see everything up to here
@@ -86,10 +87,18 @@ type line struct {
 	pauses int       // in a row
 }
 
+// spareMax is how many lines are kept to be used again.
+const spareMax = 1024
+
 func (p *Partition) useLocked(lock waltz.LockID) *line {
 	l := p.lines[lock]
 	if l == nil {
-		l = &line{lock: lock}
+		if n := len(p.spare); n > 0 {
+			l, p.spare = p.spare[n-1], p.spare[:n-1]
+		} else {
+			l = &line{}
+		}
+		l.lock = lock
 		p.lines[lock] = l
 	}
 	l.users++
@@ -99,6 +108,10 @@ func (p *Partition) useLocked(lock waltz.LockID) *line {
 func (p *Partition) leaveLocked(l *line) {
 	if l.users--; l.users == 0 {
 		delete(p.lines, l.lock)
+		if len(p.spare) < spareMax {
+			*l = line{changes: l.changes[:0]}
+			p.spare = append(p.spare, l)
+		}
 	}
 }
 
@@ -193,9 +206,9 @@ func (f *flight) kill(winner waltz.ID, now time.Time) {
 }
 
 func (l *line) remove(c *Change) {
-	if i := slices.Index(l.changes, c); i == 0 {
+	if i := slices.Index(l.changes, c); i == 0 && len(l.changes) > 1 {
 		l.changes[0], l.changes = nil, l.changes[1:]
-	} else if i > 0 {
+	} else if i >= 0 {
 		l.changes = slices.Delete(l.changes, i, i+1)
 	}
 }
@@ -245,5 +258,6 @@ func (p *Partition) forgetLocked(now time.Time) {
 			c.line.remove(c)
 			p.leaveLocked(c.line)
 		}
+		f.changes = nil // a decision may still hold the flight
 	}
 }

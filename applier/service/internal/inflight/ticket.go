@@ -21,6 +21,7 @@ type Ticket struct {
 	at      waltz.ID // the position of its values
 	started uint64   // it sees the flights up to this one
 	reads   []read
+	few     [2]read // room for them
 
 	doubted  []*flight // on which an execution rested that appended nothing
 	plain    bool      // executions read only what is committed
@@ -36,7 +37,11 @@ type read struct {
 }
 
 // Ticket begins a decision. Call [Ticket.End] at its end.
-func (p *Partition) Ticket() *Ticket { return &Ticket{p: p, age: p.tickets.Add(1)} }
+func (p *Partition) Ticket() *Ticket {
+	t := &Ticket{p: p, age: p.tickets.Add(1)}
+	t.reads = t.few[:0]
+	return t
+}
 
 // Begin begins an execution on the values at a position.
 func (t *Ticket) Begin(at waltz.ID) { t.at, t.started, t.reads = at, t.p.started.Load(), t.reads[:0] }

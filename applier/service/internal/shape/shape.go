@@ -92,6 +92,9 @@ func pointee(t reflect.Type) reflect.Type {
 
 // encodesItself reports whether a type has methods for its JSON.
 func encodesItself(t reflect.Type) bool {
+	if t.PkgPath() == "" && t.Kind() != reflect.Struct || reflect.PointerTo(t).NumMethod() == 0 {
+		return false
+	}
 	p := reflect.PointerTo(t)
 	return p.Implements(reflect.TypeFor[json.Marshaler]()) || p.Implements(reflect.TypeFor[json.Unmarshaler]()) ||
 		p.Implements(reflect.TypeFor[encoding.TextMarshaler]())

@@ -1,0 +1,35 @@
+package applier
+
+import (
+	"context"
+	"time"
+)
+
+// busyMin is the number of transactions in a batch from which a partition counts as busy.
+const busyMin = 8
+
+// linger lets the next batch grow, if the last one shows that the partition is busy, and nobody waits for the
+// tables. began is when that one was taken, and n its number of transactions.
+func (w *worker[Tx, S]) linger(ctx context.Context, began time.Time, n int) {
+	left := w.a.o.Linger - time.Since(began)
+	if left <= 0 || n < busyMin {
+		return
+	}
+	select {
+	case <-w.wanted: // of a call that has its answer, unless it is among the waiters
+	default:
+	}
+	w.mu.Lock()
+	waiting, q := len(w.waiters) > 0, w.queue
+	w.mu.Unlock()
+	if end, _ := q.reported(); waiting || int(end-w.row.HighWaterMark) >= w.a.o.BatchTransactionsMax/2 {
+		return
+	}
+	over := time.NewTimer(left)
+	defer over.Stop()
+	select {
+	case <-over.C:
+	case <-w.wanted:
+	case <-ctx.Done():
+	}
+}

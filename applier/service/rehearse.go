@@ -73,13 +73,13 @@ func (d *Decision) rehearse(ahead waltz.ID, work func(ctx context.Context, tx Vi
 
 // applyPut does to the tables what [Service.apply] would do.
 func (d *Decision) applyPut(ctx context.Context, tx View, c waltz.Committed) (err error) {
-	t := &decoded{c: c, kind: d.put.kind}
+	t := &decoded{c: c, parsed: &parsed{kind: d.put.kind}}
 	if t.value, err = t.kind.decode(c); err != nil { // the function may change its value
 		return err
 	}
 	t.writes, t.failed = t.kind.writes(t.value, nil)
 	k := &keeper{view: tx}
-	if err = k.load(ctx, []*decoded{t}); err == nil {
+	if err = k.load(ctx, []*decoded{t}, nil); err == nil {
 		err = k.change(t)
 	}
 	if err == nil {

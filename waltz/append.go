@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"time"
+	"unicode/utf8"
 
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/waltz/internal/codec"
@@ -101,6 +102,8 @@ func (c *Client) checkTransaction(p Partition, tx *Transaction) error {
 		return fmt.Errorf("%w: it takes %d, the log takes %d", ErrTooManyLocks, len(tx.Locks), limits.LocksMax)
 	case len(tx.Key) > keyMax:
 		return fmt.Errorf("%w: key has %d bytes, want at most %d", ErrInvalid, len(tx.Key), keyMax)
+	case !utf8.ValidString(tx.Key): // the server could not read the message, and would end the stream of all appends
+		return fmt.Errorf("%w: key is not UTF-8", ErrInvalid)
 	case tx.Unseen < 0:
 		return fmt.Errorf("%w: Unseen is %d, want 0 or the ID of a transaction", ErrInvalid, tx.Unseen)
 	}

@@ -113,6 +113,7 @@ func TestAppendRefusesWhatNoServerTakes(t *testing.T) {
 		"data too large":      {0, Transaction{Data: make([]byte, 1<<20+1)}, ErrTooLarge},
 		"too many locks":      {0, Transaction{Locks: make([]Lock, 65)}, ErrTooManyLocks},
 		"key too long":        {0, Transaction{Key: strings.Repeat("k", 256)}, ErrInvalid},
+		"key not UTF-8":       {0, Transaction{Key: "\xff"}, ErrInvalid},
 		"mark below none":     {0, Transaction{Unseen: -1}, ErrInvalid},
 		"lock without a mode": {0, Transaction{Locks: []Lock{{LockID: account.ID(1)}}}, ErrInvalid},
 	} {

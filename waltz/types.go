@@ -88,7 +88,7 @@ type Transaction struct {
 	Header Header
 	Data   []byte // must not change until Append returns
 	Locks  []Lock
-	// Key is a business key of at most 255 bytes, or "". It is stored with the
+	// Key is a business key of at most 255 bytes of UTF-8, or "". It is stored with the
 	// transaction, and works as a write lock too. So if two transactions have the
 	// same key, and both were computed from views that don't show it, only one of
 	// them commits. Package txcontext makes sure that a key commits only once, for

@@ -95,10 +95,10 @@ func (s *Service) CodeOf(err error) Code {
 		switch {
 		case outcome == txcontext.Declined && !refused:
 			return CodeDeclined
-		case outcome != txcontext.Declined && s.passes(err):
-			return CodeUnavailable
 		case refused:
 			return r.code
+		case s.passes(err):
+			return CodeUnavailable
 		case errors.Is(err, ErrKeyReused):
 			return CodeKeyReused
 		case errors.Is(err, waltz.ErrTooLarge), errors.Is(err, waltz.ErrTooManyLocks):

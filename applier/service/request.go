@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"time"
+	"unicode/utf8"
 
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -111,6 +112,9 @@ func (s *Service) once(ctx context.Context, r *keyed, decide func(*Decision) err
 	c := s.newCall(ctx, r.key, decide)
 	if len(c.key) > keyMax {
 		return txcontext.Result{ID: waltz.None, Mark: waltz.None}, nil, Invalid(fmt.Errorf("Idempotency-Key is too long by %d bytes", len(c.key)-keyMax))
+	}
+	if !utf8.ValidString(c.key) {
+		return txcontext.Result{ID: waltz.None, Mark: waltz.None}, nil, Invalid(errors.New("Idempotency-Key is not UTF-8"))
 	}
 	if c.fingerprint = r.fingerprint; r.call != nil {
 		r.call(c)

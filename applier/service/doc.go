@@ -5,16 +5,22 @@
 //
 // You write three things:
 //
-//   - The transactions of your service, as Go types, each with a function that brings it into
-//     the tables, and with the entities that it changes. See [On].
-//   - The entities that your service decides on, for example the items of a warehouse, each with
-//     a function that reads it. See [Entity].
-//   - The decisions: functions that read entities, and then put a transaction into the log or
-//     decline. See [Service.Decide] and [Handle].
+//   - The tables, as Go structs. See [NewTable].
+//   - The kinds of transactions, as Go types, each with a function that says what it does to
+//     rows. See [Apply].
+//   - The decisions: functions that read rows, and then put a transaction into the log or
+//     decline. See [Service.Decide], [Handle], [Respond] and [Do]. A [Sandbox] tests them.
 //
-// A decision that reads an entity also takes its lock. So a decision never depends on something that
-// another one has changed in the meantime. If that happens, the log refuses the transaction, and the
-// decision is made again. Locks are described in package txcontext. You don't choose them here.
+// A transaction takes the lock of each row that its decision has read, and of each that it changes. So a
+// decision never depends on something that another one has changed in the meantime. If that happens, the log
+// refuses the transaction, and the decision is made again. You don't choose any locks.
+//
+// For tables with your own SQL, declare what decisions read with [NewEntity], and the kinds with [On].
+// One service can have both sorts of tables.
+//
+// [Open] refuses a program that does not fit the tables, and an instance stops before a transaction that it
+// does not fully understand. [Options.Version] builds new tables from the log, beside the old ones.
+// docs/services/deploys.md lists the changes.
 //
 // This package puts together what packages [waltz], [applier] and [txcontext] offer. A service that
 // needs more control can use them directly, and both kinds of services can share a log.

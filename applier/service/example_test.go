@@ -3,9 +3,46 @@ package service_test
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/waltz-log/waltz/applier/service"
 )
+
+// A table with a key of two fields, whose rows are spread over the partitions by tenant.
+func ExampleNewTable() {
+	type Key struct {
+		Tenant string
+		Number int64
+	}
+	type Invoice struct {
+		CustomerID int64      `waltz:"index"`
+		Total      string     `waltz:"type=decimal(12,2)"`
+		PaidAt     *time.Time // null until it is paid
+	}
+	invoices := service.NewTable[Key, Invoice]("invoices").PartitionBy(func(k Key) string { return k.Tenant })
+
+	type Paid struct {
+		Invoice Key
+		At      time.Time
+	}
+	paid := service.Apply("paid", func(w *service.Writes, p Paid) {
+		invoices.Update(w, p.Invoice, func(i *Invoice) { i.PaidAt = &p.At })
+	}, invoices)
+
+	type Issued struct {
+		Key
+		Invoice
+	}
+	issued := service.Apply("issued", func(w *service.Writes, i Issued) { invoices.Insert(w, i.Key, i.Invoice) }, invoices)
+
+	box, key := service.NewSandbox(issued, paid), Key{"acme", 1}
+	fmt.Println(box.Given(Issued{key, Invoice{CustomerID: 17, Total: "9.5"}}, Paid{key, box.Now}))
+	invoice, _ := invoices.In(box, key)
+	fmt.Println(invoice.Total, invoice.PaidAt.Year())
+	// Output:
+	// <nil>
+	// 9.50 2000
+}
 
 // Sale is a kind of transaction.
 type Sale struct {

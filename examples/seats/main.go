@@ -15,58 +15,34 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-const (
-	logAddress = "file:///var/tmp/seats" // the log is the only truth
-	dbAddress  = "/var/tmp/seats.db"     // the tables follow it
-	table      = `CREATE TABLE seats (seat VARCHAR(20) PRIMARY KEY, customer VARCHAR(100) NOT NULL)`
-)
-
-// Booking is what happens. The log keeps every booking for ever.
 type Booking struct {
-	Seat, Customer string
+	Seat     string `waltz:"key"`
+	Customer int64  // an ID and not a name, because the log keeps it for ever
 }
 
-// book brings a booking from the log into the table.
-func book(ctx context.Context, tx service.Tx, b Booking) error {
-	return tx.Exec(ctx, `INSERT INTO seats (seat, customer) VALUES ($1, $2)`, b.Seat, b.Customer)
-}
+var seats = service.NewTable[string, Booking]("seats")
 
-// seats is what the service decides on: who has a seat. Without a row, that is "".
-var seats = service.NewEntity("seat",
-	func(ctx context.Context, view service.View, seat string) (customer string, err error) {
-		err = view.QueryRow(ctx, `SELECT customer FROM seats WHERE seat = $1`, seat).Scan(&customer)
-		return customer, err
-	})
+var booked = service.Apply("booked", func(w *service.Writes, b Booking) { seats.Insert(w, b.Seat, b) }, seats)
 
-// decide puts a booking into the log if the seat is free.
-func decide(d *service.Decision, b Booking) error {
-	if b.Seat == "" || b.Customer == "" || len(b.Seat) > 20 || len(b.Customer) > 100 {
-		return service.Invalid(errors.New("want a seat of 1 to 20 bytes and a customer of 1 to 100"))
+func book(d *service.Decision, b Booking) error {
+	if b.Seat == "" || b.Customer < 1 {
+		return service.Invalid(errors.New("want a seat and a customer"))
 	}
-	customer, err := seats.Read(d, b.Seat)
-	if err != nil {
-		return err
-	}
-	if customer != "" {
-		return service.Decline(errors.New("this seat is taken"))
-	}
-	return d.Put(b)
+	return d.Put(b) // Insert declines it if the seat has a row
 }
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
-	defer stop()
+	ctx, _ := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	s, err := service.Open(ctx, service.Options{
-		Name: "seats", Log: logAddress, Schemes: []waltz.Scheme{embedded.Scheme},
-		Database: db.At(dbAddress), Tables: []string{table},
-	}, service.On("booked", book, service.Changes(seats, func(b Booking) string { return b.Seat })))
+		Name: "seats", Database: db.At("/var/tmp/seats.db"), Log: "file:///var/tmp/seats", Schemes: []waltz.Scheme{embedded.Scheme},
+	}, booked)
 	if err != nil {
 		log.Fatal(err)
 	}
-	http.Handle("POST /bookings", service.Handle(s, decide))
+	http.Handle("POST /bookings", service.Handle(s, book))
 	http.HandleFunc("GET /seats/{seat}", func(w http.ResponseWriter, r *http.Request) {
-		customer, err := seats.Get(r.Context(), s, r.PathValue("seat"))
-		s.Answer(w, customer, err)
+		b, err := seats.Get(r.Context(), s, r.PathValue("seat"))
+		s.Answer(w, b, err)
 	})
 	if err := s.Serve(ctx, "127.0.0.1:8080", nil); err != nil {
 		log.Fatal(err)

@@ -64,7 +64,7 @@ func start(t *testing.T, program, url string) *exec.Cmd {
 			return false
 		}
 		defer r.Body.Close()
-		return r.StatusCode == http.StatusOK
+		return r.StatusCode == http.StatusNotFound
 	}, time.Minute, 10*time.Millisecond)
 	return c
 }
@@ -93,10 +93,10 @@ func TestSeats(t *testing.T) {
 		status    int
 		answer    string
 	}{
-		{"a", `{"Seat":"A1","Customer":"ada"}`, 200, `{"partition":0,"id":0}`},
-		{"b", `{"Seat":"A1","Customer":"bob"}`, 409, `{"error":"this seat is taken"}`},
-		{"c", `{"Seat":"A1"}`, 400, `{"error":"want a seat of 1 to 20 bytes and a customer of 1 to 100"}`},
-		{"d", `{"Seat":"A1","Costumer":"bob"}`, 400, `{"error":"the body is not the JSON that is expected here: json: unknown field \"Costumer\""}`},
+		{"a", `{"Seat":"A1","Customer":17}`, 200, `{"partition":0,"id":0}`},
+		{"b", `{"Seat":"A1","Customer":18}`, 409, `{"error":"seats \"A1\" exists already"}`},
+		{"c", `{"Seat":"A1"}`, 400, `{"error":"want a seat and a customer"}`},
+		{"d", `{"Seat":"A1","Costumer":18}`, 400, `{"error":"the body is not the JSON that is expected here: json: unknown field \"Costumer\""}`},
 	} {
 		status, answer := request(t, "POST", url+"/bookings", c.key, c.body)
 		require.Equal(t, c.answer, answer)
@@ -106,10 +106,17 @@ func TestSeats(t *testing.T) {
 	require.Error(t, killed.Wait())
 
 	stopped := start(t, program, url)
-	_, answer := request(t, "POST", url+"/bookings", "a", `{"Seat":"A1","Customer":"ada"}`)
+	_, answer := request(t, "POST", url+"/bookings", "a", `{"Seat":"A1","Customer":17}`)
 	require.JSONEq(t, `{"partition":0,"id":0,"already_done":true}`, answer)
 	_, answer = request(t, "GET", url+"/seats/A1", "", "")
-	require.Equal(t, `"ada"`, answer)
+	require.JSONEq(t, `{"Seat":"A1","Customer":17}`, answer)
 	require.NoError(t, stopped.Process.Signal(syscall.SIGTERM))
 	require.NoError(t, stopped.Wait())
+}
+
+// The README promises a whole service on one screen.
+func TestFiftyLines(t *testing.T) {
+	source, err := os.ReadFile("main.go")
+	require.NoError(t, err)
+	require.LessOrEqual(t, strings.Count(string(source), "\n"), 50)
 }

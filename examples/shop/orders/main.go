@@ -16,37 +16,24 @@ import (
 	"github.com/waltz-log/waltz/examples/shop/stock"
 )
 
-// This service needs one number for each item: how many pieces it can still sell.
-const table = `CREATE TABLE items (item BIGINT PRIMARY KEY, pieces BIGINT NOT NULL)`
+// item is all that this service needs to know: how many pieces it can still sell.
+type item struct{ Left int64 }
 
-var items = stock.Items(func(ctx context.Context, view service.View, item int64) (pieces int64, err error) {
-	err = view.QueryRow(ctx, `SELECT pieces FROM items WHERE item = $1`, item).Scan(&pieces)
-	return pieces, err
-})
+var items = stock.Items[item]()
 
-func delivered(ctx context.Context, tx service.Tx, d stock.Delivered) error {
-	return tx.Exec(ctx, `INSERT INTO items (item, pieces) VALUES ($1, $2)
-		ON CONFLICT (item) DO UPDATE SET pieces = items.pieces + excluded.pieces`, d.Item, d.Pieces)
-}
-
-func ordered(ctx context.Context, tx service.Tx, o stock.Ordered) error {
-	return tx.Exec(ctx, `UPDATE items SET pieces = pieces - $1 WHERE item = $2`, o.Pieces, o.Item)
-}
-
-func moved(ctx context.Context, tx service.Tx, m stock.Moved) error {
-	return tx.Exec(ctx, `UPDATE items SET pieces = pieces - $1 WHERE item = $2`, m.Pieces, m.Item)
-}
+func add(i *item, pieces int64)  { i.Left += pieces }
+func take(i *item, pieces int64) { i.Left -= pieces }
 
 // order sells pieces of an item if there are enough.
 func order(d *service.Decision, o stock.Ordered) error {
 	if o.Pieces < 1 {
 		return service.Invalid(errors.New("order at least one piece"))
 	}
-	left, err := items.Read(d, o.Item)
+	i, _, err := items.Find(d, o.Item) // without a row, nothing is left
 	if err != nil {
 		return err
 	}
-	if left < o.Pieces {
+	if i.Left < o.Pieces {
 		return service.Decline(errors.New("not enough pieces are left"))
 	}
 	return d.Put(o)
@@ -59,17 +46,16 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	s, err := service.Open(ctx, service.Options{
-		Name: "orders", Log: *address, Database: postgres.At(*db), Tables: []string{table},
-	}, stock.Events(items, delivered, ordered, moved)...)
+	s, err := service.Open(ctx, service.Options{Name: "orders", Log: *address, Database: postgres.At(*db)},
+		stock.Events(items, add, take, take)...)
 	if err != nil {
 		log.Fatal(err)
 	}
 	http.Handle("POST /orders", service.Handle(s, order))
 	http.HandleFunc("GET /items/{item}", func(w http.ResponseWriter, r *http.Request) {
 		number, _ := strconv.ParseInt(r.PathValue("item"), 10, 64) // there is no item 0
-		left, err := items.Get(r.Context(), s, number)
-		s.Answer(w, left, err)
+		i, err := items.Get(r.Context(), s, number)
+		s.Answer(w, i, err)
 	})
 	if err := s.Serve(ctx, *listen, nil); err != nil {
 		log.Fatal(err)

@@ -1,9 +1,9 @@
 // Package stock is what the services of the shop agree on: what can happen to an item, and which lock
-// protects it. Each service has tables of its own, and nothing about them is here.
+// protects it. Each service has a table of its own, and chooses its columns.
 package stock
 
 import (
-	"context"
+	"strconv"
 
 	"github.com/waltz-log/waltz/applier/service"
 )
@@ -17,21 +17,24 @@ type Ordered struct{ Item, Pieces int64 }
 // Moved says that pieces went to another warehouse. The warehouse makes it.
 type Moved struct{ Item, Pieces int64 }
 
-// Items declares what both services decide on. load reads an item from the tables of one service. The
-// lock comes from the name and the item's number, so it is the same for both.
-func Items[V any](load func(ctx context.Context, view service.View, item int64) (V, error)) *service.Entity[int64, V] {
-	return service.NewEntity("item", load)
+// Items declares the table on which both services decide. R is the row of one service. The lock and the
+// partition come from the table's name and the item's number, so they are the same for both.
+func Items[R any]() *service.Table[int64, R] {
+	return service.NewTable[int64, R]("items").PartitionBy(func(item int64) string { return strconv.FormatInt(item, 10) })
 }
 
-// Apply is how a service brings a transaction into its tables.
-type Apply[T any] func(ctx context.Context, tx service.Tx, value T) error
-
-// Events declares the transactions. A service needs all of them, also those that it never makes:
-// each changes how many pieces are left.
-func Events[V any](items *service.Entity[int64, V], delivered Apply[Delivered], ordered Apply[Ordered], moved Apply[Moved]) []service.Event {
+// Events declares the transactions, with what each does to the row of a service. A service needs all of
+// them, also those that it never makes: each changes how many pieces are left.
+func Events[R any](items *service.Table[int64, R], delivered, ordered, moved func(row *R, pieces int64)) []service.Event {
 	return []service.Event{
-		service.On("delivered", delivered, service.Changes(items, func(d Delivered) int64 { return d.Item })),
-		service.On("ordered", ordered, service.Changes(items, func(o Ordered) int64 { return o.Item })),
-		service.On("moved", moved, service.Changes(items, func(m Moved) int64 { return m.Item })),
+		service.Apply("delivered", func(w *service.Writes, d Delivered) {
+			items.Upsert(w, d.Item, func(row *R) { delivered(row, d.Pieces) })
+		}, items),
+		service.Apply("ordered", func(w *service.Writes, o Ordered) {
+			items.Update(w, o.Item, func(row *R) { ordered(row, o.Pieces) })
+		}, items),
+		service.Apply("moved", func(w *service.Writes, m Moved) {
+			items.Update(w, m.Item, func(row *R) { moved(row, m.Pieces) })
+		}, items),
 	}
 }

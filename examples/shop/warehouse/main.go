@@ -17,33 +17,16 @@ import (
 	"github.com/waltz-log/waltz/examples/shop/stock"
 )
 
-// This service also wants to know where the pieces have gone. The statement may run twice if the
-// process is killed, because MySQL does not create tables in a transaction.
-const table = `CREATE TABLE IF NOT EXISTS shelves (
-	item BIGINT PRIMARY KEY, delivered BIGINT NOT NULL, ordered BIGINT NOT NULL, moved BIGINT NOT NULL)`
+// item also says where the pieces have gone.
+type item struct{ Left, Delivered, Ordered, Moved int64 }
 
-type shelf struct{ Left, Delivered, Ordered, Moved int64 }
+var items = stock.Items[item]()
 
-var items = stock.Items(func(ctx context.Context, view service.View, item int64) (s shelf, err error) {
-	err = view.QueryRow(ctx, `SELECT delivered - ordered - moved, delivered, ordered, moved FROM shelves WHERE item = ?`, item).
-		Scan(&s.Left, &s.Delivered, &s.Ordered, &s.Moved)
-	return s, err
-})
+func delivered(i *item, pieces int64) { i.Left += pieces; i.Delivered += pieces }
+func ordered(i *item, pieces int64)   { i.Left -= pieces; i.Ordered += pieces }
+func moved(i *item, pieces int64)     { i.Left -= pieces; i.Moved += pieces }
 
-func delivered(ctx context.Context, tx service.Tx, d stock.Delivered) error {
-	return tx.Exec(ctx, `INSERT INTO shelves (item, delivered, ordered, moved) VALUES (?, ?, 0, 0)
-		ON DUPLICATE KEY UPDATE delivered = delivered + ?`, d.Item, d.Pieces, d.Pieces)
-}
-
-func ordered(ctx context.Context, tx service.Tx, o stock.Ordered) error {
-	return tx.Exec(ctx, `UPDATE shelves SET ordered = ordered + ? WHERE item = ?`, o.Pieces, o.Item)
-}
-
-func moved(ctx context.Context, tx service.Tx, m stock.Moved) error {
-	return tx.Exec(ctx, `UPDATE shelves SET moved = moved + ? WHERE item = ?`, m.Pieces, m.Item)
-}
-
-// deliver takes in pieces. It reads nothing, so deliveries never get in each other's way.
+// deliver takes in pieces.
 func deliver(d *service.Decision, in stock.Delivered) error {
 	if in.Item < 1 || in.Pieces < 1 || in.Pieces > 1_000_000 {
 		return service.Invalid(errors.New("deliver 1 to 1000000 pieces of an item"))
@@ -56,11 +39,11 @@ func move(d *service.Decision, m stock.Moved) error {
 	if m.Pieces < 1 {
 		return service.Invalid(errors.New("move at least one piece"))
 	}
-	item, err := items.Read(d, m.Item)
+	i, _, err := items.Find(d, m.Item) // without a row, nothing is left
 	if err != nil {
 		return err
 	}
-	if item.Left < m.Pieces {
+	if i.Left < m.Pieces {
 		return service.Decline(errors.New("not enough pieces are left"))
 	}
 	return d.Put(m)
@@ -73,9 +56,8 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	s, err := service.Open(ctx, service.Options{
-		Name: "warehouse", Log: *address, Database: mysql.At(*db), Tables: []string{table},
-	}, stock.Events(items, delivered, ordered, moved)...)
+	s, err := service.Open(ctx, service.Options{Name: "warehouse", Log: *address, Database: mysql.At(*db)},
+		stock.Events(items, delivered, ordered, moved)...)
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -83,8 +65,8 @@ func main() {
 	http.Handle("POST /moves", service.Handle(s, move))
 	http.HandleFunc("GET /items/{item}", func(w http.ResponseWriter, r *http.Request) {
 		number, _ := strconv.ParseInt(r.PathValue("item"), 10, 64) // there is no item 0
-		item, err := items.Get(r.Context(), s, number)
-		s.Answer(w, item, err)
+		i, err := items.Get(r.Context(), s, number)
+		s.Answer(w, i, err)
 	})
 	if err := s.Serve(ctx, *listen, nil); err != nil {
 		log.Fatal(err)

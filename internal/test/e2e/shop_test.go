@@ -177,9 +177,9 @@ func TestShop(t *testing.T) {
 
 		for item, want := range r.replay(log.logs()) {
 			for _, i := range r.orders {
-				var left int64
-				r.get(i, item, &left)
-				require.Equal(t, want.Left, left, "item %d in PostgreSQL", item)
+				var got struct{ Left int64 }
+				r.get(i, item, &got)
+				require.Equal(t, want.Left, got.Left, "item %d in PostgreSQL", item)
 			}
 			for _, i := range r.warehouse {
 				var shelf shopShelf

@@ -150,9 +150,9 @@ func Decline(reason error) error {
 }
 
 // Final returns an error of Execute as a run would end with it: one of [Decline] becomes a [*DeclinedError]. It is for
-// tests that call Execute themselves.
+// code that calls such a function itself.
 func Final(err error) error {
-	if d, is := errors.AsType[*decline](err); is {
+	if d, is := errors.AsType[*decline](err); is && !known(err) {
 		return &DeclinedError{Mark: waltz.None, Reason: d.reason}
 	}
 	return err

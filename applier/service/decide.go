@@ -124,7 +124,7 @@ func (c *call) execute(ctx context.Context, st state, b *txcontext.Builder) (err
 }
 
 // rebuilt waits until new tables have caught up once in all partitions. Only then it is known that the program
-// places rows where their transactions are.
+// places and locks rows as their transactions have.
 func (s *Service) rebuilt(ctx context.Context) error {
 	if !s.rebuilding.Load() {
 		return nil

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -37,7 +38,9 @@ var (
 
 // ways are the ways to write the bank: with a table, with statements, and with migrations of its own.
 func ways(t *testing.T, test func(t *testing.T, s site, funded, withFee, sent service.Event, balance string)) {
-	t.Run("tables", func(t *testing.T) { test(t, onSQLite(t, 1), onFunded, onFundedWithFee, onSent, `SELECT balance FROM wallets`) })
+	t.Run("tables", func(t *testing.T) {
+		test(t, onSQLite(t, 1), onFunded, onFundedWithFee, onSent, `SELECT balance FROM wallets`)
+	})
 	t.Run("statements", func(t *testing.T) {
 		test(t, onSQLite(t, 1).tables(createPurses), fundedOn(purses), fundedWithFeeInSQL, sentInSQL, `SELECT balance FROM purses`)
 	})
@@ -162,7 +165,9 @@ func TestAnotherServiceChangesATableWithAnUnknownKind(t *testing.T) {
 }
 
 // forget makes the database look like that of a release without a record.
-func (s site) forget() { require.NoError(s.t, sqldb.Exec(s.t.Context(), s.address, "DROP TABLE waltz_service_records")) }
+func (s site) forget() {
+	require.NoError(s.t, sqldb.Exec(s.t.Context(), s.address, "DROP TABLE waltz_service_records"))
+}
 
 func TestTablesThatAreOlderThanTheRecord(t *testing.T) {
 	onEachSystem(t, 4, func(t *testing.T, s site) {
@@ -300,7 +305,9 @@ func TestANewFieldWithAnotherCodec(t *testing.T) {
 	old := service.ApplyKind(waltz.Kind[amount]{Header: 1, Name: "paid", Codec: textCodec[amount]{func(a *amount) []any { return []any{&a.Amount} }}},
 		func(w *service.Writes, a amount) { wallets.Upsert(w, "a", func(r *wallet) { r.Balance += a.Amount }) }, wallets)
 	withFee := service.ApplyKind(waltz.Kind[next]{Header: 1, Name: "paid", Codec: textCodec[next]{func(n *next) []any { return []any{&n.Amount, &n.Fee} }}},
-		func(w *service.Writes, n next) { wallets.Upsert(w, "a", func(r *wallet) { r.Balance += n.Amount - n.Fee }) }, wallets)
+		func(w *service.Writes, n next) {
+			wallets.Upsert(w, "a", func(r *wallet) { r.Balance += n.Amount - n.Fee })
+		}, wallets)
 	s := onSQLite(t, 1)
 	before := s.start(old)
 	before.put(amount{10})
@@ -310,4 +317,38 @@ func TestANewFieldWithAnotherCodec(t *testing.T) {
 	after.put(next{10, 1})
 	require.ErrorIs(t, before.ends(), service.ErrOutdated)
 	require.Equal(t, []string{"a|29"}, after.rows(2, allWallets))
+}
+
+// With other locks, two versions could not protect their decisions from each other.
+func TestRenamedLocks(t *testing.T) {
+	counting := func(balances *service.Table[string, wallet]) service.Event {
+		deposits := service.NewTable[string, count]("deposits")
+		return service.Apply("funded", func(w *service.Writes, f funded) {
+			balances.Upsert(w, f.Wallet, func(r *wallet) { r.Balance += f.Amount })
+			deposits.Upsert(w, f.Wallet, countUp)
+		}, balances, deposits)
+	}
+	table := service.NewTable[string, wallet]
+	s := onSQLite(t, 1)
+	s.after([]service.Event{counting(wallets)}, funded{"a", 1})
+	s.refuses(`keep it with LockName("wallets")`, counting(table("wallets").LockName("accounts")))
+	renamed := s.version(2).start(counting(table("accounts")))
+	require.Error(t, renamed.tryPut(funded{"a", 1}))
+	require.ErrorContains(t, renamed.ends(), `has locked it under another name than "accounts"`)
+	s.version(2).after([]service.Event{counting(table("accounts").LockName("wallets"))}, funded{"a", 1})
+	require.Equal(t, []string{"2"}, s.version(3).start(counting(table("accounts")).Ignoring("wallets")).rows(1, `SELECT balance FROM accounts`))
+}
+
+// Nobody knows the field, and no service has written it. So it is set aside, until a version has it.
+func TestAnUnknownFieldOfAStranger(t *testing.T) {
+	s := onSQLite(t, 1)
+	s.raw(0, "funded", `{"Wallet":"a","Amount":10,"Fee":1}`, waltz.LockName("wallets").Text("a"))
+	s.after(bank, funded{"b", 1})
+	require.Equal(t, []string{"b|1"}, s.sql(allWallets))
+	require.NoError(t, sqldb.Exec(t.Context(), s.address, `UPDATE waltz_dead_letters SET state = 'retry'`))
+	next := s.start(onFundedWithFee)
+	require.Eventually(t, func() bool {
+		row, _ := wallets.Get(t.Context(), next.Service, "a")
+		return row.Balance == 9
+	}, waitMax, time.Millisecond)
 }

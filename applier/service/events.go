@@ -34,7 +34,7 @@ type events struct {
 type kind struct {
 	Event
 	shape  *shape.Shape
-	fields waltz.LockID // stands for the shape, if the data is not JSON
+	fields waltz.LockID // see fieldsLock
 	plain  bool         // its values have no pointers
 	tried  atomic.Int32 // decisions for which its function was examined
 }
@@ -81,7 +81,7 @@ func (e *events) add(event Event) error {
 		return fmt.Errorf("%q and %q have the same header %d: choose another name for one of them", other.name, event.name, event.header)
 	}
 	k := &kind{Event: event, shape: shape.Of(event.value, event.json), plain: plain.Is(event.value)}
-	k.fields = fieldsLock.Text(fmt.Sprint(k.shape.Fields))
+	k.fields = fieldsLock.Int(int64(len(k.shape.Fields)))
 	e.all, e.byType[event.value], e.byHeader[event.header] = append(e.all, k), k, k
 	return nil
 }

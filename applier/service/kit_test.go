@@ -251,7 +251,9 @@ func race(t *testing.T, instances []*running, n int, decide func(d *service.Deci
 	errs := make([]error, n)
 	var all sync.WaitGroup
 	for i := range n {
-		all.Go(func() { errs[i] = instances[i%len(instances)].do(func(d *service.Decision) error { return decide(d, i) }) })
+		all.Go(func() {
+			errs[i] = instances[i%len(instances)].do(func(d *service.Decision) error { return decide(d, i) })
+		})
 	}
 	all.Wait()
 	for _, err := range errs {

@@ -85,6 +85,7 @@ func (c Code) HTTPStatus() int { return meanings[c].http }
 
 // CodeOf says what the error of a decision or of a read means for the caller.
 func (s *Service) CodeOf(err error) Code {
+	err = txcontext.Final(err)
 	switch outcome := txcontext.OutcomeOf(err); outcome {
 	case txcontext.Committed:
 		return CodeOK
@@ -131,10 +132,8 @@ func (s *Service) Explain(err error) (Code, string) {
 	case CodeInternal:
 		s.logger.Error("request failed; to refuse it on purpose, return service.Decline", "error", err)
 	default:
-		if declined, is := errors.AsType[*txcontext.DeclinedError](err); is {
+		if declined, is := errors.AsType[*txcontext.DeclinedError](txcontext.Final(err)); is {
 			err = declined.Reason
-		} else if r, is := errors.AsType[refusal](err); is {
-			err = r
 		}
 		return code, err.Error()
 	}

@@ -140,7 +140,9 @@ func prices() problem {
 	type product struct{ Price, Sold, Wrong int }
 	products := service.NewTable[int, product]("products")
 	return problem{[]service.Event{
-		service.Apply("priced", func(w *service.Writes, p priced) { products.Upsert(w, p.Product, func(r *product) { r.Price = p.Price }) }, products),
+		service.Apply("priced", func(w *service.Writes, p priced) {
+			products.Upsert(w, p.Product, func(r *product) { r.Price = p.Price })
+		}, products),
 		service.Apply("bought", func(w *service.Writes, c cart) {
 			for _, l := range c.Lines {
 				products.Update(w, l.Product, func(r *product) {

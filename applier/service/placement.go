@@ -28,7 +28,7 @@ const (
 
 func (s *subject) declared() registry.Subject {
 	if s.table != nil {
-		return registry.Subject{Sort: registry.Kept, Name: s.table.name, Placement: string(s.placement)}
+		return registry.Subject{Sort: registry.Kept, Name: s.table.name, Lock: string(s.name), Placement: string(s.placement)}
 	}
 	return registry.Subject{Sort: registry.Entity, Name: string(s.name), Placement: string(s.placement)}
 }

@@ -204,9 +204,7 @@ func (d *Decision) build(b *txcontext.Builder) ([]inflight.Change, error) {
 	if most := d.s.locksMax - min(1, len(d.fingerprint)); len(locks) > most {
 		return nil, fmt.Errorf("%w: it uses %d rows, the log takes %d", waltz.ErrTooManyLocks, len(locks), most)
 	}
-	room := d.s.locksMax - len(locks)
-	locks = d.signed(locks[:0], changes)
-	b.Append(locks[:min(len(locks), room)]...)
+	b.Append(d.signed(locks[:0], changes, d.s.locksMax-len(locks))...)
 	b.Put(p.kind.header, p.data)
 	return changes, nil
 }
@@ -241,16 +239,20 @@ func tryNext(next func(any) any, old any) (value any, ok bool) {
 	return next(old), true
 }
 
-// signed appends the locks that tell about a transaction. If there is no room for all, the last ones are left out.
-func (d *Decision) signed(all []waltz.LockID, changes []inflight.Change) []waltz.LockID {
+// signed appends the locks that tell about a transaction, as many as there is room for.
+func (d *Decision) signed(all []waltz.LockID, changes []inflight.Change, room int) []waltz.LockID {
 	all = append(append(all, d.fingerprint...), d.s.signature.service, d.s.signature.version)
 	if !d.put.kind.json {
 		all = append(all, d.put.kind.fields)
 	}
+	before := len(all)
 	for _, c := range changes {
 		if marker := c.Table.(*subject).marker(); !slices.Contains(all, marker) {
 			all = append(all, marker)
 		}
 	}
-	return all
+	if n := len(all) - before; n > 0 {
+		all = append(all, countLock.Int(int64(n))) // it is the last one, so it is there only if all markers are
+	}
+	return all[:min(len(all), room)]
 }

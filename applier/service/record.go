@@ -37,8 +37,8 @@ func createRecords(d sqltable.Dialect) string {
 
 // selectForBatch returns the query for the record and the row of a mark.
 func selectForBatch(d sqltable.Dialect) string {
-	return d.Placeholders(`SELECT coalesce((SELECT record FROM waltz_service_records WHERE service = m.name), ''), high_water_mark, applied, epoch
-		FROM waltz_high_water_marks m WHERE name = ? AND version = 1 AND ` + d.Quote("partition") + ` = ?`)
+	return d.Placeholders(`SELECT coalesce((SELECT record FROM waltz_service_records WHERE service = ?), ''), high_water_mark, applied, epoch
+		FROM waltz_high_water_marks WHERE name = ? AND version = 1 AND ` + d.Quote("partition") + ` = ?`)
 }
 
 // record is the record as this instance has last read it.
@@ -67,7 +67,7 @@ func (s *Service) pass(ctx context.Context, tx View, batch []*decoded) (w *watch
 		return nil, now, nil
 	}
 	var text string
-	err := tx.sql.QueryRow(ctx, s.record.query, s.name, int64(batch[0].c.Partition)).Scan(&text, (*int64)(&now.mark), &now.applied, &now.epoch)
+	err := tx.sql.QueryRow(ctx, s.record.query, s.name, s.name, int64(batch[0].c.Partition)).Scan(&text, (*int64)(&now.mark), &now.applied, &now.epoch)
 	if err != nil {
 		return nil, now, fmt.Errorf("read %s: %w", recordsTable, err)
 	}
@@ -111,7 +111,7 @@ func (s *Service) seen(batch []*decoded) (all []*registry.Seen) {
 		}
 		if !d.kind.json {
 			same := d.c.Took(d.kind.fields)
-			k.whole, k.Unsure = k.whole || same, k.Unsure || !same
+			k.whole, k.Unsure = k.whole || same, k.Unsure || !same && !s.signature.own(&d.c)
 		}
 	}
 	return all

@@ -48,8 +48,10 @@ func (errOtherRoute) Unwrap() error { return ErrKeyReused }
 
 // Request describes a request for [Do].
 type Request struct {
-	// Key is the idempotency key, or "" for none. It counts for one service, one caller ([WithCaller]) and one partition.
+	// Key is the idempotency key, or "" for none. It counts for one service, one method, one caller ([WithCaller]) and one partition.
 	Key string
+	// Method names the kind of request, such as the method of a gRPC service. It must never change.
+	Method string
 	// Body is what was asked for. It must be possible to write it as JSON. A repeat with another Body ends with [ErrKeyReused].
 	Body any
 }
@@ -67,20 +69,29 @@ func Do[T any](ctx context.Context, s *Service, r Request, decide func(d *Decisi
 		if err != nil {
 			return answer, txcontext.Result{ID: waltz.None, Mark: waltz.None}, fmt.Errorf("compare the request with an earlier one: %w", err)
 		}
-		fingerprint, r.Key = []waltz.LockID{fingerprintOf(body)}, s.Name()+":"+r.Key
+		fingerprint, r.Key = []waltz.LockID{fingerprintOf(body)}, s.Name()+" "+r.Method+":"+r.Key
 	}
 	return answered(ctx, s, &keyed{key: r.Key, fingerprint: fingerprint}, decide)
+}
+
+// Putting makes a decision that calls Put of one that returns its transaction. Use it to test such a one in a [Sandbox].
+func Putting[T any](decide func(d *Decision) (T, error)) func(d *Decision) error {
+	return func(d *Decision) error {
+		transaction, err := decide(d)
+		if err != nil {
+			return err
+		}
+		return d.Put(transaction)
+	}
 }
 
 func answered[T any](ctx context.Context, s *Service, r *keyed, decide func(*Decision) (T, error)) (answer T, _ txcontext.Result, _ error) {
 	var returned T
 	r.answers = true
-	res, value, err := s.once(ctx, r, func(d *Decision) (err error) {
-		if returned, err = decide(d); err != nil {
-			return err
-		}
-		return d.Put(returned)
-	})
+	res, value, err := s.once(ctx, r, Putting(func(d *Decision) (_ T, err error) {
+		returned, err = decide(d)
+		return returned, err
+	}))
 	if err != nil {
 		return answer, res, err
 	}

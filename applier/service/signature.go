@@ -14,7 +14,8 @@ const (
 	serviceLock waltz.LockName = "waltz.service" // with the name of the service
 	versionLock waltz.LockName = "waltz.version" // with Options.Version
 	changesLock waltz.LockName = "waltz.changes" // with the name of each table or entity that it changes
-	fieldsLock  waltz.LockName = "waltz.fields"  // with the fields of its kind, if its data is not JSON
+	countLock   waltz.LockName = "waltz.count"   // with the number of those
+	fieldsLock  waltz.LockName = "waltz.fields"  // with the number of fields of its kind, if its data is not JSON
 	requestLock waltz.LockName = "waltz.request" // with the body of a request that has an idempotency key
 	routeLock   waltz.LockName = "waltz.route"   // with its method, path and query
 )
@@ -35,6 +36,19 @@ func (s *signature) otherService(c *waltz.Committed) bool {
 	for v := range uint64(versionsTried) {
 		if c.Took(versionLock.ID(v + 1)) {
 			return !s.own(c)
+		}
+	}
+	return false
+}
+
+// newFieldsMax is by how many fields a kind is expected to grow at most.
+const newFieldsMax = 64
+
+// hasMoreFields reports whether the writer of a transaction, whose data is not JSON, had more fields for its kind.
+func (k *kind) hasMoreFields(c *waltz.Committed) bool {
+	for more := uint64(1); more <= newFieldsMax && !c.Took(k.fields); more++ {
+		if c.Took(fieldsLock.ID(k.fields.ID + more)) {
+			return true
 		}
 	}
 	return false

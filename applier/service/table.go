@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"regexp"
@@ -11,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/memory"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
 	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -169,7 +171,9 @@ func (t *Table[K, R]) Get(ctx context.Context, s *Service, key K) (row R, _ erro
 		return row, err
 	}
 	packed, err := s.getRow(ctx, &u)
-	if err != nil {
+	if _, blocked := errors.AsType[*txcontext.IncompleteError](err); blocked {
+		return row, err
+	} else if err != nil {
 		return row, fmt.Errorf("read %s: %w", &u, err)
 	}
 	row, found, err := t.unpack(&u, packed)

@@ -382,8 +382,10 @@ func TestWrongFunctions(t *testing.T) {
 				wallets.Delete(w, s.To)
 			}
 		}, "which rows it changes depends on"},
-		"draws a key":   {func(w *service.Writes, _ sent) { wallets.Put(w, uuid.NewString(), wallet{}) }, "on the clock, on chance"},
-		"counts calls":  {func(w *service.Writes, s sent) { wallets.Update(w, s.From, func(r *wallet) { calls++; r.Balance = calls }) }, "or on a variable"},
+		"draws a key": {func(w *service.Writes, _ sent) { wallets.Put(w, uuid.NewString(), wallet{}) }, "on the clock, on chance"},
+		"counts calls": {func(w *service.Writes, s sent) {
+			wallets.Update(w, s.From, func(r *wallet) { calls++; r.Balance = calls })
+		}, "or on a variable"},
 		"nests":         {func(w *service.Writes, s sent) { wallets.Update(w, s.From, func(*wallet) { wallets.Delete(w, s.To) }) }, "its lock is not taken"},
 		"panics":        {func(w *service.Writes, s sent) { wallets.Update(w, s.From, func(r *wallet) { r.Balance /= s.Amount }) }, "integer divide by zero"},
 		"omits a table": {func(w *service.Writes, _ sent) { other.Delete(w, 1) }, "name the table in its Apply"},

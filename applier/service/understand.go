@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -76,12 +77,19 @@ func (s *Service) understand(c waltz.Committed) (_ *decoded, err error) {
 		}
 		return d, err
 	}
+	if own && !k.json && len(k.ignoring) == 0 && k.hasMoreFields(&d.c) {
+		return d, outdated(&d.c, "the kind %q has more fields than this instance knows: start the version that has them; to leave them out on purpose, declare the kind with Ignoring", k.name)
+	}
 	for _, path := range d.found.Unknown {
-		if (own || k.write != nil) && !k.ignores(path) {
-			return d, outdated(&d.c, "this instance does not know the field %q of the kind %q: start the version that has it; if it was renamed, keep its old name in a json tag; to leave it out on purpose, declare the kind with Ignoring(%[1]q)", path, k.name)
+		if !own && k.write == nil || k.ignores(path) {
+			continue
+		}
+		d.failed = fmt.Errorf("this instance does not know the field %q of the kind %q: start the version that has it; if it was renamed, keep its old name in a json tag; to leave it out on purpose, declare the kind with Ignoring(%[1]q)", path, k.name)
+		if own || s.changedTable(&d.c) != nil { // otherwise it may be a slip of the pen, and must not stop the service
+			return d, outdated(&d.c, "%v", d.failed)
 		}
 	}
-	d.failed = d.parsed.failed
+	d.failed = cmp.Or(d.failed, d.parsed.failed)
 	if c.Stamp == 0 { // a dead letter is retried, and has lost its locks
 		return d, nil
 	}
@@ -140,9 +148,13 @@ func (s *Service) checkUses(d *decoded, own bool) error {
 			s.warnOnce(warning{"misplaced", string(u.of.name)}, "a transaction is in another partition than the entity that it changes, so no lock protects decisions on it", "entity", u.name(), "partition", c.Partition, "transaction_id", c.ID)
 		}
 		switch by := s.events.unprotected[u.of.name]; {
-		case own || d.kind.unlocked:
+		case d.kind.unlocked:
 		case c.Took(u.lock):
-			by.CompareAndSwap(d.kind, nil)
+			if !own {
+				by.CompareAndSwap(d.kind, nil)
+			}
+		case own && s.changedOthers(d):
+			return renamedLock(c, u)
 		case s.signature.otherService(c) && !c.Took(u.of.marker()):
 			by.Store(d.kind)
 		}
@@ -156,6 +168,8 @@ func (s *Service) checkUses(d *decoded, own bool) error {
 		case p != c.Partition:
 			d.failed = fmt.Errorf("it changes %s, which belongs to partition %d: append it there, or place the table with PartitionBy as its writer does", u, p)
 		case c.Took(u.lock), d.kind.unlocked:
+		case own && s.changedOthers(d):
+			return renamedLock(c, u)
 		case !own:
 			d.failed = fmt.Errorf("it changes %s without its lock: its writer must take the lock %s with that key; if no decision depends on the row, declare the kind with AcceptUnlocked", u, u.of.name)
 		case s.signature.exact(c) && c.Took(u.of.marker()): // otherwise it is from a version that did not change this row
@@ -163,6 +177,39 @@ func (s *Service) checkUses(d *decoded, own bool) error {
 		}
 	}
 	return nil
+}
+
+// subjectsMax is the largest number of tables and entities in one transaction that changedOthers looks for.
+const subjectsMax = 64
+
+// changedOthers reports whether a transaction has changed a table or an entity that this program neither has nor ignores.
+func (s *Service) changedOthers(d *decoded) bool {
+	known := 0
+	for _, twins := range s.events.subjects {
+		if d.c.Took(twins[0].marker()) {
+			known++
+		}
+	}
+	for _, name := range d.kind.ignoring {
+		if name == "*" {
+			return false
+		}
+		if s.events.subjects[waltz.LockName(name)] == nil && d.c.Took(changesLock.Text(name)) {
+			known++
+		}
+	}
+	for n := known + 1; n <= subjectsMax; n++ {
+		if d.c.Took(countLock.Int(int64(n))) {
+			return true
+		}
+	}
+	return false
+}
+
+// renamedLock is for a transaction that has locked something else in the place of a row. Two versions that don't share their locks must
+// not decide side by side.
+func renamedLock(c *waltz.Committed, u *use) *stop {
+	return &stop{text: fmt.Sprintf("transaction %d of partition %d changes %s, and has locked it under another name than %q: keep the old name, for a table with LockName; or stop all instances that use it, and declare the kind with Ignoring and that name", c.ID, c.Partition, u, u.of.name)}
 }
 
 func misplaced(c *waltz.Committed, u *use, p waltz.Partition) *stop {

@@ -151,11 +151,19 @@ func (a *admission) changes(k *Declared, was *Kind, first State) {
 			part, gained = &Part{State: declared, Guards: s.Sort == Kept || a.Migrated}, append(gained, s)
 		case part.Type != s.Placement && a.Partitions > 1 && past():
 			a.refuse("the %s was placed %s, and would now be placed %s. It has transactions, and those can't move to other partitions: keep its placement", s.ID(), part.Type, s.Placement)
+		case part.Lock != s.Lock && !k.Ignores(part.Lock) && past():
+			a.refuse("the locks of the %s have the name %q, and other instances use them: keep it with LockName(%[2]q)", s.ID(), part.Lock)
 		}
-		part.Type = s.Placement
+		part.Type, part.Lock = s.Placement, s.Lock
 		put(&was.Changes, s.ID(), part)
 	}
-	if len(gained) > 0 && !k.FromNowOn && past() {
+	refused := len(a.refusals)
+	for _, id := range slices.Sorted(maps.Keys(was.Changes)) {
+		if !a.program.has(k, id) {
+			a.lost(k, was, id, len(gained) > 0 && past())
+		}
+	}
+	if len(gained) > 0 && len(a.refusals) == refused && !k.FromNowOn && past() {
 		a.gained(k, gained)
 	}
 	for name := range a.New {
@@ -165,11 +173,6 @@ func (a *admission) changes(k *Declared, was *Kind, first State) {
 				state = declared
 			}
 			put(&was.Changes, Subject{Sort: ownTable, Name: name}.ID(), &Part{State: state, Guards: true})
-		}
-	}
-	for _, id := range slices.Sorted(maps.Keys(was.Changes)) {
-		if !a.program.has(k, id) {
-			a.lost(k, was, id, len(gained) > 0 && past())
 		}
 	}
 }

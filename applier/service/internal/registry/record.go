@@ -61,6 +61,7 @@ type Kind struct {
 type Part struct {
 	State State  `json:"state"`
 	Type  string `json:"type,omitempty"` // of a field; or the placement
+	Lock  string `json:"lock,omitempty"`
 	// Guards means that a program without this part would leave a table incomplete.
 	Guards bool `json:"guards,omitempty"`
 }
@@ -121,7 +122,10 @@ type Declared struct {
 type Field struct{ Path, Type string }
 
 // Subject is something that a kind changes.
-type Subject struct{ Sort, Name, Placement string }
+type Subject struct {
+	Sort, Name, Placement string
+	Lock                  string // the name of a table's locks
+}
 
 // The sorts of subjects.
 const (

@@ -111,7 +111,7 @@ func (s *Service) seen(batch []*decoded) (all []*registry.Seen) {
 		}
 		if !d.kind.json {
 			same := d.c.Took(d.kind.fields)
-			k.whole, k.Unsure = k.whole || same, k.Unsure || !same
+			k.whole, k.Unsure = k.whole || same, k.Unsure || !same && !s.signature.own(&d.c)
 		}
 	}
 	return all

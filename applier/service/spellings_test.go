@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
@@ -89,27 +90,30 @@ func TestOneSpellingDecides(t *testing.T) {
 	}
 	for n, c := range []struct {
 		server, column, where, before string
-		exact                         bool
+		exact, rare                   bool
 	}{
 		{server: "sqlite", column: "TEXT", exact: true},
 		{server: "sqlite", column: "TEXT COLLATE NOCASE"},
-		{server: "sqlite", column: "TEXT COLLATE RTRIM"},
+		{server: "sqlite", column: "TEXT COLLATE RTRIM", rare: true},
 		{server: "sqlite", column: "INTEGER"},
-		{server: "sqlite", column: "VARCHAR(40)", where: "p.account = $1 COLLATE NOCASE"},
+		{server: "sqlite", column: "VARCHAR(40)", where: "p.account = $1 COLLATE NOCASE", rare: true},
 		{server: "postgresql", column: "VARCHAR(40)", exact: true},
 		{server: "postgresql", column: "UUID", where: "$1::uuid = p.account"},
-		{server: "postgresql", column: "CHAR(40)"},
-		{server: "postgresql", column: "INTEGER"},
-		{server: "postgresql", column: "CITEXT", before: "CREATE EXTENSION citext"},
-		{server: "postgresql", column: "TEXT COLLATE folding", before: "CREATE COLLATION folding (provider = icu, locale = 'und-u-ks-level1', deterministic = false)"},
+		{server: "postgresql", column: "CHAR(40)", rare: true},
+		{server: "postgresql", column: "INTEGER", rare: true},
+		{server: "postgresql", column: "CITEXT", before: "CREATE EXTENSION citext", rare: true},
+		{server: "postgresql", column: "TEXT COLLATE folding", before: "CREATE COLLATION folding (provider = icu, locale = 'und-u-ks-level1', deterministic = false)", rare: true},
 		{server: "postgresql", column: "TEXT", where: "lower(account) = lower($1)"},
 		{server: "mariadb", column: "VARCHAR(40) COLLATE " + exact, exact: true},
 		{server: "mariadb", column: "VARCHAR(40) COLLATE utf8mb4_general_ci"},
 		{server: "mariadb", column: "VARCHAR(40) COLLATE utf8mb4_bin", where: "`account` IN ($1)"},
-		{server: "mariadb", column: "CHAR(40) CHARACTER SET latin1"},
-		{server: "mariadb", column: "TEXT COLLATE utf8mb4_unicode_ci"},
-		{server: "mariadb", column: "INTEGER"},
+		{server: "mariadb", column: "CHAR(40) CHARACTER SET latin1", rare: true},
+		{server: "mariadb", column: "TEXT COLLATE utf8mb4_unicode_ci", rare: true},
+		{server: "mariadb", column: "INTEGER", rare: true},
 	} {
+		if c.rare && testrun.Short() {
+			continue
+		}
 		t.Run(c.server+"/"+c.column, func(t *testing.T) {
 			t.Parallel()
 			p, log := newPurse(t, c.server, c.column, c.where), waltztest.New(t, 1+n%2*15)

@@ -195,3 +195,32 @@ func TestChainsAreSerializable(t *testing.T) {
 		})
 	}
 }
+
+// The tables of a busy service wait for a larger batch: not for long, and not at all if somebody wants to read them.
+func TestBusyTablesLinger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1)
+		r := s.start(bank...)
+		behind := func() bool {
+			synctest.Wait()
+			return int(r.Status()[0].HighWaterMark) < len(s.log.All(0))-1
+		}
+		burst := func() {
+			for rounds := 0; !behind(); rounds++ {
+				require.Less(t, rounds, 100)
+				s.log.SuspendFeed()
+				for range 20 {
+					require.NoError(t, r.tryPut(funded{"a", 1}))
+				}
+				s.log.ResumeFeed()
+			}
+		}
+		burst()
+		began := time.Now()
+		r.put()
+		require.Zero(t, time.Since(began))
+		burst()
+		<-time.After(25 * time.Millisecond)
+		require.False(t, behind())
+	})
+}

@@ -67,13 +67,24 @@ func (c *call) place(ctx context.Context) {
 		return
 	}
 	d := &Decision{call: c, ctx: ctx, placing: true}
-	_ = c.decide(d) // if it declines or fails without an entity, it will do so again
-	switch {
-	case c.first.of != nil:
+	_ = d.execute() // if it declines or fails without an entity, it will do so again
+	if c.partition = c.s.log.PartitionFor(c.key); c.first.of != nil {
 		c.partition = c.s.partition(&c.first)
-	case c.s.events.spread || len(c.s.events.subjects) == 0:
-		c.partition = c.s.log.PartitionFor(c.key)
 	}
+}
+
+// execute calls the function. After a read has failed, it goes on with zero values, and may well panic. Then the error of
+// that read counts.
+func (d *Decision) execute() (err error) {
+	defer func() {
+		if d.err != nil {
+			_ = recover()
+			err = d.err
+		}
+	}()
+	err = d.decide(d)
+	d.end()
+	return err
 }
 
 // run executes the decision until it ends.
@@ -104,12 +115,10 @@ func (c *call) execute(ctx context.Context, st state, b *txcontext.Builder) (err
 			}
 		}()
 	}
-	returned := c.decide(d)
-	d.end()
-	c.last = cmp.Or(d.put, c.last)
-	if err := cmp.Or(d.err, returned); err != nil {
+	if err := d.execute(); err != nil {
 		return err
 	}
+	c.last = cmp.Or(d.put, c.last)
 	changes, err := d.build(b)
 	if err == nil && c.ticket != nil {
 		b.AppendWith(func(ctx context.Context, tx waltz.Transaction) (waltz.ID, error) {

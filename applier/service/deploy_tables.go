@@ -88,6 +88,7 @@ func (d *deployment) makeTables(ctx context.Context, r *registry.Record) error {
 		made, err := d.makeTable(ctx, t, *r.Tables[t.name])
 		if err == nil {
 			err = d.edit(ctx, func(r *registry.Record) error {
+				made.Written = r.Tables[t.name].Written // instances may have written while an index was made
 				r.Tables[t.name] = &made
 				return nil
 			})

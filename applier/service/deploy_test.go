@@ -352,3 +352,23 @@ func TestAnUnknownFieldOfAStranger(t *testing.T) {
 		return row.Balance == 9
 	}, waitMax, time.Millisecond)
 }
+
+// A table without transactions is made again for other columns. An instance that still has the old ones must not write it.
+func TestAnOldInstanceEndsAtATableThatWasMadeAgain(t *testing.T) {
+	type wider struct{ Balance, Limit int32 }
+	table := service.NewTable[string, wider]("wallets")
+	widened := service.Apply("funded", func(w *service.Writes, f funded) { table.Put(w, f.Wallet, wider{f.Amount, 7}) }, table)
+	s := onSQLite(t, 1)
+	before := s.start(onFunded)
+	s.after([]service.Event{widened})
+	require.NoError(t, before.tryPut(funded{"a", 1}))
+	require.ErrorIs(t, before.ends(), service.ErrOutdated)
+	require.Equal(t, []string{"a|1|7"}, s.start(widened).rows(3, `SELECT * FROM wallets`))
+}
+
+func TestTransactionsOfOthersDoNotCountAsApplied(t *testing.T) {
+	s := onSQLite(t, 1)
+	s.raw(0, "of another service", `{}`)
+	s.after(bank, funded{"a", 1})
+	require.Equal(t, []string{"1|1"}, s.sql(`SELECT high_water_mark, applied FROM waltz_high_water_marks`))
+}

@@ -109,6 +109,7 @@ func (e *events) check(k *kind) error {
 			e.warnings = append(e.warnings, fmt.Sprintf("kind %q: %s; if that is right, give it the tag `json:\"-\"`", k.name, loss.Text))
 		}
 	}
+	e.spread = e.spread || len(k.subjects) == 0
 	for _, s := range k.subjects {
 		if err := e.addSubject(s); err != nil {
 			return err

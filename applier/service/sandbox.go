@@ -1,7 +1,6 @@
 package service
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -58,8 +57,7 @@ func (b *Sandbox) When(decide func(d *Decision) error) (transaction any, _ error
 	ctx := WithCaller(context.Background(), b.Caller)
 	d := &Decision{call: b.s.newCall(ctx, fmt.Sprint("request ", b.requests), decide), ctx: ctx}
 	d.sandbox = b
-	returned := decide(d)
-	err := cmp.Or(d.err, returned)
+	err := d.execute()
 	if err == nil {
 		_, err = d.build(new(txcontext.Builder))
 	}

@@ -129,7 +129,7 @@ func (s *Service) openDecisions(o *Options) (err error) {
 
 // usedPartitions returns how many partitions have rows or entities of the service. They are the first ones.
 func (s *Service) usedPartitions() int {
-	if s.events.spread || len(s.events.subjects) == 0 {
+	if s.events.spread {
 		return s.partitions
 	}
 	return 1

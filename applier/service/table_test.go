@@ -14,9 +14,11 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -443,4 +445,61 @@ func TestOwnSQLFailsInAKindWithTables(t *testing.T) {
 		r.put(funded{"a", amount})
 	}
 	require.Equal(t, []string{"a|3"}, s.sql(allWallets))
+}
+
+// There are ten times more rows and keys than fit. Memory stays within its limit, and each key still counts.
+func TestMemoryIsBounded(t *testing.T) {
+	const most = 8 << 10
+	s := onSQLite(t, 1)
+	s.MemoryMax = most
+	r, n := s.start(bank...), testrun.Size(1500, 20_000, 200_000)
+	for _, again := range []bool{false, true} {
+		var callers errgroup.Group
+		callers.SetLimit(32)
+		for i := range n {
+			callers.Go(func() error {
+				res, err := r.Decide(t.Context(), fmt.Sprint(i), func(d *service.Decision) error { return d.Put(funded{fmt.Sprint(i % 500), 1}) })
+				if err == nil && res.AlreadyDone != again {
+					err = fmt.Errorf("request %d: %+v", i, res)
+				}
+				return err
+			})
+		}
+		require.NoError(t, callers.Wait())
+	}
+	memory := r.Stats().Memory[0]
+	require.Positive(t, memory.KeyBytes)
+	require.LessOrEqual(t, memory.Bytes+memory.KeyBytes, most)
+	require.Equal(t, []string{fmt.Sprint("500|", n/500, "|", n/500)}, r.rows(3, `SELECT count(*), min(balance), max(balance) FROM wallets`))
+}
+
+// A discarded transaction was never counted, and the one that has waited behind it is applied.
+func TestRowsGoOnAfterADiscard(t *testing.T) {
+	s := onSQLite(t, 1)
+	r, lock := s.start(bank...), waltz.LockName("wallets").Text
+	r.put(funded{"a", 10})
+	s.raw(0, "sent", `{"From":"a","To":"nobody","Amount":1}`, lock("a"), lock("nobody"))
+	s.raw(0, "funded", `{"Wallet":"a","Amount":5}`, lock("a"))
+	r.put(funded{"b", 1})
+	letters, err := sqlite.OpenLetters(t.Context(), s.address)
+	require.NoError(t, err)
+	defer letters.Close()
+	rows, err := letters.Rows(t.Context(), "test")
+	require.NoError(t, err)
+	_, err = letters.Discard(t.Context(), rows[0].Ref, 1, "a mistake", "the test")
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return r.do(sending(sent{"a", "b", 15})) == nil }, waitMax, time.Millisecond)
+	require.Equal(t, []string{"a|0", "b|16"}, r.rows(2, allWallets))
+}
+
+// A read that fails gives zero values. What the function makes of them does not count, not even a panic.
+func TestAFailedReadEndsTheDecision(t *testing.T) {
+	r := onSQLite(t, 4).start(bank...)
+	r.put(funded{"a", 5})
+	divide := func(id string) error {
+		return r.do(func(d *service.Decision) error { return d.Put(funded{"b", 10 / rowOf(d, wallets, id).Balance}) })
+	}
+	require.NoError(t, divide("a"))
+	require.Equal(t, service.CodeInvalid, r.CodeOf(divide("\x00")))
+	require.Panics(t, func() { _ = divide("nobody") })
 }

@@ -77,13 +77,9 @@ func TestWithdraw(t *testing.T) {
 	box.Caller, box.Now = "u1", time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
 	require.NoError(t, box.Given(Opened{Account: 1, Deposit: 100, Owner: "u1"}))
 
-	receipt, err := box.When(func(d *service.Decision) error {
-		w, err := withdraw(d, Cash{Account: 1, Amount: 30})
-		if err != nil {
-			return err
-		}
-		return d.Put(w)
-	})
+	receipt, err := box.When(service.Putting(func(d *service.Decision) (Withdrawn, error) {
+		return withdraw(d, Cash{Account: 1, Amount: 30})
+	}))
 	require.NoError(t, err)
 	require.Equal(t, Withdrawn{Account: 1, Amount: 30, Left: 70, At: box.Now}, receipt)
 	account, _ := accounts.In(box, 1)

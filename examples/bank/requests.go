@@ -73,7 +73,7 @@ func Operations(s *service.Service) http.Handler {
 
 // Withdraw is what the method of a gRPC server calls. Its error has a status of gRPC.
 func Withdraw(ctx context.Context, s *service.Service, key string, c Cash) (Withdrawn, error) {
-	receipt, _, err := service.Do(ctx, s, service.Request{Key: key, Body: c}, func(d *service.Decision) (Withdrawn, error) {
+	receipt, _, err := service.Do(ctx, s, service.Request{Method: "withdraw", Key: key, Body: c}, func(d *service.Decision) (Withdrawn, error) {
 		return withdraw(d, c)
 	})
 	return receipt, s.GRPCError(err)

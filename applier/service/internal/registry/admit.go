@@ -217,21 +217,11 @@ func (a *admission) table(name string) {
 	was, columns := a.Tables[name], a.program.Tables[name]
 	switch {
 	case was != nil && was.Columns == columns:
-	case was != nil && a.Written(name):
+	case was != nil && was.Written:
 		a.refuse("the table %s has transactions, and its columns have changed: %s. It had %s; now it has %s", name, a.rebuild(), was.Columns, columns)
 	default:
 		a.Tables[name] = &Table{Columns: columns}
 	}
-}
-
-// Written reports whether transactions were applied that may have changed a table that Waltz keeps.
-func (r *Record) Written(table string) bool {
-	for _, k := range r.Kinds {
-		if part := k.Changes[Subject{Sort: Kept, Name: table}.ID()]; part != nil && part.State == used {
-			return true
-		}
-	}
-	return false
 }
 
 // TakeBack undoes what a program has declared that could not start after all. was is the record before it.

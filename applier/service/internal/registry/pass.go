@@ -132,9 +132,13 @@ func (p *Passage) changes(k *Declared, was *Kind) error {
 			p.set(&part.State, used)
 		}
 	}
-	for name, columns := range p.Program.Tables {
-		if t := p.Tables[name]; (t == nil || t.Columns != columns || !t.Made) && was.Changes[Subject{Sort: Kept, Name: name}.ID()] != nil {
-			return fmt.Errorf("the table %s has other columns than this instance knows: %w", name, ErrOutdated)
+	for _, s := range k.Changes {
+		switch t := p.Tables[s.Name]; {
+		case s.Sort != Kept:
+		case t == nil || t.Columns != p.Program.Tables[s.Name] || !t.Made:
+			return fmt.Errorf("the table %s has other columns than this instance knows: %w", s.Name, ErrOutdated)
+		case !t.Written:
+			t.Written, p.Changed = true, true
 		}
 	}
 	return nil

@@ -69,7 +69,8 @@ type Part struct {
 // Table is the record of a table that Waltz keeps.
 type Table struct {
 	Columns string   `json:"columns"`
-	Made    bool     `json:"made"` // the database has it with these columns
+	Made    bool     `json:"made"`              // the database has it with these columns
+	Written bool     `json:"written,omitempty"` // transactions may have changed it
 	Indexes []string `json:"indexes,omitempty"`
 }
 

@@ -79,7 +79,7 @@ func TestARepeatGetsTheSameAnswer(t *testing.T) {
 		require.Equal(t, `200 {"Wallet":"a","Amount":`+c[2]+`}`, send(asCaller(service.Respond(a.Service, double)), "POST /", "", "Idempotency-Key", c[0], "User", c[1]))
 	}
 	require.Equal(t, `200 {"Wallet":"as it is","Amount":0}`, send(asCaller(service.Respond(a.Service, double)), "POST /", "", "User", "nobody"))
-	require.Equal(t, `200 {"partition":0,"id":-1,"unchanged":true}`,
+	require.Equal(t, fmt.Sprintf(`200 {"partition":%d,"id":-1,"unchanged":true}`, a.Log().PartitionFor("")),
 		send(service.Handle(a.Service, func(*service.Decision, struct{}) error { return service.Unchanged() }), "POST /", "{}"))
 
 	do := func(body any) (funded, error) {

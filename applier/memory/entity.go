@@ -21,26 +21,47 @@ type kind struct {
 	// kept is false if the value has pointers, slices or maps. Contexts could change what they point
 	// to, so each one gets a value of its own.
 	kept bool
-	read any  // a reader[S]
-	bulk bool // reading many costs hardly more than reading one
+	read any              // a reader[S]
+	key  func(entity) any // for messages
+	bulk bool             // reading many costs hardly more than reading one
 }
 
 // reader reads the values of entities. Those that are not in the result have the zero value.
 type reader[S any] func(ctx context.Context, s S, all []entity) (map[entity]any, error)
 
-// entity is one entity: an id[K, V].
-type entity interface {
-	of() *kind
-	String() string
+// entity is one entity. A key that is a string or an int64 is not put into an interface, which would cost an
+// allocation, and time in each map.
+type entity struct {
+	kind   *kind
+	text   string
+	number int64
+	other  any
 }
 
-type id[K comparable, V any] struct {
-	kind *kind
-	key  K
+func (e entity) of() *kind      { return e.kind }
+func (e entity) String() string { return fmt.Sprintf("%s %v", e.kind.name, e.kind.key(e)) }
+
+func (e Entity[S, K, V]) id(key K) entity {
+	switch k := any(&key).(type) {
+	case *string:
+		return entity{kind: e.kind, text: *k}
+	case *int64:
+		return entity{kind: e.kind, number: *k}
+	}
+	return entity{kind: e.kind, other: key}
 }
 
-func (i id[K, V]) of() *kind      { return i.kind }
-func (i id[K, V]) String() string { return fmt.Sprintf("%s %v", i.kind.name, i.key) }
+func keyOf[K comparable](e entity) (key K) {
+	switch k := any(&key).(type) {
+	case *string:
+		*k = e.text
+	case *int64:
+		*k = e.number
+	default:
+		key, _ = e.other.(K) // if K is an interface, it can be nil
+	}
+	return key
+}
 
 // NewEntity describes a kind of entity. name is for messages.
 //
@@ -51,15 +72,15 @@ func (i id[K, V]) String() string { return fmt.Sprintf("%s %v", i.kind.name, i.k
 // Values are kept in memory if V has no pointers, slices or maps. Others are read from the tables
 // each time.
 func NewEntity[S any, K comparable, V any](name string, load func(ctx context.Context, s S, keys []K) (map[K]V, error)) Entity[S, K, V] {
-	return Entity[S, K, V]{&kind{name: name, kept: plain.Is(reflect.TypeFor[V]()), read: reader[S](func(ctx context.Context, s S, all []entity) (map[entity]any, error) {
+	return Entity[S, K, V]{&kind{name: name, key: func(e entity) any { return keyOf[K](e) }, kept: plain.Is(reflect.TypeFor[V]()), read: reader[S](func(ctx context.Context, s S, all []entity) (map[entity]any, error) {
 		keys := make([]K, len(all))
 		for i, e := range all {
-			keys[i] = e.(id[K, V]).key
+			keys[i] = keyOf[K](e)
 		}
 		values, err := load(ctx, s, keys)
 		found := make(map[entity]any, len(all))
 		for _, e := range all {
-			found[e] = values[e.(id[K, V]).key]
+			found[e] = values[keyOf[K](e)]
 		}
 		return found, err
 	})}}
@@ -75,7 +96,7 @@ func (e Entity[S, K, V]) InBulk() Entity[S, K, V] {
 // Get returns the value of an entity. Execute must return the error, and is called again if the value
 // has changed since it began.
 func (e Entity[S, K, V]) Get(ctx context.Context, r *Reads[S], key K) (value V, err error) {
-	v, err := r.get(ctx, id[K, V]{e.kind, key})
+	v, err := r.get(ctx, e.id(key))
 	if err != nil {
 		return value, err
 	}
@@ -91,8 +112,8 @@ func (e Entity[S, K, V]) Blocked(r *Reads[S], key K) error {
 	if r.p.letters.open == 0 {
 		return nil
 	}
-	if open := r.p.letters.of(id[K, V]{e.kind, key}); open > 0 {
-		return r.incomplete(id[K, V]{e.kind, key}, open)
+	if open := r.p.letters.of(e.id(key)); open > 0 {
+		return r.incomplete(e.id(key), open)
 	}
 	return nil
 }
@@ -104,7 +125,7 @@ func (e Entity[S, K, V]) Shared() bool { return e.kept }
 // together.
 func (e Entity[S, K, V]) Ask(r *Reads[S], keys ...K) {
 	for _, key := range keys {
-		r.ask(id[K, V]{e.kind, key})
+		r.ask(e.id(key))
 	}
 }
 
@@ -116,13 +137,13 @@ type Change struct {
 }
 
 // Changed says that a transaction changes an entity. The new value is read from the tables.
-func (e Entity[S, K, V]) Changed(key K) Change { return Change{entity: id[K, V]{e.kind, key}} }
+func (e Entity[S, K, V]) Changed(key K) Change { return Change{entity: e.id(key)} }
 
 // Becomes says how a transaction changes an entity. next returns the new value. It must do the same as
 // the handler that writes the tables. It is called more than once, while others wait, so it must be
 // quick and change nothing. If V has pointers, slices or maps, each call must return new ones.
 func (e Entity[S, K, V]) Becomes(key K, next func(value V) V) Change {
-	return Change{entity: id[K, V]{e.kind, key}, next: func(v any) any {
+	return Change{entity: e.id(key), next: func(v any) any {
 		value, _ := v.(V)
 		return next(value)
 	}}

@@ -33,7 +33,7 @@ type slot struct {
 
 // slotBytes is what a value needs beside itself and its key, with its share of the map and the clock. See
 // TestMemoryOfAValue.
-const slotBytes = 104
+const slotBytes = 184
 
 func newValues(bytesMax int) values { return values{bytesMax: bytesMax, slots: map[entity]*slot{}} }
 
@@ -42,7 +42,7 @@ func (v *values) put(e entity, value any, at waltz.ID) {
 	v.latest[0] = e
 	s := v.slots[e]
 	if s == nil {
-		s = &slot{entity: e, index: int32(len(v.clock)), bytes: slotBytes + size(reflect.ValueOf(e))} //nolint:gosec // each slot has more than 100 bytes
+		s = &slot{entity: e, index: int32(len(v.clock)), bytes: slotBytes + len(e.text) + size(reflect.ValueOf(e.other))} //nolint:gosec // each slot has more than 100 bytes
 		v.bytes += s.bytes
 		v.clock = append(v.clock, s)
 		v.slots[e] = s

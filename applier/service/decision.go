@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
@@ -108,9 +107,19 @@ func (d *Decision) read(u *use, committed func() (any, error)) (value any, err e
 	return value, nil
 }
 
+// readAt returns the index of a row among those that were read, or -1.
+func (d *Decision) readAt(u *use) int {
+	for i := range d.reads {
+		if r := &d.reads[i]; r.of == u.of && r.key == u.key {
+			return i
+		}
+	}
+	return -1
+}
+
 func (d *Decision) readRow(u *use) (rowtype.Row, error) {
 	t := u.of.table
-	if i := slices.IndexFunc(d.reads, func(r read) bool { return r.id() == u.id() }); i >= 0 && d.err == nil {
+	if i := d.readAt(u); i >= 0 && d.err == nil {
 		return d.reads[i].value.(rowtype.Row), nil
 	}
 	if err := d.s.events.known(t); err != nil {

@@ -36,6 +36,7 @@ type kind struct {
 	shape  *shape.Shape
 	fields waltz.LockID // see fieldsLock
 	plain  bool         // its values have no pointers
+	exact  *shape.Exact // nil: each value must be read back
 	tried  atomic.Int32 // decisions for which its function was examined
 }
 
@@ -81,6 +82,9 @@ func (e *events) add(event Event) error {
 		return fmt.Errorf("%q and %q have the same header %d: choose another name for one of them", other.name, event.name, event.header)
 	}
 	k := &kind{Event: event, shape: shape.Of(event.value, event.json), plain: plain.Is(event.value)}
+	if k.json {
+		k.exact = k.shape.Exact(k.value)
+	}
 	k.fields = fieldsLock.Int(int64(len(k.shape.Fields)))
 	e.all, e.byType[event.value], e.byHeader[event.header] = append(e.all, k), k, k
 	return nil

@@ -26,12 +26,16 @@ func (k *kind) parse(c *waltz.Committed) (*parsed, error) {
 	if err != nil {
 		return &parsed{kind: k}, err
 	}
+	return k.parsed(value), nil
+}
+
+func (k *kind) parsed(value any) *parsed {
 	p := &parsed{kind: k, value: value}
 	if k.changes != nil {
 		p.entities = k.changes(value)
 	}
 	p.writes, p.failed = k.writes(value, nil)
-	return p, nil
+	return p
 }
 
 // recent has the last transactions that were parsed. The decision, the memory and the tables all need
@@ -74,7 +78,11 @@ func (r *recent) parse(k *kind, c *waltz.Committed) (*parsed, error) {
 // add adds a transaction that is about to be appended.
 func (r *recent) add(p *parsed, data []byte) {
 	if slot := r.slot(p.kind, data); slot != nil {
-		p.kind.scan(p, data)
+		if p.kind.exact != nil {
+			p.found = p.kind.exact.Found
+		} else {
+			p.kind.scan(p, data)
+		}
 		slot.Store(&recentOne{data, p})
 	}
 }

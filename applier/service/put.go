@@ -77,6 +77,10 @@ func (k *kind) prepare(value any) (_ *put, err error) {
 	if p.data, err = k.encode(value); err != nil {
 		return nil, Invalid(err)
 	}
+	if k.exact.ReadsBack(p.data) {
+		p.parsed = k.parsed(value)
+		return p, p.failed
+	}
 	if p.parsed, err = k.parse(&waltz.Committed{Header: k.header, Data: p.data}); err != nil {
 		return nil, Invalid(fmt.Errorf("the transaction would not read back: %w", errors.Unwrap(err)))
 	}
@@ -139,8 +143,11 @@ func (d *Decision) changeRows(p *put) (err error) {
 			return err
 		}
 	}
-	for _, i := range needed {
-		d.ask(&writes[i].use)
+	unread := func(i int) bool { return d.readAt(&writes[i].use) < 0 }
+	if first := slices.IndexFunc(needed, unread); first >= 0 && slices.ContainsFunc(needed[first+1:], unread) {
+		for _, i := range needed[first:] {
+			d.ask(&writes[i].use)
+		}
 	}
 	for _, i := range needed {
 		if p.rows[places[i]].after, err = d.readRow(&writes[i].use); err != nil {
@@ -218,7 +225,7 @@ func (d *Decision) entityChanges(all []inflight.Change) []inflight.Change {
 		n := slices.IndexFunc(all, func(c inflight.Change) bool { return c.Row == e.inFlight() })
 		if n < 0 {
 			n, all = len(all), append(all, inflight.Change{Row: e.inFlight(), Bytes: len(d.put.data)})
-			if r := slices.IndexFunc(d.reads, func(r read) bool { return r.id() == e.id() }); r >= 0 {
+			if r := d.readAt(&e.use); r >= 0 {
 				all[n].Known, all[n].Value = true, d.reads[r].value
 			}
 		}

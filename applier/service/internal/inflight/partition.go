@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -22,7 +24,7 @@ type Partition struct {
 	rested  atomic.Int64
 
 	mu      sync.Mutex
-	lines   map[waltz.LockID]*line
+	lines   map[lineID]*line
 	spare   []*line   // that are not in use
 	ended   []*flight // that lines still refer to, oldest first
 	bytes   int       // of those
@@ -32,7 +34,7 @@ type Partition struct {
 
 // New returns a partition without transactions. waitFor waits until decisions see a transaction.
 func New(log *waltz.Client, p waltz.Partition, waitFor func(context.Context, waltz.Partition, waltz.ID) error) *Partition {
-	return &Partition{log: log, number: p, waitFor: waitFor, lines: map[waltz.LockID]*line{}, seen: waltz.None, latency: time.Millisecond}
+	return &Partition{log: log, number: p, waitFor: waitFor, lines: map[lineID]*line{}, seen: waltz.None, latency: time.Millisecond}
 }
 
 // Rested returns how many transactions were sent on top of others in flight.
@@ -53,9 +55,15 @@ type Change struct {
 	Value any
 	Bytes int
 
+	id     lineID
 	flight *flight
 	line   *line
 }
+
+// lineID stands for a lock. Two locks may have the same one, and their decisions then wait for each other without need.
+type lineID uint64
+
+func (r *Row) lineID() lineID { return lineID(xxh3.HashString(string(r.Lock.Name)) + r.Lock.ID) }
 
 // flight is a transaction that was sent.
 type flight struct {
@@ -74,7 +82,7 @@ type flight struct {
 
 // line has everything about one lock.
 type line struct {
-	lock    waltz.LockID
+	lock    lineID
 	users   int       // flights that are not forgotten, and tickets that have its turn or wait for it
 	changes []*Change // of the flights that are not dead, in their order
 
@@ -90,7 +98,7 @@ type line struct {
 // spareMax is how many lines are kept to be used again.
 const spareMax = 1024
 
-func (p *Partition) useLocked(lock waltz.LockID) *line {
+func (p *Partition) useLocked(lock lineID) *line {
 	l := p.lines[lock]
 	if l == nil {
 		if n := len(p.spare); n > 0 {
@@ -144,7 +152,7 @@ func (p *Partition) addLocked(f *flight, reads []read, now time.Time) {
 	f.number = p.started.Add(1)
 	for i := range f.changes {
 		c := &f.changes[i]
-		c.flight, c.line = f, p.useLocked(c.Lock)
+		c.flight, c.line = f, p.useLocked(c.id)
 		c.line.changes = append(c.line.changes, c)
 		if c.line.busy.IsZero() {
 			c.line.busy = now

@@ -33,6 +33,7 @@ type Ticket struct {
 // read is a row that an execution has read.
 type read struct {
 	lock waltz.LockID
+	id   lineID
 	from *flight // nil: from what is committed
 }
 
@@ -49,23 +50,23 @@ func (t *Ticket) Begin(at waltz.ID) { t.at, t.started, t.reads = at, t.p.started
 // Read returns the value that a transaction in flight gives a row. If there is none, the caller reads what is
 // committed. slow says that new values of the row are seldom known, so that it is best to wait for its turn at once.
 func (t *Ticket) Read(row Row, slow bool) (value any, inFlight bool, _ error) {
-	r := read{lock: row.Lock}
+	r := read{lock: row.Lock, id: row.lineID()}
 	if !t.plain && !t.reckless {
 		t.p.mu.Lock()
 		defer t.p.mu.Unlock()
-		l := t.p.lines[row.Lock]
+		l := t.p.lines[r.id]
 		c := l.last(t.at)
 		switch {
 		case l == nil:
 		case slow && l.holder != nil && l.holder != t:
-			return nil, false, t.want(row.Lock, true)
+			return nil, false, t.want(r.id, true)
 		case l.pause() > 0:
-			return nil, false, t.want(row.Lock, false)
+			return nil, false, t.want(r.id, false)
 		case c == nil:
 		case !c.Known || c.Row != row:
-			return nil, false, t.lose(row.Lock, true)
+			return nil, false, t.lose(r.id, true)
 		case c.flight.number > t.started: // with it, the values would not be of one moment
-			return nil, false, t.lose(row.Lock, false)
+			return nil, false, t.lose(r.id, false)
 		default:
 			r.from, value = c.flight, c.Value
 		}
@@ -92,10 +93,10 @@ func (t *Ticket) Append(ctx context.Context, tx waltz.Transaction, changes []Cha
 	if err := ctx.Err(); err != nil {
 		return waltz.None, err
 	}
-	if !t.p.log.CanRest(t.p.number) {
-		for i := range changes {
-			changes[i].Known = false
-		}
+	canRest := t.p.log.CanRest(t.p.number)
+	for i := range changes {
+		c := &changes[i]
+		c.id, c.Known = c.lineID(), c.Known && canRest
 	}
 	f, sent := &flight{changes: changes, done: make(chan struct{}), id: waltz.None, winner: waltz.None}, time.Now()
 	if err := t.start(f, tx, sent); err != nil {
@@ -140,8 +141,8 @@ func (t *Ticket) start(f *flight, tx waltz.Transaction, now time.Time) (err erro
 // checkLocked returns ErrWait if the log would refuse the transaction, or if it is not its turn.
 func (t *Ticket) checkLocked(changes []Change) (err error) {
 	for _, r := range t.reads {
-		if c := t.p.lines[r.lock].last(t.at); c != nil && c.flight != r.from || r.from != nil && r.from.dead {
-			err = t.want(r.lock, false)
+		if c := t.p.lines[r.id].last(t.at); c != nil && c.flight != r.from || r.from != nil && r.from.dead {
+			err = t.want(r.id, false)
 		}
 	}
 	if err != nil {
@@ -149,7 +150,7 @@ func (t *Ticket) checkLocked(changes []Change) (err error) {
 		return err
 	}
 	for i := range changes {
-		l := t.p.lines[changes[i].Lock]
+		l := t.p.lines[changes[i].id]
 		if l != nil && l.holder != nil && l.holder != t && (changes[i].Read || l.holder.lost.Load() >= lossesMax) {
 			err = t.want(l.lock, true)
 		}
@@ -183,7 +184,7 @@ func (t *Ticket) Wait(ctx context.Context) error {
 }
 
 // settle waits until the value of a row can be read.
-func (t *Ticket) settle(ctx context.Context, lock waltz.LockID) error {
+func (t *Ticket) settle(ctx context.Context, lock lineID) error {
 	t.p.mu.Lock()
 	l := t.p.lines[lock]
 	pause, c := l.pause(), l.last(t.at)

@@ -6,37 +6,31 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
-
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // turns is a decision's place in the lines. Most decisions never need one. Turns are taken in the order of their
 // locks, so no two decisions wait for each other.
 type turns struct {
-	lost    atomic.Int32   // how often others have come between
-	wanted  []waltz.LockID // for which it has had to wait, in order
-	queues  bool           // it takes their turns
-	unknown bool           // it has met a change whose value it can't use
-	held    []*line        // whose turn it has had; it is over if the line has another holder
+	lost    atomic.Int32 // how often others have come between
+	wanted  []lineID     // for which it has had to wait, in order
+	queues  bool         // it takes their turns
+	unknown bool         // it has met a change whose value it can't use
+	held    []*line      // whose turn it has had; it is over if the line has another holder
 	granted chan struct{}
 }
 
 // lossesMax is how often others may come between before a decision keeps them out.
 const lossesMax = 3
 
-func compareLocks(a, b waltz.LockID) int {
-	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
-}
-
-func (t *turns) want(lock waltz.LockID, queue bool) error {
-	if i, has := slices.BinarySearchFunc(t.wanted, lock, compareLocks); !has {
+func (t *turns) want(lock lineID, queue bool) error {
+	if i, has := slices.BinarySearch(t.wanted, lock); !has {
 		t.wanted = slices.Insert(t.wanted, i, lock)
 	}
 	t.queues = t.queues || queue
 	return ErrWait
 }
 
-func (t *turns) lose(lock waltz.LockID, unknown bool) error {
+func (t *turns) lose(lock lineID, unknown bool) error {
 	t.lost.Add(1)
 	t.unknown = t.unknown || unknown
 	return t.want(lock, unknown)
@@ -67,7 +61,7 @@ func (t *Ticket) takeTurns(ctx context.Context) error {
 }
 
 // join puts the ticket into a line, and reports whether it is its turn.
-func (t *Ticket) join(lock waltz.LockID) bool {
+func (t *Ticket) join(lock lineID) bool {
 	t.p.mu.Lock()
 	defer t.p.mu.Unlock()
 	l := t.p.useLocked(lock)

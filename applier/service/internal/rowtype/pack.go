@@ -70,6 +70,18 @@ func (t *Type) Cells(to []schema.Value, key string, row Row) []schema.Value {
 		}
 		to = append(to, v)
 	}
+	return unpack(to, row)
+}
+
+// needed is like Cells, but leaves the cells of the key empty if neither a field nor an index has them.
+func (t *Type) needed(to []schema.Value, key string, row Row) []schema.Value {
+	if len(t.echoes)+len(t.indexed) > 0 {
+		return t.Cells(to, key, row)
+	}
+	return unpack(append(to, make([]schema.Value, t.Keys)...), row)
+}
+
+func unpack(to []schema.Value, row Row) []schema.Value {
 	for rest := row[min(1, len(row)):]; rest != ""; {
 		var v schema.Value
 		v, rest = next(rest)
@@ -121,7 +133,7 @@ func next(r Row) (v schema.Value, rest Row) {
 
 // Pack packs a row, which must be addressable. Its error says which value fits no column, and does not have the value.
 func (t *Type) Pack(key string, row reflect.Value) (Row, error) {
-	cells := t.Cells(make([]schema.Value, 0, 16), key, Missing)
+	cells := t.needed(make([]schema.Value, 0, 8), key, Missing)
 	for i := range t.echoes {
 		e := &t.echoes[i]
 		if v, err := e.get(e.in(row), &e.codec.column); !e.in(row).IsZero() && (err != nil || v.Int != cells[e.column].Int || v.Text != cells[e.column].Text) {
@@ -154,7 +166,7 @@ func (t *Type) Pack(key string, row reflect.Value) (Row, error) {
 
 // Unpack fills a zero row, which must be addressable. Of a missing row, it fills only the fields that repeat the key.
 func (t *Type) Unpack(key string, packed Row, row reflect.Value) error {
-	cells := t.Cells(make([]schema.Value, 0, 16), key, packed)
+	cells := t.needed(make([]schema.Value, 0, 8), key, packed)
 	for i := range t.echoes {
 		e := &t.echoes[i]
 		if err := e.set(e.in(row), cells[e.column], &e.codec.column); err != nil {

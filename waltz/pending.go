@@ -19,7 +19,7 @@ type Pending struct {
 	started time.Time // only if there is a hook
 	waited  bool
 
-	locksRoom [4]txn.Lock // saves most appends an allocation
+	locksRoom [12]txn.Lock // saves most appends an allocation
 }
 
 // After says that a lock of [Transaction.Locks] was read on top of a pending append of the same

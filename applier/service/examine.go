@@ -51,7 +51,7 @@ func (p *put) replay(before map[rowID]rowtype.Row, atOnce bool, only *use) (map[
 			rows[w.id()] = before[w.id()]
 		}
 		if failed == nil && (only == nil || only.id() == w.id()) {
-			rows[w.id()], failed = w.apply(rows[w.id()])
+			rows[w.id()], failed = w.compute(rows[w.id()])
 		}
 	}
 	if atOnce {

@@ -249,7 +249,10 @@ func (s *Service) remember(c waltz.Committed) ([]memory.Change, error) {
 		}
 	}
 	// This version has checked its own transactions on the same rows. Of others, only the tables can tell whether they fail.
-	checked := d.failed == nil && s.signature.exact(&d.c) && !slices.ContainsFunc(d.writes, func(w write) bool { return !d.c.Took(w.lock) })
+	checked := d.failed == nil && s.signature.exact(&d.c)
+	for i := range d.writes {
+		checked = checked && d.c.Took(d.writes[i].lock)
+	}
 	for i := range d.writes {
 		w := &d.writes[i]
 		if !checked {

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"runtime/debug"
 	"slices"
+	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
@@ -25,8 +26,9 @@ type Writes struct {
 type write struct {
 	use
 	needs  need
-	row    rowtype.Row                                // the new row, unless there is change
-	change func(old rowtype.Row) (rowtype.Row, error) // calls a function of the application
+	row    rowtype.Row                                        // the new row, unless there is change
+	change func(u *use, old rowtype.Row) (rowtype.Row, error) // calls a function of the application
+	last   atomic.Pointer[[2]rowtype.Row]                     // what change has last got and returned
 }
 
 // need says how a write depends on the row as it is.
@@ -71,7 +73,7 @@ func (t *Table[K, R]) set(w *Writes, key K, row *R, needs need) {
 		packed, err = t.pack(&u, row)
 		w.fail(err) // the row is named all the same, so that a dead letter blocks it
 	}
-	w.add(write{use: u, needs: needs, row: packed})
+	w.add(&u, needs, packed, nil)
 }
 
 func (t *Table[K, R]) change(w *Writes, key K, change func(*R), needs need) {
@@ -79,20 +81,20 @@ func (t *Table[K, R]) change(w *Writes, key K, change func(*R), needs need) {
 	if !ok {
 		return
 	}
-	w.add(write{use: u, needs: needs, change: func(old rowtype.Row) (rowtype.Row, error) {
+	w.add(&u, needs, rowtype.Missing, func(u *use, old rowtype.Row) (rowtype.Row, error) {
 		var row R
 		if err := t.rows.Unpack(u.key, old, reflect.ValueOf(&row).Elem()); err != nil {
-			return old, fmt.Errorf("read %s: %w", &u, err)
+			return old, fmt.Errorf("read %s: %w", u, err)
 		}
 		change(&row)
-		return t.pack(&u, &row)
-	}})
+		return t.pack(u, &row)
+	})
 }
 
 func (t *Table[K, R]) pack(u *use, row *R) (rowtype.Row, error) {
 	packed, err := t.rows.Pack(u.key, reflect.ValueOf(row).Elem())
 	if err != nil {
-		err = Invalid(fmt.Errorf("%s: %w", u, err))
+		err = Invalid(fmt.Errorf("%s: %w", u.String(), err))
 	}
 	return packed, err
 }
@@ -112,8 +114,8 @@ func (t *Table[K, R]) useIn(w *Writes, key K) (u use, ok bool) {
 	return u, err == nil
 }
 
-func (w *Writes) add(one write) {
-	w.all = append(w.all, one)
+func (w *Writes) add(u *use, needs need, row rowtype.Row, change func(*use, rowtype.Row) (rowtype.Row, error)) {
+	w.all = append(w.all, write{use: *u, needs: needs, row: row, change: change})
 	if w.atOnce != nil {
 		w.atOnce(&w.all[len(w.all)-1])
 	}
@@ -142,8 +144,19 @@ func (k *kind) writes(value any, atOnce func(*write)) (all []write, err error) {
 	return
 }
 
-// apply returns the row after the write.
-func (w *write) apply(old rowtype.Row) (_ rowtype.Row, err error) {
+// apply returns the row after the write. The decision, the memory and the tables mostly ask for the same.
+func (w *write) apply(old rowtype.Row) (rowtype.Row, error) {
+	if last := w.last.Load(); last != nil && last[0] == old {
+		return last[1], nil
+	}
+	row, err := w.compute(old)
+	if err == nil && w.change != nil {
+		w.last.Store(&[2]rowtype.Row{old, row})
+	}
+	return row, err
+}
+
+func (w *write) compute(old rowtype.Row) (_ rowtype.Row, err error) {
 	switch {
 	case w.needs == needsMissing && old != rowtype.Missing:
 		return old, Decline(fmt.Errorf("%s exists already", &w.use))
@@ -157,5 +170,5 @@ func (w *write) apply(old rowtype.Row) (_ rowtype.Row, err error) {
 			err = fmt.Errorf("change %s: %w", &w.use, &applier.PanicError{Value: v, Stack: debug.Stack()})
 		}
 	}()
-	return w.change(old)
+	return w.change(&w.use, old)
 }

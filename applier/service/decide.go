@@ -4,8 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"time"
+	"unicode/utf8"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier/service/internal/inflight"
 	"github.com/waltz-log/waltz/txcontext"
@@ -67,9 +71,11 @@ func (c *call) place(ctx context.Context) {
 		return
 	}
 	d := &Decision{call: c, ctx: ctx, placing: true}
-	_ = d.execute() // if it declines or fails without an entity, it will do so again
-	if c.partition = c.s.log.PartitionFor(c.key); c.first.of != nil {
+	switch err := d.execute(); { // if it declines or fails without an entity, it will do so again
+	case c.first.of != nil:
 		c.partition = c.s.partition(&c.first)
+	case err == nil || c.s.events.spread: // otherwise the key may be in partition 0, from a time when the request did not fail
+		c.partition = c.s.log.PartitionFor(c.key)
 	}
 }
 
@@ -89,8 +95,12 @@ func (d *Decision) execute() (err error) {
 
 // run executes the decision until it ends.
 func (c *call) run(ctx context.Context) (txcontext.Result, error) {
+	nothing := txcontext.Result{Partition: c.partition, ID: waltz.None, Mark: waltz.None}
+	if len(c.key) > keyMax || !utf8.ValidString(c.key) {
+		return nothing, refusal{fmt.Errorf("%w: the key must be UTF-8, and have at most %d bytes", waltz.ErrInvalid, keyMax), CodeInvalid}
+	}
 	if err := c.s.rebuilt(ctx); err != nil {
-		return txcontext.Result{Partition: c.partition, ID: waltz.None, Mark: waltz.None}, &txcontext.ExpiredError{Partition: c.partition, Cause: err}
+		return nothing, &txcontext.ExpiredError{Partition: c.partition, Cause: err}
 	}
 	if c.s.inFlight != nil {
 		c.ticket = c.s.inFlight[c.partition].Ticket()
@@ -135,13 +145,25 @@ func (c *call) execute(ctx context.Context, st state, b *txcontext.Builder) (err
 	return err
 }
 
-// rebuilt waits until new tables have caught up once in all partitions. Only then it is known that the program
-// places and locks rows as their transactions have.
+// rebuilt waits until the tables have caught up once in all partitions. Only then it is known that the program
+// places and locks rows as their transactions have. A partition that is away does not hold up the others.
 func (s *Service) rebuilt(ctx context.Context) error {
 	if !s.rebuilding.Load() {
 		return nil
 	}
-	err := s.CatchUp(ctx)
+	all, waiting := errgroup.WithContext(ctx)
+	all.SetLimit(16)
+	for p := range waltz.Partition(s.partitions) {
+		all.Go(func() error {
+			asking, cancel := context.WithTimeout(waiting, checkMax)
+			defer cancel()
+			if end, _ := s.log.HighWaterMark(asking, p); end != waltz.None { // it is None after an error
+				return s.view.WaitFor(waiting, p, end)
+			}
+			return nil
+		})
+	}
+	err := cmp.Or(all.Wait(), context.Cause(ctx))
 	if err == nil {
 		s.rebuilding.Store(false)
 	}

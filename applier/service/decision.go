@@ -166,7 +166,8 @@ func (d *Decision) blocked(u *use) error {
 // within calls read if ctx is that of a decision which can take the lock of a row, and reports whether it has.
 func (s *Service) within(ctx context.Context, u *use, read func(*Decision)) bool {
 	d, is := ctx.Value(decisionKey{}).(*Decision)
-	if !is || d.s != s || d.placing {
+	kept := u != nil && u.of.table != nil
+	if !is || d.s != s || d.placing && !kept {
 		return false
 	}
 	d.shared.Lock()
@@ -174,6 +175,9 @@ func (s *Service) within(ctx context.Context, u *use, read func(*Decision)) bool
 	switch {
 	case d.ended:
 		return false
+	case kept:
+		read(d)
+		return true
 	case u == nil || s.partition(u) != d.partition:
 		s.warnOnce(warning{what: "unlocked read"}, "a decision reads with Service.Read, or with Get from another partition: no lock protects that, so it must not decide on it")
 		return false

@@ -53,7 +53,7 @@ func (s *Service) deploy(ctx context.Context, database Database, statements []st
 	for _, text := range slices.Concat(s.events.warnings, p.warnings) {
 		s.logger.Warn(text)
 	}
-	s.rebuilding.Store(!p.applied && (s.partitions > 1 || s.record.program.Version > 1 || len(s.events.tables) > 0))
+	s.rebuilding.Store(!p.applied && s.partitions > 1 || s.record.program.Version > 1 || len(s.events.tables) > 0)
 	if p.done == len(statements) && len(d.missingKinds(p.progress)) == 0 && len(d.unmade(p.record)) == 0 {
 		_, err := d.commit(ctx, p) // this needs neither the lock of migrations nor the privilege to create tables
 		return err
@@ -109,7 +109,7 @@ func (d *deployment) plan(ctx context.Context, from SQL) (p plan, err error) {
 	}
 	var failed error
 	p.warnings, err = p.record.Admit(d.s.record.program, registry.Start{
-		Partitions: d.s.partitions, Applied: p.applied, Before: d.before(p.progress),
+		Applied: p.applied, Before: d.before(p.progress),
 		New: createdBy(d.statements[p.done:]), Migrated: len(d.statements) == 0,
 		Passed: func(h waltz.Header, path string) bool {
 			found, err := d.past.has(ctx, h, path)

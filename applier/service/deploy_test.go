@@ -372,3 +372,52 @@ func TestTransactionsOfOthersDoNotCountAsApplied(t *testing.T) {
 	s.after(bank, funded{"a", 1})
 	require.Equal(t, []string{"1|1"}, s.sql(`SELECT high_water_mark, applied FROM waltz_high_water_marks`))
 }
+
+// Another instance writes the tables, and the transaction is another program's.
+func TestAStandbyEndsAtAnUnknownKind(t *testing.T) {
+	s := onSQLite(t, 1)
+	s.Tune = func(a *applier.Options) { a.Mode = applier.ModeLease }
+	next := s.start(bank...)
+	next.put(funded{"a", 100}, funded{"b", 0})
+	old := s.start(onFunded)
+	_, err := wallets.Get(t.Context(), old.Service, "a")
+	require.NoError(t, err)
+	s.raw(0, "of another service", `{}`)
+	old.put(funded{"b", 0})
+	s.raw(0, "sent", `{"From":"a","To":"b","Amount":100}`, waltz.LockName("wallets").Text("a"), waltz.LockName("wallets").Text("b"))
+	require.Error(t, old.do(func(d *service.Decision) error {
+		return putIf(d, rowOf(d, wallets, "a").Balance >= 100, funded{"a", -100})
+	}))
+	require.ErrorIs(t, old.ends(), service.ErrOutdated)
+}
+
+// What the live version writes first counts, and not what a canary has declared.
+func TestACanaryDoesNotLockOutTheLiveVersion(t *testing.T) {
+	on := func(table *service.Table[string, wallet]) service.Event {
+		return service.Apply("funded", func(w *service.Writes, f funded) { table.Put(w, f.Wallet, wallet{f.Amount}) }, table)
+	}
+	type retyped struct{ Wallet, Amount string }
+	for want, canary := range map[string]service.Event{
+		"was placed together":  on(service.NewTable[string, wallet]("wallets").PartitionBy(tenantOf)),
+		`LockName("wallets")`:  on(service.NewTable[string, wallet]("wallets").LockName("purse")),
+		"in which it is a num": service.Apply("funded", func(*service.Writes, retyped) {}, wallets),
+	} {
+		s := onSQLite(t, 4)
+		live := s.start(on(wallets))
+		s.after([]service.Event{canary})
+		live.put(funded{"a", 1})
+		s.refuses(want, canary)
+		s.after([]service.Event{on(wallets)}, funded{"b", 1})
+	}
+}
+
+// The canary has declared a kind of another service, and was rolled back before the log had one.
+func TestARollbackWithdrawsAKind(t *testing.T) {
+	s := onSQLite(t, 1)
+	s.after(bank, funded{"a", 1})
+	back := s.start(onFunded)
+	s.raw(0, "sent", `{}`)
+	back.put(funded{"a", 1})
+	require.NoError(t, back.stop())
+	s.refuses(`the kind "sent" is new to these tables`, bank...)
+}

@@ -179,8 +179,8 @@ func (e *events) of(v any) (*kind, error) {
 }
 
 // program returns what the service declares, for its record.
-func (e *events) program(version int, statements []string) *registry.Program {
-	p := &registry.Program{Version: version, Ignored: e.ignored, Tables: map[string]string{}, Own: map[string]bool{}}
+func (e *events) program(version, partitions int, statements []string) *registry.Program {
+	p := &registry.Program{Version: version, Partitions: partitions, Ignored: e.ignored, Tables: map[string]string{}, Own: map[string]bool{}}
 	for name := range createdBy(statements) {
 		p.Own[name] = true
 	}

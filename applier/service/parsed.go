@@ -78,11 +78,6 @@ func (r *recent) parse(k *kind, c *waltz.Committed) (*parsed, error) {
 // add adds a transaction that is about to be appended.
 func (r *recent) add(p *parsed, data []byte) {
 	if slot := r.slot(p.kind, data); slot != nil {
-		if p.kind.exact != nil {
-			p.found = p.kind.exact.Found
-		} else {
-			p.kind.scan(p, data)
-		}
 		slot.Store(&recentOne{data, p})
 	}
 }

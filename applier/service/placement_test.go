@@ -105,3 +105,18 @@ func TestARepeatedRequestCommitsOnce(t *testing.T) {
 	}
 	require.Equal(t, []string{"5|5"}, r.rows(2, `SELECT count(*), sum(balance) FROM wallets`))
 }
+
+func TestGetInADecisionStaysWithOnePartitionKey(t *testing.T) {
+	table := service.NewTable[string, wallet]("wallets").PartitionBy(tenantOf)
+	for _, partitions := range []int{1, 16} {
+		r := onSQLite(t, partitions).start(service.Apply("funded", func(w *service.Writes, f funded) { table.Put(w, f.Wallet, wallet{}) }, table))
+		r.put(funded{"1/a", 0})
+		for other, fails := range map[string]bool{"1/b": false, "2/b": true} {
+			err := r.do(func(d *service.Decision) error {
+				_, _ = table.Get(d.Context(), r.Service, "1/a")
+				return d.Put(funded{other, 0})
+			})
+			require.Equal(t, fails, err != nil, "%v", err)
+		}
+	}
+}

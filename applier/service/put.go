@@ -79,10 +79,14 @@ func (k *kind) prepare(value any) (_ *put, err error) {
 	}
 	if k.exact.ReadsBack(p.data) {
 		p.parsed = k.parsed(value)
+		p.found = k.exact.Found
 		return p, p.failed
 	}
 	if p.parsed, err = k.parse(&waltz.Committed{Header: k.header, Data: p.data}); err != nil {
 		return nil, Invalid(fmt.Errorf("the transaction would not read back: %w", errors.Unwrap(err)))
+	}
+	if k.scan(p.parsed, p.data); len(p.found.Unknown) > 0 { // every instance would stop at it
+		return nil, fmt.Errorf("the JSON of the kind %q has the field %q, which its type does not show: give each field a plain name of its own", k.name, p.found.Unknown[0])
 	}
 	if k.plain && value == p.value {
 		return p, p.failed
@@ -208,10 +212,15 @@ func (d *Decision) build(b *txcontext.Builder) ([]inflight.Change, error) {
 			b.Read(lock)
 		}
 	}
-	if most := d.s.locksMax - min(1, len(d.fingerprint)); len(locks) > most {
-		return nil, fmt.Errorf("%w: it uses %d rows, the log takes %d", waltz.ErrTooManyLocks, len(locks), most)
+	rows := len(locks)
+	signature, needed := d.signed(locks[:0], changes)
+	if p.kind.write == nil { // with own SQL, the signature must not take away locks that a program has always had
+		needed = min(1, len(d.fingerprint))
 	}
-	b.Append(d.signed(locks[:0], changes, d.s.locksMax-len(locks))...)
+	if rows+needed > d.s.locksMax {
+		return nil, fmt.Errorf("%w: it uses %d rows, and there is room for %d", waltz.ErrTooManyLocks, rows, d.s.locksMax-needed)
+	}
+	b.Append(signature[:min(len(signature), d.s.locksMax-rows)]...)
 	b.Put(p.kind.header, p.data)
 	return changes, nil
 }
@@ -246,9 +255,10 @@ func tryNext(next func(any) any, old any) (value any, ok bool) {
 	return next(old), true
 }
 
-// signed appends the locks that tell about a transaction, as many as there is room for.
-func (d *Decision) signed(all []waltz.LockID, changes []inflight.Change, room int) []waltz.LockID {
-	all = append(append(all, d.fingerprint...), d.s.signature.service, d.s.signature.version)
+// signed appends the locks that tell about a transaction. The first ones are needed, so that no instance leaves it
+// out by mistake. The others only spare work, or find mistakes of a deploy.
+func (d *Decision) signed(all []waltz.LockID, changes []inflight.Change) (_ []waltz.LockID, needed int) {
+	all = append(append(all, d.fingerprint...), d.s.signature.service)
 	if !d.put.kind.json {
 		all = append(all, d.put.kind.fields)
 	}
@@ -258,8 +268,9 @@ func (d *Decision) signed(all []waltz.LockID, changes []inflight.Change, room in
 			all = append(all, marker)
 		}
 	}
-	if n := len(all) - before; n > 0 {
-		all = append(all, countLock.Int(int64(n))) // it is the last one, so it is there only if all markers are
+	needed = len(all)
+	if all = append(all, d.s.signature.version); needed > before {
+		all = append(all, countLock.Int(int64(needed-before)))
 	}
-	return all[:min(len(all), room)]
+	return all, needed
 }

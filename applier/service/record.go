@@ -73,6 +73,7 @@ func (s *Service) pass(ctx context.Context, tx View, batch []*decoded) (w *watch
 	}
 	all := s.seen(batch)
 	err = s.amend(ctx, tx, text, func(p *registry.Passage) error {
+		p.Declare()
 		for _, seen := range all {
 			if err := p.Pass(seen); err != nil {
 				return err

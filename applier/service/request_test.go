@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -79,7 +80,7 @@ func TestARepeatGetsTheSameAnswer(t *testing.T) {
 		require.Equal(t, `200 {"Wallet":"a","Amount":`+c[2]+`}`, send(asCaller(service.Respond(a.Service, double)), "POST /", "", "Idempotency-Key", c[0], "User", c[1]))
 	}
 	require.Equal(t, `200 {"Wallet":"as it is","Amount":0}`, send(asCaller(service.Respond(a.Service, double)), "POST /", "", "User", "nobody"))
-	require.Equal(t, fmt.Sprintf(`200 {"partition":%d,"id":-1,"unchanged":true}`, a.Log().PartitionFor("")),
+	require.Equal(t, `200 {"partition":0,"id":-1,"unchanged":true}`,
 		send(service.Handle(a.Service, func(*service.Decision, struct{}) error { return service.Unchanged() }), "POST /", "{}"))
 
 	do := func(body any) (funded, error) {
@@ -159,4 +160,35 @@ func TestLimitsInAnotherServer(t *testing.T) {
 		require.NoError(t, r.Log().Close())
 		require.Error(t, r.Check(t.Context()))
 	})
+}
+
+func TestKeysWithoutRowsStillCountWithACaller(t *testing.T) {
+	h := asCaller(service.Handle(onSQLite(t, 16).start(nothing[amount]("noted")).Service, func(d *service.Decision, a amount) error { return d.Put(a) }))
+	for _, key := range []string{"1", "2", "3"} {
+		require.NotContains(t, send(h, "POST /", `{}`, "Idempotency-Key", key), "already_done")
+		require.Contains(t, send(h, "POST /", `{}`, "Idempotency-Key", key, "User", "ada"), "already_done")
+	}
+}
+
+// The repeat comes after a deadline, and is declined before it has named a row.
+func TestALateRepeatIsStillDone(t *testing.T) {
+	for _, events := range [][]service.Event{bank, spreadBank(tenantOf)} {
+		var now atomic.Int64
+		s := onSQLite(t, 16)
+		s.Now = func() time.Time { return time.Unix(now.Load(), 0) }
+		h := service.Handle(s.start(events...).Service, func(d *service.Decision, f funded) error { return putIf(d, d.Now().Unix() < 100, f) })
+		require.Contains(t, send(h, "POST /", `{"Wallet":"a"}`, "Idempotency-Key", "k"), "200")
+		now.Store(100)
+		require.Contains(t, send(h, "POST /", `{"Wallet":"a"}`, "Idempotency-Key", "k"), "already_done")
+		require.Contains(t, send(h, "POST /", `{"Wallet":"a"}`, "Idempotency-Key", "new"), "409")
+	}
+}
+
+func TestOddKeysAreInvalid(t *testing.T) {
+	r := onSQLite(t, 1).start(bank...)
+	for _, key := range []string{strings.Repeat("k", 256), "\xff"} {
+		_, err := r.Decide(t.Context(), key, func(d *service.Decision) error { return d.Put(funded{"a", 1}) })
+		require.ErrorIs(t, err, waltz.ErrInvalid)
+		require.Equal(t, service.CodeInvalid, r.CodeOf(err))
+	}
 }

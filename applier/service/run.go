@@ -86,6 +86,7 @@ func (s *Service) run(ctx context.Context, work func(context.Context) error) err
 func (s *Service) follow(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	s.life = ctx
 	var (
 		others     sync.WaitGroup
 		remembered error

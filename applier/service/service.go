@@ -46,7 +46,10 @@ type Service struct {
 	decisions txcontext.View[state]
 	runner    *txcontext.Runner[state]
 
-	stopped     chan *stop // gets the first transaction that the instance does not understand
+	stopped     chan *stop      // gets the first transaction that the instance does not understand
+	life        context.Context // of Run
+	omitted     sync.Map        // of omission, that may be left out
+	omissions   atomic.Int32    // their number
 	stopOnce    sync.Once
 	counters    counters
 	warned      sync.Map // of warning
@@ -93,7 +96,7 @@ func (s *Service) openTables(ctx context.Context, o *Options) (err error) {
 		}
 		s.logger.Info("the tables of this version are beside the database", "version", o.Version, "in", place)
 	}
-	s.dialect, s.record.program = dialects[database.dialect()], s.events.program(o.Version, o.Tables)
+	s.dialect, s.record.program = dialects[database.dialect()], s.events.program(o.Version, s.partitions, o.Tables)
 	if s.view, err = database.open(ctx, s, o.applier()); err != nil {
 		return err
 	}

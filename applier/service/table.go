@@ -161,7 +161,7 @@ func (t *Table[K, R]) Has(d *Decision, key K) bool {
 // waits at most for [Options.RequestMax]. If there is no such row, the error is one of [NotFound]. If a dead letter blocks
 // the row, it is a *txcontext.IncompleteError.
 //
-// With the context of a decision in the same partition, Get does the same as [Table.Read].
+// With the context of a decision, Get does the same as [Table.Read].
 func (t *Table[K, R]) Get(ctx context.Context, s *Service, key K) (row R, _ error) {
 	if err := s.events.known(&t.table); err != nil {
 		return row, err

@@ -234,17 +234,21 @@ func TestTablesAreWhatAMapHas(t *testing.T) {
 
 func TestAsManyRowsAsLocks(t *testing.T) {
 	type opened struct{ N int }
-	r := onSQLite(t, 1).start(service.Apply("opened", func(w *service.Writes, o opened) {
+	s := onSQLite(t, 1)
+	r := s.start(service.Apply("opened", func(w *service.Writes, o opened) {
 		for i := range o.N {
 			wallets.Upsert(w, fmt.Sprint(i), func(r *wallet) { r.Balance++ })
 		}
 	}, wallets))
-	most := r.Log().Limits().LocksMax
-	r.put(opened{most - 2}, opened{most})
+	most := r.Log().Limits().LocksMax - 2 // for the service and the table
+	r.put(opened{most}, opened{most - 2})
 	err := r.tryPut(opened{most + 1})
 	require.ErrorIs(t, err, waltz.ErrTooManyLocks)
 	require.Equal(t, service.CodeInvalid, r.CodeOf(err))
 	require.Equal(t, []string{fmt.Sprint(most, "|", 2*most-2)}, r.rows(2, `SELECT count(*), sum(balance) FROM wallets`))
+	for _, unaware := range []site{s.emptied(), s.emptied().named("other")} {
+		require.ErrorContains(t, unaware.start(onFunded).ends(), "transaction 0 of partition 0")
+	}
 }
 
 // Another program appends what can't be applied. Each is set aside whole, and blocks just its rows. That is the same on an

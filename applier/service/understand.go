@@ -55,10 +55,15 @@ func (s *stop) Is(target error) bool { return s.outdated && target == ErrOutdate
 func (s *Service) decode(c waltz.Committed) (*decoded, error) {
 	d, err := s.understand(c)
 	if reason, is := err.(*stop); is { //nolint:errorlint // understand does not wrap it
-		s.stopOnce.Do(func() { s.stopped <- reason })
-		err = applier.WithClass(applier.ClassConfiguration, err)
+		err = s.stopAt(reason)
 	}
 	return d, err
+}
+
+// stopAt ends the instance, and returns an error with which the applier stops, too.
+func (s *Service) stopAt(reason *stop) error {
+	s.stopOnce.Do(func() { s.stopped <- reason })
+	return applier.WithClass(applier.ClassConfiguration, reason)
 }
 
 // understand reads a transaction. It judges only by the log, so it does the same on every instance and in every rebuild.
@@ -232,6 +237,9 @@ func (s *Service) named(ctx context.Context, reason *stop) error {
 // remember says how a committed transaction changes the values in memory.
 func (s *Service) remember(c waltz.Committed) ([]memory.Change, error) {
 	d, err := s.decode(c)
+	if err == nil {
+		err = s.checkOmissions(d)
+	}
 	if err != nil || d.kind == nil {
 		return nil, err
 	}

@@ -11,8 +11,7 @@ import (
 
 // Start describes the circumstances in which a program starts.
 type Start struct {
-	Partitions int
-	Applied    bool // the tables have a high-water mark
+	Applied bool // the tables have a high-water mark
 	// Before are the names of the kinds that a release without a record has declared. Nil means that nobody knows.
 	Before map[waltz.Header]string
 	// New are the tables that the program's statements are about to create. Those that they leave empty are true.
@@ -54,7 +53,7 @@ func (r *Record) Admit(p *Program, s Start) (warnings []string, _ error) {
 		a.kind(k)
 	}
 	for _, h := range slices.Sorted(maps.Keys(r.Kinds)) {
-		if was := r.Kinds[h]; p.Kind(h) == nil && !p.Ignored[h] && a.used(&was.State, h, "") {
+		if was := r.Kinds[h]; p.Kind(h) == nil && !p.Ignored[h] && !a.withdraw(&was.State, h, "") {
 			a.refuse("the kind %q is missing: this service has had it, and the tables have such transactions: declare it under its old name, or leave it out on purpose with Ignore(%[1]q)", was.Name)
 		}
 	}
@@ -88,6 +87,17 @@ func (a *admission) used(state *State, h waltz.Header, path string) bool {
 	return *state == used
 }
 
+// withdraw withdraws a part that the program lacks. It returns false if that was used.
+func (a *admission) withdraw(state *State, h waltz.Header, path string) bool {
+	if a.used(state, h, path) {
+		return false
+	}
+	if *state == declared {
+		*state = withdrawn
+	}
+	return true
+}
+
 func (a *admission) kind(k *Declared) {
 	was := a.Kinds[k.Header]
 	switch {
@@ -105,6 +115,9 @@ func (a *admission) kind(k *Declared) {
 		}
 		was.State, was.Fields = declared, nil
 	}
+	if was.State == withdrawn {
+		was.State = declared
+	}
 	first := declared
 	if was.State == inherited && was.Fields == nil && was.Changes == nil {
 		first = inherited
@@ -116,22 +129,22 @@ func (a *admission) kind(k *Declared) {
 // fields compares the fields of a kind with the record. first is the state of new ones.
 func (a *admission) fields(k *Declared, was *Kind, first State) {
 	for _, f := range k.Fields {
-		part := was.Fields[f.Path]
+		part := was.field(f.Path)
 		switch {
 		case part == nil:
 			part = &Part{State: first}
 			put(&was.Fields, f.Path, part)
-		case part.State == skipped && k.FromNowOn:
+		case part.State == withdrawn, part.State == skipped && k.FromNowOn:
 			part.State = declared
 		case part.State == skipped:
 			a.object(k.Keeps, "the field %s of the kind %q is new to these tables, but transactions with it have passed: %s; or, if the past does not matter, declare the kind with FromNowOn", f.Path, k.Name, a.rebuild())
-		case part.Type != f.Type && part.Type != "any" && f.Type != "any" && a.used(&part.State, k.Header, f.Path):
+		case differ(part.Type, f.Type) && a.used(&part.State, k.Header, f.Path):
 			a.refuse("the field %s of the kind %q is a %s, but the log has transactions in which it is a %s: keep its type, and add another field", f.Path, k.Name, f.Type, part.Type)
 		}
 		part.Type = f.Type
 	}
 	for _, path := range slices.Sorted(maps.Keys(was.Fields)) {
-		if !k.hasField(path) && !k.Ignores(path) && a.used(&was.Fields[path].State, k.Header, path) {
+		if !k.hasField(path) && !k.Ignores(path) && !a.withdraw(&was.Fields[path].State, k.Header, path) {
 			a.refuse("the field %s of the kind %q is missing, and the log has transactions with it: if it was renamed, keep its old name in a json tag; to leave it out on purpose, declare the kind with Ignoring(%[1]q)", path, k.Name)
 			return // what is below it would be named, too
 		}
@@ -149,7 +162,7 @@ func (a *admission) changes(k *Declared, was *Kind, first State) {
 			part = &Part{State: declared}
 		case part == nil, part.State == skipped:
 			part, gained = &Part{State: declared, Guards: s.Sort == Kept || a.Migrated}, append(gained, s)
-		case part.Type != s.Placement && a.Partitions > 1 && past():
+		case part.Type != s.Placement && a.program.Partitions > 1 && past():
 			a.refuse("the %s was placed %s, and would now be placed %s. It has transactions, and those can't move to other partitions: keep its placement", s.ID(), part.Type, s.Placement)
 		case part.Lock != s.Lock && !k.Ignores(part.Lock) && past():
 			a.refuse("the locks of the %s have the name %q, and other instances use them: keep it with LockName(%[2]q)", s.ID(), part.Lock)

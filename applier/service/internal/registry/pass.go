@@ -41,6 +41,24 @@ func (p *Passage) set(state *State, to State) {
 	}
 }
 
+// Declare declares again what a start of another program has withdrawn. So that only counts if this one has gone.
+func (p *Passage) Declare() {
+	for _, k := range p.Program.Kinds {
+		was := p.Kinds[k.Header]
+		if was == nil {
+			continue
+		}
+		if was.State == withdrawn {
+			p.set(&was.State, declared)
+		}
+		for _, f := range k.Fields {
+			if part := was.field(f.Path); part != nil && part.State == withdrawn {
+				p.set(&part.State, declared)
+			}
+		}
+	}
+}
+
 // Pass records that transactions go into the tables. If it returns an error, they must not.
 func (p *Passage) Pass(s *Seen) error {
 	k, was := p.Program.Kind(s.Header), p.Kinds[s.Header]
@@ -70,7 +88,7 @@ func (p *Passage) leaveOut(h waltz.Header, was *Kind) error {
 	case was == nil:
 		p.Kinds[h], p.Changed = &Kind{State: skipped}, true
 	case was.State == skipped:
-	case !p.Program.Ignored[h]:
+	case !p.Program.Ignored[h] && was.State != withdrawn:
 		return fmt.Errorf("this instance does not know the kind %q: %w", was.Name, ErrOutdated)
 	default:
 		p.set(&was.State, skipped)
@@ -80,10 +98,13 @@ func (p *Passage) leaveOut(h waltz.Header, was *Kind) error {
 
 func (p *Passage) fields(k *Declared, was *Kind, s *Seen) error {
 	for i, f := range k.Fields {
-		switch part := was.Fields[f.Path]; {
+		switch part := was.field(f.Path); {
 		case part == nil || !s.Has(i):
+		case part.State == used && differ(part.Type, f.Type):
+			return fmt.Errorf("another version has the field %s of the kind %q as a %s: %w", f.Path, k.Name, part.Type, ErrOutdated)
+		case part.State == used:
 		case part.State != skipped:
-			p.set(&part.State, used)
+			part.State, part.Type, p.Changed = used, f.Type, true // a canary may have declared another type
 		case k.Keeps:
 			return fmt.Errorf("another version has left out the field %s of the kind %q: %s", f.Path, k.Name, p.rebuild())
 		}
@@ -97,7 +118,7 @@ func (p *Passage) fields(k *Declared, was *Kind, s *Seen) error {
 		}
 	}
 	for _, path := range unknown {
-		switch part := was.Fields[path]; {
+		switch part := was.field(path); {
 		case part == nil && len(was.Fields) >= fieldsMax:
 		case part == nil:
 			put(&was.Fields, path, &Part{State: skipped})
@@ -106,7 +127,7 @@ func (p *Passage) fields(k *Declared, was *Kind, s *Seen) error {
 				p.Warnings = append(p.Warnings, fmt.Sprintf("transactions of the kind %q have the field %q, which this service leaves out: if it was renamed, keep its old name in a json tag; if that is right, declare the kind with Ignoring(%[2]q)", k.Name, path))
 			}
 		case part.State == skipped:
-		case !k.Ignores(path):
+		case !k.Ignores(path) && part.State != withdrawn:
 			return fmt.Errorf("this instance does not know the field %s of the kind %q: %w", path, k.Name, ErrOutdated)
 		default:
 			p.set(&part.State, skipped)
@@ -128,11 +149,16 @@ func (p *Passage) changes(k *Declared, was *Kind) error {
 			put(&p.Watched, k.Header, append(p.Watched[k.Header], name))
 		case part.State == skipped:
 			return fmt.Errorf("another version has applied the kind %q without the %s: start again, to see the remedy", k.Name, id)
-		default:
-			p.set(&part.State, used)
 		}
 	}
 	for _, s := range k.Changes {
+		switch part := was.Changes[s.ID()]; {
+		case part == nil: // another program has gone without it
+		case part.State != used:
+			part.State, part.Type, part.Lock, p.Changed = used, s.Placement, s.Lock, true // a canary may have declared others
+		case part.Lock != s.Lock, part.Type != s.Placement && p.Program.Partitions > 1:
+			return fmt.Errorf("another version locks or places the %s in another way: %w", s.ID(), ErrOutdated)
+		}
 		switch t := p.Tables[s.Name]; {
 		case s.Sort != Kept:
 		case t == nil || t.Columns != p.Program.Tables[s.Name] || !t.Made:

@@ -11,13 +11,15 @@
 //	 (none) ───────────────────────────────────────► skipped    programs with it are refused
 //
 // A program that meets a declared or used part which it lacks stops before that transaction. So a canary harms
-// nobody until one of its transactions is in the log.
+// nobody until one of its transactions is in the log. A start without a declared part withdraws it, as a rollback must.
+// A program that has the part declares it again with its next batch.
 package registry
 
 import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -34,7 +36,7 @@ const (
 	used      State = "used"
 	skipped   State = "skipped"
 	inherited State = "inherited" // it is older than the record, so only the log knows whether it was used
-	withdrawn State = "withdrawn" // it is declared, but programs without it may pass
+	withdrawn State = "withdrawn" // a program without it has started since it was declared, and may pass
 )
 
 // Record is what is known about the tables of one service.
@@ -99,11 +101,12 @@ var ErrOutdated = errors.New("a newer version of the service uses the database: 
 
 // Program is what a program declares.
 type Program struct {
-	Version int
-	Kinds   []*Declared
-	Ignored map[waltz.Header]bool
-	Tables  map[string]string // that Waltz keeps, with their columns
-	Own     map[string]bool   // tables that its own statements create
+	Version    int
+	Partitions int // of its log
+	Kinds      []*Declared
+	Ignored    map[waltz.Header]bool
+	Tables     map[string]string // that Waltz keeps, with their columns
+	Own        map[string]bool   // tables that its own statements create
 }
 
 // Declared is a kind of a program.
@@ -172,11 +175,45 @@ func split(id string) (sort, name string) {
 
 func (k *Declared) hasField(path string) bool {
 	for _, f := range k.Fields {
-		if f.Path == path {
+		if strings.EqualFold(f.Path, path) {
 			return true
 		}
 	}
 	return false
+}
+
+// field returns the record of a field, or nil. As in encoding/json, capitals don't count.
+func (k *Kind) field(path string) *Part {
+	if part := k.Fields[path]; part != nil {
+		return part
+	}
+	for other, part := range k.Fields {
+		if strings.EqualFold(other, path) {
+			return part
+		}
+	}
+	return nil
+}
+
+// differ reports whether two types of a field can't read each other's JSON.
+func differ(a, b string) bool {
+	either := func(a, b string) bool {
+		known, open := strings.CutSuffix(a, "any")
+		return open && strings.HasPrefix(b, known)
+	}
+	return a != b && !either(a, b) && !either(b, a)
+}
+
+// Has reports whether the tables have transactions of a kind, and returns its name. If path is not "", they must have that field.
+func (r *Record) Has(h waltz.Header, path string) (name string, has bool) {
+	k := r.Kinds[h]
+	if k == nil {
+		return "", false
+	}
+	if path == "" {
+		return k.Name, k.State == used
+	}
+	return k.Name, k.field(path) != nil && k.field(path).State == used
 }
 
 func put[K comparable, V any](m *map[K]V, key K, value V) {

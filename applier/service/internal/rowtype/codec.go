@@ -70,8 +70,13 @@ func codecOf(t reflect.Type, stated string, indexed bool) (codec, error) {
 	if indexed && c.column.Length == 0 && (c.column.Kind == schema.Text || c.column.Kind == schema.Bytes) {
 		c.column.Length = sqltable.KeyLength
 	}
+	if indexed && c.column.Length > indexedMax {
+		return c, fmt.Errorf("MySQL takes at most %d characters in a key or an index", indexedMax)
+	}
 	return c, nil
 }
+
+const indexedMax = 768
 
 // plainCodec returns the codec of a type that is no pointer, and the other kinds of columns that it can have.
 func plainCodec(t reflect.Type) (c codec, others []schema.Kind, _ error) {
@@ -111,7 +116,7 @@ func innerOf(t reflect.Type) string {
 		all = append(all, f.Path+":"+f.Type)
 	}
 	slices.Sort(all)
-	return " as JSON {" + strings.Join(all, " ") + "}"
+	return " as JSON " + shape.TypeName(t) + " {" + strings.Join(all, " ") + "}"
 }
 
 func nullable(c codec) codec {

@@ -109,6 +109,9 @@ func fieldsOf(t reflect.Type, above []int) (all []declared, _ error) {
 			all = append(all, inner...)
 			continue
 		}
+		if f.Anonymous && f.Type.Kind() == reflect.Pointer {
+			return nil, fmt.Errorf("%s embeds a pointer: embed the %s itself, or give the field a name", t, f.Type.Elem())
+		}
 		if !f.IsExported() {
 			return nil, fmt.Errorf("the field %s of %s would not be stored: its name must begin with a capital letter", f.Name, t)
 		}

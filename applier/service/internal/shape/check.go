@@ -119,10 +119,11 @@ func differEncoded(a, b reflect.Value) bool {
 
 func differFields(a, b reflect.Value) (path string, differs bool) {
 	for i := range a.NumField() {
-		if path, differs = differ(a.Field(i), b.Field(i)); !differs {
+		f := a.Type().Field(i)
+		if !f.IsExported() && !f.Anonymous || leftOut(f) {
 			continue
 		}
-		if f := a.Type().Field(i); (f.IsExported() || f.Anonymous) && !leftOut(f) {
+		if path, differs = differ(a.Field(i), b.Field(i)); differs {
 			if path == "" {
 				return f.Name, true
 			}

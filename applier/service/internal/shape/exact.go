@@ -40,7 +40,7 @@ func exact(t reflect.Type) bool {
 	switch kind := t.Kind(); {
 	case t == reflect.TypeFor[uuid.UUID]():
 		return true
-	case reflect.PointerTo(t).NumMethod() > 0 && (encodesItself(t) || kind != reflect.Struct), t == reflect.TypeFor[json.Number]():
+	case encodesItself(t), decodesItself(t), t == reflect.TypeFor[json.Number]():
 		return false
 	case kind != reflect.Struct:
 		return kind == reflect.String || kind >= reflect.Bool && kind <= reflect.Uint64

@@ -8,12 +8,13 @@ import (
 	"encoding/json"
 	"reflect"
 	"strings"
+	"unicode"
 )
 
 // Field is a field at any depth.
 type Field struct {
 	Path string // such as Lines.Price; lists and maps have no name of their own
-	Type string // as JSON has it: number, text, bool, list, object, or any
+	Type string // see TypeName
 }
 
 // Shape describes the fields of a type.
@@ -69,7 +70,7 @@ func (b *builder) node(t reflect.Type, path string) *node {
 		n.members = map[string]member{}
 		for _, f := range members(t, b.asJSON) {
 			below, index := join(path, f.name), len(b.fields)
-			b.fields = append(b.fields, Field{below, typeName(f.Type, f.quoted)})
+			b.fields = append(b.fields, Field{below, typeName(f.Type, f.quoted, 4)})
 			n.members[f.name] = member{index, b.node(f.Type, below)}
 		}
 	}
@@ -90,27 +91,38 @@ func pointee(t reflect.Type) reflect.Type {
 	return t
 }
 
-// encodesItself reports whether a type has methods for its JSON.
+// encodesItself reports whether a type has a method that writes its JSON.
 func encodesItself(t reflect.Type) bool {
 	if t.PkgPath() == "" && t.Kind() != reflect.Struct || reflect.PointerTo(t).NumMethod() == 0 {
 		return false
 	}
 	p := reflect.PointerTo(t)
-	return p.Implements(reflect.TypeFor[json.Marshaler]()) || p.Implements(reflect.TypeFor[json.Unmarshaler]()) ||
-		p.Implements(reflect.TypeFor[encoding.TextMarshaler]())
+	return p.Implements(reflect.TypeFor[json.Marshaler]()) || p.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }
 
-func typeName(t reflect.Type, quoted bool) string {
+// decodesItself reports whether a type has a method that reads it.
+func decodesItself(t reflect.Type) bool {
+	p := reflect.PointerTo(t)
+	return p.Implements(reflect.TypeFor[json.Unmarshaler]()) || p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]())
+}
+
+// TypeName returns a type as JSON has it, such as "list of number". It ends with "any" if that is not known.
+func TypeName(t reflect.Type) string { return typeName(t, false, 4) }
+
+// typeName names at most depth elements of elements, because a type may be a list of itself.
+func typeName(t reflect.Type, quoted bool, depth int) string {
 	switch t = pointee(t); {
-	case encodesItself(t), t.Kind() == reflect.Interface:
+	case encodesItself(t), decodesItself(t), t.Kind() == reflect.Interface, depth == 0:
 		return "any"
 	case quoted, t.Kind() == reflect.String, t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Uint8:
 		return "text"
 	case t.Kind() == reflect.Bool:
 		return "bool"
 	case t.Kind() == reflect.Slice, t.Kind() == reflect.Array:
-		return "list"
-	case t.Kind() == reflect.Struct, t.Kind() == reflect.Map:
+		return "list of " + typeName(t.Elem(), false, depth-1)
+	case t.Kind() == reflect.Map:
+		return "map of " + typeName(t.Elem(), false, depth-1)
+	case t.Kind() == reflect.Struct:
 		return "object"
 	}
 	return "number"
@@ -134,6 +146,9 @@ func members(t reflect.Type, asJSON bool) (all []named) {
 		visited[level[0]] = true
 		for f := range level[0].Fields() {
 			name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+			if strings.ContainsFunc(name, notInTags) {
+				name = ""
+			}
 			if !asJSON {
 				_, number, _ := strings.Cut(f.Tag.Get("protobuf"), ",")
 				name, _, _ = strings.Cut(number, ",")
@@ -142,13 +157,18 @@ func members(t reflect.Type, asJSON bool) (all []named) {
 			case asJSON && leftOut(f):
 			case f.Anonymous && name == "" && pointee(f.Type).Kind() == reflect.Struct:
 				level = append(level, pointee(f.Type))
-			case f.IsExported() && !taken[own]:
+			case (f.IsExported() || f.Anonymous && pointee(f.Type).Kind() == reflect.Struct) && !taken[own]:
 				taken[own] = true
 				all = append(all, named{f, own, strings.Contains(options, "string")})
 			}
 		}
 	}
 	return all
+}
+
+// notInTags reports whether encoding/json ignores a name with this character.
+func notInTags(r rune) bool {
+	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("!#$%&()*+-./:;<=>?@[]^_{|}~ ", r)
 }
 
 // leftOut reports whether a field is left out of the JSON on purpose.

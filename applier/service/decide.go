@@ -23,6 +23,7 @@ type call struct {
 	caller      string
 	key         string         // the business key, or ""
 	fingerprint []waltz.LockID // stands for the request
+	former      *keyed         // the same request without its caller; nil: it is not looked for
 	request     *http.Request
 	sandbox     *Sandbox
 
@@ -133,16 +134,33 @@ func (c *call) execute(ctx context.Context, st state, b *txcontext.Builder) (err
 	if err == nil {
 		err = d.checkPut()
 	}
-	if err == nil && c.ticket != nil {
-		b.AppendWith(func(ctx context.Context, tx waltz.Transaction) (waltz.ID, error) {
-			id, err := c.ticket.Append(ctx, tx, changes)
-			if errors.Is(err, inflight.ErrWait) {
-				err = txcontext.Again(c.ticket.Wait)
-			}
-			return id, err
-		})
+	if err == nil {
+		b.AppendWith(func(ctx context.Context, tx waltz.Transaction) (waltz.ID, error) { return c.append(ctx, tx, changes) })
 	}
 	return err
+}
+
+func (c *call) append(ctx context.Context, tx waltz.Transaction, changes []inflight.Change) (waltz.ID, error) {
+	if c.former != nil {
+		if err := c.doneBefore(ctx); err != nil {
+			// The runner would take an unknown outcome for that of its own append.
+			if _, unknown := errors.AsType[*waltz.UnknownError](err); unknown {
+				err = fmt.Errorf("look for an earlier request with this key: %w", waltz.ErrUnavailable)
+			}
+			return waltz.None, err
+		}
+		if len(tx.Locks) < c.s.locksMax {
+			tx.Locks = append(tx.Locks, c.formerLock())
+		}
+	}
+	if c.ticket == nil {
+		return c.s.log.Append(ctx, c.partition, tx)
+	}
+	id, err := c.ticket.Append(ctx, tx, changes)
+	if errors.Is(err, inflight.ErrWait) {
+		err = txcontext.Again(c.ticket.Wait)
+	}
+	return id, err
 }
 
 // rebuilt waits until the tables have caught up once in all partitions. Only then it is known that the program
@@ -151,6 +169,9 @@ func (s *Service) rebuilt(ctx context.Context) error {
 	if !s.rebuilding.Load() {
 		return nil
 	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(s.life, func() { cancel(txcontext.ErrClosed) })()
 	all, waiting := errgroup.WithContext(ctx)
 	all.SetLimit(16)
 	for p := range waltz.Partition(s.partitions) {

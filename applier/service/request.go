@@ -2,6 +2,7 @@ package service
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/base64"
@@ -131,18 +132,18 @@ func (s *Service) once(ctx context.Context, r *keyed, decide func(*Decision) err
 		r.call(c)
 	}
 	c.place(ctx)
-	if c.key != r.key && !r.answers && len(r.key) <= keyMax {
-		// The same request may have been done before the service has told its callers apart.
-		p := c.partition
-		if c.first.of == nil {
-			p = s.log.PartitionFor(r.key)
-		}
-		if res, err = s.doneIn(ctx, p, r.key, r); err != nil || res.AlreadyDone {
-			return res, nil, err
-		}
+	if c.key != r.key && !r.answers && len(r.key) <= keyMax && utf8.ValidString(r.key) {
+		c.former = r
 	}
 	res, err = c.run(ctx)
-	if txcontext.OutcomeOf(err) == txcontext.Declined && c.key != "" && c.first.of == nil && s.usedPartitions() > 1 {
+	declined := txcontext.OutcomeOf(err) == txcontext.Declined
+	if declined && c.former != nil {
+		err = cmp.Or(c.doneBefore(ctx), err)
+	}
+	if before, is := errors.AsType[*doneBefore](err); is {
+		return before.Result, nil, nil
+	}
+	if declined && c.key != "" && c.first.of == nil && s.usedPartitions() > 1 {
 		res, err = s.doneElsewhere(ctx, c.key, r, res, err)
 	}
 	switch {
@@ -177,44 +178,6 @@ func (s *Service) first(ctx context.Context, res txcontext.Result, r *keyed) (*w
 		return nil, errOtherRoute{}
 	}
 	return first, nil
-}
-
-// doneElsewhere is for a request that was declined before it has named a row, for example after a deadline. It may have been
-// done earlier, in any partition. If not, the result stays.
-func (s *Service) doneElsewhere(ctx context.Context, key string, r *keyed, res txcontext.Result, declined error) (txcontext.Result, error) {
-	for p := range waltz.Partition(s.partitions) {
-		end, err := s.log.HighWaterMark(ctx, p)
-		if err == nil && end == waltz.None {
-			continue
-		}
-		if err == nil {
-			err = s.decisions.WaitFor(ctx, p, end)
-		}
-		if err != nil {
-			return res, &waltz.UnknownError{Partition: p, Err: err}
-		}
-		if done, err := s.doneIn(ctx, p, key, r); err != nil || done.AlreadyDone {
-			return done, err
-		}
-	}
-	return res, declined
-}
-
-// doneIn looks whether a partition has the same request under a key.
-func (s *Service) doneIn(ctx context.Context, p waltz.Partition, key string, r *keyed) (txcontext.Result, error) {
-	res := txcontext.Result{Partition: p, ID: waltz.None, Mark: waltz.None}
-	done := res
-	err := s.decisions.Snapshot(ctx, p, key, func(_ context.Context, _ state, at txcontext.State) error {
-		done.ID, done.Mark, done.AlreadyDone = at.Done, at.Mark, at.Done != waltz.None
-		return nil
-	})
-	if err != nil || !done.AlreadyDone {
-		return res, err
-	}
-	if _, err = s.first(ctx, done, r); errors.Is(err, ErrKeyReused) {
-		return res, nil
-	}
-	return done, err
 }
 
 // fingerprintOf returns a lock that stands for the body of a request. The log keeps the locks of a

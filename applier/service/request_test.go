@@ -192,3 +192,17 @@ func TestOddKeysAreInvalid(t *testing.T) {
 		require.Equal(t, service.CodeInvalid, r.CodeOf(err))
 	}
 }
+
+// The instance does not see the first request yet.
+func TestAKeyWithoutACallerCountsAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1)
+		r := s.start(bank...)
+		r.put(funded{"a", 1})
+		h := asCaller(service.Handle(r.Service, fundPath))
+		s.log.SuspendFeed()
+		require.Equal(t, `200 {"partition":0,"id":1}`, send(h, "POST /wallets/a", `{}`, "Idempotency-Key", "k"))
+		time.AfterFunc(time.Second, s.log.ResumeFeed)
+		require.Equal(t, `200 {"partition":0,"id":1,"already_done":true}`, send(h, "POST /wallets/a", `{}`, "Idempotency-Key", "k", "User", "ada"))
+	})
+}

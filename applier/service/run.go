@@ -86,7 +86,7 @@ func (s *Service) run(ctx context.Context, work func(context.Context) error) err
 func (s *Service) follow(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s.life = ctx
+	context.AfterFunc(ctx, s.end)
 	var (
 		others     sync.WaitGroup
 		remembered error
@@ -126,5 +126,6 @@ func (s *Service) follow(ctx context.Context) error {
 // Close closes a service at once, without waiting for decisions to end. After Run or Serve it does
 // nothing.
 func (s *Service) Close() error {
+	s.end()
 	return errors.Join(s.runner.Close(), s.view.Close(), s.log.Close())
 }

@@ -47,9 +47,10 @@ type Service struct {
 	runner    *txcontext.Runner[state]
 
 	stopped     chan *stop      // gets the first transaction that the instance does not understand
-	life        context.Context // of Run
-	omitted     sync.Map        // of omission, that may be left out
-	omissions   atomic.Int32    // their number
+	life        context.Context // ends when the instance follows the log no more
+	end         context.CancelFunc
+	omitted     sync.Map     // of omission, that may be left out
+	omissions   atomic.Int32 // their number
 	stopOnce    sync.Once
 	counters    counters
 	warned      sync.Map // of warning
@@ -68,6 +69,7 @@ func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
 		name: o.Name, signature: signature{serviceLock.Text(o.Name), versionLock.Int(int64(o.Version))},
 		logger: o.Logger.With("service", o.Name), now: o.Now, requestMax: o.RequestMax, stopped: make(chan *stop, 1),
 	}
+	s.life, s.end = context.WithCancel(context.Background())
 	if s.events, err = newEvents(all); err != nil {
 		return nil, fmt.Errorf("open service %s: %w", o.Name, err)
 	}

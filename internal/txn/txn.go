@@ -98,13 +98,13 @@ func HashLock(name string, id uint64) LockHash {
 	return LockHash(xxh3.HashStringSeed(name, id))
 }
 
-// keySeed keeps the hashes of business keys apart from those of lock IDs. It is part
+// KeySeed keeps the hashes of business keys apart from those of lock IDs. It is part
 // of the wire protocol and of the format on disk.
-const keySeed = 0x77616c747a6b6579
+const KeySeed = 0x77616c747a6b6579
 
 // HashKey returns the hash of a business key: XXH3-64 with a seed of its own. A
 // transaction with a key takes the lock with this hash for write.
-func HashKey(key []byte) LockHash { return LockHash(xxh3.HashSeed(key, keySeed)) }
+func HashKey(key []byte) LockHash { return LockHash(xxh3.HashSeed(key, KeySeed)) }
 
 // Lock is the hash of a lock ID and the mode in which a transaction takes it.
 type Lock struct {

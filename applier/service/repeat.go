@@ -1,0 +1,78 @@
+package service
+
+import (
+	"context"
+	"errors"
+
+	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/txcontext"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// doneBefore ends a call whose request was done before the service has told its callers apart.
+type doneBefore struct{ txcontext.Result }
+
+func (*doneBefore) Error() string { return "the request was done before" }
+
+// formerLock returns the lock of the key without a caller. The transaction reads it, so that it is refused
+// if that key is committed after doneBefore has looked.
+func (c *call) formerLock() waltz.Lock { return waltz.LockName(c.former.key).ID(txn.KeySeed).Read() }
+
+// doneBefore returns a *doneBefore if the request was done under its key without a caller.
+func (c *call) doneBefore(ctx context.Context) error {
+	p := c.partition
+	if c.first.of == nil && c.s.partitions > 1 { // that key has chosen the partition
+		p = c.s.log.PartitionFor(c.former.key)
+		if err := c.s.current(ctx, p); err != nil {
+			return err
+		}
+	}
+	res, err := c.s.doneIn(ctx, p, c.former.key, c.former)
+	if err == nil && res.AlreadyDone {
+		return &doneBefore{res}
+	}
+	return err
+}
+
+// current waits until decisions see all that is committed in a partition. If it fails, nobody knows whether a request was done there.
+func (s *Service) current(ctx context.Context, p waltz.Partition) error {
+	end, err := s.log.HighWaterMark(ctx, p)
+	if err == nil && end != waltz.None {
+		err = s.decisions.WaitFor(ctx, p, end)
+	}
+	if err != nil {
+		return &waltz.UnknownError{Partition: p, Err: err}
+	}
+	return nil
+}
+
+// doneElsewhere is for a request that was declined before it has named a row, for example after a deadline. It may have been
+// done earlier, in any partition. If not, the result stays.
+func (s *Service) doneElsewhere(ctx context.Context, key string, r *keyed, res txcontext.Result, declined error) (txcontext.Result, error) {
+	for p := range waltz.Partition(s.partitions) {
+		if err := s.current(ctx, p); err != nil {
+			return res, err
+		}
+		if done, err := s.doneIn(ctx, p, key, r); err != nil || done.AlreadyDone {
+			return done, err
+		}
+	}
+	return res, declined
+}
+
+// doneIn looks whether a partition has the same request under a key.
+func (s *Service) doneIn(ctx context.Context, p waltz.Partition, key string, r *keyed) (txcontext.Result, error) {
+	res := txcontext.Result{Partition: p, ID: waltz.None, Mark: waltz.None}
+	done := res
+	err := s.decisions.Snapshot(ctx, p, key, func(_ context.Context, _ state, at txcontext.State) error {
+		done.ID, done.Mark, done.AlreadyDone = at.Done, at.Mark, at.Done != waltz.None
+		return nil
+	})
+	if err != nil || !done.AlreadyDone {
+		return res, err
+	}
+	if _, err = s.first(ctx, done, r); errors.Is(err, ErrKeyReused) {
+		return res, nil
+	}
+	return done, err
+}

@@ -45,7 +45,7 @@ func (p *Partition) Ticket() *Ticket {
 }
 
 // Begin begins an execution on the values at a position.
-func (t *Ticket) Begin(at waltz.ID) { t.at, t.started, t.reads = at, t.p.started.Load(), t.reads[:0] }
+func (t *Ticket) Begin(at waltz.ID) { t.at, t.reads = at, t.reads[:0] }
 
 // Read returns the value that a transaction in flight gives a row. If there is none, the caller reads what is
 // committed. slow says that new values of the row are seldom known, so that it is best to wait for its turn at once.
@@ -56,6 +56,9 @@ func (t *Ticket) Read(row Row, slow bool) (value any, inFlight bool, _ error) {
 		defer t.p.mu.Unlock()
 		l := t.p.lines[r.id]
 		c := l.last(t.at)
+		if len(t.reads) == 0 { // the moment of an execution is that of its first read
+			t.started = t.p.started.Load()
+		}
 		switch {
 		case l == nil:
 		case slow && l.holder != nil && l.holder != t:

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -48,7 +49,17 @@ func newSite(t *testing.T, system string, partitions int) site {
 // onEachSystem runs a test on a site for each kind of database.
 func onEachSystem(t *testing.T, partitions int, test func(t *testing.T, s site)) {
 	testrun.Also(testrun.OnMySQL)
-	for _, system := range []string{"sqlite", "postgresql", "mariadb"} {
+	testrun.Also(testrun.OnPostgreSQL)
+	var systems []string // in a run for other servers, only those
+	for variable, system := range map[string]string{"WALTZ_TEST_POSTGRES_BIN": "postgresql", "WALTZ_TEST_MYSQLD": "mariadb"} {
+		if os.Getenv(variable) != "" {
+			systems = append(systems, system)
+		}
+	}
+	if systems == nil {
+		systems = []string{"sqlite", "postgresql", "mariadb"}
+	}
+	for _, system := range systems {
 		t.Run(system, func(t *testing.T) {
 			t.Parallel()
 			test(t, newSite(t, system, partitions))

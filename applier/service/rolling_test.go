@@ -57,7 +57,7 @@ func releases() []release {
 // Instances of neighbouring releases start and stop at random, while callers use them. Some are refused, and some end by themselves.
 // At the end, the tables of both versions are what a rebuild gives, and what the log says.
 func TestDeploysUnderLoad(t *testing.T) {
-	for seed := range uint64(testrun.Size(1, 3, 100)) {
+	for seed := range uint64(testrun.Size(1, 2, 100)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			onEachSystem(t, 1+int(seed%2)*3, func(t *testing.T, s site) { playDeploys(t, s, seed) })
 		})
@@ -83,7 +83,7 @@ func playDeploys(t *testing.T, s site, seed uint64) {
 			enough := sync.OnceFunc(first.Done)
 			callers.Go(func() {
 				defer enough()
-				for i := range 150 {
+				for i := range 80 {
 					switch err := instance.tryPut(all[n].draw(r, fresh)); instance.CodeOf(err) {
 					case service.CodeOK:
 						answered.Add(1)

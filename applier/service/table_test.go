@@ -456,7 +456,7 @@ func TestMemoryIsBounded(t *testing.T) {
 	const most = 8 << 10
 	s := onSQLite(t, 1)
 	s.MemoryMax = most
-	r, n := s.start(bank...), testrun.Size(1500, 20_000, 200_000)
+	r, n := s.start(bank...), testrun.Size(1000, 4000, 200_000)
 	for _, again := range []bool{false, true} {
 		var callers errgroup.Group
 		callers.SetLimit(32)

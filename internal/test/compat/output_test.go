@@ -128,6 +128,9 @@ func (s *session) command(how string, words []string) {
 		}
 		d := start(s.t, program, args...)
 		d.serves(s.t, "http://"+address+"/metrics")
+		if name == "ledger serve" { // it listens before all partitions are applied
+			d.serves(s.t, "http://"+s.values["HTTP"]+"/readyz")
+		}
 		if name == "waltz sink run" { // it prints no result
 			d.says(s.t, "state=applying", partitions)
 		} else {

@@ -26,11 +26,11 @@ func newBenchService() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "service",
 		Short: "Compare a service with well-written SQL on PostgreSQL",
-		Long: `Make transfers between accounts, with a service and with a function in PostgreSQL that takes
-one round trip. A transfer has an idempotency key, must not overdraw the payer, adds a row and
-changes two balances. Both sync it to disk before they answer. A rate includes the time until
-the tables show every transfer, and every balance is checked. The two take turns, and the
-medians count.
+		Long: `Make transfers between accounts, with a service and with a function in PostgreSQL that
+takes one round trip. A transfer has an idempotency key, must not overdraw the payer,
+adds a row and changes two balances. Both sync it to disk before they answer. A rate
+includes the time until the tables show every transfer, and every balance is checked.
+The two take turns, and the medians count.
 
 The cases, with 64 callers:
 
@@ -40,8 +40,8 @@ The cases, with 64 callers:
   large     200,000 accounts, ten times as many as the service may keep in memory
   single    10,000 accounts, and only one caller
 
-The service keeps its tables as the README teaches. With --way changes or updates, it has its
-own SQL, and service.Changes or service.Updates.
+The service keeps its tables as the README teaches. With --way changes or updates, it has
+its own SQL, and service.Changes or service.Updates.
 
 Your tables are not touched. A log that --log names keeps the transfers.`,
 		Example: `  waltz bench service --db postgres://app@localhost/app

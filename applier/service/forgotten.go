@@ -22,6 +22,16 @@ const (
 	probeCost   = 4
 )
 
+// forgottenError says that a kind changes an entity without saying so.
+type forgottenError struct{ kind, entity string }
+
+func (e *forgottenError) Error() string {
+	return fmt.Sprintf("the kind %q changes the entity %q, and does not say so, so no lock protects decisions on it: add Changes for it to each kind that changes it", e.kind, e.entity)
+}
+
+// MissingLock tells the error from a decline, for waltztest.CheckLocks.
+func (*forgottenError) MissingLock() {}
+
 // checkChanges fails a decision that has read an entity which its transaction changes without saying so.
 func (d *Decision) checkChanges(r *rehearsals) error {
 	open, err := d.unnamedReads(r)
@@ -80,7 +90,7 @@ func (d *Decision) unnamedReads(r *rehearsals) (open []*use, _ error) {
 		}
 		switch p := r.probe(u); {
 		case p.changes.Load():
-			return nil, fmt.Errorf("the kind %q changes the entity %q, and does not say so, so no lock protects decisions on it: add Changes for it to each kind that changes it", d.put.kind.name, u.of.name)
+			return nil, &forgottenError{kind: d.put.kind.name, entity: string(u.of.name)}
 		case p.spent.Load() < probeBudget:
 			open = append(open, u)
 		}

@@ -2,10 +2,12 @@ package waltztest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -27,7 +29,8 @@ import (
 // applier/service must be opened with MemoryMax: -1.
 //
 // What a call commits must depend only on what it finds there, and not on the time or on chance.
-// Errors of the calls don't matter, because a call may decline.
+// Errors of the calls don't matter, because a call may decline. The exception is the error of a service
+// that has itself found a lock missing.
 func CheckLocks[A any](t *testing.T, partitions int, open func(t *testing.T, log *Log) A, catchUp func(ctx context.Context, app A) error, calls map[string]func(ctx context.Context, app A) error) {
 	t.Helper()
 	for _, mistake := range lockMistakes(t, partitions, open, catchUp, calls) {
@@ -40,6 +43,17 @@ const callMax = time.Minute
 
 func lockMistakes[A any](t *testing.T, partitions int, open func(*testing.T, *Log) A, catchUp func(context.Context, A) error, calls map[string]func(context.Context, A) error) (mistakes []string) {
 	names := slices.Sorted(maps.Keys(calls))
+	var refusals sync.Map // the error of a call that was refused for a missing lock, by its name
+	watched := func(name string) func(context.Context, A) error {
+		return func(ctx context.Context, app A) error {
+			err := calls[name](ctx, app)
+			var missing interface{ MissingLock() }
+			if errors.As(err, &missing) {
+				refusals.Store(name, err)
+			}
+			return err
+		}
+	}
 	for _, first := range names {
 		for _, second := range names {
 			var atOnce, after outcome
@@ -51,7 +65,7 @@ func lockMistakes[A any](t *testing.T, partitions int, open func(*testing.T, *Lo
 						t.Fatalf("waltztest: the view does not catch up: %v", err)
 					}
 				}
-				return runTwo(t, log, app, current, calls[first], calls[second], together)
+				return runTwo(t, log, app, current, watched(first), watched(second), together)
 			}
 			t.Run(first+" while "+second+" runs", func(t *testing.T) { atOnce = run(t, true) })
 			t.Run(first+" before "+second, func(t *testing.T) { after = run(t, false) })
@@ -60,6 +74,11 @@ func lockMistakes[A any](t *testing.T, partitions int, open func(*testing.T, *Lo
 					"%s committed:\n%s\n%s decided without seeing that, and committed:\n%s\nafter %s, it commits:\n%s",
 					second, first, first, atOnce.first, second, atOnce.second, first, after.second))
 			}
+		}
+	}
+	for _, name := range names {
+		if err, refused := refusals.Load(name); refused {
+			mistakes = append(mistakes, fmt.Sprintf("%s lacks a lock: %v", name, err))
 		}
 	}
 	return mistakes

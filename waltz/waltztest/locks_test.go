@@ -69,9 +69,16 @@ func TestCheckLocks(t *testing.T) {
 	waltztest.CheckLocks(t, 1, open, catchUp, calls(booking{"A1", "Ada"}, booking{"A1", "Bob"}, booking{"A2", "Eve"}))
 }
 
-// If nobody says that a booking changes the seat, two customers can get the same one.
+// If nobody says that a booking changes the seat, the service refuses it.
+func TestCheckLocksReportsARefusalForAMissingLock(t *testing.T) {
+	mistakes := waltztest.LockMistakes(t, 1, theatre(service.ChangesNothing[booking]()), catchUp, calls(booking{"A1", "Ada"}))
+	require.Len(t, mistakes, 1)
+	require.Regexp(t, `^Ada lacks a lock: .*the kind "booked" changes the entity "seat", and does not say so`, mistakes[0])
+}
+
+// If a booking names the wrong seat, two customers can get the same one.
 func TestCheckLocksFindsAMissingLock(t *testing.T) {
-	open := theatre(service.ChangesNothing[booking]())
+	open := theatre(service.Changes(seats, func(b booking) string { return b.Customer }))
 	mistakes := waltztest.LockMistakes(t, 1, open, catchUp, calls(booking{"A1", "Ada"}, booking{"A2", "Eve"}))
 	require.Len(t, mistakes, 2, "Ada twice, and Eve twice") // neither minds the other
 	require.Contains(t, mistakes[0], "Ada depends on something that Ada changes, and has no lock for it, or one that is too weak")

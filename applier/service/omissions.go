@@ -22,7 +22,7 @@ const omissionsMax = 10_000
 // tables have that transaction. An instance whose tables another one writes would never learn it otherwise.
 func (s *Service) checkOmissions(d *decoded) error {
 	if !s.record.kept || d.c.Stamp == 0 || d.failed != nil {
-		return nil
+		return nil //nolint:nilerr // a transaction that can't be read is set aside by those who apply it
 	}
 	if d.kind == nil && !s.events.ignored[d.c.Header] {
 		return s.checkOmission(&d.c, omission{header: d.c.Header})

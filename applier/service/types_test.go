@@ -41,7 +41,7 @@ func TestOddNamesOfFields(t *testing.T) {
 			base
 			At    int
 			Euros int32 `json:"amount€"`
-			Dash  int   `json:"-,"`
+			Dash  int   `json:"-,"` //nolint:staticcheck // the odd name is what is tested
 			Text  int64 `json:",string"`
 			Tree  tree
 			Raw   json.RawMessage

@@ -32,7 +32,7 @@ const defaultLocksMax = 256
 // NewSandbox returns a sandbox with empty tables. If Open would refuse the kinds, its methods return that error.
 func NewSandbox(all ...Event) *Sandbox {
 	b := &Sandbox{Now: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC), rows: map[rowID]rowtype.Row{}, entities: map[string]any{}}
-	b.s = &Service{partitions: 1, locksMax: defaultLocksMax, logger: slog.New(slog.DiscardHandler), now: func() time.Time { return b.Now }}
+	b.s = &Service{&instance{partitions: 1, locksMax: defaultLocksMax, logger: slog.New(slog.DiscardHandler), now: func() time.Time { return b.Now }}}
 	b.s.events, b.err = newEvents(all)
 	return b
 }

@@ -20,7 +20,9 @@ import (
 )
 
 // Service is an open service. All methods may be called concurrently.
-type Service struct {
+type Service struct{ *instance } // a pointer, so that the type stays comparable
+
+type instance struct {
 	name       string
 	signature  signature
 	events     *events
@@ -65,10 +67,10 @@ func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Service{
+	s := &Service{&instance{
 		name: o.Name, signature: signature{serviceLock.Text(o.Name), versionLock.Int(int64(o.Version))},
 		logger: o.Logger.With("service", o.Name), now: o.Now, requestMax: o.RequestMax, stopped: make(chan *stop, 1),
-	}
+	}}
 	s.life, s.end = context.WithCancel(context.Background())
 	if s.events, err = newEvents(all); err != nil {
 		return nil, fmt.Errorf("open service %s: %w", o.Name, err)

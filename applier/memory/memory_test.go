@@ -274,9 +274,14 @@ func changes(c waltz.Committed) ([]memory.Change, error) {
 // Whatever the tables lack, whatever makes room, and whatever changes meanwhile: all that one execution
 // reads is the state at its mark.
 func TestReadsAreOfOneState(t *testing.T) {
+	t.Run("values make room", func(t *testing.T) { require.Positive(t, readWhileFed(t, 30*250).Repeated) })
+	t.Run("the key filter has room", func(t *testing.T) { readWhileFed(t, 64<<20) })
+}
+
+func readWhileFed(t *testing.T, bytesMax int) memory.Stats {
 	const behind = 100
 	h := newHistory(testrun.Size(20_000, 100_000, 1_000_000), behind)
-	v, err := memory.New(h, h, memory.Options{Changes: changes, BehindMax: behind, BytesMax: 30 * 250, CheckEvery: 1 << 20})
+	v, err := memory.New(h, h, memory.Options{Changes: changes, BehindMax: behind, BytesMax: bytesMax, CheckEvery: 1 << 20})
 	require.NoError(t, err)
 	stop := run(t, v)
 	var all sync.WaitGroup
@@ -291,9 +296,9 @@ func TestReadsAreOfOneState(t *testing.T) {
 	stop()
 	s := v.Stats()[0]
 	t.Logf("%+v", s)
-	require.Positive(t, s.Repeated)
 	require.Positive(t, s.Read)
 	require.ErrorIs(t, v.WaitFor(t.Context(), 0, waltz.ID(len(h.log))), memory.ErrEnded)
+	return s
 }
 
 // run runs a view until stop is called, or the test ends.

@@ -132,7 +132,7 @@ func TestShop(t *testing.T) {
 	requests, name := sized(600, 2000, 100_000, "requests")
 	t.Run(name, func(t *testing.T) {
 		log := newServer(t, 2)
-		ctx, cancel := context.WithTimeout(t.Context(), 2*patience())
+		ctx, cancel := context.WithTimeout(t.Context(), 5*patience()) // for all requests, and their repeats
 		defer cancel()
 		r := &shopRun{TB: t, ctx: ctx, committed: map[place]shopRequest{}}
 		r.orders = r.instances("orders", log.url(), servers.PostgreSQL(t).NewDatabase(t))

@@ -94,6 +94,9 @@ type Options struct {
 	// CacheBytesMax limits the committed records that are kept for subscribers, in all
 	// partitions together. The default is 32 MiB.
 	CacheBytesMax int
+	// ReaderBytesMax limits the records that feeds and reads hold for clients, all together. Each
+	// client gets a share of it. The default is 256 MiB.
+	ReaderBytesMax int
 	// ReadIDsMax is how many transactions one Read may ask for by ID. The default is
 	// 10,000.
 	ReadIDsMax int

@@ -25,6 +25,8 @@ import (
 type Server struct {
 	o     Options
 	cache *feed.Cache
+	// readers limits what feeds and reads hold for clients.
+	readers *readers
 	// rebuilds limits how many partitions read the end of their log at a time.
 	rebuilds chan struct{}
 	mu       struct {
@@ -47,6 +49,9 @@ func New(o Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{o: o, cache: feed.NewCache(o.CacheBytesMax), rebuilds: make(chan struct{}, rebuildsMax), streams: streams.New(errStopping())}
+	if s.readers, err = newReaders(o); err != nil {
+		return nil, err
+	}
 	s.mu.owned, s.mu.handedOver = make([]*owned, o.Partitions), make([]uint64, o.Partitions)
 	if o.Name != "" {
 		s.member = newMember(s)

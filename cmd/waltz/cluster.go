@@ -40,7 +40,8 @@ If ZooKeeper wants a user, set the environment variable WALTZ_ZK_AUTH to user:pa
   waltz cluster status --zk 10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181`,
 	}
 	asGroup(cmd)
-	cmd.AddCommand(newClusterCreate(), newClusterStatus(), newClusterVerify(), newClusterStorage(), newClusterMove(), newClusterPrefer(), newClusterRebalance(), newClusterRecover(), newClusterUpdate())
+	cmd.AddCommand(newClusterCreate(), newClusterStatus(), newClusterCanStop(), newClusterVerify(), newClusterStorage(), newClusterMove(), newClusterPrefer(), newClusterRebalance(),
+		newClusterRecover(), newClusterUpdate(), newClusterRebuild())
 	return cmd
 }
 

@@ -1,0 +1,5 @@
+package server
+
+type readers struct{}
+
+func newReaders(Options) (*readers, error) { return &readers{}, nil }

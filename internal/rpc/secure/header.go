@@ -1,0 +1,19 @@
+package secure
+
+import (
+	"slices"
+
+	"google.golang.org/grpc/metadata"
+)
+
+// A process with a policy answers each unary call with this header.
+const (
+	policyHeader = "waltz-policy"
+	policyOn     = "on"
+)
+
+// HasPolicy reports whether the process that answered a unary call checks roles. header is
+// what grpc.Header has received in that call.
+func HasPolicy(header metadata.MD) bool {
+	return slices.Contains(header.Get(policyHeader), policyOn)
+}

@@ -18,6 +18,7 @@ const (
 	partitionsKey  = "partitions"
 	replicationKey = "replication"
 	kindsKey       = "kinds"
+	ancestorsKey   = "ancestors"
 	// StoragesKey is the parent of the storages' keys.
 	StoragesKey = "storages"
 	// ServersKey is the parent of the servers' keys.

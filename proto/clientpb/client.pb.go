@@ -1569,6 +1569,155 @@ func (x *KindsResponse) GetNames() []string {
 	return nil
 }
 
+type AncestorsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AncestorsRequest) Reset() {
+	*x = AncestorsRequest{}
+	mi := &file_clientpb_client_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AncestorsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AncestorsRequest) ProtoMessage() {}
+
+func (x *AncestorsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AncestorsRequest.ProtoReflect.Descriptor instead.
+func (*AncestorsRequest) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *AncestorsRequest) GetClusterKey() string {
+	if x != nil {
+		return x.ClusterKey
+	}
+	return ""
+}
+
+type AncestorsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ancestors     []*Ancestor            `protobuf:"bytes,1,rep,name=ancestors,proto3" json:"ancestors,omitempty"` // the oldest first
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AncestorsResponse) Reset() {
+	*x = AncestorsResponse{}
+	mi := &file_clientpb_client_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AncestorsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AncestorsResponse) ProtoMessage() {}
+
+func (x *AncestorsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AncestorsResponse.ProtoReflect.Descriptor instead.
+func (*AncestorsResponse) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *AncestorsResponse) GetAncestors() []*Ancestor {
+	if x != nil {
+		return x.Ancestors
+	}
+	return nil
+}
+
+type Ancestor struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	ClusterKey   string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	RestoredAtUs int64                  `protobuf:"varint,2,opt,name=restored_at_us,json=restoredAtUs,proto3" json:"restored_at_us,omitempty"` // when its backup was restored, in microseconds since 1970 UTC
+	// For each partition, the last transaction that this log has of the ancestor, or -1.
+	Cuts          []int64 `protobuf:"zigzag64,3,rep,packed,name=cuts,proto3" json:"cuts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Ancestor) Reset() {
+	*x = Ancestor{}
+	mi := &file_clientpb_client_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Ancestor) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Ancestor) ProtoMessage() {}
+
+func (x *Ancestor) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Ancestor.ProtoReflect.Descriptor instead.
+func (*Ancestor) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *Ancestor) GetClusterKey() string {
+	if x != nil {
+		return x.ClusterKey
+	}
+	return ""
+}
+
+func (x *Ancestor) GetRestoredAtUs() int64 {
+	if x != nil {
+		return x.RestoredAtUs
+	}
+	return 0
+}
+
+func (x *Ancestor) GetCuts() []int64 {
+	if x != nil {
+		return x.Cuts
+	}
+	return nil
+}
+
 var File_clientpb_client_proto protoreflect.FileDescriptor
 
 const file_clientpb_client_proto_rawDesc = "" +
@@ -1681,7 +1830,17 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\"%\n" +
 	"\rKindsResponse\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names*\xab\x03\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"3\n" +
+	"\x10AncestorsRequest\x12\x1f\n" +
+	"\vcluster_key\x18\x01 \x01(\tR\n" +
+	"clusterKey\"L\n" +
+	"\x11AncestorsResponse\x127\n" +
+	"\tancestors\x18\x01 \x03(\v2\x19.waltz.client.v1.AncestorR\tancestors\"e\n" +
+	"\bAncestor\x12\x1f\n" +
+	"\vcluster_key\x18\x01 \x01(\tR\n" +
+	"clusterKey\x12$\n" +
+	"\x0erestored_at_us\x18\x02 \x01(\x03R\frestoredAtUs\x12\x12\n" +
+	"\x04cuts\x18\x03 \x03(\x12R\x04cuts*\xab\x03\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14REASON_LOCK_CONFLICT\x10\x01\x12\x10\n" +
@@ -1705,7 +1864,7 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\bDataMode\x12\x11\n" +
 	"\rDATA_MODE_ALL\x10\x00\x12\x12\n" +
 	"\x0eDATA_MODE_NONE\x10\x01\x12\x16\n" +
-	"\x12DATA_MODE_FILTERED\x10\x022\x88\x05\n" +
+	"\x12DATA_MODE_FILTERED\x10\x022\xdc\x05\n" +
 	"\x05Waltz\x12O\n" +
 	"\bDescribe\x12 .waltz.client.v1.DescribeRequest\x1a!.waltz.client.v1.DescribeResponse\x12M\n" +
 	"\x06Append\x12\x1e.waltz.client.v1.AppendRequest\x1a\x1f.waltz.client.v1.AppendResponse(\x010\x01\x12T\n" +
@@ -1714,7 +1873,8 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\rHighWaterMark\x12%.waltz.client.v1.HighWaterMarkRequest\x1a&.waltz.client.v1.HighWaterMarkResponse\x12=\n" +
 	"\x02At\x12\x1a.waltz.client.v1.AtRequest\x1a\x1b.waltz.client.v1.AtResponse\x12[\n" +
 	"\fDeclareKinds\x12$.waltz.client.v1.DeclareKindsRequest\x1a%.waltz.client.v1.DeclareKindsResponse\x12F\n" +
-	"\x05Kinds\x12\x1d.waltz.client.v1.KindsRequest\x1a\x1e.waltz.client.v1.KindsResponseB+Z)github.com/waltz-log/waltz/proto/clientpbb\x06proto3"
+	"\x05Kinds\x12\x1d.waltz.client.v1.KindsRequest\x1a\x1e.waltz.client.v1.KindsResponse\x12R\n" +
+	"\tAncestors\x12!.waltz.client.v1.AncestorsRequest\x1a\".waltz.client.v1.AncestorsResponseB+Z)github.com/waltz-log/waltz/proto/clientpbb\x06proto3"
 
 var (
 	file_clientpb_client_proto_rawDescOnce sync.Once
@@ -1729,7 +1889,7 @@ func file_clientpb_client_proto_rawDescGZIP() []byte {
 }
 
 var file_clientpb_client_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_clientpb_client_proto_goTypes = []any{
 	(Reason)(0),                   // 0: waltz.client.v1.Reason
 	(DataMode)(0),                 // 1: waltz.client.v1.DataMode
@@ -1754,6 +1914,9 @@ var file_clientpb_client_proto_goTypes = []any{
 	(*DeclareKindsResponse)(nil),  // 20: waltz.client.v1.DeclareKindsResponse
 	(*KindsRequest)(nil),          // 21: waltz.client.v1.KindsRequest
 	(*KindsResponse)(nil),         // 22: waltz.client.v1.KindsResponse
+	(*AncestorsRequest)(nil),      // 23: waltz.client.v1.AncestorsRequest
+	(*AncestorsResponse)(nil),     // 24: waltz.client.v1.AncestorsResponse
+	(*Ancestor)(nil),              // 25: waltz.client.v1.Ancestor
 }
 var file_clientpb_client_proto_depIdxs = []int32{
 	4,  // 0: waltz.client.v1.DescribeResponse.limits:type_name -> waltz.client.v1.Limits
@@ -1763,27 +1926,30 @@ var file_clientpb_client_proto_depIdxs = []int32{
 	10, // 4: waltz.client.v1.AppendResponse.refused:type_name -> waltz.client.v1.Refused
 	0,  // 5: waltz.client.v1.Refused.reason:type_name -> waltz.client.v1.Reason
 	1,  // 6: waltz.client.v1.SubscribeRequest.data:type_name -> waltz.client.v1.DataMode
-	2,  // 7: waltz.client.v1.Waltz.Describe:input_type -> waltz.client.v1.DescribeRequest
-	5,  // 8: waltz.client.v1.Waltz.Append:input_type -> waltz.client.v1.AppendRequest
-	11, // 9: waltz.client.v1.Waltz.Subscribe:input_type -> waltz.client.v1.SubscribeRequest
-	13, // 10: waltz.client.v1.Waltz.Read:input_type -> waltz.client.v1.ReadRequest
-	15, // 11: waltz.client.v1.Waltz.HighWaterMark:input_type -> waltz.client.v1.HighWaterMarkRequest
-	17, // 12: waltz.client.v1.Waltz.At:input_type -> waltz.client.v1.AtRequest
-	19, // 13: waltz.client.v1.Waltz.DeclareKinds:input_type -> waltz.client.v1.DeclareKindsRequest
-	21, // 14: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
-	3,  // 15: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
-	8,  // 16: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
-	12, // 17: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
-	14, // 18: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
-	16, // 19: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
-	18, // 20: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
-	20, // 21: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
-	22, // 22: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
-	15, // [15:23] is the sub-list for method output_type
-	7,  // [7:15] is the sub-list for method input_type
-	7,  // [7:7] is the sub-list for extension type_name
-	7,  // [7:7] is the sub-list for extension extendee
-	0,  // [0:7] is the sub-list for field type_name
+	25, // 7: waltz.client.v1.AncestorsResponse.ancestors:type_name -> waltz.client.v1.Ancestor
+	2,  // 8: waltz.client.v1.Waltz.Describe:input_type -> waltz.client.v1.DescribeRequest
+	5,  // 9: waltz.client.v1.Waltz.Append:input_type -> waltz.client.v1.AppendRequest
+	11, // 10: waltz.client.v1.Waltz.Subscribe:input_type -> waltz.client.v1.SubscribeRequest
+	13, // 11: waltz.client.v1.Waltz.Read:input_type -> waltz.client.v1.ReadRequest
+	15, // 12: waltz.client.v1.Waltz.HighWaterMark:input_type -> waltz.client.v1.HighWaterMarkRequest
+	17, // 13: waltz.client.v1.Waltz.At:input_type -> waltz.client.v1.AtRequest
+	19, // 14: waltz.client.v1.Waltz.DeclareKinds:input_type -> waltz.client.v1.DeclareKindsRequest
+	21, // 15: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
+	23, // 16: waltz.client.v1.Waltz.Ancestors:input_type -> waltz.client.v1.AncestorsRequest
+	3,  // 17: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
+	8,  // 18: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
+	12, // 19: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
+	14, // 20: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
+	16, // 21: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
+	18, // 22: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
+	20, // 23: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
+	22, // 24: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
+	24, // 25: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
+	17, // [17:26] is the sub-list for method output_type
+	8,  // [8:17] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_clientpb_client_proto_init() }
@@ -1797,7 +1963,7 @@ func file_clientpb_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_clientpb_client_proto_rawDesc), len(file_clientpb_client_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   21,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -33,6 +33,7 @@ const (
 	Waltz_At_FullMethodName            = "/waltz.client.v1.Waltz/At"
 	Waltz_DeclareKinds_FullMethodName  = "/waltz.client.v1.Waltz/DeclareKinds"
 	Waltz_Kinds_FullMethodName         = "/waltz.client.v1.Waltz/Kinds"
+	Waltz_Ancestors_FullMethodName     = "/waltz.client.v1.Waltz/Ancestors"
 )
 
 // WaltzClient is the client API for Waltz service.
@@ -67,6 +68,9 @@ type WaltzClient interface {
 	DeclareKinds(ctx context.Context, in *DeclareKindsRequest, opts ...grpc.CallOption) (*DeclareKindsResponse, error)
 	// Kinds returns the names that were declared.
 	Kinds(ctx context.Context, in *KindsRequest, opts ...grpc.CallOption) (*KindsResponse, error)
+	// Ancestors returns the logs from whose backups this log was restored. Older servers answer
+	// with gRPC's status UNIMPLEMENTED, which means that there are none.
+	Ancestors(ctx context.Context, in *AncestorsRequest, opts ...grpc.CallOption) (*AncestorsResponse, error)
 }
 
 type waltzClient struct {
@@ -178,6 +182,16 @@ func (c *waltzClient) Kinds(ctx context.Context, in *KindsRequest, opts ...grpc.
 	return out, nil
 }
 
+func (c *waltzClient) Ancestors(ctx context.Context, in *AncestorsRequest, opts ...grpc.CallOption) (*AncestorsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AncestorsResponse)
+	err := c.cc.Invoke(ctx, Waltz_Ancestors_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // WaltzServer is the server API for Waltz service.
 // All implementations must embed UnimplementedWaltzServer
 // for forward compatibility.
@@ -210,6 +224,9 @@ type WaltzServer interface {
 	DeclareKinds(context.Context, *DeclareKindsRequest) (*DeclareKindsResponse, error)
 	// Kinds returns the names that were declared.
 	Kinds(context.Context, *KindsRequest) (*KindsResponse, error)
+	// Ancestors returns the logs from whose backups this log was restored. Older servers answer
+	// with gRPC's status UNIMPLEMENTED, which means that there are none.
+	Ancestors(context.Context, *AncestorsRequest) (*AncestorsResponse, error)
 	mustEmbedUnimplementedWaltzServer()
 }
 
@@ -243,6 +260,9 @@ func (UnimplementedWaltzServer) DeclareKinds(context.Context, *DeclareKindsReque
 }
 func (UnimplementedWaltzServer) Kinds(context.Context, *KindsRequest) (*KindsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Kinds not implemented")
+}
+func (UnimplementedWaltzServer) Ancestors(context.Context, *AncestorsRequest) (*AncestorsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Ancestors not implemented")
 }
 func (UnimplementedWaltzServer) mustEmbedUnimplementedWaltzServer() {}
 func (UnimplementedWaltzServer) testEmbeddedByValue()               {}
@@ -384,6 +404,24 @@ func _Waltz_Kinds_Handler(srv interface{}, ctx context.Context, dec func(interfa
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Waltz_Ancestors_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AncestorsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaltzServer).Ancestors(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waltz_Ancestors_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaltzServer).Ancestors(ctx, req.(*AncestorsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Waltz_ServiceDesc is the grpc.ServiceDesc for Waltz service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -410,6 +448,10 @@ var Waltz_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Kinds",
 			Handler:    _Waltz_Kinds_Handler,
+		},
+		{
+			MethodName: "Ancestors",
+			Handler:    _Waltz_Ancestors_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -1,0 +1,24 @@
+package server
+
+import (
+	"context"
+
+	"github.com/waltz-log/waltz/metadata"
+	"github.com/waltz-log/waltz/proto/clientpb"
+)
+
+// Ancestors implements clientpb.WaltzServer.
+func (s *service) Ancestors(ctx context.Context, r *clientpb.AncestorsRequest) (*clientpb.AncestorsResponse, error) {
+	answer := &clientpb.AncestorsResponse{}
+	return answer, s.onKinds(ctx, r.GetClusterKey(), func(ctx context.Context) error {
+		all, err := metadata.LoadAncestors(ctx, s.o.Metadata)
+		for _, a := range all {
+			sent := &clientpb.Ancestor{ClusterKey: a.Key, RestoredAtUs: a.RestoredAt.UnixMicro()}
+			for _, cut := range a.Cuts {
+				sent.Cuts = append(sent.Cuts, int64(cut))
+			}
+			answer.Ancestors = append(answer.Ancestors, sent)
+		}
+		return err
+	})
+}

@@ -1,0 +1,30 @@
+package main
+
+import (
+	"log/slog"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
+	"github.com/waltz-log/waltz/internal/rpc/storageclient"
+	"github.com/waltz-log/waltz/metadata"
+	"github.com/waltz-log/waltz/server"
+)
+
+// serverOperator carries out the commands that operators send to a server.
+type serverOperator struct {
+	*admin.Cluster
+	metrics []prometheus.Collector
+	close   func()
+}
+
+func newServerOperator(cmd *cobra.Command, s *server.Server, c metadata.Cluster, m metadata.Store, storages *storageclient.Directory, id *secure.Identity, log *slog.Logger) *serverOperator {
+	o := &serverOperator{Cluster: &admin.Cluster{Metadata: m, Storages: storages, Leaders: s, Logger: log}, close: func() {}}
+	if isShared(metadataAddress(cmd)) {
+		o.Leaders = &adminrpc.Servers{Metadata: m, ClusterKey: c.Key, Credentials: id.Credentials()}
+	}
+	return o
+}

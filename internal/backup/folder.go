@@ -1,0 +1,115 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/vfs"
+)
+
+const (
+	partialDir    = "partial" // has the files that are being written
+	partialPrefix = "waltz-"
+	// partialAge is the age from which a partial file counts as left by a killed process. If its writer
+	// lives after all, that write fails and is repeated.
+	partialAge = 10 * time.Minute
+)
+
+// Folder returns the store in a folder. The first write creates the folder.
+func Folder(dir string) Store { return &folder{dir: filepath.Clean(dir)} }
+
+type folder struct {
+	dir string
+
+	mu    sync.Mutex
+	swept time.Time
+}
+
+func (f *folder) String() string { return f.dir }
+
+func (f *folder) Get(ctx context.Context, name string) ([]byte, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	return os.ReadFile(filepath.Join(f.dir, name))
+}
+
+func (f *folder) Create(ctx context.Context, name string, data []byte) error {
+	return f.write(ctx, name, data, func(partial, path string) error {
+		err := os.Link(partial, path) // unlike a rename, it fails if the name is taken
+		if errors.Is(err, errors.ErrUnsupported) || errors.Is(err, fs.ErrPermission) {
+			return fmt.Errorf("%w: the folder must be writable, and its file system must have hard links", err)
+		}
+		return err
+	})
+}
+
+func (f *folder) Replace(ctx context.Context, name string, data []byte) error {
+	return f.write(ctx, name, data, os.Rename)
+}
+
+// write makes a durable file, and then lets publish give it its name.
+func (f *folder) write(ctx context.Context, name string, data []byte, publish func(partial, path string) error) error {
+	path, partials := filepath.Join(f.dir, name), filepath.Join(f.dir, partialDir)
+	if err := errors.Join(ctx.Err(), makeDir(partials)); err != nil {
+		return err
+	}
+	if err := makeDir(filepath.Dir(path)); err != nil {
+		return err
+	}
+	f.sweep(partials)
+	file, err := os.CreateTemp(partials, partialPrefix)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.Remove(file.Name()) }() // if it stays, sweep removes it
+	if _, err = file.Write(data); err == nil {
+		err = file.Sync()
+	}
+	if err := errors.Join(err, file.Close()); err != nil {
+		return err
+	}
+	if err := publish(file.Name(), path); err != nil {
+		return err
+	}
+	return vfs.OS{}.SyncDir(filepath.Dir(path))
+}
+
+// makeDir makes a folder and its parents, durably.
+func makeDir(dir string) error {
+	_, err := os.Stat(dir)
+	parent := filepath.Dir(dir)
+	if !errors.Is(err, fs.ErrNotExist) || parent == dir {
+		return err
+	}
+	if err := makeDir(parent); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o750); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return vfs.OS{}.SyncDir(parent)
+}
+
+// sweep removes the files that killed processes have left. They only take space, so it ignores errors.
+func (f *folder) sweep(partials string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if time.Since(f.swept) < partialAge {
+		return
+	}
+	f.swept = time.Now()
+	entries, _ := os.ReadDir(partials)
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), partialPrefix) && time.Since(info.ModTime()) > partialAge {
+			_ = os.Remove(filepath.Join(partials, e.Name()))
+		}
+	}
+}

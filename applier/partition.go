@@ -89,10 +89,26 @@ func (p *partition[Tx, S]) compare(ctx context.Context, row driver.Row) (waltz.I
 func (p *partition[Tx, S]) setRow(row driver.Row) {
 	p.mu.Lock()
 	p.status.Epoch, p.status.Owner = row.Epoch, row.Owner
-	p.status.Open, p.status.Held, p.status.IncompleteSince, p.status.Skipped = row.Open, row.Held, row.FirstOpen, row.Skipped
-	p.status.Dead = row.Open
+	p.status.count(row)
 	p.mu.Unlock()
 	p.setMark(row.HighWaterMark, time.Time{})
+}
+
+// setPolled is setMark for a row that a caller has read. The caller may be quicker than the worker
+// that wrote it, and must not see its mark with the letters of an older one.
+func (p *partition[Tx, S]) setPolled(row driver.Row, asOf time.Time) {
+	p.update(func(s *PartitionStatus) {
+		if row.HighWaterMark > s.HighWaterMark {
+			s.count(row)
+		}
+	})
+	p.setMark(row.HighWaterMark, asOf)
+}
+
+// count takes the numbers of letters from a row.
+func (s *PartitionStatus) count(row driver.Row) {
+	s.Open, s.Held, s.IncompleteSince, s.Skipped = row.Open, row.Held, row.FirstOpen, row.Skipped
+	s.Dead = row.Open
 }
 
 // setMark records a mark that was read from the database, and wakes everyone who waits
@@ -312,6 +328,6 @@ func (p *partition[Tx, S]) poll(ctx context.Context) {
 	row, err := p.a.db.Read(ctx, p.ref)
 	p.update(func(*PartitionStatus) { p.polling = false })
 	if err == nil {
-		p.setMark(row.HighWaterMark, began)
+		p.setPolled(row, began)
 	}
 }

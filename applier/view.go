@@ -73,7 +73,7 @@ func (a *Applier[Tx, S]) HighWaterMark(ctx context.Context, p waltz.Partition) (
 	if err != nil {
 		return waltz.None, fmt.Errorf("view %s: read mark of partition %d: %w", a.o.Name, p, err)
 	}
-	part.setMark(row.HighWaterMark, began)
+	part.setPolled(row, began)
 	return row.HighWaterMark, nil
 }
 

@@ -33,6 +33,18 @@ func bankRows(t *testing.T, ledger string) (trans, balances string) {
 	return filepath.Join(dir, "trans.asc"), lines
 }
 
+// rowsOf returns the number of rows in a file, and a flag that makes their import slow enough for
+// faults to come before its end.
+func rowsOf(t *testing.T, trans string) (total int, pace string) {
+	t.Helper()
+	lines, err := os.ReadFile(trans)
+	require.NoError(t, err)
+	if total = strings.Count(string(lines), "\n") - 1; total < 10_000 {
+		return total, "--concurrency=4"
+	}
+	return total, "--concurrency=128"
+}
+
 // testImportWithKills imports the bank's rows through one log. Meanwhile it kills the
 // importing process, the database and the log in turn. In the end, all balances must be
 // exactly right (I1, I4, I7).
@@ -41,7 +53,8 @@ func testImportWithKills(t *testing.T, server *dbtest.Server, open func(string) 
 	address := server.NewDatabase(t)
 	ledger := command(t, "./examples/ledger")
 	trans, expected := bankRows(t, ledger)
-	args := []string{"import", "--log", log.url(), "--db", address, "--allow-overdraft", "--output", "json", "--log-level", "error", trans}
+	total, pace := rowsOf(t, trans)
+	args := []string{"import", "--log", log.url(), "--db", address, "--allow-overdraft", "--output", "json", "--log-level", "error", pace, trans}
 	db, err := open(address)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close()) }()
@@ -51,17 +64,11 @@ func testImportWithKills(t *testing.T, server *dbtest.Server, open func(string) 
 		}
 		return n
 	}
-	lines, err := os.ReadFile(trans)
-	require.NoError(t, err)
-	total := strings.Count(string(lines), "\n") - 1
 
 	kills := testrun.Size(3, 3, 9) // at least one of each kind
-	if total < 10_000 {
-		args = append(args, "--concurrency", "4") // slow enough that the kills come before the end
-	}
 	run := start(t, "import", nil, ledger, args...)
 	for kill := range kills {
-		at := max((kill+1)*total/(kills+2), shown()+1) // so the process that was started last is at work
+		at := min(total, max((kill+1)*total/(kills+2), shown()+1)) // so the process that was started last is at work
 		eventually(t, strconv.Itoa(at)+" rows in the view", func() bool { return shown() >= at })
 		switch kill % 3 {
 		case 0:

@@ -220,10 +220,11 @@ func TestImportThroughZooKeeper(t *testing.T) {
 	ledger := command(t, "./examples/ledger")
 	trans, expected := bankRows(t, ledger)
 	db := "sqlite://" + filepath.Join(t.TempDir(), "ledger.db")
-	run := start(t, "import", nil, ledger, "import", "--log", s.Address, "--db", db, "--allow-overdraft", "--output", "json", "--log-level", "error", trans)
-	for range testrun.Size(2, 4, 8) {
-		before := marks(t, s.url())
-		eventually(t, "it goes on", func() bool { return marks(t, s.url()) > before+50 })
+	total, pace := rowsOf(t, trans)
+	run := start(t, "import", nil, ledger, "import", "--log", s.Address, "--db", db, "--allow-overdraft", "--log-level", "error", pace, trans)
+	kills := testrun.Size(2, 4, 8)
+	for kill := range kills {
+		eventually(t, "it goes on", func() bool { return int(marks(t, s.url())) >= (kill+1)*total/(2*kills) })
 		s.kill()
 		s.start()
 	}

@@ -20,7 +20,8 @@
 // /waltz itself, unless somebody has created it before. A version of a key is the data
 // version of its node.
 //
-// If the address has a user, only this user can read and change the nodes (scheme digest).
+// If the address has a user, only this user can read and change the nodes (scheme digest). Nodes
+// that are older than the user stay open, and the log warns of them.
 //
 // # Encryption
 //

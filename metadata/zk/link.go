@@ -250,10 +250,31 @@ func change[T any](ctx context.Context, l *link, f func(*zookeeper.Conn) (T, err
 		return v, err
 	}
 	v, err = run(ctx, l, f)
-	if err != nil && !oneOf(err, refusals) {
-		err = fmt.Errorf("%w: %w", metadata.ErrUnknown, err)
+	if err == nil || oneOf(err, refusals) {
+		return v, err
 	}
-	return v, err
+	if refused := unnamedRefusal(err); refused != nil {
+		return v, refused
+	}
+	return v, fmt.Errorf("%w: %w", metadata.ErrUnknown, err)
+}
+
+// Codes of ZooKeeper's answers. From codeRefused down, they say that a request was not carried out.
+const (
+	codeRefused = -100
+	codeQuota   = -125
+)
+
+// unnamedRefusal explains a refusal for which the library has only a number. For other errors, it returns nil.
+func unnamedRefusal(err error) error {
+	var code int
+	if _, other := fmt.Sscanf(err.Error(), "unknown error: %d", &code); other != nil || code > codeRefused {
+		return nil //nolint:nilerr // it is another error
+	}
+	if code == codeQuota {
+		return errors.New("ZooKeeper refuses, because the cluster's quota is used up: raise it with setquota in zkCli.sh")
+	}
+	return fmt.Errorf("ZooKeeper refuses with code %d: see its log", code)
 }
 
 // repeat makes requests that may be made twice. It makes them again if the connection breaks.
@@ -293,7 +314,8 @@ var (
 	// refusals are the answers after which nothing has changed.
 	refusals = []error{
 		zookeeper.ErrNoNode, zookeeper.ErrNodeExists, zookeeper.ErrBadVersion, zookeeper.ErrNotEmpty, zookeeper.ErrNoAuth,
-		zookeeper.ErrNoChildrenForEphemerals, zookeeper.ErrInvalidACL, zookeeper.ErrInvalidPath,
+		zookeeper.ErrNoChildrenForEphemerals, zookeeper.ErrInvalidACL, zookeeper.ErrInvalidPath, zookeeper.ErrBadArguments,
+		zookeeper.ErrAuthFailed, zookeeper.ErrAPIError,
 	}
 	// breaks are the errors after which there is a new connection or session.
 	breaks = []error{

@@ -40,13 +40,48 @@ type network struct {
 	tried   int // servers since the last one with which there was a session
 	current *conn
 	trouble map[string]error // by server, why it has given no session since the last one
+
+	silent   string // the last server that has not answered in time
+	silentAt time.Time
 }
 
 // greetMin is the shortest limit for a new connection.
 const greetMin = time.Second
 
+// The last server that has not answered gets a shorter limit for a while. If it was the leader, each
+// attempt to reach it would otherwise hold up the way back to the others, who elect a new one.
+const (
+	greetSilent = 300 * time.Millisecond
+	silentFor   = 30 * time.Second
+)
+
+// limit returns how long a server may take to give a session.
+func (n *network) limit(server string) time.Duration {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.isSilent(server) {
+		return greetSilent
+	}
+	return n.greetMax
+}
+
+func (n *network) isSilent(server string) bool {
+	return len(n.servers) > 1 && server == n.silent && time.Since(n.silentAt) < silentFor
+}
+
+func (n *network) fellSilent(server string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.isSilent(server) {
+		n.silent, n.silentAt = server, time.Now()
+	}
+}
+
 func newNetwork(o Options) *network {
-	n := &network{tls: o.TLS, trouble: map[string]error{}, greetMax: max(o.SessionTimeout/time.Duration(len(o.Servers)), greetMin)}
+	n := &network{
+		tls: o.TLS, servers: o.Servers, trouble: map[string]error{},
+		greetMax: max(o.SessionTimeout/time.Duration(len(o.Servers)), greetMin),
+	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
 }
@@ -84,7 +119,8 @@ func (n *network) Connected() {
 
 // dial connects to a server.
 func (n *network) dial(_, address string, _ time.Duration) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(n.ctx, n.greetMax)
+	limit := n.limit(address)
+	ctx, cancel := context.WithTimeout(n.ctx, limit)
 	defer cancel()
 	var c net.Conn
 	var err error
@@ -93,9 +129,13 @@ func (n *network) dial(_, address string, _ time.Duration) (net.Conn, error) {
 	} else {
 		c, err = (&tls.Dialer{Config: n.tls()}).DialContext(ctx, "tcp", address)
 	}
+	if err != nil && ctx.Err() != nil {
+		n.fellSilent(address)
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.current != nil {
+		n.current.greeting.Stop()
 		_ = n.current.Close() // it is closed already, unless the session was over
 	}
 	if err != nil {
@@ -104,7 +144,10 @@ func (n *network) dial(_, address string, _ time.Duration) (net.Conn, error) {
 	}
 	n.trouble[address] = fmt.Errorf("%s takes connections but gives no session: has ZooKeeper lost its majority?", address)
 	n.current = &conn{Conn: c}
-	n.current.greeting = time.AfterFunc(n.greetMax, func() { _ = c.Close() })
+	n.current.greeting = time.AfterFunc(limit, func() {
+		n.fellSilent(address)
+		_ = c.Close()
+	})
 	if n.ctx.Err() != nil {
 		_ = c.Close()
 	}

@@ -8,6 +8,7 @@ import (
 	"path"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	zookeeper "github.com/go-zookeeper/zk"
 
@@ -16,9 +17,9 @@ import (
 
 // Store is one session with the metadata in ZooKeeper. It implements [metadata.Store].
 type Store struct {
-	o         Options
-	acl       []zookeeper.ACL
-	parentACL []zookeeper.ACL // allows everything but a value
+	o          Options
+	acl        []zookeeper.ACL
+	aclChecked atomic.Bool
 
 	link  *link
 	ctx   context.Context // ends with Close
@@ -41,7 +42,7 @@ func Open(o Options) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{
-		o: o, acl: o.acl(zookeeper.PermAll), parentACL: o.acl(zookeeper.PermAll &^ zookeeper.PermWrite),
+		o: o, acl: o.acl(zookeeper.PermAll),
 		claiming: make(chan struct{}, 1), announced: map[string]*announcement{},
 	}
 	s.watches.init()
@@ -51,14 +52,6 @@ func Open(o Options) (*Store, error) {
 	s.ctx, s.end = context.WithCancel(context.Background())
 	s.tasks.Go(s.renew)
 	return s, nil
-}
-
-// acl says who may do what with a new node.
-func (o Options) acl(permissions int32) []zookeeper.ACL {
-	if o.User == "" {
-		return zookeeper.WorldACL(permissions)
-	}
-	return zookeeper.DigestACL(permissions, o.User, o.Password)
 }
 
 // Close implements [metadata.Store]. If ZooKeeper can't be reached, it takes up to a second,
@@ -81,6 +74,7 @@ func (s *Store) Get(ctx context.Context, key string) ([]byte, metadata.Version, 
 	if err != nil {
 		return nil, metadata.Absent, wrap("get", key, err)
 	}
+	s.checkACL(ctx, key)
 	return n.value, metadata.Version(n.stat.Version), nil
 }
 
@@ -217,7 +211,7 @@ func (s *Store) makeParent(ctx context.Context, at string) error {
 			return err
 		}
 		_, err = repeat(ctx, s.link, func(c *zookeeper.Conn) (string, error) {
-			return c.CreateContainer(at, nil, zookeeper.FlagContainer, s.parentACL)
+			return c.CreateContainer(at, nil, zookeeper.FlagContainer, s.o.parentACL(at))
 		})
 		if errors.Is(err, zookeeper.ErrNodeExists) {
 			return nil

@@ -89,7 +89,7 @@ func runTorture(cmd *cobra.Command, o torture.Options) (err error) {
 		o.Faults = append(o.Faults, torture.Fault(name))
 	}
 	if !cmd.Flag("faults").Changed {
-		o.Faults, o.Optional = torture.Faults(), []torture.Fault{torture.FullDisk}
+		o.Faults, o.Optional = torture.Faults(), torture.Faults()
 	}
 	if !cmd.Flag("seed").Changed {
 		o.Seed = rand.Uint64N(1 << 32)

@@ -124,7 +124,7 @@ func (r *run) silence(rng *rand.Rand, link string) (speak func()) {
 	if name == "" {
 		return done
 	}
-	l := r.links[slices.IndexFunc(r.cluster.Links, func(l localcluster.Link) bool { return l.Name == link })]
+	l := r.link(link)
 	l.Set(tcplink.Trouble{Deaf: true})
 	return func() {
 		l.Set(tcplink.Trouble{})
@@ -160,9 +160,8 @@ func (r *run) killAll(ctx context.Context, rng *rand.Rand) (bool, error) {
 	return err == nil, errors.Join(err, r.cluster.Start(ctx), r.healthy(ctx))
 }
 
-// ZooKeeper takes a silent server for dead after 6 s, and then the others ask it for another second. Only
-// after a longer pause does the server come back to partitions that others own now. So half of the pauses
-// are long.
+// ZooKeeper takes a silent server for dead after 6 s. Only after a longer pause does the server come back
+// without its entry. So half of the pauses are long.
 func (r *run) pauseServer(ctx context.Context, rng *rand.Rand) (bool, error) {
 	short, long := between(rng, time.Second, 7*time.Second), between(rng, 8*time.Second, 12*time.Second)
 	if rng.IntN(2) == 0 {

@@ -17,7 +17,7 @@ type Options struct {
 	Locks                                  uint64 // number of different locks in each partition
 	Seed                                   uint64
 	Faults                                 []Fault
-	Optional                               []Fault // those of Faults that are left out if the machine does not allow them
+	Optional                               []Fault // those of Faults that are left out if the machine or the size of the cluster does not allow them
 
 	// The run goes on until so many transactions are committed and each fault has hit so often.
 	Transactions int64
@@ -48,6 +48,11 @@ const (
 	LoneStorage      Fault = "lone-storage"
 	WipeStorage      Fault = "wipe-storage"
 	FullDisk         Fault = "full-disk"
+	CutOffServer     Fault = "cut-off-server"
+	HiddenServer     Fault = "hidden-server"
+	FrozenServer     Fault = "frozen-server"
+	SlowStorage      Fault = "slow-storage"
+	WrongAddress     Fault = "wrong-address"
 )
 
 // kinds returns all faults, with what they do and how.
@@ -70,6 +75,11 @@ func kinds() []kind {
 		{LoneStorage, "one storage works alone, and then the others without it", (*run).leaveOneStorage, true},
 		{WipeStorage, "a storage loses its disk, and comes back empty", (*run).wipeStorage, true},
 		{FullDisk, "the disk of a storage is full for a while", (*run).fillDisk, false},
+		{CutOffServer, "a server loses the way to its storages, or the way back", (*run).cutOffServer, true},
+		{HiddenServer, "a server reaches everybody, and nobody reaches it", (*run).hideServer, true},
+		{FrozenServer, "a server is stopped with SIGSTOP until others have taken over", (*run).freezeServer, true},
+		{SlowStorage, "a storage answers as late as with a dying disk", (*run).slowStorage, true},
+		{WrongAddress, "a server is started with the address of another process", (*run).misconfigureServer, true},
 	}
 }
 
@@ -95,6 +105,9 @@ func (o *Options) Check() error {
 	for _, f := range o.Faults {
 		if !slices.Contains(Faults(), f) {
 			return fmt.Errorf("unknown fault %q: want some of %v", f, Faults())
+		}
+		if why := o.whyNot(f); why != "" && !slices.Contains(o.Optional, f) {
+			return fmt.Errorf("%s: %s", f, why)
 		}
 	}
 	for _, f := range []Fault{WipeStorage, LoneStorage} {

@@ -148,8 +148,12 @@ func (r *run) start(ctx context.Context) (err error) {
 		if err := r.mount(); err != nil && !slices.Contains(r.Optional, FullDisk) {
 			return err
 		} else if err != nil {
-			r.impossible = map[Fault]string{FullDisk: err.Error()}
-			r.Faults = slices.DeleteFunc(slices.Clone(r.Faults), func(f Fault) bool { return f == FullDisk })
+			r.leaveOut(FullDisk, err.Error())
+		}
+	}
+	for _, f := range r.Faults {
+		if why := r.whyNot(f); why != "" {
+			r.leaveOut(f, why)
 		}
 	}
 	for _, l := range r.cluster.Links {
@@ -171,6 +175,17 @@ func (r *run) start(ctx context.Context) (err error) {
 		r.clients = append(r.clients, c)
 	}
 	return nil
+}
+
+// leaveOut records that a fault is impossible.
+func (r *run) leaveOut(f Fault, why string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.impossible == nil {
+		r.impossible = map[Fault]string{}
+	}
+	r.impossible[f] = why
+	r.Faults = slices.DeleteFunc(slices.Clone(r.Faults), func(one Fault) bool { return one == f })
 }
 
 // mount gives the first storage a small file system of its own.

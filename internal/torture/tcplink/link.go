@@ -36,6 +36,7 @@ type Trouble struct {
 	Refuse bool          // cut new connections at once
 	Delay  time.Duration // wait before each piece is passed on, in both directions
 	Half   bool          // only every second connection has this trouble
+	From   int           // if not 0, only the connections of this process have it
 }
 
 // Listen starts a link. It listens on address, and connects to another address for each connection.

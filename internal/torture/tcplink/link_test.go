@@ -3,11 +3,14 @@ package tcplink
 import (
 	"io"
 	"net"
+	"os"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	"github.com/waltz-log/waltz/internal/process"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -149,4 +152,18 @@ func TestCutAtATextInPieces(t *testing.T) {
 	_, err = answer(t, c, "it", time.Minute)
 	require.Error(t, err)
 	<-cut
+}
+
+func TestTroubleOfOneProcess(t *testing.T) {
+	if !process.SeesSockets() {
+		t.Skip("this system does not say whose a connection is")
+	}
+	l := echo(t)
+	c := dial(t, l)
+	l.Set(Trouble{Mute: true, From: os.Getppid()})
+	_, err := answer(t, c, "one", time.Minute)
+	require.NoError(t, err)
+	l.Set(Trouble{Mute: true, From: os.Getpid()})
+	_, err = answer(t, c, "two", 50*time.Millisecond)
+	require.ErrorContains(t, err, "timeout")
 }

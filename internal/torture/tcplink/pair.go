@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/process"
 )
 
 // pair is one connection from a client through the link to the server.
@@ -13,6 +15,7 @@ type pair struct {
 	link           *Link
 	client, server net.Conn
 	odd            bool
+	from           atomic.Int64 // the process that has dialed, or minus one that has not
 
 	sent    []byte               // the last bytes from the client
 	matched atomic.Pointer[plan] // if not nil, the client gets no more answers
@@ -25,10 +28,23 @@ func (p *pair) close() {
 
 func (p *pair) trouble() Trouble {
 	t := *p.link.trouble.Load()
-	if t.Half && !p.odd {
+	if t.Half && !p.odd || t.From != 0 && !p.isFrom(t.From) {
 		return Trouble{}
 	}
 	return t
+}
+
+// isFrom reports whether a process has made the connection.
+func (p *pair) isFrom(pid int) bool {
+	known := int64(pid)
+	if from := p.from.Load(); from > 0 || from == -known {
+		return from == known
+	}
+	if !process.Dialed(pid, p.client) {
+		known = -known
+	}
+	p.from.Store(known)
+	return known > 0
 }
 
 // serve passes bytes on in both directions, until the connection has ended.

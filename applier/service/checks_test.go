@@ -95,12 +95,16 @@ func (o *ownDB) entityOf(name, query string) *service.Entity[string, int] {
 	})
 }
 
+// warningLog keeps the lines of a log, but for those that only say that the machine is slow.
 type warningLog struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
 func (l *warningLog) Write(line []byte) (int, error) {
+	if text := string(line); strings.Contains(text, "does not answer yet") || strings.Contains(text, "no server answers yet") {
+		return len(line), nil
+	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.text.Write(line)

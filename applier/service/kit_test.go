@@ -1,7 +1,6 @@
 package service_test
 
 import (
-	"bytes"
 	"context"
 	"database/sql"
 	"errors"
@@ -135,27 +134,15 @@ type running struct {
 	stop  func() error
 	ended chan struct{}
 	err   error // of Run
-
-	mu   sync.Mutex
-	said bytes.Buffer // warnings and errors
+	said  warningLog
 }
 
-func (r *running) Write(line []byte) (int, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.said.Write(line)
-}
-
-func (r *running) logged() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.said.String()
-}
+func (r *running) logged() string { return r.said.String() }
 
 // try starts an instance, which runs until it stops or the test ends.
 func (s site) try(events ...service.Event) (_ *running, err error) {
 	r := &running{t: s.t, ended: make(chan struct{})}
-	s.Logger = slog.New(slog.NewTextHandler(r, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	s.Logger = slog.New(slog.NewTextHandler(&r.said, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	if r.Service, err = service.Open(s.t.Context(), s.Options, events...); err != nil {
 		return nil, err
 	}

@@ -291,6 +291,28 @@ func TestFailuresBlockJustTheirRows(t *testing.T) {
 	})
 }
 
+// The memory is ahead of the tables, and has one of the two rows of another program's transaction. Only the tables can tell
+// that the other row is missing, so no decision may count on that transaction.
+func TestStrangerWaitsForTheTables(t *testing.T) {
+	s := onSQLite(t, 1)
+	held, release := context.WithCancel(t.Context())
+	defer release()
+	r := s.start(append([]service.Event{service.On("held", func(context.Context, service.Tx, count) error {
+		<-held.Done()
+		return nil
+	}, service.ChangesNothing[count]())}, bank...)...)
+	r.put(funded{"a", 10}, funded{"a", 1})
+	lock := waltz.LockName("wallets").Text
+	s.raw(0, "held", `{}`)
+	s.raw(0, "sent", `{"From":"a","To":"nobody","Amount":1}`, lock("a"), lock("nobody"))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	_, err := r.Decide(ctx, "", func(d *service.Decision) error { return d.Put(funded{"a", 1}) })
+	require.ErrorIs(t, err, context.DeadlineExceeded)
+	release()
+	require.ErrorAs(t, r.tryPut(funded{"a", 1}), new(*txcontext.IncompleteError))
+}
+
 func TestAcceptUnlocked(t *testing.T) {
 	s := onSQLite(t, 1)
 	s.raw(0, "funded", `{"Wallet":"imported","Amount":5}`)

@@ -43,6 +43,9 @@ type run struct {
 // Open checks the options and that the view belongs to this log. It inserts the marks
 // of partitions that have none. The applier closes db, even if Open fails. Errors are
 // mistakes in options or handlers, [ErrOtherLog], and those of the database.
+//
+// If the log was restored from the view's log, the view goes on with it: see [Descendant].
+// If the view has more than was restored, the error is [ErrDiverged].
 func Open[Tx, S any](ctx context.Context, log Log, db driver.Database[Tx, S], o Options, handlers ...Handler[Tx]) (*Applier[Tx, S], error) {
 	a, err := open(ctx, log, db, o, handlers)
 	if err != nil {
@@ -63,9 +66,9 @@ func open[Tx, S any](ctx context.Context, log Log, db driver.Database[Tx, S], o 
 		o: o, log: log, db: db, handlers: handlers, logger: o.Logger.With("view", o.Name, "version", o.Version),
 		identity: driver.Identity{Name: o.Name, Version: o.Version, LogID: log.LogID()},
 	}
-	rows, err := db.Load(ctx, a.identity, log.Partitions())
+	rows, err := a.load(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("view %s: load marks: %w", o.Name, err)
+		return nil, err
 	}
 	for _, row := range rows {
 		if err := a.fits(row); err != nil {
@@ -103,9 +106,13 @@ func (a *Applier[Tx, S]) fits(row driver.Row) error {
 	case row.LogID != a.identity.LogID:
 		return otherLogError(a.o.Name, row.Partition, row.LogID, a.identity.LogID)
 	case row.Damaged:
-		return fmt.Errorf("view %s: partition %d is damaged: %w", a.o.Name, row.Partition, ErrImplicitCommit)
+		return a.errDamaged(row)
 	}
 	return nil
+}
+
+func (a *Applier[Tx, S]) errDamaged(row driver.Row) error {
+	return fmt.Errorf("view %s: partition %d is damaged: %w", a.o.Name, row.Partition, ErrImplicitCommit)
 }
 
 // Name returns the name of the view.

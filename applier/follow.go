@@ -44,7 +44,7 @@ func (p *partition[Tx, S]) mustReturn(err error) bool {
 
 // stop logs why the partition stops, and also writes it to the database if possible.
 func (p *partition[Tx, S]) stop(ctx context.Context, err error) error {
-	if errors.Is(err, ErrDiverged) || errors.Is(err, waltz.ErrOutOfRange) {
+	if errors.Is(err, ErrDiverged) || errors.Is(err, ErrOtherLog) || errors.Is(err, waltz.ErrOutOfRange) {
 		for _, other := range p.a.partitions { // they stop too, and can't notice any more
 			other.verified.Store(false)
 		}
@@ -146,6 +146,9 @@ func (w *worker[Tx, S]) acquire(ctx context.Context) (mine bool, err error) {
 		began := time.Now()
 		row, got, err := w.a.db.Acquire(ctx, w.ref, w.a.o.Instance, w.a.o.LeaseDuration)
 		if err != nil {
+			return err
+		}
+		if err := w.a.fits(row); err != nil { // it may have gone on with a restored log
 			return err
 		}
 		w.row, mine = row, got

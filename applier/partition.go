@@ -58,6 +58,9 @@ func (p *partition[Tx, S]) verify(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("view %s: read mark of partition %d: %w", p.a.o.Name, p.ref.Partition, err)
 	}
+	if row.LogID != p.a.identity.LogID { // it has gone on with a restored log
+		return p.a.fits(row)
+	}
 	_, err = p.compare(ctx, row)
 	return err
 }
@@ -72,17 +75,26 @@ func (p *partition[Tx, S]) compare(ctx context.Context, row driver.Row) (waltz.I
 	if row.HighWaterMark > end {
 		return end, aheadError(name, p.ref.Partition, row.HighWaterMark, end)
 	}
-	if row.HighWaterMark != waltz.None && row.Stamp != 0 {
-		stamp, err := p.a.log.Stamp(ctx, p.ref.Partition, row.HighWaterMark)
-		if err != nil {
-			return end, fmt.Errorf("view %s: %w", name, err)
-		}
-		if stamp != 0 && stamp != row.Stamp {
-			return end, divergedError(name, p.ref.Partition, row.HighWaterMark, waltz.ErrDiverged)
-		}
+	if err := p.a.compareStamp(ctx, row); err != nil {
+		return end, err
 	}
 	p.verified.Store(true)
 	return end, nil
+}
+
+// compareStamp returns an [ErrDiverged] if the log has another transaction at the mark of a row.
+func (a *Applier[Tx, S]) compareStamp(ctx context.Context, row driver.Row) error {
+	if row.HighWaterMark == waltz.None || row.Stamp == 0 {
+		return nil
+	}
+	stamp, err := a.log.Stamp(ctx, row.Partition, row.HighWaterMark)
+	if err != nil {
+		return fmt.Errorf("view %s: %w", a.o.Name, err)
+	}
+	if stamp != 0 && stamp != row.Stamp {
+		return divergedError(a.o.Name, row.Partition, row.HighWaterMark, waltz.ErrDiverged)
+	}
+	return nil
 }
 
 // setRow updates the status from a row. Its mark may be older than the known one.

@@ -49,7 +49,7 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 	if err := s.fill(&o); err != nil {
 		return nil, err
 	}
-	log := applier.FromClient(client)
+	log := struct{ applier.Log }{applier.FromClient(client)} // no Descendant: a dry run must not move the view to a restored log
 	l := s.layout(d, client.Partitions())
 	l.Meter, l.Folds, l.Keeper = nil, nil, new(tables.Keeper) // nothing of it counts
 	var rows []tables.Difference

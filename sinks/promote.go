@@ -33,6 +33,8 @@ const promoteWait = time.Second
 func (s *Sink) Promote(ctx context.Context) error { return s.promote(ctx, false) }
 
 // PromoteIncomplete is like [Sink.Promote], but accepts dead letters, skipped transactions and a later start.
+// It also accepts that the old version has more transactions, if that was made from another log, such as
+// the one from which this log was restored.
 func (s *Sink) PromoteIncomplete(ctx context.Context) error { return s.promote(ctx, true) }
 
 func (s *Sink) promote(ctx context.Context, incomplete bool) error {
@@ -45,7 +47,15 @@ func (s *Sink) promote(ctx context.Context, incomplete bool) error {
 		if err := v.Fits(l); err != nil {
 			return err
 		}
-		if err := s.caughtUp(ctx, r); err != nil {
+		other, err := s.showsOtherLog(ctx, r)
+		if err == nil && (other == nil || !incomplete) {
+			err = s.caughtUp(ctx, r)
+		}
+		if other != nil && errors.Is(err, ErrBehind) {
+			return fmt.Errorf("%w (%w): version %d was made from another log, %q, so version %d may never get them, as after a restore: let waltz sink rebuild finish first",
+				ErrIncomplete, err, other.Version, other.LogID, s.Version())
+		}
+		if err != nil {
 			return err
 		}
 		if !incomplete {
@@ -55,6 +65,22 @@ func (s *Sink) promote(ctx context.Context, incomplete bool) error {
 		}
 		return r.Promote(ctx, l)
 	})
+}
+
+// showsOtherLog returns a mark of the version that readers see, if that was made from another log than
+// the file's version. Otherwise it returns nil.
+func (s *Sink) showsOtherLog(ctx context.Context, r *tables.Registry) (*tables.Mark, error) {
+	shown, _, err := s.compared(ctx, r)
+	if err != nil || shown == nil {
+		return nil, err
+	}
+	marks, err := r.Marks(ctx, s.Name())
+	old := slices.IndexFunc(marks, func(m tables.Mark) bool { return m.Version == shown.Version })
+	next := slices.IndexFunc(marks, func(m tables.Mark) bool { return m.Version == s.Version() })
+	if err != nil || old < 0 || next < 0 || marks[old].LogID == marks[next].LogID {
+		return nil, err
+	}
+	return &marks[old], nil
 }
 
 // caughtUp waits until the file's version is as far as the one that readers see is now.

@@ -4,8 +4,10 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -105,6 +107,31 @@ type verifier struct {
 	open     map[waltz.Partition]int               // number of those that nobody has discarded
 }
 
+// checkLog returns an error unless the tables were made from the log, or from a part of an ancestor that
+// the log has. ref selects their marks.
+func (v *verifier) checkLog(ctx context.Context, ref string) error {
+	var from string
+	if err := v.tx.QueryRowContext(ctx, "SELECT min(log_id) FROM waltz_high_water_marks WHERE "+ref).Scan(&from); err != nil || from == v.client.LogID() {
+		return err
+	}
+	ancestors, err := v.client.Ancestors(ctx)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(ancestors, func(a waltz.Ancestor) bool { return a.LogID == from })
+	if i < 0 {
+		return fmt.Errorf("%w: version %d of sink %s was made from log %q, this is log %q: verify it with that log",
+			applier.ErrOtherLog, v.sink.Version(), v.sink.Name(), from, v.client.LogID())
+	}
+	for p, cut := range ancestors[i].Cuts {
+		if v.marks[p] > cut {
+			return fmt.Errorf("%w: version %d of sink %s is ahead of the restored log in partition %d: build a higher version",
+				applier.ErrDiverged, v.sink.Version(), v.sink.Name(), p)
+		}
+	}
+	return nil
+}
+
 // readMarks reads how far the tables are, and which transactions could not be applied.
 func (v *verifier) readMarks(ctx context.Context) error {
 	v.marks, v.missing, v.open = make([]waltz.ID, v.client.Partitions()), map[waltz.Partition]map[waltz.ID]bool{}, map[waltz.Partition]int{}
@@ -130,6 +157,9 @@ func (v *verifier) readMarks(ctx context.Context) error {
 	}
 	if rows != len(v.marks) {
 		return fmt.Errorf("the database has no version %d of sink %s for this log: waltz sink run creates it", v.sink.Version(), v.sink.Name())
+	}
+	if err := v.checkLog(ctx, ref); err != nil {
+		return err
 	}
 	return v.each(ctx, fmt.Sprintf("SELECT %s, transaction_id, CASE state WHEN 'discarded' THEN 1 ELSE 0 END FROM waltz_dead_letters WHERE %s", partition, ref), func(n [3]int64) error {
 		p := waltz.Partition(n[0])

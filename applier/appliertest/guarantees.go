@@ -32,6 +32,8 @@ func guarantees[Tx, S any]() []guarantee[Tx, S] {
 		{"a damaged view can't be opened again", s.damaged},
 		{"another log is refused, nothing is written", s.otherLog},
 		{"a mark beyond the log's end is refused", s.ahead},
+		{"a view goes on with a restored log, unless it is ahead", s.restored},
+		{"an instance on the old log stops when the view has gone on", s.leftBehind},
 		{"a handler can't hide an error", s.swallowed},
 		{"a handler can't run DDL or end the transaction", s.escapes},
 		{"a handle can't be used after its handler has returned", s.leaked},

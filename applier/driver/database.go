@@ -99,6 +99,14 @@ type Database[Tx, S any] interface {
 	Failed(ctx context.Context, r Ref, epoch int64, l Letter) error
 }
 
+// Mover is a [Database] whose views can go on with a log that was restored from theirs.
+type Mover interface {
+	// Move stores another LogID in the rows of a view and raises their epochs, in one SQL
+	// transaction that is durable on return. If a row no longer has the given LogID, mark and
+	// stamp, Move changes nothing and returns [ErrLost].
+	Move(ctx context.Context, rows []Row, logID string) error
+}
+
 // Identity identifies a view and its log.
 type Identity struct {
 	Name    string

@@ -16,7 +16,8 @@ import (
 
 // Log is a log in memory. All methods may be called concurrently.
 type Log struct {
-	id string
+	id        string
+	ancestors []waltz.Ancestor
 
 	mu         sync.Mutex
 	partitions [][]waltz.Committed
@@ -60,6 +61,31 @@ func (l *Log) LoseEnd(p waltz.Partition, n int) {
 	defer l.mu.Unlock()
 	l.partitions[p] = l.partitions[p][:n:n]
 	l.stamp++
+}
+
+// Restore returns a log with another ID, as waltz restore makes it from a backup of this one. Each
+// partition has the transactions up to its cut. Later transactions get a new stamp.
+func (l *Log) Restore(id string, cuts ...waltz.ID) *Log {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := New(id, len(l.partitions))
+	r.stamp = l.stamp + 1<<20
+	for p, cut := range cuts {
+		r.partitions[p] = slices.Clone(l.partitions[p][:cut+1])
+	}
+	for _, a := range append(slices.Clone(l.ancestors), waltz.Ancestor{LogID: l.id, RestoredAt: time.Now(), Cuts: cuts}) {
+		a.Cuts = slices.Clone(a.Cuts)
+		for p, cut := range cuts {
+			a.Cuts[p] = min(a.Cuts[p], cut)
+		}
+		r.ancestors = append(r.ancestors, a)
+	}
+	return r
+}
+
+// Ancestors implements applier.Descendant.
+func (l *Log) Ancestors(context.Context) ([]waltz.Ancestor, error) {
+	return slices.Clone(l.ancestors), nil
 }
 
 func (l *Log) changedLocked() {

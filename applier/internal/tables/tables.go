@@ -185,6 +185,29 @@ func (t *Tables) Load(ctx context.Context, v driver.Identity, partitions int) (r
 	return rows, err
 }
 
+// moveRow raises the epoch, so that steps of instances that still follow the old log fail.
+const moveRow = `
+UPDATE waltz_high_water_marks SET log_id = ?, epoch = epoch + 1, lease_until = {never}, updated_at = {now}
+WHERE number = ? AND log_id = ? AND high_water_mark = ? AND stamp = ?`
+
+var _ driver.Mover = (*Tables)(nil)
+
+// Move implements [driver.Mover].
+func (t *Tables) Move(ctx context.Context, rows []driver.Row, logID string) error {
+	return t.transaction(ctx, func(x *tx) error {
+		for _, r := range rows {
+			n, err := x.exec(moveRow, logID, r.Number, r.LogID, int64(r.HighWaterMark), int64(r.Stamp))
+			if err != nil {
+				return err
+			}
+			if n != 1 {
+				return driver.ErrLost
+			}
+		}
+		return nil
+	})
+}
+
 // Read implements [driver.Database].
 func (t *Tables) Read(ctx context.Context, r driver.Ref) (driver.Row, error) {
 	return t.row(ctx, t.DB, r)

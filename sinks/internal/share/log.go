@@ -37,6 +37,14 @@ func New(log applier.Log, headers []waltz.Header) *Log {
 	return l
 }
 
+// Ancestors implements [applier.Descendant].
+func (l *Log) Ancestors(ctx context.Context) ([]waltz.Ancestor, error) {
+	if log, can := l.Log.(applier.Descendant); can {
+		return log.Ancestors(ctx)
+	}
+	return nil, nil
+}
+
 // Close ends the shared subscriptions.
 func (l *Log) Close() error {
 	var err error

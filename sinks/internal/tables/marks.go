@@ -17,6 +17,7 @@ type Mark struct {
 	Skipped       int64
 	Stopped       bool   // an error has stopped the partition, and nothing was applied since
 	Code          string // of that error
+	LogID         string
 }
 
 // Marks returns the marks of all versions of a sink, by version and partition.
@@ -24,11 +25,11 @@ func (r *Registry) Marks(ctx context.Context, sink string) (all []Mark, err erro
 	if err := r.marks.Check(ctx); err != nil {
 		return nil, err
 	}
-	query := fmt.Sprintf("SELECT version, %s, high_water_mark, open_letters, skipped, state = '%s', last_error_code FROM waltz_high_water_marks WHERE name = '%s' ORDER BY 1, 2",
+	query := fmt.Sprintf("SELECT version, %s, high_water_mark, open_letters, skipped, state = '%s', last_error_code, log_id FROM waltz_high_water_marks WHERE name = '%s' ORDER BY 1, 2",
 		r.Dialect.Quote("partition"), applier.StateStopped, sink)
 	err = r.each(ctx, query, func(rows *sql.Rows) error {
 		var m Mark
-		err := rows.Scan(&m.Version, &m.Partition, &m.HighWaterMark, &m.Dead, &m.Skipped, &m.Stopped, &m.Code)
+		err := rows.Scan(&m.Version, &m.Partition, &m.HighWaterMark, &m.Dead, &m.Skipped, &m.Stopped, &m.Code, &m.LogID)
 		all = append(all, m)
 		return err
 	})

@@ -113,6 +113,9 @@ func loadOrCreate(ctx context.Context, m metadata.Store, o Options) (metadata.Cl
 }
 
 func create(ctx context.Context, m metadata.Store, o Options) (metadata.Cluster, error) {
+	if err := metadata.CheckNotRestoring(ctx, m); err != nil {
+		return metadata.Cluster{}, err
+	}
 	if o.Mode == OpenExisting {
 		return metadata.Cluster{}, &NoLogError{Dir: o.Dir}
 	}

@@ -30,6 +30,9 @@ const ExistingPartitionsMax = 65536
 // ErrNewerFormat: the cluster was created or upgraded by a newer version of Waltz.
 var ErrNewerFormat = errors.New("cluster metadata has a newer format than this version knows")
 
+// ErrRestoring: a backup is being restored into the metadata, so there is no cluster yet.
+var ErrRestoring = errors.New("a restore into this place has not finished: let it finish, or run waltz restore again")
+
 // Cluster is the identity of a log. It never changes after [Create].
 type Cluster struct {
 	FormatVersion int    `json:"format_version"`
@@ -87,7 +90,10 @@ func Found(ctx context.Context, s Store, f Founding) error {
 		}
 		return fmt.Errorf("create cluster %q: %w", c.Name, err)
 	}
-	if err := f.saveStorages(ctx, s); err != nil {
+	if err := CheckNotRestoring(ctx, s); err != nil {
+		return fmt.Errorf("create cluster %q: %w", c.Name, err)
+	}
+	if err := f.SaveStorages(ctx, s); err != nil {
 		return fmt.Errorf("create cluster %q: %w", c.Name, err)
 	}
 	g, gctx := errgroup.WithContext(ctx)
@@ -98,10 +104,29 @@ func Found(ctx context.Context, s Store, f Founding) error {
 	if err := g.Wait(); err != nil {
 		return fmt.Errorf("create cluster %q: %w", c.Name, err)
 	}
-	if _, err := save(ctx, s, clusterKey, c, Absent); err != nil {
+	if err := SaveCluster(ctx, s, c); err != nil {
 		return fmt.Errorf("create cluster %q: %w", c.Name, err)
 	}
 	return nil
+}
+
+// SaveCluster writes the cluster's own entry, or returns [ErrVersion] if there is one. From then
+// on, servers serve the cluster. So it is the last step of [Found], and of a restore.
+func SaveCluster(ctx context.Context, s Store, c Cluster) error {
+	_, err := save(ctx, s, clusterKey, c, Absent)
+	return err
+}
+
+// CheckNotRestoring returns [ErrRestoring] if the metadata has [RestoreKey].
+func CheckNotRestoring(ctx context.Context, s Store) error {
+	switch _, _, err := s.Get(ctx, RestoreKey); {
+	case err == nil:
+		return ErrRestoring
+	case errors.Is(err, ErrNotFound):
+		return nil
+	default:
+		return err
+	}
 }
 
 // createInFlightMax is how many partitions Found writes at the same time. A store that
@@ -141,9 +166,9 @@ func namedTwice(target []string) (string, bool) {
 	return "", false
 }
 
-// saveStorages writes the storages and the replication. It corrects or deletes the
+// SaveStorages writes the storages and the replication. It corrects or deletes the
 // storages that an interrupted call has left.
-func (f Founding) saveStorages(ctx context.Context, s Store) error {
+func (f Founding) SaveStorages(ctx context.Context, s Store) error {
 	left, err := s.List(ctx, StoragesKey)
 	if err != nil {
 		return err

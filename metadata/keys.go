@@ -19,6 +19,8 @@ const (
 	replicationKey = "replication"
 	kindsKey       = "kinds"
 	ancestorsKey   = "ancestors"
+	// RestoreKey exists while a backup is being restored. The cluster's own entry comes last.
+	RestoreKey = "restore"
 	// StoragesKey is the parent of the storages' keys.
 	StoragesKey = "storages"
 	// ServersKey is the parent of the servers' keys.

@@ -3,6 +3,7 @@ package embedded
 import (
 	"context"
 	"fmt"
+	"net"
 	"net/url"
 	"strconv"
 	"strings"
@@ -17,6 +18,8 @@ import (
 // created. The log is closed together with the client.
 //
 // With ?partitions=N, a new log gets N partitions. An existing log must have N.
+// With ?listen=127.0.0.1:7171, other processes on this machine, such as waltz backup,
+// reach the log at waltz://127.0.0.1:7171.
 var Scheme = NewScheme(Options{})
 
 // NewScheme returns a [Scheme] with options, such as a logger. The address sets Dir
@@ -57,8 +60,7 @@ func (w *Waltz) Transport() waltz.Transport {
 	}
 }
 
-// withURL returns the options with the folder and the number of partitions from the
-// address.
+// withURL returns the options with the folder and the parameters of the address.
 func (o Options) withURL(u *url.URL) (Options, error) {
 	o.Dir, o.Partitions = u.Path, 0
 	if u.OmitHost || u.Opaque != "" {
@@ -74,10 +76,18 @@ func (o Options) withURL(u *url.URL) (Options, error) {
 		return o, fmt.Errorf("%w: a folder has neither user nor fragment", waltz.ErrAddress)
 	}
 	for name, values := range u.Query() {
+		if name == "listen" && len(values) == 1 {
+			host, _, err := net.SplitHostPort(values[0])
+			if err != nil || o.TLS == (waltz.TLS{}) && host != "localhost" && !net.ParseIP(host).IsLoopback() {
+				return o, fmt.Errorf("%w: parameter listen: want host:port, and without Options.TLS a loopback address such as 127.0.0.1:7171", waltz.ErrAddress)
+			}
+			o.Listen = values[0]
+			continue
+		}
 		n, err := strconv.Atoi(values[0])
 		o.Partitions = n
 		if name != "partitions" || len(values) > 1 || err != nil || n < 1 || n > o.partitionsMax() {
-			return o, fmt.Errorf("%w: parameter %s: want partitions=N and nothing else, N from 1 to %d", waltz.ErrAddress, name, PartitionsMax)
+			return o, fmt.Errorf("%w: parameter %s: want partitions=N with N from 1 to %d, or listen=HOST:PORT", waltz.ErrAddress, name, PartitionsMax)
 		}
 	}
 	return o, nil

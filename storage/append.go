@@ -47,6 +47,9 @@ func (s *Storage) append(m session.Append, done func(session.Appended, error), a
 		s.enqueueLocked(r, journal.Entry{}, done)
 		return nil
 	}
+	if err := s.mayAppendLocked(len(m.Records)); err != nil {
+		return fmt.Errorf("append to partition %d: %w", m.Partition, err)
+	}
 	s.enqueueLocked(r, journal.Entry{
 		Kind: journal.Records, Partition: m.Partition, First: span.First, Last: span.Last, Session: span.LastStamp,
 		Committed: min(m.Committed, span.Last), Body: m.Records,

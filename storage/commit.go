@@ -56,6 +56,9 @@ func (s *Storage) enqueueLocked(r *replica, e journal.Entry, done func(session.A
 		}
 		st.e.Body = nil
 	}
+	if e.Kind == journal.Records {
+		s.mu.space.accepted += int64(st.len)
+	}
 	b.steps = append(b.steps, st)
 	if s.mu.idle {
 		s.wakeCommitterLocked()
@@ -230,6 +233,7 @@ func (s *Storage) applyLocked(b *batch, st *step, cost int) {
 		st.e.Body = b.group.Body(st.body, st.len)
 		st.r.Apply(&st.e, replicas.Chunk{Frame: st.e.Body, Buffer: b.group.Buffer(), At: journal.Place{File: s.journal.Current()}, Cost: cost})
 		s.mu.backlog += cost
+		s.mu.space.published += int64(st.len)
 	case journal.Flushed:
 		st.r.Synced = max(st.r.Synced, min(st.e.Last, st.r.InSegments))
 	default:

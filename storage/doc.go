@@ -61,8 +61,9 @@
 // reason than a full disk. Done and Err report it. The process can't know any more what
 // is on the disk, and a second sync that succeeds would prove nothing.
 //
-// On a full disk, appends are refused with [ErrFull]. The storage tries to write again
-// until there is room. Nothing that was acknowledged is at risk.
+// Appends are refused with [ErrFull] when only the reserve of the disk is left. Sessions still
+// open then. If others fill the disk completely, nothing can be written, and the storage tries
+// again until there is room. Nothing that was acknowledged is at risk.
 //
 // A disk may also fail to read for a moment. That must lose nothing. So a part of the journal
 // is given up only if three reads fail, while the disk reads other parts of its file.

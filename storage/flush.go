@@ -138,6 +138,7 @@ func (s *Storage) checkpoint() error {
 	s.journal.Free(current)
 	s.mu.Lock()
 	s.mu.stats.checkpoints++
+	s.mu.space.replayed = 0
 	s.mu.Unlock()
 	return nil
 }

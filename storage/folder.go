@@ -83,14 +83,7 @@ func (f *folder) makeDirs() error {
 	if err := f.fs.SyncDir(f.dir); err != nil {
 		return fmt.Errorf("sync storage folder: %w", err)
 	}
-	for d := path.Dir(path.Clean(f.dir)); ; d = path.Dir(d) {
-		if err := f.fs.SyncDir(d); err != nil && !errors.Is(err, fs.ErrPermission) && !errors.Is(err, fs.ErrNotExist) {
-			return fmt.Errorf("sync folder above the storage's: %w", err)
-		}
-		if d == path.Dir(d) {
-			return nil
-		}
-	}
+	return vfs.SyncParents(f.fs, f.dir)
 }
 
 // checkHeader checks that the folder belongs to the right cluster. It writes the header if

@@ -56,8 +56,13 @@ type Options struct {
 	// ScrubInterval is the pause between two passes of the background scrub. Default 24 h,
 	// at least 1 s.
 	ScrubInterval time.Duration
-	// RetryInterval is the time between two attempts to write to a full disk. Default
-	// 250 ms, at least 1 ms.
+	// ReserveBytes is how much of the disk stays free. Appends that would take a part of it are
+	// refused, so that a full storage can still be restarted, read and moved. Default 256 MiB, but
+	// at most an eighth of the free space and the log together. A negative value turns the
+	// reserve off.
+	ReserveBytes int64
+	// RetryInterval is the time between two attempts to write to a full disk, and between two
+	// looks at the free space. Default 250 ms, at least 1 ms.
 	RetryInterval time.Duration
 	// Remedies are added to log messages about damage. The default texts fit a partition
 	// that has other replicas.

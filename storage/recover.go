@@ -79,6 +79,9 @@ func (s *Storage) adopt(p txn.Partition, state *replicas.State, log *segment.Log
 	}
 	r := &replica{State: state, log: log}
 	s.mu.replicas[p] = r
+	for _, c := range state.Tail {
+		s.mu.space.replayed += int64(c.Len)
+	}
 	if state.ClosedBy != nil {
 		s.reportDamage(state.ClosedBy, s.o.Remedies.Journal)
 	}

@@ -134,6 +134,9 @@ func (s *Storage) Copy(ctx context.Context, m session.Copy) error {
 	}
 	write, err := r.Next.CheckCopy(&m, span)
 	if err == nil && write {
+		err = s.mayCopyLocked(len(m.Records))
+	}
+	if err == nil && write {
 		s.mu.queue.appends++
 	}
 	return s.finishLocked(ctx, r, write, err, journal.Entry{

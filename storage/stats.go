@@ -19,8 +19,8 @@ type Stats struct {
 	BacklogBytes int // bytes in memory that wait for the segments
 	Replicas     int
 	Damaged      int // replicas with damage
-	// Full says that the journal or the segments wait for room on the disk. If only the
-	// segments wait, appends are still accepted for a while.
+	// Full says that the journal or the segments wait for room on the disk, or that only its
+	// reserve is left. If only the segments wait, appends are still accepted for a while.
 	Full bool
 
 	Scrub         ScrubState // state of the background scrub
@@ -46,7 +46,7 @@ func (s *Storage) Stats() Stats {
 	defer s.mu.Unlock()
 	st.Appends, st.Waits, st.Checkpoints = s.mu.stats.appends, s.mu.stats.waits, s.mu.stats.checkpoints
 	st.QueueBytes, st.BacklogBytes = s.mu.queue.bytes(), s.mu.backlog
-	st.Full = s.mu.full.journal() != nil || s.mu.full.segments != nil
+	st.Full = s.refusingLocked() != nil
 	for _, r := range s.mu.replicas {
 		if r.NextService >= replicas.Unassigned {
 			continue

@@ -44,6 +44,7 @@ type Storage struct {
 	bulk          chan struct{}  // holds one element for each large read that is running
 	administering sync.WaitGroup // calls that create, repair, reset or remove replicas
 	scrubbing     sync.WaitGroup // the goroutine that reads all segments again and again
+	measuring     sync.WaitGroup // the goroutine that looks at the free space
 	scrub         scrubber
 
 	mu struct {
@@ -59,6 +60,7 @@ type Storage struct {
 		closed   bool
 		err      error // why the storage failed, or nil
 		full     full
+		space    space
 		want     struct{ checkpoint, flush bool } // work for the flusher
 		stats    counters
 		odd      []*DamagedError                 // damage that lost no transaction
@@ -145,7 +147,7 @@ func (s *Storage) open() (err error) {
 		FS: s.o.FS, Dir: s.folder.journal(), Cluster: s.o.ClusterKey,
 		FileBytes: s.o.JournalFileBytes, FilesMax: s.o.JournalFilesMax,
 		Retry: s.o.RetryInterval, Logger: s.o.Logger,
-		Snapshot: s.snapshot, Failed: s.fail,
+		Snapshot: s.snapshot, Failed: s.fail, Tight: s.tight,
 		Full: func(err error) { s.setJournalFull(&s.mu.full.preparing, err) },
 	}, found)
 	if err != nil {
@@ -155,6 +157,7 @@ func (s *Storage) open() (err error) {
 	s.mu.want.checkpoint = len(found.Files) > 0
 	s.wakeFlusher()
 	held := len(s.mu.replicas) // nobody else changes them yet
+	s.startMeasuring()
 	if s.o.ScrubBytesPerSecond > 0 {
 		s.scrubbing.Go(s.scrub.run)
 	}
@@ -206,6 +209,7 @@ func (s *Storage) close() error {
 	s.flushing.Wait()
 	s.administering.Wait()
 	s.scrubbing.Wait()
+	s.measuring.Wait()
 	s.settle()
 	err := s.journal.Close()
 	s.files.Close()

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/bytesize"
 	"github.com/waltz-log/waltz/internal/vfs"
 	"github.com/waltz-log/waltz/storage"
 	"github.com/waltz-log/waltz/storage/host"
@@ -25,6 +27,9 @@ A new storage node joins the cluster of the first server that calls it, unless
 With --name, it also refuses servers that look for another storage node. So a mistyped
 address can't put two replicas on one disk.
 
+When only --reserve is free on the disk, the storage node refuses appends. It can still be
+read and restarted, and its replicas can move to larger disks.
+
 SIGTERM and SIGINT stop the process with exit code 0. If the disk fails, it ends with 1.
 Then check the disk, and start the process again.`,
 		Example: `  waltz storage run --dir /var/lib/waltz/s1 --name s1 --listen 10.0.0.1:7272
@@ -36,6 +41,7 @@ Then check the disk, and start the process again.`,
 	f.String("dir", "", "folder of the storage node; it is created if it does not exist")
 	f.String("name", "", "name of the storage node in the cluster (default: any)")
 	f.String("cluster-key", "", "key of the cluster that the storage node belongs to (default: that of the folder, or of the first server that calls)")
+	f.String("reserve", "", "space that stays free on the disk, such as 1GiB, or 0 for none (default: 256MiB, less on a small disk)")
 	listenFlags(cmd, "127.0.0.1:7272")
 	procsFlag(cmd)
 	need(cmd, "dir")
@@ -83,7 +89,7 @@ func runStorage(cmd *cobra.Command, _ []string) (err error) {
 			err = errors.Join(err, stopped)
 		}
 	}()
-	metrics, stop, err := serveMetrics(cmd, h.Err, append(tlsMetrics(id), h.Collector())...)
+	metrics, stop, err := serveMetrics(cmd, h.Healthy, append(tlsMetrics(id), h.Collector())...)
 	if err != nil {
 		return err
 	}
@@ -113,6 +119,13 @@ func storageOptions(cmd *cobra.Command) (o host.Options, err error) {
 	o.Name = f.Lookup("name").Value.String()
 	o.Storage.ClusterKey = f.Lookup("cluster-key").Value.String()
 	o.Storage.FS = vfs.OS{}
+	if text := f.Lookup("reserve").Value.String(); text != "" {
+		reserve, err := bytesize.Parse(text)
+		if err != nil {
+			return o, usagef("--reserve: %w", err)
+		}
+		o.Storage.ReserveBytes = cmp.Or(reserve, -1)
+	}
 	o.Storage.Dir, err = filepath.Abs(f.Lookup("dir").Value.String())
 	return o, err
 }

@@ -22,7 +22,7 @@ const replicasDefault = 3
 // partition, which it chooses by their groups. If there is a cluster already, it returns
 // [ErrRefused].
 func Found(ctx context.Context, m metadata.Store, f Founding) (metadata.Cluster, [][]string, error) {
-	founding, err := f.plan()
+	founding, err := f.Plan()
 	if err != nil {
 		return founding.Cluster, nil, err
 	}
@@ -35,11 +35,12 @@ func Found(ctx context.Context, m metadata.Store, f Founding) (metadata.Cluster,
 
 // Check returns an [ErrInvalid] if such a cluster can't be created.
 func (f Founding) Check() error {
-	_, err := f.plan()
+	_, err := f.Plan()
 	return err
 }
 
-func (f Founding) plan() (metadata.Founding, error) {
+// Plan returns the metadata of such a cluster, with a new key. It writes nothing.
+func (f Founding) Plan() (metadata.Founding, error) {
 	if f.Replicas == 0 {
 		f.Replicas = min(replicasDefault, len(f.Storages))
 	}

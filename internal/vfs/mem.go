@@ -42,7 +42,8 @@ type Mem struct {
 	locks  map[string]bool
 	rules  []*Rule
 	hook   func(Op, string)
-	space  int64 // limit for the size of all files; negative means no limit
+	limit  int64 // for the size of all files; negative means no limit
+	sized  bool  // SpaceOf reports the limit
 	used   int64
 	counts map[Op]int
 	open   int // number of open files
@@ -53,7 +54,7 @@ var _ FS = (*Mem)(nil)
 // NewMem returns an empty file system without a limit of its size. It has a durable root
 // folder.
 func NewMem() *Mem {
-	m := &Mem{dirs: map[string]*memDir{}, locks: map[string]bool{}, space: -1, counts: map[Op]int{}}
+	m := &Mem{dirs: map[string]*memDir{}, locks: map[string]bool{}, limit: -1, counts: map[Op]int{}}
 	m.dirs["/"], m.dirs["."] = newMemDir(), newMemDir()
 	return m
 }
@@ -113,7 +114,7 @@ func (m *Mem) SetSyncHook(hook func(op Op, path string)) {
 func (m *Mem) SetSpace(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.space = bytes
+	m.limit = bytes
 }
 
 // Used returns the size of all files together, in bytes.
@@ -201,7 +202,7 @@ func (m *Mem) Create(name string) (File, error) {
 	if d.names[base] != nil {
 		return nil, &fs.PathError{Op: "create", Path: name, Err: fs.ErrExist}
 	}
-	if m.space == 0 {
+	if m.limit == 0 {
 		return nil, &fs.PathError{Op: "create", Path: name, Err: syscall.ENOSPC}
 	}
 	n := &memNode{file: &memData{path: name}}

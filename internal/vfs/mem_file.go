@@ -165,8 +165,8 @@ func (f *memFile) growLocked(size int64) error {
 		return nil
 	}
 	if !f.d.removed {
-		if f.m.space >= 0 && f.m.used+size-old > f.m.space {
-			return &fs.PathError{Op: "write", Path: f.d.path, Err: fmt.Errorf("%d of %d bytes used: %w", f.m.used, f.m.space, syscall.ENOSPC)}
+		if f.m.limit >= 0 && f.m.used+size-old > f.m.limit {
+			return &fs.PathError{Op: "write", Path: f.d.path, Err: fmt.Errorf("%d of %d bytes used: %w", f.m.used, f.m.limit, syscall.ENOSPC)}
 		}
 		f.m.used += size - old
 	}

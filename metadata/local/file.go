@@ -213,12 +213,5 @@ func makeDir(fsys vfs.FS, dir string) error {
 	if err := fsys.MkdirAll(dir); err != nil {
 		return fmt.Errorf("make folder %s: %w", dir, err)
 	}
-	for d := path.Dir(dir); ; d = path.Dir(d) {
-		if err := fsys.SyncDir(d); err != nil && !errors.Is(err, fs.ErrPermission) {
-			return fmt.Errorf("sync folder %s: %w", d, err)
-		}
-		if d == path.Dir(d) {
-			return nil
-		}
-	}
+	return vfs.SyncParents(fsys, dir)
 }

@@ -258,3 +258,11 @@ func TestGivenUpWhileWritten(t *testing.T) {
 	close(goOn)
 	require.NoError(t, g.Wait())
 }
+
+// A good disk may be mounted below a file system that can't sync folders, such as squashfs.
+func TestFolderAboveTakesNoSync(t *testing.T) {
+	mem := vfs.NewMem()
+	mem.Inject(vfs.Rule{Op: vfs.OpSyncDir, Match: "[./]", Err: syscall.EINVAL})
+	_, err := open(t, mem).Set(t.Context(), "k", []byte("1"), metadata.Absent)
+	require.NoError(t, err)
+}

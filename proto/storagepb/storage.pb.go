@@ -230,16 +230,21 @@ func (*DescribeRequest) Descriptor() ([]byte, []int) {
 }
 
 type DescribeResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                               // empty if the storage was started without a name
-	ClusterKey    string                 `protobuf:"bytes,2,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"` // empty if it belongs to no cluster yet
-	Start         uint64                 `protobuf:"fixed64,3,opt,name=start,proto3" json:"start,omitempty"`                           // random number of this start of the process
-	Full          bool                   `protobuf:"varint,4,opt,name=full,proto3" json:"full,omitempty"`                              // its disk is full
-	Failed        string                 `protobuf:"bytes,5,opt,name=failed,proto3" json:"failed,omitempty"`                           // why it has stopped for good; empty if it works
-	Protocol      int32                  `protobuf:"varint,6,opt,name=protocol,proto3" json:"protocol,omitempty"`                      // highest version of the protocol that it speaks; 0 means 1
-	Release       string                 `protobuf:"bytes,7,opt,name=release,proto3" json:"release,omitempty"`                         // its release, for people
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Name             string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                                     // empty if the storage was started without a name
+	ClusterKey       string                 `protobuf:"bytes,2,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`                       // empty if it belongs to no cluster yet
+	Start            uint64                 `protobuf:"fixed64,3,opt,name=start,proto3" json:"start,omitempty"`                                                 // random number of this start of the process
+	Full             bool                   `protobuf:"varint,4,opt,name=full,proto3" json:"full,omitempty"`                                                    // its disk is full, or only the reserve is left
+	Failed           string                 `protobuf:"bytes,5,opt,name=failed,proto3" json:"failed,omitempty"`                                                 // why it has stopped for good; empty if it works
+	Protocol         int32                  `protobuf:"varint,6,opt,name=protocol,proto3" json:"protocol,omitempty"`                                            // highest version of the protocol that it speaks; 0 means 1
+	Release          string                 `protobuf:"bytes,7,opt,name=release,proto3" json:"release,omitempty"`                                               // its release, for people
+	DiskSizeBytes    int64                  `protobuf:"varint,8,opt,name=disk_size_bytes,json=diskSizeBytes,proto3" json:"disk_size_bytes,omitempty"`           // 0 if it is unknown; then the next two are unknown, too
+	DiskFreeBytes    int64                  `protobuf:"varint,9,opt,name=disk_free_bytes,json=diskFreeBytes,proto3" json:"disk_free_bytes,omitempty"`           // includes the reserve
+	DiskReserveBytes int64                  `protobuf:"varint,10,opt,name=disk_reserve_bytes,json=diskReserveBytes,proto3" json:"disk_reserve_bytes,omitempty"` // appends are refused when no more than this is free
+	DiskLow          bool                   `protobuf:"varint,11,opt,name=disk_low,json=diskLow,proto3" json:"disk_low,omitempty"`                              // the log has nine tenths of the space that it can get, or more
+	LogBytes         int64                  `protobuf:"varint,12,opt,name=log_bytes,json=logBytes,proto3" json:"log_bytes,omitempty"`                           // segments of all its replicas
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *DescribeResponse) Reset() {
@@ -319,6 +324,41 @@ func (x *DescribeResponse) GetRelease() string {
 		return x.Release
 	}
 	return ""
+}
+
+func (x *DescribeResponse) GetDiskSizeBytes() int64 {
+	if x != nil {
+		return x.DiskSizeBytes
+	}
+	return 0
+}
+
+func (x *DescribeResponse) GetDiskFreeBytes() int64 {
+	if x != nil {
+		return x.DiskFreeBytes
+	}
+	return 0
+}
+
+func (x *DescribeResponse) GetDiskReserveBytes() int64 {
+	if x != nil {
+		return x.DiskReserveBytes
+	}
+	return 0
+}
+
+func (x *DescribeResponse) GetDiskLow() bool {
+	if x != nil {
+		return x.DiskLow
+	}
+	return false
+}
+
+func (x *DescribeResponse) GetLogBytes() int64 {
+	if x != nil {
+		return x.LogBytes
+	}
+	return 0
 }
 
 type AppendRequest struct {
@@ -3197,7 +3237,7 @@ var File_storagepb_storage_proto protoreflect.FileDescriptor
 const file_storagepb_storage_proto_rawDesc = "" +
 	"\n" +
 	"\x17storagepb/storage.proto\x12\x10waltz.storage.v1\"\x11\n" +
-	"\x0fDescribeRequest\"\xbf\x01\n" +
+	"\x0fDescribeRequest\"\xf5\x02\n" +
 	"\x10DescribeResponse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\vcluster_key\x18\x02 \x01(\tR\n" +
@@ -3206,7 +3246,13 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\x04full\x18\x04 \x01(\bR\x04full\x12\x16\n" +
 	"\x06failed\x18\x05 \x01(\tR\x06failed\x12\x1a\n" +
 	"\bprotocol\x18\x06 \x01(\x05R\bprotocol\x12\x18\n" +
-	"\arelease\x18\a \x01(\tR\arelease\"`\n" +
+	"\arelease\x18\a \x01(\tR\arelease\x12&\n" +
+	"\x0fdisk_size_bytes\x18\b \x01(\x03R\rdiskSizeBytes\x12&\n" +
+	"\x0fdisk_free_bytes\x18\t \x01(\x03R\rdiskFreeBytes\x12,\n" +
+	"\x12disk_reserve_bytes\x18\n" +
+	" \x01(\x03R\x10diskReserveBytes\x12\x19\n" +
+	"\bdisk_low\x18\v \x01(\bR\adiskLow\x12\x1b\n" +
+	"\tlog_bytes\x18\f \x01(\x03R\blogBytes\"`\n" +
 	"\rAppendRequest\x12\x1b\n" +
 	"\tfirst_seq\x18\x01 \x01(\x04R\bfirstSeq\x122\n" +
 	"\aappends\x18\x02 \x03(\v2\x18.waltz.storage.v1.AppendR\aappends\"\xe4\x01\n" +

@@ -158,6 +158,19 @@ func (h *Host) Err() error {
 	return nil
 }
 
+// Healthy returns why the storage takes no appends: it has failed, or its disk is full. Otherwise
+// it returns nil.
+func (h *Host) Healthy() error {
+	st := h.Storage()
+	if st == nil {
+		return nil
+	}
+	if err := st.Err(); err != nil {
+		return err
+	}
+	return st.Refusing()
+}
+
 // Stop ends all streams and closes the storage. Appends that were accepted are written
 // first. Stop the gRPC server afterwards. Until then, new calls are refused. Stop may be
 // called more than once.
@@ -215,6 +228,8 @@ func (s *service) Describe(context.Context, *storagepb.DescribeRequest) (*storag
 		return r, nil
 	}
 	r.ClusterKey, r.Start, r.Full = st.ClusterKey(), uint64(st.Start()), st.Stats().Full
+	d := st.Disk()
+	r.DiskSizeBytes, r.DiskFreeBytes, r.DiskReserveBytes, r.DiskLow, r.LogBytes = d.SizeBytes, d.FreeBytes, d.ReserveBytes, d.Low, d.LogBytes
 	if err := st.Err(); err != nil {
 		r.Failed = fmt.Sprint(err)
 	}

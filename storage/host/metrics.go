@@ -17,6 +17,7 @@ type Metric struct {
 // sample is what the metrics are taken from.
 type sample struct {
 	storage.Stats
+	disk    storage.Disk
 	servers int
 }
 
@@ -48,7 +49,12 @@ func Metrics() []Metric {
 		{"waltz_storage_scrub_damaged_ranges_total", "Damaged ranges that the background scrub has found. If it is not 0, check the disk.", counter, func(s *sample) float64 { return float64(s.ScrubDamage) }},
 		{"waltz_storage_scrub_last_pass_timestamp_seconds", "When the last pass of the background scrub ended, in seconds since 1970. 0 if there was none.", gauge, lastPass},
 		{"waltz_storage_scrub_progress_ratio", "How much of the current pass is done. 0 if none is running.", gauge, progress},
-		{"waltz_storage_full", "1 while the disk is full and appends are refused.", gauge, func(s *sample) float64 { return flag(s.Full) }},
+		{"waltz_storage_disk_size_bytes", "Size of the disk. 0 if the file system does not tell.", gauge, func(s *sample) float64 { return float64(s.disk.SizeBytes) }},
+		{"waltz_storage_disk_free_bytes", "Free space on the disk, with the reserve.", gauge, func(s *sample) float64 { return float64(s.disk.FreeBytes) }},
+		{"waltz_storage_disk_reserve_bytes", "Appends are refused when no more than this is free, so that the log can still be read and moved.", gauge, func(s *sample) float64 { return float64(s.disk.ReserveBytes) }},
+		{"waltz_storage_disk_low", "1 if the log has nine tenths of the space that it can get, or more. Enlarge the disk.", gauge, func(s *sample) float64 { return flag(s.disk.Low) }},
+		{"waltz_storage_log_bytes", "Size of the segments of all replicas.", gauge, func(s *sample) float64 { return float64(s.disk.LogBytes) }},
+		{"waltz_storage_full", "1 while the disk is full, or only its reserve is left, and appends are refused.", gauge, func(s *sample) float64 { return flag(s.Full) }},
 	}
 }
 
@@ -76,7 +82,7 @@ func progress(s *sample) float64 {
 // Collector returns a Prometheus collector for a storage that has no host, since it runs in
 // the process of its server. It does its work only when it is scraped.
 func Collector(s *storage.Storage) prometheus.Collector {
-	return newCollector(func() *sample { return &sample{Stats: s.Stats()} })
+	return newCollector(func() *sample { return &sample{Stats: s.Stats(), disk: s.Disk()} })
 }
 
 // Collector returns a Prometheus collector for the storage. It exports nothing while the
@@ -87,7 +93,7 @@ func (h *Host) Collector() prometheus.Collector {
 		if st == nil {
 			return nil
 		}
-		return &sample{Stats: st.Stats(), servers: int(h.servers.Load())}
+		return &sample{Stats: st.Stats(), disk: st.Disk(), servers: int(h.servers.Load())}
 	})
 }
 

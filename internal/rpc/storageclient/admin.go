@@ -59,9 +59,20 @@ type Storage struct {
 	Name       string
 	ClusterKey string // empty if it belongs to no cluster yet
 	Start      session.Start
-	Full       bool
+	Full       bool   // its disk is full, or only the reserve is left
 	Failed     string // why it has stopped for good; empty if it has not
 	Version    version.Version
+	Disk       Disk
+}
+
+// Disk says how full the disk of a storage is. It is zero if the storage belongs to no cluster yet,
+// or is of an older release.
+type Disk struct {
+	SizeBytes    int64 // 0 if it is unknown; then FreeBytes and ReserveBytes are unknown, too
+	FreeBytes    int64 // includes the reserve
+	ReserveBytes int64 // appends are refused when no more than this is free
+	LogBytes     int64 // segments of all its replicas
+	Low          bool  // the log has nine tenths of the space that it can get, or more
 }
 
 // Describe asks a storage for its name, cluster and state. Storages of all clusters
@@ -74,6 +85,9 @@ func (c *Client) Describe(ctx context.Context) (Storage, error) {
 	return Storage{
 		Name: r.GetName(), ClusterKey: r.GetClusterKey(), Start: session.Start(r.GetStart()), Full: r.GetFull(), Failed: r.GetFailed(),
 		Version: version.OfSender(r),
+		Disk: Disk{
+			SizeBytes: r.GetDiskSizeBytes(), FreeBytes: r.GetDiskFreeBytes(), ReserveBytes: r.GetDiskReserveBytes(), LogBytes: r.GetLogBytes(), Low: r.GetDiskLow(),
+		},
 	}, nil
 }
 

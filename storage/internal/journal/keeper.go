@@ -15,6 +15,9 @@ import (
 // have to wait until a whole file is written.
 const fillBytes = 1 << 20
 
+// errTight says that the next file waits for a checkpoint. See Config.Tight.
+var errTight = errors.New("no room for one more journal file")
+
 // keeper prepares the next file and frees the old ones, on a goroutine of its own. Only the
 // keeper creates, renames and removes journal files.
 type keeper struct {
@@ -35,6 +38,9 @@ func (k *keeper) run() {
 		switch err := k.step(); {
 		case err == nil:
 			k.tellFull(nil)
+		case errors.Is(err, errTight):
+			k.tellFull(nil)
+			retry.Reset(k.w.c.Retry)
 		case IsFull(err):
 			k.tellFull(err)
 			retry.Reset(k.w.c.Retry)
@@ -127,6 +133,9 @@ func (k *keeper) prepare() error {
 	ahead, many := k.next > k.w.nextNumber(), int(k.next-k.oldest) > k.w.c.FilesMax
 	if ahead || many || k.w.closing() {
 		return nil
+	}
+	if tight := k.w.c.Tight; !k.fill && k.oldest < k.w.Current() && tight != nil && tight(k.w.fileBytes()) {
+		return errTight
 	}
 	f, err := k.make()
 	if err != nil {

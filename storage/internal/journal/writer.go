@@ -29,6 +29,9 @@ type Config struct {
 	// Full is called with an error when there is no room for the next file, and with nil
 	// when there is room again. It is called on a goroutine of the journal.
 	Full func(error)
+	// Tight reports whether the disk is too full for one more file of this size. Then the
+	// journal waits until it can use an old file again, if it has one. Tight may be nil.
+	Tight func(bytes int64) bool
 	// Failed is called after an error that makes the journal unusable.
 	Failed func(error)
 }

@@ -47,6 +47,7 @@ type Log struct {
 	c       Config
 	extents atomic.Pointer[[]Extent] // replaced, never changed
 	suspect atomic.Pointer[string]   // name of an index that a reader found damaged
+	sizes   sync.Map                 // of the files of earlier processes, by Extent
 	headers headers
 	w       writer
 }
@@ -102,16 +103,30 @@ func (l *Log) Positioned() bool { return l.w.positioned }
 
 // Bytes returns the size of all segments in bytes, without their indexes.
 func (l *Log) Bytes() (all int64) {
-	for _, e := range l.Extents() {
-		size := e.Size
-		if size == 0 {
-			if info, err := l.c.FS.Stat(l.path(segmentName(e.First))); err == nil {
-				size = info.Size()
-			}
+	extents := l.Extents()
+	for i, e := range extents {
+		if e.Size == 0 {
+			e.Size = l.fileBytes(e, i < len(extents)-1)
 		}
-		all += size
+		all += e.Size
 	}
 	return all
+}
+
+// fileBytes returns the size of a segment's file, or 0 if it is unknown. It asks only once for a
+// complete segment, since a log may have thousands.
+func (l *Log) fileBytes(e Extent, complete bool) int64 {
+	if size, known := l.sizes.Load(e); known {
+		return size.(int64)
+	}
+	info, err := l.c.FS.Stat(l.path(segmentName(e.First)))
+	if err != nil {
+		return 0
+	}
+	if complete {
+		l.sizes.Store(e, info.Size())
+	}
+	return info.Size()
 }
 
 // segmentName returns the file name of the segment that begins with the record first.

@@ -51,6 +51,11 @@ type Options struct {
 	// TLSAllow has the names of the certificates with which other processes may connect.
 	// Default: all certificates that the authorities in TLS.CA have issued.
 	TLSAllow []string
+	// Policy is a YAML file that gives the names of certificates their roles: which partitions
+	// they may read, and to which they may append. Everything else is denied. Changes of the file
+	// count after about a second. It needs TLS. Clients in this process have all roles. Default:
+	// everybody who can connect may do everything.
+	Policy string
 	// Server has the limits of the server. Open sets its identity, metadata and replicas.
 	Server server.Options
 	// Storage has the limits of the storage. Open sets its folder, file system and
@@ -88,6 +93,7 @@ func (o Options) withDefaults() (Options, error) {
 	m.Want(o.Dir != "", "Dir is not set")
 	m.Want(o.Partitions >= 0 && o.Partitions <= o.partitionsMax(), "Partitions is %d: want 1 to %d", o.Partitions, PartitionsMax)
 	m.Want(o.Mode <= CreateNew, "Mode is %d: want OpenOrCreate, OpenExisting or CreateNew", o.Mode)
+	m.Want(o.Policy == "" || o.TLS != waltz.TLS{}, "Policy is set, but TLS is not: roles belong to certificates")
 	options.AtLeast(&m, "ReadyMax", &o.ReadyMax, readyDefault, 0)
 	if o.FS == nil {
 		o.FS = vfs.OS{}

@@ -11,8 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/waltz-log/waltz/internal/rpc/guard"
 	"github.com/waltz-log/waltz/internal/rpc/memnet"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/metadata"
@@ -31,6 +31,7 @@ type Waltz struct {
 	folder  *folder // has the lock, the metadata and the storage
 	server  *server.Server
 	grpc    *grpc.Server
+	guard   *guard.Guard
 	memory  *memnet.Listener
 	tcp     net.Listener // nil if Options.Listen is empty
 	serving sync.WaitGroup
@@ -71,6 +72,9 @@ func (w *Waltz) start(ctx context.Context) (err error) {
 	id, err := secure.Load(w.o.TLS, w.o.Logger)
 	if err != nil {
 		return err
+	}
+	if w.guard, err = guard.New(w.o.Policy, w.o.Logger); err != nil {
+		return fmt.Errorf("policy: %w", err)
 	}
 	if w.o.Listen != "" { // first, so that no log is created if the address is in use
 		if w.tcp, err = new(net.ListenConfig).Listen(ctx, "tcp", w.o.Listen); err != nil {
@@ -143,11 +147,17 @@ func (w *Waltz) serverOptions() server.Options {
 }
 
 func (w *Waltz) serve(outside credentials.TransportCredentials) {
-	w.grpc = grpc.NewServer(append(w.server.GRPCOptions(), grpc.Creds(inMemory{outside}))...)
+	options := append(w.server.GRPCOptions(), grpc.Creds(inMemory{outside}))
+	w.grpc = grpc.NewServer(append(options, w.guard.ServerOptions()...)...)
 	w.server.Register(w.grpc)
 	w.serveOn(w.memory)
 	if w.tcp != nil {
 		w.serveOn(w.tcp)
+		stop := w.guard.Follow()
+		w.serving.Go(func() {
+			<-w.stopWatch
+			stop()
+		})
 	}
 }
 
@@ -160,7 +170,7 @@ type inMemory struct {
 // ServerHandshake implements credentials.TransportCredentials.
 func (m inMemory) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	if _, inside := c.LocalAddr().(memnet.Addr); inside {
-		return insecure.NewCredentials().ServerHandshake(c)
+		return c, guard.Inside{}, nil
 	}
 	return m.TransportCredentials.ServerHandshake(c)
 }
@@ -232,9 +242,9 @@ func (w *Waltz) Damaged() *server.DamagedError { return w.damaged }
 // Server returns the server, for statistics and metrics.
 func (w *Waltz) Server() *server.Server { return w.server }
 
-// Collectors returns the Prometheus metrics of the server and the storage.
+// Collectors returns the Prometheus metrics of the server, the storage and the policy.
 func (w *Waltz) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{w.server.Collector(), host.Collector(w.folder.storage)}
+	return append([]prometheus.Collector{w.server.Collector(), host.Collector(w.folder.storage)}, w.guard.Collectors()...)
 }
 
 // Close answers the appends in flight, closes all connections and releases the

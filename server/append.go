@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/rpc/guard"
 	"github.com/waltz-log/waltz/internal/rpc/streams"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
@@ -61,17 +62,32 @@ func (s *service) submit(ctx context.Context, g *wire.AppendGroup, a *answers) e
 	if !slices.IsSortedFunc(g.Attempts, byPartition) {
 		slices.SortStableFunc(g.Attempts, byPartition)
 	}
+	call := guard.CallOf(ctx)
 	for rest := g.Attempts; len(rest) > 0; {
 		n := 1
 		for n < len(rest) && rest[n].Partition == rest[0].Partition {
 			n++
 		}
-		if err := s.submitTo(ctx, rest[0].Partition, partition.Group{From: a, Attempts: rest[:n:n], Owner: g}); err != nil {
+		if err := call.Check(rest[0].Partition); err != nil {
+			deny(rest[:n], err, a)
+		} else if err := s.submitTo(ctx, rest[0].Partition, partition.Group{From: a, Attempts: rest[:n:n], Owner: g}); err != nil {
 			return err
 		}
 		rest = rest[n:]
 	}
 	return nil
+}
+
+// deny refuses transactions of a client that may not append to their partition.
+func deny(attempts []wire.Attempt, why error, a *answers) {
+	first, again := wire.Deny(why), wire.DenyResend(why)
+	for i := range attempts {
+		refusal := first
+		if attempts[i].Resend {
+			refusal = again
+		}
+		a.Refused(attempts[i].Seq, *refusal)
+	}
 }
 
 func byPartition(a, b wire.Attempt) int { return int(a.Partition) - int(b.Partition) }

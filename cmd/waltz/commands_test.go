@@ -16,7 +16,7 @@ import (
 // answers, the exit code is 1 and stdout is empty. Otherwise --output json prints one object.
 func TestEveryCommandTellsWhetherItSucceeded(t *testing.T) {
 	t.Parallel()
-	alone := []string{"waltz cluster create", "waltz migrate sql", "waltz sink schema", "waltz version"} // need no server
+	alone := []string{"waltz certs", "waltz cluster create", "waltz migrate sql", "waltz sink schema", "waltz version"} // need no server
 	eachCommand(newRoot(), func(cmd *cobra.Command) {
 		name := cmd.CommandPath()
 		if cmd.HasSubCommands() || strings.Contains(name, "completion") || strings.Contains(name, "help") {

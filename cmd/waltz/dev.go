@@ -115,7 +115,7 @@ func devOptions(cmd *cobra.Command) (o embedded.Options, err error) {
 		}
 	}
 	o.Listen = f.Lookup("listen").Value.String()
-	o.TLS = tlsFiles(cmd)
+	o.TLS, o.Policy = tlsFiles(cmd), f.Lookup("policy").Value.String()
 	if o.TLSAllow, err = allowed(cmd); err != nil {
 		return o, err
 	}

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
+	"github.com/waltz-log/waltz/internal/rpc/guard"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/safeurl"
 )
@@ -32,7 +33,14 @@ func listenFlags(cmd *cobra.Command, listen string) {
 	config.Check(f.Lookup("listen"), checkListen)
 	config.Check(f.Lookup("metrics-listen"), orEmpty(checkListen))
 	tlsFlags(cmd)
+	policyFlag(cmd)
+	pprofFlag(cmd)
 	config.AddFlags(f)
+}
+
+// pprofFlag adds --pprof to a command that has --metrics-listen.
+func pprofFlag(cmd *cobra.Command) {
+	cmd.Flags().Bool("pprof", true, "serve profiles at /debug/pprof of --metrics-listen; --pprof=false switches them off")
 }
 
 // checkListen returns an error if a process can't listen on an address.
@@ -93,20 +101,31 @@ func drainContext(cmd *cobra.Command) (context.Context, context.CancelFunc, erro
 
 // grpcProcess is a gRPC server on an address.
 type grpcProcess struct {
-	server *grpc.Server
+	server *grpcServer
 	addr   net.Addr
 	failed chan error // receives the error if the server ends without stop
 	done   chan struct{}
 }
 
-// newGRPC returns a gRPC server with the options of what it serves, and with TLS if id is not
-// nil.
-func newGRPC(cmd *cobra.Command, id *secure.Identity, options []grpc.ServerOption) (*grpc.Server, error) {
+// grpcServer is a gRPC server behind a guard.
+type grpcServer struct {
+	*grpc.Server
+	guard *guard.Guard
+}
+
+// newGRPC returns a gRPC server with the options of what it serves, with the policy of the flags,
+// and with TLS if id is not nil.
+func newGRPC(cmd *cobra.Command, id *secure.Identity, options []grpc.ServerOption) (*grpcServer, error) {
 	allow, err := allowed(cmd)
 	if err != nil {
 		return nil, err
 	}
-	return grpc.NewServer(append(options, grpc.Creds(id.Credentials(allow...)))...), nil
+	g, err := newGuard(cmd)
+	if err != nil {
+		return nil, err
+	}
+	options = append(options, grpc.Creds(id.Credentials(allow...)))
+	return &grpcServer{grpc.NewServer(append(options, g.ServerOptions()...)...), g}, nil
 }
 
 func listenGRPC(cmd *cobra.Command) (net.Listener, error) {
@@ -118,10 +137,12 @@ func listenGRPC(cmd *cobra.Command) (net.Listener, error) {
 	return l, nil
 }
 
-func serveGRPC(l net.Listener, s *grpc.Server) *grpcProcess {
+func serveGRPC(l net.Listener, s *grpcServer) *grpcProcess {
 	p := &grpcProcess{server: s, addr: l.Addr(), failed: make(chan error, 1), done: make(chan struct{})}
+	stopFollowing := s.guard.Follow()
 	go func() {
 		defer close(p.done)
+		defer stopFollowing()
 		if err := s.Serve(l); err != nil && !errors.Is(err, grpc.ErrServerStopped) {
 			p.failed <- fmt.Errorf("serve on %s: %w", l.Addr(), err)
 		}
@@ -160,8 +181,14 @@ func listenMetrics(cmd *cobra.Command) (net.Listener, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for metrics on %s: %w", listen, err)
 	}
+	if on, _ := cmd.Flags().GetBool("pprof"); on { // a command without the flag serves none
+		return withProfiles{l}, nil
+	}
 	return l, nil
 }
+
+// withProfiles is a listener on which serveHTTP also serves /debug/pprof.
+type withProfiles struct{ net.Listener }
 
 func closeListener(l net.Listener) error {
 	if l == nil {
@@ -179,7 +206,7 @@ func serveMetricsOn(l net.Listener, healthy func() error, metrics ...prometheus.
 	return "http://" + l.Addr().String() + "/metrics", serveHTTP(l, pages(healthy, metrics...))
 }
 
-// pages returns the pages /metrics, /healthz and /debug/pprof. Supervisors such as Kubernetes ask
+// pages returns the pages /metrics and /healthz. Supervisors such as Kubernetes ask
 // for health there, as their gRPC probes know no TLS.
 func pages(healthy func() error, metrics ...prometheus.Collector) *http.ServeMux {
 	registry := prometheus.NewRegistry()
@@ -194,14 +221,16 @@ func pages(healthy func() error, metrics ...prometheus.Collector) *http.ServeMux
 		}
 		fmt.Fprintln(w, "ok")
 	})
-	mux.HandleFunc("/debug/pprof/", pprof.Index)
-	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
-	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	return mux
 }
 
 // serveHTTP serves pages on a listener until stop is called.
 func serveHTTP(l net.Listener, mux *http.ServeMux) (stop func()) {
+	if _, on := l.(withProfiles); on {
+		mux.HandleFunc("/debug/pprof/", pprof.Index)
+		mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
+		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
+	}
 	s := &http.Server{Handler: mux, ReadHeaderTimeout: headerMax}
 	done := make(chan struct{})
 	go func() {

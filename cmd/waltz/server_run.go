@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -105,18 +106,15 @@ func runServer(cmd *cobra.Command, _ []string) (err error) {
 	o := server.Options{
 		ClusterKey: c.Key, ClusterName: c.Name, Partitions: c.Partitions, Metadata: m, Find: find(storages), Credentials: id.Credentials(), Logger: log,
 	}
-	operator := &admin.Cluster{Metadata: m, Storages: storages, Logger: log}
 	if isShared(metadataAddress(cmd)) {
 		o.Name, o.Address = nameAndAddress(cmd, l.Addr())
-		operator.Leaders = &adminrpc.Servers{Metadata: m, ClusterKey: c.Key, Credentials: id.Credentials()}
 	}
 	s, err := server.New(o)
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	if operator.Leaders == nil {
-		operator.Leaders = s
-	}
+	operator := newServerOperator(cmd, s, c, m, storages, id, log)
+	defer operator.close()
 	return serveCluster(cmd, l, id, s, operator, c)
 }
 
@@ -140,7 +138,7 @@ func nameAndAddress(cmd *cobra.Command, listens net.Addr) (name, address string)
 }
 
 // serveCluster serves until the process is told to stop, or until serving fails.
-func serveCluster(cmd *cobra.Command, l net.Listener, id *secure.Identity, s *server.Server, o admin.Operator, c metadata.Cluster) (err error) {
+func serveCluster(cmd *cobra.Command, l net.Listener, id *secure.Identity, s *server.Server, o *serverOperator, c metadata.Cluster) (err error) {
 	g, err := newGRPC(cmd, id, s.GRPCOptions())
 	if err != nil {
 		return errors.Join(err, l.Close())
@@ -151,7 +149,7 @@ func serveCluster(cmd *cobra.Command, l net.Listener, id *secure.Identity, s *se
 	defer p.stop()
 	s.Start()
 	defer func() { err = errors.Join(err, stopServer(cmd, s)) }()
-	metrics, stop, err := serveMetrics(cmd, s.Healthy, append(tlsMetrics(id), s.Collector())...)
+	metrics, stop, err := serveMetrics(cmd, s.Healthy, append(slices.Concat(tlsMetrics(id), g.guard.Collectors(), o.metrics), s.Collector())...)
 	if err != nil {
 		return err
 	}

@@ -42,6 +42,7 @@ several databases. Then their metrics also have the labels version and db.`,
 	sinkFlags(cmd, true)
 	cmd.Flags().String("metrics-listen", "", "address of Prometheus metrics at /metrics and of health at /healthz, host:port (default: none)")
 	config.Check(cmd.Flag("metrics-listen"), orEmpty(checkListen))
+	pprofFlag(cmd)
 	config.AddFlags(cmd.Flags())
 	return cmd
 }

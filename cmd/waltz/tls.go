@@ -34,7 +34,7 @@ func checkTLS(cmd *cobra.Command) error {
 	if err := tlsFiles(cmd).Check(); err != nil {
 		return usagef("--%w", err) // it begins with the name of a flag
 	}
-	return nil
+	return checkPolicy(cmd)
 }
 
 // tlsFiles returns the files that the flags name.

@@ -154,6 +154,9 @@ func Status(err error) error {
 
 func (e *Error) status() error {
 	s := status.New(e.Reason.code(), e.Error())
+	if _, is := Denial(e.Message); is {
+		s = status.New(codes.PermissionDenied, e.Message)
+	}
 	detailed, err := s.WithDetails(&clientpb.Refused{
 		Reason: clientpb.Reason(e.Reason), TransactionId: int64(e.TransactionID), Limit: e.Limit, Message: e.Message,
 	})

@@ -20,7 +20,7 @@ const dialMax = 30 * time.Second
 
 // LogOptions say which log a ledger is in.
 type LogOptions struct {
-	Log        string // address: waltz://host:port,..., zk://host:port,.../path or file:///abs/dir; required
+	Log        string // address: waltz://host:port,..., zk://host:port,.../path (zks:// with TLS) or file:///abs/dir; required
 	Partitions int    // how many the log must have; 0: 1 for a new log, any number for an existing one
 	MustExist  bool   // don't create a new log
 	Logger     *slog.Logger
@@ -35,7 +35,8 @@ func Dial(ctx context.Context, o LogOptions) (*waltz.Client, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialMax)
 	defer cancel()
-	client, err := waltz.Dial(ctx, withPartitions(o.Log, o.Partitions), waltz.Options{Schemes: []waltz.Scheme{embedded.NewScheme(node), zk.Scheme}, Logger: o.Logger, Hooks: o.Hooks})
+	schemes := []waltz.Scheme{embedded.NewScheme(node), zk.Scheme, zk.TLSScheme(o.Log)}
+	client, err := waltz.Dial(ctx, withPartitions(o.Log, o.Partitions), waltz.Options{Schemes: schemes, Logger: o.Logger, Hooks: o.Hooks})
 	if errors.Is(err, waltz.ErrAddress) {
 		return nil, fmt.Errorf("--log: %w", err)
 	}

@@ -1,0 +1,348 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+const (
+	// streamsMax is how many partitions are read at a time. Each holds about 1 MiB.
+	streamsMax = 16
+	// asksMax is how many high-water marks are asked for at a time.
+	asksMax = 256
+	// confirmMax is the number of partitions whose high-water mark a following backup lets the storage
+	// nodes confirm in one round. They take turns. For the others, it takes the word of their servers.
+	confirmMax = 64
+	// quietRounds is the number of rounds between the things that an idle backup does, too: it writes the
+	// head, asks for the names of kinds, and compares the last stamps.
+	quietRounds = 10
+)
+
+// copier copies a log to an open backup, in rounds. A round starts a task for each partition that has
+// none. The task asks where the partition ends, and adds its records to the writer. So a partition that
+// does not answer holds up no other. Only the goroutine of run writes to the store: at the end of a round,
+// and when an object is full. Meanwhile the tasks fill the next object.
+type copier struct {
+	r       *run
+	tasks   sync.WaitGroup
+	fail    context.CancelCauseFunc
+	asks    chan struct{} // has a token for each running call
+	streams chan struct{} // has a token for each running read
+	full    chan struct{} // has a token if the next object is full
+
+	mu         sync.Mutex
+	w          *Writer
+	partitions []progress
+	newStamp   bool          // the next object has a stamp that is new in its partition
+	room       chan struct{} // closed and replaced when an object is sealed
+}
+
+// progress is what the copier knows of a partition.
+type progress struct {
+	busy     bool      // it has a task
+	current  time.Time // what was acknowledged before this time was added, by the word of its server
+	compared int       // the round in which its last stamp was compared
+}
+
+func newCopier(r *run, w *Writer) *copier {
+	return &copier{
+		r: r, w: w, partitions: make([]progress, w.Partitions), room: make(chan struct{}),
+		asks: make(chan struct{}, asksMax), streams: make(chan struct{}, streamsMax), full: make(chan struct{}, 1),
+	}
+}
+
+func (c *copier) run(ctx context.Context) error {
+	ctx, c.fail = context.WithCancelCause(ctx)
+	defer c.tasks.Wait()
+	defer c.fail(nil)
+	if !c.r.Follow {
+		return c.once(ctx)
+	}
+	for round := 0; ; round++ {
+		due, cancel := context.WithTimeout(ctx, c.r.Interval)
+		err := c.follow(ctx, round, due.Done())
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// once does a single round, however long it takes.
+func (c *copier) once(ctx context.Context) error {
+	if err := c.wait(ctx, c.start(ctx, 0), nil); err != nil {
+		return err
+	}
+	kindsErr := c.addKinds(ctx) // the records are worth storing without them
+	if err := c.flush(ctx, true); err != nil {
+		return err
+	}
+	// If another writer is ahead, its head may just have been replaced with an older one.
+	if _, err := get(ctx, c.r.store, objectName(c.w.objects)); err == nil {
+		return ErrOvertaken
+	} else if !isMissing(err) {
+		return err
+	}
+	return kindsErr
+}
+
+// follow does one round, and returns when the next one is due.
+func (c *copier) follow(ctx context.Context, round int, due <-chan struct{}) error {
+	quiet := round%quietRounds == 0
+	if quiet {
+		c.tasks.Go(func() {
+			if err := c.addKinds(ctx); err != nil {
+				c.r.Logger.Debug("the backup's names of kinds may be out of date", "error", err)
+			}
+		})
+	}
+	if err := c.wait(ctx, c.start(ctx, round), due); err != nil {
+		return err
+	}
+	if err := c.flush(ctx, quiet); err != nil {
+		return err
+	}
+	return c.wait(ctx, nil, due)
+}
+
+// wait stores full objects until one of two channels is closed.
+func (c *copier) wait(ctx context.Context, done, due <-chan struct{}) error {
+	for {
+		select {
+		case <-c.full:
+			if err := c.flush(ctx, false); err != nil {
+				return err
+			}
+			continue
+		case <-done:
+		case <-due:
+		case <-ctx.Done():
+		}
+		return context.Cause(ctx)
+	}
+}
+
+// start starts the tasks of a round. The channel is closed when they have ended.
+func (c *copier) start(ctx context.Context, round int) <-chan struct{} {
+	done := make(chan struct{})
+	c.tasks.Go(func() {
+		defer close(done)
+		var reported map[txn.Partition]txn.ID
+		began, turns := time.Now(), (len(c.partitions)+confirmMax-1)/confirmMax
+		if turns > 1 && round > 0 {
+			asking, cancel := context.WithTimeout(ctx, max(c.r.Interval, time.Second)/2)
+			reported = c.r.client.ReportedHighWaterMarks(asking)
+			cancel()
+		}
+		var tasks sync.WaitGroup
+		defer tasks.Wait()
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		for i := range c.partitions {
+			p, state, end := txn.Partition(i), &c.partitions[i], c.w.Ends[i]
+			mark, known := reported[p]
+			t := task{partition: p, end: end, began: began, mark: mark, confirm: !known || mark < end.Last || i%turns == round%turns}
+			switch {
+			case state.busy:
+			case !t.confirm && mark == end.Last:
+				state.current = began
+			default:
+				if t.compare = t.confirm && round >= state.compared+quietRounds; t.compare {
+					state.compared = round
+				}
+				state.busy = true
+				tasks.Go(func() { c.end(ctx, t, c.copy(ctx, t)) })
+			}
+		}
+	})
+	return done
+}
+
+// task is the work of one round on one partition.
+type task struct {
+	partition txn.Partition
+	end       End
+	began     time.Time
+	mark      txn.ID // up to where to copy, unless confirm is set
+	confirm   bool   // ask for a confirmed high-water mark
+	compare   bool   // compare the last stamp even if there is nothing to copy
+}
+
+func (c *copier) copy(ctx context.Context, t task) error {
+	if t.confirm {
+		err := limited(ctx, c.asks, func() (err error) {
+			ctx, cancel := context.WithTimeout(ctx, c.r.Timeout)
+			defer cancel()
+			t.mark, err = c.r.client.HighWaterMark(ctx, t.partition)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	switch {
+	case t.mark < t.end.Last:
+		return c.r.explainLoss(t.partition, t.end.Last, waltz.ErrOutOfRange)
+	case t.mark > t.end.Last:
+		c.r.Monitor.wanted(t.partition, t.mark)
+		return limited(ctx, c.streams, func() error { return c.read(ctx, t) })
+	case t.compare:
+		return limited(ctx, c.streams, func() error { return c.r.compare(ctx, t.partition, t.end) })
+	}
+	return nil
+}
+
+// limited calls f as soon as tokens has room.
+func limited(ctx context.Context, tokens chan struct{}, f func() error) error {
+	select {
+	case tokens <- struct{}{}:
+		defer func() { <-tokens }()
+		return f()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// read adds a partition's records up to the task's mark. It gives up if the log sends nothing for too long.
+func (c *copier) read(ctx context.Context, t task) error {
+	reading, cancel := context.WithCancel(ctx)
+	defer cancel()
+	silence := time.AfterFunc(c.r.Timeout, cancel)
+	defer silence.Stop()
+	last := t.end.Last
+	err := c.r.client.CopyRecords(reading, t.partition, last, t.end.Stamp, t.mark, func(f record.Frame, s record.Span) error {
+		silence.Stop()
+		defer silence.Reset(c.r.Timeout)
+		last = s.Last
+		return c.add(ctx, frame{s, f})
+	})
+	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
+		return fmt.Errorf("the log has sent nothing for %s: %w", c.r.Timeout, err)
+	}
+	return c.r.explainLoss(t.partition, last, err)
+}
+
+// add adds a frame to the next object, as soon as that is not full.
+func (c *copier) add(ctx context.Context, f frame) error {
+	c.mu.Lock()
+	for c.fullLocked() {
+		room := c.room
+		c.mu.Unlock()
+		select {
+		case <-room:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+		c.mu.Lock()
+	}
+	defer c.mu.Unlock()
+	c.newStamp = c.newStamp || f.LastStamp != c.w.Ends[f.Partition].Stamp
+	err := c.w.addChecked(f)
+	if c.fullLocked() {
+		select {
+		case c.full <- struct{}{}:
+		default:
+		}
+	}
+	return err
+}
+
+func (c *copier) fullLocked() bool { return len(c.w.buf)-prefixSize >= c.r.ObjectBytes }
+
+// end ends a task.
+func (c *copier) end(ctx context.Context, t task, err error) {
+	switch {
+	case err == nil || ctx.Err() != nil:
+	case final(err) || !c.r.Follow:
+		c.fail(err)
+	default:
+		c.r.trouble(err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	state := &c.partitions[t.partition]
+	state.busy = false
+	if err != nil {
+		return
+	}
+	state.current = t.began
+	if t.confirm {
+		c.w.Complete(t.partition, txn.TimestampOf(t.began))
+	}
+}
+
+func (c *copier) addKinds(ctx context.Context) error {
+	names, err := c.r.kinds(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.w.AddKinds(names)
+	return err
+}
+
+// flush stores what was added. If that is nothing, it writes only if always is set.
+func (c *copier) flush(ctx context.Context, always bool) error {
+	s, current, newStamp := c.seal()
+	if s.records != nil || always {
+		if err := c.store(ctx, s, newStamp); err != nil {
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			return err
+		}
+	}
+	if c.r.Monitor.current(current) {
+		c.r.Logger.Info("backup has caught up")
+	}
+	return nil
+}
+
+// seal ends the next object. current is the oldest of the partitions' times.
+func (c *copier) seal() (s sealed, current time.Time, newStamp bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	current = c.partitions[0].current
+	for _, p := range c.partitions {
+		if p.current.Before(current) {
+			current = p.current
+		}
+	}
+	s, newStamp, c.newStamp = c.w.seal(), c.newStamp, false
+	select {
+	case <-c.full:
+	default:
+	}
+	close(c.room)
+	c.room = make(chan struct{})
+	return s, current, newStamp
+}
+
+func (c *copier) store(ctx context.Context, s sealed, newStamp bool) error {
+	if newStamp {
+		if err := c.r.compareAll(ctx, s.Ends); err != nil {
+			return err
+		}
+	}
+	if len(s.records) < c.r.ObjectBytes { // full objects are in a hurry, and a small one follows them
+		if err := c.r.checkPresent(ctx); err != nil {
+			return err
+		}
+	}
+	objects := c.w.objects
+	err := c.w.write(ctx, s)
+	if err == nil || c.w.objects > objects {
+		r := &c.r.result
+		recordsBefore, bytesBefore := r.Size()
+		records, bytes := s.Size()
+		r.Added = Counts{r.Added.Objects + c.w.objects - objects, r.Added.Records + records - recordsBefore, r.Added.Bytes + bytes - bytesBefore}
+		r.State = s.State
+		c.r.Monitor.stored(r)
+	}
+	return err
+}

@@ -1,0 +1,53 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// compareAll returns an error unless the log has the last transaction of each partition.
+func (r *run) compareAll(ctx context.Context, ends []End) error {
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(streamsMax)
+	for p, e := range ends {
+		g.Go(func() error { return r.compare(ctx, txn.Partition(p), e) })
+	}
+	return g.Wait()
+}
+
+// compare returns an error unless the log has the last transaction of a partition. An ID and a stamp
+// never mean two different transactions, so the log then has all before it, too.
+func (r *run) compare(ctx context.Context, p txn.Partition, e End) error {
+	if e.Last == txn.None {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	found, err := r.client.Fetch(ctx, p, []txn.ID{e.Last})
+	if err == nil && (found[0].Stamp != e.Stamp || txn.TimestampOf(found[0].Time) != e.Time) {
+		err = waltz.ErrDiverged
+	}
+	return r.explainLoss(p, e.Last, err)
+}
+
+// explainLoss turns the log's refusal of a transaction into [ErrOtherHistory]. It keeps other errors.
+func (r *run) explainLoss(p txn.Partition, id txn.ID, err error) error {
+	var what string
+	switch {
+	case errors.Is(err, waltz.ErrOutOfRange):
+		what = "ends before transaction"
+	case errors.Is(err, waltz.ErrDiverged):
+		what = "has another transaction with the ID"
+	default:
+		return err
+	}
+	return fmt.Errorf("%w: partition %d %s %d. The log was put back from a copy of its files, or recovered with a loss. "+
+		"Keep %s, from which waltz restore can bring the transactions back. To go on with this log, back it up to a new, empty destination",
+		ErrOtherHistory, p, what, id, r.store)
+}

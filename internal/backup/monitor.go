@@ -1,0 +1,106 @@
+package backup
+
+import (
+	"sync"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/txn"
+)
+
+// warnEvery is the time after which lasting trouble is logged again.
+const warnEvery = time.Minute
+
+// Monitor tells how one call of [Run] is doing. Its methods may be called concurrently.
+type Monitor struct {
+	mu       sync.Mutex
+	status   Status
+	upTo     time.Time // what was acknowledged before it is stored; zero if that is not known
+	began    time.Time
+	marks    []txn.ID // by partition: the highest ID that the log is known to have
+	failedAt time.Time
+	warnedAt time.Time
+}
+
+// Status is what a [Monitor] knows.
+type Status struct {
+	// Lag is the age of the oldest acknowledged transaction that the backup may lack. Until the first
+	// copy is complete, it is the time since the start.
+	Lag      time.Duration
+	Stored   int64  // number of records in the backup
+	Known    int64  // number of records that the log is known to have
+	Added    Counts // by this process
+	Failures int64  // number of reads and writes that have failed, and were tried again
+	Trouble  error  // the last failure, until the backup has got past it
+}
+
+// NewMonitor returns a monitor for [Options].
+func NewMonitor() *Monitor { return &Monitor{began: time.Now()} }
+
+// Status returns how the backup is doing now.
+func (m *Monitor) Status() Status {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	s := m.status
+	if s.Lag = time.Since(m.began); !m.upTo.IsZero() {
+		s.Lag = max(0, time.Since(m.upTo))
+	}
+	for _, mark := range m.marks {
+		s.Known += int64(mark + 1)
+	}
+	s.Known = max(s.Known, s.Stored)
+	return s
+}
+
+func (m *Monitor) opened(s *State) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.status.Stored, _ = s.Size()
+	m.marks = m.marks[:0]
+	for _, e := range s.Ends {
+		m.marks = append(m.marks, e.Last)
+	}
+	// A time in the future is from a wrong clock, and would hide the lag.
+	if t := s.Complete().Time(); s.Complete() != 0 && t.After(m.upTo) && t.Before(time.Now()) {
+		m.upTo = t
+	}
+}
+
+func (m *Monitor) wanted(p txn.Partition, mark txn.ID) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.marks[p] = mark
+}
+
+func (m *Monitor) stored(r *Result) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.status.Added = r.Added
+	m.status.Stored, _ = r.Size()
+}
+
+// current notes that everything is stored that was acknowledged before t. It reports whether that
+// ends trouble.
+func (m *Monitor) current(t time.Time) (recovered bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !t.IsZero() {
+		m.upTo = t
+	}
+	if recovered = m.status.Trouble != nil && t.After(m.failedAt); recovered {
+		m.status.Trouble = nil
+	}
+	return recovered
+}
+
+// failed notes a failure, and reports whether to log it.
+func (m *Monitor) failed(err error) (news bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.failedAt = time.Now()
+	if news = m.status.Trouble == nil || m.failedAt.Sub(m.warnedAt) >= warnEvery; news {
+		m.warnedAt = m.failedAt
+	}
+	m.status.Trouble = err
+	m.status.Failures++
+	return news
+}

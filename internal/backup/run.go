@@ -1,0 +1,191 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/options"
+	"github.com/waltz-log/waltz/metadata"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Options of [Run]. The zero value works.
+type Options struct {
+	// Follow makes Run go on until its context ends, also while the log or the store is unreachable.
+	Follow bool
+	// Interval is the time between two looks at the log. Each look that finds something new makes one
+	// object. Default: 1 s.
+	Interval time.Duration
+	// Timeout is how long the log may take for one answer. Default: 10 s.
+	Timeout time.Duration
+	// ObjectBytes is the size from which an object is stored at once. Two of them are in memory.
+	// Default: 8 MiB.
+	ObjectBytes int
+	// Monitor tells other goroutines how the backup is doing. It may be nil.
+	Monitor *Monitor
+	// Logger gets a line when trouble begins and when it ends. Default: no logging.
+	Logger *slog.Logger
+}
+
+func (o Options) withDefaults() (Options, error) {
+	var m options.Mistakes
+	options.AtLeast(&m, "Interval", &o.Interval, time.Second, time.Millisecond)
+	options.AtLeast(&m, "Timeout", &o.Timeout, 10*time.Second, 1)
+	options.AtLeast(&m, "ObjectBytes", &o.ObjectBytes, 8<<20, 1)
+	if o.Monitor == nil {
+		o.Monitor = NewMonitor()
+	}
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	return o, m.Err("backup options")
+}
+
+// Result is what [Run] has done.
+type Result struct {
+	State        // of the whole backup
+	Added Counts // by this call
+}
+
+// Counts are an amount of stored data.
+type Counts struct{ Objects, Records, Bytes int64 }
+
+// Run adds to a backup what it lacks of a log: at least everything that was acknowledged before the
+// call. It begins the backup if the store is empty.
+//
+// With [Options.Follow], it goes on until ctx ends. Then it takes up to [Options.Timeout] to copy the
+// rest, and returns nil. It gives up only if the store does not work at the start, and for errors that
+// waiting does not cure: [ErrOtherLog], [ErrOtherHistory], [ErrOverwrites], [ErrNewerFormat], and a
+// [*DamageError] at the backup's start or end.
+func Run(ctx context.Context, c *waltz.Client, s Store, o Options) (Result, error) {
+	o, err := o.withDefaults()
+	if err != nil {
+		return Result{}, err
+	}
+	r := &run{Options: o, client: c, store: s}
+	if r.manifest, err = describe(ctx, c, o.Timeout); err == nil {
+		err = r.repeat(ctx)
+	}
+	if o.Follow && ctx.Err() != nil && !final(err) {
+		err = nil
+		r.finish(ctx)
+	}
+	return r.result, err
+}
+
+// describe returns the manifest of a log, without the names of kinds.
+func describe(ctx context.Context, c *waltz.Client, timeout time.Duration) (Manifest, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	m := Manifest{ClusterKey: c.LogID(), Name: c.Name(), Partitions: c.Partitions()}
+	ancestors, err := c.Ancestors(ctx)
+	for _, a := range ancestors {
+		m.Ancestors = append(m.Ancestors, metadata.Ancestor{Key: a.LogID, RestoredAt: a.RestoredAt, Cuts: a.Cuts})
+	}
+	return m, err
+}
+
+// run is one call of Run.
+type run struct {
+	Options
+	client   *waltz.Client
+	store    Store
+	manifest Manifest
+	opened   bool // the backup was open once
+	result   Result
+}
+
+// repeat opens the backup and copies to it. After an error, it begins again with what the store has,
+// so it does not matter whether a failed write has happened.
+func (r *run) repeat(ctx context.Context) error {
+	for {
+		err := r.attempt(ctx)
+		switch {
+		case err == nil || ctx.Err() != nil || final(err):
+			return err
+		case errors.Is(err, ErrOvertaken):
+			r.Logger.Debug("another process writes the same backup", "destination", r.store.String())
+		case r.Follow && r.opened:
+			r.trouble(err)
+		default:
+			return err
+		}
+		select {
+		case <-time.After(min(r.Interval, time.Second)):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+func (r *run) attempt(ctx context.Context) error {
+	if r.opened { // a backup that has vanished is not begun again: its disk may only be unmounted
+		if _, err := Open(ctx, r.store); err != nil {
+			return err
+		}
+	}
+	w, err := OpenWriter(ctx, r.store, r.manifest)
+	if err != nil {
+		return err
+	}
+	if !r.opened {
+		records, _ := w.Size()
+		r.Logger.Info("backup begins", "destination", r.store.String(), "cluster_key", w.ClusterKey, "transactions_stored", records)
+	}
+	r.opened, r.result.State = true, w.clone()
+	r.Monitor.opened(&w.State)
+	if err := r.compareAll(ctx, w.Ends); err != nil {
+		return err
+	}
+	return newCopier(r, w).run(ctx)
+}
+
+// finish copies what was acknowledged before a following backup was told to stop.
+func (r *run) finish(ctx context.Context) {
+	if !r.opened {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.Timeout)
+	defer cancel()
+	r.Follow = false
+	if err := r.repeat(ctx); err != nil {
+		r.Logger.Warn("backup stops, and may lack the latest transactions", "error", err)
+	}
+}
+
+// final reports whether trying again does not help.
+func final(err error) bool {
+	_, damaged := errors.AsType[*DamageError](err)
+	return damaged || slices.ContainsFunc([]error{ErrOtherLog, ErrOtherHistory, ErrOverwrites, ErrNewerFormat, waltz.ErrOtherCluster, waltz.ErrClosed},
+		func(e error) bool { return errors.Is(err, e) })
+}
+
+func (r *run) trouble(err error) {
+	if r.Monitor.failed(err) {
+		r.Logger.Warn("backup is falling behind, trying again", "error", err)
+	}
+}
+
+func (r *run) kinds(ctx context.Context) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	kinds, err := r.client.Kinds(ctx)
+	return slices.Collect(maps.Values(kinds)), err
+}
+
+// checkPresent returns an error if the backup is no longer in its store.
+func (r *run) checkPresent(ctx context.Context) error {
+	o, err := get(ctx, r.store, objectName(0))
+	if isMissing(err) {
+		return fmt.Errorf("%s has vanished from %s", objectName(0), r.store)
+	}
+	if err != nil {
+		return err
+	}
+	return r.manifest.checkSame(r.store, &o.State.Manifest)
+}

@@ -1,0 +1,85 @@
+package waltz
+
+import (
+	"context"
+	"fmt"
+	"sync"
+
+	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/waltz/internal/codec"
+)
+
+// CopyRecords is for the command waltz backup. Applications use [Client.Subscribe].
+//
+// It passes the records of a partition to take as they are stored, verified and without gaps. They begin
+// after the transaction with the given ID and stamp, and end with last or a little later. It waits if last
+// is not committed yet. Its errors are those of a subscription.
+func (c *Client) CopyRecords(ctx context.Context, p Partition, after ID, stamp Stamp, last ID, take func(record.Frame, record.Span) error) error {
+	var refused error
+	err := c.retry(ctx, p, func(ctx context.Context, l *link) error {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		stream, err := l.subscribe(ctx, &SubscribeOptions{Partition: p}, after, stamp)
+		if err != nil {
+			return err
+		}
+		var in codec.Chunk
+		for after < last && refused == nil {
+			if err := stream.RecvMsg(&in); err != nil {
+				return callError(err)
+			}
+			if len(in.Frame) == 0 {
+				continue
+			}
+			s, err := in.Frame.Check()
+			if err != nil {
+				return fmt.Errorf("frame from the server: %w", err)
+			}
+			if s.Partition != p || s.First != after+1 || s.LeftOut > 0 {
+				return fmt.Errorf("wrong answer from the server: it did not send transaction %d with its data", after+1)
+			}
+			refused, after, stamp = take(in.Frame, s), s.Last, s.LastStamp
+		}
+		return nil
+	})
+	if err != nil {
+		return fmt.Errorf("read partition %d from transaction %d: %w", p, after+1, err)
+	}
+	return refused
+}
+
+// ReportedHighWaterMarks returns the high-water marks of all partitions with one call to each server.
+// Unlike that of [Client.HighWaterMark], a mark is not confirmed by the storage nodes, and may be too low
+// during a failover. Partitions whose owner does not answer before ctx ends are missing.
+func (c *Client) ReportedHighWaterMarks(ctx context.Context) map[Partition]ID {
+	owned := map[string][]Partition{}
+	c.mu.Lock()
+	for p, l := range c.routes {
+		if l != nil {
+			owned[l.addr] = append(owned[l.addr], Partition(p))
+		}
+	}
+	c.mu.Unlock()
+	var (
+		calls sync.WaitGroup
+		mu    sync.Mutex
+		marks = map[Partition]ID{}
+	)
+	for addr, partitions := range owned {
+		calls.Go(func() {
+			d, err := c.router.askOne(ctx, addr)
+			if err != nil {
+				return
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for _, p := range partitions {
+				if owners := d.GetOwners(); int(p) < len(d.GetCommitted()) && (len(owners) == 0 || owners[p] == addr) {
+					marks[p] = ID(d.GetCommitted()[p])
+				}
+			}
+		})
+	}
+	calls.Wait()
+	return marks
+}

@@ -1,5 +1,88 @@
 package main
 
-import "github.com/spf13/cobra"
+import (
+	"encoding/json"
+	"errors"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
 
-func newBackup() *cobra.Command { return &cobra.Command{Use: "backup"} }
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/backup/s3"
+)
+
+func newBackup() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "backup",
+		Short: "Copy a running log to a folder or to S3, and verify the copy",
+		Example: `  waltz backup run --log waltz://127.0.0.1:7171 --to /var/backups/waltz
+  waltz backup verify --from /var/backups/waltz`,
+	}
+	asGroup(cmd)
+	cmd.AddCommand(newBackupRun(), newBackupVerify())
+	return cmd
+}
+
+// destinationHelp explains the addresses of backups.
+const destinationHelp = `A backup is in a folder, or at s3://BUCKET/PREFIX. For a store other than Amazon's, add
+?endpoint=https://HOST:PORT or set AWS_ENDPOINT_URL. The credentials are in
+AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, the region in AWS_REGION.`
+
+// openDestination returns the store of the backup that a flag names.
+func openDestination(cmd *cobra.Command, flag string) (backup.Store, error) {
+	dir, bucket, err := parseDestination(cmd.Flag(flag).Value.String())
+	if err != nil {
+		return nil, usagef("--%s: %w", flag, err)
+	}
+	if dir != "" {
+		dir, err = filepath.Abs(dir)
+		return backup.Folder(dir), err
+	}
+	store, err := s3.New(bucket, os.Getenv)
+	if err != nil {
+		return nil, usagef("--%s: %w", flag, err)
+	}
+	return store, nil
+}
+
+// parseDestination returns either a folder or an address in S3. Its errors don't repeat the text.
+func parseDestination(text string) (dir string, bucket s3.Address, err error) {
+	switch {
+	case strings.HasPrefix(text, "s3:"):
+		bucket, err = s3.Parse(text)
+		return "", bucket, err
+	case strings.HasPrefix(text, "file:"):
+		u, err := url.Parse(text)
+		if err != nil || u.Host != "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || !strings.HasPrefix(u.Path, "/") {
+			return "", bucket, errors.New("want an absolute folder, as in file:///var/backups/waltz")
+		}
+		return u.Path, bucket, nil
+	case text == "" || strings.Contains(text, "://"):
+		return "", bucket, errors.New("want a folder or s3://BUCKET/PREFIX")
+	}
+	return text, bucket, nil
+}
+
+// backupTime is a time that may be unknown. Then it is null in JSON.
+type backupTime struct{ at *time.Time }
+
+func (t backupTime) MarshalJSON() ([]byte, error) { return json.Marshal(t.at) }
+
+func (t backupTime) String() string {
+	if t.at == nil {
+		return "unknown: the first copy is not finished"
+	}
+	return fieldText(*t.at)
+}
+
+// completeUntil returns the time up to which a backup is complete in all partitions.
+func completeUntil(s *backup.State) backupTime {
+	if len(s.Ends) == 0 || s.Complete() == 0 {
+		return backupTime{}
+	}
+	return backupTime{new(s.Complete().Time())}
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/txn"
@@ -27,42 +26,18 @@ func Open(ctx context.Context, s Store) (*Reader, error) {
 }
 
 // OpenIntact reads a whole backup, and opens the part before the first object that is damaged or
-// missing. It needs no head. It also returns the damage, or nil if there is none.
+// missing. It needs no head. It also returns that damage, or nil if there is none.
 func OpenIntact(ctx context.Context, s Store) (*Reader, *DamageError, error) {
-	whole, err := Open(ctx, s)
-	atEnd, damaged := errors.AsType[*DamageError](err)
-	if err != nil && !damaged {
+	v := verifier{store: s}
+	switch err := v.run(ctx, nil); {
+	case err != nil:
 		return nil, nil, err
+	case len(v.damage) == 0:
+		return &Reader{v.intact, s}, nil, nil
+	case v.intact.objects == 0:
+		return nil, nil, v.damage[0]
 	}
-	p, err := first(ctx, s)
-	if err != nil {
-		return nil, nil, err
-	}
-	end := int64(math.MaxInt64)
-	if !damaged {
-		end = whole.objects
-	}
-	for o, err := range objects(ctx, s, p.objects, end) {
-		if err == nil {
-			err = p.advance(s, o)
-		}
-		if damaged && isMissing(err) {
-			break
-		}
-		if d, ok := errors.AsType[*DamageError](err); ok {
-			return &Reader{p, s}, d, nil
-		}
-		if err != nil {
-			return nil, nil, err
-		}
-	}
-	if !damaged {
-		atEnd = whole.checkEnd(&p)
-	}
-	if atEnd != nil {
-		return &Reader{p, s}, atEnd, nil
-	}
-	return whole, nil, nil
+	return &Reader{v.intact, s}, v.damage[0], nil
 }
 
 // checkEnd compares the position after all objects with what the head has said.

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"sync/atomic"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/backup"
+)
+
+func newBackupVerify() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "verify",
+		Short: "Read a whole backup, and name every object that is damaged or missing",
+		Long: `Read a whole backup, and check every object and transaction. It needs no log, and the
+backup may be in use. If an object is damaged or missing, the exit code is 1, and the
+numbers are those of the part before it.
+
+` + destinationHelp,
+		Example: `  waltz backup verify --from /var/backups/waltz
+  waltz backup verify --from s3://backups/waltz --output json`,
+		Args: cobra.NoArgs,
+		RunE: runBackupVerify,
+	}
+	cmd.Flags().String("from", "", "where the backup is: a folder or s3://BUCKET/PREFIX")
+	need(cmd, "from")
+	return cmd
+}
+
+const damageRemedy = "If you have a copy of the object, put it back. Otherwise back the log up to a new, empty destination, and keep this one until that is complete"
+
+type backupReport struct {
+	Destination    string         `json:"destination"`
+	ClusterKey     string         `json:"cluster_key"`
+	ClusterName    string         `json:"cluster_name"`
+	Partitions     int            `json:"partitions"`
+	Objects        int64          `json:"objects"`
+	Transactions   int64          `json:"transactions"`
+	Bytes          int64          `json:"bytes"`
+	HighWaterMarks []int64        `json:"high_water_marks"`
+	CompleteUntil  backupTime     `json:"complete_until"`
+	Damage         damagedObjects `json:"damage"`
+}
+
+type damagedObject struct {
+	Object  string `json:"object"`
+	Problem string `json:"problem"`
+}
+
+type damagedObjects []damagedObject
+
+func (all damagedObjects) String() string {
+	var lines []string
+	for _, d := range all {
+		lines = append(lines, d.Object+" "+d.Problem)
+	}
+	return cmp.Or(strings.Join(lines, "\n\t"), "none")
+}
+
+func runBackupVerify(cmd *cobra.Command, _ []string) error {
+	store, err := openDestination(cmd, "from")
+	if err != nil {
+		return err
+	}
+	var done, total atomic.Int64
+	stop := progress(cmd.Context(), cmd.ErrOrStderr(), func() string {
+		return fmt.Sprintf("%d of %d objects are checked", done.Load(), max(done.Load(), total.Load()))
+	})
+	found, err := backup.Verify(cmd.Context(), store, func(objects, of int64) {
+		done.Store(objects)
+		total.Store(of)
+	})
+	stop()
+	if err != nil {
+		return err
+	}
+	s := &found.Intact
+	r := backupReport{
+		Destination: store.String(), ClusterKey: s.ClusterKey, ClusterName: s.Name, Partitions: s.Partitions, Objects: found.Objects,
+		HighWaterMarks: []int64{}, CompleteUntil: completeUntil(s), Damage: damagedObjects{},
+	}
+	r.Transactions, r.Bytes = s.Size()
+	for _, e := range s.Ends {
+		r.HighWaterMarks = append(r.HighWaterMarks, int64(e.Last))
+	}
+	for _, d := range found.Damage {
+		r.Damage = append(r.Damage, damagedObject{d.Object, d.Reason})
+	}
+	if err := printObject(cmd, r); err != nil {
+		return err
+	}
+	switch n := len(found.Damage); n {
+	case 0:
+		return nil
+	case 1:
+		return fmt.Errorf("%w. %s", found.Damage[0], damageRemedy)
+	default:
+		return fmt.Errorf("%w, and %s more. %s", found.Damage[0], counted(n-1, "object"), damageRemedy)
+	}
+}

@@ -1,0 +1,181 @@
+// Package s3 keeps a backup in a bucket of Amazon S3, or of a compatible store that has conditional
+// writes. It is a package of its own so that only the command waltz links the S3 library.
+//
+// It talks to the store's endpoint and to nothing else. Credentials come from the environment only.
+package s3
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"net/url"
+	"path"
+	"strings"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+	"github.com/minio/minio-go/v7/pkg/s3utils"
+)
+
+const (
+	amazon = "https://s3.amazonaws.com"
+	// triesMax is how often a request is sent. A following backup tries again by itself after that.
+	triesMax = 5
+	// answerMax is how long the store may take to begin its answer to a request that it has in full.
+	answerMax = 20 * time.Second
+	// transferMax is how long an object may take, with all tries.
+	transferMax = 5 * time.Minute
+	// objectMax is more than any object of a backup has.
+	objectMax = 1 << 30
+)
+
+// Address says where a backup is. Its text is s3://BUCKET/PREFIX?endpoint=URL&region=NAME, where
+// everything after the bucket may be left out.
+type Address struct {
+	Bucket, Prefix, Endpoint, Region string
+}
+
+// Parse reads an address. Its errors do not repeat the text, which may have a secret by mistake.
+func Parse(text string) (Address, error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "s3" || u.Host == "" || u.Fragment != "" {
+		return Address{}, errors.New("want s3://BUCKET/PREFIX")
+	}
+	if u.User != nil {
+		return Address{}, errors.New("want no credentials in the address: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+	}
+	if u.Port() != "" || s3utils.CheckValidBucketName(u.Host) != nil {
+		return Address{}, errors.New("want the name of a bucket after s3://, and the server as ?endpoint=https://HOST:PORT")
+	}
+	query, err := url.ParseQuery(u.RawQuery)
+	a := Address{Bucket: u.Host, Prefix: strings.Trim(path.Clean("/"+u.Path), "/"), Endpoint: query.Get("endpoint"), Region: query.Get("region")}
+	for name, values := range query {
+		if name != "endpoint" && name != "region" || len(values) > 1 {
+			err = fs.ErrInvalid
+		}
+	}
+	if err != nil {
+		return Address{}, errors.New("want no parameters but endpoint and region, each once")
+	}
+	if a.Endpoint != "" {
+		_, err = parseEndpoint(a.Endpoint)
+	}
+	return a, err
+}
+
+func parseEndpoint(text string) (*url.URL, error) {
+	u, err := url.Parse(text)
+	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.User != nil || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" {
+		return nil, errors.New("want an endpoint like https://HOST:PORT")
+	}
+	return u, nil
+}
+
+// Store is a backup.Store in a bucket.
+type Store struct {
+	address   Address
+	client    minio.Core
+	transport *http.Transport
+}
+
+// New returns the store at an address. It sends no request. getenv gives the credentials, and what the
+// address leaves out, under the names that Amazon's tools use.
+func New(a Address, getenv func(string) string) (*Store, error) {
+	id, secret := getenv("AWS_ACCESS_KEY_ID"), getenv("AWS_SECRET_ACCESS_KEY")
+	if id == "" || secret == "" {
+		return nil, errors.New("no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+	}
+	endpoint, err := parseEndpoint(cmp.Or(a.Endpoint, getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL"), amazon))
+	if err != nil {
+		return nil, fmt.Errorf("AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL: %w", err)
+	}
+	secure := endpoint.Scheme == "https"
+	transport, err := minio.DefaultTransport(secure)
+	if err != nil {
+		return nil, err
+	}
+	transport.ResponseHeaderTimeout = answerMax
+	client, err := minio.New(endpoint.Host, &minio.Options{
+		Creds:  credentials.NewStaticV4(id, secret, getenv("AWS_SESSION_TOKEN")),
+		Region: cmp.Or(a.Region, getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION")),
+		Secure: secure, Transport: transport, MaxRetries: triesMax,
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &Store{address: a, client: minio.Core{Client: client}, transport: transport}, nil
+}
+
+// Close closes the connections that are not in use.
+func (s *Store) Close() { s.transport.CloseIdleConnections() }
+
+func (s *Store) String() string { return "s3://" + path.Join(s.address.Bucket, s.address.Prefix) }
+
+// Get implements backup.Store.
+func (s *Store) Get(ctx context.Context, name string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, transferMax)
+	defer cancel()
+	body, info, _, err := s.client.GetObject(ctx, s.address.Bucket, path.Join(s.address.Prefix, name), minio.GetObjectOptions{})
+	if err != nil {
+		return nil, s.explain(err)
+	}
+	defer func() { _ = body.Close() }() // it was only read
+	if info.Size < 0 || info.Size > objectMax {
+		return io.ReadAll(io.LimitReader(body, objectMax))
+	}
+	data := make([]byte, info.Size)
+	_, err = io.ReadFull(body, data)
+	return data, err
+}
+
+// Create implements backup.Store.
+func (s *Store) Create(ctx context.Context, name string, data []byte) (err error) {
+	var o minio.PutObjectOptions
+	o.SetMatchETagExcept("*")
+	for range triesMax {
+		// With this code, S3 says that another write of the object was under way.
+		if err = s.put(ctx, name, data, o); minio.ToErrorResponse(err).Code != "ConditionalRequestConflict" {
+			break
+		}
+	}
+	return s.explain(err)
+}
+
+// Replace implements backup.Store.
+func (s *Store) Replace(ctx context.Context, name string, data []byte) error {
+	return s.explain(s.put(ctx, name, data, minio.PutObjectOptions{}))
+}
+
+// put sends an object in one request, with a checksum that the store verifies.
+func (s *Store) put(ctx context.Context, name string, data []byte, o minio.PutObjectOptions) error {
+	ctx, cancel := context.WithTimeout(ctx, transferMax)
+	defer cancel()
+	o.ContentType, o.DisableContentSha256 = "application/octet-stream", true // no second checksum, in chunks
+	sum := sha256.Sum256(data)
+	_, err := s.client.PutObject(ctx, s.address.Bucket, path.Join(s.address.Prefix, name), bytes.NewReader(data), int64(len(data)), "", hex.EncodeToString(sum[:]), o)
+	return err
+}
+
+// explain translates the store's errors, and adds their remedies. It leaves out the store's own words
+// about credentials, which may repeat them.
+func (s *Store) explain(err error) error {
+	switch r := minio.ToErrorResponse(err); {
+	case r.Code == minio.NoSuchKey:
+		return fs.ErrNotExist
+	case r.StatusCode == http.StatusPreconditionFailed:
+		return fs.ErrExist
+	case r.Code == minio.NoSuchBucket:
+		return fmt.Errorf("%s has no bucket %s: create it first", s.client.EndpointURL(), s.address.Bucket)
+	case r.StatusCode == http.StatusForbidden || r.StatusCode == http.StatusUnauthorized:
+		return fmt.Errorf("%s answers %s: check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and that they may list the bucket and get and put its objects", s.client.EndpointURL(), r.Code)
+	}
+	return err
+}

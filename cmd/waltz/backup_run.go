@@ -46,6 +46,7 @@ transactions that are in the backup.
 		return err
 	}))
 	config.Check(f.Lookup("metrics-listen"), orEmpty(checkListen))
+	pprofFlag(cmd)
 	config.AddFlags(f)
 	return cmd
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,40 +14,53 @@ import (
 	"github.com/waltz-log/waltz/metadata"
 )
 
-// member makes a server one of several. It announces the server in the metadata, and owns the
-// partitions that the assignment gives it.
+// member makes a server one of several. It announces the server in the metadata, with a report of
+// what it reaches, and owns the partitions that the assignment gives it. Package assign has the
+// rules.
 //
-// The first living server by name that can reach the metadata is the controller, which writes
-// the assignment. There is no election: all servers see the same entries. For a moment, two may
-// both think that they are the first. That does no harm, because they compute the same, and
-// write by compare-and-set.
+// The first server by name that can reach the metadata and answers the others is the controller,
+// which writes the assignment. There is no election: all servers see the same entries. For a
+// moment, two may both think that they are the first. That does no harm, because they compute the
+// same, and write by compare-and-set.
 //
-// The assignment says who should own a partition. It takes nothing away: the old owner serves
-// on until the new one asks for the partition, or opens a store session. So when the metadata
-// is away, everything goes on as it is.
+// The assignment says who should own a partition. An old owner that can serve does so until the new
+// one asks for the partition, or opens a store session. So when the metadata is away, everything
+// goes on as it is.
 type member struct {
-	s     *Server
-	peers *peers
-	wake  chan struct{} // readable when something may have changed
+	s                 *Server
+	peers             *peers
+	storages, servers *contacts
+	wake              chan struct{} // readable when something may have changed
 
 	ctx     context.Context // ends with the member
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-	said    string // the last problem that was logged; run's alone
+
+	refreshing   sync.Mutex        // held during a refresh, and guards these:
+	storageNames []metadata.Server // that are asked
+	others       []metadata.Server // the other servers with an entry
+	placement    placement
+	founded      bool // the metadata was seen to have this cluster
+	oldControls  bool // the controller's release does not read reports
 
 	mu         sync.Mutex
 	assignment metadata.Assignment // as last read
+	addresses  []string            // of the living servers
 	known      bool                // an assignment was read
 	alone      bool                // no other server can take partitions
 	leaving    bool
-	refreshed  time.Time       // when the last refresh succeeded
-	announced  metadata.Server // as last written
-	lost       <-chan struct{} // closed when another server has taken the name
+	refreshed  time.Time            // when the last refresh succeeded
+	err        error                // of the last refresh
+	trouble    string               // see problem
+	announced  metadata.ServerEntry // as last written
+	lost       <-chan struct{}      // closed when another server has taken the name
 }
 
 func newMember(s *Server) *member {
 	m := &member{s: s, wake: make(chan struct{}, 1)}
-	m.peers = newPeers(s.o.Credentials, s.o.ClusterKey, m.kick)
+	m.peers = newPeers(s.o, m.kick)
+	m.storages = newContacts(assign.StorageContact, s.probeStorage, m.kick)
+	m.servers = newContacts(assign.ServerContact, m.peers.probe, m.kick)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m
 }
@@ -61,6 +75,7 @@ func (m *member) kick() {
 func (m *member) start() {
 	m.kick()
 	m.running.Go(m.run)
+	m.running.Go(m.tick)
 	for _, key := range []string{metadata.ServersKey, metadata.AssignmentKey} {
 		m.running.Go(func() { m.watch(key) })
 	}
@@ -70,23 +85,39 @@ func (m *member) start() {
 func (m *member) stop() {
 	m.cancel()
 	m.running.Wait()
+	m.storages.running.Wait()
+	m.servers.running.Wait()
 	m.peers.close()
 }
 
 // refreshEvery is how often a member reads the metadata without a reason.
 const refreshEvery = time.Second
 
+// retryFirst is the pause after a refresh that has failed. It doubles up to refreshEvery.
+const retryFirst = 20 * time.Millisecond
+
 func (m *member) run() {
 	tick := time.NewTicker(refreshEvery)
 	defer tick.Stop()
-	for {
+	for pause := retryFirst; ; {
 		select {
 		case <-m.ctx.Done():
 			return
 		case <-m.wake:
 		case <-tick.C:
 		}
-		m.report(m.refresh())
+		err := m.refresh()
+		m.note(err)
+		if err == nil {
+			pause = retryFirst
+			continue
+		}
+		select {
+		case <-m.ctx.Done():
+		case <-time.After(pause):
+		}
+		pause = min(2*pause, refreshEvery)
+		m.kick()
 	}
 }
 
@@ -107,23 +138,50 @@ func (m *member) watch(key string) {
 	}
 }
 
-// report logs a problem when it begins, changes or ends.
-func (m *member) report(err error) {
+// note logs the error of a refresh when it begins, changes or ends.
+func (m *member) note(err error) {
 	if m.ctx.Err() != nil {
 		return // the server is being stopped, and err may only say so
 	}
-	says := ""
-	if err != nil {
-		says = err.Error()
-	}
-	switch says {
-	case m.said:
-	case "":
+	m.mu.Lock()
+	before := m.err
+	m.err = err
+	m.mu.Unlock()
+	switch {
+	case fmt.Sprint(err) == fmt.Sprint(before):
+	case err == nil:
 		m.s.o.Logger.Info("the server takes part in the cluster", "server", m.s.o.Name)
 	default:
-		m.s.o.Logger.Warn("the server can't take part in reassignments, its partitions go on", "server", m.s.o.Name, "error", says)
+		m.s.o.Logger.Warn("the server can't take part in reassignments, its partitions go on", "server", m.s.o.Name, "error", err.Error())
 	}
-	m.said = says
+}
+
+// metadataErr returns the error of the last refresh.
+func (m *member) metadataErr() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.err
+}
+
+// problem returns why the server gets fewer partitions than the others, or "".
+func (m *member) problem() string {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.trouble
+}
+
+func (m *member) noteProblem(problem string) {
+	m.mu.Lock()
+	before := m.trouble
+	m.trouble = problem
+	m.mu.Unlock()
+	switch problem {
+	case before:
+	case "":
+		m.s.o.Logger.Info("the server can take partitions again", "server", m.s.o.Name)
+	default:
+		m.s.o.Logger.Warn("the server gets no partitions that others can serve better", "server", m.s.o.Name, "reason", problem)
+	}
 }
 
 // refresh reads the metadata and does what it says.
@@ -131,38 +189,128 @@ func (m *member) report(err error) {
 // If another server has taken the name, this one gets nothing any more. It still reads, so that
 // it sends its clients to the new owners.
 func (m *member) refresh() error {
+	m.refreshing.Lock()
+	defer m.refreshing.Unlock()
 	ctx, cancel := context.WithTimeout(m.ctx, refreshMax)
 	defer cancel()
+	if !m.wasAnnounced() {
+		if err := m.prepare(ctx); err != nil {
+			return err
+		}
+	}
 	notAnnounced := m.announce(ctx)
 	if notAnnounced != nil && (!errors.Is(notAnnounced, metadata.ErrServerName) || !m.wasAnnounced()) {
 		return notAnnounced
 	}
 	seen := m.s.handOvers()
-	servers, err := metadata.ListServers(ctx, m.s.o.Metadata)
+	entries, err := metadata.ListServerEntries(ctx, m.s.o.Metadata)
 	if err != nil {
 		return fmt.Errorf("list the servers: %w", err)
 	}
-	a, version, err := metadata.LoadAssignment(ctx, m.s.o.Metadata)
+	a, version, err := m.loadAssignment(ctx)
 	if err != nil {
 		return err
 	}
-	m.peers.keep(servers, a, m.s.o.Address)
-	living := m.peers.living(ctx, m.self(), servers, a)
+	living := m.living(ctx, entries, a)
 	if assign.Controls(m.self(), living) {
-		next, changed := assign.Next(a, m.s.o.Partitions, living)
-		if changed {
-			if _, err := metadata.SaveAssignment(ctx, m.s.o.Metadata, next, version); errors.Is(err, metadata.ErrVersion) || errors.Is(err, metadata.ErrUnknown) {
-				m.kick()
-				return nil
-			} else if err != nil {
-				return err
-			}
-			a = next
-			m.s.o.Logger.Info("partitions are assigned", "controller", m.s.o.Name, "servers", len(living))
+		if a, err = m.control(ctx, a, version, entries, living); errors.Is(err, metadata.ErrVersion) {
+			m.kick()
+			return nil
+		} else if err != nil {
+			return err
 		}
 	}
 	m.apply(a, living, seen)
-	return notAnnounced
+	m.noteProblem(assign.Problems(entries)[m.s.o.Name])
+	return cmp.Or(notAnnounced, m.contactStorages(ctx))
+}
+
+// prepare finds out what the server must know before it announces itself for the first time.
+func (m *member) prepare(ctx context.Context) error {
+	if err := m.checkMetadata(ctx); err != nil {
+		return err
+	}
+	if err := m.contactStorages(ctx); err != nil {
+		return err
+	}
+	if err := m.checkAddress(ctx); err != nil {
+		return err
+	}
+	m.storages.awaitFirst(ctx)
+	entries, err := metadata.ListServerEntries(ctx, m.s.o.Metadata)
+	m.oldControls = len(entries) > 0 && entries[0].Report == nil
+	return err
+}
+
+// checkMetadata returns an error if the metadata has lost the cluster, or has another one.
+func (m *member) checkMetadata(ctx context.Context) error {
+	c, err := metadata.LoadCluster(ctx, m.s.o.Metadata)
+	switch {
+	case errors.Is(err, metadata.ErrNotFound) && !m.founded:
+		return nil
+	case errors.Is(err, metadata.ErrNotFound):
+		return errors.New("the metadata has lost the cluster: keep this server running, and restore or rebuild the metadata")
+	case err != nil:
+		return err
+	case c.Key != m.s.o.ClusterKey:
+		return fmt.Errorf("the metadata has the cluster with key %q, and this server belongs to %q", c.Key, m.s.o.ClusterKey)
+	}
+	m.founded = true
+	return nil
+}
+
+// loadAssignment reads the assignment. If the metadata has lost it, the last one goes on: a new one
+// would take partitions from servers that serve them.
+func (m *member) loadAssignment(ctx context.Context) (metadata.Assignment, metadata.Version, error) {
+	a, version, err := metadata.LoadAssignment(ctx, m.s.o.Metadata)
+	if err == nil {
+		err = m.checkMetadata(ctx)
+	}
+	if version == metadata.Absent {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		a = m.assignment
+	}
+	return a, version, err
+}
+
+// living returns the living servers, with what the others say of them.
+func (m *member) living(ctx context.Context, entries []metadata.ServerEntry, a metadata.Assignment) []assign.Server {
+	m.contactServers(entries)
+	var servers []metadata.Server
+	for _, e := range entries {
+		servers = append(servers, e.Server)
+	}
+	m.peers.keep(slices.Concat(servers, m.servers.targets()), a, m.s.o.Address)
+	living := m.peers.living(ctx, m.self(), servers, a, m.servers)
+	assign.Assess(living, entries, nil)
+	first := slices.IndexFunc(living, func(s assign.Server) bool { return !s.Away })
+	m.oldControls = first >= 0 && !living[first].Reports
+	return living
+}
+
+// control writes the next assignment, if it differs, and returns it.
+func (m *member) control(ctx context.Context, a metadata.Assignment, version metadata.Version, entries []metadata.ServerEntry, living []assign.Server) (metadata.Assignment, error) {
+	if len(living) > 1 && assign.Troubled(entries) {
+		storages, err := m.placement.load(ctx, m.s.o.Metadata, m.s.o.Partitions)
+		if err != nil {
+			return a, err
+		}
+		assign.Assess(living, entries, storages)
+	}
+	next, changed := assign.Next(a, m.s.o.Partitions, living)
+	if !changed && version != metadata.Absent {
+		return a, nil
+	}
+	if _, err := metadata.SaveAssignment(ctx, m.s.o.Metadata, next, version); err != nil {
+		return a, err
+	}
+	log := m.s.o.Logger
+	if problems := assign.Problems(entries); len(problems) > 0 {
+		log = log.With("problems", problems)
+	}
+	log.Info("partitions are assigned", "controller", m.s.o.Name, "servers", len(living))
+	return next, nil
 }
 
 func (m *member) self() metadata.Server {
@@ -173,20 +321,24 @@ func (m *member) self() metadata.Server {
 const refreshMax = 10 * time.Second
 
 // announce writes the server's entry, if it is not there as it should be.
+//
+// A controller of an older release would give partitions to an isolated server. So that one tells it
+// that it is leaving.
 func (m *member) announce(ctx context.Context) error {
+	want := metadata.ServerEntry{Server: m.self(), Report: m.newReport()}
 	m.mu.Lock()
-	want := metadata.Server{Name: m.s.o.Name, Address: m.s.o.Address, Leaving: m.leaving}
+	want.Leaving = m.leaving || m.oldControls && assign.Isolated(want.Report)
 	is, lost := m.announced, m.lost
 	m.mu.Unlock()
 	select {
 	case <-lost:
-		is = metadata.Server{}
+		is = metadata.ServerEntry{}
 	default:
 	}
-	if is == want {
+	if sameEntry(is, want) {
 		return nil
 	}
-	lost, err := metadata.AnnounceServer(ctx, m.s.o.Metadata, want)
+	lost, err := metadata.AnnounceServerEntry(ctx, m.s.o.Metadata, want)
 	if err != nil {
 		return err
 	}
@@ -203,23 +355,50 @@ func (m *member) wasAnnounced() bool {
 }
 
 // apply owns the partitions that the assignment gives to this server. It releases others only
-// if they can't be served here any more. Seen is for [Server.own].
+// if they can't be served here any more, or if nobody will ask for them. Seen is for [Server.own].
 func (m *member) apply(a metadata.Assignment, living []assign.Server, seen uint64) {
 	m.mu.Lock()
 	m.assignment, m.known, m.refreshed = a, true, time.Now()
 	m.alone = !slices.ContainsFunc(living, func(s assign.Server) bool { return s.Name != m.s.o.Name && !s.Leaving && !s.Away })
+	m.addresses = nil
+	for _, s := range living {
+		m.addresses = append(m.addresses, s.Address)
+	}
 	m.mu.Unlock()
 	for i, o := range a.Partitions {
 		p := txn.Partition(i)
 		owns, from := assign.Duty(m.self(), p, a, living)
 		if !owns {
-			if owned, err := m.s.partition(p); err == nil && owned.Ready() != nil {
-				m.running.Go(func() { _ = m.s.release(m.ctx, p) })
+			if owned, err := m.s.partition(p); err == nil && (owned.Ready() != nil || o.From == "" && o.Generation > owned.generation.Load()) {
+				m.drop(p)
 			}
 			continue
 		}
 		m.s.own(p, o.Generation, from, seen)
 	}
+}
+
+// dropMax is how long a partition that was taken away waits for what is in flight.
+const dropMax = 100 * time.Millisecond
+
+// drop gives up a partition without a hand-over.
+func (m *member) drop(p txn.Partition) {
+	finish := m.s.release(p)
+	m.running.Go(func() {
+		ctx, cancel := context.WithTimeout(m.ctx, dropMax)
+		defer cancel()
+		_ = finish(ctx) // the clients are told, and send again
+	})
+}
+
+// idle returns why the server can't get any partition, or nil.
+func (m *member) idle() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if r := m.announced.Report; r != nil && assign.Isolated(r) {
+		return errors.New("the server gets no partitions: " + assign.StorageProblem(r))
+	}
+	return nil
 }
 
 // owners returns the address of each partition's owner, for clients. It is empty if there is no

@@ -407,7 +407,7 @@ func TestServerOfAnotherCluster(t *testing.T) {
 	c := startSeveral(t, 1, "a")
 	c.owners("a")
 	for key, ours := range map[string]bool{"key": true, "another": false} {
-		p := newPeers(insecure.NewCredentials(), key, func() {})
+		p := newPeers(Options{Credentials: insecure.NewCredentials(), ClusterKey: key}, func() {})
 		_, ok := p.answers(c.ctx, c.all["a"].o.Address)
 		p.close()
 		require.Equal(t, ours, ok, key)

@@ -1,7 +1,9 @@
 package server
 
 import (
+	"context"
 	"log/slog"
+	"net"
 	"time"
 
 	"google.golang.org/grpc/credentials"
@@ -64,6 +66,8 @@ type Options struct {
 	// Credentials are for the connections to the other servers. By default, they are not
 	// encrypted.
 	Credentials credentials.TransportCredentials
+	// Dial connects to another server. The default is TCP, without a proxy.
+	Dial func(ctx context.Context, address string) (net.Conn, error)
 
 	// DataBytesMax limits the data of one transaction. The default is 1 MiB, the range 1
 	// byte to 64 MiB.

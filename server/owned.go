@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -11,12 +12,20 @@ import (
 	"github.com/waltz-log/waltz/server/internal/replication"
 )
 
-// owned is a partition that this server owns.
+// owned is a partition that this server owns. Package assign decides when it comes and goes.
+//
+//	reading ahead → asking for the hand-over → opening ⇄ open → releasing
+//
+// The first two are skipped if the last owner is dead or can't serve. Every state can lead to
+// releasing, in which clients are sent away and what is in flight is answered.
 type owned struct {
 	*partition.Partition
 	tail       *feed.Tail
 	generation atomic.Int64 // of the assignment
 	from       string       // the server that must hand it over first; the partition's goroutine clears it
+	// These belong to the partition's goroutine, too. See awaitStorage.
+	noMajority  bool
+	storageBack <-chan struct{}
 	// session is the store session that opened last. The next one continues with the
 	// replicas that this one has prepared.
 	session atomic.Pointer[replication.Session]
@@ -48,16 +57,38 @@ func (s *Server) handOvers() uint64 {
 	return s.mu.handOvers
 }
 
-// handOver is release, because the next owner asks for the partition.
+// handOver is release, because the next owner asks for the partition. ctx is that of its call.
 func (s *Server) handOver(ctx context.Context, p txn.Partition) error {
 	s.mu.Lock()
+	s.mu.replies++
 	s.mu.handOvers++
 	s.mu.handedOver[p] = s.mu.handOvers
 	s.mu.Unlock()
+	context.AfterFunc(ctx, func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.mu.replies--
+	})
 	if s.member != nil {
 		s.member.kick() // to learn the new assignment
 	}
-	return s.release(ctx, p)
+	return s.release(p)(ctx)
+}
+
+// awaitReplies waits until all hand-overs are answered. Then it waits a moment more, because gRPC
+// does not say when an answer has left the process.
+func (s *Server) awaitReplies(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, handOverMax)
+	defer cancel()
+	for done := s.handOvers() == 0; !done && ctx.Err() == nil; {
+		s.mu.RLock()
+		done = s.mu.replies == 0
+		s.mu.RUnlock()
+		select {
+		case <-ctx.Done():
+		case <-time.After(5 * readyPoll):
+		}
+	}
 }
 
 // open begins to open a partition.
@@ -97,18 +128,24 @@ func (s *Server) takeOver(ctx context.Context, p txn.Partition, o *owned) {
 }
 
 // release gives up a partition, so that another server can own it. From now on, clients and
-// subscribers are sent away. release returns when everything in flight is answered and the
-// store session has ended. If ctx ends first, its error says that some transactions may be
-// committed or not. It returns nil if the server does not own the partition.
-func (s *Server) release(ctx context.Context, p txn.Partition) error {
+// subscribers are sent away. The caller must call finish, which returns when everything in flight
+// is answered and the store session has ended. If ctx ends first, its error says that some
+// transactions may be committed or not. It returns nil if the server does not own the partition.
+func (s *Server) release(p txn.Partition) (finish func(context.Context) error) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	o := s.mu.owned[p]
-	s.mu.owned[p] = nil
-	s.mu.Unlock()
 	if o == nil {
-		return nil
+		return func(context.Context) error { return nil }
 	}
-	return o.Release(ctx)
+	s.mu.owned[p], s.mu.releasing[o] = nil, true
+	return func(ctx context.Context) error {
+		err := o.Release(ctx)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		delete(s.mu.releasing, o)
+		return err
+	}
 }
 
 // lostMax is how long a store session waits for a majority of its storages. A short
@@ -121,6 +158,7 @@ const lostMax = 1500 * time.Millisecond
 const confirmShare = time.Millisecond
 
 func (s *Server) openSession(ctx context.Context, o *owned, p txn.Partition, committed func(txn.ID)) (partition.Session, error) {
+	s.awaitStorage(ctx, o)
 	last := o.session.Swap(nil)
 	session, err := replication.Open(ctx, replication.Config{
 		Partition: p, Generation: o.generation.Load(), Metadata: s.o.Metadata, Storages: s.o.Storages, Find: s.o.Find,
@@ -128,11 +166,30 @@ func (s *Server) openSession(ctx context.Context, o *owned, p txn.Partition, com
 		Events:   replication.Events{Committed: committed}, Logger: s.o.Logger, QueueMax: 2 * s.o.InFlightBytesMax,
 		HealEvery: s.o.HealEvery, LostMax: lostMax, ConfirmEvery: max(time.Second, time.Duration(s.o.Partitions)*confirmShare),
 	})
-	if err != nil {
+	if o.noMajority = errors.Is(err, replication.ErrNoMajority); err != nil {
 		return nil, err
 	}
 	o.session.Store(session)
 	return session, nil
+}
+
+// reopenShare limits how often partitions try to open while their storages are away. Each try reads
+// the metadata. Up to 600 partitions together try 20 times a second at most.
+const reopenShare = 50 * time.Millisecond
+
+// awaitStorage waits until a storage comes back, if the last attempt to open found no majority.
+func (s *Server) awaitStorage(ctx context.Context, o *owned) {
+	if s.member == nil {
+		return
+	}
+	if o.noMajority && s.member.storages.failing() {
+		select {
+		case <-o.storageBack:
+		case <-time.After(min(time.Duration(s.o.Partitions)*reopenShare, reopenDamaged)):
+		case <-ctx.Done():
+		}
+	}
+	o.storageBack = s.member.storages.comesBack()
 }
 
 func (s *Server) partitionOptions(p txn.Partition) partition.Options {

@@ -30,7 +30,7 @@ func TestRelease(t *testing.T) {
 	inFlight := s.send(tx(0, 1))
 	require.Eventually(t, func() bool { return b.logs[0].InFlight() == 1 }, waitMax, tick)
 	released := make(chan error, 1)
-	go func() { released <- b.release(b.ctx, 0) }()
+	go func() { released <- b.release(0)(b.ctx) }()
 	require.Eventually(t, func() bool { _, owns := b.Leader(0); return !owns }, waitMax, tick)
 	id, no := b.stream().append(tx(1, 2))
 	require.Nil(t, no)
@@ -49,7 +49,7 @@ func TestRelease(t *testing.T) {
 	require.Equal(t, clientpb.Reason_REASON_NOT_OWNER, no.GetReason())
 	_, err = b.client.HighWaterMark(b.ctx, &clientpb.HighWaterMarkRequest{Partition: 0})
 	require.Equal(t, wire.NotOwner, reasonOf(t, err))
-	require.NoError(t, b.release(b.ctx, 0), "once more does no harm")
+	require.NoError(t, b.release(0)(b.ctx), "once more does no harm")
 
 	b.own(0, 5, "", 0)
 	b.ready()
@@ -70,7 +70,7 @@ func TestReleaseWithoutSession(t *testing.T) {
 	b.logs[0].End(0, nil)
 	ctx, cancel := context.WithTimeout(b.ctx, time.Second)
 	defer cancel()
-	require.NoError(t, b.release(ctx, 0))
+	require.NoError(t, b.release(0)(ctx))
 	s.await(1)
 	require.Equal(t, clientpb.Reason_REASON_UNAVAILABLE, s.not[n].GetReason())
 }

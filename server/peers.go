@@ -10,8 +10,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/status"
 
 	"github.com/waltz-log/waltz/internal/core/assign"
 	"github.com/waltz-log/waltz/internal/rpc/version"
@@ -28,6 +31,7 @@ import (
 type peers struct {
 	credentials credentials.TransportCredentials
 	clusterKey  string // another cluster's server may listen where one of ours has died
+	dial        func(ctx context.Context, address string) (net.Conn, error)
 	changed     func() // called after a connection has broken
 
 	mu      sync.Mutex
@@ -37,8 +41,14 @@ type peers struct {
 	running sync.WaitGroup
 }
 
-func newPeers(c credentials.TransportCredentials, clusterKey string, changed func()) *peers {
-	return &peers{credentials: c, clusterKey: clusterKey, changed: changed, conns: map[string]*grpc.ClientConn{}, emptied: map[string]bool{}}
+func newPeers(o Options, changed func()) *peers {
+	p := &peers{credentials: o.Credentials, clusterKey: o.ClusterKey, dial: o.Dial, changed: changed, conns: map[string]*grpc.ClientConn{}, emptied: map[string]bool{}}
+	if p.dial == nil {
+		p.dial = func(ctx context.Context, address string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "tcp", address)
+		}
+	}
+	return p
 }
 
 // keep connects to the servers that are announced, and to those that the assignment names: they
@@ -73,7 +83,12 @@ func (p *peers) connLocked(address string) (*grpc.ClientConn, error) {
 	if conn := p.conns[address]; conn != nil {
 		return conn, nil
 	}
-	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(p.credentials), wire.WithAwaitDeadline(), version.Announce())
+	conn, err := grpc.NewClient("passthrough:///"+address,
+		grpc.WithTransportCredentials(p.credentials), grpc.WithContextDialer(p.dial), grpc.WithNoProxy(), wire.WithAwaitDeadline(), version.Announce(),
+		grpc.WithConnectParams(grpc.ConnectParams{
+			Backoff:           backoff.Config{BaseDelay: 20 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: 250 * time.Millisecond},
+			MinConnectTimeout: probeMax,
+		}))
 	if err != nil {
 		return nil, err
 	}
@@ -102,6 +117,18 @@ func (p *peers) conn(address string) (*grpc.ClientConn, error) {
 	return p.connLocked(address)
 }
 
+// reconnected is conn for a call that should not fail only because the server was down a moment ago.
+func (p *peers) reconnected(ctx context.Context, address string) (*grpc.ClientConn, error) {
+	conn, err := p.conn(address)
+	if err == nil && conn.GetState() == connectivity.TransientFailure && !p.refuses(ctx, address) {
+		ctx, cancel := context.WithTimeout(ctx, answerMax/4)
+		defer cancel()
+		conn.ResetConnectBackoff()
+		conn.WaitForStateChange(ctx, connectivity.TransientFailure)
+	}
+	return conn, err
+}
+
 // close closes all connections, and waits until nobody watches them any more.
 func (p *peers) close() {
 	p.mu.Lock()
@@ -122,7 +149,7 @@ const handOverMax = 2 * time.Second
 func (p *peers) handOver(ctx context.Context, address string, part txn.Partition, generation int64) error {
 	ctx, cancel := context.WithTimeout(ctx, handOverMax)
 	defer cancel()
-	conn, err := p.conn(address)
+	conn, err := p.reconnected(ctx, address)
 	if err != nil {
 		return err
 	}
@@ -134,7 +161,7 @@ func (p *peers) handOver(ctx context.Context, address string, part txn.Partition
 func (p *peers) highWaterMark(ctx context.Context, address string, part txn.Partition) (txn.ID, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerMax)
 	defer cancel()
-	conn, err := p.conn(address)
+	conn, err := p.reconnected(ctx, address)
 	if err != nil {
 		return txn.None, err
 	}
@@ -147,7 +174,7 @@ func (p *peers) highWaterMark(ctx context.Context, address string, part txn.Part
 
 // living returns the living servers. It asks all others at the same time, so that it does not
 // matter how many have died.
-func (p *peers) living(ctx context.Context, self metadata.Server, servers []metadata.Server, a metadata.Assignment) []assign.Server {
+func (p *peers) living(ctx context.Context, self metadata.Server, servers []metadata.Server, a metadata.Assignment, contacts *contacts) []assign.Server {
 	var mu sync.Mutex
 	var asking sync.WaitGroup
 	deserted, open := map[string]bool{}, map[string][]txn.Partition{}
@@ -155,15 +182,18 @@ func (p *peers) living(ctx context.Context, self metadata.Server, servers []meta
 		if s.Address != self.Address {
 			asking.Go(func() {
 				owns := slices.ContainsFunc(a.Partitions, func(o metadata.Owner) bool { return a.Servers[o.Server] == s.Address })
-				gone := p.deserted(ctx, s.Address, owns)
+				_, err := contacts.state(metadata.Server{Name: s.Name, Address: s.Address})
+				gone := p.deserted(ctx, s.Address, owns, err)
 				mu.Lock()
 				defer mu.Unlock()
 				deserted[s.Address] = gone
 			})
 		}
 	}
-	for _, address := range a.Servers {
-		if address != self.Address && !slices.ContainsFunc(servers, func(s metadata.Server) bool { return s.Address == address }) {
+	for name, address := range a.Servers {
+		reach, _ := contacts.state(metadata.Server{Name: name, Address: address})
+		owns := slices.ContainsFunc(a.Partitions, func(o metadata.Owner) bool { return o.Server == name })
+		if owns && reach != metadata.ReachSilent && address != self.Address && !slices.ContainsFunc(servers, func(s metadata.Server) bool { return s.Address == address }) {
 			asking.Go(func() {
 				has, ok := p.answers(ctx, address)
 				mu.Lock()
@@ -200,14 +230,16 @@ func (p *peers) answers(ctx context.Context, address string) (open []txn.Partiti
 	return open, err == nil
 }
 
-// deserted reports whether a machine answers, but nobody listens at the address. It asks only
-// if the connection is broken. Owns says whether the server there has partitions.
+// deserted reports whether a machine answers, but the server does not listen there. It asks only
+// if the connection is broken. Owns says whether the server there has partitions. Probed is
+// the error of the last probe. A server whose machine gives no answer is not asked: the reports deal
+// with it.
 //
 // If a server had lost its partitions because of this, and has some again, another controller has
 // reached it. So it lives, and can't be reached only from here. If each controller believed only
 // itself, they would take the partitions back and forth.
-func (p *peers) deserted(ctx context.Context, address string, owns bool) bool {
-	gone := !p.connected(address) && p.refuses(ctx, address)
+func (p *peers) deserted(ctx context.Context, address string, owns bool, probed error) bool {
+	gone := errors.Is(probed, errStranger) || status.Code(probed) != codes.DeadlineExceeded && !p.connected(address) && p.refuses(ctx, address)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	switch {
@@ -229,7 +261,7 @@ func (p *peers) connected(address string) bool {
 func (p *peers) refuses(ctx context.Context, address string) bool {
 	ctx, cancel := context.WithTimeout(ctx, answerMax/4)
 	defer cancel()
-	c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	c, err := p.dial(ctx, address)
 	if err == nil {
 		_ = c.Close()
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -23,8 +25,9 @@ import (
 // Server owns partitions and serves clients. Use New to make one. All methods may be
 // called concurrently, and Start and Stop more than once.
 type Server struct {
-	o     Options
-	cache *feed.Cache
+	o       Options
+	process uint64 // see serverpb.PingResponse
+	cache   *feed.Cache
 	// readers limits what feeds and reads hold for clients.
 	readers *readers
 	// rebuilds limits how many partitions read the end of their log at a time.
@@ -32,9 +35,11 @@ type Server struct {
 	mu       struct {
 		sync.RWMutex
 		started, stopped bool
-		owned            []*owned // by number; nil if another server owns the partition
-		handOvers        uint64   // number of partitions that were handed over to other servers
-		handedOver       []uint64 // by partition; its number among them
+		owned            []*owned        // by number; nil if another server owns the partition
+		releasing        map[*owned]bool // given up, but not yet closed
+		replies          int             // hand-overs whose answer has not been sent
+		handOvers        uint64          // number of partitions that were handed over to other servers
+		handedOver       []uint64        // by partition; its number among them
 		subscribers      int
 	}
 	streams *streams.Group
@@ -48,11 +53,12 @@ func New(o Options) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Server{o: o, cache: feed.NewCache(o.CacheBytesMax), rebuilds: make(chan struct{}, rebuildsMax), streams: streams.New(errStopping())}
+	s := &Server{o: o, process: rand.Uint64(), cache: feed.NewCache(o.CacheBytesMax), rebuilds: make(chan struct{}, rebuildsMax), streams: streams.New(errStopping())}
 	if s.readers, err = newReaders(o); err != nil {
 		return nil, err
 	}
 	s.mu.owned, s.mu.handedOver = make([]*owned, o.Partitions), make([]uint64, o.Partitions)
+	s.mu.releasing = map[*owned]bool{}
 	if o.Name != "" {
 		s.member = newMember(s)
 	}
@@ -62,7 +68,12 @@ func New(o Options) (*Server, error) {
 // Register adds the services to a gRPC server. That server must have been made with
 // GRPCOptions.
 func (s *Server) Register(r grpc.ServiceRegistrar) {
-	clientpb.RegisterWaltzServer(r, &service{Server: s})
+	if s.member == nil {
+		clientpb.RegisterWaltzServer(r, &service{Server: s})
+	} else {
+		clientpb.RegisterWaltzServer(r, memberService{&service{Server: s}})
+	}
+	serverpb.RegisterContactServer(r, &contactService{server: s})
 	serverpb.RegisterServerServer(r, &peerService{server: s})
 	healthpb.RegisterHealthServer(r, &health{server: s})
 }
@@ -119,7 +130,9 @@ func (s *Server) notReady() error {
 	case !s.mu.started || s.mu.stopped:
 		return errors.New("server is not running")
 	case s.member != nil && !s.member.knows():
-		return errors.New("the server does not know yet which partitions it owns")
+		return errors.Join(errors.New("the server does not know yet which partitions it owns"), s.member.metadataErr())
+	case s.member != nil && s.ownsNothingLocked():
+		return s.member.idle()
 	}
 	var closed DamagedError
 	for i, p := range s.mu.owned {
@@ -167,9 +180,10 @@ func (s *Server) Stop(ctx context.Context) error {
 	s.streams.Close()
 	s.mu.Lock()
 	s.mu.stopped = true
-	all := slices.Clone(s.mu.owned)
+	all := slices.AppendSeq(slices.Clone(s.mu.owned), maps.Keys(s.mu.releasing))
 	s.mu.Unlock()
 	err := closeAll(ctx, all)
+	s.awaitReplies(ctx)
 	s.streams.Stop(ctx)
 	return err
 }
@@ -178,6 +192,10 @@ func (s *Server) Stop(ctx context.Context) error {
 func (s *Server) ownsNothing() bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
+	return s.ownsNothingLocked()
+}
+
+func (s *Server) ownsNothingLocked() bool {
 	return !slices.ContainsFunc(s.mu.owned, func(o *owned) bool { return o != nil })
 }
 
@@ -214,7 +232,7 @@ func (s *Server) checkCluster(key string) error {
 	if key == "" || key == s.o.ClusterKey {
 		return nil
 	}
-	return wire.Refuse(wire.OtherCluster, "the client wants the log with key %q, this is %q", key, s.o.ClusterKey)
+	return wire.Refuse(wire.OtherCluster, "the client wants the log with key %q, this is %q: if the log was restored from a backup, restart the application", key, s.o.ClusterKey)
 }
 
 func errStopping() error { return wire.Refuse(wire.ShuttingDown, "send it again, elsewhere or later") }

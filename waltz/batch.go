@@ -73,10 +73,11 @@ func (c *Client) sendBatch(ctx context.Context, p Partition, g *codec.Group, ids
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(c.ctx, cancel)()
-	l, err := c.owner(ctx, p)
-	if err != nil {
-		return err
-	}
+	_, err := c.atOwner(ctx, p, func(ctx context.Context, l *link) error { return c.sendBatchTo(ctx, l, p, g, ids) })
+	return err
+}
+
+func (c *Client) sendBatchTo(ctx context.Context, l *link, p Partition, g *codec.Group, ids []ID) error {
 	stream, err := l.openAppend(ctx)
 	if err != nil {
 		return err

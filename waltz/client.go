@@ -31,11 +31,14 @@ type Client struct {
 	tasks  sync.WaitGroup
 	router *router
 
+	listening atomic.Int64 // number of feeds and calls that wait for a server
+
 	mu       sync.Mutex
 	closed   bool
 	monitor  *monitor.Monitor
 	links    map[string]*link
 	routes   []*link                      // for each partition, its owner's link; nil if no owner is known
+	tenures  map[Partition]tenure         // of the owners in routes; made when needed
 	routed   chan struct{}                // closed and replaced when routes change
 	refusing map[Partition]monitor.Reason // partitions that refuse appends at the moment, and why
 
@@ -116,6 +119,9 @@ func (c *Client) Close() error {
 	links := c.links
 	c.links = nil
 	c.mu.Unlock()
+	for addr := range c.router.spares {
+		c.router.closeSpare(addr)
+	}
 	for _, l := range links {
 		_ = l.conn.Close() // nothing uses it any more, so an error has no consequence
 	}

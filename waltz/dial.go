@@ -84,7 +84,7 @@ func (o *Options) credentials(files TLS, t Transport) (credentials.TransportCred
 }
 
 func newClient(o Options, t Transport) *Client {
-	c := &Client{opts: o, log: o.Logger, transport: t, pool: codec.NewPool(), links: map[string]*link{}, refusing: map[Partition]monitor.Reason{}, routed: make(chan struct{})}
+	c := &Client{opts: o, log: o.Logger, transport: t, pool: codec.NewPool(), links: map[string]*link{}, refusing: map[Partition]monitor.Reason{}, routed: make(chan struct{}), tenures: map[Partition]tenure{}}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.router = newRouter(c)
 	c.calls.New = func() any { return newAttempt() }

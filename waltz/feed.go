@@ -3,6 +3,7 @@ package waltz
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/waltz-log/waltz/waltz/internal/codec"
 )
@@ -18,8 +19,8 @@ func (s *Subscription) run() {
 	b.Reset()
 	var trouble outage
 	for {
-		before := s.mark
-		err := s.receive()
+		before, began := s.mark, time.Now()
+		moved, err := s.c.atOwner(s.ctx, s.o.Partition, s.receive)
 		if s.ctx.Err() != nil {
 			s.fail(ErrClosed)
 			return
@@ -28,11 +29,12 @@ func (s *Subscription) run() {
 			s.fail(s.describe(err))
 			return
 		}
-		if s.mark > before {
+		if s.mark > before || time.Since(began) > b.MaxInterval {
+			s.c.router.hurry()
 			b.Reset()
 		}
 		s.interrupted(err, trouble.shouldLog(s.mark > before))
-		if pause(s.ctx, b) != nil {
+		if pauseUnless(s.ctx, b, moved) != nil {
 			s.fail(ErrClosed)
 			return
 		}
@@ -65,13 +67,7 @@ func (s *Subscription) fail(err error) {
 }
 
 // receive opens one stream and receives from it until it breaks.
-func (s *Subscription) receive() error {
-	l, err := s.c.owner(s.ctx, s.o.Partition)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(s.ctx)
-	defer cancel()
+func (s *Subscription) receive(ctx context.Context, l *link) error {
 	stream, err := l.subscribe(ctx, &s.o, s.mark, s.stamp)
 	if err != nil {
 		return err

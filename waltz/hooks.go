@@ -24,7 +24,8 @@ type Hooks struct {
 	// [ErrUnavailable] or [ErrStorageFull].
 	Refused func(p Partition, err error)
 	// Routed is called when the client has asked which servers own the partitions.
-	// owned is the number of partitions that have an owner.
+	// owned is the number of partitions that have an owner. Routine questions that find
+	// no change are left out.
 	Routed func(owned, partitions int)
 	// FeedBroken is called when a subscription has lost its stream. The subscription
 	// then resumes. err may also say that the feed was damaged or incomplete (I6).

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -33,11 +34,14 @@ type link struct {
 	work   chan struct{} // has a token if the sender has something to do
 
 	// Guarded by Client.mu.
-	stream  grpc.ClientStream // nil if there is none
-	first   bool              // nothing was sent on the stream yet
-	sending bool              // a goroutine is in pump
-	trouble error             // why the last stream ended or could not be opened
-	chains  bool              // the server took After when it last told its version; only for CanRest
+	stream  grpc.ClientStream       // nil if there is none
+	first   bool                    // nothing was sent on the stream yet
+	sending bool                    // a goroutine is in pump
+	trouble error                   // why the last stream ended or could not be opened
+	chains  bool                    // the server took After when it last told its version; only for CanRest
+	leave   context.CancelCauseFunc // ends the stream
+	oldest  uint64                  // the lane's oldest append when the router last looked
+	since   time.Time               // when the router first saw that one; zero if there was none
 }
 
 func (c *Client) addLink(addr string) error {

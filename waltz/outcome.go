@@ -22,6 +22,9 @@ func outcome(p Partition, o monitor.Outcome) (ID, error) {
 	case wire.Stale:
 		return None, &StaleError{Partition: p, Floor: o.ID}
 	}
+	if err := denial(o); err != nil {
+		return None, err
+	}
 	err := kindOf(wire.Reason(o.Reason))
 	if o.Limit > 0 {
 		err = fmt.Errorf("%w: the log takes %d", err, o.Limit)

@@ -149,10 +149,7 @@ func (c *Client) retry(ctx context.Context, p Partition, step func(context.Conte
 	b.Reset()
 	trouble := fmt.Errorf("%w: no answer in time", ErrUnavailable)
 	for {
-		l, err := c.owner(ctx, p)
-		if err == nil {
-			err = step(ctx, l)
-		}
+		moved, err := c.atOwner(ctx, p, step)
 		if err == nil || permanent(err) {
 			return err
 		}
@@ -163,7 +160,7 @@ func (c *Client) retry(ctx context.Context, p Partition, step func(context.Conte
 		if ctx.Err() == nil {
 			trouble = err
 			c.router.kick()
-			_ = pause(ctx, b) // ctx is checked below
+			_ = pauseUnless(ctx, b, moved) // ctx is checked below
 		}
 		if ctx.Err() != nil {
 			return withTrouble(ctx.Err(), trouble)

@@ -2,6 +2,7 @@ package waltz
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"google.golang.org/grpc"
@@ -29,6 +30,7 @@ func (l *link) receive() {
 		}
 		l.c.router.kick()
 		if answered {
+			l.c.router.hurry()
 			b.Reset()
 		}
 		if trouble.shouldLog(answered) {
@@ -45,8 +47,8 @@ func (l *link) receive() {
 
 // runStream opens a stream and receives answers until it breaks.
 func (l *link) runStream() (answered bool, err error) {
-	ctx, cancel := context.WithCancel(l.ctx)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(l.ctx)
+	defer cancel(nil)
 	stream, err := l.openAppend(ctx)
 	if err != nil {
 		err = fmt.Errorf("connect to %s: %w", l.addr, err)
@@ -55,18 +57,21 @@ func (l *link) runStream() (answered bool, err error) {
 		l.c.mu.Unlock()
 		return false, err
 	}
-	l.opened(stream)
+	l.opened(stream, cancel)
 	l.told(version.OfStream(stream))
 	answered, err = l.receiveAnswers(stream)
-	err = fmt.Errorf("appends to %s: %w", l.addr, callError(err))
+	if err = callError(err); errors.Is(context.Cause(ctx), errMoved) {
+		err = errMoved
+	}
+	err = fmt.Errorf("appends to %s: %w", l.addr, err)
 	l.broken(err)
 	return answered, err
 }
 
 // opened begins to use a new stream, and sends the appends that waited for it.
-func (l *link) opened(stream grpc.ClientStream) {
+func (l *link) opened(stream grpc.ClientStream, leave context.CancelCauseFunc) {
 	l.c.mu.Lock()
-	l.stream, l.first, l.trouble = stream, true, nil
+	l.stream, l.leave, l.first, l.trouble = stream, leave, true, nil
 	l.lane.Open()
 	l.wakeSenderLocked()
 	l.c.mu.Unlock()

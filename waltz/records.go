@@ -52,11 +52,11 @@ func (c *Client) CopyRecords(ctx context.Context, p Partition, after ID, stamp S
 // Unlike that of [Client.HighWaterMark], a mark is not confirmed by the storage nodes, and may be too low
 // during a failover. Partitions whose owner does not answer before ctx ends are missing.
 func (c *Client) ReportedHighWaterMarks(ctx context.Context) map[Partition]ID {
-	owned := map[string][]Partition{}
+	owned := map[*link][]Partition{}
 	c.mu.Lock()
 	for p, l := range c.routes {
 		if l != nil {
-			owned[l.addr] = append(owned[l.addr], Partition(p))
+			owned[l] = append(owned[l], Partition(p))
 		}
 	}
 	c.mu.Unlock()
@@ -65,16 +65,17 @@ func (c *Client) ReportedHighWaterMarks(ctx context.Context) map[Partition]ID {
 		mu    sync.Mutex
 		marks = map[Partition]ID{}
 	)
-	for addr, partitions := range owned {
+	for l, partitions := range owned {
 		calls.Go(func() {
-			d, err := c.router.askOne(ctx, addr)
-			if err != nil {
+			d := c.router.askOne(ctx, l.addr, l.api)
+			if d.err != nil {
+				c.router.kick() // the partitions may have moved
 				return
 			}
 			mu.Lock()
 			defer mu.Unlock()
 			for _, p := range partitions {
-				if owners := d.GetOwners(); int(p) < len(d.GetCommitted()) && (len(owners) == 0 || owners[p] == addr) {
+				if owners := d.GetOwners(); int(p) < len(d.GetCommitted()) && (len(owners) == 0 || owners[p] == l.addr) {
 					marks[p] = ID(d.GetCommitted()[p])
 				}
 			}

@@ -39,19 +39,27 @@ func (c *Client) described(addr string, protocol int) {
 
 // route sets the owner of each partition, and sends the appends that waited for one. An
 // empty name means that there is no owner. It closes the links of servers that own nothing
-// any more. It returns the number of partitions that have an owner.
-func (c *Client) route(owners []string) (owned int) {
+// any more. It returns the number of partitions that have an owner, and whether any owner has
+// changed.
+func (c *Client) route(owners []string) (owned int, changed bool) {
 	lanes := make([]*monitor.Lane, len(owners))
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
-		return 0
+		return 0, false
 	}
 	routes := make([]*link, len(owners))
 	for i, addr := range owners {
 		if l := c.links[addr]; l != nil {
 			routes[i], lanes[i] = l, l.lane
 			owned++
+		}
+	}
+	changed = !slices.Equal(c.routes, routes)
+	for p, t := range c.tenures {
+		if c.routes[p] != routes[p] {
+			t.end()
+			delete(c.tenures, p)
 		}
 	}
 	c.routes = routes
@@ -65,7 +73,7 @@ func (c *Client) route(owners []string) (owned int) {
 	for _, l := range idle {
 		l.end()
 	}
-	return owned
+	return owned, changed
 }
 
 // removeIdleLinksLocked removes the links of servers that own no partition and have answered
@@ -87,26 +95,27 @@ func (c *Client) stalled() int {
 	return c.monitor.Stalled()
 }
 
-// owner returns the link of a partition's owner. If there is no owner, it waits for
-// one.
-func (c *Client) owner(ctx context.Context, p Partition) (*link, error) {
+// owner returns the link of a partition's owner, and the context of its tenure. If there is no owner,
+// it waits for one.
+func (c *Client) owner(ctx context.Context, p Partition) (*link, context.Context, error) {
 	for {
 		c.mu.Lock()
 		closed, l, routed := c.closed, c.routes[p], c.routed
+		tenure := c.tenureLocked(p)
 		c.mu.Unlock()
 		if closed {
-			return nil, ErrClosed
+			return nil, nil, ErrClosed
 		}
 		if l != nil {
-			return l, nil
+			return l, tenure, nil
 		}
 		c.router.kick()
 		select {
 		case <-routed:
 		case <-c.ctx.Done():
-			return nil, ErrClosed
+			return nil, nil, ErrClosed
 		case <-ctx.Done():
-			return nil, fmt.Errorf("partition %d has no owner now: %w (%w)", p, ctx.Err(), ErrUnavailable)
+			return nil, nil, fmt.Errorf("partition %d has no owner now: %w (%w)", p, ctx.Err(), ErrUnavailable)
 		}
 	}
 }

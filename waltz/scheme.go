@@ -28,6 +28,10 @@ type Transport struct {
 	// the servers that it knows answers, and again after a while if that does not
 	// help. So a log can move to other servers while the client runs. It may be nil.
 	Find func(ctx context.Context) ([]string, error)
+	// LogID returns the [Client.LogID] of the log that the address names, as far as Find has
+	// found out, and otherwise "". The client uses only servers of that log: a server of another one
+	// may have got the address of one that has died. It is called concurrently. It may be nil.
+	LogID func() string
 	// Dial connects to a server: one of Addresses, or one that a server has named. It
 	// is called concurrently. If it is nil, the client uses TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)

@@ -34,9 +34,9 @@ func TestSendFailsAfterTheNextStreamOpened(t *testing.T) {
 	c.monitor.Route([]*monitor.Lane{l.lane})
 	l.opened(sendFunc{send: func() error {
 		l.broken(io.EOF)
-		l.opened(sendFunc{send: func() error { return nil }})
+		l.opened(sendFunc{send: func() error { return nil }}, nil)
 		return io.EOF
-	}})
+	}}, nil)
 
 	a := newAttempt()
 	require.NoError(t, c.encode(a, 0, &Transaction{}, nil))

@@ -19,6 +19,9 @@ func (c *Client) noteRefusalLocked(p Partition, o monitor.Outcome, changes []ref
 	if c.refusing[p] == o.Reason {
 		return changes
 	}
+	if c.refusing[p] == monitor.Accepted {
+		c.router.hurry()
+	}
 	c.refusing[p] = o.Reason
 	return append(changes, refusalChange{p, o})
 }

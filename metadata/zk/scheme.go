@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/url"
+	"sync/atomic"
 
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
@@ -23,12 +24,18 @@ func NewScheme(o Options) waltz.Scheme {
 		if err != nil {
 			return waltz.Transport{}, fmt.Errorf("%w: %w", waltz.ErrAddress, err)
 		}
-		return waltz.Transport{Find: func(ctx context.Context) ([]string, error) { return find(ctx, o) }}, nil
+		var key atomic.Value
+		key.Store("")
+		return waltz.Transport{
+			Find:  func(ctx context.Context) ([]string, error) { return find(ctx, o, &key) },
+			LogID: func() string { return key.Load().(string) },
+		}, nil
 	}}
 }
 
-// find returns the addresses of all running servers. If there is none, it waits for one.
-func find(ctx context.Context, o Options) (addresses []string, err error) {
+// find returns the addresses of all running servers. If there is none, it waits for one. It
+// stores the key of their cluster.
+func find(ctx context.Context, o Options, key *atomic.Value) (addresses []string, err error) {
 	s, err := Open(o)
 	if err != nil {
 		return nil, err
@@ -38,16 +45,19 @@ func find(ctx context.Context, o Options) (addresses []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	what := "no server is running of the Waltz cluster"
-	if _, err := metadata.LoadCluster(ctx, s); errors.Is(err, metadata.ErrNotFound) {
-		what = "there is no Waltz cluster"
-	} else if err != nil {
-		return nil, err
-	}
 	for {
 		servers, err := metadata.ListServers(ctx, s)
 		if err != nil {
 			return nil, err
+		}
+		what := "no server is running of the Waltz cluster"
+		switch c, err := metadata.LoadCluster(ctx, s); {
+		case errors.Is(err, metadata.ErrNotFound):
+			what = "there is no Waltz cluster"
+		case err != nil:
+			return nil, err
+		default:
+			key.Store(c.Key)
 		}
 		if len(servers) > 0 {
 			return byUse(servers), nil

@@ -1,21 +1,7 @@
-// Package assign decides which server owns which partition. It is pure: the controller gives
-// it the running servers, and writes the result into the metadata.
-//
-// The rules, the most important first:
-//
-//   - Every partition has an owner that is running and not being stopped, if there is one.
-//   - A partition is where an operator wants it, if that server is there.
-//   - No server has two partitions more than another, except for the ones that operators
-//     want there.
-//   - As few partitions move as possible.
-//   - A server that can't reach the metadata keeps the partitions that it has open, and gets no
-//     others. It would not hear of them, and could not open them.
-//
-// The result depends only on the arguments. So two servers that both act as the controller
-// for a moment write the same.
 package assign
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -28,6 +14,9 @@ import (
 //
 // If a server has another address than before, it is another process with the same name. Then
 // the generations of its partitions rise, so that the old process can't open them any more.
+//
+// If a partition is taken from a server that can't serve it, its From is empty. So the next owner
+// does not wait for a hand-over.
 func Next(now metadata.Assignment, partitions int, servers []Server) (metadata.Assignment, bool) {
 	next := metadata.Assignment{Servers: map[string]string{}, Partitions: slices.Clone(now.Partitions)}
 	if len(next.Partitions) < partitions {
@@ -35,8 +24,7 @@ func Next(now metadata.Assignment, partitions int, servers []Server) (metadata.A
 	}
 	p := newPlan(next.Partitions, servers)
 	if len(p.names) > 0 {
-		p.keepAndPrefer()
-		p.placeRest()
+		p.keepAndPlace()
 		p.even()
 	}
 	address := maps.Clone(now.Servers)
@@ -51,6 +39,9 @@ func Next(now metadata.Assignment, partitions int, servers []Server) (metadata.A
 		o := &next.Partitions[i]
 		if to := p.owner[i]; to != o.Server {
 			o.From, o.Server = o.Server, to
+			if p.seized(o.From, i) {
+				o.From = ""
+			}
 			o.Generation++
 			changed = true
 		} else if was := now.Servers[to]; was != "" && was != address[to] {
@@ -70,24 +61,23 @@ func Next(now metadata.Assignment, partitions int, servers []Server) (metadata.A
 // plan is the work of one call of Next.
 type plan struct {
 	partitions []metadata.Owner
-	names      []string                   // of the servers that can take partitions, sorted
-	load       map[string]int             // number of partitions of each server that can take or keep them
-	away       map[string][]txn.Partition // what the servers that are away have open
-	owner      []string                   // by partition; what it was while nothing has changed
-	fixed      []bool                     // the partition is where an operator wants it
+	servers    map[string]*Server // all that live
+	names      []string           // of the servers that can take partitions, sorted
+	load       map[string]int     // number of partitions of each server that can take or keep them
+	owner      []string           // by partition; what it was while nothing has changed
+	fixed      []bool             // the partition is where an operator wants it
 }
 
 func newPlan(partitions []metadata.Owner, servers []Server) *plan {
-	p := &plan{partitions: partitions, load: map[string]int{}, away: map[string][]txn.Partition{}, owner: make([]string, len(partitions)), fixed: make([]bool, len(partitions))}
+	p := &plan{partitions: partitions, servers: map[string]*Server{}, load: map[string]int{}, owner: make([]string, len(partitions)), fixed: make([]bool, len(partitions))}
 	for i, o := range partitions {
 		p.owner[i] = o.Server
 	}
-	for _, s := range servers {
+	for i, s := range servers {
+		p.servers[s.Name] = &servers[i]
 		if !s.Leaving {
 			p.load[s.Name] = 0
-			if s.Away {
-				p.away[s.Name] = s.Open
-			} else {
+			if !s.Away {
 				p.names = append(p.names, s.Name)
 			}
 		}
@@ -96,34 +86,70 @@ func newPlan(partitions []metadata.Owner, servers []Server) *plan {
 	return p
 }
 
-// able reports whether a server can own a partition that it owns already.
-func (p *plan) able(server string, i int) bool {
-	_, ok := p.load[server]
-	open, away := p.away[server]
-	return ok && (!away || slices.Contains(open, txn.Partition(i)))
+func (p *plan) state(server string, i int) State { return p.servers[server].State(txn.Partition(i)) }
+
+func (p *plan) seized(server string, i int) bool {
+	return p.servers[server] != nil && p.state(server, i) >= Unreachable
 }
 
-// keepAndPrefer moves partitions to where operators want them, and counts those that can stay
-// where they are.
-func (p *plan) keepAndPrefer() {
+// keeps reports whether a server may keep a partition that it owns.
+func (p *plan) keeps(server string, i int) bool {
+	if _, ok := p.load[server]; !ok {
+		return false
+	}
+	if s := p.servers[server]; s.Away {
+		return slices.Contains(s.Open, txn.Partition(i))
+	}
+	is := p.state(server, i)
+	return is < Unreachable || !slices.ContainsFunc(p.names, func(other string) bool {
+		return p.state(other, i) < is && p.servers[other].storageState(txn.Partition(i)) <= Probation
+	})
+}
+
+// welcomes reports whether a partition may move to a server although its owner could keep it.
+func (p *plan) welcomes(server string, i int) bool {
+	is := p.state(server, i)
+	return is == Able || is == Probation && p.state(p.owner[i], i) >= Probation
+}
+
+// keepAndPlace leaves partitions where they can stay, and gives the others to the best servers with
+// the fewest. It moves partitions to where operators want them.
+func (p *plan) keepAndPlace() {
+	var rest []int
 	for i, o := range p.partitions {
-		if slices.Contains(p.names, o.Prefer) || o.Prefer == o.Server && p.able(o.Prefer, i) {
-			p.owner[i], p.fixed[i] = o.Prefer, true
+		switch {
+		case slices.Contains(p.names, o.Prefer) && p.state(o.Prefer, i) == Able:
+			p.settle(i, o.Prefer)
+		case p.keeps(o.Server, i):
+			p.settle(i, o.Server)
+		default:
+			rest = append(rest, i)
 		}
-		if p.able(p.owner[i], i) {
-			p.load[p.owner[i]]++
-		}
+	}
+	for _, i := range rest {
+		p.settle(i, p.best(i))
 	}
 }
 
-// placeRest gives the partitions without an owner to the servers with the fewest.
-func (p *plan) placeRest() {
-	for i, server := range p.owner {
-		if !p.able(server, i) {
-			p.owner[i] = p.least()
-			p.load[p.owner[i]]++
-		}
+// settle gives a partition to a server, or to the one that an operator wants instead.
+func (p *plan) settle(i int, server string) {
+	p.owner[i] = server
+	prefer := p.partitions[i].Prefer
+	if slices.Contains(p.names, prefer) && p.welcomes(prefer, i) {
+		p.owner[i] = prefer
 	}
+	p.fixed[i] = p.owner[i] == prefer
+	p.load[p.owner[i]]++
+}
+
+// best returns the server for a partition that has none.
+func (p *plan) best(i int) string {
+	return slices.MinFunc(p.names, func(a, b string) int {
+		return cmp.Or(
+			cmp.Compare(p.state(a, i), p.state(b, i)),
+			cmp.Compare(p.servers[a].storageState(txn.Partition(i)), p.servers[b].storageState(txn.Partition(i))),
+			p.load[a]-p.load[b])
+	})
 }
 
 // even moves partitions from the servers with the most to those with the fewest, one by one,
@@ -135,25 +161,28 @@ func (p *plan) even() {
 			movable[server] = append(movable[server], i)
 		}
 	}
-	for {
-		to, from := p.least(), ""
-		for _, name := range slices.Sorted(maps.Keys(p.load)) {
-			if len(movable[name]) > 0 && p.load[name] > p.load[to]+1 && (from == "" || p.load[name] > p.load[from]) {
-				from = name
-			}
-		}
-		if from == "" {
-			return
-		}
-		last := len(movable[from]) - 1
-		i := movable[from][last]
-		movable[from] = movable[from][:last]
-		p.owner[i] = to
-		p.load[from]--
-		p.load[to]++
+	for p.moveOne(movable) {
 	}
 }
 
-func (p *plan) least() string {
-	return slices.MinFunc(p.names, func(a, b string) int { return p.load[a] - p.load[b] })
+func (p *plan) moveOne(movable map[string][]int) bool {
+	fewest := slices.SortedStableFunc(slices.Values(p.names), func(a, b string) int { return p.load[a] - p.load[b] })
+	most := slices.SortedFunc(maps.Keys(p.load), func(a, b string) int { return cmp.Or(p.load[b]-p.load[a], cmp.Compare(a, b)) })
+	for _, to := range fewest {
+		for _, from := range most {
+			if p.load[from] <= p.load[to]+1 {
+				break
+			}
+			for k, i := range slices.Backward(movable[from]) {
+				if p.welcomes(to, i) {
+					movable[from], movable[to] = slices.Delete(movable[from], k, k+1), append(movable[to], i)
+					p.owner[i] = to
+					p.load[from]--
+					p.load[to]++
+					return true
+				}
+			}
+		}
+	}
+	return false
 }

@@ -13,6 +13,11 @@ type Server struct {
 	metadata.Server
 	Away bool            // its entry in the metadata has vanished, but it answers
 	Open []txn.Partition // what it has open, if it is away; it could open nothing else
+
+	// These are set by [Assess].
+	Reports bool    // it makes reports, and follows those of the others
+	Peers   State   // what the other servers say of it: Able, Probation or Unreachable
+	Storage []State // by partition, what it says of the storages; nil if it is Able for all
 }
 
 // Living returns the living servers, sorted by name. Self is the server that asks.
@@ -49,9 +54,15 @@ func Living(self metadata.Server, entries []metadata.Server, a metadata.Assignme
 }
 
 // Controls reports whether a server is the controller. That is the first one that can reach the
-// metadata.
+// metadata and is not Unreachable. If all are, it is the first of them.
+//
+// A server that makes no reports knows nothing of that. It is the controller if and only if it is
+// the first, and the others go along with that.
 func Controls(self metadata.Server, living []Server) bool {
 	i := slices.IndexFunc(living, func(s Server) bool { return !s.Away })
+	if i >= 0 && living[i].Reports {
+		i = max(i, slices.IndexFunc(living, func(s Server) bool { return s.Reports && s.Peers != Unreachable }))
+	}
 	return i >= 0 && living[i].Name == self.Name && living[i].Address == self.Address
 }
 
@@ -65,7 +76,7 @@ func Duty(self metadata.Server, p txn.Partition, a metadata.Assignment, living [
 	if o.Server != self.Name || a.Servers[o.Server] != self.Address {
 		return false, ""
 	}
-	if slices.ContainsFunc(living, func(s Server) bool { return s.Name == o.From }) {
+	if slices.ContainsFunc(living, func(s Server) bool { return s.Name == o.From && s.Peers != Unreachable }) {
 		from = a.Servers[o.From]
 	}
 	return true, from

@@ -98,6 +98,7 @@ func (c *Client) connect() (err error) {
 		experimental.WithBufferPool(pool),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithDisableRetry(),
+		grpc.WithNoProxy(), // HTTPS_PROXY is for the way out, not for traffic inside the cluster
 		grpc.WithIdleTimeout(0),
 		wire.WithAwaitDeadline(),
 		version.Announce(),

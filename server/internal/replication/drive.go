@@ -93,9 +93,9 @@ func (s *Session) openedLocked(o session.Opened) {
 }
 
 // loadM reads M. If that fails while the session opens, the attempt ends. An open session
-// can go on without M, so it tries again. It ends only if M does not exist any more.
+// can go on without M, so it tries again, even if the metadata has lost M.
 func (s *Session) loadM() {
-	for {
+	for pause := s.c.Backoff; ; pause = min(2*pause, s.c.BackoffMax) {
 		m, version, err := metadata.LoadPartition(s.ctx, s.c.Metadata, s.c.Partition)
 		if err == nil {
 			s.mu.Lock()
@@ -104,11 +104,11 @@ func (s *Session) loadM() {
 			s.step(session.Loaded{M: m, Draw: txn.SessionID(rand.Int64N(session.DrawMax))})
 			return
 		}
-		if !s.isOpen() || errors.Is(err, metadata.ErrNotFound) {
+		if !s.isOpen() {
 			s.finish(fmt.Errorf("read the state of partition %d: %w", s.c.Partition, err))
 			return
 		}
-		if !s.sleep(s.c.Backoff) {
+		if !s.sleep(pause) {
 			return
 		}
 	}

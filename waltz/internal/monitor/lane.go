@@ -2,6 +2,7 @@ package monitor
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/waltz-log/waltz/internal/txn"
 )
@@ -30,6 +31,15 @@ func (l *Lane) Waiting() int { return l.waiting.n }
 
 // Out returns the number of attempts that were sent and have no answer.
 func (l *Lane) Out() int { return l.out }
+
+// Oldest returns the number of the first attempt without an answer, or of the next one to be sent.
+func (l *Lane) Oldest() uint64 { return l.base }
+
+// Misrouted reports whether an attempt waits for an answer here, although its partition has another
+// owner now.
+func (l *Lane) Misrouted() bool {
+	return slices.ContainsFunc(l.sent[l.head:], func(a *Attempt) bool { return a != nil && l.monitor.owners[a.Partition] != l })
+}
 
 // Next takes waiting attempts for the next message. It takes up to bytesMax bytes,
 // but at least one attempt, unless all must rest. It returns them with the number of

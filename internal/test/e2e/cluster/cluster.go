@@ -127,7 +127,7 @@ func (c *Cluster) stop() {
 func (c *Cluster) StartServer() *Server {
 	c.t.Helper()
 	c.generation++
-	s := c.newServer(c.generation)
+	s := c.newServer(c.Meta, func(_ *Server, o *server.Options) { o.Generation = c.generation })
 	c.Servers = append(c.Servers, s)
 	c.mu.Lock()
 	c.front = s

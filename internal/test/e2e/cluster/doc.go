@@ -15,6 +15,8 @@
 // another server, and the partitions are assigned to it. The old server goes on until it
 // notices that.
 //
+// A [Team] has several servers that share the partitions, with a link for each direction.
+//
 // Faults of the metadata: with [Cluster.Suffer] and [Metadata.Suffer], calls fail or
 // hang, or changes take effect without an answer.
 //

@@ -72,9 +72,10 @@ func TestDeadStorageIsReplaced(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, plan.Done())
 	require.NoError(t, o.RemoveStorage(t.Context(), "s2"))
-	st, err = o.Status(t.Context(), nil)
-	require.NoError(t, err)
-	require.Equal(t, admin.OK, st.States[0].Health, "%+v", st.States[0])
+	require.Eventually(t, func() bool {
+		st, err = o.Status(t.Context(), nil)
+		return err == nil && st.States[0].Health == admin.OK
+	}, patience, 10*time.Millisecond)
 	require.Len(t, st.Storages, 3)
 	m.Judge(patience)
 }

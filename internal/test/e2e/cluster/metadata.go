@@ -91,6 +91,14 @@ func (m *Metadata) List(ctx context.Context, key string) ([]string, error) {
 	return m.Store.List(ctx, key)
 }
 
+// Announce implements [metadata.Store].
+func (m *Metadata) Announce(ctx context.Context, key string, value []byte, version metadata.Version) (<-chan struct{}, error) {
+	if err := m.pass(ctx); err != nil {
+		return nil, &metadata.KeyError{Op: "announce", Key: key, Err: err}
+	}
+	return m.Store.Announce(ctx, key, value, version)
+}
+
 // Set implements [metadata.Store]. During an outage, the caller does not learn that its
 // change took effect.
 func (m *Metadata) Set(ctx context.Context, key string, value []byte, version metadata.Version) (metadata.Version, error) {

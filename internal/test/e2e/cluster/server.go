@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/rpc/memnet"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
+	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server"
 )
 
@@ -28,10 +29,11 @@ type Server struct {
 	links    []*Link // to the storages
 	storages []*storageclient.Client
 	stopped  bool
+	ending   func() // called when nobody listens any more; may be nil
 }
 
-func (c *Cluster) newServer(generation int64) *Server {
-	s := &Server{t: c.t, Clients: newLink(), Metadata: newMetadata(c.Meta, &c.changes, c.outage), net: memnet.Listen("server"), done: make(chan error, 1)}
+func (c *Cluster) newServer(store metadata.Store, prepare func(*Server, *server.Options)) *Server {
+	s := &Server{t: c.t, Clients: newLink(), Metadata: newMetadata(store, &c.changes, c.outage), net: memnet.Listen("server"), done: make(chan error, 1)}
 	storages := map[string]server.Storage{}
 	for _, st := range c.Storages {
 		l := newLink()
@@ -49,13 +51,14 @@ func (c *Cluster) newServer(generation int64) *Server {
 		storages[st.Name] = client
 	}
 	o := server.Options{
-		ClusterKey: c.o.key(), Partitions: c.o.Partitions, Metadata: s.Metadata, Storages: storages, Generation: generation, Logger: c.o.Logger,
+		ClusterKey: c.o.key(), Partitions: c.o.Partitions, Metadata: s.Metadata, Storages: storages, Logger: c.o.Logger,
 		ReopenMax: 200 * time.Millisecond,
 		HealEvery: -1, // damage stays until the test repairs it
 	}
 	if c.o.Server != nil {
 		c.o.Server(&o)
 	}
+	prepare(s, &o)
 	var err error
 	s.Server, err = server.New(o)
 	require.NoError(c.t, err)
@@ -76,6 +79,9 @@ func (s *Server) Stop(ctx context.Context) {
 	s.down()
 }
 
+// StorageLinks returns the links to the storages, in their order.
+func (s *Server) StorageLinks() []*Link { return s.links }
+
 // Hold holds up all links between the server and the storages.
 func (s *Server) Hold() {
 	for _, l := range s.links {
@@ -90,6 +96,10 @@ func (s *Server) Kill() {
 		return
 	}
 	s.Clients.Cut()
+	if s.ending != nil {
+		s.Metadata.Suffer(Hanging)
+		s.ending()
+	}
 	for _, l := range s.links {
 		l.Cut()
 	}
@@ -102,6 +112,9 @@ func (s *Server) Kill() {
 func (s *Server) down() {
 	s.stopped = true
 	s.Clients.lead(nil)
+	if s.ending != nil {
+		s.ending()
+	}
 	s.grpc.Stop()
 	require.NoError(s.t, <-s.done)
 	_ = s.net.Close()

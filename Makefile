@@ -36,7 +36,7 @@ PARTITIONS ?= 4
 
 .PHONY: cluster
 cluster: install-deps build ## start ZooKeeper, 3 storages and 3 servers on this machine; the last line is the log's address
-	@go run ./scripts/cluster -waltz "$(BIN)/waltz" -dir "$(CLUSTER_DIR)" -partitions $(PARTITIONS) up
+	@go run ./scripts/cluster -waltz "$(BIN)/waltz" -dir "$(CLUSTER_DIR)" -partitions $(PARTITIONS) $(if $(CERTS),-certs "$(abspath $(CERTS))") up
 
 .PHONY: cluster-down
 cluster-down: ## stop them; their data stays in CLUSTER_DIR

@@ -4,17 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
 	"strconv"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/process/zookeeper"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/torture/tcplink"
 	"github.com/waltz-log/waltz/metadata"
@@ -219,24 +220,12 @@ func TestEnsembleLosesItsLeader(t *testing.T) {
 }
 
 func killLeader(t *testing.T, ensemble []*dbtest.Server) {
-	for _, member := range ensemble {
-		if member.Running() && leads(t, member.Addr()) {
-			require.NoError(t, member.Kill())
-			return
-		}
-	}
-	require.FailNow(t, "no member leads")
-}
-
-func leads(t *testing.T, address string) bool {
-	c, err := net.Dial("tcp", address)
-	require.NoError(t, err)
-	defer c.Close()
-	_, err = io.WriteString(c, "srvr")
-	require.NoError(t, err)
-	answer, err := io.ReadAll(c)
-	require.NoError(t, err)
-	return strings.Contains(string(answer), "Mode: leader")
+	var leader int
+	require.Eventually(t, func() bool {
+		leader = slices.IndexFunc(ensemble, func(member *dbtest.Server) bool { return zookeeper.Leads(t.Context(), member.Addr()) })
+		return leader >= 0
+	}, time.Minute, time.Millisecond, "no member leads")
+	require.NoError(t, ensemble[leader].Kill())
 }
 
 // Only the user who has created the nodes can read and change them. Errors don't show the

@@ -42,6 +42,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	flags.StringVar(&o.Dir, "dir", dirDefault, "folder of the cluster")
 	flags.StringVar(&o.Waltz, "waltz", "bin/waltz", "the program waltz")
 	flags.IntVar(&o.Partitions, "partitions", 4, "partitions of a new cluster")
+	flags.StringVar(&o.Certs, "certs", "", "a folder of waltz certs, as an absolute path: a new cluster gets TLS and roles")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}

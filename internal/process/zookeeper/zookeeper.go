@@ -70,20 +70,31 @@ const pingMax = 200 * time.Millisecond
 
 // Ping returns nil if the server at host:port serves requests. One that has no leader does not.
 func Ping(ctx context.Context, address string) error {
+	answer, err := describe(ctx, address)
+	if err == nil && !strings.Contains(answer, "Mode: ") {
+		err = fmt.Errorf("it is not serving: %q", answer)
+	}
+	return err
+}
+
+// Leads reports whether the server at host:port says soon that it is the leader.
+func Leads(ctx context.Context, address string) bool {
+	answer, _ := describe(ctx, address) // without an answer, it leads nobody
+	return strings.Contains(answer, "Mode: leader")
+}
+
+func describe(ctx context.Context, address string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, pingMax)
 	defer cancel()
 	c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer c.Close()
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	if _, err := io.WriteString(c, "srvr"); err != nil {
-		return err
+		return "", err
 	}
 	answer, err := io.ReadAll(c)
-	if err == nil && !strings.Contains(string(answer), "Mode: ") {
-		err = fmt.Errorf("it is not serving: %q", answer)
-	}
-	return err
+	return string(answer), err
 }

@@ -152,9 +152,21 @@ var arrows = []arrow{
 		why: "the metadata knows no clients; only zk has an address scheme for them",
 	},
 	{
-		from: []string{"internal/..."}, except: []string{"internal/test/...", "internal/torture/...", "internal/bench/...", "internal/sqldb"},
+		from: []string{"internal/..."}, except: []string{"internal/test/...", "internal/torture/...", "internal/bench/...", "internal/sqldb", "internal/backup/...", "internal/restore"},
 		to:  []string{"server/...", "storage/...", "waltz/...", "embedded/...", "txcontext/...", "applier/...", "migrations/...", "cmd/..."},
 		why: "the public packages use internal/, not the other way round",
+	},
+	{
+		from: []string{"internal/backup/..."},
+		to:   []string{"server/...", "storage/...", "embedded/...", "txcontext/...", "applier/...", "cmd/..."},
+		deep: true,
+		why:  "a backup is a client of the log, and needs no more than the role to read",
+	},
+	{
+		from: []string{"waltz/...", "embedded/...", "applier/...", "sinks/...", "internal/backup", "internal/restore"},
+		to:   []string{"github.com/minio/..."},
+		deep: true,
+		why:  "only the command line links the S3 library",
 	},
 	{
 		from: []string{"examples/..."}, except: []string{"metadata/zk"}, // for its address scheme

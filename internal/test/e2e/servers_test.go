@@ -30,13 +30,16 @@ type severalServers struct {
 
 func startServers(t testing.TB, partitions int) *severalServers {
 	t.Helper()
-	c, err := localcluster.New(localcluster.Options{
-		Dir: filepath.Join(t.TempDir(), "cluster"), Waltz: command(t, "./cmd/waltz"),
-		Storages: 3, Servers: 3, Partitions: partitions, Replicas: 3, Temporary: true,
-	})
+	return planServers(t, localcluster.Options{Partitions: partitions}).up()
+}
+
+// planServers returns a cluster that is not started yet.
+func planServers(t testing.TB, o localcluster.Options) *severalServers {
+	t.Helper()
+	o.Dir, o.Waltz = filepath.Join(t.TempDir(), "cluster"), command(t, "./cmd/waltz")
+	o.Storages, o.Servers, o.Replicas, o.Temporary = 3, 3, 3, true
+	c, err := localcluster.New(o)
 	require.NoError(t, err)
-	ctx, cancel := context.WithTimeout(context.Background(), patience())
-	defer cancel()
 	t.Cleanup(func() {
 		for _, p := range c.All() {
 			if t.Failed() {
@@ -46,8 +49,15 @@ func startServers(t testing.TB, partitions int) *severalServers {
 			require.NoError(t, p.Stop())
 		}
 	})
-	require.NoError(t, c.Start(ctx))
 	return &severalServers{Cluster: c, t: t}
+}
+
+func (s *severalServers) up() *severalServers {
+	s.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), patience())
+	defer cancel()
+	require.NoError(s.t, s.Start(ctx))
+	return s
 }
 
 // url has the addresses of all servers.
@@ -229,11 +239,18 @@ func TestImportThroughZooKeeper(t *testing.T) {
 		s.start()
 	}
 	run.wait(t)
+	requireBalances(t, s.Address, db, expected)
+}
+
+// requireBalances checks a ledger's view against the bank's own figures, and against the log.
+func requireBalances(t *testing.T, log, db, expected string) {
+	t.Helper()
+	ledger := command(t, "./examples/ledger")
 	stdout, stderr, code := output(t, ledger, "balances", "--db", db)
 	require.Zero(t, code, stderr)
 	_, rows, _ := strings.Cut(stdout, "\n")
 	require.Equal(t, strings.TrimSpace(expected), strings.TrimSpace(rows))
-	stdout, stderr, code = output(t, ledger, "check", "--log", s.Address, "--db", db)
+	stdout, stderr, code = output(t, ledger, "check", "--log", log, "--db", db)
 	require.Zero(t, code, "%s\n%s", stdout, stderr)
 }
 

@@ -30,6 +30,11 @@ type Options struct {
 	// address. The caller must serve all of [Cluster.Links] before it starts the cluster.
 	Links bool
 
+	// Certs is a folder that waltz certs has filled. With it, the cluster has TLS and roles.
+	Certs string
+	// Ensemble names running ZooKeeper servers, as host:port,... With it, the cluster starts none.
+	Ensemble string
+
 	Layout Layout
 	Flags  []string // further flags for every storage and server, such as --log-level=error
 
@@ -50,7 +55,7 @@ const (
 // Cluster is a cluster on this machine.
 type Cluster struct {
 	Address   string     `json:"address"`   // for clients: zk://host:port/path, or waltz://host:port
-	ZooKeeper *Process   `json:"zookeeper"` // nil in a layout without it
+	ZooKeeper *Process   `json:"zookeeper"` // nil in a layout without it, and with [Options].Ensemble
 	Storages  []*Process `json:"storages"`
 	Servers   []*Process `json:"servers"`
 	Create    []string   `json:"create"`          // the arguments of waltz that create it; nil if the server does that
@@ -142,6 +147,8 @@ func (c *Cluster) Start(ctx context.Context) error {
 		if err := c.AwaitZooKeeper(ctx); err != nil {
 			return err
 		}
+	}
+	if c.Create != nil {
 		if err := c.create(ctx); err != nil {
 			return err
 		}

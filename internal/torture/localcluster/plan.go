@@ -46,15 +46,22 @@ func (p *planner) lone(args ...string) {
 }
 
 func (p *planner) withZooKeeper() error {
-	port := p.port()
-	java, args, err := zookeeper.Prepare(zookeeper.Config{Dir: filepath.Join(p.dir, "zookeeper"), Port: port, Tick: zookeeperTick})
-	if err != nil {
-		return err
+	zk := p.o.Ensemble
+	if zk == "" {
+		port := p.port()
+		java, args, err := zookeeper.Prepare(zookeeper.Config{Dir: filepath.Join(p.dir, "zookeeper"), Port: port, Tick: zookeeperTick})
+		if err != nil {
+			return err
+		}
+		zk = process.Address(port)
+		p.ZooKeeper = &Process{Name: "zookeeper", Program: java, Args: append([]string{"zookeeper"}, args...), Address: zk}
 	}
-	zk := process.Address(port)
-	p.ZooKeeper = &Process{Name: "zookeeper", Program: java, Args: append([]string{"zookeeper"}, args...), Address: zk}
 	p.Address = "zk://" + p.via("clients to zookeeper", zk) + "/waltz"
 	p.Create = []string{"cluster", "create", "--zk", zk, "--partitions", fmt.Sprint(p.o.Partitions), "--replicas", fmt.Sprint(p.o.Replicas)}
+	if p.o.Certs != "" {
+		p.Address += "?" + TLSQuery(p.o.Certs, "app")
+		p.Create = append(p.Create, TLSFlags(p.o.Certs, "admin")...)
+	}
 	for _, named := range p.storages() {
 		p.Create = append(p.Create, "--storage", named)
 	}
@@ -81,6 +88,10 @@ func (p *planner) storages() (named []string) {
 // waltz returns a process of the program waltz, with an address of its own.
 func (p *planner) waltz(name string, args ...string) *Process {
 	address := process.Address(p.port())
+	if p.o.Certs != "" {
+		role, _, _ := strings.Cut(name, "-")
+		args = slices.Concat(args, TLSFlags(p.o.Certs, role), []string{"--policy", filepath.Join(p.o.Certs, "policy.yaml")})
+	}
 	args = slices.Concat([]string{"waltz"}, args, []string{"--listen", address}, p.o.Flags)
 	return &Process{Name: name, Program: p.o.Waltz, Args: args, Address: address}
 }

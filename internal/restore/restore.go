@@ -1,0 +1,195 @@
+// Package restore makes a new log from a backup. It speaks to the storages as a server does when it
+// opens a session, and needs no server.
+//
+// An attempt takes these steps. It may be killed between any two of them, or within one:
+//
+//  1. Claim. It checks that there is no log, and writes the key [metadata.RestoreKey] with the new
+//     cluster's identity and a new session number. No cluster can be created while that key exists.
+//  2. Open. All replicas promise the session. An earlier attempt that still runs can't write any more.
+//  3. Copy. The replicas get the records that they lack, byte for byte.
+//  4. Install. Only when all partitions are whole, the replicas install the session.
+//  5. Record. It writes members, storages, names of kinds and ancestors, and marks the key as complete.
+//  6. Publish. It writes the cluster's own entry, and deletes the key.
+//
+// Servers need the cluster's entry, so none serves a part of the log. An attempt that finds the key
+// complete does only step 6. All changes of the key and of partitions are compare-and-set. So of two
+// attempts at the same time, at most one completes.
+package restore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/metadata"
+)
+
+// ErrOccupied: the place has a log, or a part of another one. Nothing was changed.
+var ErrOccupied = errors.New("a restore never overwrites a log")
+
+// Storage is the part of a storage that a restore calls. Open creates a replica that is missing. Changes
+// are durable on return. Methods are called concurrently, for different partitions.
+type Storage interface {
+	Open(ctx context.Context, m session.Open) (session.Promise, error)
+	Truncate(ctx context.Context, m session.Truncate) error
+	Copy(ctx context.Context, m session.Copy) error
+	Install(ctx context.Context, m session.Install) error
+	io.Closer
+}
+
+// Storages reaches the storages of the new log by their names.
+type Storages interface {
+	// ClusterKey returns the key of the cluster that a storage belongs to, or "". It changes nothing.
+	ClusterKey(ctx context.Context, name string) (string, error)
+	// Join makes a storage a part of a cluster.
+	Join(ctx context.Context, name, clusterKey string) (Storage, error)
+}
+
+// Options describe a restore.
+type Options struct {
+	Backup   *backup.Reader
+	Until    txn.Timestamp // each partition ends before its first later record; 0: all records
+	Metadata metadata.Store
+	Storages Storages
+	// Founding is the new cluster, with a new key and as many partitions as the backup. If an earlier
+	// attempt has begun, its identity is kept.
+	Founding metadata.Founding
+	// Progress is called with the number of records that all their replicas have. It may be nil.
+	Progress func(records int64)
+}
+
+// Result describes a restored log.
+type Result struct {
+	Cluster metadata.Cluster
+	From    metadata.Ancestor // the log of the backup, and where it was cut
+	Bytes   int64             // of the records that this attempt has copied, counted once
+}
+
+// Run restores a backup, or goes on where an earlier attempt has stopped. Errors can be [ErrOccupied]
+// and a *[backup.DamageError].
+func Run(ctx context.Context, o Options) (Result, error) {
+	a := &attempt{Options: o}
+	if err := a.look(ctx); err != nil {
+		return Result{}, err
+	}
+	if !a.claim.Complete {
+		if err := a.fill(ctx); err != nil {
+			return Result{}, err
+		}
+	}
+	return a.publish(ctx)
+}
+
+// attempt is one call of Run.
+type attempt struct {
+	Options
+	claim      claim
+	version    metadata.Version // of the claim
+	partitions []*partition
+	bytes      int64
+}
+
+// storageNames returns all storages of the new log.
+func (a *attempt) storageNames() []string {
+	names := slices.Concat(a.Founding.Targets...)
+	for _, s := range a.Founding.Storages {
+		names = append(names, s.Name)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}
+
+// fill takes the steps 1 to 5.
+func (a *attempt) fill(ctx context.Context) error {
+	if err := a.checkEmpty(ctx); err != nil {
+		return err
+	}
+	if err := a.take(ctx); err != nil {
+		return err
+	}
+	if err := a.fillStorages(ctx); err != nil {
+		return err
+	}
+	return a.record(ctx)
+}
+
+func (a *attempt) fillStorages(ctx context.Context) (err error) {
+	storages := map[string]Storage{}
+	defer func() {
+		for _, s := range storages {
+			err = errors.Join(err, s.Close())
+		}
+	}()
+	for _, name := range a.storageNames() {
+		s, err := a.Storages.Join(ctx, name, a.claim.Cluster.Key)
+		if err != nil {
+			return err
+		}
+		storages[name] = s
+	}
+	if err := a.each(ctx, func(ctx context.Context, p *partition) error {
+		return p.open(ctx, storages, a.Backup.Ends[p.number].Last)
+	}); err != nil {
+		return err
+	}
+	if err := a.copyAll(ctx); err != nil {
+		return err
+	}
+	return a.each(ctx, func(ctx context.Context, p *partition) error { return p.install(ctx) })
+}
+
+// record writes all metadata but the cluster's own entry.
+func (a *attempt) record(ctx context.Context) error {
+	err := a.each(ctx, func(ctx context.Context, p *partition) error {
+		return p.save(ctx, a.Metadata, metadata.PartitionState{Target: p.target}.Renew(p.session, p.held()))
+	})
+	if err != nil {
+		return overtaken(err)
+	}
+	from := metadata.Ancestor{Key: a.Backup.ClusterKey, RestoredAt: time.Now().UTC().Truncate(time.Microsecond)}
+	for _, p := range a.partitions {
+		from.Cuts = append(from.Cuts, p.last)
+	}
+	if err := metadata.SaveAncestors(ctx, a.Metadata, metadata.Descend(a.Backup.Ancestors, from)); err != nil {
+		return fmt.Errorf("record the ancestors: %w", err)
+	}
+	if err := metadata.AddKinds(ctx, a.Metadata, a.Backup.Kinds); err != nil {
+		return fmt.Errorf("record the names of kinds: %w", err)
+	}
+	if err := a.Founding.SaveStorages(ctx, a.Metadata); err != nil {
+		return fmt.Errorf("record the storage nodes: %w", err)
+	}
+	a.claim.Complete = true
+	return a.saveClaim(ctx)
+}
+
+// publish takes step 6.
+func (a *attempt) publish(ctx context.Context) (Result, error) {
+	all, err := metadata.LoadAncestors(ctx, a.Metadata)
+	if err != nil {
+		return Result{}, err
+	}
+	if len(all) == 0 {
+		return Result{}, errors.New("the metadata has lost the ancestors of the restored log: restore into an empty place")
+	}
+	err = metadata.SaveCluster(ctx, a.Metadata, a.claim.Cluster)
+	if errors.Is(err, metadata.ErrVersion) { // an earlier attempt may have written it
+		var found metadata.Cluster
+		if found, err = metadata.LoadCluster(ctx, a.Metadata); err == nil && found != a.claim.Cluster {
+			err = a.hasLog(ctx, found)
+		}
+	}
+	if err != nil {
+		return Result{}, err
+	}
+	if err := a.Metadata.Delete(ctx, metadata.RestoreKey, a.version); err != nil && !errors.Is(err, metadata.ErrNotFound) {
+		return Result{}, err
+	}
+	return Result{Cluster: a.claim.Cluster, From: all[len(all)-1], Bytes: a.bytes}, nil
+}

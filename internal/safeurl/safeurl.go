@@ -9,9 +9,11 @@ package safeurl
 
 import (
 	"errors"
+	"net/netip"
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 )
 
@@ -94,9 +96,20 @@ func IsAddress(typed string) bool {
 	return strings.Contains(rest, "://") || strings.ContainsAny(rest, ":=") && !harmless(rest)
 }
 
+// bracketed matches what may be an IPv6 address with its zone, where a host begins.
+var bracketed = regexp.MustCompile(`(^|[/,])\[[0-9a-fA-F:.]+(%[\w.-]+)?\]`)
+
 // harmless reports whether typed can't contain a password. It has no user and no
-// parameters, and each colon is followed only by a port or a slash.
+// parameters, and each colon is followed only by a port or a slash, or is a part of an IPv6
+// address in brackets.
 func harmless(typed string) bool {
+	typed = bracketed.ReplaceAllStringFunc(typed, func(host string) string {
+		before, number, _ := strings.Cut(strings.TrimSuffix(host, "]"), "[")
+		if _, err := netip.ParseAddr(number); err != nil {
+			return host
+		}
+		return before + "host"
+	})
 	if strings.ContainsAny(typed, "@?#%= \t\r\n") {
 		return false
 	}

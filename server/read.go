@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 
 	"google.golang.org/grpc"
 
@@ -9,27 +10,28 @@ import (
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/proto/clientpb"
+	"github.com/waltz-log/waltz/server/internal/budget"
 )
 
-const (
-	readChunkBytes = 256 << 10
-	// idGapMax is the largest distance between two wanted IDs that are read together. The
-	// transactions between them are read, too, and dropped.
-	idGapMax = 16
-)
+// idGapMax is the largest distance between two wanted IDs that are read together. The
+// transactions between them are read, too, and dropped.
+const idGapMax = 16
 
 // Read implements clientpb.WaltzServer.
 func (s *service) Read(r *clientpb.ReadRequest, stream grpc.ServerStreamingServer[clientpb.ReadResponse]) error {
 	p, err := s.of(r.GetClusterKey(), r.GetPartition())
-	if err == nil {
-		err = s.checkRange(stream.Context(), p, r)
-	}
 	if err != nil {
 		return wire.Status(err)
 	}
-	rd := reader{partition: p, headersOnly: r.GetHeadersOnly(), send: func(f record.Frame) error {
-		return stream.SendMsg(&wire.Frames{f})
-	}}
+	out, err := s.readers.open(stream, budget.Read, len(r.GetIds()))
+	if err != nil {
+		return wire.Status(err)
+	}
+	defer out.close(stream.Context())
+	if err := s.checkRange(stream.Context(), p, r); err != nil {
+		return wire.Status(err)
+	}
+	rd := reader{partition: p, headersOnly: r.GetHeadersOnly(), out: out}
 	if len(r.GetIds()) > 0 {
 		return wire.Status(rd.ids(stream.Context(), r.GetIds()))
 	}
@@ -71,43 +73,64 @@ func (s *service) checkRange(ctx context.Context, p *owned, r *clientpb.ReadRequ
 type reader struct {
 	partition   *owned
 	headersOnly bool
-	send        func(record.Frame) error
+	out         *outlet
 }
 
-// span reads transactions first to last in chunks and passes each chunk to sink.
-func (r *reader) span(ctx context.Context, first, last txn.ID, sink func(record.Frame) error) error {
-	for next := first; next <= last; {
-		frame, err := r.partition.Read(ctx, next, last, readChunkBytes)
+// span reads transactions first to last in chunks, and sends what choose makes of each.
+func (r *reader) span(ctx context.Context, first, last txn.ID, choose func(record.Frame) record.Frame) error {
+	for first <= last {
+		size, err := r.out.Reserve(ctx)
 		if err != nil {
 			return err
 		}
-		before := next
-		for f := frame; len(f) > 0; f = f[f.TrustedLen():] {
-			if f.TrustedID() != next {
-				return wire.Refuse(wire.Corrupt, "read transaction %d where %d was due", f.TrustedID(), next)
-			}
-			next++
+		var frame record.Frame
+		if frame, first, err = r.chunk(ctx, first, last, size); err != nil {
+			r.out.Release()
+			return err
 		}
-		if next == before {
-			return wire.Refuse(wire.Corrupt, "transaction %d is committed but could not be read", next)
+		if frame = choose(frame); len(frame) == 0 {
+			r.out.Release()
+			continue
 		}
-		if err := sink(frame); err != nil {
+		if size < budget.Large {
+			frame = slices.Clone(frame) // it may be a part of a larger buffer
+		}
+		if err := r.out.send(ctx, wire.Frames{frame}, frame); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// all sends a whole frame.
-func (r *reader) all(f record.Frame) error {
+// chunk reads about size bytes, and returns them and the ID of the next transaction.
+func (r *reader) chunk(ctx context.Context, first, last txn.ID, size int) (_ record.Frame, next txn.ID, _ error) {
+	frame, err := r.partition.Read(ctx, first, last, size)
+	if err != nil {
+		return nil, first, err
+	}
+	next = first
+	for f := frame; len(f) > 0; f = f[f.TrustedLen():] {
+		if f.TrustedID() != next {
+			return nil, first, wire.Refuse(wire.Corrupt, "read transaction %d where %d was due", f.TrustedID(), next)
+		}
+		next++
+	}
+	if next == first {
+		return nil, first, wire.Refuse(wire.Corrupt, "transaction %d is committed but could not be read", next)
+	}
+	return frame, next, nil
+}
+
+// all chooses all records of a frame.
+func (r *reader) all(f record.Frame) record.Frame {
 	if !r.headersOnly {
-		return r.send(f)
+		return f
 	}
 	var out record.Frame
 	for rec := range f.Trusted() {
 		out = record.AppendWithoutData(out, &rec)
 	}
-	return r.send(out)
+	return out
 }
 
 // ids sends the transactions with the given IDs. It reads those that are close together
@@ -119,13 +142,9 @@ func (r *reader) ids(ctx context.Context, ids []int64) error {
 			n++
 		}
 		wanted := ids[:n]
-		err := r.span(ctx, txn.ID(ids[0]), txn.ID(ids[n-1]), func(f record.Frame) error {
-			var out record.Frame
+		err := r.span(ctx, txn.ID(ids[0]), txn.ID(ids[n-1]), func(f record.Frame) (out record.Frame) {
 			wanted, out = r.pick(f, wanted)
-			if len(out) == 0 {
-				return nil
-			}
-			return r.send(out)
+			return out
 		})
 		if err != nil {
 			return err

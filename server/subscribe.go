@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/proto/clientpb"
+	"github.com/waltz-log/waltz/server/internal/budget"
 	"github.com/waltz-log/waltz/server/internal/feed"
 )
 
@@ -28,35 +29,28 @@ func (s *service) Subscribe(r *clientpb.SubscribeRequest, stream grpc.ServerStre
 	if err != nil {
 		return wire.Status(err)
 	}
-	if err := s.admit(); err != nil {
+	out, err := s.readers.open(stream, budget.Feed, len(o.Headers))
+	if err != nil {
 		return wire.Status(err)
 	}
-	defer s.dismiss()
+	s.countSubscribers(1)
+	defer s.countSubscribers(-1)
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	defer context.AfterFunc(s.streams.Running(), cancel)()
-	err = p.tail.Subscribe(p, p, o).Run(ctx, func(m *wire.Fed) error { return stream.SendMsg(m) })
+	defer out.close(ctx)
+	o.Room = out
+	err = p.tail.Subscribe(p, p, o).Run(ctx, func(m *wire.Fed) error { return out.send(ctx, m, m.Frames...) })
 	if ctx.Err() != nil && stream.Context().Err() == nil {
 		err = errStopping()
 	}
 	return wire.Status(err)
 }
 
-// admit counts a subscriber, or refuses it if there are too many.
-func (s *Server) admit() error {
+func (s *Server) countSubscribers(change int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.mu.subscribers >= s.o.SubscribersMax {
-		return wire.Refuse(wire.Unavailable, "there are %d subscribers already, the most that are allowed", s.o.SubscribersMax)
-	}
-	s.mu.subscribers++
-	return nil
-}
-
-func (s *Server) dismiss() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.subscribers--
+	s.mu.subscribers += change
 }
 
 func feedOptions(r *clientpb.SubscribeRequest) (feed.Options, error) {

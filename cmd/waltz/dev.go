@@ -34,6 +34,7 @@ the process again.`,
 	f.Int("partitions", 0, "number of partitions of a new log, by default 1; an existing log must have this number")
 	f.Bool("accept-data-loss", false, "open partitions that damage keeps closed, without the transactions that can't be read")
 	listenFlags(cmd, "127.0.0.1:7171")
+	readerFlags(cmd)
 	need(cmd, "dir")
 	return cmd
 }
@@ -114,6 +115,7 @@ func devOptions(cmd *cobra.Command) (o embedded.Options, err error) {
 			return o, err
 		}
 	}
+	limitReaders(cmd, &o.Server)
 	o.Listen = f.Lookup("listen").Value.String()
 	o.TLS, o.Policy = tlsFiles(cmd), f.Lookup("policy").Value.String()
 	if o.TLSAllow, err = allowed(cmd); err != nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net"
@@ -54,6 +55,7 @@ answers the requests that it has accepted, and ends with exit code 0.`,
 	f.String("name", "", "with ZooKeeper: name of this server (default: from its address); with metadata in a folder: name of the cluster that --create creates (default: waltz)")
 	f.String("advertise", "", "host:port at which clients and other servers reach this one (default: where it listens)")
 	listenFlags(cmd, "127.0.0.1:7171")
+	readerFlags(cmd)
 	procsFlag(cmd)
 	config.Check(f.Lookup("advertise"), orEmpty(checkListen))
 	return cmd
@@ -108,7 +110,11 @@ func runServer(cmd *cobra.Command, _ []string) (err error) {
 	}
 	if isShared(metadataAddress(cmd)) {
 		o.Name, o.Address = nameAndAddress(cmd, l.Addr())
+		if err := (metadata.Server{Name: o.Name, Address: o.Address}).Check(); err != nil {
+			return errors.Join(usagef("%w; set --name and --advertise", err), l.Close())
+		}
 	}
+	limitReaders(cmd, &o)
 	s, err := server.New(o)
 	if err != nil {
 		return errors.Join(err, l.Close())
@@ -132,9 +138,21 @@ func nameAndAddress(cmd *cobra.Command, listens net.Addr) (name, address string)
 	}
 	name = cmd.Flag("name").Value.String()
 	if name == "" {
-		name = strings.Trim(strings.NewReplacer(":", "-", "[", "", "]", "", "%", "-").Replace(address), "-")
+		name = nameOfAddress(address)
 	}
 	return name, address
+}
+
+// nameOfAddress returns a name for a server that has none. If the address is too long for that, a
+// hash stands for its end.
+func nameOfAddress(address string) string {
+	const nameMax, hashBytes = 64, 6
+	name := strings.Trim(strings.NewReplacer(":", "-", "[", "", "]", "", "%", "-").Replace(address), "-")
+	if len(name) <= nameMax {
+		return name
+	}
+	hash := sha256.Sum256([]byte(address))
+	return fmt.Sprintf("%s-%x", name[:nameMax-1-2*hashBytes], hash[:hashBytes])
 }
 
 // serveCluster serves until the process is told to stop, or until serving fails.

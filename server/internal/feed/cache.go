@@ -4,10 +4,9 @@
 // A [Tail] has the last committed frames of one partition. The [Cache] limits the size of
 // all tails of a server together and drops the oldest frames first. A [Subscription]
 // reads from the tail. Transactions that the tail no longer has are read from the log.
-// While one chunk of them is sent, the next one is read.
 //
-// Each subscriber has its own position and its own goroutine, and holds at most two
-// chunks. So a slow subscriber does not slow down others.
+// Each subscriber has its own position and its own goroutine, so a slow one does not slow
+// down others. It reads only into the [Room] that it is given.
 //
 // Only the owner of a partition publishes, and only what the store session has reported
 // as committed.
@@ -190,6 +189,7 @@ type chunk struct {
 	last   txn.ID
 	stamp  txn.SessionID // of last
 	bytes  int
+	memory int // that the frames keep alive, as they may be parts of larger ones
 }
 
 // read returns cached frames from transaction next on: about bytesMax bytes, but at least
@@ -203,10 +203,28 @@ func (t *Tail) read(next txn.ID, bytesMax int) (c chunk, committed txn.ID, cuts 
 			f := t.frames.At(i)
 			c.frames, c.last, c.bytes = append(c.frames, f.frame), f.last, c.bytes+len(f.frame)
 		}
+		c.memory = c.bytes
 		c.frames[0] = from(c.frames[0], next)
 		c.stamp = c.frames[len(c.frames)-1].TrustedStamp() // each frame was written by one session
 	}
 	return c, t.committed, t.cuts
+}
+
+// cut shortens a chunk to about bytesMax bytes, but at least one record. Only a chunk of one frame
+// can be longer.
+func (c *chunk) cut(bytesMax int) {
+	f := c.frames[0]
+	if len(f) <= bytesMax {
+		return
+	}
+	end := 0
+	for end == 0 || end+f[end:].TrustedLen() <= bytesMax {
+		c.last = f[end:].TrustedID()
+		if end += f[end:].TrustedLen(); end == len(f) {
+			break
+		}
+	}
+	c.frames[0], c.bytes = f[:end], end
 }
 
 // from returns a frame without its records before next. The frame must be verified.

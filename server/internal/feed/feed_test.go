@@ -5,7 +5,9 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -253,7 +255,7 @@ func (h *history) judge(t require.TestingT, s *sink, start txn.ID, o Options) {
 	require.Len(t, s.got, i)
 }
 
-// A subscriber that takes nothing holds two chunks, and the others get everything (I9).
+// A subscriber that takes nothing does not keep the others from getting everything.
 func TestSlowSubscriberSlowsNobody(t *testing.T) {
 	h := newHistory(NewCache(100 << 10))
 	h.tail.Open(txn.None)
@@ -281,8 +283,7 @@ func TestSlowSubscriberSlowsNobody(t *testing.T) {
 	cancel()
 }
 
-// An old log is read and sent in chunks of limited size. While one chunk is sent, the
-// next one is read.
+// An old log is read and sent in chunks of limited size.
 func TestLogIsReadInChunks(t *testing.T) {
 	h := newHistory(NewCache(0))
 	h.add(3000, 1000, false)
@@ -444,4 +445,58 @@ func TestCacheIsShared(t *testing.T) {
 	a.add(1, 4000, true)
 	a.add(1, 4000, true)
 	require.LessOrEqual(t, c.Bytes(), 10_000)
+}
+
+// holds reports whether a transaction is cached.
+func (t *Tail) holds(id txn.ID) bool {
+	c, _, _ := t.read(id, 1)
+	return len(c.frames) > 0
+}
+
+// countedRoom gives one size, and counts the reservations that have not ended.
+type countedRoom struct {
+	size     int
+	reserved atomic.Int32
+}
+
+func (r *countedRoom) Reserve(context.Context) (int, error) {
+	r.reserved.Add(1)
+	return r.size, nil
+}
+
+func (r *countedRoom) Release() { r.reserved.Add(-1) }
+
+// With little room, large frames are cut, and the feed is still complete (I6).
+func TestMessagesFitTheRoom(t *testing.T) {
+	for _, cached := range []bool{true, false} {
+		h := newHistory(NewCache(1 << 20))
+		h.add(300, 100, cached)
+		h.add(2, 9000, cached)
+		h.add(50, 100, cached)
+		h.tail.Open(h.high())
+		room := &countedRoom{size: 4 << 10}
+		s := h.subscribe(t, Options{HighWaterMark: 6, Stamp: h.stamp, Room: room})
+		s.reach(h.high())
+		s.stop()
+		require.Len(t, s.got, 345)
+		require.Less(t, s.largest, 9200+room.size/2, "one record may be larger than the room")
+		require.Greater(t, s.messages, 345*100/room.size)
+		require.EqualValues(t, s.messages, room.reserved.Load(), "each reservation ends with a message, or is released")
+	}
+}
+
+// A subscription that waits for its log leaves its room to those of other partitions.
+func TestNoRoomIsKeptDuringFailover(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory(NewCache(0))
+		h.add(10, 10, false)
+		h.fail(wire.Refuse(wire.Unavailable, "no session"))
+		h.tail.Open(h.high())
+		room := &countedRoom{size: chunkBytes}
+		s := h.subscribe(t, Options{HighWaterMark: txn.None, Room: room})
+		synctest.Wait()
+		require.Equal(t, 1, h.reads)
+		require.Zero(t, room.reserved.Load())
+		s.stop()
+	})
 }

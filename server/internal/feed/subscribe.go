@@ -2,6 +2,7 @@ package feed
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/record"
@@ -10,7 +11,7 @@ import (
 )
 
 const (
-	// chunkBytes is about how much is read at once and sent in one message.
+	// chunkBytes is about how much is read at once and sent in one message, unless room is short.
 	chunkBytes = 256 << 10
 	// scanBytesMax is about how much is read for one message. If the filter leaves out
 	// everything, the message only says how far the log was read.
@@ -52,7 +53,22 @@ type Options struct {
 	Stamp         txn.SessionID // of the transaction at HighWaterMark, to be checked; 0 if unknown
 	Mode          Mode
 	Headers       []txn.Header // for Filtered
+	Room          Room         // default: there is always room
 }
+
+// Room limits the memory of a subscription.
+type Room interface {
+	// Reserve waits until there is room for a message, and returns about how many bytes it may
+	// have. The reservation ends when the message is sent, or with Release.
+	Reserve(ctx context.Context) (size int, err error)
+	// Release ends a reservation without a message.
+	Release()
+}
+
+type unlimited struct{}
+
+func (unlimited) Reserve(context.Context) (int, error) { return chunkBytes, nil }
+func (unlimited) Release()                             {}
 
 // Stats counts what subscriptions send.
 type Stats interface {
@@ -71,17 +87,15 @@ type Subscription struct {
 	next    txn.ID
 	cuts    int // how often the log had lost its end when the subscription began
 	changed chan struct{}
-	ahead   chan fetched // the read that is running, or nil
-}
-
-type fetched struct {
-	chunk chunk
-	err   error
+	room    Room
 }
 
 // Subscribe returns a new subscription. Call Run to start it.
 func (t *Tail) Subscribe(log Log, stats Stats, o Options) *Subscription {
-	return &Subscription{tail: t, log: log, stats: stats, filter: newFilter(o), stamp: o.Stamp, next: o.HighWaterMark + 1}
+	if o.Room == nil {
+		o.Room = unlimited{}
+	}
+	return &Subscription{room: o.Room, tail: t, log: log, stats: stats, filter: newFilter(o), stamp: o.Stamp, next: o.HighWaterMark + 1}
 }
 
 // Run calls send with all transactions above the high-water mark, in order, as they are
@@ -89,15 +103,8 @@ func (t *Tail) Subscribe(log Log, stats Stats, o Options) *Subscription {
 // returns the reason. send may block. It must not keep its argument, but it may keep the
 // frames, which never change.
 func (s *Subscription) Run(ctx context.Context, send func(*wire.Fed) error) error {
-	ctx, cancel := context.WithCancel(ctx)
 	s.changed = s.tail.watch()
-	defer func() {
-		cancel()
-		s.tail.unwatch(s.changed)
-		if s.ahead != nil {
-			<-s.ahead
-		}
-	}()
+	defer s.tail.unwatch(s.changed)
 	if err := s.reach(ctx); err != nil {
 		return err
 	}
@@ -106,40 +113,90 @@ func (s *Subscription) Run(ctx context.Context, send func(*wire.Fed) error) erro
 	}
 	out := &wire.Fed{}
 	for {
-		if err := s.fill(ctx, out); err != nil {
+		if err := s.await(ctx); err != nil {
 			return err
 		}
+		var filled bool
+		err := patiently(ctx, func() (err error) {
+			filled, err = s.fill(ctx, out)
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		if !filled {
+			continue
+		}
 		if err := send(out); err != nil {
+			return err
+		}
+		clear(out.Frames) // or a subscription that waits would keep them
+	}
+}
+
+// await waits until the next transaction is committed.
+func (s *Subscription) await(ctx context.Context) error {
+	for {
+		committed, _, cuts := s.tail.state()
+		switch {
+		case cuts != s.cuts:
+			return wire.Refuse(wire.Unavailable, "the log lost its end: subscribe again")
+		case s.next <= committed:
+			return nil
+		}
+		if err := s.wait(ctx); err != nil {
 			return err
 		}
 	}
 }
 
-// fill waits for the next committed records. It collects them until the message is large
-// enough, much was left out, or the end of the log is reached.
-func (s *Subscription) fill(ctx context.Context, out *wire.Fed) error {
+// fill reserves room, and collects committed records until the message is large enough, much was
+// left out, or the end of the log is reached. It reports whether there is a message. If there is
+// none, it keeps no room: other subscriptions need it while this one waits for its log.
+func (s *Subscription) fill(ctx context.Context, out *wire.Fed) (filled bool, err error) {
+	size, err := s.room.Reserve(ctx)
+	if err != nil {
+		return false, err
+	}
 	*out = wire.Fed{Frames: out.Frames[:0]}
-	kept, scanned := 0, 0
-	for {
-		c, committed, err := s.read(ctx)
-		if err != nil {
-			return err
+	for kept, scanned := 0, 0; kept <= size/2 && scanned < scanBytesMax; {
+		var c chunk
+		var committed txn.ID
+		if c, committed, err = s.read(ctx, size); len(c.frames) == 0 {
+			break
 		}
-		scanned += c.bytes
-		for _, f := range c.frames {
-			f, omitted := s.filter.apply(f)
-			out.Omitted += omitted
-			if len(f) > 0 {
-				out.Frames = append(out.Frames, f)
-				kept += len(f)
-			}
-		}
+		kept, scanned, filled = kept+s.add(out, c, size), scanned+c.bytes, true
 		s.next = c.last + 1
 		out.HighWaterMark, out.Committed, out.Stamp = c.last, committed, c.stamp
-		if s.next > committed || kept > chunkBytes/2 || scanned >= scanBytesMax {
-			return nil
+		if s.next > committed {
+			break
 		}
 	}
+	if filled {
+		return true, nil // an error comes again with the next read
+	}
+	s.room.Release()
+	return false, err
+}
+
+// add adds what the subscriber wants of a chunk to a message, and returns its size. It copies
+// records that would keep much more memory alive than they have.
+func (s *Subscription) add(out *wire.Fed, c chunk, size int) (kept int) {
+	before := len(out.Frames)
+	for _, f := range c.frames {
+		f, omitted := s.filter.apply(f)
+		out.Omitted += omitted
+		if len(f) > 0 {
+			out.Frames = append(out.Frames, f)
+			kept += len(f)
+		}
+	}
+	if size < chunkBytes || kept < c.memory/2 && s.filter.mode != Headers { // without data, they are copies
+		for i := before; i < len(out.Frames); i++ {
+			out.Frames[i] = slices.Clone(out.Frames[i])
+		}
+	}
+	return kept
 }
 
 // reach waits until the log has the last transaction that the subscriber has seen. If the
@@ -178,12 +235,12 @@ func (s *Subscription) verify(ctx context.Context, stamp txn.SessionID) error {
 	if stamp == 0 || mark == txn.None {
 		return nil
 	}
-	var frame record.Frame
+	var got txn.SessionID
 	if c, _, _ := s.tail.read(mark, 1); len(c.frames) > 0 {
-		frame = c.frames[0]
+		got = c.stamp
 	} else {
 		err := patiently(ctx, func() (err error) {
-			frame, err = s.log.Read(ctx, mark, mark, 1)
+			got, err = s.stampOf(ctx, mark)
 			return err
 		})
 		if reason, _ := wire.ReasonOf(err); reason == wire.Corrupt {
@@ -193,32 +250,50 @@ func (s *Subscription) verify(ctx context.Context, stamp txn.SessionID) error {
 			return err
 		}
 	}
-	if got := frame.TrustedStamp(); got != stamp {
+	if got != stamp {
 		return wire.Refuse(wire.Diverged, "transaction %d was written in store session %d, the subscriber has seen one of session %d: "+
 			"the log lost its end since then, and what was built from the lost part has to be built again", mark, got, stamp)
 	}
 	return nil
 }
 
-// read waits for the chunk that begins with next. It comes from the tail, or from the
-// log.
-func (s *Subscription) read(ctx context.Context) (chunk, txn.ID, error) {
-	for {
-		c, committed, cuts := s.tail.read(s.next, chunkBytes)
-		switch {
-		case cuts != s.cuts:
-			return c, committed, wire.Refuse(wire.Unavailable, "the log lost its end: subscribe again")
-		case s.ahead == nil && len(c.frames) > 0:
-			s.stats.Fed(c.bytes, true)
-			return c, committed, nil
-		case s.next <= committed:
-			c, err := s.fetch(ctx, committed)
-			return c, committed, err
-		}
-		if err := s.wait(ctx); err != nil {
-			return c, committed, err
-		}
+// stampOf reads the stamp of a transaction from the log.
+func (s *Subscription) stampOf(ctx context.Context, id txn.ID) (txn.SessionID, error) {
+	if _, err := s.room.Reserve(ctx); err != nil {
+		return 0, err
 	}
+	defer s.room.Release()
+	frame, err := s.log.Read(ctx, id, id, 1)
+	if err != nil {
+		return 0, err
+	}
+	return frame.TrustedStamp(), nil
+}
+
+// read returns about size bytes from transaction next on, from the tail or from the log, and the
+// log's high-water mark. The chunk is empty if the log has lost its end.
+func (s *Subscription) read(ctx context.Context, size int) (chunk, txn.ID, error) {
+	c, committed, cuts := s.tail.read(s.next, size)
+	switch {
+	case cuts != s.cuts || s.next > committed:
+		return chunk{}, committed, nil
+	case len(c.frames) > 0:
+		if size < chunkBytes {
+			c.cut(size)
+		}
+		s.stats.Fed(c.bytes, true)
+		return c, committed, nil
+	}
+	frame, err := s.log.Read(ctx, s.next, committed, size)
+	if err != nil {
+		return chunk{}, committed, err
+	}
+	last, stamp, err := lastOf(frame, s.next)
+	if _, _, cuts := s.tail.state(); err != nil || cuts != s.cuts {
+		return chunk{}, committed, err
+	}
+	s.stats.Fed(len(frame), false)
+	return chunk{frames: []record.Frame{frame}, last: last, stamp: stamp, bytes: len(frame), memory: cap(frame)}, committed, nil
 }
 
 // wait waits until the tail has changed. It returns an error if waiting does not help.
@@ -247,51 +322,6 @@ func patiently(ctx context.Context, f func() error) error {
 			return err
 		}
 	}
-}
-
-// fetch returns the next chunk from the log, and begins to read the one after it.
-func (s *Subscription) fetch(ctx context.Context, committed txn.ID) (chunk, error) {
-	var got fetched
-	err := patiently(ctx, func() error {
-		if s.ahead == nil {
-			s.readAhead(ctx, s.next, committed)
-		}
-		got = <-s.ahead
-		s.ahead = nil
-		return got.err
-	})
-	if err != nil {
-		return chunk{}, err
-	}
-	s.stats.Fed(got.chunk.bytes, false)
-	s.readAhead(ctx, got.chunk.last+1, committed)
-	return got.chunk, nil
-}
-
-// readAhead begins to read at transaction next, unless that is cached or not committed
-// yet. At most one read is running. Its goroutine ends with the read.
-func (s *Subscription) readAhead(ctx context.Context, next, committed txn.ID) {
-	if next > committed || (next != s.next && s.tail.holds(next)) {
-		return
-	}
-	ahead := make(chan fetched, 1)
-	s.ahead = ahead
-	go func() {
-		frame, err := s.log.Read(ctx, next, committed, chunkBytes)
-		if err != nil {
-			ahead <- fetched{err: err}
-			return
-		}
-		last, stamp, err := lastOf(frame, next)
-		ahead <- fetched{chunk{[]record.Frame{frame}, last, stamp, len(frame)}, err}
-	}()
-}
-
-// holds reports whether a transaction is cached.
-func (t *Tail) holds(id txn.ID) bool {
-	t.cache.mu.Lock()
-	defer t.cache.mu.Unlock()
-	return t.frames.Len() > 0 && t.frames.At(0).first <= id && id <= t.committed
 }
 
 // lastOf checks that a frame begins with transaction first and has no gaps. It returns

@@ -21,6 +21,7 @@ import (
 //	LOCK                 held while a process uses the folder
 //	storage              128 bytes: header (package header) with the cluster key
 //	scrub                96 bytes: position of the background scrub; may be lost
+//	peers                the other storages, see package host; may be lost
 //	journal/             package journal
 //	partitions/000007/   package segment; one for each replica
 const (

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"text/tabwriter"
 	"time"
 
@@ -78,6 +79,9 @@ func runClusterRebalance(cmd *cobra.Command, _ []string) error {
 		first, err := o.Rebalance(ctx, r)
 		if err != nil {
 			return err
+		}
+		if slices.ContainsFunc(first.Changes, admin.Change.Weakens) {
+			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", admin.FewReplicas)
 		}
 		done := first.Done()
 		if wait {

@@ -86,7 +86,7 @@ func printReplicas(cmd *cobra.Command, who storageclient.Storage, all []storagec
 	}
 	out := cmd.OutOrStdout()
 	if list.Full {
-		fmt.Fprintln(out, "the disk is full: make room, then writing goes on by itself")
+		fmt.Fprintln(out, "the disk is full: enlarge it, or move the replicas to a larger one")
 	}
 	if list.Failed != "" {
 		fmt.Fprintln(out, "the storage has failed:", list.Failed)

@@ -58,6 +58,9 @@ func newStorageRemove() *cobra.Command {
 		Long: `Remove a replica from a storage node, and delete its files. First move the partition to
 other storage nodes (waltz cluster move). Otherwise the server creates the replica again.
 
+The command asks the partition's other storage nodes. If they are no majority with the
+whole log, it changes nothing without --accept-data-loss.
+
 With --keep, the files stay, and a replica that is created later uses them.`,
 		Example: "  waltz storage remove --storage 10.0.0.1:7272 --partition 3 --keep",
 		Args:    cobra.NoArgs,
@@ -71,7 +74,11 @@ With --keep, the files stay, and a replica that is created later uses them.`,
 				return err
 			}
 			return onReplica(cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) error {
-				if err := c.RemoveReplica(ctx, p, is, keep); err != nil {
+				announced, err := release(ctx, cmd, c, p)
+				if err != nil {
+					return err
+				}
+				if err := c.RemoveReplica(ctx, p, is, keep, announced); err != nil {
 					return err
 				}
 				return printObject(cmd, removedReplica{int32(p), keep})
@@ -80,6 +87,7 @@ With --keep, the files stay, and a replica that is created later uses them.`,
 	}
 	replicaFlags(cmd)
 	incarnationFlag(cmd)
+	releaseFlag(cmd)
 	cmd.Flags().Bool("keep", false, "keep the files")
 	return cmd
 }
@@ -105,6 +113,9 @@ take the replica back into service, it catches up.`,
 				if err := c.SetAvailable(ctx, p, args[0] == "on"); err != nil {
 					return err
 				}
+				if args[0] == "off" {
+					warnIfNeeded(ctx, cmd, c, p)
+				}
 				return printObject(cmd, availableReplica{int32(p), args[0]})
 			})
 		},
@@ -125,7 +136,10 @@ func newStorageReset() *cobra.Command {
 		Short: "Start a replica again, after a damaged journal or a restored disk",
 		Long: `Start a replica again: it counts as absent until the server has filled it from the others.
 This is needed if the replica's journal is damaged, or if its disk was restored from a
-backup. Never reset a majority of a partition's replicas.
+backup.
+
+The command asks the partition's other storage nodes. If they are no majority with the
+whole log, it changes nothing without --accept-data-loss.
 
 With --keep, the replica keeps the verified beginning of its log, so that less must be
 copied.`,
@@ -141,7 +155,11 @@ copied.`,
 				return err
 			}
 			return onReplica(cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) error {
-				made, last, err := c.ResetReplica(ctx, p, is, keep)
+				announced, err := release(ctx, cmd, c, p)
+				if err != nil {
+					return err
+				}
+				made, last, err := c.ResetAnnounced(ctx, p, is, keep, announced)
 				if err != nil {
 					return err
 				}
@@ -151,6 +169,7 @@ copied.`,
 	}
 	replicaFlags(cmd)
 	incarnationFlag(cmd)
+	releaseFlag(cmd)
 	cmd.Flags().Bool("keep", false, "keep the verified start of the log")
 	return cmd
 }

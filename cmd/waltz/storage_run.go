@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/bytesize"
@@ -89,7 +91,7 @@ func runStorage(cmd *cobra.Command, _ []string) (err error) {
 			err = errors.Join(err, stopped)
 		}
 	}()
-	metrics, stop, err := serveMetrics(cmd, h.Healthy, append(tlsMetrics(id), h.Collector())...)
+	metrics, stop, err := serveMetrics(cmd, h.Healthy, slices.Concat(tlsMetrics(id), server.guard.Collectors(), []prometheus.Collector{h.Collector()})...)
 	if err != nil {
 		return err
 	}

@@ -21,6 +21,12 @@ type Change struct {
 	State     string        `json:"state"` // planned, begun, waiting
 }
 
+// Weakens reports whether the change takes replicas away, so that the partition survives no failure.
+func (c Change) Weakens() bool { return len(c.To) < min(len(c.From), replicasDefault) }
+
+// FewReplicas is the warning for a change that weakens a partition.
+const FewReplicas = "with fewer than 3 replicas, a partition stops as soon as one of its storages fails"
+
 // States of a [Change].
 const (
 	Planned = "planned" // it was only planned
@@ -106,6 +112,9 @@ func warnings(storages []metadata.Storage, change Change) (all []string) {
 	}
 	if !session.SameStorages(placement.Step(change.From, change.To), change.To) {
 		all = append(all, "this replaces a majority of the replicas at once: keep the old ones on their disks until you have checked the new ones")
+	}
+	if change.Weakens() {
+		all = append(all, FewReplicas)
 	}
 	if len(change.To)%2 == 0 {
 		all = append(all, fmt.Sprintf("%d replicas survive no more failures than %d would", len(change.To), len(change.To)-1))

@@ -766,7 +766,10 @@ type OpenRequest struct {
 	Create bool `protobuf:"varint,3,opt,name=create,proto3" json:"create,omitempty"`
 	// The session that the replica had promised when the server asked. If it has promised
 	// another one since, it refuses. 0 skips this check.
-	After         int64 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`
+	After int64 `protobuf:"varint,4,opt,name=after,proto3" json:"after,omitempty"`
+	// The address of each storage of the cluster, by its name. The storage only remembers them, for
+	// ListReplicas.
+	Storages      map[string]string `protobuf:"bytes,5,rep,name=storages,proto3" json:"storages,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -827,6 +830,13 @@ func (x *OpenRequest) GetAfter() int64 {
 		return x.After
 	}
 	return 0
+}
+
+func (x *OpenRequest) GetStorages() map[string]string {
+	if x != nil {
+		return x.Storages
+	}
+	return nil
 }
 
 type OpenResponse struct {
@@ -1221,7 +1231,8 @@ type InstallRequest struct {
 	Session       int64                  `protobuf:"varint,2,opt,name=session,proto3" json:"session,omitempty"`
 	Incarnation   uint64                 `protobuf:"fixed64,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Start         uint64                 `protobuf:"fixed64,4,opt,name=start,proto3" json:"start,omitempty"`
-	Last          int64                  `protobuf:"zigzag64,5,opt,name=last,proto3" json:"last,omitempty"` // the replica refuses if its log does not end here
+	Last          int64                  `protobuf:"zigzag64,5,opt,name=last,proto3" json:"last,omitempty"`    // the replica refuses if its log does not end here
+	Members       []string               `protobuf:"bytes,6,rep,name=members,proto3" json:"members,omitempty"` // storages of the session's members; only remembered, for ListReplicas
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1289,6 +1300,13 @@ func (x *InstallRequest) GetLast() int64 {
 		return x.Last
 	}
 	return 0
+}
+
+func (x *InstallRequest) GetMembers() []string {
+	if x != nil {
+		return x.Members
+	}
+	return nil
 }
 
 type InstallResponse struct {
@@ -2058,8 +2076,13 @@ func (x *Damage) GetReason() string {
 }
 
 type ListReplicasRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Partitions    []int32                `protobuf:"varint,1,rep,packed,name=partitions,proto3" json:"partitions,omitempty"` // empty: all
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Partitions []int32                `protobuf:"varint,1,rep,packed,name=partitions,proto3" json:"partitions,omitempty"` // empty: all
+	// A random number with which the caller announces that it is about to remove or reset these
+	// replicas. They go on working, and are reported as leaving for a minute. The caller then looks
+	// at the other replicas, and counts none that is leaving.
+	Announce      uint64 `protobuf:"fixed64,2,opt,name=announce,proto3" json:"announce,omitempty"`
+	Withdraw      uint64 `protobuf:"fixed64,3,opt,name=withdraw,proto3" json:"withdraw,omitempty"` // ends the announcement with this number
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2101,9 +2124,25 @@ func (x *ListReplicasRequest) GetPartitions() []int32 {
 	return nil
 }
 
+func (x *ListReplicasRequest) GetAnnounce() uint64 {
+	if x != nil {
+		return x.Announce
+	}
+	return 0
+}
+
+func (x *ListReplicasRequest) GetWithdraw() uint64 {
+	if x != nil {
+		return x.Withdraw
+	}
+	return 0
+}
+
 type ListReplicasResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Replicas      []*ReplicaReport       `protobuf:"bytes,1,rep,name=replicas,proto3" json:"replicas,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                                                                                   // of this storage among storages
+	Storages      map[string]string      `protobuf:"bytes,3,rep,name=storages,proto3" json:"storages,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // as in the last OpenRequest that had any
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2145,6 +2184,20 @@ func (x *ListReplicasResponse) GetReplicas() []*ReplicaReport {
 	return nil
 }
 
+func (x *ListReplicasResponse) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ListReplicasResponse) GetStorages() map[string]string {
+	if x != nil {
+		return x.Storages
+	}
+	return nil
+}
+
 // What an operator wants to know of a replica.
 type ReplicaReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2162,6 +2215,8 @@ type ReplicaReport struct {
 	NewestUs      int64                  `protobuf:"varint,12,opt,name=newest_us,json=newestUs,proto3" json:"newest_us,omitempty"` // timestamp of the last record
 	Damage        []*Damage              `protobuf:"bytes,13,rep,name=damage,proto3" json:"damage,omitempty"`                      // records that can't be read
 	Closed        *Damage                `protobuf:"bytes,14,opt,name=closed,proto3" json:"closed,omitempty"`                      // damage because of which the replica accepts no messages; absent if there is none
+	Members       []string               `protobuf:"bytes,15,rep,name=members,proto3" json:"members,omitempty"`                    // of the installed session; empty if its server has not named them
+	Leaving       bool                   `protobuf:"varint,16,opt,name=leaving,proto3" json:"leaving,omitempty"`                   // see ListReplicasRequest.announce
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2294,6 +2349,20 @@ func (x *ReplicaReport) GetClosed() *Damage {
 	return nil
 }
 
+func (x *ReplicaReport) GetMembers() []string {
+	if x != nil {
+		return x.Members
+	}
+	return nil
+}
+
+func (x *ReplicaReport) GetLeaving() bool {
+	if x != nil {
+		return x.Leaving
+	}
+	return false
+}
+
 type CreateReplicaRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partition     int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
@@ -2387,6 +2456,7 @@ type RemoveReplicaRequest struct {
 	Partition     int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
 	Incarnation   uint64                 `protobuf:"fixed64,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // remove the replica only if it has this incarnation; 0: any
 	Keep          bool                   `protobuf:"varint,3,opt,name=keep,proto3" json:"keep,omitempty"`                // keep its files
+	Announced     uint64                 `protobuf:"fixed64,4,opt,name=announced,proto3" json:"announced,omitempty"`     // remove the replica only while this announcement holds; 0: in any case
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2440,6 +2510,13 @@ func (x *RemoveReplicaRequest) GetKeep() bool {
 		return x.Keep
 	}
 	return false
+}
+
+func (x *RemoveReplicaRequest) GetAnnounced() uint64 {
+	if x != nil {
+		return x.Announced
+	}
+	return 0
 }
 
 type RemoveReplicaResponse struct {
@@ -2572,7 +2649,8 @@ type ResetReplicaRequest struct {
 	// Reset the replica only if it has this incarnation, so that a repeated call does not
 	// reset it twice. 0: any.
 	Incarnation   uint64 `protobuf:"fixed64,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
-	Keep          bool   `protobuf:"varint,3,opt,name=keep,proto3" json:"keep,omitempty"` // keep the verified beginning of its log, so that less must be copied
+	Keep          bool   `protobuf:"varint,3,opt,name=keep,proto3" json:"keep,omitempty"`            // keep the verified beginning of its log, so that less must be copied
+	Announced     uint64 `protobuf:"fixed64,4,opt,name=announced,proto3" json:"announced,omitempty"` // reset the replica only while this announcement holds; 0: in any case
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2626,6 +2704,13 @@ func (x *ResetReplicaRequest) GetKeep() bool {
 		return x.Keep
 	}
 	return false
+}
+
+func (x *ResetReplicaRequest) GetAnnounced() uint64 {
+	if x != nil {
+		return x.Announced
+	}
+	return 0
 }
 
 type ResetReplicaResponse struct {
@@ -3281,12 +3366,16 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\afailure\x18\x02 \x01(\v2\x19.waltz.storage.v1.FailureR\afailure\x12\x1c\n" +
 	"\tpartition\x18\x03 \x01(\x05R\tpartition\"$\n" +
 	"\bFullness\x12\x18\n" +
-	"\amessage\x18\x01 \x01(\tR\amessage\"s\n" +
+	"\amessage\x18\x01 \x01(\tR\amessage\"\xf9\x01\n" +
 	"\vOpenRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x03R\asession\x12\x16\n" +
 	"\x06create\x18\x03 \x01(\bR\x06create\x12\x14\n" +
-	"\x05after\x18\x04 \x01(\x03R\x05after\"\xe2\x01\n" +
+	"\x05after\x18\x04 \x01(\x03R\x05after\x12G\n" +
+	"\bstorages\x18\x05 \x03(\v2+.waltz.storage.v1.OpenRequest.StoragesEntryR\bstorages\x1a;\n" +
+	"\rStoragesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe2\x01\n" +
 	"\fOpenResponse\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\x06R\x05start\x12\x1a\n" +
@@ -3315,13 +3404,14 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\n" +
 	"prev_stamp\x18\x06 \x01(\x03R\tprevStamp\x12\x14\n" +
 	"\x05frame\x18\b \x01(\fR\x05frame\"\x0e\n" +
-	"\fCopyResponse\"\x94\x01\n" +
+	"\fCopyResponse\"\xae\x01\n" +
 	"\x0eInstallRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x03R\asession\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\x06R\vincarnation\x12\x14\n" +
 	"\x05start\x18\x04 \x01(\x06R\x05start\x12\x12\n" +
-	"\x04last\x18\x05 \x01(\x12R\x04last\"\x11\n" +
+	"\x04last\x18\x05 \x01(\x12R\x04last\x12\x18\n" +
+	"\amembers\x18\x06 \x03(\tR\amembers\"\x11\n" +
 	"\x0fInstallResponse\"\xc7\x01\n" +
 	"\x0eConfirmRequest\x12 \n" +
 	"\tpartition\x18\x01 \x01(\x05B\x02\x18\x01R\tpartition\x12\x1c\n" +
@@ -3375,13 +3465,20 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\x04last\x18\x03 \x01(\x03R\x04last\x12\x12\n" +
 	"\x04file\x18\x04 \x01(\tR\x04file\x12\x16\n" +
 	"\x06offset\x18\x05 \x01(\x03R\x06offset\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason\"5\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\"m\n" +
 	"\x13ListReplicasRequest\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\x05R\n" +
-	"partitions\"S\n" +
+	"partitions\x12\x1a\n" +
+	"\bannounce\x18\x02 \x01(\x06R\bannounce\x12\x1a\n" +
+	"\bwithdraw\x18\x03 \x01(\x06R\bwithdraw\"\xf6\x01\n" +
 	"\x14ListReplicasResponse\x12;\n" +
-	"\breplicas\x18\x01 \x03(\v2\x1f.waltz.storage.v1.ReplicaReportR\breplicas\"\xf7\x03\n" +
+	"\breplicas\x18\x01 \x03(\v2\x1f.waltz.storage.v1.ReplicaReportR\breplicas\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12P\n" +
+	"\bstorages\x18\x03 \x03(\v24.waltz.storage.v1.ListReplicasResponse.StoragesEntryR\bstorages\x1a;\n" +
+	"\rStoragesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xab\x04\n" +
 	"\rReplicaReport\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x06R\vincarnation\x12\x1a\n" +
@@ -3397,24 +3494,28 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\toldest_us\x18\v \x01(\x03R\boldestUs\x12\x1b\n" +
 	"\tnewest_us\x18\f \x01(\x03R\bnewestUs\x120\n" +
 	"\x06damage\x18\r \x03(\v2\x18.waltz.storage.v1.DamageR\x06damage\x120\n" +
-	"\x06closed\x18\x0e \x01(\v2\x18.waltz.storage.v1.DamageR\x06closed\"4\n" +
+	"\x06closed\x18\x0e \x01(\v2\x18.waltz.storage.v1.DamageR\x06closed\x12\x18\n" +
+	"\amembers\x18\x0f \x03(\tR\amembers\x12\x18\n" +
+	"\aleaving\x18\x10 \x01(\bR\aleaving\"4\n" +
 	"\x14CreateReplicaRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\"9\n" +
 	"\x15CreateReplicaResponse\x12 \n" +
-	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\"j\n" +
+	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\"\x88\x01\n" +
 	"\x14RemoveReplicaRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x06R\vincarnation\x12\x12\n" +
-	"\x04keep\x18\x03 \x01(\bR\x04keep\"\x17\n" +
+	"\x04keep\x18\x03 \x01(\bR\x04keep\x12\x1c\n" +
+	"\tannounced\x18\x04 \x01(\x06R\tannounced\"\x17\n" +
 	"\x15RemoveReplicaResponse\"Q\n" +
 	"\x13SetAvailableRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1c\n" +
 	"\tavailable\x18\x02 \x01(\bR\tavailable\"\x16\n" +
-	"\x14SetAvailableResponse\"i\n" +
+	"\x14SetAvailableResponse\"\x87\x01\n" +
 	"\x13ResetReplicaRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x06R\vincarnation\x12\x12\n" +
-	"\x04keep\x18\x03 \x01(\bR\x04keep\"L\n" +
+	"\x04keep\x18\x03 \x01(\bR\x04keep\x12\x1c\n" +
+	"\tannounced\x18\x04 \x01(\x06R\tannounced\"L\n" +
 	"\x14ResetReplicaResponse\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\x12R\x04last\"Y\n" +
@@ -3525,7 +3626,7 @@ func file_storagepb_storage_proto_rawDescGZIP() []byte {
 }
 
 var file_storagepb_storage_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_storagepb_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_storagepb_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_storagepb_storage_proto_goTypes = []any{
 	(Reason)(0),                   // 0: waltz.storage.v1.Reason
 	(ReplicaService)(0),           // 1: waltz.storage.v1.ReplicaService
@@ -3576,6 +3677,8 @@ var file_storagepb_storage_proto_goTypes = []any{
 	(*ScrubStateResponse)(nil),    // 46: waltz.storage.v1.ScrubStateResponse
 	(*RepairRequest)(nil),         // 47: waltz.storage.v1.RepairRequest
 	(*RepairResponse)(nil),        // 48: waltz.storage.v1.RepairResponse
+	nil,                           // 49: waltz.storage.v1.OpenRequest.StoragesEntry
+	nil,                           // 50: waltz.storage.v1.ListReplicasResponse.StoragesEntry
 }
 var file_storagepb_storage_proto_depIdxs = []int32{
 	5,  // 0: waltz.storage.v1.AppendRequest.appends:type_name -> waltz.storage.v1.Append
@@ -3583,62 +3686,64 @@ var file_storagepb_storage_proto_depIdxs = []int32{
 	8,  // 2: waltz.storage.v1.AppendResponse.failed:type_name -> waltz.storage.v1.Failed
 	9,  // 3: waltz.storage.v1.AppendResponse.fullness:type_name -> waltz.storage.v1.Fullness
 	27, // 4: waltz.storage.v1.Failed.failure:type_name -> waltz.storage.v1.Failure
-	12, // 5: waltz.storage.v1.OpenResponse.map:type_name -> waltz.storage.v1.StampStart
-	20, // 6: waltz.storage.v1.ConfirmRequest.confirms:type_name -> waltz.storage.v1.Confirm
-	22, // 7: waltz.storage.v1.ConfirmResponse.answers:type_name -> waltz.storage.v1.Confirmed
-	27, // 8: waltz.storage.v1.Confirmed.failure:type_name -> waltz.storage.v1.Failure
-	0,  // 9: waltz.storage.v1.Failure.reason:type_name -> waltz.storage.v1.Reason
-	28, // 10: waltz.storage.v1.Failure.refused:type_name -> waltz.storage.v1.Refused
-	29, // 11: waltz.storage.v1.Failure.damage:type_name -> waltz.storage.v1.Damage
-	32, // 12: waltz.storage.v1.ListReplicasResponse.replicas:type_name -> waltz.storage.v1.ReplicaReport
-	12, // 13: waltz.storage.v1.ReplicaReport.map:type_name -> waltz.storage.v1.StampStart
-	1,  // 14: waltz.storage.v1.ReplicaReport.service:type_name -> waltz.storage.v1.ReplicaService
-	29, // 15: waltz.storage.v1.ReplicaReport.damage:type_name -> waltz.storage.v1.Damage
-	29, // 16: waltz.storage.v1.ReplicaReport.closed:type_name -> waltz.storage.v1.Damage
-	29, // 17: waltz.storage.v1.ScrubResponse.damage:type_name -> waltz.storage.v1.Damage
-	27, // 18: waltz.storage.v1.RepairRequest.failure:type_name -> waltz.storage.v1.Failure
-	29, // 19: waltz.storage.v1.RepairResponse.left:type_name -> waltz.storage.v1.Damage
-	2,  // 20: waltz.storage.v1.Storage.Describe:input_type -> waltz.storage.v1.DescribeRequest
-	4,  // 21: waltz.storage.v1.Storage.Append:input_type -> waltz.storage.v1.AppendRequest
-	10, // 22: waltz.storage.v1.Storage.Open:input_type -> waltz.storage.v1.OpenRequest
-	13, // 23: waltz.storage.v1.Storage.Truncate:input_type -> waltz.storage.v1.TruncateRequest
-	15, // 24: waltz.storage.v1.Storage.Copy:input_type -> waltz.storage.v1.CopyRequest
-	17, // 25: waltz.storage.v1.Storage.Install:input_type -> waltz.storage.v1.InstallRequest
-	19, // 26: waltz.storage.v1.Storage.Confirm:input_type -> waltz.storage.v1.ConfirmRequest
-	23, // 27: waltz.storage.v1.Storage.Read:input_type -> waltz.storage.v1.ReadRequest
-	25, // 28: waltz.storage.v1.Storage.At:input_type -> waltz.storage.v1.AtRequest
-	30, // 29: waltz.storage.v1.StorageAdmin.ListReplicas:input_type -> waltz.storage.v1.ListReplicasRequest
-	33, // 30: waltz.storage.v1.StorageAdmin.CreateReplica:input_type -> waltz.storage.v1.CreateReplicaRequest
-	35, // 31: waltz.storage.v1.StorageAdmin.RemoveReplica:input_type -> waltz.storage.v1.RemoveReplicaRequest
-	37, // 32: waltz.storage.v1.StorageAdmin.SetAvailable:input_type -> waltz.storage.v1.SetAvailableRequest
-	39, // 33: waltz.storage.v1.StorageAdmin.ResetReplica:input_type -> waltz.storage.v1.ResetReplicaRequest
-	41, // 34: waltz.storage.v1.StorageAdmin.Checksum:input_type -> waltz.storage.v1.ChecksumRequest
-	43, // 35: waltz.storage.v1.StorageAdmin.Scrub:input_type -> waltz.storage.v1.ScrubRequest
-	45, // 36: waltz.storage.v1.StorageAdmin.ScrubState:input_type -> waltz.storage.v1.ScrubStateRequest
-	47, // 37: waltz.storage.v1.StorageAdmin.Repair:input_type -> waltz.storage.v1.RepairRequest
-	3,  // 38: waltz.storage.v1.Storage.Describe:output_type -> waltz.storage.v1.DescribeResponse
-	6,  // 39: waltz.storage.v1.Storage.Append:output_type -> waltz.storage.v1.AppendResponse
-	11, // 40: waltz.storage.v1.Storage.Open:output_type -> waltz.storage.v1.OpenResponse
-	14, // 41: waltz.storage.v1.Storage.Truncate:output_type -> waltz.storage.v1.TruncateResponse
-	16, // 42: waltz.storage.v1.Storage.Copy:output_type -> waltz.storage.v1.CopyResponse
-	18, // 43: waltz.storage.v1.Storage.Install:output_type -> waltz.storage.v1.InstallResponse
-	21, // 44: waltz.storage.v1.Storage.Confirm:output_type -> waltz.storage.v1.ConfirmResponse
-	24, // 45: waltz.storage.v1.Storage.Read:output_type -> waltz.storage.v1.ReadResponse
-	26, // 46: waltz.storage.v1.Storage.At:output_type -> waltz.storage.v1.AtResponse
-	31, // 47: waltz.storage.v1.StorageAdmin.ListReplicas:output_type -> waltz.storage.v1.ListReplicasResponse
-	34, // 48: waltz.storage.v1.StorageAdmin.CreateReplica:output_type -> waltz.storage.v1.CreateReplicaResponse
-	36, // 49: waltz.storage.v1.StorageAdmin.RemoveReplica:output_type -> waltz.storage.v1.RemoveReplicaResponse
-	38, // 50: waltz.storage.v1.StorageAdmin.SetAvailable:output_type -> waltz.storage.v1.SetAvailableResponse
-	40, // 51: waltz.storage.v1.StorageAdmin.ResetReplica:output_type -> waltz.storage.v1.ResetReplicaResponse
-	42, // 52: waltz.storage.v1.StorageAdmin.Checksum:output_type -> waltz.storage.v1.ChecksumResponse
-	44, // 53: waltz.storage.v1.StorageAdmin.Scrub:output_type -> waltz.storage.v1.ScrubResponse
-	46, // 54: waltz.storage.v1.StorageAdmin.ScrubState:output_type -> waltz.storage.v1.ScrubStateResponse
-	48, // 55: waltz.storage.v1.StorageAdmin.Repair:output_type -> waltz.storage.v1.RepairResponse
-	38, // [38:56] is the sub-list for method output_type
-	20, // [20:38] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	49, // 5: waltz.storage.v1.OpenRequest.storages:type_name -> waltz.storage.v1.OpenRequest.StoragesEntry
+	12, // 6: waltz.storage.v1.OpenResponse.map:type_name -> waltz.storage.v1.StampStart
+	20, // 7: waltz.storage.v1.ConfirmRequest.confirms:type_name -> waltz.storage.v1.Confirm
+	22, // 8: waltz.storage.v1.ConfirmResponse.answers:type_name -> waltz.storage.v1.Confirmed
+	27, // 9: waltz.storage.v1.Confirmed.failure:type_name -> waltz.storage.v1.Failure
+	0,  // 10: waltz.storage.v1.Failure.reason:type_name -> waltz.storage.v1.Reason
+	28, // 11: waltz.storage.v1.Failure.refused:type_name -> waltz.storage.v1.Refused
+	29, // 12: waltz.storage.v1.Failure.damage:type_name -> waltz.storage.v1.Damage
+	32, // 13: waltz.storage.v1.ListReplicasResponse.replicas:type_name -> waltz.storage.v1.ReplicaReport
+	50, // 14: waltz.storage.v1.ListReplicasResponse.storages:type_name -> waltz.storage.v1.ListReplicasResponse.StoragesEntry
+	12, // 15: waltz.storage.v1.ReplicaReport.map:type_name -> waltz.storage.v1.StampStart
+	1,  // 16: waltz.storage.v1.ReplicaReport.service:type_name -> waltz.storage.v1.ReplicaService
+	29, // 17: waltz.storage.v1.ReplicaReport.damage:type_name -> waltz.storage.v1.Damage
+	29, // 18: waltz.storage.v1.ReplicaReport.closed:type_name -> waltz.storage.v1.Damage
+	29, // 19: waltz.storage.v1.ScrubResponse.damage:type_name -> waltz.storage.v1.Damage
+	27, // 20: waltz.storage.v1.RepairRequest.failure:type_name -> waltz.storage.v1.Failure
+	29, // 21: waltz.storage.v1.RepairResponse.left:type_name -> waltz.storage.v1.Damage
+	2,  // 22: waltz.storage.v1.Storage.Describe:input_type -> waltz.storage.v1.DescribeRequest
+	4,  // 23: waltz.storage.v1.Storage.Append:input_type -> waltz.storage.v1.AppendRequest
+	10, // 24: waltz.storage.v1.Storage.Open:input_type -> waltz.storage.v1.OpenRequest
+	13, // 25: waltz.storage.v1.Storage.Truncate:input_type -> waltz.storage.v1.TruncateRequest
+	15, // 26: waltz.storage.v1.Storage.Copy:input_type -> waltz.storage.v1.CopyRequest
+	17, // 27: waltz.storage.v1.Storage.Install:input_type -> waltz.storage.v1.InstallRequest
+	19, // 28: waltz.storage.v1.Storage.Confirm:input_type -> waltz.storage.v1.ConfirmRequest
+	23, // 29: waltz.storage.v1.Storage.Read:input_type -> waltz.storage.v1.ReadRequest
+	25, // 30: waltz.storage.v1.Storage.At:input_type -> waltz.storage.v1.AtRequest
+	30, // 31: waltz.storage.v1.StorageAdmin.ListReplicas:input_type -> waltz.storage.v1.ListReplicasRequest
+	33, // 32: waltz.storage.v1.StorageAdmin.CreateReplica:input_type -> waltz.storage.v1.CreateReplicaRequest
+	35, // 33: waltz.storage.v1.StorageAdmin.RemoveReplica:input_type -> waltz.storage.v1.RemoveReplicaRequest
+	37, // 34: waltz.storage.v1.StorageAdmin.SetAvailable:input_type -> waltz.storage.v1.SetAvailableRequest
+	39, // 35: waltz.storage.v1.StorageAdmin.ResetReplica:input_type -> waltz.storage.v1.ResetReplicaRequest
+	41, // 36: waltz.storage.v1.StorageAdmin.Checksum:input_type -> waltz.storage.v1.ChecksumRequest
+	43, // 37: waltz.storage.v1.StorageAdmin.Scrub:input_type -> waltz.storage.v1.ScrubRequest
+	45, // 38: waltz.storage.v1.StorageAdmin.ScrubState:input_type -> waltz.storage.v1.ScrubStateRequest
+	47, // 39: waltz.storage.v1.StorageAdmin.Repair:input_type -> waltz.storage.v1.RepairRequest
+	3,  // 40: waltz.storage.v1.Storage.Describe:output_type -> waltz.storage.v1.DescribeResponse
+	6,  // 41: waltz.storage.v1.Storage.Append:output_type -> waltz.storage.v1.AppendResponse
+	11, // 42: waltz.storage.v1.Storage.Open:output_type -> waltz.storage.v1.OpenResponse
+	14, // 43: waltz.storage.v1.Storage.Truncate:output_type -> waltz.storage.v1.TruncateResponse
+	16, // 44: waltz.storage.v1.Storage.Copy:output_type -> waltz.storage.v1.CopyResponse
+	18, // 45: waltz.storage.v1.Storage.Install:output_type -> waltz.storage.v1.InstallResponse
+	21, // 46: waltz.storage.v1.Storage.Confirm:output_type -> waltz.storage.v1.ConfirmResponse
+	24, // 47: waltz.storage.v1.Storage.Read:output_type -> waltz.storage.v1.ReadResponse
+	26, // 48: waltz.storage.v1.Storage.At:output_type -> waltz.storage.v1.AtResponse
+	31, // 49: waltz.storage.v1.StorageAdmin.ListReplicas:output_type -> waltz.storage.v1.ListReplicasResponse
+	34, // 50: waltz.storage.v1.StorageAdmin.CreateReplica:output_type -> waltz.storage.v1.CreateReplicaResponse
+	36, // 51: waltz.storage.v1.StorageAdmin.RemoveReplica:output_type -> waltz.storage.v1.RemoveReplicaResponse
+	38, // 52: waltz.storage.v1.StorageAdmin.SetAvailable:output_type -> waltz.storage.v1.SetAvailableResponse
+	40, // 53: waltz.storage.v1.StorageAdmin.ResetReplica:output_type -> waltz.storage.v1.ResetReplicaResponse
+	42, // 54: waltz.storage.v1.StorageAdmin.Checksum:output_type -> waltz.storage.v1.ChecksumResponse
+	44, // 55: waltz.storage.v1.StorageAdmin.Scrub:output_type -> waltz.storage.v1.ScrubResponse
+	46, // 56: waltz.storage.v1.StorageAdmin.ScrubState:output_type -> waltz.storage.v1.ScrubStateResponse
+	48, // 57: waltz.storage.v1.StorageAdmin.Repair:output_type -> waltz.storage.v1.RepairResponse
+	40, // [40:58] is the sub-list for method output_type
+	22, // [22:40] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_storagepb_storage_proto_init() }
@@ -3652,7 +3757,7 @@ func file_storagepb_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_storagepb_storage_proto_rawDesc), len(file_storagepb_storage_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   47,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

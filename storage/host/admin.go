@@ -29,13 +29,28 @@ func (s *adminService) ListReplicas(ctx context.Context, r *storagepb.ListReplic
 	for _, p := range r.GetPartitions() {
 		only = append(only, txn.Partition(p))
 	}
+	for _, p := range only {
+		if r.GetWithdraw() != 0 {
+			s.leaving.withdraw(p, r.GetWithdraw())
+		}
+		if r.GetAnnounce() != 0 {
+			s.leaving.announce(p, r.GetAnnounce())
+		}
+	}
+	leaving := s.leaving.now() // before the list: an announcement ends when its change is visible
 	all, err := st.List(ctx, only...)
 	if err != nil {
 		return nil, status(err)
 	}
 	answer := &storagepb.ListReplicasResponse{}
+	answer.Name, answer.Storages = s.peers.storages()
 	for _, d := range all {
-		answer.Replicas = append(answer.Replicas, replicaProto(&d))
+		report := replicaProto(&d)
+		report.Leaving = leaving[d.Partition]
+		if d.Promise.Installed > 0 {
+			report.Members = s.peers.members(d.Partition)
+		}
+		answer.Replicas = append(answer.Replicas, report)
 	}
 	return answer, nil
 }
@@ -79,9 +94,8 @@ func (s *adminService) CreateReplica(ctx context.Context, r *storagepb.CreateRep
 func (s *adminService) RemoveReplica(ctx context.Context, r *storagepb.RemoveReplicaRequest) (*storagepb.RemoveReplicaResponse, error) {
 	st, err := s.ofAny(ctx)
 	if err == nil {
-		err = st.RemoveReplica(ctx, storage.Remove{
-			Partition: txn.Partition(r.GetPartition()), Incarnation: session.Incarnation(r.GetIncarnation()), Keep: r.GetKeep(),
-		})
+		m := storage.Remove{Partition: txn.Partition(r.GetPartition()), Incarnation: session.Incarnation(r.GetIncarnation()), Keep: r.GetKeep()}
+		err = s.leaving.do(m.Partition, r.GetAnnounced(), func() error { return st.RemoveReplica(ctx, m) })
 	}
 	return &storagepb.RemoveReplicaResponse{}, status(err)
 }
@@ -101,8 +115,11 @@ func (s *adminService) ResetReplica(ctx context.Context, r *storagepb.ResetRepli
 	if err != nil {
 		return nil, status(err)
 	}
-	done, err := st.Reset(ctx, storage.Reset{
-		Partition: txn.Partition(r.GetPartition()), Incarnation: session.Incarnation(r.GetIncarnation()), Keep: r.GetKeep(),
+	m := storage.Reset{Partition: txn.Partition(r.GetPartition()), Incarnation: session.Incarnation(r.GetIncarnation()), Keep: r.GetKeep()}
+	var done storage.ResetDone
+	err = s.leaving.do(m.Partition, r.GetAnnounced(), func() (err error) {
+		done, err = st.Reset(ctx, m)
+		return err
 	})
 	return &storagepb.ResetReplicaResponse{Incarnation: uint64(done.Replica.Incarnation), Last: int64(done.Last)}, status(err)
 }

@@ -113,7 +113,8 @@ func (h *Host) checkCaller(ctx context.Context) error {
 
 func (h *Host) otherCluster(mine, asked string) error {
 	return storagewire.Fail(storagewire.OtherCluster,
-		"storage%s in %s belongs to the cluster with key %q, not %q: correct the storage's address in that cluster's metadata, or start the storage on an empty folder",
+		"storage%s in %s belongs to the cluster with key %q, not %q: correct the storage's address in that cluster's metadata. "+
+			"If the storage's own cluster has lost its metadata, keep the folder and run waltz cluster rebuild-metadata. Otherwise start the storage on an empty folder",
 		h.called(), h.o.Storage.Dir, mine, asked)
 }
 

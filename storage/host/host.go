@@ -21,6 +21,7 @@ import (
 	"github.com/waltz-log/waltz/internal/rpc/streams"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
+	"github.com/waltz-log/waltz/internal/vfs"
 	"github.com/waltz-log/waltz/proto/storagepb"
 	"github.com/waltz-log/waltz/storage"
 )
@@ -54,6 +55,8 @@ type Host struct {
 	servers  atomic.Int64  // streams of appends; each connected server has one
 	failed   chan struct{} // closed when the storage has failed
 	watching sync.WaitGroup
+	peers    *peers
+	leaving  leaving
 
 	mu struct {
 		sync.Mutex
@@ -81,6 +84,7 @@ func New(ctx context.Context, o Options) (*Host, error) {
 	if err != nil {
 		return nil, err
 	}
+	h.peers = loadPeers(o.Storage.FS, o.Storage.Dir, h.logger)
 	return h, nil
 }
 
@@ -90,6 +94,9 @@ func (o Options) withDefaults() (Options, error) {
 	options.AtLeast(&m, "ReadBytesMax", &o.ReadBytesMax, 4<<20, 4<<10)
 	if o.Storage.Logger == nil {
 		o.Storage.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.Storage.FS == nil {
+		o.Storage.FS = vfs.OS{}
 	}
 	if o.Name != "" {
 		o.Storage.Logger = o.Storage.Logger.With("storage", o.Name)
@@ -181,6 +188,7 @@ func (h *Host) Stop() error {
 	err := h.releaseLocked()
 	h.mu.Unlock()
 	h.streams.Stop(context.Background())
+	h.peers.close()
 	if st != nil {
 		err = st.Close()
 	}

@@ -27,6 +27,7 @@ func (s *service) Open(ctx context.Context, r *storagepb.OpenRequest) (*storagep
 	if err != nil {
 		return nil, status(err)
 	}
+	s.peers.setStorages(first(ctx, storagewire.HeaderStorage), r.GetStorages())
 	return &storagepb.OpenResponse{
 		Incarnation: uint64(p.Replica.Incarnation), Start: uint64(p.Replica.Start),
 		Promised: int64(p.Promised), Installed: int64(p.Installed), Last: int64(p.Last), Committed: int64(p.Committed), Map: stampStarts(p.Map),
@@ -59,6 +60,9 @@ func (s *service) Install(ctx context.Context, r *storagepb.InstallRequest) (*st
 		err = st.Install(ctx, session.Install{
 			Partition: txn.Partition(r.GetPartition()), Session: txn.SessionID(r.GetSession()), Replica: replicaOf(r), Last: txn.ID(r.GetLast()),
 		})
+	}
+	if err == nil {
+		s.peers.setMembers(txn.Partition(r.GetPartition()), r.GetMembers())
 	}
 	return &storagepb.InstallResponse{}, status(err)
 }

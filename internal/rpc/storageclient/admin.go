@@ -52,6 +52,8 @@ type ReplicaReport struct {
 	Oldest, Newest txn.Timestamp // 0 if there is none, or if it is damaged
 	Damage         []storagewire.Damage
 	Closed         *storagewire.Damage // why it accepts no messages any more; nil if it does
+	Members        []string            // of the installed session; empty if its server has not named them
+	Leaving        bool                // see [Client.Announce]
 }
 
 // Storage describes a storage process.
@@ -94,19 +96,8 @@ func (c *Client) Describe(ctx context.Context) (Storage, error) {
 // Replicas describes a storage's replicas in the order of their partitions. Without
 // arguments it describes all of them.
 func (c *Client) Replicas(ctx context.Context, partitions ...txn.Partition) ([]ReplicaReport, error) {
-	m := &storagepb.ListReplicasRequest{}
-	for _, p := range partitions {
-		m.Partitions = append(m.Partitions, int32(p))
-	}
-	r, err := c.admin().ListReplicas(c.calling(ctx), m)
-	if err != nil {
-		return nil, c.problem(err)
-	}
-	var all []ReplicaReport
-	for _, one := range r.GetReplicas() {
-		all = append(all, replicaOf(one))
-	}
-	return all, nil
+	h, err := c.Holdings(ctx, partitions...)
+	return h.Replicas, err
 }
 
 func replicaOf(r *storagepb.ReplicaReport) ReplicaReport {
@@ -119,6 +110,7 @@ func replicaOf(r *storagepb.ReplicaReport) ReplicaReport {
 		},
 		Service: Service(r.GetService()), Segments: int(r.GetSegments()), Bytes: r.GetBytes(),
 		Oldest: txn.Timestamp(r.GetOldestUs()), Newest: txn.Timestamp(r.GetNewestUs()), Damage: damageOf(r.GetDamage()),
+		Members: r.GetMembers(), Leaving: r.GetLeaving(),
 	}
 	if r.GetClosed() != nil {
 		d.Closed = storagewire.DamageOf(r.GetClosed())
@@ -142,9 +134,9 @@ func (c *Client) CreateReplica(ctx context.Context, p txn.Partition) (session.In
 
 // RemoveReplica removes a replica if its incarnation is the given one. 0 stands for any
 // incarnation. If keep is true, the files stay for a later CreateReplica. Otherwise they
-// are deleted.
-func (c *Client) RemoveReplica(ctx context.Context, p txn.Partition, is session.Incarnation, keep bool) error {
-	_, err := c.admin().RemoveReplica(c.calling(ctx), &storagepb.RemoveReplicaRequest{Partition: int32(p), Incarnation: uint64(is), Keep: keep})
+// are deleted. Unless a is 0, the storage refuses if that announcement does not hold any more.
+func (c *Client) RemoveReplica(ctx context.Context, p txn.Partition, is session.Incarnation, keep bool, a Announcement) error {
+	_, err := c.admin().RemoveReplica(c.calling(ctx), &storagepb.RemoveReplicaRequest{Partition: int32(p), Incarnation: uint64(is), Keep: keep, Announced: uint64(a)})
 	return c.problem(err)
 }
 
@@ -159,7 +151,13 @@ func (c *Client) SetAvailable(ctx context.Context, p txn.Partition, available bo
 // record that can't be verified. ResetReplica returns the new incarnation and the last
 // record that is left.
 func (c *Client) ResetReplica(ctx context.Context, p txn.Partition, is session.Incarnation, keep bool) (session.Incarnation, txn.ID, error) {
-	r, err := c.admin().ResetReplica(c.calling(ctx), &storagepb.ResetReplicaRequest{Partition: int32(p), Incarnation: uint64(is), Keep: keep})
+	return c.ResetAnnounced(ctx, p, is, keep, 0)
+}
+
+// ResetAnnounced is like ResetReplica. Unless a is 0, the storage refuses if that announcement does
+// not hold any more.
+func (c *Client) ResetAnnounced(ctx context.Context, p txn.Partition, is session.Incarnation, keep bool, a Announcement) (session.Incarnation, txn.ID, error) {
+	r, err := c.admin().ResetReplica(c.calling(ctx), &storagepb.ResetReplicaRequest{Partition: int32(p), Incarnation: uint64(is), Keep: keep, Announced: uint64(a)})
 	return session.Incarnation(r.GetIncarnation()), txn.ID(r.GetLast()), c.problem(err)
 }
 

@@ -19,5 +19,5 @@
 // identity. The storage's folder is made after that. So if the process crashes in
 // between, the next Open either finds a complete log or begins again. Open refuses a
 // storage without metadata, because the storage belongs to a log whose identity is
-// lost.
+// lost. It also refuses a folder into which waltz restore has not finished writing.
 package embedded

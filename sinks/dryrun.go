@@ -95,6 +95,9 @@ func (s *Sink) changes(all []waltz.Committed) ([]rules.Change, error) {
 func try[Tx, S any](ctx context.Context, v *applier.Applier[Tx, S], openErr error, p waltz.Partition, changes []rules.Change,
 	apply func(context.Context, Tx, int32, []rules.Change) ([]tables.Difference, error),
 ) (rows []tables.Difference, err error) {
+	if errors.Is(openErr, applier.ErrOtherLog) {
+		return nil, fmt.Errorf("%w; if this log was restored from that one, run the sink first", openErr)
+	}
 	if openErr != nil {
 		return nil, openErr
 	}

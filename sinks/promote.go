@@ -47,13 +47,14 @@ func (s *Sink) promote(ctx context.Context, incomplete bool) error {
 		if err := v.Fits(l); err != nil {
 			return err
 		}
-		other, err := s.showsOtherLog(ctx, r)
-		if err == nil && (other == nil || !incomplete) {
+		shown, next, err := s.compared(ctx, r)
+		otherLog := shown != nil && next != nil && next.LogID != "" && shown.LogID != next.LogID
+		if err == nil && (!otherLog || !incomplete) {
 			err = s.caughtUp(ctx, r)
 		}
-		if other != nil && errors.Is(err, ErrBehind) {
+		if otherLog && errors.Is(err, ErrBehind) {
 			return fmt.Errorf("%w (%w): version %d was made from another log, %q, so version %d may never get them, as after a restore: let waltz sink rebuild finish first",
-				ErrIncomplete, err, other.Version, other.LogID, s.Version())
+				ErrIncomplete, err, shown.Version, shown.LogID, s.Version())
 		}
 		if err != nil {
 			return err
@@ -65,22 +66,6 @@ func (s *Sink) promote(ctx context.Context, incomplete bool) error {
 		}
 		return r.Promote(ctx, l)
 	})
-}
-
-// showsOtherLog returns a mark of the version that readers see, if that was made from another log than
-// the file's version. Otherwise it returns nil.
-func (s *Sink) showsOtherLog(ctx context.Context, r *tables.Registry) (*tables.Mark, error) {
-	shown, _, err := s.compared(ctx, r)
-	if err != nil || shown == nil {
-		return nil, err
-	}
-	marks, err := r.Marks(ctx, s.Name())
-	old := slices.IndexFunc(marks, func(m tables.Mark) bool { return m.Version == shown.Version })
-	next := slices.IndexFunc(marks, func(m tables.Mark) bool { return m.Version == s.Version() })
-	if err != nil || old < 0 || next < 0 || marks[old].LogID == marks[next].LogID {
-		return nil, err
-	}
-	return &marks[old], nil
 }
 
 // caughtUp waits until the file's version is as far as the one that readers see is now.

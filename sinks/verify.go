@@ -4,10 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -107,29 +105,16 @@ type verifier struct {
 	open     map[waltz.Partition]int               // number of those that nobody has discarded
 }
 
-// checkLog returns an error unless the tables were made from the log, or from a part of an ancestor that
-// the log has. ref selects their marks.
+// checkLog calls [Version.Check] for the state that is verified. ref selects its marks.
 func (v *verifier) checkLog(ctx context.Context, ref string) error {
-	var from string
-	if err := v.tx.QueryRowContext(ctx, "SELECT min(log_id) FROM waltz_high_water_marks WHERE "+ref).Scan(&from); err != nil || from == v.client.LogID() {
+	version := Version{Sink: v.sink.Name(), Version: v.sink.Version()}
+	if err := v.tx.QueryRowContext(ctx, "SELECT min(log_id) FROM waltz_high_water_marks WHERE "+ref).Scan(&version.LogID); err != nil {
 		return err
 	}
-	ancestors, err := v.client.Ancestors(ctx)
-	if err != nil {
-		return err
+	for p, mark := range v.marks {
+		version.Partitions = append(version.Partitions, Partition{Partition: waltz.Partition(p), HighWaterMark: mark})
 	}
-	i := slices.IndexFunc(ancestors, func(a waltz.Ancestor) bool { return a.LogID == from })
-	if i < 0 {
-		return fmt.Errorf("%w: version %d of sink %s was made from log %q, this is log %q: verify it with that log",
-			applier.ErrOtherLog, v.sink.Version(), v.sink.Name(), from, v.client.LogID())
-	}
-	for p, cut := range ancestors[i].Cuts {
-		if v.marks[p] > cut {
-			return fmt.Errorf("%w: version %d of sink %s is ahead of the restored log in partition %d: build a higher version",
-				applier.ErrDiverged, v.sink.Version(), v.sink.Name(), p)
-		}
-	}
-	return nil
+	return version.Check(ctx, v.client)
 }
 
 // readMarks reads how far the tables are, and which transactions could not be applied.

@@ -3,9 +3,11 @@ package sinks
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -20,6 +22,29 @@ type Version struct {
 	Same       bool        `json:"same"`   // its tables come from the rules of the file
 	Created    time.Time   `json:"created"`
 	Partitions []Partition `json:"partitions"`
+	LogID      string      `json:"log_id"` // of the log that it was made from; "" if it has not begun
+}
+
+// Check returns an [applier.ErrOtherLog] if the version was made from neither the log nor one of its ancestors.
+// It returns an [applier.ErrDiverged] if the version has more of an ancestor than was restored.
+func (v *Version) Check(ctx context.Context, log *waltz.Client) error {
+	if v.LogID == "" || v.LogID == log.LogID() {
+		return nil
+	}
+	ancestors, err := log.Ancestors(ctx)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(ancestors, func(a waltz.Ancestor) bool { return a.LogID == v.LogID && len(a.Cuts) >= len(v.Partitions) })
+	if i < 0 {
+		return fmt.Errorf("%w: version %d of sink %s was made from log %q, this is log %q", applier.ErrOtherLog, v.Version, v.Sink, v.LogID, log.LogID())
+	}
+	for p, at := range v.Partitions {
+		if at.HighWaterMark > ancestors[i].Cuts[p] {
+			return fmt.Errorf("%w: version %d of sink %s is ahead of the restored log in partition %d: build a higher version", applier.ErrDiverged, v.Version, v.Sink, at.Partition)
+		}
+	}
+	return nil
 }
 
 // Partition says how far a version is in one partition of the log.
@@ -75,6 +100,7 @@ func (s *Sink) versions(ctx context.Context, r *tables.Registry) ([]Version, err
 		}
 		for _, m := range marks {
 			if m.Version == v.Version {
+				all[i].LogID = m.LogID
 				all[i].Partitions = append(all[i].Partitions, Partition{waltz.Partition(m.Partition), waltz.ID(m.HighWaterMark), m.Dead, m.Skipped, m.Stopped, m.Code})
 			}
 		}

@@ -23,8 +23,8 @@ func newRestore() *cobra.Command {
 cluster, start empty storage nodes first, name them with --storage, and name empty
 metadata with --zk or --metadata. Start the servers afterwards. No log is overwritten.
 
-Transactions keep their IDs, stamps, times, keys and locks. The log gets a new cluster key,
-so restart all applications. A view goes on, unless it has more than was restored.
+Transactions keep their IDs, stamps, times, keys and locks. The log gets a new cluster
+key, so restart all applications. A view goes on, unless it has more than was restored.
 
 The partitions of a backup may end at different times. --until cuts them all at one time,
 and --until complete takes the latest time that all of them have reached.

@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -18,6 +20,7 @@ import (
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
@@ -90,6 +93,7 @@ func TestRestoreKeepsTheLog(t *testing.T) {
 
 	_, err := waltz.Dial(ctx, "file://"+dir+"/new", waltz.Options{Schemes: []waltz.Scheme{embedded.Scheme}, ClusterKey: old.LogID()})
 	require.ErrorIs(t, err, waltz.ErrOtherCluster)
+	require.ErrorContains(t, err, "was restored from a backup of it")
 
 	c := dialFolder(t, dir+"/new")
 	require.Equal(t, out.ClusterKey, c.LogID())
@@ -116,6 +120,33 @@ func TestRestoreKeepsTheLog(t *testing.T) {
 		require.Equal(t, waltz.Ancestor{LogID: id, RestoredAt: ancestors[i].RestoredAt, Cuts: []waltz.ID{1, 1}}, ancestors[i])
 	}
 	require.Equal(t, []waltz.ID{2, 2}, restored(t, "--from", from, "--until", "complete", "--dir", dir+"/complete").Cuts)
+}
+
+func TestRestoreRefusesAClientThatKeptRunning(t *testing.T) {
+	t.Parallel()
+	ctx, dir, address := t.Context(), t.TempDir(), dbtest.FreeAddress(t)
+	old, err := embedded.Open(ctx, embedded.Options{Dir: dir + "/old", Listen: address})
+	require.NoError(t, err)
+	c, err := waltz.Dial(ctx, "waltz://"+address, waltz.Options{})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, c.Close()) }()
+	restored(t, "--from", backUpLog(t, c), "--dir", dir+"/new")
+	require.NoError(t, old.Close(ctx))
+	w, err := embedded.Open(ctx, embedded.Options{Dir: dir + "/new", Listen: address})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, w.Close(ctx)) }()
+
+	// The client takes it for an outage, because its own log may come back. Its errors say what it has found.
+	require.Eventually(t, func() bool {
+		limited, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
+		defer cancel()
+		_, err := c.Append(limited, 0, waltz.Transaction{})
+		return errors.Is(err, waltz.ErrOtherCluster) && strings.Contains(err.Error(), "restart the application")
+	}, processGiveUp, time.Millisecond)
+	fresh, err := waltz.Dial(ctx, "waltz://"+address, waltz.Options{})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, fresh.Close()) }()
+	require.Empty(t, wholePartition(t, fresh, 0))
 }
 
 func TestRestoreChecksItsFlags(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -33,6 +34,8 @@ type sinkStatus struct {
 	Sink     string          `json:"sink"`
 	Versions []sinks.Version `json:"versions"`
 	LogEnds  []waltz.ID      `json:"log_ends"` // the last transaction of each partition; null if the log did not answer
+	// Unfit says, by version, why it can't go on with the log.
+	Unfit map[int]string `json:"unfit,omitempty"`
 }
 
 func runSinkStatus(cmd *cobra.Command, args []string) error {
@@ -51,7 +54,7 @@ func runSinkStatus(cmd *cobra.Command, args []string) error {
 		return fmt.Errorf("the database has no sink %s: to create it: waltz sink rebuild %s", s.Name(), args[0]+sameFlag(cmd, "db")+sameFlag(cmd, "log")+sameTLS(cmd))
 	}
 	if s.Log() != "" {
-		if out.LogEnds, err = logEnds(cmd, s); err != nil {
+		if err := out.askLog(cmd, s); err != nil {
 			fmt.Fprintf(cmd.ErrOrStderr(), "the log did not answer: %s\n", err)
 		}
 	}
@@ -61,23 +64,31 @@ func runSinkStatus(cmd *cobra.Command, args []string) error {
 	return printSinkStatus(cmd, out)
 }
 
-// logEnds returns the last transaction of each partition of the log.
-func logEnds(cmd *cobra.Command, s *sinks.Sink) (ends []waltz.ID, err error) {
+// askLog fills in where the partitions of the log end, and which versions don't fit it.
+func (out *sinkStatus) askLog(cmd *cobra.Command, s *sinks.Sink) (err error) {
 	ctx, cancel := context.WithTimeout(cmd.Context(), 5*time.Second)
 	defer cancel()
 	c, err := dialSink(ctx, cmd, s)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
-	for p := range c.Partitions() {
-		end, err := c.HighWaterMark(ctx, waltz.Partition(p))
-		if err != nil {
-			return nil, err
+	ends := make([]waltz.ID, c.Partitions())
+	for p := range ends {
+		if ends[p], err = c.HighWaterMark(ctx, waltz.Partition(p)); err != nil {
+			return err
 		}
-		ends = append(ends, end)
 	}
-	return ends, nil
+	out.LogEnds, out.Unfit = ends, map[int]string{}
+	for _, v := range out.Versions {
+		switch err := v.Check(ctx, c); {
+		case errors.Is(err, applier.ErrOtherLog) || errors.Is(err, applier.ErrDiverged):
+			out.Unfit[v.Version] = err.Error()
+		case err != nil:
+			return err
+		}
+	}
+	return nil
 }
 
 func printSinkStatus(cmd *cobra.Command, out sinkStatus) error {
@@ -86,7 +97,7 @@ func printSinkStatus(cmd *cobra.Command, out sinkStatus) error {
 	for _, v := range out.Versions {
 		for _, p := range v.Partitions {
 			behind := "?"
-			if int(p.Partition) < len(out.LogEnds) {
+			if int(p.Partition) < len(out.LogEnds) && out.Unfit[v.Version] == "" {
 				behind = fmt.Sprint(max(0, out.LogEnds[p.Partition]-p.HighWaterMark))
 			}
 			fmt.Fprintf(w, "%d\t%s\t%d\t%d\t%s\t%d\t%d\n", v.Version, yesNo(v.Shown), p.Partition, p.HighWaterMark+1, behind, p.Dead, p.Skipped)
@@ -98,6 +109,9 @@ func printSinkStatus(cmd *cobra.Command, out sinkStatus) error {
 				fmt.Fprintf(w, "version %d has stopped in partition %d, before transaction %d (%s): waltz sink rebuild tries again, and says why it fails\n",
 					v.Version, p.Partition, p.HighWaterMark+1, cmp.Or(p.ErrorCode, "no error code"))
 			}
+		}
+		if why := out.Unfit[v.Version]; why != "" {
+			fmt.Fprintln(w, why)
 		}
 		if v.Paused {
 			fmt.Fprintf(w, "version %d is paused: waltz sink resume lets it go on\n", v.Version)

@@ -1,0 +1,181 @@
+# Alert rules for Prometheus. docs/operating/monitoring.md says what to do about each alert.
+#
+# The rules expect one job for each cluster, with a name that begins with "waltz".
+groups:
+  - name: waltz-cluster
+    rules:
+      - alert: WaltzNoServer
+        expr: count by (job) (last_over_time(waltz_server_subscriptions[1d])) unless count by (job) (waltz_server_subscriptions)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No server of {{ $labels.job }} answers."
+          runbook_url: &manual https://github.com/waltz-log/waltz/blob/main/docs/operating/monitoring.md#alerts
+      - alert: WaltzPartitionClosed
+        expr: count by (job) (max by (job, partition) (waltz_server_open) == 0)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Partitions of {{ $labels.job }} that no server can open: {{ $value }}."
+          runbook_url: *manual
+      - alert: WaltzPartitionWithoutServer
+        expr: |
+          max by (job) (waltz_server_cluster_partitions)
+          - (count by (job) (count by (job, partition) (waltz_server_open)) or 0 * max by (job) (waltz_server_cluster_partitions))
+          > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Partitions of {{ $labels.job }} that have no server: {{ $value }}."
+          runbook_url: *manual
+      - alert: WaltzAppendsRefused
+        expr: count by (job) (waltz_server_stalled == 1)
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Partitions of {{ $labels.job }} that refuse appends, since disks are full: {{ $value }}."
+          runbook_url: *manual
+      - alert: WaltzMetadataUnreachable
+        expr: waltz_server_metadata_connected == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Server {{ $labels.instance }} does not get the metadata from ZooKeeper, so it can take over nothing."
+          runbook_url: *manual
+      - alert: WaltzProcessDown
+        expr: up{job=~"waltz.*"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.job }} does not answer."
+          runbook_url: *manual
+      - alert: WaltzServerStopped
+        expr: max by (job) (waltz_server_cluster_stopped_servers) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Servers of {{ $labels.job }} that are not running: {{ $value }}."
+          runbook_url: *manual
+      - alert: WaltzServerUnable
+        expr: max by (job) (waltz_server_cluster_unable_servers) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Servers of {{ $labels.job }} that run, but are cut off: {{ $value }}."
+          runbook_url: *manual
+      - alert: WaltzReplicaDoesNotCount
+        expr: count by (job, storage) (waltz_server_replica_counting == 0)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Replicas on storage node {{ $labels.storage }} that do not count: {{ $value }}. Stop no other storage node."
+          runbook_url: *manual
+      - alert: WaltzReplicaBehind
+        expr: max by (job, storage) (waltz_server_replica_lag_transactions and waltz_server_replica_counting == 1) > 100000
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Storage node {{ $labels.storage }} does not keep up with the others."
+          runbook_url: *manual
+      - alert: WaltzSessionsLost
+        expr: max by (job, instance) (increase(waltz_server_sessions_lost_total[15m])) > 3
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Server {{ $labels.instance }} loses its store sessions again and again."
+          runbook_url: *manual
+      - alert: WaltzCommitsSlow
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(waltz_server_commit_latency_seconds_bucket[5m]))) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Commits on server {{ $labels.instance }} are slow."
+          runbook_url: *manual
+      - alert: WaltzReadersHeldUp
+        expr: waltz_server_readers_waiting > 0 or increase(waltz_server_readers_refused_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Server {{ $labels.instance }} holds up or refuses the feeds of a client."
+          runbook_url: *manual
+      - alert: WaltzClockAhead
+        expr: max by (job, instance) (waltz_server_clock_ahead_seconds) > 10
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Transactions on server {{ $labels.instance }} get a time in the future."
+          runbook_url: *manual
+      - alert: WaltzCertificateExpires
+        expr: waltz_tls_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires in less than 14 days."
+          runbook_url: *manual
+      - alert: WaltzPolicyBroken
+        expr: waltz_policy_file_broken == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The policy file of {{ $labels.instance }} has a mistake, so its next start will fail."
+          runbook_url: *manual
+  - name: waltz-storage
+    rules:
+      - alert: WaltzStorageFull
+        expr: waltz_storage_full == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of storage node {{ $labels.instance }} is full."
+          runbook_url: *manual
+      - alert: WaltzDiskLow
+        expr: waltz_storage_disk_low == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The log has nine tenths of the space that it can get on storage node {{ $labels.instance }}."
+          runbook_url: *manual
+      - alert: WaltzDiskFillsUp
+        expr: predict_linear(waltz_storage_disk_free_bytes[6h], 3 * 24 * 3600) < waltz_storage_disk_reserve_bytes
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "At this rate, the disk of storage node {{ $labels.instance }} is full within three days."
+          runbook_url: *manual
+      - alert: WaltzReplicaDamaged
+        expr: waltz_storage_damaged_replicas > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Storage node {{ $labels.instance }} has damage that was not repaired."
+          runbook_url: *manual
+      - alert: WaltzBackupBehind
+        expr: max by (job, instance) (waltz_backup_lag_seconds) > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup of {{ $labels.instance }} is more than a minute behind the log."
+          runbook_url: *manual
+  - name: waltz-views
+    rules:
+      - alert: WaltzViewStopped
+        expr: max by (job, view) (waltz_applier_needs_somebody) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "View {{ $labels.view }} does not go on by itself."
+          runbook_url: *manual
+      - alert: WaltzViewIncomplete
+        expr: max by (job, view) (waltz_applier_dead_letters) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "View {{ $labels.view }} has dead letters."
+          runbook_url: *manual
+      - alert: WaltzViewBehind
+        expr: max by (job, view) (waltz_applier_lag_seconds) > 60
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "View {{ $labels.view }} is more than a minute behind the log."
+          runbook_url: *manual

@@ -1,0 +1,262 @@
+# Tests of the alert rules, for promtool: scripts/check-alerts.sh runs them. Each alert is silent at
+# first, and fires when its cause has lasted.
+rule_files: [waltz.rules.yaml]
+evaluation_interval: 1m
+tests:
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_subscriptions{job="waltz",instance="a"}', values: 0x9 stale }
+      - { series: 'waltz_server_subscriptions{job="other",instance="a"}', values: 0x9 stale }
+      - { series: 'waltz_server_subscriptions{job="other",instance="b"}', values: 0x50 }
+    alert_rule_test:
+      - { alertname: WaltzNoServer, eval_time: 10m }
+      - alertname: WaltzNoServer
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, severity: critical }
+            exp_annotations: { summary: "No server of waltz answers.", runbook_url: &manual "https://github.com/waltz-log/waltz/blob/main/docs/operating/monitoring.md#alerts" }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_open{job="waltz",instance="a",partition="0"}', values: 1x9 0x40 }
+      - { series: 'waltz_server_open{job="waltz",instance="a",partition="1"}', values: 1x9 0x40 }
+      - { series: 'waltz_server_open{job="waltz",instance="b",partition="1"}', values: 1x50 }
+    alert_rule_test:
+      - { alertname: WaltzPartitionClosed, eval_time: 10m }
+      - alertname: WaltzPartitionClosed
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, severity: critical }
+            exp_annotations: { summary: "Partitions of waltz that no server can open: 1.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_cluster_partitions{job="waltz",instance="a"}', values: 2x50 }
+      - { series: 'waltz_server_open{job="waltz",instance="b",partition="0"}', values: 1x9 stale }
+      - { series: 'waltz_server_open{job="waltz",instance="b",partition="1"}', values: 1x9 stale }
+    alert_rule_test:
+      - { alertname: WaltzPartitionWithoutServer, eval_time: 10m }
+      - alertname: WaltzPartitionWithoutServer
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, severity: critical }
+            exp_annotations: { summary: "Partitions of waltz that have no server: 2.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_stalled{job="waltz",instance="a",partition="0"}', values: 0x9 1x40 }
+    alert_rule_test:
+      - { alertname: WaltzAppendsRefused, eval_time: 10m }
+      - alertname: WaltzAppendsRefused
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, severity: critical }
+            exp_annotations: { summary: "Partitions of waltz that refuse appends, since disks are full: 1.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_metadata_connected{job="waltz",instance="a"}', values: 1x9 0x40 }
+    alert_rule_test:
+      - { alertname: WaltzMetadataUnreachable, eval_time: 10m }
+      - alertname: WaltzMetadataUnreachable
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: critical }
+            exp_annotations: { summary: "Server a does not get the metadata from ZooKeeper, so it can take over nothing.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="waltz",instance="a"}', values: 1x9 0x40 }
+      - { series: 'up{job="node",instance="a"}', values: 0x50 }
+    alert_rule_test:
+      - { alertname: WaltzProcessDown, eval_time: 10m }
+      - alertname: WaltzProcessDown
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "a of waltz does not answer.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_cluster_stopped_servers{job="waltz",instance="a"}', values: 0x9 2x40 }
+    alert_rule_test:
+      - { alertname: WaltzServerStopped, eval_time: 10m }
+      - alertname: WaltzServerStopped
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, severity: warning }
+            exp_annotations: { summary: "Servers of waltz that are not running: 2.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_cluster_unable_servers{job="waltz",instance="a"}', values: 0x9 1x40 }
+    alert_rule_test:
+      - { alertname: WaltzServerUnable, eval_time: 10m }
+      - alertname: WaltzServerUnable
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, severity: warning }
+            exp_annotations: { summary: "Servers of waltz that run, but are cut off: 1.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_replica_counting{job="waltz",instance="a",partition="0",storage="s3"}', values: 1x9 0x40 }
+      - { series: 'waltz_server_replica_counting{job="waltz",instance="a",partition="0",storage="s2"}', values: 1x50 }
+    alert_rule_test:
+      - { alertname: WaltzReplicaDoesNotCount, eval_time: 10m }
+      - alertname: WaltzReplicaDoesNotCount
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, storage: s3, severity: warning }
+            exp_annotations: { summary: "Replicas on storage node s3 that do not count: 1. Stop no other storage node.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_replica_lag_transactions{job="waltz",instance="a",partition="0",storage="s3"}', values: 10x9 200000x40 }
+      - { series: 'waltz_server_replica_counting{job="waltz",instance="a",partition="0",storage="s3"}', values: 1x50 }
+      - { series: 'waltz_server_replica_lag_transactions{job="waltz",instance="a",partition="0",storage="new"}', values: 200000x50 }
+      - { series: 'waltz_server_replica_counting{job="waltz",instance="a",partition="0",storage="new"}', values: 0x50 }
+    alert_rule_test:
+      - { alertname: WaltzReplicaBehind, eval_time: 10m }
+      - alertname: WaltzReplicaBehind
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, storage: s3, severity: warning }
+            exp_annotations: { summary: "Storage node s3 does not keep up with the others.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_sessions_lost_total{job="waltz",instance="a",partition="0"}', values: 0x4 1x4 2+1x40 }
+    alert_rule_test:
+      - { alertname: WaltzSessionsLost, eval_time: 10m }
+      - alertname: WaltzSessionsLost
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "Server a loses its store sessions again and again.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_commit_latency_seconds_bucket{job="waltz",instance="a",partition="0",le="0.25"}', values: 0+100x9 900x40 }
+      - { series: 'waltz_server_commit_latency_seconds_bucket{job="waltz",instance="a",partition="0",le="1"}', values: 0+100x50 }
+      - { series: 'waltz_server_commit_latency_seconds_bucket{job="waltz",instance="a",partition="0",le="+Inf"}', values: 0+100x50 }
+    alert_rule_test:
+      - { alertname: WaltzCommitsSlow, eval_time: 10m }
+      - alertname: WaltzCommitsSlow
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "Commits on server a are slow.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_readers_waiting{job="waltz",instance="a"}', values: 0x50 }
+      - { series: 'waltz_server_readers_refused_total{job="waltz",instance="a"}', values: 0x9 1+1x40 }
+    alert_rule_test:
+      - { alertname: WaltzReadersHeldUp, eval_time: 10m }
+      - alertname: WaltzReadersHeldUp
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "Server a holds up or refuses the feeds of a client.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_clock_ahead_seconds{job="waltz",instance="a",partition="0"}', values: 1x9 60x40 }
+    alert_rule_test:
+      - { alertname: WaltzClockAhead, eval_time: 10m }
+      - alertname: WaltzClockAhead
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "Transactions on server a get a time in the future.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_tls_certificate_expiry_timestamp_seconds{job="waltz",instance="a"}', values: 1210200x50 }
+    alert_rule_test:
+      - { alertname: WaltzCertificateExpires, eval_time: 10m }
+      - alertname: WaltzCertificateExpires
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "The certificate of a expires in less than 14 days.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_policy_file_broken{job="waltz",instance="a"}', values: 0x9 1x40 }
+    alert_rule_test:
+      - { alertname: WaltzPolicyBroken, eval_time: 10m }
+      - alertname: WaltzPolicyBroken
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "The policy file of a has a mistake, so its next start will fail.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_storage_full{job="waltz",instance="a"}', values: 0x9 1x40 }
+    alert_rule_test:
+      - { alertname: WaltzStorageFull, eval_time: 10m }
+      - alertname: WaltzStorageFull
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: critical }
+            exp_annotations: { summary: "The disk of storage node a is full.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_storage_disk_low{job="waltz",instance="a"}', values: 0x9 1x40 }
+    alert_rule_test:
+      - { alertname: WaltzDiskLow, eval_time: 10m }
+      - alertname: WaltzDiskLow
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "The log has nine tenths of the space that it can get on storage node a.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_storage_disk_free_bytes{job="waltz",instance="a"}', values: 100000-100x100 }
+      - { series: 'waltz_storage_disk_reserve_bytes{job="waltz",instance="a"}', values: 50x100 }
+      - { series: 'waltz_storage_disk_free_bytes{job="waltz",instance="b"}', values: 100000-1x100 }
+      - { series: 'waltz_storage_disk_reserve_bytes{job="waltz",instance="b"}', values: 50x100 }
+    alert_rule_test:
+      - { alertname: WaltzDiskFillsUp, eval_time: 50m }
+      - alertname: WaltzDiskFillsUp
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "At this rate, the disk of storage node a is full within three days.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_storage_damaged_replicas{job="waltz",instance="a"}', values: 0x9 1x40 }
+    alert_rule_test:
+      - { alertname: WaltzReplicaDamaged, eval_time: 10m }
+      - alertname: WaltzReplicaDamaged
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: critical }
+            exp_annotations: { summary: "Storage node a has damage that was not repaired.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_backup_lag_seconds{job="waltz",instance="a"}', values: 1x9 90x40 }
+    alert_rule_test:
+      - { alertname: WaltzBackupBehind, eval_time: 10m }
+      - alertname: WaltzBackupBehind
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "The backup of a is more than a minute behind the log.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_applier_needs_somebody{job="app",instance="a",view="bank",partition="0"}', values: 0x9 1x40 }
+    alert_rule_test:
+      - { alertname: WaltzViewStopped, eval_time: 10m }
+      - alertname: WaltzViewStopped
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: app, view: bank, severity: critical }
+            exp_annotations: { summary: "View bank does not go on by itself.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_applier_dead_letters{job="app",instance="a",view="bank",partition="0"}', values: 0x9 3x40 }
+    alert_rule_test:
+      - { alertname: WaltzViewIncomplete, eval_time: 10m }
+      - alertname: WaltzViewIncomplete
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: app, view: bank, severity: warning }
+            exp_annotations: { summary: "View bank has dead letters.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_applier_lag_seconds{job="app",instance="a",view="bank",partition="0"}', values: 1x9 90x40 }
+    alert_rule_test:
+      - { alertname: WaltzViewBehind, eval_time: 10m }
+      - alertname: WaltzViewBehind
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: app, view: bank, severity: warning }
+            exp_annotations: { summary: "View bank is more than a minute behind the log.", runbook_url: *manual }

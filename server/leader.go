@@ -30,7 +30,8 @@ func (s *Server) Leader(p txn.Partition) (status.Leader, bool) {
 	is := owned.Stats()
 	leader := status.Leader{Open: is.Open, Session: is.Session, HighWaterMark: is.HighWaterMark}
 	if session := owned.session.Load(); session != nil && session.Err() == nil {
-		leader.Unfit = session.Stats().Unfit
+		state, out := session.Standing()
+		leader.Unfit, leader.Details = session.Stats().Unfit, &status.Details{State: state, Out: out}
 	}
 	switch err := owned.Ready(); {
 	case err != nil:

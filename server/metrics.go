@@ -77,6 +77,10 @@ func catalogue() []metric {
 		},
 		perServer("cache_bytes", "Committed records kept in memory for subscribers, in bytes.", gauge, func(s *Stats) float64 { return float64(s.CacheBytes) }),
 		perServer("subscriptions", "Subscriptions of all partitions.", gauge, func(s *Stats) float64 { return float64(s.Subscribers) }),
+		perServer("reader_bytes", "Records that feeds and reads hold for clients, in bytes.", gauge, func(s *Stats) float64 { return float64(s.Readers.Bytes) }),
+		perServer("reader_bytes_max", "The budget for feeds and reads, in bytes.", gauge, func(s *Stats) float64 { return float64(s.Readers.BytesMax) }),
+		perServer("readers_waiting", "Feeds and reads that wait for room in their client's share.", gauge, func(s *Stats) float64 { return float64(s.Readers.Waiting) }),
+		perServer("readers_refused_total", "Feeds and reads that were refused, since there were too many.", counter, func(s *Stats) float64 { return float64(s.Readers.Refused) }),
 	}
 }
 

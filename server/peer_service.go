@@ -2,8 +2,11 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"strings"
 
+	"github.com/waltz-log/waltz/internal/admin/status"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
@@ -46,7 +49,22 @@ func (s *peerService) Leaders(ctx context.Context, r *serverpb.LeadersRequest) (
 		for storage, why := range is.Unfit {
 			leader.Unfit = append(leader.Unfit, &serverpb.Unfit{Storage: storage, Problem: why.Error(), GivenUp: errors.Is(why, session.ErrGivenUp)})
 		}
+		if r.GetDetails() && is.Details != nil {
+			var err error
+			if leader.Details, err = detailsTo(is.Details); err != nil {
+				return nil, wire.Status(err)
+			}
+		}
 		all.Leaders = append(all.Leaders, leader)
 	}
 	return all, nil
+}
+
+func detailsTo(d *status.Details) (*serverpb.Details, error) {
+	state, err := json.Marshal(d.State)
+	details := &serverpb.Details{State: state}
+	for storage, failure := range d.Out {
+		details.Out = append(details.Out, &serverpb.Out{Storage: storage, Failure: strings.ToValidUTF8(failure, "?")})
+	}
+	return details, err
 }

@@ -2,6 +2,7 @@ package server
 
 import (
 	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/server/internal/budget"
 	"github.com/waltz-log/waltz/server/internal/partition"
 	"github.com/waltz-log/waltz/server/internal/replication"
 )
@@ -9,18 +10,22 @@ import (
 // PartitionStats is a snapshot of one partition.
 type PartitionStats = partition.Stats
 
+// ReaderStats is a snapshot of the budget for feeds and reads.
+type ReaderStats = budget.Stats
+
 // Stats is a snapshot of a server.
 type Stats struct {
 	CacheBytes  int
 	Subscribers int
 	Partitions  []PartitionStats
+	Readers     ReaderStats
 }
 
 // Stats returns a snapshot. It takes a few microseconds for each partition.
 func (s *Server) Stats() Stats {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	st := Stats{CacheBytes: s.cache.Bytes(), Subscribers: s.mu.subscribers}
+	st := Stats{CacheBytes: s.cache.Bytes(), Subscribers: s.mu.subscribers, Readers: s.readers.Stats()}
 	for _, p := range s.mu.owned {
 		if p != nil {
 			stats := p.Stats()

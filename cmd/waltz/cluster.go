@@ -40,7 +40,7 @@ If ZooKeeper wants a user, set the environment variable WALTZ_ZK_AUTH to user:pa
   waltz cluster status --zk 10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181`,
 	}
 	asGroup(cmd)
-	cmd.AddCommand(newClusterCreate(), newClusterStatus(), newClusterCanStop(), newClusterVerify(), newClusterStorage(), newClusterMove(), newClusterPrefer(), newClusterRebalance(),
+	cmd.AddCommand(newClusterCreate(), newClusterStatus(), newClusterCanStop(), newClusterVerify(), newClusterStorage(), newClusterMove(), newClusterPrefer(), newClusterForget(), newClusterRebalance(),
 		newClusterRecover(), newClusterUpdate(), newClusterRebuild())
 	return cmd
 }
@@ -95,7 +95,7 @@ func operate(cmd *cobra.Command, f func(context.Context, admin.Operator) error) 
 		return err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
-	c, err := admin.Find(ctx, m)
+	c, err := findSoon(ctx, cmd, m)
 	if errors.Is(err, metadata.ErrNotFound) {
 		return noCluster(address)
 	}
@@ -113,9 +113,27 @@ func operate(cmd *cobra.Command, f func(context.Context, admin.Operator) error) 
 	defer func() { err = errors.Join(err, d.Close()) }()
 	o := &admin.Cluster{Metadata: m, Storages: d, Logger: log}
 	if isShared(address) {
-		o.Leaders = &adminrpc.Servers{Metadata: m, ClusterKey: c.Key, Credentials: id.Credentials()}
+		o.Servers = &adminrpc.Servers{ClusterKey: c.Key, Credentials: id.Credentials()}
 	}
 	return f(ctx, o)
+}
+
+// findMax is how long a command without --timeout waits for the metadata's first answer. The address
+// may be wrong, and the operator should hear that soon.
+const findMax = 5 * time.Second
+
+// findSoon reads the cluster's identity.
+func findSoon(ctx context.Context, cmd *cobra.Command, m metadata.Store) (metadata.Cluster, error) {
+	if !cmd.Flag("timeout").Changed {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, findMax, fmt.Errorf("gave up after %s; --timeout gives it more time", findMax))
+		defer cancel()
+	}
+	c, err := metadata.LoadCluster(ctx, m)
+	if err != nil && ctx.Err() != nil && isShared(metadataAddress(cmd)) {
+		err = fmt.Errorf("%w. A running server tells what it knows without ZooKeeper: waltz cluster status --server host:port", err)
+	}
+	return c, err
 }
 
 // operateServer runs f with a server of the cluster.
@@ -143,7 +161,9 @@ func operateServer(ctx context.Context, addr string, id *secure.Identity, f func
 }
 
 func noCluster(address string) error {
-	return fmt.Errorf("there is no cluster in %s; to create one: waltz cluster create %s --storage name=host:port", safeurl.Show(address), metadataArgs(address))
+	return fmt.Errorf("there is no cluster in %s; to create one: waltz cluster create %s --storage name=host:port\n"+
+		"If there was one, and its storages still have the log, don't create another: waltz cluster rebuild-metadata %[2]s --storage name=host:port",
+		safeurl.Show(address), metadataArgs(address))
 }
 
 // names joins names of storages for a table. It returns "-" if there are none.

@@ -1,5 +1,108 @@
 package main
 
-import "github.com/spf13/cobra"
+import (
+	"context"
+	"fmt"
+	"strings"
+	"sync/atomic"
+	"time"
 
-func newClusterCanStop() *cobra.Command { return &cobra.Command{Use: "can-stop"} }
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/admin"
+)
+
+func newClusterCanStop() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "can-stop NAME...",
+		Short: "Tell by the exit code whether a server or a storage node may stop now",
+		Long: `Tell whether all partitions would go on if a server or a storage node stopped now. The
+command stops nothing. With several names, it asks about all of them together, such as the
+server and the storage node of one machine.
+
+A storage node may stop if each of its partitions keeps a majority of replicas that are
+healthy, up to date, and counted by the partition's server. A server may stop if another
+one can take its partitions. While ZooKeeper is away, nothing may stop.
+
+The exit code is 0 for yes. It is 1 for no, with the reasons, and also if the answer is
+not known. The answer holds for this moment, so stop one process at a time.`,
+		Example: `  waltz cluster can-stop --server 10.0.0.1:7171 s2
+  waltz cluster can-stop --zk 10.0.0.1:2181 --wait --timeout 10m s2 server-2`,
+		Args: cobra.MinimumNArgs(1),
+		RunE: runClusterCanStop,
+	}
+	operatorFlags(cmd)
+	cmd.Flags().Bool("wait", false, "ask again until the answer is yes, or until --timeout is over")
+	return cmd
+}
+
+// canStopPoll is how often --wait asks.
+const canStopPoll = 500 * time.Millisecond
+
+func runClusterCanStop(cmd *cobra.Command, names []string) error {
+	wait, err := cmd.Flags().GetBool("wait")
+	if err != nil {
+		return err
+	}
+	return operate(cmd, func(ctx context.Context, o admin.Operator) error {
+		v, err := admin.CanStop(ctx, o, names)
+		if err == nil && wait && !v.CanStop {
+			v, err = awaitCanStop(ctx, cmd, o, v)
+		}
+		if err != nil {
+			return err
+		}
+		if err := printVerdict(cmd, v); err != nil || v.CanStop {
+			return err
+		}
+		if wait {
+			return fmt.Errorf("don't stop %s now: %w", strings.Join(names, " and "), context.Cause(ctx))
+		}
+		return fmt.Errorf("don't stop %s now", strings.Join(names, " and "))
+	})
+}
+
+// awaitCanStop asks again after a no. When ctx ends, it returns the last no.
+func awaitCanStop(ctx context.Context, cmd *cobra.Command, o admin.Operator, v admin.Verdict) (admin.Verdict, error) {
+	var reasons atomic.Int64
+	reasons.Store(int64(len(v.Reasons)))
+	defer progress(ctx, cmd.ErrOrStderr(), func() string { return "waiting: " + counted(int(reasons.Load()), "reason") + " not to stop" })()
+	for !v.CanStop {
+		select {
+		case <-ctx.Done():
+			return v, nil
+		case <-time.After(canStopPoll):
+		}
+		next, err := admin.CanStop(ctx, o, v.Names)
+		if end, _ := ctx.Deadline(); !next.CanStop && time.Until(end) < time.Second {
+			<-ctx.Done() // the answer may only say that the time was too short
+			return v, nil
+		}
+		if err != nil {
+			return v, err
+		}
+		v = next
+		reasons.Store(int64(len(v.Reasons)))
+	}
+	return v, nil
+}
+
+func printVerdict(cmd *cobra.Command, v admin.Verdict) error {
+	f, err := format(cmd)
+	if err != nil {
+		return err
+	}
+	for i := range v.Reasons {
+		v.Reasons[i].Problem = withTLS(cmd, v.Reasons[i].Problem)
+	}
+	if f == "json" {
+		return printObject(cmd, v)
+	}
+	for _, reason := range v.Reasons {
+		fmt.Fprintln(cmd.OutOrStdout(), reason)
+	}
+	if v.CanStop {
+		_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.Join(v.Names, " and "), "may stop now")
+	}
+	return err
+}

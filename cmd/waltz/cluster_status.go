@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"text/tabwriter"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/bytesize"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/txn"
 )
@@ -18,19 +20,32 @@ import (
 func newClusterStatus() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
-		Short: "Show the storage nodes and partitions of a cluster, and what to do if something is wrong",
-		Long: `Show the storage nodes and partitions of a cluster. If something is wrong, the lines below
-the tables say what, and name the command that helps if there is one. With --partition,
-there is also a table of the partition's replicas. The columns protocol and release show
-which processes are upgraded. A process with protocol 1 does not tell its release.
+		Short: "Show the storage nodes, servers and partitions of a cluster, and what to do if something is wrong",
+		Long: `Show the storage nodes, servers and partitions of a cluster. If something is wrong, the
+lines below the tables say what, and name the command that helps if there is one. With
+--partition, there is also a table of the partition's replicas. The columns protocol and
+release show which processes are upgraded. A process with protocol 1 does not tell its
+release. The column room shows what appends may still fill.
+
+The last line has the health of the cluster:
+  ok            any one server or storage node may stop now
+  unprotected   nothing is wrong, but the cluster was made with one server, or with
+                fewer than three replicas, so some process must not stop
+  changing      replicas are being added or removed
+  degraded      it works, but something is wrong
+  unavailable   nothing can be appended to some partition
 
 The health of a partition:
-  ok            nothing is wrong
+  ok            nothing is wrong: its server counts all of its replicas
   changing      replicas are being added or removed
-  degraded      it works, but a replica is missing, unreachable, damaged or out of space
+  degraded      it works, but a replica is missing, unreachable, behind, damaged or out of
+                space, or no other server could take over any more
   unavailable   nothing can be appended
 
-The exit code is 1 if a partition is unavailable.`,
+While ZooKeeper is away, a server tells what it knows: name it with --server.
+
+The exit code is 1 if a partition is unavailable, or if the metadata can't be read. To
+decide whether a process may stop, use waltz cluster can-stop.`,
 		Example: `  waltz cluster status --server 10.0.0.1:7171
   waltz cluster status --server 10.0.0.1:7171 --partition 3 --output json
   waltz cluster status --metadata file:///var/lib/waltz/metadata`,
@@ -48,12 +63,15 @@ func runClusterStatus(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 	return operate(cmd, func(ctx context.Context, o admin.Operator) error {
-		s, err := o.Status(ctx, partitions)
+		s, err := o.Survey(ctx, partitions)
 		if err != nil {
 			return err
 		}
-		if err := printStatus(cmd, s); err != nil {
+		if err := printStatus(cmd, admin.Diagnose(s, operatorArgs(cmd), time.Now())); err != nil {
 			return err
+		}
+		if s.MetadataProblem != "" {
+			return errors.Join(errors.New("the metadata can't be read"), unavailable(s))
 		}
 		return unavailable(s)
 	})
@@ -72,10 +90,13 @@ func unavailable(s admin.Status) error {
 	return fmt.Errorf("unavailable partitions: %v", all)
 }
 
-func printStatus(cmd *cobra.Command, s admin.Status) error {
+func printStatus(cmd *cobra.Command, s admin.Diagnosis) error {
 	f, err := format(cmd)
 	if err != nil {
 		return err
+	}
+	for i := range s.Problems {
+		s.Problems[i].Problem = withTLS(cmd, s.Problems[i].Problem)
 	}
 	if f == "json" {
 		for _, p := range s.States {
@@ -89,7 +110,7 @@ func printStatus(cmd *cobra.Command, s admin.Status) error {
 		return err
 	}
 	fmt.Fprintln(out)
-	if err := printServers(out, s.Servers); err != nil {
+	if err := printServers(out, s.Servers, s.Stopped); err != nil {
 		return err
 	}
 	if len(s.Servers) == 0 && s.Server.Protocol > 0 {
@@ -106,7 +127,14 @@ func printStatus(cmd *cobra.Command, s admin.Status) error {
 	}
 	printProblems(cmd, s)
 	printOld(cmd, s.States)
-	return nil
+	if len(s.Warnings) > 0 {
+		fmt.Fprintln(out)
+	}
+	for _, warning := range s.Warnings {
+		fmt.Fprintln(out, "warning:", warning)
+	}
+	_, err = fmt.Fprintf(out, "\nhealth: %s\n", s.Health)
+	return err
 }
 
 // printOld says which partitions have metadata that is older than the storages, and what
@@ -126,26 +154,33 @@ func printOld(cmd *cobra.Command, states []admin.PartitionState) {
 
 func printStorages(out io.Writer, storages []admin.StorageStatus) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "storage\tgroup\taddress\tstate\treplicas\thealth\tprotocol\trelease")
+	fmt.Fprintln(w, "storage\tgroup\taddress\tstate\treplicas\thealth\tprotocol\trelease\troom")
 	for _, one := range storages {
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\n", one.Name, one.Group, one.Address, one.State, one.Replicas, soundOrNot(one.Problem), versionColumns(one.Version))
+		room := "-"
+		if one.Disk.SizeBytes > 0 {
+			room = bytesize.Show(one.Disk.Room())
+		}
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\t%s\n", one.Name, one.Group, one.Address, one.State, one.Replicas, soundOrNot(one.Problem), versionColumns(one.Version), room)
 	}
 	return w.Flush()
 }
 
 // printServers prints nothing if a single server owns all partitions.
-func printServers(out io.Writer, servers []admin.ServerStatus) error {
-	if len(servers) == 0 {
+func printServers(out io.Writer, servers, stopped []admin.ServerStatus) error {
+	if len(servers)+len(stopped) == 0 {
 		return nil
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "server\taddress\tpartitions\thealth\tprotocol\trelease")
 	for _, one := range servers {
-		health := soundOrNot(one.Problem)
+		health := soundOrNot(one.Problem + one.Unable)
 		if one.Leaving && one.Problem == "" {
 			health = "leaving"
 		}
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", one.Name, one.Address, one.Partitions, health, versionColumns(one.Version))
+	}
+	for _, one := range stopped {
+		fmt.Fprintf(w, "%s\t%s\t0\tstopped\t-\t-\n", one.Name, one.Address)
 	}
 	fmt.Fprintln(w)
 	return w.Flush()
@@ -166,7 +201,7 @@ func printPartitions(out io.Writer, states []admin.PartitionState) error {
 	for _, p := range states {
 		server, high := "-", "-"
 		if p.Leader != nil {
-			server, high = orDash(p.Leader.Server), fmt.Sprint(p.Leader.HighWaterMark)
+			server, high = orDash(p.Leader.Server), highWaterMark(p.Leader)
 		}
 		switch p.Prefer {
 		case "":
@@ -178,6 +213,17 @@ func printPartitions(out io.Writer, states []admin.PartitionState) error {
 		fmt.Fprintf(w, "%d\t%s\t%s\t%d\t%s\t%s\n", p.Partition, p.Health, server, p.Opened, high, names(p.Target))
 	}
 	return w.Flush()
+}
+
+// highWaterMark returns the column high_water_mark. Nobody knows the end of a partition that is closed.
+func highWaterMark(l *admin.Leader) string {
+	switch {
+	case l.Open:
+		return fmt.Sprint(l.HighWaterMark)
+	case l.HighWaterMark == txn.None:
+		return "-"
+	}
+	return fmt.Sprint(">=", l.HighWaterMark)
 }
 
 func printReplicasOf(out io.Writer, states []admin.PartitionState) error {
@@ -204,13 +250,13 @@ func soundOrNot(problem string) string {
 
 // printProblems says what is wrong, and what to do. These are sentences, and would make
 // the tables wider than a terminal.
-func printProblems(cmd *cobra.Command, s admin.Status) {
-	out, findings := cmd.OutOrStdout(), s.Findings(operatorArgs(cmd))
-	if len(findings) > 0 {
+func printProblems(cmd *cobra.Command, s admin.Diagnosis) {
+	out := cmd.OutOrStdout()
+	if len(s.Problems) > 0 {
 		fmt.Fprintln(out)
 	}
-	for _, finding := range findings {
-		fmt.Fprintln(out, withTLS(cmd, finding.String()))
+	for _, finding := range s.Problems {
+		fmt.Fprintln(out, finding)
 	}
 	for _, p := range s.States {
 		for _, r := range p.Recoveries {

@@ -22,9 +22,12 @@ type serverOperator struct {
 }
 
 func newServerOperator(cmd *cobra.Command, s *server.Server, c metadata.Cluster, m metadata.Store, storages *storageclient.Directory, id *secure.Identity, log *slog.Logger) *serverOperator {
-	o := &serverOperator{Cluster: &admin.Cluster{Metadata: m, Storages: storages, Leaders: s, Logger: log}, close: func() {}}
-	if isShared(metadataAddress(cmd)) {
-		o.Leaders = &adminrpc.Servers{Metadata: m, ClusterKey: c.Key, Credentials: id.Credentials()}
+	o := &serverOperator{Cluster: &admin.Cluster{Metadata: m, Storages: storages, Logger: log}, close: func() {}}
+	if !isShared(metadataAddress(cmd)) {
+		o.Leaders = s
+		return o
 	}
+	o.Servers, o.Watch = &adminrpc.Servers{ClusterKey: c.Key, Credentials: id.Credentials()}, admin.NewWatch(m, c, log)
+	o.metrics, o.close = o.Watch.Metrics(), o.Watch.Close
 	return o
 }

@@ -35,6 +35,12 @@ type Operator interface {
 	// Status returns the state of the cluster and of the given partitions. Without any,
 	// it describes all partitions.
 	Status(ctx context.Context, partitions []txn.Partition) (Status, error)
+	// Survey is Status for people and monitors. If the metadata can't be read, a server answers
+	// with what it knows without it, and sets [Status].MetadataProblem.
+	Survey(ctx context.Context, partitions []txn.Partition) (Status, error)
+	// ForgetServer makes the cluster forget a server that is not running, so that the status
+	// does not miss it any more.
+	ForgetServer(ctx context.Context, name string) error
 	// PutStorage adds a storage. If update is set, it changes the address and group of an
 	// existing storage instead.
 	PutStorage(ctx context.Context, s metadata.Storage, update bool) error
@@ -67,12 +73,18 @@ type Operator interface {
 	Checksum(ctx context.Context, p txn.Partition, storage string, first, last txn.ID) (Checksum, error)
 }
 
-// Leaders tells what the cluster's servers know about the partitions that they own.
-// [Servers] asks them all, and a server that is alone answers for itself.
+// Leaders is a server that is alone, and tells what it knows about the partitions.
 type Leaders interface {
-	// Leaders returns the servers of the cluster, and what is known about each partition
-	// that one of them owns. A server that is alone has no name, and does not list itself.
+	// Leaders returns what is known about each partition. The server has no name, so the list of
+	// servers is empty.
 	Leaders(ctx context.Context) ([]ServerStatus, map[txn.Partition]*Leader, error)
+}
+
+// Servers asks servers that share the partitions.
+type Servers interface {
+	// Ask returns the state of each given server, in the same order, and what is known about each
+	// partition that one of them owns. A server that does not answer has a problem.
+	Ask(ctx context.Context, servers []metadata.Server) ([]ServerStatus, map[txn.Partition]*Leader)
 }
 
 // Leader is what the server of a partition knows about it.
@@ -83,7 +95,9 @@ type Leader = status.Leader
 type Cluster struct {
 	Metadata metadata.Store           // required
 	Storages *storageclient.Directory // required for commands that ask storages
-	Leaders  Leaders                  // nil if no server runs
+	Leaders  Leaders                  // the server, if it is alone and runs
+	Servers  Servers                  // set if servers share the partitions
+	Watch    *Watch                   // what Survey tells when the metadata can't be read; default: an error
 	Now      func() time.Time         // default: time.Now
 	Logger   *slog.Logger             // default: none
 	AskMax   time.Duration            // how long a storage may take to answer; default 3 s
@@ -143,13 +157,20 @@ func partitionError(p txn.Partition, err error) error {
 	return nil
 }
 
-// Find reads the cluster's identity from its metadata. It is the first question of a command. If
-// nobody answers it, the operator hears that soon, and not when the command's time is over.
+// Find reads the cluster's identity from its metadata. It is the first question of a command, and
+// may take the command's time, except for a moment at the end. So if the command came from
+// another process, that one still hears what did not answer.
 func Find(ctx context.Context, m metadata.Store) (metadata.Cluster, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, askDefault, fmt.Errorf("gave up after %s", askDefault))
-	defer cancel()
+	if end, ends := ctx.Deadline(); ends {
+		left := time.Until(end)
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeoutCause(ctx, left-min(left/10, time.Second/2), errTimeOver)
+		defer cancel()
+	}
 	return metadata.LoadCluster(ctx, m)
 }
+
+var errTimeOver = errors.New("gave up at the end of --timeout")
 
 // states reads the state of all partitions.
 func (c *Cluster) states(ctx context.Context) (metadata.Cluster, []metadata.PartitionState, error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/admin/status"
 	"github.com/waltz-log/waltz/internal/core/quorum"
 	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/internal/rpc/version"
@@ -32,17 +33,42 @@ type Status struct {
 	States      []PartitionState `json:"states"`
 	// Server is the version of the server that was asked. It is zero if the metadata was read directly.
 	Server version.Version `json:"server,omitzero"`
+	// ServerAccess says how that server is protected.
+	ServerAccess Access `json:"server_access,omitzero"`
+	// Stopped has the servers that have run, and are not running now.
+	Stopped []ServerStatus `json:"stopped_servers,omitempty"`
+	// MetadataProblem says why the metadata can't be read. Then the storages and servers are those that
+	// were known last, and the rest is what they say now. Only [Operator.Survey] sets it.
+	MetadataProblem string `json:"metadata_problem,omitempty"`
+	// MetadataLost is set if the metadata answers, but does not have the cluster.
+	MetadataLost bool `json:"metadata_lost,omitempty"`
 }
+
+// Access says how a process is protected.
+type Access = status.Access
+
+// Disk describes the disk of a storage. It is zero if the storage does not tell.
+type Disk struct {
+	SizeBytes    int64 `json:"size_bytes"`
+	FreeBytes    int64 `json:"free_bytes"`
+	ReserveBytes int64 `json:"reserve_bytes"` // appends are refused when no more than this is free
+	Low          bool  `json:"low"`           // the log has nine tenths of the space that it can get, or more
+}
+
+// Room returns the number of bytes that appends may still fill.
+func (d Disk) Room() int64 { return max(0, d.FreeBytes-d.ReserveBytes) }
 
 // StorageStatus describes a storage.
 type StorageStatus struct {
 	metadata.Storage
 	version.Version
+	Access
+	Disk     Disk   `json:"disk,omitzero"`
 	Replicas int    `json:"replicas"`          // number of partitions that have it as a member or in their target
 	Problem  string `json:"problem,omitempty"` // why it does not answer, or can't write
 }
 
-// ServerStatus describes a running server.
+// ServerStatus describes a server.
 type ServerStatus = status.Server
 
 // PartitionState describes a partition.
@@ -65,9 +91,9 @@ type PartitionState struct {
 
 // The values of [PartitionState].Health.
 const (
-	OK          = "ok"          // all members are healthy, they are the target, and there are enough
+	OK          = "ok"          // all members are healthy and count, they are the target, and there are enough
 	Changing    = "changing"    // the members are being changed to the target
-	Degraded    = "degraded"    // some replicas have a problem, but a majority of the members can vote
+	Degraded    = "degraded"    // it works, but a replica has a problem, or its server is the last one that could have it
 	Unavailable = "unavailable" // no majority of the members can vote, or the server can't open the partition
 )
 
@@ -100,6 +126,8 @@ type Replica struct {
 	givenUp bool // a forced recovery gave up some of its records
 	damaged bool // the only problem is that some records are damaged
 	full    bool // the only problem is that the storage's disk is full
+	behind  bool // the only problem is that it is catching up
+	unused  bool // the only problem is that the partition's server can't use it
 }
 
 // Status implements [Operator].
@@ -108,102 +136,124 @@ func (c *Cluster) Status(ctx context.Context, partitions []txn.Partition) (Statu
 	if err != nil {
 		return Status{}, err
 	}
-	storages, err := metadata.ListStorages(ctx, c.Metadata)
+	l, err := loadLayout(ctx, c.Metadata, cluster)
 	if err != nil {
 		return Status{}, err
 	}
-	replication, _, err := metadata.LoadReplication(ctx, c.Metadata)
-	if err != nil {
+	if partitions, err = l.chosen(partitions); err != nil {
 		return Status{}, err
 	}
-	s := Status{
-		ClusterKey: cluster.Key, ClusterName: cluster.Name, Partitions: cluster.Partitions, Replicas: replication.Replicas,
-		Storages: []StorageStatus{}, States: []PartitionState{},
-	}
-	if len(partitions) == 0 {
-		for p := range states {
-			partitions = append(partitions, txn.Partition(p))
-		}
-	}
-	found := c.ask(ctx, storages, partitions)
-	assignment, servers, leaders, err := c.settled(ctx)
-	if err != nil {
-		return Status{}, err
-	}
-	s.Servers = servers
-	for _, one := range storages {
-		s.Storages = append(s.Storages, StorageStatus{
-			Storage: one, Version: found[one.Name].version, Replicas: replicasOf(states, one.Name), Problem: found[one.Name].problem(),
-		})
-	}
+	found := c.ask(ctx, l.storages, partitions)
 	for _, p := range partitions {
-		if p < 0 || int(p) >= len(states) {
-			return Status{}, noPartition(p, len(states))
-		}
 		if old(states[p], p, found) != nil { // perhaps only because a session was claimed after the state was read
 			if states[p], _, err = metadata.LoadPartition(ctx, c.Metadata, p); err != nil {
 				return Status{}, partitionError(p, err)
 			}
 		}
-		state := c.describe(p, states[p], leaders[p], found)
-		if int(p) < len(assignment.Partitions) {
-			state.Owner, state.Prefer = assignment.Partitions[p].Server, assignment.Partitions[p].Prefer
+	}
+	for end := time.Now().Add(settleMax); ; {
+		assignment, _, err := metadata.LoadAssignment(ctx, c.Metadata)
+		if err != nil {
+			return Status{}, err
 		}
-		if state.Health == OK && len(state.Target) < replication.Replicas {
+		servers, err := c.askServers(ctx)
+		if err != nil {
+			return Status{}, err
+		}
+		s := c.compose(l, states, partitions, found, servers)
+		for i := range s.States {
+			if p := &s.States[i]; int(p.Partition) < len(assignment.Partitions) {
+				p.Owner, p.Prefer = assignment.Partitions[p.Partition].Server, assignment.Partitions[p.Partition].Prefer
+			}
+		}
+		if !s.settling() || !pause(ctx, end) {
+			return s, nil
+		}
+	}
+}
+
+// layout is the part of the metadata that does not grow with the number of partitions.
+type layout struct {
+	cluster  metadata.Cluster
+	storages []metadata.Storage
+	replicas int
+}
+
+func loadLayout(ctx context.Context, m metadata.Store, cluster metadata.Cluster) (layout, error) {
+	storages, err := metadata.ListStorages(ctx, m)
+	if err != nil {
+		return layout{}, err
+	}
+	replication, _, err := metadata.LoadReplication(ctx, m)
+	return layout{cluster, storages, replication.Replicas}, err
+}
+
+// chosen checks the partitions that a caller has named. None stands for all.
+func (l layout) chosen(partitions []txn.Partition) (all []txn.Partition, err error) {
+	for _, p := range partitions {
+		if p < 0 || int(p) >= l.cluster.Partitions {
+			return nil, noPartition(p, l.cluster.Partitions)
+		}
+	}
+	if len(partitions) > 0 {
+		return partitions, nil
+	}
+	for p := range txn.Partition(l.cluster.Partitions) {
+		all = append(all, p)
+	}
+	return all, nil
+}
+
+// compose puts together what the metadata, the storages and the servers say.
+func (c *Cluster) compose(l layout, states []metadata.PartitionState, partitions []txn.Partition, found map[string]answer, servers serverAnswers) Status {
+	s := Status{
+		ClusterKey: l.cluster.Key, ClusterName: l.cluster.Name, Partitions: l.cluster.Partitions, Replicas: l.replicas,
+		Storages: []StorageStatus{}, Servers: servers.running, Stopped: servers.stopped, States: []PartitionState{},
+	}
+	for _, one := range l.storages {
+		a := found[one.Name]
+		s.Storages = append(s.Storages, StorageStatus{
+			Storage: one, Version: a.version, Access: a.access, Disk: a.disk, Replicas: replicasOf(states, one.Name), Problem: a.problem(),
+		})
+	}
+	for _, p := range partitions {
+		state := c.describe(p, states[p], servers.leaders[p], found)
+		if state.Health == OK && (len(state.Target) < l.replicas || s.lacksHeir(state)) {
 			state.Health = Degraded
 		}
 		s.States = append(s.States, state)
 	}
-	return s, nil
+	return s
 }
 
-// A partition that moves to another server is closed for some milliseconds. That is no problem, so
-// Status looks again for a while.
+// A partition that moves to another server is closed for some milliseconds, and a replica that has just
+// come back does not count for as long. That is no problem, so commands look again for a while.
 const (
 	settleMax   = time.Second
 	settleEvery = 100 * time.Millisecond
 )
 
-// settled returns the assignment, and what the servers say, when all partitions are open where they
-// belong. If that takes long, it returns what there is.
-func (c *Cluster) settled(ctx context.Context) (metadata.Assignment, []ServerStatus, map[txn.Partition]*Leader, error) {
-	for end := time.Now().Add(settleMax); ; {
-		a, _, err := metadata.LoadAssignment(ctx, c.Metadata)
-		if err != nil {
-			return a, nil, nil, err
-		}
-		servers, leaders, err := c.leaders(ctx)
-		if err != nil || !moving(a, servers, leaders) || time.Now().After(end) {
-			return a, servers, leaders, err
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(settleEvery):
-		}
+// pause waits until it is time to look again. It returns false if end has passed or ctx has ended.
+func pause(ctx context.Context, end time.Time) bool {
+	if time.Now().After(end) {
+		return false
+	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(settleEvery):
+		return true
 	}
 }
 
-// moving reports whether a server that answers has not opened one of its partitions yet.
-func moving(a metadata.Assignment, servers []ServerStatus, leaders map[txn.Partition]*Leader) bool {
-	answers := map[string]bool{}
-	for _, s := range servers {
-		answers[s.Name] = s.Problem == ""
-	}
-	for p, o := range a.Partitions {
-		l := leaders[txn.Partition(p)]
-		if answers[o.Server] && (l == nil || !l.Open || l.Server != o.Server) {
-			return true
-		}
-	}
-	return false
-}
-
-// leaders asks the servers for the partitions that they own.
-func (c *Cluster) leaders(ctx context.Context) ([]ServerStatus, map[txn.Partition]*Leader, error) {
-	if c.Leaders == nil {
-		return []ServerStatus{}, nil, nil
-	}
-	return c.Leaders.Leaders(ctx)
+// settling reports whether a server that answers has not opened one of its partitions yet, or does not
+// count a member whose storage finds nothing wrong with it.
+func (s Status) settling() bool {
+	return slices.ContainsFunc(s.States, func(p PartitionState) bool {
+		owner, running := s.server(p.Owner)
+		return running && owner.Problem == "" && (p.Leader == nil || !p.Leader.Open || p.Leader.Server != p.Owner) ||
+			slices.ContainsFunc(p.Replicas, func(r Replica) bool { return r.Role == RoleMember && (r.behind || r.unused) })
+	})
 }
 
 // answer is a storage's answer about its replicas, or the reason why there is none.
@@ -214,6 +264,9 @@ type answer struct {
 	deserted bool   // the machine answers, but no storage runs there
 	address  string // address of the storage
 	version  version.Version
+	access   Access
+	disk     Disk
+	shut     error // why TLS refuses new connections, although older ones work
 }
 
 // problem returns why the storage can't be used now, and what to do. It returns "" if it can.
@@ -227,11 +280,14 @@ func (a answer) problem() string {
 		return a.err.Error()
 	case a.full:
 		return diskFull
+	case a.shut != nil:
+		return a.shut.Error() + "; the connections that exist still work, but no new one does"
 	}
 	return ""
 }
 
-const diskFull = "its disk is full: free some space, and the storage goes on by itself"
+const diskFull = "its disk is full, and nothing of a log can be deleted: enlarge the disk, and the storage goes on by itself; " +
+	"or add a storage with a larger disk, drain this one and rebalance"
 
 // ask asks all storages for their replicas.
 func (c *Cluster) ask(ctx context.Context, storages []metadata.Storage, partitions []txn.Partition) map[string]answer {
@@ -266,12 +322,27 @@ func (c *Cluster) askOne(ctx context.Context, name string, partitions []txn.Part
 		var who storageclient.Storage
 		who, err = client.Describe(ctx)
 		a.full, a.version = who.Full, who.Version
+		a.disk = Disk{SizeBytes: who.Disk.SizeBytes, FreeBytes: who.Disk.FreeBytes, ReserveBytes: who.Disk.ReserveBytes, Low: who.Disk.Low}
+	}
+	if err == nil {
+		peer, failed := client.Probe(ctx)
+		if failed == nil {
+			a.access = AccessOf(peer)
+		}
+		if _, refused := errors.AsType[*secure.Error](failed); refused {
+			a.shut = failed
+		}
 	}
 	a.err, a.deserted = err, err != nil && client.Deserted(ctx)
 	for _, r := range replicas {
 		a.replicas[r.Partition] = r
 	}
 	return a
+}
+
+// AccessOf returns what a call has shown about the process that answered it.
+func AccessOf(p *secure.Peer) Access {
+	return Access{NoPolicy: !p.HasPolicy(), CertificateExpires: p.Expires()}
 }
 
 // describe returns the state of a partition, from the metadata, the storages and the
@@ -295,6 +366,11 @@ func (c *Cluster) describe(p txn.Partition, m metadata.PartitionState, leader *L
 	remedies(m, &s, found)
 	if s.Leader != nil && s.Leader.Open {
 		high = s.Leader.HighWaterMark
+		for i := range s.Replicas {
+			s.Replicas[i].hear(m, s.Leader.Details)
+		}
+	} else if s.Leader != nil {
+		s.Leader.HighWaterMark = max(s.Leader.HighWaterMark, s.committed()) // a server that never had it open knows nothing
 	}
 	for i := range s.Replicas {
 		if r := &s.Replicas[i]; r.Known {
@@ -353,6 +429,24 @@ func inspect(m metadata.PartitionState, name string, p txn.Partition, a answer) 
 	return r
 }
 
+// hear adds what the server of an open partition says about a replica. A storage can't know whether
+// that server reaches it. d is nil if the server is of a release that does not tell.
+func (r *Replica) hear(m metadata.PartitionState, d *status.Details) {
+	failure, out := "", r.Role == RoleMember && r.Installed < m.Opened
+	if d != nil {
+		failure, out = d.Out[r.Storage]
+	}
+	switch {
+	case !out || r.Problem != "":
+	case failure != "":
+		r.Problem, r.unused = "the partition's server does not count it: "+failure, true
+	default:
+		r.Problem, r.behind = catchingUp, true
+	}
+}
+
+const catchingUp = "it is catching up with the others; if that does not end, the log of the partition's server says why"
+
 // availabilityOn returns the command that takes a replica back into service.
 func availabilityOn(address string, p txn.Partition) string {
 	return fmt.Sprintf("waltz storage availability on --storage %s --partition %d", address, p)
@@ -410,7 +504,7 @@ func remedies(m metadata.PartitionState, s *PartitionState, found map[string]ans
 func (r Replica) counts(m metadata.PartitionState) bool {
 	member, ok := m.Member(r.Storage)
 	return ok && r.Known && r.Incarnation == member.Incarnation && r.Installed >= member.Installed &&
-		(r.Problem == "" || r.damaged || r.full)
+		(r.Problem == "" || r.damaged || r.full || r.behind)
 }
 
 func (c *Cluster) health(m metadata.PartitionState, s PartitionState) string {
@@ -424,7 +518,7 @@ func (c *Cluster) health(m metadata.PartitionState, s PartitionState) string {
 		}
 	}
 	switch {
-	case c.Leaders != nil && s.Leader == nil, s.Leader != nil && s.Leader.Problem != "", len(m.Members) > 0 && !quorum.Reached(able, len(m.Members)):
+	case (c.Leaders != nil || c.Servers != nil) && s.Leader == nil, s.Leader != nil && s.Leader.Problem != "", len(m.Members) > 0 && !quorum.Reached(able, len(m.Members)):
 		return Unavailable
 	case sound < len(m.Members):
 		return Degraded

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/txn"
 )
@@ -60,12 +61,22 @@ func Verify(ctx context.Context, o Operator, partitions []txn.Partition, flags s
 			v.Findings = append(v.Findings, Finding{fmt.Sprintf("partition %d", p.Partition), p.Old + ": waltz cluster update-metadata " + flags})
 		}
 		c := newComparison(o, s, p, p.committed())
-		if c.behind() { // perhaps only because appends go on: then it has them a moment later
+		// A replica may be behind only because appends go on. Then it has them a moment later.
+		for first, end := true, time.Now().Add(settleMax); len(c.behind()) > 0 && (first || pause(ctx, end)); first = false {
 			now, err := o.Status(ctx, []txn.Partition{p.Partition})
 			if err != nil {
 				return v, err
 			}
 			c = newComparison(o, now, now.States[0], c.last)
+			for _, r := range now.States[0].Replicas {
+				if r.Problem != "" && slices.ContainsFunc(p.Replicas, func(was Replica) bool { return was.Storage == r.Storage && was.Problem == "" }) {
+					c.find(r.Storage, "%s", r.Problem) // it is newer than the findings so far
+				}
+			}
+		}
+		for _, storage := range c.behind() {
+			c.find(storage, "it lacks %s, so it was compared only in part; if it does not catch up, the log of the partition's server says why",
+				count(int(c.last-c.ends[storage]), "committed transaction"))
 		}
 		if err := c.run(ctx, progress); err != nil {
 			return v, err
@@ -117,14 +128,15 @@ func newComparison(o Operator, s Status, p PartitionState, last txn.ID) *compari
 	return c
 }
 
-// behind reports whether a replica lacks transactions.
-func (c *comparison) behind() bool {
-	for _, end := range c.ends {
+// behind returns the storages whose replicas lack transactions, sorted.
+func (c *comparison) behind() (storages []string) {
+	for storage, end := range c.ends {
 		if end < c.last {
-			return true
+			storages = append(storages, storage)
 		}
 	}
-	return false
+	slices.Sort(storages)
+	return storages
 }
 
 // A step reads about 64 MiB of each replica. So steps are short, and progress is seen.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
@@ -87,9 +88,11 @@ func TestVerifyComparesOnlyWhatIsCommitted(t *testing.T) {
 			r.status.States[0].Replicas[i].Installed = 6
 		}
 	}
-	v, found := verify(t, r)
-	require.Empty(t, found)
-	require.Equal(t, []string{"s1", "s2"}, v.Partitions[0].Storages)
+	synctest.Test(t, func(t *testing.T) {
+		v, found := verify(t, r)
+		require.Regexp(t, "^partition 0, storage s3: it lacks 999 committed transactions, so it was compared only in part[^\n]*$", found)
+		require.Equal(t, []string{"s1", "s2"}, v.Partitions[0].Storages)
+	})
 }
 
 func TestFindings(t *testing.T) {
@@ -111,7 +114,11 @@ func TestFindings(t *testing.T) {
 	} {
 		s := Status{Servers: []ServerStatus{server("a", ""), server("b", ""), server("dead", "no answer")}, States: []PartitionState{test.partition}}
 		all := s.Findings("--zk z")
-		require.Equal(t, "server dead: no answer; start it again. The other servers take over its partitions", all[0].String())
+		dead := "server dead: no answer; look at its process and the network"
+		if test.partition.Owner == "dead" {
+			dead = "server dead: no answer; no other server has taken 1 partition from it. Look at its process and the network, and stop it if it runs"
+		}
+		require.Equal(t, dead, all[0].String())
 		if test.finding == "" {
 			require.Len(t, all, 1)
 			continue

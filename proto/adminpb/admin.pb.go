@@ -29,10 +29,11 @@ const (
 )
 
 type StatusRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Partitions    []int32                `protobuf:"varint,1,rep,packed,name=partitions,proto3" json:"partitions,omitempty"` // empty: all
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Partitions      []int32                `protobuf:"varint,1,rep,packed,name=partitions,proto3" json:"partitions,omitempty"`                           // empty: all
+	WithoutMetadata bool                   `protobuf:"varint,2,opt,name=without_metadata,json=withoutMetadata,proto3" json:"without_metadata,omitempty"` // if the metadata can't be read, answer with what is known without it
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *StatusRequest) Reset() {
@@ -72,19 +73,29 @@ func (x *StatusRequest) GetPartitions() []int32 {
 	return nil
 }
 
+func (x *StatusRequest) GetWithoutMetadata() bool {
+	if x != nil {
+		return x.WithoutMetadata
+	}
+	return false
+}
+
 type StatusResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
-	ClusterName   string                 `protobuf:"bytes,2,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
-	Partitions    int32                  `protobuf:"varint,3,opt,name=partitions,proto3" json:"partitions,omitempty"`
-	Replicas      int32                  `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"` // how many replicas each partition should have
-	Storages      []*Storage             `protobuf:"bytes,5,rep,name=storages,proto3" json:"storages,omitempty"`
-	States        []*Partition           `protobuf:"bytes,6,rep,name=states,proto3" json:"states,omitempty"`
-	Servers       []*Server              `protobuf:"bytes,7,rep,name=servers,proto3" json:"servers,omitempty"`    // empty if a single server owns all partitions
-	Protocol      int32                  `protobuf:"varint,8,opt,name=protocol,proto3" json:"protocol,omitempty"` // highest version of the protocol that the answering server speaks; 0 means 1
-	Release       string                 `protobuf:"bytes,9,opt,name=release,proto3" json:"release,omitempty"`    // its release, for people
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	ClusterKey      string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	ClusterName     string                 `protobuf:"bytes,2,opt,name=cluster_name,json=clusterName,proto3" json:"cluster_name,omitempty"`
+	Partitions      int32                  `protobuf:"varint,3,opt,name=partitions,proto3" json:"partitions,omitempty"`
+	Replicas        int32                  `protobuf:"varint,4,opt,name=replicas,proto3" json:"replicas,omitempty"` // how many replicas each partition should have
+	Storages        []*Storage             `protobuf:"bytes,5,rep,name=storages,proto3" json:"storages,omitempty"`
+	States          []*Partition           `protobuf:"bytes,6,rep,name=states,proto3" json:"states,omitempty"`
+	Servers         []*Server              `protobuf:"bytes,7,rep,name=servers,proto3" json:"servers,omitempty"`                                         // empty if a single server owns all partitions
+	Protocol        int32                  `protobuf:"varint,8,opt,name=protocol,proto3" json:"protocol,omitempty"`                                      // highest version of the protocol that the answering server speaks; 0 means 1
+	Release         string                 `protobuf:"bytes,9,opt,name=release,proto3" json:"release,omitempty"`                                         // its release, for people
+	StoppedServers  []*Server              `protobuf:"bytes,10,rep,name=stopped_servers,json=stoppedServers,proto3" json:"stopped_servers,omitempty"`    // they have run, and are not running now
+	MetadataProblem string                 `protobuf:"bytes,11,opt,name=metadata_problem,json=metadataProblem,proto3" json:"metadata_problem,omitempty"` // why the metadata can't be read; only with without_metadata
+	MetadataLost    bool                   `protobuf:"varint,12,opt,name=metadata_lost,json=metadataLost,proto3" json:"metadata_lost,omitempty"`         // the metadata answers, but does not have the cluster
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *StatusResponse) Reset() {
@@ -180,6 +191,80 @@ func (x *StatusResponse) GetRelease() string {
 	return ""
 }
 
+func (x *StatusResponse) GetStoppedServers() []*Server {
+	if x != nil {
+		return x.StoppedServers
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetMetadataProblem() string {
+	if x != nil {
+		return x.MetadataProblem
+	}
+	return ""
+}
+
+func (x *StatusResponse) GetMetadataLost() bool {
+	if x != nil {
+		return x.MetadataLost
+	}
+	return false
+}
+
+// Access says how a process is protected.
+type Access struct {
+	state                protoimpl.MessageState `protogen:"open.v1"`
+	NoPolicy             bool                   `protobuf:"varint,1,opt,name=no_policy,json=noPolicy,proto3" json:"no_policy,omitempty"`                                       // it runs without a policy file
+	CertificateExpiresUs int64                  `protobuf:"varint,2,opt,name=certificate_expires_us,json=certificateExpiresUs,proto3" json:"certificate_expires_us,omitempty"` // microseconds since 1970 UTC; 0 without TLS
+	unknownFields        protoimpl.UnknownFields
+	sizeCache            protoimpl.SizeCache
+}
+
+func (x *Access) Reset() {
+	*x = Access{}
+	mi := &file_adminpb_admin_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Access) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Access) ProtoMessage() {}
+
+func (x *Access) ProtoReflect() protoreflect.Message {
+	mi := &file_adminpb_admin_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Access.ProtoReflect.Descriptor instead.
+func (*Access) Descriptor() ([]byte, []int) {
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Access) GetNoPolicy() bool {
+	if x != nil {
+		return x.NoPolicy
+	}
+	return false
+}
+
+func (x *Access) GetCertificateExpiresUs() int64 {
+	if x != nil {
+		return x.CertificateExpiresUs
+	}
+	return 0
+}
+
 type Server struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -189,13 +274,15 @@ type Server struct {
 	Problem       string                 `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`        // why it does not answer; empty if it does
 	Protocol      int32                  `protobuf:"varint,6,opt,name=protocol,proto3" json:"protocol,omitempty"`     // highest version of the protocol that it speaks; 0 if that is not known
 	Release       string                 `protobuf:"bytes,7,opt,name=release,proto3" json:"release,omitempty"`        // its release, for people
+	Access        *Access                `protobuf:"bytes,8,opt,name=access,proto3" json:"access,omitempty"`
+	Unable        string                 `protobuf:"bytes,9,opt,name=unable,proto3" json:"unable,omitempty"` // why the cluster can't rely on it although it answers; empty if it can
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_adminpb_admin_proto_msgTypes[2]
+	mi := &file_adminpb_admin_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -207,7 +294,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[2]
+	mi := &file_adminpb_admin_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -220,7 +307,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{2}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Server) GetName() string {
@@ -272,23 +359,42 @@ func (x *Server) GetRelease() string {
 	return ""
 }
 
+func (x *Server) GetAccess() *Access {
+	if x != nil {
+		return x.Access
+	}
+	return nil
+}
+
+func (x *Server) GetUnable() string {
+	if x != nil {
+		return x.Unable
+	}
+	return ""
+}
+
 type Storage struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	Group         string                 `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
-	State         string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`        // in_service, draining
-	Replicas      int32                  `protobuf:"varint,5,opt,name=replicas,proto3" json:"replicas,omitempty"` // number of partitions that have it as a member or in their target
-	Problem       string                 `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"`    // why it does not answer, or can't write; empty if it is healthy
-	Protocol      int32                  `protobuf:"varint,7,opt,name=protocol,proto3" json:"protocol,omitempty"` // highest version of the protocol that it speaks; 0 if that is not known
-	Release       string                 `protobuf:"bytes,8,opt,name=release,proto3" json:"release,omitempty"`    // its release, for people
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Name             string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Address          string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	Group            string                 `protobuf:"bytes,3,opt,name=group,proto3" json:"group,omitempty"`
+	State            string                 `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`        // in_service, draining
+	Replicas         int32                  `protobuf:"varint,5,opt,name=replicas,proto3" json:"replicas,omitempty"` // number of partitions that have it as a member or in their target
+	Problem          string                 `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"`    // why it does not answer, or can't write; empty if it is healthy
+	Protocol         int32                  `protobuf:"varint,7,opt,name=protocol,proto3" json:"protocol,omitempty"` // highest version of the protocol that it speaks; 0 if that is not known
+	Release          string                 `protobuf:"bytes,8,opt,name=release,proto3" json:"release,omitempty"`    // its release, for people
+	Access           *Access                `protobuf:"bytes,9,opt,name=access,proto3" json:"access,omitempty"`
+	DiskSizeBytes    int64                  `protobuf:"varint,10,opt,name=disk_size_bytes,json=diskSizeBytes,proto3" json:"disk_size_bytes,omitempty"` // 0 if that is not known
+	DiskFreeBytes    int64                  `protobuf:"varint,11,opt,name=disk_free_bytes,json=diskFreeBytes,proto3" json:"disk_free_bytes,omitempty"`
+	DiskReserveBytes int64                  `protobuf:"varint,12,opt,name=disk_reserve_bytes,json=diskReserveBytes,proto3" json:"disk_reserve_bytes,omitempty"` // appends are refused when no more than this is free
+	DiskLow          bool                   `protobuf:"varint,13,opt,name=disk_low,json=diskLow,proto3" json:"disk_low,omitempty"`                              // the log has nine tenths of the space that it can get, or more
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Storage) Reset() {
 	*x = Storage{}
-	mi := &file_adminpb_admin_proto_msgTypes[3]
+	mi := &file_adminpb_admin_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -300,7 +406,7 @@ func (x *Storage) String() string {
 func (*Storage) ProtoMessage() {}
 
 func (x *Storage) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[3]
+	mi := &file_adminpb_admin_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -313,7 +419,7 @@ func (x *Storage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Storage.ProtoReflect.Descriptor instead.
 func (*Storage) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{3}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Storage) GetName() string {
@@ -372,6 +478,41 @@ func (x *Storage) GetRelease() string {
 	return ""
 }
 
+func (x *Storage) GetAccess() *Access {
+	if x != nil {
+		return x.Access
+	}
+	return nil
+}
+
+func (x *Storage) GetDiskSizeBytes() int64 {
+	if x != nil {
+		return x.DiskSizeBytes
+	}
+	return 0
+}
+
+func (x *Storage) GetDiskFreeBytes() int64 {
+	if x != nil {
+		return x.DiskFreeBytes
+	}
+	return 0
+}
+
+func (x *Storage) GetDiskReserveBytes() int64 {
+	if x != nil {
+		return x.DiskReserveBytes
+	}
+	return 0
+}
+
+func (x *Storage) GetDiskLow() bool {
+	if x != nil {
+		return x.DiskLow
+	}
+	return false
+}
+
 type Partition struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partition     int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
@@ -392,7 +533,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_adminpb_admin_proto_msgTypes[4]
+	mi := &file_adminpb_admin_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -404,7 +545,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[4]
+	mi := &file_adminpb_admin_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -417,7 +558,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{4}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Partition) GetPartition() int32 {
@@ -525,7 +666,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_adminpb_admin_proto_msgTypes[5]
+	mi := &file_adminpb_admin_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -537,7 +678,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[5]
+	mi := &file_adminpb_admin_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -550,7 +691,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{5}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Replica) GetStorage() string {
@@ -657,7 +798,7 @@ type Leader struct {
 
 func (x *Leader) Reset() {
 	*x = Leader{}
-	mi := &file_adminpb_admin_proto_msgTypes[6]
+	mi := &file_adminpb_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -669,7 +810,7 @@ func (x *Leader) String() string {
 func (*Leader) ProtoMessage() {}
 
 func (x *Leader) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[6]
+	mi := &file_adminpb_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -682,7 +823,7 @@ func (x *Leader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leader.ProtoReflect.Descriptor instead.
 func (*Leader) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{6}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Leader) GetOpen() bool {
@@ -736,7 +877,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_adminpb_admin_proto_msgTypes[7]
+	mi := &file_adminpb_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -748,7 +889,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[7]
+	mi := &file_adminpb_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -761,7 +902,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{7}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Recovery) GetAtUs() int64 {
@@ -832,7 +973,7 @@ type PutStorageRequest struct {
 
 func (x *PutStorageRequest) Reset() {
 	*x = PutStorageRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[8]
+	mi := &file_adminpb_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -844,7 +985,7 @@ func (x *PutStorageRequest) String() string {
 func (*PutStorageRequest) ProtoMessage() {}
 
 func (x *PutStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[8]
+	mi := &file_adminpb_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -857,7 +998,7 @@ func (x *PutStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutStorageRequest.ProtoReflect.Descriptor instead.
 func (*PutStorageRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{8}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PutStorageRequest) GetName() string {
@@ -896,7 +1037,7 @@ type PutStorageResponse struct {
 
 func (x *PutStorageResponse) Reset() {
 	*x = PutStorageResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[9]
+	mi := &file_adminpb_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -908,7 +1049,7 @@ func (x *PutStorageResponse) String() string {
 func (*PutStorageResponse) ProtoMessage() {}
 
 func (x *PutStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[9]
+	mi := &file_adminpb_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -921,7 +1062,7 @@ func (x *PutStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutStorageResponse.ProtoReflect.Descriptor instead.
 func (*PutStorageResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{9}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{10}
 }
 
 type DrainStorageRequest struct {
@@ -934,7 +1075,7 @@ type DrainStorageRequest struct {
 
 func (x *DrainStorageRequest) Reset() {
 	*x = DrainStorageRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[10]
+	mi := &file_adminpb_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -946,7 +1087,7 @@ func (x *DrainStorageRequest) String() string {
 func (*DrainStorageRequest) ProtoMessage() {}
 
 func (x *DrainStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[10]
+	mi := &file_adminpb_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -959,7 +1100,7 @@ func (x *DrainStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStorageRequest.ProtoReflect.Descriptor instead.
 func (*DrainStorageRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{10}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DrainStorageRequest) GetName() string {
@@ -985,7 +1126,7 @@ type DrainStorageResponse struct {
 
 func (x *DrainStorageResponse) Reset() {
 	*x = DrainStorageResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[11]
+	mi := &file_adminpb_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -997,7 +1138,7 @@ func (x *DrainStorageResponse) String() string {
 func (*DrainStorageResponse) ProtoMessage() {}
 
 func (x *DrainStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[11]
+	mi := &file_adminpb_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1010,7 +1151,7 @@ func (x *DrainStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStorageResponse.ProtoReflect.Descriptor instead.
 func (*DrainStorageResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{11}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DrainStorageResponse) GetReplicas() int32 {
@@ -1029,7 +1170,7 @@ type RemoveStorageRequest struct {
 
 func (x *RemoveStorageRequest) Reset() {
 	*x = RemoveStorageRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[12]
+	mi := &file_adminpb_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1041,7 +1182,7 @@ func (x *RemoveStorageRequest) String() string {
 func (*RemoveStorageRequest) ProtoMessage() {}
 
 func (x *RemoveStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[12]
+	mi := &file_adminpb_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1054,7 +1195,7 @@ func (x *RemoveStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveStorageRequest.ProtoReflect.Descriptor instead.
 func (*RemoveStorageRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{12}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RemoveStorageRequest) GetName() string {
@@ -1072,7 +1213,7 @@ type RemoveStorageResponse struct {
 
 func (x *RemoveStorageResponse) Reset() {
 	*x = RemoveStorageResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[13]
+	mi := &file_adminpb_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1084,7 +1225,7 @@ func (x *RemoveStorageResponse) String() string {
 func (*RemoveStorageResponse) ProtoMessage() {}
 
 func (x *RemoveStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[13]
+	mi := &file_adminpb_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1097,7 +1238,7 @@ func (x *RemoveStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveStorageResponse.ProtoReflect.Descriptor instead.
 func (*RemoveStorageResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{13}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{14}
 }
 
 type MoveRequest struct {
@@ -1110,7 +1251,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[14]
+	mi := &file_adminpb_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1122,7 +1263,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[14]
+	mi := &file_adminpb_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1135,7 +1276,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{14}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *MoveRequest) GetPartition() int32 {
@@ -1162,7 +1303,7 @@ type MoveResponse struct {
 
 func (x *MoveResponse) Reset() {
 	*x = MoveResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[15]
+	mi := &file_adminpb_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1174,7 +1315,7 @@ func (x *MoveResponse) String() string {
 func (*MoveResponse) ProtoMessage() {}
 
 func (x *MoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[15]
+	mi := &file_adminpb_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1187,7 +1328,7 @@ func (x *MoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResponse.ProtoReflect.Descriptor instead.
 func (*MoveResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{15}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *MoveResponse) GetChange() *Change {
@@ -1218,7 +1359,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_adminpb_admin_proto_msgTypes[16]
+	mi := &file_adminpb_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1230,7 +1371,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[16]
+	mi := &file_adminpb_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1243,7 +1384,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{16}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Change) GetPartition() int32 {
@@ -1292,7 +1433,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[17]
+	mi := &file_adminpb_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1304,7 +1445,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[17]
+	mi := &file_adminpb_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1317,7 +1458,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{17}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RebalanceRequest) GetDryRun() bool {
@@ -1351,7 +1492,7 @@ type RebalanceResponse struct {
 
 func (x *RebalanceResponse) Reset() {
 	*x = RebalanceResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[18]
+	mi := &file_adminpb_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1363,7 +1504,7 @@ func (x *RebalanceResponse) String() string {
 func (*RebalanceResponse) ProtoMessage() {}
 
 func (x *RebalanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[18]
+	mi := &file_adminpb_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1376,7 +1517,7 @@ func (x *RebalanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceResponse.ProtoReflect.Descriptor instead.
 func (*RebalanceResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{18}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RebalanceResponse) GetChanges() []*Change {
@@ -1405,7 +1546,7 @@ type ForceRecoverRequest struct {
 
 func (x *ForceRecoverRequest) Reset() {
 	*x = ForceRecoverRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[19]
+	mi := &file_adminpb_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1417,7 +1558,7 @@ func (x *ForceRecoverRequest) String() string {
 func (*ForceRecoverRequest) ProtoMessage() {}
 
 func (x *ForceRecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[19]
+	mi := &file_adminpb_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1430,7 +1571,7 @@ func (x *ForceRecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceRecoverRequest.ProtoReflect.Descriptor instead.
 func (*ForceRecoverRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{19}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ForceRecoverRequest) GetPartition() int32 {
@@ -1474,7 +1615,7 @@ type ForceRecoverResponse struct {
 
 func (x *ForceRecoverResponse) Reset() {
 	*x = ForceRecoverResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[20]
+	mi := &file_adminpb_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1486,7 +1627,7 @@ func (x *ForceRecoverResponse) String() string {
 func (*ForceRecoverResponse) ProtoMessage() {}
 
 func (x *ForceRecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[20]
+	mi := &file_adminpb_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1499,7 +1640,7 @@ func (x *ForceRecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceRecoverResponse.ProtoReflect.Descriptor instead.
 func (*ForceRecoverResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{20}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ForceRecoverResponse) GetPartition() int32 {
@@ -1548,7 +1689,7 @@ type UpdateMetadataRequest struct {
 
 func (x *UpdateMetadataRequest) Reset() {
 	*x = UpdateMetadataRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[21]
+	mi := &file_adminpb_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1560,7 +1701,7 @@ func (x *UpdateMetadataRequest) String() string {
 func (*UpdateMetadataRequest) ProtoMessage() {}
 
 func (x *UpdateMetadataRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[21]
+	mi := &file_adminpb_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1573,7 +1714,7 @@ func (x *UpdateMetadataRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateMetadataRequest.ProtoReflect.Descriptor instead.
 func (*UpdateMetadataRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{21}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *UpdateMetadataRequest) GetPartitions() []int32 {
@@ -1606,7 +1747,7 @@ type UpdateMetadataResponse struct {
 
 func (x *UpdateMetadataResponse) Reset() {
 	*x = UpdateMetadataResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[22]
+	mi := &file_adminpb_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1618,7 +1759,7 @@ func (x *UpdateMetadataResponse) String() string {
 func (*UpdateMetadataResponse) ProtoMessage() {}
 
 func (x *UpdateMetadataResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[22]
+	mi := &file_adminpb_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1631,7 +1772,7 @@ func (x *UpdateMetadataResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateMetadataResponse.ProtoReflect.Descriptor instead.
 func (*UpdateMetadataResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{22}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *UpdateMetadataResponse) GetPartitions() []*UpdatedPartition {
@@ -1655,7 +1796,7 @@ type UpdatedPartition struct {
 
 func (x *UpdatedPartition) Reset() {
 	*x = UpdatedPartition{}
-	mi := &file_adminpb_admin_proto_msgTypes[23]
+	mi := &file_adminpb_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1667,7 +1808,7 @@ func (x *UpdatedPartition) String() string {
 func (*UpdatedPartition) ProtoMessage() {}
 
 func (x *UpdatedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[23]
+	mi := &file_adminpb_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1680,7 +1821,7 @@ func (x *UpdatedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatedPartition.ProtoReflect.Descriptor instead.
 func (*UpdatedPartition) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{23}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *UpdatedPartition) GetPartition() int32 {
@@ -1735,7 +1876,7 @@ type PreferRequest struct {
 
 func (x *PreferRequest) Reset() {
 	*x = PreferRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[24]
+	mi := &file_adminpb_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +1888,7 @@ func (x *PreferRequest) String() string {
 func (*PreferRequest) ProtoMessage() {}
 
 func (x *PreferRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[24]
+	mi := &file_adminpb_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +1901,7 @@ func (x *PreferRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferRequest.ProtoReflect.Descriptor instead.
 func (*PreferRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{24}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PreferRequest) GetPartition() int32 {
@@ -1785,7 +1926,7 @@ type PreferResponse struct {
 
 func (x *PreferResponse) Reset() {
 	*x = PreferResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[25]
+	mi := &file_adminpb_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1797,7 +1938,7 @@ func (x *PreferResponse) String() string {
 func (*PreferResponse) ProtoMessage() {}
 
 func (x *PreferResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[25]
+	mi := &file_adminpb_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1810,7 +1951,7 @@ func (x *PreferResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferResponse.ProtoReflect.Descriptor instead.
 func (*PreferResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{25}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{26}
 }
 
 type ChecksumRequest struct {
@@ -1825,7 +1966,7 @@ type ChecksumRequest struct {
 
 func (x *ChecksumRequest) Reset() {
 	*x = ChecksumRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[26]
+	mi := &file_adminpb_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1837,7 +1978,7 @@ func (x *ChecksumRequest) String() string {
 func (*ChecksumRequest) ProtoMessage() {}
 
 func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[26]
+	mi := &file_adminpb_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1850,7 +1991,7 @@ func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumRequest.ProtoReflect.Descriptor instead.
 func (*ChecksumRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{26}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ChecksumRequest) GetPartition() int32 {
@@ -1891,7 +2032,7 @@ type ChecksumResponse struct {
 
 func (x *ChecksumResponse) Reset() {
 	*x = ChecksumResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[27]
+	mi := &file_adminpb_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1903,7 +2044,7 @@ func (x *ChecksumResponse) String() string {
 func (*ChecksumResponse) ProtoMessage() {}
 
 func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[27]
+	mi := &file_adminpb_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1916,7 +2057,7 @@ func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumResponse.ProtoReflect.Descriptor instead.
 func (*ChecksumResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{27}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ChecksumResponse) GetBytes() int64 {
@@ -1933,15 +2074,96 @@ func (x *ChecksumResponse) GetSum() []byte {
 	return nil
 }
 
+type ForgetServerRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForgetServerRequest) Reset() {
+	*x = ForgetServerRequest{}
+	mi := &file_adminpb_admin_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForgetServerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForgetServerRequest) ProtoMessage() {}
+
+func (x *ForgetServerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_adminpb_admin_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForgetServerRequest.ProtoReflect.Descriptor instead.
+func (*ForgetServerRequest) Descriptor() ([]byte, []int) {
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *ForgetServerRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type ForgetServerResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForgetServerResponse) Reset() {
+	*x = ForgetServerResponse{}
+	mi := &file_adminpb_admin_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForgetServerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForgetServerResponse) ProtoMessage() {}
+
+func (x *ForgetServerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_adminpb_admin_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForgetServerResponse.ProtoReflect.Descriptor instead.
+func (*ForgetServerResponse) Descriptor() ([]byte, []int) {
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{30}
+}
+
 var File_adminpb_admin_proto protoreflect.FileDescriptor
 
 const file_adminpb_admin_proto_rawDesc = "" +
 	"\n" +
-	"\x13adminpb/admin.proto\x12\x0ewaltz.admin.v1\"/\n" +
+	"\x13adminpb/admin.proto\x12\x0ewaltz.admin.v1\"Z\n" +
 	"\rStatusRequest\x12\x1e\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\x05R\n" +
-	"partitions\"\xe0\x02\n" +
+	"partitions\x12)\n" +
+	"\x10without_metadata\x18\x02 \x01(\bR\x0fwithoutMetadata\"\xf1\x03\n" +
 	"\x0eStatusResponse\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\x12!\n" +
@@ -1954,7 +2176,14 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\x06states\x18\x06 \x03(\v2\x19.waltz.admin.v1.PartitionR\x06states\x120\n" +
 	"\aservers\x18\a \x03(\v2\x16.waltz.admin.v1.ServerR\aservers\x12\x1a\n" +
 	"\bprotocol\x18\b \x01(\x05R\bprotocol\x12\x18\n" +
-	"\arelease\x18\t \x01(\tR\arelease\"\xc0\x01\n" +
+	"\arelease\x18\t \x01(\tR\arelease\x12?\n" +
+	"\x0fstopped_servers\x18\n" +
+	" \x03(\v2\x16.waltz.admin.v1.ServerR\x0estoppedServers\x12)\n" +
+	"\x10metadata_problem\x18\v \x01(\tR\x0fmetadataProblem\x12#\n" +
+	"\rmetadata_lost\x18\f \x01(\bR\fmetadataLost\"[\n" +
+	"\x06Access\x12\x1b\n" +
+	"\tno_policy\x18\x01 \x01(\bR\bnoPolicy\x124\n" +
+	"\x16certificate_expires_us\x18\x02 \x01(\x03R\x14certificateExpiresUs\"\x88\x02\n" +
 	"\x06Server\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x18\n" +
@@ -1964,7 +2193,9 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"partitions\x12\x18\n" +
 	"\aproblem\x18\x05 \x01(\tR\aproblem\x12\x1a\n" +
 	"\bprotocol\x18\x06 \x01(\x05R\bprotocol\x12\x18\n" +
-	"\arelease\x18\a \x01(\tR\arelease\"\xcf\x01\n" +
+	"\arelease\x18\a \x01(\tR\arelease\x12.\n" +
+	"\x06access\x18\b \x01(\v2\x16.waltz.admin.v1.AccessR\x06access\x12\x16\n" +
+	"\x06unable\x18\t \x01(\tR\x06unable\"\x98\x03\n" +
 	"\aStorage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -1973,7 +2204,13 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\breplicas\x18\x05 \x01(\x05R\breplicas\x12\x18\n" +
 	"\aproblem\x18\x06 \x01(\tR\aproblem\x12\x1a\n" +
 	"\bprotocol\x18\a \x01(\x05R\bprotocol\x12\x18\n" +
-	"\arelease\x18\b \x01(\tR\arelease\"\x8a\x03\n" +
+	"\arelease\x18\b \x01(\tR\arelease\x12.\n" +
+	"\x06access\x18\t \x01(\v2\x16.waltz.admin.v1.AccessR\x06access\x12&\n" +
+	"\x0fdisk_size_bytes\x18\n" +
+	" \x01(\x03R\rdiskSizeBytes\x12&\n" +
+	"\x0fdisk_free_bytes\x18\v \x01(\x03R\rdiskFreeBytes\x12,\n" +
+	"\x12disk_reserve_bytes\x18\f \x01(\x03R\x10diskReserveBytes\x12\x19\n" +
+	"\bdisk_low\x18\r \x01(\bR\adiskLow\"\x8a\x03\n" +
 	"\tPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1e\n" +
 	"\n" +
@@ -2096,7 +2333,10 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\x04last\x18\x04 \x01(\x03R\x04last\":\n" +
 	"\x10ChecksumResponse\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x10\n" +
-	"\x03sum\x18\x02 \x01(\fR\x03sum2\xc7\x06\n" +
+	"\x03sum\x18\x02 \x01(\fR\x03sum\")\n" +
+	"\x13ForgetServerRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x16\n" +
+	"\x14ForgetServerResponse2\xa2\a\n" +
 	"\x05Admin\x12G\n" +
 	"\x06Status\x12\x1d.waltz.admin.v1.StatusRequest\x1a\x1e.waltz.admin.v1.StatusResponse\x12S\n" +
 	"\n" +
@@ -2108,7 +2348,8 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\fForceRecover\x12#.waltz.admin.v1.ForceRecoverRequest\x1a$.waltz.admin.v1.ForceRecoverResponse\x12_\n" +
 	"\x0eUpdateMetadata\x12%.waltz.admin.v1.UpdateMetadataRequest\x1a&.waltz.admin.v1.UpdateMetadataResponse\x12G\n" +
 	"\x06Prefer\x12\x1d.waltz.admin.v1.PreferRequest\x1a\x1e.waltz.admin.v1.PreferResponse\x12M\n" +
-	"\bChecksum\x12\x1f.waltz.admin.v1.ChecksumRequest\x1a .waltz.admin.v1.ChecksumResponseB*Z(github.com/waltz-log/waltz/proto/adminpbb\x06proto3"
+	"\bChecksum\x12\x1f.waltz.admin.v1.ChecksumRequest\x1a .waltz.admin.v1.ChecksumResponse\x12Y\n" +
+	"\fForgetServer\x12#.waltz.admin.v1.ForgetServerRequest\x1a$.waltz.admin.v1.ForgetServerResponseB*Z(github.com/waltz-log/waltz/proto/adminpbb\x06proto3"
 
 var (
 	file_adminpb_admin_proto_rawDescOnce sync.Once
@@ -2122,74 +2363,82 @@ func file_adminpb_admin_proto_rawDescGZIP() []byte {
 	return file_adminpb_admin_proto_rawDescData
 }
 
-var file_adminpb_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_adminpb_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_adminpb_admin_proto_goTypes = []any{
 	(*StatusRequest)(nil),          // 0: waltz.admin.v1.StatusRequest
 	(*StatusResponse)(nil),         // 1: waltz.admin.v1.StatusResponse
-	(*Server)(nil),                 // 2: waltz.admin.v1.Server
-	(*Storage)(nil),                // 3: waltz.admin.v1.Storage
-	(*Partition)(nil),              // 4: waltz.admin.v1.Partition
-	(*Replica)(nil),                // 5: waltz.admin.v1.Replica
-	(*Leader)(nil),                 // 6: waltz.admin.v1.Leader
-	(*Recovery)(nil),               // 7: waltz.admin.v1.Recovery
-	(*PutStorageRequest)(nil),      // 8: waltz.admin.v1.PutStorageRequest
-	(*PutStorageResponse)(nil),     // 9: waltz.admin.v1.PutStorageResponse
-	(*DrainStorageRequest)(nil),    // 10: waltz.admin.v1.DrainStorageRequest
-	(*DrainStorageResponse)(nil),   // 11: waltz.admin.v1.DrainStorageResponse
-	(*RemoveStorageRequest)(nil),   // 12: waltz.admin.v1.RemoveStorageRequest
-	(*RemoveStorageResponse)(nil),  // 13: waltz.admin.v1.RemoveStorageResponse
-	(*MoveRequest)(nil),            // 14: waltz.admin.v1.MoveRequest
-	(*MoveResponse)(nil),           // 15: waltz.admin.v1.MoveResponse
-	(*Change)(nil),                 // 16: waltz.admin.v1.Change
-	(*RebalanceRequest)(nil),       // 17: waltz.admin.v1.RebalanceRequest
-	(*RebalanceResponse)(nil),      // 18: waltz.admin.v1.RebalanceResponse
-	(*ForceRecoverRequest)(nil),    // 19: waltz.admin.v1.ForceRecoverRequest
-	(*ForceRecoverResponse)(nil),   // 20: waltz.admin.v1.ForceRecoverResponse
-	(*UpdateMetadataRequest)(nil),  // 21: waltz.admin.v1.UpdateMetadataRequest
-	(*UpdateMetadataResponse)(nil), // 22: waltz.admin.v1.UpdateMetadataResponse
-	(*UpdatedPartition)(nil),       // 23: waltz.admin.v1.UpdatedPartition
-	(*PreferRequest)(nil),          // 24: waltz.admin.v1.PreferRequest
-	(*PreferResponse)(nil),         // 25: waltz.admin.v1.PreferResponse
-	(*ChecksumRequest)(nil),        // 26: waltz.admin.v1.ChecksumRequest
-	(*ChecksumResponse)(nil),       // 27: waltz.admin.v1.ChecksumResponse
+	(*Access)(nil),                 // 2: waltz.admin.v1.Access
+	(*Server)(nil),                 // 3: waltz.admin.v1.Server
+	(*Storage)(nil),                // 4: waltz.admin.v1.Storage
+	(*Partition)(nil),              // 5: waltz.admin.v1.Partition
+	(*Replica)(nil),                // 6: waltz.admin.v1.Replica
+	(*Leader)(nil),                 // 7: waltz.admin.v1.Leader
+	(*Recovery)(nil),               // 8: waltz.admin.v1.Recovery
+	(*PutStorageRequest)(nil),      // 9: waltz.admin.v1.PutStorageRequest
+	(*PutStorageResponse)(nil),     // 10: waltz.admin.v1.PutStorageResponse
+	(*DrainStorageRequest)(nil),    // 11: waltz.admin.v1.DrainStorageRequest
+	(*DrainStorageResponse)(nil),   // 12: waltz.admin.v1.DrainStorageResponse
+	(*RemoveStorageRequest)(nil),   // 13: waltz.admin.v1.RemoveStorageRequest
+	(*RemoveStorageResponse)(nil),  // 14: waltz.admin.v1.RemoveStorageResponse
+	(*MoveRequest)(nil),            // 15: waltz.admin.v1.MoveRequest
+	(*MoveResponse)(nil),           // 16: waltz.admin.v1.MoveResponse
+	(*Change)(nil),                 // 17: waltz.admin.v1.Change
+	(*RebalanceRequest)(nil),       // 18: waltz.admin.v1.RebalanceRequest
+	(*RebalanceResponse)(nil),      // 19: waltz.admin.v1.RebalanceResponse
+	(*ForceRecoverRequest)(nil),    // 20: waltz.admin.v1.ForceRecoverRequest
+	(*ForceRecoverResponse)(nil),   // 21: waltz.admin.v1.ForceRecoverResponse
+	(*UpdateMetadataRequest)(nil),  // 22: waltz.admin.v1.UpdateMetadataRequest
+	(*UpdateMetadataResponse)(nil), // 23: waltz.admin.v1.UpdateMetadataResponse
+	(*UpdatedPartition)(nil),       // 24: waltz.admin.v1.UpdatedPartition
+	(*PreferRequest)(nil),          // 25: waltz.admin.v1.PreferRequest
+	(*PreferResponse)(nil),         // 26: waltz.admin.v1.PreferResponse
+	(*ChecksumRequest)(nil),        // 27: waltz.admin.v1.ChecksumRequest
+	(*ChecksumResponse)(nil),       // 28: waltz.admin.v1.ChecksumResponse
+	(*ForgetServerRequest)(nil),    // 29: waltz.admin.v1.ForgetServerRequest
+	(*ForgetServerResponse)(nil),   // 30: waltz.admin.v1.ForgetServerResponse
 }
 var file_adminpb_admin_proto_depIdxs = []int32{
-	3,  // 0: waltz.admin.v1.StatusResponse.storages:type_name -> waltz.admin.v1.Storage
-	4,  // 1: waltz.admin.v1.StatusResponse.states:type_name -> waltz.admin.v1.Partition
-	2,  // 2: waltz.admin.v1.StatusResponse.servers:type_name -> waltz.admin.v1.Server
-	5,  // 3: waltz.admin.v1.Partition.replicas:type_name -> waltz.admin.v1.Replica
-	6,  // 4: waltz.admin.v1.Partition.leader:type_name -> waltz.admin.v1.Leader
-	7,  // 5: waltz.admin.v1.Partition.recoveries:type_name -> waltz.admin.v1.Recovery
-	16, // 6: waltz.admin.v1.MoveResponse.change:type_name -> waltz.admin.v1.Change
-	16, // 7: waltz.admin.v1.RebalanceResponse.changes:type_name -> waltz.admin.v1.Change
-	7,  // 8: waltz.admin.v1.ForceRecoverResponse.recovery:type_name -> waltz.admin.v1.Recovery
-	5,  // 9: waltz.admin.v1.ForceRecoverResponse.replicas:type_name -> waltz.admin.v1.Replica
-	23, // 10: waltz.admin.v1.UpdateMetadataResponse.partitions:type_name -> waltz.admin.v1.UpdatedPartition
-	0,  // 11: waltz.admin.v1.Admin.Status:input_type -> waltz.admin.v1.StatusRequest
-	8,  // 12: waltz.admin.v1.Admin.PutStorage:input_type -> waltz.admin.v1.PutStorageRequest
-	10, // 13: waltz.admin.v1.Admin.DrainStorage:input_type -> waltz.admin.v1.DrainStorageRequest
-	12, // 14: waltz.admin.v1.Admin.RemoveStorage:input_type -> waltz.admin.v1.RemoveStorageRequest
-	14, // 15: waltz.admin.v1.Admin.Move:input_type -> waltz.admin.v1.MoveRequest
-	17, // 16: waltz.admin.v1.Admin.Rebalance:input_type -> waltz.admin.v1.RebalanceRequest
-	19, // 17: waltz.admin.v1.Admin.ForceRecover:input_type -> waltz.admin.v1.ForceRecoverRequest
-	21, // 18: waltz.admin.v1.Admin.UpdateMetadata:input_type -> waltz.admin.v1.UpdateMetadataRequest
-	24, // 19: waltz.admin.v1.Admin.Prefer:input_type -> waltz.admin.v1.PreferRequest
-	26, // 20: waltz.admin.v1.Admin.Checksum:input_type -> waltz.admin.v1.ChecksumRequest
-	1,  // 21: waltz.admin.v1.Admin.Status:output_type -> waltz.admin.v1.StatusResponse
-	9,  // 22: waltz.admin.v1.Admin.PutStorage:output_type -> waltz.admin.v1.PutStorageResponse
-	11, // 23: waltz.admin.v1.Admin.DrainStorage:output_type -> waltz.admin.v1.DrainStorageResponse
-	13, // 24: waltz.admin.v1.Admin.RemoveStorage:output_type -> waltz.admin.v1.RemoveStorageResponse
-	15, // 25: waltz.admin.v1.Admin.Move:output_type -> waltz.admin.v1.MoveResponse
-	18, // 26: waltz.admin.v1.Admin.Rebalance:output_type -> waltz.admin.v1.RebalanceResponse
-	20, // 27: waltz.admin.v1.Admin.ForceRecover:output_type -> waltz.admin.v1.ForceRecoverResponse
-	22, // 28: waltz.admin.v1.Admin.UpdateMetadata:output_type -> waltz.admin.v1.UpdateMetadataResponse
-	25, // 29: waltz.admin.v1.Admin.Prefer:output_type -> waltz.admin.v1.PreferResponse
-	27, // 30: waltz.admin.v1.Admin.Checksum:output_type -> waltz.admin.v1.ChecksumResponse
-	21, // [21:31] is the sub-list for method output_type
-	11, // [11:21] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	4,  // 0: waltz.admin.v1.StatusResponse.storages:type_name -> waltz.admin.v1.Storage
+	5,  // 1: waltz.admin.v1.StatusResponse.states:type_name -> waltz.admin.v1.Partition
+	3,  // 2: waltz.admin.v1.StatusResponse.servers:type_name -> waltz.admin.v1.Server
+	3,  // 3: waltz.admin.v1.StatusResponse.stopped_servers:type_name -> waltz.admin.v1.Server
+	2,  // 4: waltz.admin.v1.Server.access:type_name -> waltz.admin.v1.Access
+	2,  // 5: waltz.admin.v1.Storage.access:type_name -> waltz.admin.v1.Access
+	6,  // 6: waltz.admin.v1.Partition.replicas:type_name -> waltz.admin.v1.Replica
+	7,  // 7: waltz.admin.v1.Partition.leader:type_name -> waltz.admin.v1.Leader
+	8,  // 8: waltz.admin.v1.Partition.recoveries:type_name -> waltz.admin.v1.Recovery
+	17, // 9: waltz.admin.v1.MoveResponse.change:type_name -> waltz.admin.v1.Change
+	17, // 10: waltz.admin.v1.RebalanceResponse.changes:type_name -> waltz.admin.v1.Change
+	8,  // 11: waltz.admin.v1.ForceRecoverResponse.recovery:type_name -> waltz.admin.v1.Recovery
+	6,  // 12: waltz.admin.v1.ForceRecoverResponse.replicas:type_name -> waltz.admin.v1.Replica
+	24, // 13: waltz.admin.v1.UpdateMetadataResponse.partitions:type_name -> waltz.admin.v1.UpdatedPartition
+	0,  // 14: waltz.admin.v1.Admin.Status:input_type -> waltz.admin.v1.StatusRequest
+	9,  // 15: waltz.admin.v1.Admin.PutStorage:input_type -> waltz.admin.v1.PutStorageRequest
+	11, // 16: waltz.admin.v1.Admin.DrainStorage:input_type -> waltz.admin.v1.DrainStorageRequest
+	13, // 17: waltz.admin.v1.Admin.RemoveStorage:input_type -> waltz.admin.v1.RemoveStorageRequest
+	15, // 18: waltz.admin.v1.Admin.Move:input_type -> waltz.admin.v1.MoveRequest
+	18, // 19: waltz.admin.v1.Admin.Rebalance:input_type -> waltz.admin.v1.RebalanceRequest
+	20, // 20: waltz.admin.v1.Admin.ForceRecover:input_type -> waltz.admin.v1.ForceRecoverRequest
+	22, // 21: waltz.admin.v1.Admin.UpdateMetadata:input_type -> waltz.admin.v1.UpdateMetadataRequest
+	25, // 22: waltz.admin.v1.Admin.Prefer:input_type -> waltz.admin.v1.PreferRequest
+	27, // 23: waltz.admin.v1.Admin.Checksum:input_type -> waltz.admin.v1.ChecksumRequest
+	29, // 24: waltz.admin.v1.Admin.ForgetServer:input_type -> waltz.admin.v1.ForgetServerRequest
+	1,  // 25: waltz.admin.v1.Admin.Status:output_type -> waltz.admin.v1.StatusResponse
+	10, // 26: waltz.admin.v1.Admin.PutStorage:output_type -> waltz.admin.v1.PutStorageResponse
+	12, // 27: waltz.admin.v1.Admin.DrainStorage:output_type -> waltz.admin.v1.DrainStorageResponse
+	14, // 28: waltz.admin.v1.Admin.RemoveStorage:output_type -> waltz.admin.v1.RemoveStorageResponse
+	16, // 29: waltz.admin.v1.Admin.Move:output_type -> waltz.admin.v1.MoveResponse
+	19, // 30: waltz.admin.v1.Admin.Rebalance:output_type -> waltz.admin.v1.RebalanceResponse
+	21, // 31: waltz.admin.v1.Admin.ForceRecover:output_type -> waltz.admin.v1.ForceRecoverResponse
+	23, // 32: waltz.admin.v1.Admin.UpdateMetadata:output_type -> waltz.admin.v1.UpdateMetadataResponse
+	26, // 33: waltz.admin.v1.Admin.Prefer:output_type -> waltz.admin.v1.PreferResponse
+	28, // 34: waltz.admin.v1.Admin.Checksum:output_type -> waltz.admin.v1.ChecksumResponse
+	30, // 35: waltz.admin.v1.Admin.ForgetServer:output_type -> waltz.admin.v1.ForgetServerResponse
+	25, // [25:36] is the sub-list for method output_type
+	14, // [14:25] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_adminpb_admin_proto_init() }
@@ -2203,7 +2452,7 @@ func file_adminpb_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_adminpb_admin_proto_rawDesc), len(file_adminpb_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   28,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -36,6 +36,7 @@ const (
 	Admin_UpdateMetadata_FullMethodName = "/waltz.admin.v1.Admin/UpdateMetadata"
 	Admin_Prefer_FullMethodName         = "/waltz.admin.v1.Admin/Prefer"
 	Admin_Checksum_FullMethodName       = "/waltz.admin.v1.Admin/Checksum"
+	Admin_ForgetServer_FullMethodName   = "/waltz.admin.v1.Admin/ForgetServer"
 )
 
 // AdminClient is the client API for Admin service.
@@ -66,6 +67,8 @@ type AdminClient interface {
 	// Checksum reads and verifies a range of a replica's records, and returns a checksum of their
 	// bytes. It is the same on all storages that have the same records.
 	Checksum(ctx context.Context, in *ChecksumRequest, opts ...grpc.CallOption) (*ChecksumResponse, error)
+	// ForgetServer makes the cluster forget a server that is not running.
+	ForgetServer(ctx context.Context, in *ForgetServerRequest, opts ...grpc.CallOption) (*ForgetServerResponse, error)
 }
 
 type adminClient struct {
@@ -176,6 +179,16 @@ func (c *adminClient) Checksum(ctx context.Context, in *ChecksumRequest, opts ..
 	return out, nil
 }
 
+func (c *adminClient) ForgetServer(ctx context.Context, in *ForgetServerRequest, opts ...grpc.CallOption) (*ForgetServerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ForgetServerResponse)
+	err := c.cc.Invoke(ctx, Admin_ForgetServer_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AdminServer is the server API for Admin service.
 // All implementations must embed UnimplementedAdminServer
 // for forward compatibility.
@@ -204,6 +217,8 @@ type AdminServer interface {
 	// Checksum reads and verifies a range of a replica's records, and returns a checksum of their
 	// bytes. It is the same on all storages that have the same records.
 	Checksum(context.Context, *ChecksumRequest) (*ChecksumResponse, error)
+	// ForgetServer makes the cluster forget a server that is not running.
+	ForgetServer(context.Context, *ForgetServerRequest) (*ForgetServerResponse, error)
 	mustEmbedUnimplementedAdminServer()
 }
 
@@ -243,6 +258,9 @@ func (UnimplementedAdminServer) Prefer(context.Context, *PreferRequest) (*Prefer
 }
 func (UnimplementedAdminServer) Checksum(context.Context, *ChecksumRequest) (*ChecksumResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Checksum not implemented")
+}
+func (UnimplementedAdminServer) ForgetServer(context.Context, *ForgetServerRequest) (*ForgetServerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ForgetServer not implemented")
 }
 func (UnimplementedAdminServer) mustEmbedUnimplementedAdminServer() {}
 func (UnimplementedAdminServer) testEmbeddedByValue()               {}
@@ -445,6 +463,24 @@ func _Admin_Checksum_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_ForgetServer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ForgetServerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).ForgetServer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_ForgetServer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).ForgetServer(ctx, req.(*ForgetServerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Admin_ServiceDesc is the grpc.ServiceDesc for Admin service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -491,6 +527,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Checksum",
 			Handler:    _Admin_Checksum_Handler,
+		},
+		{
+			MethodName: "ForgetServer",
+			Handler:    _Admin_ForgetServer_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -123,6 +123,7 @@ func (*HandOverResponse) Descriptor() ([]byte, []int) {
 type LeadersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	Details       bool                   `protobuf:"varint,2,opt,name=details,proto3" json:"details,omitempty"` // an operator asks, and wants Leader.details
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -162,6 +163,13 @@ func (x *LeadersRequest) GetClusterKey() string {
 		return x.ClusterKey
 	}
 	return ""
+}
+
+func (x *LeadersRequest) GetDetails() bool {
+	if x != nil {
+		return x.Details
+	}
+	return false
 }
 
 type LeadersResponse struct {
@@ -232,6 +240,7 @@ type Leader struct {
 	HighWaterMark int64                  `protobuf:"varint,4,opt,name=high_water_mark,json=highWaterMark,proto3" json:"high_water_mark,omitempty"`
 	Problem       string                 `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"` // why nothing can be appended; empty if it can
 	Unfit         []*Unfit               `protobuf:"bytes,6,rep,name=unfit,proto3" json:"unfit,omitempty"`
+	Details       *Details               `protobuf:"bytes,7,opt,name=details,proto3" json:"details,omitempty"` // absent if no session is open, or if the server's release does not have it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -308,6 +317,119 @@ func (x *Leader) GetUnfit() []*Unfit {
 	return nil
 }
 
+func (x *Leader) GetDetails() *Details {
+	if x != nil {
+		return x.Details
+	}
+	return nil
+}
+
+// Details is what an open store session knows about its replicas.
+type Details struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Out           []*Out                 `protobuf:"bytes,1,rep,name=out,proto3" json:"out,omitempty"`
+	State         []byte                 `protobuf:"bytes,2,opt,name=state,proto3" json:"state,omitempty"` // the partition's entry in the metadata, as the session has last seen it: JSON
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Details) Reset() {
+	*x = Details{}
+	mi := &file_serverpb_server_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Details) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Details) ProtoMessage() {}
+
+func (x *Details) ProtoReflect() protoreflect.Message {
+	mi := &file_serverpb_server_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Details.ProtoReflect.Descriptor instead.
+func (*Details) Descriptor() ([]byte, []int) {
+	return file_serverpb_server_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Details) GetOut() []*Out {
+	if x != nil {
+		return x.Out
+	}
+	return nil
+}
+
+func (x *Details) GetState() []byte {
+	if x != nil {
+		return x.State
+	}
+	return nil
+}
+
+// Out is a replica on which the session can't rely now.
+type Out struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Storage       string                 `protobuf:"bytes,1,opt,name=storage,proto3" json:"storage,omitempty"`
+	Failure       string                 `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"` // why the server can't use it; empty if it is catching up
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Out) Reset() {
+	*x = Out{}
+	mi := &file_serverpb_server_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Out) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Out) ProtoMessage() {}
+
+func (x *Out) ProtoReflect() protoreflect.Message {
+	mi := &file_serverpb_server_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Out.ProtoReflect.Descriptor instead.
+func (*Out) Descriptor() ([]byte, []int) {
+	return file_serverpb_server_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *Out) GetStorage() string {
+	if x != nil {
+		return x.Storage
+	}
+	return ""
+}
+
+func (x *Out) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
 // Unfit is a replica that can't take part until an operator does something about it.
 type Unfit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -320,7 +442,7 @@ type Unfit struct {
 
 func (x *Unfit) Reset() {
 	*x = Unfit{}
-	mi := &file_serverpb_server_proto_msgTypes[5]
+	mi := &file_serverpb_server_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -332,7 +454,7 @@ func (x *Unfit) String() string {
 func (*Unfit) ProtoMessage() {}
 
 func (x *Unfit) ProtoReflect() protoreflect.Message {
-	mi := &file_serverpb_server_proto_msgTypes[5]
+	mi := &file_serverpb_server_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -345,7 +467,7 @@ func (x *Unfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unfit.ProtoReflect.Descriptor instead.
 func (*Unfit) Descriptor() ([]byte, []int) {
-	return file_serverpb_server_proto_rawDescGZIP(), []int{5}
+	return file_serverpb_server_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Unfit) GetStorage() string {
@@ -381,21 +503,29 @@ const file_serverpb_server_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\x03R\n" +
 	"generation\"\x12\n" +
-	"\x10HandOverResponse\"1\n" +
+	"\x10HandOverResponse\"K\n" +
 	"\x0eLeadersRequest\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
-	"clusterKey\"z\n" +
+	"clusterKey\x12\x18\n" +
+	"\adetails\x18\x02 \x01(\bR\adetails\"z\n" +
 	"\x0fLeadersResponse\x121\n" +
 	"\aleaders\x18\x01 \x03(\v2\x17.waltz.server.v1.LeaderR\aleaders\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\x05R\bprotocol\x12\x18\n" +
-	"\arelease\x18\x03 \x01(\tR\arelease\"\xc4\x01\n" +
+	"\arelease\x18\x03 \x01(\tR\arelease\"\xf8\x01\n" +
 	"\x06Leader\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x12\n" +
 	"\x04open\x18\x02 \x01(\bR\x04open\x12\x18\n" +
 	"\asession\x18\x03 \x01(\x03R\asession\x12&\n" +
 	"\x0fhigh_water_mark\x18\x04 \x01(\x03R\rhighWaterMark\x12\x18\n" +
 	"\aproblem\x18\x05 \x01(\tR\aproblem\x12,\n" +
-	"\x05unfit\x18\x06 \x03(\v2\x16.waltz.server.v1.UnfitR\x05unfit\"V\n" +
+	"\x05unfit\x18\x06 \x03(\v2\x16.waltz.server.v1.UnfitR\x05unfit\x122\n" +
+	"\adetails\x18\a \x01(\v2\x18.waltz.server.v1.DetailsR\adetails\"G\n" +
+	"\aDetails\x12&\n" +
+	"\x03out\x18\x01 \x03(\v2\x14.waltz.server.v1.OutR\x03out\x12\x14\n" +
+	"\x05state\x18\x02 \x01(\fR\x05state\"9\n" +
+	"\x03Out\x12\x18\n" +
+	"\astorage\x18\x01 \x01(\tR\astorage\x12\x18\n" +
+	"\afailure\x18\x02 \x01(\tR\afailure\"V\n" +
 	"\x05Unfit\x12\x18\n" +
 	"\astorage\x18\x01 \x01(\tR\astorage\x12\x18\n" +
 	"\aproblem\x18\x02 \x01(\tR\aproblem\x12\x19\n" +
@@ -416,27 +546,31 @@ func file_serverpb_server_proto_rawDescGZIP() []byte {
 	return file_serverpb_server_proto_rawDescData
 }
 
-var file_serverpb_server_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_serverpb_server_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_serverpb_server_proto_goTypes = []any{
 	(*HandOverRequest)(nil),  // 0: waltz.server.v1.HandOverRequest
 	(*HandOverResponse)(nil), // 1: waltz.server.v1.HandOverResponse
 	(*LeadersRequest)(nil),   // 2: waltz.server.v1.LeadersRequest
 	(*LeadersResponse)(nil),  // 3: waltz.server.v1.LeadersResponse
 	(*Leader)(nil),           // 4: waltz.server.v1.Leader
-	(*Unfit)(nil),            // 5: waltz.server.v1.Unfit
+	(*Details)(nil),          // 5: waltz.server.v1.Details
+	(*Out)(nil),              // 6: waltz.server.v1.Out
+	(*Unfit)(nil),            // 7: waltz.server.v1.Unfit
 }
 var file_serverpb_server_proto_depIdxs = []int32{
 	4, // 0: waltz.server.v1.LeadersResponse.leaders:type_name -> waltz.server.v1.Leader
-	5, // 1: waltz.server.v1.Leader.unfit:type_name -> waltz.server.v1.Unfit
-	0, // 2: waltz.server.v1.Server.HandOver:input_type -> waltz.server.v1.HandOverRequest
-	2, // 3: waltz.server.v1.Server.Leaders:input_type -> waltz.server.v1.LeadersRequest
-	1, // 4: waltz.server.v1.Server.HandOver:output_type -> waltz.server.v1.HandOverResponse
-	3, // 5: waltz.server.v1.Server.Leaders:output_type -> waltz.server.v1.LeadersResponse
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	7, // 1: waltz.server.v1.Leader.unfit:type_name -> waltz.server.v1.Unfit
+	5, // 2: waltz.server.v1.Leader.details:type_name -> waltz.server.v1.Details
+	6, // 3: waltz.server.v1.Details.out:type_name -> waltz.server.v1.Out
+	0, // 4: waltz.server.v1.Server.HandOver:input_type -> waltz.server.v1.HandOverRequest
+	2, // 5: waltz.server.v1.Server.Leaders:input_type -> waltz.server.v1.LeadersRequest
+	1, // 6: waltz.server.v1.Server.HandOver:output_type -> waltz.server.v1.HandOverResponse
+	3, // 7: waltz.server.v1.Server.Leaders:output_type -> waltz.server.v1.LeadersResponse
+	6, // [6:8] is the sub-list for method output_type
+	4, // [4:6] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_serverpb_server_proto_init() }
@@ -450,7 +584,7 @@ func file_serverpb_server_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_serverpb_server_proto_rawDesc), len(file_serverpb_server_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
@@ -37,6 +38,16 @@ type operator struct {
 func (o *operator) Status(_ context.Context, p []txn.Partition) (admin.Status, error) {
 	o.asked = append(o.asked, p)
 	return o.status, o.err
+}
+
+func (o *operator) Survey(_ context.Context, p []txn.Partition) (admin.Status, error) {
+	o.asked = append(o.asked, "survey", p)
+	return o.status, o.err
+}
+
+func (o *operator) ForgetServer(_ context.Context, name string) error {
+	o.asked = append(o.asked, "forget", name)
+	return o.err
 }
 
 func (o *operator) PutStorage(_ context.Context, s metadata.Storage, update bool) error {
@@ -108,11 +119,14 @@ func TestNothingIsLostOnTheWay(t *testing.T) {
 		Promised: 5, Installed: 4, Last: -1, LastStamp: 2, Committed: -1, Lag: 9, Unfit: true,
 	}
 	recovery := session.Recovery{At: 1, Session: 2, Kept: "s1", Last: 3, LastStamp: 4, Installed: 5, Opened: 6, Gone: []string{"s2"}}
+	access := admin.Access{NoPolicy: true, CertificateExpires: time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)}
 	o := &operator{
 		status: admin.Status{
+			ServerAccess: admin.Access{NoPolicy: true}, MetadataProblem: "m", MetadataLost: true,
+			Stopped:    []admin.ServerStatus{{Server: metadata.Server{Name: "b", Address: "b:1"}, Problem: "z"}},
 			ClusterKey: "k", ClusterName: "n", Partitions: 2, Replicas: 3, Server: version.Own(),
-			Servers:  []admin.ServerStatus{{Server: metadata.Server{Name: "a", Address: "a:1", Leaving: true}, Partitions: 2, Problem: "y", Version: version.Version{Protocol: 7, Release: "v7"}}},
-			Storages: []admin.StorageStatus{{Storage: metadata.Storage{Name: "s1", Address: "a:1", Group: "g", State: metadata.Draining}, Replicas: 4, Problem: "x", Version: version.Version{Protocol: 8, Release: "v8"}}},
+			Servers:  []admin.ServerStatus{{Server: metadata.Server{Name: "a", Address: "a:1", Leaving: true}, Partitions: 2, Problem: "y", Unable: "u", Access: access, Version: version.Version{Protocol: 7, Release: "v7"}}},
+			Storages: []admin.StorageStatus{{Storage: metadata.Storage{Name: "s1", Address: "a:1", Group: "g", State: metadata.Draining}, Replicas: 4, Problem: "x", Access: access, Disk: admin.Disk{SizeBytes: 3, FreeBytes: 2, ReserveBytes: 1, Low: true}, Version: version.Version{Protocol: 8, Release: "v8"}}},
 			States: []admin.PartitionState{{
 				Partition: 1, Generation: 2, Session: 3, Opened: 4, Target: []string{"s1"}, Replicas: []admin.Replica{replica},
 				Leader: &admin.Leader{Server: "a", Open: true, Session: 3, HighWaterMark: -1, Problem: "l"}, Health: admin.Degraded, Owner: "a", Prefer: "b", Recoveries: []session.Recovery{recovery}, Old: "o",
@@ -127,6 +141,12 @@ func TestNothingIsLostOnTheWay(t *testing.T) {
 	status, err := c.Status(ctx, []txn.Partition{1, 2})
 	require.NoError(t, err)
 	require.Equal(t, o.status, status)
+	other := &operator{status: o.status}
+	status, err = serve(t, other).Survey(ctx, []txn.Partition{1})
+	require.NoError(t, err)
+	require.Equal(t, o.status, status)
+	require.NoError(t, serve(t, other).ForgetServer(ctx, "b"))
+	require.Equal(t, []any{"survey", []txn.Partition{1}, "forget", "b"}, other.asked)
 	require.NoError(t, c.PutStorage(ctx, metadata.Storage{Name: "s", Address: "a", Group: "g"}, true))
 	n, err := c.DrainStorage(ctx, "s", true)
 	require.NoError(t, err)

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/proto/adminpb"
@@ -24,8 +25,29 @@ func NewClient(c grpc.ClientConnInterface) *Client { return &Client{api: adminpb
 
 // Status implements [admin.Operator].
 func (c *Client) Status(ctx context.Context, partitions []txn.Partition) (admin.Status, error) {
-	r, err := c.api.Status(ctx, &adminpb.StatusRequest{Partitions: partitionsTo(partitions)})
-	return statusFrom(r), fromStatus(err)
+	return c.status(ctx, &adminpb.StatusRequest{Partitions: partitionsTo(partitions)})
+}
+
+// Survey implements [admin.Operator].
+func (c *Client) Survey(ctx context.Context, partitions []txn.Partition) (admin.Status, error) {
+	return c.status(ctx, &adminpb.StatusRequest{Partitions: partitionsTo(partitions), WithoutMetadata: true})
+}
+
+func (c *Client) status(ctx context.Context, request *adminpb.StatusRequest) (admin.Status, error) {
+	var peer secure.Peer
+	r, err := c.api.Status(ctx, request, append(peer.Options(), grpc.MaxCallRecvMsgSize(answerBytesMax))...)
+	if err != nil {
+		return admin.Status{}, fromStatus(err)
+	}
+	s := statusFrom(r)
+	s.ServerAccess = admin.AccessOf(&peer)
+	return s, nil
+}
+
+// ForgetServer implements [admin.Operator].
+func (c *Client) ForgetServer(ctx context.Context, name string) error {
+	_, err := c.api.ForgetServer(ctx, &adminpb.ForgetServerRequest{Name: name})
+	return fromStatus(err)
 }
 
 // PutStorage implements [admin.Operator].

@@ -3,6 +3,7 @@ package adminrpc
 import (
 	"context"
 	"errors"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -92,6 +93,7 @@ func statusTo(s admin.Status) *adminpb.StatusResponse {
 		Protocol: int32(s.Server.Protocol), Release: s.Server.Release,
 		ClusterKey: s.ClusterKey, ClusterName: s.ClusterName, Partitions: int32(s.Partitions), Replicas: int32(s.Replicas),
 		Storages: each(s.Storages, storageTo), States: each(s.States, stateTo), Servers: each(s.Servers, serverTo),
+		StoppedServers: each(s.Stopped, serverTo), MetadataProblem: s.MetadataProblem, MetadataLost: s.MetadataLost,
 	}
 }
 
@@ -100,35 +102,54 @@ func statusFrom(s *adminpb.StatusResponse) admin.Status {
 		Server:     version.OfSender(s),
 		ClusterKey: s.GetClusterKey(), ClusterName: s.GetClusterName(), Partitions: int(s.GetPartitions()), Replicas: int(s.GetReplicas()),
 		Storages: each(s.GetStorages(), storageFrom), States: each(s.GetStates(), stateFrom), Servers: each(s.GetServers(), serverFrom),
+		Stopped: each(s.GetStoppedServers(), serverFrom), MetadataProblem: s.GetMetadataProblem(), MetadataLost: s.GetMetadataLost(),
 	}
 }
 
 func storageTo(s admin.StorageStatus) *adminpb.Storage {
 	return &adminpb.Storage{
 		Name: s.Name, Address: s.Address, Group: s.Group, State: string(s.State), Replicas: int32(s.Replicas), Problem: s.Problem,
-		Protocol: int32(s.Protocol), Release: s.Release,
+		Protocol: int32(s.Protocol), Release: s.Release, Access: accessTo(s.Access),
+		DiskSizeBytes: s.Disk.SizeBytes, DiskFreeBytes: s.Disk.FreeBytes, DiskReserveBytes: s.Disk.ReserveBytes, DiskLow: s.Disk.Low,
 	}
 }
 
 func storageFrom(s *adminpb.Storage) admin.StorageStatus {
 	return admin.StorageStatus{
 		Storage:  metadata.Storage{Name: s.GetName(), Address: s.GetAddress(), Group: s.GetGroup(), State: metadata.StorageState(s.GetState())},
-		Replicas: int(s.GetReplicas()), Problem: s.GetProblem(), Version: version.In(s),
+		Replicas: int(s.GetReplicas()), Problem: s.GetProblem(), Version: version.In(s), Access: accessFrom(s.GetAccess()),
+		Disk: admin.Disk{SizeBytes: s.GetDiskSizeBytes(), FreeBytes: s.GetDiskFreeBytes(), ReserveBytes: s.GetDiskReserveBytes(), Low: s.GetDiskLow()},
 	}
 }
 
 func serverTo(s admin.ServerStatus) *adminpb.Server {
 	return &adminpb.Server{
 		Name: s.Name, Address: s.Address, Leaving: s.Leaving, Partitions: int32(s.Partitions), Problem: s.Problem,
-		Protocol: int32(s.Protocol), Release: s.Release,
+		Protocol: int32(s.Protocol), Release: s.Release, Access: accessTo(s.Access), Unable: s.Unable,
 	}
 }
 
 func serverFrom(s *adminpb.Server) admin.ServerStatus {
 	return admin.ServerStatus{
 		Server:     metadata.Server{Name: s.GetName(), Address: s.GetAddress(), Leaving: s.GetLeaving()},
-		Partitions: int(s.GetPartitions()), Problem: s.GetProblem(), Version: version.In(s),
+		Partitions: int(s.GetPartitions()), Problem: s.GetProblem(), Version: version.In(s), Access: accessFrom(s.GetAccess()), Unable: s.GetUnable(),
 	}
+}
+
+func accessTo(a admin.Access) *adminpb.Access {
+	to := &adminpb.Access{NoPolicy: a.NoPolicy}
+	if !a.CertificateExpires.IsZero() {
+		to.CertificateExpiresUs = a.CertificateExpires.UnixMicro()
+	}
+	return to
+}
+
+func accessFrom(a *adminpb.Access) admin.Access {
+	from := admin.Access{NoPolicy: a.GetNoPolicy()}
+	if us := a.GetCertificateExpiresUs(); us != 0 {
+		from.CertificateExpires = time.UnixMicro(us).UTC()
+	}
+	return from
 }
 
 func stateTo(s admin.PartitionState) *adminpb.Partition {

@@ -3,6 +3,7 @@ package adminrpc
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"sync"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/admin/status"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/rpc/version"
@@ -19,23 +21,21 @@ import (
 	"github.com/waltz-log/waltz/proto/serverpb"
 )
 
-// Servers asks all running servers of a cluster. It implements [admin.Leaders].
+// Servers asks the servers of a cluster. It implements [admin.Servers].
 type Servers struct {
-	Metadata    metadata.Store
 	ClusterKey  string
 	Credentials credentials.TransportCredentials
 	AskMax      time.Duration // how long a server may take to answer; default 3 s
 }
 
-const askDefault = 3 * time.Second
+const (
+	askDefault = 3 * time.Second
+	// answerBytesMax has room for the details of the highest number of partitions.
+	answerBytesMax = 128 << 20
+)
 
-// Leaders implements [admin.Leaders]. The error says that the servers are not known. A server that
-// does not answer is listed with its problem.
-func (s *Servers) Leaders(ctx context.Context) ([]admin.ServerStatus, map[txn.Partition]*admin.Leader, error) {
-	servers, err := metadata.ListServers(ctx, s.Metadata)
-	if err != nil {
-		return nil, nil, err
-	}
+// Ask implements [admin.Servers].
+func (s *Servers) Ask(ctx context.Context, servers []metadata.Server) ([]admin.ServerStatus, map[txn.Partition]*admin.Leader) {
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(s.AskMax, askDefault))
 	defer cancel()
 	all, answers := make([]admin.ServerStatus, len(servers)), make([]*serverpb.LeadersResponse, len(servers))
@@ -43,12 +43,13 @@ func (s *Servers) Leaders(ctx context.Context) ([]admin.ServerStatus, map[txn.Pa
 	for i, one := range servers {
 		all[i].Server = one
 		wg.Go(func() {
+			var peer secure.Peer
 			var err error
-			if answers[i], err = s.ask(ctx, one.Address); err != nil {
+			if answers[i], err = s.ask(ctx, one.Address, &peer); err != nil {
 				all[i].Problem = err.Error()
 				return
 			}
-			all[i].Version = version.OfSender(answers[i])
+			all[i].Version, all[i].Access = version.OfSender(answers[i]), admin.AccessOf(&peer)
 		})
 	}
 	wg.Wait()
@@ -63,16 +64,16 @@ func (s *Servers) Leaders(ctx context.Context) ([]admin.ServerStatus, map[txn.Pa
 			}
 		}
 	}
-	return all, leaders, nil
+	return all, leaders
 }
 
-func (s *Servers) ask(ctx context.Context, address string) (*serverpb.LeadersResponse, error) {
+func (s *Servers) ask(ctx context.Context, address string, peer *secure.Peer) (*serverpb.LeadersResponse, error) {
 	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(s.Credentials), version.Announce())
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = conn.Close() }()
-	a, err := serverpb.NewServerClient(conn).Leaders(ctx, &serverpb.LeadersRequest{ClusterKey: s.ClusterKey})
+	a, err := serverpb.NewServerClient(conn).Leaders(ctx, &serverpb.LeadersRequest{ClusterKey: s.ClusterKey, Details: true}, append(peer.Options(), grpc.MaxCallRecvMsgSize(answerBytesMax))...)
 	if cause := secure.Cause(err); cause != nil {
 		return nil, cause
 	}
@@ -86,6 +87,13 @@ func leaderFrom(server string, l *serverpb.Leader) *admin.Leader {
 	}
 	for _, u := range l.GetUnfit() {
 		leader.Unfit[u.GetStorage()] = &unfitError{u.GetProblem(), u.GetGivenUp()}
+	}
+	var state metadata.PartitionState
+	if json.Unmarshal(l.GetDetails().GetState(), &state) == nil { // else the server tells no details
+		leader.Details = &status.Details{State: state, Out: map[string]string{}}
+		for _, out := range l.GetDetails().GetOut() {
+			leader.Details.Out[out.GetStorage()] = out.GetFailure()
+		}
 	}
 	return leader
 }

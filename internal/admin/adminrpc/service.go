@@ -25,9 +25,18 @@ type service struct {
 
 // Status implements the contract.
 func (s *service) Status(ctx context.Context, r *adminpb.StatusRequest) (*adminpb.StatusResponse, error) {
-	st, err := s.o.Status(ctx, partitionsFrom(r.GetPartitions()))
+	ask := s.o.Status
+	if r.GetWithoutMetadata() {
+		ask = s.o.Survey
+	}
+	st, err := ask(ctx, partitionsFrom(r.GetPartitions()))
 	st.Server = version.Own()
 	return statusTo(st), toStatus(err)
+}
+
+// ForgetServer implements the contract.
+func (s *service) ForgetServer(ctx context.Context, r *adminpb.ForgetServerRequest) (*adminpb.ForgetServerResponse, error) {
+	return &adminpb.ForgetServerResponse{}, toStatus(s.o.ForgetServer(ctx, r.GetName()))
 }
 
 // PutStorage implements the contract.

@@ -3,17 +3,29 @@
 package status
 
 import (
+	"time"
+
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 )
 
-// Server describes a running server.
+// Access says how a process is protected. It is zero if the process has not answered.
+type Access struct {
+	NoPolicy bool `json:"no_policy,omitempty"` // it runs without a policy file
+	// CertificateExpires is when its certificate expires, or an authority's on which it rests. It is
+	// zero without TLS.
+	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
+}
+
+// Server describes a server.
 type Server struct {
 	metadata.Server
 	version.Version
+	Access
 	Partitions int    `json:"partitions"`        // that it owns
 	Problem    string `json:"problem,omitempty"` // why it does not answer
+	Unable     string `json:"unable,omitempty"`  // why the cluster can't rely on it although it answers
 }
 
 // Leader is what the server of a partition knows about it.
@@ -26,4 +38,14 @@ type Leader struct {
 	// Unfit has the replicas that can't take part until an operator does something about
 	// them: the names of their storages, with the reasons.
 	Unfit map[string]error `json:"-"`
+	// Details is nil if no session is open, or if the server's release does not tell them.
+	Details *Details `json:"-"`
+}
+
+// Details is what an open store session knows about its replicas.
+type Details struct {
+	State metadata.PartitionState // as the session has last read or written it
+	// Out has the storages on whose replicas the session can't rely now, with the reason why the
+	// server can't use them. The reason is empty for a member that is catching up.
+	Out map[string]string
 }

@@ -1,0 +1,36 @@
+package main
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/admin"
+)
+
+func newClusterForget() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "forget-server NAME",
+		Short: "Forget a server that is gone for good, so that the status does not miss it",
+		Long: `Forget a server that is gone for good. A cluster remembers its servers, and waltz cluster
+status reports each one that is not running. A new server replaces one of those by itself,
+so this command is needed only if the cluster shall have fewer servers.
+
+If the server is started again, it is remembered again.`,
+		Example: "  waltz cluster forget-server --server 10.0.0.1:7171 server-4",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return operate(cmd, func(ctx context.Context, o admin.Operator) error {
+				if err := o.ForgetServer(ctx, args[0]); err != nil {
+					return err
+				}
+				return printObject(cmd, struct {
+					Server string `json:"server"`
+					State  string `json:"state"`
+				}{args[0], "forgotten"})
+			})
+		},
+	}
+	operatorFlags(cmd)
+	return cmd
+}

@@ -26,12 +26,12 @@ type Watch struct {
 	running sync.WaitGroup
 
 	mu      sync.Mutex
-	last    *sighting // nil before the first one
-	problem error     // why the last attempt has failed
+	last    *recollection // nil before the first one
+	problem error         // why the last attempt has failed
 }
 
-// sighting is what a Watch has read. It never changes.
-type sighting struct {
+// recollection is what a Watch has read. It never changes.
+type recollection struct {
 	layout
 	entries, missing []metadata.Server
 	unable           int // number of servers that have an entry, but can't be relied on
@@ -95,7 +95,7 @@ func (w *Watch) refresh(ctx context.Context) {
 }
 
 // read reads the metadata, and adds new servers to the roster.
-func (w *Watch) read(ctx context.Context) (*sighting, error) {
+func (w *Watch) read(ctx context.Context) (*recollection, error) {
 	if err := w.find(ctx); err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (w *Watch) read(ctx context.Context) (*sighting, error) {
 			w.log.Warn("the list of servers was not saved, trying again", "error", err)
 		}
 	}
-	return &sighting{l, entries, next.missing(entries), len(unable)}, nil
+	return &recollection{l, entries, next.missing(entries), len(unable)}, nil
 }
 
 // find returns an error if the metadata does not answer, or does not have the cluster.
@@ -132,7 +132,7 @@ func (w *Watch) find(ctx context.Context) error {
 }
 
 // state returns what was read last, which may be nil, and why the metadata can't be read now.
-func (w *Watch) state() (*sighting, error) {
+func (w *Watch) state() (*recollection, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.last, w.problem
@@ -222,7 +222,7 @@ func (c *Cluster) Survey(ctx context.Context, partitions []txn.Partition) (Statu
 
 // withoutMetadata returns a status from the storages and servers that were known last. The state of a
 // partition is what its server has seen of it.
-func (c *Cluster) withoutMetadata(ctx context.Context, last *sighting, partitions []txn.Partition, why error) (Status, error) {
+func (c *Cluster) withoutMetadata(ctx context.Context, last *recollection, partitions []txn.Partition, why error) (Status, error) {
 	partitions, err := last.chosen(partitions)
 	if err != nil {
 		return Status{}, err

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
@@ -37,7 +38,7 @@ Waltz/Kinds read append admin member
 Waltz/Ancestors read append admin member
 Waltz/Append append
 Waltz/DeclareKinds append
-Waltz/HighWaterMark read append
+Waltz/HighWaterMark read append member
 Waltz/At read
 Waltz/Read read
 Waltz/Subscribe read
@@ -222,6 +223,17 @@ func TestTrialClusterHasRoles(t *testing.T) {
 	require.Contains(t, storageLog.String(), `msg="administrative call" call=StorageAdmin/SetAvailable caller=waltz-admin`)
 	require.NotContains(t, storageLog.String(), "call=Storage/Open", "what a server does all the time is not logged")
 	require.NotContains(t, serverLog.String()+storageLog.String(), "no policy is set")
+}
+
+// The role member is enough for everything that servers ask of each other in a hand-over.
+func TestServersNeedNoOtherRole(t *testing.T) {
+	t.Parallel()
+	d, zk := newTrial(t), servers.ZooKeeper(t).NewDatabase(t)
+	storage, storageLog := d.start(t, "storage", "--dir", t.TempDir())
+	_, firstLog := d.start(t, "server", "--zk", zk, "--create", "--partitions", "2", "--storages", "s1="+storage.addr)
+	_, secondLog := d.start(t, "server", "--zk", zk)
+	require.Eventually(t, func() bool { return strings.Contains(secondLog.String(), "partition open") }, processGiveUp, 10*time.Millisecond)
+	require.NotContains(t, storageLog.String()+firstLog.String()+secondLog.String(), "denied")
 }
 
 func TestProcessWithoutPolicyWarnsAndPprofHasASwitch(t *testing.T) {

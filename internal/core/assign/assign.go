@@ -108,8 +108,8 @@ func (p *plan) keeps(server string, i int) bool {
 
 // welcomes reports whether a partition may move to a server although its owner could keep it.
 func (p *plan) welcomes(server string, i int) bool {
-	is := p.state(server, i)
-	return is == Able || is == Probation && p.state(p.owner[i], i) >= Probation
+	to, from, part := p.servers[server], p.servers[p.owner[i]], txn.Partition(i)
+	return to.State(part) <= Probation && to.Peers <= from.Peers && to.storageState(part) <= from.storageState(part)
 }
 
 // keepAndPlace leaves partitions where they can stay, and gives the others to the best servers with

@@ -68,8 +68,6 @@ func (c *Contact) Tick() {
 		c.enter(silent)
 	case c.state == back && c.since >= backTicks:
 		c.state = probation
-	case c.state == probation && c.since >= c.probation:
-		c.enter(sound)
 	case c.state == sound && c.since >= forgiveTicks:
 		c.probation = 0
 	}
@@ -78,7 +76,7 @@ func (c *Contact) Tick() {
 // Answered says that an answer has come.
 func (c *Contact) Answered() {
 	switch {
-	case c.state == unknown, c.restarts && c.state == silent:
+	case c.state == unknown, c.restarts && c.state == silent, c.state == probation && c.since >= c.probation:
 		c.enter(sound)
 	case c.state == silent:
 		c.probation = min(max(2*c.probation, probationFirst), probationMax)

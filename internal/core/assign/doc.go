@@ -18,7 +18,8 @@
 //   - Every partition has an owner that is running and not being stopped, if there is one.
 //   - An owner that is Unreachable or CutOff loses the partition, if a server in a better state
 //     reaches its storages. So nothing moves while nobody can serve.
-//   - Any other move goes to a server that is Able, or from one on Probation to another.
+//   - Any other move goes to a server that is Able, or that is on Probation for the same reason
+//     as the owner.
 //   - A partition is where an operator wants it.
 //   - No server has two partitions more than another, except for the ones that operators
 //     want there.

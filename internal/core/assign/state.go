@@ -70,7 +70,7 @@ func Troubled(entries []metadata.ServerEntry) bool {
 	return slices.ContainsFunc(entries, func(e metadata.ServerEntry) bool { r := reportOf(e); return r != nil && troubled(r) })
 }
 
-func troubled(r *metadata.Report) bool { return len(storagesIn(r, Probation)) > 0 }
+func troubled(r *metadata.Report) bool { return countIn(r, Probation) > 0 }
 
 // reportOf returns an entry's report, or nil if it has none that this release understands.
 func reportOf(e metadata.ServerEntry) *metadata.Report {
@@ -113,18 +113,26 @@ func storagesIn(r *metadata.Report, least State) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.Storages)), func(name string) bool { return stateOf(r.Storages[name]) < least })
 }
 
-// Isolated reports whether most of all storages don't answer a server.
-func Isolated(r *metadata.Report) bool { return 2*len(storagesIn(r, Unsure)) > len(r.Storages) }
+func countIn(r *metadata.Report, least State) (n int) {
+	for _, reach := range r.Storages {
+		n += oneIf(stateOf(reach) >= least)
+	}
+	return n
+}
 
-// peerStates returns what the servers say of each other.
+// Isolated reports whether most of all storages don't answer a server.
+func Isolated(r *metadata.Report) bool { return 2*countIn(r, Unsure) > len(r.Storages) }
+
+// peerStates returns what the servers say of each other. It takes more than half of the witnesses
+// to make a server Unreachable, so one bad link among three servers changes nothing.
 //
-// An isolated server is no witness, since its own network is in doubt. A witness counts only
-// against servers that more witnesses find silent than itself. So two servers that blame each other
-// change nothing, and the last report of a frozen server does not protect another frozen one.
+// An isolated server is no witness, unless all are isolated: its own network is in doubt. Nor does a
+// witness count for a server that fewer find silent than itself: its report may be its last one.
 func peerStates(entries []metadata.ServerEntry) map[string]State {
 	witnesses, blamed := map[string]*metadata.Report{}, map[string]int{}
+	some := slices.ContainsFunc(entries, func(e metadata.ServerEntry) bool { r := reportOf(e); return r != nil && !Isolated(r) })
 	for _, e := range entries {
-		if r := reportOf(e); r != nil && !Isolated(r) {
+		if r := reportOf(e); r != nil && (!some || !Isolated(r)) {
 			witnesses[e.Name] = r
 			for name, reach := range r.Servers {
 				if reach == metadata.ReachSilent {
@@ -135,23 +143,17 @@ func peerStates(entries []metadata.ServerEntry) map[string]State {
 	}
 	states := map[string]State{}
 	for _, e := range entries {
-		var better, silent, equal, doubts int
+		var all, silent, doubts int
 		for name, r := range witnesses {
-			if name == e.Name || blamed[name] > blamed[e.Name] {
-				continue
-			}
-			is := stateOf(r.Servers[e.Name])
-			equal++
-			doubts += oneIf(is != Able)
-			if blamed[name] < blamed[e.Name] {
-				better++
-				silent += oneIf(is == CutOff)
+			if name != e.Name && blamed[name] <= blamed[e.Name] {
+				is := stateOf(r.Servers[e.Name])
+				all, silent, doubts = all+1, silent+oneIf(is == CutOff), doubts+oneIf(is != Able)
 			}
 		}
 		switch {
-		case 2*silent > better:
+		case 2*silent > all:
 			states[e.Name] = Unreachable
-		case 2*doubts > equal:
+		case 2*doubts > all:
 			states[e.Name] = Probation
 		}
 	}

@@ -24,12 +24,16 @@ const (
 	firstProbeMax = 300 * time.Millisecond
 )
 
+// probeFunc asks a target once. A storage has only a name. It returns the number of the process that
+// has answered, or 0 if that is not known.
+type probeFunc func(ctx context.Context, target metadata.Server) (process uint64, err error)
+
 // contacts asks either all storages or all other servers, again and again, whether they answer.
 // Package assign draws the conclusions.
 type contacts struct {
 	fresh   func() assign.Contact
-	probe   func(ctx context.Context, target metadata.Server) error // a storage has only a name
-	changed func()                                                  // called when the report has changed
+	probe   probeFunc
+	changed func() // called when the report has changed
 
 	running sync.WaitGroup
 	mu      sync.Mutex
@@ -40,13 +44,14 @@ type contacts struct {
 // contact is guarded by contacts.mu.
 type contact struct {
 	assign.Contact
-	err    error         // of the last question
-	asked  chan struct{} // closed when the first question has ended
-	wanted time.Time     // when keep last named it
-	stop   context.CancelFunc
+	err     error         // of the last question
+	process uint64        // that answered last
+	asked   chan struct{} // closed when the first question has ended
+	wanted  time.Time     // when keep last named it
+	stop    context.CancelFunc
 }
 
-func newContacts(fresh func() assign.Contact, probe func(context.Context, metadata.Server) error, changed func()) *contacts {
+func newContacts(fresh func() assign.Contact, probe probeFunc, changed func()) *contacts {
 	return &contacts{fresh: fresh, probe: probe, changed: changed, all: map[metadata.Server]*contact{}, back: make(chan struct{})}
 }
 
@@ -78,7 +83,8 @@ func (c *contacts) ask(ctx context.Context, target metadata.Server, one *contact
 	asked := sync.OnceFunc(func() { close(one.asked) })
 	for ctx.Err() == nil {
 		probing, cancel := context.WithTimeout(ctx, probeMax)
-		c.note(one, c.probe(probing, target))
+		process, err := c.probe(probing, target)
+		c.note(one, process, err)
 		cancel()
 		asked()
 		select {
@@ -88,19 +94,20 @@ func (c *contacts) ask(ctx context.Context, target metadata.Server, one *contact
 	}
 }
 
-func (c *contacts) note(one *contact, err error) {
+func (c *contacts) note(one *contact, process uint64, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	before := one.Reach()
-	switch {
-	case err == nil:
+	if err == nil {
+		if process != one.process || process == 0 && errors.Is(one.err, errDeserted) {
+			one.Ended()
+		}
+		one.process = process
 		one.Answered()
 		if one.err != nil || before == metadata.ReachSilent {
 			close(c.back)
 			c.back = make(chan struct{})
 		}
-	case errors.Is(err, errDeserted):
-		one.Ended()
 	}
 	stranger := errors.Is(err, errStranger) != errors.Is(one.err, errStranger)
 	one.err = err
@@ -170,12 +177,12 @@ func (c *contacts) comesBack() <-chan struct{} {
 // probeStorage asks a storage about a partition that no log has. The answer passes all checks of
 // certificate, cluster and name, and does not wait for the disk: a slow disk is as slow for every
 // other server.
-func (s *Server) probeStorage(ctx context.Context, target metadata.Server) error {
+func (s *Server) probeStorage(ctx context.Context, target metadata.Server) (uint64, error) {
 	known := replication.Config{Storages: s.o.Storages, Find: s.o.Find}
 	storage, ok := known.Storage(target.Name)
 	if !ok {
-		return errors.New("storage " + target.Name + " is not known to this server")
+		return 0, errors.New("storage " + target.Name + " is not known to this server")
 	}
 	_, err := session.Answer(target.Name, storage.Confirm(ctx, session.Ask(math.MaxInt32)))
-	return err
+	return 0, err
 }

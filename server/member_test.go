@@ -390,6 +390,35 @@ func TestStopWithoutMetadata(t *testing.T) {
 	c.owners("a", "a")
 }
 
+// A server that is stopped answers what is in flight, also while it hands the partition over.
+func TestStopAnswersDuringHandOver(t *testing.T) {
+	c := startSeveral(t, 1, "a")
+	c.owners("a")
+	a := c.all["a"]
+	c.start("b")
+	c.owners("a")
+	require.NoError(t, a.member.refresh())
+	stream, err := a.client.Append(c.ctx)
+	require.NoError(t, err)
+	c.logs[0].Hold(true)
+	require.NoError(t, stream.Send(&clientpb.AppendRequest{Transactions: []*clientpb.Transaction{tx(0, 1)}}))
+	require.Eventually(t, func() bool { return c.logs[0].InFlight() == 1 }, waitMax, tick)
+
+	stopped := make(chan error, 1)
+	go func() { stopped <- a.Stop(c.ctx) }()
+	require.Eventually(t, func() bool {
+		a.mu.RLock()
+		defer a.mu.RUnlock()
+		return a.mu.stopped
+	}, waitMax, tick)
+	require.NoError(t, a.streams.Running().Err(), "the stream stays for the answer")
+	c.logs[0].Hold(false)
+	require.NoError(t, <-stopped)
+	answer, err := stream.Recv()
+	require.NoError(t, err)
+	require.Len(t, answer.GetCommitted(), 1)
+}
+
 // All servers have died, and others with new names start.
 func TestNobodyIsLeft(t *testing.T) {
 	c := startSeveral(t, 2, "a")

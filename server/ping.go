@@ -39,19 +39,19 @@ func (p *peers) ping(ctx context.Context, address string) (*serverpb.PingRespons
 	return serverpb.NewContactClient(conn).Ping(ctx, &serverpb.PingRequest{})
 }
 
-// probe returns nil if a server answers. A refusal is an answer, too: it may come from an older
+// probe returns no error if a server answers. A refusal is an answer, too: it may come from an older
 // release, or say that something is wrong with this server.
-func (p *peers) probe(ctx context.Context, s metadata.Server) error {
+func (p *peers) probe(ctx context.Context, s metadata.Server) (process uint64, err error) {
 	r, err := p.ping(ctx, s.Address)
 	switch code := status.Code(err); {
 	case err == nil && (r.GetClusterKey() != p.clusterKey || r.GetName() != s.Name):
-		return errStranger
+		return 0, errStranger
 	case err == nil, code == codes.Unimplemented, code == codes.PermissionDenied:
-		return nil
+		return r.GetProcess(), nil
 	case code == codes.Unavailable && p.refuses(ctx, s.Address):
-		return errDeserted
+		return 0, errDeserted
 	}
-	return err
+	return 0, err
 }
 
 // checkAddress returns an error if another process answers at this server's address. No answer

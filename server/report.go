@@ -76,8 +76,9 @@ func (m *member) newReport() *metadata.Report {
 			r.Problem = fmt.Sprintf("%.*s", problemMax, err)
 		}
 	}
-	for _, s := range m.others {
-		if reach, _ := m.servers.state(s); reach != metadata.ReachSound {
+	for _, s := range m.servers.targets() {
+		moved := slices.ContainsFunc(m.others, func(now metadata.Server) bool { return now.Name == s.Name && now != s })
+		if reach, _ := m.servers.state(s); reach != metadata.ReachSound && !moved {
 			r.Servers[s.Name] = reach
 		}
 	}

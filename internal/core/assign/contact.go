@@ -76,7 +76,7 @@ func (c *Contact) Tick() {
 // Answered says that an answer has come.
 func (c *Contact) Answered() {
 	switch {
-	case c.state == unknown, c.restarts && c.state == silent, c.state == probation && c.since >= c.probation:
+	case c.state == unknown, c.restarts, c.state == probation && c.since >= c.probation:
 		c.enter(sound)
 	case c.state == silent:
 		c.probation = min(max(2*c.probation, probationFirst), probationMax)
@@ -85,7 +85,7 @@ func (c *Contact) Answered() {
 	c.quiet, c.restarts = 0, false
 }
 
-// Ended says that nobody listens at a server's address. The next answer comes from a new process,
+// Ended says that a server's process has ended. The next answer comes from a new process,
 // which needs no probation.
 func (c *Contact) Ended() { c.restarts = true }
 

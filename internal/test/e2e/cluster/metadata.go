@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -31,6 +32,7 @@ const (
 type Metadata struct {
 	metadata.Store
 	changes *changes
+	reads   atomic.Int64
 
 	mu     sync.Mutex
 	outage Outage
@@ -75,8 +77,12 @@ func (m *Metadata) pass(ctx context.Context) error {
 	}
 }
 
+// Reads returns the number of calls of Get and List so far.
+func (m *Metadata) Reads() int64 { return m.reads.Load() }
+
 // Get implements [metadata.Store].
 func (m *Metadata) Get(ctx context.Context, key string) ([]byte, metadata.Version, error) {
+	m.reads.Add(1)
 	if err := m.pass(ctx); err != nil {
 		return nil, 0, &metadata.KeyError{Op: "get", Key: key, Err: err}
 	}
@@ -85,6 +91,7 @@ func (m *Metadata) Get(ctx context.Context, key string) ([]byte, metadata.Versio
 
 // List implements [metadata.Store].
 func (m *Metadata) List(ctx context.Context, key string) ([]string, error) {
+	m.reads.Add(1)
 	if err := m.pass(ctx); err != nil {
 		return nil, &metadata.KeyError{Op: "list", Key: key, Err: err}
 	}

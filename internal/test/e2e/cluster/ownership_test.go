@@ -7,7 +7,9 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -118,7 +120,6 @@ func (w *team) pause(d time.Duration) time.Duration {
 		longest = max(longest, time.Since(last))
 	}
 	w.gap = 0
-	w.t.Logf("longest pause in %v: %v", d, longest)
 	return longest
 }
 
@@ -221,6 +222,110 @@ func TestOnlyOwnerFreezes(t *testing.T) {
 		w.steady(2 * time.Second)
 		w.Server(owner).Kill()
 	})
+}
+
+// A server does not escape its probation by losing its entry.
+func TestProbationOutlastsTheEntry(t *testing.T) {
+	withTeam(t, 3, func(t *testing.T, w *team) {
+		ctx := t.Context()
+		each(w.inbound("c"), (*cluster.Link).Hold)
+		w.pause(3 * time.Second)
+		w.Server("c").Metadata.Suffer(cluster.Hanging)
+		w.Expire("c")
+		w.steady(2 * time.Second)
+		again := w.c.Meta.Session() // as ZooKeeper's client does in its next session
+		_, err := metadata.AnnounceServer(ctx, again, metadata.Server{Name: "c", Address: "c:1"})
+		require.NoError(t, err)
+		w.steady(2 * time.Second)
+		w.Server("c").Kill()
+	})
+}
+
+// A server comes back after a long time, and is stopped at once. Nobody has to wait for a connection
+// to it, or fence it.
+func TestHandOverAfterDowntime(t *testing.T) {
+	withTeam(t, 2, func(t *testing.T, w *team) {
+		name := w.owners()[1]
+		w.Server(name).Kill()
+		w.pause(15 * time.Second)
+		w.Server("c").Stop(t.Context())
+		s := w.Start(name, nil)
+		w.pause(time.Second)
+		require.Contains(t, w.owners(), name)
+		began := time.Now()
+		s.Stop(t.Context())
+		require.Less(t, time.Since(began), 100*time.Millisecond)
+		require.Less(t, w.pause(time.Second), 300*time.Millisecond)
+	})
+}
+
+// Disks that are slow are slow for every server.
+func TestSlowDisksMoveNothing(t *testing.T) {
+	withTeam(t, 3, func(t *testing.T, w *team) {
+		before := w.Assignment()
+		slow := func(by time.Duration) {
+			for _, s := range w.c.Storages {
+				s.Slow(by)
+			}
+		}
+		slow(time.Second)
+		require.Less(t, w.pause(6*time.Second), 5*time.Second)
+		slow(3 * time.Second) // longer than a storage may be silent
+		w.pause(8 * time.Second)
+		slow(0)
+		w.pause(8 * time.Second)
+		w.steady(time.Second)
+		require.Equal(t, before, w.Assignment())
+	})
+}
+
+// While a majority of the storages is down, the partitions don't ask the metadata again and again.
+// They still open as soon as it is back.
+func TestStorageOutageSparesTheMetadata(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := cluster.New(t, cluster.Options{Partitions: 128})
+		s := c.Team("a").Server("a")
+		require.NoError(t, s.Ready(t.Context()))
+		c.Storages[0].Stop()
+		c.Storages[1].Stop()
+		time.Sleep(6 * time.Second)
+		before := s.Metadata.Reads()
+		time.Sleep(8 * time.Second)
+		require.Less(t, (s.Metadata.Reads()-before)/8, int64(200), "reads a second")
+		c.Storages[0].Start()
+		time.Sleep(3 * time.Second)
+		require.NoError(t, s.Healthy())
+	})
+}
+
+// The metadata refuses all changes, and only says that their outcome is unknown.
+func TestRefusedAssignmentIsNotRepeatedAtOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		var refused atomic.Int64
+		s := cluster.New(t, cluster.Options{}).Team().Start("a", func(_ *cluster.Server, o *server.Options) {
+			o.Metadata, o.Logger = refusing{o.Metadata, &refused}, slog.New(slog.NewTextHandler(&log, nil))
+		})
+		time.Sleep(10 * time.Second)
+		s.Stop(t.Context())
+		require.InDelta(t, 15, refused.Load(), 5)
+		require.Equal(t, 1, strings.Count(log.String(), "level=WARN"), log.String())
+		require.Contains(t, log.String(), "unknown outcome")
+	})
+}
+
+type refusing struct {
+	metadata.Store
+	refused *atomic.Int64
+}
+
+func (r refusing) Set(context.Context, string, []byte, metadata.Version) (metadata.Version, error) {
+	if r.refused.Add(1) > 1000 {
+		return 0, metadata.ErrClosed // otherwise a busy loop would keep the time from passing
+	}
+	return 0, metadata.ErrUnknown
 }
 
 // The entries of the dead servers stay in the metadata all the time.

@@ -133,7 +133,7 @@ func (d *Directory) replaceLocked(storages []metadata.Storage) (old []*Client, e
 			continue
 		}
 		o := d.o
-		o.Name, o.Address = name, address
+		o.Name, o.Address, o.directory = name, address, d
 		c, err := New(o)
 		if err != nil {
 			errs = append(errs, err)

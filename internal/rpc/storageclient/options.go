@@ -32,6 +32,8 @@ type Options struct {
 	Credentials credentials.TransportCredentials                // default: no TLS
 	Dial        func(context.Context, string) (net.Conn, error) // default: TCP
 	Logger      *slog.Logger                                    // default: no logs
+
+	directory *Directory // that made the client, or nil
 }
 
 func (o Options) withDefaults() (Options, error) {

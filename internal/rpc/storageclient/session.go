@@ -13,7 +13,7 @@ import (
 // Open makes the promise of a session durable and returns the replica's state.
 func (c *Client) Open(ctx context.Context, m session.Open) (session.Promise, error) {
 	r, err := c.api.Open(c.calling(ctx), &storagepb.OpenRequest{
-		Partition: int32(m.Partition), Session: int64(m.Session), After: int64(m.After), Create: c.o.CreateReplicas,
+		Partition: int32(m.Partition), Session: int64(m.Session), After: int64(m.After), Create: c.o.CreateReplicas, Storages: c.o.directory.addresses(),
 	})
 	if err != nil {
 		return session.Promise{}, c.problem(err)
@@ -42,10 +42,7 @@ func (c *Client) Copy(ctx context.Context, m session.Copy) error {
 
 // Install makes the replica a part of the session. When it returns, this is durable.
 func (c *Client) Install(ctx context.Context, m session.Install) error {
-	_, err := c.api.Install(c.calling(ctx), &storagepb.InstallRequest{
-		Partition: int32(m.Partition), Session: int64(m.Session), Incarnation: uint64(m.Replica.Incarnation), Start: uint64(m.Replica.Start), Last: int64(m.Last),
-	})
-	return c.problem(err)
+	return c.InstallAmong(ctx, m, nil)
 }
 
 // Read returns whole records: at least the first, at most up to last, and as many as the

@@ -153,7 +153,7 @@ func (s *Session) call(storage string, o session.Output) {
 	}
 	ctx, cancel := context.WithTimeoutCause(s.ctx, s.c.AnswerMax, s.noAnswer())
 	defer cancel()
-	e, err := request(ctx, to, o)
+	e, err := request(ctx, amongMembers{to, s}, o)
 	if err != nil {
 		if ctx.Err() != nil {
 			err = context.Cause(ctx)

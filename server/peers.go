@@ -71,7 +71,7 @@ func (p *peers) keep(servers []metadata.Server, a metadata.Assignment, self stri
 		if !wanted[address] {
 			delete(p.conns, address)
 			delete(p.emptied, address)
-			_ = conn.Close()
+			p.running.Go(func() { _ = conn.Close() }) // this takes seconds if the server takes no data
 		}
 	}
 }

@@ -188,7 +188,7 @@ func (r *router) api(addr string) (clientpb.WaltzClient, error) {
 
 func (r *router) closeSpare(addr string) {
 	if conn := r.spares[addr]; conn != nil {
-		_ = conn.Close() // nothing uses it any more, so an error has no consequence
+		r.c.closeLater(conn)
 		delete(r.spares, addr)
 	}
 }

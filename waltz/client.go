@@ -119,8 +119,8 @@ func (c *Client) Close() error {
 	links := c.links
 	c.links = nil
 	c.mu.Unlock()
-	for addr := range c.router.spares {
-		c.router.closeSpare(addr)
+	for _, conn := range c.router.spares {
+		_ = conn.Close()
 	}
 	for _, l := range links {
 		_ = l.conn.Close() // nothing uses it any more, so an error has no consequence

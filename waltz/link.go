@@ -66,7 +66,13 @@ func (c *Client) addLink(addr string) error {
 // end closes a link that is no longer used.
 func (l *link) end() {
 	l.cancel()
-	_ = l.conn.Close() // nothing uses it any more, so an error has no consequence
+	l.c.closeLater(l.conn)
+}
+
+// closeLater closes a connection in the background. That takes seconds if its server takes no data.
+// Only the router calls it.
+func (c *Client) closeLater(conn *grpc.ClientConn) {
+	c.spawn(func() { _ = conn.Close() }) // nothing uses it any more, so an error has no consequence
 }
 
 func (l *link) openAppend(ctx context.Context) (grpc.ClientStream, error) {

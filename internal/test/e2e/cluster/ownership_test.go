@@ -188,7 +188,7 @@ func TestSickServerLosesItsPartitions(t *testing.T) {
 		{"two storages refuse it", two, cut, cluster.NoOutage, 4 * time.Second, "has cut the link"},
 		{"nothing gets out", (*team).outbound, hold, cluster.NoOutage, 4 * time.Second, "storage nodes: s1, s2, s3"},
 	} {
-		for _, sick := range []string{"a", "c"} {
+		for _, sick := range names[:sized(1, 3)] {
 			t.Run(fault.name+"/"+sick, func(t *testing.T) {
 				withTeam(t, 3, func(t *testing.T, w *team) {
 					links := fault.links(w, sick)
@@ -284,7 +284,7 @@ func TestSlowDisksMoveNothing(t *testing.T) {
 func TestStorageOutageSparesTheMetadata(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := cluster.New(t, cluster.Options{Partitions: 128})
+		c := cluster.New(t, cluster.Options{Partitions: 96})
 		s := c.Team("a").Server("a")
 		require.NoError(t, s.Ready(t.Context()))
 		c.Storages[0].Stop()

@@ -63,8 +63,8 @@ type ReadOptions struct {
 // Read passes verified records to take, as they are in the log. Each partition's come in order and
 // without gaps. The partitions take turns. take may keep a frame, which holds its whole object in memory.
 //
-// Read stops at the first [*DamageError]. It does not look at objects after the last wanted record,
-// and at few before the first.
+// Read stops at the first [*DamageError]. It looks at few objects before the first wanted record. With
+// Until, damage after the last one does not count.
 func (r *Reader) Read(ctx context.Context, o ReadOptions, take func(record.Frame, record.Span) error) error {
 	if o.From == nil {
 		o.From = make([]txn.ID, r.Partitions)
@@ -78,7 +78,7 @@ func (r *Reader) Read(ctx context.Context, o ReadOptions, take func(record.Frame
 	}
 	c := newCut(r, o)
 	for obj, err := range objects(ctx, r.store, p.objects, r.objects) {
-		if c.open == 0 {
+		if c.open == 0 && o.Until != 0 {
 			return nil
 		}
 		if err == nil {

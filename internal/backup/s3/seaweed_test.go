@@ -1,0 +1,162 @@
+package s3
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/process"
+	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/waltz"
+	"github.com/waltz-log/waltz/waltz/waltztest"
+)
+
+const identities = `{"identities": [{"name": "tester", "credentials": [{"accessKey": "tester", "secretKey": "top-secret"}], "actions": ["Admin", "Read", "List", "Write"]}]}`
+
+// seaweed starts SeaweedFS on the loopback interface, with the bucket "backups", and returns its endpoint.
+func seaweed(t *testing.T) string {
+	t.Helper()
+	if !slices.ContainsFunc([]string{"micromamba", "mamba", "conda"}, func(name string) bool { _, err := exec.LookPath(name); return err == nil }) {
+		t.Skip("SeaweedFS comes from conda-forge, and needs micromamba, mamba or conda in PATH")
+	}
+	get := exec.CommandContext(t.Context(), "../../../scripts/get-conda.sh", "seaweedfs=4.18")
+	get.Stderr = t.Output()
+	bin, err := get.Output()
+	require.NoError(t, err)
+
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "s3.json"), []byte(identities), 0o600))
+	args := []string{
+		"server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.peers=none", "-master.volumeSizeLimitMB=64",
+		"-volume.max=32", "-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3", "-s3.config=s3.json", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0",
+	}
+	ports, err := process.FreePorts(8)
+	require.NoError(t, err)
+	for i, part := range []string{"s3", "master", "volume", "filer"} {
+		args = append(args, fmt.Sprintf("-%s.port=%d", part, ports[2*i]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[2*i+1]))
+	}
+	cmd := exec.Command(filepath.Join(strings.TrimSpace(string(bin)), "weed"), args...)
+	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}
+	log := filepath.Join(dir, "log")
+	child, err := process.Start(cmd, process.Options{Log: log, Orphan: syscall.SIGKILL})
+	require.NoError(t, err)
+	t.Cleanup(func() { child.Kill() })
+
+	endpoint := "http://" + process.Address(ports[0])
+	s := open(t, Address{Bucket: "backups", Endpoint: endpoint})
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	defer cancel()
+	err = process.Until(ctx, child.Alive, func(ctx context.Context) error {
+		made := s.client.MakeBucket(ctx, "backups", minio.MakeBucketOptions{}) // an earlier try may have made it
+		if err := s.Replace(ctx, "ready", bytes.Repeat([]byte("x"), 1<<20)); err != nil {
+			return errors.Join(made, err)
+		}
+		return nil
+	})
+	require.NoError(t, err, process.Tail(log, 30))
+	return endpoint
+}
+
+func open(t *testing.T, a Address, env ...string) *Store {
+	t.Helper()
+	s, err := New(a, environment(env...))
+	require.NoError(t, err)
+	t.Cleanup(s.Close)
+	return s
+}
+
+func TestOnSeaweedFS(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	endpoint := seaweed(t)
+	at := func(prefix string) Address { return Address{Bucket: "backups", Prefix: prefix, Endpoint: endpoint} }
+
+	t.Run("one of many creates an object", func(t *testing.T) {
+		s := open(t, at("race"), "AWS_REGION", "")
+		_, err := s.Get(t.Context(), "a")
+		require.ErrorIs(t, err, fs.ErrNotExist)
+		var g errgroup.Group
+		won := make(chan []byte, 8)
+		for i := range byte(cap(won)) {
+			g.Go(func() error {
+				err := s.Create(t.Context(), "a", []byte{i})
+				if err == nil {
+					won <- []byte{i}
+				} else if !errors.Is(err, fs.ErrExist) {
+					return err
+				}
+				return nil
+			})
+		}
+		require.NoError(t, g.Wait())
+		require.Len(t, won, 1)
+		got, err := s.Get(t.Context(), "a")
+		require.NoError(t, err)
+		require.Equal(t, <-won, got)
+	})
+
+	t.Run("mistakes", func(t *testing.T) {
+		_, err := backup.Open(t.Context(), open(t, at("nothing")))
+		require.ErrorIs(t, err, backup.ErrNoBackup)
+		_, err = backup.Open(t.Context(), open(t, Address{Bucket: "absent", Endpoint: endpoint}))
+		require.ErrorContains(t, err, "has no bucket absent")
+		_, err = backup.Open(t.Context(), open(t, at("nothing"), "AWS_SECRET_ACCESS_KEY", "wrong"))
+		require.ErrorContains(t, err, "answers SignatureDoesNotMatch")
+	})
+
+	t.Run("two backups at once, and a lost object", func(t *testing.T) {
+		c, s := waltztest.New(t, 2).Client(), open(t, at("a/log"))
+		var want [2][]byte
+		for round := range 2 {
+			for i := range 40 {
+				data := bytes.Repeat([]byte{byte(round), byte(i)}, 128<<10)
+				_, err := c.Append(t.Context(), waltz.Partition(i%2), waltz.Transaction{Data: data})
+				require.NoError(t, err)
+				want[i%2] = append(want[i%2], data...)
+			}
+			var g errgroup.Group
+			for range 2 {
+				g.Go(func() error {
+					_, err := backup.Run(t.Context(), c, s, backup.Options{Timeout: time.Minute})
+					return err
+				})
+			}
+			require.NoError(t, g.Wait())
+		}
+		r, err := backup.Open(t.Context(), s)
+		require.NoError(t, err)
+		var got [2][]byte
+		require.NoError(t, r.Read(t.Context(), backup.ReadOptions{}, func(f record.Frame, _ record.Span) error {
+			for r := range f.Trusted() {
+				got[r.Partition] = append(got[r.Partition], r.Data...)
+			}
+			return nil
+		}))
+		require.True(t, bytes.Equal(want[0], got[0]) && bytes.Equal(want[1], got[1]))
+
+		report, err := backup.Verify(t.Context(), s, nil)
+		require.NoError(t, err)
+		require.Empty(t, report.Damage)
+		last := fmt.Sprintf("objects/000000/%04d", report.Objects-1)
+		require.NoError(t, s.client.RemoveObject(t.Context(), "backups", "a/log/"+last, minio.RemoveObjectOptions{}))
+		report, err = backup.Verify(t.Context(), s, nil)
+		require.NoError(t, err)
+		require.Equal(t, []*backup.DamageError{{Store: "s3://backups/a/log", Object: last, Reason: "is missing"}}, report.Damage)
+	})
+}

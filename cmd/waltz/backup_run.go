@@ -38,7 +38,7 @@ transactions that are in the backup.
 	f := cmd.Flags()
 	f.String("to", "", "where the backup is: a folder or s3://BUCKET/PREFIX")
 	f.Bool("follow", false, "go on copying new transactions until the process is stopped")
-	f.Duration("interval", time.Second, "with --follow, the time between two copies; each makes an object if there is news")
+	f.Duration("interval", time.Second, "with --follow, the longest time between two copies; each makes an object if there is news")
 	f.String("metrics-listen", "", "address of Prometheus metrics at /metrics and of health at /healthz, host:port (default: none)")
 	need(cmd, "to")
 	config.Check(f.Lookup("to"), orEmpty(func(text string) error {

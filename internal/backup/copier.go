@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +37,7 @@ type copier struct {
 	asks    chan struct{} // has a token for each running call
 	streams chan struct{} // has a token for each running read
 	full    chan struct{} // has a token if the next object is full
+	headDue bool // the head must be written at the end of the round; only run uses it
 
 	mu         sync.Mutex
 	w          *Writer
@@ -65,14 +67,23 @@ func (c *copier) run(ctx context.Context) error {
 	if !c.r.Follow {
 		return c.once(ctx)
 	}
-	for round := 0; ; round++ {
-		due, cancel := context.WithTimeout(ctx, c.r.Interval)
+	for round, pace := 0, c.r.Interval; ; round++ {
+		before := c.r.result.Added.Bytes
+		due, cancel := context.WithTimeout(ctx, pace)
 		err := c.follow(ctx, round, due.Done())
 		cancel()
 		if err != nil {
 			return err
 		}
+		pace = c.r.nextPace(pace, c.r.result.Added.Bytes-before)
 	}
+}
+
+// nextPace returns the length of the next round, after one that has found some bytes. A busy log gets
+// shorter rounds, of three quarters of an object each. Then the servers still have the records in memory.
+func (o *Options) nextPace(last time.Duration, bytes int64) time.Duration {
+	fitting := float64(last) * float64(o.ObjectBytes) * 0.75 / float64(max(bytes, 1))
+	return max(o.Interval/8, time.Duration(min(fitting, float64(o.Interval))))
 }
 
 // once does a single round, however long it takes.
@@ -81,6 +92,7 @@ func (c *copier) once(ctx context.Context) error {
 		return err
 	}
 	kindsErr := c.addKinds(ctx) // the records are worth storing without them
+	c.headDue = true
 	if err := c.flush(ctx, true); err != nil {
 		return err
 	}
@@ -95,8 +107,8 @@ func (c *copier) once(ctx context.Context) error {
 
 // follow does one round, and returns when the next one is due.
 func (c *copier) follow(ctx context.Context, round int, due <-chan struct{}) error {
-	quiet := round%quietRounds == 0
-	if quiet {
+	if round%quietRounds == 0 {
+		c.headDue = true
 		c.tasks.Go(func() {
 			if err := c.addKinds(ctx); err != nil {
 				c.r.Logger.Debug("the backup's names of kinds may be out of date", "error", err)
@@ -106,7 +118,7 @@ func (c *copier) follow(ctx context.Context, round int, due <-chan struct{}) err
 	if err := c.wait(ctx, c.start(ctx, round), due); err != nil {
 		return err
 	}
-	if err := c.flush(ctx, quiet); err != nil {
+	if err := c.flush(ctx, true); err != nil {
 		return err
 	}
 	return c.wait(ctx, nil, due)
@@ -286,16 +298,11 @@ func (c *copier) addKinds(ctx context.Context) error {
 	return err
 }
 
-// flush stores what was added. If that is nothing, it writes only if always is set.
-func (c *copier) flush(ctx context.Context, always bool) error {
+// flush stores what was added. At the end of a round, it also writes the head if that is due.
+func (c *copier) flush(ctx context.Context, endOfRound bool) error {
 	s, current, newStamp := c.seal()
-	if s.records != nil || always {
-		if err := c.store(ctx, s, newStamp); err != nil {
-			if ctx.Err() != nil {
-				return context.Cause(ctx)
-			}
-			return err
-		}
+	if err := c.store(ctx, s, newStamp, endOfRound); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
 	}
 	if c.r.Monitor.current(current) {
 		c.r.Logger.Info("backup has caught up")
@@ -323,26 +330,29 @@ func (c *copier) seal() (s sealed, current time.Time, newStamp bool) {
 	return s, current, newStamp
 }
 
-func (c *copier) store(ctx context.Context, s sealed, newStamp bool) error {
+func (c *copier) store(ctx context.Context, s sealed, newStamp, endOfRound bool) error {
+	if c.headDue = c.headDue || s.records != nil; !c.headDue {
+		return nil
+	}
 	if newStamp {
 		if err := c.r.compareAll(ctx, s.Ends); err != nil {
 			return err
 		}
 	}
-	if len(s.records) < c.r.ObjectBytes { // full objects are in a hurry, and a small one follows them
+	// A full object is stored with a single request, but not all of a long round.
+	withHead := endOfRound || c.w.objects%stateEvery == 0
+	if withHead {
 		if err := c.r.checkPresent(ctx); err != nil {
 			return err
 		}
 	}
-	objects := c.w.objects
-	err := c.w.write(ctx, s)
-	if err == nil || c.w.objects > objects {
-		r := &c.r.result
-		recordsBefore, bytesBefore := r.Size()
-		records, bytes := s.Size()
-		r.Added = Counts{r.Added.Objects + c.w.objects - objects, r.Added.Records + records - recordsBefore, r.Added.Bytes + bytes - bytesBefore}
-		r.State = s.State
-		c.r.Monitor.stored(r)
+	if err := c.w.writeObject(ctx, s); err != nil {
+		return err
 	}
-	return err
+	c.r.count(s)
+	if !withHead {
+		return nil
+	}
+	c.headDue = !endOfRound
+	return c.w.writeHead(ctx, s)
 }

@@ -27,7 +27,7 @@
 // # Crashes, and two writers
 //
 // An object appears whole or not at all, is only created if it does not exist, and never changes.
-// Its creation is the commit. The head is replaced afterwards, so it is a lower bound: objects after
+// Its creation is the commit. The head is replaced later, so it is a lower bound: objects after
 // it belong to the backup. If two writers create the same object, one fails. It reads what the other
 // has written, compares that with its log, and goes on from there.
 //

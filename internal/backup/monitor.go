@@ -61,7 +61,7 @@ func (m *Monitor) opened(s *State) {
 	}
 	// A time in the future is from a wrong clock, and would hide the lag.
 	if t := s.Complete().Time(); s.Complete() != 0 && t.After(m.upTo) && t.Before(time.Now()) {
-		m.upTo = t
+		m.currentLocked(t)
 	}
 }
 
@@ -83,6 +83,10 @@ func (m *Monitor) stored(r *Result) {
 func (m *Monitor) current(t time.Time) (recovered bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	return m.currentLocked(t)
+}
+
+func (m *Monitor) currentLocked(t time.Time) (recovered bool) {
 	if !t.IsZero() {
 		m.upTo = t
 	}

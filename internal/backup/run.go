@@ -19,7 +19,7 @@ type Options struct {
 	// Follow makes Run go on until its context ends, also while the log or the store is unreachable.
 	Follow bool
 	// Interval is the time between two looks at the log. Each look that finds something new makes one
-	// object. Default: 1 s.
+	// object. A log that fills an object sooner is looked at more often. Default: 1 s.
 	Interval time.Duration
 	// Timeout is how long the log may take for one answer. Default: 10 s.
 	Timeout time.Duration
@@ -74,6 +74,9 @@ func Run(ctx context.Context, c *waltz.Client, s Store, o Options) (Result, erro
 	if o.Follow && ctx.Err() != nil && !final(err) {
 		err = nil
 		r.finish(ctx)
+	}
+	if errors.Is(err, waltz.ErrOtherCluster) {
+		err = fmt.Errorf("%w: %w. If the log was restored or made again, back it up to a new, empty destination", ErrOtherLog, err)
 	}
 	return r.result, err
 }
@@ -156,6 +159,19 @@ func (r *run) finish(ctx context.Context) {
 	if err := r.repeat(ctx); err != nil {
 		r.Logger.Warn("backup stops, and may lack the latest transactions", "error", err)
 	}
+}
+
+// count adds what was stored to the result.
+func (r *run) count(s sealed) {
+	recordsBefore, bytesBefore := r.result.Size()
+	records, bytes := s.Size()
+	r.result.State = s.State
+	r.result.Added.Records += records - recordsBefore
+	r.result.Added.Bytes += bytes - bytesBefore
+	if s.records != nil {
+		r.result.Added.Objects++
+	}
+	r.Monitor.stored(&r.result)
 }
 
 // final reports whether trying again does not help.

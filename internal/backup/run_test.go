@@ -32,6 +32,7 @@ type testLog struct {
 	files      *vfs.Mem
 	client     *waltz.Client
 	calls      atomic.Int64 // of clients from dial
+	silent     atomic.Bool  // partition 1 answers no calls
 }
 
 // withLog runs a test on a new log, with a clock that only moves while everything waits.
@@ -70,6 +71,9 @@ func (l *testLog) dial() *waltz.Client {
 	}}
 	count := grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, in, out any, cc *grpc.ClientConn, call grpc.UnaryInvoker, o ...grpc.CallOption) error {
 		l.calls.Add(1)
+		if r, ok := in.(interface{ GetPartition() int32 }); ok && r.GetPartition() == 1 && l.silent.Load() {
+			<-ctx.Done()
+		}
 		return call(ctx, method, in, out, cc, o...)
 	})
 	c, err := waltz.Dial(l.t.Context(), "test://log", waltz.Options{Schemes: []waltz.Scheme{scheme}, GRPC: []grpc.DialOption{count}})
@@ -215,7 +219,7 @@ func TestAnotherBackupAtAnyWrite(t *testing.T) {
 			require.NoError(t, err)
 			require.Len(t, s.objects, int(head.Number)+1, "the head knows every object")
 			if left > 0 {
-				require.Greater(t, writes, 6)
+				require.Greater(t, writes, 5)
 				return
 			}
 		}
@@ -337,6 +341,51 @@ func TestFollowGoesOnThroughOutages(t *testing.T) {
 		}
 		require.NoError(t, f.stop())
 	})
+}
+
+func TestSilentPartitionHoldsUpNoOther(t *testing.T) {
+	t.Parallel()
+	withLog(t, 2, func(t *testing.T, l *testLog) {
+		s := newMemory()
+		l.append(0, 1)
+		l.append(1, 1)
+		f := follow(t, l.client, s, Options{})
+		synctest.Wait()
+		l.silent.Store(true)
+		for stored := int64(3); stored < 15; stored++ {
+			l.append(0, 1)
+			time.Sleep(2*time.Second + 1)
+			require.Equal(t, stored, f.Status().Stored)
+		}
+		require.Greater(t, f.Status().Lag, 20*time.Second)
+		require.ErrorContains(t, f.Status().Trouble, "partition 1")
+		r, err := Open(t.Context(), s)
+		require.NoError(t, err)
+		require.Greater(t, time.Since(r.Complete().Time()), 20*time.Second)
+		l.silent.Store(false)
+	})
+}
+
+func TestFollowEndsIfAnotherLogTakesTheAddress(t *testing.T) {
+	t.Parallel()
+	withLog(t, 1, func(t *testing.T, l *testLog) {
+		f := follow(t, l.client, newMemory(), Options{})
+		synctest.Wait()
+		l.stop()
+		l.start(vfs.NewMem())
+		time.Sleep(time.Minute)
+		require.ErrorIs(t, f.stop(), ErrOtherLog)
+	})
+}
+
+func TestBusyLogIsCopiedMoreOften(t *testing.T) {
+	t.Parallel()
+	o := Options{Interval: time.Second, ObjectBytes: 4000}
+	require.Equal(t, time.Second, o.nextPace(time.Second, 0))
+	require.Equal(t, time.Second/4, o.nextPace(time.Second, 12000))
+	require.Equal(t, time.Second/4, o.nextPace(time.Second/4, 3000))
+	require.Equal(t, time.Second/8, o.nextPace(time.Second/4, 1<<30))
+	require.Equal(t, time.Second, o.nextPace(time.Second/8, 10))
 }
 
 func TestFollowGivesUpIfTheStoreNeverWorked(t *testing.T) {

@@ -136,7 +136,13 @@ func (w *Writer) AddKinds(names []string) {
 
 // Flush stores what was added as one object, if there is anything, and then the head. The error can be
 // [ErrOvertaken].
-func (w *Writer) Flush(ctx context.Context) error { return w.write(ctx, w.seal()) }
+func (w *Writer) Flush(ctx context.Context) error {
+	s := w.seal()
+	if err := w.writeObject(ctx, s); err != nil {
+		return err
+	}
+	return w.writeHead(ctx, s)
+}
 
 // sealed is what one flush stores.
 type sealed struct {
@@ -145,7 +151,7 @@ type sealed struct {
 	withAll bool   // the object must have the state
 }
 
-// seal ends the next object. While write stores it, another goroutine may add to the one after it.
+// seal ends the next object. While it is stored, another goroutine may add to the one after it.
 func (w *Writer) seal() sealed {
 	s := sealed{State: w.clone(), withAll: w.newKinds}
 	if len(w.buf) > prefixSize || w.newKinds {
@@ -154,21 +160,28 @@ func (w *Writer) seal() sealed {
 	return s
 }
 
-// write stores what seal has returned. It must have returned before the next seal.
-func (w *Writer) write(ctx context.Context, s sealed) error {
-	if s.records != nil {
-		x := index{Number: w.objects, Previous: w.sum, Complete: s.Complete()}
-		if s.withAll || x.Number%stateEvery == 0 {
-			x.State = &s.State
-		}
-		data, sum := finish(s.records, x)
-		if err := w.store.Create(ctx, objectName(x.Number), data); errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("%w in %s", ErrOvertaken, w.store)
-		} else if err != nil {
-			return fmt.Errorf("write %s in %s: %w", objectName(x.Number), w.store, err)
-		}
-		w.objects, w.sum, w.spare = w.objects+1, sum, data
+// writeObject stores the object that seal has returned, if there is one. It must have returned before the
+// next seal.
+func (w *Writer) writeObject(ctx context.Context, s sealed) error {
+	if s.records == nil {
+		return nil
 	}
+	x := index{Number: w.objects, Previous: w.sum, Complete: s.Complete()}
+	if s.withAll || x.Number%stateEvery == 0 {
+		x.State = &s.State
+	}
+	data, sum := finish(s.records, x)
+	if err := w.store.Create(ctx, objectName(x.Number), data); errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("%w in %s", ErrOvertaken, w.store)
+	} else if err != nil {
+		return fmt.Errorf("write %s in %s: %w", objectName(x.Number), w.store, err)
+	}
+	w.objects, w.sum, w.spare = w.objects+1, sum, data
+	return nil
+}
+
+// writeHead stores the head, after writeObject.
+func (w *Writer) writeHead(ctx context.Context, s sealed) error {
 	if err := w.store.Replace(ctx, headName, (&position{s.State, w.objects, w.sum}).head()); err != nil {
 		return fmt.Errorf("write %s in %s: %w", headName, w.store, err)
 	}

@@ -43,20 +43,27 @@ func seaweed(t *testing.T) string {
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "s3.json"), []byte(identities), 0o600))
 	args := []string{
-		"server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.peers=none", "-master.volumeSizeLimitMB=64",
+		"server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.peers=none", "-master.volumeSizeLimitMB=1024",
 		"-volume.max=32", "-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3", "-s3.config=s3.json", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0",
 	}
 	ports, err := process.FreePorts(8)
 	require.NoError(t, err)
-	for i, part := range []string{"s3", "master", "volume", "filer"} {
+	parts := []string{"s3", "master", "volume", "filer"}
+	for i, part := range parts {
 		args = append(args, fmt.Sprintf("-%s.port=%d", part, ports[2*i]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[2*i+1]))
 	}
 	cmd := exec.Command(filepath.Join(strings.TrimSpace(string(bin)), "weed"), args...)
-	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "TMPDIR=" + dir}
+	// While a new master adds more than one volume, it refuses some writes.
+	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "TMPDIR=" + dir, "WEED_MASTER_VOLUME_GROWTH_COPY_1=1"}
 	log := filepath.Join(dir, "log")
 	child, err := process.Start(cmd, process.Options{Log: log, Orphan: syscall.SIGKILL})
 	require.NoError(t, err)
-	t.Cleanup(func() { child.Kill() })
+	t.Cleanup(func() {
+		child.Kill()
+		for i, part := range parts {
+			_ = os.Remove(fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%d.sock", part, ports[2*i+1])) // no flag moves them
+		}
+	})
 
 	endpoint := "http://" + process.Address(ports[0])
 	s := open(t, Address{Bucket: "backups", Endpoint: endpoint})
@@ -64,7 +71,11 @@ func seaweed(t *testing.T) string {
 	defer cancel()
 	err = process.Until(ctx, child.Alive, func(ctx context.Context) error {
 		made := s.client.MakeBucket(ctx, "backups", minio.MakeBucketOptions{}) // an earlier try may have made it
-		if err := s.Replace(ctx, "ready", bytes.Repeat([]byte("x"), 1<<20)); err != nil {
+		var writes errgroup.Group
+		for i := range 8 {
+			writes.Go(func() error { return s.Replace(ctx, fmt.Sprint("ready/", i), []byte("yes")) })
+		}
+		if err := writes.Wait(); err != nil {
 			return errors.Join(made, err)
 		}
 		return nil

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -49,12 +50,17 @@ func openDestination(cmd *cobra.Command, flag string) (backup.Store, error) {
 	return store, nil
 }
 
+// withPassword matches a mistyped address with a password. It must not pass for a folder, whose name is printed.
+var withPassword = regexp.MustCompile(`(?i):.*@|password=`)
+
 // parseDestination returns either a folder or an address in S3. Its errors don't repeat the text.
 func parseDestination(text string) (dir string, bucket s3.Address, err error) {
 	switch {
 	case strings.HasPrefix(text, "s3:"):
 		bucket, err = s3.Parse(text)
 		return "", bucket, err
+	case withPassword.MatchString(strings.TrimPrefix(text, "file:")):
+		return "", bucket, errors.New("want a folder or s3://BUCKET/PREFIX, without a password")
 	case strings.HasPrefix(text, "file:"):
 		u, err := url.Parse(text)
 		if err != nil || u.Host != "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || !strings.HasPrefix(u.Path, "/") {

@@ -20,9 +20,27 @@ import (
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/process"
 	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/safeurl/safeurltest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
+
+func TestDestinationsThatAreFolders(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"backup": "backup", "/my backups/me@home": "/my backups/me@home", "/backups/2026-01-31T12:00": "/backups/2026-01-31T12:00",
+		"/backups/day=31": "/backups/day=31", "file:///my%20backups": "/my backups", `C:\backups`: `C:\backups`,
+	} {
+		dir, _, err := parseDestination(text)
+		require.NoError(t, err, text)
+		require.Equal(t, want, dir)
+	}
+	for _, form := range safeurltest.Forms() {
+		_, _, err := parseDestination(form)
+		require.Error(t, err, form)
+		require.Empty(t, safeurltest.Found(err.Error()))
+	}
+}
 
 // A service appends to its embedded log. Two backups follow it, and are killed again and again.
 func TestBackupOfARunningServiceSurvivesKills(t *testing.T) {

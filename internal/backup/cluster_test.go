@@ -7,12 +7,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/admin"
 	"github.com/waltz-log/waltz/internal/test/e2e/cluster"
+	"github.com/waltz-log/waltz/waltz"
 )
+
+const patience = 2 * time.Minute
 
 func TestTwoFollowersThroughFailovers(t *testing.T) {
 	t.Parallel()
-	const patience = 2 * time.Minute
 	c := cluster.New(t, cluster.Options{Partitions: 3, Storage: cluster.Small})
 	c.StartServer()
 	c.Whole(patience)
@@ -39,4 +42,42 @@ func TestTwoFollowersThroughFailovers(t *testing.T) {
 	}
 	require.True(t, slices.Equal(recordsOf(t, c.Dial()), contents(t, s)))
 	load.Judge(patience)
+}
+
+func TestForcedRecoveryWithALossIsRefused(t *testing.T) {
+	t.Parallel()
+	c := cluster.New(t, cluster.Options{Storage: cluster.Small})
+	c.StartServer()
+	c.Whole(patience)
+	operator := &admin.Cluster{Metadata: c.Meta, Storages: c.Operate().Storages, AskMax: patience}
+	appendAndBackUp := func(s Store, n int) error {
+		client := c.Dial()
+		defer func() { require.NoError(t, client.Close()) }()
+		for range n {
+			_, err := client.Append(t.Context(), 0, waltz.Transaction{})
+			require.NoError(t, err)
+		}
+		_, err := Run(t.Context(), client, s, Options{Timeout: patience})
+		return err
+	}
+	s := newMemory()
+	require.NoError(t, appendAndBackUp(s, 1))
+	c.Equal(0, 0, patience)
+	c.Storages[0].Kill()
+	require.NoError(t, appendAndBackUp(s, 2))
+	want := contents(t, s)
+
+	c.Front().Stop(t.Context())
+	c.Storages[1].Kill()
+	c.Storages[2].Kill()
+	c.Storages[0].Start()
+	require.Eventually(t, func() bool { // until the operator's connections have noticed all that
+		_, err := operator.ForceRecover(t.Context(), 0, admin.Recover{Accept: true})
+		return err == nil
+	}, patience, 10*time.Millisecond)
+	c.StartServer()
+	err := appendAndBackUp(s, 3)
+	require.ErrorIs(t, err, ErrOtherHistory)
+	require.ErrorContains(t, err, "partition 0 has another transaction with the ID 2")
+	require.Equal(t, want, contents(t, s))
 }

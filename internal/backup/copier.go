@@ -37,7 +37,7 @@ type copier struct {
 	asks    chan struct{} // has a token for each running call
 	streams chan struct{} // has a token for each running read
 	full    chan struct{} // has a token if the next object is full
-	headDue bool // the head must be written at the end of the round; only run uses it
+	headDue bool          // the head must be written at the end of the round; only run uses it
 
 	mu         sync.Mutex
 	w          *Writer

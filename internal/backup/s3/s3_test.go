@@ -30,12 +30,12 @@ func TestParse(t *testing.T) {
 		require.Equal(t, want, got)
 	}
 	for text, want := range map[string]string{
-		"s3:bucket":                         "want s3://BUCKET/PREFIX",
-		"s3://id:top-secret@bucket/a":       "set AWS_ACCESS_KEY_ID",
-		"s3://id:top-secret/x@bucket":       "want s3://BUCKET/PREFIX",
-		"s3://localhost:9000/bucket":        "?endpoint=",
-		"s3://bucket?key=top-secret":        "no parameters but endpoint and region",
-		"s3://bucket?endpoint=localhost:90": "want an endpoint like",
+		"s3:bucket":                                           "want s3://BUCKET/PREFIX",
+		"s3://id:top-secret@bucket/a":                         "set AWS_ACCESS_KEY_ID",
+		"s3://id:top-secret/x@bucket":                         "want s3://BUCKET/PREFIX",
+		"s3://localhost:9000/bucket":                          "?endpoint=",
+		"s3://bucket?key=top-secret":                          "no parameters but endpoint and region",
+		"s3://bucket?endpoint=localhost:90":                   "want an endpoint like",
 		"s3://bucket?endpoint=http://id:top-secret@localhost": "want an endpoint like",
 	} {
 		_, err := Parse(text)

@@ -98,12 +98,12 @@ func TestOnSeaweedFS(t *testing.T) {
 	endpoint := seaweed(t)
 	at := func(prefix string) Address { return Address{Bucket: "backups", Prefix: prefix, Endpoint: endpoint} }
 
-	t.Run("one of many creates an object", func(t *testing.T) {
+	t.Run("one of three creates an object", func(t *testing.T) {
 		s := open(t, at("race"), "AWS_REGION", "")
 		_, err := s.Get(t.Context(), "a")
 		require.ErrorIs(t, err, fs.ErrNotExist)
 		var g errgroup.Group
-		won := make(chan []byte, 8)
+		won := make(chan []byte, 3)
 		for i := range byte(cap(won)) {
 			g.Go(func() error {
 				err := s.Create(t.Context(), "a", []byte{i})

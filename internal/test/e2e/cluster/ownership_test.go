@@ -284,7 +284,7 @@ func TestSlowDisksMoveNothing(t *testing.T) {
 func TestStorageOutageSparesTheMetadata(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		c := cluster.New(t, cluster.Options{Partitions: 96})
+		c := cluster.New(t, cluster.Options{Partitions: 96, Storage: cluster.Small})
 		s := c.Team("a").Server("a")
 		require.NoError(t, s.Ready(t.Context()))
 		c.Storages[0].Stop()
@@ -305,7 +305,7 @@ func TestRefusedAssignmentIsNotRepeatedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		var refused atomic.Int64
-		s := cluster.New(t, cluster.Options{}).Team().Start("a", func(_ *cluster.Server, o *server.Options) {
+		s := cluster.New(t, cluster.Options{Storage: cluster.Small}).Team().Start("a", func(_ *cluster.Server, o *server.Options) {
 			o.Metadata, o.Logger = refusing{o.Metadata, &refused}, slog.New(slog.NewTextHandler(&log, nil))
 		})
 		time.Sleep(10 * time.Second)

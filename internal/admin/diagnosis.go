@@ -32,7 +32,7 @@ const expiryWarning = 14 * 24 * time.Hour
 func Diagnose(s Status, flags string, now time.Time) Diagnosis {
 	design := s.weakDesign(flags)
 	d := Diagnosis{Status: s, Health: OK, Problems: append([]Finding{}, s.Findings(flags)...), Warnings: []Finding{}}
-	d.Warnings = append(d.Warnings, slices.Concat(design, s.lowDisks(), s.weakAccess(now))...)
+	d.Warnings = append(d.Warnings, slices.Concat(design, s.onProbation(), s.lowDisks(), s.weakAccess(now))...)
 	some := func(health string) bool {
 		return slices.ContainsFunc(s.States, func(p PartitionState) bool { return p.Health == health })
 	}
@@ -58,6 +58,15 @@ func (s Status) weakDesign(flags string) (all []Finding) {
 	}
 	if len(s.Servers)+len(s.Stopped) < 2 {
 		all = append(all, Finding{"cluster", "it has no second server, so clients wait while its server is down"})
+	}
+	return all
+}
+
+func (s Status) onProbation() (all []Finding) {
+	for _, one := range s.Servers {
+		if one.Probation != "" && one.Problem == "" {
+			all = append(all, Finding{"server " + one.Name, one.Probation})
+		}
 	}
 	return all
 }

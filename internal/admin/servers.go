@@ -35,30 +35,43 @@ func (c *Cluster) askServers(ctx context.Context) (a serverAnswers, err error) {
 	if err != nil {
 		return a, err
 	}
-	running, unable, err := listServers(ctx, c.Metadata)
+	running, d, err := listServers(ctx, c.Metadata)
 	if err != nil {
 		return a, err
 	}
-	return c.askListed(ctx, running, r.missing(running), unable), nil
+	return c.askListed(ctx, running, r.missing(running), d), nil
 }
 
-// listServers returns the servers that have an entry in the metadata. Unable says, by name, why the
-// cluster can't rely on some of them.
-func listServers(ctx context.Context, m metadata.Store) (all []metadata.Server, unable map[string]string, err error) {
+// doubts says, by name, what the servers' reports have against them.
+type doubts struct{ unable, probation map[string]string }
+
+// listServers returns the servers that have an entry in the metadata.
+func listServers(ctx context.Context, m metadata.Store) (all []metadata.Server, d doubts, err error) {
 	entries, err := metadata.ListServerEntries(ctx, m)
+	var judged []assign.Server
 	for _, e := range entries {
-		all = append(all, e.Server)
+		all, judged = append(all, e.Server), append(judged, assign.Server{Server: e.Server})
 	}
-	return all, assign.Problems(entries), err
+	assign.Assess(judged, entries, nil)
+	d = doubts{unable: assign.Problems(entries), probation: map[string]string{}}
+	for i, e := range entries {
+		// One that was only late a moment ago can still take over.
+		if why := d.unable[e.Name]; judged[i].Peers == assign.Probation && (e.Report == nil || why != assign.StorageProblem(e.Report)) {
+			d.probation[e.Name] = why
+			delete(d.unable, e.Name)
+		}
+	}
+	return all, d, err
 }
 
 // askListed asks the servers that have an entry in the metadata, and those that are missing there. One
 // of these may have lost only its connection to the metadata, and still serve its partitions.
-func (c *Cluster) askListed(ctx context.Context, entries, missing []metadata.Server, unable map[string]string) serverAnswers {
+func (c *Cluster) askListed(ctx context.Context, entries, missing []metadata.Server, d doubts) serverAnswers {
 	all, leaders := c.Servers.Ask(ctx, slices.Concat(entries, missing))
 	a := serverAnswers{running: append([]ServerStatus{}, all[:len(entries)]...), leaders: leaders}
 	for i := range a.running {
-		a.running[i].Unable = unable[a.running[i].Name]
+		one := &a.running[i]
+		one.Unable, one.Probation = d.unable[one.Name], d.probation[one.Name]
 	}
 	for _, one := range all[len(entries):] {
 		if one.Problem != "" {

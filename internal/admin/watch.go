@@ -108,7 +108,7 @@ func (w *Watch) read(ctx context.Context) (*recollection, error) {
 	if err != nil {
 		return nil, err
 	}
-	entries, unable, err := listServers(ctx, w.store)
+	entries, d, err := listServers(ctx, w.store)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +119,7 @@ func (w *Watch) read(ctx context.Context) (*recollection, error) {
 			w.log.Warn("the list of servers was not saved, trying again", "error", err)
 		}
 	}
-	return &recollection{l, entries, next.missing(entries), len(unable)}, nil
+	return &recollection{l, entries, next.missing(entries), len(d.unable)}, nil
 }
 
 // find returns an error if the metadata does not answer, or does not have the cluster.
@@ -227,7 +227,7 @@ func (c *Cluster) withoutMetadata(ctx context.Context, last *recollection, parti
 	if err != nil {
 		return Status{}, err
 	}
-	found, servers := c.ask(ctx, last.storages, partitions), c.askListed(ctx, last.entries, last.missing, nil)
+	found, servers := c.ask(ctx, last.storages, partitions), c.askListed(ctx, last.entries, last.missing, doubts{})
 	states := make([]metadata.PartitionState, last.cluster.Partitions)
 	for p, l := range servers.leaders {
 		if l.Details != nil && p >= 0 && int(p) < len(states) {

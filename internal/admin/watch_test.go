@@ -2,6 +2,8 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
+	"fmt"
 	"log/slog"
 	"strings"
 	"sync/atomic"
@@ -145,4 +147,29 @@ func TestSurveyTellsWhatIsKnown(t *testing.T) {
 		require.True(t, s.MetadataLost)
 		require.Contains(t, s.Findings("--server h:1")[0].Problem, "waltz cluster rebuild-metadata")
 	})
+}
+
+// What the servers report of each other and of the storages decides on which of them the cluster relies.
+func TestReportsOfServersAreShown(t *testing.T) {
+	m, _ := newSlow(t)
+	sound := map[string]metadata.Reach{"s1": metadata.ReachSound}
+	for name, report := range map[string]metadata.Report{
+		"a": {Storages: sound, Servers: map[string]metadata.Reach{"b": metadata.ReachProbation}},
+		"b": {Storages: sound},
+		"c": {Storages: map[string]metadata.Reach{"s1": metadata.ReachSilent}, Problem: "refused"},
+	} {
+		report.Version = metadata.ReportVersion
+		entry, err := json.Marshal(metadata.ServerEntry{Server: metadata.Server{Name: name, Address: name + ":1"}, Report: &report})
+		require.NoError(t, err)
+		_, err = m.Set(t.Context(), metadata.ServerKey(name), entry, metadata.Absent)
+		require.NoError(t, err)
+	}
+	s, err := (&Cluster{Metadata: m, Servers: answering("a b c")}).Status(t.Context(), nil)
+	require.NoError(t, err)
+	d := Diagnose(s, "", time.Time{})
+	require.Regexp(t, "server c: it does not reach .*s1: refused", fmt.Sprint(d.Problems))
+	require.NotContains(t, fmt.Sprint(d.Problems), "server b")
+	require.Contains(t, fmt.Sprint(d.Warnings), "server b: ")
+	require.True(t, s.hasHeir("a"))
+	require.False(t, s.hasHeir("a", "b"))
 }

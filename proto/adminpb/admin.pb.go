@@ -275,7 +275,8 @@ type Server struct {
 	Protocol      int32                  `protobuf:"varint,6,opt,name=protocol,proto3" json:"protocol,omitempty"`     // highest version of the protocol that it speaks; 0 if that is not known
 	Release       string                 `protobuf:"bytes,7,opt,name=release,proto3" json:"release,omitempty"`        // its release, for people
 	Access        *Access                `protobuf:"bytes,8,opt,name=access,proto3" json:"access,omitempty"`
-	Unable        string                 `protobuf:"bytes,9,opt,name=unable,proto3" json:"unable,omitempty"` // why the cluster can't rely on it although it answers; empty if it can
+	Unable        string                 `protobuf:"bytes,9,opt,name=unable,proto3" json:"unable,omitempty"`        // why the cluster can't rely on it although it answers; empty if it can
+	Probation     string                 `protobuf:"bytes,10,opt,name=probation,proto3" json:"probation,omitempty"` // why it gets partitions only if no other server can take them; empty if it gets its share
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -369,6 +370,13 @@ func (x *Server) GetAccess() *Access {
 func (x *Server) GetUnable() string {
 	if x != nil {
 		return x.Unable
+	}
+	return ""
+}
+
+func (x *Server) GetProbation() string {
+	if x != nil {
+		return x.Probation
 	}
 	return ""
 }
@@ -2183,7 +2191,7 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\rmetadata_lost\x18\f \x01(\bR\fmetadataLost\"[\n" +
 	"\x06Access\x12\x1b\n" +
 	"\tno_policy\x18\x01 \x01(\bR\bnoPolicy\x124\n" +
-	"\x16certificate_expires_us\x18\x02 \x01(\x03R\x14certificateExpiresUs\"\x88\x02\n" +
+	"\x16certificate_expires_us\x18\x02 \x01(\x03R\x14certificateExpiresUs\"\xa6\x02\n" +
 	"\x06Server\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x18\n" +
@@ -2195,7 +2203,9 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\bprotocol\x18\x06 \x01(\x05R\bprotocol\x12\x18\n" +
 	"\arelease\x18\a \x01(\tR\arelease\x12.\n" +
 	"\x06access\x18\b \x01(\v2\x16.waltz.admin.v1.AccessR\x06access\x12\x16\n" +
-	"\x06unable\x18\t \x01(\tR\x06unable\"\x98\x03\n" +
+	"\x06unable\x18\t \x01(\tR\x06unable\x12\x1c\n" +
+	"\tprobation\x18\n" +
+	" \x01(\tR\tprobation\"\x98\x03\n" +
 	"\aStorage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +

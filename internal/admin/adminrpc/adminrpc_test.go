@@ -125,7 +125,7 @@ func TestNothingIsLostOnTheWay(t *testing.T) {
 			ServerAccess: admin.Access{NoPolicy: true}, MetadataProblem: "m", MetadataLost: true,
 			Stopped:    []admin.ServerStatus{{Server: metadata.Server{Name: "b", Address: "b:1"}, Problem: "z"}},
 			ClusterKey: "k", ClusterName: "n", Partitions: 2, Replicas: 3, Server: version.Own(),
-			Servers:  []admin.ServerStatus{{Server: metadata.Server{Name: "a", Address: "a:1", Leaving: true}, Partitions: 2, Problem: "y", Unable: "u", Access: access, Version: version.Version{Protocol: 7, Release: "v7"}}},
+			Servers:  []admin.ServerStatus{{Server: metadata.Server{Name: "a", Address: "a:1", Leaving: true}, Partitions: 2, Problem: "y", Unable: "u", Probation: "p", Access: access, Version: version.Version{Protocol: 7, Release: "v7"}}},
 			Storages: []admin.StorageStatus{{Storage: metadata.Storage{Name: "s1", Address: "a:1", Group: "g", State: metadata.Draining}, Replicas: 4, Problem: "x", Access: access, Disk: admin.Disk{SizeBytes: 3, FreeBytes: 2, ReserveBytes: 1, Low: true}, Version: version.Version{Protocol: 8, Release: "v8"}}},
 			States: []admin.PartitionState{{
 				Partition: 1, Generation: 2, Session: 3, Opened: 4, Target: []string{"s1"}, Replicas: []admin.Replica{replica},

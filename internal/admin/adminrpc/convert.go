@@ -125,14 +125,14 @@ func storageFrom(s *adminpb.Storage) admin.StorageStatus {
 func serverTo(s admin.ServerStatus) *adminpb.Server {
 	return &adminpb.Server{
 		Name: s.Name, Address: s.Address, Leaving: s.Leaving, Partitions: int32(s.Partitions), Problem: s.Problem,
-		Protocol: int32(s.Protocol), Release: s.Release, Access: accessTo(s.Access), Unable: s.Unable,
+		Protocol: int32(s.Protocol), Release: s.Release, Access: accessTo(s.Access), Unable: s.Unable, Probation: s.Probation,
 	}
 }
 
 func serverFrom(s *adminpb.Server) admin.ServerStatus {
 	return admin.ServerStatus{
 		Server:     metadata.Server{Name: s.GetName(), Address: s.GetAddress(), Leaving: s.GetLeaving()},
-		Partitions: int(s.GetPartitions()), Problem: s.GetProblem(), Version: version.In(s), Access: accessFrom(s.GetAccess()), Unable: s.GetUnable(),
+		Partitions: int(s.GetPartitions()), Problem: s.GetProblem(), Version: version.In(s), Access: accessFrom(s.GetAccess()), Unable: s.GetUnable(), Probation: s.GetProbation(),
 	}
 }
 

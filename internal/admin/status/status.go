@@ -23,9 +23,10 @@ type Server struct {
 	metadata.Server
 	version.Version
 	Access
-	Partitions int    `json:"partitions"`        // that it owns
-	Problem    string `json:"problem,omitempty"` // why it does not answer
-	Unable     string `json:"unable,omitempty"`  // why the cluster can't rely on it although it answers
+	Partitions int    `json:"partitions"`          // that it owns
+	Problem    string `json:"problem,omitempty"`   // why it does not answer
+	Unable     string `json:"unable,omitempty"`    // why the cluster can't rely on it although it answers
+	Probation  string `json:"probation,omitempty"` // why it gets partitions only if no other server can take them
 }
 
 // Leader is what the server of a partition knows about it.

@@ -161,8 +161,8 @@ func operateServer(ctx context.Context, addr string, id *secure.Identity, f func
 }
 
 func noCluster(address string) error {
-	return fmt.Errorf("there is no cluster in %s; to create one: waltz cluster create %s --storage name=host:port\n"+
-		"If there was one, and its storages still have the log, don't create another: waltz cluster rebuild-metadata %[2]s --storage name=host:port",
+	return fmt.Errorf("there is no cluster in %s. If there was one, and its storages still have the log, don't create another: "+
+		"waltz cluster rebuild-metadata %s --storage name=host:port\nOtherwise, to create one: waltz cluster create %[2]s --storage name=host:port",
 		safeurl.Show(address), metadataArgs(address))
 }
 

@@ -113,10 +113,5 @@ func TestHealthTellsTheTruth(t *testing.T) {
 
 	says(byServer, "forget-server b", 0)
 	says(byServer, "status", 0, "^0 +ok +a ", "^health: unprotected$")
-	var d admin.Diagnosis
-	_, code = jsonOf(t, &d, append([]string{"cluster", "status"}, byZK...)...)
-	require.Zero(t, code)
-	require.Empty(t, d.Stopped)
-	require.Equal(t, end.UTC(), d.Storages[0].CertificateExpires)
-	require.Positive(t, d.Storages[0].Disk.SizeBytes)
+	says(byZK, "status --output json", 0, `"health":"unprotected"`, `"certificate_expires":"`+end.UTC().Format(time.RFC3339), `"disk":\{"size_bytes":[1-9]`)
 }

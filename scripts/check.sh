@@ -2,7 +2,8 @@
 # Runs what takes too long for make test. The tests say themselves in which step they run: see
 # internal/test/testrun. If a database server can't be had, the last line says what was not tested.
 #
-#   scripts/check.sh            both parts
+#   scripts/check.sh            all parts
+#   scripts/check.sh alerts     the rules for Prometheus, with promtool
 #   scripts/check.sh long       long tests and longer forms, with the race detector in their processes
 #   scripts/check.sh servers    MySQL 8.4, PostgreSQL 18, and the MySQL of scripts/get-mysql.sh
 set -euo pipefail
@@ -43,11 +44,17 @@ servers() {
 	on "$mysqld" ""
 }
 
+alerts() {
+	local promtool
+	step "alert rules"
+	if promtool=$(scripts/get-promtool.sh); then scripts/check-alerts.sh "$promtool"; else untested+=", the alert rules"; fi
+}
+
 echo "bank rows: ${WALTZ_TEST_BANK_DIR:-generated, because WALTZ_TEST_BANK_DIR is not set}"
 case ${1:-} in
-long | servers) "$1" ;;
-"") long; servers ;;
-*) echo "usage: $0 [long|servers]" >&2; exit 2 ;;
+alerts | long | servers) "$1" ;;
+"") alerts; long; servers ;;
+*) echo "usage: $0 [alerts|long|servers]" >&2; exit 2 ;;
 esac
 step "done"
-[ -z "$untested" ] || echo "NOT tested, because no server could be had (see above): ${untested#, }"
+[ -z "$untested" ] || echo "NOT tested, because a program could not be had (see above): ${untested#, }"

@@ -68,7 +68,7 @@ func (s *Servers) Ask(ctx context.Context, servers []metadata.Server) ([]admin.S
 }
 
 func (s *Servers) ask(ctx context.Context, address string, peer *secure.Peer) (*serverpb.LeadersResponse, error) {
-	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(s.Credentials), version.Announce())
+	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(s.Credentials), version.Announce(), grpc.WithNoProxy())
 	if err != nil {
 		return nil, err
 	}

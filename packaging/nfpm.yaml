@@ -17,6 +17,8 @@ contents:
   - { src: packaging/systemd/*.service, dst: /usr/lib/systemd/system/ }
   - { src: packaging/etc/*.yaml, dst: /etc/waltz/, type: config|noreplace }
   - { dst: /etc/waltz/sinks, type: dir }
+  - { src: packaging/prometheus/waltz.rules.yaml, dst: /usr/share/waltz/prometheus/waltz.rules.yaml }
+  - { src: packaging/grafana/waltz.json, dst: /usr/share/waltz/grafana/waltz.json }
   - { src: LICENSE, dst: /usr/share/doc/waltz/copyright }
 scripts:
   postinstall: packaging/deb/postinst

@@ -149,10 +149,18 @@ func TestPackageRunsALogAndASink(t *testing.T) {
 
 func TestPackageRunsACluster(t *testing.T) {
 	p := unpack(t)
-	run(t, "/", p.words("/usr/bin/waltz cluster create --zk 127.0.0.1:2181 --storage s1=127.0.0.1:7272")...)
+	run(t, "/", p.words("/usr/bin/waltz certs --dir /etc/waltz/tls")...)
+	run(t, "/", p.words("/usr/bin/waltz cluster create --zk 127.0.0.1:2181 --storage s1=127.0.0.1:7272"+
+		" --tls-ca /etc/waltz/tls/ca.pem --tls-cert /etc/waltz/tls/admin.pem --tls-key /etc/waltz/tls/admin.key")...)
 	defer p.start("waltz-storage.service")()
 	defer p.start("waltz-server.service")()
+	for variable, file := range map[string]string{"WALTZ_TLS_CA": "ca.pem", "WALTZ_TLS_CERT": "app.pem", "WALTZ_TLS_KEY": "app.key"} {
+		t.Setenv(variable, p.root+"/etc/waltz/tls/"+file)
+	}
 	p.fillsATable()
+	status := p.words("/usr/bin/waltz cluster status --server 127.0.0.1:7171")
+	out, _ := exec.CommandContext(t.Context(), status[0], status[1:]...).CombinedOutput()
+	require.Contains(t, string(out), "permission denied: the certificate for app lacks the role admin")
 }
 
 // An upgrade must not overwrite what the operator has set.

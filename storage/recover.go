@@ -14,7 +14,7 @@ import (
 
 // recover replays the journal and finds the segments of each replica. No other goroutine of
 // the storage runs yet.
-func (s *Storage) recover() (journal.Found, error) {
+func (s *Storage) recover(adopt func(txn.Partition, *replicas.State, *segment.Log) error) (journal.Found, error) {
 	v := replicas.NewRecovery(s.folder.journal(), s.start)
 	found, err := journal.Replay(s.o.FS, s.folder.journal(), s.o.ClusterKey, v)
 	if err != nil {
@@ -33,7 +33,7 @@ func (s *Storage) recover() (journal.Found, error) {
 		s.noteOdd(d)
 	}
 	for _, p := range slices.Sorted(maps.Keys(v.Replicas)) {
-		if err := s.adopt(p, v.Replicas[p], logs[p]); err != nil {
+		if err := adopt(p, v.Replicas[p], logs[p]); err != nil {
 			return found, fmt.Errorf("partition %d: %w", p, err)
 		}
 	}
@@ -85,7 +85,7 @@ func (s *Storage) adopt(p txn.Partition, state *replicas.State, log *segment.Log
 	if state.ClosedBy != nil {
 		s.reportDamage(state.ClosedBy, s.o.Remedies.Journal)
 	}
-	if state.ClosedBy != nil && state.ClosedBy.First == 0 && state.ClosedBy.Last == damage.Unknown {
+	if stateLost(state) {
 		return nil
 	}
 	if err := log.Cut(state.InSegments); err != nil {
@@ -95,4 +95,9 @@ func (s *Storage) adopt(p txn.Partition, state *replicas.State, log *segment.Log
 		s.noteDamage(r, err, nil)
 	}
 	return nil
+}
+
+// stateLost reports whether the journal has lost all that it knew of a replica.
+func stateLost(state *replicas.State) bool {
+	return state.ClosedBy != nil && state.ClosedBy.First == 0 && state.ClosedBy.Last == damage.Unknown
 }

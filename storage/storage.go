@@ -104,6 +104,18 @@ func Open(ctx context.Context, o Options) (*Storage, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
+	s := newStorage(o)
+	if err := s.open(); err != nil {
+		s.cancel(ErrClosed)
+		if journal.IsFull(err) {
+			err = fmt.Errorf("%w: make room and start it again: %w", ErrFull, err)
+		}
+		return nil, fmt.Errorf("open storage %s: %w", o.Dir, err)
+	}
+	return s, nil
+}
+
+func newStorage(o Options) *Storage {
 	s := &Storage{
 		o: o, folder: o.folder(),
 		start: session.Start(random()), files: segment.NewFiles(o.FS, o.OpenFilesMax), flushWake: make(chan struct{}, 1),
@@ -115,14 +127,7 @@ func Open(ctx context.Context, o Options) (*Storage, error) {
 	s.mu.replicas, s.mu.busy = map[txn.Partition]*replica{}, map[txn.Partition]chan struct{}{}
 	s.mu.queue, s.mu.spare = s.newBatch(), s.newBatch()
 	s.mu.wake, s.mu.room = make(chan struct{}, 1), make(chan struct{})
-	if err := s.open(); err != nil {
-		s.cancel(ErrClosed)
-		if journal.IsFull(err) {
-			err = fmt.Errorf("%w: make room and start it again: %w", ErrFull, err)
-		}
-		return nil, fmt.Errorf("open storage %s: %w", o.Dir, err)
-	}
-	return s, nil
+	return s
 }
 
 func (s *Storage) open() (err error) {
@@ -139,7 +144,7 @@ func (s *Storage) open() (err error) {
 			err = errors.Join(err, s.closeLogs(), s.lock.Close())
 		}
 	}()
-	found, err := s.recover()
+	found, err := s.recover(s.adopt)
 	if err != nil {
 		return err
 	}

@@ -26,7 +26,10 @@ A failure domain (group) is a set of storage nodes that may fail together, such 
 If there are enough failure domains, no two replicas of a partition are in the same one.
 
 The number of partitions can never be changed. Storage nodes and replicas can. Next, start
-the storage nodes (waltz storage run) and the servers (waltz server run).`,
+the storage nodes (waltz storage run) and the servers (waltz server run).
+
+If a cluster has lost its metadata, don't create it again: use waltz cluster
+rebuild-metadata.`,
 		Example: `  waltz cluster create --metadata file:///var/lib/waltz/metadata --partitions 16 --replicas 3 --storage s1=10.0.0.1:7272/rack1 --storage s2=10.0.0.2:7272/rack2 --storage s3=10.0.0.3:7272/rack3
   waltz cluster create --zk 10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181 --partitions 16 --storage s1=10.0.0.1:7272 --storage s2=10.0.0.2:7272 --storage s3=10.0.0.3:7272`,
 		Args: cobra.NoArgs,

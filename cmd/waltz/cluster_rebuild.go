@@ -1,5 +1,133 @@
 package main
 
-import "github.com/spf13/cobra"
+import (
+	"errors"
+	"fmt"
+	"text/tabwriter"
+	"time"
 
-func newClusterRebuild() *cobra.Command { return &cobra.Command{Use: "rebuild-metadata"} }
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/admin"
+)
+
+func newClusterRebuild() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "rebuild-metadata",
+		Short: "Rebuild metadata that is lost, from the storage nodes",
+		Long: `Rebuild the metadata of a cluster that has lost it, from the storage nodes. Start them
+all, and name them as in waltz cluster create. The cluster keeps its key, its partitions
+and its transactions, so clients and views go on. Servers may still run.
+
+The command changes nothing if a storage node is missing or belongs to another cluster.
+Name those that are gone for good with --lost. If transactions may be lost with them, the
+command says which, and needs --accept-data-loss. If it is interrupted, run it again.
+
+Only the metadata had the following, so it does not come back: the cluster's name and the
+failure domains (give them again), preferred servers, changes of replicas that were under
+way, drained storage nodes, the names of kinds, the list of forced recoveries, and the
+ancestors of a restored log.`,
+		Example: `  waltz cluster rebuild-metadata --metadata file:///var/lib/waltz/metadata --storage s1=10.0.0.1:7272/rack1 --storage s2=10.0.0.2:7272/rack2 --storage s3=10.0.0.3:7272/rack3
+  waltz cluster rebuild-metadata --zk 10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181 --storage s1=10.0.0.1:7272 --storage s2=10.0.0.2:7272 --lost s3 --dry-run`,
+		Args: cobra.NoArgs,
+		RunE: runClusterRebuild,
+	}
+	f := cmd.Flags()
+	metadataFlags(cmd, "where to keep the cluster's metadata")
+	tlsFlags(cmd)
+	f.Duration("timeout", 2*time.Minute, "how long the command may take")
+	f.StringArray("storage", nil, "a storage node, name=host:port/group; repeat the flag for each storage node")
+	f.String("name", "waltz", "name of the cluster, shown to people")
+	f.String("cluster-key", "", "refuse unless the storage nodes have this key (default: any)")
+	f.Int("partitions", 0, "number of partitions of the log (default: as the storage nodes say)")
+	f.Int("replicas", 0, "number of replicas of each partition (default: as the storage nodes say)")
+	f.StringSlice("lost", nil, "storage nodes that are gone for good, s1,s2,...")
+	f.Bool("accept-data-loss", false, "do it also if transactions may be lost")
+	f.Bool("dry-run", false, "only print what the storage nodes have")
+	return cmd
+}
+
+func runClusterRebuild(cmd *cobra.Command, _ []string) (err error) {
+	r, err := rebuildFromFlags(cmd)
+	if err != nil {
+		return err
+	}
+	m, err := openMetadata(cmd, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(errorWithTLS(cmd, err), m.Close()) }()
+	ctx, cancel := withTimeout(cmd)
+	defer cancel()
+	done, err := admin.RebuildMetadata(ctx, m, r)
+	switch {
+	case errors.Is(err, admin.ErrMayLose):
+		return errors.Join(fmt.Errorf("%w: bring the missing replicas back, or add --accept-data-loss", err), printRebuilt(cmd, done))
+	case err != nil:
+		return err
+	}
+	return printRebuilt(cmd, done)
+}
+
+func rebuildFromFlags(cmd *cobra.Command) (r admin.Rebuild, err error) {
+	if err := needMetadata(cmd); err != nil {
+		return r, err
+	}
+	f := cmd.Flags()
+	list, err := f.GetStringArray("storage")
+	if err != nil {
+		return r, err
+	}
+	if r.Founding, err = clusterFromFlags(cmd, list); err != nil {
+		return r, err
+	}
+	r.Name, r.ClusterKey = f.Lookup("name").Value.String(), f.Lookup("cluster-key").Value.String()
+	var errs [4]error
+	r.Replicas, errs[0] = f.GetInt("replicas")
+	r.Lost, errs[1] = f.GetStringSlice("lost")
+	r.Accept, errs[2] = f.GetBool("accept-data-loss")
+	r.DryRun, errs[3] = f.GetBool("dry-run")
+	if err := errors.Join(errors.Join(errs[:]...), r.Check()); err != nil {
+		return r, &usageError{err}
+	}
+	id, err := identity(cmd)
+	if err != nil {
+		return r, err
+	}
+	r.Clients.Credentials = id.Credentials()
+	return r, nil
+}
+
+func printRebuilt(cmd *cobra.Command, done admin.Rebuilt) error {
+	f, err := format(cmd)
+	if err != nil {
+		return err
+	}
+	if f == "json" {
+		return printObject(cmd, done)
+	}
+	out, args := cmd.OutOrStdout(), metadataArgs(metadataAddress(cmd))+sameTLS(cmd)
+	if done.Existed {
+		_, err := fmt.Fprintf(out, "the metadata has this cluster already, so nothing was changed. If it is an old copy: waltz cluster update-metadata %s\n", args)
+		return err
+	}
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "partition\tlast\treplicas")
+	for _, p := range done.Partitions {
+		fmt.Fprintf(w, "%d\t%d\t%s\n", p.Partition, p.Last, names(p.Members))
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	for _, p := range done.Partitions {
+		for _, loss := range p.Losses {
+			fmt.Fprintf(out, "partition %d: %s\n", p.Partition, loss)
+		}
+	}
+	what := "nothing was changed"
+	if done.Done {
+		what = "the metadata is rebuilt. Start the servers, and then: waltz cluster status " + args
+	}
+	_, err = fmt.Fprintf(out, "cluster %s, %s, %s each: %s\n", done.ClusterKey, counted(len(done.Partitions), "partition"), counted(done.Replicas, "replica"), what)
+	return err
+}

@@ -26,7 +26,8 @@ transactions may be lost, the command says which, and changes nothing without
 --accept-data-loss. Partitions whose metadata is up to date stay as they are.
 
 If the cluster got new storage nodes after the backup was made, add them first (waltz
-cluster storage add). Never let two servers work on copies of one cluster's metadata.`,
+cluster storage add). Never let two servers work on copies of one cluster's metadata.
+If there is no copy of the metadata, use waltz cluster rebuild-metadata.`,
 		Example: `  waltz cluster update-metadata --server 10.0.0.1:7171
   waltz cluster update-metadata --server 10.0.0.1:7171 --lost s3 --accept-data-loss`,
 		Args: cobra.NoArgs,

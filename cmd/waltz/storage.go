@@ -25,7 +25,7 @@ func newStorage() *cobra.Command {
   waltz storage list --storage 10.0.0.1:7272`,
 	}
 	asGroup(cmd)
-	cmd.AddCommand(newStorageRun(), newStorageList(), newStorageCreate(), newStorageRemove(), newStorageAvailability(),
+	cmd.AddCommand(newStorageRun(), newStorageList(), newStorageInspect(), newStorageCreate(), newStorageRemove(), newStorageAvailability(),
 		newStorageReset(), newStorageChecksum(), newStorageScrub(), newStorageRepair())
 	return cmd
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -62,17 +63,21 @@ type replicaRow struct {
 func replicaRows(all []storageclient.ReplicaReport) []replicaRow {
 	rows := []replicaRow{}
 	for _, r := range all {
-		row := replicaRow{
-			Partition: int32(r.Partition), Service: r.Service.String(), Incarnation: fmt.Sprint(uint64(r.Promise.Replica.Incarnation)),
-			Promised: r.Promise.Promised, Installed: r.Promise.Installed, Last: r.Promise.Last, Committed: r.Promise.Committed,
-			Segments: r.Segments, Bytes: r.Bytes, Damage: damageRows(r.Damage),
-		}
-		if r.Closed != nil {
-			row.Closed = r.Closed.Reason
-		}
-		rows = append(rows, row)
+		rows = append(rows, replicaRowOf(r))
 	}
 	return rows
+}
+
+func replicaRowOf(r storageclient.ReplicaReport) replicaRow {
+	row := replicaRow{
+		Partition: int32(r.Partition), Service: r.Service.String(), Incarnation: fmt.Sprint(uint64(r.Promise.Replica.Incarnation)),
+		Promised: r.Promise.Promised, Installed: r.Promise.Installed, Last: r.Promise.Last, Committed: r.Promise.Committed,
+		Segments: r.Segments, Bytes: r.Bytes, Damage: damageRows(r.Damage),
+	}
+	if r.Closed != nil {
+		row.Closed = r.Closed.Reason
+	}
+	return row
 }
 
 func printReplicas(cmd *cobra.Command, who storageclient.Storage, all []storageclient.ReplicaReport) error {
@@ -91,9 +96,13 @@ func printReplicas(cmd *cobra.Command, who storageclient.Storage, all []storagec
 	if list.Failed != "" {
 		fmt.Fprintln(out, "the storage has failed:", list.Failed)
 	}
+	return printReplicaRows(out, list.Replicas)
+}
+
+func printReplicaRows(out io.Writer, rows []replicaRow) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "partition\tservice\tincarnation\tpromised\tinstalled\tlast\tcommitted\tsegments\tbytes\tproblem")
-	for _, r := range list.Replicas {
+	for _, r := range rows {
 		fmt.Fprintf(w, "%d\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n", r.Partition, r.Service, r.Incarnation, r.Promised, r.Installed,
 			r.Last, r.Committed, r.Segments, r.Bytes, orDash(r.problem()))
 	}

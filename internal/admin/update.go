@@ -80,7 +80,7 @@ func allAnswer(found map[string]answer, u Update) error {
 	var silent, why []string
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		switch lost := slices.Contains(u.Lost, name); {
-		case found[name].err == nil && lost:
+		case found[name].err == nil && lost && !hasClosed(found[name]):
 			return refusef("storage %s answers: it is not lost", name)
 		case found[name].err != nil && !lost:
 			silent, why = append(silent, name), append(why, fmt.Sprintf("storage %s does not answer (%v)", name, found[name].err))
@@ -96,6 +96,11 @@ func allAnswer(found map[string]answer, u Update) error {
 	}
 	return refusef("%s: it may have transactions that no other storage has. Start it and try again, or add --lost %s if its disk is destroyed",
 		strings.Join(why, "; "), strings.Join(silent, ","))
+}
+
+// hasClosed reports whether a storage has a replica whose journal is damaged.
+func hasClosed(a answer) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(a.replicas)), func(r storageclient.ReplicaReport) bool { return r.Closed != nil })
 }
 
 // old returns an error if a partition's metadata is older than the storages.
@@ -133,7 +138,7 @@ func (c *Cluster) update(ctx context.Context, p txn.Partition, found map[string]
 		id = max(id, h.Promise.Promised)
 	}
 	id += 1 + txn.SessionID(rand.Int64N(session.DrawMax))
-	if held, err = c.fence(ctx, p, id, held); err != nil {
+	if held, err = fence(ctx, c.Storages.Find, p, id, held); err != nil {
 		return done, true, err
 	}
 	m = m.Renew(id, held)
@@ -179,12 +184,9 @@ func mayBeLost(best session.Held, held []session.Held, u Update) (all []string) 
 	if len(u.Lost) > 0 {
 		all = append(all, lostWith(u.Lost, best.Promise.Last))
 	}
+	all = append(all, diverged(held)...)
 	beyond, members := 0, 0
 	for _, h := range held {
-		agreed := session.Agreement(h.Promise.Map, h.Promise.Last, best.Promise.Map, best.Promise.Last)
-		if agreed < h.Promise.Committed {
-			all = append(all, fmt.Sprintf("storage %s has the committed transactions %d to %d, but the fullest log, on storage %s, does not have them", h.Storage, agreed+1, h.Promise.Committed, best.Storage))
-		}
 		if h.Promise.Installed == best.Promise.Installed {
 			members++
 			if h.Promise.Promised > best.Promise.Installed {
@@ -199,11 +201,23 @@ func mayBeLost(best session.Held, held []session.Held, u Update) (all []string) 
 	return all
 }
 
+// diverged describes the committed transactions that the fullest log lacks.
+func diverged(held []session.Held) (all []string) {
+	best, _ := session.Fullest(held)
+	for _, h := range held {
+		agreed := session.Agreement(h.Promise.Map, h.Promise.Last, best.Promise.Map, best.Promise.Last)
+		if agreed < h.Promise.Committed {
+			all = append(all, fmt.Sprintf("storage %s has the committed transactions %d to %d, but the fullest log, on storage %s, does not have them", h.Storage, agreed+1, h.Promise.Committed, best.Storage))
+		}
+	}
+	return all
+}
+
 // fence lets every replica promise a session, and returns the states that they have from
 // then on.
-func (c *Cluster) fence(ctx context.Context, p txn.Partition, id txn.SessionID, held []session.Held) (fenced []session.Held, err error) {
+func fence(ctx context.Context, find func(string) (*storageclient.Client, bool), p txn.Partition, id txn.SessionID, held []session.Held) (fenced []session.Held, err error) {
 	for _, h := range held {
-		client, ok := c.Storages.Find(h.Storage)
+		client, ok := find(h.Storage)
 		if !ok {
 			return nil, fmt.Errorf("storage %s has just been removed: try again", h.Storage)
 		}

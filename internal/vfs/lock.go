@@ -41,17 +41,25 @@ func (OS) Lock(path string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = tryLock(f)
+	if err := lock(f, true); err != nil {
+		return nil, err
+	}
+	writeHolder(f)
+	return f, nil
+}
+
+// lock locks a file. If it can't, it closes the file.
+func lock(f *os.File, exclusive bool) error {
+	err := tryLock(f, exclusive)
 	switch {
 	case err == nil:
-		writeHolder(f)
-		return f, nil
+		return nil
 	case errors.Is(err, errHeld):
-		err = &lockedError{path, readHolder(f)}
+		err = &lockedError{f.Name(), readHolder(f)}
 	default:
-		err = fmt.Errorf("lock %s: %w", path, err)
+		err = fmt.Errorf("lock %s: %w", f.Name(), err)
 	}
-	return nil, errors.Join(err, f.Close())
+	return errors.Join(err, f.Close())
 }
 
 // writeHolder writes the number and command of this process into the file. It ignores

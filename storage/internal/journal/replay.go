@@ -41,6 +41,8 @@ type Found struct {
 	Seq     uint64          // sequence number of the next group
 	Damaged map[uint64]bool // numbers of the files with damage
 
+	Torn Place // where the last write was cut short; zero if it was not
+
 	// Unsure is the last complete group, if its sync may have failed. Such a group may be
 	// in the page cache only.
 	Unsure Range
@@ -151,6 +153,8 @@ func (s *scan) end(number uint64, used bool) {
 			if !s.salvaged(b) {
 				s.gap(b.at, "a group can't be read")
 			}
+		} else if b.have {
+			s.found.Torn = b.at
 		}
 	}
 	if !used {

@@ -43,6 +43,17 @@ func (l *Log) Cut(end txn.ID) error {
 	return l.cutLast(end)
 }
 
+// Hide is Cut for a log that is only read: readers no longer see the records above end, but no file
+// changes. It returns the index of the last segment, which a crash may have left incomplete, or "".
+func (l *Log) Hide(end txn.ID) (index string) {
+	rest := slices.DeleteFunc(slices.Clone(l.Extents()), func(e Extent) bool { return e.First > end })
+	if n := len(rest); n > 0 {
+		rest[n-1].Last, index = end, l.path(indexName(rest[n-1].First))
+	}
+	l.extents.Store(&rest)
+	return index
+}
+
 // detach syncs and closes the active segment, and drops the records that are not yet
 // written.
 func (l *Log) detach() error {

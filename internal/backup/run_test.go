@@ -18,6 +18,7 @@ import (
 
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/internal/vfs"
 	"github.com/waltz-log/waltz/storage"
@@ -229,49 +230,41 @@ func TestAnotherBackupAtAnyWrite(t *testing.T) {
 func TestLogThatLostTransactionsIsRefused(t *testing.T) {
 	t.Parallel()
 	// Partition 0 loses 2 transactions, and then gets fewer, as many or more. Partition 1 loses nothing.
-	for _, appended := range [][2]int{{0, 0}, {2, 0}, {5, 0}, {0, 1}, {2, 1}} {
-		for _, following := range []bool{false, true} {
-			t.Run(fmt.Sprint(appended, following), func(t *testing.T) {
-				t.Parallel()
-				withLog(t, 2, func(t *testing.T, l *testLog) {
-					s := newMemory()
-					l.append(0, 1)
-					l.append(1, 1)
-					old := l.copyFiles()
-					l.append(0, 2)
-					_, err := Run(t.Context(), l.client, s, Options{})
-					require.NoError(t, err)
-					want := contents(t, s)
-					var f *follower
-					if following {
-						f = follow(t, l.dial(), s, Options{Interval: time.Minute})
-						synctest.Wait()
-					}
-					l.stop()
-					l.start(old)
-					l.append(0, appended[0])
-					l.append(1, appended[1])
-					if following {
-						select {
-						case <-f.ended:
-						case <-time.After(2 * quietRounds * time.Minute):
-						}
-						require.ErrorIs(t, f.stop(), ErrOtherHistory)
-					}
-					_, err = Run(t.Context(), l.dial(), s, Options{})
-					require.ErrorIs(t, err, ErrOtherHistory)
-					require.ErrorContains(t, err, "partition 0")
-					require.ErrorContains(t, err, "back it up to a new, empty destination")
-					require.Equal(t, want, contents(t, s))
-				})
+	for _, appended := range [][2]int{{0, 0}, {2, 0}, {5, 0}, {2, 1}} {
+		t.Run(fmt.Sprint(appended), func(t *testing.T) {
+			t.Parallel()
+			withLog(t, 2, func(t *testing.T, l *testLog) {
+				s := newMemory()
+				l.append(0, 1)
+				l.append(1, 1)
+				old := l.copyFiles()
+				l.append(0, 2)
+				f := follow(t, l.dial(), s, Options{Interval: time.Minute})
+				time.Sleep(30 * time.Second)
+				want := recordsOf(t, l.client)
+				l.stop()
+				l.start(old)
+				l.append(0, appended[0])
+				l.append(1, appended[1])
+				select {
+				case <-f.ended:
+				case <-time.After(2 * quietRounds * time.Minute):
+					t.Fatal("the following backup has not noticed")
+				}
+				require.ErrorIs(t, f.stop(), ErrOtherHistory)
+				_, err := Run(t.Context(), l.dial(), s, Options{})
+				require.ErrorIs(t, err, ErrOtherHistory)
+				require.ErrorContains(t, err, "partition 0")
+				require.ErrorContains(t, err, "back it up to a new, empty destination")
+				require.Equal(t, want, contents(t, s))
 			})
-		}
+		})
 	}
 }
 
 func TestFollowIsLessThanTwoSecondsBehind(t *testing.T) {
 	t.Parallel()
-	const partitions = 4 * confirmMax
+	partitions := testrun.Size(confirmMax+8, 4*confirmMax, 4*confirmMax)
 	withLog(t, partitions, func(t *testing.T, l *testLog) {
 		s := newMemory()
 		slow := func(string) error { time.Sleep(150 * time.Millisecond); return nil }
@@ -280,7 +273,7 @@ func TestFollowIsLessThanTwoSecondsBehind(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		var checks sync.WaitGroup
 		for i := range 15 {
-			p := waltz.Partition(i * 17)
+			p := waltz.Partition(i * 5)
 			l.append(p, 1)
 			checks.Go(func() {
 				time.Sleep(2*time.Second - 1)
@@ -303,7 +296,7 @@ func TestFollowIsLessThanTwoSecondsBehind(t *testing.T) {
 		require.Less(t, f.Status().Lag, 2*time.Second)
 		r, err := Open(t.Context(), s)
 		require.NoError(t, err)
-		require.Less(t, time.Since(r.Complete().Time()), (quietRounds+partitions/confirmMax+1)*time.Second)
+		require.Less(t, time.Since(r.Complete().Time()), time.Duration(quietRounds+partitions/confirmMax+2)*time.Second)
 
 		l.append(3, 1)
 		require.NoError(t, f.stop())

@@ -218,6 +218,8 @@ func TestOnlyOwnerFreezes(t *testing.T) {
 		each(slices.Concat(w.inbound(owner), w.outbound(owner)), (*cluster.Link).Hold)
 		w.Server(owner).Metadata.Suffer(cluster.Hanging)
 		require.Less(t, w.pause(4*time.Second), 2700*time.Millisecond)
+		w.Server(w.owners()[0]).Kill() // while the client is still closing its connection to the first
+		require.Less(t, w.pause(2*time.Second), 1500*time.Millisecond)
 		w.Expire(owner)
 		w.steady(2 * time.Second)
 		w.Server(owner).Kill()

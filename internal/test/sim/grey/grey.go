@@ -41,6 +41,7 @@ type server struct {
 	storages []assign.Contact
 	entry    *metadata.ServerEntry // nil if the metadata has none
 	quiet    int                   // ticks since it last reached the metadata
+	seen     int                   // world.changes when it last looked at the metadata
 	write    *write                // on its way to the metadata
 }
 
@@ -83,6 +84,7 @@ type world struct {
 
 	assignment metadata.Assignment
 	version    int
+	changes    int   // counts all that may change a decision
 	writing    []int // by partition: ticks that the append in flight has waited for the disks
 	committed  []int // by partition: tick of the last commit
 	story      []string
@@ -115,7 +117,7 @@ func newWorld(seed uint64) *world {
 	return w
 }
 
-func storageName(i int) string { return "s" + string(rune('0'+i)) }
+func storageName(i int) string { return [...]string{"s0", "s1", "s2", "s3", "s4"}[i] }
 
 // set changes the faults of a server. One that was dead starts as a new process.
 func (w *world) set(s *server, f faults) {
@@ -127,6 +129,7 @@ func (w *world) set(s *server, f faults) {
 		w.story = append(w.story, fmt.Sprintf("tick %d: %s %s\n", w.now, s.Name, f))
 	}
 	s.faults = f
+	w.changes++
 }
 
 func (w *world) repair() {
@@ -155,8 +158,9 @@ func (w *world) run(ticks int) {
 // step is one tick of a server.
 func (w *world) step(s *server) {
 	if s.dead || s.frozen {
-		if s.quiet++; s.quiet > sessionMax {
+		if s.quiet++; s.quiet > sessionMax && s.entry != nil {
 			s.entry = nil
+			w.changes++
 		}
 		return
 	}
@@ -166,10 +170,17 @@ func (w *world) step(s *server) {
 	s.quiet = 0
 	if s.write != nil && s.write.version == w.version {
 		w.assignment, w.version = s.write.assignment, w.version+1
+		w.changes++
 	}
 	s.write = nil
-	s.entry = &metadata.ServerEntry{Server: s.Server, Report: w.probe(s)}
-	w.control(s)
+	if r := w.probe(s); s.entry == nil || !maps.Equal(r.Storages, s.entry.Report.Storages) || !maps.Equal(r.Servers, s.entry.Report.Servers) {
+		s.entry = &metadata.ServerEntry{Server: s.Server, Report: r}
+		w.changes++
+	}
+	if s.seen != w.changes {
+		s.seen = w.changes
+		w.control(s)
+	}
 }
 
 func (w *world) reaches(s *server, storage int) bool {

@@ -10,7 +10,7 @@ import (
 
 // TestSchedules checks P8 and P9 of docs/internals/simulation.md.
 func TestSchedules(t *testing.T) {
-	for seed := range testrun.Size[uint64](20, 20, 20_000) {
+	for seed := range testrun.Size[uint64](10, 30, 20_000) {
 		require.NoError(t, Run(seed))
 	}
 }

@@ -40,8 +40,9 @@ type member struct {
 	storageNames []metadata.Server // that are asked
 	others       []metadata.Server // the other servers with an entry
 	placement    placement
-	founded      bool // the metadata was seen to have this cluster
-	oldControls  bool // the controller's release does not read reports
+	problem      string // as last logged
+	founded      bool   // the metadata was seen to have this cluster
+	oldControls  bool   // the controller's release does not read reports
 
 	mu         sync.Mutex
 	assignment metadata.Assignment // as last read
@@ -51,7 +52,6 @@ type member struct {
 	leaving    bool
 	refreshed  time.Time            // when the last refresh succeeded
 	err        error                // of the last refresh
-	trouble    string               // see problem
 	announced  metadata.ServerEntry // as last written
 	lost       <-chan struct{}      // closed when another server has taken the name
 }
@@ -163,18 +163,10 @@ func (m *member) metadataErr() error {
 	return m.err
 }
 
-// problem returns why the server gets fewer partitions than the others, or "".
-func (m *member) problem() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	return m.trouble
-}
-
+// noteProblem logs why the server gets fewer partitions than the others, when that changes.
 func (m *member) noteProblem(problem string) {
-	m.mu.Lock()
-	before := m.trouble
-	m.trouble = problem
-	m.mu.Unlock()
+	before := m.problem
+	m.problem = problem
 	switch problem {
 	case before:
 	case "":

@@ -65,7 +65,7 @@ func (m *member) checkAddress(ctx context.Context) error {
 	case status.Code(err) == codes.Unimplemented:
 		who = "another process"
 	case err != nil, r.GetProcess() == m.s.process:
-		return nil //nolint:nilerr // see above
+		return nil
 	case r.GetClusterKey() != m.s.o.ClusterKey:
 		who += " of another cluster"
 	}

@@ -69,16 +69,16 @@ func (s *Storage) Damage(p txn.Partition) bool {
 	if err != nil || int(p) >= len(dirs) {
 		return false
 	}
-	return s.flip(path.Join(s.o.dir(s.Name), "partitions", dirs[p]), ".seg", 2)
+	return s.flip(path.Join(s.o.dir(s.Name), "partitions", dirs[p]), ".seg", func(size int) int { return size / 2 })
 }
 
 // DamageJournal flips a bit in the oldest journal file. The bit is near the beginning,
 // where the file has data. DamageJournal returns false if there is no file.
 func (s *Storage) DamageJournal() bool {
-	return s.flip(path.Join(s.o.dir(s.Name), "journal"), ".journal", 8)
+	return s.flip(path.Join(s.o.dir(s.Name), "journal"), ".journal", func(int) int { return 32 << 10 })
 }
 
-func (s *Storage) flip(dir, ending string, part int) bool {
+func (s *Storage) flip(dir, ending string, at func(size int) int) bool {
 	names, err := s.Mem().List(dir)
 	if err != nil {
 		return false
@@ -87,7 +87,7 @@ func (s *Storage) flip(dir, ending string, part int) bool {
 		file := path.Join(dir, name)
 		b, err := s.Mem().Bytes(file)
 		if strings.HasSuffix(name, ending) && err == nil && len(b) > 8<<10 {
-			return s.Mem().Flip(file, int64(len(b)/part), 0x10) == nil
+			return s.Mem().Flip(file, int64(at(len(b))), 0x10) == nil
 		}
 	}
 	return false

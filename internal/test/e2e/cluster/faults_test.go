@@ -40,7 +40,9 @@ func sized(test, soak int) int { return testrun.Size(test, test, soak) }
 // start starts a cluster under load.
 func start(t *testing.T, o cluster.Options) (*cluster.Cluster, *cluster.Model) {
 	t.Helper()
-	o.Storage = cluster.Small
+	if o.Storage == nil {
+		o.Storage = cluster.Small
+	}
 	if os.Getenv("WALTZ_TEST_LOG") != "" {
 		o.Logger = slog.New(slog.NewTextHandler(t.Output(), nil))
 	}
@@ -515,8 +517,14 @@ func TestDamageIsHealed(t *testing.T) {
 func TestDamagedJournal(t *testing.T) {
 	t.Parallel()
 	said := &remedies{}
-	c, m := start(t, cluster.Options{Logger: slog.New(said)})
-	m.Progress(500, patience)
+	c, m := start(t, cluster.Options{Logger: slog.New(said), Storage: func(o *storage.Options) {
+		cluster.Small(o)
+		o.JournalFileBytes = 8 << 20 // the first file stays, and the damage hits a write batch in its middle
+	}})
+	require.Eventually(t, func() bool {
+		s := c.Storages[0].Host().Storage()
+		return s != nil && s.Stats().Journal.Groups > 20
+	}, patience, time.Millisecond)
 	c.Storages[0].Kill()
 	require.True(t, c.Storages[0].DamageJournal())
 	c.Storages[0].Start()

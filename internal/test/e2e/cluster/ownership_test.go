@@ -19,6 +19,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/core/assign"
 	"github.com/waltz-log/waltz/internal/test/e2e/cluster"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server"
 	"github.com/waltz-log/waltz/waltz"
@@ -52,8 +53,11 @@ func withTeam(t *testing.T, partitions int, test func(*testing.T, *team)) {
 			o.Logger = slog.New(slog.NewTextHandler(t.Output(), nil))
 		}
 		w := &team{c: cluster.New(t, o), t: t, last: map[string]time.Time{}}
-		w.Team = w.c.Team(names...)
-		time.Sleep(time.Second)
+		w.Team = w.c.Team()
+		for _, name := range names { // one by one, so that the owners are the same in each run
+			w.Start(name, nil)
+			time.Sleep(400 * time.Millisecond)
+		}
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		defer running.Wait()
@@ -173,7 +177,7 @@ func TestSickServerLosesItsPartitions(t *testing.T) {
 	hold, cut := (*cluster.Link).Hold, (*cluster.Link).Cut
 	two := func(w *team, name string) []*cluster.Link { return w.Server(name).StorageLinks()[:2] }
 	all := func(w *team, name string) []*cluster.Link { return slices.Concat(w.inbound(name), w.outbound(name)) }
-	for _, fault := range []struct {
+	for i, fault := range []struct {
 		name     string
 		links    func(*team, string) []*cluster.Link
 		do       func(*cluster.Link)
@@ -190,6 +194,9 @@ func TestSickServerLosesItsPartitions(t *testing.T) {
 	} {
 		for _, sick := range names[:sized(1, 3)] {
 			t.Run(fault.name+"/"+sick, func(t *testing.T) {
+				if i%3 != 0 {
+					testrun.Long(t)
+				}
 				withTeam(t, 3, func(t *testing.T, w *team) {
 					links := fault.links(w, sick)
 					each(links, fault.do)
@@ -228,6 +235,7 @@ func TestOnlyOwnerFreezes(t *testing.T) {
 
 // A server does not escape its probation by losing its entry.
 func TestProbationOutlastsTheEntry(t *testing.T) {
+	testrun.Long(t)
 	withTeam(t, 3, func(t *testing.T, w *team) {
 		ctx := t.Context()
 		each(w.inbound("c"), (*cluster.Link).Hold)
@@ -246,10 +254,12 @@ func TestProbationOutlastsTheEntry(t *testing.T) {
 // A server comes back after a long time, and is stopped at once. Nobody has to wait for a connection
 // to it, or fence it.
 func TestHandOverAfterDowntime(t *testing.T) {
+	testrun.Long(t)
 	withTeam(t, 2, func(t *testing.T, w *team) {
-		name := w.owners()[1]
+		require.Equal(t, []string{"a", "b"}, w.owners())
+		const name = "b"
 		w.Server(name).Kill()
-		w.pause(15 * time.Second)
+		w.pause(10 * time.Second)
 		w.Server("c").Stop(t.Context())
 		s := w.Start(name, nil)
 		w.pause(time.Second)
@@ -263,6 +273,7 @@ func TestHandOverAfterDowntime(t *testing.T) {
 
 // Disks that are slow are slow for every server.
 func TestSlowDisksMoveNothing(t *testing.T) {
+	testrun.Long(t)
 	withTeam(t, 3, func(t *testing.T, w *team) {
 		before := w.Assignment()
 		slow := func(by time.Duration) {
@@ -284,6 +295,7 @@ func TestSlowDisksMoveNothing(t *testing.T) {
 // While a majority of the storages is down, the partitions don't ask the metadata again and again.
 // They still open as soon as it is back.
 func TestStorageOutageSparesTheMetadata(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		c := cluster.New(t, cluster.Options{Partitions: 96, Storage: cluster.Small})
@@ -348,6 +360,7 @@ func TestServersAreKilledInARow(t *testing.T) {
 
 // A server that could serve nothing takes nothing, although it would be the controller.
 func TestMisconfiguredServerGetsNothing(t *testing.T) {
+	testrun.Long(t)
 	for name, fault := range map[string]struct {
 		prepare func(*cluster.Server, *server.Options)
 		says    string
@@ -377,6 +390,7 @@ func TestMisconfiguredServerGetsNothing(t *testing.T) {
 
 // No other server could do better, so no partition moves.
 func TestNothingMovesInVain(t *testing.T) {
+	testrun.Long(t)
 	for name, fault := range map[string]func(*team) (repair func()){
 		"two storages are silent": func(w *team) func() {
 			each(slices.Concat(w.c.Storages[0].Links(), w.c.Storages[1].Links()), (*cluster.Link).Hold)
@@ -424,6 +438,7 @@ func TestNothingMovesInVain(t *testing.T) {
 // A server that is cut off from the metadata still names the old owners. The clients, which ask all
 // servers in turn, don't go back to them.
 func TestOldOwnersAreNotBelieved(t *testing.T) {
+	testrun.Long(t)
 	withTeam(t, 3, func(t *testing.T, w *team) {
 		w.Server("b").Metadata.Suffer(cluster.Hanging)
 		w.Expire("b")

@@ -111,7 +111,9 @@ func benchFollow(b *testing.B, log, to string) (stop func() float64) {
 	highest := make(chan float64, 1)
 	go func() {
 		var lag, most float64
-		for counts := false; child.Alive(); time.Sleep(170 * time.Millisecond) {
+		scrape := time.NewTicker(170 * time.Millisecond)
+		defer scrape.Stop()
+		for counts := false; child.Alive(); <-scrape.C {
 			page, _ := getPage(b.Context(), "http://"+metrics+"/metrics")
 			_, rest, _ := strings.Cut(string(page), "\nwaltz_backup_lag_seconds ")
 			value, _, _ := strings.Cut(rest, "\n")

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -32,9 +31,6 @@ const identities = `{"identities": [{"name": "tester", "credentials": [{"accessK
 // seaweed starts SeaweedFS on the loopback interface, with the bucket "backups", and returns its endpoint.
 func seaweed(t *testing.T) string {
 	t.Helper()
-	if !slices.ContainsFunc([]string{"micromamba", "mamba", "conda"}, func(name string) bool { _, err := exec.LookPath(name); return err == nil }) {
-		t.Skip("SeaweedFS comes from conda-forge, and needs micromamba, mamba or conda in PATH")
-	}
 	get := exec.CommandContext(t.Context(), "../../../scripts/get-conda.sh", "seaweedfs=4.18")
 	get.Stderr = t.Output()
 	bin, err := get.Output()

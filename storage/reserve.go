@@ -87,13 +87,21 @@ func (s *Storage) mayCopyLocked(bytes int) error {
 }
 
 // tight reports whether the journal should wait for a checkpoint instead of making one more file of
-// this size. Appends go on while the file is filled, so it asks for twice the room. If the disk is
-// full already, no checkpoint comes, and the journal must find that out.
+// this size. Otherwise it takes the file into the account. Appends go on while the file is filled,
+// so it asks for twice the room. If the disk is full already, no checkpoint comes, and the journal
+// must find that out.
 func (s *Storage) tight(bytes int64) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	p := &s.mu.space
-	return s.keepsLocked() && s.mu.full.segments == nil && p.room()-2*bytes < p.disk.ReserveBytes
+	if !s.keepsLocked() || s.mu.full.segments != nil {
+		return false
+	}
+	if p.room()-2*bytes < p.disk.ReserveBytes {
+		return true
+	}
+	p.limit -= bytes
+	return false
 }
 
 // Refusing returns an error that wraps [ErrFull] while the storage refuses appends, or is about to,
@@ -131,14 +139,13 @@ func (s *Storage) logBytes() (all int64) {
 }
 
 // startMeasuring measures the disk, and starts a goroutine that does so again and again.
-func (s *Storage) startMeasuring() {
-	var said spaceSaid
-	if err := s.measure(&said); errors.Is(err, errors.ErrUnsupported) {
+func (s *Storage) startMeasuring(said *spaceSaid) {
+	if err := s.measure(said); errors.Is(err, errors.ErrUnsupported) {
 		return
 	}
 	s.measuring.Go(func() {
 		for s.pause(s.ctx, s.o.RetryInterval) {
-			_ = s.measure(&said) // without a measurement there is no reserve, and writes report a failing disk
+			_ = s.measure(said) // without a measurement there is no reserve, and writes report a failing disk
 		}
 	})
 }

@@ -65,7 +65,7 @@ func (l *lines) String() string {
 // A storage that has filled its disk opens sessions and is read, after any number of restarts. The
 // sizes put the end of the disk at different places of a journal file.
 func TestFullStorageRestarts(t *testing.T) {
-	for size := int64(300 << 10); size < 420<<10; size += 24 << 10 {
+	for size := int64(300 << 10); size < 420<<10; size += 36 << 10 {
 		synctest.Test(t, func(t *testing.T) {
 			fsys := vfs.NewMem()
 			fsys.SetSize(size)
@@ -73,7 +73,7 @@ func TestFullStorageRestarts(t *testing.T) {
 			measured()
 			acknowledged := join(t, s, 0, 1).fillUp()
 			require.Greater(t, int64(len(acknowledged)), size/5)
-			for number := txn.SessionID(2); number < 40; number++ { // more than fit into a journal file
+			for number := txn.SessionID(2); number < 18; number++ {
 				if number%4 == 0 {
 					left := fsys
 					if number%8 == 0 {

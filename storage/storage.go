@@ -148,6 +148,8 @@ func (s *Storage) open() (err error) {
 	if err != nil {
 		return err
 	}
+	var said spaceSaid
+	_ = s.measure(&said) // the journal asks at once whether the disk is tight
 	j, err := journal.Start(journal.Config{
 		FS: s.o.FS, Dir: s.folder.journal(), Cluster: s.o.ClusterKey,
 		FileBytes: s.o.JournalFileBytes, FilesMax: s.o.JournalFilesMax,
@@ -162,7 +164,7 @@ func (s *Storage) open() (err error) {
 	s.mu.want.checkpoint = len(found.Files) > 0
 	s.wakeFlusher()
 	held := len(s.mu.replicas) // nobody else changes them yet
-	s.startMeasuring()
+	s.startMeasuring(&said)
 	if s.o.ScrubBytesPerSecond > 0 {
 		s.scrubbing.Go(s.scrub.run)
 	}

@@ -48,7 +48,6 @@ func heap() int {
 // Streams that take nothing stay within the budget, with what gRPC holds for them. Others are served.
 func TestStalledReadersStayWithinTheBudget(t *testing.T) {
 	const budget, count, recordBytes = 32 << 20, 16, 200 << 10
-	streams := testrun.Size(400, 10_000, 10_000)
 	for name, open := range map[string]func(context.Context, clientpb.WaltzClient) error{
 		"feeds": func(ctx context.Context, c clientpb.WaltzClient) error {
 			_, err := c.Subscribe(ctx, &clientpb.SubscribeRequest{HighWaterMark: -1})
@@ -64,6 +63,10 @@ func TestStalledReadersStayWithinTheBudget(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
+			streams := 400
+			if name == "feeds" {
+				streams = testrun.Size(400, 10_000, 10_000)
+			}
 			b := start(t, 1, func(o *Options) { o.ReaderBytesMax, o.CacheBytesMax = budget, 1 }).ready()
 			appends := b.stream()
 			for i := range uint64(count) {

@@ -150,7 +150,7 @@ func (c *Client) submit(a *attempt) error {
 	switch {
 	case l == nil:
 		c.router.kick()
-	case l.lane.Out() == 0 && l.claimLocked():
+	case l.lane.Out() == 0 && !l.crowded && l.claimLocked():
 		mine = true
 	default:
 		l.wakeSenderLocked()

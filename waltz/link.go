@@ -20,7 +20,8 @@ import (
 // wakes nobody. Otherwise the sender goroutine sends everything that is waiting.
 // Before that, it lets all other runnable goroutines run (Gosched). One answer wakes
 // many callers at once, and most of them append again immediately, so these appends
-// go into the same message.
+// go into the same message. After such an answer, the first of them does not send
+// itself either: that would cost every storage node a sync for one transaction.
 type link struct {
 	c    *Client
 	addr string
@@ -37,6 +38,7 @@ type link struct {
 	stream  grpc.ClientStream       // nil if there is none
 	first   bool                    // nothing was sent on the stream yet
 	sending bool                    // a goroutine is in pump
+	crowded bool                    // the last answer ended several appends
 	trouble error                   // why the last stream ended or could not be opened
 	chains  bool                    // the server took After when it last told its version; only for CanRest
 	leave   context.CancelCauseFunc // ends the stream

@@ -151,6 +151,7 @@ func (l *link) record(r *received) error {
 	for _, a := range l.c.monitor.TakeDone() {
 		r.ended = append(r.ended, a.Shell.(*attempt))
 	}
+	l.crowded = len(r.ended) > 1
 	if elsewhere { // the answers may let an append to another server go on
 		l.c.wakeSendersLocked()
 	} else {

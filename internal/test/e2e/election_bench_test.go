@@ -29,7 +29,9 @@ func BenchmarkFrozenMachine(b *testing.B) {
 	load := s.load(1, 512)
 	leader := func(without int) (found int) {
 		eventually(b, "ZooKeeper has a leader", func() bool {
-			found = slices.IndexFunc(hosts, func(host string) bool { return slices.Index(hosts, host) != without && zookeeper.Leads(b.Context(), host) })
+			found = slices.IndexFunc(hosts, func(host string) bool {
+				return slices.Index(hosts, host) != without && zookeeper.Leads(b.Context(), host)
+			})
 			return found >= 0
 		})
 		return found

@@ -9,8 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
-
-	"github.com/waltz-log/waltz/internal/process"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -155,9 +153,6 @@ func TestCutAtATextInPieces(t *testing.T) {
 }
 
 func TestTroubleOfOneProcess(t *testing.T) {
-	if !process.SeesSockets() {
-		t.Skip("this system does not say whose a connection is")
-	}
 	l := echo(t)
 	c := dial(t, l)
 	l.Set(Trouble{Mute: true, From: os.Getppid()})

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
 # Runs what takes too long for make test. The tests say themselves in which step they run: see
-# internal/test/testrun. If a database server can't be had, the last line says what was not tested.
+# internal/test/testrun. If a program can't be had, the last line says what was not tested.
 #
 #   scripts/check.sh            all parts
 #   scripts/check.sh alerts     the rules for Prometheus, with promtool
+#   scripts/check.sh s3         backups on SeaweedFS
 #   scripts/check.sh long       long tests and longer forms, with the race detector in their processes
 #   scripts/check.sh servers    MySQL 8.4, PostgreSQL 18, and the MySQL of scripts/get-mysql.sh
 set -euo pipefail
@@ -50,11 +51,21 @@ alerts() {
 	if promtool=$(scripts/get-promtool.sh); then scripts/check-alerts.sh "$promtool"; else untested+=", the alert rules"; fi
 }
 
+s3() {
+	local bin
+	step "backups on S3"
+	if bin=$(scripts/get-conda.sh seaweedfs=4.18); then
+		PATH=$bin:$PATH scripts/test.sh -tags s3 -run SeaweedFS ./internal/backup/s3
+	else
+		untested+=", backups on S3"
+	fi
+}
+
 echo "bank rows: ${WALTZ_TEST_BANK_DIR:-generated, because WALTZ_TEST_BANK_DIR is not set}"
 case ${1:-} in
-alerts | long | servers) "$1" ;;
-"") alerts; long; servers ;;
-*) echo "usage: $0 [alerts|long|servers]" >&2; exit 2 ;;
+alerts | s3 | long | servers) "$1" ;;
+"") alerts; s3; long; servers ;;
+*) echo "usage: $0 [alerts|s3|long|servers]" >&2; exit 2 ;;
 esac
 step "done"
 [ -z "$untested" ] || echo "NOT tested, because a program could not be had (see above): ${untested#, }"

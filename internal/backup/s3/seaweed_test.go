@@ -1,3 +1,5 @@
+//go:build s3
+
 package s3
 
 import (
@@ -9,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -21,7 +22,6 @@ import (
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/process"
 	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -31,10 +31,8 @@ const identities = `{"identities": [{"name": "tester", "credentials": [{"accessK
 // seaweed starts SeaweedFS on the loopback interface, with the bucket "backups", and returns its endpoint.
 func seaweed(t *testing.T) string {
 	t.Helper()
-	get := exec.CommandContext(t.Context(), "../../../scripts/get-conda.sh", "seaweedfs=4.18")
-	get.Stderr = t.Output()
-	bin, err := get.Output()
-	require.NoError(t, err)
+	weed, err := exec.LookPath("weed")
+	require.NoError(t, err, "scripts/check.sh s3 fetches SeaweedFS, and runs this test")
 
 	dir := t.TempDir()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "s3.json"), []byte(identities), 0o600))
@@ -48,7 +46,7 @@ func seaweed(t *testing.T) string {
 	for i, part := range parts {
 		args = append(args, fmt.Sprintf("-%s.port=%d", part, ports[2*i]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[2*i+1]))
 	}
-	cmd := exec.Command(filepath.Join(strings.TrimSpace(string(bin)), "weed"), args...)
+	cmd := exec.Command(weed, args...)
 	// While a new master adds more than one volume, it refuses some writes.
 	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "TMPDIR=" + dir, "WEED_MASTER_VOLUME_GROWTH_COPY_1=1"}
 	log := filepath.Join(dir, "log")
@@ -89,7 +87,6 @@ func open(t *testing.T, a Address, env ...string) *Store {
 }
 
 func TestOnSeaweedFS(t *testing.T) {
-	testrun.Long(t)
 	t.Parallel()
 	endpoint := seaweed(t)
 	at := func(prefix string) Address { return Address{Bucket: "backups", Prefix: prefix, Endpoint: endpoint} }

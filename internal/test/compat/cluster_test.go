@@ -66,7 +66,7 @@ func TestClusterData(t *testing.T) {
 		require.NoError(t, c.Start(patient(t)))
 		require.Equal(t, before.ClusterKey, awaitHealth(t, now, c).ClusterKey)
 		b.goesOn(now, stored)
-		run(t, now.waltz(t), "cluster", "verify", "--server", c.Servers[0].Address)
+		awaitAgreement(t, now, c)
 	})
 }
 
@@ -152,7 +152,16 @@ func rollOut(t *testing.T, old, now *release, c *localcluster.Cluster, order []*
 	for _, client := range clients {
 		client.stop(t)
 	}
-	run(t, now.waltz(t), "cluster", "verify", "--server", c.Servers[0].Address)
+	awaitAgreement(t, now, c)
+}
+
+// awaitAgreement waits until all replicas have caught up, and are equal.
+func awaitAgreement(t *testing.T, now *release, c *localcluster.Cluster) {
+	t.Helper()
+	require.NoError(t, process.Until(patient(t), nil, func(ctx context.Context) error {
+		_, err := try(ctx, now.waltz(t), "cluster", "verify", "--server", c.Servers[0].Address)
+		return err
+	}))
 }
 
 // requireVersions checks that a status has the version of each process.

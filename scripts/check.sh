@@ -26,9 +26,10 @@ long() {
 }
 
 # on runs tests on a mysqld, and on a folder with the programs of PostgreSQL. Each may be "".
+# The race detector has seen the same tests on the installed servers.
 on() (
 	[ -n "$1$2" ] || return 0
-	export WALTZ_TEST_MYSQLD=$1 WALTZ_TEST_POSTGRES_BIN=$2
+	export WALTZ_TEST_MYSQLD=$1 WALTZ_TEST_POSTGRES_BIN=$2 WALTZ_NO_RACE=1
 	[ -z "$1" ] || step "$("$1" --no-defaults --version)"
 	[ -z "$2" ] || step "$("$2/postgres" --version)"
 	tests ${1:+OnMySQL} ${2:+OnPostgreSQL}

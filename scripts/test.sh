@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs go test with the race detector, and with any further arguments.
+# Runs go test with the race detector, and with any further arguments. WALTZ_NO_RACE=1 leaves it out.
 set -euo pipefail
 
 # With the race detector, each process sleeps for a second before it ends, to see races of
@@ -17,6 +17,9 @@ fi
 # accesses, which more than doubles the time of all tests that use it, and finds nothing in
 # it. So SQLite is built without, and so are Go's parser and type checker, with which
 # internal/test/archtest reads the source. SQLite's flag is last, because testrun.BuildFlags sees only that.
+race=(-race -gcflags=go/{types,parser,scanner}=-race=false '-gcflags=modernc.org/...=-race=false')
+[ -z "${WALTZ_NO_RACE:-}" ] || race=(-race=false)
+
 # Some packages wait for servers and processes, so two more than there are cores run at once.
 # Go's own checks of the source (vet) are left to make lint, which has them all.
-exec go test -vet=off -p $(($(getconf _NPROCESSORS_ONLN) + 2)) -race -gcflags=go/{types,parser,scanner}=-race=false '-gcflags=modernc.org/...=-race=false' "$@"
+exec go test -vet=off -p $(($(getconf _NPROCESSORS_ONLN) + 2)) "${race[@]}" "$@"

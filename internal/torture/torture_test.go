@@ -7,7 +7,7 @@ import (
 )
 
 func options() Options {
-	return Options{Partitions: 1, Servers: 1, Storages: 3, Clients: 1, InFlight: 1, Locks: 1, Hits: 1, Transactions: 1, Seed: 7, Faults: Faults()}
+	return Options{Partitions: 1, Servers: 2, Storages: 3, Clients: 1, InFlight: 1, Locks: 1, Hits: 1, Transactions: 1, Seed: 7, Faults: Faults()}
 }
 
 // The same seed makes the same faults in the same order, and every fault once before one comes again.
@@ -54,6 +54,7 @@ func TestMistakes(t *testing.T) {
 	for want, change := range map[string]func(*Options){
 		"unknown fault": func(o *Options) { o.Faults = []Fault{"sabotage"} },
 		"majority":      func(o *Options) { o.Storages = 2 },
+		"take over":     func(o *Options) { o.Servers = 1 },
 		"at least 1":    func(o *Options) { o.Clients = 0 },
 	} {
 		o := options()

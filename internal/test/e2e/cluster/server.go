@@ -64,7 +64,7 @@ func (c *Cluster) newServer(store metadata.Store, prepare func(*Server, *server.
 	require.NoError(c.t, err)
 	s.grpc = grpc.NewServer(s.GRPCOptions()...)
 	s.Register(s.grpc)
-	go func() { s.done <- s.grpc.Serve(s.net) }()
+	go serve(s.grpc, s.net, s.done)
 	s.Clients.lead(s.net)
 	s.Start()
 	return s

@@ -61,8 +61,7 @@ func (s *Storage) TryStart() error {
 	s.host, s.net, s.done = h, memnet.Listen(s.Name), make(chan error, 1)
 	s.grpc = grpc.NewServer(h.GRPCOptions()...)
 	h.Register(s.grpc)
-	serve, on, done := s.grpc, s.net, s.done
-	go func() { done <- serve.Serve(on) }()
+	go serve(s.grpc, s.net, s.done)
 	for _, l := range s.links {
 		l.lead(s.net)
 	}
@@ -112,6 +111,14 @@ func (s *Storage) vanish(disk func() vfs.FS) {
 	_ = s.host.Stop()
 	s.down()
 	s.Disk = after
+}
+
+// serve serves until the server is stopped, which may be before it has begun.
+func serve(g *grpc.Server, l *memnet.Listener, done chan<- error) {
+	if err := g.Serve(l); !errors.Is(err, grpc.ErrServerStopped) {
+		done <- err
+	}
+	close(done)
 }
 
 func (s *Storage) down() {

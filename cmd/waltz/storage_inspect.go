@@ -191,7 +191,7 @@ func readStored(ctx context.Context, in *storage.Inspection, p txn.Partition, ne
 		}
 		bytes += len(frame)
 		for r := range frame.Trusted() {
-			rows = append(rows, storedRow{r.ID, r.Stamp, time.UnixMicro(int64(r.Time)).UTC(), r.Header, []byte(r.Key), r.Data})
+			rows = append(rows, storedRow{r.ID, r.Stamp, time.UnixMicro(int64(r.Time)).UTC(), r.Header, r.Key, r.Data})
 			next = r.ID + 1
 		}
 	}

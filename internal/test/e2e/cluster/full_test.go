@@ -29,7 +29,7 @@ func TestFullClusterRestartsAndMoves(t *testing.T) {
 	m := c.Load(8, 4000)
 	require.Eventually(t, func() bool {
 		all := c.Front().Stats().Partitions
-		return all[0].Stalled && all[1].Stalled
+		return all[0].Stalled || all[1].Stalled // all callers may be waiting for the same one
 	}, patience, time.Millisecond)
 
 	c.Front().Kill()

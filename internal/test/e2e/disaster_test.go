@@ -40,13 +40,13 @@ func TestDisaster(t *testing.T) {
 	}
 	follow := start(t, "backup", nil, program, "backup", "run", "--follow", "--to", backup, "--log", old.url()+"?"+localcluster.TLSQuery(certs, "reader"))
 
-	trans, expected := bankRows(t, ledger)
-	total, _ := rowsOf(t, trans)
+	trans, expected := someBankRows(t, ledger, testrun.Size("1500", "1500", "20000"))
+	total, pace := rowsOf(t, trans)
 	oldView, newView := "sqlite://"+filepath.Join(dir, "old.db"), "sqlite://"+filepath.Join(dir, "new.db")
 	importing := func(s *severalServers, db string) []string {
 		return []string{"import", "--log", s.Address, "--db", db, "--allow-overdraft", trans}
 	}
-	run := start(t, "import", nil, ledger, append(importing(old, oldView), "--concurrency=8")...)
+	run := start(t, "import", nil, ledger, append(importing(old, oldView), pace)...)
 	eventually(t, "a third is imported", func() bool { return logged(old) >= total/3 })
 	run.kill()
 	acknowledged := logged(old)

@@ -21,7 +21,13 @@ import (
 // generated, unless [testrun.BankDir] has real ones.
 func bankRows(t *testing.T, ledger string) (trans, balances string) {
 	t.Helper()
-	dir, rows := testrun.BankDir(t), testrun.Size("1500", "20000", "20000")
+	return someBankRows(t, ledger, testrun.Size("1500", "20000", "20000"))
+}
+
+// someBankRows is bankRows with the number of rows that are generated.
+func someBankRows(t *testing.T, ledger, rows string) (trans, balances string) {
+	t.Helper()
+	dir := testrun.BankDir(t)
 	if dir == "" {
 		dir = t.TempDir()
 		_, stderr, code := output(t, ledger, "generate", "--rows", rows, "--seed", "1993", "--dir", dir)

@@ -223,7 +223,7 @@ func TestManyPartitions(t *testing.T) {
 	d := start(t, old.waltz(t), "dev", "--dir", dir, "--listen", "127.0.0.1:0", "--partitions", "4097", "--log-level", "error")
 	d.says(t, "waltz://", 1)
 	d.stop(t)
-	run(t, old.waltz(t), "log", "append", "--log", "file://"+dir, "--partition", "4096", "stored")
+	run(t, old.waltz(t), "log", "append", "--log", "file://"+dir, "--timeout", "2m", "--partition", "4096", "stored")
 
 	address := dbtest.FreeAddress(t)
 	start(t, now.waltz(t), "dev", "--dir", dir, "--listen", address, "--partitions", "4097", "--log-level", "error").says(t, "waltz://", 1)

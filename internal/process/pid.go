@@ -45,16 +45,13 @@ func Paused(pid int) bool {
 }
 
 // gone reports whether all threads of a process have ended.
-func gone(pid int) bool {
-	s := stat(fmt.Sprintf("/proc/%d/stat", pid))
-	return s.state == "" || s.state == "Z" && s.threads <= 1
-}
+func gone(pid int) bool { return stat(fmt.Sprintf("/proc/%d/stat", pid)).gone() }
 
 // still reports whether all threads of a process are paused, or have ended.
 func still(pid int) bool {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid)) // the pattern is valid
 	for _, file := range threads {
-		if state := stat(file).state; state != "" && state != "T" && state != "Z" {
+		if s := stat(file); s.state != "T" && !s.ended() {
 			return false
 		}
 	}
@@ -77,6 +74,11 @@ type status struct {
 	state           string
 	parent, threads int
 }
+
+// ended reports whether the thread has ended. It is a zombie, Z, until its parent waits for it, and dead, X, during that call.
+func (s status) ended() bool { return s.state == "" || s.state == "Z" || s.state == "X" }
+
+func (s status) gone() bool { return s.ended() && s.threads <= 1 }
 
 func stat(file string) (s status) {
 	text, _ := os.ReadFile(file)

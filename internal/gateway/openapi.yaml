@@ -1,0 +1,398 @@
+openapi: 3.0.3
+info:
+  title: Waltz
+  version: "1"
+  description: |
+    Append to a Waltz log, read it and follow it. GET and HEAD only read.
+
+    An unknown field or parameter is an error. Later versions may add fields to answers.
+    Every error is a problem document (RFC 9457), whose `code` is for programs.
+    All JSON numbers outside `data` fit into 53 bits.
+  license: { name: Apache 2.0, url: "https://www.apache.org/licenses/LICENSE-2.0" }
+externalDocs:
+  url: https://github.com/waltz-log/waltz/blob/main/docs/http.md
+servers:
+  - url: /
+security:
+  - {}
+  - token: []
+paths:
+  /v1/log:
+    get:
+      operationId: getLog
+      summary: The log's identity, its number of partitions, and the limits
+      responses:
+        "200":
+          description: The log.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Log" } } }
+        "400": { $ref: "#/components/responses/Invalid" }
+        default: { $ref: "#/components/responses/Other" }
+  /v1/kinds:
+    get:
+      operationId: listKinds
+      summary: The kinds whose names were declared
+      responses:
+        "200":
+          description: The kinds, sorted by name.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Kinds" } } }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        default: { $ref: "#/components/responses/Other" }
+  /v1/partition-of:
+    get:
+      operationId: getPartitionOfKey
+      summary: The partition that a key belongs to
+      parameters:
+        - { name: key, in: query, required: true, schema: { type: string }, example: "account:42" }
+      responses:
+        "200":
+          description: The partition. It never changes.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Placement" } } }
+        "400": { $ref: "#/components/responses/Invalid" }
+        default: { $ref: "#/components/responses/Other" }
+  /v1/partitions:
+    get:
+      operationId: listHighWaterMarks
+      summary: The high-water marks of all partitions
+      description: The marks are as the servers report them, and may be too low during a failover.
+      responses:
+        "200":
+          description: The marks.
+          content: { application/json: { schema: { $ref: "#/components/schemas/HighWaterMarks" } } }
+        "400": { $ref: "#/components/responses/Invalid" }
+        default: { $ref: "#/components/responses/Other" }
+  /v1/partitions/{partition}:
+    parameters:
+      - $ref: "#/components/parameters/partition"
+    get:
+      operationId: getHighWaterMark
+      summary: The high-water mark of a partition
+      description: It includes every transaction that was acknowledged before the call.
+      responses:
+        "200":
+          description: The mark.
+          content: { application/json: { schema: { $ref: "#/components/schemas/HighWaterMark" } } }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        default: { $ref: "#/components/responses/Other" }
+  /v1/partitions/{partition}/transactions:
+    parameters:
+      - $ref: "#/components/parameters/partition"
+    post:
+      operationId: append
+      summary: Append one transaction, or an array of them
+      description: |
+        An array is not atomic: each transaction commits or is refused by itself. They commit in
+        their order, unless the partition moves or the log must be searched for a request ID. If
+        one is malformed, none is appended. If not all are committed, the answer is the problem
+        `incomplete`, which has a result for each.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              oneOf:
+                - $ref: "#/components/schemas/NewTransaction"
+                - { type: array, minItems: 1, maxItems: 10000, items: { $ref: "#/components/schemas/NewTransaction" } }
+            example: { kind: booked, data: { seat: A1 }, write: ["seat:1"], high_water_mark: -1 }
+      responses:
+        "200":
+          description: All is committed and durable. An array gets Positions.
+          content:
+            application/json:
+              schema:
+                oneOf:
+                  - $ref: "#/components/schemas/Position"
+                  - $ref: "#/components/schemas/Positions"
+        "400": { $ref: "#/components/responses/Invalid" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "409":
+          description: |
+            `lock-conflict`: the transaction `transaction_id` has won. `stale`: the log checks locks only from the
+            high-water mark `transaction_id` on. Nothing was written. Read up to `transaction_id`, and decide again.
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "413":
+          description: "`too-large`: the request or a transaction exceeds a limit. Nothing was written."
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "415":
+          description: "`unsupported-media-type`: the body must be application/json."
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "422":
+          description: "`request-id-reused`: the transaction `transaction_id` has this request ID and high-water mark, but other content. Nothing was written."
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        "504":
+          description: "`unknown`: the transaction may be committed, now or later. If it has a request ID, send it again unchanged."
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        default: { $ref: "#/components/responses/Other" }
+    get:
+      operationId: read
+      summary: Read a page of transactions
+      description: |
+        One call looks at a bounded stretch of the log. So a page may be short or empty although more
+        follows. Go on with `next` until it is null. A transaction must pass all filters.
+      parameters:
+        - { name: from, in: query, description: "The lowest ID, in either order.", schema: { type: integer, format: int64, minimum: 0, default: 0 } }
+        - { name: to, in: query, description: "The highest ID, in either order. Default: the high-water mark.", schema: { type: integer, format: int64, minimum: 0 } }
+        - { name: since, in: query, description: "Only what was committed at this time or later: RFC 3339, or a duration such as 90m for that long ago.", schema: { type: string } }
+        - { name: until, in: query, description: "Only what was committed before this time, which is written like since.", schema: { type: string } }
+        - { name: order, in: query, description: "desc is newest first.", schema: { type: string, enum: [asc, desc], default: asc } }
+        - { name: limit, in: query, description: "The most transactions in the page.", schema: { type: integer, minimum: 1, maximum: 10000, default: 100 } }
+        - $ref: "#/components/parameters/kind"
+        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/lock"
+        - $ref: "#/components/parameters/data"
+      responses:
+        "200":
+          description: The page.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Page" } } }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        default: { $ref: "#/components/responses/Other" }
+  /v1/partitions/{partition}/transactions/{id}:
+    parameters:
+      - $ref: "#/components/parameters/partition"
+      - { name: id, in: path, required: true, schema: { type: integer, format: int64, minimum: 0 } }
+    get:
+      operationId: getTransaction
+      summary: Read one transaction
+      parameters:
+        - $ref: "#/components/parameters/data"
+      responses:
+        "200":
+          description: The transaction.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Transaction" } } }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        default: { $ref: "#/components/responses/Other" }
+  /v1/partitions/{partition}/feed:
+    parameters:
+      - $ref: "#/components/parameters/partition"
+    get:
+      operationId: follow
+      summary: Follow a partition by server-sent events
+      description: |
+        An event without a name has a Transaction. The event `mark` has a HighWaterMark: everything up to it was
+        sent or filtered out. It is the first event, and comes again after filtered transactions and as a heartbeat
+        every 15 seconds. Both have the `id` ID-STAMP. The event `problem` has a Problem, and ends the stream.
+      parameters:
+        - { name: from, in: query, description: "The first ID. Default: the next one that is committed.", schema: { type: integer, format: int64, minimum: 0 } }
+        - { name: stamp, in: query, description: "The stamp of the transaction before from. With it, a diverged log is noticed.", schema: { type: string, pattern: "^[0-9]+$" } }
+        - { name: Last-Event-ID, in: header, description: "The id of the last event that was handled. It replaces from and stamp.", schema: { type: string } }
+        - $ref: "#/components/parameters/kind"
+        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/lock"
+        - $ref: "#/components/parameters/data"
+      responses:
+        "200":
+          description: The events.
+          content: { text/event-stream: { schema: { type: string } } }
+        "400": { $ref: "#/components/responses/Invalid" }
+        "404": { $ref: "#/components/responses/NotFound" }
+        "409":
+          description: "`diverged`: the log lacks the transaction that the caller has seen last, or has another in its place."
+          content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "503": { $ref: "#/components/responses/Unavailable" }
+        default: { $ref: "#/components/responses/Other" }
+  /v1/openapi.json:
+    get:
+      operationId: getOpenAPI
+      summary: This document
+      responses:
+        "200":
+          description: The document.
+          content: { application/json: { schema: { type: object } } }
+        "400": { $ref: "#/components/responses/Invalid" }
+        default: { $ref: "#/components/responses/Other" }
+components:
+  securitySchemes:
+    token: { type: http, scheme: bearer }
+  parameters:
+    partition: { name: partition, in: path, required: true, schema: { type: integer, format: int32, minimum: 0 } }
+    kind:
+      name: kind
+      in: query
+      description: Only these kinds. Each is a name, or a header as a number. Repeat the parameter for several.
+      schema: { type: array, items: { type: string } }
+    key: { name: key, in: query, description: Only transactions with this business key., schema: { type: string } }
+    lock:
+      name: lock
+      in: query
+      description: 'Only transactions that took this lock for write or append: NAME:NUMBER, NAME:TEXT or NAME:"TEXT".'
+      schema: { type: string }
+    data:
+      name: data
+      in: query
+      description: |
+        The form of the data. `json` gives `data` if it is JSON, otherwise what `text` gives. `text` gives `data_text` if it
+        is UTF-8, otherwise `data_base64`. `text` and `base64` are the stored bytes exactly.
+      schema: { type: string, enum: [json, text, base64, none], default: json }
+  responses:
+    Invalid:
+      description: "`invalid`: the request is malformed. Nothing was written."
+      content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+    NotFound:
+      description: "`not-found`: the log has no such partition or transaction."
+      content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+    Unavailable:
+      description: "`unavailable`: the log did not answer in time. `busy`: the gateway is at a limit. Nothing was written. Try again."
+      headers:
+        Retry-After: { description: Seconds., schema: { type: integer } }
+      content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+    Other:
+      description: The caller is not known (401), lacks a role (403), or sends too much (429); or the log is damaged (500).
+      content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+  schemas:
+    Log:
+      type: object
+      required: [log_id, name, partitions, limits]
+      properties:
+        log_id: { type: string, description: No two logs have the same. Store it with a view. }
+        name: { type: string }
+        partitions: { type: integer }
+        limits:
+          type: object
+          required: [data_bytes, locks, request_bytes, request_transactions]
+          properties:
+            data_bytes: { type: integer, description: Of one transaction. }
+            locks: { type: integer, description: Of one transaction. }
+            request_bytes: { type: integer }
+            request_transactions: { type: integer }
+    Kinds:
+      type: object
+      required: [kinds]
+      properties:
+        kinds:
+          type: array
+          items:
+            type: object
+            required: [kind, header]
+            properties:
+              kind: { type: string }
+              header: { type: integer, format: int32 }
+    Placement:
+      type: object
+      required: [partition]
+      properties:
+        partition: { type: integer, format: int32 }
+    HighWaterMarks:
+      type: object
+      required: [partitions, high_water_marks]
+      properties:
+        partitions: { type: integer }
+        high_water_marks:
+          type: array
+          description: One for each partition. It is -1 for an empty one, and null if the server does not answer.
+          items: { type: integer, format: int64, minimum: -1, nullable: true }
+    HighWaterMark:
+      type: object
+      required: [partition, high_water_mark]
+      properties:
+        partition: { type: integer, format: int32 }
+        high_water_mark: { type: integer, format: int64, minimum: -1 }
+    Lock:
+      oneOf:
+        - type: string
+          description: 'NAME:NUMBER, NAME:TEXT, or NAME:"TEXT" for a text that looks like a number.'
+        - type: object
+          description: A name with either a text or a number. Programs should use this form for texts.
+          additionalProperties: false
+          required: [name]
+          properties:
+            name: { type: string }
+            text: { type: string }
+            number:
+              description: Of 64 bits, signed or not. JavaScript sends it as a string.
+              oneOf: [{ type: integer }, { type: string, pattern: "^-?[0-9]+$" }]
+    NewTransaction:
+      type: object
+      description: It has at most one of kind and header, and at most one of data, data_text and data_base64.
+      additionalProperties: false
+      properties:
+        kind: { type: string, description: The name of its kind. It is declared to the log. }
+        header: { type: integer, format: int32, description: For a kind without a name. }
+        data: { nullable: true, description: Any JSON. It is stored without white space and otherwise as written. }
+        data_text: { type: string, description: It is stored as UTF-8. }
+        data_base64: { type: string, format: byte }
+        key: { type: string, description: A business key of at most 255 bytes. It works like one more write lock. }
+        read: { type: array, items: { $ref: "#/components/schemas/Lock" } }
+        write: { type: array, items: { $ref: "#/components/schemas/Lock" } }
+        append: { type: array, items: { $ref: "#/components/schemas/Lock" } }
+        high_water_mark:
+          type: integer
+          format: int64
+          minimum: -1
+          description: The last transaction that the caller knew when it decided, or -1 for none. Locks, key and request_id need it.
+        request_id:
+          type: string
+          minLength: 1
+          maxLength: 255
+          description: A unique text, such as a UUID. A repeat with the same request_id and high_water_mark commits once, and gets the first position.
+    Position:
+      type: object
+      required: [partition, transaction_id]
+      properties:
+        partition: { type: integer, format: int32 }
+        transaction_id: { type: integer, format: int64 }
+    Positions:
+      type: object
+      required: [partition, transaction_ids]
+      properties:
+        partition: { type: integer, format: int32 }
+        transaction_ids: { type: array, items: { type: integer, format: int64 } }
+    Transaction:
+      type: object
+      required: [transaction_id, stamp, time, header, data_bytes]
+      properties:
+        transaction_id: { type: integer, format: int64 }
+        stamp: { type: string, description: An ID and a stamp together never mean two different transactions. }
+        time: { type: string, format: date-time }
+        header: { type: integer, format: int32 }
+        kind: { type: string, description: Missing if no name was declared for the header. }
+        key: { type: string }
+        data_bytes: { type: integer }
+        data: { nullable: true, description: "The data as JSON. If JavaScript could round one of its numbers, data_text comes too." }
+        data_text: { type: string }
+        data_base64: { type: string, format: byte }
+    Page:
+      type: object
+      required: [partition, high_water_mark, transactions, scanned, remaining, next]
+      properties:
+        partition: { type: integer, format: int32 }
+        high_water_mark: { type: integer, format: int64, minimum: -1, description: Of the partition when the call began. }
+        transactions: { type: array, items: { $ref: "#/components/schemas/Transaction" } }
+        scanned:
+          type: object
+          nullable: true
+          description: The stretch that this call has looked at. It is null if the range is empty.
+          required: [from, to]
+          properties:
+            from: { type: integer, format: int64 }
+            to: { type: integer, format: int64 }
+        remaining: { type: integer, format: int64, description: How many transactions of the range are still to be looked at. }
+        next: { type: string, nullable: true, description: Path and query of the next page. It is null at the end. }
+    Problem:
+      type: object
+      required: [type, title, status, code, detail]
+      properties:
+        type: { type: string, format: uri }
+        title: { type: string }
+        status: { type: integer }
+        code: { type: string, example: lock-conflict }
+        detail: { type: string, description: What has happened and what to do. }
+        partition: { type: integer, format: int32 }
+        transaction_id: { type: integer, format: int64 }
+        results:
+          type: array
+          description: With the code `incomplete`, one for each transaction of the array.
+          items:
+            type: object
+            required: [status]
+            properties:
+              status: { type: integer, description: 200 if it is committed. }
+              transaction_id: { type: integer, format: int64, description: Its own if it is committed. Otherwise as in a problem. }
+              code: { type: string }
+              detail: { type: string }

@@ -1,0 +1,67 @@
+// Package problem writes the errors of the gateway as problem documents (RFC 9457).
+package problem
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"strconv"
+	"strings"
+)
+
+// ContentType is the media type of a problem document.
+const ContentType = "application/problem+json"
+
+// typePrefix and a code make the type of a problem. Programs compare it, so it never changes.
+const typePrefix = "https://github.com/waltz-log/waltz/blob/main/docs/http.md#"
+
+// Problem is an error for a caller of the gateway.
+type Problem struct {
+	Status int            // of HTTP
+	Code   string         // what programs compare, such as "lock-conflict"; it gives type and title
+	Detail string         // for people: what has happened, and what to do
+	Fields map[string]any // further members of the document
+}
+
+// New returns a problem whose detail is formatted as by [fmt.Sprintf].
+func New(status int, code, format string, args ...any) *Problem {
+	return &Problem{Status: status, Code: code, Detail: fmt.Sprintf(format, args...)}
+}
+
+// With adds a member to the document, and returns p.
+func (p *Problem) With(name string, value any) *Problem {
+	if p.Fields == nil {
+		p.Fields = map[string]any{}
+	}
+	p.Fields[name] = value
+	return p
+}
+
+func (p *Problem) Error() string { return p.Detail }
+
+// MarshalJSON returns the document. Its members are sorted by name.
+func (p *Problem) MarshalJSON() ([]byte, error) {
+	all := map[string]any{
+		"type": typePrefix + p.Code, "title": strings.ReplaceAll(p.Code, "-", " "),
+		"status": p.Status, "code": p.Code, "detail": p.Detail,
+	}
+	maps.Copy(all, p.Fields)
+	return json.Marshal(all)
+}
+
+// Write answers a request with the problem. It keeps headers that are set already, such as Retry-After.
+func (p *Problem) Write(w http.ResponseWriter) {
+	body, err := p.MarshalJSON()
+	if err != nil {
+		New(http.StatusInternalServerError, "internal", "%s (and its details can't be written: %v)", p.Detail, err).Write(w)
+		return
+	}
+	h := w.Header()
+	h.Set("Content-Type", ContentType)
+	h.Set("Content-Length", strconv.Itoa(len(body)+1))
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Content-Type-Options", "nosniff")
+	w.WriteHeader(p.Status)
+	_, _ = w.Write(append(body, '\n')) // it fails only if the caller has gone
+}

@@ -170,6 +170,8 @@ func Again(wait func(ctx context.Context) error) error { return &again{wait} }
 
 type again struct{ wait func(context.Context) error }
 
+func (a *again) Wait(ctx context.Context) error { return a.wait(ctx) }
+
 func (*again) Error() string {
 	return "the decision has to wait: return this error, and the function is called again"
 }

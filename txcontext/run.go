@@ -77,7 +77,7 @@ func (w *run[S]) commit(ctx context.Context) error {
 		}
 		if a, is := errors.AsType[*again](err); is {
 			w.res.Attempts--
-			err = cmp.Or(ctx.Err(), a.wait(ctx))
+			err = cmp.Or(ctx.Err(), a.Wait(ctx))
 		} else if executed {
 			err = w.awaitRetry(ctx, err)
 		}

@@ -26,6 +26,7 @@ type call struct {
 	former      *keyed         // the same request without its caller; nil: it is not looked for
 	request     *http.Request
 	sandbox     *Sandbox
+	trace       *callTrace // nil unless its span is recorded
 
 	now       time.Time
 	seed      string // of new IDs
@@ -50,8 +51,11 @@ type call struct {
 func (s *Service) Decide(ctx context.Context, key string, decide func(d *Decision) error) (txcontext.Result, error) {
 	c := s.newCall(ctx, key, decide)
 	began := time.Now()
+	ctx = c.startTrace(ctx, "")
+	defer c.leaveTrace()
 	c.place(ctx)
 	res, err := c.run(ctx)
+	c.endTrace(res, err)
 	s.count(res, err, began)
 	return res, err
 }
@@ -107,7 +111,7 @@ func (c *call) run(ctx context.Context) (txcontext.Result, error) {
 		c.ticket = c.s.inFlight[c.partition].Ticket()
 		defer c.ticket.End()
 	}
-	res, err := c.s.runner.Run(ctx, txcontext.Work[state]{Partition: c.partition, Key: c.key, Execute: c.execute})
+	res, err := c.s.runner.Run(ctx, txcontext.Work[state]{Partition: c.partition, Key: c.key, Execute: c.attempt})
 	if err != nil && errors.Is(err, errUnchanged) {
 		err = nil
 	}
@@ -153,6 +157,13 @@ func (c *call) append(ctx context.Context, tx waltz.Transaction, changes []infli
 			tx.Locks = append(tx.Locks, c.formerLock())
 		}
 	}
+	if c.trace != nil {
+		return c.sendTraced(ctx, tx, changes)
+	}
+	return c.send(ctx, tx, changes)
+}
+
+func (c *call) send(ctx context.Context, tx waltz.Transaction, changes []inflight.Change) (waltz.ID, error) {
 	if c.ticket == nil {
 		return c.s.log.Append(ctx, c.partition, tx)
 	}

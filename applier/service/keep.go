@@ -34,7 +34,7 @@ func (s *Service) apply(ctx context.Context, tx View, batch []*decoded) error {
 		if err := k.flush(ctx); err != nil {
 			return err
 		}
-		if err := d.kind.apply(ctx, Tx{watch.view(tx, d.kind.header), d.c}, d.value); err != nil {
+		if err := d.kind.apply(s.tracer.within(ctx, &d.c), Tx{watch.view(tx, d.kind.header), d.c}, d.value); err != nil {
 			return err
 		}
 	}

@@ -58,6 +58,9 @@ type Options struct {
 	// Tune may change the options of the applier that writes the tables, such as Mode, Migrate or Hooks. Name, Version,
 	// NoKeys and UnknownHeaders stay as they are.
 	Tune func(o *applier.Options)
+	// Tracer gets spans for decisions, appends, applies and reactions. The function New of package applier/tracing returns
+	// one for OpenTelemetry. Default: none.
+	Tracer Tracer
 	// Logger gets what an operator should know. Default: slog.Default().
 	Logger *slog.Logger
 }

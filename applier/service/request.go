@@ -72,7 +72,7 @@ func Do[T any](ctx context.Context, s *Service, r Request, decide func(d *Decisi
 		}
 		fingerprint, r.Key = []waltz.LockID{fingerprintOf(body)}, s.Name()+" "+r.Method+":"+r.Key
 	}
-	return answered(ctx, s, &keyed{key: r.Key, fingerprint: fingerprint}, decide)
+	return answered(ctx, s, &keyed{key: r.Key, method: r.Method, fingerprint: fingerprint}, decide)
 }
 
 // Putting makes a decision that calls Put of one that returns its transaction. Use it to test such a one in a [Sandbox].
@@ -109,6 +109,7 @@ func answered[T any](ctx context.Context, s *Service, r *keyed, decide func(*Dec
 // keyed is a request that is done only once.
 type keyed struct {
 	key         string
+	method      string         // for its span; that of an HTTP request is its pattern
 	fingerprint []waltz.LockID // of its body, and of its route if it has one
 	answers     bool           // the caller gets the transaction
 	call        func(*call)    // completes the call; may be nil
@@ -122,14 +123,23 @@ func (s *Service) once(ctx context.Context, r *keyed, decide func(*Decision) err
 	ctx, cancel := context.WithTimeout(ctx, s.requestMax)
 	defer cancel()
 	c := s.newCall(ctx, r.key, decide)
+	if c.fingerprint = r.fingerprint; r.call != nil {
+		r.call(c)
+	}
+	ctx = c.startTrace(ctx, r.method)
+	defer c.leaveTrace()
+	res, value, err = c.once(ctx, r)
+	c.endTrace(res, err)
+	return res, value, err
+}
+
+func (c *call) once(ctx context.Context, r *keyed) (res txcontext.Result, value any, err error) {
+	s := c.s
 	if len(c.key) > keyMax {
 		return txcontext.Result{ID: waltz.None, Mark: waltz.None}, nil, Invalid(fmt.Errorf("Idempotency-Key is too long by %d bytes", len(c.key)-keyMax))
 	}
 	if !utf8.ValidString(c.key) {
 		return txcontext.Result{ID: waltz.None, Mark: waltz.None}, nil, Invalid(errors.New("Idempotency-Key is not UTF-8"))
-	}
-	if c.fingerprint = r.fingerprint; r.call != nil {
-		r.call(c)
 	}
 	c.place(ctx)
 	if c.key != r.key && !r.answers && len(r.key) <= keyMax && utf8.ValidString(r.key) {

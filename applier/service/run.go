@@ -106,6 +106,7 @@ func (s *Service) follow(ctx context.Context) error {
 		})
 	}
 	err := s.view.Run(ctx)
+	s.tracer.stopped(err)
 	cancel()
 	others.Wait()
 	if reason == nil {

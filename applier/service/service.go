@@ -29,6 +29,7 @@ type instance struct {
 	logger     *slog.Logger
 	now        func() time.Time
 	requestMax time.Duration
+	tracer     *tracer // nil: none
 
 	log        *waltz.Client
 	partitions int
@@ -79,6 +80,7 @@ func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
 		return nil, err
 	}
 	s.partitions, s.locksMax = s.log.Partitions(), cmp.Or(s.log.Limits().LocksMax, math.MaxInt)
+	s.tracer = newTracer(&o, s.partitions)
 	if err := s.openTables(ctx, &o); err != nil {
 		return nil, errors.Join(fmt.Errorf("open service %s: %w", o.Name, err), s.log.Close())
 	}
@@ -101,7 +103,7 @@ func (s *Service) openTables(ctx context.Context, o *Options) (err error) {
 		s.logger.Info("the tables of this version are beside the database", "version", o.Version, "in", place)
 	}
 	s.dialect, s.record.program = dialects[database.dialect()], s.events.program(o.Version, s.partitions, o.Tables)
-	if s.view, err = database.open(ctx, s, o.applier()); err != nil {
+	if s.view, err = database.open(ctx, s, s.tracer.watching(o.applier())); err != nil {
 		return err
 	}
 	if err := s.deploy(ctx, database, o.Tables); err != nil {

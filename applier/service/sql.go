@@ -143,6 +143,7 @@ func (b database[W, R]) beside(ctx context.Context, suffix string) (Database, st
 // open opens the view. Its handler gets all transactions, because their locks tell whether the service may leave them out.
 func (b database[W, R]) open(ctx context.Context, s *Service, o applier.Options) (view, error) {
 	apply := func(ctx context.Context, tx W, batch []*decoded) error {
+		s.tracer.applying(ctx, batch)
 		return s.apply(ctx, View{b.d.Write(tx), s.dialect}, batch)
 	}
 	handler := applier.OnHeaders(nil, s.decode, apply, (*decoded).keys).Watching(s.events.names())

@@ -78,14 +78,19 @@ func (g *Guard) Collectors() []prometheus.Collector {
 	if g.file == nil {
 		return nil
 	}
+	return PolicyCollectors(g.file, &g.denials)
+}
+
+// PolicyCollectors returns the metrics of a policy, and of the calls that it has denied.
+func PolicyCollectors(file *policy.File, denials *atomic.Uint64) []prometheus.Collector {
 	return []prometheus.Collector{
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "waltz_policy_denied_total", Help: "Calls, and groups of transactions, that were denied for a missing role.",
-		}, func() float64 { return float64(g.denials.Load()) }),
+		}, func() float64 { return float64(denials.Load()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "waltz_policy_file_broken", Help: "1 if the file of --policy can't be used, so that an older policy counts, 0 if not.",
 		}, func() float64 {
-			if g.file.Broken() {
+			if file.Broken() {
 				return 1
 			}
 			return 0

@@ -88,6 +88,6 @@ func (f *File) look() bool {
 		return false
 	}
 	f.current.Store(p)
-	f.log.Info("policy was reloaded", "file", f.name, "names", len(p.grants))
+	f.log.Info("policy was reloaded", "file", f.name, "names", len(p.grants)+len(p.tokens))
 	return true
 }

@@ -13,8 +13,9 @@ import (
 
 // document is the declaration of the file.
 type document struct {
-	Version      yamlfile.Text         `key:"version" values:"1" default:"1" doc:"the version of this format"`
-	Certificates yamlfile.Pairs[entry] `key:"certificates" need:"yes" doc:"the roles of each name that a certificate may have"`
+	Version      yamlfile.Text              `key:"version" values:"1" default:"1" doc:"the version of this format"`
+	Certificates yamlfile.Pairs[entry]      `key:"certificates" doc:"the roles of each name that a certificate may have"`
+	Tokens       yamlfile.Pairs[tokenEntry] `key:"tokens" doc:"the hash and the roles of each token for HTTP"`
 }
 
 type entry struct {
@@ -26,6 +27,9 @@ type entry struct {
 
 // Parse reads the text of a file. The error has all mistakes, each with its place.
 func Parse(file string, text []byte) (*Policy, error) {
+	if err := checkNoToken(file, text); err != nil {
+		return nil, err
+	}
 	l := mistake.In(file, text).WithoutCodes()
 	if yamlfile.Empty(text) {
 		l.Add(mistake.Place{Line: 1, Column: 1}, "", "the file is empty: want the key certificates, with the roles of each name")
@@ -33,7 +37,10 @@ func Parse(file string, text []byte) (*Policy, error) {
 	}
 	var d document
 	yamlfile.Decode(text, &d, nil, l)
-	p := &Policy{grants: map[string]grant{}}
+	if d.Certificates == nil && d.Tokens == nil && l.Err() == nil {
+		l.Add(mistake.Place{Line: 1, Column: 1}, "", "the file needs the key certificates or tokens, with the roles of each name")
+	}
+	p := &Policy{grants: map[string]grant{}, tokens: tokensOf(d.Tokens, l)}
 	spelled := map[string]string{}
 	for _, pair := range d.Certificates {
 		name := canonical(pair.Key)

@@ -4,15 +4,19 @@
 //	  server:   {member: true}
 //	  operator: {admin: true, read: all}
 //	  billing:  {read: all, append: [0, 4-7]}
+//	tokens:
+//	  shop:     {sha256: 9f86d081…, read: all, append: 0}
 //
-// Everything else is denied. A caller may have several names, and has the roles of all of them.
+// Everything else is denied. A certificate may have several names, and has the roles of all of them.
+// A token has only its own roles, even if a certificate has the same name.
 //
 // The package knows no transport. Its user finds out which names a caller has proved, and which
-// roles a request needs. Package guard does that for gRPC.
+// roles a request needs. Package guard does that for gRPC, and package access for HTTP.
 package policy
 
 import (
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -54,9 +58,16 @@ type Need struct {
 // In returns the need for a role in one partition.
 func (r Roles) In(p txn.Partition) Need { return Need{Roles: r, InPartition: true, Partition: p} }
 
+// everywhere is a partition that only the word all includes.
+const everywhere = math.MinInt32
+
+// InAll returns the need for a role in all partitions.
+func (r Roles) InAll() Need { return r.In(everywhere) }
+
 // Policy is what a file says. It never changes. Use [Parse] to make one.
 type Policy struct {
 	grants map[string]grant // by canonical name
+	tokens map[digest]token
 }
 
 // grant is the roles of one name.
@@ -82,8 +93,12 @@ func (g grant) meets(n Need) bool {
 	return roles&(Admin|Member) != 0 || roles&Read != 0 && g.read.has(n.Partition) || roles&Append != 0 && g.append.has(n.Partition)
 }
 
-// Caller is somebody who has proved some names. Use [NewCaller] to make one.
-type Caller struct{ names []string }
+// Caller is somebody who has proved some names, or has shown a token. Use [NewCaller] or
+// [Policy.Bearer] to make one.
+type Caller struct {
+	names []string
+	token *digest // nil for a certificate
+}
 
 // NewCaller returns the caller with these names.
 func NewCaller(names ...string) Caller {
@@ -97,14 +112,28 @@ func NewCaller(names ...string) Caller {
 // String returns the names of the caller, for people.
 func (c Caller) String() string { return strings.Join(c.names, ", ") }
 
+// Proof returns what the caller has shown: "certificate" or "token".
+func (c Caller) Proof() string {
+	if c.token != nil {
+		return "token"
+	}
+	return "certificate"
+}
+
 // Check returns a *[DeniedError] unless the caller has what it needs.
 func (p *Policy) Check(c Caller, n Need) error {
-	for _, name := range c.names {
-		if p.grants[name].meets(n) {
-			return nil
-		}
+	if !p.Allows(c, n) {
+		return &DeniedError{Caller: c, Need: n}
 	}
-	return &DeniedError{Caller: c, Need: n}
+	return nil
+}
+
+// Allows reports whether the caller has what it needs.
+func (p *Policy) Allows(c Caller, n Need) bool {
+	if c.token != nil {
+		return p.tokens[*c.token].meets(n)
+	}
+	return slices.ContainsFunc(c.names, func(name string) bool { return p.grants[name].meets(n) })
 }
 
 // DeniedError says that a caller lacks a role.
@@ -122,8 +151,10 @@ func (e *DeniedError) Error() string {
 		return "no role allows this call"
 	case e.Need.Roles == Any:
 		lacks = "has no role"
+	case e.Need.InPartition && e.Need.Partition == everywhere:
+		lacks += " for all partitions"
 	case e.Need.InPartition:
 		lacks += fmt.Sprintf(" for partition %d", e.Need.Partition)
 	}
-	return fmt.Sprintf("the certificate for %s %s; use another one, or add the role to the file of --policy", e.Caller, lacks)
+	return fmt.Sprintf("the %s for %s %s; use another one, or add the role to the file of --policy", e.Caller.Proof(), e.Caller, lacks)
 }

@@ -11,8 +11,9 @@ import (
 // Identity is what a process needs for mutual TLS. It follows changes of its files. Use Load
 // to make one. A nil Identity means no TLS. All methods may be called concurrently.
 type Identity struct {
-	files Files
-	log   *slog.Logger
+	files     Files
+	anonymous bool // no authority is named, so clients are not asked for a certificate
+	log       *slog.Logger
 
 	mu   sync.Mutex // guards the rest
 	seen contents   // of the files, when they could last be used

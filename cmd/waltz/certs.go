@@ -32,6 +32,7 @@ ca.key), policy.yaml, and NAME.pem and NAME.key for each of these:
   admin     the operator, who may also read and append
   app       an application, which reads and appends; --app names others
   reader    sinks and backups, which only read
+  gateway   only with --gateway: waltz gateway, which reads, appends and shows the cluster
 
 Start each process with its certificate, and with --policy. Give a machine only the keys
 that it uses. No process needs ca.key. The command replaces no file.
@@ -47,6 +48,7 @@ policy.`,
 	f.String("dir", "", "folder for the files; it is created if it does not exist")
 	f.StringSlice("host", nil, "names and IP addresses at which servers and storage nodes are reached; localhost, 127.0.0.1 and ::1 always count")
 	f.StringSlice("app", []string{"app"}, "names of the applications")
+	f.Bool("gateway", false, "also make a certificate for waltz gateway, with the names of --host")
 	f.Int("days", 365, "days until the certificates expire")
 	need(cmd, "dir")
 	return cmd
@@ -113,6 +115,9 @@ func trialParties(cmd *cobra.Command, dir string) ([]trialParty, error) {
 	add("storage", "waltz-storage", hosts)
 	add("admin", "waltz-admin", nil, "admin", "read", "append")
 	add("reader", "waltz-reader", nil, "read")
+	if gateway, _ := cmd.Flags().GetBool("gateway"); gateway {
+		add("gateway", "waltz-gateway", hosts, "admin", "read", "append")
+	}
 	named := func(name string) bool {
 		return slices.ContainsFunc(all, func(p trialParty) bool { return strings.EqualFold(p.Name, name) })
 	}

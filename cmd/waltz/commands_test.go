@@ -16,7 +16,7 @@ import (
 // answers, the exit code is 1 and stdout is empty. Otherwise --output json prints one object.
 func TestEveryCommandTellsWhetherItSucceeded(t *testing.T) {
 	t.Parallel()
-	alone := []string{"waltz certs", "waltz cluster create", "waltz migrate sql", "waltz sink schema", "waltz version"} // need no server
+	alone := []string{"waltz certs", "waltz cluster create", "waltz migrate sql", "waltz sink schema", "waltz token", "waltz version"} // need no server
 	eachCommand(newRoot(), func(cmd *cobra.Command) {
 		name := cmd.CommandPath()
 		if cmd.HasSubCommands() || strings.Contains(name, "completion") || strings.Contains(name, "help") {
@@ -39,7 +39,7 @@ func TestEveryCommandTellsWhetherItSucceeded(t *testing.T) {
 				require.Equal(t, 2, got, wrong)
 				require.Empty(t, printed, wrong)
 			}
-			if cmd.Name() == "run" || cmd.Name() == "dev" {
+			if cmd.Name() == "run" || cmd.Name() == "dev" || cmd.Name() == "gateway" {
 				return // it serves until it is stopped
 			}
 			last := []string{"--output", "json"}

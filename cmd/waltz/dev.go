@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -17,6 +18,9 @@ func newDev() *cobra.Command {
 		Long: `Serve a whole log from one process and one folder. The log is durable, and survives
 kill -9. When it is ready, the command prints one line on stdout, with its address.
 
+With --http-listen, it also serves the log as HTTP and JSON, and a console for a browser,
+as waltz gateway does. A second line on stdout has the URL.
+
 Damage can keep partitions closed. The line on stdout names them, and the others are
 served. Restore the folder from a backup. If there is none, --accept-data-loss opens the
 partitions with what can still be read, and the log says what is lost.
@@ -25,6 +29,7 @@ SIGTERM and SIGINT stop the process. It answers the requests that it has accepte
 ends with exit code 0. If the disk fails, it ends with 1. Then check the disk, and start
 the process again.`,
 		Example: `  waltz dev --dir /var/tmp/waltz --listen 127.0.0.1:7171 --partitions 4
+  waltz dev --dir /var/tmp/waltz --http-listen 127.0.0.1:7180
   waltz dev --dir /var/tmp/waltz --metrics-listen 127.0.0.1:7172`,
 		Args: cobra.NoArgs,
 		RunE: runDev,
@@ -35,6 +40,7 @@ the process again.`,
 	f.Bool("accept-data-loss", false, "open partitions that damage keeps closed, without the transactions that can't be read")
 	listenFlags(cmd, "127.0.0.1:7171")
 	readerFlags(cmd)
+	httpFlags(cmd, "")
 	need(cmd, "dir")
 	return cmd
 }
@@ -46,6 +52,7 @@ type ready struct {
 	ClusterKey string `json:"cluster_key"`
 	Dir        string `json:"dir"`
 	Metrics    string `json:"metrics,omitempty"`
+	URL        string `json:"url,omitempty"`                // of --http-listen
 	Damaged    []int  `json:"damaged_partitions,omitempty"` // partitions that stay closed
 }
 
@@ -58,6 +65,11 @@ func runDev(cmd *cobra.Command, _ []string) (err error) {
 	if err != nil {
 		return err
 	}
+	web, err := listenHTTP(cmd)
+	if err != nil {
+		return err
+	}
+	defer web.close()
 	l, err := listenMetrics(cmd) // if the address is taken, no log is created; embedded.Open does the same for its own
 	if err != nil {
 		return err
@@ -75,9 +87,14 @@ func runDev(cmd *cobra.Command, _ []string) (err error) {
 			err = failed // ended is the same error
 		}
 	}()
-	metrics, stop := serveMetricsOn(l, w.Server().Healthy, append(tlsMetrics(id), w.Collectors()...)...)
+	stopHTTP, err := web.serveEmbedded(cmd, w)
+	if err != nil {
+		return errors.Join(err, closeListener(l))
+	}
+	defer func() { err = errors.Join(err, stopHTTP()) }()
+	metrics, stop := serveMetricsOn(l, w.Server().Healthy, slices.Concat(tlsMetrics(id), w.Collectors(), web.collectors())...)
 	defer stop()
-	r := ready{"waltz://" + w.Addr().String(), w.Cluster().Partitions, w.Cluster().Key, o.Dir, metrics, damaged(w)}
+	r := ready{"waltz://" + w.Addr().String(), w.Cluster().Partitions, w.Cluster().Key, o.Dir, metrics, web.url(), damaged(w)}
 	if err := printReady(cmd, r); err != nil {
 		return err
 	}
@@ -86,6 +103,8 @@ func runDev(cmd *cobra.Command, _ []string) (err error) {
 		return nil
 	case <-w.Done():
 		return w.Err()
+	case err := <-web.failed():
+		return err
 	}
 }
 
@@ -147,6 +166,10 @@ func printReady(cmd *cobra.Command, r ready) error {
 	if len(r.Damaged) > 0 {
 		closed = fmt.Sprintf("; closed because of damage: partitions %v", r.Damaged)
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "serving %s: %s in %s%s\n", r.Address, counted(r.Partitions, "partition"), r.Dir, closed)
+	text := fmt.Sprintf("serving %s: %s in %s%s\n", r.Address, counted(r.Partitions, "partition"), r.Dir, closed)
+	if r.URL != "" {
+		text += openLine(r.URL)
+	}
+	_, err = fmt.Fprint(cmd.OutOrStdout(), text)
 	return err
 }

@@ -15,7 +15,7 @@ import (
 
 // policyFlag adds --policy.
 func policyFlag(cmd *cobra.Command) {
-	cmd.Flags().String("policy", "", "YAML file with the roles of certificates; changes count without a restart (default: all may do everything)")
+	cmd.Flags().String("policy", "", "YAML file with the roles of certificates and tokens; changes count without a restart (default: all may do everything)")
 	config.Check(cmd.Flag("policy"), func(file string) error {
 		if safeurl.IsAddress(file) {
 			return errors.New("want the name of a file")
@@ -31,7 +31,7 @@ func checkPolicy(cmd *cobra.Command) error {
 	if f == nil || f.Value.String() == "" {
 		return nil
 	}
-	if tlsFiles(cmd) == (waltz.TLS{}) {
+	if cmd.Flag("listen") != nil && tlsFiles(cmd) == (waltz.TLS{}) { // checkHTTP has the rule for a gateway
 		return usagef("--policy needs --tls-ca, --tls-cert and --tls-key: waltz certs makes them for a trial")
 	}
 	_, err := policy.Load(f.Value.String(), nil)

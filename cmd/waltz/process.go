@@ -27,12 +27,18 @@ import (
 func listenFlags(cmd *cobra.Command, listen string) {
 	f := cmd.Flags()
 	f.String("listen", listen, "address to serve on, host:port; with port 0, the system chooses a port")
-	f.String("metrics-listen", "", "address of Prometheus metrics at /metrics, of health at /healthz and of profiles at /debug/pprof, host:port (default: none)")
-	f.Duration("drain", 10*time.Second, "how long a stop may wait for requests that are under way")
 	f.StringSlice("tls-allow", nil, "names of the certificates with which one may connect, NAME,... (default: all certificates of --tls-ca)")
 	config.Check(f.Lookup("listen"), checkListen)
-	config.Check(f.Lookup("metrics-listen"), orEmpty(checkListen))
 	tlsFlags(cmd)
+	processFlags(cmd)
+}
+
+// processFlags are the flags of every command that answers requests until it is stopped.
+func processFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.String("metrics-listen", "", "address of Prometheus metrics at /metrics, of health at /healthz and of profiles at /debug/pprof, host:port (default: none)")
+	f.Duration("drain", 10*time.Second, "how long a stop may wait for requests that are under way")
+	config.Check(f.Lookup("metrics-listen"), orEmpty(checkListen))
 	policyFlag(cmd)
 	pprofFlag(cmd)
 	config.AddFlags(f)

@@ -72,12 +72,12 @@ and errors go to stderr.`,
 		SilenceErrors: true,
 	}
 	root.PersistentFlags().StringP("output", "o", "table", "format of the results: table or json")
-	root.PersistentFlags().String("log-level", "", "lowest level of log lines on stderr: debug, info, warn or error (default: warn, and info for run)")
+	root.PersistentFlags().String("log-level", "", "lowest level of log lines on stderr: debug, info, warn or error (default: warn, and info for run and gateway)")
 	root.SetFlagErrorFunc(flagError)
 	completeWith(root, "output", formats...)
 	completeWith(root, "log-level", "debug", "info", "warn", "error")
 	asGroup(root)
-	root.AddCommand(newDev(), newServer(), newStorage(), newCluster(), newBackup(), newRestore(), newCerts(), newLog(), newMigrate(), newDead(), newSink(), newBench(), newTorture(), newVersion())
+	root.AddCommand(newDev(), newGateway(), newServer(), newStorage(), newCluster(), newBackup(), newRestore(), newCerts(), newToken(), newLog(), newMigrate(), newDead(), newSink(), newBench(), newTorture(), newVersion())
 	addDefaultCommands(root)
 	checkFlagsFirst(root)
 	return root
@@ -234,7 +234,7 @@ func logger(cmd *cobra.Command) (*slog.Logger, error) {
 		return nil, err
 	}
 	level := slog.LevelWarn
-	if cmd.Name() == "run" {
+	if cmd.Name() == "run" || cmd.Name() == "gateway" {
 		level = slog.LevelInfo
 	}
 	if err := level.UnmarshalText([]byte(name)); err != nil && name != "" {

@@ -34,7 +34,10 @@ func checkTLS(cmd *cobra.Command) error {
 	if err := tlsFiles(cmd).Check(); err != nil {
 		return usagef("--%w", err) // it begins with the name of a flag
 	}
-	return checkPolicy(cmd)
+	if err := checkPolicy(cmd); err != nil {
+		return err
+	}
+	return checkHTTP(cmd)
 }
 
 // tlsFiles returns the files that the flags name.

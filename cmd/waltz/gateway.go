@@ -1,0 +1,120 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+func newGateway() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "gateway",
+		Short: "Serve a log as HTTP and JSON, and a console for a browser",
+		Long: `Serve a log as HTTP and JSON at /v1/, and a console for a browser at /. When it is ready,
+the command prints the URL on stdout. A gateway keeps no state, so you can run several.
+
+Without --policy, it listens only on a loopback address, and every program of this machine
+may read and append. With --policy, it uses TLS, and each caller needs a role: by its
+certificate, or by a token of waltz token.
+
+SIGTERM and SIGINT stop the process. It ends its event streams, answers the other requests
+that it has accepted, and ends with exit code 0.`,
+		Example: `  waltz gateway --log waltz://127.0.0.1:7171 --http-listen 127.0.0.1:7180
+  waltz gateway --log waltz://127.0.0.1:7171 --http-listen :7180 --policy policy.yaml --http-tls-cert web.pem --http-tls-key web.key`,
+		Args: cobra.NoArgs,
+		RunE: runGateway,
+	}
+	logFlags(cmd)
+	httpFlags(cmd, "127.0.0.1:7180")
+	cmd.Flags().Bool(trustLoopback, false, "without --policy, let every program of this machine use the log with the roles of --tls-cert")
+	processFlags(cmd)
+	cmd.Flag("policy").Usage = "YAML file with the roles of certificates and tokens; changes count without a restart (default: only loopback, no credentials)"
+	return cmd
+}
+
+// gatewayReady is what gateway prints.
+type gatewayReady struct {
+	URL        string `json:"url"`
+	Log        string `json:"log"`
+	Partitions int    `json:"partitions"`
+	ClusterKey string `json:"cluster_key"`
+	Metrics    string `json:"metrics,omitempty"`
+}
+
+func runGateway(cmd *cobra.Command, _ []string) error {
+	web, err := listenHTTP(cmd)
+	if err != nil {
+		return err
+	}
+	if web == nil {
+		return usagef("--http-listen: want host:port")
+	}
+	defer web.close()
+	err = onLog(cmd, func(c *waltz.Client) error { return serveGateway(cmd, web, c) })
+	if cmd.Context().Err() != nil && errors.Is(err, context.Canceled) {
+		return nil // it was stopped while it was still connecting
+	}
+	return err
+}
+
+func serveGateway(cmd *cobra.Command, web *httpProcess, c *waltz.Client) (err error) {
+	id, err := identity(cmd)
+	if err != nil {
+		return err
+	}
+	if web.id != nil {
+		id = web.id // callers see this one expire
+	}
+	log := servedLog{client: c, address: cmd.Flag("log").Value.String()}
+	stopHTTP, err := web.serve(cmd, log)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, stopHTTP()) }()
+	healthy := func() error { return logAnswers(cmd.Context(), c) }
+	metrics, stop, err := serveMetrics(cmd, healthy, slices.Concat(tlsMetrics(id), web.collectors(), web.server.PolicyCollectors())...)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	if err := printGateway(cmd, gatewayReady{web.url(), safeurl.Show(log.address), c.Partitions(), c.LogID(), metrics}); err != nil {
+		return err
+	}
+	select {
+	case <-cmd.Context().Done():
+		return nil
+	case err := <-web.failed():
+		return err
+	}
+}
+
+// logAnswers returns an error unless a server of the log answers soon.
+func logAnswers(ctx context.Context, c *waltz.Client) error {
+	const answerMax = 2 * time.Second
+	ctx, cancel := context.WithTimeout(ctx, answerMax)
+	defer cancel()
+	if len(c.ReportedHighWaterMarks(ctx)) == 0 {
+		return errors.New("no server of the log answers with an open partition")
+	}
+	return nil
+}
+
+func printGateway(cmd *cobra.Command, r gatewayReady) error {
+	if f, _ := format(cmd); f == "json" { // the flag was checked before the command began
+		return printObject(cmd, r)
+	}
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "serving %s: %s of %s\n%s", r.URL, counted(r.Partitions, "partition"), r.Log, openLine(r.URL))
+	return err
+}
+
+// openLine tells a person where to go.
+func openLine(url string) string {
+	return fmt.Sprintf("open %s/ for the console; %[1]s/v1/openapi.json describes the HTTP interface\n", url)
+}

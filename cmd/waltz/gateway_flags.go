@@ -1,0 +1,97 @@
+package main
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
+	"github.com/waltz-log/waltz/internal/gateway/access"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+const trustLoopback = "http-trust-loopback"
+
+// httpFlags are the flags of the commands that serve the HTTP interface and the console.
+func httpFlags(cmd *cobra.Command, listen string) {
+	f := cmd.Flags()
+	about := "address of the HTTP interface and the console, host:port; without --policy, a loopback address"
+	if listen == "" {
+		about += " (default: none)"
+	}
+	f.String("http-listen", listen, about)
+	f.String("http-tls-cert", "", "certificate that callers over HTTP see, a PEM file (default: --tls-cert)")
+	f.String("http-tls-key", "", "private key of --http-tls-cert, a PEM file (default: --tls-key)")
+	f.String("http-tls-ca", "", "authorities that the certificate of a caller over HTTP may come from, a PEM file (default: --tls-ca; without both, only tokens count)")
+	f.Int("http-rate", access.RateDefault, "most HTTP requests of one caller in a second; 0 for no limit")
+	config.Check(f.Lookup("http-listen"), orEmpty(checkListen))
+	config.Check(f.Lookup("http-rate"), func(text string) error {
+		if n, err := strconv.Atoi(text); err != nil || n < 0 || n > 1_000_000 {
+			return errors.New("want 0 to 1000000")
+		}
+		return nil
+	})
+	consoleFlags(cmd)
+}
+
+// logTLS returns the files of TLS between the log and its clients. Those in an address come first.
+func logTLS(cmd *cobra.Command) waltz.TLS {
+	if log := cmd.Flag("log"); log != nil {
+		if files, _, err := secure.FromAddress(log.Value.String()); err == nil && files != (waltz.TLS{}) {
+			return files
+		}
+	}
+	return tlsFiles(cmd)
+}
+
+// ownHTTPTLS returns the files that the flags name only for HTTP.
+func ownHTTPTLS(cmd *cobra.Command) waltz.TLS {
+	value := func(i int) string { return cmd.Flag("http-" + secure.Names[i]).Value.String() }
+	return waltz.TLS{CA: value(0), Cert: value(1), Key: value(2)}
+}
+
+// httpTLS returns the files of TLS for HTTP. There are none without a policy.
+func httpTLS(cmd *cobra.Command) waltz.TLS {
+	if cmd.Flag("policy").Value.String() == "" {
+		return waltz.TLS{}
+	}
+	files, log := ownHTTPTLS(cmd), logTLS(cmd)
+	if files.CA == "" {
+		files.CA = log.CA
+	}
+	if files.Cert == "" {
+		files.Cert, files.Key = log.Cert, log.Key
+	}
+	return files
+}
+
+// checkHTTP refuses flags that look protected, but would leave the HTTP port open.
+func checkHTTP(cmd *cobra.Command) error {
+	if f := cmd.Flag("http-listen"); f == nil || f.Value.String() == "" {
+		return nil
+	}
+	own, hasPolicy := ownHTTPTLS(cmd), cmd.Flag("policy").Value.String() != ""
+	trusted, _ := cmd.Flags().GetBool(trustLoopback) // false for dev, which lacks the flag
+	switch {
+	case (own.Cert == "") != (own.Key == ""):
+		return usagef("--http-tls-cert and --http-tls-key need each other")
+	case hasPolicy && trusted:
+		return usagef("--%s asks for no credentials, and --policy does: leave out one of them", trustLoopback)
+	case hasPolicy && httpTLS(cmd).Cert == "":
+		return usagef("--policy needs TLS: set --http-tls-cert and --http-tls-key; waltz certs --gateway makes them for a trial")
+	case hasPolicy:
+		return nil
+	case own != (waltz.TLS{}):
+		return usagef("--http-tls-cert and --http-tls-ca need --policy, which says what callers may do; waltz token makes one")
+	case logTLS(cmd) != (waltz.TLS{}) && !trusted:
+		remedy := []string{"add --policy"}
+		if cmd.Flag(trustLoopback) != nil {
+			remedy = append(remedy, "allow that with --"+trustLoopback)
+		}
+		return usagef("--http-listen would let every program of this machine use the log without a certificate: %s", strings.Join(remedy, ", or "))
+	}
+	return nil
+}

@@ -1,0 +1,129 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/gateway"
+	"github.com/waltz-log/waltz/internal/gateway/access"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// servedLog is the log behind the HTTP interface and the console.
+type servedLog struct {
+	client   *waltz.Client
+	address  string          // as --log takes it; it may have a password
+	embedded *embedded.Waltz // only in waltz dev
+}
+
+// httpProcess is the part of a process that serves --http-listen. It is nil without that flag.
+type httpProcess struct {
+	server *access.Server
+	id     *secure.Identity // nil without TLS
+}
+
+// listenHTTP takes the address of --http-listen. Call close at the end.
+func listenHTTP(cmd *cobra.Command) (*httpProcess, error) {
+	o := access.Options{Listen: cmd.Flag("http-listen").Value.String(), Policy: cmd.Flag("policy").Value.String()}
+	if o.Listen == "" {
+		return nil, nil
+	}
+	var err error
+	if o.Logger, err = logger(cmd); err != nil {
+		return nil, err
+	}
+	if o.Identity, err = secure.LoadHTTPS(httpTLS(cmd), o.Logger); err != nil {
+		return nil, usagef("TLS for --http-listen: %w", err)
+	}
+	o.Allow, _ = cmd.Flags().GetStringSlice("tls-allow") // a gateway lacks the flag
+	o.Rate, _ = cmd.Flags().GetInt("http-rate")
+	s, err := access.Listen(cmd.Context(), o)
+	if errors.Is(err, access.ErrOpen) {
+		return nil, usagef("--http-listen %s: %w: use 127.0.0.1, or add --policy and TLS; see waltz gateway --help", o.Listen, err)
+	} else if err != nil {
+		return nil, err
+	}
+	return &httpProcess{s, o.Identity}, nil
+}
+
+// serve serves a log until stop is called. stop waits for requests, up to --drain.
+func (p *httpProcess) serve(cmd *cobra.Command, log servedLog) (stop func() error, err error) {
+	console, closeConsole, err := consoleHandler(cmd, log)
+	if err != nil {
+		return nil, err
+	}
+	mux := http.NewServeMux()
+	mux.Handle("/v1/", gateway.New(log.client, gateway.Options{Stop: p.server.Stopping()}))
+	mux.Handle("/", console)
+	p.server.Serve(mux)
+	return func() error {
+		ctx, cancel, err := drainContext(cmd)
+		if err != nil {
+			return err
+		}
+		defer cancel()
+		p.server.Stop(ctx)
+		return closeConsole()
+	}, nil
+}
+
+// serveEmbedded is serve for the log of this process.
+func (p *httpProcess) serveEmbedded(cmd *cobra.Command, w *embedded.Waltz) (stop func() error, err error) {
+	if p == nil {
+		return func() error { return nil }, nil
+	}
+	log, err := logger(cmd)
+	if err != nil {
+		return nil, err
+	}
+	inside := waltz.Scheme{Name: "inside", Open: func(context.Context, *url.URL) (waltz.Transport, error) {
+		t := w.Transport()
+		t.Close = nil // the log outlives this client
+		return t, nil
+	}}
+	c, err := waltz.Dial(cmd.Context(), "inside://log", waltz.Options{Schemes: []waltz.Scheme{inside}, Logger: log})
+	if err != nil {
+		return nil, fmt.Errorf("serve --http-listen: %w", err)
+	}
+	stopHTTP, err := p.serve(cmd, servedLog{c, "waltz://" + w.Addr().String(), w})
+	if err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return func() error { return errors.Join(stopHTTP(), c.Close()) }, nil
+}
+
+func (p *httpProcess) url() string {
+	if p == nil {
+		return ""
+	}
+	return p.server.URL()
+}
+
+func (p *httpProcess) collectors() []prometheus.Collector {
+	if p == nil {
+		return nil
+	}
+	return p.server.Collectors()
+}
+
+// failed receives the error if the server ends without a stop.
+func (p *httpProcess) failed() <-chan error {
+	if p == nil {
+		return nil
+	}
+	return p.server.Failed()
+}
+
+func (p *httpProcess) close() {
+	if p != nil {
+		p.server.Close()
+	}
+}

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/rpc/policy"
+	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/internal/yamlfile"
+)
+
+func newToken() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "token",
+		Short: "Make a token for the HTTP interface and the console",
+		Long: `Make a token for the HTTP interface and the console. The token goes into a new file that
+only you can read. Its hash and its roles are added to the policy file, which is created
+if it does not exist. A gateway that runs with this policy takes the token after about a
+second. To revoke a token, remove its line from the policy file.
+
+A program sends the token in the header Authorization: Bearer TOKEN. A browser asks for a
+user and a password: the password is the token, and the user does not matter.`,
+		Example: `  waltz token --name shop --read all --append 0,4-7 --add-to /var/tmp/policy.yaml --file /var/tmp/shop.token
+  waltz token --name operator --read all --admin --add-to policy.yaml --file operator.token`,
+		Args: cobra.NoArgs,
+		RunE: runToken,
+	}
+	f := cmd.Flags()
+	f.String("name", "", "name of the token in the policy and in logs")
+	f.StringSlice("read", nil, "partitions that it may read: all, or some such as 0,4-7")
+	f.StringSlice("append", nil, "partitions to which it may append: all, or some such as 0,4-7")
+	f.Bool("admin", false, "it may see the cluster and the views in the console")
+	f.String("add-to", "", "policy file that gets the hash and the roles")
+	f.String("file", "", "new file for the token")
+	need(cmd, "name", "add-to", "file")
+	return cmd
+}
+
+// tokenResult is what token prints.
+type tokenResult struct {
+	Name   string `json:"name"`
+	File   string `json:"file"`
+	Policy string `json:"policy"`
+	SHA256 string `json:"sha256"`
+}
+
+func runToken(cmd *cobra.Command, _ []string) error {
+	t, err := tokenFromFlags(cmd)
+	if err != nil {
+		return err
+	}
+	r := tokenResult{Name: t.Name, File: cmd.Flag("file").Value.String(), Policy: cmd.Flag("add-to").Value.String()}
+	if safeurl.IsAddress(r.File) || safeurl.IsAddress(r.Policy) || filepath.Clean(r.File) == filepath.Clean(r.Policy) {
+		return usagef("--file and --add-to: want the names of two files")
+	}
+	var secret string
+	secret, t.Hash = policy.NewToken()
+	r.SHA256 = t.Hash
+	err = newFile{r.File, []byte(secret + "\n"), 0o600}.create()
+	if errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("%s exists already, and nothing was changed: name another --file", r.File)
+	} else if err != nil {
+		return err
+	}
+	if err := rewritePolicy(r.Policy, func(text []byte) ([]byte, error) { return t.AddTo(r.Policy, text) }); err != nil {
+		return errors.Join(err, os.Remove(r.File))
+	}
+	return printObject(cmd, r)
+}
+
+func tokenFromFlags(cmd *cobra.Command) (t policy.Token, _ error) {
+	t.Name = cmd.Flag("name").Value.String()
+	t.Read, _ = cmd.Flags().GetStringSlice("read")
+	t.Append, _ = cmd.Flags().GetStringSlice("append")
+	t.Admin, _ = cmd.Flags().GetBool("admin")
+	if !hostName.MatchString(t.Name) || t.Name[0] == '*' || len(t.Name) > 64 {
+		return t, usagef("--name %q: want up to 64 letters, digits, '-', '_' and '.'", safeurl.Show(t.Name))
+	}
+	for flag, partitions := range map[string][]string{"read": t.Read, "append": t.Append} {
+		for i, p := range partitions {
+			if partitions[i] = strings.TrimSpace(p); !policy.NamesPartitions(partitions[i]) {
+				return t, usagef("--%s %q: want all, or partitions such as 0,4-7", flag, safeurl.Show(p))
+			}
+		}
+	}
+	if len(t.Read) == 0 && len(t.Append) == 0 && !t.Admin {
+		return t, usagef("a token needs a role: add --read, --append or --admin")
+	}
+	return t, nil
+}
+
+// rewritePolicy changes a policy file in one step, so that neither a crash nor a process that
+// follows the file sees half of it. The new file is also a lock against a second command.
+func rewritePolicy(name string, change func(text []byte) ([]byte, error)) (err error) {
+	if target, err := filepath.EvalSymlinks(name); err == nil {
+		name = target
+	}
+	next, err := os.OpenFile(name+".new", os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("another command is changing %s: try again; if none runs, remove %[1]s.new", name)
+	} else if err != nil {
+		return err
+	}
+	if err = errors.Join(writeChanged(next, name, change), next.Close()); err == nil {
+		err = os.Rename(next.Name(), name)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(next.Name()))
+	}
+	return nil
+}
+
+// writeChanged writes the changed text of the file old, which need not exist, into next.
+func writeChanged(next *os.File, old string, change func(text []byte) ([]byte, error)) error {
+	var text []byte
+	info, err := os.Stat(old)
+	if err == nil {
+		text, err = yamlfile.ReadFile(old)
+		err = errors.Join(err, next.Chmod(info.Mode().Perm()), keepOwner(next, info))
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if text, err = change(text); err != nil {
+		return err
+	}
+	if _, err := next.Write(text); err != nil {
+		return err
+	}
+	return next.Sync()
+}

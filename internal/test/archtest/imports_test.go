@@ -186,6 +186,12 @@ var arrows = []arrow{
 		why: "only migrations, and an application's own, know the migration library",
 	},
 	{
+		from: []string{"waltz/...", "txcontext/...", "applier/...", "embedded/...", "sinks/..."}, except: []string{"applier/tracing"},
+		to:   []string{"go.opentelemetry.io/..."},
+		deep: true,
+		why:  "only an application that imports applier/tracing links OpenTelemetry",
+	},
+	{
 		from: []string{"*/..."}, except: []string{"cmd/...", "examples/...", "bench/..."},
 		to:  []string{"github.com/spf13/..."},
 		why: "libraries have no command line",

@@ -34,16 +34,16 @@ func TestHTTP(t *testing.T) {
 
 	status, answer := send(t, h, "POST", "/deliveries", "d-1", `{"item":17,"quantity":10}`)
 	require.Equal(t, http.StatusOK, status, answer)
-	status, answer = send(t, h, "POST", "/orders", "o-1", `{"item":17,"quantity":3,"customer":"ada"}`)
+	status, answer = send(t, h, "POST", "/orders", "o-1", `{"item":17,"quantity":3,"customer":"c17"}`)
 	require.Equal(t, http.StatusOK, status, answer)
 	id := answer["id"]
-	status, answer = send(t, h, "POST", "/orders", "o-1", `{"item":17,"quantity":3,"customer":"ada"}`)
+	status, answer = send(t, h, "POST", "/orders", "o-1", `{"item":17,"quantity":3,"customer":"c17"}`)
 	require.Equal(t, http.StatusOK, status)
 	require.Equal(t, map[string]any{"id": id, "already_done": true}, answer)
 	status, answer = send(t, h, "GET", fmt.Sprintf("/items/17?at_least=%v", id), "", "")
 	require.Equal(t, http.StatusOK, status)
 	require.EqualValues(t, 7, answer["quantity"])
-	status, answer = send(t, h, "POST", "/orders", "o-2", `{"item":17,"quantity":8,"customer":"bob"}`)
+	status, answer = send(t, h, "POST", "/orders", "o-2", `{"item":17,"quantity":8,"customer":"c18"}`)
 	require.Equal(t, http.StatusConflict, status)
 	require.Equal(t, map[string]any{"error": "not enough in stock"}, answer)
 	require.Eventually(t, func() bool {
@@ -60,7 +60,7 @@ func TestDeclinedOrderArrivesAgain(t *testing.T) {
 	s := start(t, log, newDatabase(t), applier.Options{}, handlers()...)
 	a := &api{s.Stock, s.view, s.client, slog.New(slog.DiscardHandler)}
 	order := func() (int, map[string]any) {
-		return send(t, a.routes(), "POST", "/orders", "o-1", `{"item":17,"quantity":3,"customer":"ada"}`)
+		return send(t, a.routes(), "POST", "/orders", "o-1", `{"item":17,"quantity":3,"customer":"c17"}`)
 	}
 	status, _ := order()
 	require.Equal(t, http.StatusConflict, status)

@@ -14,7 +14,7 @@ const customerLock waltz.LockName = "customer"
 
 func TestLockOnAText(t *testing.T) {
 	log := waltztest.New(t, 1)
-	tx := waltz.Transaction{Header: 3, Locks: []waltz.Lock{customerLock.Text("ada@example.org").Write()}}
+	tx := waltz.Transaction{Header: 3, Locks: []waltz.Lock{customerLock.Text("name@example.org").Write()}}
 	first := log.Append(0, tx)
 	_, err := log.Client().Append(t.Context(), 0, tx)
 	var conflict *waltz.LockConflictError

@@ -57,10 +57,10 @@ func TestOrder(t *testing.T) {
 			s := start(t, waltztest.New(t, 1), newDatabase(t), applier.Options{}, handlers...)
 			_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10})
 			require.NoError(t, err)
-			_, err = s.Order(t.Context(), "", Order{17, 3, "ada"}, txcontext.WaitApplied())
+			_, err = s.Order(t.Context(), "", Order{17, 3, "c17"}, txcontext.WaitApplied())
 			require.NoError(t, err)
 			require.Equal(t, int64(7), s.quantity(t, 17))
-			_, err = s.Order(t.Context(), "", Order{17, 8, "bob"})
+			_, err = s.Order(t.Context(), "", Order{17, 8, "c18"})
 			require.ErrorIs(t, err, ErrSoldOut)
 		})
 	}
@@ -101,7 +101,7 @@ func TestLostLock(t *testing.T) {
 	_, err := s.Receive(t.Context(), "", Delivery{Item: 17, Quantity: 10}, txcontext.WaitApplied())
 	require.NoError(t, err)
 	log.ForceLockConflict(1)
-	res, err := s.Order(t.Context(), "", Order{17, 3, "ada"})
+	res, err := s.Order(t.Context(), "", Order{17, 3, "c17"})
 	require.NoError(t, err)
 	require.Equal(t, 2, res.Attempts)
 }
@@ -191,13 +191,13 @@ func TestQuarantinedItemIsNotOversold(t *testing.T) {
 	poison := sellBlindly(t, log, Order{17, 11, "a bug"})
 	require.NoError(t, s.view.WaitFor(t.Context(), 0, poison))
 
-	_, err = s.Order(t.Context(), "", Order{17, 10, "ada"})
+	_, err = s.Order(t.Context(), "", Order{17, 10, "c17"})
 	var incomplete *txcontext.IncompleteError
 	require.ErrorAs(t, err, &incomplete)
 	discarded, err := s.view.Discard(t.Context(), 0, poison, "sold by a bug, never sent")
 	require.NoError(t, err)
 	require.True(t, discarded)
-	_, err = s.Order(t.Context(), "", Order{17, 10, "ada"})
+	_, err = s.Order(t.Context(), "", Order{17, 10, "c17"})
 	require.NoError(t, err)
 }
 
@@ -211,7 +211,7 @@ func TestQuarantine(t *testing.T) {
 	}
 	sellBlindly(t, log, Order{17, 11, "a bug"})
 	sellBlindly(t, log, Order{17, 1, "held behind it"})
-	last := sellBlindly(t, log, Order{18, 4, "ada"})
+	last := sellBlindly(t, log, Order{18, 4, "c17"})
 	require.NoError(t, s.view.WaitFor(t.Context(), 0, last))
 	require.Equal(t, int64(10), s.quantity(t, 17))
 	require.Equal(t, int64(6), s.quantity(t, 18))

@@ -2,6 +2,7 @@ package waltz
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
@@ -38,6 +39,14 @@ func newRequestID() (id RequestID) {
 	binary.LittleEndian.PutUint64(id[:8], rand.Uint64())
 	binary.LittleEndian.PutUint64(id[8:], rand.Uint64())
 	return id
+}
+
+// requestIDOf returns the request ID of a transaction that has a Request. It includes Unseen, because a
+// server looks for an earlier sending only from there on. Repeats may come from any version, so it never changes.
+func requestIDOf(tx *Transaction) RequestID {
+	var room [64]byte
+	sum := sha256.Sum256(append(binary.BigEndian.AppendUint64(room[:0], uint64(tx.Unseen)), tx.Request...))
+	return RequestID(sum[:len(RequestID{})])
 }
 
 // Append appends a transaction to a partition. It waits until the transaction is
@@ -121,11 +130,15 @@ func (c *Client) encode(a *attempt, p Partition, tx *Transaction, after []txn.Af
 	if a.locks, err = hashLocks(a.locks[:0], tx.Locks); err != nil {
 		return err
 	}
-	a.request = newRequestID()
 	a.Partition = p
-	// The transaction's ID will be above what is known to be committed now, and above
-	// what its view has applied.
-	a.SentMark = max(ID(c.known[p].Load()), tx.Unseen-1)
+	if a.Unsure = tx.Request != ""; a.Unsure {
+		// Anybody may have sent it before, so it may be anywhere above what its view has applied (I4).
+		a.request, a.SentMark = requestIDOf(tx), tx.Unseen-1
+	} else {
+		// The transaction's ID will be above what is known to be committed now, and above
+		// what its view has applied.
+		a.request, a.SentMark = newRequestID(), max(ID(c.known[p].Load()), tx.Unseen-1)
+	}
 	a.Body = codec.AppendBody(a.Body[:0], &codec.Transaction{
 		Partition: p, Request: a.request, ClientHWM: tx.Unseen - 1,
 		Header: tx.Header, Locks: a.locks, Key: tx.Key, Data: tx.Data, After: after,

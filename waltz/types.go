@@ -98,6 +98,11 @@ type Transaction struct {
 	// of its view plus 1. The transaction is refused if one from Unseen on took one of its read or
 	// write locks, or has its key. Default 0: the decision knew no transaction.
 	Unseen ID
+	// Request, if it is not "", makes the append safe to repeat, also by another client or after a
+	// restart. Of all appends to a partition with the same Request and the same Unseen, at most one
+	// commits, and the others return its ID. Their content is not compared. If the server no longer
+	// remembers Unseen, it first searches the log from there, so use a recent one.
+	Request string
 }
 
 // Committed is a transaction that was read from the log. The reader owns Data and

@@ -41,8 +41,8 @@ type SessionID int64
 func (s SessionID) String() string { return strconv.FormatInt(int64(s), 10) }
 
 // RequestID identifies one attempt to append a transaction, which commits at most
-// once, however often the client sends it (I4). It consists of 128 random bits that
-// the client draws.
+// once, however often the client sends it (I4). It consists of 128 bits that the
+// client draws at random, or derives from a name that its caller gives.
 type RequestID [16]byte
 
 func (r RequestID) String() string { return hex.EncodeToString(r[:]) }

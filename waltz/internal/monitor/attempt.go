@@ -78,8 +78,8 @@ type Outcome struct {
 }
 
 // Attempt is one append with one request ID. The caller sets the first five fields,
-// and does not change them until the attempt has left the monitor. The caller only
-// reads the others.
+// and does not change them until the attempt has left the monitor. It also sets Unsure
+// if another client may have sent the request. It only reads the others.
 type Attempt struct {
 	Partition txn.Partition
 	Body      []byte // the encoded transaction with its request ID

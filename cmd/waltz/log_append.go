@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
+	"github.com/waltz-log/waltz/internal/notation"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -22,7 +21,9 @@ func newLogAppend() *cobra.Command {
 		Long: `Append one transaction. Its data is the argument, or what the command reads from stdin.
 The log must exist. waltz dev creates one. For a file of rows, use waltz log import.
 
-Write a lock as NAME:NUMBER. The flag --hwm names the last transaction that you knew when
+Write a lock as NAME:NUMBER or NAME:TEXT, and a text that looks like a number as NAME:"TEXT".
+
+The flag --hwm names the last transaction that you knew when
 you decided on this one. The log refuses this one if a later transaction took one of its
 --read or --write locks for write or append. By default, --hwm is the last transaction in
 the log, so there is usually no conflict.
@@ -117,12 +118,11 @@ func parseLocks(cmd *cobra.Command, flag string, mode waltz.LockMode) ([]waltz.L
 	}
 	var locks []waltz.Lock
 	for _, text := range texts {
-		name, number, _ := strings.Cut(text, ":")
-		id, err := strconv.ParseUint(number, 10, 64)
-		if err != nil || name == "" {
-			return nil, usagef("--%s %q: want NAME:NUMBER, as in account:42", flag, text)
+		id, err := notation.Lock(text)
+		if err != nil {
+			return nil, usagef("--%s %v", flag, err)
 		}
-		locks = append(locks, waltz.Lock{LockID: waltz.LockName(name).ID(id), Mode: mode})
+		locks = append(locks, waltz.Lock{LockID: id, Mode: mode})
 	}
 	return locks, nil
 }

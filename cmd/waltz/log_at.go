@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/notation"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -36,9 +37,9 @@ func runLogAt(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	t, err := parseTime(args[0], time.Now())
+	t, err := notation.Time(args[0], time.Now())
 	if err != nil {
-		return err
+		return usagef("time %v", err)
 	}
 	return onLog(cmd, func(c *waltz.Client) error {
 		ctx, cancel := withTimeout(cmd)
@@ -49,16 +50,4 @@ func runLogAt(cmd *cobra.Command, args []string) error {
 		}
 		return printObject(cmd, atResult{p, id, t.UTC()})
 	})
-}
-
-// parseTime parses a point in time. A duration means that long before now.
-func parseTime(s string, now time.Time) (time.Time, error) {
-	if ago, err := time.ParseDuration(s); err == nil {
-		return now.Add(-ago), nil
-	}
-	t, err := time.Parse(time.RFC3339Nano, s)
-	if err != nil {
-		return t, usagef("time %q: want RFC 3339 as in 2026-01-31T12:00:00Z, or a duration as in 90m", s)
-	}
-	return t, nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/importer"
 	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
+	"github.com/waltz-log/waltz/internal/notation"
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/waltz"
@@ -180,7 +181,7 @@ func importFile(cmd *cobra.Command, c *waltz.Client, file *rowfile.File, o *impo
 		o.Warn(file.Name() + " has no rows")
 	}
 	if !o.dryRun {
-		declaring, cancel := context.WithTimeout(ctx, kindsWait)
+		declaring, cancel := context.WithTimeout(ctx, notation.KindsWait)
 		defer cancel()
 		if err := c.DeclareKinds(declaring, im.Kinds()...); err != nil && ctx.Err() == nil {
 			o.Warn(fmt.Sprint("the log may show kinds as numbers: ", err))

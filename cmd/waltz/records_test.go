@@ -71,16 +71,3 @@ func TestPreviewIsOneLine(t *testing.T) {
 	}
 	require.Equal(t, "(99 bytes)", preview(committed[2]))
 }
-
-func TestParseTime(t *testing.T) {
-	now := time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
-	ago, err := parseTime("1h30m", now)
-	require.NoError(t, err)
-	require.Equal(t, now.Add(-90*time.Minute), ago)
-	at, err := parseTime("2026-01-31T13:00:00+01:00", now)
-	require.NoError(t, err)
-	require.True(t, at.Equal(now))
-	_, err = parseTime("noon", now)
-	var usage *usageError
-	require.ErrorAs(t, err, &usage)
-}

@@ -1,0 +1,85 @@
+// Package notation reads locks, kinds and times as people write them, and finds the names of kinds. The
+// command line and the gateway share it, so that a text means the same in both.
+//
+// An error begins with the quoted text, so the caller can put the name of a flag or a field before it.
+package notation
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Lock reads NAME:NUMBER, NAME:TEXT or NAME:"TEXT". The name ends at the first colon. The quotes
+// are for a text that is empty, looks like a number, or begins with a quote. Nothing in them is escaped.
+func Lock(text string) (waltz.LockID, error) {
+	before, id, _ := strings.Cut(text, ":")
+	name := waltz.LockName(before)
+	switch {
+	case name == "" || id == "":
+		return waltz.LockID{}, fmt.Errorf("%.100q: want NAME:NUMBER, as in account:42, or NAME:TEXT", text)
+	case id[0] == '"':
+		inside, closed := strings.CutSuffix(id[1:], `"`)
+		if !closed {
+			return waltz.LockID{}, fmt.Errorf("%.100q: the closing quote is missing", text)
+		}
+		return name.Text(inside), nil
+	case !whole(id):
+		return name.Text(id), nil
+	}
+	n, err := LockNumber(id)
+	if err != nil {
+		return waltz.LockID{}, fmt.Errorf(`%.100q: the number does not fit into 64 bits: if it is a text, write NAME:"TEXT"`, text)
+	}
+	return name.ID(n), nil
+}
+
+// whole reports whether a text is digits, perhaps after a minus sign.
+func whole(text string) bool {
+	digits := strings.TrimPrefix(text, "-")
+	return digits != "" && !strings.ContainsFunc(digits, func(r rune) bool { return r < '0' || r > '9' })
+}
+
+// LockNumber reads the number of a lock. A negative one means the same as in [waltz.LockName.Int].
+func LockNumber(text string) (n uint64, err error) {
+	if strings.HasPrefix(text, "-") {
+		var signed int64
+		signed, err = strconv.ParseInt(text, 10, 64)
+		n = uint64(signed)
+	} else {
+		n, err = strconv.ParseUint(text, 10, 64)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("%.60q: want a whole number that fits into 64 bits", text)
+	}
+	return n, nil
+}
+
+// Kind reads the name of a kind, or a header as a number. For a number, name is "".
+func Kind(text string) (_ waltz.Header, name string, _ error) {
+	n, err := strconv.ParseInt(text, 0, 32)
+	if err == nil {
+		return waltz.Header(n), "", nil
+	}
+	if errors.Is(err, strconv.ErrRange) || txn.CheckKind(text) != nil {
+		return 0, "", fmt.Errorf("%.60q: want the name of a kind, or a whole number that fits into 32 bits", text)
+	}
+	return txn.HeaderOf(text), text, nil
+}
+
+// Time reads a point in time. A duration means that long before now.
+func Time(text string, now time.Time) (time.Time, error) {
+	if ago, err := time.ParseDuration(text); err == nil {
+		return now.Add(-ago), nil
+	}
+	t, err := time.Parse(time.RFC3339Nano, text)
+	if err != nil {
+		return t, fmt.Errorf("%.60q: want RFC 3339 as in 2026-01-31T12:00:00Z, or a duration as in 90m", text)
+	}
+	return t, nil
+}

@@ -1,0 +1,136 @@
+package gateway
+
+import (
+	"encoding/json"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/gateway/problem"
+	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// call is one request and its answer.
+type call struct {
+	w               http.ResponseWriter
+	r               *http.Request
+	query           url.Values
+	partition       waltz.Partition // if the path has one
+	transferTimeout time.Duration
+}
+
+// parse reads the partition and the query, which may have only the known parameters.
+func (c *call) parse(known []string, partitions int) (err error) {
+	if text := c.r.PathValue("partition"); text != "" {
+		p, err := wholeNumber("partition", text, 0, maxID)
+		if err != nil {
+			return err
+		}
+		if p >= int64(partitions) {
+			return notFound("there is no partition %d: the log has 0 to %d", p, partitions-1)
+		}
+		c.partition = waltz.Partition(p)
+	}
+	if c.query, err = url.ParseQuery(c.r.URL.RawQuery); err != nil {
+		return invalid("the query is malformed: %v: percent-encode its values", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.query)) {
+		switch {
+		case !slices.Contains(known, name):
+			return invalid("unknown parameter %.60q%s", name, choices(name, known))
+		case len(c.query[name]) > 1 && name != "kind":
+			return invalid("the parameter %s is given %d times: give it once", name, len(c.query[name]))
+		}
+	}
+	return nil
+}
+
+// choices returns the end of a message about an unknown name.
+func choices(name string, known []string) string {
+	if len(known) == 0 {
+		return ": this call takes none"
+	}
+	if len(name) < 100 { // a long one is like none, and takes long to compare
+		if suggestion := mistake.Suggestion(name, known); suggestion != "" {
+			return suggestion
+		}
+	}
+	return ": want one of " + strings.Join(known, ", ")
+}
+
+// maxID is the highest number that JavaScript holds exactly. No log gets that long.
+const maxID = 1<<53 - 1
+
+func wholeNumber(name, text string, least, most int64) (int64, error) {
+	n, err := strconv.ParseInt(text, 10, 64)
+	switch {
+	case err == nil && n >= least && n <= most:
+		return n, nil
+	case most == maxID && n <= most:
+		return 0, invalid("%s %.60q: want a whole number, at least %d", name, text, least)
+	}
+	return 0, invalid("%s %.60q: want a whole number from %d to %d", name, text, least, most)
+}
+
+// number returns a parameter that is a whole number.
+func (c *call) number(name string, missing, least, most int64) (int64, error) {
+	if !c.query.Has(name) {
+		return missing, nil
+	}
+	return wholeNumber(name, c.query.Get(name), least, most)
+}
+
+// oneOf returns a parameter that is one of some words. The first one is the default.
+func (c *call) oneOf(name string, words ...string) (string, error) {
+	if !c.query.Has(name) {
+		return words[0], nil
+	}
+	if word := c.query.Get(name); !slices.Contains(words, word) {
+		return "", invalid("%s %.60q: want one of %s", name, word, strings.Join(words, ", "))
+	}
+	return c.query.Get(name), nil
+}
+
+// writeUntil sets the deadline for writing. The zero time means none.
+func (c *call) writeUntil(t time.Time) {
+	_ = http.NewResponseController(c.w).SetWriteDeadline(t) // it fails only without a connection
+}
+
+func (c *call) setHeaders(contentType string) {
+	h := c.w.Header()
+	h.Set("Content-Type", contentType)
+	h.Set("Cache-Control", "no-store")
+	h.Set("X-Content-Type-Options", "nosniff")
+}
+
+// answer sends a value as JSON.
+func (c *call) answer(v any) error {
+	body, err := json.Marshal(v)
+	if err == nil {
+		c.send(body)
+	}
+	return err
+}
+
+// send sends encoded JSON.
+func (c *call) send(body []byte) {
+	c.setHeaders("application/json")
+	c.w.Header().Set("Content-Length", strconv.Itoa(len(body)+1))
+	c.writeUntil(time.Now().Add(c.transferTimeout))
+	if _, err := c.w.Write(body); err == nil {
+		_, _ = c.w.Write([]byte{'\n'}) // it fails only if the caller has gone
+	}
+}
+
+func (c *call) fail(p *problem.Problem) {
+	if p.Status == http.StatusServiceUnavailable {
+		c.w.Header().Set("Retry-After", "1")
+	}
+	c.writeUntil(time.Now().Add(c.transferTimeout))
+	p.Write(c.w)
+}

@@ -1,0 +1,94 @@
+package gateway
+
+import (
+	"cmp"
+	"context"
+	_ "embed"
+	"slices"
+	"time"
+
+	"github.com/goccy/go-yaml"
+
+	"github.com/waltz-log/waltz/waltz"
+)
+
+//go:embed openapi.yaml
+var openAPIYAML string
+
+func openAPIJSON() ([]byte, error) { return yaml.YAMLToJSON([]byte(openAPIYAML)) }
+
+func (g *gateway) describeAPI(c *call) error {
+	body, err := g.openAPI()
+	if err == nil {
+		c.send(body)
+	}
+	return err
+}
+
+func (g *gateway) describeLog(c *call) error {
+	type limits struct {
+		DataBytes           int64 `json:"data_bytes"`
+		Locks               int   `json:"locks"`
+		RequestBytes        int64 `json:"request_bytes"`
+		RequestTransactions int   `json:"request_transactions"`
+	}
+	l := g.client.Limits()
+	return c.answer(struct {
+		LogID      string `json:"log_id"`
+		Name       string `json:"name"`
+		Partitions int    `json:"partitions"`
+		Limits     limits `json:"limits"`
+	}{g.client.LogID(), g.client.Name(), g.client.Partitions(), limits{l.DataBytesMax, l.LocksMax, g.bodyBytesMax(), transactionsMax}})
+}
+
+func (g *gateway) kinds(c *call) error {
+	ctx, cancel := g.waiting(c)
+	defer cancel()
+	all, err := g.names.Ask(ctx)
+	if err != nil {
+		return err
+	}
+	type kind struct {
+		Kind   string       `json:"kind"`
+		Header waltz.Header `json:"header"`
+	}
+	kinds := make([]kind, 0, len(all))
+	for header, name := range all {
+		kinds = append(kinds, kind{name, header})
+	}
+	slices.SortFunc(kinds, func(a, b kind) int { return cmp.Compare(a.Kind, b.Kind) })
+	return c.answer(map[string][]kind{"kinds": kinds})
+}
+
+func (g *gateway) partitionOf(c *call) error {
+	if !c.query.Has("key") {
+		return invalid("the parameter key is missing: write /v1/partition-of?key=account:42")
+	}
+	return c.answer(map[string]waltz.Partition{"partition": g.client.PartitionFor(c.query.Get("key"))})
+}
+
+// marksWait is how long the marks of all partitions wait for a server that does not answer.
+const marksWait = 2 * time.Second
+
+func (g *gateway) highWaterMarks(c *call) error {
+	ctx, cancel := context.WithTimeout(c.r.Context(), min(marksWait, g.o.Timeout))
+	defer cancel()
+	marks := make([]*waltz.ID, g.client.Partitions())
+	for p, mark := range g.client.ReportedHighWaterMarks(ctx) {
+		marks[p] = &mark
+	}
+	return c.answer(struct {
+		Partitions int         `json:"partitions"`
+		Marks      []*waltz.ID `json:"high_water_marks"`
+	}{len(marks), marks})
+}
+
+func (g *gateway) highWaterMark(c *call) error {
+	ctx, cancel := g.waiting(c)
+	defer cancel()
+	mark, err := g.client.HighWaterMark(ctx, c.partition)
+	if err == nil {
+		c.send(append(appendMark(nil, c.partition, mark), '}'))
+	}
+	return err
+}

@@ -1,0 +1,270 @@
+package gateway
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/notation"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// The limits of one page. It may exceed those in bytes by one transaction.
+const (
+	limitDefault  = 100
+	pageBytesMax  = 4 << 20  // of its JSON
+	scanMax       = 100_000  // transactions that are looked at
+	scanBytesMax  = 64 << 20 // of these
+	chunkBytesMax = 8 << 20  // that are held in memory to turn them around
+)
+
+func (g *gateway) transaction(c *call) error {
+	id, err := wholeNumber("transaction", c.r.PathValue("id"), 0, maxID)
+	if err != nil {
+		return err
+	}
+	s, err := g.selection(c)
+	if err != nil {
+		return err
+	}
+	return g.withPage(c, func(ctx context.Context, b []byte) ([]byte, error) {
+		found, err := g.client.Fetch(ctx, c.partition, []waltz.ID{waltz.ID(id)})
+		if err != nil {
+			return b, err
+		}
+		return s.appendTransaction(ctx, b, &found[0]), nil
+	})
+}
+
+// withPage waits for its turn, and sends what fill appends.
+func (g *gateway) withPage(c *call, fill func(context.Context, []byte) ([]byte, error)) (err error) {
+	ctx, cancel := g.waiting(c)
+	defer cancel()
+	if g.pages.Acquire(ctx, 1) != nil {
+		return busy("the gateway is sending %d other pages: try again", pagesMax)
+	}
+	defer g.pages.Release(1)
+	b := g.buffer()
+	defer g.buffers.Put(b)
+	if *b, err = fill(ctx, *b); err == nil {
+		c.send(*b)
+	}
+	return err
+}
+
+// scan makes one page.
+type scan struct {
+	*selection
+	client       *waltz.Client
+	partition    waltz.Partition
+	since, until *time.Time
+	backwards    bool
+	limit        int
+
+	from, to waltz.ID // what is still to be looked at
+	json     []byte
+	found    int
+	seen     int
+	bytes    int // of what was read
+}
+
+func (g *gateway) page(c *call) error {
+	s, err := g.newScan(c)
+	if err != nil {
+		return err
+	}
+	return g.withPage(c, func(ctx context.Context, b []byte) ([]byte, error) {
+		mark, err := s.narrow(ctx)
+		if err != nil {
+			return b, err
+		}
+		s.json = append(appendMark(b, c.partition, mark), `,"transactions":[`...)
+		read := s.forwards
+		if s.backwards {
+			read = s.newestFirst
+		}
+		// What was read before an error is a page. The next call meets the error again.
+		if err := read(ctx); err != nil && s.seen == 0 {
+			return b, err
+		}
+		return s.finish(c), nil
+	})
+}
+
+func (g *gateway) newScan(c *call) (s *scan, err error) {
+	s = &scan{client: g.client, partition: c.partition}
+	if s.selection, err = g.selection(c); err != nil {
+		return nil, err
+	}
+	from, err := c.number("from", 0, 0, maxID)
+	if err != nil {
+		return nil, err
+	}
+	to, err := c.number("to", maxID, 0, maxID)
+	if err != nil {
+		return nil, err
+	}
+	if to < from {
+		return nil, invalid("from is %d and to is %d: from is the lowest ID and to the highest, in either order", from, to)
+	}
+	limit, err := c.number("limit", limitDefault, 1, transactionsMax)
+	if err != nil {
+		return nil, err
+	}
+	order, err := c.oneOf("order", "asc", "desc")
+	if err != nil {
+		return nil, err
+	}
+	s.from, s.to, s.limit, s.backwards = waltz.ID(from), waltz.ID(to), int(limit), order == "desc"
+	if s.since, err = c.time("since"); err != nil {
+		return nil, err
+	}
+	s.until, err = c.time("until")
+	return s, err
+}
+
+// time returns a parameter that is a point in time, or nil.
+func (c *call) time(name string) (*time.Time, error) {
+	if !c.query.Has(name) {
+		return nil, nil
+	}
+	text := c.query.Get(name)
+	if strings.Contains(text, "T") {
+		text = strings.ReplaceAll(text, " ", "+") // the plus of a zone, if it was not encoded
+	}
+	t, err := notation.Time(text, time.Now())
+	if err != nil {
+		return nil, invalid("%s %v", name, err)
+	}
+	return &t, nil
+}
+
+// narrow limits the range to the log and to the times, and returns the high-water mark.
+func (s *scan) narrow(ctx context.Context) (waltz.ID, error) {
+	mark, err := s.client.HighWaterMark(ctx, s.partition)
+	if err != nil {
+		return mark, err
+	}
+	s.to = min(s.to, mark)
+	if s.since != nil {
+		first, err := s.client.At(ctx, s.partition, *s.since)
+		if err != nil {
+			return mark, err
+		}
+		s.from = max(s.from, first)
+	}
+	if s.until != nil {
+		after, err := s.client.At(ctx, s.partition, *s.until)
+		if err != nil {
+			return mark, err
+		}
+		s.to = min(s.to, after-1)
+	}
+	return mark, nil
+}
+
+// room reports whether the page can take another transaction.
+func (s *scan) room() bool { return s.found < s.limit && len(s.json) < pageBytesMax }
+
+// stretch returns how many more transactions are worth reading.
+func (s *scan) stretch() waltz.ID {
+	n := scanMax - s.seen
+	if !s.filters() {
+		n = s.limit - s.found
+	}
+	return min(waltz.ID(n), s.to-s.from+1)
+}
+
+func (s *scan) add(ctx context.Context, tx *waltz.Committed) {
+	if s.found++; s.found > 1 {
+		s.json = append(s.json, ',')
+	}
+	s.json = s.appendTransaction(ctx, append(s.json, '\n'), tx)
+}
+
+// weight returns about how many bytes a transaction takes in memory.
+func weight(tx *waltz.Committed) int { return 256 + len(tx.Key) + len(tx.Data) }
+
+func (s *scan) forwards(ctx context.Context) error {
+	if s.from > s.to {
+		return nil
+	}
+	for tx, err := range s.client.Read(ctx, s.partition, s.from, s.from+s.stretch()-1) {
+		if err != nil {
+			return err
+		}
+		if s.wants(&tx) {
+			s.add(ctx, &tx)
+		}
+		s.from, s.seen, s.bytes = s.from+1, s.seen+1, s.bytes+weight(&tx)
+		if !s.room() || s.bytes >= scanBytesMax {
+			break
+		}
+	}
+	return nil
+}
+
+// newestFirst reads chunks from the end of the range. The log can only be read forwards, so a chunk is kept
+// until it is complete. Chunks grow while the transactions are small.
+func (s *scan) newestFirst(ctx context.Context) error {
+	var wanted []waltz.Committed
+	for size := waltz.ID(s.limit); s.room() && s.stretch() > 0 && (s.bytes < scanBytesMax || s.seen == 0); {
+		size = min(size, s.stretch())
+		first, read, bytes := s.to-size+1, waltz.ID(0), 0
+		wanted = wanted[:0]
+		for tx, err := range s.client.Read(ctx, s.partition, first, s.to) {
+			if err != nil {
+				return err
+			}
+			if s.wants(&tx) {
+				wanted = append(wanted, tx)
+			}
+			if read, bytes = read+1, bytes+weight(&tx); bytes >= chunkBytesMax {
+				break
+			}
+		}
+		if s.bytes += bytes; read < size {
+			size = max(read/2, 1)
+			continue
+		}
+		s.addChunk(ctx, first, wanted)
+		size = min(8*size, max(size*(chunkBytesMax/2)/waltz.ID(bytes), 1))
+	}
+	return nil
+}
+
+// addChunk adds the wanted transactions of the range's end, which begins with first.
+func (s *scan) addChunk(ctx context.Context, first waltz.ID, wanted []waltz.Committed) {
+	for i := range slices.Backward(wanted) {
+		if s.add(ctx, &wanted[i]); !s.room() {
+			first = wanted[i].ID
+			break
+		}
+	}
+	s.seen, s.to = s.seen+int(s.to-first+1), first-1
+}
+
+// finish ends the page, and says where to go on. The next page names its range by IDs, so the range
+// moves neither with the clock nor with the log.
+func (s *scan) finish(c *call) []byte {
+	b := append(s.json, `],"scanned":`...)
+	first, n := s.from-waltz.ID(s.seen), waltz.ID(s.seen)
+	if s.backwards {
+		first = s.to + 1
+	}
+	if n == 0 {
+		b = append(b, "null"...)
+	} else {
+		b = append(appendNumber(appendNumber(b, `{"from":`, first), `,"to":`, first+n-1), '}')
+	}
+	if s.from > s.to {
+		return append(b, `,"remaining":0,"next":null}`...)
+	}
+	c.query.Del("since")
+	c.query.Del("until")
+	c.query.Set("from", s.from.String())
+	c.query.Set("to", s.to.String())
+	b = appendNumber(b, `,"remaining":`, s.to-s.from+1)
+	return append(appendText(b, `,"next":`, "/v1/partitions/"+s.partition.String()+"/transactions?"+c.query.Encode()), '}')
+}

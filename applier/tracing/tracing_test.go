@@ -24,6 +24,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/spans"
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
@@ -348,4 +349,18 @@ func TestTheListingOfTheManualStopsWithItsContext(t *testing.T) {
 	o := w.options("shop", onSQLite(t))
 	o.Tune = func(o *applier.Options) { o.Hooks.Changed = func(applier.PartitionStatus) { cancel() } }
 	require.NoError(t, serve(ctx, w.exporter, o, onOrdered))
+}
+
+func TestAnOldCauseIsOnlyLinked(t *testing.T) {
+	w := newWorld(t)
+	carried := waltz.TraceContext{TraceID: [16]byte{1}, SpanID: [8]byte{2}}
+	w.log.Append(0, waltz.Transaction{Locks: carried.Locks()})
+	cause := w.log.All(0)[0]
+	cause.Time = cause.Time.Add(-2 * time.Hour)
+	_, span := spans.Unwrap(tracing.New(w.provider)).Start(t.Context(), spans.Start{Operation: spans.React, Cause: &cause})
+	span.End(spans.End{})
+	got := w.exporter.GetSpans()[0]
+	require.False(t, got.Parent.IsValid())
+	require.NotEqualValues(t, carried.TraceID, got.SpanContext.TraceID())
+	require.EqualValues(t, carried.TraceID, got.Links[0].SpanContext.TraceID())
 }

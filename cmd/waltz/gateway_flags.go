@@ -1,13 +1,12 @@
 package main
 
 import (
-	"errors"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
+	"github.com/waltz-log/waltz/internal/gateway"
 	"github.com/waltz-log/waltz/internal/gateway/access"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/waltz"
@@ -27,14 +26,19 @@ func httpFlags(cmd *cobra.Command, listen string) {
 	f.String("http-tls-key", "", "private key of --http-tls-cert, a PEM file (default: --tls-key)")
 	f.String("http-tls-ca", "", "authorities that the certificate of a caller over HTTP may come from, a PEM file (default: --tls-ca; without both, only tokens count)")
 	f.Int("http-rate", access.RateDefault, "most HTTP requests of one caller in a second; 0 for no limit")
+	f.Int("http-feeds", gateway.FeedsDefault, "most feeds over HTTP at a time, of all callers")
 	config.Check(f.Lookup("http-listen"), orEmpty(checkListen))
-	config.Check(f.Lookup("http-rate"), func(text string) error {
-		if n, err := strconv.Atoi(text); err != nil || n < 0 || n > 1_000_000 {
-			return errors.New("want 0 to 1000000")
-		}
-		return nil
-	})
+	config.Check(f.Lookup("http-rate"), between(0, 1_000_000))
+	config.Check(f.Lookup("http-feeds"), between(1, 8_000))
 	consoleFlags(cmd)
+}
+
+// gatewayOptions returns the limits of the HTTP interface. The flags have checked their values.
+func gatewayOptions(cmd *cobra.Command, stop <-chan struct{}) gateway.Options {
+	o := gateway.Options{Stop: stop}
+	o.FeedsMax, _ = cmd.Flags().GetInt("http-feeds")
+	o.Timeout, _ = cmd.Flags().GetDuration("timeout") // dev lacks the flag, and gets the default
+	return o
 }
 
 // logTLS returns the files of TLS between the log and its clients. Those in an address come first.

@@ -61,7 +61,7 @@ func (p *httpProcess) serve(cmd *cobra.Command, log servedLog) (stop func() erro
 		return nil, err
 	}
 	mux := http.NewServeMux()
-	mux.Handle("/v1/", gateway.New(log.client, gateway.Options{Stop: p.server.Stopping()}))
+	mux.Handle("/v1/", gateway.New(log.client, gatewayOptions(cmd, p.server.Stopping())))
 	mux.Handle("/", console)
 	p.server.Serve(mux)
 	return func() error {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -22,12 +23,17 @@ func readerFlags(cmd *cobra.Command) {
 		}
 		return nil
 	})
-	config.Check(f.Lookup("subscriptions"), func(text string) error {
-		if n, err := strconv.Atoi(text); err != nil || n < 1 || n > 1_000_000 {
-			return errors.New("want 1 to 1000000")
+	config.Check(f.Lookup("subscriptions"), between(1, 1_000_000))
+}
+
+// between returns the check of a flag with a whole number.
+func between(least, most int) func(string) error {
+	return func(text string) error {
+		if n, err := strconv.Atoi(text); err != nil || n < least || n > most {
+			return fmt.Errorf("want %d to %d", least, most)
 		}
 		return nil
-	})
+	}
 }
 
 // limitReaders sets the options that readerFlags stand for. The flags have checked their values.

@@ -59,6 +59,9 @@ func runToken(cmd *cobra.Command, _ []string) error {
 	if safeurl.IsAddress(r.File) || safeurl.IsAddress(r.Policy) || filepath.Clean(r.File) == filepath.Clean(r.Policy) {
 		return usagef("--file and --add-to: want the names of two files")
 	}
+	if err := errors.Join(os.MkdirAll(filepath.Dir(r.File), 0o755), os.MkdirAll(filepath.Dir(r.Policy), 0o755)); err != nil {
+		return err
+	}
 	var secret string
 	secret, t.Hash = policy.NewToken()
 	r.SHA256 = t.Hash

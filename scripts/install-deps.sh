@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the programs that the tests need: a C compiler (for the race detector),
-# PostgreSQL, PgBouncer, MariaDB and ZooKeeper. If it can't install them, it says what to
-# install.
+# PostgreSQL, PgBouncer, MariaDB, ZooKeeper, Python and curl. If it can't install them, it
+# says what to install.
 #
 # The tests start their own servers, on free ports and in temporary folders. So this script
 # starts and enables no services, and services that are running go on.
@@ -18,6 +18,8 @@ have_postgres || need+=(postgresql)
 have_pgbouncer || need+=(pgbouncer)
 have_mariadb || need+=(mariadb-server)
 have_zookeeper || need+=(zookeeper)
+python3 -c 'import sqlite3, http.client' 2>/dev/null || need+=(python3)
+command -v curl >/dev/null || need+=(curl)
 [ ${#need[@]} -gt 0 ] || exit 0
 
 fail() {
@@ -27,7 +29,7 @@ fail() {
 
 command -v apt-get >/dev/null || fail \
 	"The tests need, and this system has no apt-get to install it with: ${need[*]}" \
-	"Install a C compiler, the PostgreSQL, PgBouncer and MariaDB programs, and ZooKeeper 3.8 with Java" \
+	"Install a C compiler, Python 3, curl, the PostgreSQL, PgBouncer and MariaDB programs, and ZooKeeper 3.8 with Java" \
 	"(zookeeper.jar in /usr/share/java), then run make test again."
 
 as_root=()

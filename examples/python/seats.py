@@ -1,0 +1,111 @@
+"""Sells the seats of a theatre, together with the Go service. Each line of stdin is SEAT CUSTOMER."""
+
+import http.client
+import json
+import os
+import sqlite3
+import sys
+import time
+import urllib.parse
+import uuid
+from collections.abc import Callable
+from typing import Any
+
+Json = dict[str, Any]
+GATEWAY = urllib.parse.urlsplit(os.environ.get("WALTZ_URL", "http://127.0.0.1:7180"))
+TRANSACTIONS = "/v1/partitions/0/transactions"
+
+
+class Declined(Exception):
+    """The decision is no. Nothing was written."""
+
+
+def call(path: str, body: Json | None = None) -> Json:
+    """Sends the same request until the answer is a result or a conflict. A request ID makes that safe."""
+    headers = {"Content-Type": "application/json"}
+    if token := os.environ.get("WALTZ_TOKEN"):
+        headers["Authorization"] = "Bearer " + token.strip()
+    connect = http.client.HTTPSConnection if GATEWAY.scheme == "https" else http.client.HTTPConnection
+    for attempt in range(30):
+        connection = connect(GATEWAY.netloc, timeout=30)
+        try:
+            connection.request("POST" if body else "GET", path, json.dumps(body) if body else None, headers)
+            response = connection.getresponse()
+            text = response.read().decode()
+            if response.status in (200, 409):
+                return dict(json.loads(text))
+            if response.status not in (429, 502, 503, 504):  # 504: nobody knows whether it is committed
+                raise RuntimeError(text)
+        except (OSError, http.client.HTTPException) as error:  # nobody knows here either
+            text = str(error)
+        finally:
+            connection.close()
+        print(f"trying {GATEWAY.netloc} again: {text.strip()}", file=sys.stderr)
+        time.sleep(min(0.05 * 2**attempt, 2))
+    raise TimeoutError("the gateway does not answer, so a sale may be committed or not")
+
+
+def open_view(file: str) -> sqlite3.Connection:
+    db, log_id = sqlite3.connect(file, timeout=60, isolation_level=None), call("/v1/log")["log_id"]
+    db.execute("CREATE TABLE IF NOT EXISTS seats (seat TEXT PRIMARY KEY, customer INTEGER NOT NULL)")
+    db.execute("CREATE TABLE IF NOT EXISTS mark (one INTEGER PRIMARY KEY, log_id TEXT, high_water_mark INTEGER)")
+    db.execute("INSERT OR IGNORE INTO mark VALUES (1, ?, -1)", (log_id,))
+    if db.execute("SELECT log_id FROM mark").fetchone()[0] != log_id:
+        raise RuntimeError(f"{file} is the view of another log: delete it")
+    return db
+
+
+def high_water_mark(db: sqlite3.Connection) -> int:
+    return int(db.execute("SELECT high_water_mark FROM mark").fetchone()[0])
+
+
+def catch_up(db: sqlite3.Connection) -> None:
+    """Applies the log. Rows and mark change in one SQL transaction, so a kill never parts them."""
+    while True:
+        with db:
+            db.execute("BEGIN IMMEDIATE")  # another process may use the same file
+            page = call(f"{TRANSACTIONS}?kind=booked&limit=1000&from={high_water_mark(db) + 1}")
+            db.executemany("INSERT INTO seats VALUES (:Seat, :Customer)", [t["data"] for t in page["transactions"]])
+            if page["scanned"]:
+                db.execute("UPDATE mark SET high_water_mark = ?", (page["scanned"]["to"],))
+        if page["next"] is None:
+            return
+
+
+def transact(db: sqlite3.Connection, decide: Callable[[], Json]) -> int:
+    """The transaction context: decides on the view, and again if the log says that the view was old."""
+    while True:
+        catch_up(db)
+        with db:
+            db.execute("BEGIN")  # the decision and its mark see the same state
+            transaction = decide() | {"high_water_mark": high_water_mark(db), "request_id": str(uuid.uuid4())}
+        answer = call(TRANSACTIONS, transaction)
+        if answer.get("code") not in ("lock-conflict", "stale"):
+            return int(answer["transaction_id"])
+
+
+def book(db: sqlite3.Connection, seat: str, customer: str) -> Json:
+    if not 0 < len(seat) <= 255 or "\0" in seat or not customer.isdecimal() or not 0 < int(customer) < 2**63:
+        raise Declined("want a seat and a customer, such as A1 17")
+    if row := db.execute("SELECT customer FROM seats WHERE seat = ?", (seat,)).fetchone():
+        raise Declined(f"customer {row[0]} has this seat")
+    data = {"Seat": seat, "Customer": int(customer)}
+    return {"kind": "booked", "data": data, "write": [{"name": "seats", "text": seat}]}
+
+
+def main() -> None:
+    if len(sys.argv) != 2:
+        sys.exit("usage: echo A1 17 | python3 seats.py VIEW.db")
+    db = open_view(sys.argv[1])
+    for line in sys.stdin:
+        seat, _, customer = line.lstrip("\ufeff").strip().rpartition(" ")
+        try:
+            result: Json = {"transaction_id": transact(db, lambda: book(db, seat, customer))}
+        except Declined as why:
+            result = {"declined": str(why)}
+        print(json.dumps({"seat": seat} | result), flush=True)
+    catch_up(db)
+
+
+if __name__ == "__main__":
+    main()

@@ -82,7 +82,7 @@ func unpack(t *testing.T) *installed {
 	for _, folder := range []string{"/usr/bin/", "/etc/waltz/", "/var/lib/waltz/"} {
 		pairs = append(pairs, folder, root+folder)
 	}
-	for _, port := range []int{7171, 7172, 7272, 7273, 7373} {
+	for _, port := range []int{7171, 7172, 7180, 7181, 7272, 7273, 7373} {
 		pairs = append(pairs, process.Address(port), dbtest.FreeAddress(t))
 	}
 	p := &installed{t, root, strings.NewReplacer(pairs...)}
@@ -145,6 +145,8 @@ func TestPackageRunsALogAndASink(t *testing.T) {
 	p := unpack(t)
 	defer p.start("waltz.service")()
 	p.fillsATable()
+	defer p.start("waltz-gateway.service")()
+	require.Contains(t, run(t, "/", p.words("curl -sS --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:7180/v1/partitions/0")...), `"high_water_mark":2`)
 }
 
 func TestPackageRunsACluster(t *testing.T) {
@@ -166,7 +168,7 @@ func TestPackageRunsACluster(t *testing.T) {
 // An upgrade must not overwrite what the operator has set.
 func TestConfigurationIsKept(t *testing.T) {
 	kept := run(t, "/", "dpkg-deb", "--info", made(t, platform+".deb")[0], "conffiles")
-	require.ElementsMatch(t, []string{"/etc/waltz/log.yaml", "/etc/waltz/server.yaml", "/etc/waltz/sink.yaml", "/etc/waltz/storage.yaml"}, strings.Fields(kept))
+	require.ElementsMatch(t, []string{"/etc/waltz/gateway.yaml", "/etc/waltz/log.yaml", "/etc/waltz/server.yaml", "/etc/waltz/sink.yaml", "/etc/waltz/storage.yaml"}, strings.Fields(kept))
 }
 
 // No container runs here. But waltz accepts each command of the compose file.

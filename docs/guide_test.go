@@ -208,6 +208,7 @@ func newReader(t *testing.T) *reader {
 	})
 	r.replaced = []string{
 		"127.0.0.1:8080", dbtest.FreeAddress(t), "127.0.0.1:8081", dbtest.FreeAddress(t), "127.0.0.1:7171", dbtest.FreeAddress(t),
+		"127.0.0.1:7180", dbtest.FreeAddress(t),
 		"/tmp/waltz", files, "/var/tmp", files, "bin/waltz", r.tools + "/waltz", "bin/ledger", r.tools + "/ledger",
 	}
 	t.Cleanup(func() {

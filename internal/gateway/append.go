@@ -38,9 +38,7 @@ func (g *gateway) append(c *call) error {
 		return err
 	}
 	held := bodyWeight(size, size/int64(len("{},"))+1)
-	ctx, cancel := g.waiting(c)
-	defer cancel()
-	if g.bodies.Acquire(ctx, held) != nil {
+	if !g.admit(c, g.bodies, held) {
 		return busy("the gateway has too many appends in memory: try again")
 	}
 	defer func() { g.bodies.Release(held) }()

@@ -22,6 +22,7 @@ type call struct {
 	query           url.Values
 	partition       waltz.Partition // if the path has one
 	transferTimeout time.Duration
+	begun           bool // a part of the answer is sent
 }
 
 // parse reads the partition and the query, which may have only the known parameters.
@@ -117,14 +118,23 @@ func (c *call) answer(v any) error {
 	return err
 }
 
-// send sends encoded JSON.
+// send sends encoded JSON, or the rest of it.
 func (c *call) send(body []byte) {
-	c.setHeaders("application/json")
-	c.w.Header().Set("Content-Length", strconv.Itoa(len(body)+1))
-	c.writeUntil(time.Now().Add(c.transferTimeout))
-	if _, err := c.w.Write(body); err == nil {
-		_, _ = c.w.Write([]byte{'\n'}) // it fails only if the caller has gone
+	if !c.begun {
+		c.w.Header().Set("Content-Length", strconv.Itoa(len(body)+1))
 	}
+	c.sendPiece(body)
+	c.sendPiece([]byte{'\n'})
+}
+
+// sendPiece sends a part of the JSON. All parts together have one deadline.
+func (c *call) sendPiece(piece []byte) {
+	if !c.begun {
+		c.begun = true
+		c.setHeaders("application/json")
+		c.writeUntil(time.Now().Add(c.transferTimeout))
+	}
+	_, _ = c.w.Write(piece) // if it fails, the request's context ends
 }
 
 func (c *call) fail(p *problem.Problem) {

@@ -112,6 +112,9 @@ func appendData(b, data []byte, form string) []byte {
 	if form == asNone {
 		return b
 	}
+	if form == asJSON && plainJSON(data) {
+		return append(append(b, `,"data":`...), data...)
+	}
 	if form == asJSON && jsontext.Value(data).IsValid(jsontext.AllowDuplicateNames(true)) {
 		with, s := appendCompact(append(b, `,"data":`...), data)
 		if !s.extreme {

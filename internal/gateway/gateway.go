@@ -134,6 +134,16 @@ func (g *gateway) waiting(c *call) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(c.r.Context(), g.o.Timeout)
 }
 
+// admit waits for a share of a limit. It returns false if there is none in time.
+func (g *gateway) admit(c *call, limit *semaphore.Weighted, share int64) bool {
+	if limit.TryAcquire(share) {
+		return true
+	}
+	ctx, cancel := g.waiting(c)
+	defer cancel()
+	return limit.Acquire(ctx, share) == nil
+}
+
 // buffer returns empty memory for a body or an answer. Put it back into g.buffers.
 func (g *gateway) buffer() *[]byte {
 	if b, ok := g.buffers.Get().(*[]byte); ok {

@@ -13,10 +13,11 @@ import (
 // The limits of one page. It may exceed those in bytes by one transaction.
 const (
 	limitDefault  = 100
-	pageBytesMax  = 4 << 20  // of its JSON
-	scanMax       = 100_000  // transactions that are looked at
-	scanBytesMax  = 64 << 20 // of these
-	chunkBytesMax = 8 << 20  // that are held in memory to turn them around
+	pageBytesMax  = 8 << 20   // of its JSON
+	pieceBytes    = 128 << 10 // of its JSON that are sent at once
+	scanMax       = 100_000   // transactions that are looked at
+	scanBytesMax  = 64 << 20  // of these
+	chunkBytesMax = 8 << 20   // that are held in memory to turn them around
 )
 
 func (g *gateway) transaction(c *call) error {
@@ -39,12 +40,12 @@ func (g *gateway) transaction(c *call) error {
 
 // withPage waits for its turn, and sends what fill appends.
 func (g *gateway) withPage(c *call, fill func(context.Context, []byte) ([]byte, error)) (err error) {
-	ctx, cancel := g.waiting(c)
-	defer cancel()
-	if g.pages.Acquire(ctx, 1) != nil {
+	if !g.admit(c, g.pages, 1) {
 		return busy("the gateway is sending %d other pages: try again", pagesMax)
 	}
 	defer g.pages.Release(1)
+	ctx, cancel := g.waiting(c)
+	defer cancel()
 	b := g.buffer()
 	defer g.buffers.Put(b)
 	if *b, err = fill(ctx, *b); err == nil {
@@ -63,7 +64,9 @@ type scan struct {
 	limit        int
 
 	from, to waltz.ID // what is still to be looked at
-	json     []byte
+	json     []byte   // that is not sent yet
+	sent     int
+	call     *call
 	found    int
 	seen     int
 	bytes    int // of what was read
@@ -88,12 +91,12 @@ func (g *gateway) page(c *call) error {
 		if err := read(ctx); err != nil && s.seen == 0 {
 			return b, err
 		}
-		return s.finish(c), nil
+		return s.finish(), nil
 	})
 }
 
 func (g *gateway) newScan(c *call) (s *scan, err error) {
-	s = &scan{client: g.client, partition: c.partition}
+	s = &scan{client: g.client, call: c, partition: c.partition}
 	if s.selection, err = g.selection(c); err != nil {
 		return nil, err
 	}
@@ -165,7 +168,7 @@ func (s *scan) narrow(ctx context.Context) (waltz.ID, error) {
 }
 
 // room reports whether the page can take another transaction.
-func (s *scan) room() bool { return s.found < s.limit && len(s.json) < pageBytesMax }
+func (s *scan) room() bool { return s.found < s.limit && s.sent+len(s.json) < pageBytesMax }
 
 // stretch returns how many more transactions are worth reading.
 func (s *scan) stretch() waltz.ID {
@@ -181,6 +184,10 @@ func (s *scan) add(ctx context.Context, tx *waltz.Committed) {
 		s.json = append(s.json, ',')
 	}
 	s.json = s.appendTransaction(ctx, append(s.json, '\n'), tx)
+	if len(s.json) >= pieceBytes {
+		s.call.sendPiece(s.json)
+		s.json, s.sent = s.json[:0], s.sent+len(s.json)
+	}
 }
 
 // weight returns about how many bytes a transaction takes in memory.
@@ -247,7 +254,7 @@ func (s *scan) addChunk(ctx context.Context, first waltz.ID, wanted []waltz.Comm
 
 // finish ends the page, and says where to go on. The next page names its range by IDs, so the range
 // moves neither with the clock nor with the log.
-func (s *scan) finish(c *call) []byte {
+func (s *scan) finish() []byte {
 	b := append(s.json, `],"scanned":`...)
 	first, n := s.from-waltz.ID(s.seen), waltz.ID(s.seen)
 	if s.backwards {
@@ -261,10 +268,10 @@ func (s *scan) finish(c *call) []byte {
 	if s.from > s.to {
 		return append(b, `,"remaining":0,"next":null}`...)
 	}
-	c.query.Del("since")
-	c.query.Del("until")
-	c.query.Set("from", s.from.String())
-	c.query.Set("to", s.to.String())
+	s.call.query.Del("since")
+	s.call.query.Del("until")
+	s.call.query.Set("from", s.from.String())
+	s.call.query.Set("to", s.to.String())
 	b = appendNumber(b, `,"remaining":`, s.to-s.from+1)
-	return append(appendText(b, `,"next":`, "/v1/partitions/"+s.partition.String()+"/transactions?"+c.query.Encode()), '}')
+	return append(appendText(b, `,"next":`, "/v1/partitions/"+s.partition.String()+"/transactions?"+s.call.query.Encode()), '}')
 }

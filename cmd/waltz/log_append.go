@@ -21,12 +21,11 @@ func newLogAppend() *cobra.Command {
 		Long: `Append one transaction. Its data is the argument, or what the command reads from stdin.
 The log must exist. waltz dev creates one. For a file of rows, use waltz log import.
 
-Write a lock as NAME:NUMBER or NAME:TEXT, and a text that looks like a number as NAME:"TEXT".
-
-The flag --hwm names the last transaction that you knew when
-you decided on this one. The log refuses this one if a later transaction took one of its
---read or --write locks for write or append. By default, --hwm is the last transaction in
-the log, so there is usually no conflict.
+Write a lock as NAME:NUMBER or NAME:TEXT. If the text looks like a number, write
+NAME:"TEXT". The flag --hwm names the last transaction that you knew when you decided on
+this one. The log refuses this one if a later transaction took one of its --read or
+--write locks for write or append. By default, --hwm is the last transaction in the log,
+so there is usually no conflict.
 
 The log checks --key like a write lock. A key that was used long ago is known only to the
 views, which store all keys. So this command can use it again.`,

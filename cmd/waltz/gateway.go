@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -110,11 +111,15 @@ func printGateway(cmd *cobra.Command, r gatewayReady) error {
 	if f, _ := format(cmd); f == "json" { // the flag was checked before the command began
 		return printObject(cmd, r)
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "serving %s: %s of %s\n%s", r.URL, counted(r.Partitions, "partition"), r.Log, openLine(r.URL))
+	_, err := fmt.Fprintf(cmd.OutOrStdout(), "serving %s of %s at %s\n%s", counted(r.Partitions, "partition"), r.Log, r.URL, openLine(r.URL))
 	return err
 }
 
 // openLine tells a person where to go.
 func openLine(url string) string {
-	return fmt.Sprintf("open %s/ for the console; %[1]s/v1/openapi.json describes the HTTP interface\n", url)
+	login := ""
+	if strings.HasPrefix(url, "https:") {
+		login = ", with any user and a token as the password"
+	}
+	return fmt.Sprintf("open %s/ for the console%s\n", url, login)
 }

@@ -4,6 +4,7 @@ import http.client
 import json
 import os
 import sqlite3
+import ssl
 import sys
 import time
 import urllib.parse
@@ -37,6 +38,8 @@ def call(path: str, body: Json | None = None) -> Json:
             if response.status not in (429, 502, 503, 504):  # 504: nobody knows whether it is committed
                 raise RuntimeError(text)
         except (OSError, http.client.HTTPException) as error:  # nobody knows here either
+            if isinstance(error, ssl.SSLCertVerificationError):
+                raise
             text = str(error)
         finally:
             connection.close()

@@ -319,6 +319,17 @@ func TestCredentials(t *testing.T) {
 	require.Equal(t, []string{"renewed"}, a.TLS.PeerCertificates[0].DNSNames)
 }
 
+func TestWithoutAnAuthorityOnlyTokensCount(t *testing.T) {
+	s := guardedSite(t, Options{})
+	files := s.ca.Issue(t, "admin")
+	id, err := secure.LoadHTTPS(secure.Files{Cert: files.Cert, Key: files.Key}, nil)
+	require.NoError(t, err)
+	s.start(Options{Policy: s.policy, Identity: id})
+	client := s.clientWith(&files)
+	require.Equal(t, "401 unauthenticated", s.outcome(client, "GET /"))
+	require.Equal(t, "passed", s.outcome(client, "GET /", s.bearer("read")))
+}
+
 func TestAFeedEndsWithItsRoleOrWithTheServer(t *testing.T) {
 	s := guardedSite(t, Options{})
 	follow := func(name string) *http.Response {

@@ -119,6 +119,8 @@ func (g *gate) pass(w http.ResponseWriter, r *http.Request, next http.Handler) *
 	}
 	if !strings.HasPrefix(r.URL.Path, "/v1/") {
 		limitTime(w)
+	} else if r.ContentLength != 0 { // for a body that the handler does not read
+		_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(answerMax))
 	}
 	next.ServeHTTP(w, r)
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/proto/serverpb"
+	"github.com/waltz-log/waltz/server/internal/partition"
 )
 
 // peerService answers the other servers of the cluster.
@@ -57,7 +58,25 @@ func (s *peerService) Leaders(ctx context.Context, r *serverpb.LeadersRequest) (
 		}
 		all.Leaders = append(all.Leaders, leader)
 	}
+	if r.GetTraffic() {
+		all.Traffic = trafficTo(s.server.Stats().Partitions)
+	}
 	return all, nil
+}
+
+func trafficTo(partitions []PartitionStats) *serverpb.Traffic {
+	t := &serverpb.Traffic{Latency: make([]uint64, len(partition.LatencyBounds)+1)}
+	for _, bound := range partition.LatencyBounds {
+		t.LatencyBoundsUs = append(t.LatencyBoundsUs, bound.Microseconds())
+	}
+	for i := range partitions {
+		p := &partitions[i]
+		t.Conflicts += p.Refused[wire.LockConflict] + p.Refused[wire.Stale]
+		for bucket, n := range p.CommitLatency {
+			t.Latency[bucket] += n
+		}
+	}
+	return t
 }
 
 func detailsTo(d *status.Details) (*serverpb.Details, error) {

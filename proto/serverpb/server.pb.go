@@ -124,6 +124,7 @@ type LeadersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
 	Details       bool                   `protobuf:"varint,2,opt,name=details,proto3" json:"details,omitempty"` // an operator asks, and wants Leader.details
+	Traffic       bool                   `protobuf:"varint,3,opt,name=traffic,proto3" json:"traffic,omitempty"` // an operator asks, and wants LeadersResponse.traffic
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -172,11 +173,19 @@ func (x *LeadersRequest) GetDetails() bool {
 	return false
 }
 
+func (x *LeadersRequest) GetTraffic() bool {
+	if x != nil {
+		return x.Traffic
+	}
+	return false
+}
+
 type LeadersResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Leaders       []*Leader              `protobuf:"bytes,1,rep,name=leaders,proto3" json:"leaders,omitempty"`
 	Protocol      int32                  `protobuf:"varint,2,opt,name=protocol,proto3" json:"protocol,omitempty"` // highest version of the protocol that the server speaks; 0 means 1
 	Release       string                 `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`    // its release, for people
+	Traffic       *Traffic               `protobuf:"bytes,4,opt,name=traffic,proto3" json:"traffic,omitempty"`    // absent if the server's release does not have it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -232,6 +241,76 @@ func (x *LeadersResponse) GetRelease() string {
 	return ""
 }
 
+func (x *LeadersResponse) GetTraffic() *Traffic {
+	if x != nil {
+		return x.Traffic
+	}
+	return nil
+}
+
+// Traffic has sums over the partitions that a server owns now. They only grow as long as those
+// keep their store sessions.
+type Traffic struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Conflicts       uint64                 `protobuf:"varint,1,opt,name=conflicts,proto3" json:"conflicts,omitempty"`                                             // transactions that were refused for a lock conflict, or as stale
+	LatencyBoundsUs []int64                `protobuf:"varint,2,rep,packed,name=latency_bounds_us,json=latencyBoundsUs,proto3" json:"latency_bounds_us,omitempty"` // upper bounds of the buckets, in microseconds
+	// Frames in each bucket, by the time from sequencing to commit. One more bucket counts those above the bounds.
+	Latency       []uint64 `protobuf:"varint,3,rep,packed,name=latency,proto3" json:"latency,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Traffic) Reset() {
+	*x = Traffic{}
+	mi := &file_serverpb_server_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Traffic) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Traffic) ProtoMessage() {}
+
+func (x *Traffic) ProtoReflect() protoreflect.Message {
+	mi := &file_serverpb_server_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Traffic.ProtoReflect.Descriptor instead.
+func (*Traffic) Descriptor() ([]byte, []int) {
+	return file_serverpb_server_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Traffic) GetConflicts() uint64 {
+	if x != nil {
+		return x.Conflicts
+	}
+	return 0
+}
+
+func (x *Traffic) GetLatencyBoundsUs() []int64 {
+	if x != nil {
+		return x.LatencyBoundsUs
+	}
+	return nil
+}
+
+func (x *Traffic) GetLatency() []uint64 {
+	if x != nil {
+		return x.Latency
+	}
+	return nil
+}
+
 type Leader struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partition     int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
@@ -247,7 +326,7 @@ type Leader struct {
 
 func (x *Leader) Reset() {
 	*x = Leader{}
-	mi := &file_serverpb_server_proto_msgTypes[4]
+	mi := &file_serverpb_server_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -259,7 +338,7 @@ func (x *Leader) String() string {
 func (*Leader) ProtoMessage() {}
 
 func (x *Leader) ProtoReflect() protoreflect.Message {
-	mi := &file_serverpb_server_proto_msgTypes[4]
+	mi := &file_serverpb_server_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -272,7 +351,7 @@ func (x *Leader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leader.ProtoReflect.Descriptor instead.
 func (*Leader) Descriptor() ([]byte, []int) {
-	return file_serverpb_server_proto_rawDescGZIP(), []int{4}
+	return file_serverpb_server_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Leader) GetPartition() int32 {
@@ -335,7 +414,7 @@ type Details struct {
 
 func (x *Details) Reset() {
 	*x = Details{}
-	mi := &file_serverpb_server_proto_msgTypes[5]
+	mi := &file_serverpb_server_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -347,7 +426,7 @@ func (x *Details) String() string {
 func (*Details) ProtoMessage() {}
 
 func (x *Details) ProtoReflect() protoreflect.Message {
-	mi := &file_serverpb_server_proto_msgTypes[5]
+	mi := &file_serverpb_server_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -360,7 +439,7 @@ func (x *Details) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Details.ProtoReflect.Descriptor instead.
 func (*Details) Descriptor() ([]byte, []int) {
-	return file_serverpb_server_proto_rawDescGZIP(), []int{5}
+	return file_serverpb_server_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Details) GetOut() []*Out {
@@ -388,7 +467,7 @@ type Out struct {
 
 func (x *Out) Reset() {
 	*x = Out{}
-	mi := &file_serverpb_server_proto_msgTypes[6]
+	mi := &file_serverpb_server_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -400,7 +479,7 @@ func (x *Out) String() string {
 func (*Out) ProtoMessage() {}
 
 func (x *Out) ProtoReflect() protoreflect.Message {
-	mi := &file_serverpb_server_proto_msgTypes[6]
+	mi := &file_serverpb_server_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -413,7 +492,7 @@ func (x *Out) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Out.ProtoReflect.Descriptor instead.
 func (*Out) Descriptor() ([]byte, []int) {
-	return file_serverpb_server_proto_rawDescGZIP(), []int{6}
+	return file_serverpb_server_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Out) GetStorage() string {
@@ -442,7 +521,7 @@ type Unfit struct {
 
 func (x *Unfit) Reset() {
 	*x = Unfit{}
-	mi := &file_serverpb_server_proto_msgTypes[7]
+	mi := &file_serverpb_server_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -454,7 +533,7 @@ func (x *Unfit) String() string {
 func (*Unfit) ProtoMessage() {}
 
 func (x *Unfit) ProtoReflect() protoreflect.Message {
-	mi := &file_serverpb_server_proto_msgTypes[7]
+	mi := &file_serverpb_server_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -467,7 +546,7 @@ func (x *Unfit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Unfit.ProtoReflect.Descriptor instead.
 func (*Unfit) Descriptor() ([]byte, []int) {
-	return file_serverpb_server_proto_rawDescGZIP(), []int{7}
+	return file_serverpb_server_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Unfit) GetStorage() string {
@@ -503,15 +582,21 @@ const file_serverpb_server_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x03 \x01(\x03R\n" +
 	"generation\"\x12\n" +
-	"\x10HandOverResponse\"K\n" +
+	"\x10HandOverResponse\"e\n" +
 	"\x0eLeadersRequest\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\x12\x18\n" +
-	"\adetails\x18\x02 \x01(\bR\adetails\"z\n" +
+	"\adetails\x18\x02 \x01(\bR\adetails\x12\x18\n" +
+	"\atraffic\x18\x03 \x01(\bR\atraffic\"\xae\x01\n" +
 	"\x0fLeadersResponse\x121\n" +
 	"\aleaders\x18\x01 \x03(\v2\x17.waltz.server.v1.LeaderR\aleaders\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\x05R\bprotocol\x12\x18\n" +
-	"\arelease\x18\x03 \x01(\tR\arelease\"\xf8\x01\n" +
+	"\arelease\x18\x03 \x01(\tR\arelease\x122\n" +
+	"\atraffic\x18\x04 \x01(\v2\x18.waltz.server.v1.TrafficR\atraffic\"m\n" +
+	"\aTraffic\x12\x1c\n" +
+	"\tconflicts\x18\x01 \x01(\x04R\tconflicts\x12*\n" +
+	"\x11latency_bounds_us\x18\x02 \x03(\x03R\x0flatencyBoundsUs\x12\x18\n" +
+	"\alatency\x18\x03 \x03(\x04R\alatency\"\xf8\x01\n" +
 	"\x06Leader\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x12\n" +
 	"\x04open\x18\x02 \x01(\bR\x04open\x12\x18\n" +
@@ -546,31 +631,33 @@ func file_serverpb_server_proto_rawDescGZIP() []byte {
 	return file_serverpb_server_proto_rawDescData
 }
 
-var file_serverpb_server_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_serverpb_server_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_serverpb_server_proto_goTypes = []any{
 	(*HandOverRequest)(nil),  // 0: waltz.server.v1.HandOverRequest
 	(*HandOverResponse)(nil), // 1: waltz.server.v1.HandOverResponse
 	(*LeadersRequest)(nil),   // 2: waltz.server.v1.LeadersRequest
 	(*LeadersResponse)(nil),  // 3: waltz.server.v1.LeadersResponse
-	(*Leader)(nil),           // 4: waltz.server.v1.Leader
-	(*Details)(nil),          // 5: waltz.server.v1.Details
-	(*Out)(nil),              // 6: waltz.server.v1.Out
-	(*Unfit)(nil),            // 7: waltz.server.v1.Unfit
+	(*Traffic)(nil),          // 4: waltz.server.v1.Traffic
+	(*Leader)(nil),           // 5: waltz.server.v1.Leader
+	(*Details)(nil),          // 6: waltz.server.v1.Details
+	(*Out)(nil),              // 7: waltz.server.v1.Out
+	(*Unfit)(nil),            // 8: waltz.server.v1.Unfit
 }
 var file_serverpb_server_proto_depIdxs = []int32{
-	4, // 0: waltz.server.v1.LeadersResponse.leaders:type_name -> waltz.server.v1.Leader
-	7, // 1: waltz.server.v1.Leader.unfit:type_name -> waltz.server.v1.Unfit
-	5, // 2: waltz.server.v1.Leader.details:type_name -> waltz.server.v1.Details
-	6, // 3: waltz.server.v1.Details.out:type_name -> waltz.server.v1.Out
-	0, // 4: waltz.server.v1.Server.HandOver:input_type -> waltz.server.v1.HandOverRequest
-	2, // 5: waltz.server.v1.Server.Leaders:input_type -> waltz.server.v1.LeadersRequest
-	1, // 6: waltz.server.v1.Server.HandOver:output_type -> waltz.server.v1.HandOverResponse
-	3, // 7: waltz.server.v1.Server.Leaders:output_type -> waltz.server.v1.LeadersResponse
-	6, // [6:8] is the sub-list for method output_type
-	4, // [4:6] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	5, // 0: waltz.server.v1.LeadersResponse.leaders:type_name -> waltz.server.v1.Leader
+	4, // 1: waltz.server.v1.LeadersResponse.traffic:type_name -> waltz.server.v1.Traffic
+	8, // 2: waltz.server.v1.Leader.unfit:type_name -> waltz.server.v1.Unfit
+	6, // 3: waltz.server.v1.Leader.details:type_name -> waltz.server.v1.Details
+	7, // 4: waltz.server.v1.Details.out:type_name -> waltz.server.v1.Out
+	0, // 5: waltz.server.v1.Server.HandOver:input_type -> waltz.server.v1.HandOverRequest
+	2, // 6: waltz.server.v1.Server.Leaders:input_type -> waltz.server.v1.LeadersRequest
+	1, // 7: waltz.server.v1.Server.HandOver:output_type -> waltz.server.v1.HandOverResponse
+	3, // 8: waltz.server.v1.Server.Leaders:output_type -> waltz.server.v1.LeadersResponse
+	7, // [7:9] is the sub-list for method output_type
+	5, // [5:7] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_serverpb_server_proto_init() }
@@ -584,7 +671,7 @@ func file_serverpb_server_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_serverpb_server_proto_rawDesc), len(file_serverpb_server_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -3,6 +3,7 @@ package sinks
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -63,6 +64,36 @@ func (s *Sink) Rows(ctx context.Context, table string) (*Rows, error) {
 	return all, err
 }
 
+// Head is like [Sink.Rows], but reads no more than the first n rows.
+func (s *Sink) Head(ctx context.Context, table string, n int) (*Rows, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	head, enough := &Rows{}, errors.New("enough rows")
+	header := func(columns []string) error { head.Columns = columns; return nil }
+	err := s.inRegistry(func(r *tables.Registry) error {
+		query, err := s.query(ctx, r, table)
+		if err != nil {
+			return err
+		}
+		if !slices.Contains(s.Materialized(), table) { // that query may have a LIMIT of its own
+			query += " LIMIT " + strconv.Itoa(max(n, 0))
+		}
+		err = s.eachOf(ctx, r, table, query, header, func(row []Cell) error {
+			if len(head.Rows) >= n {
+				cancel() // or the driver reads all the rest
+				return enough
+			}
+			head.Rows = append(head.Rows, slices.Clone(row))
+			return nil
+		})
+		if errors.Is(err, enough) {
+			return nil
+		}
+		return err
+	})
+	return head, err
+}
+
 // Each reads a table or an SQL view of the file. It calls header once with the names of the
 // columns, and then do for each row. The slice row is used again for the next one.
 func (s *Sink) Each(ctx context.Context, table string, header func(columns []string) error, do func(row []Cell) error) error {
@@ -74,6 +105,11 @@ func (s *Sink) each(ctx context.Context, r *tables.Registry, table string, heade
 	if err != nil {
 		return err
 	}
+	return s.eachOf(ctx, r, table, query, header, do)
+}
+
+// eachOf reads a table with a query for it.
+func (s *Sink) eachOf(ctx context.Context, r *tables.Registry, table, query string, header func(columns []string) error, do func(row []Cell) error) error {
 	rows, err := r.DB.QueryContext(ctx, query)
 	if err != nil {
 		return fmt.Errorf("read table %s: %w", table, err)

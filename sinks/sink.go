@@ -226,14 +226,16 @@ func (s *Sink) Tables() []string {
 	return names
 }
 
-// names returns the names of the tables and of the SQL views.
-func (s *Sink) names() []string {
-	names := s.Tables()
+// Derived returns the names of the SQL views, materialized or not, in the order of the file.
+func (s *Sink) Derived() (names []string) {
 	for _, v := range s.rules.Derived {
 		names = append(names, v.Name)
 	}
 	return names
 }
+
+// names returns the names of the tables and of the SQL views.
+func (s *Sink) names() []string { return append(s.Tables(), s.Derived()...) }
 
 // ErrNoDatabase means that neither the file nor the options name a database.
 var ErrNoDatabase = errors.New("no database: write target: sqlite:///path in the file, or give --db")

@@ -5,8 +5,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/viewdb"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -79,25 +78,17 @@ func awaitAnswer(cmd *cobra.Command, db *sql.DB, where string, late, most time.D
 }
 
 // mustExist returns an error if the address names an SQLite file that does not exist.
-// SQLite itself would create it. remedy is the command that creates it.
+// remedy is the command that creates it.
 func mustExist(addr, remedy string) error {
-	if !sqlite.IsURL(addr) {
-		return nil // the server itself reports a missing database
-	}
-	file, err := sqlite.Path(addr)
-	if err != nil {
+	if _, err := sqlite.Path(addr); err != nil && sqlite.IsURL(addr) {
 		return asUsage(err)
 	}
-	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("no such database: %s; to make it: %s", file, remedy)
-	} else if err != nil {
-		return fmt.Errorf("open database: %w", err)
+	err := viewdb.Find(addr)
+	if errors.Is(err, viewdb.ErrMissing) {
+		return fmt.Errorf("%w; to make it: %s", err, remedy)
 	}
-	return nil
+	return err
 }
-
-// migrateUp returns the command that creates Waltz's tables.
-func migrateUp(addr string) string { return "waltz migrate up --db " + safeurl.Show(addr) }
 
 func asUsage(err error) error {
 	if err == nil {
@@ -112,16 +103,8 @@ func blameSchema(ctx context.Context, addr string, err error) error {
 	if _, usage := errors.AsType[*usageError](err); err == nil || usage {
 		return err
 	}
-	checked := sqldb.With(addr, func(db *sql.DB) error {
-		dialect, _ := sqldb.DialectOf(addr) // With has accepted the address
-		m, err := migrations.New(db, dialect, migrations.Options{})
-		if err != nil {
-			return err
-		}
-		return m.Check(ctx)
-	})
-	if e, is := errors.AsType[*migrations.SchemaError](checked); is && e.Database > 0 && e.Database < e.Known {
-		return fmt.Errorf("%w; Waltz's tables are those of an earlier release: stop its programs, and run %s", err, migrateUp(addr))
+	if has, known, failed := viewdb.Schema(ctx, addr); failed == nil && has > 0 && has < known {
+		return fmt.Errorf("%w; Waltz's tables are those of an earlier release: stop its programs, and run %s", err, viewdb.MigrateUp(addr))
 	}
 	return err
 }

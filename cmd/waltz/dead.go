@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/viewdb"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -31,7 +32,7 @@ discarded each dead letter.`,
 
 // openLetters opens the dead letters of the database at an address.
 func openLetters(ctx context.Context, addr string) (driver.Letters, error) {
-	if err := errors.Join(checkDB(addr), mustExist(addr, migrateUp(addr))); err != nil {
+	if err := errors.Join(checkDB(addr), mustExist(addr, viewdb.MigrateUp(addr))); err != nil {
 		return nil, err
 	}
 	return sqldb.OpenLetters(ctx, addr)

@@ -3,6 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/viewdb"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -15,7 +16,7 @@ func newMigrateStatus() *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			addr := cmd.Flag("db").Value.String()
-			if err := mustExist(addr, migrateUp(addr)); err != nil {
+			if err := mustExist(addr, viewdb.MigrateUp(addr)); err != nil {
 				return err
 			}
 			return onDatabase(cmd, func(m *migrations.Migrator) error {

@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/internal/admin"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/internal/shell"
 )
 
 // sameFlag repeats a flag of cmd for a command in a message, after a space. It returns "" if the
@@ -22,7 +23,7 @@ func sameFlag(cmd *cobra.Command, name string) string {
 	case safeurl.Show(value) != value:
 		return " --" + name + " <as before>"
 	}
-	return " --" + name + " " + value
+	return " --" + name + " " + shell.Quote(value)
 }
 
 // sameTLS is sameFlag for the flags of TLS.

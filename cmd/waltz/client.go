@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
@@ -24,10 +25,10 @@ func logFlags(cmd *cobra.Command) {
 }
 
 // dial connects to the log that the flags name.
-func dial(cmd *cobra.Command) (*waltz.Client, error) {
+func dial(cmd *cobra.Command, more ...grpc.DialOption) (*waltz.Client, error) {
 	ctx, cancel := withTimeout(cmd)
 	defer cancel()
-	c, err := dialLog(ctx, cmd, cmd.Flag("log").Value.String(), cmd.Flag("cluster").Value.String())
+	c, err := dialLog(ctx, cmd, cmd.Flag("log").Value.String(), cmd.Flag("cluster").Value.String(), more...)
 	if errors.Is(err, waltz.ErrAddress) {
 		return nil, usagef("--log: %w", err)
 	}
@@ -35,7 +36,7 @@ func dial(cmd *cobra.Command) (*waltz.Client, error) {
 }
 
 // dialLog connects to an existing log. If clusterKey is set, the log must have it.
-func dialLog(ctx context.Context, cmd *cobra.Command, addr, clusterKey string) (*waltz.Client, error) {
+func dialLog(ctx context.Context, cmd *cobra.Command, addr, clusterKey string, more ...grpc.DialOption) (*waltz.Client, error) {
 	log, err := logger(cmd)
 	if err != nil {
 		return nil, err
@@ -57,7 +58,7 @@ func dialLog(ctx context.Context, cmd *cobra.Command, addr, clusterKey string) (
 			embedded.NewScheme(embedded.Options{Logger: log, Mode: embedded.OpenExisting}), // a mistyped address must not create a log; only waltz dev does
 			zk.NewScheme(plain), zk.NewScheme(encrypted),
 		},
-		ClusterKey: clusterKey, TLS: tlsFiles(cmd), Logger: log,
+		ClusterKey: clusterKey, TLS: tlsFiles(cmd), GRPC: more, Logger: log,
 	})
 }
 
@@ -68,8 +69,8 @@ func withTimeout(cmd *cobra.Command) (context.Context, context.CancelFunc) {
 }
 
 // onLog connects to the log that the flags name, calls do, and closes the connection.
-func onLog(cmd *cobra.Command, do func(c *waltz.Client) error) error {
-	c, err := dial(cmd)
+func onLog(cmd *cobra.Command, do func(c *waltz.Client) error, more ...grpc.DialOption) error {
+	c, err := dial(cmd, more...)
 	if err != nil {
 		return err
 	}

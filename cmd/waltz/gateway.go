@@ -58,7 +58,7 @@ func runGateway(cmd *cobra.Command, _ []string) error {
 		return usagef("--http-listen: want host:port")
 	}
 	defer web.close()
-	err = onLog(cmd, func(c *waltz.Client) error { return serveGateway(cmd, web, c) })
+	err = onLog(cmd, func(c *waltz.Client) error { return serveGateway(cmd, web, c) }, web.console.Observer.DialOption())
 	if cmd.Context().Err() != nil && errors.Is(err, context.Canceled) {
 		return nil // it was stopped while it was still connecting
 	}
@@ -74,10 +74,7 @@ func serveGateway(cmd *cobra.Command, web *httpProcess, c *waltz.Client) (err er
 		id = web.id // callers see this one expire
 	}
 	log := servedLog{client: c, address: cmd.Flag("log").Value.String()}
-	stopHTTP, err := web.serve(cmd, log)
-	if err != nil {
-		return err
-	}
+	stopHTTP := web.serve(cmd, log)
 	defer func() { err = errors.Join(err, stopHTTP()) }()
 	healthy := func() error { return logAnswers(cmd.Context(), c) }
 	metrics, stop, err := serveMetrics(cmd, healthy, slices.Concat(tlsMetrics(id), web.collectors(), web.server.PolicyCollectors())...)

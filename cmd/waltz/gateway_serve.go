@@ -9,25 +9,27 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/gateway"
 	"github.com/waltz-log/waltz/internal/gateway/access"
+	"github.com/waltz-log/waltz/internal/gateway/console"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // servedLog is the log behind the HTTP interface and the console.
 type servedLog struct {
-	client   *waltz.Client
-	address  string          // as --log takes it; it may have a password
-	embedded *embedded.Waltz // only in waltz dev
+	client  *waltz.Client
+	address string // as --log takes it; it may have a password
 }
 
 // httpProcess is the part of a process that serves --http-listen. It is nil without that flag.
 type httpProcess struct {
-	server *access.Server
-	id     *secure.Identity // nil without TLS
+	server  *access.Server
+	id      *secure.Identity // nil without TLS
+	console console.Options
 }
 
 // listenHTTP takes the address of --http-listen. Call close at the end.
@@ -36,7 +38,10 @@ func listenHTTP(cmd *cobra.Command) (*httpProcess, error) {
 	if o.Listen == "" {
 		return nil, nil
 	}
-	var err error
+	pages, err := consoleOptions(cmd)
+	if err != nil {
+		return nil, err
+	}
 	if o.Logger, err = logger(cmd); err != nil {
 		return nil, err
 	}
@@ -51,18 +56,14 @@ func listenHTTP(cmd *cobra.Command) (*httpProcess, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	return &httpProcess{s, o.Identity}, nil
+	return &httpProcess{s, o.Identity, pages}, nil
 }
 
 // serve serves a log until stop is called. stop waits for requests, up to --drain.
-func (p *httpProcess) serve(cmd *cobra.Command, log servedLog) (stop func() error, err error) {
-	console, closeConsole, err := consoleHandler(cmd, log)
-	if err != nil {
-		return nil, err
-	}
+func (p *httpProcess) serve(cmd *cobra.Command, log servedLog) (stop func() error) {
 	mux := http.NewServeMux()
 	mux.Handle("/v1/", gateway.New(log.client, gatewayOptions(cmd, p.server.Stopping())))
-	mux.Handle("/", console)
+	mux.Handle("/", consoleHandler(p.console, log))
 	p.server.Serve(mux)
 	return func() error {
 		ctx, cancel, err := drainContext(cmd)
@@ -71,8 +72,8 @@ func (p *httpProcess) serve(cmd *cobra.Command, log servedLog) (stop func() erro
 		}
 		defer cancel()
 		p.server.Stop(ctx)
-		return closeConsole()
-	}, nil
+		return nil
+	}
 }
 
 // serveEmbedded is serve for the log of this process.
@@ -89,14 +90,11 @@ func (p *httpProcess) serveEmbedded(cmd *cobra.Command, w *embedded.Waltz) (stop
 		t.Close = nil // the log outlives this client
 		return t, nil
 	}}
-	c, err := waltz.Dial(cmd.Context(), "inside://log", waltz.Options{Schemes: []waltz.Scheme{inside}, Logger: log})
+	c, err := waltz.Dial(cmd.Context(), "inside://log", waltz.Options{Schemes: []waltz.Scheme{inside}, GRPC: []grpc.DialOption{p.console.Observer.DialOption()}, Logger: log})
 	if err != nil {
 		return nil, fmt.Errorf("serve --http-listen: %w", err)
 	}
-	stopHTTP, err := p.serve(cmd, servedLog{c, "waltz://" + w.Addr().String(), w})
-	if err != nil {
-		return nil, errors.Join(err, c.Close())
-	}
+	stopHTTP := p.serve(cmd, servedLog{c, "waltz://" + w.Addr().String()})
 	return func() error { return errors.Join(stopHTTP(), c.Close()) }, nil
 }
 

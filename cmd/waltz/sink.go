@@ -63,6 +63,11 @@ func loadSink(cmd *cobra.Command, file string) (*sinks.Sink, error) {
 	if err := checkSinkFile(file); err != nil {
 		return nil, err
 	}
+	return readSink(file, o)
+}
+
+// readSink is [sinks.Load] with the file's name in front of its mistakes.
+func readSink(file string, o sinks.Options) (*sinks.Sink, error) {
 	s, err := sinks.Load(file, o)
 	if wrong, is := errors.AsType[sinks.Mistakes](err); is {
 		return nil, fmt.Errorf("%s can't be used:\n%w", file, wrong)

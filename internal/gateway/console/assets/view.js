@@ -1,0 +1,96 @@
+// One version of a view, with its lag over time.
+
+import { chart, record } from "./chart.js";
+import { h } from "./dom.js";
+import { counted, duration, number, short, visible } from "./format.js";
+import { advice, badge, facts } from "./parts.js";
+import { transactionURL } from "./route.js";
+
+/**
+ * @typedef {object} View
+ * @property {string} name
+ * @property {number} version
+ * @property {string} [place]
+ * @property {"active" | "building" | "retired"} [role]
+ * @property {number} applied
+ * @property {number | null} behind
+ * @property {number} dead
+ * @property {number} skipped
+ * @property {boolean} stopped
+ * @property {boolean} paused
+ * @property {boolean} foreign
+ * @property {string} [start]
+ * @property {{partition: number, next: number, behind: number}[] | null} lagging
+ * @property {import("./parts.js").Advice[] | null} advice
+ */
+/** @typedef {{lag: import("./chart.js").Point[], applied: number, stillSince: number}} History */
+
+const spanMs = 300e3;
+const stillMs = 10e3; // a view that is behind and applies nothing for so long is not moving
+const trendMs = 15e3;
+
+/** @type {Map<string, History>} */
+const histories = new Map();
+
+/** @param {number} source @param {View} v */
+const keyOf = (source, v) => JSON.stringify([source, v.place, v.name, v.version]);
+
+/** Adds a sample to the history of views. @param {number} source @param {number} at @param {View[]} views */
+export function observe(source, at, views) {
+  for (const v of views) {
+    const past = histories.get(keyOf(source, v)) ?? { lag: [], applied: NaN, stillSince: at };
+    if (v.applied !== past.applied || !past.lag.at(-1)?.values[0]) past.stillSince = at;
+    past.applied = v.applied;
+    record(past.lag, { at, values: [v.behind] }, spanMs);
+    histories.set(keyOf(source, v), past);
+  }
+}
+
+/** Returns the milliseconds until the lag is gone, if it has been falling. @param {History} past */
+function timeLeft({ lag }) {
+  const last = lag[lag.length - 1];
+  const first = lag.find((p) => p.at >= last.at - trendMs) ?? last;
+  const [then, now] = [first.values[0] ?? 0, last.values[0] ?? 0];
+  return now > 0 && then > now && last.at - first.at > 2000 ? (now * (last.at - first.at)) / (then - now) : null;
+}
+
+/** @param {View} v @param {boolean} still */
+function stateOf(v, still) {
+  if (v.stopped) return badge("bad", "stopped");
+  if (v.paused) return badge("warn", "paused");
+  if (v.dead) return badge("bad", "incomplete");
+  if (v.behind == null) return badge("plain", v.foreign ? "another log" : "lag not known");
+  if (still) return badge(v.role === "retired" ? "plain" : "warn", "not moving");
+  return v.behind ? badge("note", "behind") : badge("ok", "up to date");
+}
+
+/** @param {number} source @param {View} v */
+export function view(source, v) {
+  const past = /** @type {History} */ (histories.get(keyOf(source, v)));
+  const still = !!v.behind && past.lag[past.lag.length - 1].at - past.stillSince > stillMs;
+  const total = v.applied + (v.behind ?? 0);
+  const left = still ? null : timeLeft(past);
+  const advices = [...(v.advice ?? [])];
+  if (still && !v.stopped && !v.paused && v.role !== "retired") {
+    advices.push({ level: "warn", text: "It is behind and applies nothing. Is its process running?", command: v.start });
+  }
+  return h("article.card.view", null,
+    h("header", null,
+      h("h3", null, visible(v.name)), h("span.chip", null, `version ${v.version}`), v.role && h(`span.chip.${v.role}`, null, v.role),
+      v.place && h("span.count", null, "in " + visible(v.place)), h("span.badges", null, stateOf(v, still))),
+    h("div.columns", null,
+      h("div", null,
+        facts([
+          ["Lag", v.behind == null ? "–" : number(v.behind)],
+          ["Applied", number(v.applied)],
+          ["Dead letters", h(v.dead ? "span.alarm" : "span", null, number(v.dead))],
+          ...(v.skipped ? [/** @type {[string, string]} */ (["Skipped", number(v.skipped)])] : []),
+        ]),
+        v.behind != null && h("div.done", null,
+          h("progress", { max: total || 1, value: total ? v.applied : 1, "aria-label": "Share of the log that is applied" }),
+          h("p.hint", null, total ? `${Math.floor((1000 * v.applied) / total) / 10}% of ${counted(total, "transaction")}` : "The log is empty", left != null && left > 2000 && `, about ${duration(left)} left`)),
+        h("p.hint.lagging", null, !!v.lagging?.length && ["Next: ", v.lagging.map((l) =>
+          h("a.chip", { href: transactionURL(l.partition, l.next), title: `Partition ${l.partition} is ${number(l.behind)} behind. Show its next transaction` }, `${l.partition} / ${l.next}`))])),
+      chart({ name: "Lag in transactions", points: past.lag, spanMs, format: short, least: 10 })),
+    advices.length > 0 && h("div.advices", null, advices.map(advice)));
+}

@@ -1,0 +1,70 @@
+// The page Views: one section for each database and each sink file.
+
+import { h, update } from "./dom.js";
+import { visible } from "./format.js";
+import { letters } from "./letters.js";
+import { poll } from "./net.js";
+import { advice, command, empty, failed, loading } from "./parts.js";
+import { openReports } from "./reports.js";
+import { observe, view } from "./view.js";
+
+/** @typedef {{kind: "database" | "sink", title: string}} Source */
+/**
+ * @typedef {object} State
+ * @property {number} at_ms
+ * @property {string} database
+ * @property {import("./view.js").View[] | null} views
+ * @property {import("./parts.js").Advice[] | null} advice
+ * @property {import("./letters.js").Letter[] | null} letters
+ * @property {string[] | null} reports
+ */
+
+/** @type {import("./main.js").Page} */
+export function openViews(root, _about, signal) {
+  /** @type {(() => void)[]} */
+  let draws = [];
+  const listing = new AbortController();
+  update(root, h("section.card", null, loading()));
+  poll("/console/views", 2000, AbortSignal.any([signal, listing.signal]), (/** @type {Source[]} */ sources, failure) => {
+    if (failure) return update(root, failed(failure));
+    listing.abort();
+    update(root, sources.length === 0 && h("section.card", null, empty("No databases or sink files",
+      h("p", null, "Name them when you start waltz gateway or waltz dev. Then this page shows their lag, versions, dead letters and reports."),
+      command("--db sqlite:///var/tmp/seats.db --sink customers.yaml"))));
+    draws = sources.map((source, i) => openSource(root.appendChild(h("section.source")), source, i, signal));
+  });
+  return () => draws.forEach((draw) => draw());
+}
+
+/** Each source is asked by itself, so that a slow database holds up no other. @param {HTMLElement} root @param {Source} source @param {number} index @param {AbortSignal} signal */
+function openSource(root, source, index, signal) {
+  const [main, reports] = [h("div.stack"), h("section.card.reports", { hidden: true })];
+  root.append(main, reports);
+  const showReports = openReports(reports, index, signal);
+  /** @type {State | null} */ let state = null;
+  /** @type {import("./net.js").Failure | null} */ let failure = null;
+  const draw = () => {
+    update(main,
+      h("header", null, h("span.sort", null, source.kind), h("h2", null, visible(source.title)), source.kind === "sink" && state && h("span.count", null, visible(state.database))),
+      failure && failed(failure, !!state),
+      state ? content(state, index) : !failure && h("div.card", null, loading()));
+    showReports(state?.reports ?? []);
+  };
+  draw();
+  poll(`/console/views/${index}`, 1000, signal, (answer, f) => {
+    [state, failure] = [answer ?? state, f];
+    if (answer) observe(index, answer.at_ms, answer.views ?? []);
+    draw();
+  });
+  return draw;
+}
+
+/** @param {State} state @param {number} index */
+function content(state, index) {
+  return [
+    state.advice?.map(advice),
+    state.views?.map((v) => view(index, v)),
+    !state.views && !state.advice && h("div.card", null, empty("No views", h("p", null, "No service or applier has used this database yet."))),
+    state.letters && letters(index, state.letters, state.views ?? []),
+  ];
+}

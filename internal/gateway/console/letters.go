@@ -1,0 +1,74 @@
+package console
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/viewdb"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// letter is an open dead letter.
+type letter struct {
+	View      string             `json:"view"`
+	Version   int                `json:"version"`
+	Partition waltz.Partition    `json:"partition"`
+	ID        waltz.ID           `json:"id"`
+	State     driver.LetterState `json:"state"`
+	Kind      string             `json:"kind"`
+	Key       string             `json:"key"`
+	Code      string             `json:"code"`
+	Cause     string             `json:"cause"`
+	Attempts  int                `json:"attempts"`
+	FailedAt  time.Time          `json:"failed_at"`
+	Show      string             `json:"show"` // the commands
+	Retry     string             `json:"retry"`
+	Discard   string             `json:"discard"`
+}
+
+// The limits of a source's letters. waltz dead list prints more.
+const (
+	lettersMax          = 50
+	lettersPerPartition = 10 // so that what is held behind one letter does not hide other partitions
+	textMax             = 2000
+)
+
+func (s *survey) addLetters(ctx context.Context, db driver.Letters, p viewdb.Place, rows []driver.Row) error {
+	listed := map[driver.Identity]bool{}
+	for _, r := range rows {
+		room := min(r.Open, lettersPerPartition, lettersMax-len(s.Letters))
+		if room < r.Open && !listed[r.Identity] {
+			text := fmt.Sprintf("Only the first dead letters of %s version %d are shown. To list all:", r.Name, r.Version)
+			listed[r.Identity], s.Advice = true, append(s.Advice, advice{Level: note, Text: text, Command: deadCommand("list", p, r.Ref)})
+		}
+		if room == 0 {
+			continue
+		}
+		page, err := db.List(ctx, r.Ref, applier.LetterQuery{Limit: room})
+		if err != nil {
+			return fmt.Errorf("read waltz_dead_letters: %w", err)
+		}
+		for _, l := range page {
+			one := fmt.Sprintf(" --partition %d --id %d", r.Partition, l.ID)
+			s.Letters = append(s.Letters, letter{
+				View: r.Name, Version: r.Version, Partition: r.Partition, ID: l.ID, State: l.State, Kind: l.Kind, Key: l.Key,
+				Code: l.Code, Cause: shortened(l.Text), Attempts: l.Attempts, FailedAt: l.FailedAt,
+				Show:    deadCommand("show", p, r.Ref) + one,
+				Retry:   deadCommand("retry", p, r.Ref) + one + " --wait 1m",
+				Discard: deadCommand("discard", p, r.Ref) + one + ` --reason "${WHY:?say why}"`,
+			})
+		}
+	}
+	return nil
+}
+
+// shortened cuts a text to textMax characters.
+func shortened(text string) string {
+	if short := fmt.Sprintf("%.*s", textMax, text); len(short) < len(text) {
+		return short + "…"
+	}
+	return text
+}

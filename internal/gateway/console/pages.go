@@ -1,0 +1,69 @@
+package console
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"embed"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"path"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/gateway/problem"
+)
+
+//go:embed assets
+var assets embed.FS
+
+// policy lets a page use only the gateway's own files. Trusted Types without a policy make the browser
+// refuse every way from a text to markup, such as innerHTML.
+const policy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
+	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+
+// contentTypes are fixed, because some systems register wrong ones.
+var contentTypes = map[string]string{
+	".html": "text/html; charset=utf-8",
+	".js":   "text/javascript; charset=utf-8",
+	".css":  "text/css; charset=utf-8",
+	".svg":  "image/svg+xml",
+}
+
+func setHeaders(w http.ResponseWriter, contentType, caching string) {
+	h := w.Header()
+	h.Set("Content-Type", contentType)
+	h.Set("Cache-Control", caching)
+	h.Set("Content-Security-Policy", policy)
+	h.Set("X-Content-Type-Options", "nosniff")
+}
+
+func servePages(mux *http.ServeMux) {
+	for _, page := range []string{"/{$}", "/log", "/views"} {
+		mux.HandleFunc("GET "+page, func(w http.ResponseWriter, r *http.Request) { serveAsset(w, r, "index.html") })
+	}
+	mux.HandleFunc("GET /assets/{name}", func(w http.ResponseWriter, r *http.Request) { serveAsset(w, r, r.PathValue("name")) })
+	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet && r.Method != http.MethodHead {
+			w.Header().Set("Allow", "GET, HEAD")
+			problem.New(http.StatusMethodNotAllowed, "method-not-allowed", "the console only reads: /v1/openapi.json says how to append").Write(w)
+			return
+		}
+		noPath().Write(w)
+	})
+}
+
+func noPath() *problem.Problem {
+	return problem.New(http.StatusNotFound, "not-found", "there is no such path: the console is at /, and /v1/openapi.json lists the paths of the HTTP interface")
+}
+
+func serveAsset(w http.ResponseWriter, r *http.Request, name string) {
+	content, err := fs.ReadFile(assets, "assets/"+name)
+	if err != nil {
+		noPath().Write(w)
+		return
+	}
+	setHeaders(w, contentTypes[path.Ext(name)], "no-cache") // the browser asks again, so it notices an upgrade
+	sum := sha256.Sum256(content)
+	w.Header().Set("Etag", fmt.Sprintf(`"%x"`, sum[:12]))
+	http.ServeContent(w, r, name, time.Time{}, bytes.NewReader(content))
+}

@@ -1,0 +1,53 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/admin/adminrpc"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// traffic has counters of the whole log. The page makes rates from two of them.
+type traffic struct {
+	At      int64                       `json:"at_ms"`
+	Marks   []*waltz.ID                 `json:"marks"` // by partition; null if its server does not answer
+	Servers map[string]adminrpc.Traffic `json:"servers"`
+	Lacking string                      `json:"lacking,omitempty"` // why there are no servers
+}
+
+// sampleMax is how long a sample waits for a server. The others must not wait long for one that is frozen.
+const sampleMax = 2 * time.Second
+
+func (c *console) traffic(ctx context.Context, _ *http.Request) (any, error) {
+	ctx, cancel := context.WithTimeout(ctx, sampleMax)
+	defer cancel()
+	t := traffic{At: time.Now().UnixMilli()}
+	var asking sync.WaitGroup
+	asking.Go(func() { t.Marks = c.marks(ctx) })
+	var err error
+	switch t.Servers, err = c.Observer.Traffic(ctx, c.Client.LogID()); {
+	case errors.Is(err, adminrpc.ErrNoRole):
+		t.Lacking = "Needs the role admin"
+	case errors.Is(err, adminrpc.ErrOldServer):
+		t.Lacking = "Needs servers of this release"
+	case err != nil:
+		t.Lacking = "No server answers"
+	}
+	asking.Wait()
+	return t, nil
+}
+
+// marks returns the high-water mark of each partition, or nil for one whose server does not answer.
+func (c *console) marks(ctx context.Context) []*waltz.ID {
+	ctx, cancel := context.WithTimeout(ctx, sampleMax)
+	defer cancel()
+	all := make([]*waltz.ID, c.Client.Partitions())
+	for p, mark := range c.Client.ReportedHighWaterMarks(ctx) {
+		all[p] = &mark
+	}
+	return all
+}

@@ -181,7 +181,7 @@ func (w *workload) print(c *cobra.Command, f folder, report *audit.Report) error
 	if command.Output(c) == "json" {
 		return command.PrintJSON(c.OutOrStdout(), r)
 	}
-	shown := view.Redacted(f.db)
+	shown, waltz := view.Redacted(f.db), filepath.Join(filepath.Dir(os.Args[0]), "waltz")
 	err := command.PrintFields(c.OutOrStdout(),
 		[2]string{"accounts", command.Count(r.Accounts)},
 		[2]string{"transfers", fmt.Sprintf("%s, %s of them across partitions", command.Count(r.Transfers), command.Count(w.crossing))},
@@ -204,11 +204,26 @@ What to try next:
   %[5]s check --log %[1]s --db %[2]s
   %[5]s demo %[3]s --db %[2]s --seed 2
   %[6]s log tail --log %[1]s --from 0 --count 10
-`, view.Redacted(f.log), shown, f.options, w.base+1, os.Args[0], filepath.Join(filepath.Dir(os.Args[0]), "waltz"))
+`, view.Redacted(f.log), shown, f.options, w.base+1, os.Args[0], waltz)
 	if err != nil || !report.OK() {
 		return err
 	}
-	return w.explain(c.OutOrStdout(), f, r)
+	if err := w.explain(c.OutOrStdout(), f, r); err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(c.OutOrStdout(), `
+To see the log and the view in the console, run this and open http://127.0.0.1:7180/ in a browser:
+  %s gateway --log %s --db %s
+`, word(waltz), word(view.Redacted(f.log)), word(shown))
+	return err
+}
+
+// word quotes a text for a shell, if it needs that.
+func word(text string) string {
+	if !strings.ContainsAny(text, " \t\n'\"\\`$&;|<>()*?[]{}!#~") {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
 // explain says what the demo has proven, and where its files are.
@@ -229,7 +244,7 @@ What this has shown:
   no account was ever below zero, no transfer was booked twice, and the database holds
   exactly what the log says, row by row.
 
-The files are in %[6]s (%[7]d MB). You can delete them:
+The files are in %[6]s (%[7]d MB). When you are done, delete them:
   rm -r %[6]s
 `, command.Count(r.Transfers), demoClients, command.Count(r.Committed), command.Count(r.Declined), command.Count(r.Conflicts), f.dir, (size+500_000)/1_000_000)
 	return nil

@@ -140,6 +140,8 @@ func (l *Log) All(p waltz.Partition) []waltz.Committed {
 //   - [waltz.ErrUnavailable], [waltz.ErrStorageFull]: the append is refused for the
 //     moment. The client waits and sends it again.
 //   - [ErrRequestLost], [ErrAnswerLost]: the connection breaks.
+//
+// It passes over an append with a [waltz.Transaction.Request], since that may be committed already.
 func (l *Log) FailNextAppend(err error) {
 	l.t.Helper()
 	fault, wrong := faultOf(err)

@@ -10,7 +10,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/catalog"
 	"github.com/waltz-log/waltz/applier/service/internal/envelope"
 	"github.com/waltz-log/waltz/internal/sqltable"
-	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -174,7 +173,7 @@ func (d *Decision) checkPut() error {
 // checkDecline returns the error with which a decision ends. One that has declined on another spelling of a key
 // may have read an old value, because the memory does not learn of changes under that spelling.
 func (d *Decision) checkDecline(err error) error {
-	if len(d.s.checks.spellings) == 0 || d.err != nil || txcontext.OutcomeOf(txcontext.Final(err)) != txcontext.Declined {
+	if len(d.s.checks.spellings) == 0 || d.err != nil || !declines(err) {
 		return err
 	}
 	if refused := d.checkSpellings(false); refused != nil {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier/service/internal/inflight"
+	records "github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -26,6 +27,7 @@ type call struct {
 	former      *keyed         // the same request without its caller; nil: it is not looked for
 	request     *http.Request
 	sandbox     *Sandbox
+	reacting    bool       // it commits the outcome of a reaction
 	trace       *callTrace // nil unless its span is recorded
 
 	now       time.Time
@@ -104,14 +106,24 @@ func (c *call) run(ctx context.Context) (txcontext.Result, error) {
 	if len(c.key) > keyMax || !utf8.ValidString(c.key) {
 		return nothing, refusal{fmt.Errorf("%w: the key must be UTF-8, and have at most %d bytes", waltz.ErrInvalid, keyMax), CodeInvalid}
 	}
-	if err := c.s.rebuilt(ctx); err != nil {
+	runner := c.s.runner
+	if c.reacting {
+		runner = c.s.reactions.runner
+	} else if records.Reserved(c.key) {
+		return nothing, refusal{fmt.Errorf("%w: keys that begin like this one are those of reactions: choose another", waltz.ErrInvalid), CodeInvalid}
+	}
+	err := c.s.rebuilt(ctx)
+	if err == nil {
+		err = c.s.reactions.started(ctx, c.partition)
+	}
+	if err != nil {
 		return nothing, &txcontext.ExpiredError{Partition: c.partition, Cause: err}
 	}
 	if c.s.inFlight != nil {
 		c.ticket = c.s.inFlight[c.partition].Ticket()
 		defer c.ticket.End()
 	}
-	res, err := c.s.runner.Run(ctx, txcontext.Work[state]{Partition: c.partition, Key: c.key, Execute: c.attempt})
+	res, err := runner.Run(ctx, txcontext.Work[state]{Partition: c.partition, Key: c.key, Execute: c.attempt})
 	if err != nil && errors.Is(err, errUnchanged) {
 		err = nil
 	}

@@ -58,6 +58,10 @@ func (d *Decision) NewID() uuid.UUID {
 	}
 	sum := sha256.Sum256(append(binary.BigEndian.AppendUint64(make([]byte, 0, 128), d.ids), d.seed...))
 	d.ids++
+	return asUUID(sum[:])
+}
+
+func asUUID(sum []byte) uuid.UUID {
 	id := uuid.UUID(sum[:16])
 	id[6], id[8] = id[6]&0x0f|0x80, id[8]&0x3f|0x80 // version 8 of RFC 9562
 	return id

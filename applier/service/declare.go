@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	records "github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -21,6 +22,9 @@ func (s *Service) declare(ctx context.Context) (settled bool) {
 		if e.header == txn.HeaderOf(e.name) { // a name can't stand for a header that was chosen freely
 			names = append(names, e.name)
 		}
+	}
+	if s.reactions != nil {
+		names = append(names, records.Kind)
 	}
 	err := s.log.DeclareKinds(ctx, names...)
 	if err != nil && (ctx.Err() != nil || errors.Is(err, waltz.ErrClosed)) {

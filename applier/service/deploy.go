@@ -42,6 +42,9 @@ func (s *Service) deploy(ctx context.Context, database Database, statements []st
 	if err := d.openRecord(ctx); err != nil {
 		return err
 	}
+	if err := d.openErrors(ctx); err != nil {
+		return err
+	}
 	// This takes no lock, and does the long searches in the log.
 	p, err := d.plan(ctx, Standard(db))
 	if err == nil {
@@ -68,16 +71,8 @@ func (s *Service) deploy(ctx context.Context, database Database, statements []st
 // openRecord creates the table of records. A service with its own SQL and its own migrations may lack the privileges,
 // and then goes without.
 func (d *deployment) openRecord(ctx context.Context) error {
-	has, err := d.exists(ctx, recordsTable)
-	if err != nil {
-		return err
-	}
-	if !has {
-		if _, err = d.db.ExecContext(ctx, createRecords(d.s.dialect)); err != nil {
-			has, _ = d.exists(ctx, recordsTable) // another instance may have been faster
-		}
-	}
-	if has {
+	err := d.ensure(ctx, recordsTable, createRecords(d.s.dialect))
+	if err == nil {
 		_, err = d.s.readRecord(ctx, Standard(d.db))
 	}
 	d.s.record.query = selectForBatch(d.s.dialect)
@@ -89,6 +84,20 @@ func (d *deployment) openRecord(ctx context.Context) error {
 		d.s.logger.Warn("deploys are not checked against the tables, because the service can't use the table "+recordsTable+": create it, and grant SELECT, INSERT and UPDATE on it", "statement", createRecords(d.s.dialect), "error", err)
 	}
 	return nil
+}
+
+// ensure creates a table, unless the database has it.
+func (d *deployment) ensure(ctx context.Context, table, create string) error {
+	has, err := d.exists(ctx, table)
+	if err != nil || has {
+		return err
+	}
+	if _, err = d.db.ExecContext(ctx, create); err != nil {
+		if has, _ = d.exists(ctx, table); has { // another instance was faster
+			return nil
+		}
+	}
+	return err
 }
 
 // plan returns the record as it must be for this program, or why the program is refused.

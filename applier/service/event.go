@@ -11,8 +11,10 @@ import (
 )
 
 // Event is a kind of transaction, with everything that the service needs to know about it. [Apply], [On] and
-// [Ignore] make one.
+// [Ignore] make one. [Then] and [Effect] make one that is a reaction to a kind.
 type Event struct {
+	reaction *reaction // if it is set, nothing else counts
+
 	name   string
 	header waltz.Header
 	value  reflect.Type

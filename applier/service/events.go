@@ -12,19 +12,21 @@ import (
 	"github.com/waltz-log/waltz/applier/internal/plain"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/shape"
+	records "github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // events are the kinds of transactions of a service, with everything that they change.
 type events struct {
-	all      []*kind
-	byType   map[reflect.Type]*kind
-	byHeader map[waltz.Header]*kind
-	ignored  map[waltz.Header]bool
-	subjects map[waltz.LockName][]*subject // an entity may be declared several times
-	tables   []*table
-	spread   bool     // something does not stay together
-	warnings []string // about the types
+	all       []*kind
+	byType    map[reflect.Type]*kind
+	byHeader  map[waltz.Header]*kind
+	ignored   map[waltz.Header]bool
+	subjects  map[waltz.LockName][]*subject // an entity may be declared several times
+	tables    []*table
+	reactions []*reaction
+	spread    bool     // something does not stay together
+	warnings  []string // about the types
 
 	// unprotected has the kind with which another service has last changed an entity without its lock.
 	unprotected map[waltz.LockName]*atomic.Pointer[kind]
@@ -42,7 +44,7 @@ type kind struct {
 
 func newEvents(all []Event) (*events, error) {
 	e := &events{
-		byType: map[reflect.Type]*kind{}, byHeader: map[waltz.Header]*kind{}, ignored: map[waltz.Header]bool{},
+		byType: map[reflect.Type]*kind{}, byHeader: map[waltz.Header]*kind{}, ignored: map[waltz.Header]bool{records.Header: true},
 		subjects: map[waltz.LockName][]*subject{}, unprotected: map[waltz.LockName]*atomic.Pointer[kind]{},
 	}
 	for _, event := range all {
@@ -58,11 +60,21 @@ func newEvents(all []Event) (*events, error) {
 			return nil, err
 		}
 	}
+	for _, event := range all {
+		if event.reaction == nil {
+			continue
+		}
+		if err := e.addReaction(*event.reaction); err != nil {
+			return nil, err
+		}
+	}
 	return e, nil
 }
 
 func (e *events) add(event Event) error {
 	switch {
+	case event.reaction != nil:
+		return nil
 	case event.ignored:
 		e.ignored[event.header] = true
 		return nil

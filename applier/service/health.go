@@ -58,6 +58,8 @@ type Stats struct {
 	Within map[time.Duration]uint64
 	Took   time.Duration
 	Memory []memory.Stats // for each partition; nil with MemoryMax: -1
+	// Reactions has one for each reaction. Their decisions don't count as Decisions.
+	Reactions []ReactionStats
 }
 
 // durations are the limits of Stats.Within.
@@ -88,6 +90,7 @@ func (s *Service) count(res txcontext.Result, err error, began time.Time) {
 func (s *Service) Stats() Stats {
 	c := &s.counters
 	stats := Stats{Decisions: map[Code]uint64{}, Within: map[time.Duration]uint64{}, Retries: c.retries.Load(), Took: time.Duration(c.took.Load())}
+	stats.Reactions = s.reactions.stats()
 	var sum uint64
 	for i, limit := range durations {
 		sum += c.within[i].Load()

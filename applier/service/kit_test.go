@@ -34,13 +34,15 @@ type site struct {
 	log     *waltztest.Log
 	system  string
 	address string
+
+	partitions int
 }
 
 // onSQLite returns an empty site.
 func onSQLite(t *testing.T, partitions int) site { return newSite(t, "sqlite", partitions) }
 
 func newSite(t *testing.T, system string, partitions int) site {
-	s := site{t: t, log: waltztest.New(t, partitions), system: system}
+	s := site{t: t, log: waltztest.New(t, partitions), system: system, partitions: partitions}
 	s.Options = service.Options{Name: "test", Log: waltztest.Address, Schemes: []waltz.Scheme{s.log.Scheme()}}
 	return s.emptied()
 }

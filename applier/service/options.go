@@ -53,8 +53,12 @@ type Options struct {
 	// read the tables, and don't take turns. Then a transaction that can't be applied refuses all decisions of its partition,
 	// whatever Policy is.
 	MemoryMax int
-	// Now is the clock of [Decision.Now]. Default: time.Now.
+	// Now is the clock of [Decision.Now], of timers and of back-offs. A timer compares it with the time that the log has given to its
+	// cause. So in a test, use the method Now of the waltztest.Log. Default: time.Now.
 	Now func() time.Time
+	// ReactionLease is how long a reaction may be due without a sign of life from the instance that runs it, before another one takes
+	// over. If an instance pauses for more than half of it, effects may run twice. All instances need the same. Default 5s, at least 100ms.
+	ReactionLease time.Duration
 	// Tune may change the options of the applier that writes the tables, such as Mode, Migrate or Hooks. Name, Version,
 	// NoKeys and UnknownHeaders stay as they are.
 	Tune func(o *applier.Options)
@@ -63,17 +67,20 @@ type Options struct {
 	Tracer Tracer
 	// Logger gets what an operator should know. Default: slog.Default().
 	Logger *slog.Logger
+
+	lookEvery time.Duration // how often a timer looks whether the clock was set
 }
 
 func (o Options) filled() (Options, error) {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
-	if o.Now == nil {
-		o.Now = time.Now
+	if o.lookEvery = 10 * time.Millisecond; o.Now == nil {
+		o.Now, o.lookEvery = time.Now, time.Second
 	}
 	var m options.Mistakes
 	options.AtLeast(&m, "RequestMax", &o.RequestMax, 10*time.Second, time.Millisecond)
+	options.AtLeast(&m, "ReactionLease", &o.ReactionLease, 5*time.Second, 100*time.Millisecond)
 	options.Between(&m, "Version", &o.Version, 1, 1, 1<<30)
 	m.Want(o.Database != nil, "Database is missing: use sqlite.At, postgres.At or mysql.At")
 	return o, m.Err("open service " + o.Name)

@@ -13,7 +13,7 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Run applies committed transactions to the tables until ctx ends. Then it finishes the decisions
+// Run applies committed transactions to the tables, and runs the reactions, until ctx ends. Then it finishes the decisions and reactions
 // that have begun, closes the service and returns nil. If a transaction can't be applied, Run
 // returns the reason. Before one that it does not fully understand, it returns [ErrOutdated].
 func (s *Service) Run(ctx context.Context) error {
@@ -74,10 +74,19 @@ func (s *Service) run(ctx context.Context, work func(context.Context) error) err
 	if !s.declared {
 		declaring.Go(func() { s.declare(applying) })
 	}
+	reacted := make(chan error, 1)
+	go func() {
+		err := s.reactions.run(working)
+		if err != nil {
+			stopWork()
+		}
+		reacted <- err
+	}()
 	err := work(working)
+	stopWork()
 	drain, cancel := context.WithTimeout(applying, drainMax)
 	defer cancel()
-	err = errors.Join(err, s.runner.Shutdown(drain))
+	err = errors.Join(err, s.runner.Shutdown(drain), <-reacted)
 	stopApplying()
 	return errors.Join(err, <-applied, s.Close())
 }
@@ -128,5 +137,5 @@ func (s *Service) follow(ctx context.Context) error {
 // nothing.
 func (s *Service) Close() error {
 	s.end()
-	return errors.Join(s.runner.Close(), s.view.Close(), s.log.Close())
+	return errors.Join(s.runner.Close(), s.reactions.close(), s.view.Close(), s.log.Close())
 }

@@ -24,6 +24,7 @@ type Sandbox struct {
 	rows     map[rowID]rowtype.Row
 	entities map[string]any
 	requests int
+	open     []sandboxTask // by the time when they are due
 }
 
 // defaultLocksMax is how many locks a log allows, unless it is told otherwise.
@@ -55,7 +56,11 @@ func (b *Sandbox) When(decide func(d *Decision) error) (transaction any, _ error
 	}
 	b.requests++
 	ctx := WithCaller(context.Background(), b.Caller)
-	d := &Decision{call: b.s.newCall(ctx, fmt.Sprint("request ", b.requests), decide), ctx: ctx}
+	return b.decide(ctx, b.s.newCall(ctx, fmt.Sprint("request ", b.requests), decide))
+}
+
+func (b *Sandbox) decide(ctx context.Context, c *call) (transaction any, _ error) {
+	d := &Decision{call: c, ctx: ctx}
 	d.sandbox = b
 	err := d.execute()
 	if err == nil {
@@ -69,6 +74,7 @@ func (b *Sandbox) When(decide func(d *Decision) error) (transaction any, _ error
 	for _, r := range d.put.rows {
 		b.rows[r.id()] = r.after
 	}
+	b.committed(d.put)
 	return d.put.value, nil
 }
 

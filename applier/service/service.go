@@ -49,6 +49,9 @@ type instance struct {
 	decisions txcontext.View[state]
 	runner    *txcontext.Runner[state]
 
+	reactions  *reactions
+	keepErrors bool // the database has the table for their errors
+
 	stopped     chan *stop      // gets the first transaction that the instance does not understand
 	life        context.Context // ends when the instance follows the log no more
 	end         context.CancelFunc
@@ -84,7 +87,7 @@ func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
 	if err := s.openTables(ctx, &o); err != nil {
 		return nil, errors.Join(fmt.Errorf("open service %s: %w", o.Name, err), s.log.Close())
 	}
-	if err := s.openDecisions(&o); err != nil {
+	if err := s.openDecisions(ctx, &o); err != nil {
 		return nil, errors.Join(err, s.view.Close(), s.log.Close())
 	}
 	declaring, cancel := context.WithTimeout(ctx, declareWait)
@@ -115,7 +118,7 @@ func (s *Service) openTables(ctx context.Context, o *Options) (err error) {
 	return nil
 }
 
-func (s *Service) openDecisions(o *Options) (err error) {
+func (s *Service) openDecisions(ctx context.Context, o *Options) (err error) {
 	s.decisions = fromTables{s.view}
 	runs := txcontext.Options{Logger: o.Logger}
 	if o.MemoryMax >= 0 {
@@ -136,8 +139,10 @@ func (s *Service) openDecisions(o *Options) (err error) {
 		// matter after some twenty conflicts.
 		runs.BackoffMin = time.Nanosecond
 	}
-	s.runner, err = txcontext.NewRunner(s.log, s.decisions, runs)
-	return err
+	if s.runner, err = txcontext.NewRunner(s.log, s.decisions, runs); err != nil {
+		return err
+	}
+	return s.openReactions(ctx, o, runs)
 }
 
 // usedPartitions returns how many partitions have rows or entities of the service. They are the first ones.

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/url"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/rpc/memnet"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/server"
 	"github.com/waltz-log/waltz/storage"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -34,6 +36,7 @@ type Log struct {
 	faults *faults
 	memory *memnet.Listener // where the proxy listens
 	direct *waltz.Client    // connects without the proxy
+	ahead  atomic.Int64     // by how many nanoseconds its clock is
 }
 
 // New starts an empty log with a number of partitions. It is closed when the test ends.
@@ -44,6 +47,7 @@ func New(t testing.TB, partitions int) *Log {
 	defer cancel()
 	node, err := embedded.Open(ctx, embedded.Options{
 		Dir: "/log", FS: vfs.NewMem(), Mode: embedded.CreateNew, Partitions: partitions, ClusterName: "waltztest",
+		Server:  server.Options{Now: l.Now},
 		Storage: storage.Options{JournalFileBytes: journalBytes}, // a test's log is small, and its files are memory
 	})
 	if err != nil {
@@ -66,6 +70,13 @@ func (l *Log) check(err error) {
 		l.t.Errorf("waltztest: %v", err)
 	}
 }
+
+// Now returns the time that the log gives to transactions. Its clock runs like the machine's, and [Log.Advance] sets it. Give
+// this method to a service as its clock.
+func (l *Log) Now() time.Time { return time.Now().Add(time.Duration(l.ahead.Load())) }
+
+// Advance sets the log's clock forward, so that timers become due.
+func (l *Log) Advance(d time.Duration) { l.ahead.Add(int64(max(0, d))) }
 
 // Scheme makes waltz.Dial connect to this log at [Address].
 func (l *Log) Scheme() waltz.Scheme {

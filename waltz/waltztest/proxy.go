@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
 	"github.com/waltz-log/waltz/embedded"
@@ -32,13 +33,16 @@ func (l *Log) startProxy(node *embedded.Waltz) {
 	if err != nil {
 		l.t.Fatalf("waltztest: %v", err)
 	}
-	srv := grpc.NewServer(grpc.MaxRecvMsgSize(messageMax), grpc.MaxSendMsgSize(messageMax))
+	srv := grpc.NewServer(grpc.MaxRecvMsgSize(messageMax), grpc.MaxSendMsgSize(messageMax),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true})) // or it hangs up on an idle client
 	clientpb.RegisterWaltzServer(srv, &proxy{node: clientpb.NewWaltzClient(conn), faults: l.faults})
 	served := make(chan error, 1)
 	go func() { served <- srv.Serve(l.memory) }()
 	l.t.Cleanup(func() {
 		srv.Stop()
-		l.check(<-served)
+		if err := <-served; !errors.Is(err, grpc.ErrServerStopped) { // a short test can end before Serve begins
+			l.check(err)
+		}
 		l.faults.tasks.Wait()
 		l.check(conn.Close())
 	})

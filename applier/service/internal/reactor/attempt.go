@@ -1,0 +1,175 @@
+package reactor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"runtime/debug"
+	"sync"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Attempt is one attempt at a task.
+type Attempt struct {
+	reaction.Task
+	Cause   waltz.Committed
+	Number  int  // from 1; it begins again with each owner and each round
+	Discard bool // an operator has given up: only record that
+
+	l     *lane
+	task  *task // belongs to the lane
+	round int
+	ctx   context.Context
+	once  sync.Once
+}
+
+// result is the end of an attempt.
+type result struct {
+	task    *task
+	settled bool
+	again   time.Time
+}
+
+// final is an error after which trying again does not help.
+type final struct{ error }
+
+func (f final) Unwrap() error { return f.error }
+
+// Final returns an error that sets a task aside at once, and ends [Reactor.Persist].
+func Final(err error) error { return final{err} }
+
+// start starts an attempt, which gets the slot that the lane has taken. The lane waits for it in end.
+func (l *lane) start(ctx context.Context, t *task) {
+	l.started(t)
+	l.running++
+	t.attempts++
+	a := &Attempt{Task: l.identity(t), Cause: t.cause, Number: t.attempts, Discard: t.discard, l: l, task: t, round: t.round, ctx: ctx}
+	go func() {
+		defer func() { <-l.slots }()
+		err := a.fetch()
+		if err == nil {
+			err = l.Run(ctx, a)
+		}
+		a.end(err)
+	}()
+}
+
+func (a *Attempt) fetch() error {
+	if !a.Cause.Skipped {
+		return nil
+	}
+	return a.l.r.Persist(a.ctx, "read the cause of "+a.Reaction, func(ctx context.Context) error {
+		all, err := a.l.r.Log.Fetch(ctx, a.Partition, []waltz.ID{a.ID})
+		if err == nil {
+			a.Cause = all[0]
+		} else if errors.Is(err, waltz.ErrCorrupt) {
+			err = Final(err)
+		}
+		return err
+	})
+}
+
+// PanicError means that the application has panicked.
+type PanicError struct {
+	Value any
+	stack []byte
+}
+
+func (e *PanicError) Error() string { return fmt.Sprint("panic: ", e.Value) }
+
+// graceMin is the least time for a function to notice that its context has ended.
+const graceMin = 2 * time.Second
+
+// Limit calls the application within the reaction's time limit. If that does not return although its context has ended, the
+// task is set aside. The call keeps its slot, and if it succeeds after all, that counts.
+func (a *Attempt) Limit(ctx context.Context, call func(context.Context) error) (err error) {
+	limit := a.l.Timeout
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	hung := time.AfterFunc(limit+max(limit, graceMin), func() {
+		a.end(Final(fmt.Errorf("the function has not returned, although its context has ended after %v: pass that to all that can wait", limit)))
+	})
+	defer func() {
+		hung.Stop()
+		if v := recover(); v != nil {
+			err = &PanicError{v, debug.Stack()}
+		}
+	}()
+	return call(ctx)
+}
+
+// end tells the lane what has become of the task. Only the first call counts.
+func (a *Attempt) end(err error) {
+	a.once.Do(func() {
+		l, res := a.l, result{task: a.task, settled: err == nil}
+		_, isFinal := errors.AsType[final](err)
+		switch {
+		case err == nil:
+			if l.outcomes.Add(1); a.round > 0 {
+				a.store(nil)
+			}
+		case a.ctx.Err() != nil:
+		case isFinal || a.round > 0 || a.Number >= l.Attempts:
+			l.failures.Add(1)
+			res.settled = a.setAside(err) == nil
+		default:
+			l.failures.Add(1)
+			pause := a.pause()
+			if res.again = l.r.Now().Add(pause); a.Number == 1 {
+				l.r.Logger.Warn("a reaction has failed, and is tried again", append(a.describe(err), "in", pause.Round(time.Millisecond))...)
+			}
+		}
+		l.inbox.ended(res)
+	})
+}
+
+// pause returns the back-off. It doubles each time, and up to a quarter is left out by chance, so that tasks don't come back together.
+func (a *Attempt) pause() time.Duration {
+	pause := a.l.BackoffMin
+	for n := 1; n < a.Number && pause < a.l.BackoffMax; n++ {
+		pause *= 2
+	}
+	pause = min(pause, a.l.BackoffMax)
+	return pause - rand.N(pause/4+1)
+}
+
+func (a *Attempt) describe(err error) []any {
+	all := []any{"reaction", a.Reaction, "partition", a.Partition, "transaction_id", a.ID, "attempt", a.Number, "error", err.Error()}
+	if p, is := errors.AsType[*PanicError](err); is {
+		all = append(all, "stack", string(p.stack))
+	}
+	return all
+}
+
+func (a *Attempt) setAside(cause error) error {
+	r := a.l.r
+	a.store(&reaction.Failure{At: time.Now(), Attempts: a.Number, Error: cause.Error()})
+	err := r.Persist(a.ctx, "set a task of "+a.Reaction+" aside", func(ctx context.Context) error {
+		_, _, err := r.Host.Commit(ctx, a.Partition, a.AsideKey(a.round), a.Record(reaction.SetAside))
+		return err
+	})
+	if err == nil {
+		r.Logger.Error("a reaction is set aside: remove the cause, and see waltz reaction retry --help", a.describe(cause)...)
+	}
+	return err
+}
+
+// storeMax limits the wait for the table of errors.
+const storeMax = 10 * time.Second
+
+func (a *Attempt) store(f *reaction.Failure) {
+	ctx, cancel := context.WithTimeout(a.ctx, storeMax)
+	defer cancel()
+	if err := a.l.r.Host.StoreFailure(ctx, a.Task, f); err != nil && f != nil {
+		a.l.r.Logger.Warn("the operator's tools will not show the error of a reaction", "reaction", a.Reaction, "error", err)
+	}
+}
+
+// Record returns a record about the task.
+func (a *Attempt) Record(step reaction.Step) *reaction.Record {
+	return &reaction.Record{Step: step, Service: a.Service, Reaction: a.Reaction, Cause: &reaction.Position{Partition: a.Partition, ID: a.ID}}
+}

@@ -1,0 +1,38 @@
+// Package reactor runs the reactions of a service. The log is its queue, and has all its state.
+//
+// A lane is one reaction to one partition. It reads the causes in their order. The reaction's delay is the same for all, and
+// the times of a partition never decrease, so that is also the order in which they are due. A lane has only the next ones in
+// memory, its window. So an open timer is nothing but its cause in the log.
+//
+// Each cause is a task:
+//
+//	          due            attempt             outcome
+//	in the log ──► waiting ─────────► running ───────────► done
+//	                 ▲  ▲   back-off    │ │
+//	                 │  └───────────────┘ │ last attempt
+//	                 └──── set aside ◄────┘
+//	         operator's request
+//
+// An outcome has a business key that follows from the cause, so it commits once, whoever runs the task and however often. That alone
+// makes outcomes exact. Package internal/reaction has the keys.
+//
+// # Who runs a lane
+//
+// Calls to the outside can't be taken back, so only one instance should run a lane, its owner. Instances may have different
+// databases, as two versions have during a deploy. So the lease is in the log, as a chain of claims. Each claim has the
+// next number in its business key, and that makes it a compare-and-set.
+//
+// An owner that keeps up need not say anything, so an idle log stays idle. A standby takes over only if, for a whole lease, a task
+// has been due and not settled, and no claim has come. The owner claims again when half of that has passed, and starts
+// nothing until it has succeeded. A standby measures both times itself, so clocks need not agree. An instance that stops in
+// order gives up its lanes.
+//
+// # Where a lane begins
+//
+// The first claim has the position at which the reaction was introduced. Each later one says up to where all causes are settled.
+// An instance begins there, and asks its view which of the later ones have a key. It takes over only when its view has caught up.
+// So a rebuilt database repeats nothing and loses nothing.
+//
+// A restore cuts each partition at another point, so an outcome may be lost although a claim counts it. On a restored log, follow-ups
+// therefore go over all their causes once more.
+package reactor

@@ -1,0 +1,106 @@
+package reactor
+
+import (
+	"sync"
+
+	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// inbox is how other goroutines tell a lane what has happened. They never wait for it.
+type inbox struct {
+	wake     chan struct{}
+	bytesMax int
+
+	mu sync.Mutex
+	// causes are all causes after from, up to through. If they become too many, they are dropped, and the lane reads them from the log.
+	causes        []waltz.Committed
+	bytes         int
+	from, through waltz.ID
+	woken         waltz.ID // through, when the lane was last woken
+	news          news
+}
+
+// news is what a lane takes at once.
+type news struct {
+	claim    *reaction.Claim
+	requests []request // at most requestsMax
+	results  []result  // at most one for each attempt that runs
+}
+
+// request is an operator's wish to retry or discard.
+type request struct {
+	reaction.Range
+	id      waltz.ID // of its record
+	discard bool
+}
+
+// requestsMax limits the requests that wait. Older ones are forgotten, and their tasks stay set aside.
+const requestsMax = 256
+
+func lastRequests(all []request) []request { return all[max(0, len(all)-requestsMax):] }
+
+// weight returns the memory for a task.
+func weight(c *waltz.Committed) int { return len(c.Data) + 512 }
+
+// offer adds the causes of the next batch.
+func (in *inbox) offer(b *waltz.Batch, h waltz.Header) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	added := false
+	for i := range b.Transactions {
+		if c := &b.Transactions[i]; c.Header == h {
+			if in.bytes > in.bytesMax {
+				in.causes, in.bytes, in.from = nil, 0, c.ID-1
+			}
+			in.causes, in.bytes, added = append(in.causes, c.Clone()), in.bytes+weight(c), true
+		}
+	}
+	if in.through = b.HighWaterMark; added || in.through-in.woken >= checkpointEvery {
+		in.woken = in.through
+		signal(in.wake)
+	}
+}
+
+// take passes the causes after read to add, as long as that has room, and returns up to where the lane has them now. If the inbox
+// begins later, it returns where.
+func (in *inbox) take(read waltz.ID, add func(waltz.Committed) bool) (now, begins waltz.ID) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if read < in.from {
+		return read, in.from
+	}
+	for ; len(in.causes) > 0; in.causes = in.causes[1:] {
+		c := &in.causes[0]
+		if c.ID > read && !add(*c) {
+			in.from = c.ID - 1
+			return in.from, in.from
+		}
+		in.bytes -= weight(c)
+		*c = waltz.Committed{}
+	}
+	in.from = in.through
+	return max(read, in.through), in.from
+}
+
+func (in *inbox) tell(change func(*news)) {
+	in.mu.Lock()
+	change(&in.news)
+	in.mu.Unlock()
+	signal(in.wake)
+}
+
+func (in *inbox) claimed(c *reaction.Claim) { in.tell(func(n *news) { n.claim = c }) }
+
+func (in *inbox) requested(r request) {
+	in.tell(func(n *news) { n.requests = lastRequests(append(n.requests, r)) })
+}
+
+func (in *inbox) ended(r result) { in.tell(func(n *news) { n.results = append(n.results, r) }) }
+
+func (in *inbox) read() (n news) {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	n, in.news = in.news, news{}
+	return n
+}

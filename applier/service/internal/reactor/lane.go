@@ -1,0 +1,155 @@
+package reactor
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// lane is one reaction to one partition. One goroutine owns all but the inbox and oldestDue.
+type lane struct {
+	reaction.Lane
+	*shared
+	r         *Reactor
+	inbox     inbox
+	oldestDue atomic.Int64 // in microseconds; 0 unless this instance owns the lane and a task is open
+
+	window
+	read     waltz.ID // each cause up to here is in the window, or settled
+	requests []request
+	running  int
+
+	claim   reaction.Claim // the last one
+	heard   time.Time      // when this instance has learnt of it; if it is its own, when it has asked for it
+	asked   time.Time      // when this instance has first tried to make the next one
+	swept   time.Time      // when a standby has last looked which tasks are settled
+	foreign waltz.ID       // other instances may have settled causes up to here
+	checked int            // the serial number up to which it was looked whether they have
+}
+
+// The lanes of a reaction share windowsBytes, and as much again for their inboxes.
+const windowsBytes, windowBytesMin, windowBytesMax = 16 << 20, 16 << 10, 4 << 20
+
+// forever is a wait that only news can end.
+const forever = time.Duration(1<<63 - 1)
+
+func newLane(r *Reactor, s *shared, p waltz.Partition) *lane {
+	l := &lane{Lane: reaction.Lane{Service: r.Service, Reaction: s.Name, Partition: p}, shared: s, r: r}
+	l.bytesMax = min(max(windowsBytes/r.Log.Partitions(), windowBytesMin), windowBytesMax)
+	l.inbox.wake, l.inbox.bytesMax = make(chan struct{}, 1), l.bytesMax
+	return l
+}
+
+// begin sets the last claim. The inbox gets what is committed after end.
+func (l *lane) begin(c reaction.Claim, end waltz.ID) {
+	l.claim, l.heard, l.read = c, time.Now(), l.settledBy(&c)
+	l.inbox.from, l.inbox.through, l.inbox.woken = end, end, end
+}
+
+// step is something for which a lane has to ask the log or the database.
+type step func(ctx context.Context) error
+
+// run runs the lane until ctx ends. Then it waits for its attempts, and gives the lane up.
+func (l *lane) run(ctx, cut context.Context) {
+	what, timer := fmt.Sprintf("run %s in partition %d", l.Name, l.Partition), time.NewTimer(forever)
+	defer timer.Stop()
+	for slot := false; ; { // a slot is used only after another look at the news and the lease
+		wait, step := l.plan()
+		next, in := l.next(l.r.Now(), l.Delay > 0)
+		ready := step == nil && l.owned() && next != nil && ctx.Err() == nil
+		if slot && ready && in == 0 {
+			l.start(cut, next)
+			slot = false
+			continue
+		} else if slot {
+			<-l.slots
+			slot = false
+		}
+		var slots chan<- struct{}
+		switch {
+		case ctx.Err() != nil:
+			l.end(cut)
+			return
+		case step != nil:
+			_ = l.r.Persist(ctx, what, l.step) // it fails only when ctx has ended
+			continue
+		case ready && in == 0:
+			slots = l.slots
+		case ready:
+			wait = min(wait, in, l.r.LookEvery)
+		}
+		timer.Reset(wait)
+		select {
+		case slots <- struct{}{}:
+			slot = true
+		case <-l.inbox.wake:
+		case <-timer.C:
+		case <-ctx.Done():
+		}
+	}
+}
+
+// step takes the step that is needed now. After a failure, that may be another one.
+func (l *lane) step(ctx context.Context) error {
+	if _, step := l.plan(); step != nil {
+		return step(ctx)
+	}
+	return nil
+}
+
+// hear takes the news.
+func (l *lane) hear() {
+	n := l.inbox.read()
+	if n.claim != nil {
+		l.adopt(*n.claim)
+	}
+	l.requests = lastRequests(append(l.requests, n.requests...))
+	for _, r := range n.results {
+		if l.running--; r.settled {
+			l.settle(r.task)
+		} else if r.task.element != nil {
+			l.backOff(r.task, r.again)
+		}
+	}
+}
+
+// plan returns the next step. If there is none, it returns when to ask again.
+func (l *lane) plan() (time.Duration, step) {
+	l.hear()
+	var begins waltz.ID
+	l.read, begins = l.inbox.take(l.read, func(c waltz.Committed) bool { return l.add(c, l.Delay) })
+	s := l.standing()
+	var due int64
+	if t := l.firstInOrder(); t != nil && l.owned() {
+		due = t.due.UnixMicro()
+	}
+	l.oldestDue.Store(due)
+	plan := l.planOwner
+	if !l.owned() {
+		if rest := l.r.Lease/2 - s.quiet; rest > 0 && l.claim.Owner != "" {
+			return rest, nil // the owner lives, and its next claim will spare most of the work
+		}
+		plan = l.planStandby
+	}
+	wait, step := plan(&s)
+	switch {
+	case step != nil:
+	case len(l.requests) > 0 && l.requested < requestedMax:
+		step = l.loadRequested
+	case l.read < begins && (l.bytes <= l.bytesMax/2 || l.fresh == nil && l.bytes < l.bytesMax):
+		step = func(ctx context.Context) error { return l.load(ctx, begins) }
+	}
+	return wait, step
+}
+
+// settled returns up to where all causes are settled.
+func (l *lane) settled() waltz.ID {
+	if t := l.firstInOrder(); t != nil {
+		return t.cause.ID - 1
+	}
+	return l.read
+}

@@ -1,0 +1,198 @@
+package reactor
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// checkpointEvery is after how many transactions an owner records how far it is. That spares the next one to read them.
+const checkpointEvery = 10_000
+
+func (l *lane) owned() bool { return l.claim.Owner == l.r.name }
+
+// standing is what the lease depends on.
+type standing struct {
+	now, clock time.Time     // of the machine, and of the service
+	quiet      time.Duration // since the last claim
+	first      *task         // the oldest task; nil if there is none
+	due        bool          // whether that is due
+	unrecorded waltz.ID      // number of transactions that are settled since the last claim
+}
+
+func (l *lane) standing() standing {
+	s := standing{now: time.Now(), clock: l.r.Now(), first: l.first(), unrecorded: l.settled() - l.settledBy(&l.claim)}
+	s.quiet = s.now.Sub(l.heard)
+	if s.due = s.first != nil && (l.Delay == 0 || !s.first.due.After(s.clock)); s.due && s.first.seen.IsZero() {
+		s.first.seen = s.now
+	}
+	return s
+}
+
+func (l *lane) planOwner(s *standing) (wait time.Duration, _ step) {
+	wait = forever
+	if s.due {
+		late := s.now.Sub(s.first.seen)
+		if t := l.firstInOrder(); t != nil { // a standby may have seen it long before
+			late = max(late, s.clock.Sub(t.due))
+		}
+		wait = l.r.Lease/2 - min(late, s.quiet)
+	}
+	if s.unrecorded >= checkpointEvery {
+		wait = min(wait, l.r.Lease/4-s.quiet)
+	}
+	if wait <= 0 {
+		return 0, l.renew
+	}
+	if l.fresh != nil {
+		if t := l.fresh.Value.(*task); t.serial > l.checked && t.cause.ID <= l.foreign {
+			return 0, func(ctx context.Context) error { return l.sweep(ctx, l.checked) }
+		}
+	}
+	return wait, nil
+}
+
+func (l *lane) planStandby(s *standing) (time.Duration, step) {
+	lease, far := l.r.Lease, s.unrecorded >= 10*checkpointEvery // nobody has recorded that
+	switch {
+	case l.claim.Owner == "" && (s.due || far), s.quiet >= lease && (far || s.due && s.now.Sub(s.first.seen) >= lease):
+		return 0, func(ctx context.Context) error { return l.takeOver(ctx, far) }
+	case s.due && min(s.now.Sub(l.swept), s.now.Sub(s.first.seen)) >= lease/4:
+		return 0, func(ctx context.Context) error { return l.sweep(ctx, 0) }
+	case s.due || far:
+		return lease / 8, nil
+	case s.first != nil:
+		return min(s.first.due.Sub(s.clock), l.r.LookEvery), nil
+	}
+	return forever, nil
+}
+
+// takeOver claims the lane, unless it only seemed to be stuck because the view was behind.
+func (l *lane) takeOver(ctx context.Context, anyway bool) error {
+	stuck := l.first()
+	end, err := l.r.Log.HighWaterMark(ctx, l.Partition)
+	if err == nil {
+		err = l.r.waitFor(ctx, l.Partition, end)
+	}
+	if err == nil && l.Anywhere {
+		err = l.r.catchUp(ctx)
+	}
+	if err == nil {
+		err = l.sweep(ctx, 0)
+	}
+	if err != nil || !anyway && stuck != l.first() {
+		return err
+	}
+	was := l.claim.Owner
+	l.foreign = math.MaxInt64 // until it is known where the claim is
+	if err = l.renew(ctx); err == nil && was != "" && l.owned() {
+		l.r.Logger.Info("this instance takes over a reaction", "reaction", l.Name, "partition", l.Partition, "from", was, "owner", l.r.name)
+	}
+	return err
+}
+
+func (l *lane) renew(ctx context.Context) error { return l.claimFor(ctx, l.r.name) }
+
+// claimFor tries to make the next claim, and adopts whichever has won.
+func (l *lane) claimFor(ctx context.Context, owner string) error {
+	if l.asked.IsZero() {
+		l.asked = time.Now()
+	}
+	next := l.claim
+	next.Number, next.Owner, next.Settled, next.Log = next.Number+1, owner, l.settled(), l.r.Log.LogID()
+	won, id, err := l.commit(ctx, next)
+	if err == nil {
+		l.foreign = min(l.foreign, id)
+		l.adopt(won)
+	}
+	return err
+}
+
+// commit appends a claim. It returns the one that has its number.
+func (l *lane) commit(ctx context.Context, c reaction.Claim) (reaction.Claim, waltz.ID, error) {
+	record := &reaction.Record{Step: reaction.Claimed, Service: l.Service, Reaction: l.Name, Claim: &c}
+	id, already, err := l.r.Host.Commit(ctx, l.Partition, l.ClaimKey(c.Number), record)
+	if err == nil && already {
+		c, err = l.fetchClaim(ctx, id)
+	}
+	return c, id, err
+}
+
+func (l *lane) fetchClaim(ctx context.Context, id waltz.ID) (reaction.Claim, error) {
+	all, err := l.r.Log.Fetch(ctx, l.Partition, []waltz.ID{id})
+	if err != nil {
+		return reaction.Claim{}, err
+	}
+	r, err := reaction.Parse(all[0].Data)
+	if err != nil || r.Claim == nil || all[0].Key != l.ClaimKey(max(0, r.Claim.Number)) {
+		return reaction.Claim{}, fmt.Errorf("transaction %d of partition %d has a business key of the reaction %s, and is not its record: give the reaction a new name", id, l.Partition, l.Name)
+	}
+	return *r.Claim, nil
+}
+
+// adopt takes a claim, unless it is known.
+func (l *lane) adopt(c reaction.Claim) {
+	if c.Number <= l.claim.Number {
+		return
+	}
+	if l.claim, l.heard = c, time.Now(); l.owned() {
+		l.heard = l.asked
+	}
+	l.asked = time.Time{}
+	settled := l.settledBy(&c)
+	for t := l.firstInOrder(); t != nil && t.cause.ID <= settled; t = l.firstInOrder() {
+		l.settle(t)
+	}
+	l.read = max(l.read, settled)
+}
+
+// settledBy returns up to where a claim proves that all is settled.
+func (l *lane) settledBy(c *reaction.Claim) waltz.ID {
+	if l.Anywhere && c.Log != l.r.Log.LogID() {
+		return c.Start
+	}
+	return c.Settled
+}
+
+// releaseMax limits the wait for the log when an instance stops. Without the claim, the next owner has to wait for the lease.
+const releaseMax = 2 * time.Second
+
+// end waits for the attempts that run, and keeps the lease for them. Then it gives the lane up.
+func (l *lane) end(cut context.Context) {
+	tick := time.NewTicker(l.r.Lease / 8)
+	defer tick.Stop()
+	claim := func(owner string) {
+		ctx, cancel := context.WithTimeout(cut, releaseMax)
+		defer cancel()
+		_ = l.claimFor(ctx, owner) // the lease only runs out
+	}
+	for l.hear(); l.running > 0 && cut.Err() == nil; l.hear() {
+		if l.owned() && time.Since(l.heard) >= l.r.Lease/2 {
+			claim(l.r.name)
+		}
+		select {
+		case <-l.inbox.wake:
+		case <-tick.C:
+		case <-cut.Done():
+		}
+	}
+	for range 2 { // a claim whose answer was lost may have the next number
+		if l.owned() && cut.Err() == nil {
+			claim("")
+		}
+	}
+	// The attempts are canceled. One that does not notice can't be ended, and is left behind.
+	over := time.NewTimer(time.Second)
+	defer over.Stop()
+	for ; l.running > 0; l.hear() {
+		select {
+		case <-l.inbox.wake:
+		case <-over.C:
+			return
+		}
+	}
+}

@@ -1,0 +1,123 @@
+package reactor
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// loadMax is how long a lane searches the log before it looks after its tasks again.
+const loadMax = 50 * time.Millisecond
+
+// load reads causes from the log into the window, up to a transaction.
+func (l *lane) load(ctx context.Context, last waltz.ID) error {
+	feed, err := l.r.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: l.Partition, From: l.read + 1, Headers: []waltz.Header{l.Header}, BufferBytes: feedBytes})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = feed.Close() }() // it can't fail
+	before := l.serial
+	for began := time.Now(); ; {
+		b, err := feed.Next(ctx, 0)
+		if err != nil {
+			return err
+		}
+		end := min(b.HighWaterMark, last)
+		for i := 0; i < len(b.Transactions) && b.Transactions[i].ID <= end; i++ {
+			if c := &b.Transactions[i]; c.Header == l.Header && !l.add(c.Clone(), l.Delay) {
+				end = c.ID - 1
+			}
+		}
+		if l.read = end; end == last || end < b.HighWaterMark || time.Since(began) > loadMax {
+			break
+		}
+	}
+	if l.owned() {
+		return nil
+	}
+	return l.sweep(ctx, before)
+}
+
+// gapMax is how many settled tasks may lie between two open ones in one range of the index.
+const gapMax = 256
+
+// sweep removes the tasks after a serial number that the index shows as settled.
+func (l *lane) sweep(ctx context.Context, after int) error {
+	all := l.since(after)
+	slices.SortFunc(all, func(a, b *task) int { return cmp.Compare(a.cause.ID, b.cause.ID) })
+	if len(all) == 0 {
+		return nil
+	}
+	err := l.r.Host.Index(ctx, func(ctx context.Context, x *reaction.Index) error {
+		for rest := all; len(rest) > 0; {
+			n := 1
+			for n < len(rest) && rest[n].round == 0 && rest[n-1].round == 0 && rest[n].serial-rest[n-1].serial <= gapMax {
+				n++
+			}
+			rounds, err := x.Rounds(ctx, l.Lane, reaction.Range{First: rest[0].cause.ID, Last: rest[n-1].cause.ID}, l.Anywhere)
+			if err != nil {
+				return err
+			}
+			for _, t := range rest[:n] {
+				if rounds[l.identity(t)] > t.round {
+					l.settle(t)
+				}
+			}
+			rest = rest[n:]
+		}
+		return nil
+	})
+	if err == nil && after == 0 {
+		l.swept = time.Now()
+	}
+	if err == nil && after <= l.checked {
+		l.checked = l.serial
+	}
+	return err
+}
+
+func (l *lane) identity(t *task) reaction.Task {
+	return reaction.Task{Lane: l.Lane, ID: t.cause.ID, Stamp: t.cause.Stamp}
+}
+
+// requestedMax is the number of tasks that were asked for, from which no further ones are loaded.
+const requestedMax = 32
+
+// loadRequested adds the next tasks of the first request to the window.
+func (l *lane) loadRequested(ctx context.Context) error {
+	r := &l.requests[0]
+	if err := l.r.waitFor(ctx, l.Partition, r.id); err != nil {
+		return err
+	}
+	if l.Anywhere {
+		if err := l.r.catchUp(ctx); err != nil {
+			return err
+		}
+	}
+	var page []reaction.Aside
+	err := l.r.Host.Index(ctx, func(ctx context.Context, x *reaction.Index) error {
+		return x.AsideIn(ctx, l.Lane, r.Range, func(first []reaction.Aside) bool {
+			page = first[:min(len(first), 4*requestedMax)]
+			return false
+		})
+	})
+	if err != nil {
+		return err
+	}
+	for _, a := range page {
+		if a.Record < r.id { // otherwise it has failed again since
+			cause := waltz.Committed{Partition: l.Partition, ID: a.ID, Stamp: a.Stamp, Skipped: true}
+			l.ask(&task{cause: cause, round: a.Round + 1, discard: r.discard})
+		}
+	}
+	if len(page) == 0 || page[len(page)-1].ID >= r.Last {
+		l.requests = l.requests[1:]
+	} else {
+		r.First = page[len(page)-1].ID + 1
+	}
+	return nil
+}

@@ -1,0 +1,183 @@
+package reactor
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Reaction is one reaction of the service.
+type Reaction struct {
+	Name     string
+	Header   waltz.Header // of its causes
+	Delay    time.Duration
+	Anywhere bool // its outcomes may be in other partitions than their causes
+
+	Timeout                time.Duration
+	Attempts               int
+	BackoffMin, BackoffMax time.Duration
+	Concurrency            int
+
+	// Run makes an attempt. It returns nil when the outcome is in the log. It must call the application only within [Attempt.Limit].
+	Run func(ctx context.Context, a *Attempt) error
+}
+
+// Host is what the reactor needs of its service.
+type Host interface {
+	// Commit appends a record, unless the partition has its key. It returns the transaction that has the key.
+	Commit(ctx context.Context, p waltz.Partition, key string, r *reaction.Record) (_ waltz.ID, already bool, _ error)
+	// WaitFor waits until the index has a transaction.
+	WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error
+	Index(ctx context.Context, read func(context.Context, *reaction.Index) error) error
+	// StoreFailure is reaction.StoreFailure.
+	StoreFailure(ctx context.Context, t reaction.Task, f *reaction.Failure) error
+}
+
+// Options of a Reactor. All are required.
+type Options struct {
+	Service   string
+	Log       *waltz.Client
+	Host      Host
+	Reactions []Reaction
+	Lease     time.Duration
+	Now       func() time.Time // for delays and back-offs
+	LookEvery time.Duration    // how soon it must be noticed that this clock was set
+	Logger    *slog.Logger
+}
+
+// Reactor runs reactions. All methods may be called concurrently.
+type Reactor struct {
+	Options
+	name       string // of this instance, in claims
+	partitions []*partition
+	all        []*shared
+	recount    chan struct{} // has a token if other tasks may be set aside now
+}
+
+// shared is a reaction with what its lanes share.
+type shared struct {
+	Reaction
+	slots chan struct{} // has a token for each attempt that runs
+	lanes []*lane
+
+	outcomes, failures, aside atomic.Int64
+}
+
+// New returns a reactor. A new reaction begins where the log ends now, in the partitions that answer before ctx ends.
+func New(ctx context.Context, o Options) *Reactor {
+	r := &Reactor{Options: o, name: rand.Text()[:13], recount: make(chan struct{}, 1)}
+	for _, d := range o.Reactions {
+		r.all = append(r.all, &shared{Reaction: d, slots: make(chan struct{}, d.Concurrency)})
+	}
+	var asking errgroup.Group
+	asking.SetLimit(16)
+	for n := range waltz.Partition(o.Log.Partitions()) {
+		p := newPartition(r, n)
+		r.partitions = append(r.partitions, p)
+		asking.Go(func() (err error) {
+			p.opened, err = o.Log.HighWaterMark(ctx, n)
+			p.openedKnown = err == nil
+			return err
+		})
+	}
+	_ = asking.Wait() // the others are asked again
+	return r
+}
+
+// Started waits until the log has the beginning of each reaction in a partition. What is committed from then on gets its reactions.
+func (r *Reactor) Started(ctx context.Context, p waltz.Partition, ended <-chan struct{}) error {
+	started := r.partitions[p].started
+	select {
+	case <-started:
+		return nil
+	default:
+	}
+	select {
+	case <-started:
+		return nil
+	case <-ended:
+		return context.Canceled
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Run starts attempts until ctx ends. Then it waits for those that run, and gives up its lanes. When cut ends, it cancels all that.
+// Trouble with the log or the database does not end it, but a reaction that does not fit the log does.
+func (r *Reactor) Run(ctx, cut context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	for _, p := range r.partitions {
+		g.Go(func() error { return p.run(ctx, cut) })
+	}
+	g.Go(func() error { r.countAside(ctx); return nil })
+	return g.Wait()
+}
+
+// stepMax limits the wait for the log or the database. After it, the step is tried again.
+const stepMax = time.Minute
+
+// Persist calls step until it succeeds, fails for good, or ctx ends. It logs the first of the failures. See [Final].
+func (r *Reactor) Persist(ctx context.Context, what string, step func(context.Context) error) error {
+	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
+		limited, cancel := context.WithTimeout(ctx, stepMax)
+		err := step(limited)
+		cancel()
+		if _, is := errors.AsType[final](err); err == nil || is || ctx.Err() != nil {
+			return err
+		}
+		if pause == pauseMin {
+			r.Logger.Warn("reactions wait for the log or the database", "to", what, "error", err)
+		}
+		if !sleep(ctx, pause) {
+			return err
+		}
+	}
+}
+
+// The pauses after trouble with the log or the database.
+const pauseMin, pauseMax = 20 * time.Millisecond, 2 * time.Second
+
+func sleep(ctx context.Context, d time.Duration) bool {
+	over := time.NewTimer(d)
+	defer over.Stop()
+	select {
+	case <-over.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// catchUp waits until the index has what is committed in the partitions that answer.
+func (r *Reactor) catchUp(ctx context.Context) error {
+	asking, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	for p, end := range r.Log.ReportedHighWaterMarks(asking) {
+		if err := r.waitFor(ctx, p, end); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *Reactor) waitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error {
+	if id == waltz.None {
+		return nil
+	}
+	return r.Host.WaitFor(ctx, p, id)
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}

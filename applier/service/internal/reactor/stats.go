@@ -1,0 +1,69 @@
+package reactor
+
+import (
+	"context"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/reaction"
+)
+
+// Stats describes a reaction in one instance.
+type Stats struct {
+	Name               string
+	Outcomes, Failures int64
+	Running, SetAside  int
+	Late               time.Duration // since the oldest open task of this instance's lanes is due
+}
+
+// Stats returns the state of all reactions.
+func (r *Reactor) Stats() []Stats {
+	all, now := make([]Stats, len(r.all)), r.Now()
+	for i, s := range r.all {
+		all[i] = Stats{Name: s.Name, Outcomes: s.outcomes.Load(), Failures: s.failures.Load(), Running: len(s.slots), SetAside: int(s.aside.Load())}
+		for _, l := range s.lanes {
+			if due := l.oldestDue.Load(); due != 0 {
+				all[i].Late = max(all[i].Late, now.Sub(time.UnixMicro(due)))
+			}
+		}
+	}
+	return all
+}
+
+// countAside keeps the numbers of the tasks that are set aside up to date, until ctx ends. Outcomes come with any kind, and are not
+// watched for. So it counts again and again while there are such tasks, and uses a twentieth of the time at most.
+func (r *Reactor) countAside(ctx context.Context) {
+	for {
+		counts, took := map[string]int64{}, time.Duration(0)
+		err := r.Persist(ctx, "count what is set aside", func(ctx context.Context) error {
+			if err := r.catchUp(ctx); err != nil {
+				return err
+			}
+			defer func(began time.Time) { took = time.Since(began) }(time.Now())
+			return r.Host.Index(ctx, func(ctx context.Context, x *reaction.Index) error {
+				clear(counts)
+				return x.EachAside(ctx, func(page []reaction.Aside) bool {
+					for _, a := range page {
+						counts[a.Reaction]++
+					}
+					return true
+				})
+			})
+		})
+		if err != nil {
+			return
+		}
+		for _, s := range r.all {
+			if s.aside.Store(counts[s.Name]); counts[s.Name] > 0 {
+				signal(r.recount)
+			}
+		}
+		if !sleep(ctx, max(r.Lease/4, 20*took)) {
+			return
+		}
+		select {
+		case <-r.recount:
+		case <-ctx.Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,156 @@
+package reactor
+
+import (
+	"container/list"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// task is an open task in a window.
+type task struct {
+	cause   waltz.Committed
+	due     time.Time // by the service's clock
+	round   int       // above 0 if an operator has asked for it
+	discard bool
+	serial  int // its number among the causes that the lane has read
+
+	seen     time.Time // when the lane has first seen that it is due, by the machine's clock
+	attempts int
+	again    time.Time     // when it may be tried, if it waits
+	element  *list.Element // nil once it is settled
+}
+
+// window has the open tasks of a lane that are in memory. Each is fresh, waits, or runs.
+type window struct {
+	open      list.List     // those that were asked for, and then the others in the order of the log
+	fresh     *list.Element // the first one that was never started; all after it are fresh, too
+	waiting   []*task       // by the time of their next attempt
+	requested int
+	serial    int
+
+	bytes, bytesMax int // without those that were asked for
+}
+
+// add adds the next cause, if there is room.
+func (w *window) add(c waltz.Committed, delay time.Duration) bool {
+	if w.bytes >= w.bytesMax {
+		return false
+	}
+	w.serial++
+	t := &task{cause: c, due: c.Time.Add(delay), serial: w.serial}
+	t.element, w.bytes = w.open.PushBack(t), w.bytes+weight(&c)
+	if w.fresh == nil {
+		w.fresh = t.element
+	}
+	return true
+}
+
+// ask adds a task that an operator has asked for, unless it is there.
+func (w *window) ask(t *task) {
+	e := w.open.Front()
+	for ; e != nil && e.Value.(*task).round > 0; e = e.Next() {
+		if other := e.Value.(*task); other.cause.ID == t.cause.ID && other.round == t.round {
+			return
+		}
+	}
+	if e == nil {
+		t.element = w.open.PushBack(t)
+	} else {
+		t.element = w.open.InsertBefore(t, e)
+	}
+	w.requested++
+	w.wait(t, time.Time{})
+}
+
+func (w *window) wait(t *task, until time.Time) {
+	t.again = until
+	at, _ := slices.BinarySearchFunc(w.waiting, until, func(other *task, until time.Time) int {
+		if other.again.After(until) {
+			return 1
+		}
+		return -1
+	})
+	w.waiting = slices.Insert(w.waiting, at, t)
+}
+
+// backOff lets a task wait for its next attempt. That reads the data again, so that a large task does not take the room of many.
+func (w *window) backOff(t *task, until time.Time) {
+	if t.round == 0 {
+		w.bytes -= len(t.cause.Data)
+	}
+	t.cause.Data, t.cause.Skipped = nil, true
+	w.wait(t, until)
+}
+
+// settle removes a task, unless that was done.
+func (w *window) settle(t *task) {
+	if t.element == nil {
+		return
+	}
+	if w.fresh == t.element {
+		w.fresh = w.fresh.Next()
+	}
+	if t.round > 0 {
+		w.requested--
+	} else {
+		w.bytes -= weight(&t.cause)
+	}
+	w.open.Remove(t.element)
+	t.element = nil
+}
+
+// next returns the task that is to be started first, and how long until then. A fresh one without a delay is due whatever the clock says.
+func (w *window) next(now time.Time, delayed bool) (t *task, in time.Duration) {
+	for len(w.waiting) > 0 && w.waiting[0].element == nil {
+		w.started(w.waiting[0])
+	}
+	if w.fresh != nil {
+		if t = w.fresh.Value.(*task); delayed {
+			in = max(0, t.due.Sub(now))
+		}
+	}
+	if len(w.waiting) > 0 {
+		if rest := max(0, w.waiting[0].again.Sub(now)); t == nil || rest <= in {
+			t, in = w.waiting[0], rest
+		}
+	}
+	return t, in
+}
+
+// started is for a task that next has returned.
+func (w *window) started(t *task) {
+	if len(w.waiting) > 0 && w.waiting[0] == t {
+		w.waiting[0], w.waiting = nil, w.waiting[1:]
+	} else {
+		w.fresh = w.fresh.Next()
+	}
+}
+
+// first returns the oldest task, or nil.
+func (w *window) first() *task {
+	if e := w.open.Front(); e != nil {
+		return e.Value.(*task)
+	}
+	return nil
+}
+
+// firstInOrder returns the oldest task that nobody has asked for, or nil.
+func (w *window) firstInOrder() *task {
+	for e := w.open.Front(); e != nil; e = e.Next() {
+		if t := e.Value.(*task); t.round == 0 {
+			return t
+		}
+	}
+	return nil
+}
+
+// since returns the tasks after a serial number. With 0, that is all, also those that were asked for.
+func (w *window) since(serial int) (all []*task) {
+	for e := w.open.Back(); e != nil && (serial == 0 || e.Value.(*task).serial > serial); e = e.Prev() {
+		all = append(all, e.Value.(*task))
+	}
+	slices.Reverse(all)
+	return all
+}

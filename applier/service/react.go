@@ -1,0 +1,173 @@
+package service
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/service/internal/reactor"
+	records "github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/txcontext"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// react makes one attempt at a task. It returns nil when the outcome is in the log.
+func (s *Service) react(ctx context.Context, r *reaction, a *reactor.Attempt) error {
+	ctx, end := s.traceReaction(ctx, r.name, &a.Cause, a.Number)
+	t := &task{s: s, reaction: r, Attempt: a, partition: a.Partition}
+	step, err := t.run(ctx)
+	if err == nil && step != "" {
+		err = s.reactions.Persist(ctx, "record the outcome of "+r.name, func(ctx context.Context) error {
+			_, _, err := s.reactions.Commit(ctx, t.partition, a.DoneKey(), a.Record(step))
+			return err
+		})
+	}
+	end(err)
+	return err
+}
+
+// task is one attempt of a reaction.
+type task struct {
+	s *Service
+	*reaction
+	*reactor.Attempt
+	decoded   *decoded
+	partition waltz.Partition // of the outcome
+}
+
+// run returns which record is the outcome, or "" if the application's own transaction is.
+func (t *task) run(ctx context.Context) (records.Step, error) {
+	var err error
+	t.decoded, err = t.s.reactions.applied(ctx, &t.Cause)
+	switch {
+	case errors.Is(err, errCauseDiscarded) || t.Discard && err != nil && ctx.Err() == nil:
+		return records.Discarded, nil
+	case err != nil:
+		return "", err
+	case t.Discard && t.decide != nil:
+		_ = t.Limit(ctx, func(ctx context.Context) error { t.followUp(ctx, t.newCall(ctx)); return nil }) // after a panic, all use the cause's partition
+		return records.Discarded, nil
+	case t.Discard:
+		return records.Discarded, nil
+	case t.decide != nil:
+		return t.s.outcome(t.commit(ctx, t.followUp))
+	}
+	var result any
+	err = t.Limit(ctx, func(ctx context.Context) (err error) {
+		result, err = t.call(ctx, t.key(), t.decoded.value)
+		return err
+	})
+	if err != nil {
+		return t.s.outcome(err)
+	} else if result == nil {
+		return records.Done, nil
+	}
+	if err = t.commit(ctx, t.result(result)); err != nil {
+		return "", resultError(err)
+	}
+	return "", nil
+}
+
+// resultError sets a task aside, because calling again would not help. It hides err, which may be a decline.
+func resultError(err error) error {
+	return reactor.Final(errors.New("the effect was done, and its result can't be committed: " + err.Error()))
+}
+
+// outcome says what the error of the application's function means.
+func (s *Service) outcome(err error) (records.Step, error) {
+	switch {
+	case err == nil:
+		return "", nil
+	case !declines(err):
+		return "", err
+	case s.CodeOf(err) == CodeInvalid: // there is no caller who could be told
+		return "", reactor.Final(err)
+	}
+	return records.Declined, nil
+}
+
+func declines(err error) bool { return txcontext.OutcomeOf(txcontext.Final(err)) == txcontext.Declined }
+
+// key returns the idempotency key for a provider. The cause's stamp and time tell it from those of other logs, and
+// stay the same if the log is restored.
+func (t *task) key() string { return effectKey(t.DoneKey(), t.Cause.Time) }
+
+func effectKey(task string, committed time.Time) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s:%d", task, committed.UnixMicro()))
+	return asUUID(sum[:]).String()
+}
+
+func (t *task) newCall(ctx context.Context) *call {
+	c := t.s.newCall(ctx, t.DoneKey(), nil)
+	c.now, c.partition, c.reacting = t.Cause.Time.Add(t.delay).UTC().Truncate(time.Microsecond), t.Partition, true
+	return c
+}
+
+// followUp makes a call that of the follow-up, and places it.
+func (t *task) followUp(ctx context.Context, c *call) {
+	c.decide = func(d *Decision) error { return t.decide(d, t.cause.own(t.decoded)) }
+	if c.place(ctx); c.first.of == nil {
+		c.partition = t.Partition
+	}
+	t.partition = c.partition
+}
+
+// own returns the value of a transaction, for an execution that may change it.
+func (k *kind) own(d *decoded) any {
+	if k.plain {
+		return d.value
+	}
+	value, _ := k.decode(d.c) // it was read before
+	return value
+}
+
+// result returns how a call commits the result of an effect. Two attempts may have different results, so only the cause may choose
+// the partition.
+func (t *task) result(value any) func(context.Context, *call) {
+	return func(_ context.Context, c *call) { c.decide = puttingBeside(t.decoded.parsed, value) }
+}
+
+func puttingBeside(cause *parsed, result any) func(*Decision) error {
+	return func(d *Decision) error {
+		if len(cause.writes) > 0 {
+			d.home = cause.writes[0].use
+		} else if len(cause.entities) > 0 {
+			d.home = cause.entities[0].use
+		}
+		return d.Put(result)
+	}
+}
+
+// commit makes a decision. It waits until trouble with the log or the database is over.
+func (t *task) commit(ctx context.Context, prepare func(context.Context, *call)) (ended error) {
+	err := t.s.reactions.Persist(ctx, "commit the outcome of "+t.name, func(context.Context) error { // Limit has the time limit
+		c, failed := t.newCall(ctx), false
+		ended = t.Limit(ctx, func(ctx context.Context) error {
+			ctx = c.startTrace(ctx, t.name)
+			defer c.leaveTrace()
+			prepare(ctx, c)
+			decide := c.decide
+			c.decide = func(d *Decision) error {
+				err := decide(d)
+				failed = err != nil && d.err == nil && !declines(err)
+				return err
+			}
+			res, err := c.run(ctx)
+			if c.endTrace(res, err); err == nil && res.ID == waltz.None {
+				return Unchanged()
+			}
+			return err
+		})
+		_, blocked := errors.AsType[*txcontext.IncompleteError](ended) // that can last, and must not take all slots
+		if code := t.s.CodeOf(ended); (code == CodeUnavailable || code == CodeUnknown) && !blocked && !failed {
+			return ended
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return ended
+}

@@ -1,0 +1,124 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/options"
+	records "github.com/waltz-log/waltz/internal/reaction"
+)
+
+// Then declares a follow-up: a decision that is made for each committed transaction with the Go type T, its cause. It is
+// made when delay has passed since the commit, so it can be a timer. It may be in any partition, so it can be the second half of a transfer.
+//
+// Exactly one outcome is committed for each cause, through crashes, any number of instances and rebuilds. That is the transaction
+// that decide puts, or a record that it has declined. After [Invalid], the task is set aside for an operator. After any other error
+// or a panic, it is tried again as [ReactionOptions] says. Follow-ups run concurrently, in no certain order.
+//
+// The first row that decide uses chooses the partition, so it must follow from the cause alone. [Decision.Now] is the time when
+// the follow-up was due, and [Decision.NewID] follows from the cause.
+//
+// name has up to 64 letters, digits, '.', '_' and '-'. The log keeps the reaction's state under it, so never change it. A new
+// name begins with the transactions that are committed after its first instance was opened.
+func Then[T any](name string, delay time.Duration, decide func(d *Decision, cause T) error) Event {
+	return Event{reaction: &reaction{
+		name: name, value: reflect.TypeFor[T](), delay: delay,
+		decide: func(d *Decision, cause any) error { return decide(d, cause.(T)) },
+	}}
+}
+
+// Effect declares a call to the outside that is made after each committed transaction with the Go type T, its cause. [Then] says what name is.
+//
+// call runs at least once for each cause, and once if nothing fails. key is a UUID that is the same each time, and different for every
+// other cause, reaction and log. Give it to the provider as its idempotency key. ctx ends after [ReactionOptions.Timeout].
+//
+// result is a transaction to commit, or nil. It may change only rows that are placed with those of the cause, and should fit
+// whatever has happened since: if it is declined, the task is set aside. Let a follow-up decide what comes next. Once an outcome is in the log,
+// call does not run for this cause again, even if the database is deleted.
+//
+// [Decline] is an outcome, too. After [Invalid], the task is set aside for an operator. After any other error or a panic, it is tried again as
+// [ReactionOptions] says. Effects run concurrently, in no certain order.
+func Effect[T any](name string, call func(ctx context.Context, key string, cause T) (result any, _ error)) Event {
+	return Event{reaction: &reaction{
+		name: name, value: reflect.TypeFor[T](),
+		call: func(ctx context.Context, key string, cause any) (any, error) { return call(ctx, key, cause.(T)) },
+	}}
+}
+
+// ReactionOptions are the limits of a reaction. The zero value works.
+type ReactionOptions struct {
+	// Timeout is the time for one attempt. Default 30s, range 1ms to 24h.
+	Timeout time.Duration
+	// Attempts is how many attempts may fail before the task is set aside. Trouble with the log or the database does not count.
+	// Default 12, which with the other defaults takes about 20 minutes.
+	Attempts int
+	// BackoffMin is the pause after the first failure. It doubles up to BackoffMax. Default 1s and 5m, range 1ms to 24h.
+	BackoffMin, BackoffMax time.Duration
+	// Concurrency is how many attempts one instance runs at a time. Default 16 for an effect, and 512 for a follow-up. At most 10,000.
+	Concurrency int
+}
+
+// With returns a reaction of [Then] or [Effect] with other limits.
+func (e Event) With(o ReactionOptions) Event {
+	r := reaction{name: e.name} // Open refuses it
+	if e.reaction != nil {
+		r = *e.reaction
+	}
+	r.ReactionOptions, e.reaction = o, &r
+	return e
+}
+
+// reaction is a follow-up or an effect. One of its functions is set.
+type reaction struct {
+	ReactionOptions
+	name   string
+	value  reflect.Type
+	cause  *kind // in an open service
+	delay  time.Duration
+	decide func(d *Decision, cause any) error
+	call   func(ctx context.Context, key string, cause any) (any, error)
+}
+
+const day = 24 * time.Hour
+
+// addReaction is called when all kinds are known.
+func (e *events) addReaction(r reaction) error {
+	r.cause = e.byType[r.value]
+	switch {
+	case r.value == nil:
+		return fmt.Errorf("%q is no reaction: With is for Then and Effect", r.name)
+	case !records.ValidName(r.name):
+		return fmt.Errorf("reaction %q: want a name of 1 to 64 letters, digits, '.', '_' and '-'", r.name)
+	case slices.ContainsFunc(e.reactions, func(other *reaction) bool { return other.name == r.name }):
+		return fmt.Errorf("two reactions have the name %q: give each its own", r.name)
+	case r.cause == nil:
+		return fmt.Errorf("the reaction %q is for a %s, and the service has no such kind of transaction: declare it with Apply, which needs no table", r.name, r.value)
+	}
+	concurrency := 16
+	if r.decide != nil {
+		concurrency = 512
+	}
+	var m options.Mistakes
+	m.Want(r.delay >= 0, "the delay is %v: want at least 0", r.delay)
+	options.Between(&m, "Timeout", &r.Timeout, 30*time.Second, time.Millisecond, day)
+	options.AtLeast(&m, "Attempts", &r.Attempts, 12, 1)
+	options.Between(&m, "BackoffMin", &r.BackoffMin, min(time.Second, cmp.Or(r.BackoffMax, day)), time.Millisecond, day)
+	options.Between(&m, "BackoffMax", &r.BackoffMax, max(5*time.Minute, r.BackoffMin), r.BackoffMin, day)
+	options.Between(&m, "Concurrency", &r.Concurrency, concurrency, 1, 10_000)
+	e.reactions = append(e.reactions, &r)
+	return m.Err("reaction " + r.name)
+}
+
+// ReactionStats describes a reaction in one instance.
+type ReactionStats struct {
+	Name     string
+	Outcomes int64 // tasks that this instance has brought to an outcome
+	Failures int64 // attempts that have failed
+	Running  int
+	SetAside int           // tasks that wait for an operator, in the whole log; it is counted every few seconds
+	Late     time.Duration // how long the oldest open task has been due, in the partitions that this instance runs
+}

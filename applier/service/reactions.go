@@ -1,0 +1,216 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service/internal/reactor"
+	records "github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/txcontext"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// reactions connects the reactor with its service. It is nil in a service without reactions.
+type reactions struct {
+	*reactor.Reactor
+	s *Service
+	// runner is not that of the requests, so that neither has to wait for the other's places.
+	runner     *txcontext.Runner[state]
+	keepErrors bool // the database has the table for them
+	letters    []letterless
+}
+
+func (s *Service) openReactions(ctx context.Context, o *Options, runs txcontext.Options) (err error) {
+	if len(s.events.reactions) == 0 {
+		return nil
+	}
+	r := &reactions{s: s, keepErrors: s.keepErrors && s.checks.db.hasAside(), letters: make([]letterless, s.partitions)}
+	for p := range r.letters {
+		r.letters[p].turn = make(chan struct{}, 1)
+	}
+	runs.InFlightMax, runs.AttemptsMax = 1_000_000, -1 // Concurrency and Timeout limit them
+	if r.runner, err = txcontext.NewRunner(s.log, s.decisions, runs); err != nil {
+		return err
+	}
+	ro := reactor.Options{Service: s.name, Log: s.log, Host: r, Lease: o.ReactionLease, Now: s.now, LookEvery: o.lookEvery, Logger: s.logger}
+	for _, d := range s.events.reactions {
+		ro.Reactions = append(ro.Reactions, reactor.Reaction{
+			Name: d.name, Header: d.cause.header, Delay: d.delay, Anywhere: d.decide != nil,
+			Timeout: d.Timeout, Attempts: d.Attempts, BackoffMin: d.BackoffMin, BackoffMax: d.BackoffMax, Concurrency: d.Concurrency,
+			Run: func(ctx context.Context, a *reactor.Attempt) error { return s.react(ctx, d, a) },
+		})
+	}
+	ctx, cancel := context.WithTimeout(ctx, samplesWait)
+	defer cancel()
+	r.Reactor, s.reactions = reactor.New(ctx, ro), r
+	return nil
+}
+
+// openErrors creates the table for the errors of reactions. A service that lacks the privileges goes without.
+func (d *deployment) openErrors(ctx context.Context) error {
+	if len(d.s.events.reactions) == 0 {
+		return nil
+	}
+	create := records.CreateErrors(d.s.dialect)
+	err := d.ensure(ctx, records.ErrorsTable, create)
+	if d.s.keepErrors = err == nil; err != nil {
+		return d.s.goWithout(ctx, err, "the operator's tools will not show the errors of reactions, because the service can't create the table "+records.ErrorsTable+": create it, and grant SELECT, INSERT and DELETE on it", "statement", create)
+	}
+	return nil
+}
+
+// run runs the reactions until ctx ends. Those that have begun may then take drainMax.
+func (r *reactions) run(ctx context.Context) error {
+	if r == nil {
+		return nil
+	}
+	cut, cancel := context.WithCancel(r.s.life)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() {
+		over := time.AfterFunc(drainMax, cancel)
+		context.AfterFunc(cut, func() { over.Stop() })
+	})()
+	return r.Run(ctx, cut)
+}
+
+func (r *reactions) close() error {
+	if r == nil {
+		return nil
+	}
+	return r.runner.Close()
+}
+
+// started waits until what is committed in a partition gets its reactions.
+func (r *reactions) started(ctx context.Context, p waltz.Partition) error {
+	if r == nil {
+		return nil
+	}
+	return r.Started(ctx, p, r.s.life.Done())
+}
+
+func (r *reactions) stats() (all []ReactionStats) {
+	if r != nil {
+		for _, s := range r.Stats() {
+			all = append(all, ReactionStats(s))
+		}
+	}
+	return all
+}
+
+// Commit implements reactor.Host. The record is not signed, so instances that don't know its kind leave it out.
+func (r *reactions) Commit(ctx context.Context, p waltz.Partition, key string, record *records.Record) (waltz.ID, bool, error) {
+	res, err := r.runner.Run(ctx, txcontext.Work[state]{Partition: p, Key: key, Execute: func(_ context.Context, _ state, b *txcontext.Builder) error {
+		b.Put(records.Header, record.Data())
+		return nil
+	}})
+	return res.ID, res.AlreadyDone, err
+}
+
+// WaitFor implements reactor.Host.
+func (r *reactions) WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error {
+	return r.s.view.WaitFor(ctx, p, id)
+}
+
+// Index implements reactor.Host.
+func (r *reactions) Index(ctx context.Context, read func(context.Context, *records.Index) error) error {
+	if err := acquire(ctx, r.s.checks.places); err != nil { // a thousand lanes must not take all connections
+		return err
+	}
+	defer func() { <-r.s.checks.places }()
+	return r.s.view.Snapshot(ctx, 0, "", func(ctx context.Context, v View, _ txcontext.State) error {
+		x, err := records.OpenIndex(ctx, conn{v.sql}, v.dialect, r.s.name)
+		if err != nil {
+			return err
+		}
+		return read(ctx, x)
+	})
+}
+
+// StoreFailure implements reactor.Host.
+func (r *reactions) StoreFailure(ctx context.Context, t records.Task, f *records.Failure) error {
+	if !r.keepErrors {
+		return nil
+	}
+	return r.s.aside(ctx, true, func(ctx context.Context, tx View) error {
+		return records.StoreFailure(ctx, conn{tx.sql}, tx.dialect, t, f)
+	})
+}
+
+var errCauseDiscarded = errors.New("the cause is a dead letter that was discarded")
+
+// applied reads a cause. It fails if that is a dead letter: a transfer that has taken no money must not give any.
+func (r *reactions) applied(ctx context.Context, c *waltz.Committed) (*decoded, error) {
+	d, err := r.s.decode(*c)
+	if _, stopped := errors.AsType[*stop](err); stopped { // that is no failure of the task
+		<-ctx.Done()
+		return nil, err
+	}
+	if err == nil && d.failed == nil && d.kind.apply == nil && r.s.signature.exact(&d.c) {
+		return d, nil // its decision has computed the same rows
+	}
+	var letter *applier.Letter
+	if failed := r.Persist(ctx, "look whether a cause was applied", func(ctx context.Context) (err error) {
+		letter, err = r.letters[c.Partition].find(ctx, r.s.view, c)
+		return err
+	}); failed != nil {
+		return nil, failed
+	}
+	switch {
+	case letter != nil && letter.State == applier.LetterDiscarded:
+		return nil, errCauseDiscarded
+	case letter != nil:
+		return nil, fmt.Errorf("its cause, transaction %d of partition %d, is a dead letter or waits behind one: see waltz dead list", c.ID, c.Partition)
+	case err == nil:
+		err = d.failed
+	}
+	return d, err
+}
+
+// letterless remembers a range of a partition that was applied without dead letters, so that most causes need no query.
+type letterless struct {
+	turn  chan struct{} // has a token while somebody asks the database
+	known atomic.Pointer[records.Range]
+}
+
+func (l *letterless) has(id waltz.ID) bool {
+	known := l.known.Load()
+	return known != nil && known.First <= id && id <= known.Last
+}
+
+// find waits until the tables have passed a transaction, and returns its letter, or nil.
+func (l *letterless) find(ctx context.Context, v view, c *waltz.Committed) (*applier.Letter, error) {
+	if l.has(c.ID) {
+		return nil, nil
+	}
+	if err := v.WaitFor(ctx, c.Partition, c.ID); err != nil {
+		return nil, err
+	}
+	if err := acquire(ctx, l.turn); err != nil {
+		return nil, err
+	}
+	defer func() { <-l.turn }()
+	if l.has(c.ID) {
+		return nil, nil
+	}
+	mark, err := v.HighWaterMark(ctx, c.Partition)
+	if err != nil {
+		return nil, err
+	}
+	next, err := v.Letters(ctx, c.Partition, applier.LetterQuery{From: c.ID, Limit: 1, Discarded: true})
+	switch {
+	case err != nil:
+		return nil, err
+	case mark < c.ID:
+		return nil, fmt.Errorf("the tables have gone back to transaction %d of partition %d", mark, c.Partition)
+	case len(next) > 0 && next[0].ID == c.ID:
+		return &next[0], nil
+	case len(next) > 0:
+		mark = min(mark, next[0].ID-1)
+	}
+	l.known.Store(&records.Range{First: c.ID, Last: mark})
+	return nil, nil
+}

@@ -146,6 +146,9 @@ type waiting interface {
 // again is the outcome of a step after which the decision is executed again, because what it has read was too old.
 const again = "again"
 
+// outcomeFailed is the outcome of an apply or a reaction with an error. Nobody gets a code for those.
+const outcomeFailed = "failed"
+
 // traceReaction starts the span of one attempt of a reaction, in the trace of its cause. attempt counts from 1. Call
 // end once.
 func (s *Service) traceReaction(ctx context.Context, name string, cause *waltz.Committed, attempt int) (_ context.Context, end func(error)) {
@@ -161,8 +164,10 @@ func (s *Service) traceReaction(ctx context.Context, name string, cause *waltz.C
 		return ctx, func(error) {}
 	}
 	return ctx, func(err error) {
-		e := s.ending(p, err)
-		e.ID = id
+		e := spans.End{Outcome: CodeOK.String(), Partition: p, ID: id}
+		if err != nil {
+			e.Outcome, e.Failed = outcomeFailed, true
+		}
 		span.End(e)
 	}
 }

@@ -74,7 +74,7 @@ const rolledBack = "rolled_back"
 // failLocked ends the spans of an SQL transaction that has failed. The applier divides it until the cause stands alone.
 func (a *applies) failLocked(p waltz.Partition) {
 	if a.size == 1 {
-		a.endLocked(spans.End{Outcome: "failed", Failed: true, Partition: p})
+		a.endLocked(spans.End{Outcome: outcomeFailed, Failed: true, Partition: p})
 	}
 	a.endLocked(spans.End{Outcome: rolledBack, Partition: p})
 }

@@ -110,6 +110,11 @@ func (c *call) readBody(b []byte, size int64) ([]byte, error) {
 func (g *gateway) commit(c *call, transactions []waltz.Transaction) []result {
 	ctx, cancel := g.waiting(c)
 	defer cancel()
+	if len(transactions) > 1 {
+		// If the client knew only an old end of the log, it would have to send each one again, which changes
+		// the order. If this fails, the appends fail too, and say why.
+		_, _ = g.client.HighWaterMark(ctx, c.partition)
+	}
 	results, pending := make([]result, len(transactions)), make([]*waltz.Pending, len(transactions))
 	for i := range transactions {
 		var err error

@@ -70,7 +70,7 @@ func TestStoresTheData(t *testing.T) {
 		id := a.commit(body)
 		require.Equal(t, want, string(log.All(0)[id].Data), body)
 	}
-	require.Equal(t, 200, a.open(http.MethodPost, transactions, `{"header":-7,"kind":null,"write":null}`).StatusCode)
+	require.Equal(t, 200, a.open(http.MethodPost, transactions, `{"header":-7,"kind":null,"write":null,"read":[{"name":"a","text":"x","number":null}],"high_water_mark":-1}`).StatusCode)
 	require.Equal(t, waltz.Header(-7), log.All(0)[6].Header)
 }
 
@@ -213,6 +213,15 @@ func TestRepeatCommitsOnce(t *testing.T) {
 		require.Equal(t, "0", got.field("transaction_id"))
 	}
 	require.Equal(t, end.String(), one.get("/v1/partitions/0").field("high_water_mark"))
+}
+
+// An array keeps its order, also if the gateway has not looked at the log for longer than a server remembers.
+func TestArrayKeepsItsOrder(t *testing.T) {
+	log := waltztest.New(t, 1)
+	a := serve(t, log.Client(), gateway.Options{})
+	between := testrun.Size(10, 140_000, 140_000)
+	fill(t, log.Client(), 0, make([]waltz.Transaction, between))
+	require.Equal(t, fmt.Sprintf("[%d,%d,%d]", between, between+1, between+2), a.post(`[{},{},{}]`).field("transaction_ids"))
 }
 
 func TestUnknownIsSettledByARepeat(t *testing.T) {

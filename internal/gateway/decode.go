@@ -362,6 +362,9 @@ func (b *body) lockObject() (id waltz.LockID, err error) {
 		if err != nil {
 			return err
 		}
+		if b.d.PeekKind() == 'n' && (string(member) == "text" || string(member) == "number") {
+			return b.d.SkipValue()
+		}
 		var text []byte
 		switch string(member) {
 		case "name":

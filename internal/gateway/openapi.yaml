@@ -5,7 +5,7 @@ info:
   description: |
     Append to a Waltz log, read it and follow it. GET and HEAD only read.
 
-    An unknown field or parameter is an error. Later versions may add fields to answers.
+    An unknown field or parameter is an error. A field that is null counts as missing, except `data`. Later versions may add fields to answers.
     Every error is a problem document (RFC 9457), whose `code` is for programs.
     All JSON numbers outside `data` fit into 53 bits.
   license: { name: Apache 2.0, url: "https://www.apache.org/licenses/LICENSE-2.0" }
@@ -84,7 +84,7 @@ paths:
       summary: Append one transaction, or an array of them
       description: |
         An array is not atomic: each transaction commits or is refused by itself. They commit in
-        their order, unless the partition moves or the log must be searched for a request ID. If
+        their order, but after a failover, an overload or a search of the log it may differ. If
         one is malformed, none is appended. If not all are committed, the answer is the problem
         `incomplete`, which has a result for each.
       requestBody:
@@ -133,8 +133,8 @@ paths:
         One call looks at a bounded stretch of the log. So a page may be short or empty although more
         follows. Go on with `next` until it is null. A transaction must pass all filters.
       parameters:
-        - { name: from, in: query, description: "The lowest ID, in either order.", schema: { type: integer, format: int64, minimum: 0, default: 0 } }
-        - { name: to, in: query, description: "The highest ID, in either order. Default: the high-water mark.", schema: { type: integer, format: int64, minimum: 0 } }
+        - { name: from, in: query, description: "The lowest ID, also with order=desc.", schema: { type: integer, format: int64, minimum: 0, default: 0 } }
+        - { name: to, in: query, description: "The highest ID, also with order=desc. Default: the high-water mark.", schema: { type: integer, format: int64, minimum: 0 } }
         - { name: since, in: query, description: "Only what was committed at this time or later: RFC 3339, or a duration such as 90m for that long ago.", schema: { type: string } }
         - { name: until, in: query, description: "Only what was committed before this time, which is written like since.", schema: { type: string } }
         - { name: order, in: query, description: "desc is newest first.", schema: { type: string, enum: [asc, desc], default: asc } }

@@ -109,7 +109,7 @@ func (g *gateway) newScan(c *call) (s *scan, err error) {
 		return nil, err
 	}
 	if to < from {
-		return nil, invalid("from is %d and to is %d: from is the lowest ID and to the highest, in either order", from, to)
+		return nil, invalid("from is %d and to is %d: from is the lowest ID and to the highest, also with order=desc", from, to)
 	}
 	limit, err := c.number("limit", limitDefault, 1, transactionsMax)
 	if err != nil {

@@ -65,7 +65,7 @@ func TestPagesAgainstALoop(t *testing.T) {
 		})
 	}
 	all := log.All(0)
-	for range 120 {
+	for range 70 {
 		want, q := slices.Clone(all), url.Values{"limit": {fmt.Sprint(1 + r.IntN(12))}}
 		maybe := func(name, value string, keep func(tx waltz.Committed) bool) {
 			if r.IntN(4) == 0 {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 
+	"github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/sinks/internal/propose"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -71,6 +72,9 @@ func sampleOf(ctx context.Context, client *waltz.Client) (sample []waltz.Committ
 		for c, err := range client.Read(ctx, p.partition, p.first, p.last) {
 			if err != nil {
 				return nil, err
+			}
+			if c.Header == reaction.Header {
+				continue
 			}
 			c.Data = bytes.Clone(c.Data) // or it would keep its whole message in memory
 			if sample, room = append(sample, c), room-len(c.Data); room <= keep {

@@ -190,6 +190,19 @@ func TestAProposalHasTheNamesThatTheLogKnows(t *testing.T) {
 	require.Regexp(t, `(?s)kinds:\n    ordered:\n.*\n    7:\n`, string(text))
 }
 
+func TestRecordsOfReactionsAreLeftOut(t *testing.T) {
+	t.Parallel()
+	all, _ := logOf(`{"a":1}`, `waltz.reaction {"step":"claimed"}`)
+	require.Equal(t, []string{"day transactions", "2026-01-01 1"}, proposed(t, all[:1], nil, false).rebuild(all))
+
+	log := waltztest.New(t, 1)
+	log.Append(0, waltz.Transaction{Data: all[0].Data})
+	log.Append(0, waltz.Transaction{Header: txn.HeaderOf("waltz.reaction"), Data: all[1].Data})
+	text, err := Propose(t.Context(), log.Client(), ProposeOptions{Log: "waltz://log", DB: "sqlite:///r.db"})
+	require.NoError(t, err)
+	require.NotContains(t, string(text), "step")
+}
+
 func TestTheSampleIsSpreadOverTheLog(t *testing.T) {
 	for _, ends := range [][]waltz.ID{{-1}, {0}, {8005}, {19_999}, {20_000}, {1 << 40, -1, 3}, slices.Repeat([]waltz.ID{99_999}, 4096)} {
 		next, total, read := make([]waltz.ID, len(ends)), 0, 0

@@ -7,7 +7,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 )
 
-// ForServices returns a collector for services: for their decisions, their memory, and their tables as [New] has
+// ForServices returns a collector for services: for their decisions, their reactions, their memory, and their tables as [New] has
 // them. Register it once, in the place of that one.
 func ForServices(all ...*service.Service) prometheus.Collector {
 	c := &services{all: all, views: New()}
@@ -45,6 +45,19 @@ var ofMemory = []struct {
 	{ofService("missing_locks_total", "Changes whose transaction did not take the lock."), prometheus.CounterValue, func(s memory.Stats) int64 { return s.Unlocked }},
 }
 
+// ofReactions are the metrics that each reaction has.
+var ofReactions = []struct {
+	desc  *prometheus.Desc
+	kind  prometheus.ValueType
+	value func(service.ReactionStats) float64
+}{
+	{ofService("reaction_outcomes_total", "Tasks that this instance has brought to an outcome.", "reaction"), prometheus.CounterValue, func(s service.ReactionStats) float64 { return float64(s.Outcomes) }},
+	{ofService("reaction_failures_total", "Attempts that have failed.", "reaction"), prometheus.CounterValue, func(s service.ReactionStats) float64 { return float64(s.Failures) }},
+	{ofService("reactions_running", "Attempts that are running.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return float64(s.Running) }},
+	{ofService("reactions_set_aside", "Tasks that keep failing, and wait for an operator: see waltz reaction list.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return float64(s.SetAside) }},
+	{ofService("reaction_late_seconds", "Time since the oldest open task became due.", "reaction"), prometheus.GaugeValue, func(s service.ReactionStats) float64 { return s.Late.Seconds() }},
+}
+
 // Describe implements prometheus.Collector.
 func (c *services) Describe(to chan<- *prometheus.Desc) {
 	c.views.Describe(to)
@@ -52,6 +65,9 @@ func (c *services) Describe(to chan<- *prometheus.Desc) {
 		to <- d
 	}
 	for _, m := range ofMemory {
+		to <- m.desc
+	}
+	for _, m := range ofReactions {
 		to <- m.desc
 	}
 }
@@ -71,6 +87,11 @@ func (c *services) Collect(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstHistogram(durations, count, stats.Took.Seconds(), buckets, s.Name())
 		to <- prometheus.MustNewConstMetric(retries, prometheus.CounterValue, float64(stats.Retries), s.Name())
 		to <- prometheus.MustNewConstMetric(rested, prometheus.CounterValue, float64(stats.Rested), s.Name())
+		for _, r := range stats.Reactions {
+			for _, m := range ofReactions {
+				to <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(r), s.Name(), r.Name)
+			}
+		}
 		for _, m := range ofMemory {
 			var sum int64
 			for _, p := range stats.Memory {

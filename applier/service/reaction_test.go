@@ -426,3 +426,25 @@ func TestSandboxAdvances(t *testing.T) {
 	require.Equal(t, post.keys["a"][0], post.keys["a"][1])
 	require.Equal(t, began.Add(week+time.Hour-time.Second), b.Now)
 }
+
+// A restore has cut off an outcome in another partition, and has kept the claim that counts it.
+func TestRestoredLogRepeatsLostFollowUps(t *testing.T) {
+	s := onSQLite(t, 1).clocked()
+	claim := func(name string, number int64, settled waltz.ID) {
+		r := reaction.Record{Step: reaction.Claimed, Service: s.Name, Reaction: name, Claim: &reaction.Claim{
+			Number: number, Header: waltz.NewKind[lent]("lent").Header, Start: 0, Settled: settled, Log: "the ancestor",
+		}}
+		s.log.Append(0, waltz.Transaction{Header: reaction.Header, Key: reaction.Lane{Service: s.Name, Reaction: name}.ClaimKey(number), Data: r.Data()})
+	}
+	s.after(library, lent{"before the reaction"}, lent{"lost"})
+	claim("fine", 1, 1)
+	claim("announce", 1, 1)
+	var post postOffice
+	r := s.start(withLibrary(fine, post.effect())...)
+	r.put(lent{"new"})
+	s.log.Advance(week)
+	s.outcomes("fine", 2)
+	s.outcomes("announce", 1)
+	require.Equal(t, []string{"lost", "new"}, r.rows(1, `SELECT id FROM loans WHERE fined ORDER BY id`))
+	require.Equal(t, map[string]int{"new": 1}, post.calls(), "an effect's outcome is never cut off before its claim")
+}

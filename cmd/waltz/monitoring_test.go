@@ -125,6 +125,8 @@ func TestShippedQueriesMatchARealScrape(t *testing.T) {
 		pages = append(pages, "http://"+address+"/metrics")
 	}
 
+	pages = append(pages, serviceMetrics(t))
+
 	queries := shippedQueries(t)
 	require.EventuallyWithT(t, func(t *assert.CollectT) {
 		labels := map[string][]string{"up": nil} // by metric; Prometheus itself makes up, job and instance

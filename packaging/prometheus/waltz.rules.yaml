@@ -179,3 +179,10 @@ groups:
         annotations:
           summary: "View {{ $labels.view }} is more than a minute behind the log."
           runbook_url: *manual
+      - alert: WaltzReactionSetAside
+        expr: max by (job, service, reaction) (waltz_service_reactions_set_aside) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "Reaction {{ $labels.reaction }} of {{ $labels.service }} has tasks that are set aside: see waltz reaction list."
+          runbook_url: *manual

@@ -252,6 +252,16 @@ tests:
             exp_annotations: { summary: "View bank has dead letters.", runbook_url: *manual }
   - interval: 1m
     input_series:
+      - { series: 'waltz_service_reactions_set_aside{job="app",instance="a",service="shop",reaction="charge"}', values: 0x9 3x40 }
+    alert_rule_test:
+      - { alertname: WaltzReactionSetAside, eval_time: 10m }
+      - alertname: WaltzReactionSetAside
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: app, service: shop, reaction: charge, severity: warning }
+            exp_annotations: { summary: "Reaction charge of shop has tasks that are set aside: see waltz reaction list.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
       - { series: 'waltz_applier_lag_seconds{job="app",instance="a",view="bank",partition="0"}', values: 1x9 90x40 }
     alert_rule_test:
       - { alertname: WaltzViewBehind, eval_time: 10m }

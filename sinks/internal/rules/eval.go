@@ -15,6 +15,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
+	"github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 )
@@ -100,6 +101,9 @@ func (s *Sink) Evaluator() *Evaluator {
 
 // Measured is like Changes, and adds the time that it takes to a meter.
 func (e *Evaluator) Measured(tx Transaction, m *Meter) ([]Change, error) {
+	if e.leavesOut(tx) {
+		return nil, nil
+	}
 	begin := time.Now()
 	err := e.decode(tx)
 	decoded := time.Now()
@@ -113,10 +117,18 @@ func (e *Evaluator) Measured(tx Transaction, m *Meter) ([]Change, error) {
 
 // Changes returns the changes of a transaction, in their order. The error is an [*Error].
 func (e *Evaluator) Changes(tx Transaction) ([]Change, error) {
+	if e.leavesOut(tx) {
+		return nil, nil
+	}
 	if err := e.decode(tx); err != nil {
 		return nil, &Error{Code: CodeData, Err: err}
 	}
 	return e.evaluate(tx)
+}
+
+// leavesOut reports whether a transaction is the bookkeeping of a service's reactions. A sink reads that only if it names the kind.
+func (e *Evaluator) leavesOut(tx Transaction) bool {
+	return tx.Header == int32(reaction.Header) && e.sink.Headers == nil
 }
 
 // decode decodes the data of a transaction for each input that it belongs to.

@@ -1,0 +1,108 @@
+package main
+
+import (
+	"fmt"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+func newReactionList() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "Print the tasks that are set aside, and why",
+		Long: `Print the tasks that are set aside, with the position of their cause and their last error.
+
+The log knows which tasks these are, so every database of the service shows all of them.
+An error is only in the database of the instance that has had it, and is lost in a
+rebuild. A retry shows it again.`,
+		Example: `  waltz reaction list --db sqlite:///var/tmp/shop.db
+  waltz reaction list --db postgres://app@localhost/app --reaction charge --output json`,
+		Args: cobra.NoArgs,
+		RunE: runReactionList,
+	}
+	taskFlags(cmd)
+	cmd.Flags().Int("limit", 1000, "print at most this many tasks")
+	return cmd
+}
+
+type tasksResult struct {
+	Tasks []taskJSON `json:"tasks"`
+	More  bool       `json:"more"` // there are more than the limit
+}
+
+type taskJSON struct {
+	Service       string          `json:"service"`
+	Reaction      string          `json:"reaction"`
+	Partition     waltz.Partition `json:"partition"`
+	TransactionID waltz.ID        `json:"transaction_id"`
+	Retries       int             `json:"retries"` // by an operator
+	// These are missing if the database does not have the error.
+	Attempts int       `json:"attempts,omitzero"`
+	FailedAt time.Time `json:"failed_at,omitzero"`
+	Error    string    `json:"error,omitzero"`
+}
+
+func runReactionList(cmd *cobra.Command, _ []string) error {
+	limit, err := cmd.Flags().GetInt("limit")
+	if err != nil {
+		return err
+	}
+	if limit < 1 {
+		return usagef("--limit %d: want 1 or more", limit)
+	}
+	return onTasks(cmd, func(t *tasks) error {
+		out := tasksResult{Tasks: []taskJSON{}}
+		err := t.each(cmd.Context(), func(l reaction.Listed) bool {
+			if out.More = len(out.Tasks) == limit; !out.More {
+				out.Tasks = append(out.Tasks, taskJSON{l.Service, l.Reaction, l.Partition, l.ID, l.Round, l.Failure.Attempts, l.Failure.At, l.Failure.Error})
+			}
+			return !out.More
+		})
+		if err != nil {
+			return err
+		}
+		return printTasks(cmd, out)
+	})
+}
+
+func printTasks(cmd *cobra.Command, out tasksResult) error {
+	f, err := format(cmd)
+	if err != nil {
+		return err
+	}
+	if f == "json" {
+		return printObject(cmd, out)
+	}
+	if len(out.Tasks) == 0 {
+		_, err := fmt.Fprintln(cmd.OutOrStdout(), "no task is set aside")
+		return err
+	}
+	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "SERVICE\tREACTION\tPARTITION\tID\tRETRIES\tFAILED\tERROR")
+	for _, t := range out.Tasks {
+		failed, text := t.FailedAt.Format(time.RFC3339), oneLine(t.Error)
+		if t.FailedAt.IsZero() {
+			failed, text = "-", "(not in this database: a retry shows it)"
+		}
+		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%s\t%s\n", t.Service, t.Reaction, t.Partition, t.TransactionID, t.Retries, failed, text)
+	}
+	if out.More {
+		fmt.Fprintln(w, "there are more: raise --limit")
+	}
+	fmt.Fprintf(w, "\nWhen the error is mended: waltz reaction retry%s --log <address>%s --all\n", sameFlag(cmd, "db"), sameSelection(cmd))
+	return w.Flush()
+}
+
+// sameSelection repeats the flags that select tasks.
+func sameSelection(cmd *cobra.Command) string {
+	flags := sameFlag(cmd, "service") + sameFlag(cmd, "reaction")
+	if cmd.Flags().Changed("partition") {
+		flags += sameFlag(cmd, "partition")
+	}
+	return flags
+}

@@ -25,30 +25,30 @@ import (
 
 // The benchmarks of reactions use a log on the disk, and PostgreSQL.
 type (
-	purse    struct{ Balance int64 }
-	filled   struct{ Purse int64 }
+	till     struct{ Balance int64 }
+	filled   struct{ Till int64 }
 	moved    struct{ From, To, Amount int64 }
 	debited  moved
 	credited moved
 )
 
-const branches, pursesEach = 64, 100
+const branches, tillsEach = 64, 100
 
 var (
-	purses  = service.NewTable[int64, purse]("purses").PartitionBy(func(n int64) string { return strconv.FormatInt(n%branches, 10) })
+	tills   = service.NewTable[int64, till]("tills").PartitionBy(func(n int64) string { return strconv.FormatInt(n%branches, 10) })
 	payings = []service.Event{
-		service.Apply("filled", func(w *service.Writes, f filled) { purses.Put(w, f.Purse, purse{1 << 40}) }, purses),
-		service.Apply("moved", func(w *service.Writes, m moved) { addTo(w, m.From, -m.Amount); addTo(w, m.To, m.Amount) }, purses),
-		service.Apply("debited", func(w *service.Writes, m debited) { addTo(w, m.From, -m.Amount) }, purses),
-		service.Apply("credited", func(w *service.Writes, m credited) { addTo(w, m.To, m.Amount) }, purses),
+		service.Apply("filled", func(w *service.Writes, f filled) { tills.Put(w, f.Till, till{1 << 40}) }, tills),
+		service.Apply("moved", func(w *service.Writes, m moved) { addTo(w, m.From, -m.Amount); addTo(w, m.To, m.Amount) }, tills),
+		service.Apply("debited", func(w *service.Writes, m debited) { addTo(w, m.From, -m.Amount) }, tills),
+		service.Apply("credited", func(w *service.Writes, m credited) { addTo(w, m.To, m.Amount) }, tills),
 	}
 )
 
 func addTo(w *service.Writes, n, amount int64) {
-	purses.Update(w, n, func(p *purse) { p.Balance += amount })
+	tills.Update(w, n, func(p *till) { p.Balance += amount })
 }
 
-// benchBank runs a service with full purses, until stop is called.
+// benchBank runs a service with full tills, until stop is called.
 func benchBank(b *testing.B, partitions int, reactions ...service.Event) (_ *service.Service, stop func()) {
 	log, err := embedded.Open(b.Context(), embedded.Options{Dir: b.TempDir(), Partitions: partitions})
 	require.NoError(b, err)
@@ -62,7 +62,7 @@ func benchBank(b *testing.B, partitions int, reactions ...service.Event) (_ *ser
 	ctx, cancel := context.WithCancel(b.Context())
 	var running sync.WaitGroup
 	running.Go(func() { assert.NoError(b, s.Run(ctx)) })
-	decideMany(b, s, branches*pursesEach, func(d *service.Decision, i int64) error { return d.Put(filled{i}) })
+	decideMany(b, s, branches*tillsEach, func(d *service.Decision, i int64) error { return d.Put(filled{i}) })
 	return s, func() {
 		cancel()
 		running.Wait()
@@ -90,12 +90,12 @@ func decideMany(b *testing.B, s *service.Service, n int64, decide func(d *servic
 func paying(across bool) func(*service.Decision, int64) error {
 	return func(d *service.Decision, i int64) error {
 		r := rand.New(rand.NewPCG(uint64(i), 1))
-		m := moved{r.Int64N(branches * pursesEach), 0, 1 + r.Int64N(100)}
-		if m.To = (m.From + branches*(1+r.Int64N(pursesEach-1))) % (branches * pursesEach); across {
-			m.To = (m.To + 1 + r.Int64N(branches-1)) % (branches * pursesEach)
-			return putIf(d, rowOf(d, purses, m.From).Balance >= m.Amount, debited(m))
+		m := moved{r.Int64N(branches * tillsEach), 0, 1 + r.Int64N(100)}
+		if m.To = (m.From + branches*(1+r.Int64N(tillsEach-1))) % (branches * tillsEach); across {
+			m.To = (m.To + 1 + r.Int64N(branches-1)) % (branches * tillsEach)
+			return putIf(d, rowOf(d, tills, m.From).Balance >= m.Amount, debited(m))
 		}
-		return putIf(d, rowOf(d, purses, m.From).Balance >= m.Amount, m)
+		return putIf(d, rowOf(d, tills, m.From).Balance >= m.Amount, m)
 	}
 }
 
@@ -121,7 +121,7 @@ func BenchmarkTransfersAcrossPartitions(b *testing.B) {
 		within, across, ratios = append(within, w), append(across, a), append(ratios, a/w)
 	}
 	require.NoError(b, s.Read(b.Context(), func(ctx context.Context, v service.View) error {
-		return v.QueryRow(ctx, fmt.Sprintf(`SELECT 1 FROM purses HAVING sum(balance) = %d`, branches*pursesEach<<40)).Scan(new(int))
+		return v.QueryRow(ctx, fmt.Sprintf(`SELECT 1 FROM tills HAVING sum(balance) = %d`, branches*tillsEach<<40)).Scan(new(int))
 	}))
 	b.ReportMetric(bench.Quantile(within, 50), "within/s")
 	b.ReportMetric(bench.Quantile(across, 50), "across/s")

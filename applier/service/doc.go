@@ -15,6 +15,9 @@
 // decision never depends on something that another one has changed in the meantime. If that happens, the log
 // refuses the transaction, and the decision is made again. You don't choose any locks.
 //
+// A decision changes nothing outside of the log. What must happen after a commit is a reaction: see [Effect] for calls to the
+// outside, and [Then] for timers and steps across partitions.
+//
 // For tables with your own SQL, declare what decisions read with [NewEntity], and the kinds with [On].
 // One service can have both sorts of tables.
 //

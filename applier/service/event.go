@@ -120,7 +120,7 @@ func OnKind[T any](kind waltz.Kind[T], apply func(ctx context.Context, tx Tx, va
 
 // Ignore says that the service leaves out a kind of transaction on purpose. That must be said of a kind that the service
 // itself has appended or applied, and of one with which another service changes a table that this one has, too. All others
-// are left out anyway.
+// are left out anyway. It also takes the name of a reaction that the service has dropped.
 func Ignore(kind string) Event { return Event{name: kind, header: txn.HeaderOf(kind), ignored: true} }
 
 // IgnoreHeader is like [Ignore], for a kind whose header does not come from its name.

@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/reactor"
 	records "github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -128,6 +129,13 @@ func (r *reactions) Index(ctx context.Context, read func(context.Context, *recor
 		}
 		return read(ctx, x)
 	})
+}
+
+// Lacks implements reactor.Host. It only warns, because a rollback must be able to start.
+func (r *reactions) Lacks(name string) {
+	if !r.s.events.ignored[txn.HeaderOf(name)] {
+		r.s.warnOnce(warning{"missing reaction", name}, "the service has had a reaction that this program lacks, so its open tasks wait: if it was renamed, keep the old name; to drop it on purpose, name it in Ignore", "reaction", name)
+	}
 }
 
 // StoreFailure implements reactor.Host.

@@ -82,6 +82,20 @@ func (x *Index) LastClaim(ctx context.Context, l Lane) (txn.ID, error) {
 	return last, err
 }
 
+// Names returns the reactions that have ever begun in a partition.
+func (x *Index) Names(ctx context.Context, p txn.Partition) (all []string, err error) {
+	prefix := claimPrefix + x.service + ":"
+	for from := prefix; from != "" && err == nil; {
+		at := from
+		from = ""
+		err = x.between(ctx, x.numbers[p], at, prefix+beyond, "ORDER BY business_key LIMIT 1", func(key string, _ txn.ID) {
+			name, _, _ := strings.Cut(key[len(prefix):], ":")
+			all, from = append(all, name), max(key+" ", prefix+name+":"+beyond)
+		})
+	}
+	return all, err
+}
+
 // Rounds says how many rounds of attempts have ended for some tasks: one for each time that it was set aside. With an outcome,
 // it is [Ended].
 type Rounds map[Task]int

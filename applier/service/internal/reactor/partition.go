@@ -70,12 +70,21 @@ func (p *partition) start(ctx context.Context, end waltz.ID) error {
 		return err
 	}
 	last := make([]waltz.ID, len(p.lanes))
+	var known []string
 	err := p.Host.Index(ctx, func(ctx context.Context, x *reaction.Index) (err error) {
+		if p.number == 0 {
+			known, err = x.Names(ctx, 0)
+		}
 		for i := 0; i < len(last) && err == nil; i++ {
 			last[i], err = x.LastClaim(ctx, p.lanes[i].Lane)
 		}
 		return err
 	})
+	for _, name := range known {
+		if !slices.ContainsFunc(p.lanes, func(l *lane) bool { return l.Name == name }) {
+			p.Host.Lacks(name)
+		}
+	}
 	for i := 0; i < len(last) && err == nil; i++ {
 		l, c := p.lanes[i], reaction.Claim{}
 		if last[i] == waltz.None {

@@ -37,6 +37,8 @@ type Host interface {
 	// WaitFor waits until the index has a transaction.
 	WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error
 	Index(ctx context.Context, read func(context.Context, *reaction.Index) error) error
+	// Lacks is told of a reaction that the log has, and Options.Reactions does not.
+	Lacks(name string)
 	// StoreFailure is reaction.StoreFailure.
 	StoreFailure(ctx context.Context, t reaction.Task, f *reaction.Failure) error
 }

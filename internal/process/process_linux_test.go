@@ -73,3 +73,13 @@ func TestRunsIn(t *testing.T) {
 	require.True(t, c.Kill())
 	require.False(t, RunsIn(c.Pid(), link))
 }
+
+// A process that has ended never seems to run again, while its parent waits for it.
+func TestGone(t *testing.T) {
+	for s, want := range map[status]bool{
+		{state: "S", threads: 1}: false, {state: "Z", threads: 2}: false,
+		{state: "Z", threads: 1}: true, {state: "X", threads: 1}: true, {state: "X"}: true, {}: true,
+	} {
+		require.Equal(t, want, s.gone(), s)
+	}
+}

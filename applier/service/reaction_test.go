@@ -355,19 +355,20 @@ func TestEffectThatIgnoresItsContextIsSetAside(t *testing.T) {
 
 func TestDeadLetterCausesNothing(t *testing.T) {
 	s := onSQLite(t, 1).clocked()
-	var post postOffice
+	post := postOffice{reply: func(context.Context, lent) (any, error) { return nil, nil }}
 	r := s.start(withLibrary(post.effect().With(service.ReactionOptions{Attempts: 1}))...)
 	r.put(lent{"first"})
 	s.raw(0, "lent", `{"Book":"without its lock"}`)
 	s.raw(0, "lent", `not JSON`)
+	s.raw(0, "lent", `{"Book":"again"}`, waltz.LockName("loans").Text("again"))
+	s.raw(0, "lent", `{"Book":"again"}`, waltz.LockName("loans").Text("again")) // only the tables can tell that it fails
 	s.raw(0, "lent", `{"Book":"foreign"}`, waltz.LockName("loans").Text("foreign"))
-	s.outcomes("announce", 2)
-	soon(t, "both are set aside", func() bool { return len(s.logged("waltz.aside:")) == 2 })
+	soon(t, "all are settled", func() bool { return len(s.logged("waltz.aside:"))+len(s.logged("waltz.done:")) == 6 })
 	require.Contains(t, r.logged(), "is a dead letter")
 	s.sql(`UPDATE waltz_dead_letters SET state = 'discarded'`)
 	s.ask(reaction.Retry, "announce")
-	s.outcomes("announce", 4)
-	require.Equal(t, map[string]int{"first": 1, "foreign": 1}, post.calls())
+	s.outcomes("announce", 6)
+	require.Equal(t, map[string]int{"first": 1, "again": 1, "foreign": 1}, post.calls())
 }
 
 func TestReactionsWithOwnSQLAndWithoutMemory(t *testing.T) {

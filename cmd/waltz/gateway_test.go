@@ -88,7 +88,7 @@ func TestGatewaysOfALogWithRoles(t *testing.T) {
 	d := newTrial(t, "--gateway")
 	shop, nobody := d.webCaller(t, d.token(t, "shop", "--read", "0", "--append", "0")), d.webCaller(t, "")
 	dev, stopDev := serveHere(t, d.as("server", "dev", "--dir", t.TempDir(), "--listen", "127.0.0.1:0", "--http-listen", "127.0.0.1:0", "--policy", d.file("policy.yaml"))...)
-	gateway := []string{"gateway", "--log", dev["address"].(string), "--http-listen", "127.0.0.1:0"}
+	gateway := []string{"gateway", "--log", dev["address"].(string), "--http-listen", "127.0.0.1:0", "--timeout", "1m"}
 	guarded, stopGuarded := serveHere(t, d.as("gateway", append(gateway, "--policy", d.file("policy.yaml"))...)...)
 	sidecar, _ := serveHere(t, d.as("reader", append(gateway, "--http-trust-loopback")...)...)
 
@@ -127,7 +127,7 @@ func TestGatewaysOfALogWithRoles(t *testing.T) {
 
 	// A stop does not wait for feeds.
 	health := strings.TrimSuffix(sidecar["metrics"].(string), "/metrics")
-	require.Regexp(t, "^200 ", nobody.ask("GET", health, "/healthz", ""))
+	require.Eventually(t, func() bool { return strings.HasPrefix(nobody.ask("GET", health, "/healthz", ""), "200") }, processGiveUp, 50*time.Millisecond)
 	feeds := io.MultiReader(follow(shop, guarded["url"]), follow(shop, dev["url"]))
 	stopGuarded()
 	stopDev()

@@ -65,6 +65,9 @@ func newTheatre(t *testing.T) *theatre {
 	th.relay = relay.URL
 	th.gateway.launch()
 	th.service.launch()
+	for _, i := range []*instance{th.gateway, th.service} {
+		require.Equal(t, http.StatusNotFound, final(ctx, t, []*instance{i}, "GET", "/seats/none", "", "").status)
+	}
 	th.startPython()
 	return th
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -74,8 +75,10 @@ func httpTLS(cmd *cobra.Command) waltz.TLS {
 
 // checkHTTP refuses flags that look protected, but would leave the HTTP port open.
 func checkHTTP(cmd *cobra.Command) error {
-	if f := cmd.Flag("http-listen"); f == nil || f.Value.String() == "" {
+	if f := cmd.Flag("http-listen"); f == nil {
 		return nil
+	} else if f.Value.String() == "" {
+		return checkNoHTTP(cmd)
 	}
 	own, hasPolicy := ownHTTPTLS(cmd), cmd.Flag("policy").Value.String() != ""
 	trusted, _ := cmd.Flags().GetBool(trustLoopback) // false for dev, which lacks the flag
@@ -96,6 +99,17 @@ func checkHTTP(cmd *cobra.Command) error {
 			remedy = append(remedy, "allow that with --"+trustLoopback)
 		}
 		return usagef("--http-listen would let every program of this machine use the log without a certificate: %s", strings.Join(remedy, ", or "))
+	}
+	return nil
+}
+
+// checkNoHTTP refuses flags that would have no effect without --http-listen. The variables WALTZ_DB and
+// WALTZ_SINK may be meant for another command.
+func checkNoHTTP(cmd *cobra.Command) error {
+	for _, name := range []string{"db", "sink"} {
+		if cmd.Flag(name).Changed && os.Getenv(config.Variable(name)) == "" {
+			return usagef("--%s is for the console, which needs --http-listen", name)
+		}
 	}
 	return nil
 }

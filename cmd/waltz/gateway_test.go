@@ -149,6 +149,7 @@ func TestNoFlagsLeaveHTTPOpenInSilence(t *testing.T) {
 		"DEV --http-listen :0":                                        "other machines could reach",
 		"GATEWAY --http-listen 0.0.0.0:0":                             "other machines could reach",
 		"GATEWAY --http-listen :0 TLS --http-trust-loopback":          "other machines could reach",
+		"DEV --db sqlite:///views.db":                                 "needs --http-listen",
 		"DEV HERE TLS":                                                "without a certificate: add --policy\n",
 		"GATEWAY HERE TLS":                                            "or allow that with --http-trust-loopback",
 		"GATEWAYPARAMETERS HERE":                                      "or allow that with --http-trust-loopback",

@@ -92,6 +92,9 @@ func takesAddress(f *flag) bool {
 // otherArgs returns the arguments of a command's example, without f and without optional
 // flags that take an address.
 func otherArgs(cmd *cobra.Command, f *flag) (args []string) {
+	if cmd.Name() == "gateway" { // with a log that answers, it would serve until it is stopped
+		return []string{"gateway", "--log", "file:///dev/null/log", "--http-listen", "127.0.0.1:0", "--timeout", "50ms"}
+	}
 	line, _, _ := strings.Cut(cmd.Example, "\n")
 	example := exampleArgs(line)
 	for i := 0; i < len(example); i++ {

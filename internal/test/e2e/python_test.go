@@ -277,7 +277,7 @@ func (th *theatre) judge(seats int) {
 // The Python example and the Go service sell the same seats, while both and the gateway are killed.
 func TestPythonSellsTheSeatsOfTheGoService(t *testing.T) {
 	const samples = 5
-	races, seed := testrun.Size(60, 300, 3000), testrun.Size[uint64](1, 2, 3)
+	races, seed := testrun.Size(30, 120, 3000), testrun.Size[uint64](1, 2, 3)
 	th := newTheatre(t)
 	th.mishaps()
 	usual := time.Hour

@@ -209,6 +209,7 @@ func newReader(t *testing.T) *reader {
 	gateway := dbtest.FreeAddress(t)
 	r.replaced = []string{
 		"127.0.0.1:8080", dbtest.FreeAddress(t), "127.0.0.1:8081", dbtest.FreeAddress(t), "127.0.0.1:7171", dbtest.FreeAddress(t),
+		"127.0.0.1:8082", dbtest.FreeAddress(t),
 		"127.0.0.1:7180", gateway, "localhost:7180", strings.Replace(gateway, "127.0.0.1", "localhost", 1),
 		"/tmp/waltz", files, "/var/tmp", files, "bin/waltz", r.tools + "/waltz", "bin/ledger", r.tools + "/ledger",
 	}

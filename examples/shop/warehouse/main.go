@@ -26,6 +26,15 @@ func delivered(i *item, pieces int64) { i.Left += pieces; i.Delivered += pieces 
 func ordered(i *item, pieces int64)   { i.Left -= pieces; i.Ordered += pieces }
 func moved(i *item, pieces int64)     { i.Left -= pieces; i.Moved += pieces }
 
+var events = append(stock.Events(items, delivered, ordered, moved),
+	service.Apply("reserved", func(w *service.Writes, r stock.Reserved) {
+		items.Update(w, r.Item, func(i *item) { ordered(i, r.Pieces) })
+	}, items),
+	service.Apply("released", func(w *service.Writes, r stock.Released) {
+		items.Update(w, r.Item, func(i *item) { ordered(i, -r.Pieces) })
+	}, items),
+)
+
 // deliver takes in pieces.
 func deliver(d *service.Decision, in stock.Delivered) error {
 	if in.Item < 1 || in.Pieces < 1 || in.Pieces > 1_000_000 {
@@ -56,8 +65,7 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	s, err := service.Open(ctx, service.Options{Name: "warehouse", Log: *address, Database: mysql.At(*db)},
-		stock.Events(items, delivered, ordered, moved)...)
+	s, err := service.Open(ctx, service.Options{Name: "warehouse", Log: *address, Database: mysql.At(*db)}, events...)
 	if err != nil {
 		log.Fatal(err)
 	}

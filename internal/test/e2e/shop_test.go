@@ -12,9 +12,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/internal/test/dbtest"
-	"github.com/waltz-log/waltz/internal/torture/history"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -23,6 +23,7 @@ type shopRun struct {
 	testing.TB
 	ctx               context.Context
 	orders, warehouse []*instance
+	piecesMax         int
 
 	mu        sync.Mutex
 	committed map[place]shopRequest // by the answer
@@ -41,15 +42,30 @@ type shopRequest struct{ key, path, body string }
 // about the last pieces.
 const shopItems = 4
 
-// instances returns two instances of a service, which share a database.
-func (r *shopRun) instances(service, log, db string) (all []*instance) {
-	for range 2 {
-		addr := dbtest.FreeAddress(r)
-		all = append(all, &instance{t: r, name: service, url: "http://" + addr, argv: []string{
-			command(r, "./examples/shop/"+service), "-log", log, "-db", db, "-listen", addr,
-		}})
+// example returns an instance of a program in the folder examples. It is not started yet.
+func example(t testing.TB, name string, args ...string) *instance {
+	addr := dbtest.FreeAddress(t)
+	return &instance{t: t, name: name, url: "http://" + addr, argv: append([]string{command(t, "./examples/"+name), "-listen", addr}, args...)}
+}
+
+// twoOf starts two instances of an example.
+func twoOf(t testing.TB, name string, args ...string) []*instance {
+	all := []*instance{example(t, name, args...), example(t, name, args...)}
+	for _, i := range all {
+		i.launch()
 	}
 	return all
+}
+
+// terminate stops instances in order.
+func terminate(t testing.TB, all ...*instance) {
+	http.DefaultClient.CloseIdleConnections()
+	for _, i := range all {
+		require.NoError(t, i.process.Signal(syscall.SIGTERM))
+	}
+	for _, i := range all {
+		i.process.wait(t)
+	}
 }
 
 // send sends a request until there is a final answer. It returns false if it was declined.
@@ -68,8 +84,11 @@ func (r *shopRun) send(req shopRequest) (at place, committed bool) {
 }
 
 func (r *shopRun) request(n int64) {
-	path := []string{"/deliveries", "/deliveries", "/moves", "/orders", "/orders", "/orders", "/orders", "/orders"}[rand.IntN(8)]
-	req := shopRequest{fmt.Sprint(n), path, fmt.Sprintf(`{"Item":%d,"Pieces":%d}`, 1+rand.IntN(shopItems), 1+rand.IntN(4))}
+	path, order := []string{"/deliveries", "/deliveries", "/moves", "/orders", "/orders", "/orders", "/orders", "/orders"}[rand.IntN(8)], ""
+	if path == "/orders" {
+		order = fmt.Sprintf(`"Order":%d,`, n)
+	}
+	req := shopRequest{fmt.Sprint(n), path, fmt.Sprintf(`{"Item":%d,%s"Pieces":%d}`, 1+rand.IntN(shopItems), order, 1+rand.IntN(r.piecesMax))}
 	at, committed := r.send(req)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -81,66 +100,44 @@ func (r *shopRun) request(n int64) {
 	r.committed[at] = req
 }
 
-// replay checks that the log has the transactions that were answered, and no others. It returns how
-// many pieces of each item were delivered, ordered and moved. At no time were there less than none.
-func (r *shopRun) replay(logs map[waltz.Partition][]history.Entry) map[int64]shopShelf {
-	items, count := map[int64]shopShelf{}, 0
-	for p, log := range logs {
-		for _, e := range log {
-			req := r.committed[place{p, e.ID}]
-			require.Equal(r, req.body, string(e.Data), "transaction %d of partition %d", e.ID, p)
-			service := "warehouse"
-			if req.path == "/orders" {
-				service = "orders"
-			}
-			require.Equal(r, service+" POST "+req.path+":"+req.key, e.Key)
-			var moved struct{ Item, Pieces int64 }
-			require.NoError(r, json.Unmarshal(e.Data, &moved))
-			s := items[moved.Item]
-			switch req.path {
-			case "/deliveries":
-				s.Delivered += moved.Pieces
-			case "/orders":
-				s.Ordered += moved.Pieces
-			case "/moves":
-				s.Moved += moved.Pieces
-			}
-			s.Left = s.Delivered - s.Ordered - s.Moved
-			require.GreaterOrEqual(r, s.Left, int64(0), "item %d was sold twice by transaction %d of partition %d", moved.Item, e.ID, p)
-			items[moved.Item] = s
-			count++
-		}
-	}
-	require.Len(r, r.committed, count)
-	return items
-}
-
-// shopShelf is what the warehouse tells about an item.
-type shopShelf struct{ Left, Delivered, Ordered, Moved int64 }
-
-// get asks an instance for an item. The answer has everything that was committed before.
-func (r *shopRun) get(i *instance, item int64, value any) {
-	got := callHTTP(r.ctx, "GET", fmt.Sprintf("%s/items/%d", i.url, item), "", "")
+// get asks an instance. The answer has everything that was committed before.
+func (r *shopRun) get(i *instance, value any, path string, args ...any) {
+	got := final(r.ctx, r, []*instance{i}, "GET", fmt.Sprintf(path, args...), "", "")
 	require.Equal(r, http.StatusOK, got.status, got.text)
 	require.NoError(r, json.Unmarshal([]byte(got.text), value))
 }
 
+// checkStock checks that the log has the requests that were answered, and no others, and that each instance agrees with it.
+func (r *shopRun) checkStock(b *shopBooks) {
+	b.read()
+	require.Equal(r, r.committed, b.requests)
+	for item, want := range b.shelves {
+		for _, i := range r.orders {
+			var got struct{ Left int64 }
+			r.get(i, &got, "/items/%d", item)
+			require.Equal(r, want.Left, got.Left, "item %d of the orders service", item)
+		}
+		for _, i := range r.warehouse {
+			var shelf shopShelf
+			r.get(i, &shelf, "/items/%d", item)
+			require.Equal(r, *want, shelf, "item %d of the warehouse", item)
+		}
+	}
+}
+
 // TestShop runs the two services of examples/shop, one on PostgreSQL and one on MariaDB, while
 // services and the log are killed. Both decide on the same few items. Nothing may be sold twice, each
-// request is done once, and both databases agree with the log.
+// request is done once, and both databases agree with the log. TestShopPayments judges the reactions.
 func TestShop(t *testing.T) {
 	requests, name := sized(600, 2000, 100_000, "requests")
 	t.Run(name, func(t *testing.T) {
 		log := newServer(t, 2)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*patience()) // for all requests, and their repeats
 		defer cancel()
-		r := &shopRun{TB: t, ctx: ctx, committed: map[place]shopRequest{}}
-		r.orders = r.instances("orders", log.url(), servers.PostgreSQL(t).NewDatabase(t))
-		r.warehouse = r.instances("warehouse", log.url(), servers.MariaDB(t).NewDatabase(t))
-		all := append(r.orders[:2:2], r.warehouse...)
-		for _, i := range all {
-			i.launch()
-		}
+		r := &shopRun{TB: t, ctx: ctx, piecesMax: 4, committed: map[place]shopRequest{}}
+		provider := startProvider(t, "-fail", "0")
+		r.orders = twoOf(t, "shop/orders", "-log", log.url(), "-db", servers.PostgreSQL(t).NewDatabase(t), "-provider", provider.url, "-hold", "1000h")
+		r.warehouse = twoOf(t, "shop/warehouse", "-log", log.url(), "-db", servers.MariaDB(t).NewDatabase(t))
 		defer http.DefaultClient.CloseIdleConnections()
 
 		var done atomic.Int64
@@ -169,28 +166,18 @@ func TestShop(t *testing.T) {
 		t.Logf("%d committed, %d declined", len(r.committed), r.declined)
 		require.NotEmpty(t, r.committed)
 		require.NotZero(t, r.declined)
+		var repeats errgroup.Group
+		repeats.SetLimit(16)
 		for at, req := range r.committed {
-			again, committed := r.send(req)
-			require.True(t, committed)
-			require.Equal(t, at, again)
+			repeats.Go(func() error {
+				if again, committed := r.send(req); !committed || again != at {
+					return fmt.Errorf("%v was at %v, and its repeat at %v", req, at, again)
+				}
+				return nil
+			})
 		}
-
-		for item, want := range r.replay(log.logs()) {
-			for _, i := range r.orders {
-				var got struct{ Left int64 }
-				r.get(i, item, &got)
-				require.Equal(t, want.Left, got.Left, "item %d in PostgreSQL", item)
-			}
-			for _, i := range r.warehouse {
-				var shelf shopShelf
-				r.get(i, item, &shelf)
-				require.Equal(t, want, shelf, "item %d in MariaDB", item)
-			}
-		}
-		http.DefaultClient.CloseIdleConnections()
-		for _, i := range all {
-			require.NoError(t, i.process.Signal(syscall.SIGTERM))
-			i.process.wait(t)
-		}
+		require.NoError(t, repeats.Wait())
+		r.checkStock(newShopBooks(t, log.url()))
+		terminate(t, append(r.orders, r.warehouse...)...)
 	})
 }

@@ -69,7 +69,6 @@ func (c *Client) ReportedHighWaterMarks(ctx context.Context) map[Partition]ID {
 		calls.Go(func() {
 			d := c.router.askOne(ctx, l.addr, l.api)
 			if d.err != nil {
-				c.router.kick() // the partitions may have moved
 				return
 			}
 			mu.Lock()
@@ -82,5 +81,8 @@ func (c *Client) ReportedHighWaterMarks(ctx context.Context) map[Partition]ID {
 		})
 	}
 	calls.Wait()
+	if len(marks) < c.Partitions() {
+		c.router.kick() // the others may have moved, or have got an owner
+	}
 	return marks
 }

@@ -5,6 +5,7 @@
 #   scripts/check.sh            all parts
 #   scripts/check.sh alerts     the rules for Prometheus, with promtool
 #   scripts/check.sh s3         backups on SeaweedFS
+#   scripts/check.sh browser    the console, in headless Chromium
 #   scripts/check.sh long       long tests and longer forms, with the race detector in their processes
 #   scripts/check.sh servers    MySQL 8.4, PostgreSQL 18, and the MySQL of scripts/get-mysql.sh
 set -euo pipefail
@@ -62,11 +63,20 @@ s3() {
 	fi
 }
 
+browser() {
+	step "the console in Chromium"
+	if scripts/install-deps.sh browser; then
+		WALTZ_NO_RACE=1 scripts/test.sh -tags browser -count 1 -run Browser ./internal/gateway/console
+	else
+		untested+=", the console in a browser"
+	fi
+}
+
 echo "bank rows: ${WALTZ_TEST_BANK_DIR:-generated, because WALTZ_TEST_BANK_DIR is not set}"
 case ${1:-} in
-alerts | s3 | long | servers) "$1" ;;
-"") alerts; s3; long; servers ;;
-*) echo "usage: $0 [alerts|s3|long|servers]" >&2; exit 2 ;;
+alerts | s3 | browser | long | servers) "$1" ;;
+"") alerts; s3; browser; long; servers ;;
+*) echo "usage: $0 [alerts|s3|browser|long|servers]" >&2; exit 2 ;;
 esac
 step "done"
 [ -z "$untested" ] || echo "NOT tested, because a program could not be had (see above): ${untested#, }"

@@ -2,6 +2,7 @@
 # Installs the programs that the tests need: a C compiler (for the race detector),
 # PostgreSQL, PgBouncer, MariaDB, ZooKeeper, Python and curl. If it can't install them, it
 # says what to install.
+# With the argument browser, it also installs Chromium, for the tests of the console.
 #
 # The tests start their own servers, on free ports and in temporary folders. So this script
 # starts and enables no services, and services that are running go on.
@@ -20,12 +21,20 @@ have_mariadb || need+=(mariadb-server)
 have_zookeeper || need+=(zookeeper)
 python3 -c 'import sqlite3, http.client' 2>/dev/null || need+=(python3)
 command -v curl >/dev/null || need+=(curl)
+if [ "${1:-}" = browser ]; then
+	command -v chromium >/dev/null && command -v chromedriver >/dev/null || need+=(chromium chromium-driver fonts-dejavu-core)
+fi
 [ ${#need[@]} -gt 0 ] || exit 0
 
 fail() {
 	printf '%s\n' "$@" >&2
 	exit 1
 }
+
+# Ubuntu has no such packages, only a snap.
+if [[ " ${need[*]} " == *" chromium "* ]] && ! grep -qx 'ID=debian' /etc/os-release 2>/dev/null; then
+	fail "The tests of the console need chromium and chromedriver in PATH. Install them, then run this again."
+fi
 
 command -v apt-get >/dev/null || fail \
 	"The tests need, and this system has no apt-get to install it with: ${need[*]}" \

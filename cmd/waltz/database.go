@@ -103,7 +103,12 @@ func blameSchema(ctx context.Context, addr string, err error) error {
 	if _, usage := errors.AsType[*usageError](err); err == nil || usage {
 		return err
 	}
-	if has, known, failed := viewdb.Schema(ctx, addr); failed == nil && has > 0 && has < known {
+	var has, known int64
+	failed := viewdb.With(addr, func(db viewdb.DB) (err error) {
+		has, known, err = db.Schema(ctx)
+		return err
+	})
+	if failed == nil && has > 0 && has < known {
 		return fmt.Errorf("%w; Waltz's tables are those of an earlier release: stop its programs, and run %s", err, viewdb.MigrateUp(addr))
 	}
 	return err

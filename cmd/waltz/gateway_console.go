@@ -11,6 +11,8 @@ import (
 
 	"github.com/waltz-log/waltz/internal/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/gateway/console"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
+	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/internal/shell"
 	"github.com/waltz-log/waltz/sinks"
 )
@@ -63,11 +65,14 @@ func checkConsoleSink(file string) (string, error) {
 }
 
 // consoleHandler returns what serves all paths outside /v1/.
-func consoleHandler(o console.Options, log servedLog) http.Handler {
+func consoleHandler(cmd *cobra.Command, o console.Options, log servedLog) http.Handler {
 	o.Client = log.client
 	if isShared(log.address) {
 		flag, address, _ := strings.Cut(metadataArgs(log.address), " ")
 		o.ClusterFlags = flag + " " + shell.Quote(address)
+	}
+	if _, plain, err := secure.FromAddress(log.address); err == nil && safeurl.Show(plain) == plain {
+		o.LogFlags = "--log " + shell.Quote(log.address) + sameTLS(cmd)
 	}
 	return console.New(o)
 }

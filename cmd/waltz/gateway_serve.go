@@ -63,7 +63,7 @@ func listenHTTP(cmd *cobra.Command) (*httpProcess, error) {
 func (p *httpProcess) serve(cmd *cobra.Command, log servedLog) (stop func() error) {
 	mux := http.NewServeMux()
 	mux.Handle("/v1/", gateway.New(log.client, gatewayOptions(cmd, p.server.Stopping())))
-	mux.Handle("/", consoleHandler(p.console, log))
+	mux.Handle("/", consoleHandler(cmd, p.console, log))
 	p.server.Serve(mux)
 	return func() error {
 		ctx, cancel, err := drainContext(cmd)

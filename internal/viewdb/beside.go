@@ -15,8 +15,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/safeurl"
-	"github.com/waltz-log/waltz/internal/sqldb"
-	"github.com/waltz-log/waltz/migrations"
+	"github.com/waltz-log/waltz/internal/sqltable"
 )
 
 // Place is a file, a schema or a database in which a service keeps a Version above 1.
@@ -29,14 +28,13 @@ type Place struct {
 // Beside returns the places beside a database that have the name of a version, in ascending order.
 // They may be empty, or belong to somebody else.
 func Beside(ctx context.Context, address string) (all []Place, err error) {
-	dialect, err := sqldb.DialectOf(address)
-	if err != nil {
-		return nil, err
-	}
-	if dialect == migrations.SQLite {
+	if sqlite.IsURL(address) {
 		all, err = filesBeside(address)
 	} else {
-		all, err = schemasBeside(ctx, address, dialect)
+		err = With(address, func(db DB) (err error) {
+			all, err = db.schemasBeside(ctx, address)
+			return err
+		})
 	}
 	slices.SortFunc(all, func(a, b Place) int { return cmp.Compare(a.Version, b.Version) })
 	return all, err
@@ -66,23 +64,23 @@ func filesBeside(address string) (all []Place, _ error) {
 	return all, nil
 }
 
-func schemasBeside(ctx context.Context, address string, dialect migrations.Dialect) (all []Place, _ error) {
+func (db DB) schemasBeside(ctx context.Context, address string) (all []Place, _ error) {
 	base, err := safeurl.Parse(address)
 	if err != nil {
 		return nil, err
 	}
 	query := "SELECT COALESCE(DATABASE(), ''), schema_name FROM information_schema.schemata"
-	if dialect == migrations.Postgres {
+	if db.Dialect == sqltable.PostgreSQL {
 		query = "SELECT coalesce(left(current_schema(), 50), ''), nspname::text FROM pg_namespace"
 	}
-	err = eachRow(ctx, address, query, func(rows *sql.Rows) error {
+	err = db.each(ctx, query, func(rows *sql.Rows) error {
 		var own, name string
 		if err := rows.Scan(&own, &name); err != nil {
 			return err
 		}
 		u := *base
 		switch version, is := versionOf(name, own); {
-		case is && dialect == migrations.Postgres:
+		case is && db.Dialect == sqltable.PostgreSQL:
 			q := u.Query()
 			q.Del("schema")
 			q.Del("currentSchema")

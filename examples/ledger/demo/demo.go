@@ -212,9 +212,10 @@ What to try next:
 		return err
 	}
 	_, err = fmt.Fprintf(c.OutOrStdout(), `
-To see the log and the view in the console, run this and open http://127.0.0.1:7180/ in a browser:
+The console shows the log and the view. There, the lock debits:%d gives the payments of one account.
+Run this, and open http://127.0.0.1:7180/ in a browser:
   %s gateway --log %s --db %s
-`, word(waltz), word(view.Redacted(f.log)), word(shown))
+`, w.base+1, word(waltz), word(view.Redacted(f.log)), word(shown))
 	return err
 }
 

@@ -38,7 +38,8 @@ var ErrOldServer = errors.New("the server is of an earlier release")
 var errNoServer = errors.New("no server answers")
 
 // DialOption returns the option with which the client must be dialled. The observer then knows
-// each connection on which a call was answered.
+// each connection on which a call was answered. A client closes that of its first question, and makes the
+// next one only for a call. So if no server answers, let the client make a call, and ask again.
 func (o *Observer) DialOption() grpc.DialOption {
 	return grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, request, answer any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
 		err := invoke(ctx, method, request, answer, conn, options...)

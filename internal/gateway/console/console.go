@@ -6,6 +6,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -29,6 +30,8 @@ type Options struct {
 	// ClusterFlags name the cluster in the commands that are shown, such as "--zk host:2181". They are
 	// quoted for a shell. Default: --server with the server that has answered.
 	ClusterFlags string
+	// LogFlags name the log in the commands that are shown, in the same way. Default: --log "$LOG".
+	LogFlags string
 	// WithTLS adds the flags of TLS to the commands of operators in a text. Default: it adds none.
 	WithTLS func(text string) string
 }
@@ -43,6 +46,7 @@ func New(o Options) http.Handler {
 	if o.WithTLS == nil {
 		o.WithTLS = func(text string) string { return text }
 	}
+	o.LogFlags = cmp.Or(o.LogFlags, `--log "$LOG"`)
 	c, mux := &console{Options: o}, http.NewServeMux()
 	servePages(mux)
 	mux.Handle("GET /console/about", c.answer(c.about))

@@ -7,7 +7,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/viewdb"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -36,13 +35,13 @@ const (
 	textMax             = 2000
 )
 
-func (s *survey) addLetters(ctx context.Context, db driver.Letters, p viewdb.Place, rows []driver.Row) error {
-	listed := map[driver.Identity]bool{}
+func (s *survey) addLetters(ctx context.Context, db driver.Letters, v *view, rows []driver.Row) error {
+	listed := false
 	for _, r := range rows {
 		room := min(r.Open, lettersPerPartition, lettersMax-len(s.Letters))
-		if room < r.Open && !listed[r.Identity] {
-			text := fmt.Sprintf("Only the first dead letters of %s version %d are shown. To list all:", r.Name, r.Version)
-			listed[r.Identity], s.Advice = true, append(s.Advice, advice{Level: note, Text: text, Command: deadCommand("list", p, r.Ref)})
+		if room < r.Open && !listed {
+			text := fmt.Sprintf("Only the first dead letters of %s version %d are shown. To list all:", v.Name, v.Version)
+			listed, s.Advice = true, append(s.Advice, advice{Level: note, Text: text, Command: "waltz dead list " + v.flags})
 		}
 		if room == 0 {
 			continue
@@ -52,13 +51,13 @@ func (s *survey) addLetters(ctx context.Context, db driver.Letters, p viewdb.Pla
 			return fmt.Errorf("read waltz_dead_letters: %w", err)
 		}
 		for _, l := range page {
-			one := fmt.Sprintf(" --partition %d --id %d", r.Partition, l.ID)
+			one := fmt.Sprintf("%s --partition %d --id %d", v.flags, r.Partition, l.ID)
 			s.Letters = append(s.Letters, letter{
-				View: r.Name, Version: r.Version, Partition: r.Partition, ID: l.ID, State: l.State, Kind: l.Kind, Key: l.Key,
+				View: r.Name, Version: v.Version, Partition: r.Partition, ID: l.ID, State: l.State, Kind: l.Kind, Key: l.Key,
 				Code: l.Code, Cause: shortened(l.Text), Attempts: l.Attempts, FailedAt: l.FailedAt,
-				Show:    deadCommand("show", p, r.Ref) + one,
-				Retry:   deadCommand("retry", p, r.Ref) + one + " --wait 1m",
-				Discard: deadCommand("discard", p, r.Ref) + one + ` --reason "${WHY:?say why}"`,
+				Show:    "waltz dead show " + one,
+				Retry:   "waltz dead retry " + one + " --wait 1m",
+				Discard: "waltz dead discard " + one + ` --reason "${WHY:?}"`,
 			})
 		}
 	}

@@ -52,22 +52,34 @@ type partition struct {
 	Troubled []string  `json:"troubled,omitempty"` // those whose replica has a problem
 }
 
-// adviceMax keeps the page short when a thousand partitions have the same problem.
-const adviceMax = 20
+// partitionAdviceMax keeps the page short when a thousand partitions have the same problem.
+const partitionAdviceMax = 3
 
 func (c *console) overview(ctx context.Context, r *http.Request) (any, error) {
+	var marks []*waltz.ID
+	s, err := c.Observer.Survey(ctx, c.Client.LogID())
+	if err != nil {
+		marks = c.marks(context.WithoutCancel(ctx)) // this also makes an idle client connect
+		s, err = c.Observer.Survey(ctx, c.Client.LogID())
+	}
 	var o overview
-	switch s, err := c.Observer.Survey(ctx, c.Client.LogID()); {
+	switch {
 	case err != nil:
-		o = c.fromMarks(context.WithoutCancel(ctx), err)
+		o = c.fromMarks(marks, err)
 	case s.Embedded:
 		o = c.fromEmbedded(s)
 	default:
 		o = c.fromCluster(s, r.URL.Query().Get("partition"))
 	}
-	if len(o.Advice) > adviceMax {
-		o.Advice, o.MoreAdvice = o.Advice[:adviceMax], len(o.Advice)-adviceMax
-	}
+	seen := 0
+	o.Advice = slices.DeleteFunc(o.Advice, func(a advice) bool {
+		if !strings.HasPrefix(a.About, "partition ") {
+			return false
+		}
+		seen++
+		return seen > partitionAdviceMax
+	})
+	o.MoreAdvice = max(0, seen-partitionAdviceMax)
 	return o, nil
 }
 
@@ -122,8 +134,8 @@ func (c *console) advise(d admin.Diagnosis, flags string) (all []advice) {
 	}
 	for _, f := range d.Problems {
 		a := c.adviceOf(bad, f)
-		if name, is := strings.CutPrefix(f.About, "storage "); is && a.Command == "" {
-			a.Text += ". To replace it, add another storage node, and then:"
+		if name, is := strings.CutPrefix(f.About, "storage "); is && strings.Contains(f.Problem, "replace it") && d.Health != admin.Unavailable { // that needs a majority
+			a.Text += ". To replace it, add another one with waltz cluster storage add, and then run:"
 			a.Command = c.WithTLS(fmt.Sprintf("waltz cluster storage drain %s %s && waltz cluster rebalance %[1]s --wait", flags, shell.Quote(name)))
 		}
 		all = append(all, a)
@@ -165,9 +177,9 @@ func (c *console) fromEmbedded(s adminrpc.Survey) overview {
 }
 
 // fromMarks tells what a client can see without the status. why is the reason for that.
-func (c *console) fromMarks(ctx context.Context, why error) overview {
+func (c *console) fromMarks(marks []*waltz.ID, why error) overview {
 	o := overview{Sight: onlyMarks, Health: "unknown"}
-	for _, mark := range c.marks(ctx) {
+	for _, mark := range marks {
 		p := partition{Health: "unknown", Mark: mark}
 		if mark == nil {
 			p.Health, o.Health = admin.Unavailable, admin.Unavailable

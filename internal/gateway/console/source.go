@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/internal/shell"
+	"github.com/waltz-log/waltz/internal/viewdb"
 	"github.com/waltz-log/waltz/sinks"
 )
 
@@ -58,14 +59,15 @@ func (s Source) load() (*sinks.Sink, error) {
 // command returns a command of waltz sink for the file.
 func (s Source) command(name string) string { return "waltz sink " + name + " " + shell.Quote(s.Sink) }
 
-// hiddenAddress stands in a command for an address that may have a secret. Without its user and
-// parameters, the address would look right and connect in another way.
-const hiddenAddress = `"$DB"`
-
-// dbArgument returns the value of --db for a command.
-func dbArgument(address string) string {
-	if u, err := safeurl.Parse(address); err != nil || u.User != nil || u.RawQuery != "" {
-		return hiddenAddress
+// dbFlag returns --db for a command. A variable stands for an address that may have a secret: without its user and
+// parameters, the address would look right and connect in another way. Each version has another variable, so that
+// nobody discards a dead letter in the wrong one.
+func dbFlag(p viewdb.Place) string {
+	switch u, err := safeurl.Parse(p.Address); {
+	case err == nil && u.User == nil && u.RawQuery == "":
+		return "--db " + shell.Quote(p.Address)
+	case p.Version > 0:
+		return fmt.Sprintf(`--db "$DB_V%d"`, p.Version)
 	}
-	return shell.Quote(address)
+	return `--db "$DB"`
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"sync"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/admin/adminrpc"
@@ -23,11 +22,9 @@ type traffic struct {
 const sampleMax = 2 * time.Second
 
 func (c *console) traffic(ctx context.Context, _ *http.Request) (any, error) {
+	t := traffic{At: time.Now().UnixMilli(), Marks: c.marks(ctx)} // first, because it makes the client connect
 	ctx, cancel := context.WithTimeout(ctx, sampleMax)
 	defer cancel()
-	t := traffic{At: time.Now().UnixMilli()}
-	var asking sync.WaitGroup
-	asking.Go(func() { t.Marks = c.marks(ctx) })
 	var err error
 	switch t.Servers, err = c.Observer.Traffic(ctx, c.Client.LogID()); {
 	case errors.Is(err, adminrpc.ErrNoRole):
@@ -37,7 +34,6 @@ func (c *console) traffic(ctx context.Context, _ *http.Request) (any, error) {
 	case err != nil:
 		t.Lacking = "No server answers"
 	}
-	asking.Wait()
 	return t, nil
 }
 

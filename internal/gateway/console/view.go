@@ -9,28 +9,30 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/shell"
-	"github.com/waltz-log/waltz/internal/viewdb"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // view is one version of a view, summed over its partitions.
 type view struct {
-	Name    string    `json:"name"`
-	Version int       `json:"version"`
-	Place   string    `json:"place,omitempty"` // if it is beside the database
-	Role    string    `json:"role,omitempty"`  // of a sink's version: active, building or retired
-	Applied int64     `json:"applied"`
-	Behind  *int64    `json:"behind"` // null if it is not known
-	Dead    int       `json:"dead"`   // open letters, also those that are held
-	Skipped int64     `json:"skipped"`
-	Stopped bool      `json:"stopped"`
-	Paused  bool      `json:"paused"`
-	Foreign bool      `json:"foreign"`         // it does not fit the gateway's log
-	Start   string    `json:"start,omitempty"` // the command that runs it
-	Lagging []lagging `json:"lagging"`         // the partitions that are furthest behind
-	Advice  []advice  `json:"advice"`
+	Name     string    `json:"name"`
+	Version  int       `json:"version"`
+	Place    string    `json:"place,omitempty"` // if it is beside the database
+	Role     string    `json:"role,omitempty"`  // of a sink's version: active, building or retired
+	Applied  int64     `json:"applied"`
+	Behind   *int64    `json:"behind"`    // null if it is not known
+	Dead     int       `json:"dead"`      // open letters, also those that are held
+	SetAside bool      `json:"set_aside"` // a reaction has given up a task
+	Skipped  int64     `json:"skipped"`
+	Stopped  bool      `json:"stopped"`
+	Paused   bool      `json:"paused"`
+	Foreign  bool      `json:"foreign"`         // it does not fit the gateway's log
+	Start    string    `json:"start,omitempty"` // the command that runs it
+	Lagging  []lagging `json:"lagging"`         // the partitions that are furthest behind
+	Advice   []advice  `json:"advice"`
+
+	dbFlag string // names its database in a command
+	flags  string // name it for waltz dead
 }
 
 type lagging struct {
@@ -42,9 +44,8 @@ type lagging struct {
 // partitionsShown limits the partitions that a view names as lagging, and as stopped.
 const partitionsShown = 4
 
-// viewOf sums up the rows of one version. stopped is the result of [viewdb.Stopped].
-func (s *survey) viewOf(ctx context.Context, p viewdb.Place, rows []driver.Row, stopped map[int64]string) view {
-	v := view{Name: rows[0].Name, Version: rows[0].Version, Place: p.Name}
+// sumUp adds the rows of a version to its view. stopped has the error codes of rows, by their numbers.
+func (s *survey) sumUp(ctx context.Context, v *view, rows []driver.Row, stopped map[int64]string) {
 	made := sinks.Version{LogID: rows[0].LogID}
 	for _, r := range rows {
 		made.Partitions = append(made.Partitions, sinks.Partition{Partition: r.Partition, HighWaterMark: r.HighWaterMark})
@@ -56,7 +57,7 @@ func (s *survey) viewOf(ctx context.Context, p viewdb.Place, rows []driver.Row, 
 		}
 	}
 	if v.Dead > 1 {
-		v.Advice = append(v.Advice, advice{Level: warn, Text: "When the cause of its dead letters is removed, retry them all:", Command: deadCommand("retry", p, rows[0].Ref)})
+		v.Advice = append(v.Advice, advice{Level: warn, Text: "When the cause of its dead letters is removed, retry them all:", Command: "waltz dead retry " + v.flags})
 	}
 	switch err := made.Check(ctx, s.client); {
 	case errors.Is(err, applier.ErrOtherLog):
@@ -66,7 +67,6 @@ func (s *survey) viewOf(ctx context.Context, p viewdb.Place, rows []driver.Row, 
 	case err == nil:
 		v.measure(rows, s.ends)
 	}
-	return v
 }
 
 // measure finds the lag, unless the end of a partition is not known.
@@ -118,9 +118,4 @@ func (v *view) ofSink(source Source, ofFile int, versions []sinks.Version) {
 	case v.Role == "building":
 		add(note, "Readers don't see this version yet. When it has caught up:", source.command("promote"))
 	}
-}
-
-// deadCommand returns a command of waltz dead for all partitions of a view.
-func deadCommand(name string, p viewdb.Place, r driver.Ref) string {
-	return fmt.Sprintf("waltz dead %s --db %s --view %s --version %d", name, dbArgument(p.Address), shell.Quote(r.Name), r.Version)
 }

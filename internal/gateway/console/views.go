@@ -1,15 +1,18 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"net/http"
 	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/internal/shell"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/viewdb"
 	"github.com/waltz-log/waltz/sinks"
@@ -23,6 +26,7 @@ type views struct {
 	Views    []view   `json:"views"`
 	Advice   []advice `json:"advice"`
 	Letters  []letter `json:"letters"`
+	Tasks    []task   `json:"tasks"`
 	Reports  []string `json:"reports"` // of a sink: its SQL views and tables
 }
 
@@ -32,7 +36,7 @@ func (c *console) views(ctx context.Context, r *http.Request) (any, error) {
 		return nil, err
 	}
 	// The log's ends come first. So the lag is too low by a moment rather than too high.
-	survey := &survey{client: c.Client, ends: c.marks(ctx)}
+	survey := &survey{client: c.Client, logFlags: c.LogFlags, ends: c.marks(ctx)}
 	survey.At = time.Now().UnixMilli()
 	if s.Sink != "" {
 		err = survey.sink(ctx, s)
@@ -58,8 +62,9 @@ func (c *console) sinksIn(address string) (names []string) {
 // survey collects the state of a source.
 type survey struct {
 	views
-	client *waltz.Client
-	ends   []*waltz.ID
+	client   *waltz.Client
+	logFlags string
+	ends     []*waltz.ID
 }
 
 // database adds the views of a database and of the places beside it, except for some.
@@ -85,37 +90,70 @@ func (s *survey) database(ctx context.Context, address string, except []string) 
 }
 
 // place adds the wanted views of a place.
-func (s *survey) place(ctx context.Context, p viewdb.Place, wanted func(name string) bool) (err error) {
-	switch has, known, err := viewdb.Schema(ctx, p.Address); {
-	case err != nil || has == 0:
-		return err
-	case has < known:
-		text := "Waltz's tables are those of an earlier release. Stop its programs, and run:"
-		s.Advice = append(s.Advice, advice{warn, p.Name, text, "waltz migrate up --db " + dbArgument(p.Address)})
-		return nil
-	}
-	db, err := sqldb.OpenLetters(ctx, p.Address)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, db.Close()) }()
-	rows, err := db.Rows(ctx, "")
-	if err != nil {
-		return err
-	}
-	stopped, err := viewdb.Stopped(ctx, p.Address)
-	if err != nil {
-		return err
-	}
-	rows = slices.DeleteFunc(rows, func(r driver.Row) bool { return !wanted(r.Name) })
-	for rest := rows; len(rest) > 0; {
-		n := 1
-		for n < len(rest) && rest[n].Name == rest[0].Name && rest[n].Version == rest[0].Version {
-			n++
+func (s *survey) place(ctx context.Context, p viewdb.Place, wanted func(name string) bool) error {
+	return viewdb.With(p.Address, func(db viewdb.DB) error {
+		switch has, known, err := db.Schema(ctx); {
+		case err != nil || has == 0:
+			return err
+		case has < known:
+			text := "Waltz's tables are those of an earlier release. Stop its programs, and run:"
+			s.Advice = append(s.Advice, advice{warn, p.Name, text, "waltz migrate up " + dbFlag(p)})
+			return nil
 		}
-		s.Views, rest = append(s.Views, s.viewOf(ctx, p, rest[:n], stopped)), rest[n:]
+		letters, err := sqldb.OpenLetters(ctx, p.Address)
+		if err != nil {
+			return err
+		}
+		return errors.Join(s.addViews(ctx, p, db, letters, wanted), letters.Close())
+	})
+}
+
+func (s *survey) addViews(ctx context.Context, p viewdb.Place, db viewdb.DB, letters driver.Letters, wanted func(name string) bool) error {
+	all, err1 := letters.Rows(ctx, "")
+	stopped, err2 := db.Stopped(ctx)
+	services, err3 := db.ServiceVersions(ctx)
+	if err := cmp.Or(err1, err2, err3); err != nil {
+		return err
 	}
-	return s.addLetters(ctx, db, p, rows)
+	for rows := range byVersion(all) {
+		name, version := rows[0].Name, rows[0].Version
+		if !wanted(name) {
+			continue
+		}
+		v := view{Name: name, Version: version, Place: p.Name, dbFlag: dbFlag(p)}
+		v.flags = v.dbFlag + " --view " + shell.Quote(name)
+		if slices.ContainsFunc(all, func(r driver.Row) bool { return r.Name == name && r.Version != version }) {
+			v.flags += fmt.Sprint(" --version ", version)
+		}
+		s.sumUp(ctx, &v, rows, stopped)
+		if version == 1 { // it may be a service
+			v.Version = cmp.Or(services[name], p.Version, 1)
+			if err := s.addTasks(ctx, db, &v); err != nil {
+				s.Advice = append(s.Advice, advice{Level: warn, About: "reactions of " + name, Text: err.Error()})
+			}
+		}
+		if err := s.addLetters(ctx, letters, &v, rows); err != nil {
+			return err
+		}
+		s.Views = append(s.Views, v)
+	}
+	return nil
+}
+
+// byVersion yields the rows of one version of a view after the other.
+func byVersion(all []driver.Row) iter.Seq[[]driver.Row] {
+	return func(yield func([]driver.Row) bool) {
+		for rest := all; len(rest) > 0; {
+			n := 1
+			for n < len(rest) && rest[n].Name == rest[0].Name && rest[n].Version == rest[0].Version {
+				n++
+			}
+			if !yield(rest[:n]) {
+				return
+			}
+			rest = rest[n:]
+		}
+	}
 }
 
 // sink adds the versions of a sink.

@@ -1,10 +1,10 @@
 // One transaction, beside the list of the page Log.
 
-import { copy, button, facts, failed, loading } from "./parts.js";
 import { data } from "./data.js";
 import { h, update } from "./dom.js";
 import { bytes, visible } from "./format.js";
 import { get } from "./net.js";
+import { button, copy, facts, failed, loading } from "./parts.js";
 import { here, url } from "./route.js";
 
 /** @typedef {import("./data.js").Transaction} Transaction */

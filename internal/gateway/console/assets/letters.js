@@ -2,8 +2,8 @@
 
 import { h } from "./dom.js";
 import { counted, number, time, visible } from "./format.js";
-import { badge, card, command } from "./parts.js";
-import { here, param, transactionURL } from "./route.js";
+import { badge, card, command, entry } from "./parts.js";
+import { transactionURL } from "./route.js";
 
 /**
  * @typedef {object} Letter
@@ -36,20 +36,6 @@ export function letters(source, all, views) {
       [badge(levels[l.state] ?? "plain", l.state), h("b", null, `${visible(l.view)} v${l.version}`), h("span.position", null, `${l.partition} / ${l.id}`), l.kind && h("span.chip", null, visible(l.kind))],
       l.cause || "It waits behind an earlier dead letter that changes the same data.",
       () => details(l, foreign(l))))));
-}
-
-/**
- * Returns a row that opens. The URL says which one is open.
- * @param {string} id
- * @param {import("./dom.js").Child} title
- * @param {string} cause
- * @param {() => import("./dom.js").Child} more
- */
-export function entry(id, title, cause, more) {
-  const open = param("open") === id;
-  return h(open ? "li.selected" : "li", null,
-    h("a.summary", { href: here({ open: open ? null : id }), "data-row": true, "aria-expanded": String(open), "data-key": open && "Escape" }, title, !open && h("span.cause", null, visible(cause))),
-    open && h("div.body", null, h("pre.data", null, visible(cause)), more()));
 }
 
 /** @param {Letter} l @param {boolean} foreign its view is not made from this log */

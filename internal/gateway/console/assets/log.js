@@ -109,7 +109,8 @@ function listOf(state, about) {
       h("span.count", null, !all && search.end >= 0 && counted(search.end + 1, "transaction")),
       filtered && h("a.clear", { href: url("/log", { partition: param("partition") }) }, "Clear filters"),
       !all && h("div.tools", null, h(follow ? "a.button.follow.on" : "a.button.follow", { href: move({ follow: follow ? null : 1 }), "data-key": "f" }, follow ? "Following" : "Follow"), pager(true))),
-    h("div", null, (filtered || all) && !failure && progress(state), failure && failed(failure, search.found.length > 0)),
+    h("div", null, (filtered || all) && !failure && progress(state), failure && failed(failure, search.found.length > 0),
+      failure && !follow && (failure.status === 0 || failure.status >= 500) && h("div.progress", null, h("button.button", { type: "button", onclick: state.resume }, "Try again"))),
     h("div", null, search.found.length ? rows(search) : running ? loading() : search.done && nothing(search, filtered, about)),
     search.found.length > 15 && h("footer", null,
       all ? search.found.length === pageSize && h("span", null, `These are the newest ${pageSize}. Choose a partition to see older ones.`) : pager(false)),
@@ -120,9 +121,10 @@ function listOf(state, about) {
 function progress({ search, running, stop, resume }) {
   const matches = search.found.length === 1 ? "1 match" : `${search.found.length} matches`;
   if (search.done) return h("div.progress", { role: "status" }, `${matches} on this page. ${counted(search.scanned, "transaction")} searched.`);
+  const total = Math.max(search.scanned, search.total - search.spared);
   return h("div.progress", null,
-    h("span", null, `${running ? "Searching" : "Stopped"}: ${number(search.scanned)} of ${number(search.total)}, ${matches}`),
-    h("progress", { max: Math.max(1, search.total), value: search.scanned, "aria-label": "Progress of the search" }),
+    h("span", null, `${running ? "Searching" : "Stopped"}: ${number(search.scanned)} of ${number(total)}, ${matches}`),
+    h("progress", { max: Math.max(1, total), value: search.scanned, "aria-label": "Progress of the search" }),
     h("button.button", { type: "button", onclick: running ? stop : resume, "data-key": running && "Escape" }, running ? "Stop" : "Go on"));
 }
 
@@ -153,6 +155,7 @@ function nothing({ query, end }, filtered, about) {
       query.partition !== "all" && about.partitions > 1 && button("Search all partitions", url("/log", { partition: "all", ...query.filter })));
   }
   if (end >= 0) return empty("Nothing here yet", h("p", null, `The last transaction is ${end}.`));
+  if (location.protocol !== "http:") return empty("No transactions yet"); // the command would need credentials
   const address = `${location.origin}/v1/partitions/${query.partition === "all" ? 0 : query.partition}/transactions`;
   return empty("No transactions yet", h("p", null, "To append the first one, which stays for ever:"),
     command(`curl -H 'Content-Type: application/json' '${address}' -d '{"kind":"greeted","data":{"to":"world"}}'`));

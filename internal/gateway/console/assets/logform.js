@@ -37,6 +37,7 @@ export function logForm(about, signal) {
   /** @param {Event} event */
   function filter(event) {
     event.preventDefault();
+    fields.kind.value = fields.kind.value.replace(/^header (-?\d+)$/, "$1"); // as the list shows a kind without a name
     go(url("/log", Object.fromEntries(Object.entries(fields).map(([name, field]) => [name, field.value]))));
   }
 

@@ -80,7 +80,7 @@ function verdict(o, stale) {
       known.length > 0 && h("p.total", null, h("b", null, known.length < o.partitions.length && "≥ ", number(total)), total === 1 ? " transaction" : " transactions")),
     o.advice && h("div.advices", null,
       o.advice.map(advice),
-      o.more_advice > 0 && advice({ level: "note", text: `${counted(o.more_advice, "more finding")}.`, command: o.command })));
+      o.more_advice > 0 && advice({ level: "note", text: `${counted(o.more_advice, "more finding")} about partitions. ${o.command ? "To print all:" : "The log of the process has them."}`, command: o.command })));
 }
 
 /** @param {Overview} o */

@@ -2,6 +2,7 @@
 
 import { h } from "./dom.js";
 import { sentence, visible } from "./format.js";
+import { here, param } from "./route.js";
 
 /** @typedef {import("./dom.js").Child} Child */
 /** @typedef {"ok" | "warn" | "bad" | "note" | "plain"} Level */
@@ -27,15 +28,19 @@ export function failed(failure, stale = false) {
 
 /** @param {Advice} a */
 export function advice(a) {
-  const text = visible(a.about && a.text.startsWith(a.about + " ") ? a.text.slice(a.about.length + 1) : a.text);
-  return h(`div.advice.${a.level}`, null, h("p", null, a.about && h("b", null, sentence(visible(a.about)), ": "), text), a.command && command(a.command));
+  const subject = !!a.about && a.text.startsWith(a.about + " ");
+  const text = visible(subject ? a.text.slice(a.about?.length) : a.text);
+  return h(`div.advice.${a.level}`, null, h("p", null, a.about && h("b", null, sentence(visible(a.about)), !subject && ": "), text), a.command && command(a.command));
 }
 
 /** Shows a command, with a button that copies it. @param {string} text */
 export function command(text) {
+  const version = /"\$DB_V(\d+)"/.exec(text)?.[1];
   return [
-    h("div.command", null, h("code", null, visible(text)), copy(text)),
+    h("div.command", null, h("code", null, visible(text).split(/( )/).map((word) => (word === " " ? word : h("span", null, word)))), copy(text)),
     text.includes('"$DB"') && h("p.hint", null, "Set DB to the address of this view's database, with its user and password."),
+    version && h("p.hint", null, `Set DB_V${version} to the address of the database or schema that ends in _v${version}, with its user and password. On PostgreSQL, name the schema in the parameter search_path.`),
+    text.includes('"$LOG"') && h("p.hint", null, "Set LOG to the address of the log."),
   ];
 }
 
@@ -61,7 +66,21 @@ export function table(columns, rows) {
 }
 
 /** A link that looks like a button. Without a target, it is disabled. @param {string} text @param {string | false} to @param {string} [key] */
-export const button = (text, to, key) => h("a.button", { href: to, "aria-disabled": !to && "true", "data-key": to && key }, text);
+export const button = (text, to, key) => h("a.button", { href: to, "aria-disabled": !to && "true", tabindex: !to && -1, "data-key": to && key }, text);
 
 /** @param {[string, Child][]} pairs */
 export const facts = (pairs) => h("dl.facts", null, pairs.map(([name, value]) => h("div", null, h("dt", null, name), h("dd", null, value))));
+
+/**
+ * Returns a row that opens. The URL says which one is open.
+ * @param {string} id
+ * @param {import("./dom.js").Child} title
+ * @param {string} cause
+ * @param {() => import("./dom.js").Child} more
+ */
+export function entry(id, title, cause, more) {
+  const open = param("open") === id;
+  return h(open ? "li.selected" : "li", null,
+    h("a.summary", { href: here({ open: open ? null : id }), "data-row": true, "aria-expanded": String(open), "data-key": open && "Escape" }, title, !open && h("span.cause", null, visible(cause))),
+    open && h("div.body", null, h("pre.data", null, visible(cause)), more()));
+}

@@ -20,6 +20,7 @@ export class Search {
   /** The stretch of the partition whose matches are in found. */ low = Infinity;
   high = -1;
   scanned = 0;
+  /** Transactions that need no look, because their partition has given a whole page. */ spared = 0;
   total = 0;
   /** @type {number[] | null} the partitions that are left */ #partitions = null;
   /** @type {string | null} the next call in the first of them */ #next = null;
@@ -49,6 +50,7 @@ export class Search {
       this.#next = this.#foundThere < pageSize ? page.next : null;
       if (!this.#next) {
         left.shift();
+        this.spared += page.remaining;
         this.#foundThere = 0;
       }
       progress();

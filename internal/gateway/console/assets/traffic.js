@@ -41,17 +41,17 @@ export class Traffic {
     const lacking = failure ?? this.last?.lacking;
     const rate = (/** @type {Point[]} */ points) => {
       const value = failure ? null : points.at(-1)?.values[0];
-      return [h("b", null, value == null ? "–" : value < 10 ? short(value) : number(Math.round(value))), " per second"];
+      return [h(value == null ? "b.none" : "b", null, value == null ? "–" : value < 10 ? short(value) : number(Math.round(value))), " per second"];
     };
     const latency = ["median", "99th percentile"].map((name, i) => {
       const value = failure ? null : this.latency.at(-1)?.values[i];
-      return h(`span.legend.line${i}`, { title: name }, h("b", null, value == null ? "–" : duration(value)), i ? " p99" : " p50");
+      return h(`span.legend.line${i}`, { title: name }, h(value == null ? "b.none" : "b", null, value == null ? "–" : duration(value)), i ? " p99" : " p50");
     });
     const idle = this.latency.length > 0 && this.latency.every((p) => p.values[0] == null);
     return [
       tile("Appends", rate(this.appends), { points: this.appends, format: short, least: 10, instead: failure }),
       tile("Conflicts", rate(this.conflicts), { points: this.conflicts, format: short, least: 10, instead: lacking }),
-      tile("Commit latency", latency, { points: this.latency, format: duration, least: 1, instead: lacking ?? (idle ? "No commits yet" : "") }),
+      tile("Commit latency", latency, { points: this.latency, format: duration, least: 1, instead: lacking ?? (idle ? "No commits in this time" : "") }),
     ];
   }
 }

@@ -15,6 +15,7 @@ import { transactionURL } from "./route.js";
  * @property {number} applied
  * @property {number | null} behind
  * @property {number} dead
+ * @property {boolean} set_aside
  * @property {number} skipped
  * @property {boolean} stopped
  * @property {boolean} paused
@@ -77,7 +78,7 @@ export function view(source, v) {
   return h("article.card.view", null,
     h("header", null,
       h("h3", null, visible(v.name)), h("span.chip", null, `version ${v.version}`), v.role && h(`span.chip.${v.role}`, null, v.role),
-      v.place && h("span.count", null, "in " + visible(v.place)), h("span.badges", null, stateOf(v, still))),
+      v.place && h("span.count", null, "in " + visible(v.place)), h("span.badges", null, v.set_aside && badge("warn", "tasks set aside"), stateOf(v, still))),
     h("div.columns", null,
       h("div", null,
         facts([
@@ -89,8 +90,8 @@ export function view(source, v) {
         v.behind != null && h("div.done", null,
           h("progress", { max: total || 1, value: total ? v.applied : 1, "aria-label": "Share of the log that is applied" }),
           h("p.hint", null, total ? `${Math.floor((1000 * v.applied) / total) / 10}% of ${counted(total, "transaction")}` : "The log is empty", left != null && left > 2000 && `, about ${duration(left)} left`)),
-        h("p.hint.lagging", null, !!v.lagging?.length && ["Next: ", v.lagging.map((l) =>
+        h("p.hint.lagging", null, !!v.lagging?.length && ["Next to apply: ", v.lagging.map((l) =>
           h("a.chip", { href: transactionURL(l.partition, l.next), title: `Partition ${l.partition} is ${number(l.behind)} behind. Show its next transaction` }, `${l.partition} / ${l.next}`))])),
-      chart({ name: "Lag in transactions", points: past.lag, spanMs, format: short, least: 10 })),
+      h("div.lag", null, h("p.hint", null, "Lag in transactions"), chart({ name: "Lag in transactions", points: past.lag, spanMs, format: short, least: 10 }))),
     advices.length > 0 && h("div.advices", null, advices.map(advice)));
 }

@@ -6,6 +6,7 @@ import { letters } from "./letters.js";
 import { poll } from "./net.js";
 import { advice, command, empty, failed, loading } from "./parts.js";
 import { openReports } from "./reports.js";
+import { tasks } from "./tasks.js";
 import { observe, view } from "./view.js";
 
 /** @typedef {{kind: "database" | "sink", title: string}} Source */
@@ -16,6 +17,7 @@ import { observe, view } from "./view.js";
  * @property {import("./view.js").View[] | null} views
  * @property {import("./parts.js").Advice[] | null} advice
  * @property {import("./letters.js").Letter[] | null} letters
+ * @property {import("./tasks.js").Task[] | null} tasks
  * @property {string[] | null} reports
  */
 
@@ -51,7 +53,7 @@ function openSource(root, source, index, signal) {
     showReports(state?.reports ?? []);
   };
   draw();
-  poll(`/console/views/${index}`, 1000, signal, (answer, f) => {
+  poll(`/console/views/${index}`, 2000, signal, (answer, f) => {
     [state, failure] = [answer ?? state, f];
     if (answer) observe(index, answer.at_ms, answer.views ?? []);
     draw();
@@ -66,5 +68,6 @@ function content(state, index) {
     state.views?.map((v) => view(index, v)),
     !state.views && !state.advice && h("div.card", null, empty("No views", h("p", null, "No service or applier has used this database yet."))),
     state.letters && letters(index, state.letters, state.views ?? []),
+    state.tasks && tasks(index, state.tasks),
   ];
 }

@@ -18,7 +18,7 @@ func (s *Service) react(ctx context.Context, r *reaction, a *reactor.Attempt) er
 	ctx, end := s.traceReaction(ctx, r.name, &a.Cause, a.Number)
 	t := &task{s: s, reaction: r, Attempt: a, partition: a.Partition}
 	step, err := t.run(ctx)
-	if err == nil && step != "" {
+	if a.Free(); err == nil && step != "" {
 		err = s.reactions.Persist(ctx, "record the outcome of "+r.name, func(ctx context.Context) error {
 			_, _, err := s.reactions.Commit(ctx, t.partition, a.DoneKey(), a.Record(step))
 			return err
@@ -52,22 +52,9 @@ func (t *task) run(ctx context.Context) (records.Step, error) {
 	case t.Discard:
 		return records.Discarded, nil
 	case t.decide != nil:
-		return t.s.outcome(t.commit(ctx, t.followUp))
+		return t.follow(ctx)
 	}
-	var result any
-	err = t.Limit(ctx, func(ctx context.Context) (err error) {
-		result, err = t.call(ctx, t.key(), t.decoded.value)
-		return err
-	})
-	if err != nil {
-		return t.s.outcome(err)
-	} else if result == nil {
-		return records.Done, nil
-	}
-	if err = t.commit(ctx, t.result(result)); err != nil {
-		return "", resultError(err)
-	}
-	return "", nil
+	return t.effect(ctx)
 }
 
 // resultError sets a task aside, because calling again would not help. It hides err, which may be a decline.
@@ -82,7 +69,7 @@ func (s *Service) outcome(err error) (records.Step, error) {
 		return "", nil
 	case !declines(err):
 		return "", err
-	case s.CodeOf(err) == CodeInvalid: // there is no caller who could be told
+	case s.CodeOf(err) != CodeDeclined: // something is invalid or missing, and there is no caller who could be told
 		return "", reactor.Final(err)
 	}
 	return records.Declined, nil
@@ -140,34 +127,77 @@ func puttingBeside(cause *parsed, result any) func(*Decision) error {
 	}
 }
 
-// commit makes a decision. It waits until trouble with the log or the database is over.
-func (t *task) commit(ctx context.Context, prepare func(context.Context, *call)) (ended error) {
-	err := t.s.reactions.Persist(ctx, "commit the outcome of "+t.name, func(context.Context) error { // Limit has the time limit
-		c, failed := t.newCall(ctx), false
-		ended = t.Limit(ctx, func(ctx context.Context) error {
-			ctx = c.startTrace(ctx, t.name)
-			defer c.leaveTrace()
-			prepare(ctx, c)
-			decide := c.decide
-			c.decide = func(d *Decision) error {
-				err := decide(d)
-				failed = err != nil && d.err == nil && !declines(err)
-				return err
-			}
-			res, err := c.run(ctx)
-			if c.endTrace(res, err); err == nil && res.ID == waltz.None {
-				return Unchanged()
-			}
-			return err
-		})
-		_, blocked := errors.AsType[*txcontext.IncompleteError](ended) // that can last, and must not take all slots
-		if code := t.s.CodeOf(ended); (code == CodeUnavailable || code == CodeUnknown) && !blocked && !failed {
-			return ended
-		}
-		return nil
-	})
-	if err != nil {
+// commit makes a decision. prepare completes its call. troubled says that err is one of the log or the database.
+func (t *task) commit(ctx context.Context, prepare func(context.Context, *call)) (troubled bool, err error) {
+	c, failed := t.newCall(ctx), false
+	ctx = c.startTrace(ctx, t.name)
+	defer c.leaveTrace()
+	prepare(ctx, c)
+	decide := c.decide
+	c.decide = func(d *Decision) error {
+		err := decide(d)
+		failed = err != nil && d.err == nil && !declines(err)
 		return err
 	}
-	return ended
+	res, err := c.run(ctx)
+	if c.endTrace(res, err); err == nil && res.ID == waltz.None {
+		return false, Unchanged()
+	}
+	_, blocked := errors.AsType[*txcontext.IncompleteError](err) // a dead letter needs an operator
+	code := t.s.CodeOf(err)
+	return (code == CodeUnavailable || code == CodeUnknown) && !blocked && !failed, err
+}
+
+// follow makes an attempt at a follow-up.
+func (t *task) follow(ctx context.Context) (records.Step, error) {
+	troubled := false
+	err := t.Limit(ctx, func(ctx context.Context) (err error) {
+		troubled, err = t.commit(ctx, t.followUp)
+		return err
+	})
+	if troubled && !t.tooSlow(ctx, err) {
+		return "", reactor.Trouble(err)
+	}
+	return t.s.outcome(err)
+}
+
+// tooSlow reports whether a follow-up has used up its time although the log and the database answer.
+func (t *task) tooSlow(ctx context.Context, err error) bool {
+	if !errors.Is(err, context.DeadlineExceeded) || t.s.CodeOf(err) == CodeUnknown || errors.Is(err, waltz.ErrStorageFull) {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, checkMax)
+	defer cancel()
+	if t.s.catchUp(ctx, t.partition) != nil {
+		return false
+	}
+	_, err = t.s.view.HighWaterMark(ctx, t.partition)
+	return err == nil
+}
+
+// effect makes an attempt at an effect.
+func (t *task) effect(ctx context.Context) (records.Step, error) {
+	var result any
+	err := t.Limit(ctx, func(ctx context.Context) (err error) {
+		result, err = t.call(ctx, t.key(), t.cause.own(t.decoded))
+		return err
+	})
+	if t.Free(); err != nil {
+		return t.s.outcome(err)
+	} else if result == nil {
+		return records.Done, nil
+	}
+	// The call is not made again for trouble that passes.
+	err = t.s.reactions.Persist(ctx, "commit the result of "+t.name, func(ctx context.Context) error {
+		troubled := false
+		err := unpanicked(func() (err error) {
+			troubled, err = t.commit(ctx, t.result(result))
+			return err
+		})
+		if err != nil && !troubled {
+			return resultError(err)
+		}
+		return err
+	})
+	return "", err
 }

@@ -16,8 +16,8 @@ import (
 // made when delay has passed since the commit, so it can be a timer. It may be in any partition, so it can be the second half of a transfer.
 //
 // Exactly one outcome is committed for each cause, through crashes, any number of instances and rebuilds. That is the transaction
-// that decide puts, or a record that it has declined. After [Invalid], the task is set aside for an operator. After any other error
-// or a panic, it is tried again as [ReactionOptions] says. Follow-ups run concurrently, in no certain order.
+// that decide puts, or a record that it has returned [Unchanged] or [Decline]. After [Invalid] or [NotFound], such as for a missing row, the
+// task is set aside for an operator. After any other error or a panic, it is tried again as [ReactionOptions] says. Follow-ups run concurrently, in no certain order.
 //
 // The first row that decide uses chooses the partition, so it must follow from the cause alone. [Decision.Now] is the time when
 // the follow-up was due, and [Decision.NewID] follows from the cause.
@@ -36,11 +36,11 @@ func Then[T any](name string, delay time.Duration, decide func(d *Decision, caus
 // call runs at least once for each cause, and once if nothing fails. key is a UUID that is the same each time, and different for every
 // other cause, reaction and log. Give it to the provider as its idempotency key. ctx ends after [ReactionOptions.Timeout].
 //
-// result is a transaction to commit, or nil. It may change only rows that are placed with those of the cause, and should fit
+// result is a transaction to commit, or nil. It does not count if there is an error. It may change only rows that are placed with those of the cause, and should fit
 // whatever has happened since: if it is declined, the task is set aside. Let a follow-up decide what comes next. Once an outcome is in the log,
 // call does not run for this cause again, even if the database is deleted.
 //
-// [Decline] is an outcome, too. After [Invalid], the task is set aside for an operator. After any other error or a panic, it is tried again as
+// [Decline] is an outcome, too. After [Invalid] or [NotFound], the task is set aside for an operator. After any other error or a panic, it is tried again as
 // [ReactionOptions] says. Effects run concurrently, in no certain order.
 func Effect[T any](name string, call func(ctx context.Context, key string, cause T) (result any, _ error)) Event {
 	return Event{reaction: &reaction{

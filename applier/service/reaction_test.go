@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -279,7 +280,8 @@ func TestBacklogIsReadFromTheLog(t *testing.T) {
 func (s site) ask(step reaction.Step, name string) {
 	r := reaction.Record{Step: step, Service: s.Name, Reaction: name, Range: &reaction.Range{Last: 1 << 40}}
 	for p := range waltz.Partition(s.partitions) {
-		s.log.Append(p, waltz.Transaction{Header: reaction.Header, Data: r.Data()})
+		key := reaction.Lane{Service: s.Name, Reaction: name, Partition: p}.AskKey(time.Now())
+		s.log.Append(p, waltz.Transaction{Header: reaction.Header, Data: r.Data(), Key: key, Unseen: waltz.ID(len(s.log.All(p)))})
 	}
 }
 
@@ -456,4 +458,59 @@ func TestRestoredLogRepeatsLostFollowUps(t *testing.T) {
 	s.outcomes("announce", 1)
 	require.Equal(t, []string{"lost", "new"}, r.rows(1, `SELECT id FROM loans WHERE fined ORDER BY id`))
 	require.Equal(t, map[string]int{"new": 1}, post.calls(), "an effect's outcome is never cut off before its claim")
+}
+
+func TestRequestsAreAnsweredOnceAlsoByTheNextInstance(t *testing.T) {
+	s := onSQLite(t, 1).clocked()
+	post := postOffice{reply: func(context.Context, lent) (any, error) { return nil, errors.New("down") }}
+	events := withLibrary(post.effect().With(service.ReactionOptions{Attempts: 1}))
+	r := s.start(events...)
+	all, _ := books(0, 100)
+	r.put(all...)
+	soon(t, "all are set aside", func() bool { return len(s.logged("waltz.aside:")) == 100 })
+	require.NoError(t, r.stop())
+	post = postOffice{}
+	for range 3 {
+		s.ask(reaction.Retry, "announce")
+	}
+	r = s.start(events...)
+	s.outcomes("announce", 100)
+	r.put(lent{"book 100"})
+	s.outcomes("announce", 101)
+	require.NoError(t, r.stop())
+	_, once := books(0, 101)
+	require.Equal(t, once, post.calls())
+}
+
+func TestFollowUpsThatCannotSucceedAreSetAside(t *testing.T) {
+	s := onSQLite(t, 1).clocked()
+	r := s.start(withLibrary(service.Then("odd", 0, func(d *service.Decision, l lent) error {
+		switch l.Book {
+		case "slow":
+			<-d.Context().Done()
+		case "exits":
+			runtime.Goexit()
+		case "misses a row":
+			l.Book = "none"
+		}
+		return d.Put(fined{Book: l.Book})
+	}).With(service.ReactionOptions{Attempts: 1, Timeout: time.Second}))...)
+	r.put(lent{"slow"}, lent{"exits"}, lent{"misses a row"})
+	soon(t, "all are set aside", func() bool { return len(s.logged("waltz.aside:")) == 3 })
+	require.Empty(t, s.logged("waltz.done:"))
+}
+
+// Together, they are larger than a window.
+func TestTasksThatBackOffLeaveRoom(t *testing.T) {
+	s := onSQLite(t, 1).clocked()
+	type scanned struct{ Text string }
+	r := s.start(service.Apply("scanned", func(*service.Writes, scanned) {}), service.Effect("index", func(_ context.Context, _ string, c scanned) (any, error) {
+		if c.Text != "" {
+			return nil, errors.New("too long")
+		}
+		return nil, nil
+	}).With(service.ReactionOptions{BackoffMin: time.Hour}))
+	r.put(slices.Repeat([]any{scanned{strings.Repeat("x", 500<<10)}}, 12)...)
+	r.put(scanned{})
+	s.outcomes("index", 1)
 }

@@ -64,15 +64,21 @@ func (d *deployment) openErrors(ctx context.Context) error {
 	return nil
 }
 
-// run runs the reactions until ctx ends. Those that have begun may then take drainMax.
+// run runs the reactions until ctx ends. Calls that have begun may use their time, so that a deploy repeats none.
 func (r *reactions) run(ctx context.Context) error {
 	if r == nil {
 		return nil
 	}
+	var longest time.Duration
+	for _, d := range r.s.events.reactions {
+		if d.call != nil {
+			longest = max(longest, d.Timeout)
+		}
+	}
 	cut, cancel := context.WithCancel(r.s.life)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
-		over := time.AfterFunc(drainMax, cancel)
+		over := time.AfterFunc(longest+drainMax, cancel)
 		context.AfterFunc(cut, func() { over.Stop() })
 	})()
 	return r.Run(ctx, cut)

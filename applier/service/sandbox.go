@@ -38,7 +38,7 @@ func NewSandbox(all ...Event) *Sandbox {
 	return b
 }
 
-// Given applies transactions that have happened before.
+// Given applies transactions that have happened before. They cause reactions, too: see [Sandbox.Advance].
 func (b *Sandbox) Given(transactions ...any) error {
 	for i, value := range transactions {
 		if _, err := b.When(func(d *Decision) error { return d.Put(value) }); err != nil {

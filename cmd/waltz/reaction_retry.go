@@ -18,8 +18,8 @@ func newReactionRetry() *cobra.Command {
 		Long: `Ask the service for one more attempt at tasks that are set aside. An effect gets the same
 idempotency key as before. A task that fails again is set aside again.
 
-The request goes through the log, and an instance of the service must be running. The
-command waits for the result, and fails if a task is left.`,
+The request goes through the log. If no instance of the service runs, the next one that
+starts answers it. The command waits for the result, and fails if a task is left.`,
 		Example: `  waltz reaction retry --db postgres://app@localhost/app --log waltz://127.0.0.1:7171 --all
   waltz reaction retry --db sqlite:///var/tmp/shop.db --log waltz://127.0.0.1:7171 --reaction charge --partition 0 --id 4711`,
 	})
@@ -33,8 +33,8 @@ func newReactionDiscard() *cobra.Command {
 again, and this can't be undone. Find out first what the provider has done: an attempt
 whose answer was lost may have had its effect.
 
-The request goes through the log, and an instance of the service must be running. The
-command waits for the result, and fails if a task is left.`,
+The request goes through the log. If no instance of the service runs, the next one that
+starts answers it. The command waits for the result, and fails if a task is left.`,
 		Example: `  waltz reaction discard --db sqlite:///var/tmp/shop.db --log waltz://127.0.0.1:7171 --reaction mail --partition 0 --id 4711`,
 	})
 }
@@ -105,7 +105,7 @@ func runAsking(cmd *cobra.Command, step reaction.Step) error {
 	})
 }
 
-func (t *tasks) ask(cmd *cobra.Command, c *waltz.Client, step reaction.Step, lanes map[reaction.Lane]*asked) (err error) {
+func (t *tasks) ask(cmd *cobra.Command, c *waltz.Client, step reaction.Step, lanes map[reaction.Lane]*asked) error {
 	for l := range lanes {
 		if t.logs[l.Service] != c.LogID() {
 			return fmt.Errorf("the service %s of this database follows the log %s, and --log is %s: name that one", l.Service, t.logs[l.Service], c.LogID())
@@ -114,7 +114,10 @@ func (t *tasks) ask(cmd *cobra.Command, c *waltz.Client, step reaction.Step, lan
 	for l, a := range lanes {
 		record := reaction.Record{Step: step, Service: l.Service, Reaction: l.Reaction, Range: &a.Range}
 		ctx, cancel := withTimeout(cmd)
-		a.id, err = c.Append(ctx, l.Partition, waltz.Transaction{Header: reaction.Header, Data: record.Data()})
+		end, err := c.HighWaterMark(ctx, l.Partition)
+		if err == nil {
+			a.id, err = c.Append(ctx, l.Partition, waltz.Transaction{Header: reaction.Header, Data: record.Data(), Key: l.AskKey(time.Now()), Unseen: end + 1})
+		}
 		if cancel(); err != nil {
 			return fmt.Errorf("ask for the tasks of %s in partition %d: %w", l.Reaction, l.Partition, err)
 		}
@@ -158,7 +161,7 @@ func (t *tasks) await(cmd *cobra.Command, lanes map[reaction.Lane]*asked, r aske
 	case err != nil:
 		return err
 	case r.Waiting > 0:
-		return fmt.Errorf("%d of %d tasks have no result after --wait %s: check that an instance with this reaction runs on this database, and ask again", r.Waiting, r.Asked, most)
+		return fmt.Errorf("%d of %d tasks have no result after --wait %s: the request stays in the log; check that an instance with this reaction runs on this database", r.Waiting, r.Asked, most)
 	case r.Failed > 0:
 		return fmt.Errorf("%d of %d tasks have failed again; to see why: waltz reaction list%s", r.Failed, r.Asked, sameFlag(cmd, "db"))
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -80,6 +81,16 @@ func (x *Index) LastClaim(ctx context.Context, l Lane) (txn.ID, error) {
 	last, prefix := txn.None, l.prefix(claimPrefix)
 	err := x.between(ctx, x.numbers[l.Partition], prefix, prefix+beyond, "ORDER BY business_key DESC LIMIT 1", func(_ string, id txn.ID) { last = id })
 	return last, err
+}
+
+// LastRequests returns the transactions with the last requests of operators for a lane, in their order.
+func (x *Index) LastRequests(ctx context.Context, l Lane, limit int) (all []txn.ID, _ error) {
+	prefix := l.prefix(askPrefix)
+	err := x.between(ctx, x.numbers[l.Partition], prefix, prefix+beyond, "ORDER BY business_key DESC LIMIT "+strconv.Itoa(limit), func(_ string, id txn.ID) {
+		all = append(all, id)
+	})
+	slices.Sort(all)
+	return all, err
 }
 
 // Names returns the reactions that have ever begun in a partition.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -24,6 +25,7 @@ func TestStoredForms(t *testing.T) {
 	require.Equal(t, "waltz.claim:shop:charge:12:000000000000001a", task.ClaimKey(26))
 	require.Equal(t, "waltz.done:shop:charge:12:0000000000001267:ff", task.DoneKey())
 	require.Equal(t, "waltz.aside:shop:charge:12:0000000000001267:ff:0000000000000002", task.AsideKey(2))
+	require.Equal(t, "waltz.ask:shop:charge:12:00000000000f4240", task.AskKey(time.Unix(1, 0)))
 	r := reaction.Record{
 		Step: reaction.Claimed, Service: "shop", Reaction: "charge", Cause: &reaction.Position{Partition: 1, ID: 2},
 		Claim: &reaction.Claim{Number: 3, Owner: "o", Header: 4, Start: 5, Settled: 6, Log: "l"}, Range: &reaction.Range{First: 7, Last: 8},

@@ -7,9 +7,10 @@
 //	waltz.claim:SERVICE:REACTION:PARTITION:NUMBER            who runs a lane, and up to where all is settled
 //	waltz.done:SERVICE:REACTION:PARTITION:ID:STAMP           the outcome for a cause; mostly a transaction of the service's own
 //	waltz.aside:SERVICE:REACTION:PARTITION:ID:STAMP:ROUND    the cause is set aside
+//	waltz.ask:SERVICE:REACTION:PARTITION:TIME                an operator's request, with its time in microseconds
 //
-// PARTITION, ID and STAMP are those of the cause. ID, NUMBER and ROUND have 16 hexadecimal digits. The outcome of a follow-up can
-// be in any partition. All else is in the partition of the cause. An operator's requests have no key.
+// PARTITION, ID and STAMP are those of the cause. ID, NUMBER, ROUND and TIME have 16 hexadecimal digits. The outcome of a follow-up can
+// be in any partition. All else is in the partition of the cause.
 //
 // The log forgets nothing, so no record has the text of an error or of a decline. These may name people.
 package reaction
@@ -20,6 +21,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/txn"
 )
@@ -110,13 +112,18 @@ const (
 	claimPrefix = "waltz.claim:"
 	donePrefix  = "waltz.done:"
 	asidePrefix = "waltz.aside:"
+	askPrefix   = "waltz.ask:"
 	// beyond sorts after every character of a key.
 	beyond = "~"
 )
 
 // Reserved reports whether a business key is one of a reaction.
 func Reserved(key string) bool {
-	return strings.HasPrefix(key, "waltz.") && (IsOutcome(key) || strings.HasPrefix(key, claimPrefix) || strings.HasPrefix(key, asidePrefix))
+	switch key[:strings.IndexByte(key, ':')+1] {
+	case claimPrefix, donePrefix, asidePrefix, askPrefix:
+		return true
+	}
+	return false
 }
 
 // IsOutcome reports whether a business key is that of an outcome.
@@ -138,6 +145,9 @@ func (l Lane) key(of string, n int64) string {
 
 // ClaimKey returns the business key of a claim.
 func (l Lane) ClaimKey(number int64) string { return l.key(claimPrefix, number) }
+
+// AskKey returns the business key of an operator's request.
+func (l Lane) AskKey(at time.Time) string { return l.key(askPrefix, max(0, at.UnixMicro())) }
 
 // DoneKey returns the business key of the outcome.
 func (t Task) DoneKey() string {

@@ -25,13 +25,15 @@ type Attempt struct {
 	round int
 	ctx   context.Context
 	once  sync.Once
+	freed bool
 }
 
 // result is the end of an attempt.
 type result struct {
-	task    *task
-	settled bool
-	again   time.Time
+	task     *task
+	settled  bool
+	attempts int // that have failed
+	again    time.Time
 }
 
 // final is an error after which trying again does not help.
@@ -42,20 +44,41 @@ func (f final) Unwrap() error { return f.error }
 // Final returns an error that sets a task aside at once, and ends [Reactor.Persist].
 func Final(err error) error { return final{err} }
 
+// trouble is an error of the log or the database.
+type trouble struct{ error }
+
+func (t trouble) Unwrap() error { return t.error }
+
+// Trouble returns an error that is not the task's fault. The task is tried again soon, and the attempt does not count.
+func Trouble(err error) error { return trouble{err} }
+
+var errExited = errors.New("the function has ended its goroutine")
+
 // start starts an attempt, which gets the slot that the lane has taken. The lane waits for it in end.
 func (l *lane) start(ctx context.Context, t *task) {
 	l.started(t)
 	l.running++
-	t.attempts++
-	a := &Attempt{Task: l.identity(t), Cause: t.cause, Number: t.attempts, Discard: t.discard, l: l, task: t, round: t.round, ctx: ctx}
+	a := &Attempt{Task: l.identity(t), Cause: t.cause, Number: t.attempts + 1, Discard: t.discard, l: l, task: t, round: t.round, ctx: ctx}
 	go func() {
-		defer func() { <-l.slots }()
-		err := a.fetch()
-		if err == nil {
+		err := errExited
+		defer func() {
+			a.Free()
+			a.end(err)
+		}()
+		if failed := a.fetch(); failed != nil {
+			err = failed
+		} else {
 			err = l.Run(ctx, a)
 		}
-		a.end(err)
 	}()
+}
+
+// Free gives the attempt's slot to the next one. So a partition that can't take outcomes does not hold up the others.
+func (a *Attempt) Free() {
+	if !a.freed {
+		a.freed = true
+		<-a.l.slots
+	}
 }
 
 func (a *Attempt) fetch() error {
@@ -105,14 +128,20 @@ func (a *Attempt) Limit(ctx context.Context, call func(context.Context) error) (
 // end tells the lane what has become of the task. Only the first call counts.
 func (a *Attempt) end(err error) {
 	a.once.Do(func() {
-		l, res := a.l, result{task: a.task, settled: err == nil}
+		l, res := a.l, result{task: a.task, settled: err == nil, attempts: a.Number}
 		_, isFinal := errors.AsType[final](err)
+		_, isTrouble := errors.AsType[trouble](err)
 		switch {
 		case err == nil:
 			if l.outcomes.Add(1); a.round > 0 {
 				a.store(nil)
 			}
 		case a.ctx.Err() != nil:
+		case isTrouble:
+			res.attempts, res.again = a.Number-1, l.r.Now().Add(pauseMax/4+rand.N(pauseMax/4))
+			if now, told := time.Now().Unix(), l.told.Load(); now-told >= int64(stepMax/time.Second) && l.told.CompareAndSwap(told, now) {
+				l.r.Logger.Warn("reactions wait for the log or the database", "reaction", a.Reaction, "error", err)
+			}
 		case isFinal || a.round > 0 || a.Number >= l.Attempts:
 			l.failures.Add(1)
 			res.settled = a.setAside(err) == nil

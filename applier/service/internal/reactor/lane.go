@@ -40,6 +40,7 @@ const forever = time.Duration(1<<63 - 1)
 func newLane(r *Reactor, s *shared, p waltz.Partition) *lane {
 	l := &lane{Lane: reaction.Lane{Service: r.Service, Reaction: s.Name, Partition: p}, shared: s, r: r}
 	l.bytesMax = min(max(windowsBytes/r.Log.Partitions(), windowBytesMin), windowBytesMax)
+	l.spares = &s.backingOff
 	l.inbox.wake, l.inbox.bytesMax = make(chan struct{}, 1), l.bytesMax
 	return l
 }
@@ -112,6 +113,7 @@ func (l *lane) hear() {
 		if l.running--; r.settled {
 			l.settle(r.task)
 		} else if r.task.element != nil {
+			r.task.attempts = r.attempts
 			l.backOff(r.task, r.again)
 		}
 	}

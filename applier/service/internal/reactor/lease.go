@@ -74,13 +74,7 @@ func (l *lane) planStandby(s *standing) (time.Duration, step) {
 // takeOver claims the lane, unless it only seemed to be stuck because the view was behind.
 func (l *lane) takeOver(ctx context.Context, anyway bool) error {
 	stuck := l.first()
-	end, err := l.r.Log.HighWaterMark(ctx, l.Partition)
-	if err == nil {
-		err = l.r.waitFor(ctx, l.Partition, end)
-	}
-	if err == nil && l.Anywhere {
-		err = l.r.catchUp(ctx)
-	}
+	err := l.catchUp(ctx)
 	if err == nil {
 		err = l.sweep(ctx, 0)
 	}
@@ -181,7 +175,7 @@ func (l *lane) end(cut context.Context) {
 		}
 	}
 	for range 2 { // a claim whose answer was lost may have the next number
-		if l.owned() && cut.Err() == nil {
+		if (l.owned() || !l.asked.IsZero()) && cut.Err() == nil {
 			claim("")
 		}
 	}

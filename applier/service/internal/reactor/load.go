@@ -42,6 +42,18 @@ func (l *lane) load(ctx context.Context, last waltz.ID) error {
 	return l.sweep(ctx, before)
 }
 
+// catchUp waits until the index has all that is committed about the lane.
+func (l *lane) catchUp(ctx context.Context) error {
+	end, err := l.r.Log.HighWaterMark(ctx, l.Partition)
+	if err == nil {
+		err = l.r.waitFor(ctx, l.Partition, end)
+	}
+	if err == nil && l.Anywhere {
+		err = l.r.catchUp(ctx)
+	}
+	return err
+}
+
 // gapMax is how many settled tasks may lie between two open ones in one range of the index.
 const gapMax = 256
 
@@ -90,13 +102,8 @@ const requestedMax = 32
 // loadRequested adds the next tasks of the first request to the window.
 func (l *lane) loadRequested(ctx context.Context) error {
 	r := &l.requests[0]
-	if err := l.r.waitFor(ctx, l.Partition, r.id); err != nil {
+	if err := l.catchUp(ctx); err != nil { // an earlier request may have been for the same tasks
 		return err
-	}
-	if l.Anywhere {
-		if err := l.r.catchUp(ctx); err != nil {
-			return err
-		}
 	}
 	var page []reaction.Aside
 	err := l.r.Host.Index(ctx, func(ctx context.Context, x *reaction.Index) error {

@@ -39,7 +39,10 @@ func (p *partition) run(ctx, cut context.Context) error {
 		if end, err = p.Log.HighWaterMark(ctx, p.number); err != nil {
 			return err
 		}
-		return p.start(ctx, end)
+		if err := p.start(ctx, end); err != nil {
+			return err
+		}
+		return p.recall(ctx)
 	})
 	if ctx.Err() != nil {
 		return nil
@@ -98,6 +101,33 @@ func (p *partition) start(ctx context.Context, end waltz.ID) error {
 		if err == nil {
 			l.begin(c, end)
 		}
+	}
+	return err
+}
+
+// recalledMax is how many requests of a lane are read at a start.
+const recalledMax = 32
+
+// recall passes the last requests of operators to the lanes, in case nobody has answered them. One that was answered finds no task.
+func (p *partition) recall(ctx context.Context) error {
+	var ids []waltz.ID
+	err := p.Host.Index(ctx, func(ctx context.Context, x *reaction.Index) error {
+		ids = nil
+		for _, l := range p.lanes {
+			last, err := x.LastRequests(ctx, l.Lane, recalledMax)
+			if ids = append(ids, last...); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil || ids == nil {
+		return err
+	}
+	slices.Sort(ids)
+	all, err := p.Log.Fetch(ctx, p.number, ids)
+	for i := range all {
+		p.deliver(&all[i])
 	}
 	return err
 }

@@ -70,7 +70,8 @@ type shared struct {
 	slots chan struct{} // has a token for each attempt that runs
 	lanes []*lane
 
-	outcomes, failures, aside atomic.Int64
+	outcomes, failures, aside, backingOff atomic.Int64
+	told                                  atomic.Int64 // when trouble was last logged, in seconds
 }
 
 // New returns a reactor. A new reaction begins where the log ends now, in the partitions that answer before ctx ends.
@@ -130,8 +131,11 @@ const stepMax = time.Minute
 func (r *Reactor) Persist(ctx context.Context, what string, step func(context.Context) error) error {
 	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
 		limited, cancel := context.WithTimeout(ctx, stepMax)
+		began := time.Now()
 		err := step(limited)
-		cancel()
+		if cancel(); time.Since(began) >= stepMax { // it has worked for a while, or it is time to tell again
+			pause = pauseMin
+		}
 		if _, is := errors.AsType[final](err); err == nil || is || ctx.Err() != nil {
 			return err
 		}

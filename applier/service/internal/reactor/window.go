@@ -3,6 +3,7 @@ package reactor
 import (
 	"container/list"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/waltz-log/waltz/waltz"
@@ -14,7 +15,9 @@ type task struct {
 	due     time.Time // by the service's clock
 	round   int       // above 0 if an operator has asked for it
 	discard bool
-	serial  int // its number among the causes that the lane has read
+	weight  int  // in the window
+	spare   bool // it has a place among those that back off
+	serial  int  // its number among the causes that the lane has read
 
 	seen     time.Time // when the lane has first seen that it is due, by the machine's clock
 	attempts int
@@ -30,8 +33,12 @@ type window struct {
 	requested int
 	serial    int
 
-	bytes, bytesMax int // without those that were asked for
+	bytes, bytesMax int           // without those that were asked for, and those that have a spare place
+	spares          *atomic.Int64 // spare places that are taken, in all lanes of the reaction
 }
+
+// sparesMax is how many tasks of a reaction may back off without taking room from others.
+const sparesMax = 50_000
 
 // add adds the next cause, if there is room.
 func (w *window) add(c waltz.Committed, delay time.Duration) bool {
@@ -39,8 +46,8 @@ func (w *window) add(c waltz.Committed, delay time.Duration) bool {
 		return false
 	}
 	w.serial++
-	t := &task{cause: c, due: c.Time.Add(delay), serial: w.serial}
-	t.element, w.bytes = w.open.PushBack(t), w.bytes+weight(&c)
+	t := &task{cause: c, due: c.Time.Add(delay), serial: w.serial, weight: weight(&c)}
+	t.element, w.bytes = w.open.PushBack(t), w.bytes+t.weight
 	if w.fresh == nil {
 		w.fresh = t.element
 	}
@@ -77,10 +84,16 @@ func (w *window) wait(t *task, until time.Time) {
 
 // backOff lets a task wait for its next attempt. That reads the data again, so that a large task does not take the room of many.
 func (w *window) backOff(t *task, until time.Time) {
-	if t.round == 0 {
-		w.bytes -= len(t.cause.Data)
-	}
 	t.cause.Data, t.cause.Skipped = nil, true
+	if !t.spare && w.spares.Load() < sparesMax {
+		t.spare = true
+		w.spares.Add(1)
+	}
+	w.bytes -= t.weight
+	if t.weight = min(t.weight, weight(&t.cause)); t.spare {
+		t.weight = 0
+	}
+	w.bytes += t.weight
 	w.wait(t, until)
 }
 
@@ -94,8 +107,9 @@ func (w *window) settle(t *task) {
 	}
 	if t.round > 0 {
 		w.requested--
-	} else {
-		w.bytes -= weight(&t.cause)
+	}
+	if w.bytes -= t.weight; t.spare {
+		w.spares.Add(-1)
 	}
 	w.open.Remove(t.element)
 	t.element = nil

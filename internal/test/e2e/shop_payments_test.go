@@ -179,7 +179,8 @@ func (d *shopDay) failOver(log *severalServers) {
 // while money had moved that the log knew nothing of. The check that it returns fails if an effect was repeated after its outcome.
 func (d *shopDay) rebuild(empty func() [2]string) (check func([]providerCall)) {
 	endedAt := map[string]int{} // by effect: the number of calls at the first kill after its outcome
-	for hit := false; !hit; {
+	for hit, kills := false, 0; !hit; kills++ {
+		require.Less(d, kills, 20, "no call that was cut off is made again")
 		d.books.until("a slow call is under way", func() bool { return len(d.unanswered()) > 0 })
 		for _, i := range d.orders {
 			i.process.kill()
@@ -195,7 +196,7 @@ func (d *shopDay) rebuild(empty func() [2]string) (check func([]providerCall)) {
 		d.open(empty())
 		d.goesOn()
 		hit = timers && slices.ContainsFunc(d.provider.calls()[before:], func(c providerCall) bool {
-			return slices.ContainsFunc(cut, func(first providerCall) bool { return first.Key == c.Key })
+			return slices.ContainsFunc(cut, func(first providerCall) bool { return first.Action == c.Action && first.Order == c.Order })
 		})
 	}
 	return func(calls []providerCall) {

@@ -7,6 +7,8 @@ import (
 	"log/slog"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/waltz-log/waltz/internal/admin/status"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/txn"
@@ -172,6 +174,9 @@ func Find(ctx context.Context, m metadata.Store) (metadata.Cluster, error) {
 
 var errTimeOver = errors.New("gave up at the end of --timeout")
 
+// loadsAtOnce is the number of partitions whose states are read at the same time. Each is a round trip to ZooKeeper.
+const loadsAtOnce = 32
+
 // states reads the state of all partitions.
 func (c *Cluster) states(ctx context.Context) (metadata.Cluster, []metadata.PartitionState, error) {
 	cluster, err := Find(ctx, c.Metadata)
@@ -179,10 +184,16 @@ func (c *Cluster) states(ctx context.Context) (metadata.Cluster, []metadata.Part
 		return cluster, nil, err
 	}
 	states := make([]metadata.PartitionState, cluster.Partitions)
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(loadsAtOnce)
 	for p := range states {
-		if states[p], _, err = metadata.LoadPartition(ctx, c.Metadata, txn.Partition(p)); err != nil {
-			return cluster, nil, partitionError(txn.Partition(p), err)
-		}
+		g.Go(func() (err error) {
+			states[p], _, err = metadata.LoadPartition(ctx, c.Metadata, txn.Partition(p))
+			return partitionError(txn.Partition(p), err)
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return cluster, nil, err
 	}
 	return cluster, states, nil
 }

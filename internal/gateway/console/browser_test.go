@@ -25,6 +25,7 @@ import (
 )
 
 func TestBrowserOverview(t *testing.T) {
+	t.Parallel()
 	cluster := startCluster(t, 14)
 	gateway := startGateway(t, cluster.Address)
 	b := newBrowser(t, gateway.URL)
@@ -97,6 +98,7 @@ func TestBrowserOverview(t *testing.T) {
 }
 
 func TestBrowserWithoutTheRoleAdmin(t *testing.T) {
+	t.Parallel()
 	certs := t.TempDir()
 	sh(t, "waltz certs --dir "+certs)
 	dev := startDev(t, 2, append(localcluster.TLSFlags(certs, "server"), "--policy", filepath.Join(certs, "policy.yaml"))...)
@@ -110,6 +112,7 @@ func TestBrowserWithoutTheRoleAdmin(t *testing.T) {
 }
 
 func TestBrowserLog(t *testing.T) {
+	t.Parallel()
 	dev := startDev(t, 3, "--http-listen", "127.0.0.1:0")
 	c, b := dial(t, dev.Address), newBrowser(t, dev.URL)
 	b.open("/")
@@ -210,6 +213,7 @@ func TestBrowserLog(t *testing.T) {
 }
 
 func TestBrowserLongSearch(t *testing.T) {
+	t.Parallel()
 	dev := startDev(t, 2, "--http-listen", "127.0.0.1:0")
 	fillLog(t, dial(t, dev.Address), 1, 250_000)
 
@@ -253,6 +257,7 @@ func TestBrowserLongSearch(t *testing.T) {
 }
 
 func TestBrowserViews(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	db, reports := "sqlite://"+filepath.Join(dir, "shop.db"), "sqlite://"+filepath.Join(dir, "reports.db")
 	file := writeSink(t, dir, reports, 1, "dead_letter")
@@ -310,6 +315,7 @@ func TestBrowserViews(t *testing.T) {
 }
 
 func TestBrowserReactions(t *testing.T) {
+	t.Parallel()
 	db := "sqlite://" + filepath.Join(t.TempDir(), "shop.db")
 	dev := startDev(t, 1, "--http-listen", "127.0.0.1:0", "--db", db)
 	s := openShop(t, service.Options{Log: dev.Address, Database: sqlite.At(db), Version: 2}, true)
@@ -327,4 +333,8 @@ func TestBrowserReactions(t *testing.T) {
 	b.click(".tasks a", "shop v2")
 	s.stop()
 	sh(t, b.text(".tasks code", "reaction retry")+" --wait 0")
+
+	// The request is in the log, and no instance runs.
+	b.see(".view .badge", "not moving")
+	b.see(".view .advice", "Is its process running?")
 }

@@ -6,9 +6,13 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // BenchmarkOpening measures the time from asking for a page until its content is painted, with an empty cache.
@@ -29,13 +33,19 @@ func BenchmarkOpening(b *testing.B) {
 	})
 	b.Run("10000000_transactions", func(b *testing.B) {
 		dev := startDev(b, 1, "--http-listen", "127.0.0.1:0")
-		fillLog(b, dial(b, dev.Address), 0, 10_000_000)
+		c := dial(b, dev.Address)
+		fillLog(b, c, 0, 10_000_000)
+		middle, err := c.Fetch(b.Context(), 0, []waltz.ID{5_000_000})
+		require.NoError(b, err)
 		page := newBrowser(b, dev.URL)
 		measure(b, page, "overview", "/", ".verdict")
 		measure(b, page, "log", "/log", "td.id")
 		measure(b, page, "middle", "/log?to=5000000&id=5000000", "td.id")
-		measure(b, page, "time", "/log?at=3s", "td.id")
-		measure(b, page, "whole_search", "/log?lock=account:8", ".empty")
+		measure(b, page, "time", "/log?at="+middle[0].Time.Format(time.RFC3339Nano), "td.id")
+		began := time.Now()
+		page.open("/log?lock=account:8")
+		page.see(".progress", "10,000,000 transactions searched")
+		b.ReportMetric(time.Since(began).Seconds(), "search_s")
 	})
 }
 

@@ -38,10 +38,18 @@ func setHeaders(w http.ResponseWriter, contentType, caching string) {
 }
 
 func servePages(mux *http.ServeMux) {
-	for _, page := range []string{"/{$}", "/log", "/views"} {
-		mux.HandleFunc("GET "+page, func(w http.ResponseWriter, r *http.Request) { serveAsset(w, r, "index.html") })
+	page := index()
+	for _, route := range []string{"/{$}", "/log", "/views"} {
+		mux.HandleFunc("GET "+route, func(w http.ResponseWriter, r *http.Request) { serveFile(w, r, "index.html", page) })
 	}
-	mux.HandleFunc("GET /assets/{name}", func(w http.ResponseWriter, r *http.Request) { serveAsset(w, r, r.PathValue("name")) })
+	mux.HandleFunc("GET /assets/{name}", func(w http.ResponseWriter, r *http.Request) {
+		content, err := fs.ReadFile(assets, "assets/"+r.PathValue("name"))
+		if err != nil {
+			noPath().Write(w)
+			return
+		}
+		serveFile(w, r, r.PathValue("name"), content)
+	})
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
 			w.Header().Set("Allow", "GET, HEAD")
@@ -56,12 +64,18 @@ func noPath() *problem.Problem {
 	return problem.New(http.StatusNotFound, "not-found", "there is no such path: the console is at /, and /v1/openapi.json lists the paths of the HTTP interface")
 }
 
-func serveAsset(w http.ResponseWriter, r *http.Request, name string) {
-	content, err := fs.ReadFile(assets, "assets/"+name)
-	if err != nil {
-		noPath().Write(w)
-		return
+// index returns the page. It names all modules, so that the browser need not find one after the other.
+func index() []byte {
+	page, _ := assets.ReadFile("assets/index.html") // it is embedded
+	modules, _ := fs.Glob(assets, "assets/*.js")
+	var links []byte
+	for _, name := range modules {
+		links = fmt.Appendf(links, "<link rel=\"modulepreload\" href=\"/%s\">\n", name)
 	}
+	return bytes.Replace(page, []byte("<!-- modules -->\n"), links, 1)
+}
+
+func serveFile(w http.ResponseWriter, r *http.Request, name string, content []byte) {
 	setHeaders(w, contentTypes[path.Ext(name)], "no-cache") // the browser asks again, so it notices an upgrade
 	sum := sha256.Sum256(content)
 	w.Header().Set("Etag", fmt.Sprintf(`"%x"`, sum[:12]))

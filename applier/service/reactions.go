@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
-	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/reactor"
@@ -64,24 +63,12 @@ func (d *deployment) openErrors(ctx context.Context) error {
 	return nil
 }
 
-// run runs the reactions until ctx ends. Calls that have begun may use their time, so that a deploy repeats none.
+// run runs the reactions until ctx ends.
 func (r *reactions) run(ctx context.Context) error {
 	if r == nil {
 		return nil
 	}
-	var longest time.Duration
-	for _, d := range r.s.events.reactions {
-		if d.call != nil {
-			longest = max(longest, d.Timeout)
-		}
-	}
-	cut, cancel := context.WithCancel(r.s.life)
-	defer cancel()
-	defer context.AfterFunc(ctx, func() {
-		over := time.AfterFunc(longest+drainMax, cancel)
-		context.AfterFunc(cut, func() { over.Stop() })
-	})()
-	return r.Run(ctx, cut)
+	return r.Run(ctx, r.s.life, drainMax)
 }
 
 func (r *reactions) close() error {

@@ -61,7 +61,8 @@ func (l *lane) run(ctx, cut context.Context) {
 	for slot := false; ; { // a slot is used only after another look at the news and the lease
 		wait, step := l.plan()
 		next, in := l.next(l.r.Now(), l.Delay > 0)
-		ready := step == nil && l.owned() && next != nil && ctx.Err() == nil
+		// A crash repeats the calls whose outcomes are not in the log yet, so they must not run far ahead.
+		ready := step == nil && l.owned() && next != nil && l.running < 2*l.Concurrency && ctx.Err() == nil
 		if slot && ready && in == 0 {
 			l.start(cut, next)
 			slot = false

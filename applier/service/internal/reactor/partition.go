@@ -89,7 +89,8 @@ func (p *partition) start(ctx context.Context, end waltz.ID) error {
 		}
 	}
 	for i := 0; i < len(last) && err == nil; i++ {
-		l, c := p.lanes[i], reaction.Claim{}
+		l := p.lanes[i]
+		var c reaction.Claim
 		if last[i] == waltz.None {
 			c, _, err = l.commit(ctx, reaction.Claim{Header: l.Header, Start: p.opened, Settled: p.opened, Log: p.Log.LogID()})
 		} else {

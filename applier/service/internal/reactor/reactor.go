@@ -5,6 +5,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"log/slog"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -113,15 +115,32 @@ func (r *Reactor) Started(ctx context.Context, p waltz.Partition, ended <-chan s
 	}
 }
 
-// Run starts attempts until ctx ends. Then it waits for those that run, and gives up its lanes. When cut ends, it cancels all that.
+// Run starts attempts until ctx ends. Then it waits for those that run, and gives up its lanes. Effects may use their time, so that a deploy repeats
+// none, and all else may take drain after that. When life ends, it cancels all that.
 // Trouble with the log or the database does not end it, but a reaction that does not fit the log does.
-func (r *Reactor) Run(ctx, cut context.Context) error {
+func (r *Reactor) Run(ctx, life context.Context, drain time.Duration) error {
 	g, ctx := errgroup.WithContext(ctx)
+	cut, cancel := context.WithCancel(life)
+	var cutting sync.WaitGroup
+	defer cutting.Wait()
+	defer cancel()
+	cutting.Go(func() {
+		defer cancel()
+		<-ctx.Done()
+		for began := time.Now(); r.calling(time.Since(began)) && sleep(cut, drain/100); {
+		}
+		sleep(cut, drain)
+	})
 	for _, p := range r.partitions {
 		g.Go(func() error { return p.run(ctx, cut) })
 	}
 	g.Go(func() error { r.countAside(ctx); return nil })
 	return g.Wait()
+}
+
+// calling reports whether an effect runs that may take longer than some time.
+func (r *Reactor) calling(since time.Duration) bool {
+	return slices.ContainsFunc(r.all, func(s *shared) bool { return !s.Anywhere && len(s.slots) > 0 && since < s.Timeout })
 }
 
 // stepMax limits the wait for the log or the database. After it, the step is tried again.

@@ -32,6 +32,8 @@ type window struct {
 	waiting   []*task       // by the time of their next attempt
 	requested int
 	serial    int
+	// waitingsTurn says which goes first if a fresh task and one that waits are both due. So tasks that keep failing leave slots to the others.
+	waitingsTurn bool
 
 	bytes, bytesMax int           // without those that were asked for, and those that have a spare place
 	spares          *atomic.Int64 // spare places that are taken, in all lanes of the reaction
@@ -59,6 +61,7 @@ func (w *window) ask(t *task) {
 	e := w.open.Front()
 	for ; e != nil && e.Value.(*task).round > 0; e = e.Next() {
 		if other := e.Value.(*task); other.cause.ID == t.cause.ID && other.round == t.round {
+			other.discard = t.discard // the last request counts, unless the attempt has begun
 			return
 		}
 	}
@@ -126,7 +129,7 @@ func (w *window) next(now time.Time, delayed bool) (t *task, in time.Duration) {
 		}
 	}
 	if len(w.waiting) > 0 {
-		if rest := max(0, w.waiting[0].again.Sub(now)); t == nil || rest <= in {
+		if rest := max(0, w.waiting[0].again.Sub(now)); t == nil || rest < in || rest == in && w.waitingsTurn {
 			t, in = w.waiting[0], rest
 		}
 	}
@@ -135,7 +138,7 @@ func (w *window) next(now time.Time, delayed bool) (t *task, in time.Duration) {
 
 // started is for a task that next has returned.
 func (w *window) started(t *task) {
-	if len(w.waiting) > 0 && w.waiting[0] == t {
+	if w.waitingsTurn = len(w.waiting) == 0 || w.waiting[0] != t; !w.waitingsTurn {
 		w.waiting[0], w.waiting = nil, w.waiting[1:]
 	} else {
 		w.fresh = w.fresh.Next()

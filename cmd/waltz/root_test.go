@@ -90,7 +90,7 @@ func TestExitCodes(t *testing.T) {
 func TestNoFlagIsAVariableOfKubernetes(t *testing.T) {
 	eachCommand(newRoot(), func(cmd *cobra.Command) {
 		cmd.Flags().VisitAll(func(f *flag) {
-			require.NotRegexp(t, "^WALTZ_(PORT|SERVICE)", config.Variable(f.Name), cmd.CommandPath())
+			require.NotRegexp(t, "^WALTZ_(PORT|SERVICE_)", config.Variable(f.Name), cmd.CommandPath())
 		})
 	})
 }

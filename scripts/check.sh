@@ -18,7 +18,7 @@ untested=
 tests() {
 	local found
 	found=$(go run ./scripts/findtests "$@")
-	xargs scripts/test.sh -timeout 30m <<<"$found"
+	xargs scripts/test.sh -timeout 45m <<<"$found"
 }
 
 long() {

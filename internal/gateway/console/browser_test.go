@@ -263,6 +263,8 @@ func TestBrowserViews(t *testing.T) {
 	file := writeSink(t, dir, reports, 1, "dead_letter")
 	dev := startDev(t, 2, "--http-listen", "127.0.0.1:0", "--db", db, "--sink", file)
 	c, b := dial(t, dev.Address), newBrowser(t, dev.URL)
+	// The page asks on while a database is being made, or the sink's file names a version that is not built yet. That is an error, from which it must recover.
+	b.expect = []string{"/console/views/0 - Failed to load", "/console/views/1"}
 	b.open("/views")
 	b.see(".advice", "The file does not exist yet")
 	b.see(".advice", "Version 1 of sink sales is not built yet")
@@ -305,7 +307,7 @@ func TestBrowserViews(t *testing.T) {
 	sh(t, b.text(".view code", "sink drop"))
 	b.seeNo(".chip.retired")
 
-	b.expect = []string{"status of 503"}
+	b.expect = append(b.expect, "status of 503")
 	b.base = startGateway(t, dev.Address, "--db", "postgres://app:Tr0ub4dor@"+dbtest.FreeAddress(t)+"/app", "--db", db).URL
 	b.open("/views")
 	b.see(".failure", "refused")

@@ -36,7 +36,8 @@ export function openReports(root, source, signal) {
     const began = performance.now();
     let first = true;
     poll(url(`/console/views/${source}/rows`, { table: name }), 5000, AbortSignal.any([signal, mine.signal]), (report, failure) => {
-      const costly = first && performance.now() - began > 1000; // then the database is not asked again
+      // Then the database is not asked again. A report that is empty or fails may only be waiting for its sink, unless it has timed out.
+      const costly = first && performance.now() - began > (!failure && report.rows ? 1000 : 9000);
       first = false;
       if (costly) mine.abort();
       update(content, failure ? failed(failure) : rows(report, costly));

@@ -71,7 +71,13 @@ func (s *Service) deploy(ctx context.Context, database Database, statements []st
 // openRecord creates the table of records. A service with its own SQL and its own migrations may lack the privileges,
 // and then goes without.
 func (d *deployment) openRecord(ctx context.Context) error {
-	err := d.ensure(ctx, recordsTable, createRecords(d.s.dialect))
+	has, err := d.exists(ctx, recordsTable)
+	if err != nil {
+		return err
+	}
+	if !has {
+		err = d.create(ctx, recordsTable, createRecords(d.s.dialect))
+	}
 	if err == nil {
 		_, err = d.s.readRecord(ctx, Standard(d.db))
 	}
@@ -86,14 +92,11 @@ func (d *deployment) openRecord(ctx context.Context) error {
 	return nil
 }
 
-// ensure creates a table, unless the database has it.
-func (d *deployment) ensure(ctx context.Context, table, create string) error {
-	has, err := d.exists(ctx, table)
-	if err != nil || has {
-		return err
-	}
-	if _, err = d.db.ExecContext(ctx, create); err != nil {
-		if has, _ = d.exists(ctx, table); has { // another instance was faster
+// create creates a table. If that fails and the table exists, such as because another instance was faster, it is no error.
+func (d *deployment) create(ctx context.Context, table, statement string) error {
+	_, err := d.db.ExecContext(ctx, statement)
+	if err != nil {
+		if has, _ := d.exists(ctx, table); has {
 			return nil
 		}
 	}

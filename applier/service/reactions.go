@@ -56,7 +56,10 @@ func (d *deployment) openErrors(ctx context.Context) error {
 		return nil
 	}
 	create := records.CreateErrors(d.s.dialect)
-	err := d.ensure(ctx, records.ErrorsTable, create)
+	has, err := d.exists(ctx, records.ErrorsTable)
+	if err == nil && !has {
+		err = d.create(ctx, records.ErrorsTable, create)
+	}
 	if d.s.keepErrors = err == nil; err != nil {
 		return d.s.goWithout(ctx, err, "the operator's tools will not show the errors of reactions, because the service can't create the table "+records.ErrorsTable+": create it, and grant SELECT, INSERT and DELETE on it", "statement", create)
 	}

@@ -19,16 +19,15 @@ type reactions struct {
 	*reactor.Reactor
 	s *Service
 	// runner is not that of the requests, so that neither has to wait for the other's places.
-	runner     *txcontext.Runner[state]
-	keepErrors bool // the database has the table for them
-	letters    []letterless
+	runner  *txcontext.Runner[state]
+	letters []letterless
 }
 
 func (s *Service) openReactions(ctx context.Context, o *Options, runs txcontext.Options) (err error) {
 	if len(s.events.reactions) == 0 {
 		return nil
 	}
-	r := &reactions{s: s, keepErrors: s.keepErrors && s.checks.db.hasAside(), letters: make([]letterless, s.partitions)}
+	r := &reactions{s: s, letters: make([]letterless, s.partitions)}
 	for p := range r.letters {
 		r.letters[p].turn = make(chan struct{}, 1)
 	}
@@ -136,7 +135,7 @@ func (r *reactions) Lacks(name string) {
 
 // StoreFailure implements reactor.Host.
 func (r *reactions) StoreFailure(ctx context.Context, t records.Task, f *records.Failure) error {
-	if !r.keepErrors {
+	if !r.s.keepErrors || !r.s.checks.db.hasAside() {
 		return nil
 	}
 	return r.s.aside(ctx, true, func(ctx context.Context, tx View) error {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,8 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/reaction"
-	"github.com/waltz-log/waltz/internal/sqltable"
-	"github.com/waltz-log/waltz/migrations"
+	"github.com/waltz-log/waltz/internal/viewdb"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -41,8 +39,7 @@ func taskFlags(cmd *cobra.Command) {
 
 // tasks are those of a database that are set aside, and that the flags select.
 type tasks struct {
-	db        *sql.DB
-	dialect   sqltable.Dialect
+	db        viewdb.DB
 	logs      map[string]string // the ID of each service's log
 	reaction  string
 	partition int
@@ -74,19 +71,17 @@ func onTasks(cmd *cobra.Command, do func(*tasks) error) (err error) {
 	if name != "" && len(t.logs) == 0 {
 		return fmt.Errorf("the database has no service %q; to see what there is: %s", name, listCommand(cmd))
 	}
-	db, dialect, err := openDB(addr)
-	if err != nil {
-		return err
-	}
-	t.db, t.dialect = db, map[migrations.Dialect]sqltable.Dialect{migrations.SQLite: sqltable.SQLite, migrations.Postgres: sqltable.PostgreSQL, migrations.MySQL: sqltable.MySQL}[dialect]
-	return errors.Join(do(t), db.Close())
+	return viewdb.With(addr, func(db viewdb.DB) error {
+		t.db = db
+		return do(t)
+	})
 }
 
 // each calls visit for the tasks, until it returns false.
 func (t *tasks) each(ctx context.Context, visit func(reaction.Listed) bool) error {
 	more := true
 	for _, service := range slices.Sorted(maps.Keys(t.logs)) {
-		err := reaction.List(ctx, t.db, t.dialect, service, func(l reaction.Listed) bool {
+		err := reaction.List(ctx, t.db.Pool, t.db.Dialect, service, func(l reaction.Listed) bool {
 			if (t.reaction == "" || l.Reaction == t.reaction) && (t.partition < 0 || int(l.Partition) == t.partition) && (t.id == waltz.None || l.ID == t.id) {
 				more = visit(l)
 			}

@@ -18,7 +18,7 @@ type Listed struct {
 // List calls each for the tasks of a service that are set aside, until it returns false. It only reads. A view that
 // is no service's has none.
 func List(ctx context.Context, db *sql.DB, d sqltable.Dialect, service string, each func(Listed) bool) error {
-	x, err := OpenIndex(ctx, Reader(db), d, service)
+	x, err := OpenIndex(ctx, reader{db}, d, service)
 	if err != nil {
 		return err
 	}
@@ -33,9 +33,7 @@ func List(ctx context.Context, db *sql.DB, d sqltable.Dialect, service string, e
 	})
 }
 
-// Reader returns a connection for [OpenIndex].
-func Reader(db *sql.DB) sqltable.Conn { return reader{db} }
-
+// reader is a sqltable.Conn that only reads.
 type reader struct{ db *sql.DB }
 
 func (reader) Exec(context.Context, string, ...any) error { return errors.ErrUnsupported }

@@ -47,7 +47,7 @@ func (t *task) run(ctx context.Context) (records.Step, error) {
 	case err != nil:
 		return "", err
 	case t.Discard && t.decide != nil:
-		_ = t.Limit(ctx, func(ctx context.Context) error { t.followUp(ctx, t.newCall(ctx)); return nil }) // after a panic, all use the cause's partition
+		_ = t.Limit(ctx, func(ctx context.Context) error { t.followUp(ctx, t.newCall(ctx)); return nil }) // only finds the partition; if the function panics, it is the cause's
 		return records.Discarded, nil
 	case t.Discard:
 		return records.Discarded, nil
@@ -92,7 +92,7 @@ func (t *task) newCall(ctx context.Context) *call {
 	return c
 }
 
-// followUp makes a call that of the follow-up, and places it.
+// followUp gives a call the follow-up's function, and finds its partition.
 func (t *task) followUp(ctx context.Context, c *call) {
 	c.decide = func(d *Decision) error { return t.decide(d, t.cause.own(t.decoded)) }
 	if c.place(ctx); c.first.of == nil {

@@ -54,7 +54,7 @@ type ReactionOptions struct {
 	// Timeout is the time for one attempt. Default 30s, range 1ms to 24h.
 	Timeout time.Duration
 	// Attempts is how many attempts may fail before the task is set aside. Trouble with the log or the database does not count.
-	// Default 12, which with the other defaults takes about 20 minutes.
+	// Default 12, which with the other defaults takes about 16 minutes.
 	Attempts int
 	// BackoffMin is the pause after the first failure. It doubles up to BackoffMax. Default 1s and 5m, range 1ms to 24h.
 	BackoffMin, BackoffMax time.Duration

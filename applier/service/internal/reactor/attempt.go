@@ -114,7 +114,7 @@ func (a *Attempt) Limit(ctx context.Context, call func(context.Context) error) (
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	hung := time.AfterFunc(limit+max(limit, graceMin), func() {
-		a.end(Final(fmt.Errorf("the function has not returned, although its context has ended after %v: pass that to all that can wait", limit)))
+		a.end(Final(fmt.Errorf("the function has not returned, although its context ended after %v: pass the context to every call that can block", limit)))
 	})
 	defer func() {
 		hung.Stop()
@@ -182,7 +182,7 @@ func (a *Attempt) setAside(cause error) error {
 		return err
 	})
 	if err == nil {
-		r.Logger.Error("a reaction is set aside: remove the cause, and see waltz reaction retry --help", a.describe(cause)...)
+		r.Logger.Error("a task of a reaction is set aside: mend the error, and see waltz reaction retry --help", a.describe(cause)...)
 	}
 	return err
 }

@@ -24,11 +24,11 @@ type lane struct {
 	running  int
 
 	claim   reaction.Claim // the last one
-	heard   time.Time      // when this instance has learnt of it; if it is its own, when it has asked for it
+	heard   time.Time      // when this instance learnt of that claim, or when it sent it if it is its own
 	asked   time.Time      // when this instance has first tried to make the next one
 	swept   time.Time      // when a standby has last looked which tasks are settled
 	foreign waltz.ID       // other instances may have settled causes up to here
-	checked int            // the serial number up to which it was looked whether they have
+	checked int            // the tasks up to this serial number were looked up in the index
 }
 
 // The lanes of a reaction share windowsBytes, and as much again for their inboxes.

@@ -115,8 +115,8 @@ func (r *Reactor) Started(ctx context.Context, p waltz.Partition, ended <-chan s
 	}
 }
 
-// Run starts attempts until ctx ends. Then it waits for those that run, and gives up its lanes. Effects may use their time, so that a deploy repeats
-// none, and all else may take drain after that. When life ends, it cancels all that.
+// Run starts attempts until ctx ends. Then it waits for those that run, and gives up its lanes. A running effect gets its whole Timeout, so
+// that a deploy does not repeat it. After the last one, Run waits for at most drain. If life ends, it cancels all attempts at once.
 // Trouble with the log or the database does not end it, but a reaction that does not fit the log does.
 func (r *Reactor) Run(ctx, life context.Context, drain time.Duration) error {
 	g, ctx := errgroup.WithContext(ctx)
@@ -138,7 +138,7 @@ func (r *Reactor) Run(ctx, life context.Context, drain time.Duration) error {
 	return g.Wait()
 }
 
-// calling reports whether an effect runs that may take longer than some time.
+// calling reports whether an effect is running whose Timeout is longer than since.
 func (r *Reactor) calling(since time.Duration) bool {
 	return slices.ContainsFunc(r.all, func(s *shared) bool { return !s.Anywhere && len(s.slots) > 0 && since < s.Timeout })
 }
@@ -152,7 +152,7 @@ func (r *Reactor) Persist(ctx context.Context, what string, step func(context.Co
 		limited, cancel := context.WithTimeout(ctx, stepMax)
 		began := time.Now()
 		err := step(limited)
-		if cancel(); time.Since(began) >= stepMax { // it has worked for a while, or it is time to tell again
+		if cancel(); time.Since(began) >= stepMax { // after so long, the failure counts as a new one, and is logged
 			pause = pauseMin
 		}
 		if _, is := errors.AsType[final](err); err == nil || is || ctx.Err() != nil {

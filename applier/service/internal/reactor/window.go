@@ -16,7 +16,7 @@ type task struct {
 	round   int       // above 0 if an operator has asked for it
 	discard bool
 	weight  int  // in the window
-	spare   bool // it has a place among those that back off
+	spare   bool // it counts against sparesMax, and not against the window
 	serial  int  // its number among the causes that the lane has read
 
 	seen     time.Time // when the lane has first seen that it is due, by the machine's clock

@@ -189,19 +189,19 @@ func (h *handle) told() {
 
 func (h *handle) query(ctx context.Context, query string, args []any) (pgx.Rows, error) {
 	if err := h.idle(ctx); err != nil {
-		return failedRows{err}, err
+		return failedRows(err), err
 	}
 	query, args, err := plain(ctx, query, args)
 	if err == nil {
 		err = guard.Verb(query)
 	}
 	if err != nil {
-		return failedRows{err}, h.g.Fail(err)
+		return failedRows(err), h.g.Fail(err)
 	}
 	r, err := h.s.conn.Query(ctx, query, append([]any{h.s.d.mode}, args...)...)
 	if err != nil {
 		err = h.g.Fail(h.s.trouble(err))
-		return failedRows{err}, err
+		return failedRows(err), err
 	}
 	out := &rows{Rows: r, h: h}
 	h.leave = out.Close
@@ -215,7 +215,7 @@ func (h *handle) queryRow(ctx context.Context, query string, args []any) pgx.Row
 
 func (h *handle) sendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
 	if err := h.idle(ctx); err != nil {
-		return refused{err}
+		return pgx.FailedBatchResults(b, err)
 	}
 	for _, q := range b.QueuedQueries {
 		query, args, err := plain(ctx, q.SQL, q.Arguments)
@@ -223,7 +223,7 @@ func (h *handle) sendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
 			err = guard.Verb(query)
 		}
 		if err != nil {
-			return refused{h.g.Fail(err)}
+			return pgx.FailedBatchResults(b, h.g.Fail(err))
 		}
 		q.SQL, q.Arguments = query, args
 	}

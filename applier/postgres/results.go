@@ -54,19 +54,12 @@ func (r *rows) note() {
 	}
 }
 
-// failedRows is the result of a query that has failed. With pgx, callers may ignore
-// the error of Query and get it from the rows.
-type failedRows struct{ err error }
-
-func (r failedRows) Close()                                       {}
-func (r failedRows) Err() error                                   { return r.err }
-func (r failedRows) CommandTag() pgconn.CommandTag                { return pgconn.CommandTag{} }
-func (r failedRows) FieldDescriptions() []pgconn.FieldDescription { return nil }
-func (r failedRows) Next() bool                                   { return false }
-func (r failedRows) Scan(...any) error                            { return r.err }
-func (r failedRows) Values() ([]any, error)                       { return nil, r.err }
-func (r failedRows) RawValues() [][]byte                          { return nil }
-func (r failedRows) Conn() *pgx.Conn                              { return nil }
+// failedRows returns the result of a query that has failed. With pgx, callers may ignore the
+// error of Query and get it from the rows. pgx makes the rows, because its interface may grow.
+func failedRows(err error) pgx.Rows {
+	failed, _ := pgx.FailedBatchResults(new(pgx.Batch), err).Query() // the error is err
+	return failed
+}
 
 // row is the result of a query for one row.
 type row struct{ rows pgx.Rows }
@@ -121,11 +114,3 @@ func (r *results) QueryRow() pgx.Row {
 
 // Close ends the batch. It returns the first error that nobody has read.
 func (r *results) Close() error { return r.note(r.BatchResults.Close()) }
-
-// refused is the result of a batch that was not sent.
-type refused struct{ err error }
-
-func (r refused) Exec() (pgconn.CommandTag, error) { return pgconn.CommandTag{}, r.err }
-func (r refused) Query() (pgx.Rows, error)         { return failedRows(r), r.err }
-func (r refused) QueryRow() pgx.Row                { return row{failedRows(r)} }
-func (r refused) Close() error                     { return r.err }

@@ -508,6 +508,7 @@ func TestTablesChange(t *testing.T) {
 	open(t, log, d, createItems, `CREATE INDEX items_quantity ON items (quantity)`)
 	_, err := s.receive(t.Context(), delivery{"lamp", 2})
 	require.NoError(t, err)
+	require.NoError(t, s.CatchUp(t.Context())) // a kind is missed only if the tables have it
 
 	_, err = service.Open(t.Context(), options(log, d, `CREATE TABLE items (item TEXT)`), nothing[order]("x"))
 	require.ErrorContains(t, err, "statement 1 of Tables has changed since it was executed")

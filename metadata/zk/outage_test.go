@@ -108,9 +108,10 @@ func TestLostAnswers(t *testing.T) {
 	address := servers.ZooKeeper(t).NewDatabase(t)
 	p := dbtest.NewProxy(t, address)
 	s := open(t, p.URL())
-	for moment, want := range map[tcplink.Moment][]string{
+	possible := map[tcplink.Moment][]string{
 		tcplink.BeforeSent: {"old"}, tcplink.InFlight: {"old", "new"}, tcplink.Answered: {"new"},
-	} {
+	}
+	for moment, want := range possible {
 		key := fmt.Sprintf("k%d", moment)
 		version, err := s.Set(testContext(t), key, []byte("old"), metadata.Absent)
 		require.NoError(t, err)
@@ -121,10 +122,13 @@ func TestLostAnswers(t *testing.T) {
 		value, _, err := s.Get(testContext(t), key)
 		require.NoError(t, err)
 		require.Contains(t, want, string(value), "moment %d", moment)
+	}
 
-		// An entry whose announcement is unknown is recognized.
-		server := metadata.Server{Name: key, Address: "new-host:1"}
-		cut = p.CutAt(moment, server.Address)
+	// An entry whose announcement is unknown is recognized. This comes last, because an entry is
+	// watched in the background, and the proxy can't tell those answers from that of a Set.
+	for moment := range possible {
+		server := metadata.Server{Name: fmt.Sprintf("k%d", moment), Address: "new-host:1"}
+		cut := p.CutAt(moment, server.Address)
 		lost, err := metadata.AnnounceServer(testContext(t), s, server)
 		require.NoError(t, err)
 		<-cut

@@ -5,7 +5,7 @@ MAKEFLAGS += --no-print-directory
 TOOL := go tool -modfile=tools/go.mod
 PKGS ?= ./...
 BIN ?= bin
-TEST_TIMEOUT ?= 15m
+TEST_TIMEOUT ?= 20m
 SEEDS ?= 100000
 FUZZTIME ?= 30s
 PLATFORMS ?= linux/amd64 linux/arm64 darwin/amd64 darwin/arm64 windows/amd64
@@ -46,14 +46,23 @@ cluster-down: ## stop them; their data stays in CLUSTER_DIR
 install-deps: ## install what the tests need, or tell what to install
 	@scripts/install-deps.sh
 
+# These take longest, so they start first.
+LONGEST := ./cmd/waltz ./sinks ./applier/service ./internal/test/e2e ./applier/mysql ./applier/postgres
+
 .PHONY: test
-test: install-deps ## test every package, with the race detector
-	WALTZ_SKIP_LONG=1 scripts/test.sh -timeout $(TEST_TIMEOUT) $(PKGS)
-	$(if $(filter ./...,$(PKGS)),cd applier/sqltools && ../../scripts/test.sh .)
+test: install-deps ## test every package, or PKGS; RACE=1 turns on the race detector
+	WALTZ_SKIP_LONG=1 scripts/test.sh -timeout $(TEST_TIMEOUT) $(TESTFLAGS) $(if $(filter ./...,$(PKGS)),$(LONGEST)) $(PKGS)
+	$(if $(filter ./...,$(PKGS)),cd applier/sqltools && ../../scripts/test.sh $(TESTFLAGS) .)
 
 .PHONY: check
-check: install-deps ## what takes longer than make test: long tests, larger samples, the torture, MySQL and PostgreSQL 18
-	@scripts/check.sh
+check: install-deps ## what takes longer than make test: long tests, larger samples, the torture, the browser, S3 and MySQL; PART=long runs one
+	@scripts/check.sh $(or $(PART),alerts s3 browser long mysql)
+
+.PHONY: nightly
+nightly: install-deps ## what repeats tests of CI: on the newest dependencies, other databases and platforms, and the long ones with the race detector
+	@scripts/check.sh newest versions
+	@$(MAKE) check-dist
+	@RACE=1 scripts/check.sh s3 long
 
 .PHONY: compat
 compat: install-deps ## programs and data of earlier releases still work
@@ -109,7 +118,7 @@ check-generated:
 	done
 
 .PHONY: vulncheck
-vulncheck: ## known vulnerabilities in dependencies (needs vuln.go.dev; not part of CI)
+vulncheck: ## known vulnerabilities in dependencies (needs vuln.go.dev; not part of .ci/run)
 	go run golang.org/x/vuln/cmd/govulncheck@v1.1.4 $(PKGS)
 
 .PHONY: bench

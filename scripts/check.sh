@@ -2,12 +2,17 @@
 # Runs what takes too long for make test. The tests say themselves in which step they run: see
 # internal/test/testrun. If a program can't be had, the last line says what was not tested.
 #
-#   scripts/check.sh            all parts
-#   scripts/check.sh alerts     the rules for Prometheus, with promtool
-#   scripts/check.sh s3         backups on SeaweedFS
-#   scripts/check.sh browser    the console, in headless Chromium
-#   scripts/check.sh long       long tests and longer forms, with the race detector in their processes
-#   scripts/check.sh servers    MySQL 8.4, PostgreSQL 18, and the MySQL of scripts/get-mysql.sh
+#   scripts/check.sh PART...
+#
+# make check runs these parts, and RACE=1 gives s3 and long the race detector:
+#   alerts      the rules for Prometheus, with promtool
+#   s3          backups on SeaweedFS
+#   browser     the console, in headless Chromium
+#   long        long tests and longer forms
+#   mysql       MySQL 8.4 instead of MariaDB
+# make nightly runs these:
+#   versions    PostgreSQL 18, and the MySQL of scripts/get-mysql.sh
+#   newest      the README's service, with the newest versions of all dependencies
 set -euo pipefail
 cd "$(dirname "$0")/.."
 unset WALTZ_SKIP_LONG
@@ -23,14 +28,15 @@ tests() {
 
 long() {
 	step "long tests and longer forms"
+	echo "bank rows: ${WALTZ_TEST_BANK_DIR:-generated, because WALTZ_TEST_BANK_DIR is not set}"
 	WALTZ_CHECK=1 tests InCheck
 }
 
 # on runs tests on a mysqld, and on a folder with the programs of PostgreSQL. Each may be "".
-# The race detector has seen the same tests on the installed servers.
+# The race detector sees the same tests on the installed servers.
 on() (
 	[ -n "$1$2" ] || return 0
-	export WALTZ_TEST_MYSQLD=$1 WALTZ_TEST_POSTGRES_BIN=$2 WALTZ_NO_RACE=1
+	export WALTZ_TEST_MYSQLD=$1 WALTZ_TEST_POSTGRES_BIN=$2 RACE=0
 	[ -z "$1" ] || step "$("$1" --no-defaults --version)"
 	[ -z "$2" ] || step "$("$2/postgres" --version)"
 	tests ${1:+OnMySQL} ${2:+OnPostgreSQL}
@@ -38,14 +44,31 @@ on() (
 	../../scripts/test.sh .
 )
 
-servers() {
-	local mysqld postgres
+mysql() {
+	local mysqld
 	mysqld=$(scripts/get-conda.sh mysql-server=8.4)/mysqld || mysqld='' untested+=", MySQL 8.4"
-	postgres=$(scripts/get-conda.sh postgresql=18) || untested+=", PostgreSQL 18"
-	on "$mysqld" "$postgres"
-	mysqld=$(scripts/get-mysql.sh) || untested+=", MySQL 9"
 	on "$mysqld" ""
 }
+
+versions() {
+	local mysqld postgres
+	mysqld=$(scripts/get-mysql.sh) || untested+=", MySQL 9"
+	postgres=$(scripts/get-conda.sh postgresql=18) || untested+=", PostgreSQL 18"
+	on "$mysqld" "$postgres"
+}
+
+# newest does what go get -u does to a user's program, in a copy of go.mod.
+newest() (
+	step "the newest dependencies"
+	copy=$(mktemp -d)
+	trap 'rm -rf "$copy"' EXIT
+	cp go.mod go.sum "$copy"
+	export GOFLAGS="${GOFLAGS:-} -modfile=$copy/go.mod"
+	packages=(./examples/seats ./applier/{postgres,mysql,tracing} ./sinks)
+	go get -u -t "${packages[@]}"
+	go build "${packages[@]}"
+	RACE=0 scripts/test.sh ./examples/seats
+)
 
 alerts() {
 	local promtool
@@ -66,17 +89,16 @@ s3() {
 browser() {
 	step "the console in Chromium"
 	if scripts/install-deps.sh browser; then
-		WALTZ_NO_RACE=1 scripts/test.sh -tags browser -count 1 -run Browser ./internal/gateway/console
+		RACE=0 scripts/test.sh -tags browser -count 1 -run Browser ./internal/gateway/console
 	else
 		untested+=", the console in a browser"
 	fi
 }
 
-echo "bank rows: ${WALTZ_TEST_BANK_DIR:-generated, because WALTZ_TEST_BANK_DIR is not set}"
-case ${1:-} in
-alerts | s3 | browser | long | servers) "$1" ;;
-"") alerts; s3; browser; long; servers ;;
-*) echo "usage: $0 [alerts|s3|browser|long|servers]" >&2; exit 2 ;;
-esac
+parts='alerts|s3|browser|long|mysql|versions|newest'
+for part in "${@:-}"; do
+	[[ $part =~ ^($parts)$ ]] || { echo "usage: $0 $parts..." >&2; exit 2; }
+done
+for part in "$@"; do "$part"; done
 step "done"
 [ -z "$untested" ] || echo "NOT tested, because a program could not be had (see above): ${untested#, }"

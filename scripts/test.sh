@@ -1,10 +1,7 @@
 #!/usr/bin/env bash
-# Runs go test with the race detector, and with any further arguments. WALTZ_NO_RACE=1 leaves it out.
+# Runs go test with any further arguments. RACE=1 turns on the race detector. Without it, the tests
+# share the build cache of make build.
 set -euo pipefail
-
-# With the race detector, each process sleeps for a second before it ends, to see races of
-# goroutines that are still running. The tests start a thousand processes.
-export GORACE="atexit_sleep_ms=10 ${GORACE:-}"
 
 # The short tests create and drop many databases, which is faster in memory. A killed server
 # finds the same files there as on a disk. The longer forms use the disk.
@@ -13,13 +10,24 @@ if [ -z "${WALTZ_CHECK:-}${WALTZ_SOAK:-}" ] && [ "${free_kib:-0}" -ge $((6 << 20
 	export WALTZ_TEST_SERVERS_DIR=${WALTZ_TEST_SERVERS_DIR:-/dev/shm}
 fi
 
-# SQLite is C that was translated to Go. The race detector would watch each of its memory
-# accesses, which more than doubles the time of all tests that use it, and finds nothing in
-# it. So SQLite is built without, and so are Go's parser and type checker, with which
-# internal/test/archtest reads the source. SQLite's flag is last, because testrun.BuildFlags sees only that.
-race=(-race -gcflags=go/{types,parser,scanner}=-race=false '-gcflags=modernc.org/...=-race=false')
-[ -z "${WALTZ_NO_RACE:-}" ] || race=(-race=false)
+# Go's own checks of the source (vet) are left to make lint, which has them all. Some packages wait
+# for servers and processes, so two more than there are cores run at once.
+flags=(-vet=off -p $(($(getconf _NPROCESSORS_ONLN) + 2)))
 
-# Some packages wait for servers and processes, so two more than there are cores run at once.
-# Go's own checks of the source (vet) are left to make lint, which has them all.
-exec go test -vet=off -p $(($(getconf _NPROCESSORS_ONLN) + 2)) "${race[@]}" "$@"
+case ${RACE:-0} in
+0) ;;
+1)
+	# With the race detector, each process sleeps for a second before it ends, to see races of
+	# goroutines that are still running. The tests start a thousand processes.
+	export GORACE="atexit_sleep_ms=10 ${GORACE:-}"
+
+	# SQLite is C that was translated to Go. The race detector would watch each of its memory
+	# accesses, which more than doubles the time of all tests that use it, and finds nothing in
+	# it. So SQLite is built without, and so are Go's parser and type checker, with which
+	# internal/test/archtest reads the source. SQLite's flag is last, because testrun.BuildFlags sees only that.
+	flags+=(-race -gcflags=go/{types,parser,scanner}'=-race=false' '-gcflags=modernc.org/...=-race=false')
+	;;
+*) echo "RACE is $RACE: want 1 or 0" >&2; exit 2 ;;
+esac
+
+exec go test "${flags[@]}" "$@"

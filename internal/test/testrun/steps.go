@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Long says that a test takes too long for make test, which skips it. make check runs it, and so
-// does a plain go test.
+// Long says that a test takes too long for make test and go test -short, which skip it. make check
+// runs it, and so does a plain go test.
 func Long(t testing.TB) {
 	t.Helper()
 	if skipLong() {
@@ -14,7 +14,9 @@ func Long(t testing.TB) {
 	}
 }
 
-func skipLong() bool { return os.Getenv("WALTZ_SKIP_LONG") != "" }
+// skipLong reports whether long tests are skipped. make test uses the variable and not -short, with
+// which the library for property tests would also try fewer cases.
+func skipLong() bool { return testing.Short() || os.Getenv("WALTZ_SKIP_LONG") != "" }
 
 // Step is a step of make check.
 type Step int

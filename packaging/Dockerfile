@@ -5,10 +5,12 @@ COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -ldflags='-s -w' -o /out/ ./cmd/waltz ./examples/ledger
+RUN go run ./scripts/licenses /out/waltz /out/ledger >THIRD_PARTY_LICENSES
 
 FROM debian:stable-slim
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /out/ /usr/local/bin/
+COPY --from=build /src/LICENSE /src/THIRD_PARTY_LICENSES /usr/share/doc/waltz/
 RUN useradd --system --uid 999 --user-group waltz && install -d -o waltz -g waltz /var/lib/waltz
 USER 999:999
 VOLUME /var/lib/waltz

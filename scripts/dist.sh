@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Builds waltz and ledger without cgo, and packs them into dist/: an archive for each platform, a
-# Debian package for each Linux, and checksums.txt. The programs stay in dist/OS_ARCH.
+# Debian package for each Linux, and checksums.txt. Each has the licenses of all that the programs
+# link. The programs stay in dist/OS_ARCH.
 #
 #   scripts/dist.sh linux/amd64 windows/amd64
 #   scripts/dist.sh -examples darwin/arm64      only checks that all examples compile
@@ -30,7 +31,9 @@ for platform in "$@"; do
 	format=tar.gz
 	[ "${platform%/*}" != windows ] || format=zip
 	programs=("$folder"/*)
-	git archive --prefix="$name/" "${programs[@]/#/--add-file=}" -o "dist/$name.$format" HEAD LICENSE README.md CHANGELOG.md
+	go run ./scripts/licenses "${programs[@]}" >"$folder/THIRD_PARTY_LICENSES"
+	files=("$folder"/*)
+	git archive --prefix="$name/" "${files[@]/#/--add-file=}" -o "dist/$name.$format" HEAD LICENSE README.md CHANGELOG.md
 	if [ "${platform%/*}" = linux ]; then
 		SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) ARCH=${platform#*/} VERSION=$version \
 			go tool -modfile=tools/nfpm/go.mod nfpm package --config packaging/nfpm.yaml --packager deb --target "dist/$name.deb" >/dev/null

@@ -1,3 +1,4 @@
-// Package packaging has no code. Its folder has the Debian package with its systemd units, and the
-// files for containers. make check-dist runs its tests; they have the build tag dist.
+// Package packaging has no code. Its folder has the Debian package with its systemd units, the files
+// for containers, and the alert rules. The tests with the build tag dist need the output of make
+// dist; make check-dist runs them.
 package packaging

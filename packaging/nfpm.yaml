@@ -14,12 +14,16 @@ depends: [adduser]
 umask: 0o022
 contents:
   - { src: "dist/linux_${ARCH}/waltz", dst: /usr/bin/waltz, expand: true }
-  - { src: packaging/systemd/*.service, dst: /usr/lib/systemd/system/ }
+  - { src: packaging/systemd/*, dst: /usr/lib/systemd/system/ }
   - { src: packaging/etc/*.yaml, dst: /etc/waltz/, type: config|noreplace }
   - { dst: /etc/waltz/sinks, type: dir }
   - { src: packaging/prometheus/waltz.rules.yaml, dst: /usr/share/waltz/prometheus/waltz.rules.yaml }
   - { src: packaging/grafana/waltz.json, dst: /usr/share/waltz/grafana/waltz.json }
   - { src: LICENSE, dst: /usr/share/doc/waltz/copyright }
+  - { src: "dist/linux_${ARCH}/THIRD_PARTY_LICENSES", dst: /usr/share/doc/waltz/THIRD_PARTY_LICENSES, expand: true }
+  - { src: packaging/deb/separate-users, dst: /usr/share/waltz/separate-users, file_info: { mode: 0o755 } }
 scripts:
+  preinstall: packaging/deb/preinst
   postinstall: packaging/deb/postinst
   preremove: packaging/deb/prerm
+  postremove: packaging/deb/postrm

@@ -4,11 +4,11 @@ package packaging
 
 import (
 	"context"
+	"debug/buildinfo"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"runtime"
 	"strings"
 	"syscall"
@@ -24,15 +24,6 @@ import (
 
 const platform = runtime.GOOS + "_" + runtime.GOARCH
 
-func run(t *testing.T, dir string, words ...string) string {
-	t.Helper()
-	cmd := exec.CommandContext(t.Context(), words[0], words[1:]...)
-	cmd.Dir = dir
-	out, err := cmd.CombinedOutput()
-	require.NoError(t, err, "%s: %s", cmd, out)
-	return string(out)
-}
-
 // made returns the files in dist/ whose names end in a text.
 func made(t *testing.T, end string) []string {
 	t.Helper()
@@ -44,13 +35,6 @@ func made(t *testing.T, end string) []string {
 	return files
 }
 
-func read(t *testing.T, file string) string {
-	t.Helper()
-	text, err := os.ReadFile(file)
-	require.NoError(t, err)
-	return string(text)
-}
-
 func TestChecksums(t *testing.T) {
 	checked := run(t, "../dist", "sha256sum", "--check", "checksums.txt")
 	for _, file := range made(t, "") {
@@ -58,10 +42,33 @@ func TestChecksums(t *testing.T) {
 	}
 }
 
+// hasLicenses demands that a file has the licenses of Go, and of each module that programs link.
+func hasLicenses(t *testing.T, file string, programs ...string) {
+	text := read(t, file)
+	require.True(t, strings.Contains(text, ": NOTICE"))
+	for _, program := range programs {
+		info, err := buildinfo.ReadFile(program)
+		require.NoError(t, err)
+		require.True(t, strings.Contains(text, "Go "+info.GoVersion+": LICENSE"))
+		for _, m := range info.Deps {
+			require.True(t, strings.Contains(text, m.Path+"@"+m.Version+": "), m.Path)
+		}
+	}
+}
+
+func TestPackageHasLicenses(t *testing.T) {
+	root := t.TempDir()
+	run(t, root, "dpkg-deb", "--extract", made(t, platform+".deb")[0], root)
+	hasLicenses(t, root+"/usr/share/doc/waltz/THIRD_PARTY_LICENSES", root+"/usr/bin/waltz")
+}
+
+func TestBuiltPackageInstallsAndUpgrades(t *testing.T) { installs(t, made(t, platform+".deb")[0]) }
+
 func TestArchive(t *testing.T) {
 	archive, dir := made(t, platform+".tar.gz")[0], t.TempDir()
 	run(t, dir, "tar", "-xf", archive, "--strip-components=1")
 	require.FileExists(t, filepath.Join(dir, "LICENSE"))
+	hasLicenses(t, filepath.Join(dir, "THIRD_PARTY_LICENSES"), filepath.Join(dir, "waltz"), filepath.Join(dir, "ledger"))
 	version := strings.Split(filepath.Base(archive), "_")[1]
 	require.Regexp(t, `^\d+\.\d+\.\d+`, version)
 	require.Contains(t, run(t, dir, "./waltz", "version"), version)
@@ -79,10 +86,10 @@ func unpack(t *testing.T) *installed {
 	root := t.TempDir()
 	run(t, root, "dpkg-deb", "--extract", made(t, platform+".deb")[0], root)
 	pairs := []string{"127.0.0.1:2181", dbtest.ZooKeeper(t).Addr()}
-	for _, folder := range []string{"/usr/bin/", "/etc/waltz/", "/var/lib/waltz/"} {
+	for _, folder := range []string{"/usr/bin/", "/etc/waltz/", "/var/lib/waltz/", "/var/lib/waltz-backup/"} {
 		pairs = append(pairs, folder, root+folder)
 	}
-	for _, port := range []int{7171, 7172, 7180, 7181, 7272, 7273, 7373} {
+	for _, port := range []int{7171, 7172, 7180, 7181, 7272, 7273, 7373, 7474} {
 		pairs = append(pairs, process.Address(port), dbtest.FreeAddress(t))
 	}
 	p := &installed{t, root, strings.NewReplacer(pairs...)}
@@ -91,7 +98,9 @@ func unpack(t *testing.T) *installed {
 	for _, file := range files {
 		p.write(strings.TrimPrefix(file, root), read(t, file))
 	}
-	require.NoError(t, os.MkdirAll(root+"/var/lib/waltz", 0o750)) // as systemd does for StateDirectory
+	for _, unit := range services(t) {
+		require.NoError(t, os.MkdirAll(root+"/var/lib/"+setting(t, unit, "StateDirectory"), 0o750)) // as systemd does
+	}
 	return p
 }
 
@@ -101,11 +110,15 @@ func (p *installed) write(file, text string) {
 
 func (p *installed) words(line string) []string { return strings.Fields(p.moved.Replace(line)) }
 
+// command returns the command of a unit.
+func (p *installed) command(unit string) []string {
+	return p.words(setting(p.T, p.root+"/usr/lib/systemd/system/"+unit, "ExecStart"))
+}
+
 // start runs the command of a unit. The function stops it as systemd does.
 func (p *installed) start(unit string) (stop func()) {
-	line := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindStringSubmatch(read(p.T, p.root+"/usr/lib/systemd/system/"+unit))
-	require.NotNil(p, line)
-	words, log := p.words(line[1]), filepath.Join(p.root, unit+".log")
+	words := p.command(unit)
+	log := filepath.Join(p.root, unit+".log")
 	child, err := process.Start(exec.Command(words[0], words[1:]...), process.Options{Log: log, Orphan: syscall.SIGKILL})
 	require.NoError(p, err)
 	p.Cleanup(func() {
@@ -123,7 +136,7 @@ func (p *installed) start(unit string) (stop func()) {
 func (p *installed) fillsATable() {
 	p.write("/etc/waltz/sinks/seats.yaml", `sink: seats
 source: { log: "waltz://127.0.0.1:7171", record: { customer: text(20) } }
-target: sqlite:///var/lib/waltz/reports.db
+target: sqlite:///var/lib/waltz/sink/reports.db
 views: [{ table: customers, key: { customer: d.customer }, count: seats }]
 `)
 	for _, customer := range []string{"a", "b", "a"} {
@@ -149,6 +162,22 @@ func TestPackageRunsALogAndASink(t *testing.T) {
 	require.Contains(t, run(t, "/", p.words("curl -sS --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:7180/v1/partitions/0")...), `"high_water_mark":2`)
 }
 
+func TestPackageBacksUpAndVerifies(t *testing.T) {
+	p := unpack(t)
+	defer p.start("waltz.service")()
+	run(t, "/", p.words("/usr/bin/waltz log append --timeout 1m --log waltz://127.0.0.1:7171 hello")...)
+	defer p.start("waltz-backup.service")()
+	metrics := p.words("curl -sS http://127.0.0.1:7474/metrics")
+	require.Eventually(t, func() bool {
+		out, _ := exec.CommandContext(t.Context(), metrics[0], metrics[1:]...).Output()
+		return strings.Contains(string(out), "\nwaltz_backup_transactions 1\n")
+	}, time.Minute, 50*time.Millisecond)
+	const never = "\nwaltz_backup_verification_timestamp_seconds 0\n"
+	require.Contains(t, run(t, "/", metrics...), never)
+	run(t, "/", p.command("waltz-backup-verify.service")...)
+	require.NotContains(t, run(t, "/", metrics...), never)
+}
+
 func TestPackageRunsACluster(t *testing.T) {
 	p := unpack(t)
 	run(t, "/", p.words("/usr/bin/waltz certs --dir /etc/waltz/tls")...)
@@ -168,7 +197,7 @@ func TestPackageRunsACluster(t *testing.T) {
 // An upgrade must not overwrite what the operator has set.
 func TestConfigurationIsKept(t *testing.T) {
 	kept := run(t, "/", "dpkg-deb", "--info", made(t, platform+".deb")[0], "conffiles")
-	require.ElementsMatch(t, []string{"/etc/waltz/gateway.yaml", "/etc/waltz/log.yaml", "/etc/waltz/server.yaml", "/etc/waltz/sink.yaml", "/etc/waltz/storage.yaml"}, strings.Fields(kept))
+	require.ElementsMatch(t, []string{"/etc/waltz/backup.yaml", "/etc/waltz/gateway.yaml", "/etc/waltz/log.yaml", "/etc/waltz/server.yaml", "/etc/waltz/sink.yaml", "/etc/waltz/storage.yaml"}, strings.Fields(kept))
 }
 
 // No container runs here. But waltz accepts each command of the compose file.

@@ -26,7 +26,7 @@
 // Their names begin with waltz_.
 //
 // For other databases, use package applier/postgres or applier/mysql instead of
-// applier/sqlite. The file docs/services/low-level-api.md builds a whole service step by step.
+// applier/sqlite. The file docs/low-level/tutorial.md builds a whole service step by step.
 //
 // Only the handlers may write to the view. To read it, use any connection to the
 // database. [Applier.WaitFor] waits until the view shows a certain transaction. If a

@@ -23,7 +23,7 @@
 // until the transaction is committed, the function declines or fails, or no time or
 // attempts are left.
 //
-// The view comes from package applier. The file docs/services/low-level-api.md explains both step by step.
+// The view comes from package applier. The file docs/low-level/tutorial.md explains both step by step.
 //
 // # What one attempt does
 //

@@ -13,7 +13,7 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// checks protect a service from what its own SQL may get wrong. docs/services/own-sql-checks.md describes them.
+// checks protect a service from what its own SQL may get wrong. docs/services/own-sql.md describes them.
 // Open fills the maps, and nothing changes them later.
 type checks struct {
 	db         sideDoor

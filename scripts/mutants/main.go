@@ -1,10 +1,10 @@
-// Command mutants checks that the tests catch bugs. It plants the bugs of docs/internals/mutants.md
+// Command mutants checks that the tests catch bugs. It plants the bugs of mutants.tsv
 // in the code, one at a time, and runs the test that should catch each. It fails if a
 // test passes with its bug, or fails without any. Each bug is a patch in this folder. It
 // is applied only to a copy of the code.
 //
 // The command remembers which bugs were caught at this commit. You can stop it at any
-// time, and start it again to go on.
+// time, and start it again to continue.
 //
 //	go run ./scripts/mutants [NAME...]            run the tests of all, or of some
 //	go run ./scripts/mutants -build [NAME...]     only compile them
@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	table    = "docs/internals/mutants.md"
-	simTable = "docs/internals/simulation.md"
+	table    = patches + "/mutants.tsv"
+	simTable = patches + "/simulated.tsv"
 )
 
 func main() {
@@ -45,7 +45,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("mutants", flag.ContinueOnError)
 	build := flags.Bool("build", false, "only compile the mutants")
 	fit := flags.Bool("refresh", false, "write the patches again, after lines around their bugs were changed")
-	sim := flags.Bool("sim", false, "compute and print the table of "+simTable)
+	sim := flags.Bool("sim", false, "print which seed of the simulator finds each mutant of "+simTable)
 	by := flags.String("by", "", "run this test, PACKAGE.TEST, instead of the one that the table names")
 	seeds := flags.Int("seeds", 500_000, "how many schedules of the simulator a mutant may survive")
 	if err := flags.Parse(args); err != nil {
@@ -104,7 +104,8 @@ type mutant struct {
 	name, what, pkg, test string
 }
 
-// read returns the mutants that a page lists. If names are given, it returns only those.
+// read returns the mutants that a table lists. If names are given, it returns only those.
+// Cells are separated by tabs. Empty lines and lines that begin with # are skipped.
 func read(file string, parse func(cells []string) (mutant, bool), names []string) ([]mutant, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -112,12 +113,15 @@ func read(file string, parse func(cells []string) (mutant, bool), names []string
 	}
 	var found []mutant
 	for line := range strings.Lines(string(text)) {
-		cells := strings.Split(strings.Trim(strings.TrimSpace(line), "|"), " | ")
-		for i := range cells {
-			cells[i] = strings.TrimSpace(cells[i])
+		line = strings.TrimSpace(line)
+		if line == "" || strings.HasPrefix(line, "#") {
+			continue
 		}
-		m, is := parse(cells)
-		if is && (len(names) == 0 || slices.Contains(names, m.name)) {
+		m, ok := parse(strings.Split(line, "\t"))
+		if !ok {
+			return nil, fmt.Errorf("%s: wrong number of tab-separated cells in %q", file, line)
+		}
+		if len(names) == 0 || slices.Contains(names, m.name) {
 			found = append(found, m)
 		}
 	}
@@ -127,20 +131,18 @@ func read(file string, parse func(cells []string) (mutant, bool), names []string
 	return found, nil
 }
 
-// parse reads a row: mutant | what it breaks | package | test.
+// parse reads a row: mutant, package, test, what it breaks.
 func parse(cells []string) (mutant, bool) {
-	if len(cells) != 4 || !strings.HasPrefix(cells[0], "`") {
+	if len(cells) != 4 {
 		return mutant{}, false
 	}
-	return mutant{name: code(cells[0]), what: cells[1], pkg: code(cells[2]), test: code(cells[3])}, true
+	return mutant{name: cells[0], pkg: cells[1], test: cells[2], what: cells[3]}, true
 }
 
-// parseSim reads a row: mutant | what is wrong | seed | schedules | what breaks.
+// parseSim reads a row: mutant, what is wrong.
 func parseSim(cells []string) (mutant, bool) {
-	if len(cells) != 5 || !strings.HasPrefix(cells[0], "`") {
+	if len(cells) != 2 {
 		return mutant{}, false
 	}
-	return mutant{name: code(cells[0]), what: cells[1]}, true
+	return mutant{name: cells[0], what: cells[1]}, true
 }
-
-func code(cell string) string { return strings.Trim(cell, "`") }

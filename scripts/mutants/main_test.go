@@ -37,6 +37,14 @@ func TestPatchesFitTheCode(t *testing.T) {
 	}
 }
 
+// A row with spaces instead of tabs is an error. Otherwise its mutant would never run.
+func TestMalformedRow(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "mutants.tsv")
+	require.NoError(t, os.WriteFile(file, []byte("# comment\n\na\tstorage\tTestA\tI1\nb storage TestB I2\n"), 0o600))
+	_, err := read(file, parse, nil)
+	require.ErrorContains(t, err, "b storage TestB I2")
+}
+
 const patch = `diff --git a/x b/x
 --- a/x
 +++ b/x

@@ -8,14 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// mutantRow matches a row of docs/internals/mutants.md: mutant, what it breaks, package, test.
-var mutantRow = regexp.MustCompile("(?m)^\\| `([^`]+)` \\| .* \\| `([^`]+)` \\| `(Test[A-Za-z0-9_]*)[^`]*` \\|$")
+// mutantRow matches the start of a row of scripts/mutants/mutants.tsv: mutant, package, test.
+var mutantRow = regexp.MustCompile(`(?m)^([^#\s]+)\t(\S+)\t(\w+)`)
 
 // Every row of the table must name a test that exists. The tests of scripts/mutants
 // compare the table with the patches.
 func TestMutantsNameTheirTests(t *testing.T) {
 	tests := testFunctions(t)
-	rows := mutantRow.FindAllStringSubmatch(readPage(t, "docs/internals/mutants.md"), -1)
+	rows := mutantRow.FindAllStringSubmatch(readPage(t, "scripts/mutants/mutants.tsv"), -1)
 	require.NotEmpty(t, rows)
 	for _, row := range rows {
 		name, pkg, test := row[1], row[2], row[3]

@@ -5,8 +5,9 @@
 // A command changes the metadata by compare-and-set. The server that owns a partition
 // watches the metadata and does the rest: it copies to the new replicas while appends go
 // on, and then changes the members in a pause of milliseconds. A command never waits for
-// this. Status shows how far it has come. Only UpdateMetadata also changes something on
-// the storages: it lets their replicas promise a session.
+// this. Status shows how far it has come. Updating old metadata also makes the replicas
+// promise a new session, so that no server with other metadata can continue. A forced
+// recovery does the same with the replica that it keeps.
 //
 // Local metadata can be open in only one process. So a running server has a [Cluster] and
 // serves it to the command line (package adminrpc). If no server runs, the command line

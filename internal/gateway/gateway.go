@@ -7,6 +7,10 @@
 // So the log itself finds the first sending. The log does not say whether it has, so the gateway
 // reads the transaction back, and refuses a request ID that was used for other content.
 //
+// The log's request ID is a hash of the caller's request ID and high-water mark. The mark is part of
+// it because the search for the first sending begins there. Otherwise a repeat with a higher mark
+// would be found only sometimes.
+//
 // Memory is bounded (I9): bodies share a budget in bytes, and pages and feeds have a size and a number.
 package gateway
 

@@ -14,6 +14,9 @@
 // Servers need the cluster's entry, so none serves a part of the log. An attempt that finds the key
 // complete does only step 6. All changes of the key and of partitions are compare-and-set. So of two
 // attempts at the same time, at most one completes.
+//
+// The restored log has a new cluster key, because the IDs beyond its cuts will mean other
+// transactions. Its ancestors are in its metadata, so that a view can prove that it is not ahead.
 package restore
 
 import (

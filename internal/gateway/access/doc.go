@@ -13,4 +13,7 @@
 // loopback addresses, and adds a certificate or a password by itself.
 //
 // The handlers behind it limit the sizes of requests and the time of their answers.
+//
+// A browser sends its token as a Basic password. So the server needs no sessions and no cookies, and
+// no script sees the token.
 package access

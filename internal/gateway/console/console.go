@@ -3,6 +3,11 @@
 //
 // The console only reads, and keeps nothing between requests. So the pages themselves keep the
 // history that their charts show. It does not ask who the caller is.
+//
+// It asks for the cluster's status over the client's own connections (adminrpc.Observer). So it finds
+// the servers as any client does, also one in its own process. Servers give counters, and the pages
+// compute rates from them. A page follows the log by asking for its newest transactions and not by a
+// feed, so that a browser keeps up with any rate.
 package console
 
 import (

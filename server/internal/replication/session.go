@@ -24,6 +24,9 @@
 // goroutine switches to every group. Each takes 5 to 10 µs when the process is idle. Slow
 // calls (to the metadata, to open and to copy) run in goroutines of their own, which end
 // with the session.
+//
+// A majority confirms where the log ends before the server tells a client. So a server that was
+// replaced and has not noticed can't answer from its old session.
 package replication
 
 import (

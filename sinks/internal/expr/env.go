@@ -7,6 +7,9 @@
 // finds most mistakes before the sink runs, and reports an overflow where other languages give a wrong
 // sum. Every expression ends, and its result depends only on the transaction. So a rebuild gives the
 // same tables. docs/sinks/expressions.md has the rules.
+//
+// The command verify shares this evaluator with the sink, so it can't find a bug here. PostgreSQL is
+// the reference instead: see TestTablesAreWhatPostgreSQLComputes.
 package expr
 
 import (

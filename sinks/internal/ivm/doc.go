@@ -28,4 +28,15 @@
 //
 // The name of a step is a hash of its definition. So views share equal steps, and an edit leaves the steps
 // alone that it does not change.
+//
+// # Design
+//
+// The parser is PostgreSQL's, ported to Go (package sqltree).
+//
+// Changes pass between steps through ordinary tables. They don't pass through the sink, because one
+// changed row can have a million join partners. A temporary table would need DDL, which commits on
+// MySQL and does not survive a pooler.
+//
+// This package chooses the order of the joins. The database's statistics don't say how few rows a
+// batch changes, and a wrong plan reads whole tables.
 package ivm

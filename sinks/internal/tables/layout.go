@@ -4,6 +4,9 @@
 // A table t of version 3 has the name t__v3. Readers use the SQL view t, which shows one
 // version. So a new version can be built beside the old one, and readers never see an empty or
 // mixed table.
+//
+// The code in publish.go publishes these SQL views at the first start, after an edit and for a
+// promotion. So all three keep privileges, and none can be left half done.
 package tables
 
 import (

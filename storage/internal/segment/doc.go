@@ -5,6 +5,9 @@
 // through it. Files are not mapped into memory, because mapped pages count as memory of the
 // process.
 //
+// New pages in the cache would cost more than the copy, and writing them all at a checkpoint
+// would hold up the journal. The price is that subscribers that are behind read from the disk.
+//
 // The journal knows up to which ID the segments were synced. Segments are the authority
 // only up to that ID. At the start, [Log.Cut] removes all records above it. The journal has
 // the later records of the log, and they are written to segments again.

@@ -13,6 +13,8 @@
 // A program that meets a declared or used part which it lacks stops before that transaction. So a canary harms
 // nobody until one of its transactions is in the log. A start without a declared part withdraws it, as a rollback must.
 // A program that has the part declares it again with its next batch.
+//
+// A start changes the record only while all high-water marks are locked, and each batch reads it.
 package registry
 
 import (

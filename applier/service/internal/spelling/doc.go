@@ -10,4 +10,5 @@
 //
 // So the database itself says which spellings are one, and its primary key lets only the first one in, whichever
 // instance or partition asks. A row is never changed, so an instance may remember that a spelling has won.
+// No function in Go could follow every collation.
 package spelling

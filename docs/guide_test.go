@@ -78,9 +78,9 @@ func pages(t *testing.T) []string {
 // event is a fenced block, or a comment, of a page:
 //
 //	<!-- from FILE -->         the block is a region of FILE, as it is
-//	<!-- as NAME until URL --> the shell block goes on until it is stopped, and URL answers
+//	<!-- as NAME until URL --> the shell block runs until it is stopped, and URL answers
 //	<!-- stop NAME -->         no block: Ctrl-C for that
-//	<!-- save FILE -->         no block: the README's listing is saved as FILE
+//	<!-- save FILE -->         no block: the README's complete program is saved as FILE
 //	<!-- fails -->             the shell block ends with an error
 //	<!-- run in FOLDER -->     this shell block and those after it start in FOLDER
 //	<!-- on DATABASE -->       the SQL block is run there as who may do everything
@@ -101,9 +101,7 @@ var eventPattern = regexp.MustCompile("(?ms)^(?:<!-- ([^\n]*) -->\n)?```(\\w*)\n
 
 func events(t *testing.T, page string) (all []event) {
 	t.Helper()
-	raw, err := os.ReadFile(page)
-	require.NoError(t, err)
-	text := string(raw)
+	text := readFile(t, page)
 	for _, m := range eventPattern.FindAllStringSubmatchIndex(text, -1) {
 		group := func(n int) string {
 			if m[2*n] < 0 {
@@ -135,20 +133,21 @@ func TestListings(t *testing.T) {
 	}
 }
 
-// long are the pages that make test leaves out, because they take longest.
-var long = []string{"tutorial.md", "services/low-level-api.md", "services/databases.md", "services/migrations.md"}
-
-// sequels has, for a page, the one that goes on with its files and processes.
+// sequels has, for a page, the one that continues with its files and processes.
 var sequels = map[string]string{"sinks/tutorial.md": "sinks/versions.md"}
 
-// Every command does what the page says.
+// Every command of the README does what it says.
 func TestCommands(t *testing.T) {
-	testCommands(t, slices.DeleteFunc(pages(t), func(page string) bool { return slices.Contains(long, page) }))
+	testCommands(t, []string{readme})
 }
 
+// So does every command of the other pages.
 func TestCommandsOfLongPages(t *testing.T) {
 	testrun.Long(t)
-	testCommands(t, long)
+	// The pages run in parallel and share these programs. Once they are up to date, no page's
+	// go install or make build rewrites a file that another page is running.
+	newReader(t).inCheckout("make", "build")
+	testCommands(t, slices.DeleteFunc(pages(t), func(page string) bool { return page == readme }))
 }
 
 func testCommands(t *testing.T, pages []string) {
@@ -162,6 +161,7 @@ func testCommands(t *testing.T, pages []string) {
 			continue
 		}
 		t.Run(page, func(t *testing.T) {
+			t.Parallel()
 			r := newReader(t)
 			r.useCheckout()
 			r.read(all)
@@ -169,15 +169,46 @@ func testCommands(t *testing.T, pages []string) {
 	}
 }
 
-// The README links to every page of the manual.
+// moved are the former paths of pages. Each has only a link to the new path.
+var moved = []string{
+	"services/errors.md", "services/idempotency.md", "services/low-level-api.md",
+	"services/own-sql-checks.md", "services/projections.md",
+}
+
+// The index links to every page of the manual, and to no former path.
 func TestTableOfPages(t *testing.T) {
-	text, err := os.ReadFile(readme)
-	require.NoError(t, err)
+	const index = "README.md"
+	require.Contains(t, readFile(t, readme), "(docs/"+index+")")
+	text := readFile(t, index)
 	for _, page := range append(pages(t), untested...) {
-		if !strings.HasPrefix(page, "../") && !strings.Contains(string(text), "(docs/"+page+")") {
-			t.Errorf("the README's table lacks docs/%s", page)
+		listed := strings.Contains(text, "("+page+")")
+		if !listed && page != index && !strings.HasPrefix(page, "../") && !slices.Contains(moved, page) {
+			t.Errorf("docs/%s lacks %s", index, page)
 		}
 	}
+	for _, page := range moved {
+		require.NotContains(t, text, "("+page+")")
+		require.Contains(t, readFile(t, page), "This page has moved to [")
+	}
+}
+
+// The index of the examples links to every example.
+func TestTableOfExamples(t *testing.T) {
+	text := readFile(t, "../examples/README.md")
+	entries, err := os.ReadDir("../examples")
+	require.NoError(t, err)
+	for _, entry := range entries {
+		if entry.IsDir() {
+			require.Contains(t, text, "]("+entry.Name()+")")
+		}
+	}
+}
+
+func readFile(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(name)
+	require.NoError(t, err)
+	return string(text)
 }
 
 // reader is a stranger with a terminal or two.
@@ -276,11 +307,11 @@ func (r *reader) follow(e event) {
 	}
 }
 
-// save writes the README's listing to a file.
+// save writes the README's complete program to a file.
 func (r *reader) save(name string) {
 	all := events(r.T, readme)
-	at := slices.IndexFunc(all, func(e event) bool { return e.language == "go" })
-	require.NotEqual(r, -1, at, "the README has no listing")
+	at := slices.IndexFunc(all, func(e event) bool { return e.language == "go" && strings.Contains(e.text, "\npackage main\n") })
+	require.NotEqual(r, -1, at, "the README has no complete program")
 	require.NoError(r, os.WriteFile(filepath.Join(r.dir(), name), []byte(all[at].text), 0o600))
 }
 

@@ -36,8 +36,8 @@ step.
 ## Types
 
 Columns have the types %s. A %s after the type of a field means that it may be null or missing.
-Fields can also be lists, such as %s, and records, such as %s. The %s of a text are those that are
-known. Others are accepted, too.
+Fields can also be lists, such as %s, and records, such as %s. The %s of a string field lists the known
+ones. Others are accepted, too.
 
 ## Expressions
 
@@ -79,7 +79,7 @@ var codes = [][2]string{
 	{"SINK024", "partitions can't share such rows"},
 	{"SINK025", "a sum of floating-point numbers"},
 	{"SINK026", "null is an error here, or does not behave as in SQL"},
-	{"SINK027", "a decimal is used as a text, or has more digits after the point than its column"},
+	{"SINK027", "a decimal is used as a string, or has more digits after the point than its column"},
 	{"SINK030", "the name of a table belongs to somebody else"},
 	{"SINK031", "a name that not every database allows"},
 	{"SINK032", "the database would refuse the table"},

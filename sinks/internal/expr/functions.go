@@ -20,16 +20,16 @@ type Function struct{ Name, Doc, Example string }
 // results must never change, because tables are rebuilt from old transactions.
 func Functions() []Function {
 	return []Function{
-		{"date", "the date that a text of the form YYYY-MM-DD means, or the day of a time in UTC", `date("2026-03-01")`},
+		{"date", "the date that a string of the form YYYY-MM-DD means, or the day of a time in UTC", `date("2026-03-01")`},
 		{"day", "the day of a time in a time zone", `day(tx.time, "Europe/Prague")`},
 		{"month", "the first day of a date's month", `month(d.booked_on)`},
 		{"hour", "a time without its minutes", `hour(tx.time)`},
 		{"year", "the year of a date, as a number", `year(d.booked_on)`},
-		{"timestamp", "the time that a text means, or the beginning of a date in UTC", `timestamp(d.booked_on)`},
+		{"timestamp", "the time that a string means, or the beginning of a date in UTC", `timestamp(d.booked_on)`},
 		{"coalesce", "the first of its values that is not null", `coalesce(d.type, "OTHER")`},
 		{"round", "a decimal with so many digits after the point, by default none; halves go away from zero", `round(d.net * 0.19, 2)`},
 		{"abs", "a number without its sign", `abs(d.amount)`},
-		{"decimal", "an integer as a decimal; or a text or a float64, rounded to so many digits after the point", `decimal(d.pieces) / 12`},
+		{"decimal", "an integer as a decimal; or a string or a float64, rounded to the given number of digits after the point", `decimal(d.pieces) / 12`},
 	}
 }
 

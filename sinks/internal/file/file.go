@@ -18,7 +18,7 @@ type (
 type File struct {
 	At mistake.Place
 
-	Sink    text      `key:"sink" need:"yes" doc:"name of the sink; it appears in the database, in metrics and in logs"`
+	Sink    text      `key:"sink" need:"yes" doc:"name of the sink; it appears in the database, in metrics and in log output"`
 	Version number    `key:"version" default:"1" doc:"generation of the tables; raise it when you change what they mean, then rebuild and promote"`
 	Source  Source    `key:"source" need:"yes" doc:"the log, and what is in it"`
 	Target  Target    `key:"target" need:"yes" doc:"the database"`
@@ -37,9 +37,9 @@ type Source struct {
 	At mistake.Place
 
 	Log      text                   `key:"log" doc:"address of the log, such as waltz://127.0.0.1:7171; --log overrides it"`
-	Headers  []text                 `key:"headers" default:"those of kinds or of the record file, or all" doc:"the transactions that are read, by their headers or the names of their kinds"`
-	Record   Record                 `key:"record" doc:"fields of the data, if it is JSON: here, or in a file"`
-	Kinds    yamlfile.Pairs[Record] `key:"kinds" doc:"in the place of record: the name or the header of each kind of transaction, with its own fields"`
+	Headers  []text                 `key:"headers" default:"those of kinds or of the schema file, or all" doc:"the transactions that are read, by their headers or the names of their kinds"`
+	Record   Record                 `key:"record" doc:"schema of the data, if it is JSON: its fields, or a file with them"`
+	Kinds    yamlfile.Pairs[Record] `key:"kinds" doc:"instead of record: the name or the header of each kind of transaction, with its own fields"`
 	Protobuf *Protobuf              `key:"protobuf" doc:"message of the data, if it is encoded with Protocol Buffers"`
 	Changes  *Changes               `key:"changes" doc:"says that the data is a change of a row, which mirrors copy: true, debezium, or where its parts are"`
 	Start    text                   `key:"start" default:"earliest" doc:"where a new version begins: earliest, latest, a transaction ID, or a time such as 2026-03-01T10:00:00Z"`
@@ -69,7 +69,7 @@ type Batch struct {
 type Errors struct {
 	_ struct{} `short:"data"`
 
-	Data    text   `key:"data" values:"stop,dead_letter,quarantine_key,skip" default:"stop" doc:"stop before it, keep it as a dead letter, keep it together with later transactions of the same keys, or leave it out"`
+	Data    text   `key:"data" values:"stop,dead_letter,quarantine_key,skip" default:"stop" doc:"stop before it, keep it as a dead letter, keep it together with later transactions of the same keys, or skip it"`
 	Loss    flag   `key:"i_know_this_loses_data" doc:"needed for skip"`
 	DeadMax number `key:"dead_max" default:"100" doc:"largest number of dead letters in an hour; one more stops the sink"`
 }
@@ -79,12 +79,12 @@ type View struct {
 	At mistake.Place
 
 	Table      text                   `key:"table" need:"yes" doc:"name of the table"`
-	Mirror     *Mirror                `key:"mirror" doc:"in the place of rules: the table of source.changes whose rows it copies, or true for that of the same name"`
+	Mirror     *Mirror                `key:"mirror" doc:"instead of rules: the table of source.changes whose rows it copies, or true for that of the same name"`
 	Partitions text                   `key:"partitions" values:"exclusive,split,shared" default:"split if all columns are sums, counts, min or max, else exclusive" doc:"which partitions write a row: only one; each a row of its own, which are merged when they are read; or all the same row"`
 	Key        Key                    `key:"key" need:"yes" doc:"primary key: a list of columns, or columns with their expressions"`
 	Columns    yamlfile.Pairs[Column] `key:"columns" default:"from the rules" doc:"types of columns, where they can't be found out or must be others"`
 	Indexes    []Index                `key:"indexes" doc:"further indexes"`
-	Rules      []Rule                 `key:"rules" doc:"how transactions change the rows; the first one that matches counts"`
+	Rules      []Rule                 `key:"rules" doc:"how transactions change the rows; the first one that matches applies"`
 	Rule
 }
 
@@ -103,7 +103,7 @@ type Column struct {
 	Null    flag         `key:"null" doc:"whether the column may be null"`
 	Default yamlfile.Raw `key:"default" doc:"value of a new row if no rule gives one"`
 	Comment text         `key:"comment" doc:"what the column means; it is stored in the database where it can be"`
-	From    text         `key:"from" default:"its name, whatever the capitals and _ are" doc:"in a mirror, the field that the column is read from"`
+	From    text         `key:"from" default:"its name, ignoring case and _" doc:"in a mirror, the field that the column is read from"`
 	Unit    text         `key:"unit" values:"days,s,ms,us,ns" doc:"in a mirror, the unit of a date or time that is a number since 1970"`
 }
 
@@ -155,7 +155,7 @@ type Verify struct {
 type Test struct {
 	Name        text                       `key:"name" need:"yes" doc:"what the test shows"`
 	Given       []Given                    `key:"given" need:"yes" doc:"transactions, in the order in which they are applied"`
-	Expect      yamlfile.Pairs[[]Expected] `key:"expect" doc:"for each table, its rows or none; columns that are left out may have any value"`
+	Expect      yamlfile.Pairs[[]Expected] `key:"expect" doc:"for each table, its rows or none; omitted columns may have any value"`
 	ExpectError *ExpectError               `key:"expect_error" doc:"the transaction that can't be applied, and why"`
 }
 
@@ -166,9 +166,9 @@ type Given struct {
 	Partition number       `key:"partition" default:"0" doc:"its partition"`
 	Tx        number       `key:"tx" default:"the next one" doc:"its ID"`
 	Header    text         `key:"header" default:"the first one of the source" doc:"its header"`
-	Kind      text         `key:"kind" doc:"the name of its kind, in the place of header"`
+	Kind      text         `key:"kind" doc:"the name of its kind, instead of header"`
 	Time      text         `key:"time" default:"one second after the last one" doc:"when it was committed, such as 2026-03-01T10:00:00Z"`
-	Key       text         `key:"key" doc:"its business key (idempotency key)"`
+	Key       text         `key:"key" doc:"its idempotency key"`
 	Data      yamlfile.Raw `key:"data" need:"yes" doc:"its data"`
 }
 

@@ -119,7 +119,7 @@ func (v *catchingUp) Run(ctx context.Context) error {
 			if err == nil || running.Err() != nil {
 				return
 			}
-			if !away(err) && !v.waiter.inUse(err) {
+			if !v.sink.transient(err) && !v.waiter.inUse(err) {
 				failed = err
 				stop()
 			}

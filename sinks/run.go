@@ -2,15 +2,11 @@ package sinks
 
 import (
 	"context"
-	sqldriver "database/sql/driver"
 	"errors"
-	"net"
-	"strings"
 	"time"
 
-	mysqldriver "github.com/go-sql-driver/mysql"
-
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
@@ -21,11 +17,12 @@ const pauseEvery = time.Second
 // the sink is paused. opened is called with the view, and may be nil. Sinks that run in one process
 // can use the log of [Share].
 //
-// If readers are in the way of an edit of the SQL views, Run applies the log all the same, and makes the
-// edit when they are gone.
+// If the database is down, starting, locked or has no free connection, Run keeps trying to open the
+// view. If readers block an edit of the SQL views, Run still applies the log, and makes the edit
+// when they are gone.
 func (s *Sink) Run(ctx context.Context, log applier.Log, o applier.Options, opened func(View)) error {
 	return s.inRegistry(func(r *tables.Registry) error {
-		e := &edit{waiter: s.waiter(o.Logger), layout: s.layout(r.Dialect, log.Partitions())}
+		e := &edit{sink: s, waiter: s.waiter(o.Logger), layout: s.layout(r.Dialect, log.Partitions())}
 		v, err := s.openPatiently(ctx, log, o, e)
 		if err != nil {
 			return err
@@ -50,6 +47,7 @@ func (s *Sink) Run(ctx context.Context, log applier.Log, o applier.Options, open
 // edit is a change of the SQL views that may have to wait for readers.
 type edit struct {
 	*waiter
+	sink    *Sink
 	layout  tables.Layout
 	pending bool
 }
@@ -57,21 +55,23 @@ type edit struct {
 // try makes the change, or leaves it for later.
 func (e *edit) try(ctx context.Context, r *tables.Registry) error {
 	err := r.Refresh(ctx, e.layout)
-	if e.pending = e.inUse(err) || e.pending && (away(err) || ctx.Err() != nil); e.pending {
+	interrupted := e.sink.transient(err) || ctx.Err() != nil
+	e.pending = e.inUse(err) || e.pending && interrupted
+	if e.pending {
 		return nil
 	}
 	return err
 }
 
-// openPatiently opens the view. If the database does not answer or is starting, it waits for it.
+// openPatiently opens the view. It retries the errors that a running view would retry.
 func (s *Sink) openPatiently(ctx context.Context, log applier.Log, o applier.Options, e *edit) (View, error) {
 	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
 		v, err := s.open(ctx, log, o, func(r *tables.Registry, _ tables.Layout) error { return e.try(ctx, r) })
-		if err == nil || !away(err) {
+		if err == nil || !s.transient(err) {
 			return v, err
 		}
-		if o.Logger != nil {
-			o.Logger.Warn("the database does not answer, trying again", "sink", s.Name(), "pause", pause, "error", err)
+		if ctx.Err() == nil {
+			s.logger(o.Logger).Warn("the database does not answer, trying again", "sink", s.Name(), "pause", pause, "error", err)
 		}
 		select {
 		case <-time.After(pause):
@@ -81,15 +81,8 @@ func (s *Sink) openPatiently(ctx context.Context, log applier.Log, o applier.Opt
 	}
 }
 
-// away reports whether an error means that the database can't be reached at the moment.
-func away(err error) bool {
-	var postgres interface{ SQLState() string }
-	if errors.As(err, &postgres) {
-		return strings.HasPrefix(postgres.SQLState(), "57P") || strings.HasPrefix(postgres.SQLState(), "08")
-	}
-	var network net.Error
-	return errors.As(err, &network) || errors.Is(err, sqldriver.ErrBadConn) || errors.Is(err, mysqldriver.ErrInvalidConn)
-}
+// transient reports whether an error of the sink's database may pass.
+func (s *Sink) transient(err error) bool { return sqldb.Transient(s.options.DB, err) }
 
 func (s *Sink) runUntilPaused(ctx context.Context, r *tables.Registry, v View, e *edit) error {
 	running, stop := context.WithCancel(ctx)

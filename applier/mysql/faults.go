@@ -87,6 +87,18 @@ func (s server) cause(err error) (applier.Fault, bool) {
 	return applier.Fault{}, false
 }
 
+// Transient reports whether an error of the server, or of the connection to it, may pass without a
+// change to the program. For example, the server is starting, or has no free connection. A view
+// retries such errors by itself. Use Transient to retry [Open], or a statement on [OpenDB].
+func Transient(err error) bool {
+	for _, s := range []server{{mariaDB: true}, {mariaDB: false}} { // its kind may not be known yet
+		if f, is := s.cause(err); is && f.Class.Transient() {
+			return true
+		}
+	}
+	return errors.Is(err, context.DeadlineExceeded)
+}
+
 // connectionCode is the code for a lost connection.
 const connectionCode = "connection"
 

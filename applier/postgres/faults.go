@@ -1,8 +1,12 @@
 package postgres
 
 import (
+	"database/sql/driver"
 	"errors"
 	"fmt"
+	"io"
+	"net"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -195,4 +199,18 @@ func describe(name string, p *pgconn.PgError) string {
 func connectionSuspect(err error) bool {
 	f, is := fault(err)
 	return is && f.Class != applier.ClassData
+}
+
+// Transient reports whether an error of PostgreSQL, or of the connection to it, may pass without a
+// change to the program. For example, the server is starting, or has no free connection. A view
+// retries such errors by itself. Use Transient to retry [Open], or a statement on [OpenDB].
+func Transient(err error) bool {
+	if f, is := stateFault(err); is {
+		return f.Class.Transient()
+	}
+	if _, is := errors.AsType[net.Error](err); is {
+		return true
+	}
+	lost := []error{io.EOF, io.ErrUnexpectedEOF, pgconn.ErrConnClosed, driver.ErrBadConn}
+	return slices.ContainsFunc(lost, func(known error) bool { return errors.Is(err, known) })
 }

@@ -90,3 +90,12 @@ func fault(err error) (applier.Fault, bool) {
 	}
 	return f, true
 }
+
+// Transient reports whether an error of SQLite may pass without a change to the program. For
+// example, the database is locked, or its disk is full. A view retries such errors by itself. Use
+// Transient to retry [Open], or a statement on [OpenDB]. A file that can't be opened is not
+// transient here, because its path is usually wrong.
+func Transient(err error) bool {
+	f, is := fault(err)
+	return is && f.Class.Transient() && f.Code != "SQLITE_CANTOPEN"
+}

@@ -18,19 +18,20 @@ import (
 var ErrScheme = errors.New("the address has an unknown scheme: want sqlite:///absolute/file, postgres://user:password@host:port/database or mysql://user:password@host:port/database")
 
 type kind struct {
-	dialect migrations.Dialect
-	pool    func(address string) (*sql.DB, error)
-	letters func(ctx context.Context, address string) (driver.Letters, error)
+	dialect   migrations.Dialect
+	pool      func(address string) (*sql.DB, error)
+	letters   func(ctx context.Context, address string) (driver.Letters, error)
+	transient func(error) bool
 }
 
 func kindOf(address string) (kind, error) {
 	switch {
 	case sqlite.IsURL(address):
-		return kind{migrations.SQLite, sqlite.OpenDB, sqlite.OpenLetters}, nil
+		return kind{migrations.SQLite, sqlite.OpenDB, sqlite.OpenLetters, sqlite.Transient}, nil
 	case postgres.IsURL(address):
-		return kind{migrations.Postgres, postgres.OpenDB, postgres.OpenLetters}, nil
+		return kind{migrations.Postgres, postgres.OpenDB, postgres.OpenLetters, postgres.Transient}, nil
 	case mysql.IsURL(address):
-		return kind{migrations.MySQL, mysql.OpenDB, mysql.OpenLetters}, nil
+		return kind{migrations.MySQL, mysql.OpenDB, mysql.OpenLetters, mysql.Transient}, nil
 	}
 	return kind{}, ErrScheme
 }
@@ -58,6 +59,12 @@ func OpenLetters(ctx context.Context, address string) (driver.Letters, error) {
 		return nil, err
 	}
 	return k.letters(ctx, address)
+}
+
+// Transient reports whether an error of a database may pass, so that it is worth trying again.
+func Transient(address string, err error) bool {
+	k, unknown := kindOf(address)
+	return unknown == nil && k.transient(err)
 }
 
 // With calls do with a pool for a database, and closes the pool.

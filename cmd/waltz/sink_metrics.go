@@ -10,8 +10,8 @@ import (
 	"github.com/waltz-log/waltz/applier/metrics"
 )
 
-// sinkPages returns /metrics, and /healthz, which fails if a sink needs somebody. A sink that is
-// only behind is healthy.
+// sinkPages returns /metrics, and /healthz, which fails if a sink needs an operator or has not
+// reached its log yet. A sink that is only behind is healthy.
 func sinkPages(all []*runningSink) *http.ServeMux {
 	var each []prometheus.Collector
 	for _, r := range all {
@@ -33,13 +33,15 @@ func (all undeclared) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-// sinkMetrics shows how much writing a sink saves by folding the changes of a row, and what its materialized
-// views cost.
+// sinkMetrics shows whether a sink is up, how much writing it saves by folding the changes of a row,
+// and what its materialized views cost.
 func sinkMetrics(r *runningSink) prometheus.Collector {
+	up := prometheus.NewDesc("waltz_sink_up", "0 if the sink has not started yet, has ended, or does not reach its log.", []string{"view"}, nil)
 	made := prometheus.NewDesc("waltz_sink_changes_total", "Changes of rows that the rules have made.", []string{"view"}, nil)
 	folded := prometheus.NewDesc("waltz_sink_folded_rows_total", "Rows into which these changes were folded before they were written.", []string{"view"}, nil)
 	kept := prometheus.NewDesc("waltz_sink_materialized_seconds_total", "Time of the statements that keep a materialized view up to date.", []string{"view", "materialized"}, nil)
 	return prometheus.CollectorFunc(func(to chan<- prometheus.Metric) {
+		to <- prometheus.MustNewConstMetric(up, prometheus.GaugeValue, oneIf(r.up()), r.Name())
 		for name, took := range r.MaterializedTimes() {
 			to <- prometheus.MustNewConstMetric(kept, prometheus.CounterValue, took.Seconds(), r.Name(), name)
 		}
@@ -49,12 +51,23 @@ func sinkMetrics(r *runningSink) prometheus.Collector {
 	})
 }
 
+// oneIf returns a condition as the value of a gauge.
+func oneIf(condition bool) float64 {
+	if condition {
+		return 1
+	}
+	return 0
+}
+
 func healthySinks(all []*runningSink) error {
 	var wrong []error
 	for _, r := range all {
 		if err := r.failed.Load(); err != nil {
-			wrong = append(wrong, fmt.Errorf("sink %s has ended; the log of this process says why", r))
+			wrong = append(wrong, fmt.Errorf("sink %s has ended; the log output of this process says why", r))
 			continue
+		}
+		if !r.connected.Load() {
+			wrong = append(wrong, fmt.Errorf("sink %s is waiting for its log", r))
 		}
 		for _, p := range r.Status() {
 			if p.NeedsSomebody() {

@@ -10,17 +10,19 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/sinks"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 func newSinkRun() *cobra.Command {
@@ -28,7 +30,8 @@ func newSinkRun() *cobra.Command {
 		Use:   "run FILE|FOLDER...",
 		Short: "Keep the tables of sinks up to date",
 		Long: `Keep the tables of sinks up to date, until the process is stopped. The tables are
-created if they don't exist. For a folder, all its .yaml files are run.
+created if they don't exist. For a folder, all its .yaml files are run. A sink waits for a
+log or a database that is down, and the other sinks continue meanwhile.
 
 You can stop or kill the process at any time, and start it again: the tables stay exact.
 Any number of processes may run the same file. A process with other rules and the same
@@ -91,7 +94,7 @@ func runSinkRun(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	err = runSinks(cmd, running, l, log)
-	if cmd.Context().Err() != nil && errors.Is(err, context.Canceled) {
+	if stoppedBy(cmd.Context(), err) {
 		return nil // it was stopped while it was still connecting
 	}
 	return err
@@ -128,6 +131,9 @@ type runningSink struct {
 	labels map[string]string // tell it from other sinks with its name; nil if there are none
 	view   atomic.Pointer[sinks.View]
 	failed atomic.Pointer[error] // why it has ended, or nil
+
+	connected atomic.Bool // its log has answered once
+	logSilent atomic.Bool // a partition of its log has not answered the last probe
 }
 
 // String returns the name, and more if another sink has the same.
@@ -146,64 +152,133 @@ func (r *runningSink) Status() []applier.PartitionStatus {
 	return nil
 }
 
-// runSinks runs sinks until the process is stopped, or none of them can go on. Those of one log read
-// it together.
-func runSinks(cmd *cobra.Command, all []*runningSink, l net.Listener, log *slog.Logger) (err error) {
-	logs, closeLogs, err := sharedLogs(cmd, all)
-	defer func() { err = errors.Join(err, closeLogs()) }()
-	if err != nil {
-		return errors.Join(err, closeListener(l))
-	}
+// up reports whether the sink has started, has not ended, and reaches its log.
+func (r *runningSink) up() bool {
+	return r.view.Load() != nil && r.failed.Load() == nil && !r.logSilent.Load()
+}
+
+// runSinks runs sinks until the process is stopped, or all of them have ended. Sinks don't wait for
+// the log or the database of another sink. A log that refuses the connection for good ends them all.
+func runSinks(cmd *cobra.Command, all []*runningSink, l net.Listener, log *slog.Logger) error {
 	if l != nil {
 		defer serveHTTP(l, sinkPages(all))()
 	}
-	var running sync.WaitGroup
-	failed := make([]error, len(all))
-	for i, r := range all {
-		running.Go(func() {
-			log.Info("sink begins", "sink", r.Name(), "version", r.Version(), "db", safeurl.Show(r.DB()))
-			log := log
-			if r.labels != nil {
-				log = log.With("db", r.labels["db"])
+	byLog := map[string][]*runningSink{}
+	for _, r := range all {
+		byLog[r.Log()] = append(byLog[r.Log()], r)
+	}
+	logs, ctx := errgroup.WithContext(cmd.Context())
+	closed := make(chan error, len(byLog)) // not returned to the group, which would end other sinks
+	for _, together := range byLog {
+		logs.Go(func() error {
+			c, err := dialSink(ctx, cmd, together[0].Sink)
+			if err != nil {
+				return err
 			}
-			failed[i] = r.Run(cmd.Context(), logs[r.Log()], applier.Options{Logger: log}, func(v sinks.View) { r.view.Store(&v) })
-			if failed[i] != nil && len(all) > 1 {
-				r.failed.Store(&failed[i])
-				log.Error("sink has stopped, the others go on", "sink", r.Name(), "version", r.Version(), "error", failed[i])
+			err = runOnLog(ctx, c, together, log, len(all) > 1)
+			closed <- errors.Join(err, c.Close())
+			return nil
+		})
+	}
+	failed := []error{logs.Wait()}
+	close(closed)
+	for err := range closed {
+		failed = append(failed, err)
+	}
+	for _, r := range all {
+		if err := r.failed.Load(); err != nil {
+			failed = append(failed, *err)
+		}
+	}
+	return errors.Join(failed...)
+}
+
+// runOnLog runs sinks that read one log together, until all of them have ended. Their errors are in
+// their field failed. several says whether the process has more than one sink.
+func runOnLog(ctx context.Context, c *waltz.Client, together []*runningSink, log *slog.Logger, several bool) error {
+	var readers []*sinks.Sink
+	for _, r := range together {
+		r.connected.Store(true)
+		readers = append(readers, r.Sink)
+	}
+	shared := sinks.Share(c, readers...)
+
+	watching, stopWatching := context.WithCancel(ctx)
+	var watcher sync.WaitGroup
+	watcher.Go(func() { watchLog(watching, c, together, logProbeEvery, log) })
+	defer watcher.Wait()
+	defer stopWatching()
+
+	var running sync.WaitGroup
+	for _, r := range together {
+		running.Go(func() {
+			err := r.run(ctx, shared, log)
+			if err == nil {
+				return
+			}
+			r.failed.Store(&err)
+			if several {
+				log.Error("sink has stopped, the others continue", "sink", r.Name(), "version", r.Version(), "error", err)
 			}
 		})
 	}
 	running.Wait()
-	return errors.Join(failed...)
+	return shared.Close()
 }
 
-// sharedLogs connects to the logs of sinks. Call closeAll in any case.
-func sharedLogs(cmd *cobra.Command, all []*runningSink) (logs map[string]sinks.SharedLog, closeAll func() error, err error) {
-	var open []func() error
-	closeAll = func() error {
-		var err error
-		for _, c := range slices.Backward(open) {
-			err = errors.Join(err, c())
-		}
-		return err
+// run runs the sink until ctx ends or the sink fails. Being stopped while starting is no failure.
+func (r *runningSink) run(ctx context.Context, source applier.Log, log *slog.Logger) error {
+	log.Info("sink begins", "sink", r.Name(), "version", r.Version(), "db", safeurl.Show(r.DB()))
+	if r.labels != nil {
+		log = log.With("db", r.labels["db"])
 	}
-	logs = map[string]sinks.SharedLog{}
-	for _, r := range all {
-		if logs[r.Log()] != nil {
-			continue
+	err := r.Run(ctx, source, applier.Options{Logger: log}, func(v sinks.View) { r.view.Store(&v) })
+	if stoppedBy(ctx, err) {
+		return nil
+	}
+	return err
+}
+
+// stoppedBy reports whether an error comes from the end of ctx.
+func stoppedBy(ctx context.Context, err error) bool {
+	return ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, context.Cause(ctx)))
+}
+
+// logProbeEvery is how often a process asks whether the log of its sinks answers, and how long it
+// waits for each answer.
+const logProbeEvery = 10 * time.Second
+
+// watchLog tells sinks whether their log answers, until ctx ends. A sink that has lost its log has
+// no lag, because it does not hear of new transactions.
+func watchLog(ctx context.Context, c *waltz.Client, together []*runningSink, every time.Duration, log *slog.Logger) {
+	for {
+		select {
+		case <-time.After(every):
+		case <-ctx.Done():
+			return
 		}
-		c, err := dialSink(cmd.Context(), cmd, r.Sink)
-		if err != nil {
-			return nil, closeAll, err
+		err := probeLog(ctx, c, every)
+		if ctx.Err() != nil {
+			return
 		}
-		var together []*sinks.Sink
-		for _, other := range all {
-			if other.Log() == r.Log() {
-				together = append(together, other.Sink)
+		for _, r := range together {
+			wasSilent := r.logSilent.Swap(err != nil)
+			if err != nil && !wasSilent {
+				log.Warn("the log does not answer", "sink", r.Name(), "error", err)
 			}
 		}
-		logs[r.Log()] = sinks.Share(c, together...)
-		open = append(open, c.Close, logs[r.Log()].Close)
 	}
-	return logs, closeAll, nil
+}
+
+// probeLog returns an error if a partition does not answer in time.
+func probeLog(ctx context.Context, c *waltz.Client, timeout time.Duration) error {
+	for p := range waltz.Partition(c.Partitions()) {
+		asking, cancel := context.WithTimeout(ctx, timeout)
+		_, err := c.HighWaterMark(asking, p)
+		cancel()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }

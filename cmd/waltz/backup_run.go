@@ -40,6 +40,7 @@ transactions that are in the backup.
 	f.Bool("follow", false, "go on copying new transactions until the process is stopped")
 	f.Duration("interval", time.Second, "with --follow, the longest time between two copies; each makes an object if there is news")
 	f.String("metrics-listen", "", "address of Prometheus metrics at /metrics and of health at /healthz, host:port (default: none)")
+	f.String(verificationFlag, "", "file in which waltz backup verify records its result; the metrics then show it (default: none)")
 	need(cmd, "to")
 	config.Check(f.Lookup("to"), orEmpty(func(text string) error {
 		_, _, err := parseDestination(text)
@@ -83,7 +84,11 @@ func runBackupRun(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	addr, stop, err := serveMetrics(cmd, func() error { return o.Monitor.Status().Trouble }, backupMetrics(o.Monitor)...)
+	metrics := backupMetrics(o.Monitor)
+	if file := cmd.Flag(verificationFlag).Value.String(); file != "" {
+		metrics = append(metrics, verificationMetrics(file, store))
+	}
+	addr, stop, err := serveMetrics(cmd, func() error { return o.Monitor.Status().Trouble }, metrics...)
 	if err != nil {
 		return err
 	}

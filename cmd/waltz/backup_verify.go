@@ -2,12 +2,15 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/backup"
 )
 
@@ -19,14 +22,19 @@ func newBackupVerify() *cobra.Command {
 backup may be in use. If an object is damaged or missing, the exit code is 1, and the
 numbers are those of the part before it.
 
+With --run-config, the command verifies the backup that waltz backup run makes with that
+configuration file. If the file has the key verification-file, the result is recorded
+there, and the metrics of waltz backup run show it.
+
 ` + destinationHelp,
 		Example: `  waltz backup verify --from /var/backups/waltz
-  waltz backup verify --from s3://backups/waltz --output json`,
+  waltz backup verify --from s3://backups/waltz --output json
+  waltz backup verify --run-config /etc/waltz/backup.yaml`,
 		Args: cobra.NoArgs,
 		RunE: runBackupVerify,
 	}
-	cmd.Flags().String("from", "", "where the backup is: a folder or s3://BUCKET/PREFIX")
-	need(cmd, "from")
+	cmd.Flags().String("from", "", "where the backup is: a folder or s3://BUCKET/PREFIX (required without --run-config)")
+	cmd.Flags().String("run-config", "", "configuration file of waltz backup run, instead of --from")
 	return cmd
 }
 
@@ -61,10 +69,43 @@ func (all damagedObjects) String() string {
 }
 
 func runBackupVerify(cmd *cobra.Command, _ []string) error {
-	store, err := openDestination(cmd, "from")
+	store, resultFile, err := backupToVerify(cmd)
 	if err != nil {
 		return err
 	}
+	err = verifyBackup(cmd, store)
+	if resultFile == "" || cmd.Context().Err() != nil { // a verification that was stopped has no result
+		return err
+	}
+	result := verification{Destination: store.String(), EndedAt: time.Now().UTC(), Failed: err != nil}
+	return errors.Join(err, result.save(resultFile))
+}
+
+// backupToVerify returns the backup that the flags name, and the file for the result, if any.
+func backupToVerify(cmd *cobra.Command) (store backup.Store, resultFile string, err error) {
+	from := cmd.Flag("from").Value.String()
+	runConfig := cmd.Flag("run-config").Value.String()
+	if (from == "") == (runConfig == "") {
+		return nil, "", usagef("%s needs --from or --run-config; see %[1]s --help", cmd.CommandPath())
+	}
+	if from != "" {
+		store, err = openDestination(cmd, "from")
+		return store, "", err
+	}
+	backupRun := newBackupRun()
+	backupRun.Flags().AddFlagSet(cmd.InheritedFlags())
+	if err := backupRun.Flags().Set("config", runConfig); err != nil {
+		return nil, "", err
+	}
+	if _, err := config.Load(backupRun.Flags()); err != nil {
+		return nil, "", usagef("--run-config: %w", err)
+	}
+	store, err = openDestination(backupRun, "to")
+	return store, backupRun.Flag(verificationFlag).Value.String(), err
+}
+
+// verifyBackup prints the report on a backup, and returns an error if it is damaged.
+func verifyBackup(cmd *cobra.Command, store backup.Store) error {
 	var done, total atomic.Int64
 	stop := progress(cmd.Context(), cmd.ErrOrStderr(), func() string {
 		return fmt.Sprintf("%d of %d objects are checked", done.Load(), max(done.Load(), total.Load()))

@@ -115,7 +115,7 @@ func TestShippedQueriesMatchARealScrape(t *testing.T) {
 	}
 	sink := filepath.Join(dir, "sink.yaml")
 	require.NoError(t, os.WriteFile(sink, []byte("sink: s\ntarget: sqlite://"+dir+"/s.db\nsource: { record: { n: int64 } }\nviews: [{ table: t, key: { n: d.n } }]\n"), 0o600))
-	for _, args := range [][]string{{"sink", "run", sink}, {"backup", "run", "--follow", "--to", dir + "/backup"}} {
+	for _, args := range [][]string{{"sink", "run", sink}, {"backup", "run", "--follow", "--to", dir + "/backup", "--verification-file", dir + "/verified"}} {
 		address := dbtest.FreeAddress(t)
 		cmd, err := built.command(as("admin", append(args, "--log", log, "--log-level", "error", "--metrics-listen", address)...)...)
 		require.NoError(t, err)

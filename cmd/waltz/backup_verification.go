@@ -1,0 +1,64 @@
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waltz-log/waltz/internal/backup"
+)
+
+// verificationFlag names the file through which backup verify, which ends, hands its result to
+// backup run, which Prometheus scrapes.
+const verificationFlag = "verification-file"
+
+// verification is the result of the last backup verify. The zero value means that there was none.
+type verification struct {
+	Destination string    `json:"destination"`
+	EndedAt     time.Time `json:"ended_at"`
+	Failed      bool      `json:"failed"`
+}
+
+// save replaces a file with the result, so that a reader never sees half of it.
+func (v verification) save(file string) error {
+	next, err := os.CreateTemp(filepath.Dir(file), filepath.Base(file)+".*")
+	if err != nil {
+		return fmt.Errorf("record the verification: %w", err)
+	}
+	err = json.NewEncoder(next).Encode(v)
+	err = errors.Join(err, next.Close())
+	if err == nil {
+		err = os.Rename(next.Name(), file)
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("record the verification: %w", err), os.Remove(next.Name()))
+	}
+	return nil
+}
+
+// lastVerification reads the result for a backup. If the file can't be read, or is about another
+// backup, this one counts as never verified, which raises an alert.
+func lastVerification(file string, store backup.Store) verification {
+	var v verification
+	text, err := os.ReadFile(file)
+	if err != nil || json.Unmarshal(text, &v) != nil || v.Destination != store.String() {
+		return verification{}
+	}
+	return v
+}
+
+// verificationMetrics exports the result in a file.
+func verificationMetrics(file string, store backup.Store) prometheus.Collector {
+	ended := prometheus.NewDesc("waltz_backup_verification_timestamp_seconds", "When the last verification of the backup ended. 0 if there was none.", nil, nil)
+	failed := prometheus.NewDesc("waltz_backup_verification_failed", "1 if the last verification found damage, or could not read the backup.", nil, nil)
+	return prometheus.CollectorFunc(func(to chan<- prometheus.Metric) {
+		v := lastVerification(file, store)
+		to <- prometheus.MustNewConstMetric(ended, prometheus.GaugeValue, float64(max(0, v.EndedAt.Unix())))
+		to <- prometheus.MustNewConstMetric(failed, prometheus.GaugeValue, oneIf(v.Failed))
+	})
+}

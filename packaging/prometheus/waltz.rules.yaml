@@ -1,6 +1,8 @@
 # Alert rules for Prometheus. docs/operating/monitoring.md says what to do about each alert.
 #
-# The rules expect one job for each cluster, with a name that begins with "waltz".
+# The rules expect one job for each cluster, with a name that begins with "waltz". Give the
+# targets of sinks and backups the label component, with the value sink or backup. Without it, the
+# rules know such a process only for a day after it has last answered.
 groups:
   - name: waltz-cluster
     rules:
@@ -48,6 +50,13 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} of {{ $labels.job }} does not answer."
+          runbook_url: *manual
+      - alert: WaltzProcessRestarting
+        expr: max by (job, instance) (changes(process_start_time_seconds{job=~"waltz.*"}[10m])) > 3
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.job }} keeps restarting."
           runbook_url: *manual
       - alert: WaltzServerStopped
         expr: max by (job) (waltz_server_cluster_stopped_servers) > 0
@@ -156,6 +165,36 @@ groups:
         annotations:
           summary: "The backup of {{ $labels.instance }} is more than a minute behind the log."
           runbook_url: *manual
+      - alert: WaltzBackupDown
+        expr: |
+          max by (job, instance) (avg_over_time(up[3m]) < 0.5 or changes(process_start_time_seconds[10m]) > 3)
+          and on (job, instance) (up{job=~"waltz.*", component="backup"} or last_over_time(waltz_backup_lag_seconds[1d]))
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The backup process {{ $labels.instance }} is not running, or keeps restarting."
+          runbook_url: *manual
+      - alert: WaltzBackupFailing
+        expr: max by (job, instance) (increase(waltz_backup_failures_total[5m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup of {{ $labels.instance }} keeps failing to read the log or to write its destination."
+          runbook_url: *manual
+      - alert: WaltzBackupVerificationFailed
+        expr: max by (job, instance) (waltz_backup_verification_failed) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The backup of {{ $labels.instance }} is damaged, or could not be read."
+          runbook_url: *manual
+      - alert: WaltzBackupVerificationOverdue
+        expr: time() - max by (job, instance) (waltz_backup_verification_timestamp_seconds) > 9 * 24 * 3600
+        for: 6h
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup of {{ $labels.instance }} has not been verified in the last nine days."
+          runbook_url: *manual
   - name: waltz-views
     rules:
       - alert: WaltzViewStopped
@@ -164,6 +203,38 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "View {{ $labels.view }} does not go on by itself."
+          runbook_url: *manual
+      - alert: WaltzSinkDown
+        expr: max by (job, instance, view) (waltz_sink_up == 0)
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Sink {{ $labels.view }} on {{ $labels.instance }} has not started, has ended, or does not reach its log."
+          runbook_url: *manual
+      - alert: WaltzSinkProcessDown
+        expr: |
+          max by (job, instance) (avg_over_time(up[3m]) < 0.5 or changes(process_start_time_seconds[10m]) > 3)
+          and on (job, instance) (up{job=~"waltz.*", component="sink"} or last_over_time(waltz_sink_changes_total[1d]))
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The sink process {{ $labels.instance }} is not running, or keeps restarting."
+          runbook_url: *manual
+      - alert: WaltzViewRetrying
+        expr: max by (job, view) (waltz_applier_state{state=~"starting|retrying"}) == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "View {{ $labels.view }} is waiting for its database or its log."
+          runbook_url: *manual
+      - alert: WaltzDecisionsFailing
+        expr: |
+          sum by (job, service) (rate(waltz_service_decisions_total{code=~"unavailable|unknown"}[2m]))
+          / sum by (job, service) (rate(waltz_service_decisions_total[2m])) > 0.01
+        for: 3m
+        labels: { severity: critical }
+        annotations:
+          summary: "Decisions of {{ $labels.service }} end as unavailable or unknown."
           runbook_url: *manual
       - alert: WaltzViewIncomplete
         expr: max by (job, view) (waltz_applier_dead_letters) > 0

@@ -270,3 +270,136 @@ tests:
         exp_alerts:
           - exp_labels: { job: app, view: bank, severity: warning }
             exp_annotations: { summary: "View bank is more than a minute behind the log.", runbook_url: *manual }
+  # One restart is no loop.
+  - interval: 1m
+    input_series:
+      - { series: 'process_start_time_seconds{job="waltz",instance="a"}', values: 0x9 1+60x40 }
+      - { series: 'process_start_time_seconds{job="waltz",instance="b"}', values: 0x24 1500x25 }
+    alert_rule_test:
+      - { alertname: WaltzProcessRestarting, eval_time: 10m }
+      - alertname: WaltzProcessRestarting
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "a of waltz keeps restarting.", runbook_url: *manual }
+  # It never answers; it exits and has no label; it crashes again and again; it restarts once; it is a server.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="waltz",instance="never",component="backup"}', values: _x10 0x40 }
+      - { series: 'up{job="waltz",instance="exited"}', values: 1x9 0x40 }
+      - { series: 'waltz_backup_lag_seconds{job="waltz",instance="exited"}', values: 0x9 stale }
+      - { series: 'up{job="waltz",instance="looping",component="backup"}', values: 1x50 }
+      - { series: 'process_start_time_seconds{job="waltz",instance="looping",component="backup"}', values: 0x9 1+60x40 }
+      - { series: 'up{job="waltz",instance="restarted",component="backup"}', values: 1x25 0 1x25 }
+      - { series: 'process_start_time_seconds{job="waltz",instance="restarted",component="backup"}', values: 0x25 stale 1600x25 }
+      - { series: 'up{job="waltz",instance="server"}', values: 0x50 }
+    alert_rule_test:
+      - { alertname: WaltzBackupDown, eval_time: 10m }
+      - alertname: WaltzBackupDown
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: never, severity: critical }
+            exp_annotations: { summary: "The backup process never is not running, or keeps restarting.", runbook_url: *manual }
+          - exp_labels: { job: waltz, instance: exited, severity: critical }
+            exp_annotations: { summary: "The backup process exited is not running, or keeps restarting.", runbook_url: *manual }
+          - exp_labels: { job: waltz, instance: looping, severity: critical }
+            exp_annotations: { summary: "The backup process looping is not running, or keeps restarting.", runbook_url: *manual }
+  # It never answers; it exits and has no label; it crashes again and again; it restarts once; it is a server.
+  - interval: 1m
+    input_series:
+      - { series: 'up{job="waltz",instance="never",component="sink"}', values: _x10 0x40 }
+      - { series: 'up{job="waltz",instance="exited"}', values: 1x9 0x40 }
+      - { series: 'waltz_sink_changes_total{job="waltz",instance="exited"}', values: 0x9 stale }
+      - { series: 'up{job="waltz",instance="looping",component="sink"}', values: 1x50 }
+      - { series: 'process_start_time_seconds{job="waltz",instance="looping",component="sink"}', values: 0x9 1+60x40 }
+      - { series: 'up{job="waltz",instance="restarted",component="sink"}', values: 1x25 0 1x25 }
+      - { series: 'process_start_time_seconds{job="waltz",instance="restarted",component="sink"}', values: 0x25 stale 1600x25 }
+      - { series: 'up{job="waltz",instance="server"}', values: 0x50 }
+    alert_rule_test:
+      - { alertname: WaltzSinkProcessDown, eval_time: 10m }
+      - alertname: WaltzSinkProcessDown
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: never, severity: critical }
+            exp_annotations: { summary: "The sink process never is not running, or keeps restarting.", runbook_url: *manual }
+          - exp_labels: { job: waltz, instance: exited, severity: critical }
+            exp_annotations: { summary: "The sink process exited is not running, or keeps restarting.", runbook_url: *manual }
+          - exp_labels: { job: waltz, instance: looping, severity: critical }
+            exp_annotations: { summary: "The sink process looping is not running, or keeps restarting.", runbook_url: *manual }
+  # One failover is no reason.
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_backup_failures_total{job="waltz",instance="a"}', values: 0x9 1+1x40 }
+      - { series: 'waltz_backup_failures_total{job="waltz",instance="b"}', values: 0x26 5x23 }
+    alert_rule_test:
+      - { alertname: WaltzBackupFailing, eval_time: 10m }
+      - alertname: WaltzBackupFailing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "The backup of a keeps failing to read the log or to write its destination.", runbook_url: *manual }
+  # The last verification has failed.
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_backup_verification_failed{job="waltz",instance="a"}', values: 0x9 1x40 }
+    alert_rule_test:
+      - { alertname: WaltzBackupVerificationFailed, eval_time: 10m }
+      - alertname: WaltzBackupVerificationFailed
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: critical }
+            exp_annotations: { summary: "The backup of a is damaged, or could not be read.", runbook_url: *manual }
+  # The tests begin at the time 0, so the last verifications are before it.
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_backup_verification_timestamp_seconds{job="waltz",instance="a"}', values: -777600x450 }
+      - { series: 'waltz_backup_verification_timestamp_seconds{job="waltz",instance="b"}', values: -604800x450 }
+    alert_rule_test:
+      - { alertname: WaltzBackupVerificationOverdue, eval_time: 5h }
+      - alertname: WaltzBackupVerificationOverdue
+        eval_time: 7h
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "The backup of a has not been verified in the last nine days.", runbook_url: *manual }
+  # It never starts; one of its two versions ends; it starts after some attempts.
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_sink_up{job="waltz",instance="a",view="never"}', values: _x7 0x43 }
+      - { series: 'waltz_sink_up{job="waltz",instance="a",view="ended",version="1"}', values: 1x50 }
+      - { series: 'waltz_sink_up{job="waltz",instance="a",view="ended",version="2"}', values: 1x9 0x40 }
+      - { series: 'waltz_sink_up{job="waltz",instance="a",view="late"}', values: 0x2 1x47 }
+    alert_rule_test:
+      - { alertname: WaltzSinkDown, eval_time: 10m }
+      - alertname: WaltzSinkDown
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, view: never, severity: critical }
+            exp_annotations: { summary: "Sink never on a has not started, has ended, or does not reach its log.", runbook_url: *manual }
+          - exp_labels: { job: waltz, instance: a, view: ended, severity: critical }
+            exp_annotations: { summary: "Sink ended on a has not started, has ended, or does not reach its log.", runbook_url: *manual }
+  # The database goes down while the view runs.
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_applier_state{job="waltz",instance="a",view="bank",partition="0",state="retrying"}', values: _x10 1x40 }
+      - { series: 'waltz_applier_state{job="waltz",instance="a",view="shop",partition="0",state="applying"}', values: 1x50 }
+    alert_rule_test:
+      - { alertname: WaltzViewRetrying, eval_time: 10m }
+      - alertname: WaltzViewRetrying
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, view: bank, severity: warning }
+            exp_annotations: { summary: "View bank is waiting for its database or its log.", runbook_url: *manual }
+  # The bank does not reach one of the servers. The shop sees a short failover.
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_service_decisions_total{job="app",instance="a",service="bank",code="ok"}', values: 0+100x50 }
+      - { series: 'waltz_service_decisions_total{job="app",instance="a",service="bank",code="unavailable"}', values: 0x9 10+10x40 }
+      - { series: 'waltz_service_decisions_total{job="app",instance="a",service="shop",code="ok"}', values: 0+100x50 }
+      - { series: 'waltz_service_decisions_total{job="app",instance="a",service="shop",code="unknown"}', values: 0x27 50x22 }
+    alert_rule_test:
+      - { alertname: WaltzDecisionsFailing, eval_time: 10m }
+      - alertname: WaltzDecisionsFailing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: app, service: bank, severity: critical }
+            exp_annotations: { summary: "Decisions of bank end as unavailable or unknown.", runbook_url: *manual }

@@ -30,9 +30,9 @@ PostgreSQL   one pipelined pgx batch              arrays, unnest
 MySQL        row by row, arguments in the text    rows of one statement, on duplicate key
 SQLite       prepared statements                  rows of one statement
 
-The two take turns for --rounds rounds, and the fastest run of each counts. Handlers for
-single records get only a fifth of --transactions. cpu_us_per_tx is the CPU time of this
-process for one transaction. With SQLite, the database is part of this process.
+The two take turns for --rounds rounds, and the fastest run of each is reported. Handlers
+for single records get only a fifth of --transactions. cpu_us_per_tx is the CPU time of
+this process for one transaction. With SQLite, the database is part of this process.
 
 At the end, the command appends transactions one by one to the idle log. idle_applied is
 the time from the answer to the append until the view shows the transaction. idle_commit
@@ -41,7 +41,7 @@ idle_beyond is the difference of the two, computed for each pair.
 
 The command does not touch your tables. It works in a schema of its own (PostgreSQL), in
 a database of its own (MySQL and MariaDB: the user must be allowed to create one), or in a
-folder beside the file (SQLite). The name begins with waltz_bench_, and everything is
+folder next to the file (SQLite). The name begins with waltz_bench_, and everything is
 dropped at the end. A log that --log names keeps the transfers. Without --log, the command
 uses a temporary log.`,
 		Example: `  waltz bench apply --db postgres://app@localhost/app
@@ -56,7 +56,7 @@ uses a temporary log.`,
 	f.IntVar(&o.Partitions, "partitions", 4, "number of partitions in the cases with several")
 	f.IntVar(&o.Transactions, "transactions", 50_000, "number of transactions in each case")
 	f.IntVar(&o.Rounds, "rounds", 3, "number of times that each case is measured")
-	f.IntVar(&o.Idle, "idle", 200, "number of transactions on the idle log; 0 leaves this part out")
+	f.IntVar(&o.Idle, "idle", 200, "number of transactions on the idle log; 0 skips this part")
 	f.String("profile", "", "write a CPU profile of this process to this file; the label keys is waltz_keys for the applier, and hand_keys for the hand-written SQL")
 	return cmd
 }

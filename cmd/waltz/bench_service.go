@@ -30,7 +30,7 @@ func newBenchService() *cobra.Command {
 takes one round trip. A transfer has an idempotency key, must not overdraw the payer,
 adds a row and changes two balances. Both sync it to disk before they answer. A rate
 includes the time until the tables show every transfer, and every balance is checked.
-The two take turns, and the medians count.
+The two take turns, and the medians are reported.
 
 The cases, with 64 callers:
 
@@ -58,7 +58,7 @@ Your tables are not touched. A log that --log names keeps the transfers.`,
 	f.StringSliceVar(&cases, "cases", []string{"spread", "crowded", "hot"}, "the loads to measure")
 	f.StringVar(&way, "way", string(transferbench.Tables), "how the service is written: tables, changes or updates")
 	f.IntVar(&o.Instances, "instances", 1, "number of instances of the service, all in this process")
-	f.DurationVar(&o.Duration, "duration", 3*time.Second, "of one run; a warm-up of a quarter of it comes first")
+	f.DurationVar(&o.Duration, "duration", 3*time.Second, "duration of one run, after a warm-up of a quarter of it")
 	f.IntVar(&o.Rounds, "rounds", 3, "number of runs of each kind")
 	f.String("profile", "", "write a CPU profile of this process to this file")
 	return cmd

@@ -20,7 +20,7 @@ func newBenchSink() *cobra.Command {
 		Long: `Append transfers to a log, and measure how fast a declarative sink brings them into two
 tables: the balance of each account, and what was booked each day. In the same run,
 handlers with hand-written SQL do the same. The two take turns, and the fastest run of
-each counts.
+each is reported.
 
 With several partitions, all of them change the same rows. split_tx_per_sec is the rate if
 each partition has rows of its own, which are merged when they are read.
@@ -43,7 +43,7 @@ transfers, and should be empty at the beginning.`,
 	f.IntVar(&partitions, "partitions", 1, "number of partitions of a temporary log")
 	f.IntVar(&o.Transactions, "transactions", 200_000, "number of transactions, in all partitions together")
 	f.IntVar(&o.Rounds, "rounds", 3, "number of runs of each kind")
-	f.BoolVar(&o.Decimals, "decimals", false, "amounts are decimals such as 12.34, and no whole numbers")
+	f.BoolVar(&o.Decimals, "decimals", false, "amounts are decimals such as 12.34, instead of whole numbers")
 	f.String("profile", "", "write a CPU profile of this process to this file")
 	return cmd
 }

@@ -44,7 +44,7 @@ turns to apply them. Only that is timed. Rates and ratios are medians of the rou
 the end, each view is compared with its SELECT, and a difference is an error.
 
 On PostgreSQL, none, refresh and pg_ivm try the planner as it is and with nested loops
-only, and go on with what was faster. The materialized views get the database as --db
+only, and continue with what was faster. The materialized views get the database as --db
 names it.
 
 The heap is the most that was live between SQL statements in a round of its own, less what
@@ -69,7 +69,7 @@ the changes.`,
 	f.IntVar(&o.Batch, "batch", 1000, "number of transactions in a batch")
 	f.IntVar(&o.Batches, "batches", 10, "number of timed batches in a round")
 	f.IntVar(&o.Rounds, "rounds", 5, "number of rounds")
-	f.IntVar(&o.Idle, "idle", 200, "number of transactions to measure on the idle log; 0 leaves that out")
+	f.IntVar(&o.Idle, "idle", 200, "number of transactions to measure on the idle log; 0 skips this part")
 	f.StringVar(&o.Profile, "profile", "", "write a CPU profile of this process during the timed rounds to this file")
 	return cmd
 }

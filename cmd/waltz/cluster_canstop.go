@@ -16,9 +16,9 @@ func newClusterCanStop() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "can-stop NAME...",
 		Short: "Tell by the exit code whether a server or a storage node may stop now",
-		Long: `Tell whether all partitions would go on if a server or a storage node stopped now. The
-command stops nothing. With several names, it asks about all of them together, such as the
-server and the storage node of one machine.
+		Long: `Tell whether all partitions would stay available if a server or a storage node stopped
+now. The command stops nothing. With several names, it asks about all of them together,
+such as the server and the storage node of one machine.
 
 A storage node may stop if each of its partitions keeps a majority of replicas that are
 healthy, up to date, and counted by the partition's server. A server may stop if another

@@ -11,10 +11,10 @@ import (
 func newClusterForget() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "forget-server NAME",
-		Short: "Forget a server that is gone for good, so that the status does not miss it",
-		Long: `Forget a server that is gone for good. A cluster remembers its servers, and waltz cluster
-status reports each one that is not running. A new server replaces one of those by itself,
-so this command is needed only if the cluster shall have fewer servers.
+		Short: "Forget a server that was removed permanently, so that the status does not report it",
+		Long: `Forget a server that was removed permanently. A cluster remembers its servers, and waltz
+cluster status reports each one that is not running. A new server replaces one of those
+by itself, so you need this command only to reduce the number of servers.
 
 If the server is started again, it is remembered again.`,
 		Example: "  waltz cluster forget-server --server 10.0.0.1:7171 server-4",

@@ -18,9 +18,9 @@ func newClusterMove() *cobra.Command {
 		Use:   "move",
 		Short: "Choose the storage nodes that keep a partition",
 		Long: `Choose the storage nodes that keep a partition. You can replace all of them at once. The
-server copies the partition to the new storage nodes while appends go on. When the copies
-are almost complete, the server switches to the new storage nodes, in a pause of
-milliseconds.
+server copies the partition to the new storage nodes while appends continue. When the
+copies are almost complete, the server switches to the new storage nodes, in a pause
+of milliseconds.
 
 With --wait, the command waits until that is done. It fails if you have to do something
 about a new replica first, such as reset it. Without --wait, look at waltz cluster status.

@@ -21,8 +21,8 @@ func newClusterRebalance() *cobra.Command {
 possible, and empty the storage nodes that are draining. The command prints the plan and
 begins with --at-once partitions. Each step keeps a majority of a partition's replicas.
 
-With --wait, it goes on until nothing is left to do. It fails if you have to do something
-about a new replica first, such as reset it. Without --wait, run it again to go on.`,
+With --wait, it runs until nothing is left to do. It fails if you have to do something
+about a new replica first, such as reset it. Without --wait, run it again to continue.`,
 		Example: `  waltz cluster rebalance --server 10.0.0.1:7171 --dry-run
   waltz cluster rebalance --server 10.0.0.1:7171 --wait --timeout 2h
   waltz cluster rebalance --server 10.0.0.1:7171 --replicas 5 --wait`,

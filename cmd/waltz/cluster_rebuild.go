@@ -17,11 +17,11 @@ func newClusterRebuild() *cobra.Command {
 		Short: "Rebuild metadata that is lost, from the storage nodes",
 		Long: `Rebuild the metadata of a cluster that has lost it, from the storage nodes. Start them
 all, and name them as in waltz cluster create. The cluster keeps its key, its partitions
-and its transactions, so clients and views go on. Servers may still run.
+and its transactions, so clients and views continue. Servers may still run.
 
 The command changes nothing if a storage node is missing or belongs to another cluster.
-Name those that are gone for good with --lost. If transactions may be lost with them, the
-command says which, and needs --accept-data-loss. If it is interrupted, run it again.
+Name those that are permanently lost with --lost. If transactions may be lost with them,
+the command says which, and needs --accept-data-loss. If it is interrupted, run it again.
 
 Only the metadata had the following, so it does not come back: the cluster's name and the
 failure domains (give them again), preferred servers, changes of replicas that were under
@@ -41,7 +41,7 @@ ancestors of a restored log.`,
 	f.String("cluster-key", "", "refuse unless the storage nodes have this key (default: any)")
 	f.Int("partitions", 0, "number of partitions of the log (default: as the storage nodes say)")
 	f.Int("replicas", 0, "number of replicas of each partition (default: as the storage nodes say)")
-	f.StringSlice("lost", nil, "storage nodes that are gone for good, s1,s2,...")
+	f.StringSlice("lost", nil, "storage nodes that are permanently lost, s1,s2,...")
 	f.Bool("accept-data-loss", false, "do it also if transactions may be lost")
 	f.Bool("dry-run", false, "only print what the storage nodes have")
 	return cmd

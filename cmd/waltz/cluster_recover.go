@@ -13,14 +13,14 @@ import (
 func newClusterRecover() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "force-recover",
-		Short: "Give up a majority of replicas that is lost for good, and go on with what is left",
+		Short: "Give up a majority of replicas that is permanently lost, and continue with the rest",
 		Long: `Use this command only if the disks of a majority of a partition's replicas are destroyed.
 If the storage nodes are only out of reach, wait for them. Otherwise you lose the
 transactions that only they have, even if those were acknowledged.
 
 The command asks the storage nodes for their state. It prints which replica it would keep,
 and what may be lost. It changes nothing without --accept-data-loss, and it refuses while
-a majority answers. The partition then goes on with one replica: the one that has the
+a majority answers. The partition then continues with one replica: the one that has the
 most, or the one that --keep names.
 
 A replica counts as lost if its machine says that no storage node runs there, or if it was

@@ -17,7 +17,7 @@ func newClusterVerify() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify",
 		Short: "Check that everything in a cluster agrees, down to the bytes of the replicas",
-		Long: `Check that everything in a cluster agrees, and change nothing. Appends may go on. The
+		Long: `Check that everything in a cluster agrees, and change nothing. Appends may continue. The
 command
 
 - looks for everything that waltz cluster status shows,

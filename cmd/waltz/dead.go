@@ -21,8 +21,8 @@ func newDead() *cobra.Command {
 		Short: "List, retry and discard transactions that could not be applied",
 		Long: `A dead letter is a transaction that an applier could not apply because of its data. With
 the policies PolicyDeadLetter and PolicyQuarantineKey, the applier puts it into the table
-waltz_dead_letters and goes on. The view is incomplete until an operator has retried or
-discarded each dead letter.`,
+waltz_dead_letters and continues. The view is incomplete until an operator has retried
+or discarded each dead letter.`,
 		Example: "  waltz dead list --db postgres://app@localhost/app",
 	}
 	asGroup(cmd)

@@ -13,8 +13,8 @@ import (
 func newDeadDiscard() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "discard",
-		Short: "Give up a dead letter for good, and record why",
-		Long: `Give up a dead letter for good: the view will never have the effects of this transaction.
+		Short: "Discard a dead letter permanently, and record why",
+		Long: `Discard a dead letter: the view will never have the effects of this transaction.
 The dead letter stays in the table as a record, with the reason. It no longer makes the
 view incomplete, and the transactions that were held behind it are applied.`,
 		Example: `  waltz dead discard --db sqlite:///var/tmp/view.db --view ledger --partition 0 --id 4711 --reason booked_by_hand`,
@@ -23,7 +23,7 @@ view incomplete, and the transactions that were held behind it are applied.`,
 	}
 	deadFlags(cmd)
 	idFlag(cmd)
-	cmd.Flags().String("reason", "", "why the dead letter is given up; this is kept with the dead letter")
+	cmd.Flags().String("reason", "", "why the dead letter is discarded; this is kept with the dead letter")
 	need(cmd, "id", "reason")
 	return cmd
 }

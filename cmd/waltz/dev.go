@@ -23,7 +23,7 @@ as waltz gateway does. A second line on stdout has the URL.
 
 Damage can keep partitions closed. The line on stdout names them, and the others are
 served. Restore the folder from a backup. If there is none, --accept-data-loss opens the
-partitions with what can still be read, and the log says what is lost.
+partitions with what can still be read, and the process logs what is lost.
 
 SIGTERM and SIGINT stop the process. It answers the requests that it has accepted, and
 ends with exit code 0. If the disk fails, it ends with 1. Then check the disk, and start

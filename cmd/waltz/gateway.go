@@ -36,7 +36,7 @@ that it has accepted, and ends with exit code 0.`,
 	httpFlags(cmd, "127.0.0.1:7180")
 	cmd.Flags().Bool(trustLoopback, false, "without --policy, let every program of this machine use the log with the roles of --tls-cert")
 	processFlags(cmd)
-	cmd.Flag("policy").Usage = "YAML file with the roles of certificates and tokens; changes count without a restart (default: only loopback, no credentials)"
+	cmd.Flag("policy").Usage = "YAML file with the roles of certificates and tokens; changes apply without a restart (default: only loopback, no credentials)"
 	return cmd
 }
 

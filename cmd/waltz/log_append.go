@@ -21,7 +21,7 @@ func newLogAppend() *cobra.Command {
 		Long: `Append one transaction. Its data is the argument, or what the command reads from stdin.
 The log must exist. waltz dev creates one. For a file of rows, use waltz log import.
 
-Write a lock as NAME:NUMBER or NAME:TEXT. If the text looks like a number, write
+Write a lock as NAME:NUMBER or NAME:TEXT. If TEXT looks like a number, write
 NAME:"TEXT". The flag --hwm names the last transaction that you knew when you decided on
 this one. The log refuses this one if a later transaction took one of its --read or
 --write locks for write or append. By default, --hwm is the last transaction in the log,
@@ -38,7 +38,7 @@ views, which store all keys. So this command can use it again.`,
 	partitionFlag(cmd)
 	f := cmd.Flags()
 	f.String("header", "", "name of the transaction's kind, or its header as a number (default: 0)")
-	f.String("key", "", "business key; it works like one more write lock")
+	f.String("key", "", "idempotency key; it works like one more write lock")
 	f.StringArray("read", nil, "lock to take for read; may be repeated")
 	f.StringArray("write", nil, "lock to take for write; may be repeated")
 	f.StringArray("append", nil, "lock to take for append; may be repeated")

@@ -24,7 +24,7 @@ func newLogExport() *cobra.Command {
 		Short: "Write transactions as JSON Lines, which waltz log import reads",
 		Long: `Write committed transactions as JSON Lines, one partition after the other. Each line has
 the partition, ID, kind, time, key and data of one. Data that is not one line of JSON is
-in base64. Locks are left out. waltz log import reads the lines, and gives the
+in base64. Locks are omitted. waltz log import reads the lines, and gives the
 transactions new IDs and times.
 
 Without FILE, the lines go to stdout. FILE must be new, and appears only when it is

@@ -13,7 +13,7 @@ func newLogRead() *cobra.Command {
 		Use:   "read",
 		Short: "Print committed transactions of one partition",
 		Long: `Print committed transactions of one partition. If the name of a kind was declared, the
-table shows it in the place of the header, and JSON has it as "kind".`,
+table shows it instead of the header, and JSON has it as "kind".`,
 		Example: `  waltz log read --log waltz://127.0.0.1:7171 --partition 0 --from 100 --to 199
   waltz log read --log file:///var/tmp/waltz --output json`,
 		Args: cobra.NoArgs,

@@ -15,7 +15,7 @@ import (
 
 // policyFlag adds --policy.
 func policyFlag(cmd *cobra.Command) {
-	cmd.Flags().String("policy", "", "YAML file with the roles of certificates and tokens; changes count without a restart (default: all may do everything)")
+	cmd.Flags().String("policy", "", "YAML file with the roles of certificates and tokens; changes apply without a restart (default: all may do everything)")
 	config.Check(cmd.Flag("policy"), func(file string) error {
 		if safeurl.IsAddress(file) {
 			return errors.New("want the name of a file")

@@ -19,8 +19,8 @@ func newReaction() *cobra.Command {
 		Use:   "reaction",
 		Short: "List, retry and discard effects, timers and follow-ups that keep failing",
 		Long: `A reaction is what a service does after a commit: an effect, a timer or a follow-up. It
-has a task for each transaction that causes it. A task that keeps failing is set aside,
-and waits until an operator retries or discards it. All other tasks go on.`,
+has a task for each transaction that causes it. A task that keeps failing is
+dead-lettered, and waits until an operator retries or discards it. Other tasks continue.`,
 		Example: "  waltz reaction list --db postgres://app@localhost/app",
 	}
 	asGroup(cmd)

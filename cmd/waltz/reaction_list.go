@@ -14,8 +14,8 @@ import (
 func newReactionList() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "Print the tasks that are set aside, and why",
-		Long: `Print the tasks that are set aside, with the position of their cause and their last error.
+		Short: "Print the dead-lettered tasks, and why they failed",
+		Long: `Print the dead-lettered tasks, with the position of their cause and their last error.
 
 The log knows which tasks these are, so every database of the service shows all of them.
 An error is only in the database of the instance that has had it, and is lost in a

@@ -14,9 +14,9 @@ import (
 func newReactionRetry() *cobra.Command {
 	return askingCommand(reaction.Retry, &cobra.Command{
 		Use:   "retry",
-		Short: "Ask the service for one more attempt at tasks that are set aside",
-		Long: `Ask the service for one more attempt at tasks that are set aside. An effect gets the same
-idempotency key as before. A task that fails again is set aside again.
+		Short: "Ask the service for one more attempt at dead-lettered tasks",
+		Long: `Ask the service for one more attempt at dead-lettered tasks. An effect gets the same
+idempotency key as before. A task that fails again is dead-lettered again.
 
 The request goes through the log. If no instance of the service runs, the next one that
 starts answers it. The command waits for the result, and fails if a task is left.`,
@@ -28,8 +28,8 @@ starts answers it. The command waits for the result, and fails if a task is left
 func newReactionDiscard() *cobra.Command {
 	return askingCommand(reaction.Discard, &cobra.Command{
 		Use:   "discard",
-		Short: "Give up tasks that are set aside",
-		Long: `Give up tasks that are set aside. The log records that as their outcome, so they never run
+		Short: "Discard dead-lettered tasks",
+		Long: `Discard dead-lettered tasks. The log records that as their outcome, so they never run
 again, and this can't be undone. Find out first what the provider has done: an attempt
 whose answer was lost may have had its effect.
 

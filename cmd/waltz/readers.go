@@ -16,7 +16,7 @@ import (
 func readerFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.String("reader-memory", "256MiB", "memory for the records that feeds and reads hold for clients; each client gets a share")
-	f.Int("subscriptions", 10_000, "most subscriptions at a time; each client gets a share")
+	f.Int("subscriptions", 10_000, "maximum number of subscriptions at a time; each client gets a share")
 	config.Check(f.Lookup("reader-memory"), func(text string) error {
 		if n, err := bytesize.Parse(text); err != nil || n < 16<<20 || n > 1<<40 {
 			return errors.New("want a size from 16MiB to 1TiB, such as 512MiB")

@@ -24,13 +24,13 @@ cluster, start empty storage nodes first, name them with --storage, and name emp
 metadata with --zk or --metadata. Start the servers afterwards. No log is overwritten.
 
 Transactions keep their IDs, stamps, times, keys and locks. The log gets a new cluster
-key, so restart all applications. A view goes on, unless it has more than was restored.
+key, so restart all applications. A view continues, unless it has more than was restored.
 
 The partitions of a backup may end at different times. --until cuts them all at one time,
 and --until complete takes the latest time that all of them have reached.
 
-If the command is stopped, run it again: it goes on where it was. Until it has finished,
-nobody can use the new log.
+If the command is stopped, run it again: it continues where it stopped. Until it has
+finished, nobody can use the new log.
 
 ` + destinationHelp,
 		Example: `  waltz restore --from /var/backups/waltz --dir /var/lib/ledger
@@ -41,7 +41,7 @@ nobody can use the new log.
 	}
 	f := cmd.Flags()
 	f.String("from", "", "the backup: a folder or s3://BUCKET/PREFIX")
-	f.String("until", "", `leave out what was committed after a time, such as 2026-01-31T12:00:00Z, or "complete" (default: restore all)`)
+	f.String("until", "", `skip what was committed after a time, such as 2026-01-31T12:00:00Z, or "complete" (default: restore all)`)
 	f.Bool("accept-data-loss", false, "if the backup is damaged, restore the part before the damage")
 	f.String("dir", "", "folder of the new embedded log")
 	metadataFlags(cmd, "where to keep the new cluster's metadata")

@@ -32,8 +32,8 @@ partitions, and take over from each other. Only one server at a time can use met
 folder.
 
 When the server's partitions are open, the command prints one line on stdout, with its
-address. For this, a majority of each partition's storage nodes must answer. The log says
-which ones the server waits for.
+address. For this, a majority of each partition's storage nodes must answer. The server
+logs which ones it waits for.
 
 With --create, the command creates the cluster if there is none. It has --partitions
 partitions, and each of them has a replica on every storage node of --storages. To choose

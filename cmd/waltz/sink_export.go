@@ -16,12 +16,12 @@ func newSinkExport() *cobra.Command {
 		Short: "Print the rows of a table",
 		Long: `Print the rows of a table, in the order of its key: as CSV with a header, or as one JSON
 object. Dates are written as 2026-03-01, and times in UTC. In CSV, null is an empty field,
-and the empty text is "". In JSON, all values are strings, so numbers stay exact.
+and the empty string is "". In JSON, all values are strings, so numbers stay exact.
 
-CSV has every text exactly, unless it goes to a terminal. A spreadsheet would run a text
-such as =1+1 as a formula, so the command warns of those. With --spreadsheet, they get an
-apostrophe in front, control characters are escaped, and the file begins with a byte order
-mark.`,
+CSV has every string exactly, unless it goes to a terminal. A spreadsheet would run a
+string such as =1+1 as a formula, so the command warns of those. With --spreadsheet, they
+get an apostrophe in front, control characters are escaped, and the file begins with a
+byte order mark.`,
 		Example: `  waltz sink export balances.yaml --table account_balance --output csv > balances.csv
   waltz sink export balances.yaml --spreadsheet > for-excel.csv`,
 		Args: cobra.ExactArgs(1),
@@ -30,7 +30,7 @@ mark.`,
 	sinkFlags(cmd, false)
 	cmd.Flags().String("table", "", "table or SQL view of the file (default: the only one)")
 	cmd.Flags().StringP("output", "o", "csv", "format of the rows: csv or json") // in place of the common flag
-	cmd.Flags().Bool("spreadsheet", false, "write CSV for a spreadsheet, in which a text such as =1+1 stays text")
+	cmd.Flags().Bool("spreadsheet", false, "write CSV for a spreadsheet, in which a string such as =1+1 stays text")
 	completeWith(cmd, "output", "csv", "json")
 	cmd.Annotations = map[string]string{ownFormats: "csv,json"}
 	return cmd

@@ -22,7 +22,7 @@ and proposes a table that keeps the kinds apart. The file works as it is. It des
 to 40 kinds and six levels of records and lists. What is deeper has the type json.
 For changes of rows that name their tables, it proposes a mirror of each table.
 
-Texts, dates and long numbers are replaced in the test, because they can be about people.
+Strings, dates and long numbers are replaced in the test, because they may be personal.
 Amounts stay, and so do the codes in fields such as type, status and currency. Add --real
 to keep everything.`,
 		Example: "  waltz sink init --log waltz://127.0.0.1:7171 --db sqlite:///var/tmp/reports.db > balances.yaml",

@@ -14,17 +14,17 @@ func newSinkLint() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "lint FILE...",
 		Short: "Check sink files, by themselves or with their database",
-		Long: `Check sink files. Everything that is wrong is printed, with its place in the file. The
-exit code is 1 if a file can't be used, or if --strict is given and there are warnings.
+		Long: `Check sink files. Everything that is wrong is printed, with its position in the file.
+The exit code is 1 if a file can't be used, and with --strict also if there are warnings.
 
-Nothing is connected to, unless --db is given. Then lint also looks whether that database
-would take the sink: its names, its version, the SQL of its derived views, and tables that
-you have created, with the user's privileges on them. Nothing is changed there.`,
+The command connects to nothing, unless --db is given. Then it also checks whether that
+database would accept the sink: its names, its version, the SQL of its derived views, and
+tables that you have created, with the user's privileges on them. It changes nothing.`,
 		Example: "  waltz sink lint balances.yaml\n  waltz sink lint balances.yaml --db postgres://localhost/reports",
 		Args:    cobra.MinimumNArgs(1),
 		RunE:    runSinkLint,
 	}
-	cmd.Flags().Bool("strict", false, "take warnings as mistakes")
+	cmd.Flags().Bool("strict", false, "treat warnings as errors")
 	cmd.Flags().String("db", "", "also check this database: sqlite:///abs/file, postgres://... or mysql://...")
 	cmd.Flags().Int("partitions", 1, "number of partitions of the log, for --db")
 	return cmd

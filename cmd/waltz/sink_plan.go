@@ -11,7 +11,7 @@ func newSinkPlan() *cobra.Command {
 		Use:   "plan FILE",
 		Short: "Print the SQL that creates the tables of a sink",
 		Long: `Print the SQL that creates the tables of a sink, and the views through which they are
-read. It shows everything that the file leaves out: types, keys and defaults. Nothing is
+read. It shows everything that the file omits: types, keys and defaults. Nothing is
 changed.
 
 If the user of the sink must not create tables, write target: { tables: external } in

@@ -17,12 +17,12 @@ import (
 func newSinkRebuild() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rebuild FILE",
-		Short: "Build the tables of a new version beside the old ones",
-		Long: `Build the tables of a new version beside the old ones, and end when they have everything
-that is in the log. Readers see the old tables until you promote the new ones:
+		Short: "Build the tables of a new version, while the old ones stay readable",
+		Long: `Build the tables of a new version, and exit when they have everything that is in the
+log. Readers see the old tables until you promote the new ones:
   waltz sink rebuild balances.yaml && waltz sink promote balances.yaml
 
-If the command is stopped, the next one goes on where it was. It also fills materialized
+If the command is stopped, the next one continues from there. It also fills materialized
 views that were added or changed.`,
 		Example: "  waltz sink rebuild balances.yaml",
 		Args:    cobra.ExactArgs(1),

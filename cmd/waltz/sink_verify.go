@@ -16,14 +16,14 @@ func newSinkVerify() *cobra.Command {
 		Short: "Compare the tables of a sink with the log",
 		Long: `Compare the tables of a sink with the log: all rows are computed again from the whole
 log, and the checks of the file are run. Both read the file's version, even if readers
-see another one. The sink can go on at the same time. Large tables need temporary files,
+see another one. The sink can keep running meanwhile. Large tables need temporary files,
 in $TMPDIR. The exit code is 1 if something is wrong.`,
 		Example: "  waltz sink verify balances.yaml\n  waltz sink verify balances.yaml --sample 10000",
 		Args:    cobra.ExactArgs(1),
 		RunE:    runSinkVerify,
 	}
 	sinkFlags(cmd, true)
-	cmd.Flags().Int("sample", 0, "check only about so many rows of each table, chosen at random (default: all rows)")
+	cmd.Flags().Int("sample", 0, "check only about this many rows of each table, chosen at random (default: all rows)")
 	cmd.Flags().Int("keys", 0, "the earlier name of --sample")
 	cmd.Flags().Lookup("keys").Hidden = true
 	return cmd

@@ -165,7 +165,7 @@ table, or a mixture of both. The old tables stay, and --back shows them again.
 The command fails if the new version lacks transactions that readers can see already, if
 it was built with other rules than those of the file, or if a reader's own SQL view
 would no longer work. If a reader's long transaction is in the way, it says whose, and
-tries again for a minute. Other readers go on meanwhile.`, func(cmd *cobra.Command, s *sinks.Sink) (string, error) {
+tries again for a minute. Other readers continue meanwhile.`, func(cmd *cobra.Command, s *sinks.Sink) (string, error) {
 		back, err1 := cmd.Flags().GetBool("back")
 		incomplete, err2 := cmd.Flags().GetBool("allow-incomplete")
 		if err := errors.Join(err1, err2); err != nil {
@@ -195,14 +195,14 @@ tries again for a minute. Other readers go on meanwhile.`, func(cmd *cobra.Comma
 }
 
 func newSinkPause() *cobra.Command {
-	return sinkStep("pause", "Stop applying transactions, in all processes", `Stop applying transactions to the version of the file, in all processes. They go on
+	return sinkStep("pause", "Stop applying transactions, in all processes", `Stop applying transactions to the version of the file, in all processes. They keep
 running, and notice it within two seconds.`, func(cmd *cobra.Command, s *sinks.Sink) (string, error) {
 		return fmt.Sprintf("version %d is paused", s.Version()), s.Pause(cmd.Context(), true)
 	})
 }
 
 func newSinkResume() *cobra.Command {
-	return sinkStep("resume", "Go on applying transactions after a pause", `Go on applying transactions after waltz sink pause. No transaction is lost in between.`, func(cmd *cobra.Command, s *sinks.Sink) (string, error) {
+	return sinkStep("resume", "Continue applying transactions after a pause", `Continue applying transactions after waltz sink pause. No transaction is lost in between.`, func(cmd *cobra.Command, s *sinks.Sink) (string, error) {
 		return fmt.Sprintf("version %d goes on", s.Version()), s.Pause(cmd.Context(), false)
 	})
 }

@@ -58,8 +58,8 @@ func newStorageRemove() *cobra.Command {
 		Long: `Remove a replica from a storage node, and delete its files. First move the partition to
 other storage nodes (waltz cluster move). Otherwise the server creates the replica again.
 
-The command asks the partition's other storage nodes. If they are no majority with the
-whole log, it changes nothing without --accept-data-loss.
+The command asks the partition's other storage nodes. Unless they are a majority with
+the whole log, it changes nothing without --accept-data-loss.
 
 With --keep, the files stay, and a replica that is created later uses them.`,
 		Example: "  waltz storage remove --storage 10.0.0.1:7272 --partition 3 --keep",
@@ -103,8 +103,8 @@ func newStorageAvailability() *cobra.Command {
 		Use:   "availability on|off",
 		Short: "Take a replica out of service, or back into it",
 		Long: `Take a replica out of service, for example to examine its disk. The replica keeps its
-records, and the partition goes on without it, as if the storage node were down. When you
-take the replica back into service, it catches up.`,
+records, and the partition continues without it, as if the storage node were down. When
+you take the replica back into service, it catches up.`,
 		Example:   "  waltz storage availability off --storage 10.0.0.1:7272 --partition 3",
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: []string{"on", "off"},
@@ -138,8 +138,8 @@ func newStorageReset() *cobra.Command {
 This is needed if the replica's journal is damaged, or if its disk was restored from a
 backup.
 
-The command asks the partition's other storage nodes. If they are no majority with the
-whole log, it changes nothing without --accept-data-loss.
+The command asks the partition's other storage nodes. Unless they are a majority with
+the whole log, it changes nothing without --accept-data-loss.
 
 With --keep, the replica keeps the verified beginning of its log, so that less must be
 copied.`,

@@ -32,7 +32,7 @@ user and a password: the password is the token, and the user does not matter.`,
 		RunE: runToken,
 	}
 	f := cmd.Flags()
-	f.String("name", "", "name of the token in the policy and in logs")
+	f.String("name", "", "name of the token in the policy and in log output")
 	f.StringSlice("read", nil, "partitions that it may read: all, or some such as 0,4-7")
 	f.StringSlice("append", nil, "partitions to which it may append: all, or some such as 0,4-7")
 	f.Bool("admin", false, "it may see the cluster and the views in the console")

@@ -18,7 +18,7 @@ func Command() *cobra.Command {
 		Use:   "check",
 		Short: "Check the log's books, and the view against the log",
 		Long: `Check the log, and then compare the view with it. The command changes neither of them.
-Other processes can go on writing to both.
+Other processes can keep writing to both.
 
 In the log, all accounts must sum to zero. No account may be below zero, unless that was
 allowed. The transit accounts must hold exactly the pending transfers.

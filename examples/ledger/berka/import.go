@@ -38,7 +38,7 @@ The file may have been saved by a spreadsheet. It needs a header with the column
 account_id, date, type and amount, in any order.
 
 The whole file is checked first. If a row is malformed, the command prints its line and
-imports nothing. With --skip-bad, it leaves out the malformed rows and counts them.`,
+imports nothing. With --skip-bad, it skips the malformed rows and counts them.`,
 		Example: `  ledger import --log file:///tmp/bank/log --db sqlite:///tmp/bank/view.db --allow-overdraft trans.asc
   ledger import --log waltz://127.0.0.1:7171 --db postgres://bank:secret@127.0.0.1:5432/bank trans.asc`,
 		Args: cobra.ExactArgs(1),
@@ -54,7 +54,7 @@ imports nothing. With --skip-bad, it leaves out the malformed rows and counts th
 	command.PartitionsFlag(c, &f.partitions)
 	c.Flags().IntVar(&f.concurrency, "concurrency", 128, "number of accounts that are imported at the same time")
 	c.Flags().BoolVar(&f.allowOverdraft, "allow-overdraft", false, "allow debits that take an account below zero; the transactions are marked as such")
-	c.Flags().BoolVar(&f.skipBad, "skip-bad", false, "leave out malformed rows and count them")
+	c.Flags().BoolVar(&f.skipBad, "skip-bad", false, "skip malformed rows and count them")
 	command.PolicyFlag(c, &f.onPoison)
 	command.OutputFlag(c, "table", "json")
 	return c

@@ -54,7 +54,7 @@ func policyWords() (all []string) {
 
 // PolicyFlag adds --on-poison.
 func PolicyFlag(c *cobra.Command, to *string) {
-	c.Flags().StringVar(to, "on-poison", policies[0].word, "what to do with a transaction that can't be applied: stop; dead-letter: keep it for waltz dead, and go on; quarantine: the same, and also keep later transactions of its accounts, but stop if its accounts can't be found out")
+	c.Flags().StringVar(to, "on-poison", policies[0].word, "what to do with a transaction that can't be applied: stop; dead-letter: keep it for waltz dead, and continue; quarantine: the same, and also keep later transactions of its accounts, but stop if its accounts can't be determined")
 	// It fails only if the flag does not exist.
 	_ = c.RegisterFlagCompletionFunc("on-poison", cobra.FixedCompletions(policyWords(), cobra.ShellCompDirectiveNoFileComp))
 }

@@ -46,7 +46,7 @@ and counts as a failure. If there are failures, the exit code is 1.
 
 With --log and --db instead of --url, the transfers are made in this process, without HTTP.
 
-The time until the tables show every transfer counts, too.
+The rate includes the time until the tables show every transfer.
 
 With --baseline, the same load then runs in plain SQL on that PostgreSQL. Each transfer is
 a SERIALIZABLE transaction of five statements, which is repeated if it is refused.`,

@@ -27,7 +27,7 @@ func BalancesCommand() *cobra.Command {
 		Short: "Print the balances of the customers' accounts, from the view",
 		Long: `Print each customer's account, sorted by number: the account, the number of its
 transactions, and its balance in 1/100. With --as-of, only what was booked until the end of
-that day counts.`,
+that day is included.`,
 		Example: `  ledger balances --db sqlite:///tmp/bank/view.db
   ledger balances --db sqlite:///tmp/bank/view.db --as-of 1993-12-31 --output table`,
 		Args: cobra.NoArgs,
@@ -39,7 +39,7 @@ that day counts.`,
 		},
 	}
 	command.DatabaseFlag(c, &db)
-	c.Flags().StringVar(&asOf, "as-of", "", "last booking date that counts, as 2006-01-02 (default: all)")
+	c.Flags().StringVar(&asOf, "as-of", "", "last booking date to include, as 2006-01-02 (default: all)")
 	command.OutputFlag(c, "csv", "table", "json")
 	return c
 }

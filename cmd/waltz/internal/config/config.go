@@ -33,7 +33,7 @@ const (
 // AddFlags adds --config and --print-config to the flags of a command.
 func AddFlags(flags *pflag.FlagSet) {
 	flags.String(fileFlag, "", "YAML file with values for the other flags; each is also an environment variable, such as "+prefix+"LOG_LEVEL")
-	flags.Bool(printFlag, false, "print the values that count as a file for --config, and end")
+	flags.Bool(printFlag, false, "print the effective values as a file for --config, and exit")
 }
 
 // Wanted reports whether a command has the flags of AddFlags.

@@ -17,7 +17,6 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/internal/tables"
-	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -68,6 +67,9 @@ func OpenLog(ctx context.Context, log applier.Log, url string, o applier.Options
 //     connection to the pool after each use. Use AfterConnect.
 //   - A tracer does not see statements that are sent together, such as those of [Tx.Queue]
 //     and [Tx.Exec].
+//
+// pgx reads the files of sslcert and sslkey again for each connection. Change the fields of
+// TLSConfig in place: if you replace it, even with its clone, pgx sends no client certificate.
 //
 // Later changes to config have no effect on the view.
 func OpenConfig(ctx context.Context, log applier.Log, config *pgxpool.Config, o applier.Options, handlers ...Handler) (*View, error) {
@@ -133,18 +135,18 @@ const versionMin = 140000
 
 // parse parses an address.
 func parse(url string) (*pgxpool.Config, error) {
-	scheme, rest, _ := strings.Cut(url, "://")
-	if !IsURL(url) || rest == "" {
-		return nil, errors.New("not an address of PostgreSQL: want postgres://user:password@host:port/database")
+	if err := checkAddress(url); err != nil {
+		return nil, err
 	}
-	if _, err := safeurl.Parse(url); err != nil {
-		return nil, fmt.Errorf("address of a database: %w", err)
-	}
-	rest, more, err := takeOthers(rest)
+	rest, more, err := takeOthers(url)
 	if err != nil {
 		return nil, fmt.Errorf("address of a database: %w", err)
 	}
-	c, err := pgxpool.ParseConfig(strings.ToLower(scheme) + "://" + rest)
+	connString, err := ConnString(rest)
+	if err != nil {
+		return nil, err
+	}
+	c, err := pgxpool.ParseConfig(connString)
 	if e, is := errors.AsType[*pgconn.ParseConfigError](err); is {
 		e.ConnString = "" // the text would contain it, with passwords in parameters
 		return nil, fmt.Errorf("address of a database: %s", strings.TrimPrefix(e.Error(), "cannot parse ``: "))

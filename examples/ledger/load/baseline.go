@@ -16,7 +16,11 @@ import (
 // measureBaseline measures the same transfers on a table in PostgreSQL, as a service without a
 // log would make them.
 func measureBaseline(ctx context.Context, f loadFlags) (*tally, error) {
-	config, err := pgxpool.ParseConfig(f.baseline)
+	connString, err := postgres.ConnString(f.baseline)
+	if err != nil {
+		return nil, command.Usagef("--baseline: %w", err)
+	}
+	config, err := pgxpool.ParseConfig(connString)
 	if err != nil {
 		return nil, errors.New("--baseline: want postgres://user:password@host:port/database") // the driver's error may show a password
 	}

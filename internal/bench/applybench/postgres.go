@@ -101,9 +101,13 @@ type pgHand struct {
 }
 
 func openPostgresHand(ctx context.Context, address string, way Way, partitions int) (hand, error) {
+	connString, err := postgres.ConnString(address)
+	if err != nil {
+		return nil, err
+	}
 	h := &pgHand{write: map[Way]func(*pgx.Batch, []record){PerRecord: pgHandRecords, PerBatch: pgHandSets}[way]}
 	for range partitions {
-		c, err := pgx.Connect(ctx, address)
+		c, err := pgx.Connect(ctx, connString)
 		if err != nil {
 			return nil, errors.Join(err, h.close())
 		}

@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/waltz-log/waltz/applier/postgres"
 )
 
 // connections is the size of the pool. Further callers wait in the client, and not for a row.
@@ -31,7 +33,11 @@ END $$`
 type sqlBank struct{ pool *pgxpool.Pool }
 
 func (c Case) openSQL(ctx context.Context, address string, do func(context.Context, bank) error) error {
-	config, err := pgxpool.ParseConfig(address)
+	connString, err := postgres.ConnString(address)
+	if err != nil {
+		return err
+	}
+	config, err := pgxpool.ParseConfig(connString)
 	if err != nil {
 		return err
 	}

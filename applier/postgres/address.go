@@ -1,0 +1,122 @@
+package postgres
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/safeurl"
+)
+
+// ConnString returns a connection string for pgx that has the meaning that [Open] gives to an
+// address. Use it to open a pool of your own on the same database. Its errors show no password.
+//
+// Waltz reads an address like net/url, and pgx reads it like libpq. In Waltz:
+//
+//   - A + in a parameter is a space.
+//   - The last @ ends the password.
+//   - A host without a port gets the first port of the list.
+//   - The first value of a repeated parameter applies.
+//
+// ConnString does not translate the parameters of other clients, such as schema.
+func ConnString(address string) (string, error) {
+	if err := checkAddress(address); err != nil {
+		return "", err
+	}
+	settings, err := settingsOf(address)
+	if err != nil {
+		return "", fmt.Errorf("address of a database: %w", err)
+	}
+	// All parsers agree on parameters that occur once and are fully escaped.
+	return "postgres:///?" + strings.ReplaceAll(settings.Encode(), "+", "%20"), nil
+}
+
+// checkAddress returns an error if an address is malformed, or is not for PostgreSQL.
+func checkAddress(address string) error {
+	_, rest, _ := strings.Cut(address, "://")
+	if !IsURL(address) || rest == "" {
+		return errors.New("not an address of PostgreSQL: want postgres://user:password@host:port/database")
+	}
+	if _, err := safeurl.Parse(address); err != nil {
+		return fmt.Errorf("address of a database: %w", err)
+	}
+	return nil
+}
+
+// settingsOf returns all parts of an address as parameters of libpq, with one value each.
+func settingsOf(address string) (url.Values, error) {
+	u, err := url.Parse(address)
+	if err != nil {
+		return nil, safeurl.ErrMalformed // err quotes the address
+	}
+	settings, err := hostSettings(u.Host)
+	if err != nil {
+		return nil, err
+	}
+	if user := u.User.Username(); user != "" {
+		settings.Set("user", user)
+	}
+	if password, has := u.User.Password(); has {
+		settings.Set("password", password)
+	}
+	if database := strings.TrimLeft(u.Path, "/"); database != "" {
+		settings.Set("dbname", database)
+	}
+	for name, values := range u.Query() {
+		if name == "database" {
+			name = "dbname"
+		}
+		settings.Set(name, values[0])
+	}
+	matchPorts(settings)
+	return settings, nil
+}
+
+// hostSettings returns the parameters host and port for a list such as a:5432,b:5433.
+func hostSettings(list string) (url.Values, error) {
+	var hosts, ports []string
+	for entry := range strings.SplitSeq(list, ",") {
+		host, port, err := splitHost(entry)
+		if err != nil {
+			return nil, safeurl.ErrMalformed // err quotes the entry
+		}
+		if host != "" {
+			hosts = append(hosts, host)
+		}
+		if port != "" {
+			ports = append(ports, port)
+		}
+	}
+	settings := url.Values{}
+	if len(hosts) > 0 {
+		settings.Set("host", strings.Join(hosts, ","))
+	}
+	if len(ports) > 0 {
+		settings.Set("port", strings.Join(ports, ","))
+	}
+	return settings, nil
+}
+
+// splitHost splits host:port. The port may be missing.
+func splitHost(entry string) (host, port string, err error) {
+	bare := strings.Trim(entry, "[]")
+	if !strings.Contains(entry, ":") || net.ParseIP(bare) != nil {
+		return bare, "", nil
+	}
+	return net.SplitHostPort(entry)
+}
+
+// matchPorts makes the list of ports as long as the list of hosts, because pgx demands that.
+func matchPorts(settings url.Values) {
+	if !settings.Has("host") || !settings.Has("port") {
+		return
+	}
+	hosts := strings.Split(settings.Get("host"), ",")
+	ports := strings.Split(settings.Get("port"), ",")
+	for len(ports) < len(hosts) {
+		ports = append(ports, ports[0])
+	}
+	settings.Set("port", strings.Join(ports[:len(hosts)], ","))
+}

@@ -69,7 +69,7 @@ func (t *Tx) QueryRow(ctx context.Context, query string, args ...any) pgx.Row {
 }
 
 // SendBatch sends several statements together. Close the results before the next
-// call.
+// call. It refuses a batch that begins an SQL transaction with [pgx.Batch.BeginTx].
 func (t *Tx) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
 	return t.h.sendBatch(ctx, b)
 }
@@ -210,26 +210,55 @@ func (h *handle) query(ctx context.Context, query string, args []any) (pgx.Rows,
 
 func (h *handle) queryRow(ctx context.Context, query string, args []any) pgx.Row {
 	r, _ := h.query(ctx, query, args) // Scan returns its error
-	return row{r}
+	return row{rows: r}
 }
 
 func (h *handle) sendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults {
 	if err := h.idle(ctx); err != nil {
-		return pgx.FailedBatchResults(b, err)
+		return refuse(b, err)
 	}
+	checked, err := h.checkedBatch(ctx, b)
+	if err != nil {
+		return refuse(b, h.g.Fail(err))
+	}
+	out := &results{h.s.conn.SendBatch(ctx, checked), h}
+	h.leave = func() { _ = out.Close() } // the guard has the error already
+	return out
+}
+
+// checkedBatch returns a copy of a batch that gives the handler no access to the connection, or
+// an error if the handler may not send it.
+func (h *handle) checkedBatch(ctx context.Context, b *pgx.Batch) (*pgx.Batch, error) {
+	if beginsTx(b) {
+		return nil, &guard.EscapeError{What: "Batch.BeginTx is not allowed here: the batch already runs in the applier's SQL transaction"}
+	}
+	checked := &pgx.Batch{}
 	for _, q := range b.QueuedQueries {
 		query, args, err := plain(ctx, q.SQL, q.Arguments)
 		if err == nil {
 			err = guard.Verb(query)
 		}
 		if err != nil {
-			return pgx.FailedBatchResults(b, h.g.Fail(err))
+			return nil, err
 		}
-		q.SQL, q.Arguments = query, args
+		checked.Queue(query, args...).Fn = h.callback(q)
 	}
-	out := &results{h.s.conn.SendBatch(ctx, b), h}
-	h.leave = func() { _ = out.Close() } // the guard has the error already
-	return out
+	return checked, nil
+}
+
+// beginsTx reports whether BeginTx was called on a batch. Its first text does not tell, because
+// TxOptions.BeginQuery may be any statement.
+func beginsTx(b *pgx.Batch) bool { return pgx.FailedBatchResults(b, nil).Tx() != nil }
+
+// callback returns a function that reads the result of q. The callback of q gets guarded results.
+func (h *handle) callback(q *pgx.QueuedQuery) func(pgx.BatchResults) error {
+	return func(raw pgx.BatchResults) error {
+		if q.Fn == nil {
+			_, err := raw.Exec()
+			return err
+		}
+		return q.Fn(&results{raw, h})
+	}
 }
 
 // end ends the handle. It returns the error because of which the SQL transaction must

@@ -9,6 +9,9 @@ import (
 
 // rows are the rows of a query. They report errors to the handle, and don't give
 // access to the connection.
+//
+// pgx adds methods to its interfaces in minor releases. So each type in this file embeds the
+// interface that it implements.
 type rows struct {
 	pgx.Rows
 	h *handle
@@ -37,6 +40,11 @@ func (r *rows) Err() error {
 
 // Scan copies the columns of the row.
 func (r *rows) Scan(dest ...any) error {
+	if len(dest) == 1 {
+		if own, is := dest[0].(pgx.RowScanner); is {
+			dest = []any{scanner{own, r}}
+		}
+	}
 	err := r.Rows.Scan(dest...)
 	r.note()
 	return err
@@ -54,15 +62,35 @@ func (r *rows) note() {
 	}
 }
 
-// failedRows returns the result of a query that has failed. With pgx, callers may ignore the
-// error of Query and get it from the rows. pgx makes the rows, because its interface may grow.
-func failedRows(err error) pgx.Rows {
-	failed, _ := pgx.FailedBatchResults(new(pgx.Batch), err).Query() // the error is err
-	return failed
+// scanner gives a pgx.RowScanner our rows. Those of pgx have the connection.
+type scanner struct {
+	pgx.RowScanner
+	rows *rows
 }
 
+// ScanRow implements pgx.RowScanner.
+func (s scanner) ScanRow(pgx.Rows) error { return s.RowScanner.ScanRow(s.rows) }
+
+// errorRows is the result of a query that has failed. With pgx, callers may ignore the error of
+// Query and get it from the rows.
+//
+// It embeds failed rows of pgx, and replaces the methods that would panic or lose the error.
+type errorRows struct{ pgx.Rows }
+
+func failedRows(err error) pgx.Rows {
+	failed, _ := pgx.FailedBatchResults(new(pgx.Batch), err).Query() // the error is err
+	return errorRows{failed}
+}
+
+func (r errorRows) FieldDescriptions() []pgconn.FieldDescription { return nil }
+func (r errorRows) Scan(...any) error                            { return r.Err() }
+func (r errorRows) Values() ([]any, error)                       { return nil, r.Err() }
+
 // row is the result of a query for one row.
-type row struct{ rows pgx.Rows }
+type row struct {
+	pgx.Row // always nil; it keeps this package compiling when pgx adds a method
+	rows    pgx.Rows
+}
 
 // Scan copies the columns of the first row and ends the query.
 func (r row) Scan(dest ...any) error {
@@ -102,15 +130,29 @@ func (r *results) Exec() (pgconn.CommandTag, error) {
 // Query returns the next result for a query.
 func (r *results) Query() (pgx.Rows, error) {
 	q, err := r.BatchResults.Query()
-	return &rows{q, r.h}, r.note(err)
+	if err != nil {
+		err = r.note(err)
+		return failedRows(err), err
+	}
+	return &rows{q, r.h}, nil
 }
 
 // QueryRow returns the next result for a query for one row.
 func (r *results) QueryRow() pgx.Row {
-	q, err := r.BatchResults.Query()
-	_ = r.note(err) // Scan returns it
-	return row{&rows{q, r.h}}
+	q, _ := r.Query() // Scan returns the error
+	return row{rows: q}
 }
 
 // Close ends the batch. It returns the first error that nobody has read.
 func (r *results) Close() error { return r.note(r.BatchResults.Close()) }
+
+// refused is the result of a batch that was not sent. Its Tx is nil or closed.
+type refused struct{ pgx.BatchResults }
+
+func refuse(b *pgx.Batch, err error) refused { return refused{pgx.FailedBatchResults(b, err)} }
+
+// Query returns the reason for the refusal.
+func (r refused) Query() (pgx.Rows, error) {
+	failed, err := r.BatchResults.Query()
+	return errorRows{failed}, err
+}

@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
 
 	"github.com/waltz-log/waltz/internal/rpc/policy"
@@ -16,7 +17,7 @@ import (
 )
 
 // Inside is the result of the handshake with a client in the same process. It has all roles.
-type Inside struct{}
+type Inside struct{ credentials.CommonAuthInfo }
 
 // AuthType implements credentials.AuthInfo.
 func (Inside) AuthType() string { return "inside" }

@@ -140,7 +140,10 @@ func (s *Service) Ready(w http.ResponseWriter, r *http.Request) {
 
 // Limit returns a handler whose requests end after [Options.RequestMax]. [Service.Serve] does that for all.
 // In another server, use it for handlers of your own that call [Service.Read] or [Entity.Get].
+//
+// Like Serve, it takes nil for http.DefaultServeMux, and hides the debug pages of that mux.
 func (s *Service) Limit(handler http.Handler) http.Handler {
+	handler = withoutDebugPages(handler)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), s.requestMax)
 		defer cancel()

@@ -25,11 +25,8 @@ func (s *Service) Run(ctx context.Context) error {
 
 // Serve does the same as [Service.Run], and serves HTTP at an address like 127.0.0.1:8080. When ctx
 // ends, it first answers the requests that it has accepted. If handler is nil, it serves
-// http.DefaultServeMux.
+// http.DefaultServeMux. It hides the debug pages that imports register there: see [DefaultHandler].
 func (s *Service) Serve(ctx context.Context, address string, handler http.Handler) error {
-	if handler == nil {
-		handler = http.DefaultServeMux
-	}
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
 		return errors.Join(fmt.Errorf("serve HTTP: %w", err), s.Close())

@@ -242,7 +242,11 @@ func TestProcessWithoutPolicyWarnsAndPprofHasASwitch(t *testing.T) {
 		m, log := newMember(t, "storage", "run", "--dir", t.TempDir(), "--log-level", "warn", "--metrics-listen", "127.0.0.1:0", flag), &lines{}
 		m.said = log
 		base := strings.TrimSuffix(m.start()["metrics"].(string), "/metrics")
-		for page, want := range map[string]int{"/debug/pprof/": want, "/debug/pprof/heap": want, "/metrics": http.StatusOK} {
+		pages := map[string]int{"/debug/pprof/": want, "/debug/pprof/heap": want, "/metrics": http.StatusOK}
+		for _, hidden := range []string{"/debug/vars", "/debug/requests", "/debug/events", "/debug/pprof/cmdline"} {
+			pages[hidden] = http.StatusNotFound
+		}
+		for page, want := range pages {
 			request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, base+page, nil)
 			require.NoError(t, err)
 			request.Close = true

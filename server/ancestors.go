@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 
-	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/proto/clientpb"
 )
 
@@ -11,7 +10,7 @@ import (
 func (s *service) Ancestors(ctx context.Context, r *clientpb.AncestorsRequest) (*clientpb.AncestorsResponse, error) {
 	answer := &clientpb.AncestorsResponse{}
 	return answer, s.onKinds(ctx, r.GetClusterKey(), func(ctx context.Context) error {
-		all, err := metadata.LoadAncestors(ctx, s.o.Metadata)
+		all, err := s.cluster.ancestors(ctx)
 		for _, a := range all {
 			sent := &clientpb.Ancestor{ClusterKey: a.Key, RestoredAtUs: a.RestoredAt.UnixMicro()}
 			for _, cut := range a.Cuts {

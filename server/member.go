@@ -41,7 +41,6 @@ type member struct {
 	others       []metadata.Server // the other servers with an entry
 	placement    placement
 	problem      string // as last logged
-	founded      bool   // the metadata was seen to have this cluster
 	oldControls  bool   // the controller's release does not read reports
 
 	mu         sync.Mutex
@@ -219,9 +218,10 @@ func (m *member) refresh() error {
 
 // prepare finds out what the server must know before it announces itself for the first time.
 func (m *member) prepare(ctx context.Context) error {
-	if err := m.checkMetadata(ctx); err != nil {
+	if err := m.s.cluster.check(ctx); err != nil {
 		return err
 	}
+	_, _ = m.s.cluster.ancestors(ctx) // to remember them; after an error, a client's call reads again
 	if err := m.contactStorages(ctx); err != nil {
 		return err
 	}
@@ -234,29 +234,12 @@ func (m *member) prepare(ctx context.Context) error {
 	return err
 }
 
-// checkMetadata returns an error if the metadata has lost the cluster, or has another one.
-func (m *member) checkMetadata(ctx context.Context) error {
-	c, err := metadata.LoadCluster(ctx, m.s.o.Metadata)
-	switch {
-	case errors.Is(err, metadata.ErrNotFound) && !m.founded:
-		return nil
-	case errors.Is(err, metadata.ErrNotFound):
-		return errors.New("the metadata has lost the cluster: keep this server running, and restore or rebuild the metadata")
-	case err != nil:
-		return err
-	case c.Key != m.s.o.ClusterKey:
-		return fmt.Errorf("the metadata has the cluster with key %q, and this server belongs to %q", c.Key, m.s.o.ClusterKey)
-	}
-	m.founded = true
-	return nil
-}
-
 // loadAssignment reads the assignment. If the metadata has lost it, the last one goes on: a new one
 // would take partitions from servers that serve them.
 func (m *member) loadAssignment(ctx context.Context) (metadata.Assignment, metadata.Version, error) {
 	a, version, err := metadata.LoadAssignment(ctx, m.s.o.Metadata)
 	if err == nil {
-		err = m.checkMetadata(ctx)
+		err = m.s.cluster.check(ctx)
 	}
 	if version == metadata.Absent {
 		m.mu.Lock()

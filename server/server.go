@@ -42,6 +42,7 @@ type Server struct {
 		handedOver       []uint64        // by partition; its number among them
 		subscribers      int
 	}
+	cluster *knownCluster
 	streams *streams.Group
 	member  *member // nil if there is only this server
 }
@@ -59,6 +60,7 @@ func New(o Options) (*Server, error) {
 	}
 	s.mu.owned, s.mu.handedOver = make([]*owned, o.Partitions), make([]uint64, o.Partitions)
 	s.mu.releasing = map[*owned]bool{}
+	s.cluster = &knownCluster{store: o.Metadata, key: o.ClusterKey}
 	if o.Name != "" {
 		s.member = newMember(s)
 	}

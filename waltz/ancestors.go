@@ -19,7 +19,8 @@ type Ancestor struct {
 // Ancestors returns the logs from which this one was restored, the oldest first. A log that was not
 // restored has none, and so has a server that is too old to tell.
 //
-// The ancestors are in the log's metadata. While that is unreachable, Ancestors waits until ctx ends.
+// The ancestors are in the log's metadata, and a server remembers them once it has read them. Until
+// then, and while the metadata is unreachable, Ancestors waits until ctx ends.
 func (c *Client) Ancestors(ctx context.Context) ([]Ancestor, error) {
 	var r *clientpb.AncestorsResponse
 	err := c.retry(ctx, 0, func(ctx context.Context, l *link) (err error) {

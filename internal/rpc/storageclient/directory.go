@@ -3,6 +3,7 @@ package storageclient
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -12,11 +13,15 @@ import (
 // Directory has a client for every storage in the cluster's metadata. It follows changes:
 // storages come, go, and move to other addresses while servers run. Use NewDirectory to
 // make one. All methods may be called concurrently.
+//
+// Metadata that has lost the cluster, or has another one, says nothing about the storages. The
+// directory keeps its clients until the cluster is back.
 type Directory struct {
 	metadata metadata.Store
 	o        Options
 	cancel   context.CancelFunc
 	watching sync.WaitGroup
+	founded  bool // the metadata was seen to have the cluster; only load uses it
 
 	// mu guards the rest. It must not be held while a client closes, since that calls done
 	// functions, and they may need Find.
@@ -100,7 +105,7 @@ func (d *Directory) follow(ctx context.Context) {
 
 // load reads the storages from the metadata, and makes and closes clients accordingly.
 func (d *Directory) load(ctx context.Context) error {
-	storages, err := metadata.ListStorages(ctx, d.metadata)
+	storages, err := d.list(ctx)
 	if err != nil {
 		return err
 	}
@@ -112,6 +117,34 @@ func (d *Directory) load(ctx context.Context) error {
 	old, err := d.replaceLocked(storages)
 	d.mu.Unlock()
 	return errors.Join(err, closeAll(old))
+}
+
+// list returns the storages of the cluster. It checks for the cluster before and after reading
+// them, because the metadata may be rebuilt or lost in between.
+func (d *Directory) list(ctx context.Context) ([]metadata.Storage, error) {
+	if err := d.checkCluster(ctx); err != nil {
+		return nil, err
+	}
+	storages, err := metadata.ListStorages(ctx, d.metadata)
+	if err != nil {
+		return nil, err
+	}
+	return storages, d.checkCluster(ctx)
+}
+
+// checkCluster returns an error if the metadata has lost the cluster, or has another one.
+func (d *Directory) checkCluster(ctx context.Context) error {
+	c, err := metadata.LoadCluster(ctx, d.metadata)
+	switch {
+	case errors.Is(err, metadata.ErrNotFound) && !d.founded:
+		return nil
+	case err != nil:
+		return err
+	case c.Key != d.o.ClusterKey:
+		return fmt.Errorf("the metadata has the cluster with key %q, want %q", c.Key, d.o.ClusterKey)
+	}
+	d.founded = true
+	return nil
 }
 
 // replaceLocked makes the missing clients and returns those that are not needed any more.

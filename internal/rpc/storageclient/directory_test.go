@@ -3,8 +3,10 @@ package storageclient_test
 import (
 	"context"
 	"errors"
+	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -60,4 +62,51 @@ func TestDirectoryWatchesOnce(t *testing.T) {
 	require.NoError(t, d.Close())
 	require.Eventually(t, func() bool { return m.watches.Load() == 0 }, 10*time.Second, time.Millisecond)
 	require.LessOrEqual(t, m.most.Load(), int64(2), "one that ends, and the next")
+}
+
+func TestDirectoryKeepsItsStoragesWhileTheMetadataLacksTheCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx := t.Context()
+		m := local.NewMemory()
+		found := func(key string) {
+			require.NoError(t, metadata.SaveCluster(ctx, m, metadata.Cluster{Key: key, Name: "n", Partitions: 1}))
+		}
+		save := func(name, address string) {
+			_, err := metadata.SaveStorage(ctx, m, metadata.Storage{Name: name, Address: address}, metadata.Absent)
+			require.NoError(t, err)
+		}
+		remove := func(keys ...string) {
+			for _, key := range keys {
+				_, version, err := m.Get(ctx, key)
+				require.NoError(t, err)
+				require.NoError(t, m.Delete(ctx, key, version))
+			}
+			synctest.Wait()
+		}
+		save("s1", "s1:1")
+		found("k")
+		noNetwork := func(context.Context, string) (net.Conn, error) { return nil, net.ErrClosed }
+		d, err := storageclient.NewDirectory(ctx, m, storageclient.Options{ClusterKey: "k", Dial: noNetwork})
+		require.NoError(t, err)
+		defer d.Close()
+		before, _ := d.Find("s1")
+		kept := func() bool { now, _ := d.Find("s1"); return now == before }
+
+		remove("cluster", metadata.StorageKey("s1"))
+		require.True(t, kept(), "the metadata is empty")
+
+		save("s1", "elsewhere:1")
+		found("another")
+		require.Never(t, func() bool { return !kept() }, 3*time.Second, time.Second, "it has another cluster")
+		remove("cluster", metadata.StorageKey("s1"))
+
+		save("s2", "s2:1")
+		synctest.Wait()
+		found("k") // a rebuild writes this last, and no watch tells of it
+		require.Eventually(t, func() bool {
+			_, has1 := d.Find("s1")
+			_, has2 := d.Find("s2")
+			return !has1 && has2
+		}, 3*time.Second, time.Second)
+	})
 }

@@ -88,10 +88,14 @@ func (o *Options) nextPace(last time.Duration, bytes int64) time.Duration {
 
 // once does a single round, however long it takes.
 func (c *copier) once(ctx context.Context) error {
+	named := make(chan error, 1)
+	c.tasks.Go(func() { named <- c.addKinds(ctx) })
 	if err := c.wait(ctx, c.start(ctx, 0), nil); err != nil {
 		return err
 	}
-	kindsErr := c.addKinds(ctx) // the records are worth storing without them
+	if err := <-named; err != nil && ctx.Err() == nil { // the records are complete without them
+		c.r.Logger.Warn("the backup may lack names of kinds, a later run adds them", "error", err)
+	}
 	c.headDue = true
 	if err := c.flush(ctx, true); err != nil {
 		return err
@@ -102,7 +106,7 @@ func (c *copier) once(ctx context.Context) error {
 	} else if !isMissing(err) {
 		return err
 	}
-	return kindsErr
+	return nil
 }
 
 // follow does one round, and returns when the next one is due.

@@ -68,7 +68,7 @@ func Run(ctx context.Context, c *waltz.Client, s Store, o Options) (Result, erro
 		return Result{}, err
 	}
 	r := &run{Options: o, client: c, store: s}
-	if r.manifest, err = describe(ctx, c, o.Timeout); err == nil {
+	if r.manifest, err = r.describe(ctx); err == nil {
 		err = r.repeat(ctx)
 	}
 	if o.Follow && ctx.Err() != nil && !final(err) {
@@ -81,18 +81,6 @@ func Run(ctx context.Context, c *waltz.Client, s Store, o Options) (Result, erro
 	return r.result, err
 }
 
-// describe returns the manifest of a log, without the names of kinds.
-func describe(ctx context.Context, c *waltz.Client, timeout time.Duration) (Manifest, error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	m := Manifest{ClusterKey: c.LogID(), Name: c.Name(), Partitions: c.Partitions()}
-	ancestors, err := c.Ancestors(ctx)
-	for _, a := range ancestors {
-		m.Ancestors = append(m.Ancestors, metadata.Ancestor{Key: a.LogID, RestoredAt: a.RestoredAt, Cuts: a.Cuts})
-	}
-	return m, err
-}
-
 // run is one call of Run.
 type run struct {
 	Options
@@ -101,6 +89,35 @@ type run struct {
 	manifest Manifest
 	opened   bool // the backup was open once
 	result   Result
+}
+
+// describe returns the manifest of the log, without the names of kinds.
+//
+// A backup of this log has its ancestors already, so it continues without the log's metadata.
+func (r *run) describe(ctx context.Context) (Manifest, error) {
+	m := Manifest{ClusterKey: r.client.LogID(), Name: r.client.Name(), Partitions: r.client.Partitions()}
+	stored, err := first(ctx, r.store)
+	exists := err == nil // OpenWriter reports the errors of the store
+	if exists && stored.ClusterKey == m.ClusterKey {
+		m.Ancestors = stored.Ancestors
+		return m, nil
+	}
+	m.Ancestors, err = r.ancestors(ctx)
+	if exists { // the ancestors only improve the message
+		return m, m.checkSame(r.store, &stored.Manifest)
+	}
+	return m, err
+}
+
+func (r *run) ancestors(ctx context.Context) ([]metadata.Ancestor, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	ancestors, err := r.client.Ancestors(ctx)
+	var all []metadata.Ancestor
+	for _, a := range ancestors {
+		all = append(all, metadata.Ancestor{Key: a.LogID, RestoredAt: a.RestoredAt, Cuts: a.Cuts})
+	}
+	return all, err
 }
 
 // repeat opens the backup and copies to it. After an error, it begins again with what the store has,
@@ -187,8 +204,10 @@ func (r *run) trouble(err error) {
 	}
 }
 
+// kinds returns the names of kinds. It waits for only half of the timeout, so that finish has time
+// left to store the transactions while the log's metadata is unreachable.
 func (r *run) kinds(ctx context.Context) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout/2)
 	defer cancel()
 	kinds, err := r.client.Kinds(ctx)
 	return slices.Collect(maps.Values(kinds)), err

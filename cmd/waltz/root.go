@@ -77,6 +77,7 @@ and errors go to stderr.`,
 	completeWith(root, "output", formats...)
 	completeWith(root, "log-level", "debug", "info", "warn", "error")
 	asGroup(root)
+	addVersionFlag(root)
 	root.AddCommand(newDev(), newGateway(), newServer(), newStorage(), newCluster(), newBackup(), newRestore(), newCerts(), newToken(), newLog(), newMigrate(), newDead(), newReaction(), newSink(), newBench(), newTorture(), newVersion())
 	addDefaultCommands(root)
 	checkFlagsFirst(root)

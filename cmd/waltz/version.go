@@ -27,6 +27,19 @@ func newVersion() *cobra.Command {
 	}
 }
 
+// addVersionFlag makes --version print what the command version prints. Cobra's own flag would
+// ignore --output.
+func addVersionFlag(root *cobra.Command) {
+	wanted := root.Flags().Bool("version", false, "print the version of this binary")
+	withoutFlag := root.RunE
+	root.RunE = func(cmd *cobra.Command, args []string) error {
+		if *wanted {
+			return printObject(cmd, buildVersion())
+		}
+		return withoutFlag(cmd, args)
+	}
+}
+
 // buildVersion returns what the Go linker recorded about this build.
 func buildVersion() versionResult {
 	v := versionResult{Version: "unknown", Revision: "unknown", GoVersion: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}

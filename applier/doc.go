@@ -1,7 +1,9 @@
-// Package applier keeps projections of a log (materialized views, or read models) up to date
-// in an SQL database, and applies each transaction exactly once. You write the
-// handlers, which are functions that bring a transaction into your tables. The applier
-// calls them for each committed transaction, in the order of the log. Together, these
+// Package applier keeps projections of a log (materialized views, or read models) up to date in an
+// SQL database, and applies each transaction exactly once. It is part of the low-level API. Most
+// programs start with package [applier/service] or [sinks], which are built on it.
+//
+// You write the handlers, which are functions that bring a transaction into your tables. The
+// applier calls them for each committed transaction, in the order of the log. Together, these
 // tables are called the view.
 //
 //	// The kind says which transactions these are, and how their data is encoded.
@@ -26,7 +28,7 @@
 // Their names begin with waltz_.
 //
 // For other databases, use package applier/postgres or applier/mysql instead of
-// applier/sqlite. The file docs/low-level/tutorial.md builds a whole service step by step.
+// applier/sqlite. The [low-level tutorial] builds a whole service step by step.
 //
 // Only the handlers may write to the view. To read it, use any connection to the
 // database. [Applier.WaitFor] waits until the view shows a certain transaction. If a
@@ -94,7 +96,7 @@
 // A batch of transactions is one SQL transaction. Its first statement moves the
 // high-water mark, but only if the mark and the epoch are still what this instance
 // expects. If not, another instance was faster, and the rest of the batch does not
-// happen. So each transaction is applied exactly once (I7 in ARCHITECTURE.md), however
+// happen. So each transaction is applied exactly once (I7 in [ARCHITECTURE.md]), however
 // many instances there are. Even a process that was stopped for an hour does no harm
 // when it wakes up. A lease only decides which instance tries.
 //
@@ -144,4 +146,9 @@
 // This package works the same on all databases. Each database implements
 // [driver.Database] in a package of its own, so an application imports only the driver
 // that it uses. The tests in package appliertest run on all of them.
+//
+// [low-level tutorial]: https://github.com/waltz-log/waltz/blob/main/docs/low-level/tutorial.md
+// [ARCHITECTURE.md]: https://github.com/waltz-log/waltz/blob/main/ARCHITECTURE.md
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
+// [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
 package applier

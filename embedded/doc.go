@@ -1,9 +1,10 @@
-// Package embedded runs a whole Waltz in this process, for applications that need no
-// cluster, and for tests. It is the same storage and server code as in a cluster,
-// with metadata in a local file and one replica. The log is durable and survives
-// crashes. A client in the same process connects over memory, without a network.
+// Package embedded runs a whole Waltz in this process, for applications that need no cluster, and
+// for tests. It is the same storage and server code as in a cluster, with metadata in a local file
+// and one replica. The log is durable and survives crashes. A client in the same process connects
+// over memory, without a network. Most programs start with package [applier/service], and list
+// [Scheme] in its Options.Schemes.
 //
-// Most applications only pass [Scheme] to waltz.Dial:
+// The low-level client takes the same scheme:
 //
 //	waltz.Dial(ctx, "file:///var/lib/ledger", waltz.Options{Schemes: []waltz.Scheme{embedded.Scheme}})
 //
@@ -20,4 +21,6 @@
 // between, the next Open either finds a complete log or begins again. Open refuses a
 // storage without metadata, because the storage belongs to a log whose identity is
 // lost. It also refuses a folder into which waltz restore has not finished writing.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package embedded

@@ -1,11 +1,15 @@
-// Package metadata stores what a cluster must remember: its identity, its storages, and
-// the replicas and store sessions of each partition. It is written only when one of these
-// changes or fails, never for a transaction.
+// Package metadata stores what a cluster must remember: its identity, its storages, and the
+// replicas and store sessions of each partition. It is written only when one of these changes or
+// fails, never for a transaction. Servers and tools use this package. Most programs start with
+// package [applier/service] or [sinks].
 //
 // A [Store] keeps small values under keys such as "partitions/7". Each key has a version
 // and is changed by compare-and-set. The types and functions of this package define what
 // the values mean. An implementation of Store, such as [metadata/local], need not know
 // it. All implementations must pass the tests in [metadata/metadatatest].
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
+// [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
 package metadata
 
 import (

@@ -1,5 +1,6 @@
-// Package migrations creates and updates the tables that Waltz needs in an application's
-// database. Most applications don't call it, because appliers do so when they open.
+// Package migrations creates and updates the tables that Waltz needs in an application's database.
+// Most programs start with package [applier/service] or [sinks], which run these migrations when
+// they open.
 //
 // It has nothing to do with the application's own migrations. It has its own version table
 // (waltz_schema_version) and its own lock (waltz_schema_lock).
@@ -64,4 +65,7 @@
 //
 // The schema is never downgraded. If it is newer than this version of the module, all
 // methods that need it return an error, because its columns may have another meaning.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
+// [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
 package migrations

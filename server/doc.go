@@ -1,5 +1,6 @@
-// Package server is a Waltz server. It owns partitions and serves clients over the
-// contract in proto/clientpb.
+// Package server is a Waltz server. It owns partitions and serves clients over the contract in
+// proto/clientpb. The command waltz and package embedded run it. Most programs start with package
+// [applier/service] or [sinks].
 //
 //	s, err := server.New(server.Options{…})
 //	g := grpc.NewServer(s.GRPCOptions()...)
@@ -13,4 +14,7 @@
 // The work is done in other packages. Package partition orders transactions, feed
 // delivers them to subscribers, replication sends them to the storages, and wire encodes
 // messages. This package has the table of partitions, the gRPC handlers and all limits.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
+// [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
 package server

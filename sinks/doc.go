@@ -1,5 +1,6 @@
 // Package sinks builds materialized views (projections) of a log, such as report and summary
-// tables, as a YAML file says. No Go code is needed.
+// tables, as a YAML file says. No Go code is needed. Most programs that only read the log start
+// here. Those that decide and append start with package [applier/service].
 //
 //	sink: balances
 //	source:
@@ -13,7 +14,7 @@
 //	    add: { balance: 'p.side == "CR" ? p.amount : -p.amount' }
 //	    count: entries
 //
-// The command "waltz sink" runs such files. The file docs/sinks/tutorial.md explains them step by step.
+// The command "waltz sink" runs such files. The [tutorial] explains them step by step.
 // A program can do the same:
 //
 //	sink, err := sinks.Load("balances.yaml", sinks.Options{})
@@ -37,11 +38,15 @@
 //
 // # Materialized views
 //
-// An SQL view of the file with "materialized: true" has stored rows, which change in that same SQL transaction.
-// docs/sinks/materialized-views.md says which SELECTs can be kept.
+// An SQL view of the file with "materialized: true" has stored rows, which change in that same SQL
+// transaction. [Materialized views] says which SELECTs can be kept up to date.
 //
 // # Changing the rules
 //
 // The database has a fingerprint of the rules. A sink with other rules and the same version does
 // not start, because one table would have rows by the old rules and by the new ones.
+//
+// [tutorial]: https://github.com/waltz-log/waltz/blob/main/docs/sinks/tutorial.md
+// [Materialized views]: https://github.com/waltz-log/waltz/blob/main/docs/sinks/materialized-views.md
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package sinks

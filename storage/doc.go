@@ -1,6 +1,7 @@
-// Package storage keeps replicas of partitions on a disk. It decides nothing by
-// itself. Package session has the rules for what a replica accepts or refuses, and
-// the metadata decides which server leads a partition.
+// Package storage keeps replicas of partitions on a disk. It decides nothing by itself. Package
+// session has the rules for what a replica accepts or refuses, and the metadata decides which
+// server leads a partition. The command waltz and package embedded run it. Most programs start with
+// package [applier/service] or [sinks].
 //
 // A replica's data is in two places:
 //
@@ -102,4 +103,7 @@
 //   - Each replica that was written since the last checkpoint has two files open for
 //     writing. Above 2,048 replicas, files are closed after each write.
 //   - The storage remembers 1,000 damaged ranges for each replica.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
+// [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
 package storage

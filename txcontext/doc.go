@@ -1,6 +1,9 @@
 // Package txcontext appends transactions that depend on the view, with optimistic concurrency
-// control. You write a transaction context, which is a function that reads the view, decides,
-// and builds a transaction or declines. A [Runner] executes it:
+// control. It is part of the low-level API. Most programs start with package [applier/service],
+// which is built on it and chooses the locks itself.
+//
+// You write a transaction context, which is a function that reads the view, decides, and builds a
+// transaction or declines. A [Runner] executes it:
 //
 //	res, err := runner.Run(ctx, txcontext.Work[sqlite.Snapshot]{
 //		Key: "order:4711", // so that this order is committed only once
@@ -23,7 +26,7 @@
 // until the transaction is committed, the function declines or fails, or no time or
 // attempts are left.
 //
-// The view comes from package applier. The file docs/low-level/tutorial.md explains both step by step.
+// The view comes from package applier. The [low-level tutorial] explains both step by step.
 //
 // # What one attempt does
 //
@@ -63,4 +66,7 @@
 // but nothing protects that data. It may be of another moment, and may change before
 // the append commits. A change in several partitions needs several transactions.
 // examples/ledger shows one way to do it.
+//
+// [low-level tutorial]: https://github.com/waltz-log/waltz/blob/main/docs/low-level/tutorial.md
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package txcontext

@@ -1,14 +1,14 @@
-// Package waltz is the client of a Waltz log, which is a distributed, replicated
-// write-ahead log: an event store for event sourcing. With optimistic locks, the log refuses
-// transactions that were computed from stale state, so its content is serializable.
+// Package waltz is the client of a Waltz log, which is a distributed, replicated write-ahead log:
+// an event store for event sourcing. With optimistic locks, the log refuses transactions that were
+// computed from stale state, so its content is serializable. Most programs start with package
+// [applier/service] or [sinks], which use this client.
 //
 // [Dial] connects to a log. [Client.Append] appends a [Transaction] with the
 // locks that it depends on. [Client.Subscribe] delivers committed transactions in
 // order.
 //
-// Most applications need little of this package. Package applier applies the log to a
-// SQL database, the view. Package txcontext reads the view, appends a transaction,
-// and starts again after a lock conflict.
+// Use this package directly to append and read transactions without a database. With packages
+// applier and txcontext, it forms the [low-level API].
 //
 // # What is guaranteed
 //
@@ -44,4 +44,8 @@
 // Each Append waits until its transaction is durable, and many transactions share one
 // flush of the disks. So to append more per second, append from more goroutines. If the
 // appends change the same thing, [Client.Start] lets each rest on the one before it.
+//
+// [low-level API]: https://github.com/waltz-log/waltz/blob/main/docs/low-level/tutorial.md
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
+// [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
 package waltz

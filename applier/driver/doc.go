@@ -1,7 +1,9 @@
-// Package driver is for authors of databases. It defines what the applier needs from a
-// database. Applications don't need it: they open their view with package applier/sqlite,
-// applier/postgres or applier/mysql.
+// Package driver defines what the applier needs from a database. It is for authors of database
+// drivers. Most programs start with package [applier/service], and choose a database with package
+// applier/sqlite, applier/postgres or applier/mysql.
 //
 // To support another database, implement [Database], open a view on it with
 // applier.Open, and run the tests of package appliertest.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package driver

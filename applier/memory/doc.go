@@ -1,5 +1,6 @@
-// Package memory lets transaction contexts decide on values that are in memory. Such a decision asks
-// no database, and is as exact as one that reads the tables.
+// Package memory lets transaction contexts decide on values that are in memory. Such a decision
+// asks no database, and is as exact as one that reads the tables. Most programs start with package
+// [applier/service], which uses this package for them.
 //
 // A [View] stands between the contexts and the view in SQL, and is a txcontext.View itself:
 //
@@ -49,4 +50,6 @@
 //
 // Most business keys are new. A Bloom filter of all keys that were ever used tells that without
 // asking the database. It is built in the background after a start.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package memory

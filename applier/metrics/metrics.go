@@ -1,5 +1,8 @@
-// Package metrics exports the state of appliers to Prometheus. It is a package of its
-// own, so that applications without Prometheus don't import it.
+// Package metrics exports the state of services and appliers to Prometheus. It is a package of its
+// own, so that applications without Prometheus don't import it. Most programs start with package
+// [applier/service], and pass their service to [New].
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package metrics
 
 import (

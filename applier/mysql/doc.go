@@ -1,6 +1,7 @@
-// Package mysql applies a log to a MariaDB database (10.6 and up) or a MySQL database
-// (8 and up). It uses database/sql and github.com/go-sql-driver/mysql. [Open] opens
-// the view. The page of package applier shows how to do that, and how to write a handler.
+// Package mysql applies a log to a MariaDB database (10.6 and up) or a MySQL database (8 and up).
+// It uses database/sql and github.com/go-sql-driver/mysql. Most programs start with package
+// [applier/service], and need only [At] from here. In the low-level API, [Open] opens a view:
+// package applier shows how to do that, and how to write a handler.
 //
 // # Writing in a handler
 //
@@ -124,4 +125,6 @@
 //
 // All tests run on MariaDB 10.11 and, in make check, on MySQL 8.4 and 9.7. The differences
 // between MariaDB and MySQL are in dialect.go.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package mysql

@@ -1,6 +1,6 @@
-// Package postgres applies a log to a PostgreSQL database. It uses pgx, without
-// database/sql. [Open] opens the view. The page of package applier shows how to do that,
-// and how to write a handler.
+// Package postgres applies a log to a PostgreSQL database. It uses pgx, without database/sql. Most
+// programs start with package [applier/service], and need only [At] from here. In the low-level
+// API, [Open] opens a view: package applier shows how to do that, and how to write a handler.
 //
 // # Writing in a handler
 //
@@ -67,4 +67,6 @@
 //
 // The isolation level is READ COMMITTED. That is enough, because the appliers of a
 // partition take turns by locking the row of its mark.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package postgres

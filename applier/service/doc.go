@@ -1,7 +1,7 @@
-// Package service builds an event-sourced microservice on a Waltz log, in one file. In the terms
-// of CQRS, decisions are its commands, and tables its projection. It opens the log and the
-// database, creates the tables, brings committed transactions into them, and runs your decisions.
-// docs/tutorial.md begins with such a file.
+// Package service builds an event-sourced microservice on a Waltz log, in one file. In the terms of
+// CQRS, decisions are its commands, and tables its projection. It opens the log and the database,
+// creates the tables, applies committed transactions to them, and runs your decisions. Most
+// programs start here, with the [tutorial]. For reports that need no Go code, see package [sinks].
 //
 // You write three things:
 //
@@ -11,23 +11,43 @@
 //   - The decisions: functions that read rows, and then put a transaction into the log or
 //     decline. See [Service.Decide], [Handle], [Respond] and [Do]. A [Sandbox] tests them.
 //
-// A transaction takes the lock of each row that its decision has read, and of each that it changes. So a
-// decision never depends on something that another one has changed in the meantime. If that happens, the log
-// refuses the transaction, and the decision is made again. You don't choose any locks.
+// A transaction takes the lock of each row that its decision has read, and of each that it changes.
+// So a decision never depends on something that another one has changed in the meantime. If that
+// happens, the log refuses the transaction, and the decision is made again. You don't choose any
+// locks.
 //
-// A decision changes nothing outside of the log. What must happen after a commit is a reaction: see [Effect] for calls to the
-// outside, and [Then] for timers and steps across partitions.
+// A decision changes nothing outside of the log. What must happen after a commit is a reaction: see
+// [Effect] for calls to the outside, and [Then] for timers and steps across partitions.
 //
-// For tables with your own SQL, declare what decisions read with [NewEntity], and the kinds with [On].
-// One service can have both sorts of tables.
+// For tables with your own SQL, declare what decisions read with [NewEntity], and the kinds with
+// [On]. One service can have both sorts of tables.
 //
-// [Open] refuses a program that does not fit the tables, and an instance stops before a transaction that it
-// does not fully understand. [Options.Version] builds new tables from the log, beside the old ones.
-// docs/services/deploys.md lists the changes.
+// [Open] refuses a program that does not fit the tables, and an instance stops before a transaction
+// that it does not fully understand. [Options.Version] builds new tables from the log, in a
+// separate schema, database or file. [Deploys] lists the changes.
 //
-// This package puts together what packages [waltz], [applier] and [txcontext] offer. A service that
-// needs more control can use them directly, and both kinds of services can share a log.
+// # Names that look alike
 //
+//   - [Decision.Put] chooses the transaction that a decision appends to the log. [Table.Put]
+//     inserts or replaces a row while a transaction is applied.
+//   - [NewTable] declares a table that Waltz creates and writes. [Open] learns of it through
+//     [Apply]. [Options.Tables] has the CREATE TABLE statements for your own SQL, and stays empty
+//     otherwise.
+//   - An [Event] is a declaration that you pass to [Open]: a kind of transaction, or a reaction.
+//     What event sourcing calls an event is a transaction here, a value of your own type.
+//   - A [View] reads the tables as they are at one moment. In other packages, a View is a
+//     projection that follows the log, or a handle for one. Neither is an SQL view.
+//
+// # The low-level API
+//
+// This package is built on packages [waltz], [applier] and [txcontext]. A service that needs more
+// control can use them directly, and both sorts of services can share a log. [Choosing] compares
+// them.
+//
+// [tutorial]: https://github.com/waltz-log/waltz/blob/main/docs/tutorial.md
+// [Deploys]: https://github.com/waltz-log/waltz/blob/main/docs/services/deploys.md
+// [Choosing]: https://github.com/waltz-log/waltz/blob/main/docs/services/choosing.md
+// [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
 // [waltz]: https://pkg.go.dev/github.com/waltz-log/waltz/waltz
 // [applier]: https://pkg.go.dev/github.com/waltz-log/waltz/applier
 // [txcontext]: https://pkg.go.dev/github.com/waltz-log/waltz/txcontext

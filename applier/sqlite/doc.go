@@ -1,6 +1,7 @@
-// Package sqlite applies a log to an SQLite file. It uses the driver
-// modernc.org/sqlite, which needs no cgo. [Open] opens the view. The page of package
-// applier shows how to do that, and how to write a handler.
+// Package sqlite applies a log to an SQLite file. It uses the driver modernc.org/sqlite, which
+// needs no cgo. Most programs start with package [applier/service], and need only [At] from here.
+// In the low-level API, [Open] opens a view: package applier shows how to do that, and how to write
+// a handler.
 //
 // The file is in WAL mode, so readers and the writer don't wait for each other. With
 // synchronous=FULL, committed data survives a loss of power, together with the
@@ -20,4 +21,6 @@
 // All partitions share the writer. While one batch is being applied, other partitions
 // get their batches ready. These batches then share one SQL transaction (a group
 // commit). Each has a savepoint, so an error in one does not affect the others.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package sqlite

@@ -1,3 +1,6 @@
-// Package sqltools tests that handlers and transaction contexts can use the common tools for
-// SQL: the code that sqlc generates, and sqlx. sqlc.yaml says how the code is generated.
+// Package sqltools tests that handlers and transaction contexts can use the common tools for SQL:
+// the code that sqlc generates, and sqlx. sqlc.yaml says how the code is generated. It has nothing
+// to import. Most programs start with package [applier/service].
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package sqltools

@@ -1,10 +1,14 @@
-// Package tracing gives the spans of a service to OpenTelemetry: for each decision with its attempts and appends, for the
-// apply in each service that has the kind, and for each reaction. A transaction carries its trace through the log, so
-// they all are in one trace.
+// Package tracing exports the spans of a service to OpenTelemetry: for each decision with its
+// attempts and appends, for the apply in each service that has the kind, and for each reaction. A
+// transaction carries its trace through the log, so all of them are in one trace. Most programs
+// start with package [applier/service], and add a tracer to its options:
 //
 //	service.Open(ctx, service.Options{Tracer: tracing.New(provider), …})
 //
-// Spans have no keys, data or texts of errors. docs/services/tracing.md lists their names and attributes.
+// Spans have no keys, data or error messages. [Tracing] lists their names and attributes.
+//
+// [Tracing]: https://github.com/waltz-log/waltz/blob/main/docs/services/tracing.md
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package tracing
 
 import (

@@ -1,5 +1,6 @@
-// Package local is a metadata store for one process. It keeps the metadata in a small
-// file, or only in memory for tests.
+// Package local is a metadata store for one process. It keeps the metadata in a small file, or only
+// in memory for tests. An embedded log uses it. Most programs start with package [applier/service]
+// or [sinks].
 //
 // The file has the whole tree of keys. To change it, the store writes a new file beside
 // it, syncs it, renames it to the old name, and syncs the folder. So after a crash at any
@@ -12,6 +13,9 @@
 // store is opened again.
 //
 // Announced keys are kept in memory until their session ends.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
+// [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
 package local
 
 import (

@@ -1,5 +1,9 @@
-// Package metadatatest has the tests that every implementation of [metadata.Store] must
-// pass. The tests of each implementation call [Run].
+// Package metadatatest has the tests that every implementation of [metadata.Store] must pass. The
+// tests of each implementation call [Run]. It is for authors of metadata stores. Most programs
+// start with package [applier/service] or [sinks].
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
+// [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
 package metadatatest
 
 import (

@@ -1,5 +1,6 @@
 // Package zk keeps a cluster's metadata in ZooKeeper (3.5 or newer), and finds the cluster's
-// servers there for clients. Its addresses look like this:
+// servers there for clients. Most programs start with package [applier/service], and list [Scheme]
+// in its Options.Schemes. The addresses look like this:
 //
 //	zk://user:password@zk1:2181,zk2:2181,zk3:2181/waltz
 //
@@ -42,4 +43,6 @@
 // reached for longer than the session time-out, the announced keys are gone, and
 // afterwards they are made again. If another process has taken such a key meanwhile, the
 // channel that Announce has returned is closed.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package zk

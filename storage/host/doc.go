@@ -1,6 +1,7 @@
-// Package host makes one storage available over gRPC. Package storage is the engine: it keeps
-// the replicas on a disk, and knows nothing of the network. This package has no state of its
-// own that must survive a crash.
+// Package host makes one storage available over gRPC. Package storage is the engine: it keeps the
+// replicas on a disk, and knows nothing of the network. This package has no state of its own that
+// must survive a crash. The command waltz runs it. Most programs start with package
+// [applier/service] or [sinks].
 //
 // A [Host] serves the two services of proto/storagepb: Storage for the servers, and
 // StorageAdmin for operators. It also serves gRPC's own health service.
@@ -18,4 +19,7 @@
 //     reading from the streams, and the flow control of gRPC makes the servers wait.
 //   - Options.ReadsMax limits the reads that run at the same time, and Options.ReadBytesMax
 //     the size of an answer.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
+// [sinks]: https://pkg.go.dev/github.com/waltz-log/waltz/sinks
 package host

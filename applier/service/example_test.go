@@ -2,10 +2,16 @@ package service_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log"
+	"os"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // A table with a key of two fields, whose rows are spread over the partitions by tenant.
@@ -62,6 +68,45 @@ func ExampleUpdates() {
 	sold := service.On("sold", apply, service.Updates(items,
 		func(s Sale) string { return s.Item },
 		func(pieces int, s Sale) int { return pieces - s.Pieces }))
-	fmt.Printf("%T\n", sold)
-	// Output: service.Event
+
+	dir, err := os.MkdirTemp("", "shop")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	ctx := context.Background()
+	s, err := service.Open(ctx, service.Options{
+		Name:     "shop",
+		Log:      "file://" + dir + "/log",
+		Schemes:  []waltz.Scheme{embedded.Scheme},
+		Database: sqlite.At(dir + "/shop.db"),
+		Tables: []string{
+			`CREATE TABLE items (item TEXT PRIMARY KEY, pieces INTEGER NOT NULL)`,
+			`INSERT INTO items VALUES ('cup', 5)`,
+		},
+	}, sold)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer s.Close()
+	go s.Run(ctx) // until Close
+
+	sellTwo := func(d *service.Decision) error {
+		pieces, err := items.Read(d, "cup")
+		if err != nil {
+			return err
+		}
+		if pieces < 2 {
+			return service.Decline(errors.New("too few cups"))
+		}
+		return d.Put(Sale{Item: "cup", Pieces: 2})
+	}
+	for range 3 {
+		_, err := s.Decide(ctx, "", sellTwo)
+		fmt.Println(s.CodeOf(err))
+	}
+	// Output:
+	// ok
+	// ok
+	// declined
 }

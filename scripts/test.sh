@@ -3,10 +3,10 @@
 # share the build cache of make build.
 set -euo pipefail
 
-# The short tests create and drop many databases, which is faster in memory. A killed server
-# finds the same files there as on a disk. The longer forms use the disk.
+# The tests create and drop many databases, which is faster in memory. A killed server finds the
+# same files there as on a disk. The soak uses the disk.
 free_kib=$(df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 {print $4}' || true)
-if [ -z "${WALTZ_CHECK:-}${WALTZ_SOAK:-}" ] && [ "${free_kib:-0}" -ge $((6 << 20)) ]; then
+if [ -z "${WALTZ_SOAK:-}" ] && [ "${free_kib:-0}" -ge $((6 << 20)) ]; then
 	export WALTZ_TEST_SERVERS_DIR=${WALTZ_TEST_SERVERS_DIR:-/dev/shm}
 fi
 

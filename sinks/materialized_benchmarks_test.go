@@ -21,6 +21,7 @@ type drawnEvent struct {
 
 // The queries of Nexmark and TPC-H are their SELECTs after each batch of inserts, updates and deletes.
 func TestMaterializedBenchmarkQueries(t *testing.T) {
+	testrun.Long(t)
 	testrun.Also(testrun.OnPostgreSQL)
 	for _, c := range []struct {
 		name  string

@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -18,6 +19,7 @@ import (
 // A small change reads few rows, however large the tables and the groups are. The database counts them. Its statistics
 // say that the tables are empty, as they do for a while after the first start.
 func TestMaterializedViewsReadFewRows(t *testing.T) {
+	testrun.Long(t)
 	const size = 6000
 	onServers(t, func(r report) {
 		views := []string{

@@ -42,6 +42,7 @@ const instanceBatchMax = 3
 // Two instances apply four partitions, and are killed again and again. In each snapshot that a reader takes in
 // the meantime, the views are their SELECTs.
 func TestMaterializedViewsSurviveKills(t *testing.T) {
+	testrun.Long(t)
 	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
 	if path := os.Getenv(instanceVariable); path != "" {
 		beInstance(t, path)

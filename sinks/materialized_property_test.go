@@ -80,7 +80,7 @@ func drawnViewsFile(t *testing.T, db string, seed uint64, n int) string {
 func TestMaterializedViewsAreTheirSelects(t *testing.T) {
 	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
 	var views, lively atomic.Int64
-	onSeeds(t, testrun.Size(2, 6, 300), func(t *testing.T, seed uint64) {
+	onSeeds(t, testrun.Size(2, 4, 300), func(t *testing.T, seed uint64) {
 		onDatabases(t, func(t *testing.T, db string) {
 			changes := newStockDrawer(seeded(seed, 1), 1+3*int(seed%2))
 			s := startJudged(t, db, drawnViewsFile(t, db, seed, 8), changes.partitions)

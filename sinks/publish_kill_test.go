@@ -28,6 +28,7 @@ type publishing struct {
 }
 
 func TestKilledPromote(t *testing.T) {
+	testrun.Long(t)
 	second := func(r report) *Sink {
 		return r.sink(2, renamed, "summed: SELECT sum(gross) AS gross FROM sales", "added: SELECT gross + 1 AS gross FROM summed")
 	}

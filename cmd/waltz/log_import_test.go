@@ -84,6 +84,7 @@ func (im *importers) finish(running ...*exec.Cmd) {
 
 // An import is killed. Then two run at once, while the server and its storage are killed.
 func TestAnImportSurvivesKills(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	c := startMembers(t, 1)
 	im := newImporters(t, "waltz://"+c.server.addr)

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -36,6 +37,10 @@ func TestEachModeIsRightOrLeftOut(t *testing.T) {
 		"mariadb":  func(t *testing.T) string { return servers.MariaDB(t).NewDatabase(t) },
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "sqlite" {
+				testrun.Long(t)
+			}
+			t.Parallel()
 			f, err := Run(t.Context(), tiny(t, database(t)))
 			require.NoError(t, err)
 			var modes []Mode

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -107,6 +108,7 @@ func balancesIn(t *testing.T, file string) map[int64]int64 {
 // TestTransfersAcrossPartitions runs two instances of examples/transfers on 16 partitions, while they are killed and lose their
 // databases. Each transfer is credited or refunded once, and no money is lost or made.
 func TestTransfersAcrossPartitions(t *testing.T) {
+	testrun.Long(t)
 	const partitions, accounts, deposit = 16, 96, 1000
 	some, name := sized(30, 150, 10_000, "between_faults")
 	t.Run(name, func(t *testing.T) {

@@ -162,6 +162,7 @@ func TestLedgerInstancesOnSQLite(t *testing.T) {
 
 // One of the instances is behind a pooler in transaction mode.
 func TestLedgerInstancesOnPostgreSQL(t *testing.T) {
+	testrun.Long(t)
 	server := servers.PostgreSQL(t)
 	direct := server.NewDatabase(t)
 	u, err := url.Parse(direct)

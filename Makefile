@@ -78,11 +78,11 @@ fuzz: ## run every fuzz target for FUZZTIME; PART=storage runs those in one fold
 	@scripts/fuzz.sh $(FUZZTIME) $(PART)
 
 .PHONY: soak
-soak: install-deps ## the long form of the tests (hours): goes on where it was stopped; PART=storage runs one part
+soak: install-deps ## the long form of the tests (hours): continues where it was stopped; PART=storage runs one part
 	go run ./scripts/soak $(PART)
 
 .PHONY: mutants
-mutants: install-deps ## plant every bug of docs/internals/mutants.md and demand that its test catches it (hours): goes on where it was stopped
+mutants: install-deps ## plant every bug of scripts/mutants/mutants.tsv and demand that its test catches it (hours): continues where it was stopped
 	go run ./scripts/mutants $(PART)
 
 .PHONY: sim

@@ -18,16 +18,16 @@ func Long(t testing.TB) {
 // which the library for property tests would also try fewer cases.
 func skipLong() bool { return testing.Short() || os.Getenv("WALTZ_SKIP_LONG") != "" }
 
-// Step is a step of make check.
+// Step is a step of make check or make nightly.
 type Step int
 
 // The steps.
 const (
 	InCheck      Step = iota // with WALTZ_CHECK=1; a test that uses Long, Size or Short need not say it
-	OnMySQL                  // with MySQL servers in the place of MariaDB
+	OnMySQL                  // with MySQL servers instead of MariaDB
 	OnPostgreSQL             // with a newer PostgreSQL than the installed one
 )
 
-// Also says in which steps of make check a test runs again. In TestMain, it speaks for all tests of
+// Also says in which steps a test runs again. In TestMain, it speaks for all tests of
 // the package. The call does nothing: scripts/findtests reads it in the source.
 func Also(...Step) {}

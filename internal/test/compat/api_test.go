@@ -5,10 +5,9 @@ package compat
 import (
 	"fmt"
 	"go/types"
-	"os"
-	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,7 +17,7 @@ import (
 )
 
 func TestGoAPI(t *testing.T) {
-	eachBaseline(t, func(t *testing.T, old, now *release) {
+	eachBaseline(t, checkGoAPI, func(t *testing.T, old, now *release) {
 		before, after := publicAPI(t, old), publicAPI(t, now)
 		breaks := hiddenBreaks(before, after)
 		for _, c := range apidiff.ModuleChanges(before, after).Changes {
@@ -33,17 +32,20 @@ func TestGoAPI(t *testing.T) {
 // private matches the packages that are no API. Examples are there to be copied.
 var private = regexp.MustCompile(`/(internal|examples|scripts)(/|$)`)
 
+// publicAPI loads the types of the public packages. That compiles them, so it lists them first.
 func publicAPI(t *testing.T, r *release) *apidiff.Module {
-	loaded, err := packages.Load(&packages.Config{Context: t.Context(), Dir: r.source, Mode: packages.NeedName | packages.NeedTypes}, "./...")
+	const libraries = `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`
+	listed := run(t, "go", "-C", r.source, "list", "-find", "-f", libraries, "./...")
+	public := slices.DeleteFunc(strings.Fields(listed), private.MatchString)
+	require.NotEmpty(t, public)
+	config := &packages.Config{Context: t.Context(), Dir: r.source, Mode: packages.NeedName | packages.NeedTypes}
+	loaded, err := packages.Load(config, public...)
 	require.NoError(t, err)
 	m := &apidiff.Module{Path: module}
 	for _, p := range loaded {
-		if p.Name != "main" && !private.MatchString(p.PkgPath) {
-			require.Empty(t, p.Errors)
-			m.Packages = append(m.Packages, p.Types)
-		}
+		require.Empty(t, p.Errors)
+		m.Packages = append(m.Packages, p.Types)
 	}
-	require.NotEmpty(t, m.Packages)
 	return m
 }
 
@@ -194,31 +196,4 @@ func (w *typeWalk) fields(old, now *types.Struct, where string) {
 			}
 		}
 	}
-}
-
-// The examples of a release compile with today's library. They are a module of their own here, as a
-// user's copy would be.
-func TestExamples(t *testing.T) {
-	eachBaseline(t, func(t *testing.T, old, now *release) {
-		dir := t.TempDir()
-		const script = `set -e; cd "$1"; cp -r "$2/examples" "$3/go.mod" "$3/go.sum" .; cat "$2/go.sum" >>go.sum
-			find . -name '*_test.go' -delete
-			find . -name '*.go' -exec sed -i.old "s,\"$4/examples/,\"example.com/copy/examples/," {} +
-			go mod edit -module example.com/copy -require "$4@v0.0.0" -replace "$4=$3"`
-		run(t, "bash", "-c", script, "bash", dir, old.source, now.source, module)
-		examples, err := os.ReadDir(filepath.Join(dir, "examples"))
-		require.NoError(t, err)
-		var breaks []string
-		for _, e := range examples {
-			for _, tag := range []string{"", "postgres", "mysql"} {
-				if _, err := try(t.Context(), "go", "-C", dir, "list", "-mod=mod", "-export", "-tags="+tag, "./examples/"+e.Name()+"/..."); err != nil {
-					t.Log(err)
-					breaks = append(breaks, e.Name()+" does not compile")
-					break
-				}
-			}
-		}
-		require.NotEmpty(t, examples)
-		requireNoBreaks(t, old, "example", breaks)
-	})
 }

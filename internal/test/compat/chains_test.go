@@ -24,7 +24,7 @@ import (
 // today's, and those by old ones again. All answers must be true.
 func TestChainsMeetOldServers(t *testing.T) {
 	t.Parallel()
-	old, now := find(t, "ae7903f"), find(t, checkout)
+	old, now := find(t, secondRelease), find(t, checkout)
 	for name, layout := range layouts(old) {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, old, layout)

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -19,14 +18,6 @@ import (
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/torture/localcluster"
 )
-
-func eachLayout(t *testing.T, test func(t *testing.T, old, now *release, layout localcluster.Layout)) {
-	eachBaseline(t, func(t *testing.T, old, now *release) {
-		for name, layout := range layouts(old) {
-			t.Run(name, func(t *testing.T) { test(t, old, now, layout) })
-		}
-	})
-}
 
 // awaitHealth waits until a release's cluster status says that all is well, and returns that status.
 func awaitHealth(t *testing.T, r *release, c *localcluster.Cluster) (s admin.Status) {
@@ -53,10 +44,10 @@ func awaitHealth(t *testing.T, r *release, c *localcluster.Cluster) (s admin.Sta
 
 // All servers and storages are killed, and the checkout starts on their folders and metadata.
 func TestClusterData(t *testing.T) {
-	eachLayout(t, func(t *testing.T, old, now *release, layout localcluster.Layout) {
+	eachLayout(t, checkClusterData, func(t *testing.T, old, now *release, layout localcluster.Layout) {
 		c := newCluster(t, old, layout)
 		require.NoError(t, c.Start(patient(t)))
-		b := newBank(t, old, c.Address, "sqlite://"+filepath.Join(t.TempDir(), "view.db"))
+		b := newBank(t, old, c.Address, newSQLite(t))
 		stored, before := records(t, old, c.Address), awaitHealth(t, old, c)
 		for _, p := range slices.Concat(c.Servers, c.Storages) {
 			_, err := p.Kill(patient(t))
@@ -72,10 +63,10 @@ func TestClusterData(t *testing.T) {
 
 // A release's programs work with today's cluster.
 func TestOldClient(t *testing.T) {
-	eachLayout(t, func(t *testing.T, old, now *release, layout localcluster.Layout) {
+	eachLayout(t, checkOldClient, func(t *testing.T, old, now *release, layout localcluster.Layout) {
 		c := newCluster(t, now, layout)
 		require.NoError(t, c.Start(patient(t)))
-		b := newBank(t, old, c.Address, "sqlite://"+filepath.Join(t.TempDir(), "view.db"))
+		b := newBank(t, old, c.Address, newSQLite(t))
 		b.goesOn(old, records(t, now, c.Address))
 		awaitHealth(t, old, c)
 		for first, second := range map[*release]*release{old: now, now: old} {
@@ -89,7 +80,7 @@ func TestOldClient(t *testing.T) {
 
 // A partition is closed for a moment in every restart and takeover. Here it is until the storages start.
 func TestOldClientWaitsForAPartition(t *testing.T) {
-	eachBaseline(t, func(t *testing.T, old, now *release) {
+	eachBaseline(t, checkClosedPartition, func(t *testing.T, old, now *release) {
 		c := newCluster(t, now, localcluster.OneServer)
 		require.NoError(t, c.Servers[0].Start())
 		require.NoError(t, c.Servers[0].Await(patient(t)))
@@ -107,12 +98,12 @@ const progress = "100 more appends"
 // One process after the other is upgraded, under load from clients of both releases. They end with an
 // error if a call fails, or if the feed does not have each of their appends exactly once.
 func TestRollingUpgrade(t *testing.T) {
-	eachLayout(t, func(t *testing.T, old, now *release, layout localcluster.Layout) {
+	eachLayout(t, checkRollingUpgrade, func(t *testing.T, old, now *release, layout localcluster.Layout) {
 		t.Run("storages_first", func(t *testing.T) {
 			c := newCluster(t, old, layout)
 			rollOut(t, old, now, c, slices.Concat(c.Storages, c.Servers))
 		})
-		if old.name != baselines[0] { // see TestStoragesOfTheFirstRelease
+		if old.name != firstRelease { // see TestStoragesOfTheFirstRelease
 			t.Run("servers_first", func(t *testing.T) {
 				c := newCluster(t, old, layout)
 				rollOut(t, old, now, c, slices.Concat(c.Servers, c.Storages))
@@ -186,7 +177,7 @@ func requireVersions(t *testing.T, now *release, c *localcluster.Cluster, s admi
 // They lack a check that today's server relies on. It says so, and serves once they are upgraded.
 func TestStoragesOfTheFirstRelease(t *testing.T) {
 	t.Parallel()
-	old, now := find(t, baselines[0]), find(t, checkout)
+	old, now := find(t, firstRelease), find(t, checkout)
 	c := newCluster(t, old, localcluster.OneServer)
 	require.NoError(t, c.Start(patient(t)))
 	awaitHealth(t, old, c)

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,20 +18,6 @@ import (
 
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
-
-// eachDatabase runs a test for each baseline and kind of database. newDB returns the address of an
-// empty database.
-func eachDatabase(t *testing.T, test func(t *testing.T, old, now *release, newDB func() string)) {
-	eachBaseline(t, func(t *testing.T, old, now *release) {
-		for name, newDB := range map[string]func(*testing.T) string{
-			"sqlite":   func(t *testing.T) string { return "sqlite://" + filepath.Join(t.TempDir(), "view.db") },
-			"postgres": func(t *testing.T) string { return servers.PostgreSQL(t).NewDatabase(t) },
-			"mariadb":  func(t *testing.T) string { return servers.MariaDB(t).NewDatabase(t) },
-		} {
-			t.Run(name, func(t *testing.T) { test(t, old, now, func() string { return newDB(t) }) })
-		}
-	})
-}
 
 // bank is a log and a view of the ledger, and rows for them.
 type bank struct {
@@ -110,7 +95,7 @@ func (b *bank) goesOn(now *release, stored []record) {
 func embeddedLog(t *testing.T) string { return "file://" + filepath.Join(t.TempDir(), "log") }
 
 func TestLedgerAndSinks(t *testing.T) {
-	eachDatabase(t, func(t *testing.T, old, now *release, newDB func() string) {
+	eachDatabase(t, checkLedgerAndSinks, func(t *testing.T, old, now *release, newDB func() string) {
 		b, reports := newBank(t, old, embeddedLog(t), newDB()), newDB()
 		files, err := filepath.Glob(filepath.Join(old.source, "examples/reports/*.yaml"))
 		require.NoError(t, err)
@@ -146,7 +131,7 @@ func TestLedgerAndSinks(t *testing.T) {
 }
 
 func TestDeadLetter(t *testing.T) {
-	eachDatabase(t, func(t *testing.T, old, now *release, newDB func() string) {
+	eachDatabase(t, checkDeadLetter, func(t *testing.T, old, now *release, newDB func() string) {
 		b := newBank(t, old, embeddedLog(t), newDB())
 		var garbage record
 		require.NoError(t, json.Unmarshal([]byte(run(t, old.waltz(t), "log", "append", "--log", b.log, "--header", "10", "-o", "json", "garbage")), &garbage))
@@ -168,58 +153,10 @@ func TestDeadLetter(t *testing.T) {
 	})
 }
 
-func TestServiceTables(t *testing.T) {
-	eachDatabase(t, func(t *testing.T, old, now *release, newDB func() string) {
-		if !old.has("applier/service") {
-			return
-		}
-		log, db, address := embeddedLog(t), newDB(), dbtest.FreeAddress(t)
-		serve := func(r *release) *daemon {
-			d := start(t, r.application(t, "seats"), log, db, address)
-			d.serves(t, "http://"+address+"/seats/none")
-			return d
-		}
-		book := func(seat, key string) (int, string) {
-			status, answer, err := request(patient(t), "POST", "http://"+address+"/bookings", key, `{"Seat":"`+seat+`"}`)
-			require.NoError(t, err)
-			return status, answer
-		}
-		d := serve(old)
-		status, first := book("A1", "order-1")
-		require.Less(t, status, http.StatusMultipleChoices, first)
-		taken, refusal := book("A1", "order-2")
-		require.Contains(t, refusal, "taken")
-		d.stop(t)
-
-		d = serve(now)
-		_, again := book("A1", "order-1")
-		require.Equal(t, position(t, first), position(t, again), "the idempotency key is known")
-		status, _ = book("A1", "order-2")
-		require.Equal(t, taken, status)
-		_, second := book("A2", "order-3")
-		require.Equal(t, place{Partition: 0, ID: 1}, position(t, second))
-		for _, seat := range []string{"A1", "A2"} {
-			_, bookings, err := request(patient(t), "GET", "http://"+address+"/seats/"+seat, "", "")
-			require.NoError(t, err)
-			require.JSONEq(t, "1", bookings, "each booking was applied once")
-		}
-		d.stop(t)
-	})
-}
-
-type place struct{ Partition, ID int }
-
-func position(t *testing.T, answer string) place {
-	p := place{-1, -1}
-	require.NoError(t, json.Unmarshal([]byte(answer), &p))
-	require.GreaterOrEqual(t, p.ID, 0, answer)
-	return p
-}
-
 // The first release created logs with more partitions than a new one may have.
 func TestManyPartitions(t *testing.T) {
 	t.Parallel()
-	old, now, dir := find(t, baselines[0]), find(t, checkout), t.TempDir()
+	old, now, dir := find(t, firstRelease), find(t, checkout), t.TempDir()
 	d := start(t, old.waltz(t), "dev", "--dir", dir, "--listen", "127.0.0.1:0", "--partitions", "4097", "--log-level", "error")
 	d.says(t, "waltz://", 1)
 	d.stop(t)

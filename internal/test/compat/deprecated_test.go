@@ -7,7 +7,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -38,7 +37,7 @@ type oldTx interface {
 
 func TestDeprecatedViews(t *testing.T) {
 	t.Parallel()
-	t.Run("sqlite", func(t *testing.T) { deprecatedView(t, "sqlite://"+filepath.Join(t.TempDir(), "view.db"), sqlite.Open) })
+	t.Run("sqlite", func(t *testing.T) { deprecatedView(t, newSQLite(t), sqlite.Open) })
 	t.Run("mariadb", func(t *testing.T) { deprecatedView(t, servers.MariaDB(t).NewDatabase(t), mysql.Open) })
 }
 

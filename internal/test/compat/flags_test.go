@@ -16,7 +16,7 @@ import (
 // Every command and flag in a release's help is still accepted, with its values and its default. It
 // may be hidden by now.
 func TestCommandsAndFlags(t *testing.T) {
-	eachBaseline(t, func(t *testing.T, old, now *release) {
+	eachBaseline(t, checkFlags, func(t *testing.T, old, now *release) {
 		var breaks []string
 		for before, after := range map[string]string{old.waltz(t): now.waltz(t), old.ledger(t): now.ledger(t)} {
 			pages := helpPages(t, before)

@@ -11,9 +11,14 @@ import (
 	"github.com/waltz-log/waltz/internal/torture/localcluster"
 )
 
-// A release's servers have no names of kinds, and start on metadata that has some.
+// A release's servers start on metadata with names of kinds. A release that knows no names shows the
+// header.
 func TestNamesOfKinds(t *testing.T) {
-	eachLayout(t, func(t *testing.T, old, now *release, layout localcluster.Layout) {
+	eachLayout(t, checkKindNames, func(t *testing.T, old, now *release, layout localcluster.Layout) {
+		shown := "ordered"
+		if old.name == secondRelease {
+			shown = "1704846277"
+		}
 		c := newCluster(t, now, layout)
 		require.NoError(t, c.Start(patient(t)))
 		order := func() string {
@@ -21,7 +26,7 @@ func TestNamesOfKinds(t *testing.T) {
 			return run(t, now.waltz(t), "log", "read", "--log", c.Address)
 		}
 		require.Regexp(t, `0 +ordered .* cup\n$`, order())
-		require.Regexp(t, `0 +1704846277 .* cup\n$`, run(t, old.waltz(t), "log", "read", "--log", c.Address))
+		require.Regexp(t, `0 +`+shown+` .* cup\n$`, run(t, old.waltz(t), "log", "read", "--log", c.Address))
 
 		for _, p := range slices.Concat(c.Servers, c.Storages) {
 			_, err := p.Kill(patient(t))
@@ -30,6 +35,6 @@ func TestNamesOfKinds(t *testing.T) {
 		}
 		require.NoError(t, c.Start(patient(t)))
 		awaitHealth(t, old, c)
-		require.Regexp(t, `1 +1704846277 .* cup\n$`, order())
+		require.Regexp(t, `1 +`+shown+` .* cup\n$`, order())
 	})
 }

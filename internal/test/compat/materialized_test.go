@@ -18,10 +18,9 @@ import (
 
 // A release without materialized views leaves the tables alone for as long as they have one.
 func TestReleaseMakesWayForMaterializedViews(t *testing.T) {
-	eachDatabase(t, func(t *testing.T, old, now *release, newDB func() string) {
-		if !old.has("sinks") || old.has("sinks/internal/ivm") {
-			return
-		}
+	t.Parallel()
+	old, now := find(t, secondRelease), find(t, checkout)
+	onDatabases(t, func(t *testing.T, newDB func() string) {
 		address, db := dbtest.FreeAddress(t), newDB()
 		start(t, old.waltz(t), "dev", "--dir", t.TempDir(), "--listen", address, "--partitions", "1").says(t, "waltz://", 1)
 		log := "waltz://" + address

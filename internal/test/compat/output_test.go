@@ -22,14 +22,15 @@ import (
 // A release and the checkout each go through testdata/commands.txt, on a cluster of their own. Then
 // the checkout has shown every JSON field, route and metric that the release has shown, with its type.
 func TestOutput(t *testing.T) {
-	eachBaseline(t, func(t *testing.T, old, now *release) {
+	eachBaseline(t, checkOutput, func(t *testing.T, old, now *release) {
 		commands := map[string]string{}
 		for _, program := range []string{old.waltz(t), old.ledger(t)} {
 			for words, page := range helpPages(t, program) {
 				commands[filepath.Base(program)+" "+words] = page
 			}
 		}
-		layout := slices.Min(slices.Collect(maps.Values(layouts(old)))) // with ZooKeeper if possible
+		commands["waltz cluster init"] = commands["waltz cluster create"] // an alias, which the help does not list
+		layout := slices.Min(slices.Collect(maps.Values(layouts(old))))   // with ZooKeeper if possible
 		before, after := play(t, old, old, layout, commands), play(t, now, old, layout, commands)
 		requireNoBreaks(t, old, "output", without(before.shown, after.shown))
 		for command, page := range commands {
@@ -195,26 +196,9 @@ func (s *session) noteTypes(path string, types any) {
 	}
 }
 
-var (
-	metricType   = regexp.MustCompile(`(?m)^# TYPE (\w+ \w+)$`)
-	metricSample = regexp.MustCompile(`(?m)^(\w+)\{(.*)\} `)
-	labelValue   = regexp.MustCompile(`="(\\.|[^"\\])*"`)
-)
-
-// scrape notes the name, type and labels of each metric, apart from those of the Go runtime.
+// scrape notes the metrics of all processes.
 func (s *session) scrape() {
 	for name, address := range s.metrics {
-		_, text, err := request(patient(s.t), "GET", "http://"+address+"/metrics", "", "")
-		require.NoError(s.t, err)
-		text = regexp.MustCompile(`(?m)^(# TYPE )?(go|process)_.*`).ReplaceAllString(text, "")
-		require.Regexp(s.t, metricType, text, name)
-		for _, m := range metricType.FindAllStringSubmatch(text, -1) {
-			s.shown = append(s.shown, name+" has metric "+m[1])
-		}
-		for _, m := range metricSample.FindAllStringSubmatch(text, -1) {
-			for label := range strings.SplitSeq(labelValue.ReplaceAllString(m[2], ""), ",") {
-				s.shown = append(s.shown, name+" has metric "+m[1]+" with label "+label)
-			}
-		}
+		s.shown = append(s.shown, metricsOf(s.t, name, address)...)
 	}
 }

@@ -15,10 +15,7 @@ import (
 
 // Processes of a release and of the checkout take turns with one registry, as in a rolling deployment.
 func TestSinkVersionsInTurns(t *testing.T) {
-	eachDatabase(t, func(t *testing.T, old, now *release, newDB func() string) {
-		if !old.has("sinks") {
-			return
-		}
+	eachDatabase(t, checkSinkVersions, func(t *testing.T, old, now *release, newDB func() string) {
 		address, db, dir := dbtest.FreeAddress(t), newDB(), t.TempDir()
 		start(t, old.waltz(t), "dev", "--dir", t.TempDir(), "--listen", address, "--partitions", "2").says(t, "waltz://", 1)
 		log := "waltz://" + address

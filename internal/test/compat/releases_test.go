@@ -18,12 +18,6 @@ import (
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
-// baselines are the commits of the releases, the oldest first. To add one, add a line.
-var baselines = []string{
-	"0461767",
-	"ae7903f",
-}
-
 const module = "github.com/waltz-log/waltz"
 
 var (
@@ -39,17 +33,6 @@ type release struct {
 	source string
 	bin    string // folder of its programs
 	built  sync.Map
-}
-
-// eachBaseline runs a test for each baseline. The tests of a baseline share what was built.
-func eachBaseline(t *testing.T, test func(t *testing.T, old, now *release)) {
-	t.Parallel()
-	for _, commit := range baselines {
-		t.Run(commit, func(t *testing.T) {
-			t.Parallel()
-			test(t, find(t, commit), find(t, checkout))
-		})
-	}
 }
 
 const checkout = "checkout"
@@ -101,16 +84,21 @@ func (r *release) ledger(t *testing.T) string { return r.build(t, "ledger", "./e
 
 // application builds a folder of this package with the release's library.
 func (r *release) application(t *testing.T, folder string) string {
-	main, err := filepath.Abs(filepath.Join(folder, "main.go"))
+	dir, err := filepath.Abs(folder)
 	require.NoError(t, err)
-	return r.build(t, folder, main)
+	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
+	require.NoError(t, err)
+	return r.build(t, folder, files...)
 }
 
-func (r *release) build(t *testing.T, name, pkg string) string {
+// build builds a program once. It passes no flag to the compiler, so all releases share the
+// compiled dependencies of a plain go build.
+func (r *release) build(t *testing.T, name string, sources ...string) string {
 	t.Helper()
 	path := filepath.Join(r.bin, name)
-	once, _ := r.built.LoadOrStore(name, sync.OnceValues(
-		exec.Command("go", "-C", r.source, "build", "-buildvcs=false", "-ldflags=-w", "-o", path, pkg).CombinedOutput))
+	args := []string{"-C", r.source, "build", "-buildvcs=false", "-ldflags=-s -w", "-o", path}
+	cmd := exec.Command("go", append(args, sources...)...)
+	once, _ := r.built.LoadOrStore(name, sync.OnceValues(cmd.CombinedOutput))
 	out, err := once.(func() ([]byte, error))()
 	require.NoError(t, err, "build %s of %s: %s", name, r.name, out)
 	return path

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A release knows no ancestors, and serves a restored log all the same.
+// A release serves a log that the checkout has restored, even if it knows nothing of restores.
 func TestReleaseServesARestoredLog(t *testing.T) {
-	eachBaseline(t, func(t *testing.T, old, now *release) {
+	eachBaseline(t, checkRestoredLog, func(t *testing.T, old, now *release) {
 		dir := t.TempDir()
 		d := start(t, old.waltz(t), "dev", "--dir", dir+"/old", "--listen", "127.0.0.1:0", "--log-level", "error")
 		d.says(t, "waltz://", 1)

@@ -13,10 +13,15 @@ import (
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
-// A client that knows no roles takes a denial as final, and says why. The first release has no TLS.
+// A release's client takes a denial as final and says why, even if it knows no roles.
 func TestOldClientIsDeniedForGood(t *testing.T) {
-	t.Parallel()
-	old, now, dir := find(t, "ae7903f").waltz(t), find(t, checkout).waltz(t), t.TempDir()
+	eachBaseline(t, checkRoles, func(t *testing.T, old, now *release) {
+		requireFinalDenial(t, old.waltz(t), now.waltz(t))
+	})
+}
+
+func requireFinalDenial(t *testing.T, old, now string) {
+	dir := t.TempDir()
 	run(t, now, "certs", "--dir", dir)
 	as := func(name string, args ...string) []string {
 		return append(args, "--tls-ca", filepath.Join(dir, "ca.pem"), "--tls-cert", filepath.Join(dir, name+".pem"), "--tls-key", filepath.Join(dir, name+".key"))

@@ -4,12 +4,14 @@ package compat
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"io"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -18,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/process"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/torture/localcluster"
 )
 
@@ -129,7 +132,25 @@ func request(ctx context.Context, method, url, key, body string) (status int, an
 	return got.StatusCode, string(text), err
 }
 
+// decode returns the value of a JSON text.
+func decode[T any](t *testing.T, text string) T {
+	t.Helper()
+	var value T
+	require.NoError(t, json.Unmarshal([]byte(text), &value), text)
+	return value
+}
+
 const partitions = 2
+
+// startLog serves the log in a folder with a release's waltz dev, and returns the log's address.
+func startLog(t *testing.T, r *release, dir string, flags ...string) (*daemon, string) {
+	t.Helper()
+	address := dbtest.FreeAddress(t)
+	args := []string{"dev", "--dir", dir, "--listen", address, "--partitions", strconv.Itoa(partitions)}
+	d := start(t, r.waltz(t), append(args, flags...)...)
+	d.says(t, "waltz://", 1)
+	return d, "waltz://" + address
+}
 
 // layouts returns the kinds of clusters that a release has, by where their metadata is.
 func layouts(r *release) map[string]localcluster.Layout {

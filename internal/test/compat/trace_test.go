@@ -5,7 +5,6 @@ package compat
 import (
 	"context"
 	"encoding/json"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,7 +15,7 @@ import (
 
 // A release stores a trace context as it comes, and its readers notice nothing of it.
 func TestTraceContextsMeetARelease(t *testing.T) {
-	eachBaseline(t, func(t *testing.T, old, _ *release) {
+	eachBaseline(t, checkTraceContexts, func(t *testing.T, old, _ *release) {
 		address := dbtest.FreeAddress(t)
 		log, server := "waltz://"+address, start(t, old.waltz(t), "dev", "--dir", t.TempDir(), "--listen", address)
 		var client *waltz.Client
@@ -43,12 +42,7 @@ func TestTraceContextsMeetARelease(t *testing.T) {
 		require.Len(t, read.Transactions, 1)
 		require.Equal(t, []string{"order-1", data}, []string{read.Transactions[0].Key, read.Transactions[0].Data})
 
-		if old.has("applier/service") {
-			address := dbtest.FreeAddress(t)
-			start(t, old.application(t, "seats"), log, filepath.Join(t.TempDir(), "seats.db"), address).serves(t, "http://"+address+"/seats/none")
-			_, bookings, err := request(patient(t), "GET", "http://"+address+"/seats/A1", "", "")
-			require.NoError(t, err)
-			require.JSONEq(t, "1", bookings)
-		}
+		seats := startService(t, old.application(t, "seats"), log, newSQLite(t))
+		require.JSONEq(t, "1", seats.get("/seats/A1"))
 	})
 }

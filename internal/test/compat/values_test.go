@@ -31,10 +31,7 @@ const rightViews = `
 
 // A sink that was right goes on in its tables. One whose results are corrected asks for a new version.
 func TestSinksOfARelease(t *testing.T) {
-	eachDatabase(t, func(t *testing.T, old, now *release, newDB func() string) {
-		if !old.has("sinks") {
-			return
-		}
+	eachDatabase(t, checkSinkValues, func(t *testing.T, old, now *release, newDB func() string) {
 		address, db := dbtest.FreeAddress(t), newDB()
 		start(t, old.waltz(t), "dev", "--dir", t.TempDir(), "--listen", address, "--partitions", "1").says(t, "waltz://", 1)
 		log := "waltz://" + address
@@ -63,6 +60,12 @@ func TestSinksOfARelease(t *testing.T) {
 		}
 
 		_, err := try(patient(t), now.waltz(t), "sink", "rebuild", wrong)
-		require.ErrorContains(t, err, "their rows may be wrong: now decimals are added and compared as numbers")
+		if old.name == secondRelease { // only its results were wrong
+			require.ErrorContains(t, err, "their rows may be wrong: now decimals are added and compared as numbers")
+			return
+		}
+		require.NoError(t, err)
+		gross := selectRows(t, db, "SELECT id, twice FROM gross")
+		require.Equal(t, []string{"1|200", "2|19.98", "3|20"}, gross)
 	})
 }

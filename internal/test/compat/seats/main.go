@@ -67,5 +67,6 @@ func run(log, db, listen string) error {
 		n, err := seats.Get(r.Context(), s, r.PathValue("seat"))
 		s.Answer(w, n, err)
 	})
+	http.HandleFunc("GET /readyz", s.Ready)
 	return s.Serve(ctx, listen, nil)
 }

@@ -1,0 +1,130 @@
+//go:build compat
+
+package compat
+
+import (
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/waltz-log/waltz/internal/torture/localcluster"
+)
+
+// The releases, by their commits. To add one, name it here and make it the newest. Then add its
+// predecessor to older, with the checks that the new release does not repeat.
+const (
+	firstRelease  = "0461767"
+	secondRelease = "ae7903f"
+	thirdRelease  = "2c3e5af"
+
+	// newest runs every check.
+	newest = thirdRelease
+)
+
+// older lists the checks that each earlier release still runs.
+//
+// Interfaces only grow, and each release has passed these tests. So the newest one has the Go API,
+// JSON fields, routes and metrics of all others, and only it is compared.
+var older = map[string][]check{
+	firstRelease: {
+		// Its help shows commands and flags that later releases accept, but hide.
+		checkFlags,
+		// It stores the first formats of logs, metadata, views and dead letters.
+		checkClusterData, checkLedgerAndSinks, checkDeadLetter,
+		// Its clients and storage nodes lack parts of protocol version 1.
+		checkOldClient, checkClosedPartition, checkRollingUpgrade,
+	},
+	secondRelease: {
+		// Its help shows commands and flags that later releases accept, but hide.
+		checkFlags,
+		// It stores services without deploy metadata, and sinks with other column types.
+		checkClusterData, checkLedgerAndSinks, checkDeadLetter, checkOwnSQL, checkSinkValues,
+		checkSinkVersions,
+		// It is the last release with protocol version 1.
+		checkOldClient, checkClosedPartition, checkRollingUpgrade,
+		// It is the last release that knows none of these features, and must tolerate them.
+		checkKindNames, checkRestoredLog, checkRoles, checkTraceContexts,
+	},
+}
+
+// check names a test that can run against several releases. A test of something that only one
+// release does needs none: it calls find with that release.
+type check int
+
+const (
+	// Interfaces.
+	checkGoAPI check = iota
+	checkExamples
+	checkFlags
+	checkOutput
+	checkGatewayRoutes
+	checkServiceRoutes
+
+	// Stored data.
+	checkClusterData
+	checkLedgerAndSinks
+	checkDeadLetter
+	checkOwnSQL
+	checkServiceTables
+	checkReactions
+	checkSinkValues
+	checkSinkVersions
+	checkMaterializedViews
+	checkBackup
+	checkGatewayUpgrade
+
+	// Processes of two releases together.
+	checkOldClient
+	checkClosedPartition
+	checkRollingUpgrade
+	checkKindNames
+	checkRestoredLog
+	checkRoles
+	checkTraceContexts
+)
+
+// eachBaseline runs a test for each release that has the check. The tests share what was built.
+func eachBaseline(t *testing.T, c check, test func(t *testing.T, old, now *release)) {
+	t.Parallel()
+	commits := []string{newest}
+	for commit, checks := range older {
+		if slices.Contains(checks, c) {
+			commits = append(commits, commit)
+		}
+	}
+	for _, commit := range commits {
+		t.Run(commit, func(t *testing.T) {
+			t.Parallel()
+			test(t, find(t, commit), find(t, checkout))
+		})
+	}
+}
+
+// eachLayout is eachBaseline for each kind of cluster that the release has.
+func eachLayout(t *testing.T, c check, test func(t *testing.T, old, now *release, layout localcluster.Layout)) {
+	eachBaseline(t, c, func(t *testing.T, old, now *release) {
+		for name, layout := range layouts(old) {
+			t.Run(name, func(t *testing.T) { test(t, old, now, layout) })
+		}
+	})
+}
+
+// eachDatabase is eachBaseline for each kind of database.
+func eachDatabase(t *testing.T, c check, test func(t *testing.T, old, now *release, newDB func() string)) {
+	eachBaseline(t, c, func(t *testing.T, old, now *release) {
+		onDatabases(t, func(t *testing.T, newDB func() string) { test(t, old, now, newDB) })
+	})
+}
+
+// onDatabases runs a test for each kind of database. newDB returns the address of an empty one.
+func onDatabases(t *testing.T, test func(t *testing.T, newDB func() string)) {
+	for name, newDB := range map[string]func(*testing.T) string{
+		"sqlite":   newSQLite,
+		"postgres": func(t *testing.T) string { return servers.PostgreSQL(t).NewDatabase(t) },
+		"mariadb":  func(t *testing.T) string { return servers.MariaDB(t).NewDatabase(t) },
+	} {
+		t.Run(name, func(t *testing.T) { test(t, func() string { return newDB(t) }) })
+	}
+}
+
+func newSQLite(t *testing.T) string { return "sqlite://" + filepath.Join(t.TempDir(), "view.db") }

@@ -1,0 +1,137 @@
+//go:build compat
+
+package compat
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// teaViews has a materialized view for each way in which a view is kept. No SELECT has ties.
+var teaViews = map[string]string{
+	"large":    "SELECT id, pieces * 2 AS doubled FROM sale WHERE pieces > 2",
+	"revenue":  "SELECT p.kind, count(*) AS n, sum(s.pieces * s.price) AS total FROM sale s JOIN product p ON p.id = s.product_id GROUP BY p.kind",
+	"extremes": "SELECT product_id, min(pieces) AS fewest, max(pieces) AS most, count(DISTINCT pieces) AS sizes FROM sale GROUP BY product_id",
+	"pairs":    "SELECT p.id AS product_id, s.id AS sale_id FROM product p LEFT JOIN sale s ON s.product_id = p.id",
+	"kinds":    "SELECT DISTINCT kind FROM product",
+	"unsold":   "SELECT p.id FROM product p WHERE NOT EXISTS (SELECT 1 FROM sale s WHERE s.product_id = p.id)",
+	"running":  "SELECT id, sum(pieces) OVER (PARTITION BY product_id ORDER BY id) AS so_far FROM sale",
+	"latest":   "SELECT product_id, id FROM (SELECT product_id, id, row_number() OVER (PARTITION BY product_id ORDER BY id DESC) AS n FROM sale) r WHERE n <= 1",
+	"best":     "SELECT id, pieces FROM sale ORDER BY pieces DESC, id LIMIT 2",
+}
+
+func putProduct(id int, kind string) string {
+	return fmt.Sprintf(`{"table":"product","op":"update","after":{"id":%d,"kind":%q}}`, id, kind)
+}
+
+func putSale(id, product, pieces int) string {
+	const change = `{"table":"sale","op":"update","after":{"id":%d,"product_id":%d,"pieces":%d,"price":4.25}}`
+	return fmt.Sprintf(change, id, product, pieces)
+}
+
+func deleteSale(id int) string {
+	return fmt.Sprintf(`{"table":"sale","op":"delete","before":{"id":%d}}`, id)
+}
+
+// teaBatches are changes of rows. Each batch changes the result of every view. It also removes rows
+// of earlier batches, which only works if their steps are intact.
+var teaBatches = [][]string{
+	{
+		putProduct(1, "green"), putProduct(2, "black"), putProduct(3, "green"), putProduct(4, "white"),
+		putSale(1, 1, 2), putSale(2, 1, 9), putSale(3, 2, 1), putSale(4, 3, 5), putSale(5, 1, 2),
+	},
+	{putProduct(3, "oolong"), deleteSale(3), putSale(6, 1, 7), putSale(7, 3, 3)},
+	{putProduct(4, "green"), deleteSale(2), deleteSale(1), putSale(8, 4, 4), putSale(7, 1, 1)},
+	{putProduct(2, "red"), deleteSale(4), deleteSale(6), putSale(9, 2, 6)},
+}
+
+// teaShop is a log of teaBatches and a sink of it.
+type teaShop struct {
+	t           *testing.T
+	log, db     string
+	plain, kept string              // sink files without and with the views
+	results     map[string][]string // of the views, when they were last checked
+}
+
+func newTeaShop(t *testing.T, old *release, db string) *teaShop {
+	_, log := startLog(t, old, t.TempDir())
+	dir := t.TempDir()
+	s := &teaShop{t: t, log: log, db: db, plain: dir + "/plain.yaml", kept: dir + "/kept.yaml", results: map[string][]string{}}
+	file := fmt.Appendf(nil, `
+sink: tea
+source: { log: %q, changes: true }
+target: %q
+views:
+  - { table: product, mirror: true, key: [id], columns: { id: int64, kind: text(20) } }
+  - { table: sale, mirror: true, key: [id], columns: { id: int64, product_id: int64, pieces: int64, price: "decimal(10,2)" } }
+`, log, db)
+	require.NoError(t, os.WriteFile(s.plain, file, 0o600))
+	file = append(file, "derived:\n"...)
+	for _, name := range slices.Sorted(maps.Keys(teaViews)) {
+		file = fmt.Appendf(file, "  - { view: %s, materialized: true, sql: %q }\n", name, teaViews[name])
+	}
+	require.NoError(t, os.WriteFile(s.kept, file, 0o600))
+	return s
+}
+
+// appendBatch appends one of teaBatches to partition 0.
+func (s *teaShop) appendBatch(r *release, batch int) {
+	file := filepath.Join(s.t.TempDir(), "changes.jsonl")
+	require.NoError(s.t, os.WriteFile(file, []byte(strings.Join(teaBatches[batch], "\n")), 0o600))
+	run(s.t, r.waltz(s.t), "log", "import", "--log", s.log, "--partition", "0", file)
+}
+
+// requireRightViews checks that each view has changed, and has the rows of its SELECT.
+func (s *teaShop) requireRightViews() {
+	s.t.Helper()
+	for name, query := range teaViews {
+		want := selectRows(s.t, s.db, query)
+		require.NotEmpty(s.t, want, name)
+		require.NotEqual(s.t, s.results[name], want, "the batch must change view %s", name)
+		require.Equal(s.t, want, selectRows(s.t, s.db, "SELECT * FROM "+name), name)
+		s.results[name] = want
+	}
+}
+
+// The checkout continues the materialized views that a release has filled and kept.
+func TestMaterializedViews(t *testing.T) {
+	eachDatabase(t, checkMaterializedViews, func(t *testing.T, old, now *release, newDB func() string) {
+		s := newTeaShop(t, old, newDB())
+		for batch, r := range []*release{old, old, now, now} {
+			s.appendBatch(r, batch)
+			run(t, r.waltz(t), "sink", "rebuild", s.kept)
+			s.requireRightViews()
+		}
+		run(t, now.waltz(t), "sink", "verify", s.kept)
+		require.Equal(t, []string{"green|3|29.75", "red|1|25.5"}, s.results["revenue"])
+	})
+}
+
+// The checkout runs the plan that a release has stored. Its own file has no materialized views here,
+// so it can't replace that plan with one of its own.
+func TestStoredPlan(t *testing.T) {
+	eachDatabase(t, checkMaterializedViews, func(t *testing.T, old, now *release, newDB func() string) {
+		s := newTeaShop(t, old, newDB())
+		s.appendBatch(old, 0)
+		run(t, old.waltz(t), "sink", "rebuild", s.plain)
+		sink := start(t, now.waltz(t), "sink", "run", s.plain)
+		sink.says(t, "state=applying", partitions)
+		run(t, old.waltz(t), "sink", "rebuild", s.kept)
+		s.requireRightViews()
+
+		s.appendBatch(now, 1)
+		awaitRows(t, sink, s.db, "SELECT max(id) FROM sale", "7")
+		s.requireRightViews()
+		s.appendBatch(now, 2)
+		awaitRows(t, sink, s.db, "SELECT product_id FROM sale WHERE id = 7", "1")
+		s.requireRightViews()
+		sink.stop(t)
+	})
+}

@@ -1,0 +1,71 @@
+//go:build compat
+
+package compat
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/sqldb"
+)
+
+// selectRows returns the sorted rows of a query, with "|" between the columns.
+func selectRows(t *testing.T, address, query string) []string {
+	t.Helper()
+	db, err := sqldb.Open(address)
+	require.NoError(t, err)
+	defer db.Close()
+	rows, err := db.QueryContext(patient(t), query)
+	require.NoError(t, err, query)
+	defer rows.Close()
+	columns, err := rows.Columns()
+	require.NoError(t, err)
+	var all []string
+	for rows.Next() {
+		targets := make([]any, len(columns))
+		for i := range targets {
+			targets[i] = new(sql.NullString)
+		}
+		require.NoError(t, rows.Scan(targets...))
+		var values []string
+		for _, target := range targets {
+			values = append(values, sqlText(target.(*sql.NullString)))
+		}
+		all = append(all, strings.Join(values, "|"))
+	}
+	require.NoError(t, rows.Err())
+	slices.Sort(all)
+	return all
+}
+
+var decimalFraction = regexp.MustCompile(`^-?\d+\.\d+$`)
+
+// sqlText returns a value as a string. A decimal loses its trailing zeros, since databases differ
+// in those.
+func sqlText(value *sql.NullString) string {
+	switch {
+	case !value.Valid:
+		return "NULL"
+	case decimalFraction.MatchString(value.String):
+		return strings.TrimSuffix(strings.TrimRight(value.String, "0"), ".")
+	}
+	return value.String
+}
+
+// awaitRows waits until a query has the wanted rows, which are sorted. The writer must keep running.
+func awaitRows(t *testing.T, writer *daemon, address, query string, want ...string) {
+	t.Helper()
+	writer.until(t, func(context.Context) error {
+		if got := selectRows(t, address, query); !slices.Equal(got, want) {
+			return fmt.Errorf("%s gives %q, want %q", query, got, want)
+		}
+		return nil
+	})
+}

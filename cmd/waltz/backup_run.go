@@ -19,10 +19,10 @@ import (
 func newBackupRun() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run",
-		Short: "Add to a backup what it lacks of a running log",
-		Long: `Add to a backup what it lacks of a running log: everything that was acknowledged before
-the command began. An empty destination gets a new backup. With --follow, go on until the
-process is stopped, also through failovers and outages of the destination.
+		Short: "Copy the new transactions of a running log to a backup",
+		Long: `Copy the new transactions of a running log to a backup: all that were acknowledged before
+the command began. An empty destination gets a new backup. With --follow, continue until
+the process is stopped, also through failovers and outages of the destination.
 
 You can stop or kill the process at any time, and start it again. It only reads the log.
 A destination belongs to one log. Another log is refused, and so is one that has lost
@@ -37,8 +37,8 @@ transactions that are in the backup.
 	logFlags(cmd)
 	f := cmd.Flags()
 	f.String("to", "", "where the backup is: a folder or s3://BUCKET/PREFIX")
-	f.Bool("follow", false, "go on copying new transactions until the process is stopped")
-	f.Duration("interval", time.Second, "with --follow, the longest time between two copies; each makes an object if there is news")
+	f.Bool("follow", false, "keep copying new transactions until the process is stopped")
+	f.Duration("interval", time.Second, "with --follow, the longest time between two copies; each makes an object if there are new transactions")
 	f.String("metrics-listen", "", "address of Prometheus metrics at /metrics and of health at /healthz, host:port (default: none)")
 	f.String(verificationFlag, "", "file in which waltz backup verify records its result; the metrics then show it (default: none)")
 	need(cmd, "to")

@@ -65,8 +65,8 @@ Exit codes:
       a malformed address
   1   every other error, such as a log that does not answer
 
-Results go to stdout. With --output json, they are exactly one JSON object. Logs, progress
-and errors go to stderr.`,
+Results go to stdout. With --output json, they are exactly one JSON object. Log output,
+progress and errors go to stderr.`,
 		Example:       "  waltz dev --dir /var/tmp/waltz --listen 127.0.0.1:7171 --partitions 4\n  waltz log hwm --log waltz://127.0.0.1:7171",
 		SilenceUsage:  true,
 		SilenceErrors: true,

@@ -22,6 +22,7 @@ func consoleFlags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringArray("db", nil, "database whose views the console shows: sqlite:///abs/file, postgres://... or mysql://...; repeat it for several")
 	f.StringArray("sink", nil, "sink file whose versions and reports the console shows; repeat it for several")
+	f.StringSlice("http-kinds", nil, "names for headers that a program has chosen itself, in the console and over HTTP: NAME=HEADER,...")
 }
 
 // consoleOptions checks the console's flags. It connects to nothing. The log's client must be dialled

@@ -30,6 +30,7 @@ type httpProcess struct {
 	server  *access.Server
 	id      *secure.Identity // nil without TLS
 	console console.Options
+	kinds   gateway.KindNames
 }
 
 // listenHTTP takes the address of --http-listen. Call close at the end.
@@ -41,6 +42,11 @@ func listenHTTP(cmd *cobra.Command) (*httpProcess, error) {
 	pages, err := consoleOptions(cmd)
 	if err != nil {
 		return nil, err
+	}
+	pairs, _ := cmd.Flags().GetStringSlice("http-kinds")
+	kinds, err := gateway.ParseKindNames(pairs)
+	if err != nil {
+		return nil, usagef("--http-kinds %w", err)
 	}
 	if o.Logger, err = logger(cmd); err != nil {
 		return nil, err
@@ -56,13 +62,15 @@ func listenHTTP(cmd *cobra.Command) (*httpProcess, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	return &httpProcess{s, o.Identity, pages}, nil
+	return &httpProcess{s, o.Identity, pages, kinds}, nil
 }
 
 // serve serves a log until stop is called. stop waits for requests, up to --drain.
 func (p *httpProcess) serve(cmd *cobra.Command, log servedLog) (stop func() error) {
+	o := gatewayOptions(cmd, p.server.Stopping())
+	o.Kinds = p.kinds
 	mux := http.NewServeMux()
-	mux.Handle("/v1/", gateway.New(log.client, gatewayOptions(cmd, p.server.Stopping())))
+	mux.Handle("/v1/", gateway.New(log.client, o))
 	mux.Handle("/", consoleHandler(cmd, p.console, log))
 	p.server.Serve(mux)
 	return func() error {

@@ -47,7 +47,7 @@ func (g *gateway) append(c *call) error {
 	if *raw, err = c.readBody(*raw, size); err != nil {
 		return err
 	}
-	b, err := decodeBody(*raw, g.client.Limits())
+	b, err := decodeBody(*raw, g.client.Limits(), g.o.Kinds)
 	if err != nil {
 		return err
 	}

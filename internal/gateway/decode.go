@@ -55,6 +55,7 @@ func (s fields) several(of fields) bool { return s&of&(s&of-1) != 0 }
 // reflection, and names the place of each mistake.
 type body struct {
 	limits waltz.Limits
+	own    KindNames
 	raw    []byte
 	d      *jsontext.Decoder
 	locks  []waltz.Lock // memory for those of all transactions
@@ -65,8 +66,8 @@ type body struct {
 }
 
 // decodeBody reads one transaction or an array of them. It changes raw.
-func decodeBody(raw []byte, limits waltz.Limits) (*body, error) {
-	b := &body{limits: limits, raw: raw, kinds: map[string]waltz.Header{}}
+func decodeBody(raw []byte, limits waltz.Limits, own KindNames) (*body, error) {
+	b := &body{limits: limits, own: own, raw: raw, kinds: map[string]waltz.Header{}}
 	b.d = jsontext.NewDecoder(bytes.NewBuffer(raw), jsontext.AllowDuplicateNames(true))
 	err := b.all()
 	if err == nil {
@@ -306,6 +307,9 @@ func (b *body) readKind() (waltz.Header, error) {
 	name, err := b.text()
 	if err != nil {
 		return 0, err
+	}
+	if h, ok := b.own.headers[string(name)]; ok {
+		return h, nil
 	}
 	h, known := b.kinds[string(name)]
 	if !known {

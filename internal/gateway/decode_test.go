@@ -57,7 +57,7 @@ func FuzzJSON(f *testing.F) {
 			require.Equal(t, compact(text), string(read.Data))
 		}
 
-		b, err := decodeBody(bytes.Clone(text), waltz.Limits{})
+		b, err := decodeBody(bytes.Clone(text), waltz.Limits{}, KindNames{})
 		if err != nil {
 			require.Less(t, problemOf(err).Status, 500)
 			return

@@ -54,6 +54,11 @@ func (g *gateway) kinds(c *call) error {
 	}
 	kinds := make([]kind, 0, len(all))
 	for header, name := range all {
+		if _, hidden := g.o.Kinds.headers[name]; !hidden {
+			kinds = append(kinds, kind{name, header})
+		}
+	}
+	for header, name := range g.o.Kinds.names {
 		kinds = append(kinds, kind{name, header})
 	}
 	slices.SortFunc(kinds, func(a, b kind) int { return cmp.Compare(a.Kind, b.Kind) })

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"slices"
@@ -30,6 +31,7 @@ type selection struct {
 	form    string
 
 	names *notation.Names
+	own   KindNames
 	named map[waltz.Header]string // by the caller, so these have their names even if the log does not tell them
 
 	// Neighbours mostly have the same stamp, time and header. So their JSON is kept.
@@ -42,7 +44,7 @@ type selection struct {
 }
 
 func (g *gateway) selection(c *call) (s *selection, err error) {
-	s = &selection{names: g.names, named: map[waltz.Header]string{}, key: c.query.Get("key")}
+	s = &selection{names: g.names, own: g.o.Kinds, named: map[waltz.Header]string{}, key: c.query.Get("key")}
 	if s.form, err = c.oneOf("data", asJSON, asText, asBase64, asNone); err != nil {
 		return nil, err
 	}
@@ -53,6 +55,9 @@ func (g *gateway) selection(c *call) (s *selection, err error) {
 		h, name, err := notation.Kind(text)
 		if err != nil {
 			return nil, invalid("kind %v", err)
+		}
+		if own, ok := g.o.Kinds.headers[name]; ok {
+			h = own
 		}
 		if s.headers = append(s.headers, h); name != "" {
 			s.named[h] = name
@@ -97,7 +102,7 @@ func (s *selection) appendLabels(ctx context.Context, b []byte, tx *waltz.Commit
 	b = appendNumber(b, `,"stamp":"`, tx.Stamp)
 	b = tx.Time.AppendFormat(append(b, `","time":"`...), time.RFC3339Nano)
 	b = appendNumber(b, `","header":`, tx.Header)
-	name := s.named[tx.Header]
+	name := cmp.Or(s.named[tx.Header], s.own.names[tx.Header])
 	if name == "" {
 		name, _ = s.names.Of(ctx, tx.Header) // the log can be read without its metadata
 	}

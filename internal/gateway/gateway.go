@@ -48,6 +48,9 @@ type Options struct {
 	Heartbeat time.Duration
 	// FeedsMax is the number of feeds that may be open at once. Default: [FeedsDefault].
 	FeedsMax int
+	// Kinds names headers that a program has chosen itself. The log keeps no names for those. In
+	// requests and answers, such a name stands for its header. Default: none.
+	Kinds KindNames
 	// Stop ends all feeds when it is closed, so that a server can shut down. Other requests go on.
 	// Default: a feed ends only with its request.
 	Stop <-chan struct{}

@@ -30,7 +30,7 @@ paths:
   /v1/kinds:
     get:
       operationId: listKinds
-      summary: The kinds whose names were declared
+      summary: The kinds whose names were declared, or given to the gateway
       responses:
         "200":
           description: The kinds, sorted by name.

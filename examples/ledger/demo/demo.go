@@ -16,6 +16,7 @@ import (
 
 	"github.com/waltz-log/waltz/examples/ledger/audit"
 	"github.com/waltz-log/waltz/examples/ledger/command"
+	"github.com/waltz-log/waltz/examples/ledger/ledger"
 	"github.com/waltz-log/waltz/examples/ledger/service"
 	"github.com/waltz-log/waltz/examples/ledger/view"
 	"github.com/waltz-log/waltz/txcontext"
@@ -214,9 +215,19 @@ What to try next:
 	_, err = fmt.Fprintf(c.OutOrStdout(), `
 The console shows the log and the view. There, the lock debits:%d gives the payments of one account.
 Run this, and open http://127.0.0.1:7180/ in a browser:
-  %s gateway --log %s --db %s
-`, w.base+1, word(waltz), word(view.Redacted(f.log)), word(shown))
+  %s gateway --log %s --db %s --http-kinds %s
+`, w.base+1, word(waltz), word(view.Redacted(f.log)), word(shown), kindNames())
 	return err
+}
+
+// kindNames returns the ledger's kinds as the gateway takes them. The ledger chooses its headers
+// itself, so the log does not know their names.
+func kindNames() string {
+	var pairs []string
+	for _, k := range ledger.Kinds() {
+		pairs = append(pairs, fmt.Sprintf("%s=%d", k.Name, k.Header))
+	}
+	return strings.Join(pairs, ",")
 }
 
 // word quotes a text for a shell, if it needs that.

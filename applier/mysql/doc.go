@@ -123,7 +123,7 @@
 //
 // # What was tested
 //
-// All tests run on MariaDB 10.11 and, in make check, on MySQL 8.4 and 9.7. The differences
+// All tests run on MariaDB 10.11 and, in longer runs, on MySQL 8.4 and 9.7. The differences
 // between MariaDB and MySQL are in dialect.go.
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service

@@ -17,7 +17,7 @@ import (
 
 type Booking struct {
 	Seat     string `waltz:"key"`
-	Customer int64  // an ID and not a name, because the log keeps it for ever
+	Customer int64  // an ID and not a name, because the log keeps it forever
 }
 
 var seats = service.NewTable[string, Booking]("seats")

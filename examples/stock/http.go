@@ -50,7 +50,7 @@ func (a *api) receive(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the body must have an item and a quantity above 0", http.StatusBadRequest)
 		return
 	}
-	res, err := a.stock.Receive(r.Context(), businessKey("delivery", r), d)
+	res, err := a.stock.Receive(r.Context(), idempotencyKey("delivery", r), d)
 	a.answer(w, res, err)
 }
 
@@ -60,13 +60,13 @@ func (a *api) order(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "the body must have an item, a quantity above 0 and a customer", http.StatusBadRequest)
 		return
 	}
-	res, err := a.stock.Order(r.Context(), businessKey("order", r), o)
+	res, err := a.stock.Order(r.Context(), idempotencyKey("order", r), o)
 	a.answer(w, res, err)
 }
 
-// businessKey returns a business key that is made of the caller's Idempotency-Key. It
+// idempotencyKey returns a key that is made of the caller's Idempotency-Key. It
 // begins with the kind of request, so that an order and a delivery never share a key.
-func businessKey(kind string, r *http.Request) string {
+func idempotencyKey(kind string, r *http.Request) string {
 	if key := r.Header.Get("Idempotency-Key"); key != "" {
 		return kind + ":" + key
 	}

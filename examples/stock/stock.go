@@ -19,7 +19,7 @@ type Delivery struct {
 type Order struct {
 	Item     int64  `json:"item"`
 	Quantity int64  `json:"quantity"`
-	Customer string `json:"customer"` // an ID and not a name, because the log keeps it for ever
+	Customer string `json:"customer"` // an ID and not a name, because the log keeps it forever
 }
 
 // The kinds of transactions that this service writes. The log keeps transactions for

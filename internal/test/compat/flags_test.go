@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -37,9 +38,22 @@ var (
 	flagLine    = regexp.MustCompile(`(?m)^ +(?:(-\w), )?(--[\w-]+)(?: (\w+))?  .*?(?: \(default ([^()]*)\))?$`)
 )
 
+// helps has a function for each help page, which runs its command once. Several tests and baselines
+// read the same pages.
+var helps sync.Map
+
+// helpOf returns the help of a command.
+func helpOf(t *testing.T, program string, words []string) (string, error) {
+	args := slices.Concat(words, []string{"--help"})
+	read := func() (string, error) { return try(patient(t), program, args...) }
+	once, _ := helps.LoadOrStore(fmt.Sprint(program, words), sync.OnceValues(read))
+	return once.(func() (string, error))()
+}
+
 // helpPages returns the help of a command and of all below it, by their words.
 func helpPages(t *testing.T, program string, words ...string) map[string]string {
-	page := run(t, program, slices.Concat(words, []string{"--help"})...)
+	page, err := helpOf(t, program, words)
+	require.NoError(t, err)
 	pages := map[string]string{strings.Join(words, " "): page}
 	if list := commandList.FindStringSubmatch(page); list != nil {
 		for line := range strings.Lines(list[1]) {
@@ -73,8 +87,7 @@ func acceptsAllOf(is, was string) bool {
 
 // lostFromCommand returns what a program lacks of an old help page.
 func lostFromCommand(t *testing.T, program string, words []string, oldPage string) (lost []string) {
-	help := slices.Concat(words, []string{"--help"})
-	page, err := try(patient(t), program, help...)
+	page, err := helpOf(t, program, words)
 	// For a command that it does not know, the program may print the help of the one above.
 	if usage := usageLine.FindStringSubmatch(page); err != nil || usage == nil || len(strings.Fields(usage[1])) != len(words) {
 		return []string{"removed"}
@@ -84,7 +97,8 @@ func lostFromCommand(t *testing.T, program string, words []string, oldPage strin
 	for name, was := range before {
 		is, listed := after[name]
 		if !listed {
-			if _, err := try(patient(t), program, append(help, name+"=1")...); err != nil && strings.Contains(err.Error(), "unknown flag") {
+			args := slices.Concat(words, []string{"--help", name + "=1"})
+			if _, err := try(patient(t), program, args...); err != nil && strings.Contains(err.Error(), "unknown flag") {
 				lost = append(lost, name+" removed")
 			}
 		} else if !acceptsAllOf(is.kind, was.kind) || was.preset != is.preset || was.short != "" && was.short != is.short {

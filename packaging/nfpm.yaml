@@ -12,6 +12,8 @@ description: |
   exactly once to materialized views in PostgreSQL, MySQL, MariaDB or SQLite.
 depends: [adduser]
 umask: 0o022
+# A change of a file in packaging/etc, even of a comment, makes dpkg ask every operator who has edited
+# it, and stops an unattended upgrade.
 contents:
   - { src: "dist/linux_${ARCH}/waltz", dst: /usr/bin/waltz, expand: true }
   - { src: packaging/systemd/*, dst: /usr/lib/systemd/system/ }

@@ -4,7 +4,7 @@ zk: 127.0.0.1:2181
 listen: 127.0.0.1:7171
 metrics-listen: 127.0.0.1:7172
 # Certificates and their roles. For a trial: waltz certs --dir /etc/waltz/tls --host NAME,...
-# The unit's user must be able to read these four files.
+# The user waltz must be able to read these four files.
 tls-ca: /etc/waltz/tls/ca.pem
 tls-cert: /etc/waltz/tls/server.pem
 tls-key: /etc/waltz/tls/server.key

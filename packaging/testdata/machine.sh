@@ -21,7 +21,8 @@ export TMPDIR=/var/tmp
 
 fail() { echo "FAILED: $*" >&2; exit 1; }
 want() { [ "$1" = "$2" ] || fail "got '$1', want '$2'"; }
-package() { dpkg --force-depends --force-confold --install "$1.deb"; }
+# As in an unattended upgrade, package fails if dpkg asks about a configuration file.
+package() { dpkg --force-depends --refuse-confold --refuse-confdef --install "$1.deb" </dev/null; }
 as() { setpriv --reuid "$1" --regid "$1" --clear-groups "${@:2}"; }
 can() { as "$1" test "$2" "$3" || fail "$1: test $2 $3"; }
 cannot() { as "$1" test ! "$2" "$3" || fail "$1: test ! $2 $3"; }

@@ -49,7 +49,7 @@ func run(ctx context.Context, programs []string, out io.Writer) error {
 	}
 	// The standard library vendors only modules of the Go project, which have Go's license.
 	if err := collect(text, "Go "+toolchain[0], os.DirFS(toolchain[1]), false); err != nil {
-		return err
+		return fmt.Errorf("%w (Linux distributions move this file: build with Go's own archive)", err)
 	}
 	modules := slices.Sorted(maps.Keys(versions))
 	dirs, err := goCommand(ctx, append([]string{"list", "-m", "-f", "{{.Path}} {{.Dir}}"}, modules...)...)

@@ -5,7 +5,9 @@ as waltz sh -c 'cd /var/lib/waltz && umask 077 && mkdir log && touch log/data re
 install -D -m 600 -o waltz /dev/null /etc/waltz/tls/server.key
 echo WALTZ_ZK_AUTH=a:b >/etc/waltz/environment
 install -d -o waltz /var/disk
+for file in /etc/waltz/*.yaml; do echo '# edited' >>"$file"; done
 sed -i 's|^dir:.*|dir: /var/disk|' /etc/waltz/storage.yaml
+echo 'sink: [/etc/waltz/sinks/report.yaml]' >>/etc/waltz/gateway.yaml
 state() { find /var/lib/waltz /var/disk /etc/waltz/{tls,sinks,environment} -printf '%p %u %g %m\n' | sort; }
 before=$(state)
 unchanged() {
@@ -24,7 +26,7 @@ verify
 start waltz-backup
 
 said=$(/usr/share/waltz/separate-users 2>&1) && fail "the step has overlooked what is left to do"
-for obstacle in /etc/waltz/environment reports.db server.key /var/disk; do
+for obstacle in /etc/waltz/environment reports.db server.key /var/disk gateway.yaml; do
 	[[ $said == *$obstacle* ]] || fail "$obstacle is not in: $said"
 done
 unchanged
@@ -32,6 +34,7 @@ unchanged
 mv /etc/waltz/environment /etc/waltz/server.env
 chown waltz-log:waltz-log /etc/waltz/tls/server.key
 chown -R waltz-storage:waltz-storage /var/disk
+sed -i 's|/etc/waltz/sinks/report|/etc/waltz/report|' /etc/waltz/gateway.yaml
 mkdir /var/lib/waltz/sink
 mv /var/lib/waltz/reports.db /var/lib/waltz/sink/
 /usr/share/waltz/separate-users

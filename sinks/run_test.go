@@ -77,6 +77,13 @@ func TestRunWaitsForItsDatabase(t *testing.T) {
 		require.NoError(t, other.PingContext(t.Context()))
 		startsAfter(t, address, func() { exec(t, db, "ALTER USER "+user+" WITH MAX_USER_CONNECTIONS 0") })
 	})
+	t.Run("postgresql has no primary", func(t *testing.T) {
+		db := servers.PostgreSQL(t).NewDatabase(t)
+		user, address := asNewUser(t, db)
+		exec(t, db, "CREATE ROLE "+user+" LOGIN", "GRANT ALL ON SCHEMA public TO "+user,
+			"ALTER ROLE "+user+" SET default_transaction_read_only = on")
+		startsAfter(t, address+"&target_session_attrs=read-write", func() { exec(t, db, "ALTER ROLE "+user+" RESET ALL") })
+	})
 	for name, server := range map[string]func(testing.TB) *dbtest.Server{"postgresql": servers.PostgreSQL, "mariadb": servers.MariaDB} {
 		t.Run(name+" is down behind a proxy", func(t *testing.T) {
 			proxy := dbtest.NewProxy(t, server(t).NewDatabase(t))

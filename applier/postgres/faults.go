@@ -211,6 +211,9 @@ func Transient(err error) bool {
 	if _, is := errors.AsType[net.Error](err); is {
 		return true
 	}
-	lost := []error{io.EOF, io.ErrUnexpectedEOF, pgconn.ErrConnClosed, driver.ErrBadConn}
-	return slices.ContainsFunc(lost, func(known error) bool { return errors.Is(err, known) })
+	passing := []error{
+		io.EOF, io.ErrUnexpectedEOF, pgconn.ErrConnClosed, driver.ErrBadConn,
+		pgconn.ErrReadOnlyConnection, pgconn.ErrStandbyConnection, // no host is the primary during a failover
+	}
+	return slices.ContainsFunc(passing, func(known error) bool { return errors.Is(err, known) })
 }

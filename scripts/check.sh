@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Runs what takes too long for make test. The tests say themselves in which step they run: see
 # internal/test/testrun. If a program can't be had, the last line says what was not tested.
+# In CI, that is a failure.
 #
 #   scripts/check.sh PART...
 #
@@ -101,4 +102,7 @@ for part in "${@:-}"; do
 done
 for part in "$@"; do "$part"; done
 step "done"
-[ -z "$untested" ] || echo "NOT tested, because a program could not be had (see above): ${untested#, }"
+if [ -n "$untested" ]; then
+	echo "NOT tested, because a program could not be had (see above): ${untested#, }"
+	[ -z "${CI:-}" ] || exit 1
+fi

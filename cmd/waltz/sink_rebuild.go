@@ -113,7 +113,7 @@ func rebuild(cmd *cobra.Command, s *sinks.Sink, c *waltz.Client) (out rebuildRes
 		return out, err
 	}
 	if empty, err := s.Empty(cmd.Context()); err == nil && empty && total > 0 {
-		log.Warn("the tables are empty: if you expected rows, look at headers, when and start in the file, and at waltz dead list", "sink", s.Name())
+		log.Warn("the tables are empty: if you expected rows, look at kinds, headers, when and start in the file, and at waltz dead list", "sink", s.Name())
 	}
 	return rebuildResult{s.Name(), s.Version(), applied(v) - begin, time.Since(start).Seconds()}, nil
 }

@@ -19,7 +19,7 @@ import (
 
 // ErrMalformed is the only error that Parse returns. It is the same for every mistake, so
 // it can't reveal a part of the address.
-var ErrMalformed = errors.New("a port must be a number, and in names and passwords # / ? % @ must be escaped as %23 %2F %3F %25 %40")
+var ErrMalformed = errors.New("a port must be a number, and in names and passwords # / ? % @ must be escaped as %23 %2F %3F %25 %40, and likewise spaces, brackets and other special characters")
 
 // Parse parses an address. The host may be a list: host:port,host:port.
 func Parse(addr string) (*url.URL, error) {

@@ -78,6 +78,7 @@ func drawnViewsFile(t *testing.T, db string, seed uint64, n int) string {
 // Queries and changes are drawn at random. After each batch, each view has the rows that the database
 // itself finds for its SELECT. Even seeds have one partition, and odd ones have four.
 func TestMaterializedViewsAreTheirSelects(t *testing.T) {
+	testrun.Long(t)
 	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
 	var views, lively atomic.Int64
 	onSeeds(t, testrun.Size(2, 4, 300), func(t *testing.T, seed uint64) {

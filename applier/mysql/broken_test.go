@@ -104,6 +104,7 @@ func away() {
 // The database is killed under load, stays away for a while, and comes back.
 // Everything must be applied once, and nothing may become a dead letter.
 func TestDatabaseKilledUnderLoad(t *testing.T) {
+	testrun.Long(t)
 	server := servers.MariaDB(t)
 	url := server.NewDatabase(t)
 	db := migrated(t, url)

@@ -37,6 +37,7 @@ func TestContextsOnTheRealLog(t *testing.T) { kills.ContextsOnTheRealLog(t) }
 // longer than the lease. The server releases its locks, and another instance goes on.
 // When the first one wakes up, it must do no harm.
 func TestStoppedLongerThanTheLease(t *testing.T) {
+	testrun.Long(t)
 	url := servers.MariaDB(t).NewDatabase(t)
 	db := migrated(t, url)
 	killtest.HitTables(t, db)

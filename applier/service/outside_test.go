@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // problem is one of those that dcb.events/examples and the Hermitage tests pose. SQL on the tables judges the result.
@@ -21,6 +22,7 @@ type problem struct {
 
 // Each problem runs on two instances, with 1 and with 16 partitions, on each database. No rule may break, and no decision may fail.
 func TestProblemsOfOthers(t *testing.T) {
+	testrun.Long(t)
 	for _, partitions := range []int{1, 16} {
 		t.Run(fmt.Sprint(partitions, " partitions"), func(t *testing.T) {
 			onEachSystem(t, partitions, func(t *testing.T, s site) {

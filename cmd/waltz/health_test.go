@@ -11,10 +11,13 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // Every process that serves metrics says beside them whether it works, and why not.
 func TestHealthPages(t *testing.T) {
+	testrun.Long(t)
 	dir := t.TempDir()
 	storage := newMember(t, "storage", "run", "--name", "s1", "--dir", filepath.Join(dir, "s1"), "--metrics-listen", "127.0.0.1:0")
 	page := healthPage(storage.start())

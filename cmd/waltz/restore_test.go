@@ -21,6 +21,7 @@ import (
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
@@ -250,6 +251,7 @@ func TestRestoreOfAFolderIsKilled(t *testing.T) {
 }
 
 func TestRestoreOfAClusterIsKilled(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	from, dir := madeUpBackup(t, killedObjects, killedRecordBytes), t.TempDir()
 	c, meta := &members{}, "file://"+dir+"/metadata"

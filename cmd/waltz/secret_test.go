@@ -12,12 +12,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/safeurl/safeurltest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // No command ever prints a part of a password, whatever the user types instead of a
 // correct address. That holds for every flag, for an argument whose flag was forgotten,
 // and for log lines.
 func TestNoPasswordIsPrinted(t *testing.T) {
+	testrun.Long(t)
 	flags := 0
 	eachCommand(newRoot(), func(cmd *cobra.Command) {
 		if cmd.HasSubCommands() || cmd.Name() == "help" || cmd.Parent().Name() == "completion" {

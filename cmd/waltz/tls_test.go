@@ -20,6 +20,7 @@ import (
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/rpc/secure/securetest"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -95,6 +96,7 @@ func shows(t *testing.T, addr string, f waltz.TLS) []string {
 
 // All certificates of a cluster are renewed while it works, and nobody notices.
 func TestCertificatesAreRenewedUnderLoad(t *testing.T) {
+	testrun.Long(t)
 	c := startSecured(t)
 	app := c.ca.Issue(t, "app")
 	client, err := waltz.Dial(t.Context(), inAddress(c.server.addr, app), waltz.Options{})

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -129,6 +130,7 @@ func (r *shopRun) checkStock(b *shopBooks) {
 // services and the log are killed. Both decide on the same few items. Nothing may be sold twice, each
 // request is done once, and both databases agree with the log. TestShopPayments judges the reactions.
 func TestShop(t *testing.T) {
+	testrun.Long(t)
 	requests, name := sized(600, 2000, 100_000, "requests")
 	t.Run(name, func(t *testing.T) {
 		log := newServer(t, 2)

@@ -45,7 +45,16 @@ func (OS) Lock(path string) (io.Closer, error) {
 		return nil, err
 	}
 	writeHolder(f)
-	return f, nil
+	return lockedFile{f}, nil
+}
+
+// lockedFile is a file whose lock this process holds.
+type lockedFile struct{ *os.File }
+
+// Close releases the lock at once. Closing alone would not: a child process that another goroutine
+// is starting has a copy of the descriptor for a moment.
+func (f lockedFile) Close() error {
+	return errors.Join(unlock(f.File), f.File.Close())
 }
 
 // lock locks a file. If it can't, it closes the file.

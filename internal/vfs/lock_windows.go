@@ -20,6 +20,9 @@ func tryLock(f *os.File, exclusive bool) error {
 	return windows.LockFileEx(windows.Handle(f.Fd()), how, 0, 1, 0, &windows.Overlapped{OffsetHigh: 1})
 }
 
+// unlock does nothing, because child processes don't inherit the file, and closing it is enough.
+func unlock(*os.File) error { return nil }
+
 // exists reports whether there is a process with this number.
 func exists(pid int) bool {
 	p, err := os.FindProcess(pid)

@@ -53,7 +53,7 @@ func (r readOnly) Lock(path string) (io.Closer, error) {
 	if err := lock(f, false); err != nil {
 		return nil, err
 	}
-	return f, nil
+	return lockedFile{f}, nil
 }
 
 type readOnlyFile struct {

@@ -28,14 +28,15 @@ func TestMain(m *testing.M) { os.Exit(servers.Run(m)) }
 
 // onDatabases runs a test on an empty database of each kind.
 func onDatabases(t *testing.T, test func(t *testing.T, db string)) {
-	for name, db := range map[string]func(t *testing.T) string{
+	newDatabase := map[string]func(t *testing.T) string{
 		"sqlite":     func(t *testing.T) string { return "sqlite://" + t.TempDir() + "/view.db" },
 		"postgresql": func(t *testing.T) string { return servers.PostgreSQL(t).NewDatabase(t) },
 		"mariadb":    func(t *testing.T) string { return servers.MariaDB(t).NewDatabase(t) },
-	} {
-		t.Run(name, func(t *testing.T) {
+	}
+	for _, system := range dbtest.Systems() {
+		t.Run(system, func(t *testing.T) {
 			t.Parallel()
-			test(t, db(t))
+			test(t, newDatabase[system](t))
 		})
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/givenlog"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -46,8 +47,12 @@ func onReports(t *testing.T, test func(r report)) {
 func onServers(t *testing.T, test func(r report)) {
 	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
 	t.Parallel()
-	t.Run("postgresql", func(t *testing.T) { test(newReport(t, servers.PostgreSQL(t).NewDatabase(t))) })
-	t.Run("mariadb", func(t *testing.T) { test(newReport(t, servers.MariaDB(t).NewDatabase(t))) })
+	server := map[string]func(testing.TB) *dbtest.Server{"postgresql": servers.PostgreSQL, "mariadb": servers.MariaDB}
+	for _, system := range dbtest.Systems() {
+		if system != "sqlite" {
+			t.Run(system, func(t *testing.T) { test(newReport(t, server[system](t).NewDatabase(t))) })
+		}
+	}
 }
 
 func (r report) on(kind string) bool { return strings.HasPrefix(r.db, kind) }

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -22,6 +21,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -51,16 +51,7 @@ func newSite(t *testing.T, system string, partitions int) site {
 func onEachSystem(t *testing.T, partitions int, test func(t *testing.T, s site)) {
 	testrun.Also(testrun.OnMySQL)
 	testrun.Also(testrun.OnPostgreSQL)
-	var systems []string // in a run for other servers, only those
-	for variable, system := range map[string]string{"WALTZ_TEST_POSTGRES_BIN": "postgresql", "WALTZ_TEST_MYSQLD": "mariadb"} {
-		if os.Getenv(variable) != "" {
-			systems = append(systems, system)
-		}
-	}
-	if systems == nil {
-		systems = []string{"sqlite", "postgresql", "mariadb"}
-	}
-	for _, system := range systems {
+	for _, system := range dbtest.Systems() {
 		t.Run(system, func(t *testing.T) {
 			t.Parallel()
 			test(t, newSite(t, system, partitions))

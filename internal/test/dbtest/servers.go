@@ -76,6 +76,23 @@ func (s *Servers) Run(m interface{ Run() int }) int {
 	return code
 }
 
+// Systems returns the kinds of databases on which a test for all of them runs: "sqlite",
+// "postgresql" and "mariadb". If the environment names other servers than the installed ones, it
+// returns only their kinds, because the usual run has tested the rest.
+func Systems() []string {
+	var named []string
+	if os.Getenv(postgresVariable) != "" {
+		named = append(named, "postgresql")
+	}
+	if IsMySQL() {
+		named = append(named, "mariadb")
+	}
+	if named == nil {
+		return []string{"sqlite", "postgresql", "mariadb"}
+	}
+	return named
+}
+
 // own starts a server that ends with the test.
 func own(t testing.TB, start func() (*Server, error)) *Server {
 	t.Helper()

@@ -55,7 +55,8 @@ func (t *Table[K, R]) PartitionBy(partitionKey func(K) string) *Table[K, R] {
 	return t
 }
 
-// Index adds an index on some columns, for your own queries. Call it before Open. It returns t.
+// Index adds an SQL index on some columns, for your own queries. Call it before Open. It returns t. For
+// indexes that decisions can read, see [NewUnique] and [NewGroup].
 func (t *Table[K, R]) Index(columns ...string) *Table[K, R] {
 	t.table.Indexes = append(t.table.Indexes, columns)
 	return t
@@ -75,16 +76,10 @@ func (t *Table[K, R]) use(key K) (_ model.Use, err error) {
 	u := model.Use{Of: &t.table.Subject}
 	v := reflect.ValueOf(&key).Elem()
 	u.Key, err = t.table.Rows.Key(v)
-	switch {
-	case err != nil:
+	if err != nil {
 		return u, Invalid(fmt.Errorf("table %s: %w", t.table.Name, err))
-	case v.CanInt():
-		u.Lock = u.Of.LockName.Int(v.Int())
-	case v.CanUint():
-		u.Lock = u.Of.LockName.ID(v.Uint())
-	default:
-		u.Lock = u.Of.LockName.Text(u.Key)
 	}
+	u.Lock = u.Of.Lock(v, u.Key)
 	if t.home != nil {
 		u.Home = t.home(key)
 	}

@@ -18,7 +18,8 @@ func (t *Table[K, R]) Insert(w *Writes, key K, row R) {
 }
 
 // Put adds a row, or replaces the one that exists. It need not read anything, so it is the quickest way to
-// add a row whose key is known to be new, such as one from [Decision.NewID].
+// add a row whose key is known to be new, such as one from [Decision.NewID]. It does read the old row if
+// the table has an index other than those of [NewKeyGroup].
 func (t *Table[K, R]) Put(w *Writes, key K, row R) {
 	t.set((*model.Writes)(w), key, &row, model.NeedsNothing)
 }
@@ -43,6 +44,9 @@ func (t *Table[K, R]) set(w *model.Writes, key K, row *R, needs model.Need) {
 	u, ok := t.useIn(w, key)
 	if !ok {
 		return
+	}
+	if needs == model.NeedsNothing && t.table.NeedsOldRows() {
+		needs = model.NeedsAny
 	}
 	packed := rowtype.Missing
 	if row != nil {

@@ -3,6 +3,7 @@ package model
 import (
 	"context"
 	"fmt"
+	"reflect"
 
 	"github.com/waltz-log/waltz/applier/memory"
 	"github.com/waltz-log/waltz/waltz"
@@ -14,10 +15,25 @@ type Subject struct {
 	Placement Placement
 	Table     *Table // nil for an entity
 	Entity    Entity // nil for a table
+	Index     *Index // is set, beside its Table, if the subject is the values of an index
 }
 
-// Name returns the name of the table or the entity.
+// Lock returns the lock of a key or of an index's value, which is also given as text.
+func (s *Subject) Lock(v reflect.Value, text string) waltz.LockID {
+	switch {
+	case v.CanInt():
+		return s.LockName.Int(v.Int())
+	case v.CanUint():
+		return s.LockName.ID(v.Uint())
+	}
+	return s.LockName.Text(text)
+}
+
+// Name returns the name of the table, the index or the entity.
 func (s *Subject) Name() string {
+	if s.Index != nil {
+		return s.Index.String()
+	}
 	if s.Table != nil {
 		return s.Table.Name
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
@@ -16,7 +17,8 @@ import (
 type Table struct {
 	Name    string
 	Subject Subject
-	Indexes [][]string
+	Indexes [][]string // of the database, for queries
+	Lookups []*Index   // the indexes that decisions can read
 	Memory  memory.Entity[View, string, rowtype.Row]
 
 	KeyType, RowType reflect.Type
@@ -49,7 +51,20 @@ func (t *Table) resolve() (err error) {
 			return fmt.Errorf("table %s: %s", t.Name, refusals[0])
 		}
 	}
+	for i, ix := range t.Lookups {
+		if slices.ContainsFunc(t.Lookups[:i], func(other *Index) bool { return other.Name == ix.Name }) {
+			return fmt.Errorf("the index %s is declared twice: give each a name of its own", ix)
+		}
+		if err := ix.resolve(); err != nil {
+			return fmt.Errorf("index %s: %w", ix, err)
+		}
+	}
 	return nil
+}
+
+// NeedsOldRows reports whether a row must be read before it is replaced, to find its old entries.
+func (t *Table) NeedsOldRows() bool {
+	return slices.ContainsFunc(t.Lookups, func(ix *Index) bool { return !ix.ByKey })
 }
 
 // In returns the table as a database has it.

@@ -92,6 +92,9 @@ func (k *Kind) writes(value any, atOnce func(*Write)) (all []Write, err error) {
 	return
 }
 
+// Result returns the row after the write, if that does not depend on the old one.
+func (w *Write) Result() (_ rowtype.Row, known bool) { return w.row, w.change == nil }
+
 // Apply returns the row after the write. It caches the last result, because the decision, the
 // memory and the tables mostly ask for the same.
 func (w *Write) Apply(old rowtype.Row) (rowtype.Row, error) {

@@ -26,6 +26,7 @@ type Decision struct {
 	home    model.Use    // the first row that it has used
 	reads   []model.Read // what it depends on
 	put     *model.Put
+	answer  answerState
 	ids     uint64 // number of new IDs
 	err     error  // the first error; it counts whatever the function returns
 
@@ -112,6 +113,9 @@ func (d *Decision) readAt(u *model.Use) int {
 }
 
 func (d *Decision) readRow(u *model.Use) (rowtype.Row, error) {
+	if row := d.answer.changed(u); row != nil && d.err == nil {
+		return row.After, nil
+	}
 	if i := d.readAt(u); i >= 0 && d.err == nil {
 		return d.reads[i].Value.(rowtype.Row), nil
 	}

@@ -39,8 +39,8 @@ func Handle[T any](s *Service, decide func(d *Decision, request T) error) http.H
 	})
 }
 
-// Respond is like [Handle], but the answer is the transaction that decide returns, as with [Do]. A repeated
-// request gets the same answer, with the header Idempotent-Replayed: true.
+// Respond is like [Handle], but the answer is what decide returns, as with [Do]. The answer to a
+// repeated request has the header Idempotent-Replayed: true.
 func Respond[T, Answer any](s *Service, decide func(d *Decision, request T) (Answer, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		once, request, err := readRequest[T](s, w, r)

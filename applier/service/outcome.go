@@ -130,12 +130,17 @@ func (s *Service) Explain(err error) (Code, string) {
 		if errors.Is(err, waltz.ErrTooManyLocks) {
 			s.logger.Once("too many rows", "", "a request was refused, because it reads or changes more rows than a transaction can lock: divide it, or raise --locks-max of the log's servers", "error", err)
 		}
-		if declined, is := errors.AsType[*txcontext.DeclinedError](txcontext.Final(err)); is {
-			err = declined.Reason
-		}
-		return code, err.Error()
+		return code, reasonOf(err).Error()
 	}
 	return code, meanings[code].text
+}
+
+// reasonOf returns the reason of a decline, and any other error as it is.
+func reasonOf(err error) error {
+	if declined, is := errors.AsType[*txcontext.DeclinedError](txcontext.Final(err)); is {
+		return declined.Reason
+	}
+	return err
 }
 
 // GRPCError returns an error as a gRPC server passes it on, with the text of [Service.Explain]. It is nil if the request is done.

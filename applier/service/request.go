@@ -36,6 +36,7 @@ func scoped(caller, key string) string {
 const keyMax = 255
 
 // ErrKeyReused means that nothing was done, because the idempotency key belongs to another request.
+// A repeated request also ends with it if its answer can't be built again: see [PutOnce].
 var ErrKeyReused = errors.New("nothing was done: this Idempotency-Key was used for a request with another body")
 
 // errOtherRoute is ErrKeyReused for the same body.
@@ -60,53 +61,71 @@ type Request struct {
 	Body any
 }
 
-// Do is like [Service.Decide], for a decision that answers with a value. decide returns the transaction to commit,
-// and does not call Put. Do returns that transaction as the log has it, also for a repeated request. So put
-// into it whatever the caller must learn, such as a new ID or the number of an invoice. With [Unchanged], nothing
-// is committed, and Do returns the value as it is.
+// keyed returns the request with its key and its fingerprint.
+func (r Request) keyed(e *environment) (*keyed, error) {
+	once := &keyed{method: r.Method}
+	if r.Key == "" {
+		return once, nil
+	}
+	body, err := json.Marshal(r.Body)
+	if err != nil {
+		return nil, fmt.Errorf("compare the request with an earlier one: %w", err)
+	}
+	once.identify(e, r.Method, r.Key, fingerprint.Of(body, r.Body))
+	return once, nil
+}
+
+// Do is like [Service.Decide], for a decision that answers with a value. decide does not call Put.
+// It answers in one of three ways:
+//
+//   - It returns the transaction to commit. Do returns that as the log has it, also for a repeated
+//     request.
+//   - It puts the transaction with [PutOnce], and returns an answer of another type.
+//   - It returns any value with [Unchanged], and nothing is committed. The rows that it has read are
+//     of one moment during the call.
 //
 // Do waits at most for [Options.RequestMax]. It is meant for gRPC and other servers: see [Service.GRPCError].
 func Do[T any](ctx context.Context, s *Service, r Request, decide func(d *Decision) (T, error)) (answer T, _ txcontext.Result, _ error) {
-	once := &keyed{method: r.Method}
-	if r.Key != "" {
-		body, err := json.Marshal(r.Body)
-		if err != nil {
-			return answer, txcontext.Result{ID: waltz.None, Mark: waltz.None}, fmt.Errorf("compare the request with an earlier one: %w", err)
-		}
-		once.identify(s.environment, r.Method, r.Key, fingerprint.Of(body, r.Body))
+	once, err := r.keyed(s.environment)
+	if err != nil {
+		return answer, txcontext.Result{ID: waltz.None, Mark: waltz.None}, err
 	}
 	return answered(ctx, s, once, decide)
 }
 
-// Putting makes a decision that calls Put of one that returns its transaction. Use it to test such a one in a [Sandbox].
+// Putting turns a decision for [Do] into one for [Service.Decide] or [Sandbox.When]. It drops the answer.
 func Putting[T any](decide func(d *Decision) (T, error)) func(d *Decision) error {
 	return func(d *Decision) error {
-		transaction, err := decide(d)
-		if err != nil {
-			return err
-		}
-		return d.Put(transaction)
+		_, err := answerOf(d, decide)
+		return err
 	}
 }
 
 func answered[T any](ctx context.Context, s *Service, r *keyed, decide func(*Decision) (T, error)) (answer T, _ txcontext.Result, _ error) {
 	var returned T
 	r.answers = true
-	res, value, err := s.decider.once(ctx, r, Putting(func(d *Decision) (_ T, err error) {
-		returned, err = decide(d)
-		return returned, err
-	}))
-	if err != nil {
-		return answer, res, err
-	}
-	if res.ID == waltz.None {
-		return returned, res, nil
-	}
-	answer, is := value.(T)
-	if !is {
-		err = ErrKeyReused
+	r.separate = separateAnswer[T](s.program)
+	res, transaction, err := s.decider.once(ctx, r, func(d *Decision) (err error) {
+		returned, err = answerOf(d, decide)
+		return err
+	})
+	if err == nil {
+		answer, err = chooseAnswer(r, returned, transaction)
 	}
 	return answer, res, err
+}
+
+// chooseAnswer returns the answer to a request that has succeeded. returned is what its last
+// execution has returned, and transaction is nil if it had nothing to do.
+func chooseAnswer[T any](r *keyed, returned T, transaction any) (T, error) {
+	if r.separate || transaction == nil {
+		return returned, nil
+	}
+	answer, is := transaction.(T)
+	if !is {
+		return answer, ErrKeyReused
+	}
+	return answer, nil
 }
 
 // keyed is a request that is done only once.
@@ -114,7 +133,8 @@ type keyed struct {
 	key         string
 	method      string               // for its span; that of an HTTP request is its pattern
 	fingerprint *fingerprint.Request // nil without a key
-	answers     bool                 // the caller gets the transaction
+	answers     bool                 // the caller gets a value
+	separate    bool                 // that value is not the transaction
 	call        func(*call)          // completes the call; may be nil
 }
 
@@ -189,6 +209,9 @@ func (c *call) once(ctx context.Context, r *keyed) (res txcontext.Result, value 
 		return res, nil, ErrKeyReused
 	}
 	value, err = k.Decode(*first)
+	if err == nil && r.separate {
+		err = c.answerAgain(ctx, res.Partition, value)
+	}
 	return res, value, err
 }
 

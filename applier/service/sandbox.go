@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
@@ -21,13 +22,16 @@ type Sandbox struct {
 	// Now is what [Decision.Now] returns, and Caller what [Decision.Caller] does. A test may set them at any time.
 	Now    time.Time
 	Caller string
+	// Request is what [Decision.Request] returns, such as one of httptest.NewRequest. Default: nil.
+	Request *http.Request
 
 	decider   *decider
 	reactions []*reaction
 	err       error // of the declarations
 	state     sandboxSource
 	requests  int
-	open      []sandboxTask // by the time when they are due
+	done      map[string]sandboxRequest // by their keys
+	open      []sandboxTask             // by the time when they are due
 }
 
 // defaultLocksMax is how many locks a log allows, unless it is told otherwise.
@@ -36,6 +40,7 @@ const defaultLocksMax = 256
 // NewSandbox returns a sandbox with empty tables. If Open would refuse the kinds, its methods return that error.
 func NewSandbox(all ...Event) *Sandbox {
 	b := &Sandbox{Now: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)}
+	b.done = map[string]sandboxRequest{}
 	b.state = sandboxSource{rows: map[model.RowID]rowtype.Row{}, entities: map[string]any{}}
 	e := &environment{
 		program: new(model.Program), partitioner: model.Partitioner{Count: 1},
@@ -70,7 +75,9 @@ func (b *Sandbox) When(decide func(d *Decision) error) (transaction any, _ error
 	}
 	b.requests++
 	ctx := WithCaller(context.Background(), b.Caller)
-	return b.decide(ctx, b.decider.newCall(ctx, fmt.Sprint("request ", b.requests), decide))
+	c := b.decider.newCall(ctx, fmt.Sprint("request ", b.requests), decide)
+	c.request = b.Request
+	return b.decide(ctx, c)
 }
 
 func (b *Sandbox) decide(ctx context.Context, c *call) (transaction any, _ error) {

@@ -1,0 +1,68 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// DoIn is [Do] in a sandbox. It makes a decision, applies its transaction, and returns the answer.
+// A request with the key of an earlier one is a repeat, as it is in a service.
+func DoIn[T any](b *Sandbox, r Request, decide func(d *Decision) (T, error)) (T, error) {
+	var none, answer T
+	if b.err != nil {
+		return none, b.err
+	}
+	request, err := r.keyed(b.decider.environment)
+	if err != nil {
+		return none, err
+	}
+	request.separate = separateAnswer[T](b.decider.program)
+	transaction, err := b.once(request, func(d *Decision) (err error) {
+		answer, err = answerOf(d, decide)
+		return err
+	})
+	if err != nil {
+		return none, err
+	}
+	return chooseAnswer(request, answer, transaction)
+}
+
+// sandboxRequest is a request with a key that has committed in a sandbox.
+type sandboxRequest struct {
+	fingerprint []waltz.LockID
+	put         *model.Put
+}
+
+// once makes a decision, unless its key was used. It returns the request's transaction, or nil.
+func (b *Sandbox) once(r *keyed, decide func(*Decision) error) (transaction any, err error) {
+	if r.key == "" {
+		return b.When(decide)
+	}
+	ctx := WithCaller(context.Background(), b.Caller)
+	c := b.decider.newCall(ctx, r.key, decide)
+	c.request = b.Request
+	first, done := b.done[c.key]
+	if !done {
+		transaction, err = b.decide(ctx, c)
+		if transaction != nil {
+			b.done[c.key] = sandboxRequest{r.fingerprint.Locks, c.last}
+		}
+		return transaction, err
+	}
+	if !slices.Equal(first.fingerprint, r.fingerprint.Locks) {
+		return nil, ErrKeyReused
+	}
+	kind := first.put.Kind
+	transaction, err = kind.Decode(waltz.Committed{Header: kind.Header, Data: first.put.Data})
+	if err != nil {
+		return nil, fmt.Errorf("read the transaction of the first request: %w", err)
+	}
+	if r.separate {
+		_, err = b.decide(ctx, c.repeated(0, transaction))
+	}
+	return transaction, b.decider.withoutAnswer(0, err)
+}

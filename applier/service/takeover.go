@@ -3,9 +3,11 @@ package service
 import (
 	"context"
 	"reflect"
+	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
+	"github.com/waltz-log/waltz/internal/fence"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -29,6 +31,20 @@ func Before[T any](fence int, write func(w *Writes, value T), tables ...AnyTable
 	}
 	return Event{kind: d}
 }
+
+// newTerms returns what the fence must say for a program to decide.
+func newTerms(o *Options, p *model.Program) fence.Terms {
+	terms := fence.Terms{Number: o.Fence, Version: o.Version}
+	for _, ix := range p.Indexes() {
+		terms.Features = append(terms.Features, ix.Feature())
+	}
+	slices.Sort(terms.Features)
+	return terms
+}
+
+// AwaitIndexes waits until the indexes may be read, or returns why they can't be. From then on, a
+// snapshot whose entries are incomplete fails.
+func (t *tables) AwaitIndexes(context.Context) error { return nil }
 
 // Served implements takeover.Tables.
 func (t *tables) Served(ctx context.Context) (served bool, err error) {

@@ -62,10 +62,11 @@ type deployment struct {
 // plan is what a start has to do.
 type plan struct {
 	progress
-	applied  bool // the tables have a high-water mark
-	was      string
-	record   *registry.Record
-	warnings []string
+	applied   bool // the tables have a high-water mark
+	noEntries bool // the table for the entries of indexes must be created
+	was       string
+	record    *registry.Record
+	warnings  []string
 }
 
 // Start checks that the program fits the tables, records what it declares, and creates what is
@@ -99,7 +100,7 @@ func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
 
 // carryOut changes the metadata and the database as planned.
 func (d *deployment) carryOut(ctx context.Context, p plan) error {
-	if p.done == len(d.Statements) && len(d.missingKinds(p.progress)) == 0 && len(d.unmade(p.record)) == 0 {
+	if p.done == len(d.Statements) && len(d.missingKinds(p.progress)) == 0 && len(d.unmade(p.record)) == 0 && !p.noEntries {
 		_, err := d.commit(ctx, p) // this needs neither the lock of migrations nor the privilege to create tables
 		return err
 	}
@@ -121,6 +122,9 @@ func (d *deployment) plan(ctx context.Context, from sqltable.Conn) (p plan, err 
 		}
 	}
 	if p.record, err = registry.Parse(p.was); err != nil {
+		return p, err
+	}
+	if p.noEntries, err = d.lacksEntries(ctx); err != nil {
 		return p, err
 	}
 	if p.applied, err = d.past.readMarks(ctx); err != nil {
@@ -209,6 +213,9 @@ func (d *deployment) change(ctx context.Context) error {
 	p, err := d.plan(ctx, sqltable.Standard(d.DB)) // another instance may have done it
 	if err == nil {
 		p, err = d.commit(ctx, p)
+	}
+	if err == nil && p.noEntries {
+		err = d.makeEntries(ctx)
 	}
 	if err == nil {
 		err = d.makeTables(ctx, p.record)

@@ -35,6 +35,7 @@ type Decoder struct {
 	DecoderOptions
 	// unprotected has the kind with which another service has last changed an entity without its lock.
 	unprotected map[waltz.LockName]*atomic.Pointer[model.Kind]
+	features    map[*model.Index]string
 	stopped     chan *model.Stop
 	stopOnce    sync.Once
 }
@@ -46,7 +47,18 @@ func NewDecoder(o DecoderOptions) *Decoder {
 	for name := range o.Program.Subjects {
 		d.unprotected[name] = new(atomic.Pointer[model.Kind])
 	}
+	d.features = map[*model.Index]string{}
+	for _, ix := range o.Program.Indexes() {
+		d.features[ix] = ix.Feature()
+	}
 	return d
+}
+
+// Requires reports whether a transaction had to take the locks of an index, because the fence had
+// the index when it was committed. Call it for a transaction that [Decoder.Understand] has read.
+func (d *Decoder) Requires(t *model.Transaction, ix *model.Index) bool {
+	terms, err := d.Observe(&t.Committed) // Understand has loaded them
+	return err == nil && terms.Has(d.features[ix])
 }
 
 // Decode reads a transaction for the tables or for the memory. If the instance does not understand

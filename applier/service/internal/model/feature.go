@@ -1,0 +1,14 @@
+package model
+
+import "github.com/waltz-log/waltz/internal/fence"
+
+// Feature returns what the terms of the fence have if all writers must take the locks of the index.
+func (ix *Index) Feature() string { return fence.IndexFeature(string(ix.Subject.LockName), ix.Shape) }
+
+// Indexes returns the indexes that decisions can read, of all tables.
+func (p *Program) Indexes() (all []*Index) {
+	for _, t := range p.Tables {
+		all = append(all, t.Lookups...)
+	}
+	return all
+}

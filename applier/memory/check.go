@@ -26,7 +26,9 @@ func (p *partition[S]) check(ctx context.Context) {
 	sample := p.values.sample()
 	p.mu.RUnlock()
 	for _, e := range sample {
-		p.compare(ctx, e)
+		if e.kind.bytes == nil {
+			p.compare(ctx, e)
+		}
 	}
 }
 

@@ -24,6 +24,8 @@ type kind struct {
 	read any              // a reader[S]
 	key  func(entity) any // for messages
 	bulk bool             // reading many costs hardly more than reading one
+	// bytes returns the size of a value. It is nil unless the entity is Immutable.
+	bytes func(value any) int
 }
 
 // reader reads the values of entities. Those that are not in the result have the zero value.

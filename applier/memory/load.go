@@ -226,6 +226,7 @@ func (p *partition[S]) fromTables(ctx context.Context, all []entity) (values map
 	read := all[0].of().read.(reader[S])
 	err = p.v.tables.Snapshot(ctx, p.number, "", func(ctx context.Context, s S, state txcontext.State) error {
 		at = state
+		ctx = context.WithValue(ctx, markKey{}, at.Mark)
 		if values, err = try(func() (map[entity]any, error) { return read(ctx, s, all) }); err != nil {
 			return loadError{err}
 		}

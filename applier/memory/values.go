@@ -52,7 +52,7 @@ func (v *values) put(e entity, value any, at waltz.ID) {
 
 // set sets a value. If it needs too much memory, others make room, or the value itself.
 func (v *values) set(s *slot, value any, at waltz.ID) {
-	more := size(reflect.ValueOf(value)) - size(reflect.ValueOf(s.value))
+	more := s.entity.kind.size(value) - s.entity.kind.size(s.value)
 	s.value, s.changed, s.bytes = value, at, s.bytes+more
 	v.bytes += more
 	v.reserve(v.reserved)

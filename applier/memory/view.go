@@ -145,7 +145,7 @@ func (v *View[S]) partition(p waltz.Partition) (*partition[S], error) {
 type Reads[S any] struct {
 	p     *partition[S]
 	at    waltz.ID
-	asked []*request
+	asked map[entity]*request
 	moved bool // a value has changed since, so the context must begin again
 }
 
@@ -250,13 +250,14 @@ func (r *Reads[S]) ask(e entity) {
 
 // request returns the request for an entity. If there is none yet, it makes one.
 func (r *Reads[S]) request(e entity) *request {
-	for _, q := range r.asked {
-		if q.entity == e {
-			return q
-		}
+	if q := r.asked[e]; q != nil {
+		return q
+	}
+	if r.asked == nil {
+		r.asked = map[entity]*request{}
 	}
 	q := r.p.request(e)
-	r.asked = append(r.asked, q)
+	r.asked[e] = q
 	return q
 }
 

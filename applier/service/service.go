@@ -107,7 +107,7 @@ func Migrate(ctx context.Context, o Options, all ...Event) error {
 }
 
 func (s *Service) openParts(ctx context.Context, o *Options, reactions []*reaction) (err error) {
-	terms := fence.Terms{Number: o.Fence, Version: o.Version}
+	terms := newTerms(o, s.program)
 	fences := takeover.NewFences(o.Name, terms, s.log, s.partitioner.Count)
 	s.decoder = project.NewDecoder(project.DecoderOptions{
 		Program: s.program, Signature: s.signature, Partitioner: s.partitioner, Recent: new(model.Recent), Logger: s.logger,

@@ -20,6 +20,10 @@ type Program struct {
 	Tables   []*Table
 	Spread   bool     // something is placed outside of partition 0
 	Warnings []string // about the types
+
+	// TimerIndexes are the indexes of the database that the service's timers need, beyond those that
+	// a table declares. They are added when the reactions are bound.
+	TimerIndexes map[*Table][][]string
 }
 
 // NewProgram checks the declarations of a service, and indexes them.
@@ -153,6 +157,11 @@ func (p *Program) CheckTable(t *Table) error {
 		return fmt.Errorf("the service does not have the table %s: name it in the Apply of the kinds that change it", t.Name)
 	}
 	return nil
+}
+
+// SQLIndexes returns the columns of each index that a table needs in the database.
+func (p *Program) SQLIndexes(t *Table) [][]string {
+	return slices.Concat(t.Rows.Indexes, p.TimerIndexes[t])
 }
 
 // Names returns the names of the kinds.

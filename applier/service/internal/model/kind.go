@@ -34,6 +34,8 @@ type Declaration struct {
 	Earlier bool
 	Before  int
 
+	Report *Report // if it is set, the declaration is a report, and nothing else is set
+
 	Ignored   bool     // the service skips the kind; only Name and Header are set
 	Ignoring  []string // fields, tables and entities that the kind skips on purpose
 	FromNowOn bool     // the tables don't need the transactions that have passed

@@ -18,6 +18,7 @@ type Program struct {
 	Ignored  map[waltz.Header]bool
 	Subjects map[waltz.LockName][]*Subject // an entity may be declared several times
 	Tables   []*Table
+	Reports  []*Report
 	Spread   bool     // something is placed outside of partition 0
 	Warnings []string // about the types
 
@@ -53,11 +54,17 @@ func NewProgram(all []Declaration) (*Program, error) {
 			return nil, err
 		}
 	}
+	if err := p.checkReports(); err != nil {
+		return nil, err
+	}
 	return p, nil
 }
 
 func (p *Program) add(d Declaration) error {
 	switch {
+	case d.Report != nil:
+		p.Reports = append(p.Reports, d.Report)
+		return nil
 	case d.Ignored:
 		p.Ignored[d.Header] = true
 		return nil

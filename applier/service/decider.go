@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/memory"
 	"github.com/waltz-log/waltz/applier/service/internal/ambient"
 	"github.com/waltz-log/waltz/applier/service/internal/deploy"
+	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/inflight"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/project"
@@ -32,6 +33,7 @@ type decider struct {
 
 	memory    *memory.View[model.View] // nil if decisions read the tables
 	inFlight  []*inflight.Partition    // nil in the same case
+	indexes   *index.Cache
 	omissions deploy.Omissions
 	sources   txcontext.View[source]
 	runs      txcontext.Options
@@ -58,6 +60,7 @@ func newDecider(e *environment, o *Options, decoder *project.Decoder, t *tables,
 
 func (d *decider) openMemory(o *Options) (err error) {
 	bytes, _ := o.memoryShares(d.program)
+	d.indexes = index.NewCache()
 	d.omissions = deploy.Omissions{Metadata: d.tables.metadata, Tables: d.tables}
 	d.memory, err = memory.New(applier.FromClient(d.log), d.tables.Store, memory.Options{
 		Changes: d.memoryChanges, Locks: d.letterLocks, Kinds: d.program.Names(), BytesMax: bytes, Busy: d.usedPartitions(), Logger: d.logger.Logger,
@@ -90,7 +93,7 @@ func (d *decider) memoryChanges(c waltz.Committed) ([]memory.Change, error) {
 		}
 		return nil, err
 	}
-	return d.decoder.MemoryChanges(t), nil
+	return d.decoder.IndexChanges(d.decoder.MemoryChanges(t), d.indexes, t), nil
 }
 
 // errUnknownChanges tells the memory that only the tables know what a transaction has done.

@@ -41,6 +41,9 @@ func (d *Decision) Put(value any) error {
 	if err == nil {
 		err = d.changeRows(p)
 	}
+	if err == nil {
+		err = d.moveEntries(p)
+	}
 	if err != nil {
 		k.LogMistake(d.by.logger, err)
 		return d.fail(err)
@@ -88,7 +91,7 @@ func (d *Decision) changeRows(p *model.Put) (err error) {
 		if err := d.place(&w.Use); err != nil {
 			return err
 		}
-		places[i], p.Rows = len(p.Rows), append(p.Rows, model.ChangedRow{Use: w.Use})
+		places[i], p.Rows = len(p.Rows), append(p.Rows, model.ChangedRow{Use: w.Use, Before: model.Unread})
 		if w.Needs != model.NeedsNothing {
 			needed = append(needed, i)
 		} else if err := d.source.blocked(w.Use); err != nil {
@@ -102,9 +105,11 @@ func (d *Decision) changeRows(p *model.Put) (err error) {
 		}
 	}
 	for _, i := range needed {
-		if p.Rows[places[i]].After, err = d.readRow(&writes[i].Use); err != nil {
+		r := &p.Rows[places[i]]
+		if r.Before, err = d.readRow(&writes[i].Use); err != nil {
 			return err
 		}
+		r.After = r.Before
 	}
 	_, sandboxed := d.source.(*sandboxSource)
 	var before map[model.RowID]rowtype.Row
@@ -131,17 +136,19 @@ func (d *Decision) changeRows(p *model.Put) (err error) {
 }
 
 // build puts the transaction into b, and returns what it changes. It takes a lock for read if the decision has
-// read the row, for append if the transaction changes it, and for write if both are true.
+// read the row or the value of an index, for append if the transaction changes it, and for write if both are true.
 func (d *Decision) build(b *txcontext.Builder) ([]inflight.Change, error) {
 	p := d.put
 	if p == nil {
 		return nil, txcontext.ErrNothingPut
 	}
-	changes := d.entityChanges(make([]inflight.Change, 0, len(p.Rows)+len(p.Entities)))
+	changes := d.entityChanges(make([]inflight.Change, 0, len(p.Rows)+len(p.Entities)+len(p.Moves)))
 	for i := range p.Rows {
 		r := &p.Rows[i]
 		changes = append(changes, inflight.Change{Row: inFlightRow(&r.Use), Known: true, Value: r.After, Bytes: len(r.After) + len(r.Key)})
 	}
+	subjects := len(changes)
+	changes = d.valueChanges(changes)
 	locks := make([]waltz.LockID, 0, 16)
 	for i := range changes {
 		c := &changes[i]
@@ -162,12 +169,16 @@ func (d *Decision) build(b *txcontext.Builder) ([]inflight.Change, error) {
 		}
 	}
 	rows := len(locks)
-	signature, needed := d.signed(locks[:0], changes)
+	signature, needed := d.signed(locks[:0], changes[:subjects])
 	if p.Kind.Write == nil { // with own SQL, the signature must not take away locks that a program has always had
 		needed = min(1, len(d.fingerprint))
 	}
 	if rows+needed > d.by.locksMax {
-		return nil, fmt.Errorf("%w: it uses %d rows, and there is room for %d", waltz.ErrTooManyLocks, rows, d.by.locksMax-needed)
+		what := "rows"
+		if len(p.Moves) > 0 {
+			what = "rows and values of indexes"
+		}
+		return nil, fmt.Errorf("%w: it uses %d %s, and there is room for %d", waltz.ErrTooManyLocks, rows, what, d.by.locksMax-needed)
 	}
 	switch room := d.by.locksMax - rows; {
 	case room > needed:

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/project"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
@@ -41,7 +42,7 @@ const defaultLocksMax = 256
 func NewSandbox(all ...Event) *Sandbox {
 	b := &Sandbox{Now: time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC)}
 	b.done = map[string]sandboxRequest{}
-	b.state = sandboxSource{rows: map[model.RowID]rowtype.Row{}, entities: map[string]any{}}
+	b.state = sandboxSource{rows: map[model.RowID]rowtype.Row{}, entries: index.Set{}, entities: map[string]any{}}
 	e := &environment{
 		program: new(model.Program), partitioner: model.Partitioner{Count: 1},
 		logger: warnings.New(slog.New(slog.DiscardHandler)), now: func() time.Time { return b.Now },
@@ -93,6 +94,9 @@ func (b *Sandbox) decide(ctx context.Context, c *call) (transaction any, _ error
 	}
 	for _, r := range d.put.Rows {
 		b.state.rows[r.ID()] = r.After
+	}
+	for i := range d.put.Moves {
+		b.state.entries.Move(&d.put.Moves[i])
 	}
 	b.committed(d.put)
 	return d.put.Value, nil

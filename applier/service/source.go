@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/waltz-log/waltz/applier/memory"
+	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/project"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
@@ -20,6 +21,10 @@ type source interface {
 	read(ctx context.Context, by *decider, u model.Use) (any, error)
 	// prefetch says that a row will be read, so that several are loaded together.
 	prefetch(u model.Use)
+	// members returns the source of the rows that have a value of an index.
+	members(ctx context.Context, by *decider, value *model.Use) (index.Source, error)
+	// prefetchValue is like prefetch, for such a value.
+	prefetchValue(by *decider, value *model.Use)
 	// blocked returns an error if a dead letter blocks a row whose committed value is not read.
 	blocked(u model.Use) error
 	// position returns the last transaction that the values have.
@@ -81,6 +86,10 @@ func (m memorySource) readUncached(ctx context.Context, by *decider, u model.Use
 	return value, err
 }
 
+func (m memorySource) prefetchValue(by *decider, value *model.Use) {
+	by.indexes.Prefetch(m.reads, value)
+}
+
 func (m memorySource) prefetch(u model.Use) { u.Of.Table.Memory.Ask(m.reads, u.Key) }
 func (m memorySource) position() waltz.ID   { return m.reads.Position() }
 func (m memorySource) moved() bool          { return m.reads.Moved() }
@@ -127,6 +136,7 @@ func (t *tableSource) read(ctx context.Context, _ *decider, u model.Use) (any, e
 type sandboxSource struct {
 	fixed
 	rows     map[model.RowID]rowtype.Row
+	entries  index.Set
 	entities map[string]any
 }
 
@@ -139,6 +149,8 @@ func (s *sandboxSource) read(_ context.Context, _ *decider, u model.Use) (any, e
 
 // fixed completes a source that does not change while it is read, and has no dead letters.
 type fixed struct{ at waltz.ID }
+
+func (fixed) prefetchValue(*decider, *model.Use) {}
 
 func (fixed) prefetch(model.Use)      {}
 func (fixed) blocked(model.Use) error { return nil }

@@ -13,8 +13,8 @@ type Source interface {
 	// Entries returns the first entries of a span, in its direction. They may be older than the rows.
 	// The caller owns them. more says that others may follow; then there is at least one.
 	Entries(ctx context.Context, s Span, limit int) (entries []Stored, more bool, _ error)
-	// Recent returns the last write of each row whose entry may have changed since.
-	Recent() map[string]*model.Write
+	// Recent returns the last write of each row whose entry may have changed since. The caller owns it.
+	Recent() map[string]Written
 	// Rows returns the rows with some keys, in that order.
 	Rows(ctx context.Context, keys []string) ([]rowtype.Row, error)
 }
@@ -63,7 +63,10 @@ func List(ctx context.Context, from Source, q *Query) (Result, error) {
 			span = span.After(chunk[len(chunk)-1].Position)
 			within = firstIn(span, recent)
 		}
-		chunk = slices.DeleteFunc(chunk, func(s Stored) bool { return s.Index != q.Value.Of.Index.ID || written[s.Key] != nil })
+		chunk = slices.DeleteFunc(chunk, func(s Stored) bool {
+			_, outdated := written[s.Key]
+			return outdated || s.Index != q.Value.Of.Index.ID
+		})
 		chunk = append(chunk, recent[:within]...)
 		recent = recent[within:]
 		span.sort(chunk)
@@ -91,7 +94,7 @@ func (q *Query) room(r *Result) int {
 }
 
 // resolve returns the entries that recently written rows have in the span, in its direction.
-func (q *Query) resolve(ctx context.Context, from Source, written map[string]*model.Write) (entries []Stored, _ error) {
+func (q *Query) resolve(ctx context.Context, from Source, written map[string]Written) (entries []Stored, _ error) {
 	add := func(key string, row rowtype.Row) {
 		if position, is := q.position(key, row); is && q.Span.has(position) {
 			entries = append(entries, Stored{Position: position, Key: key})
@@ -99,13 +102,9 @@ func (q *Query) resolve(ctx context.Context, from Source, written map[string]*mo
 	}
 	var unknown []string
 	for key, w := range written {
-		row, known := w.Result()
-		switch {
-		case known:
-			add(key, row)
-		case q.Value.Of.Index.ByKey: // a row that was changed exists
-			add(key, model.Unread)
-		default:
+		if ix := q.Value.Of.Index; w.tells(ix) {
+			add(key, w.of(ix))
+		} else {
 			unknown = append(unknown, key)
 		}
 	}

@@ -41,7 +41,7 @@ func (s setSource) Entries(_ context.Context, span Span, limit int) ([]Stored, b
 	return entries, more, nil
 }
 
-func (setSource) Recent() map[string]*model.Write { return nil }
+func (setSource) Recent() map[string]Written { return nil }
 
 func (s setSource) Rows(_ context.Context, keys []string) ([]rowtype.Row, error) {
 	rows := make([]rowtype.Row, len(keys))

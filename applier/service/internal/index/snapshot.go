@@ -24,10 +24,13 @@ func (s Snapshot) Entries(ctx context.Context, span Span, limit int) ([]Stored, 
 }
 
 // Recent implements [Source].
-func (Snapshot) Recent() map[string]*model.Write { return nil }
+func (Snapshot) Recent() map[string]Written { return nil }
 
 // Rows implements [Source].
 func (s Snapshot) Rows(ctx context.Context, keys []string) ([]rowtype.Row, error) {
+	if len(keys) == 0 {
+		return nil, nil
+	}
 	distinct := slices.Compact(slices.Sorted(slices.Values(keys))) // a row may have a superfluous entry
 	found, err := s.Load(ctx, s.View, s.Table, distinct)
 	rows := make([]rowtype.Row, len(keys))

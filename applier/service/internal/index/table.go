@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -101,6 +102,9 @@ func load(ctx context.Context, v model.View, spans []Span, limit int) (map[uint6
 	ranges := make([]sqltable.Range, len(spans))
 	for i, s := range spans {
 		ranges[i] = sqltable.Range{From: entryKey(s.Hash, s.From), Before: entryKey(s.Hash, s.Before)}
+		if s.Before == end && s.Hash < math.MaxUint64 { // the same, and shorter
+			ranges[i].Before = entryKey(s.Hash+1, "")
+		}
 	}
 	found := make(map[uint64][]Stored, len(spans))
 	err := Table(v.Dialect).LoadRanges(ctx, v.Conn(), ranges, spans[0].Descending, limit, func(cells []schema.Value) error {

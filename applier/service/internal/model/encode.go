@@ -18,7 +18,8 @@ type Put struct {
 	*Parsed // as it reads back
 	Data    []byte
 	Rows    []ChangedRow
-	Reads   int // how many reads the decision had made
+	Moves   []Move // of these rows, in the indexes that have them before or after
+	Reads   int    // how many reads the decision had made
 
 	restored any      // Value, with the fields that its encoding has dropped
 	dropped  []string // these fields
@@ -27,7 +28,7 @@ type Put struct {
 // ChangedRow is a row as the transaction leaves it.
 type ChangedRow struct {
 	Use
-	After rowtype.Row
+	Before, After rowtype.Row // Before is Unread if the transaction does not depend on it
 }
 
 // checkType returns an error if values of the kind's type lose data in the log, and warns if they

@@ -51,6 +51,14 @@ type Transaction struct {
 	// Superseded says that a later release with the same tables has committed it, which may apply it in
 	// another way.
 	Superseded bool
+	Own        bool // a version of this service has appended it
+	// Indexed reports whether the terms under which it was committed had an index. nil stands for all.
+	Indexed func(*Index) bool
+}
+
+// MustLock reports whether the transaction's writer had to take the locks of an index.
+func (t *Transaction) MustLock(ix *Index) bool {
+	return !t.Kind.Unlocked && (t.Indexed == nil || t.Indexed(ix))
 }
 
 // Position is the row of a partition's high-water mark.

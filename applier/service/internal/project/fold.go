@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
 	"github.com/waltz-log/waltz/internal/schema"
@@ -20,9 +21,10 @@ type fold struct {
 
 type foldedRow struct {
 	model.RowID
-	row    rowtype.Row
-	absent bool // the database is known not to have it
-	read   bool // from the database, or from the cache
+	row    rowtype.Row // model.Unread until it is known
+	stored rowtype.Row // as the database has it, or model.Unread
+	absent bool        // the database is known not to have it
+	read   bool        // from the database, or from the cache
 	dirty  bool
 }
 
@@ -46,7 +48,10 @@ func (f *fold) load(ctx context.Context, batch []*model.Transaction, cached *cac
 			}
 			row, known := cached.get(w.ID())
 			needs := w.Needs != model.NeedsNothing
-			f.all = append(f.all, foldedRow{RowID: w.ID(), row: row, absent: known && row == rowtype.Missing, read: known || needs})
+			if !known {
+				row = model.Unread
+			}
+			f.all = append(f.all, foldedRow{RowID: w.ID(), row: row, stored: row, absent: known && row == rowtype.Missing, read: known || needs})
 			f.rows[w.ID()] = &f.all[len(f.all)-1]
 			if needs && !known {
 				needed[w.Of] = append(needed[w.Of], w.Key)
@@ -61,6 +66,7 @@ func (f *fold) load(ctx context.Context, batch []*model.Transaction, cached *cac
 		for _, key := range keys {
 			r := f.rows[model.RowID{Of: of, Key: key}]
 			r.row = rows[key]
+			r.stored = r.row
 			r.absent = r.row == rowtype.Missing
 		}
 	}
@@ -72,6 +78,7 @@ func (f *fold) change(t *model.Transaction) (err error) {
 	if t.Failed != nil {
 		return t.Failed
 	}
+	before := f.rowsToCheck(t)
 	for i := range t.Writes {
 		w := &t.Writes[i]
 		r := f.rows[w.ID()]
@@ -86,11 +93,12 @@ func (f *fold) change(t *model.Transaction) (err error) {
 			f.dirty = append(f.dirty, r)
 		}
 	}
-	return nil
+	return f.checkIndexLocks(t, before)
 }
 
-// flush writes the rows that have changed, table by table.
+// flush writes the rows that have changed, table by table, and then their entries in indexes.
 func (f *fold) flush(ctx context.Context) error {
+	var entries index.Changes
 	for len(f.dirty) > 0 {
 		t := f.dirty[0].Of.Table
 		others := f.dirty[:0]
@@ -111,6 +119,8 @@ func (f *fold) flush(ctx context.Context) error {
 			default:
 				changes.upserts = append(changes.upserts, cells[from:])
 			}
+			r.moveEntries(&entries)
+			r.stored = r.row
 			r.dirty = false
 			r.absent = r.row == rowtype.Missing
 		}
@@ -119,5 +129,5 @@ func (f *fold) flush(ctx context.Context) error {
 			return fmt.Errorf("write the table %s: %w", t.Name, err)
 		}
 	}
-	return nil
+	return entries.Write(ctx, f.tx)
 }

@@ -1,0 +1,78 @@
+package service
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/index"
+	"github.com/waltz-log/waltz/applier/service/internal/inflight"
+	"github.com/waltz-log/waltz/applier/service/internal/model"
+)
+
+// ErrDuplicate is in the error of a decision that was declined because two rows would have the same
+// value in a [Unique] index.
+var ErrDuplicate = errors.New("is taken already")
+
+// moveEntries computes what a transaction does to the indexes of its rows, and checks the unique ones.
+func (d *Decision) moveEntries(p *model.Put) error {
+	for i := range p.Rows {
+		r := &p.Rows[i]
+		for _, ix := range r.Of.Table.Lookups {
+			m, err := ix.Move(r.Key, r.Before, r.After)
+			if err != nil {
+				return err
+			}
+			if m.To.Member() && m.To.Home != r.Home {
+				return fmt.Errorf("%s, but %s: the PartitionBy of an index must give the partition key of the row", r.Where(), m.To.Where())
+			}
+			if m.From.Member() || m.To.Member() {
+				p.Moves = append(p.Moves, m)
+			}
+		}
+	}
+	for i := range p.Moves {
+		if m := &p.Moves[i]; m.Claims() {
+			if err := d.by.awaitIndex(d.ctx, m.Index); err != nil {
+				return err
+			}
+			d.source.prefetchValue(d.by, &m.To.Use)
+		}
+	}
+	for i := range p.Moves {
+		if m := &p.Moves[i]; m.Claims() {
+			if err := d.claim(p, m); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// claim declines the decision if another row has a unique value when the transaction is applied.
+func (d *Decision) claim(p *model.Put, m *model.Move) error {
+	q := index.Whole(&m.To.Use)
+	holders, err := d.listAfter(p, &q)
+	if err != nil {
+		return err
+	}
+	if len(holders.Members) > 1 {
+		return Decline(fmt.Errorf("%s %w", &m.To.Use, ErrDuplicate))
+	}
+	return nil
+}
+
+// valueChanges adds the values of indexes whose locks the transaction takes. Nobody can read their members
+// while it is in flight: an append lock does not tell whether others have changed them, too.
+func (d *Decision) valueChanges(all []inflight.Change) []inflight.Change {
+	first := len(all)
+	for i := range d.put.Moves {
+		for _, u := range d.put.Moves[i].Locked(make([]model.Use, 0, 2)) {
+			row := inFlightRow(&u)
+			if !slices.ContainsFunc(all[first:], func(c inflight.Change) bool { return c.Row == row }) {
+				all = append(all, inflight.Change{Row: row, Bytes: len(u.Key)})
+			}
+		}
+	}
+	return all
+}

@@ -1,0 +1,147 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/waltz-log/waltz/applier/service/internal/index"
+	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/project"
+	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
+	"github.com/waltz-log/waltz/applier/service/internal/store"
+	"github.com/waltz-log/waltz/txcontext"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// list makes the decision depend on a value of an index, and answers a query for its members. The
+// value's lock stands for all of them, so a transaction in flight that takes it makes the decision wait.
+func (d *Decision) list(q *index.Query) (index.Result, error) { return d.listAfter(d.answer.put, q) }
+
+// listAfter is like list, and has the rows as the decision's transaction leaves them, unless that is nil.
+func (d *Decision) listAfter(p *model.Put, q *index.Query) (index.Result, error) {
+	u := &q.Value
+	err := d.by.program.CheckTable(u.Of.Table)
+	if err == nil {
+		err = d.place(u)
+	}
+	if err == nil {
+		err = d.by.awaitIndex(d.ctx, u.Of.Index)
+	}
+	if err == nil && d.readAt(u) < 0 {
+		d.reads = append(d.reads, model.Read{Use: *u})
+		if d.ticket != nil {
+			_, _, err = d.ticket.Read(inFlightRow(u), false)
+		}
+	}
+	var members index.Source
+	if err == nil {
+		members, err = d.source.members(d.ctx, d.by, u)
+	}
+	if err != nil {
+		return index.Result{}, d.fail(err)
+	}
+	if p != nil {
+		members = index.After(members, u.Of.Table, p.Rows)
+	}
+	r, err := index.List(d.ctx, members, q)
+	if err != nil {
+		return r, d.fail(err)
+	}
+	return r, nil
+}
+
+// awaitIndex waits until an index has all entries, and nobody changes its table without its locks.
+func (d *decider) awaitIndex(context.Context, *model.Index) error { return nil }
+
+func (d *decider) listFrom(ctx context.Context, from source, q *index.Query) (index.Result, error) {
+	members, err := from.members(ctx, d, &q.Value)
+	if err != nil {
+		return index.Result{}, err
+	}
+	return index.List(ctx, members, q)
+}
+
+// getList answers a query outside of decisions, with the effects of everything that is committed.
+func (d *decider) getList(ctx context.Context, q *index.Query) (r index.Result, err error) {
+	if err := d.program.CheckTable(q.Value.Of.Table); err != nil {
+		return r, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, d.requestMax)
+	defer cancel()
+	if err = d.awaitIndex(ctx, q.Value.Of.Index); err == nil {
+		r, err = d.listCurrent(ctx, q)
+	}
+	if _, blocked := errors.AsType[*txcontext.IncompleteError](err); err != nil && !blocked {
+		err = fmt.Errorf("read %s: %w", &q.Value, err)
+	}
+	return r, err
+}
+
+// listCurrent reads a group from the tables, so that long lists don't push the rows of decisions out of
+// the memory. The memory is quicker for one row, and it knows what dead letters change.
+func (d *decider) listCurrent(ctx context.Context, q *index.Query) (r index.Result, _ error) {
+	p := d.partitioner.Of(&q.Value)
+	end, err := d.log.HighWaterMark(ctx, p)
+	if err != nil {
+		return r, err
+	}
+	if d.memory == nil || !q.Value.Of.Index.Unique {
+		err = d.tables.CompleteAt(ctx, p, end, func(ctx context.Context, v model.View) error {
+			r, err = d.listFrom(ctx, &tableSource{view: v}, q)
+			return err
+		})
+		if _, blocked := errors.AsType[*txcontext.IncompleteError](err); !blocked || d.memory == nil {
+			return r, err
+		}
+	}
+	if err := d.memory.WaitFor(ctx, p, end); err != nil {
+		return r, err
+	}
+	err = d.sources.Snapshot(ctx, p, "", func(ctx context.Context, from source, _ txcontext.State) error {
+		r, err = d.listFrom(ctx, from, q)
+		return err
+	})
+	return r, err
+}
+
+func (t *tableSource) members(_ context.Context, _ *decider, value *model.Use) (index.Source, error) {
+	return index.Snapshot{View: t.view, Table: value.Of.Table, Load: project.LoadRows}, nil
+}
+
+func (s *sandboxSource) members(_ context.Context, _ *decider, value *model.Use) (index.Source, error) {
+	return s.entries.Source(value.Of.Table, s.rows), nil
+}
+
+func (m memorySource) members(ctx context.Context, by *decider, value *model.Use) (index.Source, error) {
+	return by.indexes.Source(ctx, m.reads, indexBackend{m, by, value.Of.Table, by.partitioner.Of(value)}, value)
+}
+
+// indexBackend implements index.Backend.
+type indexBackend struct {
+	from      memorySource
+	by        *decider
+	table     *model.Table
+	partition waltz.Partition
+}
+
+func (b indexBackend) SnapshotAt(ctx context.Context, id waltz.ID, read store.Reader) error {
+	return b.by.tables.SnapshotAt(ctx, b.partition, id, read)
+}
+
+func (b indexBackend) WaitFor(ctx context.Context, id waltz.ID) error {
+	return b.by.memory.WaitFor(ctx, b.partition, id)
+}
+
+func (b indexBackend) Rows(ctx context.Context, keys []string) (rows []rowtype.Row, err error) {
+	if len(keys) > 1 {
+		b.table.Memory.Ask(b.from.reads, keys...)
+	}
+	rows = make([]rowtype.Row, len(keys))
+	for i, key := range keys {
+		if rows[i], err = b.table.Memory.Get(ctx, b.from.reads, key); err != nil {
+			return nil, err
+		}
+	}
+	return rows, nil
+}

@@ -187,7 +187,9 @@ func TestAnswersAreOfOneMoment(t *testing.T) {
 	at := onSQLite(t, 1)
 	instances := []*running{at.start(bank...), at.start(bank...)}
 	instances[0].put(funded{"a", 500}, funded{"b", 500})
-	sum := func(d *service.Decision) int32 { return rowOf(d, wallets, "a").Balance + rowOf(d, wallets, "b").Balance }
+	sum := func(d *service.Decision) int32 {
+		return rowOf(d, wallets, "a").Balance + rowOf(d, wallets, "b").Balance
+	}
 	var all sync.WaitGroup
 	for i := range 6 {
 		all.Go(func() {

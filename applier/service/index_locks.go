@@ -33,7 +33,7 @@ func (d *Decision) moveEntries(p *model.Put) error {
 	}
 	for i := range p.Moves {
 		if m := &p.Moves[i]; m.Claims() {
-			if err := d.by.awaitIndex(d.ctx, m.Index); err != nil {
+			if err := d.by.awaitIndexes(d.ctx); err != nil {
 				return err
 			}
 			d.source.prefetchValue(d.by, &m.To.Use)

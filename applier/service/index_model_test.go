@@ -44,11 +44,11 @@ type (
 )
 
 var (
-	books   = service.NewTable[bookKey, book]("books")
-	byCode  = service.NewUnique(books, "code", func(_ bookKey, b book) (string, bool) { return strings.ToLower(b.Code), b.Code != "" })
-	onShelf = service.NewGroup(books, "shelf", func(_ bookKey, b book) (string, bool) { return b.Shelf, b.Shelf != "" })
-	onFloor = service.NewKeyGroup(books, "floor", func(k bookKey) int { return k.Floor })
-	byYear  = service.NewSortedGroup(books, "year", func(_ bookKey, b book) (string, bookOrder, bool) {
+	volumes = service.NewTable[bookKey, book]("books")
+	byCode  = service.NewUnique(volumes, "code", func(_ bookKey, b book) (string, bool) { return strings.ToLower(b.Code), b.Code != "" })
+	onShelf = service.NewGroup(volumes, "shelf", func(_ bookKey, b book) (string, bool) { return b.Shelf, b.Shelf != "" })
+	onFloor = service.NewKeyGroup(volumes, "floor", func(k bookKey) int { return k.Floor })
+	byYear  = service.NewSortedGroup(volumes, "year", func(_ bookKey, b book) (string, bookOrder, bool) {
 		return b.Shelf, bookOrder{b.Year, b.Title}, b.Shelf != ""
 	})
 
@@ -58,7 +58,7 @@ var (
 
 	onShelved = service.Apply("shelved", func(w *service.Writes, s shelved) {
 		for _, c := range s.Changes {
-			for _, table := range []*service.Table[bookKey, book]{books, copies} {
+			for _, table := range []*service.Table[bookKey, book]{volumes, copies} {
 				switch c.How {
 				case "put":
 					table.Put(w, c.Key, c.To)
@@ -69,7 +69,7 @@ var (
 				}
 			}
 		}
-	}, books, copies)
+	}, volumes, copies)
 )
 
 func (c bookChange) apply(b *book) {
@@ -81,11 +81,11 @@ func (c bookChange) apply(b *book) {
 	}
 }
 
-// library is a model of the tables that has no index.
-type library map[bookKey]book
+// bookModel is a model of the tables that has no index.
+type bookModel map[bookKey]book
 
-// after returns the library after a transaction, and whether its codes are unique.
-func (l library) after(s shelved) (_ library, unique bool) {
+// after returns the model after a transaction, and whether its codes are unique.
+func (l bookModel) after(s shelved) (_ bookModel, unique bool) {
 	next := maps.Clone(l)
 	for _, c := range s.Changes {
 		b := next[c.Key]
@@ -118,7 +118,7 @@ func compareOrders(a, b bookOrder) int {
 }
 
 // listed returns what a list must have.
-func listed[O any](l library, r service.Range[O], has func(bookEntry) bool, order func(bookEntry) O, compare func(a, b O) int) []bookEntry {
+func listed[O any](l bookModel, r service.Range[O], has func(bookEntry) bool, order func(bookEntry) O, compare func(a, b O) int) []bookEntry {
 	all := []bookEntry{}
 	for k, b := range l {
 		e := bookEntry{Key: k, Row: b}
@@ -199,7 +199,7 @@ func requirePages[V, O any](t *testing.T, l librarian, outside bool, g *service.
 	}
 }
 
-func (l librarian) requireLookup(t *testing.T, r *rand.Rand, model library) {
+func (l librarian) requireLookup(t *testing.T, r *rand.Rand, model bookModel) {
 	shelf := cmp.Or(drawShelf(r), "none")
 	floor := drawKey(r).Floor
 	ofShelf := func(e bookEntry) bool { return e.Row.Shelf == shelf }
@@ -229,9 +229,9 @@ func (l librarian) requireLookup(t *testing.T, r *rand.Rand, model library) {
 	}
 }
 
-func (l librarian) work(t *testing.T, seed uint64, steps int) library {
+func (l librarian) work(t *testing.T, seed uint64, steps int) bookModel {
 	r := rand.New(rand.NewPCG(seed, 0))
-	model := library{}
+	model := bookModel{}
 	for step := range steps {
 		s := drawShelved(r, 1+r.IntN(3), true)
 		if step < 8 {

@@ -26,7 +26,7 @@ func (d *Decision) listAfter(p *model.Put, q *index.Query) (index.Result, error)
 		err = d.place(u)
 	}
 	if err == nil {
-		err = d.by.awaitIndex(d.ctx, u.Of.Index)
+		err = d.by.awaitIndexes(d.ctx)
 	}
 	if err == nil && d.readAt(u) < 0 {
 		d.reads = append(d.reads, model.Read{Use: *u})
@@ -51,8 +51,13 @@ func (d *Decision) listAfter(p *model.Put, q *index.Query) (index.Result, error)
 	return r, nil
 }
 
-// awaitIndex waits until an index has all entries, and nobody changes its table without its locks.
-func (d *decider) awaitIndex(context.Context, *model.Index) error { return nil }
+// awaitIndexes waits until the indexes have all entries, and nobody changes their tables without their locks.
+func (d *decider) awaitIndexes(ctx context.Context) error {
+	if d.tables == nil { // a sandbox
+		return nil
+	}
+	return d.tables.AwaitIndexes(ctx)
+}
 
 func (d *decider) listFrom(ctx context.Context, from source, q *index.Query) (index.Result, error) {
 	members, err := from.members(ctx, d, &q.Value)
@@ -69,7 +74,7 @@ func (d *decider) getList(ctx context.Context, q *index.Query) (r index.Result, 
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.requestMax)
 	defer cancel()
-	if err = d.awaitIndex(ctx, q.Value.Of.Index); err == nil {
+	if err = d.awaitIndexes(ctx); err == nil {
 		r, err = d.listCurrent(ctx, q)
 	}
 	if _, blocked := errors.AsType[*txcontext.IncompleteError](err); err != nil && !blocked {

@@ -55,7 +55,7 @@ func TestAListHasNoPhantoms(t *testing.T) {
 			s := onSQLite(t, 1)
 			reader, other := s.start(onShelved, onFunded), s.start(onShelved, onFunded)
 			other.put(changing(1, "put", book{Shelf: "a"}), changing(2, "put", book{Shelf: "b"}))
-			_, err := books.Get(t.Context(), reader.Service, bookKey{Number: 2}) // the reader has caught up
+			_, err := volumes.Get(t.Context(), reader.Service, bookKey{Number: 2}) // the reader has caught up
 			require.NoError(t, err)
 			executions := 0
 			require.NoError(t, reader.do(counted(&executions, func() { other.put(c.change) })))

@@ -5,7 +5,7 @@
 //
 // One SQL table has the entries of all indexes of a service. Its key is
 //
-//	the hash of the value's lock (8 bytes, big-endian) │ what the group sorts by │ the row's key
+//	the hash of the value's lock (8 bytes, big-endian) │ what the group sorts by │ the row's key │ the index's ID
 //
 // Go computes these bytes, so each database sorts alike, and any function can be indexed. A batch
 // writes them in the SQL transaction that writes its rows.

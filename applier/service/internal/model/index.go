@@ -1,6 +1,7 @@
 package model
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"reflect"
@@ -144,7 +145,9 @@ func (ix *Index) Entry(key string, row rowtype.Row) (e Entry, err error) {
 	if len(position) > OrderMax {
 		return Entry{}, Invalid(fmt.Errorf("the order of the index %s has more than %d bytes", ix, OrderMax))
 	}
-	e.Position = string(ix.Table.Rows.AppendSortedKey(position, key))
+	position = ix.Table.Rows.AppendSortedKey(position, key)
+	// Two services in one database may have tables with the same locks. The ID keeps their entries apart.
+	e.Position = string(binary.BigEndian.AppendUint32(position, uint32(ix.ID)))
 	return e, nil
 }
 

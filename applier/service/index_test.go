@@ -18,7 +18,7 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func changing(number int64, how string, to book) shelved {
+func oneBook(number int64, how string, to book) shelved {
 	return shelved{[]bookChange{{bookKey{Number: number}, how, to}}}
 }
 
@@ -42,19 +42,19 @@ func TestAListHasNoPhantoms(t *testing.T) {
 		change            shelved
 		executions, count int
 	}{
-		"insert":           {changing(3, "put", book{Shelf: "a"}), 2, 2},
-		"move in":          {changing(2, "move", book{Shelf: "a"}), 2, 2},
-		"move out":         {changing(1, "move", book{Shelf: "b"}), 2, 0},
-		"replace":          {changing(1, "put", book{}), 2, 0},
-		"delete":           {changing(1, "delete", book{}), 2, 0},
-		"change of a row":  {changing(1, "retitle", book{Title: "new"}), 2, 1},
-		"in another group": {changing(2, "delete", book{}), 1, 1},
+		"insert":           {oneBook(3, "put", book{Shelf: "a"}), 2, 2},
+		"move in":          {oneBook(2, "move", book{Shelf: "a"}), 2, 2},
+		"move out":         {oneBook(1, "move", book{Shelf: "b"}), 2, 0},
+		"replace":          {oneBook(1, "put", book{}), 2, 0},
+		"delete":           {oneBook(1, "delete", book{}), 2, 0},
+		"change of a row":  {oneBook(1, "retitle", book{Title: "new"}), 2, 1},
+		"in another group": {oneBook(2, "delete", book{}), 1, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := onSQLite(t, 1)
 			reader, other := s.start(onShelved, onFunded), s.start(onShelved, onFunded)
-			other.put(changing(1, "put", book{Shelf: "a"}), changing(2, "put", book{Shelf: "b"}))
+			other.put(oneBook(1, "put", book{Shelf: "a"}), oneBook(2, "put", book{Shelf: "b"}))
 			_, err := volumes.Get(t.Context(), reader.Service, bookKey{Number: 2}) // the reader has caught up
 			require.NoError(t, err)
 			executions := 0
@@ -69,10 +69,10 @@ func TestAListWaitsForAMemberInFlight(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1)
 		r := s.start(onShelved, onFunded)
-		r.put(changing(1, "put", book{Shelf: "a"}))
+		r.put(oneBook(1, "put", book{Shelf: "a"}))
 		s.log.Delay(100 * time.Millisecond)
 		var writer sync.WaitGroup
-		writer.Go(func() { require.NoError(t, r.tryPut(changing(2, "put", book{Shelf: "a"}))) })
+		writer.Go(func() { require.NoError(t, r.tryPut(oneBook(2, "put", book{Shelf: "a"}))) })
 		synctest.Wait()
 		executions := 0
 		require.NoError(t, r.do(counted(&executions, func() {})))
@@ -88,9 +88,9 @@ func TestWritersOfAGroupDontConflict(t *testing.T) {
 	one, other := s.start(onShelved), s.start(onShelved)
 	executions := 0
 	require.NoError(t, one.do(func(d *service.Decision) error {
-		err := d.Put(changing(1, "put", book{Shelf: "a"}))
+		err := d.Put(oneBook(1, "put", book{Shelf: "a"}))
 		if executions++; executions == 1 {
-			other.put(changing(2, "put", book{Shelf: "a"}))
+			other.put(oneBook(2, "put", book{Shelf: "a"}))
 		}
 		return err
 	}))
@@ -101,7 +101,7 @@ func TestWritersOfAGroupDontConflict(t *testing.T) {
 func (r *running) fill(count int64) {
 	var s shelved
 	for n := range count {
-		s.Changes = append(s.Changes, changing(n, "put", book{Shelf: "a"}).Changes...)
+		s.Changes = append(s.Changes, oneBook(n, "put", book{Shelf: "a"}).Changes...)
 		if len(s.Changes) == 100 || n == count-1 {
 			r.put(s)
 			s = shelved{}
@@ -122,7 +122,7 @@ func TestALongListIsOneLockAndOfOneMoment(t *testing.T) {
 		first, _, _ := onShelf.First(d, "a", service.Range[bookKey]{})
 		if !moved {
 			moved = true
-			r.put(shelved{append(changing(0, "delete", book{}).Changes, changing(599, "delete", book{}).Changes...)})
+			r.put(shelved{append(oneBook(0, "delete", book{}).Changes, oneBook(599, "delete", book{}).Changes...)})
 		}
 		page, err := onShelf.List(d, "a", service.Range[bookKey]{From: &bookKey{Number: 599}})
 		if err == nil {
@@ -137,7 +137,7 @@ func TestAUniqueValueIsTakenOnce(t *testing.T) {
 	onEachSystem(t, 1, func(t *testing.T, s site) {
 		instances := []*running{s.start(onShelved), s.start(onShelved)}
 		require.Equal(t, 3, race(t, instances, 24, func(d *service.Decision, i int) error {
-			return d.Put(changing(int64(i), "put", book{Code: []string{"a", "A", "b", "B", "a "}[i%5]}))
+			return d.Put(oneBook(int64(i), "put", book{Code: []string{"a", "A", "b", "B", "a "}[i%5]}))
 		}))
 		r := instances[0]
 		a, err := byCode.Get(t.Context(), r.Service, "a")
@@ -145,7 +145,7 @@ func TestAUniqueValueIsTakenOnce(t *testing.T) {
 		b, err := byCode.Get(t.Context(), instances[1].Service, "b")
 		require.NoError(t, err)
 
-		err = r.tryPut(changing(a.Key.Number, "retitle", book{Code: "B"}))
+		err = r.tryPut(oneBook(a.Key.Number, "retitle", book{Code: "B"}))
 		require.ErrorIs(t, err, service.ErrDuplicate)
 		require.ErrorContains(t, err, `books.code "b" is taken already`)
 		r.put(shelved{[]bookChange{{a.Key, "retitle", book{Code: "b"}}, {b.Key, "retitle", book{Code: "a"}}}})
@@ -153,7 +153,7 @@ func TestAUniqueValueIsTakenOnce(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, a.Key, swapped.Key)
 
-		r.put(changing(a.Key.Number, "delete", book{}))
+		r.put(oneBook(a.Key.Number, "delete", book{}))
 		_, err = byCode.Get(t.Context(), instances[1].Service, "b")
 		require.Equal(t, service.CodeNotFound, r.CodeOf(err))
 	})
@@ -166,15 +166,15 @@ func TestTheReaderOfAUniqueValueDecidesAgain(t *testing.T) {
 		change shelved
 		want   string
 	}{
-		"it is taken":     {"y", changing(2, "put", book{Code: "y", Title: "second"}), "second"},
-		"it is given up":  {"x", changing(1, "retitle", book{Code: "z", Title: "first"}), "nobody"},
-		"its row changes": {"x", changing(1, "retitle", book{Code: "x", Title: "new"}), "new"},
+		"it is taken":     {"y", oneBook(2, "put", book{Code: "y", Title: "second"}), "second"},
+		"it is given up":  {"x", oneBook(1, "retitle", book{Code: "z", Title: "first"}), "nobody"},
+		"its row changes": {"x", oneBook(1, "retitle", book{Code: "x", Title: "new"}), "new"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := onSQLite(t, 1)
 			reader, other := s.start(onShelved, onFunded), s.start(onShelved, onFunded)
-			reader.put(changing(1, "put", book{Code: "x", Title: "first"}))
+			reader.put(oneBook(1, "put", book{Code: "x", Title: "first"}))
 			change := sync.OnceFunc(func() { other.put(c.change) })
 			require.NoError(t, reader.do(func(d *service.Decision) error {
 				e, _, err := byCode.Find(d, c.code)
@@ -247,7 +247,7 @@ func TestAnotherProgramMustTakeTheLocksOfIndexes(t *testing.T) {
 		settle()
 		letters := s.sql(`SELECT transaction_id FROM waltz_dead_letters WHERE state = 'dead' ORDER BY 1`)
 		require.Len(t, letters, 2)
-		require.Contains(t, r.logged(), `without the lock of tags.box \"a\"`)
+		require.Contains(t, r.logged(), "without the lock of the index tags.box")
 		for _, box := range []string{"a", "b"} {
 			_, err = r.box(box)
 			require.ErrorAs(t, err, new(*txcontext.IncompleteError), box)

@@ -65,7 +65,7 @@ func (f *fold) checkIndexLocks(t *model.Transaction, before map[model.RowID]rowt
 			}
 			for _, u := range m.Locked(nil) {
 				if !t.Committed.Took(u.Lock) {
-					return unlocked("it changes a row without the lock of an index", "it changes %s without the lock of %s: its writer must declare the same index, or take the lock %s with that value; if no decision depends on the index, declare the kind with AcceptUnlocked", &w.Use, &u, u.Of.LockName)
+					return unlocked("it changes a row without the lock of the index "+ix.String(), "it changes %s without the lock of %s: its writer must declare the same index, or take the lock %s with that value; if no decision depends on the index, declare the kind with AcceptUnlocked", &w.Use, &u, u.Of.LockName)
 				}
 			}
 		}

@@ -113,6 +113,12 @@ func (g *Group[K, R, V, O]) Get(ctx context.Context, s *Service, value V, r Rang
 	return g.page(found)
 }
 
+// In returns all rows of a group in a sandbox.
+func (g *Group[K, R, V, O]) In(b *Sandbox, value V) []Entry[K, R] {
+	page, _ := g.List(b.reader(), value, Range[O]{}) // a value that is invalid has no rows
+	return page.Entries
+}
+
 // Lock returns the lock of a group. A program that does not use this package takes it for append when it
 // adds, changes or removes a row of the group.
 func (g *Group[K, R, V, O]) Lock(value V) (waltz.LockID, error) { return g.of.lock(value) }

@@ -102,6 +102,11 @@ func (b *Sandbox) decide(ctx context.Context, c *call) (transaction any, _ error
 	return d.put.Value, nil
 }
 
+// reader returns a decision that only reads.
+func (b *Sandbox) reader() *Decision {
+	return &Decision{call: &call{by: b.decider}, ctx: context.Background(), source: &b.state}
+}
+
 // CodeOf is [Service.CodeOf].
 func (b *Sandbox) CodeOf(err error) Code { return b.decider.codeOf(err) }
 

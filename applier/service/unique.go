@@ -84,6 +84,12 @@ func (u *Unique[K, R, V]) Get(ctx context.Context, s *Service, value V) (e Entry
 	return u.holder(&use, r.Members)
 }
 
+// In returns the row of a sandbox that has a value.
+func (u *Unique[K, R, V]) In(b *Sandbox, value V) (e Entry[K, R], found bool) {
+	e, found, _ = u.Find(b.reader(), value) // a value that is invalid has no row
+	return e, found
+}
+
 // holder returns the only member of a value. Another program may have written a second one.
 func (u *Unique[K, R, V]) holder(value *model.Use, members []index.Member) (e Entry[K, R], _ error) {
 	if len(members) > 1 {

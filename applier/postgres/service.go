@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/waltz-log/waltz/applier"
@@ -114,6 +115,7 @@ func refusePooler(ctx context.Context, conn *pgx.Conn) error {
 
 // handled makes a service.SQL of a Tx or a Snapshot.
 type handled[H interface {
+	Exec(ctx context.Context, query string, args ...any) (pgconn.CommandTag, error)
 	Query(ctx context.Context, query string, args ...any) (pgx.Rows, error)
 	QueryRow(ctx context.Context, query string, args ...any) pgx.Row
 }] struct {
@@ -123,6 +125,12 @@ type handled[H interface {
 
 func (r handled[H]) Exec(ctx context.Context, query string, args ...any) error {
 	return r.exec(ctx, query, args...)
+}
+
+// Affected is like Exec, but waits for the answer, and returns the number of rows that were written.
+func (r handled[H]) Affected(ctx context.Context, query string, args ...any) (int64, error) {
+	tag, err := r.h.Exec(ctx, query, args...)
+	return tag.RowsAffected(), err
 }
 
 func (r handled[H]) QueryRow(ctx context.Context, query string, args ...any) service.Row {

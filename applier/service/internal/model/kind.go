@@ -40,6 +40,7 @@ type Declaration struct {
 	Ignoring  []string // fields, tables and entities that the kind skips on purpose
 	FromNowOn bool     // the tables don't need the transactions that have passed
 	Unlocked  bool     // transactions are applied even without the locks of their rows
+	Follows   bool     // another service appends them, in any partition; Unlocked is set, too
 }
 
 // Ignores reports whether the kind skips a field, a table or an entity on purpose.

@@ -18,6 +18,7 @@ type Program struct {
 	Ignored  map[waltz.Header]bool
 	Subjects map[waltz.LockName][]*Subject // an entity may be declared several times
 	Tables   []*Table
+	Followed map[*Table]bool // those of Tables that followed kinds change; Subjects lacks them
 	Reports  []*Report
 	Spread   bool     // something is placed outside of partition 0
 	Warnings []string // about the types
@@ -34,6 +35,7 @@ func NewProgram(all []Declaration) (*Program, error) {
 		ByHeader: map[waltz.Header]*Kind{},
 		Ignored:  map[waltz.Header]bool{},
 		Subjects: map[waltz.LockName][]*Subject{},
+		Followed: map[*Table]bool{},
 	}
 	var earlier []Declaration
 	for _, d := range all {
@@ -75,6 +77,9 @@ func (p *Program) add(d Declaration) error {
 	}
 	d = d.withoutLocalZone()
 	if other := p.ByType[d.Type]; other != nil {
+		if other.Header == d.Header && (other.Follows || d.Follows) {
+			return fmt.Errorf("the followed kind %q is declared twice: let one Follow change all its tables; for sums over the service's own kinds, declare a report", d.Name)
+		}
 		complete := other.Write != nil && other.Apply != nil
 		if other.Header != d.Header || (other.Write == nil) == (d.Write == nil) || complete {
 			return fmt.Errorf("%q and %q have the same Go type %s: give each a type of its own", other.Name, d.Name, d.Type)
@@ -103,7 +108,12 @@ func (p *Program) check(k *Kind) error {
 	p.Warnings = append(p.Warnings, warnings...)
 	p.Spread = p.Spread || len(k.Subjects) == 0
 	for _, s := range k.Subjects {
-		if err := p.addSubject(s); err != nil {
+		if k.Follows {
+			err = p.addFollowed(s.Table)
+		} else {
+			err = p.addSubject(s)
+		}
+		if err != nil {
 			return err
 		}
 	}
@@ -115,26 +125,41 @@ func (p *Program) addSubject(s *Subject) error {
 	if slices.Contains(twins, s) {
 		return nil
 	}
-	sharesLocks := len(twins) > 0 && (s.Table != nil || twins[0].Table != nil)
-	sharesName := s.Table != nil && slices.ContainsFunc(p.Tables, func(t *Table) bool { return t.Name == s.Table.Name })
-	if sharesLocks || sharesName {
-		return fmt.Errorf("%q is declared twice: declare each table once, and give tables and entities different names", s.Name())
+	if p.Followed[s.Table] {
+		return followedAndDecided(s.Table)
+	}
+	if len(twins) > 0 && (s.Table != nil || twins[0].Table != nil) {
+		return declaredTwice(s.Name())
 	}
 	if len(twins) > 0 && twins[0].Placement != s.Placement {
 		return fmt.Errorf("the entity %q is placed %s, and also %s: declare it once", s.LockName, twins[0].Placement, s.Placement)
 	}
 	if s.Table != nil {
-		if err := s.Table.Resolve(); err != nil {
+		if err := p.addTable(s.Table); err != nil {
 			return err
-		}
-		p.Tables = append(p.Tables, s.Table)
-		for _, text := range s.Table.Rows.Warnings {
-			p.Warnings = append(p.Warnings, fmt.Sprintf("table %s: %s", s.Table.Name, text))
 		}
 	}
 	p.Subjects[s.LockName] = append(twins, s)
 	p.Spread = p.Spread || s.Placement != Together
 	return nil
+}
+
+func (p *Program) addTable(t *Table) error {
+	if slices.ContainsFunc(p.Tables, func(other *Table) bool { return other.Name == t.Name }) {
+		return declaredTwice(t.Name)
+	}
+	if err := t.Resolve(); err != nil {
+		return err
+	}
+	p.Tables = append(p.Tables, t)
+	for _, text := range t.Rows.Warnings {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("table %s: %s", t.Name, text))
+	}
+	return nil
+}
+
+func declaredTwice(name string) error {
+	return fmt.Errorf("%q is declared twice: declare each table once, and give tables and entities different names", name)
 }
 
 // Unseen reports whether kinds change an entity, and name only other declarations of it. The memory
@@ -158,8 +183,16 @@ func (p *Program) UndeclaredWriter(entity *Subject) (*Kind, *Table) {
 	return nil, nil
 }
 
-// CheckTable returns an error unless a kind changes a table.
+// CheckTable returns an error unless decisions may read a table.
 func (p *Program) CheckTable(t *Table) error {
+	if p.Followed[t] {
+		return FollowedError(t)
+	}
+	return p.CheckDeclared(t)
+}
+
+// CheckDeclared returns an error unless a kind changes a table.
+func (p *Program) CheckDeclared(t *Table) error {
 	if !slices.Contains(p.Tables, t) {
 		return fmt.Errorf("the service does not have the table %s: name it in the Apply of the kinds that change it", t.Name)
 	}
@@ -183,7 +216,9 @@ func (p *Program) Names() map[waltz.Header]string {
 // KindOf returns the kind of a value that a decision puts.
 func (p *Program) KindOf(v any) (*Kind, error) {
 	t := reflect.TypeOf(v)
-	if k := p.ByType[t]; k != nil {
+	if k := p.ByType[t]; k != nil && k.Follows {
+		return nil, fmt.Errorf("put a %s: the service only follows the kind %q: put a kind of your own, declared with Apply", t, k.Name)
+	} else if k != nil {
 		return k, nil
 	}
 	if t != nil && t.Kind() == reflect.Pointer && p.ByType[t.Elem()] != nil {

@@ -11,6 +11,9 @@ import (
 // checkLocks checks that a transaction is in the partition of what it changes, and has taken the
 // locks.
 func (d *Decoder) checkLocks(t *model.Transaction, own bool) error {
+	if t.Kind.Follows {
+		return nil
+	}
 	for i := range t.Entities {
 		if err := d.checkEntity(t, &t.Entities[i].Use, own); err != nil {
 			return err

@@ -1,0 +1,100 @@
+package wholesale
+
+import (
+	"errors"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/examples/tpcc/spec"
+)
+
+// Delivered says that a carrier has delivered up to one order of each district of a warehouse.
+type Delivered struct {
+	CarrierID int32
+	At        time.Time
+	Parcels   []Parcel
+}
+
+// Parcel is a delivered order.
+type Parcel struct {
+	Order      spec.OrderKey
+	LineCount  int32
+	CustomerID int32
+	Amount     int64 // is added to the customer's balance
+}
+
+func (p *Parcel) customer() spec.CustomerKey { return p.Order.District().Customer(p.CustomerID) }
+
+var delivered = service.Apply("delivered", func(w *service.Writes, e Delivered) {
+	for _, p := range e.Parcels {
+		newOrders.Delete(w, p.Order)
+		orders.Update(w, p.Order, func(o *spec.Order) { o.CarrierID = &e.CarrierID })
+		for _, key := range lineKeys(p.Order, p.LineCount) {
+			lines.Update(w, key, func(l *spec.Line) { l.DeliveredAt = &e.At })
+		}
+		customers.Update(w, p.customer(), func(c *spec.Customer) {
+			c.Balance += p.Amount
+			c.DeliveryCount++
+		})
+	}
+}, newOrders, orders, lines, customers)
+
+// delivery delivers ten orders in one transaction, which changes about 130 rows.
+func delivery(d *service.Decision, in spec.DeliveryInput) (out spec.DeliveryOutput, _ error) {
+	e, err := service.PutOnce(d, deliver, in)
+	for _, p := range e.Parcels {
+		out.OrderIDs[p.Order.DistrictID-1] = p.Order.ID
+	}
+	return out, err
+}
+
+func deliver(d *service.Decision, in spec.DeliveryInput) (e Delivered, _ error) {
+	if in.CarrierID < 1 || in.CarrierID > 10 {
+		return e, service.Invalid(errors.New("a carrier must be 1 to 10"))
+	}
+	oldest, err := oldestOpenOrders(d, in.WarehouseID)
+	if err != nil {
+		return e, err
+	}
+	if len(oldest) == 0 {
+		return e, service.Unchanged()
+	}
+	// Each step prefetches what the next one reads, for all districts together.
+	orders.Prefetch(d, oldest...)
+	e = Delivered{CarrierID: in.CarrierID, At: d.Now()}
+	for _, key := range oldest {
+		order, err := orders.Read(d, key)
+		if err != nil {
+			return e, err
+		}
+		p := Parcel{Order: key, LineCount: order.LineCount, CustomerID: order.CustomerID}
+		lines.Prefetch(d, lineKeys(key, p.LineCount)...)
+		customers.Prefetch(d, p.customer())
+		e.Parcels = append(e.Parcels, p)
+	}
+	for i, p := range e.Parcels {
+		all, err := readLines(d, p.Order, p.LineCount)
+		if err != nil {
+			return e, err
+		}
+		for _, line := range all {
+			e.Parcels[i].Amount += line.Amount
+		}
+	}
+	return e, nil
+}
+
+// oldestOpenOrders skips a district that has none.
+func oldestOpenOrders(d *service.Decision, warehouse int32) (all []spec.OrderKey, _ error) {
+	for id := range int32(spec.Districts) {
+		district := spec.DistrictKey{WarehouseID: warehouse, ID: id + 1}
+		first, err := openOrders.List(d, district, service.Range[spec.OrderKey]{Limit: 1})
+		if err != nil {
+			return nil, err
+		}
+		if len(first.Rows) > 0 {
+			all = append(all, first.Rows[0].Key)
+		}
+	}
+	return all, nil
+}

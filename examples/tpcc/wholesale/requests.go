@@ -1,0 +1,70 @@
+package wholesale
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/examples/tpcc/spec"
+)
+
+// Routes serves the five transactions. Bodies are their inputs and outputs, as JSON.
+func Routes(s *service.Service) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("POST /new-order", service.Respond(s, newOrder))
+	mux.Handle("POST /payment", service.Respond(s, payment))
+	mux.Handle("POST /order-status", service.Respond(s, orderStatus))
+	mux.Handle("POST /delivery", service.Respond(s, delivery))
+	mux.HandleFunc("POST /stock-level", func(w http.ResponseWriter, r *http.Request) {
+		var in spec.StockLevelInput
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, 1024)).Decode(&in); err != nil {
+			s.Answer(w, nil, service.Invalid(err))
+			return
+		}
+		out, err := stockLevel(r.Context(), s, in)
+		s.Answer(w, out, err)
+	})
+	mux.HandleFunc("GET /readyz", s.Ready)
+	return mux
+}
+
+// System is a [spec.System] that calls a running service in this process.
+type System struct{ *service.Service }
+
+// Load commits a part of the population.
+func (s System) Load(ctx context.Context, b spec.Batch) error {
+	_, err := s.Decide(ctx, "", func(d *service.Decision) error { return d.Put(b) })
+	return err
+}
+
+// NewOrder places an order.
+func (s System) NewOrder(ctx context.Context, in spec.NewOrderInput) (spec.NewOrderOutput, error) {
+	return do(ctx, s.Service, "new-order", newOrder, in)
+}
+
+// Payment takes a payment.
+func (s System) Payment(ctx context.Context, in spec.PaymentInput) (spec.PaymentOutput, error) {
+	return do(ctx, s.Service, "payment", payment, in)
+}
+
+// OrderStatus returns a customer's last order.
+func (s System) OrderStatus(ctx context.Context, in spec.OrderStatusInput) (spec.OrderStatusOutput, error) {
+	return do(ctx, s.Service, "order-status", orderStatus, in)
+}
+
+// Delivery delivers the oldest open order of each district.
+func (s System) Delivery(ctx context.Context, in spec.DeliveryInput) (spec.DeliveryOutput, error) {
+	return do(ctx, s.Service, "delivery", delivery, in)
+}
+
+// StockLevel counts the recent items that are short.
+func (s System) StockLevel(ctx context.Context, in spec.StockLevelInput) (spec.StockLevelOutput, error) {
+	return stockLevel(ctx, s.Service, in)
+}
+
+// do makes a decision without an idempotency key, which the specification does not have.
+func do[In, Out any](ctx context.Context, s *service.Service, method string, decide func(*service.Decision, In) (Out, error), in In) (Out, error) {
+	out, _, err := service.Do(ctx, s, service.Request{Method: method}, func(d *service.Decision) (Out, error) { return decide(d, in) })
+	return out, err
+}

@@ -15,13 +15,13 @@ func findCustomer(d *service.Decision, in spec.CustomerInput) (key spec.Customer
 		return key, c, err
 	}
 	name := family{in.District.WarehouseID, in.District.ID, in.LastName}
-	all, err := namesakes.List(d, name, service.Range[string]{Limit: 1000})
+	all, err := namesakes.List(d, name, service.Range[string]{})
 	if err != nil {
 		return key, c, err
 	}
-	if len(all.Rows) == 0 {
+	if len(all.Entries) == 0 {
 		return key, c, service.NotFound(fmt.Errorf("no customer is called %q", in.LastName))
 	}
-	middle := all.Rows[(len(all.Rows)-1)/2]
-	return middle.Key, middle.Value, nil
+	middle := all.Entries[(len(all.Entries)-1)/2]
+	return middle.Key, middle.Row, nil
 }

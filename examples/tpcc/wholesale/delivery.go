@@ -88,12 +88,12 @@ func deliver(d *service.Decision, in spec.DeliveryInput) (e Delivered, _ error) 
 func oldestOpenOrders(d *service.Decision, warehouse int32) (all []spec.OrderKey, _ error) {
 	for id := range int32(spec.Districts) {
 		district := spec.DistrictKey{WarehouseID: warehouse, ID: id + 1}
-		first, err := openOrders.List(d, district, service.Range[spec.OrderKey]{Limit: 1})
+		oldest, found, err := openOrders.First(d, district, service.Range[spec.OrderKey]{})
 		if err != nil {
 			return nil, err
 		}
-		if len(first.Rows) > 0 {
-			all = append(all, first.Rows[0].Key)
+		if found {
+			all = append(all, oldest.Key)
 		}
 	}
 	return all, nil

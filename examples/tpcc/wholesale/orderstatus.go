@@ -14,21 +14,20 @@ func orderStatus(d *service.Decision, in spec.OrderStatusInput) (out spec.OrderS
 	if err != nil {
 		return out, err
 	}
-	newest, err := ordersOf.List(d, key, service.Range[spec.OrderKey]{Descending: true, Limit: 1})
+	order, found, err := ordersOf.First(d, key, service.Range[spec.OrderKey]{Descending: true})
 	if err != nil {
 		return out, err
 	}
-	if len(newest.Rows) == 0 {
+	if !found {
 		return out, service.NotFound(errors.New("the customer has no orders"))
 	}
-	order := newest.Rows[0]
-	all, err := readLines(d, order.Key, order.Value.LineCount)
+	all, err := readLines(d, order.Key, order.Row.LineCount)
 	if err != nil {
 		return out, err
 	}
 	out = spec.OrderStatusOutput{
 		CustomerID: key.ID, Name: customer.Name, Balance: customer.Balance,
-		OrderID: order.Key.ID, EnteredAt: order.Value.EnteredAt, CarrierID: order.Value.CarrierID,
+		OrderID: order.Key.ID, EnteredAt: order.Row.EnteredAt, CarrierID: order.Row.CarrierID,
 	}
 	for _, l := range all {
 		wanted := spec.LineInput{ItemID: l.ItemID, SupplierID: l.SupplierID, Quantity: l.Quantity}

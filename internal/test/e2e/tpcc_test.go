@@ -198,7 +198,7 @@ func TestTPCC(t *testing.T) {
 			}
 			ready := func() {
 				for _, i := range client.instances {
-					require.Equal(t, http.StatusOK, final(ctx, t, []*instance{i}, "GET", "/readyz", "", "").status)
+					eventually(t, "the instance is ready", func() bool { return callHTTP(ctx, "GET", i.url+"/readyz", "", "").status == http.StatusOK })
 				}
 			}
 			ready()

@@ -55,7 +55,7 @@ func (d *deployment) inspectTable(ctx context.Context, t *model.Table, was *regi
 			return l, err
 		}
 	}
-	for _, columns := range t.Rows.Indexes {
+	for _, columns := range d.Program.SQLIndexes(t) {
 		// An unused column may have been dropped, and its indexes with it.
 		unused := slices.ContainsFunc(columns, func(name string) bool { return slices.Contains(added, name) })
 		if !unused && slices.Contains(was.Indexes, indexName(t, columns)) {

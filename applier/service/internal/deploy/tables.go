@@ -106,7 +106,7 @@ func (d *deployment) makeTables(ctx context.Context, r *registry.Record) error {
 		err := change(ctx, t)
 		if err == nil {
 			err = d.edit(ctx, func(r *registry.Record) error {
-				recordMade(r.Tables[t.Name], t)
+				d.recordMade(r.Tables[t.Name], t)
 				return nil
 			})
 		}
@@ -117,9 +117,9 @@ func (d *deployment) makeTables(ctx context.Context, r *registry.Record) error {
 	return nil
 }
 
-func recordMade(record *registry.Table, t *model.Table) {
+func (d *deployment) recordMade(record *registry.Table, t *model.Table) {
 	record.Made = true
-	for _, columns := range t.Rows.Indexes {
+	for _, columns := range d.Program.SQLIndexes(t) {
 		if name := indexName(t, columns); !slices.Contains(record.Indexes, name) {
 			record.Indexes = append(record.Indexes, name)
 		}
@@ -130,7 +130,7 @@ func recordMade(record *registry.Table, t *model.Table) {
 func (d *deployment) createTable(ctx context.Context, t *model.Table) error {
 	in := t.In(d.Dialect)
 	statements := []string{"DROP TABLE IF EXISTS " + d.Dialect.Quote(t.Name), in.Create()}
-	for _, columns := range t.Rows.Indexes {
+	for _, columns := range d.Program.SQLIndexes(t) {
 		// An index may be declared twice.
 		if statement := in.CreateIndex(indexName(t, columns), columns); !slices.Contains(statements, statement) {
 			statements = append(statements, statement)

@@ -54,13 +54,6 @@ func NewDecoder(o DecoderOptions) *Decoder {
 	return d
 }
 
-// Requires reports whether a transaction had to take the locks of an index, because the fence had
-// the index when it was committed. Call it for a transaction that [Decoder.Understand] has read.
-func (d *Decoder) Requires(t *model.Transaction, ix *model.Index) bool {
-	terms, err := d.Observe(&t.Committed) // Understand has loaded them
-	return err == nil && terms.Has(d.features[ix])
-}
-
 // Decode reads a transaction for the tables or for the memory. If the instance does not understand
 // it, the instance must end at once: another one may be faster at the tables, and this one would
 // continue to decide. See [Decoder.Stopped].
@@ -100,6 +93,10 @@ func (d *Decoder) Understand(c waltz.Committed) (*model.Transaction, error) {
 	k = k.Under(t.Fence)
 	t.Superseded = terms.Number > d.Terms.Number && terms.Version == d.Terms.Version
 	own := d.Signature.Own(&t.Committed)
+	t.Own = own
+	if len(d.features) > 0 {
+		t.Indexed = func(ix *model.Index) bool { return terms.Has(d.features[ix]) }
+	}
 	t.Parsed, err = d.Recent.Parse(k, &t.Committed)
 	if err != nil {
 		return t, d.undecodable(t, own, err)

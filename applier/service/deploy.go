@@ -94,7 +94,7 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 		Apply: project.DryRun, NoDryRuns: o.NoRehearsals, NoMemory: o.MemoryMax < 0,
 	})
 	open := func(p waltz.Partition) int { return t.Status()[p].Open }
-	projector.Steps = []project.Step{decoder.Guard(open), t.checker.ClaimKeys}
+	projector.Steps = []project.Step{decoder.Guard(open), decoder.TakeTurn(o.Name), t.checker.ClaimKeys}
 	err = t.names.Around(ctx, func() error {
 		return withDB(database, func(db *sql.DB) error { return t.deploy(ctx, e, db, decoder) })
 	})

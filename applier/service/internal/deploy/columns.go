@@ -50,7 +50,7 @@ func (d *deployment) checkColumns(ctx context.Context, r *registry.Record) error
 			if slices.Contains(r.Unchecked(t.Name), name) {
 				d.unchecked = append(d.unchecked, recorded(c))
 			}
-			if t.Subject.Placement != model.Together {
+			if t.Subject.Placement != model.Together || d.Program.Followed[t] {
 				partitions = d.Partitions
 			}
 		}

@@ -30,13 +30,17 @@ func declared(o *Options) *registry.Program {
 func declaredKind(k *model.Kind) *registry.Declared {
 	d := &registry.Declared{
 		Header: k.Header, Name: k.Name, GoType: k.Shape.GoType,
-		Keeps: k.ChangesTables(), SQL: k.Apply != nil, FromNowOn: k.FromNowOn, Ignores: k.Ignores,
+		Keeps: k.ChangesTables(), SQL: k.Apply != nil, FromNowOn: k.FromNowOn, Follows: k.Follows, Ignores: k.Ignores,
 	}
 	for _, f := range k.Shape.Fields {
 		d.Fields = append(d.Fields, registry.Field(f))
 	}
 	for _, s := range k.Subjects {
-		d.Changes = append(d.Changes, declaredSubject(s))
+		subject := declaredSubject(s)
+		if k.Follows {
+			subject.Placement = registry.Followed
+		}
+		d.Changes = append(d.Changes, subject)
 	}
 	slices.SortFunc(d.Changes, func(a, b registry.Subject) int { return strings.Compare(a.ID(), b.ID()) })
 	d.Changes = slices.Compact(d.Changes)

@@ -28,6 +28,9 @@ func (f *failure) FaultCode() (code, text string) { return f.code, f.reason }
 // and entities that it changes, by name and by lock. If it can't be read or evaluated, it may change
 // whatever its locks guard, so these count too.
 func (d *Decoder) QuarantineKeys(t *model.Transaction) (all []string) {
+	if follows(t) {
+		return followedKeys(t)
+	}
 	add := func(u *model.Use) { all = append(all, u.Name(), lockKey(u.Lock.Hash())) }
 	for i := range t.Entities {
 		add(&t.Entities[i].Use)

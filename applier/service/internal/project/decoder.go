@@ -114,7 +114,7 @@ func (d *Decoder) Understand(c waltz.Committed) (*model.Transaction, error) {
 // undecodable decides what becomes of a transaction whose data can't be decoded.
 func (d *Decoder) undecodable(t *model.Transaction, own bool, err error) error {
 	switch k := t.Kind; {
-	case own, k.Write != nil && d.changedTable(&t.Committed) != nil: // its writer has read it back
+	case own, k.Write != nil && !k.Follows && d.changedTable(&t.Committed) != nil: // its writer has read it back
 		return model.Outdated(&t.Committed, "this instance can't read the kind %q: %v: start a release whose type can decode it, and add another field instead of changing this one", k.Name, err)
 	case k.Write != nil:
 		t.Failed = &failure{err, applier.CodeDecode, "the data can't be decoded as the kind's type"}
@@ -131,7 +131,7 @@ func (d *Decoder) checkFields(t *model.Transaction, own bool) error {
 		return model.Outdated(c, "the kind %q has more fields than this instance knows: start the version that has them; to skip them on purpose, declare the kind with Ignoring", k.Name)
 	}
 	for _, path := range t.Found.Unknown {
-		if !own && !k.ChangesTables() || k.Ignores(path) {
+		if k.Follows || !own && !k.ChangesTables() || k.Ignores(path) {
 			continue
 		}
 		err := fmt.Errorf("this instance does not know the field %q of the kind %q: start the version that has it; if it was renamed, keep its old name in a json tag; to skip it on purpose, declare the kind with Ignoring(%[1]q)", path, k.Name)
@@ -146,7 +146,7 @@ func (d *Decoder) checkFields(t *model.Transaction, own bool) error {
 // changedTable returns a table of the service that a transaction says it changes, or nil.
 func (d *Decoder) changedTable(c *waltz.Committed) *model.Table {
 	for _, t := range d.Program.Tables {
-		if c.Took(model.Marker(t.Subject.LockName)) {
+		if !d.Program.Followed[t] && c.Took(model.Marker(t.Subject.LockName)) {
 			return t
 		}
 	}

@@ -173,6 +173,8 @@ func (a *admission) changes(k *Declared, was *Kind, first State) {
 			part = &Part{State: declared}
 		case part == nil, part.State == skipped:
 			part, gained = &Part{State: declared, Guards: s.Sort == Kept || a.Migrated}, append(gained, s)
+		case (part.Type == Followed) != (s.Placement == Followed) && past():
+			a.refuse("the %s has transactions of the kind %q, and would change between Apply and Follow: %s", s.ID(), k.Name, a.rebuild())
 		case part.Type != s.Placement && a.program.Partitions > 1 && past():
 			a.refuse("the %s was placed %s, and would now be placed %s. It has transactions, and those can't move to other partitions: keep its placement", s.ID(), part.Type, s.Placement)
 		case part.Lock != s.Lock && !k.Ignores(part.Lock) && past():

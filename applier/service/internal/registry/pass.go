@@ -128,7 +128,7 @@ func (p *Passage) fields(k *Declared, was *Kind, s *Seen) error {
 		case part == nil:
 			put(&was.Fields, path, &Part{State: skipped})
 			p.Changed = true
-			if !k.Ignores(path) {
+			if !k.Ignores(path) && !k.Follows {
 				p.Warnings = append(p.Warnings, fmt.Sprintf("transactions of the kind %q have the field %q, which this service leaves out: if it was renamed, keep its old name in a json tag; if that is right, declare the kind with Ignoring(%[2]q)", k.Name, path))
 			}
 		case part.State == skipped:

@@ -138,6 +138,7 @@ type Declared struct {
 	Keeps     bool // it changes tables that Waltz keeps
 	SQL       bool // it has own SQL
 	FromNowOn bool // it does not need the past
+	Follows   bool // it is another service's, and has only the fields that it needs
 	// Ignores reports whether a field, entity or table is left out on purpose.
 	Ignores func(name string) bool
 }
@@ -157,6 +158,9 @@ const (
 	Kept     = "table"
 	ownTable = "own table"
 )
+
+// Followed is the placement of a table whose rows all partitions share.
+const Followed = "followed"
 
 // ID identifies the subject in a record, and names it in messages.
 func (s Subject) ID() string { return s.Sort + " " + s.Name }

@@ -113,7 +113,17 @@ func (s *Store) Current(ctx context.Context, read Work) (incomplete []*txcontext
 	if err != nil {
 		return nil, err
 	}
-	err = s.snapshotAtAll(ctx, ends, func(ctx context.Context, v model.View, states []txcontext.State) error {
+	return s.AtLeast(ctx, ends, read)
+}
+
+// AtLeast is like [Store.Current], with a snapshot that has a transaction of each partition.
+func (s *Store) AtLeast(ctx context.Context, ends []waltz.ID, read Work) (incomplete []*txcontext.IncompleteError, _ error) {
+	for p, end := range ends {
+		if err := s.reach(ctx, waltz.Partition(p), end); err != nil {
+			return nil, err
+		}
+	}
+	err := s.snapshotAtAll(ctx, ends, func(ctx context.Context, v model.View, states []txcontext.State) error {
 		incomplete = nil
 		for n, at := range states {
 			p := waltz.Partition(n)

@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
 	"github.com/waltz-log/waltz/internal/fixednames"
 	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -126,8 +127,8 @@ func (t *tables) deploy(ctx context.Context, e *environment, db *sql.DB, decoder
 		return err
 	}
 	t.empty = !applied
-	t.Check = func(ctx context.Context, v model.View, p waltz.Partition, mark waltz.ID) error {
-		err := t.metadata.CheckSnapshot(ctx, v, p, mark)
+	t.Check = func(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State) error {
+		err := t.metadata.CheckSnapshot(ctx, v, p, at.Mark)
 		if reason, is := errors.AsType[*model.Stop](err); is {
 			return decoder.Stop(reason)
 		}

@@ -127,7 +127,7 @@ func (s *Store) AtLeast(ctx context.Context, ends []waltz.ID, read Work) (incomp
 		incomplete = nil
 		for n, at := range states {
 			p := waltz.Partition(n)
-			if err := s.check(ctx, v, p, at.Mark); err != nil {
+			if err := s.check(ctx, v, p, at); err != nil {
 				return err
 			}
 			if at.Open > 0 {
@@ -170,7 +170,7 @@ func (s *Store) states(ctx context.Context, v model.View, first txcontext.State)
 	}
 	for _, m := range marks {
 		if int(m.Partition) < len(all) {
-			all[m.Partition] = txcontext.State{Mark: m.HighWaterMark, Open: m.Open}
+			all[m.Partition] = txcontext.State{Mark: m.HighWaterMark, Open: m.Open, Epoch: m.Epoch}
 		}
 	}
 	return all, err

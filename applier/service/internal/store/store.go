@@ -41,7 +41,7 @@ type Store struct {
 	Dialect sqltable.Dialect
 	// Check returns an error if nobody may read a partition in a snapshot. It may be nil. Set it
 	// before the store is shared.
-	Check func(ctx context.Context, v model.View, p waltz.Partition, mark waltz.ID) error
+	Check func(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State) error
 
 	name     string
 	log      Log
@@ -73,7 +73,7 @@ func New[W, R any](name string, log Log, a *applier.Applier[W, R], h Handles[W, 
 	s.snapshot = func(ctx context.Context, p waltz.Partition, key string, read Reader) error {
 		return a.Snapshot(ctx, p, key, func(ctx context.Context, r R, at txcontext.State) error {
 			v := model.View{SQL: h.Read(r), Dialect: h.Dialect}
-			if err := s.check(ctx, v, p, at.Mark); err != nil {
+			if err := s.check(ctx, v, p, at); err != nil {
 				return err
 			}
 			return read(ctx, v, at)
@@ -89,11 +89,11 @@ func New[W, R any](name string, log Log, a *applier.Applier[W, R], h Handles[W, 
 	return s
 }
 
-func (s *Store) check(ctx context.Context, v model.View, p waltz.Partition, mark waltz.ID) error {
+func (s *Store) check(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State) error {
 	if s.Check == nil {
 		return nil
 	}
-	return s.Check(ctx, v, p, mark)
+	return s.Check(ctx, v, p, at)
 }
 
 // Snapshot implements txcontext.View. The snapshot may be older than what WaitFor has waited for:

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
@@ -12,10 +13,25 @@ func (d *Decision) readsEntity() bool {
 	return slices.ContainsFunc(d.reads, func(r model.Read) bool { return r.Of.Table == nil })
 }
 
+// checkEntities returns an error if the SQL of an entity that was read names a followed table.
+func (d *Decision) checkEntities() error {
+	for i := range d.reads {
+		if of := d.reads[i].Of; of.Table == nil {
+			if t := d.by.program.NamedFollowed(of.Entity.Names); t != nil {
+				return fmt.Errorf("entity %s: %w", of.Name(), model.FollowedError(t))
+			}
+		}
+	}
+	return nil
+}
+
 // checkPut returns why the transaction of a decision must not be appended.
 func (d *Decision) checkPut() error {
 	if d.put.Kind.Apply == nil && !d.readsEntity() {
 		return nil
+	}
+	if err := d.checkEntities(); err != nil {
+		return err
 	}
 	return d.by.tables.checker.CheckPut(d.ctx, ownsql.Decision{Partition: d.partition, Key: d.key, Reads: d.reads, Put: d.put})
 }
@@ -24,6 +40,9 @@ func (d *Decision) checkPut() error {
 func (d *Decision) checkDecline(err error) error {
 	if d.err != nil || !d.readsEntity() || !declines(err) {
 		return err
+	}
+	if refused := d.checkEntities(); refused != nil {
+		return refused
 	}
 	if refused := d.by.tables.checker.CheckDecline(d.ctx, d.reads); refused != nil {
 		return refused

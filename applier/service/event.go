@@ -12,8 +12,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Event is a kind of transaction, with everything that the service needs to know about it. [Apply], [On] and
-// [Ignore] make one. [Then] and [Effect] make one that is a reaction to a kind.
+// Event is a kind of transaction, with everything that the service needs to know about it. [Apply], [On], [Follow]
+// and [Ignore] make one. [Then] and [Effect] make one that is a reaction to a kind.
 type Event struct {
 	reaction *reaction // if it is set, nothing else counts
 
@@ -56,6 +56,7 @@ func newProgram(all []Event) (_ *model.Program, reactions []*reaction, _ error) 
 			return nil, nil, err
 		}
 		reactions = append(reactions, r)
+		program.Spread = program.Spread || r.cause != nil && r.cause.Follows // its outcomes are beside their causes
 	}
 	return program, reactions, nil
 }
@@ -158,8 +159,8 @@ func (e Event) FromNowOn() Event {
 }
 
 // AcceptUnlocked returns a kind whose transactions are applied even if they have not taken the locks of the rows
-// that they change. That is for imported history, and for tables that follow another service and that no decision
-// depends on. A decision can miss such a transaction if both happen at the same moment.
+// that they change. That is for imported history. A decision can miss such a transaction if both happen
+// at the same moment. For tables that follow another service, use [Follow].
 func (e Event) AcceptUnlocked() Event {
 	e.kind.Unlocked = true
 	return e

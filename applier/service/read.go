@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
+	"github.com/waltz-log/waltz/applier/service/internal/store"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -25,7 +26,7 @@ func (s *Service) CatchUp(ctx context.Context) error {
 // of that result changes: lock the parent, and query its children. Such a decision may use ReadIncomplete.
 //
 // If the tables lack dead letters, read is called all the same, and then Read returns a *txcontext.IncompleteError.
-// See [Service.ReadIncomplete].
+// See [Service.ReadIncomplete]. While the log can't be reached, Read waits: see [AllowStale].
 func (s *Service) Read(ctx context.Context, read func(ctx context.Context, view View) error) error {
 	incomplete, err := s.read(ctx, read)
 	if err == nil && len(incomplete) > 0 {
@@ -47,39 +48,66 @@ func (s *Service) ReadIncomplete(ctx context.Context, read func(ctx context.Cont
 
 func (s *Service) read(ctx context.Context, read func(context.Context, View) error) ([]*txcontext.IncompleteError, error) {
 	s.decider.noteQuery(ctx)
-	return s.tables.Current(ctx, func(ctx context.Context, v model.View) error {
+	read = s.decider.guardFollowed(ctx, read)
+	return s.decider.readAll(ctx, func(ctx context.Context, v model.View) error {
 		return read(ctx, s.tables.portable(v))
 	})
+}
+
+// readAll calls read with a snapshot of all partitions, for a read outside of decisions. It returns
+// the partitions whose dead letters that lacks.
+func (d *decider) readAll(ctx context.Context, read store.Work) ([]*txcontext.IncompleteError, error) {
+	ends, _, err := d.targets(ctx, 0, d.partitioner.Count)
+	if err != nil {
+		return nil, err
+	}
+	return d.tables.AtLeast(ctx, ends, read)
 }
 
 // getRow returns a row with the effects of everything that is committed.
 func (d *decider) getRow(ctx context.Context, u *model.Use) (rowtype.Row, error) {
 	ctx, cancel := context.WithTimeout(ctx, d.requestMax)
 	defer cancel()
-	end, err := d.log.HighWaterMark(ctx, d.partitioner.Of(u))
-	if err != nil {
-		return rowtype.Missing, err
-	}
-	get := d.getFromMemory
-	if d.memory == nil {
-		get = d.getFromTables
-	}
-	value, err := get(ctx, *u, end)
+	value, err := d.getRowValue(ctx, u)
 	row, _ := value.(rowtype.Row)
 	return row, err
 }
 
+func (d *decider) getRowValue(ctx context.Context, u *model.Use) (value any, err error) {
+	if d.program.Followed[u.Of.Table] {
+		err = d.readFollowed(ctx, u, func(ctx context.Context, from *tableSource) error {
+			value, err = from.read(ctx, d, *u)
+			return err
+		})
+		return value, err
+	}
+	end, stale, err := d.target(ctx, d.partitioner.Of(u))
+	switch {
+	case err != nil:
+		return nil, err
+	case stale || d.memory == nil:
+		return d.getUnblocked(ctx, u, end)
+	}
+	return d.getFromMemory(ctx, *u, end)
+}
+
 // getEntity is like getRow, for an entity.
 func (d *decider) getEntity(ctx context.Context, u *model.Use) (any, error) {
-	end, err := d.log.HighWaterMark(ctx, d.partitioner.Of(u))
+	end, _, err := d.target(ctx, d.partitioner.Of(u))
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", u.Name(), err)
 	}
-	value, err := d.getFromTables(ctx, *u, end)
-	if incomplete, is := errors.AsType[*txcontext.IncompleteError](err); is && d.memory != nil {
-		value, err = d.getFromMemory(ctx, *u, incomplete.Mark) // it knows what the dead letters change
-	}
+	value, err := d.getUnblocked(ctx, u, end)
 	return value, d.blameKey(u, err)
+}
+
+// getUnblocked is like getFromTables, but asks the memory if there are dead letters. It knows what they change.
+func (d *decider) getUnblocked(ctx context.Context, u *model.Use, id waltz.ID) (any, error) {
+	value, err := d.getFromTables(ctx, *u, id)
+	if incomplete, is := errors.AsType[*txcontext.IncompleteError](err); is && d.memory != nil {
+		return d.getFromMemory(ctx, *u, incomplete.Mark)
+	}
+	return value, err
 }
 
 // getFromTables reads a row or an entity when the tables have a transaction.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service/internal/freshness"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/project"
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
@@ -38,6 +39,8 @@ type environment struct {
 	signature   model.Signature
 	log         *waltz.Client
 	partitioner model.Partitioner
+	opened      time.Time
+	ends        []freshness.Partition // where each partition of the log has ended lately
 
 	logger     *warnings.Log
 	tracer     *tracer // nil: none
@@ -76,6 +79,7 @@ func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
 	s := &Service{&instance{environment: &environment{
 		name: o.Name, program: program, signature: model.NewSignature(o.Name, o.Version),
 		log: log, partitioner: model.Partitioner{Count: log.Partitions(), ForKey: log.PartitionFor},
+		opened: time.Now(), ends: make([]freshness.Partition, log.Partitions()),
 		logger: warnings.New(o.Logger.With("service", o.Name)), tracer: newTracer(&o, log.Partitions()),
 		now: o.Now, requestMax: o.RequestMax,
 	}}}
@@ -112,7 +116,10 @@ func (s *Service) openParts(ctx context.Context, o *Options, reactions []*reacti
 	s.decoder = project.NewDecoder(project.DecoderOptions{
 		Program: s.program, Signature: s.signature, Partitioner: s.partitioner, Recent: new(model.Recent), Logger: s.logger,
 		Terms: terms, BlockUnknownKinds: o.BlockUnknownKinds, KindName: s.kindName,
-		Observe: func(c *waltz.Committed) (*fence.Terms, error) { return fences.Observe(s.life, c) },
+		Observe: func(c *waltz.Committed) (*fence.Terms, error) {
+			s.ends[c.Partition].Note(c.ID, c.Time)
+			return fences.Observe(s.life, c)
+		},
 	})
 	s.tables, err = openTables(ctx, s.environment, o, s.decoder, fences, len(reactions) > 0)
 	if err != nil {

@@ -18,8 +18,10 @@ import (
 
 // react makes one attempt at a task. It returns nil when the outcome is in the log.
 func (r *reactions) react(ctx context.Context, of *reaction, a *reactor.Attempt) error {
-	ctx, end := r.by.traceReaction(ctx, of.name, &a.Cause, a.Number)
+	ctx, end := r.by.traceReaction(ctx, of.name, cmp.Or(a.Origin, &a.Cause), a.Number)
 	t := &task{host: r, reaction: of, Attempt: a, partition: a.Partition}
+	t.due = a.Found
+	t.requested = a.Requested()
 	step, err := t.run(ctx)
 	if a.Free(); err == nil && step != "" {
 		err = r.Persist(ctx, "record the outcome of "+of.name, func(ctx context.Context) error {
@@ -28,7 +30,7 @@ func (r *reactions) react(ctx context.Context, of *reaction, a *reactor.Attempt)
 		})
 	}
 	end(err)
-	return err
+	return of.blame(&t.job, err)
 }
 
 // task is one attempt of a reaction.
@@ -36,7 +38,7 @@ type task struct {
 	host *reactions
 	*reaction
 	*reactor.Attempt
-	decoded   *model.Transaction
+	job
 	partition waltz.Partition // of the outcome
 
 	// A stable seed of new IDs costs reads of the log, so it is computed only when a follow-up has
@@ -47,8 +49,7 @@ type task struct {
 
 // run returns which record is the outcome, or "" if the application's own transaction is.
 func (t *task) run(ctx context.Context) (records.Step, error) {
-	var err error
-	t.decoded, err = t.host.applied(ctx, &t.Cause)
+	err := t.readCause(ctx)
 	switch {
 	case errors.Is(err, reactor.ErrPaused):
 		return "", err
@@ -56,6 +57,8 @@ func (t *task) run(ctx context.Context) (records.Step, error) {
 		return records.Discarded, nil
 	case err != nil:
 		return "", err
+	case t.listsRows():
+		return t.listRows(ctx)
 	case t.Discard && t.decide != nil:
 		// This only finds the partition. If the function panics, it is the cause's.
 		err := t.seeded(ctx, func(ctx context.Context) error {
@@ -72,6 +75,18 @@ func (t *task) run(ctx context.Context) (records.Step, error) {
 		return t.follow(ctx)
 	}
 	return t.effect(ctx)
+}
+
+// readCause reads the application's transaction that has caused the task, if there is one.
+func (t *task) readCause(ctx context.Context) (err error) {
+	switch {
+	case t.kind == nil:
+	case t.Origin == nil:
+		err = reactor.Final(errOriginLost)
+	default:
+		t.cause, err = t.host.applied(ctx, t.Origin)
+	}
+	return err
 }
 
 // resultError dead-letters a task, because calling again would not help. It hides err, which may be a decline.
@@ -117,6 +132,9 @@ func effectKey(task string, committed time.Time) string {
 func (t *task) newCall(ctx context.Context) *call {
 	c := t.host.by.newCall(ctx, t.DoneKey(), nil)
 	c.now = t.Due().Truncate(time.Microsecond)
+	if t.due != nil && t.due.At.After(c.now) { // the clocks may differ a little
+		c.now = t.due.At
+	}
 	c.partition = t.Partition
 	c.reacting = t.host.runner
 	c.seed = cmp.Or(t.seed, c.seed)
@@ -150,7 +168,7 @@ func (t *task) followUp(ctx context.Context, c *call) {
 				err = errNeedsSeed
 			}
 		}()
-		return t.decide(d, ownValue(t.decoded))
+		return t.decide(d, &t.job)
 	}
 	if c.place(ctx); c.first.Of == nil {
 		c.partition = t.Partition
@@ -185,12 +203,12 @@ func resultOf(p *model.Program, result any) any {
 // result returns how a call commits the result of an effect. Two attempts may have different results, so only the cause may choose
 // the partition.
 func (t *task) result(value any) func(context.Context, *call) {
-	return func(_ context.Context, c *call) { c.decide = puttingBeside(t.decoded.Parsed, value) }
+	return func(_ context.Context, c *call) { c.decide = puttingBeside(t.cause.Parsed, value) }
 }
 
 func puttingBeside(cause *model.Parsed, result any) func(*Decision) error {
 	return func(d *Decision) error {
-		if len(cause.Writes) > 0 {
+		if len(cause.Writes) > 0 && !cause.Kind.Follows { // followed rows have no partition
 			d.home = cause.Writes[0].Use
 		} else if len(cause.Entities) > 0 {
 			d.home = cause.Entities[0].Use
@@ -219,9 +237,14 @@ func (t *task) commit(ctx context.Context, prepare func(context.Context, *call))
 	case errors.Is(err, ErrFenced):
 		return true, reactor.ErrPaused
 	}
+	return t.host.by.troubled(err) && !failed, err
+}
+
+// troubled reports whether an error is one of the log or the database.
+func (d *decider) troubled(err error) bool {
 	_, blocked := errors.AsType[*txcontext.IncompleteError](err) // a dead letter needs an operator
-	code := t.host.by.codeOf(err)
-	return (code == CodeUnavailable || code == CodeUnknown) && !blocked && !failed, err
+	code := d.codeOf(err)
+	return (code == CodeUnavailable || code == CodeUnknown) && !blocked
 }
 
 // follow makes an attempt at a follow-up.
@@ -234,7 +257,7 @@ func (t *task) follow(ctx context.Context) (records.Step, error) {
 	if troubled && !t.tooSlow(ctx, err) {
 		return "", reactor.Trouble(err)
 	}
-	return t.host.by.outcome(err)
+	return t.outcome(t.host.by, &t.job, err)
 }
 
 // tooSlow reports whether a follow-up has used up its time although the log and the database answer.
@@ -259,7 +282,7 @@ func (t *task) effect(ctx context.Context) (records.Step, error) {
 	}
 	var result any
 	err = t.Limit(ctx, func(ctx context.Context) (err error) {
-		result, err = t.call(ctx, key, ownValue(t.decoded))
+		result, err = t.call(withAttempt(ctx, Attempt{Number: t.Number, MayHaveRun: t.MayHaveRun}), key, ownValue(t.cause))
 		return err
 	})
 	t.Free()

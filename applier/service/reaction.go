@@ -8,7 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/service/internal/calendar"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/reactor"
 	"github.com/waltz-log/waltz/internal/options"
 	records "github.com/waltz-log/waltz/internal/reaction"
 )
@@ -29,7 +31,7 @@ import (
 func Then[T any](name string, delay time.Duration, decide func(d *Decision, cause T) error) Event {
 	return Event{reaction: &reaction{
 		name: name, value: reflect.TypeFor[T](), delay: delay,
-		decide: func(d *Decision, cause any) error { return decide(d, cause.(T)) },
+		decide: func(d *Decision, j *job) error { return decide(d, ownValue(j.cause).(T)) },
 	}}
 }
 
@@ -38,7 +40,7 @@ func Then[T any](name string, delay time.Duration, decide func(d *Decision, caus
 // call runs at least once for each cause, and once if nothing fails. key is a UUID that is the same each time, and different for every
 // other cause, reaction and log. Give it to the provider as its idempotency key. With
 // [Options.StableEffectKeys], it also stays the same if a restore has lost the cause and that is
-// committed again. ctx ends after [ReactionOptions.Timeout].
+// committed again. ctx ends after [ReactionOptions.Timeout], and [AttemptOf] finds the attempt in it.
 //
 // result is a transaction to commit, a pointer to one, or nil. A nil pointer is nil, too.
 // It does not count if there is an error. It may change only rows that are placed with those of the cause, and should fit
@@ -64,11 +66,12 @@ type ReactionOptions struct {
 	Attempts int
 	// BackoffMin is the pause after the first failure. It doubles up to BackoffMax. Default 1s and 5m, range 1ms to 24h.
 	BackoffMin, BackoffMax time.Duration
-	// Concurrency is how many attempts one instance runs at a time. Default 16 for an effect, and 512 for a follow-up. At most 10,000.
+	// Concurrency is how many attempts one instance runs at a time. Default 16 for an effect, 1 for a
+	// schedule, and 512 for all others. At most 10,000.
 	Concurrency int
 }
 
-// With returns a reaction of [Then] or [Effect] with other limits.
+// With returns a reaction, such as one of [Then] or [Effect], with other limits.
 func (e Event) With(o ReactionOptions) Event {
 	r := reaction{name: e.kind.Name} // Open refuses it
 	if e.reaction != nil {
@@ -78,34 +81,78 @@ func (e Event) With(o ReactionOptions) Event {
 	return e
 }
 
-// reaction is a follow-up or an effect. One of its functions is set.
+// reaction is a reaction of any sort. Once it is bound, either decide or call is set.
 type reaction struct {
 	ReactionOptions
 	name   string
-	value  reflect.Type
-	cause  *model.Kind // in an open service
+	value  reflect.Type // of its causes; nil for timers in a column and for a schedule
+	kind   *model.Kind  // with that type, in an open service
 	delay  time.Duration
-	decide func(d *Decision, cause any) error
+	decide func(d *Decision, j *job) error
 	call   func(ctx context.Context, key string, cause any) (any, error)
+
+	// bind completes a reaction whose tasks are recorded when they are due. It sets source.
+	bind     func(r *reaction, p *model.Program) error
+	source   string // names where they come from; the log keeps it
+	timers   *timerColumn
+	calendar *calendar.Calendar
+	fanOut   *fanOut
+}
+
+// job is what the decision of a reaction is about.
+type job struct {
+	cause     *model.Transaction // nil for a timer in a column and for a schedule
+	due       *records.Due       // nil unless the task was recorded
+	requested bool               // an operator has asked for the attempt
+	fired     bool               // the last execution has called the function of a timer
+}
+
+// outcome says what the error of a job's function means.
+func (r *reaction) outcome(by *decider, j *job, err error) (records.Step, error) {
+	step, failure := by.outcome(err)
+	if step == records.Declined && j.fired {
+		return "", reactor.Final(r.timers.stillSet(fmt.Sprintf("the function has left the timer due (%v)", err)))
+	}
+	return step, failure
+}
+
+// blame adds the row or the instant of a job to its error.
+func (r *reaction) blame(j *job, err error) error {
+	switch {
+	case err == nil || j.due == nil:
+		return err
+	case r.calendar != nil:
+		return fmt.Errorf("the instant %s: %w", j.due.At.In(r.calendar.Zone).Format(time.RFC3339), err)
+	case j.due.FanOut != nil && j.due.FanOut.Page > 0:
+		return fmt.Errorf("the rows from %.100q on: %w", j.due.Row, err)
+	}
+	return fmt.Errorf("the row %.100q: %w", j.due.Row, err)
 }
 
 const day = 24 * time.Hour
 
 // bound returns the reaction with its cause and its defaults. others are those declared before it.
 func (r reaction) bound(program *model.Program, others []*reaction) (*reaction, error) {
-	r.cause = program.ByType[r.value]
+	r.kind = program.ByType[r.value]
 	switch {
-	case r.value == nil:
-		return nil, fmt.Errorf("%q is no reaction: With is for Then and Effect", r.name)
+	case r.value == nil && r.bind == nil:
+		return nil, fmt.Errorf("%q is no reaction: With is for Then and Effect, and for At, Every and ForEach", r.name)
 	case !records.ValidName(r.name):
 		return nil, fmt.Errorf("reaction %q: want a name of 1 to 64 letters, digits, '.', '_' and '-'", r.name)
 	case slices.ContainsFunc(others, func(other *reaction) bool { return other.name == r.name }):
 		return nil, fmt.Errorf("two reactions have the name %q: give each its own", r.name)
-	case r.cause == nil:
+	case r.value != nil && r.kind == nil:
 		return nil, fmt.Errorf("the reaction %q is for a %s, and the service has no such kind of transaction: declare it with Apply, which needs no table", r.name, r.value)
 	}
+	if r.bind != nil {
+		if err := r.bind(&r, program); err != nil {
+			return nil, fmt.Errorf("reaction %q: %w", r.name, err)
+		}
+	}
 	concurrency := 16
-	if r.decide != nil {
+	if r.calendar != nil {
+		concurrency = 1 // so that missed instants run in their order
+	} else if r.decide != nil {
 		concurrency = 512
 	}
 	var m options.Mistakes

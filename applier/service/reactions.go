@@ -46,16 +46,28 @@ func openReactions(ctx context.Context, by *decider, o *Options, all []*reaction
 	ro.StableKeys = o.StableEffectKeys
 	ro.Held = o.HoldReactions
 	for _, d := range all {
-		ro.Reactions = append(ro.Reactions, reactor.Reaction{
-			Name: d.name, Header: d.cause.Header, Delay: d.delay, Anywhere: d.decide != nil,
-			Timeout: d.Timeout, Attempts: d.Attempts, BackoffMin: d.BackoffMin, BackoffMax: d.BackoffMax, Concurrency: d.Concurrency,
-			Run: func(ctx context.Context, a *reactor.Attempt) error { return r.react(ctx, d, a) },
-		})
+		ro.Reactions = append(ro.Reactions, r.describe(d))
 	}
 	ctx, cancel := context.WithTimeout(ctx, logWait)
 	defer cancel()
 	r.Reactor = reactor.New(ctx, ro)
 	return r, nil
+}
+
+// describe returns a reaction as the reactor needs it.
+func (r *reactions) describe(d *reaction) reactor.Reaction {
+	described := reactor.Reaction{
+		Name: d.name, Header: records.NoHeader, Delay: d.delay, Anywhere: d.decide != nil, Source: d.source, Calendar: d.calendar,
+		Timeout: d.Timeout, Attempts: d.Attempts, BackoffMin: d.BackoffMin, BackoffMax: d.BackoffMax, Concurrency: d.Concurrency,
+		Run: func(ctx context.Context, a *reactor.Attempt) error { return r.react(ctx, d, a) },
+	}
+	if d.kind != nil {
+		described.Header = d.kind.Header
+	}
+	if d.timers != nil {
+		described.Timers = d.timers.forReactor(r.by.environment)
+	}
+	return described
 }
 
 // run runs the reactions until ctx ends.

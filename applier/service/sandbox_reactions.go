@@ -6,32 +6,79 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	records "github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // sandboxTask is what a reaction has to do in a sandbox.
 type sandboxTask struct {
 	*reaction
-	caused *model.Transaction
-	due    time.Time
-	key    string
+	job
+	at       time.Time // when it is due
+	key      string
+	attempts int
+}
+
+// add opens a task.
+func (b *Sandbox) add(r *reaction, j job, due time.Time) {
+	b.requests++
+	at := len(b.open)
+	for at > 0 && b.open[at-1].at.After(due) {
+		at--
+	}
+	b.open = slices.Insert(b.open, at, sandboxTask{reaction: r, job: j, at: due, key: fmt.Sprint("task ", b.requests)})
 }
 
 // committed adds the tasks that a transaction causes.
 func (b *Sandbox) committed(p *model.Put) {
 	for _, r := range b.reactions {
-		if r.cause != p.Kind {
+		switch {
+		case r.kind == p.Kind:
+			cause := &model.Transaction{Committed: waltz.Committed{Header: p.Kind.Header, Data: p.Data}, Parsed: p.Parsed}
+			b.add(r, job{cause: cause}, b.Now.Add(r.delay))
+		case r.timers != nil:
+			b.addTimers(r, p.Rows)
+		}
+	}
+}
+
+// addTimers adds a task for each changed row that has a timer. Those that are outdated when they are
+// due do nothing.
+func (b *Sandbox) addTimers(r *reaction, rows []model.ChangedRow) {
+	for _, row := range rows {
+		if row.Of.Table != r.timers.Table {
 			continue
 		}
-		b.requests++
-		t := sandboxTask{r, &model.Transaction{Committed: waltz.Committed{Header: p.Kind.Header, Data: p.Data}, Parsed: p.Parsed}, b.Now.Add(r.delay), fmt.Sprint("task ", b.requests)}
-		at := len(b.open)
-		for at > 0 && b.open[at-1].due.After(t.due) {
-			at--
+		if at := r.timers.Of(row.Key, row.After); !at.IsZero() {
+			due := slices.MaxFunc([]time.Time{at, b.Now}, time.Time.Compare)
+			b.add(r, job{due: &records.Due{At: at, Row: row.Key}}, due)
 		}
-		b.open = slices.Insert(b.open, at, t)
 	}
+}
+
+// addInstant adds the next instant of a schedule, unless that is after until.
+func (b *Sandbox) addInstant(r *reaction, until time.Time) {
+	if r.calendar == nil {
+		return
+	}
+	if at := r.calendar.Next(b.Now); !at.After(until) {
+		b.add(r, job{due: &records.Due{At: at}}, at)
+	}
+}
+
+// addRows adds a task for each row of a fan-out.
+func (b *Sandbox) addRows(ctx context.Context, t *sandboxTask) error {
+	group, err := t.fanOut.group(t.cause)
+	if err != nil {
+		return err
+	}
+	all, err := b.decider.listFrom(ctx, &b.state, new(index.Whole(&group)))
+	for _, m := range all.Members {
+		b.add(t.reaction, job{cause: t.cause, due: &records.Due{Row: m.Key}}, b.Now)
+	}
+	return err
 }
 
 // advanceMax ends reactions that cause each other for ever.
@@ -39,24 +86,31 @@ const advanceMax = 1_000_000
 
 // Advance sets Now forward, and runs the reactions that become due, and those that they cause. It returns their transactions. With
 // 0, it runs those that have no delay. Effects are really called, so give them a provider for tests.
+// A schedule runs for the instants that Advance passes, and not for those that are skipped by setting Now.
 //
 // If reactions fail, Advance goes on with the others, and returns the first error. The next call tries them again.
 func (b *Sandbox) Advance(d time.Duration) (transactions []any, err error) {
 	var failed []sandboxTask
 	until, err := b.Now.Add(d), b.err
 	defer func() { b.Now, b.open = until, append(failed, b.open...) }()
-	for n := 0; len(b.open) > 0 && !b.open[0].due.After(until); n++ {
+	for _, r := range b.reactions {
+		b.addInstant(r, until)
+	}
+	for n := 0; len(b.open) > 0 && !b.open[0].at.After(until); n++ {
 		t := b.open[0]
 		if n == advanceMax {
 			return transactions, fmt.Errorf("more than %d reactions have run: does %s cause itself?", advanceMax, t.name)
 		}
-		if b.open = b.open[1:]; t.due.After(b.Now) {
-			b.Now = t.due
+		if b.open = b.open[1:]; t.at.After(b.Now) {
+			b.Now = t.at
 		}
-		switch transaction, failure := b.react(t); {
+		if t.attempts++; t.attempts == 1 {
+			b.addInstant(t.reaction, until)
+		}
+		switch transaction, failure := b.react(&t); {
 		case failure != nil:
 			if failed = append(failed, t); err == nil {
-				err = fmt.Errorf("reaction %s: %w", t.name, failure)
+				err = fmt.Errorf("reaction %s: %w", t.name, t.blame(&t.job, failure))
 			}
 		case transaction != nil:
 			transactions = append(transactions, transaction)
@@ -65,24 +119,31 @@ func (b *Sandbox) Advance(d time.Duration) (transactions []any, err error) {
 	return transactions, err
 }
 
-func (b *Sandbox) react(t sandboxTask) (transaction any, err error) {
+func (b *Sandbox) react(t *sandboxTask) (transaction any, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), t.Timeout)
 	defer cancel()
-	c := b.decider.newCall(ctx, t.key, func(d *Decision) error { return t.decide(d, ownValue(t.caused)) })
-	c.now = t.due.UTC().Truncate(time.Microsecond)
+	if t.fanOut != nil && t.due == nil {
+		return nil, b.addRows(ctx, t)
+	}
+	c := b.decider.newCall(ctx, t.key, func(d *Decision) error { return t.decide(d, &t.job) })
+	c.now = t.at.UTC().Truncate(time.Microsecond)
 	if t.decide != nil {
 		transaction, err = b.decide(ctx, c)
 	} else {
-		transaction, err = t.call(ctx, effectKey(t.key, t.due), ownValue(t.caused))
+		attempt := Attempt{Number: t.attempts, MayHaveRun: t.attempts > 1}
+		transaction, err = t.call(withAttempt(ctx, attempt), effectKey(t.key, t.at), ownValue(t.cause))
 		transaction = resultOf(b.decider.program, transaction)
 	}
 	if t.decide == nil && err == nil && transaction != nil {
-		c.decide = puttingBeside(t.caused.Parsed, transaction)
+		c.decide = puttingBeside(t.cause.Parsed, transaction)
 		if transaction, err = b.decide(ctx, c); err != nil {
 			return nil, resultError(err)
 		}
 	}
-	if _, failure := b.decider.outcome(err); err != nil {
+	if err == nil && transaction == nil && t.fired {
+		err = Unchanged()
+	}
+	if _, failure := t.outcome(b.decider, &t.job, err); err != nil {
 		return nil, failure
 	}
 	return transaction, nil

@@ -89,7 +89,8 @@ func (t *tasks) deadLetter(ctx context.Context, c *waltz.Client, task reaction.T
 	if err != nil {
 		return err
 	}
-	if cause[0].Header != claim.Header || task.ID <= claim.Start && !claim.Partial() {
+	causes := task.Causes(claim.Header, claim.Source)
+	if !causes.Has(cause[0].Header, cause[0].Key) || task.ID <= claim.Start && !claim.Partial() {
 		return fmt.Errorf("%s is not a cause of the reaction %s", name, task.Reaction)
 	}
 	task.Stamp = cause[0].Stamp

@@ -128,7 +128,7 @@ func (s *openSearch) searchLane(x *reaction.Index, l reaction.Lane, end waltz.ID
 	}
 	for first := claim.SettledIn(s.log.LogID()) + 1; first <= end && !s.out.More; first += causesPage {
 		s.status.Store(new(fmt.Sprintf("searching partition %d for %s: at transaction %d of %d", l.Partition, l.Reaction, first, end)))
-		if err := s.searchPage(x, l, claim.Header, reaction.Range{First: first, Last: min(end, first+causesPage-1)}); err != nil {
+		if err := s.searchPage(x, l, l.Causes(claim.Header, claim.Source), reaction.Range{First: first, Last: min(end, first+causesPage-1)}); err != nil {
 			return err
 		}
 	}
@@ -155,7 +155,7 @@ func completeClaim(ctx context.Context, c *waltz.Client, x *reaction.Index, l re
 	return reaction.Claim{}, err
 }
 
-func (s *openSearch) searchPage(x *reaction.Index, l reaction.Lane, header waltz.Header, r reaction.Range) error {
+func (s *openSearch) searchPage(x *reaction.Index, l reaction.Lane, causes reaction.Causes, r reaction.Range) error {
 	ctx, cancel := withTimeout(s.cmd)
 	defer cancel()
 	var candidates []reaction.Task
@@ -164,7 +164,7 @@ func (s *openSearch) searchPage(x *reaction.Index, l reaction.Lane, header waltz
 		if err != nil {
 			return err
 		}
-		if cause.Header == header {
+		if causes.Has(cause.Header, cause.Key) {
 			candidates = append(candidates, reaction.Task{Lane: l, ID: cause.ID, Stamp: cause.Stamp})
 			rows[cause.ID] = openTaskJSON{l.Service, l.Reaction, l.Partition, cause.ID, cause.Time, cause.Key}
 		}

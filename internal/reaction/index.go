@@ -14,6 +14,10 @@ import (
 
 // Index finds the records of one service by the business keys that its view has stored. It knows as much of the log as the view does.
 type Index struct {
+	// Conn and Dialect are those with which it was opened. They show the service's rows, too.
+	Conn    sqltable.Conn
+	Dialect sqltable.Dialect
+
 	store   viewstate.Store
 	service string
 	numbers map[txn.Partition][]viewstate.Number // under which the keys of each partition are stored: one each
@@ -23,7 +27,7 @@ type Index struct {
 
 // OpenIndex returns the index of a service.
 func OpenIndex(ctx context.Context, c sqltable.Conn, d sqltable.Dialect, service string) (*Index, error) {
-	x := &Index{store: viewstate.On(c, d), service: service, numbers: map[txn.Partition][]viewstate.Number{}}
+	x := &Index{Conn: c, Dialect: d, store: viewstate.On(c, d), service: service, numbers: map[txn.Partition][]viewstate.Number{}}
 	marks, err := x.store.Marks(ctx, viewstate.Service(service))
 	if err == nil && len(marks) == 0 {
 		err = fmt.Errorf("the database has no service %q", service)

@@ -22,6 +22,7 @@ import (
 func TestStoredForms(t *testing.T) {
 	task := reaction.Task{Lane: reaction.Lane{Service: "shop", Reaction: "charge", Partition: 12}, ID: 4711, Stamp: 255}
 	require.Equal(t, txn.HeaderOf("waltz.reaction"), reaction.Header)
+	require.Equal(t, txn.HeaderOf("waltz.due"), reaction.NoHeader)
 	require.Equal(t, "waltz.claim:shop:charge:12:000000000000001a", task.ClaimKey(26))
 	require.Equal(t, "waltz.done:shop:charge:12:0000000000001267:ff", task.DoneKey())
 	require.Equal(t, "waltz.aside:shop:charge:12:0000000000001267:ff:0000000000000002", task.AsideKey(2))

@@ -9,6 +9,8 @@
 //	waltz.aside:SERVICE:REACTION:PARTITION:ID:STAMP:ROUND    the cause is set aside
 //	waltz.ask:SERVICE:REACTION:PARTITION:TIME                an operator's request, with its time in microseconds
 //	waltz.clock:SERVICE:STEP:NEXT:UNIQUE                     a reading of the clocks, before the transaction NEXT
+//	waltz.due:SERVICE:REACTION:PARTITION:WHAT                a timer, an instant or a row of a fan-out is due; this is a cause
+//	waltz.schedule:SERVICE:REACTION:PARTITION:NUMBER         the expression of a schedule, and since when it applies
 //
 // PARTITION, ID and STAMP are those of the cause. ID, NUMBER, ROUND, TIME and NEXT have 16 hexadecimal digits. The outcome of a follow-up can
 // be in any partition. All else is in the partition of the cause.
@@ -47,6 +49,8 @@ const (
 	Discard   Step = "discard" // an operator gives up
 	Probed    Step = "probed"  // only its timestamp matters
 	Clocked   Step = "clocked"
+	BecameDue Step = "due"
+	Scheduled Step = "scheduled"
 )
 
 // Record is the data of a record. Readers leave out steps and fields that they don't know.
@@ -64,6 +68,9 @@ type Record struct {
 	// ByOperator says that no instance has dead-lettered the task, so the lane's owner does not know.
 	ByOperator bool   `json:"by_operator,omitempty"`
 	Clock      *Clock `json:"clock,omitempty"`
+
+	Due      *Due      `json:"due,omitempty"`
+	Schedule *Schedule `json:"schedule,omitempty"`
 }
 
 // Position is the place of a transaction.
@@ -90,6 +97,11 @@ type Claim struct {
 	FollowUp bool    `json:"follow_up,omitempty"` // its outcomes may be in any partition; older releases don't say
 	Stable   *Stable `json:"stable,omitempty"`
 	Crashes  Crashes `json:"crashes,omitzero"`
+	// Source names what makes the lane's records with a [Due], such as a column of timers. It is ""
+	// if the lane has none.
+	Source string `json:"source,omitempty"`
+
+	ID txn.ID `json:"-"` // of its transaction; [Claim.Placed] sets it
 }
 
 // Crashes is what a lane remembers of owners that have died, to find a task that ends the process.
@@ -135,11 +147,13 @@ type Task struct {
 }
 
 const (
-	claimPrefix = "waltz.claim:"
-	donePrefix  = "waltz.done:"
-	asidePrefix = "waltz.aside:"
-	askPrefix   = "waltz.ask:"
-	clockPrefix = "waltz.clock:"
+	claimPrefix    = "waltz.claim:"
+	donePrefix     = "waltz.done:"
+	asidePrefix    = "waltz.aside:"
+	askPrefix      = "waltz.ask:"
+	clockPrefix    = "waltz.clock:"
+	duePrefix      = "waltz.due:"
+	schedulePrefix = "waltz.schedule:"
 	// beyond sorts after every character of a key.
 	beyond = "~"
 )
@@ -147,7 +161,7 @@ const (
 // Reserved reports whether a business key is one of a reaction.
 func Reserved(key string) bool {
 	switch key[:strings.IndexByte(key, ':')+1] {
-	case claimPrefix, donePrefix, asidePrefix, askPrefix, clockPrefix:
+	case claimPrefix, donePrefix, asidePrefix, askPrefix, clockPrefix, duePrefix, schedulePrefix:
 		return true
 	}
 	return false

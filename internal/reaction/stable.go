@@ -68,11 +68,13 @@ func (c Claim) Completed(earlier Claim) Claim {
 	}
 	earlier.Number = c.Number
 	earlier.Owner = c.Owner
+	earlier.ID = c.ID
 	return earlier
 }
 
 // Placed returns the claim as it is meant when it is in the transaction id.
 func (c Claim) Placed(id txn.ID) Claim {
+	c.ID = id
 	if c.Stable != nil && c.Stable.Here {
 		c.Stable = &Stable{After: id, Log: c.Stable.Log}
 	}

@@ -72,7 +72,17 @@ func (s Store) NumbersWithKeys(ctx context.Context, numbers []Number, from, to s
 
 // HasKeys returns those of some keys that any of the partitions has.
 func (s Store) HasKeys(ctx context.Context, numbers []Number, keys []string) (map[string]bool, error) {
-	has := map[string]bool{}
+	found, err := s.FindKeys(ctx, numbers, keys)
+	has := make(map[string]bool, len(found))
+	for key := range found {
+		has[key] = true
+	}
+	return has, err
+}
+
+// FindKeys is like HasKeys, and returns a transaction with each key.
+func (s Store) FindKeys(ctx context.Context, numbers []Number, keys []string) (map[string]txn.ID, error) {
+	has := map[string]txn.ID{}
 	if len(numbers) == 0 || len(keys) == 0 {
 		return has, nil
 	}
@@ -80,9 +90,10 @@ func (s Store) HasKeys(ctx context.Context, numbers []Number, keys []string) (ma
 	for i, key := range keys {
 		args[i] = s.key(key)
 	}
-	query := `SELECT business_key FROM waltz_keys WHERE ` + among(numbers) + ` AND business_key IN (` + list(len(keys)) + `)`
+	query := `SELECT business_key, transaction_id FROM waltz_keys WHERE ` + among(numbers) + ` AND business_key IN (` + list(len(keys)) + `)`
 	var key []byte
-	err := s.each(ctx, KeysTable, query, args, []any{&key}, func() { has[string(key)] = true })
+	var id int64
+	err := s.each(ctx, KeysTable, query, args, []any{&key, &id}, func() { has[string(key)] = txn.ID(id) })
 	return has, err
 }
 

@@ -19,6 +19,13 @@ type Attempt struct {
 	Cause   waltz.Committed
 	Number  int  // from 1; it begins again with each owner and each round
 	Discard bool // an operator has given up: only record that
+	// MayHaveRun is false if no instance has started the task before.
+	MayHaveRun bool
+	// Found is what the cause says if it is a record, and otherwise nil.
+	Found *reaction.Due
+	// Origin is the transaction that has caused the fan-out of Found. It is nil if a restore has lost
+	// that. For all other tasks, it is Cause.
+	Origin *waltz.Committed
 
 	l      *lane
 	task   *task // belongs to the lane
@@ -62,6 +69,8 @@ func (l *lane) start(ctx context.Context, t *task) {
 	l.running++
 	a := &Attempt{Task: l.identity(t), Cause: t.cause, Number: t.attempts + 1, Discard: t.discard, l: l, task: t, round: t.round, ctx: ctx}
 	a.stable = l.claim.Stable
+	a.MayHaveRun = t.tried || t.round > 0 || t.cause.ID <= l.touched
+	t.tried = true
 	l.r.gate.attempts.Add(1)
 	crashes, verdict := l.trialStarted(t)
 	go func() {
@@ -74,6 +83,8 @@ func (l *lane) start(ctx context.Context, t *task) {
 			a.Number = crashes
 			err = verdict
 		} else if failed := a.fetch(); failed != nil {
+			err = failed
+		} else if failed := a.readDue(); failed != nil {
 			err = failed
 		} else {
 			err = l.Run(ctx, a)

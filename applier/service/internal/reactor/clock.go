@@ -39,7 +39,7 @@ type clock struct {
 	r         *Reactor
 	partition waltz.Partition
 	headers   []waltz.Header // of all causes
-	timers    atomic.Int32   // lanes with a delay that have an open task
+	timers    atomic.Int32   // lanes with a delay that have an open task, and finders that wait
 	wake      chan struct{}
 
 	mu         sync.Mutex
@@ -77,7 +77,7 @@ func (c *clock) observe(b *waltz.Batch) {
 	now := c.r.moment()
 	for i := range b.Transactions {
 		switch tx := &b.Transactions[i]; {
-		case slices.Contains(c.headers, tx.Header):
+		case slices.Contains(c.headers, tx.Header) || reaction.IsDue(tx.Key):
 			c.timeline.Cause(tx.ID, tx.Time.UnixMicro(), now)
 		case tx.Header != reaction.Header:
 		case reaction.IsClock(tx.Key, c.r.Service):
@@ -115,6 +115,22 @@ func (c *clock) corrected(cause *waltz.Committed) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return time.UnixMicro(c.timeline.Corrected(cause.ID, cause.Time.UnixMicro(), c.r.moment())).UTC()
+}
+
+// present returns a time that has surely come, or the zero time if the log's clock is not known yet.
+// awaited is the time for which the caller waits, or zero.
+func (c *clock) present(awaited time.Time) time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := c.r.moment()
+	present, known := c.timeline.Present(now)
+	if !known {
+		return time.Time{}
+	}
+	if at := awaited.UnixMicro(); !awaited.IsZero() && present < at && at <= now.Wall {
+		c.timeline.Doubt()
+	}
+	return time.UnixMicro(present).UTC()
 }
 
 // run appends probes and records until ctx ends. Then it records what the next instance needs.
@@ -254,12 +270,17 @@ func (l *lane) noteTimers(open bool) {
 		return
 	}
 	l.hasTimers = open
-	if !open {
-		l.clock.timers.Add(-1)
+	l.clock.noteWaiting(open)
+}
+
+// noteWaiting counts a lane or a finder that has begun or ceased to wait for a time.
+func (c *clock) noteWaiting(waiting bool) {
+	if !waiting {
+		c.timers.Add(-1)
 		return
 	}
-	l.clock.timers.Add(1)
-	signal(l.clock.wake)
+	c.timers.Add(1)
+	signal(c.wake)
 }
 
 // Due returns when the task was due: the time of its cause plus the delay. A time that is known to

@@ -17,6 +17,17 @@
 // An outcome has an idempotency key that follows from the cause, so it commits once, whoever runs the task and however often. That alone
 // makes outcomes exact. Package internal/reaction has the keys.
 //
+// # Timers in columns, schedules and fan-outs
+//
+// These tasks have no transaction of the application as their cause. So a record says that one is
+// due, and that record is the cause. Its idempotency key follows from what is due, so it commits
+// once. From there on, the task is like any other.
+//
+// A finder looks for due timers or instants. It needs no lease: every instance runs it, and the
+// keys remove the duplicates. What it reads from the tables is only a hint, which the task's
+// decision checks. A fan-out is an attempt that records a page of rows, then the next page as a
+// task of its own, and then its outcome. So its cursor is in the log.
+//
 // # Who runs a lane
 //
 // Calls to the outside can't be taken back, so only one instance should run a lane, its owner. Instances may have different

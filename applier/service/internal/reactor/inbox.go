@@ -46,12 +46,12 @@ func lastRequests(all []request) []request { return all[max(0, len(all)-requests
 func weight(c *waltz.Committed) int { return len(c.Data) + 512 }
 
 // offer adds the causes of the next batch.
-func (in *inbox) offer(b *waltz.Batch, h waltz.Header) {
+func (in *inbox) offer(b *waltz.Batch, causes reaction.Causes) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	added := false
 	for i := range b.Transactions {
-		if c := &b.Transactions[i]; c.Header == h {
+		if c := &b.Transactions[i]; causes.Has(c.Header, c.Key) {
 			if in.bytes > in.bytesMax {
 				in.causes, in.bytes, in.from = nil, 0, c.ID-1
 			}

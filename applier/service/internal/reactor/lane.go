@@ -13,14 +13,16 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// lane is one reaction to one partition. One goroutine owns all but the inbox and oldestDue.
+// lane is one reaction to one partition. One goroutine owns all but the inbox and the atomic fields.
 type lane struct {
 	reaction.Lane
 	*shared
 	r         *Reactor
 	clock     *clock
+	causes    reaction.Causes
 	inbox     inbox
-	oldestDue atomic.Int64 // after Reactor.began; 0 unless this instance owns the lane and a task is open
+	origin    atomic.Pointer[waltz.Committed] // the cause of the fan-out of the last attempt
+	oldestDue atomic.Int64                    // after Reactor.began; 0 unless this instance owns the lane and a task is open
 
 	window
 	read      waltz.ID // each cause up to here is in the window, or settled
@@ -41,6 +43,7 @@ type lane struct {
 	asked   time.Time      // when this instance has first tried to make the next one
 	swept   time.Time      // when a standby has last looked which tasks are settled
 	foreign waltz.ID       // other instances may have settled causes up to here
+	touched waltz.ID       // earlier owners may have started the tasks up to here
 	checked int            // the tasks up to this serial number were looked up in the index
 }
 
@@ -53,6 +56,7 @@ const forever = time.Duration(1<<63 - 1)
 func newLane(r *Reactor, s *shared, c *clock) *lane {
 	l := &lane{Lane: reaction.Lane{Service: r.Service, Reaction: s.Name, Partition: c.partition}, shared: s, r: r, clock: c}
 	l.bytesMax = min(max(windowsBytes/r.Log.Partitions(), windowBytesMin), windowBytesMax)
+	l.causes = l.Causes(s.Header, s.Source)
 	l.spares = &s.backingOff
 	l.inbox.wake, l.inbox.bytesMax = make(chan struct{}, 1), l.bytesMax
 	return l

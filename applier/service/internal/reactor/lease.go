@@ -143,6 +143,9 @@ func (l *lane) adopt(c reaction.Claim) {
 	}
 	c = c.Completed(l.claim)
 	wasOwned := l.owned()
+	if !wasOwned {
+		l.touched = touchedBefore(&c, &l.claim)
+	}
 	l.claim = c
 	l.heard = time.Now()
 	switch {
@@ -160,6 +163,18 @@ func (l *lane) adopt(c reaction.Claim) {
 		l.settle(t)
 	}
 	l.read = max(l.read, settled)
+}
+
+// touchedBefore returns up to which cause other owners may have started tasks, when a claim takes a
+// lane over. An owner knows every claim before the causes that follow it.
+func touchedBefore(c, previous *reaction.Claim) waltz.ID {
+	switch {
+	case previous.Owner != "" || previous.Log != c.Log || previous.Number != c.Number-1:
+		return c.ID
+	case previous.Number == 0:
+		return waltz.None
+	}
+	return previous.ID // the lane has had no owner since
 }
 
 // settledBy returns up to where a claim proves that all is settled.

@@ -16,7 +16,7 @@ const loadMax = 50 * time.Millisecond
 
 // load reads causes from the log into the window, up to a transaction.
 func (l *lane) load(ctx context.Context, last waltz.ID) error {
-	feed, err := l.r.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: l.Partition, From: l.read + 1, Headers: []waltz.Header{l.Header}, BufferBytes: feedBytes})
+	feed, err := l.r.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: l.Partition, From: l.read + 1, Headers: l.causes.Headers(), BufferBytes: feedBytes})
 	if err != nil {
 		return err
 	}
@@ -29,7 +29,7 @@ func (l *lane) load(ctx context.Context, last waltz.ID) error {
 		}
 		end := min(b.HighWaterMark, last)
 		for i := 0; i < len(b.Transactions) && b.Transactions[i].ID <= end; i++ {
-			if c := &b.Transactions[i]; c.Header == l.Header && !l.accept(c.Clone()) {
+			if c := &b.Transactions[i]; l.causes.Has(c.Header, c.Key) && !l.accept(c.Clone()) {
 				end = c.ID - 1
 			}
 		}

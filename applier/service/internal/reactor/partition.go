@@ -1,6 +1,7 @@
 package reactor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,8 @@ type partition struct {
 	opened      waltz.ID // where the log ended when the service was opened
 	openedKnown bool
 	started     chan struct{} // closed when each lane has a claim
+	begun       chan struct{} // like started, but it stays open while the host refuses a claim
+	present     waltz.ID      // where the log ended when the view had caught up; fixed once begun
 	clock       *clock
 	waited      atomic.Int64 // the highest transaction that the view has had
 }
@@ -29,7 +32,7 @@ type partition struct {
 const feedBytes = 256 << 10
 
 func newPartition(r *Reactor, number waltz.Partition) *partition {
-	p := &partition{Reactor: r, number: number, started: make(chan struct{})}
+	p := &partition{Reactor: r, number: number, started: make(chan struct{}), begun: make(chan struct{})}
 	p.waited.Store(int64(waltz.None))
 	p.clock = &clock{r: r, partition: number, wake: make(chan struct{}, 1)}
 	for _, s := range r.all {
@@ -50,6 +53,11 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 	} else if err != nil {
 		return err
 	}
+	close(p.begun)
+	for _, f := range p.finders {
+		f.changed.Store(true)
+		signal(f.wake)
+	}
 	var lanes sync.WaitGroup
 	following, stop := context.WithCancel(cut) // a lane that is ending must still learn of claims
 	defer stop()
@@ -59,12 +67,30 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 		lanes.Go(func() { l.run(ctx, cut, drain) })
 	}
 	if slices.ContainsFunc(p.all, func(s *shared) bool { return s.Anywhere || s.Delay > 0 }) { // effects need no time
-		lanes.Go(func() { p.clock.run(ctx, cut, func() { wake(p.lanes) }) })
+		lanes.Go(func() { p.clock.run(ctx, cut, p.probed) })
 	}
 	lanes.Wait()
 	stop()
 	follower.Wait()
 	return nil
+}
+
+// probed tells everyone who waits for a time that more is known about the clocks.
+func (p *partition) probed() {
+	wake(p.lanes)
+	for _, f := range p.finders {
+		signal(f.wake)
+	}
+}
+
+// hasBegun reports whether the view has caught up, and the log has the beginning of each lane.
+func (p *partition) hasBegun() bool {
+	select {
+	case <-p.begun:
+		return true
+	default:
+		return false
+	}
 }
 
 // begin prepares the lanes, and returns up to where they know the log. If the host refuses the first
@@ -106,6 +132,7 @@ func (p *partition) start(ctx context.Context, end waltz.ID) error {
 	if err != nil {
 		return err
 	}
+	p.present = present
 	last := make([]waltz.ID, len(p.lanes))
 	lastClock := waltz.None
 	var known []string
@@ -159,6 +186,11 @@ func (p *partition) startLane(ctx context.Context, l *lane, last, end waltz.ID) 
 	if err == nil {
 		c, err = l.complete(ctx, c)
 	}
+	if err == nil && c.Source != l.Source {
+		const plain = "a kind of transaction"
+		err = Final(fmt.Errorf("the reaction %s was declared for %s, and is now declared for %s: give it a new name",
+			l.Name, cmp.Or(c.Source, plain), cmp.Or(l.Source, plain)))
+	}
 	if err == nil && c.Header != l.Header {
 		err = Final(errors.New("the reaction " + l.Name + " has had another kind as its cause, and would react to the past of this one: give it a new name"))
 	}
@@ -173,7 +205,7 @@ func (p *partition) startLane(ctx context.Context, l *lane, last, end waltz.ID) 
 
 // firstClaim records where a new reaction begins.
 func (p *partition) firstClaim(ctx context.Context, l *lane) (reaction.Claim, error) {
-	c := reaction.Claim{Header: l.Header, Start: p.opened, Settled: p.opened, Log: p.Log.LogID()}
+	c := reaction.Claim{Header: l.Header, Source: l.Source, Start: p.opened, Settled: p.opened, Log: p.Log.LogID()}
 	if p.StableKeys {
 		stable, err := p.switchToStable(ctx)
 		if err != nil {
@@ -221,6 +253,13 @@ func (p *partition) recall(ctx context.Context) error {
 // follow passes what is committed after a transaction to the lanes, until ctx ends.
 func (p *partition) follow(ctx context.Context, at waltz.ID) {
 	headers := append([]waltz.Header{reaction.Header}, p.clock.headers...)
+	for _, f := range p.finders {
+		if f.Timers != nil {
+			headers = append(headers, f.Timers.Writers...)
+		}
+	}
+	slices.Sort(headers)
+	headers = slices.Compact(headers)
 	_ = p.Persist(ctx, fmt.Sprint("follow partition ", p.number), func(context.Context) error { // it has no time limit, and ends only with ctx
 		feed, err := p.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p.number, From: at + 1, Headers: headers, BufferBytes: feedBytes})
 		if err != nil {
@@ -234,12 +273,13 @@ func (p *partition) follow(ctx context.Context, at waltz.ID) {
 			}
 			p.clock.observe(&b)
 			for i := range b.Transactions { // claims come first, so that nobody starts what belongs to the next owner
-				if c := &b.Transactions[i]; c.Header == reaction.Header && !reaction.IsOutcome(c.Key) {
+				if c := &b.Transactions[i]; c.Header == reaction.Header && !reaction.IsOutcome(c.Key) && !reaction.IsDue(c.Key) {
 					p.deliver(c)
 				}
 			}
 			for _, l := range p.lanes {
-				l.inbox.offer(&b, l.Header)
+				l.inbox.offer(&b, l.causes)
+				l.watchTimers(&b)
 			}
 			at = b.HighWaterMark
 		}

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/waltz-log/waltz/applier/service/internal/calendar"
 	"github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -22,6 +23,12 @@ type Reaction struct {
 	Header   waltz.Header // of its causes
 	Delay    time.Duration
 	Anywhere bool // its outcomes may be in other partitions than their causes
+
+	// Source names what makes records that are causes, too. It is "" without such records. They come
+	// from Timers, from Calendar, or from [Attempt.RecordDue].
+	Source   string
+	Timers   *Timers
+	Calendar *calendar.Calendar
 
 	Timeout                time.Duration
 	Attempts               int
@@ -73,6 +80,9 @@ type Reactor struct {
 	pause      pauseSwitch
 	gate       gate
 	lineage    lineage
+	finders    []*finder
+	recording  chan struct{} // has a token for each record of a due task that is being appended
+	openedAt   time.Time     // by Now
 
 	began       time.Time    // monotonic time counts from it
 	settingMax  atomic.Int64 // the most by which the instance's clock has been ahead of that, in microseconds
@@ -82,8 +92,9 @@ type Reactor struct {
 // shared is a reaction with what its lanes share.
 type shared struct {
 	Reaction
-	slots chan struct{} // has a token for each attempt that runs
-	lanes []*lane
+	slots  chan struct{} // has a token for each attempt that runs
+	lanes  []*lane
+	finder *finder // nil without timers and without a calendar
 
 	outcomes, failures, aside, backingOff atomic.Int64
 	hung                                  atomic.Int64 // calls that ignore their context, and keep their slots
@@ -95,8 +106,15 @@ func New(ctx context.Context, o Options) *Reactor {
 	r := &Reactor{Options: o, name: rand.Text()[:13], recount: make(chan struct{}, 1), began: time.Now()}
 	r.settingMax.Store(r.moment().Wall)
 	r.SetPaused(false)
+	r.recording = make(chan struct{}, recordingMax)
+	r.openedAt = o.Now()
 	for _, d := range o.Reactions {
-		r.all = append(r.all, &shared{Reaction: d, slots: make(chan struct{}, d.Concurrency)})
+		s := &shared{Reaction: d, slots: make(chan struct{}, d.Concurrency)}
+		r.all = append(r.all, s)
+		if d.Timers != nil || d.Calendar != nil {
+			s.finder = newFinder(r, s)
+			r.finders = append(r.finders, s.finder)
+		}
 	}
 	var asking errgroup.Group
 	asking.SetLimit(16)
@@ -152,6 +170,9 @@ func (r *Reactor) Run(ctx, life context.Context, drain time.Duration) error {
 	})
 	for _, p := range r.partitions {
 		g.Go(func() error { return p.run(ctx, cut, drain) })
+	}
+	for _, f := range r.finders {
+		g.Go(func() error { return f.run(ctx) })
 	}
 	g.Go(func() error { r.countAside(ctx); return nil })
 	return g.Wait()

@@ -50,6 +50,10 @@ func (t *Timeline) Unrecorded() bool {
 // Skewed reports whether the clocks have disagreed at the last record.
 func (t *Timeline) Skewed() bool { return differ(t.log.skew, 0) }
 
+// Doubt asks for a probe, unless the clocks are known to disagree. The log's clock may only seem to
+// be behind, because its newest transaction has arrived late.
+func (t *Timeline) Doubt() { t.log.suspect = t.log.suspect || !t.Skewed() }
+
 // NeedsProbe reports whether it is time for a probe. waiting says that timers are open. While both
 // clocks are right, at most one probe is needed after the start.
 func (t *Timeline) NeedsProbe(now Moment, waiting bool) bool {

@@ -108,6 +108,19 @@ func (t *Timeline) logTime(now Moment) Micros { return t.stamp + now.Monotonic -
 // last seen to run. That one may have been ahead then, and must not seem to confirm the jump.
 func (t *Timeline) ownTime(now Moment) Micros { return min(now.Wall, now.Monotonic+t.confirmedSetting) }
 
+// Present returns a time that has surely come, unless both clocks are ahead. If they agree, that is
+// the time of the instance's. known is false until a transaction has arrived.
+func (t *Timeline) Present(now Moment) (_ Micros, known bool) {
+	present := t.ownTime(now)
+	if !t.stopped {
+		present = min(present, t.logTime(now))
+	}
+	if !differ(present, now.Wall) {
+		present = now.Wall
+	}
+	return present, t.live
+}
+
 // Transaction takes the timestamp of a transaction that has just arrived. Call Transaction, Cause
 // and Record in the order of the log.
 func (t *Timeline) Transaction(id txn.ID, stamp Micros, now Moment) {

@@ -1,0 +1,132 @@
+package reactor
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/service/internal/calendar"
+	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// scheduleSearch records the instants of a schedule in partition 0, in their order. The log says
+// where it continues: after the last instant, or where the expression has begun to apply.
+type scheduleSearch struct {
+	*finder
+	upcoming time.Time // the first instant that is not known to be recorded; zero until begin
+}
+
+func (s *scheduleSearch) next() (time.Time, time.Duration) {
+	if s.upcoming.IsZero() {
+		return time.Unix(0, 0), forever // as soon as the time is known
+	}
+	return s.upcoming, forever
+}
+
+func (s *scheduleSearch) step(ctx context.Context, now time.Time) error {
+	if s.upcoming.IsZero() {
+		return s.begin(ctx, s.opened(now))
+	}
+	if s.upcoming.After(now) {
+		return nil
+	}
+	if err := s.record(ctx, s.upcoming); err != nil {
+		return err
+	}
+	s.upcoming = s.Calendar.Next(s.upcoming)
+	return nil
+}
+
+// opened returns when the instance was opened. It counts back from now, because the instance's clock
+// may have been wrong then.
+func (s *scheduleSearch) opened(now time.Time) time.Time {
+	if own := s.r.Now(); own.Sub(now).Abs() < time.Second { // a test may have advanced both clocks
+		return own.Add(-own.Sub(s.r.openedAt)).UTC()
+	}
+	return now.Add(-time.Since(s.r.began))
+}
+
+func (s *scheduleSearch) record(ctx context.Context, at time.Time) error {
+	l := s.lanes[0]
+	return l.record(ctx, []reaction.Due{{At: at}}, func(*reaction.Due) string { return l.InstantKey(at) })
+}
+
+// begin finds out where the schedule continues. If the log has another expression or none, it records
+// that this one applies from when the instance was opened, and must be called again.
+func (s *scheduleSearch) begin(ctx context.Context, opened time.Time) error {
+	was, err := s.load(ctx)
+	if err != nil {
+		return err
+	}
+	next := reaction.Schedule{Expression: s.Calendar.Expression, Zone: s.Calendar.Zone.String(), After: opened}
+	if was != nil && was.Expression == next.Expression && was.Zone == next.Zone {
+		s.upcoming = s.Calendar.Next(was.After)
+		return nil
+	}
+	if was != nil {
+		if err := s.recordShared(ctx, was, opened); err != nil {
+			return err
+		}
+		next.Number = was.Number + 1
+	}
+	l := s.lanes[0]
+	record := &reaction.Record{Step: reaction.Scheduled, Service: l.Service, Reaction: l.Name, Schedule: &next}
+	id, already, err := s.r.Host.Commit(ctx, 0, l.ScheduleKey(next.Number), record)
+	if err != nil {
+		return err
+	}
+	if !already && was != nil {
+		s.r.Logger.Info("a schedule has changed", "reaction", l.Name, "from", was.Expression+" "+was.Zone, "to", next.Expression+" "+next.Zone)
+	}
+	return s.r.waitFor(ctx, 0, id)
+}
+
+// recordShared records the missed instants up to a time that an earlier expression has, too.
+func (s *scheduleSearch) recordShared(ctx context.Context, was *reaction.Schedule, until time.Time) error {
+	earlier, err := calendar.Parse(was.Expression, was.Zone)
+	if err != nil {
+		s.r.Logger.Warn("the earlier expression of a schedule can't be read, so its missed instants don't run", "reaction", s.Name, "error", err)
+		return nil
+	}
+	for at := s.Calendar.Next(was.After); !at.After(until) && err == nil; at = s.Calendar.Next(at) {
+		if earlier.Has(at) {
+			err = s.record(ctx, at)
+		}
+	}
+	return err
+}
+
+// load returns the log's last schedule, or nil. Its After is moved to the last instant.
+func (s *scheduleSearch) load(ctx context.Context) (*reaction.Schedule, error) {
+	var schedule, instant waltz.ID
+	err := s.r.index(ctx, func(ctx context.Context, x *reaction.Index) (err error) {
+		schedule, instant, err = x.LastSchedule(ctx, s.lanes[0].Lane)
+		return err
+	})
+	if err != nil || schedule == waltz.None {
+		return nil, err
+	}
+	last, err := s.fetch(ctx, schedule, reaction.Scheduled)
+	if err != nil || instant == waltz.None {
+		return last.Schedule, err
+	}
+	due, err := s.fetch(ctx, instant, reaction.BecameDue)
+	if err == nil && due.Due.At.After(last.Schedule.After) {
+		last.Schedule.After = due.Due.At
+	}
+	return last.Schedule, err
+}
+
+func (s *scheduleSearch) fetch(ctx context.Context, id waltz.ID, step reaction.Step) (reaction.Record, error) {
+	all, err := s.r.Log.Fetch(ctx, 0, []waltz.ID{id})
+	if err != nil {
+		return reaction.Record{}, err
+	}
+	r, err := reaction.Parse(all[0].Data)
+	complete := step == reaction.Scheduled && r.Schedule != nil || step == reaction.BecameDue && r.Due != nil
+	if err != nil || !complete {
+		return reaction.Record{}, Final(fmt.Errorf("transaction %d of partition 0 has an idempotency key of the reaction %s, and is not its record: give the reaction a new name", id, s.Name))
+	}
+	return r, nil
+}

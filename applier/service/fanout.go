@@ -40,7 +40,7 @@ func ForEach[T any, K comparable, R, V any](name string, g *Group[K, R, V, K], v
 		if err != nil {
 			return err
 		}
-		cause := ownValue(j.cause)
+		cause := ownValue(j.decoded)
 		group, err := f.value(cause)
 		if err != nil {
 			return err
@@ -81,7 +81,7 @@ func (t *task) listsRows() bool {
 // loses a row, and their keys keep a second attempt from adding any twice.
 func (t *task) listRows(ctx context.Context) (records.Step, error) {
 	by := t.host.by
-	group, err := t.fanOut.group(t.cause)
+	group, err := t.fanOut.group(t.decoded)
 	if err == nil {
 		t.partition = by.partitioner.Of(&group)
 	}

@@ -80,11 +80,11 @@ func (t *task) run(ctx context.Context) (records.Step, error) {
 // readCause reads the application's transaction that has caused the task, if there is one.
 func (t *task) readCause(ctx context.Context) (err error) {
 	switch {
-	case t.kind == nil:
+	case t.cause == nil:
 	case t.Origin == nil:
 		err = reactor.Final(errOriginLost)
 	default:
-		t.cause, err = t.host.applied(ctx, t.Origin)
+		t.decoded, err = t.host.applied(ctx, t.Origin)
 	}
 	return err
 }
@@ -203,7 +203,7 @@ func resultOf(p *model.Program, result any) any {
 // result returns how a call commits the result of an effect. Two attempts may have different results, so only the cause may choose
 // the partition.
 func (t *task) result(value any) func(context.Context, *call) {
-	return func(_ context.Context, c *call) { c.decide = puttingBeside(t.cause.Parsed, value) }
+	return func(_ context.Context, c *call) { c.decide = puttingBeside(t.decoded.Parsed, value) }
 }
 
 func puttingBeside(cause *model.Parsed, result any) func(*Decision) error {
@@ -282,7 +282,7 @@ func (t *task) effect(ctx context.Context) (records.Step, error) {
 	}
 	var result any
 	err = t.Limit(ctx, func(ctx context.Context) (err error) {
-		result, err = t.call(withAttempt(ctx, Attempt{Number: t.Number, MayHaveRun: t.MayHaveRun}), key, ownValue(t.cause))
+		result, err = t.call(withAttempt(ctx, Attempt{Number: t.Number, MayHaveRun: t.MayHaveRun}), key, ownValue(t.decoded))
 		return err
 	})
 	t.Free()

@@ -31,7 +31,7 @@ import (
 func Then[T any](name string, delay time.Duration, decide func(d *Decision, cause T) error) Event {
 	return Event{reaction: &reaction{
 		name: name, value: reflect.TypeFor[T](), delay: delay,
-		decide: func(d *Decision, j *job) error { return decide(d, ownValue(j.cause).(T)) },
+		decide: func(d *Decision, j *job) error { return decide(d, ownValue(j.decoded).(T)) },
 	}}
 }
 
@@ -86,7 +86,7 @@ type reaction struct {
 	ReactionOptions
 	name   string
 	value  reflect.Type // of its causes; nil for timers in a column and for a schedule
-	kind   *model.Kind  // with that type, in an open service
+	cause  *model.Kind  // with that type, in an open service
 	delay  time.Duration
 	decide func(d *Decision, j *job) error
 	call   func(ctx context.Context, key string, cause any) (any, error)
@@ -101,7 +101,7 @@ type reaction struct {
 
 // job is what the decision of a reaction is about.
 type job struct {
-	cause     *model.Transaction // nil for a timer in a column and for a schedule
+	decoded   *model.Transaction // the cause; nil for a timer in a column and for a schedule
 	due       *records.Due       // nil unless the task was recorded
 	requested bool               // an operator has asked for the attempt
 	fired     bool               // the last execution has called the function of a timer
@@ -133,7 +133,7 @@ const day = 24 * time.Hour
 
 // bound returns the reaction with its cause and its defaults. others are those declared before it.
 func (r reaction) bound(program *model.Program, others []*reaction) (*reaction, error) {
-	r.kind = program.ByType[r.value]
+	r.cause = program.ByType[r.value]
 	switch {
 	case r.value == nil && r.bind == nil:
 		return nil, fmt.Errorf("%q is no reaction: With is for Then and Effect, and for At, Every and ForEach", r.name)
@@ -141,7 +141,7 @@ func (r reaction) bound(program *model.Program, others []*reaction) (*reaction, 
 		return nil, fmt.Errorf("reaction %q: want a name of 1 to 64 letters, digits, '.', '_' and '-'", r.name)
 	case slices.ContainsFunc(others, func(other *reaction) bool { return other.name == r.name }):
 		return nil, fmt.Errorf("two reactions have the name %q: give each its own", r.name)
-	case r.value != nil && r.kind == nil:
+	case r.value != nil && r.cause == nil:
 		return nil, fmt.Errorf("the reaction %q is for a %s, and the service has no such kind of transaction: declare it with Apply, which needs no table", r.name, r.value)
 	}
 	if r.bind != nil {

@@ -61,8 +61,8 @@ func (r *reactions) describe(d *reaction) reactor.Reaction {
 		Timeout: d.Timeout, Attempts: d.Attempts, BackoffMin: d.BackoffMin, BackoffMax: d.BackoffMax, Concurrency: d.Concurrency,
 		Run: func(ctx context.Context, a *reactor.Attempt) error { return r.react(ctx, d, a) },
 	}
-	if d.kind != nil {
-		described.Header = d.kind.Header
+	if d.cause != nil {
+		described.Header = d.cause.Header
 	}
 	if d.timers != nil {
 		described.Timers = d.timers.forReactor(r.by.environment)

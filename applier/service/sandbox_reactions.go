@@ -35,9 +35,9 @@ func (b *Sandbox) add(r *reaction, j job, due time.Time) {
 func (b *Sandbox) committed(p *model.Put) {
 	for _, r := range b.reactions {
 		switch {
-		case r.kind == p.Kind:
+		case r.cause == p.Kind:
 			cause := &model.Transaction{Committed: waltz.Committed{Header: p.Kind.Header, Data: p.Data}, Parsed: p.Parsed}
-			b.add(r, job{cause: cause}, b.Now.Add(r.delay))
+			b.add(r, job{decoded: cause}, b.Now.Add(r.delay))
 		case r.timers != nil:
 			b.addTimers(r, p.Rows)
 		}
@@ -70,13 +70,13 @@ func (b *Sandbox) addInstant(r *reaction, until time.Time) {
 
 // addRows adds a task for each row of a fan-out.
 func (b *Sandbox) addRows(ctx context.Context, t *sandboxTask) error {
-	group, err := t.fanOut.group(t.cause)
+	group, err := t.fanOut.group(t.decoded)
 	if err != nil {
 		return err
 	}
 	all, err := b.decider.listFrom(ctx, &b.state, new(index.Whole(&group)))
 	for _, m := range all.Members {
-		b.add(t.reaction, job{cause: t.cause, due: &records.Due{Row: m.Key}}, b.Now)
+		b.add(t.reaction, job{decoded: t.decoded, due: &records.Due{Row: m.Key}}, b.Now)
 	}
 	return err
 }
@@ -131,11 +131,11 @@ func (b *Sandbox) react(t *sandboxTask) (transaction any, err error) {
 		transaction, err = b.decide(ctx, c)
 	} else {
 		attempt := Attempt{Number: t.attempts, MayHaveRun: t.attempts > 1}
-		transaction, err = t.call(withAttempt(ctx, attempt), effectKey(t.key, t.at), ownValue(t.cause))
+		transaction, err = t.call(withAttempt(ctx, attempt), effectKey(t.key, t.at), ownValue(t.decoded))
 		transaction = resultOf(b.decider.program, transaction)
 	}
 	if t.decide == nil && err == nil && transaction != nil {
-		c.decide = puttingBeside(t.cause.Parsed, transaction)
+		c.decide = puttingBeside(t.decoded.Parsed, transaction)
 		if transaction, err = b.decide(ctx, c); err != nil {
 			return nil, resultError(err)
 		}

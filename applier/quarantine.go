@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/applier/internal/viewkey"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -26,7 +27,9 @@ func newQuarantine() *quarantine {
 
 func (q *quarantine) add(keys []string) {
 	for _, k := range keys {
-		q.keys[maphash.String(q.seed, k)] = struct{}{}
+		if _, waitsOnly := viewkey.Parse(k); !waitsOnly {
+			q.keys[maphash.String(q.seed, k)] = struct{}{}
+		}
 	}
 }
 
@@ -36,6 +39,7 @@ func (q *quarantine) blocks(keys []string) bool {
 		return false
 	}
 	for _, k := range keys {
+		k, _ = viewkey.Parse(k)
 		if _, in := q.keys[maphash.String(q.seed, k)]; in {
 			return true
 		}

@@ -3,6 +3,7 @@ package memory
 import (
 	"context"
 	"errors"
+	"maps"
 	"sync"
 	"time"
 
@@ -101,7 +102,11 @@ func (l *loads) end() {
 	l.wait.Wait()
 }
 
-// next returns requests for different entities of one kind. If there are none, the reader must end.
+// together reports whether two entities may be read in one snapshot.
+func together(a, b entity) bool { return a.of() == b.of() || a.of().bulk && b.of().bulk }
+
+// next returns requests for different entities that are read together. If there are none, the
+// reader must end.
 func (l *loads) next(bulk bool, done []*request) (batch []*request) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -111,7 +116,7 @@ func (l *loads) next(bulk bool, done []*request) (batch []*request) {
 	var kept []*request
 	taken := map[entity]bool{} // each of two contexts needs a value of its own, unless they share a request
 	for _, q := range l.waiting {
-		if len(batch) < readMax && !taken[q.entity] && (len(batch) == 0 || batch[0].entity.of() == q.entity.of()) {
+		if len(batch) < readMax && !taken[q.entity] && (len(batch) == 0 || together(batch[0].entity, q.entity)) {
 			batch, taken[q.entity] = append(batch, q), true
 		} else {
 			kept = append(kept, q)
@@ -149,7 +154,7 @@ func (p *partition[S]) readAll(bulk bool) {
 	}
 }
 
-// answer reads entities of one kind until it has answered all requests. If there is an error, it reads
+// answer reads entities until it has answered all requests. If there is an error, it reads
 // each entity alone, so that one that can't be read does no harm to others.
 func (p *partition[S]) answer(ctx context.Context, left []*request) {
 	var err error
@@ -223,11 +228,10 @@ func (p *partition[S]) ofTables(ctx context.Context, key string) (at txcontext.S
 // fromTables reads values from the tables, and waits until the view has come to their mark. It can be
 // behind if another instance has written them.
 func (p *partition[S]) fromTables(ctx context.Context, all []entity) (values map[entity]any, at txcontext.State, err error) {
-	read := all[0].of().read.(reader[S])
 	err = p.v.tables.Snapshot(ctx, p.number, "", func(ctx context.Context, s S, state txcontext.State) error {
 		at = state
 		ctx = context.WithValue(ctx, markKey{}, at.Mark)
-		if values, err = try(func() (map[entity]any, error) { return read(ctx, s, all) }); err != nil {
+		if values, err = try(func() (map[entity]any, error) { return readKinds(ctx, s, all) }); err != nil {
 			return loadError{err}
 		}
 		return nil
@@ -240,6 +244,23 @@ func (p *partition[S]) fromTables(ctx context.Context, all []entity) (values map
 		return nil, at, err
 	}
 	return values, at, p.waitFor(ctx, at.Mark)
+}
+
+// readKinds reads entities, one kind after the other.
+func readKinds[S any](ctx context.Context, s S, all []entity) (map[entity]any, error) {
+	byKind := map[*kind][]entity{}
+	for _, e := range all {
+		byKind[e.of()] = append(byKind[e.of()], e)
+	}
+	values := make(map[entity]any, len(all))
+	for k, some := range byKind {
+		found, err := k.read.(reader[S])(ctx, s, some)
+		if err != nil {
+			return nil, err
+		}
+		maps.Copy(values, found)
+	}
+	return values, nil
 }
 
 // install answers requests with values from a state of the tables. It returns the requests whose values

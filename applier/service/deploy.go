@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service/internal/backfill"
 	"github.com/waltz-log/waltz/applier/service/internal/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/ownsql"
@@ -25,6 +27,8 @@ import (
 type tables struct {
 	*store.Store
 	metadata *deploy.Metadata
+	indexes  *backfill.Keeper
+	stop     func(*model.Stop) error // ends the instance
 	checker  *ownsql.Checker
 	names    *fixednames.Publisher
 	queries  *portable.Translator
@@ -89,6 +93,12 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 		return nil, err
 	}
 	fences.ReadFrom(t.Store)
+	t.stop = decoder.Stop
+	t.indexes = backfill.New(backfill.Options{
+		Service: o.Name, Version: o.Version, Partitions: e.partitioner.Count, Program: e.program,
+		Tables: t.Store, Metadata: t.metadata, Fence: noticing{fences, e.log}, Log: e.log,
+		Understand: decoder.Understand, Logger: e.logger.Logger, Life: e.life,
+	})
 	t.queries = newTranslator(e.program, t.Dialect)
 	t.checker = ownsql.New(ownsql.Options{
 		Program: e.program, OwnTables: t.metadata.OwnTables(), Dialect: t.Dialect, Tables: t.Store, Log: e.log, Logger: e.logger,
@@ -117,12 +127,15 @@ func withDB(database Database, use func(*sql.DB) error) error {
 func (t *tables) deploy(ctx context.Context, e *environment, db *sql.DB, decoder *project.Decoder) error {
 	applied, err := t.metadata.Start(ctx, deploy.Site{
 		DB: db, Log: e.log, Tables: t.Store,
-		Understand: decoder.Understand, Signature: e.signature,
+		Understand: decoder.Understand, Signature: e.signature, CheckIndexes: t.indexes.Check,
 		Observe: func(c *waltz.Committed) error {
 			_, err := decoder.Observe(c)
 			return err
 		},
 	})
+	if err == nil {
+		err = t.indexes.Compare(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -141,6 +154,23 @@ func (t *tables) deploy(ctx context.Context, e *environment, db *sql.DB, decoder
 		return nil
 	}
 	return t.checker.Inspect(ctx, sqltable.Standard(db))
+}
+
+// Run applies transactions and looks after the indexes, until ctx ends or the applier stops.
+func (t *tables) Run(ctx context.Context) error {
+	var keeping sync.WaitGroup
+	defer keeping.Wait()
+	keep, cancel := context.WithCancel(ctx)
+	defer cancel()
+	keeping.Go(func() {
+		if reason, is := errors.AsType[*model.Stop](t.indexes.Run(keep)); is {
+			_ = t.stop(reason) // the instance returns it
+		}
+	})
+	if !t.indexes.MayApply(ctx) {
+		return nil
+	}
+	return t.Store.Run(ctx)
 }
 
 // Close closes the database.

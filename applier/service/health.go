@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -24,10 +25,13 @@ const (
 )
 
 // Check returns nil if this instance can serve: the log answers, and the tables follow it and are not far behind.
-// So an instance is not ready while it rebuilds its tables. Nor is one that is fenced, or whose version has
-// not served yet and has dead letters. The error may be shown to anybody. Use it for the
+// So an instance is not ready while it rebuilds its tables or fills an index. Nor is one that is fenced, whose
+// new unique index has duplicates, or whose version has not served yet and has dead letters. The error may be shown to anybody. Use it for the
 // health service of gRPC; [Service.Ready] does so for HTTP.
 func (s *Service) Check(ctx context.Context) error {
+	if err := s.tables.indexes.Problem(); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, min(checkMax, s.requestMax))
 	defer cancel()
 	var all errgroup.Group
@@ -53,7 +57,8 @@ func (s *Service) Check(ctx context.Context) error {
 	if err := all.Wait(); err != nil {
 		return err
 	}
-	return s.takeover.Check(ctx, marks)
+	err := s.takeover.Check(ctx, marks)
+	return cmp.Or(s.tables.indexes.Problem(), err) // it may have come up meanwhile
 }
 
 // Stats counts what an instance has done since Open. Package applier/metrics gives it to Prometheus.

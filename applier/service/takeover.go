@@ -44,7 +44,15 @@ func newTerms(o *Options, p *model.Program) fence.Terms {
 
 // AwaitIndexes waits until the indexes may be read, or returns why they can't be. From then on, a
 // snapshot whose entries are incomplete fails.
-func (t *tables) AwaitIndexes(context.Context) error { return nil }
+func (t *tables) AwaitIndexes(ctx context.Context) error { return t.indexes.Await(ctx) }
+
+// noticing is the fence as the keeper of the indexes needs it.
+type noticing struct {
+	*takeover.Fences
+	log *waltz.Client
+}
+
+func (n noticing) GiveNotice(ctx context.Context) error { return n.Fences.GiveNotice(ctx, n.log) }
 
 // Served implements takeover.Tables.
 func (t *tables) Served(ctx context.Context) (served bool, err error) {

@@ -21,6 +21,9 @@ func declared(o *Options) *registry.Program {
 	for _, t := range o.Program.Tables {
 		p.Tables[t.Name] = t.Rows.String()
 	}
+	for _, ix := range o.Program.Indexes() {
+		p.Indexes = append(p.Indexes, ix.Recorded())
+	}
 	for _, k := range o.Program.Kinds {
 		p.Kinds = append(p.Kinds, declaredKind(k))
 	}

@@ -38,6 +38,34 @@ func (d *deployment) logIsEmpty(ctx context.Context) bool {
 // Building reports whether the version had not served yet when the program started.
 func (m *Metadata) Building() bool { return m.building }
 
+// Read returns the metadata of a snapshot. The caller owns it.
+func (m *Metadata) Read(ctx context.Context, v model.View) (*registry.Record, error) {
+	return m.load(ctx, v.Conn())
+}
+
+// Edit locks all high-water marks until tx ends, and stores what change makes of the metadata.
+func (m *Metadata) Edit(ctx context.Context, tx model.View, change func(*registry.Record) error) error {
+	state := viewstate.On(tx.Conn(), tx.Dialect)
+	if err := state.LockMarks(ctx, viewstate.Service(m.Service)); err != nil {
+		return err
+	}
+	if err := state.LockMetadata(ctx, m.Service); err != nil {
+		return err
+	}
+	was, err := m.read(ctx, tx.Conn())
+	if err != nil {
+		return err
+	}
+	r, err := registry.Parse(was)
+	if err == nil {
+		err = change(r)
+	}
+	if err != nil || r.String() == was {
+		return err
+	}
+	return state.UpdateMetadata(ctx, m.Service, r.String())
+}
+
 // Served reports whether the version has served.
 func (m *Metadata) Served(ctx context.Context, v model.View) (bool, error) {
 	r, err := m.load(ctx, v.Conn())

@@ -25,6 +25,8 @@ type Site struct {
 	// Observe shows the decoder a transaction that is not read.
 	Observe   func(c *waltz.Committed) error
 	Signature model.Signature
+	// CheckIndexes returns an error if the indexes of the program don't fit the planned metadata.
+	CheckIndexes func(ctx context.Context, planned *registry.Record) error
 }
 
 // Log is what a start needs of the log.
@@ -86,6 +88,9 @@ func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
 	if err == nil {
 		err = d.check(ctx, p)
 	}
+	if err == nil && s.CheckIndexes != nil {
+		err = s.CheckIndexes(ctx, p.record)
+	}
 	if err != nil {
 		return false, err
 	}
@@ -126,6 +131,9 @@ func (d *deployment) plan(ctx context.Context, from sqltable.Conn) (p plan, err 
 	}
 	if p.noEntries, err = d.lacksEntries(ctx); err != nil {
 		return p, err
+	}
+	if p.noEntries {
+		p.record.ForgetEntries()
 	}
 	if p.applied, err = d.past.readMarks(ctx); err != nil {
 		return p, err

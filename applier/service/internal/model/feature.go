@@ -1,9 +1,17 @@
 package model
 
-import "github.com/waltz-log/waltz/internal/fence"
+import (
+	"github.com/waltz-log/waltz/applier/service/internal/registry"
+	"github.com/waltz-log/waltz/internal/fence"
+)
 
 // Feature returns what the terms of the fence have if all writers must take the locks of the index.
 func (ix *Index) Feature() string { return fence.IndexFeature(string(ix.Subject.LockName), ix.Shape) }
+
+// Recorded returns the index as the deploy metadata describes it.
+func (ix *Index) Recorded() registry.Index {
+	return registry.Index{Name: ix.String(), Shape: ix.Shape, Feature: ix.Feature()}
+}
 
 // Indexes returns the indexes that decisions can read, of all tables.
 func (p *Program) Indexes() (all []*Index) {

@@ -52,6 +52,7 @@ func (r *Record) Admit(p *Program, s Start) (warnings []string, _ error) {
 			r.Kinds[h] = &Kind{Name: name, State: inherited}
 		}
 	}
+	complete := slices.DeleteFunc(r.Guarded(), func(ix Index) bool { return !r.Complete(ix) })
 	a.newKinds = slices.ContainsFunc(p.Kinds, func(k *Declared) bool { return r.Kinds[k.Header] == nil })
 	for _, k := range p.Kinds {
 		a.kind(k)
@@ -66,6 +67,7 @@ func (r *Record) Admit(p *Program, s Start) (warnings []string, _ error) {
 	for _, name := range slices.Sorted(maps.Keys(p.Tables)) {
 		a.table(name)
 	}
+	a.indexes(complete)
 	return a.warnings, errors.Join(a.refusals...)
 }
 
@@ -185,7 +187,8 @@ func (a *admission) changes(k *Declared, was *Kind, first State) {
 	}
 	refused := len(a.refusals)
 	for _, id := range slices.Sorted(maps.Keys(was.Changes)) {
-		if !a.program.has(k, id) {
+		// Only the fence tells whether a program may lack an index, so the start checks that itself.
+		if sort, _ := split(id); sort != lookup && !a.program.has(k, id) {
 			a.lost(k, was, id, len(gained) > 0 && past())
 		}
 	}

@@ -144,6 +144,12 @@ func (p *Passage) fields(k *Declared, was *Kind, s *Seen) error {
 func (p *Passage) changes(k *Declared, was *Kind) error {
 	for id, part := range was.Changes {
 		sort, name := split(id)
+		if sort == lookup {
+			if err := p.Program.checkIndex(name, part); err != nil {
+				return err
+			}
+			continue
+		}
 		switch has := p.Program.has(k, id); {
 		case !has && (!part.Guards || part.State == skipped):
 		case !has && (part.State == withdrawn || k.Ignores(name)):

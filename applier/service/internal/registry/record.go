@@ -56,6 +56,8 @@ type Record struct {
 	Kinds    map[waltz.Header]*Kind `json:"kinds"`
 	Tables   map[string]*Table      `json:"tables"`
 	Zones    []string               `json:"zones,omitempty"` // of the instances that have started
+	// Indexes has the work on the entries of indexes, by their names.
+	Indexes map[string]Progress `json:"indexes,omitempty"`
 }
 
 // Kind is the record of a kind of transaction.
@@ -73,8 +75,8 @@ type Kind struct {
 // Part is the record of a field, or of something that a kind changes.
 type Part struct {
 	State State  `json:"state"`
-	Type  string `json:"type,omitempty"` // of a field; or the placement
-	Lock  string `json:"lock,omitempty"`
+	Type  string `json:"type,omitempty"` // of a field; the placement; or the shape of an index
+	Lock  string `json:"lock,omitempty"` // the name of the locks; or the feature of an index
 	// Guards means that a program without this part would leave a table incomplete.
 	Guards  bool    `json:"guards,omitempty"`
 	GoTypes GoTypes `json:"go_types,omitempty"` // of a field
@@ -122,6 +124,7 @@ type Program struct {
 	Ignored    map[waltz.Header]bool
 	Tables     map[string]string // that Waltz keeps, with their columns
 	Own        map[string]bool   // tables that its own statements create
+	Indexes    []Index           // that decisions read
 
 	// Its start finds these out.
 	Conflicts map[string]bool // tables in which the database has an added column with another type
@@ -157,6 +160,7 @@ const (
 	Entity   = "entity"
 	Kept     = "table"
 	ownTable = "own table"
+	lookup   = "index"
 )
 
 // Followed is the placement of a table whose rows all partitions share.
@@ -189,7 +193,7 @@ func (p *Program) has(k *Declared, id string) bool {
 }
 
 func split(id string) (sort, name string) {
-	for _, sort := range []string{Entity, Kept, ownTable} {
+	for _, sort := range []string{Entity, Kept, ownTable, lookup} {
 		if len(id) > len(sort) && id[:len(sort)+1] == sort+" " {
 			return sort, id[len(sort)+1:]
 		}

@@ -127,9 +127,11 @@ func (f *Fences) loadOnce(ctx context.Context, n waltz.Partition, id waltz.ID) e
 }
 
 // pause waits before the tables are asked again.
-func pause(ctx context.Context) error {
+func pause(ctx context.Context) error { return sleep(ctx, 50*time.Millisecond) }
+
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
-	case <-time.After(50 * time.Millisecond):
+	case <-time.After(d):
 		return nil
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -167,15 +169,4 @@ func (f *Fences) notify() {
 	case f.changed <- struct{}{}:
 	default:
 	}
-}
-
-// standing returns the worst standing of the program, and a partition in which it has that.
-func (f *Fences) standing() (worst fence.Standing, in waltz.Partition) {
-	for p := range waltz.Partition(len(f.partitions)) {
-		if s := f.History(p).Standing(&f.program); s > worst {
-			worst = s
-			in = p
-		}
-	}
-	return worst, in
 }

@@ -53,7 +53,7 @@ func (r *runner) step(ctx context.Context) error {
 	r.hooks.Pause(standing != fence.Admitted)
 	history := r.Fences.History(p)
 	if standing == fence.Fenced && !r.fenced {
-		r.Logger.Warn("the instance no longer decides or runs reactions, and is not ready", "reason", r.Controller.fenced(history))
+		r.Logger.Warn("the instance no longer decides or runs reactions, and is not ready", "reason", r.Fences.refusal(history))
 	}
 	r.fenced = standing == fence.Fenced
 	// A takeover and its rollback may arrive together. The hook must learn of the rollback.

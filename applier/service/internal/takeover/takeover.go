@@ -1,8 +1,8 @@
 // Package takeover decides whether an instance may decide, and whether it is ready. It owns what the
 // instance knows of the fence, and raises the fence for a program that asks for it.
 //
-//	           tables have caught up       no dead letters,         record in
-//	building ───────────────────────► ─── or served before ───► ── each partition ──► active
+//	          tables have caught up,       no dead letters,         record in
+//	building ─── indexes are ready ──► ── or served before ───► ── each partition ──► active
 //	                                                                                  │   ▲
 //	                                                                 another's record ▼   │ rollback
 //	                                                                                 fenced
@@ -15,7 +15,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -48,6 +47,8 @@ type Tables interface {
 	// Served reports whether the tables' version has served. MarkServed stores that it does.
 	Served(ctx context.Context) (bool, error)
 	MarkServed(ctx context.Context) error
+	// AwaitIndexes waits until the entries of the indexes are complete, and have no duplicates.
+	AwaitIndexes(ctx context.Context) error
 }
 
 // Options of a [Controller].
@@ -127,7 +128,7 @@ func (c *Controller) Admit(p waltz.Partition) error {
 	if h.Standing(&c.Fences.program) == fence.Admitted {
 		return nil
 	}
-	return c.fenced(h)
+	return c.Fences.refusal(h)
 }
 
 // Readmitted reports whether a record that the instance had not seen yet admits it again, as after a
@@ -139,25 +140,15 @@ func (c *Controller) Readmitted(ctx context.Context, p waltz.Partition) bool {
 	return err == nil && c.Fences.Reach(ctx, p, end) == nil && c.Admit(p) == nil
 }
 
-func (c *Controller) fenced(h *fence.History) error {
-	own := c.Fences.program.Number
-	switch current := h.Current(); {
-	case own > h.Highest():
-		return fmt.Errorf("%w: it has not raised the fence to %d yet", ErrFenced, own)
-	case own == current.Number:
-		return fmt.Errorf("%w: the fence is for releases with other features: %q", ErrFenced, current.Features)
-	default:
-		return fmt.Errorf("%w: it has Options.Fence %d, and the service's fence is at %d: to go back to this release, run waltz service fence %s --to %[2]d; to take over with it, set Options.Fence to %[5]d",
-			ErrFenced, own, current.Number, h.Service, h.Highest()+1)
-	}
-}
-
 // Check returns nil if the instance is active. Call it when the tables have nearly caught up. marks are
 // theirs. The error may be shown to anybody.
 func (c *Controller) Check(ctx context.Context, marks []waltz.ID) error {
 	err := c.learn(ctx, marks)
 	if standing, _ := c.Fences.standing(); err == nil && (c.building.Load() || standing == fence.Raising) {
 		err = c.advance(ctx)
+	}
+	if err == nil {
+		err = c.awaitIndexes(ctx)
 	}
 	if _, is := errors.AsType[*unservedError](err); is {
 		return err
@@ -167,7 +158,7 @@ func (c *Controller) Check(ctx context.Context, marks []waltz.ID) error {
 		return errors.New("the instance has not caught up with the log, or its database does not answer")
 	}
 	if standing, p := c.Fences.standing(); standing != fence.Admitted {
-		return c.fenced(c.Fences.History(p))
+		return c.Fences.refusal(c.Fences.History(p))
 	}
 	return nil
 }
@@ -190,6 +181,9 @@ func (c *Controller) advance(ctx context.Context) error {
 		}
 		c.behind.Store(false)
 	}
+	if err := c.awaitIndexes(ctx); err != nil {
+		return err
+	}
 	select {
 	case c.turn <- struct{}{}:
 	case <-ctx.Done():
@@ -200,6 +194,14 @@ func (c *Controller) advance(ctx context.Context) error {
 		return err
 	}
 	return c.raise(ctx)
+}
+
+// awaitIndexes waits for the indexes, unless the instance is fenced. Then nobody fills them.
+func (c *Controller) awaitIndexes(ctx context.Context) error {
+	if standing, _ := c.Fences.standing(); standing == fence.Fenced {
+		return nil
+	}
+	return c.Tables.AwaitIndexes(ctx)
 }
 
 // askMax is how long a partition may take to answer before it counts as away.

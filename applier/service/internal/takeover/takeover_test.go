@@ -91,6 +91,8 @@ func (s *site) MarkServed(context.Context) error {
 	return nil
 }
 
+func (s *site) AwaitIndexes(context.Context) error { return nil }
+
 func (s *site) Served(context.Context) (bool, error) { return s.served, nil }
 func (*site) Transient(error) bool                   { return false }
 

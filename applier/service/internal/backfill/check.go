@@ -1,0 +1,136 @@
+package backfill
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/index"
+	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/registry"
+	"github.com/waltz-log/waltz/internal/sqltable"
+)
+
+// Check returns an error if the program's indexes don't fit the tables. Call it at the start, with
+// the deploy metadata that the start is about to store.
+func (k *Keeper) Check(ctx context.Context, planned *registry.Record) error {
+	k.removed = slices.DeleteFunc(planned.Guarded(), func(had registry.Index) bool {
+		return slices.ContainsFunc(k.indexes, func(ix *lookup) bool { return ix.recorded == had })
+	})
+	k.fresh = slices.ContainsFunc(k.indexes, func(ix *lookup) bool { return !planned.Complete(ix.recorded) })
+	for _, progress := range planned.Indexes {
+		k.leftovers = k.leftovers || progress.Removed
+	}
+	if len(k.indexes)+len(k.removed) == 0 {
+		k.state.setReady()
+		return nil
+	}
+	if (k.fresh || len(k.removed) > 0) && !k.Tables.HasAside() {
+		return fmt.Errorf("this database's driver can't add or remove an index in place: %s", registry.Rebuild(k.Version))
+	}
+	return k.checkRemoved(ctx)
+}
+
+// Compare returns an error if a sample shows that the function of an index has changed. Call it at
+// the start, when the tables have the program's columns.
+func (k *Keeper) Compare(ctx context.Context) error {
+	if len(k.indexes) == 0 {
+		return nil
+	}
+	return k.read(ctx, func(ctx context.Context, v model.View) error {
+		r, err := k.Metadata.Read(ctx, v)
+		if err != nil {
+			return err
+		}
+		return k.compareAll(ctx, v, r)
+	})
+}
+
+// checkRemoved returns an error if the program lacks an index on which the serving release relies.
+func (k *Keeper) checkRemoved(ctx context.Context) error {
+	if len(k.removed) == 0 {
+		return nil
+	}
+	if err := k.Fence.Refresh(ctx); err != nil {
+		return err
+	}
+	refusal := k.Fence.Refusal()
+	if refusal == nil {
+		return nil
+	}
+	var all []error
+	for _, had := range k.removed {
+		at := slices.IndexFunc(k.indexes, func(ix *lookup) bool { return ix.recorded.Name == had.Name })
+		if at < 0 {
+			all = append(all, fmt.Errorf("the index %s is missing, and this program would leave it incomplete", had.Name))
+		} else {
+			all = append(all, fmt.Errorf("the index %s has changed: it was %q, and is now %q", had.Name, had.Shape, k.indexes[at].Shape))
+		}
+	}
+	return errors.Join(append(all, refusal)...)
+}
+
+// sampleSize is how many rows are compared at each end of a table, and how many entries.
+const sampleSize = 200
+
+// compareAll returns a *model.Stop if a sample shows that a complete index was made by another
+// function.
+func (k *Keeper) compareAll(ctx context.Context, v model.View, r *registry.Record) error {
+	for _, ix := range k.indexes {
+		if !r.Complete(ix.recorded) {
+			continue
+		}
+		key, differs, err := ix.compareRows(ctx, v)
+		if err == nil && !differs && r.Progress(ix.recorded.Name).Swept {
+			key, differs, err = ix.compareEntries(ctx, v)
+		}
+		if err != nil {
+			return err
+		}
+		if differs {
+			const text = "the function of the index %s has changed: it gives another entry for the key %.100q than the database has. " +
+				"Other instances and the log have the locks of the old function, so give the index a new name, and raise Options.Fence, which removes the old one. " +
+				"If somebody has changed the tables by hand, %s"
+			return &model.Stop{Text: fmt.Sprintf(text, ix, key, registry.Rebuild(k.Version))}
+		}
+	}
+	return nil
+}
+
+// compareRows looks for a row without its entry, among the first and the last rows.
+func (ix *lookup) compareRows(ctx context.Context, v model.View) (key string, differs bool, _ error) {
+	wanted := map[index.Stored]bool{}
+	for _, descending := range []bool{false, true} {
+		_, _, err := eachRow(ctx, v, ix.Table, sqltable.Page{Descending: descending, Limit: sampleSize}, func(key string, row row) {
+			if e, _ := ix.Entry(key, row); e.Member() { // a row that fails is no member
+				wanted[index.Of(&e, key)] = true
+			}
+		})
+		if err != nil {
+			return "", false, err
+		}
+	}
+	missing, err := missingEntries(ctx, v, wanted)
+	if err != nil || len(missing) == 0 {
+		return "", false, err
+	}
+	return slices.Min(missing), true, nil
+}
+
+// compareEntries looks for an entry that its row does not give, among those that follow a random hash.
+func (ix *lookup) compareEntries(ctx context.Context, v model.View) (key string, differs bool, _ error) {
+	entries, err := loadEntries(ctx, v, &index.Stored{Hash: rand.Uint64()}, sampleSize)
+	if err == nil && len(entries) < sampleSize {
+		entries, err = loadEntries(ctx, v, nil, 2*sampleSize)
+	}
+	if err != nil {
+		return "", false, err
+	}
+	_, wrong, err := ix.verify(ctx, v, entries)
+	if err != nil || len(wrong) == 0 {
+		return "", false, err
+	}
+	return wrong[0].Key, true, nil
+}

@@ -1,0 +1,92 @@
+package takeover
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// standing returns the worst standing of the program, and a partition in which it has that.
+func (f *Fences) standing() (worst fence.Standing, in waltz.Partition) {
+	for p := range waltz.Partition(len(f.partitions)) {
+		if s := f.History(p).Standing(&f.program); s > worst {
+			worst = s
+			in = p
+		}
+	}
+	return worst, in
+}
+
+// Refresh learns all records that the tables have. It does not wait for the applier.
+func (f *Fences) Refresh(ctx context.Context) error {
+	for p := range waltz.Partition(len(f.partitions)) {
+		if err := f.loadOnce(ctx, p, math.MaxInt64); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Admitted reports whether all partitions admit the program, as far as their records are known.
+func (f *Fences) Admitted() bool {
+	standing, _ := f.standing()
+	return standing == fence.Admitted
+}
+
+// Has reports whether the last known terms of all partitions have a feature.
+func (f *Fences) Has(feature string) bool {
+	for p := range waltz.Partition(len(f.partitions)) {
+		if !f.History(p).Current().Has(feature) {
+			return false
+		}
+	}
+	return true
+}
+
+// Refusal returns an error with the remedy if only an operator can admit the program.
+func (f *Fences) Refusal() error {
+	if standing, p := f.standing(); standing == fence.Fenced {
+		return f.refusal(f.History(p))
+	}
+	return nil
+}
+
+// refusal says why a history does not admit the program.
+func (f *Fences) refusal(h *fence.History) error {
+	own := f.program.Number
+	current := h.Current()
+	lacked := indexesBeyond(current, &f.program)
+	without := ""
+	if len(lacked) > 0 {
+		without = " --without " + strings.Join(lacked, ",")
+	}
+	switch {
+	case own > h.Highest():
+		return fmt.Errorf("%w: it has not raised the fence to %d yet", ErrFenced, own)
+	case own != current.Number:
+		return fmt.Errorf("%w: it has Options.Fence %d, and the service's fence is at %d: to go back to this release, run waltz service fence %s --to %[2]d%[5]s; to take over with it, set Options.Fence to %d",
+			ErrFenced, own, current.Number, h.Service, without, h.Highest()+1)
+	case len(lacked) > 0:
+		return fmt.Errorf("%w: it does not take the locks of the index %s: to go back to this release, run waltz service fence %s%s; to take over with it, set Options.Fence to %d",
+			ErrFenced, strings.Join(lacked, ", "), h.Service, without, h.Highest()+1)
+	}
+	added := strings.Join(indexesBeyond(&f.program, current), ", ")
+	if h.Standing(&f.program) == fence.Raising {
+		return fmt.Errorf("%w: it has not added the index %s to the fence yet", ErrFenced, added)
+	}
+	return fmt.Errorf("%w: the index %s was rolled back: to add it again, set Options.Fence to %d", ErrFenced, added, h.Highest()+1)
+}
+
+// indexesBeyond returns the names of the indexes that some terms have, and others have not.
+func indexesBeyond(t, other *fence.Terms) (names []string) {
+	for _, feature := range t.Features {
+		if !other.Has(feature) {
+			names = append(names, fence.IndexName(feature))
+		}
+	}
+	return names
+}

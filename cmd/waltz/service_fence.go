@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"text/tabwriter"
 
@@ -29,15 +30,21 @@ With --to, move the fence to a number that it has had before. 0 admits the relea
 without Options.Fence. Instances with that number become ready within a moment, and all
 others are fenced, also when they restart. If the command fails, run it again.
 
+With --without, admit the releases that lack an index, such as users.email, and fence
+those that have it. The tables then no longer keep its entries. Stop the instances with
+the index afterwards. To add it again, raise Options.Fence.
+
 The fence is in the log. The service's database only spares the command a search of it.`,
 		Example: `  waltz service fence seats --db postgres://app@localhost/app --log waltz://127.0.0.1:7171
-  waltz service fence seats --to 0 --db postgres://app@localhost/app --log waltz://127.0.0.1:7171`,
+  waltz service fence seats --to 0 --db postgres://app@localhost/app --log waltz://127.0.0.1:7171
+  waltz service fence shop --without users.email --db postgres://app@localhost/app --log waltz://127.0.0.1:7171`,
 		Args: cobra.ExactArgs(1),
 		RunE: runServiceFence,
 	}
 	dbFlags(cmd)
 	logFlags(cmd)
 	cmd.Flags().Int("to", 0, "move the fence to this number")
+	cmd.Flags().StringSlice("without", nil, "take these indexes out of the fence")
 	return cmd
 }
 
@@ -51,6 +58,7 @@ type fenceJSON struct {
 	Fence     int             `json:"fence"`
 	Highest   int             `json:"highest"` // that it has ever had
 	Since     *waltz.ID       `json:"since"`   // the transaction that has set it; null if none has
+	Indexes   []string        `json:"indexes"` // whose locks an instance must take
 }
 
 func runServiceFence(cmd *cobra.Command, args []string) error {
@@ -65,8 +73,8 @@ func runServiceFence(cmd *cobra.Command, args []string) error {
 	out := fenceStatus{Service: args[0]}
 	err = onLog(cmd, func(c *waltz.Client) error {
 		all, err := readFences(cmd, c, versions)
-		if err == nil && cmd.Flags().Changed("to") {
-			err = moveFences(cmd, c, all)
+		if err == nil && (cmd.Flags().Changed("to") || cmd.Flags().Changed("without")) {
+			err = moveFences(cmd, c, all, versions)
 		}
 		for _, f := range all {
 			out.Partitions = append(out.Partitions, f.toJSON())
@@ -90,7 +98,10 @@ type partitionFence struct {
 }
 
 func (f *partitionFence) toJSON() fenceJSON {
-	out := fenceJSON{Partition: f.partition, Fence: f.history.Current().Number, Highest: f.history.Highest()}
+	out := fenceJSON{Partition: f.partition, Fence: f.history.Current().Number, Highest: f.history.Highest(), Indexes: []string{}}
+	for _, feature := range f.history.Current().Features {
+		out.Indexes = append(out.Indexes, fence.IndexName(feature))
+	}
 	if n := len(f.history.Entries); n > 0 {
 		out.Since = &f.history.Entries[n-1].ID
 	}
@@ -152,9 +163,65 @@ func (f *partitionFence) catchUp(cmd *cobra.Command, c *waltz.Client) error {
 	return nil
 }
 
-func moveFences(cmd *cobra.Command, c *waltz.Client, all []*partitionFence) error {
+func moveFences(cmd *cobra.Command, c *waltz.Client, all []*partitionFence, versions []servicedb.Version) error {
+	without, _ := cmd.Flags().GetStringSlice("without")
+	if err := checkIndexNames(without, all, versions); err != nil {
+		return err
+	}
+	terms, err := wantedTerms(cmd, all)
+	if err != nil {
+		return err
+	}
+	terms = terms.Without(without)
+	for _, f := range all {
+		if err := f.move(cmd, c, terms); err != nil {
+			return fmt.Errorf("move the fence in partition %d: %w; some partitions may have moved, so run the command again", f.partition, err)
+		}
+	}
+	for i := 0; len(without) > 0 && i < len(versions); i++ {
+		ctx, cancel := withTimeout(cmd)
+		err := servicedb.RemoveIndexes(ctx, &versions[i], without)
+		cancel()
+		if err != nil {
+			return fmt.Errorf("remove the indexes from version %d: %w; the fence has moved, so run the command again", versions[i].Version, err)
+		}
+	}
+	return nil
+}
+
+// checkIndexNames returns an error for a name that neither the fence nor the tables have ever had.
+func checkIndexNames(names []string, all []*partitionFence, versions []servicedb.Version) error {
+	var had []string
+	for _, v := range versions {
+		had = append(had, v.Indexes...)
+	}
+	for _, f := range all {
+		for _, e := range f.history.Entries {
+			for _, feature := range e.Features {
+				had = append(had, fence.IndexName(feature))
+			}
+		}
+	}
+	slices.Sort(had)
+	for _, name := range names {
+		if !slices.Contains(had, name) {
+			return usagef("--without %s: the service has had no such index; it has had %q", safeurl.Show(name), slices.Compact(had))
+		}
+	}
+	return nil
+}
+
+// wantedTerms returns the last terms with the number of --to. Without that flag, it returns the
+// current terms.
+func wantedTerms(cmd *cobra.Command, all []*partitionFence) (terms fence.Terms, _ error) {
+	if !cmd.Flags().Changed("to") {
+		terms = *all[0].history.Current()
+		if slices.ContainsFunc(all, func(f *partitionFence) bool { return f.history.Current().Number != terms.Number }) {
+			return terms, usagef("the partitions have different fences: choose one with --to")
+		}
+		return terms, nil
+	}
 	number, _ := cmd.Flags().GetInt("to")
-	var terms fence.Terms
 	had := []int{0}
 	for _, f := range all {
 		for _, e := range f.history.Entries {
@@ -166,19 +233,14 @@ func moveFences(cmd *cobra.Command, c *waltz.Client, all []*partitionFence) erro
 	}
 	slices.Sort(had)
 	if had = slices.Compact(had); !slices.Contains(had, number) {
-		return usagef("--to %d: the fence has only been at %v; a release raises it with Options.Fence, when its tables have caught up", number, had)
+		return terms, usagef("--to %d: the fence has only been at %v; a release raises it with Options.Fence, when its tables have caught up", number, had)
 	}
-	for _, f := range all {
-		if err := f.move(cmd, c, terms); err != nil {
-			return fmt.Errorf("move the fence in partition %d: %w; some partitions may have moved, so run the command again", f.partition, err)
-		}
-	}
-	return nil
+	return terms, nil
 }
 
 // move appends records until the partition has some terms.
 func (f *partitionFence) move(cmd *cobra.Command, c *waltz.Client, to fence.Terms) error {
-	for f.history.Current().Number != to.Number {
+	for t := f.history.Current(); t.Number != to.Number || !slices.Equal(t.Features, to.Features); t = f.history.Current() {
 		ctx, cancel := withTimeout(cmd)
 		_, err := c.Append(ctx, f.partition, f.history.Next(to, f.seen))
 		cancel()
@@ -204,5 +266,16 @@ func (out *fenceStatus) print(to io.Writer) error {
 		}
 		fmt.Fprintf(w, "%d\t%d\t%d\t%s\n", p.Partition, p.Fence, p.Highest, since)
 	}
-	return w.Flush()
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	var indexes []string
+	for _, p := range out.Partitions {
+		indexes = append(indexes, p.Indexes...)
+	}
+	slices.Sort(indexes)
+	if len(indexes) > 0 {
+		fmt.Fprintf(to, "\nInstances must have the indexes %s.\n", strings.Join(slices.Compact(indexes), ", "))
+	}
+	return nil
 }

@@ -96,6 +96,7 @@ type dropping struct {
 	version  *Version
 	view     viewstate.View
 	existing []sqlcatalog.Relation // all of the place
+	indexes  []string              // whose entries are in a table that stays
 }
 
 // plan finds the tables to drop, or the reason not to.
@@ -117,7 +118,8 @@ func (d *dropping) plan(ctx context.Context, o DropOptions) error {
 	if err != nil {
 		return err
 	}
-	d.Relations = d.owned(services[d.version.Service])
+	own := services[d.version.Service]
+	d.Relations = d.owned(own)
 	delete(services, d.version.Service)
 	for _, other := range services {
 		for _, r := range d.owned(other) {
@@ -130,12 +132,27 @@ func (d *dropping) plan(ctx context.Context, o DropOptions) error {
 	if err := d.checkOwnTables(o); err != nil {
 		return err
 	}
+	d.planEntries(own, services)
 	marks, err := d.State().AllMarks(ctx)
 	if err != nil {
 		return err
 	}
 	d.Last = !slices.ContainsFunc(marks, func(m viewstate.Mark) bool { return m.View != d.view })
 	return d.checkReferrers(ctx)
+}
+
+// planEntries drops the table with the entries of indexes, unless another service has some.
+func (d *dropping) planEntries(own viewstate.Inventory, others map[string]viewstate.Inventory) {
+	if !d.has(viewstate.EntriesTable) {
+		return
+	}
+	for _, other := range others {
+		if len(other.Indexes) > 0 {
+			d.indexes = own.Indexes
+			return
+		}
+	}
+	d.Relations = append(d.Relations, sqlcatalog.Relation{Name: viewstate.EntriesTable})
 }
 
 // checkOwnTables returns an error if a table may hold rows that the log can't give back. Waltz has
@@ -225,6 +242,11 @@ func (d *dropping) deleteRows(ctx context.Context) error {
 	}
 	for _, m := range marks {
 		if err := d.State().DeleteKeys(ctx, m.Number, keysPage); err != nil {
+			return err
+		}
+	}
+	for _, index := range d.indexes {
+		if err := d.State().DeleteEntries(ctx, index); err != nil {
 			return err
 		}
 	}

@@ -50,7 +50,7 @@ var (
 // privilegesOn returns what a user needs on a table of Waltz, or "". known is false for other tables.
 func privilegesOn(table string, o GrantOptions) (privileges string, known bool) {
 	switch table {
-	case viewstate.MarksTable, viewstate.KeysTable, viewstate.LettersTable, viewstate.FailuresTable:
+	case viewstate.MarksTable, viewstate.KeysTable, viewstate.LettersTable, viewstate.FailuresTable, viewstate.EntriesTable:
 		return write, true
 	case migrations.VersionTable, migrations.ServicesVersionTable, migrations.SinksVersionTable, viewstate.StatementsTable, viewstate.KindsTable:
 		return read, true

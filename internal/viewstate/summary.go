@@ -16,6 +16,7 @@ type Summary struct {
 	Served   bool     // it has once caught up without dead letters
 	Tables   []string // that Waltz keeps
 	Entities []string // that its own SQL changes
+	Indexes  []string // that may have entries, such as users.email
 }
 
 // Summarize reads deploy metadata.
@@ -25,22 +26,28 @@ func Summarize(metadata string) (Summary, error) {
 		Building bool
 		Admitted int
 		Tables   map[string]struct{}
+		Indexes  map[string]struct{}
 		Kinds    map[string]struct{ Changes map[string]struct{} }
 	}
 	if err := json.Unmarshal([]byte(metadata), &stored); err != nil {
 		return Summary{}, fmt.Errorf("the deploy metadata is damaged: %w", err)
 	}
 	entities := map[string]bool{}
+	indexes := slices.Collect(maps.Keys(stored.Indexes))
 	for _, k := range stored.Kinds {
 		for id := range k.Changes {
 			if name, is := strings.CutPrefix(id, "entity "); is {
 				entities[name] = true
 			}
+			if name, is := strings.CutPrefix(id, indexPart); is {
+				indexes = append(indexes, name)
+			}
 		}
 	}
+	slices.Sort(indexes)
 	return Summary{
 		Version: stored.Version, Served: !stored.Building, Admitted: stored.Admitted,
-		Tables: slices.Sorted(maps.Keys(stored.Tables)), Entities: slices.Sorted(maps.Keys(entities)),
+		Tables: slices.Sorted(maps.Keys(stored.Tables)), Entities: slices.Sorted(maps.Keys(entities)), Indexes: slices.Compact(indexes),
 	}, nil
 }
 

@@ -142,6 +142,9 @@ func (t *tables) deploy(ctx context.Context, e *environment, db *sql.DB, decoder
 	t.empty = !applied
 	t.Check = func(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State) error {
 		err := t.metadata.CheckSnapshot(ctx, v, p, at.Mark)
+		if err == nil {
+			err = t.indexes.CheckSnapshot(ctx, v, p, at)
+		}
 		if reason, is := errors.AsType[*model.Stop](err); is {
 			return decoder.Stop(reason)
 		}

@@ -56,9 +56,9 @@ type fenceStatus struct {
 type fenceJSON struct {
 	Partition waltz.Partition `json:"partition"`
 	Fence     int             `json:"fence"`
-	Highest   int             `json:"highest"` // that it has ever had
-	Since     *waltz.ID       `json:"since"`   // the transaction that has set it; null if none has
-	Indexes   []string        `json:"indexes"` // whose locks an instance must take
+	Highest   int             `json:"highest"`           // that it has ever had
+	Since     *waltz.ID       `json:"since"`             // the transaction that has set it; null if none has
+	Indexes   []string        `json:"indexes,omitempty"` // whose locks an instance must take
 }
 
 func runServiceFence(cmd *cobra.Command, args []string) error {
@@ -98,7 +98,7 @@ type partitionFence struct {
 }
 
 func (f *partitionFence) toJSON() fenceJSON {
-	out := fenceJSON{Partition: f.partition, Fence: f.history.Current().Number, Highest: f.history.Highest(), Indexes: []string{}}
+	out := fenceJSON{Partition: f.partition, Fence: f.history.Current().Number, Highest: f.history.Highest()}
 	for _, feature := range f.history.Current().Features {
 		out.Indexes = append(out.Indexes, fence.IndexName(feature))
 	}
@@ -172,7 +172,7 @@ func moveFences(cmd *cobra.Command, c *waltz.Client, all []*partitionFence, vers
 	if err != nil {
 		return err
 	}
-	terms = terms.Without(without)
+	terms = all[0].history.Without(terms, without)
 	for _, f := range all {
 		if err := f.move(cmd, c, terms); err != nil {
 			return fmt.Errorf("move the fence in partition %d: %w; some partitions may have moved, so run the command again", f.partition, err)

@@ -30,11 +30,16 @@ func IndexName(feature string) string {
 // Has reports whether every instance that the terms admit has a feature.
 func (t *Terms) Has(feature string) bool { return slices.Contains(t.Features, feature) }
 
-// Without returns the terms without the indexes that have some names.
-func (t *Terms) Without(indexes []string) Terms {
-	rest := *t
-	rest.Features = slices.DeleteFunc(slices.Clone(t.Features), func(feature string) bool {
+// Without returns terms without the indexes that have some names. If the fence has had those terms,
+// they have the version that they had then.
+func (h *History) Without(t Terms, indexes []string) Terms {
+	t.Features = slices.DeleteFunc(slices.Clone(t.Features), func(feature string) bool {
 		return slices.Contains(indexes, IndexName(feature))
 	})
-	return rest
+	for _, e := range slices.Backward(slices.Concat([]Entry{{}}, h.Entries)) {
+		if e.Number == t.Number && slices.Equal(e.Features, t.Features) {
+			return e.Terms
+		}
+	}
+	return t
 }

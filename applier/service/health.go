@@ -43,7 +43,7 @@ func (s *Service) Check(ctx context.Context) error {
 			if p.State != applier.StateApplying && p.State != applier.StateStandingBy {
 				return fmt.Errorf("partition %d is %s, and %d transactions behind the log", p.Partition, p.State, p.Lag(time.Now()).Transactions)
 			}
-			end, err := s.log.HighWaterMark(ctx, p.Partition)
+			end, err := s.logEnd(ctx, p.Partition)
 			if err != nil {
 				return fmt.Errorf("partition %d of the log does not answer", p.Partition)
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/internal/servicedb"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // A club has players, each with a nickname and a team.
@@ -102,10 +103,11 @@ func (r *running) requireTeams(of *roster) {
 		page, err := of.inTeam.Get(r.t.Context(), r.Service, team, within)
 		require.NoError(r.t, err)
 		got = append(got, lines(page)...)
-		require.ErrorIs(r.t, r.do(func(d *service.Decision) error {
+		err = r.do(func(d *service.Decision) error {
 			page, _ = of.inTeam.List(d, team, within)
 			return errNo
-		}), errNo)
+		})
+		require.Equal(r.t, service.CodeDeclined, r.CodeOf(err), "%v", err)
 		decided = append(decided, lines(page)...)
 	}
 	slices.Sort(want)
@@ -393,8 +395,7 @@ func TestAnInstanceWithoutAnIndexStopsAtItsSeal(t *testing.T) {
 	require.NoError(t, now.stop())
 	lock, err := next.inTeam.Lock("t0")
 	require.NoError(t, err)
-	row, err := next.players.Lock(playerKey{"club", 2})
-	require.NoError(t, err)
+	row := waltz.LockName("players").Text("club/2")
 	s.raw(0, "enrolled", `{"Players":[{"Key":{"Club":"club","Number":2},"Row":{"Nick":"bob","Team":"t0"}}]}`, row, lock)
 	require.ErrorContains(t, old.ends(), "this instance does not have the index players.team")
 	s.start(next.kind()).requireTeams(next)

@@ -20,8 +20,10 @@ func newReaction() *cobra.Command {
 		Use:   "reaction",
 		Short: "List, retry and discard effects, timers and follow-ups that keep failing",
 		Long: `A reaction is what a service does after a commit: an effect, a timer or a follow-up. It
-has a task for each transaction that causes it. A task that keeps failing is
-dead-lettered, and waits until an operator retries or discards it. Other tasks continue.
+has a task for each transaction that causes it. For a timer in a column, an instant of a
+schedule and a row of a fan-out, that is a record which says that it is due. A task that
+keeps failing is dead-lettered, and waits until an operator retries or discards it. Other
+tasks continue.
 
 The commands also find the later versions of a service, and read the one that has the most
 transactions. If the versions follow different logs, as after a restore, only those count

@@ -1,0 +1,77 @@
+package service_test
+
+import (
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/service"
+)
+
+type Membership struct {
+	Plan     string
+	RenewsAt *time.Time // nil: it does not renew
+}
+
+type (
+	Enrolled struct {
+		Member, Plan string
+		RenewsAt     time.Time
+	}
+	Renewed struct {
+		Member string
+		Next   time.Time
+	}
+	MonthClosed struct{ Month string }
+	Reported    struct{ Member, Month string }
+)
+
+var memberships = service.NewTable[string, Membership]("memberships")
+
+var renewMembers = service.At("renew", memberships, "renews_at", func(d *service.Decision, member string, m Membership) error {
+	return d.Put(Renewed{member, m.RenewsAt.AddDate(1, 0, 0)})
+})
+
+var onRenewed = service.Apply("renewed", func(w *service.Writes, r Renewed) {
+	memberships.Update(w, r.Member, func(m *Membership) { m.RenewsAt = &r.Next })
+}, memberships)
+
+var closeMonth = service.Every("month", "0 3 1 * *", "Europe/Berlin", func(d *service.Decision, at time.Time) error {
+	return d.Put(MonthClosed{at.AddDate(0, -1, 0).Format("2006-01")})
+})
+
+var membersByPlan = service.NewGroup(memberships, "plan", func(_ string, m Membership) (string, bool) { return m.Plan, true })
+
+var reportToMembers = service.ForEach("report", membersByPlan,
+	func(MonthClosed) string { return "gold" },
+	func(d *service.Decision, closed MonthClosed, member string, _ Membership) error {
+		return d.Put(Reported{member, closed.Month})
+	})
+
+// Memberships renew on their dates, and each gold member gets a monthly report.
+func ExampleAt() {
+	box := service.NewSandbox(renewMembers, closeMonth, reportToMembers, onRenewed,
+		service.Apply("enrolled", func(w *service.Writes, e Enrolled) {
+			memberships.Insert(w, e.Member, Membership{e.Plan, &e.RenewsAt})
+		}, memberships),
+		service.Apply("month closed", func(*service.Writes, MonthClosed) {}),
+		service.Apply("reported", func(*service.Writes, Reported) {}))
+
+	box.Now = time.Date(2030, time.January, 10, 0, 0, 0, 0, time.UTC)
+	err := box.Given(Enrolled{"ann", "gold", box.Now.AddDate(0, 0, 5)}, Enrolled{"bob", "gold", box.Now.AddDate(1, 0, 0)})
+	if err != nil {
+		log.Fatal(err)
+	}
+	happened, err := box.Advance(30 * 24 * time.Hour)
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, transaction := range happened {
+		fmt.Printf("%+v\n", transaction)
+	}
+	// Output:
+	// {Member:ann Next:2031-01-15 00:00:00 +0000 UTC}
+	// {Month:2030-01}
+	// {Member:ann Month:2030-01}
+	// {Member:bob Month:2030-01}
+}

@@ -149,6 +149,9 @@ func (r reaction) bound(program *model.Program, others []*reaction) (*reaction, 
 			return nil, fmt.Errorf("reaction %q: %w", r.name, err)
 		}
 	}
+	if r.timers != nil && slices.ContainsFunc(others, func(other *reaction) bool { return other.source == r.source }) {
+		return nil, fmt.Errorf("reaction %q: another one has %s, and a timer fires only once: give each reaction its own column", r.name, r.source)
+	}
 	concurrency := 16
 	if r.calendar != nil {
 		concurrency = 1 // so that missed instants run in their order

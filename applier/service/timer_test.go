@@ -271,6 +271,7 @@ func TestMistakesInTimersAndSchedules(t *testing.T) {
 	s := onSQLite(t, 1)
 	s.refuses(`reaction "ring": the table alarms has no column "RingsAt": it has`, withAlarms(service.At("ring", alarms, "RingsAt", onAlarm))...)
 	s.refuses("alarms.rung has the type int32: want a time.Time", withAlarms(service.At("ring", alarms, "rung", onAlarm))...)
+	s.refuses("give each reaction its own column", withAlarms(ring, service.At("again", alarms, "rings_at", onAlarm))...)
 	s.refuses("does not have the table alarms", onFunded, ring)
 	s.refuses(`reaction "ring": the expression "daily"`, onFunded, service.Every("ring", "daily", "UTC", nil))
 

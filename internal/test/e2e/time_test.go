@@ -29,7 +29,9 @@ func TestTimersSchedulesAndFanOutsSurviveKills(t *testing.T) {
 	schedule := &reaction.Schedule{Expression: "@yearly", Zone: "UTC", After: time.Now().AddDate(-years, 0, 0)}
 	record := reaction.Record{Step: reaction.Scheduled, Service: "rent", Reaction: "year", Schedule: schedule}
 	key := reaction.Lane{Service: "rent", Reaction: "year"}.ScheduleKey(0)
-	_, err := log.client(waltz.Options{}).Append(t.Context(), 0, waltz.Transaction{Header: reaction.Header, Data: record.Data(), Key: key})
+	client := log.client(waltz.Options{})
+	defer client.Close()
+	_, err := client.Append(t.Context(), 0, waltz.Transaction{Header: reaction.Header, Data: record.Data(), Key: key})
 	require.NoError(t, err)
 
 	counts := map[string]int{}

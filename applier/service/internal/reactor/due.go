@@ -10,20 +10,22 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// recordingMax is how many records of due tasks an instance appends at a time. Further ones wait.
+// recordingMax is how many records of due tasks an instance appends to a partition at a time.
+// Further ones wait.
 const recordingMax = 256
 
 // record appends a record for each due task, unless the partition has its key.
 func (l *lane) record(ctx context.Context, all []reaction.Due, key func(*reaction.Due) string) error {
+	p := l.r.partitions[l.Partition]
 	select {
-	case <-l.r.partitions[l.Partition].begun: // an earlier record would be before the lane's start
+	case <-p.begun: // an earlier record would be before the lane's start
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	for i := range all {
 		select {
-		case l.r.recording <- struct{}{}:
+		case p.recording <- struct{}{}:
 		case <-ctx.Done():
 			if err := g.Wait(); err != nil {
 				return err
@@ -31,7 +33,7 @@ func (l *lane) record(ctx context.Context, all []reaction.Due, key func(*reactio
 			return ctx.Err()
 		}
 		g.Go(func() error {
-			defer func() { <-l.r.recording }()
+			defer func() { <-p.recording }()
 			record := &reaction.Record{Step: reaction.BecameDue, Service: l.Service, Reaction: l.Name, Due: &all[i]}
 			_, _, err := l.r.Host.Commit(ctx, l.Partition, key(record.Due), record)
 			return err

@@ -24,6 +24,7 @@ type partition struct {
 	started     chan struct{} // closed when each lane has a claim
 	begun       chan struct{} // like started, but it stays open while the host refuses a claim
 	present     waltz.ID      // where the log ended when the view had caught up; fixed once begun
+	recording   chan struct{} // has a token for each record of a due task that is being appended
 	clock       *clock
 	waited      atomic.Int64 // the highest transaction that the view has had
 }
@@ -33,6 +34,7 @@ const feedBytes = 256 << 10
 
 func newPartition(r *Reactor, number waltz.Partition) *partition {
 	p := &partition{Reactor: r, number: number, started: make(chan struct{}), begun: make(chan struct{})}
+	p.recording = make(chan struct{}, recordingMax)
 	p.waited.Store(int64(waltz.None))
 	p.clock = &clock{r: r, partition: number, wake: make(chan struct{}, 1)}
 	for _, s := range r.all {

@@ -81,8 +81,7 @@ type Reactor struct {
 	gate       gate
 	lineage    lineage
 	finders    []*finder
-	recording  chan struct{} // has a token for each record of a due task that is being appended
-	openedAt   time.Time     // by Now
+	openedAt   time.Time // by Now
 
 	began       time.Time    // monotonic time counts from it
 	settingMax  atomic.Int64 // the most by which the instance's clock has been ahead of that, in microseconds
@@ -106,7 +105,6 @@ func New(ctx context.Context, o Options) *Reactor {
 	r := &Reactor{Options: o, name: rand.Text()[:13], recount: make(chan struct{}, 1), began: time.Now()}
 	r.settingMax.Store(r.moment().Wall)
 	r.SetPaused(false)
-	r.recording = make(chan struct{}, recordingMax)
 	r.openedAt = o.Now()
 	for _, d := range o.Reactions {
 		s := &shared{Reaction: d, slots: make(chan struct{}, d.Concurrency)}

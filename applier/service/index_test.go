@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -109,28 +111,65 @@ func (r *running) fill(count int64) {
 	}
 }
 
-func TestALongListIsOneLockAndOfOneMoment(t *testing.T) {
+func TestALongListIsOneLock(t *testing.T) {
 	t.Parallel()
 	r := onSQLite(t, 1).start(onShelved, onFunded)
 	r.fill(600)
 	require.NoError(t, r.do(counted(new(int), func() {})))
 	require.Equal(t, []string{"count|600"}, r.rows(2, allWallets))
+}
 
-	var seen []string
-	moved := false
-	require.NoError(t, r.do(func(d *service.Decision) error {
-		first, _, _ := onShelf.First(d, "a", service.Range[bookKey]{})
-		if !moved {
-			moved = true
-			r.put(shelved{append(oneBook(0, "delete", book{}).Changes, oneBook(599, "delete", book{}).Changes...)})
+// The memory has only the start of a long group. The tables may be ahead when the rest is read.
+func TestALongListIsOfOneMoment(t *testing.T) {
+	t.Parallel()
+	var during atomic.Pointer[func()] // is called when a list next looks at a row
+	numbers := service.NewTable[int, wallet]("numbers")
+	all := service.NewKeyGroup(numbers, "all", func(int) bool {
+		if f := during.Swap(nil); f != nil {
+			(*f)()
 		}
-		page, err := onShelf.List(d, "a", service.Range[bookKey]{From: &bookKey{Number: 599}})
+		return true
+	})
+	type edited struct{ Put, Delete []int }
+	r := onSQLite(t, 1).start(service.Apply("edited", func(w *service.Writes, e edited) {
+		for _, n := range e.Put {
+			numbers.Put(w, n, wallet{})
+		}
+		for _, n := range e.Delete {
+			numbers.Delete(w, n)
+		}
+	}, numbers))
+	r.put(edited{Put: rand.Perm(100)})
+
+	overtake := sync.OnceFunc(func() { r.put(edited{Delete: []int{99}}) })
+	var lengths []int
+	require.NoError(t, r.do(func(d *service.Decision) error {
+		during.Store(&overtake)
+		page, err := all.List(d, true, service.Range[int]{Limit: 64})
 		if err == nil {
-			seen = append(seen, fmt.Sprint(first.Key.Number, len(page.Entries)))
+			lengths = append(lengths, len(page.Entries))
 		}
 		return cmp.Or(err, service.Unchanged())
 	}))
-	require.Equal(t, []string{"1 0"}, seen)
+	require.Equal(t, []int{64}, lengths, "the first execution has ended with an error")
+}
+
+func TestAValueThatIsGivenUpInFlightFindsNoRow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1)
+		r := s.start(onShelved, onFunded)
+		r.put(oneBook(1, "put", book{Code: "x"}))
+		s.log.Delay(100 * time.Millisecond)
+		var writer sync.WaitGroup
+		writer.Go(func() { require.NoError(t, r.tryPut(oneBook(1, "retitle", book{Code: "y"}))) })
+		synctest.Wait()
+		require.NoError(t, r.do(func(d *service.Decision) error {
+			e, _, err := byCode.Find(d, "x")
+			return cmp.Or(err, d.Put(funded{cmp.Or(e.Row.Code, "nobody"), 1}))
+		}))
+		writer.Wait()
+		require.Equal(t, []string{"nobody|1"}, r.rows(2, allWallets))
+	})
 }
 
 func TestAUniqueValueIsTakenOnce(t *testing.T) {
@@ -189,6 +228,17 @@ func TestTheReaderOfAUniqueValueDecidesAgain(t *testing.T) {
 			require.Equal(t, c.want == "nobody", err != nil)
 		})
 	}
+}
+
+func TestAValueThatIsTakenMeanwhileDeclines(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	one, other := s.start(onShelved), s.start(onShelved)
+	overtake := sync.OnceFunc(func() { other.put(oneBook(2, "put", book{Code: "X"})) })
+	require.ErrorIs(t, one.do(func(d *service.Decision) error {
+		defer overtake()
+		return d.Put(oneBook(1, "put", book{Code: "x"}))
+	}), service.ErrDuplicate)
 }
 
 // A table for other programs to write.

@@ -84,7 +84,8 @@ func (d *decider) memoryChanges(c waltz.Committed) ([]memory.Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.Stamp != 0 && (t.Failed != nil || t.Superseded) { // a dead letter has no stamp, and blocks by its locks
+	follows := t.Kind != nil && t.Kind.Follows                         // the memory has none of its rows
+	if c.Stamp != 0 && (t.Failed != nil && !follows || t.Superseded) { // a dead letter has no stamp, and blocks by its locks
 		return nil, errUnknownChanges
 	}
 	if err := d.omissions.Check(d.life, t); err != nil {
@@ -92,6 +93,9 @@ func (d *decider) memoryChanges(c waltz.Committed) ([]memory.Change, error) {
 			err = d.decoder.Stop(reason)
 		}
 		return nil, err
+	}
+	if follows {
+		return nil, nil
 	}
 	return d.decoder.IndexChanges(d.decoder.MemoryChanges(t), d.indexes, t), nil
 }

@@ -115,7 +115,12 @@ func (g *Group[K, R, V, O]) Get(ctx context.Context, s *Service, value V, r Rang
 
 // In returns all rows of a group in a sandbox.
 func (g *Group[K, R, V, O]) In(b *Sandbox, value V) []Entry[K, R] {
-	page, _ := g.List(b.reader(), value, Range[O]{}) // a value that is invalid has no rows
+	q, err := g.query(value, &Range[O]{})
+	if err != nil { // a value that is invalid has no rows
+		return nil
+	}
+	found, _ := b.decider.listFrom(context.Background(), &b.state, q) // a sandbox can't fail
+	page, _ := g.page(found)
 	return page.Entries
 }
 

@@ -69,7 +69,7 @@ func (d *decider) listFrom(ctx context.Context, from source, q *index.Query) (in
 
 // getList answers a query outside of decisions, with the effects of everything that is committed.
 func (d *decider) getList(ctx context.Context, q *index.Query) (r index.Result, err error) {
-	if err := d.program.CheckTable(q.Value.Of.Table); err != nil {
+	if err := d.program.CheckDeclared(q.Value.Of.Table); err != nil {
 		return r, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, d.requestMax)
@@ -85,13 +85,20 @@ func (d *decider) getList(ctx context.Context, q *index.Query) (r index.Result, 
 
 // listCurrent reads a group from the tables, so that long lists don't push the rows of decisions out of
 // the memory. The memory is quicker for one row, and it knows what dead letters change.
-func (d *decider) listCurrent(ctx context.Context, q *index.Query) (r index.Result, _ error) {
+func (d *decider) listCurrent(ctx context.Context, q *index.Query) (r index.Result, err error) {
+	if d.program.Followed[q.Value.Of.Table] {
+		err = d.readFollowed(ctx, &q.Value, func(ctx context.Context, from *tableSource) error {
+			r, err = d.listFrom(ctx, from, q)
+			return err
+		})
+		return r, err
+	}
 	p := d.partitioner.Of(&q.Value)
-	end, err := d.log.HighWaterMark(ctx, p)
+	end, stale, err := d.target(ctx, p)
 	if err != nil {
 		return r, err
 	}
-	if d.memory == nil || !q.Value.Of.Index.Unique {
+	if stale || d.memory == nil || !q.Value.Of.Index.Unique {
 		err = d.tables.CompleteAt(ctx, p, end, func(ctx context.Context, v model.View) error {
 			r, err = d.listFrom(ctx, &tableSource{view: v}, q)
 			return err

@@ -8,12 +8,14 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/service/internal/commute"
 	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/project"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
 	"github.com/waltz-log/waltz/applier/service/internal/warnings"
 	"github.com/waltz-log/waltz/txcontext"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // Sandbox tests decisions without a log and without a database: given these transactions, this request gives that.
@@ -25,11 +27,15 @@ type Sandbox struct {
 	Caller string
 	// Request is what [Decision.Request] returns, such as one of httptest.NewRequest. Default: nil.
 	Request *http.Request
+	// Partition is where [Sandbox.Given] says that followed transactions come from. Change it between
+	// two of them to check that they commute. See [Follow].
+	Partition waltz.Partition
 
 	decider   *decider
 	reactions []*reaction
 	err       error // of the declarations
 	state     sandboxSource
+	order     commute.Checker
 	requests  int
 	done      map[string]sandboxRequest // by their keys
 	open      []sandboxTask             // by the time when they are due
@@ -61,7 +67,7 @@ func NewSandbox(all ...Event) *Sandbox {
 // Given applies transactions that have happened before. They cause reactions, too: see [Sandbox.Advance].
 func (b *Sandbox) Given(transactions ...any) error {
 	for i, value := range transactions {
-		if _, err := b.When(func(d *Decision) error { return d.Put(value) }); err != nil {
+		if err := b.given(value); err != nil {
 			return fmt.Errorf("given transaction %d: %w", i+1, err)
 		}
 	}
@@ -92,14 +98,19 @@ func (b *Sandbox) decide(ctx context.Context, c *call) (transaction any, _ error
 	} else if err != nil {
 		return nil, txcontext.Final(err)
 	}
-	for _, r := range d.put.Rows {
+	b.commit(d.put)
+	return d.put.Value, nil
+}
+
+// commit applies a transaction whose rows and entries are computed.
+func (b *Sandbox) commit(p *model.Put) {
+	for _, r := range p.Rows {
 		b.state.rows[r.ID()] = r.After
 	}
-	for i := range d.put.Moves {
-		b.state.entries.Move(&d.put.Moves[i])
+	for i := range p.Moves {
+		b.state.entries.Move(&p.Moves[i])
 	}
-	b.committed(d.put)
-	return d.put.Value, nil
+	b.committed(p)
 }
 
 // reader returns a decision that only reads.

@@ -126,7 +126,7 @@ func (t *Table[K, R]) Has(d *Decision, key K) bool {
 //
 // With the context of a decision, Get does the same as [Table.Read].
 func (t *Table[K, R]) Get(ctx context.Context, s *Service, key K) (row R, _ error) {
-	if err := s.program.CheckTable(&t.table); err != nil {
+	if err := s.program.CheckDeclared(&t.table); err != nil {
 		return row, err
 	}
 	u, err := t.use(key)

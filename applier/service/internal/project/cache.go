@@ -69,7 +69,7 @@ func (r *cachedRows) get(id model.RowID) (row rowtype.Row, known bool) {
 }
 
 // keep puts the rows back, after a batch has written some. A row that was replaced without being
-// read is not worth caching.
+// read is not worth caching. A partition's mark says nothing about a row that others change.
 func (c *Cache) keep(p waltz.Partition, rows *cachedRows, changed []foldedRow) {
 	if rows == nil {
 		return
@@ -77,7 +77,7 @@ func (c *Cache) keep(p waltz.Partition, rows *cachedRows, changed []foldedRow) {
 	const overhead = 96 // of an entry of the map
 	for i := range changed {
 		r := &changed[i]
-		if !r.read {
+		if !r.read || r.shared && len(c.partitions) > 1 {
 			continue
 		}
 		if rows.bytes > c.bytesMax {

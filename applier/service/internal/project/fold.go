@@ -25,6 +25,7 @@ type foldedRow struct {
 	stored rowtype.Row // as the database has it, or model.Unread
 	absent bool        // the database is known not to have it
 	read   bool        // from the database, or from the cache
+	shared bool        // other partitions change it, too
 	dirty  bool
 }
 
@@ -51,7 +52,7 @@ func (f *fold) load(ctx context.Context, batch []*model.Transaction, cached *cac
 			if !known {
 				row = model.Unread
 			}
-			f.all = append(f.all, foldedRow{RowID: w.ID(), row: row, stored: row, absent: known && row == rowtype.Missing, read: known || needs})
+			f.all = append(f.all, foldedRow{RowID: w.ID(), row: row, stored: row, absent: known && row == rowtype.Missing, read: known || needs, shared: t.Kind.Follows})
 			f.rows[w.ID()] = &f.all[len(f.all)-1]
 			if needs && !known {
 				needed[w.Of] = append(needed[w.Of], w.Key)

@@ -56,12 +56,15 @@ func (f *fold) checkIndexLocks(t *model.Transaction, before map[model.RowID]rowt
 	for i := 0; before != nil && i < len(t.Writes); i++ {
 		w := &t.Writes[i]
 		for _, ix := range w.Of.Table.Lookups {
-			if !t.MustLock(ix) {
+			if !t.MustLock(ix) && !t.Kind.Follows {
 				continue
 			}
 			m, err := ix.Move(w.Key, before[w.ID()], f.rows[w.ID()].row)
 			if err != nil {
 				return err
+			}
+			if t.Kind.Follows { // it needs no lock, but lists must not miss its row
+				continue
 			}
 			for _, u := range m.Locked(nil) {
 				if !t.Committed.Took(u.Lock) {

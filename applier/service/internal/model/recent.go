@@ -10,8 +10,9 @@ import (
 )
 
 // Recent caches the last transactions that were parsed. The decision, the memory and the tables all
-// need each one, and only the first of them does the work. It holds only small values without
-// pointers, which can be shared.
+// need each one, and only the first of them does the work. It holds only small ones. A value
+// with pointers is shared only between the memory and the tables, and only if the application gets
+// it nowhere but in the function of Apply, which must not change it.
 type Recent [1024]atomic.Pointer[recentEntry]
 
 type recentEntry struct {
@@ -20,10 +21,10 @@ type recentEntry struct {
 }
 
 // recentBytesMax limits the data of a transaction in Recent.
-const recentBytesMax = 1 << 10
+const recentBytesMax = 4 << 10
 
 func (r *Recent) slot(k *Kind, data []byte) *atomic.Pointer[recentEntry] {
-	if !k.Plain || len(data) > recentBytesMax {
+	if !k.Plain && (k.Apply != nil || k.Write == nil) || len(data) > recentBytesMax {
 		return nil
 	}
 	return &r[xxh3.Hash(data)%uint64(len(r))]
@@ -48,6 +49,9 @@ func (r *Recent) Parse(k *Kind, c *waltz.Committed) (*Parsed, error) {
 
 // Add adds a transaction that is about to be appended.
 func (r *Recent) Add(p *Put) {
+	if !p.Kind.Plain { // its caller may get the value as an answer, and change it
+		return
+	}
 	if slot := r.slot(p.Kind, p.Data); slot != nil {
 		slot.Store(&recentEntry{p.Data, p.Parsed})
 	}

@@ -97,6 +97,16 @@ func (f *fold) change(t *model.Transaction) (err error) {
 	return f.checkIndexLocks(t, before)
 }
 
+// dirtyIn returns the number of a table's rows that are still to be written.
+func (f *fold) dirtyIn(t *model.Table) (n int) {
+	for _, r := range f.dirty {
+		if r.Of.Table == t {
+			n++
+		}
+	}
+	return n
+}
+
 // flush writes the rows that have changed, table by table, and then their entries in indexes.
 func (f *fold) flush(ctx context.Context) error {
 	var entries index.Changes
@@ -104,7 +114,7 @@ func (f *fold) flush(ctx context.Context) error {
 		t := f.dirty[0].Of.Table
 		others := f.dirty[:0]
 		var changes rowChanges
-		cells := make([]schema.Value, 0, len(f.dirty)*len(t.Rows.Columns))
+		cells := make([]schema.Value, 0, f.dirtyIn(t)*len(t.Rows.Columns))
 		for _, r := range f.dirty {
 			if r.Of.Table != t {
 				others = append(others, r)

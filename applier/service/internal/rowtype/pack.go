@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"reflect"
+	"strconv"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/schema"
@@ -33,27 +34,48 @@ var (
 	unescape = strings.NewReplacer("%25", "%", "%2F", "/")
 )
 
+// Most keys and rows fit into these sizes, and are then taken apart and put together on the stack.
+const (
+	usualColumns  = 32
+	usualKeyBytes = 64
+	usualRowBytes = 1024
+)
+
 // Key returns the text of a key, which must be addressable.
-func (t *Type) Key(key reflect.Value) (text string, _ error) {
+func (t *Type) Key(key reflect.Value) (string, error) {
+	cells := make([]schema.Value, 0, 8)
 	for i := range t.Keys {
 		f := &t.fields[i]
 		v, err := f.get(f.in(key), &f.column)
 		if err != nil {
 			return "", fmt.Errorf("column %s: %w", t.Columns[i].Name, err)
 		}
-		switch part := v.Format(&f.column); {
-		case t.Keys == 1:
-			text = part
-		case i == 0:
-			text = escape.Replace(part)
-		default:
-			text += "/" + escape.Replace(part)
-		}
+		cells = append(cells, v)
 	}
+	text := t.keyOf(cells)
 	if len(text) > IndexMax {
 		return "", fmt.Errorf("the key has more than %d bytes", IndexMax)
 	}
 	return text, nil
+}
+
+// keyOf returns the text of the key with which cells begin.
+func (t *Type) keyOf(cells []schema.Value) string {
+	if t.Keys == 1 {
+		return cells[0].Format(&t.Columns[0].Type)
+	}
+	text := make([]byte, 0, usualKeyBytes)
+	for i := range t.Keys {
+		if i > 0 {
+			text = append(text, '/')
+		}
+		if column := &t.Columns[i].Type; column.Kind == schema.Int32 || column.Kind == schema.Int64 {
+			text = strconv.AppendInt(text, cells[i].Int, 10)
+		} else {
+			text = append(text, escape.Replace(cells[i].Format(column))...)
+		}
+	}
+	return string(text)
 }
 
 // Cells appends the values of a key's columns, and then those of the row if it is not missing.
@@ -62,7 +84,9 @@ func (t *Type) Cells(to []schema.Value, key string, row Row) []schema.Value {
 		part := key
 		if t.Keys > 1 {
 			part, key, _ = strings.Cut(key, "/")
-			part = unescape.Replace(part)
+			if strings.Contains(part, "%") { // Replace always allocates
+				part = unescape.Replace(part)
+			}
 		}
 		v := schema.Value{Text: part}
 		if kind := t.Columns[i].Type.Kind; kind != schema.Text && kind != schema.UUID {
@@ -92,18 +116,11 @@ func unpack(to []schema.Value, row Row) []schema.Value {
 
 // OfCells is the reverse of Cells.
 func (t *Type) OfCells(cells []schema.Value) (key string, row Row) {
-	key = cells[0].Format(&t.Columns[0].Type)
-	if t.Keys > 1 {
-		key = escape.Replace(key)
-		for i := 1; i < t.Keys; i++ {
-			key += "/" + escape.Replace(cells[i].Format(&t.Columns[i].Type))
-		}
-	}
-	return key, pack(cells[t.Keys:])
+	return t.keyOf(cells), pack(cells[t.Keys:])
 }
 
 func pack(cells []schema.Value) Row {
-	packed := append(make([]byte, 0, 128), 1)
+	packed := append(make([]byte, 0, usualRowBytes), 1)
 	for _, v := range cells {
 		switch {
 		case v.Null:
@@ -133,7 +150,7 @@ func next(r Row) (v schema.Value, rest Row) {
 
 // Pack packs a row, which must be addressable. Its error says which value fits no column, and does not have the value.
 func (t *Type) Pack(key string, row reflect.Value) (Row, error) {
-	cells := t.needed(make([]schema.Value, 0, 8), key, Missing)
+	cells := t.needed(make([]schema.Value, 0, usualColumns), key, Missing)
 	for i := range t.echoes {
 		e := &t.echoes[i]
 		if v, err := e.get(e.in(row), &e.codec.column); !e.in(row).IsZero() && (err != nil || v.Int != cells[e.column].Int || v.Text != cells[e.column].Text) {
@@ -166,7 +183,7 @@ func (t *Type) Pack(key string, row reflect.Value) (Row, error) {
 
 // Unpack fills a zero row, which must be addressable. Of a missing row, it fills only the fields that repeat the key.
 func (t *Type) Unpack(key string, packed Row, row reflect.Value) error {
-	cells := t.needed(make([]schema.Value, 0, 8), key, packed)
+	cells := t.needed(make([]schema.Value, 0, usualColumns), key, packed)
 	for i := range t.echoes {
 		e := &t.echoes[i]
 		if err := e.set(e.in(row), cells[e.column], &e.codec.column); err != nil {

@@ -11,10 +11,11 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/viewstate"
 )
 
 // TableName is the name of the table with the entries.
-const TableName = "waltz_index_entries"
+const TableName = viewstate.EntriesTable
 
 // entryMax is the size of the largest key of that table: a hash, an order and a row's key.
 const entryMax = 2700

@@ -27,7 +27,7 @@ import (
 
 type options struct {
 	log, db, listen, profile      string
-	rival                         bool
+	rival, preload, whole         bool
 	warehouses, terminals, shrink int
 	warmUp, duration              time.Duration
 }
@@ -41,6 +41,8 @@ func main() {
 	flags.IntVar(&o.warehouses, "warehouses", 4, "the number of warehouses")
 	flags.IntVar(&o.shrink, "shrink", 1, "divide the numbers of items and customers by this")
 	flags.IntVar(&o.terminals, "terminals", 64, "the number of terminals")
+	flags.BoolVar(&o.preload, "preload", true, "read the items, the stock and the customers into memory before a run")
+	flags.BoolVar(&o.whole, "whole-deliveries", false, "deliver in all ten districts with one transaction")
 	flags.DurationVar(&o.warmUp, "warm-up", 30*time.Second, "how long to run before measuring")
 	flags.DurationVar(&o.duration, "duration", 30*time.Second, "how long to measure")
 	flags.StringVar(&o.profile, "cpuprofile", "", "a file for a CPU profile of the measurement")
@@ -97,6 +99,12 @@ func (o *options) run(ctx context.Context) error {
 		terminals[i] = spec.NewTerminal(o.population(), seed, int32(i))
 	}
 	return o.withSystem(ctx, func(ctx context.Context, system spec.System) error {
+		if service, is := system.(wholesale.System); is && o.preload {
+			log.Print("preloading")
+			if err := service.Preload(ctx, o.population()); err != nil {
+				return err
+			}
+		}
 		log.Printf("warming up for %s", o.warmUp)
 		if _, err := spec.Run(ctx, system, terminals, o.warmUp); err != nil {
 			return err

@@ -63,7 +63,7 @@ func (o *options) withSystem(ctx context.Context, use func(context.Context, spec
 		ended <- err
 	}()
 	if err = s.CatchUp(ctx); err == nil {
-		err = use(ctx, wholesale.System{Service: s})
+		err = use(ctx, wholesale.System{Service: s, WholeDeliveries: o.whole})
 	}
 	stop()
 	return errors.Join(<-ended, err)

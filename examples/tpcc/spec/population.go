@@ -146,11 +146,11 @@ func (p *populator) addDistrict(key DistrictKey) {
 
 func (p *populator) addCustomer(key CustomerKey) {
 	name := key.ID - 1
-	if name >= p.scale.lastNames() {
-		name = p.nonUniform(255, cLastNameLoad, 0, p.scale.lastNames()-1)
+	if name >= p.scale.LastNames() {
+		name = p.nonUniform(255, cLastNameLoad, 0, p.scale.LastNames()-1)
 	}
 	profile := Profile{
-		Name: Name{p.text(8, 16), "OE", lastName(name)}, Address: p.address(), Phone: p.digits(16),
+		Name: Name{p.text(8, 16), "OE", LastName(name)}, Address: p.address(), Phone: p.digits(16),
 		Since: p.at, Credit: GoodCredit, CreditLimit: 50_000_00, Discount: p.between(0, 5000),
 	}
 	if p.percent(10) {

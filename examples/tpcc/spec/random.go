@@ -14,8 +14,8 @@ func FullScale(warehouses int32) Scale {
 	return Scale{Warehouses: warehouses, Items: 100_000, Customers: 3000}
 }
 
-// lastNames is the number of different last names in a district: 1,000 at full scale.
-func (s Scale) lastNames() int32 { return s.Customers / 3 }
+// LastNames is the number of different last names in a district: 1,000 at full scale.
+func (s Scale) LastNames() int32 { return s.Customers / 3 }
 
 // delivered is the number of a district's orders that begin as delivered: 2,100 at full scale.
 func (s Scale) delivered() int32 { return s.Customers * 7 / 10 }
@@ -76,8 +76,8 @@ func (r random) itemData() string {
 	return s[:at] + Original + s[at+len(Original):]
 }
 
-// lastName has a syllable for each of the three digits of n.
-func lastName(n int32) string {
+// LastName has a syllable for each of the three digits of n.
+func LastName(n int32) string {
 	syllables := [10]string{"BAR", "OUGHT", "ABLE", "PRI", "PRES", "ESE", "ANTI", "CALLY", "ATION", "EING"}
 	return syllables[n/100] + syllables[n/10%10] + syllables[n%10]
 }

@@ -142,6 +142,6 @@ func (t *Terminal) customer(district DistrictKey) CustomerInput {
 	if !t.random.percent(60) {
 		return CustomerInput{District: district, ID: t.customerID()}
 	}
-	name := t.random.nonUniform(255, cLastNameRun, 0, t.scale.lastNames()-1)
-	return CustomerInput{District: district, LastName: lastName(name)}
+	name := t.random.nonUniform(255, cLastNameRun, 0, t.scale.LastNames()-1)
+	return CustomerInput{District: district, LastName: LastName(name)}
 }

@@ -43,6 +43,6 @@ func TestTerminalsDrawTheSpecifiedShares(t *testing.T) {
 
 // The examples are those of clause 4.3.2.3.
 func TestLastNames(t *testing.T) {
-	require.Equal(t, "PRICALLYOUGHT", lastName(371))
-	require.Equal(t, "BARPRESBAR", lastName(40))
+	require.Equal(t, "PRICALLYOUGHT", LastName(371))
+	require.Equal(t, "BARPRESBAR", LastName(40))
 }

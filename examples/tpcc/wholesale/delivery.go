@@ -39,8 +39,14 @@ var delivered = service.Apply("delivered", func(w *service.Writes, e Delivered) 
 	}
 }, newOrders, orders, lines, customers)
 
-// delivery delivers ten orders in one transaction, which changes about 130 rows.
-func delivery(d *service.Decision, in spec.DeliveryInput) (out spec.DeliveryOutput, _ error) {
+// Tour asks for a delivery in one district, or in all of them. The specification allows both.
+type Tour struct {
+	spec.DeliveryInput
+	DistrictID int32 // 0: all ten in one transaction, which changes about 130 rows
+}
+
+// delivery delivers the oldest open order of each district of a tour.
+func delivery(d *service.Decision, in Tour) (out spec.DeliveryOutput, _ error) {
 	e, err := service.PutOnce(d, deliver, in)
 	for _, p := range e.Parcels {
 		out.OrderIDs[p.Order.DistrictID-1] = p.Order.ID
@@ -48,11 +54,14 @@ func delivery(d *service.Decision, in spec.DeliveryInput) (out spec.DeliveryOutp
 	return out, err
 }
 
-func deliver(d *service.Decision, in spec.DeliveryInput) (e Delivered, _ error) {
+func deliver(d *service.Decision, in Tour) (e Delivered, _ error) {
 	if in.CarrierID < 1 || in.CarrierID > 10 {
 		return e, service.Invalid(errors.New("a carrier must be 1 to 10"))
 	}
-	oldest, err := oldestOpenOrders(d, in.WarehouseID)
+	if in.DistrictID < 0 || in.DistrictID > spec.Districts {
+		return e, service.Invalid(errors.New("a district must be 1 to 10, or 0 for all"))
+	}
+	oldest, err := oldestOpenOrders(d, in)
 	if err != nil {
 		return e, err
 	}
@@ -85,15 +94,20 @@ func deliver(d *service.Decision, in spec.DeliveryInput) (e Delivered, _ error) 
 }
 
 // oldestOpenOrders skips a district that has none.
-func oldestOpenOrders(d *service.Decision, warehouse int32) (all []spec.OrderKey, _ error) {
-	for id := range int32(spec.Districts) {
-		district := spec.DistrictKey{WarehouseID: warehouse, ID: id + 1}
+func oldestOpenOrders(d *service.Decision, in Tour) (all []spec.OrderKey, _ error) {
+	for id := int32(1); id <= spec.Districts; id++ {
+		if in.DistrictID != 0 && in.DistrictID != id {
+			continue
+		}
+		district := spec.DistrictKey{WarehouseID: in.WarehouseID, ID: id}
 		oldest, found, err := openOrders.First(d, district, service.Range[spec.OrderKey]{})
 		if err != nil {
 			return nil, err
 		}
 		if found {
 			all = append(all, oldest.Key)
+			prefetchComing(d, orders, oldest.Key)
+			prefetchComing(d, newOrders, oldest.Key)
 		}
 	}
 	return all, nil

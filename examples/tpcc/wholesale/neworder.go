@@ -107,6 +107,8 @@ func placeOrder(d *service.Decision, in spec.NewOrderInput) (o Ordered, _ error)
 	}
 	district, err := districts.Read(d, home)
 	o.Order = home.Order(district.NextOrderID)
+	// Put reads an order before it replaces it, because it may have to leave a group of ordersOf.
+	prefetchComing(d, orders, o.Order)
 	return o, err
 }
 

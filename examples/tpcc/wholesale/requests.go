@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"net/http"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/examples/tpcc/spec"
 )
@@ -30,7 +32,12 @@ func Routes(s *service.Service) http.Handler {
 }
 
 // System is a [spec.System] that calls a running service in this process.
-type System struct{ *service.Service }
+type System struct {
+	*service.Service
+	// WholeDeliveries makes one transaction of a delivery, instead of one for each district. That is
+	// slower, because it conflicts with every new order of its warehouse.
+	WholeDeliveries bool
+}
 
 // Load commits a part of the population.
 func (s System) Load(ctx context.Context, b spec.Batch) error {
@@ -54,8 +61,20 @@ func (s System) OrderStatus(ctx context.Context, in spec.OrderStatusInput) (spec
 }
 
 // Delivery delivers the oldest open order of each district.
-func (s System) Delivery(ctx context.Context, in spec.DeliveryInput) (spec.DeliveryOutput, error) {
-	return do(ctx, s.Service, "delivery", delivery, in)
+func (s System) Delivery(ctx context.Context, in spec.DeliveryInput) (out spec.DeliveryOutput, _ error) {
+	if s.WholeDeliveries {
+		return do(ctx, s.Service, "delivery", delivery, Tour{DeliveryInput: in})
+	}
+	var tours errgroup.Group
+	for i := range int32(spec.Districts) {
+		tours.Go(func() error {
+			part, err := do(ctx, s.Service, "delivery", delivery, Tour{in, i + 1})
+			out.OrderIDs[i] = part.OrderIDs[i]
+			return err
+		})
+	}
+	err := tours.Wait()
+	return out, err
 }
 
 // StockLevel counts the recent items that are short.

@@ -39,7 +39,7 @@ func TestAnOrderIsDeliveredAfterTheOlderOnes(t *testing.T) {
 	require.EqualValues(t, 4, confirmed.OrderID)
 
 	for _, want := range [][spec.Districts]int32{{3, 3, 3, 3, 3, 3, 3, 3, 3, 3}, {4}, {}} {
-		done, err := ask(box, delivery, spec.DeliveryInput{WarehouseID: 1, CarrierID: 9})
+		done, err := ask(box, delivery, Tour{DeliveryInput: spec.DeliveryInput{WarehouseID: 1, CarrierID: 9}})
 		require.NoError(t, err)
 		require.Equal(t, want, done.OrderIDs)
 	}

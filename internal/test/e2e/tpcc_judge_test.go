@@ -50,12 +50,12 @@ func (j *tpccJudge) record(c *tpccCall) {
 		id = orderNumber(in.Customer.District().Order(c.out.(spec.NewOrderOutput).OrderID))
 	case spec.PaymentInput:
 		id = paymentAmount(in.Amount)
-	case spec.DeliveryInput:
+	case tpccTour:
 		orders := c.out.(spec.DeliveryOutput).OrderIDs
 		if i := slices.IndexFunc(orders[:], func(id int32) bool { return id != 0 }); i >= 0 {
 			id = firstParcel{in.WarehouseID, int32(i + 1), orders[i]}
 		}
-		c.want = func() any { return j.model.oldestOpen(in.WarehouseID) }
+		c.want = func() any { return j.model.oldestOpen(in) }
 	case spec.OrderStatusInput:
 		c.want = func() any { return j.model.orderStatus(in) }
 	case spec.StockLevelInput:
@@ -99,11 +99,13 @@ func (j *tpccJudge) enter(kind string, c waltz.Committed) {
 	case "delivered":
 		tx := decoded[tpccDelivered](j.t, c.Data)
 		call := j.claim(firstParcel(tx.Parcels[0].Order), c.ID)
-		in := call.in.(spec.DeliveryInput)
-		oldest := j.model.oldestOpen(in.WarehouseID)
+		in := call.in.(tpccTour)
+		oldest := j.model.oldestOpen(in)
 		require.Equal(j.t, j.model.deliver(in, tx.At), tx, stale, c.ID)
 		call.want = func() any { return oldest }
-		j.skipped += spec.Districts - len(tx.Parcels)
+		if in.DistrictID == 0 {
+			j.skipped += spec.Districts - len(tx.Parcels)
+		}
 	}
 }
 

@@ -167,10 +167,20 @@ func (m *tpccModel) receipt(in spec.PaymentInput, at time.Time) spec.PaymentOutp
 	return out
 }
 
-func (m *tpccModel) oldestOpen(warehouse int32) (out spec.DeliveryOutput) {
+// tpccTour is a request for a delivery.
+type tpccTour struct {
+	spec.DeliveryInput
+	DistrictID int32 // 0: all
+}
+
+func (t tpccTour) visits(district spec.DistrictKey) bool {
+	return district.WarehouseID == t.WarehouseID && (t.DistrictID == 0 || t.DistrictID == district.ID)
+}
+
+func (m *tpccModel) oldestOpen(in tpccTour) (out spec.DeliveryOutput) {
 	for key := range m.open {
 		oldest := &out.OrderIDs[key.DistrictID-1]
-		if key.WarehouseID == warehouse && (*oldest == 0 || key.ID < *oldest) {
+		if in.visits(key.District()) && (*oldest == 0 || key.ID < *oldest) {
 			*oldest = key.ID
 		}
 	}
@@ -178,9 +188,9 @@ func (m *tpccModel) oldestOpen(warehouse int32) (out spec.DeliveryOutput) {
 }
 
 // deliver executes a Delivery, and returns the transaction that the log must have.
-func (m *tpccModel) deliver(in spec.DeliveryInput, at time.Time) tpccDelivered {
+func (m *tpccModel) deliver(in tpccTour, at time.Time) tpccDelivered {
 	tx := tpccDelivered{CarrierID: in.CarrierID, At: at}
-	for i, id := range m.oldestOpen(in.WarehouseID).OrderIDs {
+	for i, id := range m.oldestOpen(in).OrderIDs {
 		if id == 0 {
 			continue
 		}

@@ -49,8 +49,13 @@ func (c *tpccClient) OrderStatus(ctx context.Context, in spec.OrderStatusInput) 
 	return submit[spec.OrderStatusOutput](ctx, c, "/order-status", in, false)
 }
 
+// Delivery visits only one district in a third of the cases.
 func (c *tpccClient) Delivery(ctx context.Context, in spec.DeliveryInput) (spec.DeliveryOutput, error) {
-	return submit[spec.DeliveryOutput](ctx, c, "/delivery", in, false)
+	tour := tpccTour{DeliveryInput: in}
+	if n := c.numbers.Add(1); n%3 == 0 {
+		tour.DistrictID = int32(n%spec.Districts + 1)
+	}
+	return submit[spec.DeliveryOutput](ctx, c, "/delivery", tour, false)
 }
 
 func (c *tpccClient) StockLevel(ctx context.Context, in spec.StockLevelInput) (spec.StockLevelOutput, error) {

@@ -1,0 +1,55 @@
+package wholesale
+
+import (
+	"cmp"
+	"context"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/examples/tpcc/spec"
+)
+
+// Preload reads all items, stock and customers, so that they are in memory. A running service gets
+// there by itself, but only after many minutes.
+func (s System) Preload(ctx context.Context, scale spec.Scale) error {
+	readers, ctx := errgroup.WithContext(ctx)
+	readers.SetLimit(256)
+	read := func(rows func(d *service.Decision) error) {
+		readers.Go(func() error {
+			_, err := s.Decide(ctx, "", func(d *service.Decision) error { return cmp.Or(rows(d), service.Unchanged()) })
+			return err
+		})
+	}
+	for item := range scale.Items {
+		read(func(d *service.Decision) error {
+			for warehouse := range scale.Warehouses {
+				stock.Prefetch(d, stockOf(warehouse+1, item+1))
+			}
+			_, err := items.Read(d, item+1)
+			return err
+		})
+	}
+	for n := range scale.Warehouses * spec.Districts {
+		district := spec.DistrictKey{WarehouseID: n/spec.Districts + 1, ID: n%spec.Districts + 1}
+		for name := range scale.LastNames() {
+			read(func(d *service.Decision) error {
+				_, _, err := findCustomer(d, spec.CustomerInput{District: district, LastName: spec.LastName(name)})
+				return err
+			})
+		}
+	}
+	return readers.Wait()
+}
+
+// prefetchComing loads the rows of the orders that follow one, many with one query. So later
+// decisions need not wait for the database, while their busy district changes.
+func prefetchComing[R any](d *service.Decision, table *service.Table[spec.OrderKey, R], order spec.OrderKey) {
+	const block = 16
+	if order.ID%block != 0 {
+		return
+	}
+	for ahead := range int32(2 * block) {
+		table.Prefetch(d, order.District().Order(order.ID+ahead+1))
+	}
+}

@@ -14,19 +14,24 @@ import (
 // there by itself, but only after many minutes.
 func (s System) Preload(ctx context.Context, scale spec.Scale) error {
 	readers, ctx := errgroup.WithContext(ctx)
-	readers.SetLimit(256)
+	readers.SetLimit(64)
 	read := func(rows func(d *service.Decision) error) {
 		readers.Go(func() error {
 			_, err := s.Decide(ctx, "", func(d *service.Decision) error { return cmp.Or(rows(d), service.Unchanged()) })
 			return err
 		})
 	}
-	for item := range scale.Items {
+	const chunk = 50
+	for first := int32(1); first <= scale.Items; first += chunk {
+		last := min(first+chunk-1, scale.Items)
 		read(func(d *service.Decision) error {
-			for warehouse := range scale.Warehouses {
-				stock.Prefetch(d, stockOf(warehouse+1, item+1))
+			for item := first; item <= last; item++ {
+				items.Prefetch(d, item)
+				for warehouse := range scale.Warehouses {
+					stock.Prefetch(d, stockOf(warehouse+1, item))
+				}
 			}
-			_, err := items.Read(d, item+1)
+			_, err := stock.Read(d, stockOf(scale.Warehouses, last)) // waits for the queries
 			return err
 		})
 	}

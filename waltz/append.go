@@ -141,7 +141,7 @@ func (c *Client) encode(a *attempt, p Partition, tx *Transaction, after []txn.Af
 	}
 	a.Body = codec.AppendBody(a.Body[:0], &codec.Transaction{
 		Partition: p, Request: a.request, ClientHWM: tx.Unseen - 1,
-		Header: tx.Header, Locks: a.locks, Key: tx.Key, Data: tx.Data, After: after,
+		Header: tx.Header, Locks: a.locks, Key: tx.Key, Data: tx.Data, After: after, Contender: tx.Contender,
 	})
 	if groupMax := c.cluster.limits.GroupBytesMax; groupMax > 0 && int64(len(a.Body)+messageOverhead) > groupMax {
 		return fmt.Errorf("%w: with locks and key it has %d bytes, a message takes %d", ErrTooLarge, len(a.Body), groupMax-messageOverhead)

@@ -154,3 +154,8 @@ func TestManyAppendsGroup(t *testing.T) {
 		require.LessOrEqual(t, len(in.Transactions), 32)
 	}
 }
+
+func TestAnOlderServerGrantsNoReservation(t *testing.T) {
+	_, err := dial(t, newFakeLog(1).start(t).addr, Options{}).Reserve(testContext(t), 0, 1)
+	require.ErrorIs(t, err, errors.ErrUnsupported)
+}

@@ -52,6 +52,9 @@ func (c *Client) encodeBatch(g *codec.Group, p Partition, txs []Transaction) (in
 		if txs[n].Request != "" {
 			return 0, fmt.Errorf("%w: a batch keeps its order, so it can't have a transaction with a Request: use Append or Start", ErrInvalid)
 		}
+		if txs[n].Contender != 0 {
+			return 0, fmt.Errorf("%w: a batch keeps its order, so it can't have a transaction with a Contender: use Append or Start", ErrInvalid)
+		}
 		more := fixed + len(txs[n].Data) + len(txs[n].Key) + 8*len(txs[n].Locks) + 16
 		if room := c.cluster.limits.GroupBytesMax; n > 0 && room > 0 && int64(size+more+messageOverhead) > room {
 			break

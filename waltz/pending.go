@@ -106,7 +106,7 @@ func (p *Pending) encode(to Partition, tx *Transaction, after []After) error {
 
 // Upper bounds for the parts of an encoded transaction.
 const (
-	bodyOverhead = 80 // all but data, key and locks
+	bodyOverhead = 90 // all but data, key and locks
 	afterBytes   = 29 // one After
 )
 

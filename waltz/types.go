@@ -104,6 +104,9 @@ type Transaction struct {
 	// commits, and the others return its ID. Their content is not compared. If the server no longer
 	// remembers Unseen, it first searches the log from there, so use a recent one.
 	Request string
+	// Contender, if it is not 0, makes the transaction wait for the reservations of other contenders.
+	// Later transactions may then overtake it. See [Client.Reserve].
+	Contender Contender
 }
 
 // Committed is a transaction that was read from the log. The reader owns Data and

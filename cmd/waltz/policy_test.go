@@ -38,6 +38,7 @@ Waltz/Kinds read append admin member
 Waltz/Ancestors read append admin member
 Waltz/Append append
 Waltz/DeclareKinds append
+Waltz/Reserve append
 Waltz/HighWaterMark read append member
 Waltz/At read
 Waltz/Read read

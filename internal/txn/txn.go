@@ -112,6 +112,9 @@ type Lock struct {
 	Mode LockMode
 }
 
+// Contender is a random number that stands for whoever reserves locks. 0 means nobody.
+type Contender uint64
+
 // After says that a lock was read on top of a request, which may still be in flight. The lock
 // passes only if that request is the last one that took it (I5).
 type After struct {

@@ -478,8 +478,11 @@ type Transaction struct {
 	// The client knows that all requests of after are committed. sent_high_water_mark must
 	// be at least the highest of their IDs.
 	AfterCommitted bool `protobuf:"varint,15,opt,name=after_committed,json=afterCommitted,proto3" json:"after_committed,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// If it is not 0, the transaction waits for the reservations of other contenders, and later
+	// transactions of the stream may overtake it. Older servers ignore it.
+	Contender     uint64 `protobuf:"fixed64,16,opt,name=contender,proto3" json:"contender,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Transaction) Reset() {
@@ -615,6 +618,13 @@ func (x *Transaction) GetAfterCommitted() bool {
 		return x.AfterCommitted
 	}
 	return false
+}
+
+func (x *Transaction) GetContender() uint64 {
+	if x != nil {
+		return x.Contender
+	}
+	return 0
 }
 
 // After names the request on top of which a read or write lock was read. The lock passes if
@@ -1718,6 +1728,144 @@ func (x *Ancestor) GetCuts() []int64 {
 	return nil
 }
 
+// Asks for a reservation. Without any lock, it is one of the whole partition.
+type ReserveRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Partition     int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	ClusterKey    string                 `protobuf:"bytes,2,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	Contender     uint64                 `protobuf:"fixed64,3,opt,name=contender,proto3" json:"contender,omitempty"` // a random number other than 0
+	WriteLocks    []uint64               `protobuf:"fixed64,4,rep,packed,name=write_locks,json=writeLocks,proto3" json:"write_locks,omitempty"`
+	ReadLocks     []uint64               `protobuf:"fixed64,5,rep,packed,name=read_locks,json=readLocks,proto3" json:"read_locks,omitempty"`
+	AppendLocks   []uint64               `protobuf:"fixed64,6,rep,packed,name=append_locks,json=appendLocks,proto3" json:"append_locks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReserveRequest) Reset() {
+	*x = ReserveRequest{}
+	mi := &file_clientpb_client_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReserveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReserveRequest) ProtoMessage() {}
+
+func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
+func (*ReserveRequest) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *ReserveRequest) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *ReserveRequest) GetClusterKey() string {
+	if x != nil {
+		return x.ClusterKey
+	}
+	return ""
+}
+
+func (x *ReserveRequest) GetContender() uint64 {
+	if x != nil {
+		return x.Contender
+	}
+	return 0
+}
+
+func (x *ReserveRequest) GetWriteLocks() []uint64 {
+	if x != nil {
+		return x.WriteLocks
+	}
+	return nil
+}
+
+func (x *ReserveRequest) GetReadLocks() []uint64 {
+	if x != nil {
+		return x.ReadLocks
+	}
+	return nil
+}
+
+func (x *ReserveRequest) GetAppendLocks() []uint64 {
+	if x != nil {
+		return x.AppendLocks
+	}
+	return nil
+}
+
+type ReserveResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The last transaction before the reservation, or -1. It may still be in flight.
+	LastId        int64 `protobuf:"zigzag64,1,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`
+	Contended     bool  `protobuf:"varint,2,opt,name=contended,proto3" json:"contended,omitempty"` // the request has waited for another contender
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReserveResponse) Reset() {
+	*x = ReserveResponse{}
+	mi := &file_clientpb_client_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReserveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReserveResponse) ProtoMessage() {}
+
+func (x *ReserveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReserveResponse.ProtoReflect.Descriptor instead.
+func (*ReserveResponse) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *ReserveResponse) GetLastId() int64 {
+	if x != nil {
+		return x.LastId
+	}
+	return 0
+}
+
+func (x *ReserveResponse) GetContended() bool {
+	if x != nil {
+		return x.Contended
+	}
+	return false
+}
+
 var File_clientpb_client_proto protoreflect.FileDescriptor
 
 const file_clientpb_client_proto_rawDesc = "" +
@@ -1744,7 +1892,7 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\tfirst_seq\x18\x01 \x01(\x04R\bfirstSeq\x12@\n" +
 	"\ftransactions\x18\x02 \x03(\v2\x1c.waltz.client.v1.TransactionR\ftransactions\x12\x1f\n" +
 	"\vcluster_key\x18\x03 \x01(\tR\n" +
-	"clusterKey\"\x9c\x04\n" +
+	"clusterKey\"\xba\x04\n" +
 	"\vTransaction\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\"\n" +
 	"\rrequest_id_hi\x18\x02 \x01(\x06R\vrequestIdHi\x12\"\n" +
@@ -1763,7 +1911,8 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x04data\x18\f \x01(\fR\x04data\x12,\n" +
 	"\x05after\x18\r \x03(\v2\x16.waltz.client.v1.AfterR\x05after\x121\n" +
 	"\x15after_high_water_mark\x18\x0e \x01(\x12R\x12afterHighWaterMark\x12'\n" +
-	"\x0fafter_committed\x18\x0f \x01(\bR\x0eafterCommitted\"c\n" +
+	"\x0fafter_committed\x18\x0f \x01(\bR\x0eafterCommitted\x12\x1c\n" +
+	"\tcontender\x18\x10 \x01(\x06R\tcontender\"c\n" +
 	"\x05After\x12\x12\n" +
 	"\x04lock\x18\x01 \x01(\x06R\x04lock\x12\"\n" +
 	"\rrequest_id_hi\x18\x02 \x01(\x06R\vrequestIdHi\x12\"\n" +
@@ -1840,7 +1989,20 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\x12$\n" +
 	"\x0erestored_at_us\x18\x02 \x01(\x03R\frestoredAtUs\x12\x12\n" +
-	"\x04cuts\x18\x03 \x03(\x12R\x04cuts*\xab\x03\n" +
+	"\x04cuts\x18\x03 \x03(\x12R\x04cuts\"\xd0\x01\n" +
+	"\x0eReserveRequest\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1f\n" +
+	"\vcluster_key\x18\x02 \x01(\tR\n" +
+	"clusterKey\x12\x1c\n" +
+	"\tcontender\x18\x03 \x01(\x06R\tcontender\x12\x1f\n" +
+	"\vwrite_locks\x18\x04 \x03(\x06R\n" +
+	"writeLocks\x12\x1d\n" +
+	"\n" +
+	"read_locks\x18\x05 \x03(\x06R\treadLocks\x12!\n" +
+	"\fappend_locks\x18\x06 \x03(\x06R\vappendLocks\"H\n" +
+	"\x0fReserveResponse\x12\x17\n" +
+	"\alast_id\x18\x01 \x01(\x12R\x06lastId\x12\x1c\n" +
+	"\tcontended\x18\x02 \x01(\bR\tcontended*\xab\x03\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14REASON_LOCK_CONFLICT\x10\x01\x12\x10\n" +
@@ -1864,7 +2026,7 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\bDataMode\x12\x11\n" +
 	"\rDATA_MODE_ALL\x10\x00\x12\x12\n" +
 	"\x0eDATA_MODE_NONE\x10\x01\x12\x16\n" +
-	"\x12DATA_MODE_FILTERED\x10\x022\xdc\x05\n" +
+	"\x12DATA_MODE_FILTERED\x10\x022\xac\x06\n" +
 	"\x05Waltz\x12O\n" +
 	"\bDescribe\x12 .waltz.client.v1.DescribeRequest\x1a!.waltz.client.v1.DescribeResponse\x12M\n" +
 	"\x06Append\x12\x1e.waltz.client.v1.AppendRequest\x1a\x1f.waltz.client.v1.AppendResponse(\x010\x01\x12T\n" +
@@ -1874,7 +2036,8 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x02At\x12\x1a.waltz.client.v1.AtRequest\x1a\x1b.waltz.client.v1.AtResponse\x12[\n" +
 	"\fDeclareKinds\x12$.waltz.client.v1.DeclareKindsRequest\x1a%.waltz.client.v1.DeclareKindsResponse\x12F\n" +
 	"\x05Kinds\x12\x1d.waltz.client.v1.KindsRequest\x1a\x1e.waltz.client.v1.KindsResponse\x12R\n" +
-	"\tAncestors\x12!.waltz.client.v1.AncestorsRequest\x1a\".waltz.client.v1.AncestorsResponseB+Z)github.com/waltz-log/waltz/proto/clientpbb\x06proto3"
+	"\tAncestors\x12!.waltz.client.v1.AncestorsRequest\x1a\".waltz.client.v1.AncestorsResponse\x12N\n" +
+	"\aReserve\x12\x1f.waltz.client.v1.ReserveRequest\x1a .waltz.client.v1.ReserveResponse0\x01B+Z)github.com/waltz-log/waltz/proto/clientpbb\x06proto3"
 
 var (
 	file_clientpb_client_proto_rawDescOnce sync.Once
@@ -1889,7 +2052,7 @@ func file_clientpb_client_proto_rawDescGZIP() []byte {
 }
 
 var file_clientpb_client_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_clientpb_client_proto_goTypes = []any{
 	(Reason)(0),                   // 0: waltz.client.v1.Reason
 	(DataMode)(0),                 // 1: waltz.client.v1.DataMode
@@ -1917,6 +2080,8 @@ var file_clientpb_client_proto_goTypes = []any{
 	(*AncestorsRequest)(nil),      // 23: waltz.client.v1.AncestorsRequest
 	(*AncestorsResponse)(nil),     // 24: waltz.client.v1.AncestorsResponse
 	(*Ancestor)(nil),              // 25: waltz.client.v1.Ancestor
+	(*ReserveRequest)(nil),        // 26: waltz.client.v1.ReserveRequest
+	(*ReserveResponse)(nil),       // 27: waltz.client.v1.ReserveResponse
 }
 var file_clientpb_client_proto_depIdxs = []int32{
 	4,  // 0: waltz.client.v1.DescribeResponse.limits:type_name -> waltz.client.v1.Limits
@@ -1936,17 +2101,19 @@ var file_clientpb_client_proto_depIdxs = []int32{
 	19, // 14: waltz.client.v1.Waltz.DeclareKinds:input_type -> waltz.client.v1.DeclareKindsRequest
 	21, // 15: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
 	23, // 16: waltz.client.v1.Waltz.Ancestors:input_type -> waltz.client.v1.AncestorsRequest
-	3,  // 17: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
-	8,  // 18: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
-	12, // 19: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
-	14, // 20: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
-	16, // 21: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
-	18, // 22: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
-	20, // 23: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
-	22, // 24: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
-	24, // 25: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
-	17, // [17:26] is the sub-list for method output_type
-	8,  // [8:17] is the sub-list for method input_type
+	26, // 17: waltz.client.v1.Waltz.Reserve:input_type -> waltz.client.v1.ReserveRequest
+	3,  // 18: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
+	8,  // 19: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
+	12, // 20: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
+	14, // 21: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
+	16, // 22: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
+	18, // 23: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
+	20, // 24: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
+	22, // 25: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
+	24, // 26: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
+	27, // 27: waltz.client.v1.Waltz.Reserve:output_type -> waltz.client.v1.ReserveResponse
+	18, // [18:28] is the sub-list for method output_type
+	8,  // [8:18] is the sub-list for method input_type
 	8,  // [8:8] is the sub-list for extension type_name
 	8,  // [8:8] is the sub-list for extension extendee
 	0,  // [0:8] is the sub-list for field type_name
@@ -1963,7 +2130,7 @@ func file_clientpb_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_clientpb_client_proto_rawDesc), len(file_clientpb_client_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   24,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -34,6 +34,7 @@ const (
 	Waltz_DeclareKinds_FullMethodName  = "/waltz.client.v1.Waltz/DeclareKinds"
 	Waltz_Kinds_FullMethodName         = "/waltz.client.v1.Waltz/Kinds"
 	Waltz_Ancestors_FullMethodName     = "/waltz.client.v1.Waltz/Ancestors"
+	Waltz_Reserve_FullMethodName       = "/waltz.client.v1.Waltz/Reserve"
 )
 
 // WaltzClient is the client API for Waltz service.
@@ -71,6 +72,11 @@ type WaltzClient interface {
 	// Ancestors returns the logs from whose backups this log was restored. Older servers answer
 	// with gRPC's status UNIMPLEMENTED, which means that there are none.
 	Ancestors(ctx context.Context, in *AncestorsRequest, opts ...grpc.CallOption) (*AncestorsResponse, error)
+	// Reserve reserves locks for a contender. The server sends one response when it grants the
+	// reservation. Until the stream ends, transactions of other contenders wait if they would make
+	// one with these locks conflict. The client ends the stream by cancelling it, and the server
+	// after one second. Older servers answer with gRPC's status UNIMPLEMENTED.
+	Reserve(ctx context.Context, in *ReserveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReserveResponse], error)
 }
 
 type waltzClient struct {
@@ -192,6 +198,25 @@ func (c *waltzClient) Ancestors(ctx context.Context, in *AncestorsRequest, opts 
 	return out, nil
 }
 
+func (c *waltzClient) Reserve(ctx context.Context, in *ReserveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReserveResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Waltz_ServiceDesc.Streams[3], Waltz_Reserve_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ReserveRequest, ReserveResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Waltz_ReserveClient = grpc.ServerStreamingClient[ReserveResponse]
+
 // WaltzServer is the server API for Waltz service.
 // All implementations must embed UnimplementedWaltzServer
 // for forward compatibility.
@@ -227,6 +252,11 @@ type WaltzServer interface {
 	// Ancestors returns the logs from whose backups this log was restored. Older servers answer
 	// with gRPC's status UNIMPLEMENTED, which means that there are none.
 	Ancestors(context.Context, *AncestorsRequest) (*AncestorsResponse, error)
+	// Reserve reserves locks for a contender. The server sends one response when it grants the
+	// reservation. Until the stream ends, transactions of other contenders wait if they would make
+	// one with these locks conflict. The client ends the stream by cancelling it, and the server
+	// after one second. Older servers answer with gRPC's status UNIMPLEMENTED.
+	Reserve(*ReserveRequest, grpc.ServerStreamingServer[ReserveResponse]) error
 	mustEmbedUnimplementedWaltzServer()
 }
 
@@ -263,6 +293,9 @@ func (UnimplementedWaltzServer) Kinds(context.Context, *KindsRequest) (*KindsRes
 }
 func (UnimplementedWaltzServer) Ancestors(context.Context, *AncestorsRequest) (*AncestorsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Ancestors not implemented")
+}
+func (UnimplementedWaltzServer) Reserve(*ReserveRequest, grpc.ServerStreamingServer[ReserveResponse]) error {
+	return status.Error(codes.Unimplemented, "method Reserve not implemented")
 }
 func (UnimplementedWaltzServer) mustEmbedUnimplementedWaltzServer() {}
 func (UnimplementedWaltzServer) testEmbeddedByValue()               {}
@@ -422,6 +455,17 @@ func _Waltz_Ancestors_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Waltz_Reserve_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ReserveRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(WaltzServer).Reserve(m, &grpc.GenericServerStream[ReserveRequest, ReserveResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Waltz_ReserveServer = grpc.ServerStreamingServer[ReserveResponse]
+
 // Waltz_ServiceDesc is the grpc.ServiceDesc for Waltz service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -469,6 +513,11 @@ var Waltz_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "Read",
 			Handler:       _Waltz_Read_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "Reserve",
+			Handler:       _Waltz_Reserve_Handler,
 			ServerStreams: true,
 		},
 	},

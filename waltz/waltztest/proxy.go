@@ -80,6 +80,11 @@ func (p *proxy) Read(r *clientpb.ReadRequest, to grpc.ServerStreamingServer[clie
 	if err != nil {
 		return err
 	}
+	return forward(from, to)
+}
+
+// forward passes on the messages of a stream until it ends.
+func forward[M any](from grpc.ServerStreamingClient[M], to grpc.ServerStreamingServer[M]) error {
 	for {
 		m, err := from.Recv()
 		if errors.Is(err, io.EOF) {
@@ -110,6 +115,17 @@ func (p *proxy) Subscribe(r *clientpb.SubscribeRequest, to grpc.ServerStreamingS
 			return err
 		}
 	}
+}
+
+func (p *proxy) Reserve(r *clientpb.ReserveRequest, to grpc.ServerStreamingServer[clientpb.ReserveResponse]) error {
+	if err := p.faults.wait(to.Context(), time.Now()); err != nil { // so that it overtakes no append
+		return err
+	}
+	from, err := p.node.Reserve(to.Context(), r)
+	if err != nil {
+		return err
+	}
+	return forward(from, to)
 }
 
 // relay is one append stream. It passes the client's transactions up to the node, and

@@ -19,6 +19,7 @@ import (
 type Attempt struct {
 	Seq       uint64 // number that the client gave it in the stream
 	Partition txn.Partition
+	Contender txn.Contender
 	txn.Attempt
 
 	locksFrom, locksTo int    // indexes in the group's locks, used while decoding
@@ -171,6 +172,9 @@ func (g *AppendGroup) decodeField(a *Attempt, num protowire.Number, v Value) (er
 	case 15:
 		n, err = v.Uint64()
 		a.AfterCommitted = n != 0
+	case 16:
+		n, err = v.Fixed64()
+		a.Contender = txn.Contender(n)
 	}
 	return err
 }

@@ -39,6 +39,9 @@
 //   - closed: The partition never opens again. Attempts without an answer are refused as
 //     unavailable. Clients send them again to the next owner.
 //
+// An attempt with a contender may wait for a reservation before it reaches the sequencer. See
+// package reservations. Reservations end with the session.
+//
 // The log is the authority. What the sequencer remembers is derived from it. If the next
 // session's log ends where this owner left it, nothing is read again.
 package partition

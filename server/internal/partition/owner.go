@@ -8,6 +8,7 @@ import (
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/server/internal/reservations"
 )
 
 // owner is the state of the owner goroutine. No other goroutine reads or writes it. The
@@ -17,6 +18,7 @@ type owner struct {
 	seq      *sequencer.Sequencer
 	searcher *searcher
 	doubter  *doubter
+	reserved *reservations.Queue
 
 	session Session
 	commits *commitPoint
@@ -30,6 +32,7 @@ type owner struct {
 
 func newOwner(p *Partition) *owner {
 	o := &owner{p: p, searcher: newSearcher(p), doubter: &doubter{p: p}}
+	o.reserved = reservations.NewQueue(p.o.InboxBytesMax)
 	o.seq = sequencer.New(sequencer.Options{
 		Partition: p.o.Partition, DataBytesMax: p.o.DataBytesMax, LocksMax: p.o.LocksMax,
 		FrameBytesMax: p.o.FrameBytesMax, InFlightBytesMax: p.o.InFlightBytesMax,
@@ -41,6 +44,7 @@ func newOwner(p *Partition) *owner {
 // serve sequences attempts and answers committed ones, until the session ends or the
 // partition is closed. It returns why.
 func (o *owner) serve() error {
+	defer o.reserved.Clear()
 	closing, switches := o.p.closing, o.switches()
 	var switching <-chan time.Time // when to switch at the latest; nil: don't switch
 	for {
@@ -88,7 +92,7 @@ func (o *owner) sequence() error {
 		return nil
 	}
 	groups := o.p.inbox.take()
-	if len(groups) == 0 {
+	if len(groups) == 0 && !o.p.reserving.changed.Load() {
 		return nil
 	}
 	now, expected := o.p.o.Now(), 0
@@ -107,6 +111,8 @@ func (o *owner) sequence() error {
 			err = o.send(now)
 		}
 	}
+	o.seq.Expect(0)
+	o.advanceReservations()
 	o.seq.Flush()
 	if err == nil {
 		err = o.send(now)
@@ -147,7 +153,7 @@ func (o *owner) group(g *Group) {
 	for i := range g.Attempts {
 		a := &g.Attempts[i]
 		why := malformed(a)
-		if why == nil {
+		if why == nil && !o.hold(g, a) {
 			why = o.take(g, a)
 		}
 		if why != nil {

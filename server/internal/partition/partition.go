@@ -24,6 +24,8 @@ type Partition struct {
 	session  atomic.Pointer[sessionRef]
 	counters counters
 
+	reserving reserving
+
 	ctx         context.Context // ends when the partition gives up what is still in flight
 	cancel      context.CancelFunc
 	closing     chan struct{}   // closed by Close and Release

@@ -24,6 +24,7 @@ func (o *owner) stall(cause error) {
 		}
 	case was == nil:
 		o.p.keepOut(refusal(o.p.o.Partition, cause))
+		o.reserved.Clear()
 		o.patience = time.After(o.p.o.StallMax)
 	}
 }

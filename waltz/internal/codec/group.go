@@ -28,6 +28,7 @@ const (
 	tagAfter          = 13<<3 | byte(protowire.BytesType)
 	tagAfterHWM       = 14<<3 | byte(protowire.VarintType)
 	tagAfterCommitted = 15<<3 | byte(protowire.VarintType)
+	fieldContender    = 16 // its tag has two bytes
 
 	tagAfterLock = 1<<3 | byte(protowire.Fixed64Type) // the request ID has the same tags as in Transaction
 )
@@ -48,6 +49,7 @@ type Transaction struct {
 	Key       string
 	Data      []byte
 	After     []txn.After
+	Contender txn.Contender
 }
 
 // AppendBody appends the encoded transaction to dst. [Group.Add] adds the remaining
@@ -68,6 +70,10 @@ func AppendBody(dst []byte, t *Transaction) []byte {
 		dst = protowire.AppendString(append(dst, tagKey), t.Key)
 	}
 	dst = protowire.AppendBytes(append(dst, tagData), t.Data)
+	if t.Contender != 0 {
+		dst = protowire.AppendTag(dst, fieldContender, protowire.Fixed64Type)
+		dst = protowire.AppendFixed64(dst, uint64(t.Contender))
+	}
 	if len(t.After) > 0 {
 		dst = appendAfter(dst, t)
 	}

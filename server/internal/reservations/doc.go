@@ -1,0 +1,20 @@
+// Package reservations orders the contenders for the locks of one partition, so that none starves.
+//
+// A contender asks for a reservation of some locks. While it is granted, the attempts of other
+// contenders are held if they would make a transaction with these locks conflict. Attempts without
+// a contender are never held.
+//
+// Nothing here is needed for safety. To the sequencer, a held attempt is one that the network has
+// delayed, and it checks the locks of every attempt.
+//
+// Requests and held attempts wait in one queue:
+//
+//   - A request is granted when it overlaps no granted reservation, and nothing before it in the queue.
+//   - An attempt continues when no granted reservation excludes it.
+//
+// So an entry waits only for earlier ones, and for reservations that were granted when it arrived.
+// A contender whose attempt is held loses its own reservations. So no two wait for each other.
+//
+// The package has no clock and no goroutine. The caller limits the number of reservations, and
+// how long each is granted.
+package reservations

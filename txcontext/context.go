@@ -88,7 +88,8 @@ func (b *Builder) Put(header waltz.Header, data []byte) {
 }
 
 func (b *Builder) lock(mode waltz.LockMode, ids []waltz.LockID) {
-	b.last.Locks = slices.Grow(b.last.Locks, max(len(ids), 8-len(b.last.Locks)))
+	const usual = 12 // a few rows, and the locks with which a service signs
+	b.last.Locks = slices.Grow(b.last.Locks, max(len(ids), usual-len(b.last.Locks)))
 	for _, id := range ids {
 		b.last.Locks = append(b.last.Locks, waltz.Lock{LockID: id, Mode: mode})
 	}

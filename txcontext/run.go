@@ -24,10 +24,13 @@ type run[S any] struct {
 	refusal   error                                                      // the last refusal
 	end       waltz.ID                                                   // the log's end when it was asked after the first decline
 	asked     bool                                                       // whether end is known
+
+	cancel context.CancelCauseFunc // ends its context
+	index  int                     // in the runner's list; the runner's mutex guards it
 }
 
 func (r *Runner[S]) newRun(work Work[S], opts []Option) *run[S] {
-	w := &run[S]{Runner: r, work: work, began: time.Now()}
+	w := &run[S]{Runner: r, work: work}
 	w.attemptsMax = r.o.AttemptsMax
 	for _, o := range opts {
 		o(&w.settings)
@@ -38,24 +41,13 @@ func (r *Runner[S]) newRun(work Work[S], opts []Option) *run[S] {
 
 // do runs the context to its end.
 func (w *run[S]) do(ctx context.Context) (Result, error) {
-	ctx, stop := w.untilShutdown(ctx)
-	defer stop()
+	w.began = time.Now()
 	err := w.commit(ctx)
 	w.o.Hooks.Ended(w.res, time.Since(w.began), err)
 	if err == nil && w.waitApplied {
 		err = w.applied(ctx)
 	}
 	return w.res, err
-}
-
-// untilShutdown returns a context that ends with ctx, or when the runner stops all runs.
-func (w *run[S]) untilShutdown(ctx context.Context) (context.Context, func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	untie := context.AfterFunc(w.alive, func() { cancel(ErrClosed) })
-	return ctx, func() {
-		untie()
-		cancel(nil)
-	}
 }
 
 // commit executes and appends until the log commits or the run must end.

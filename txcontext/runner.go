@@ -17,15 +17,13 @@ type Runner[S any] struct {
 	view View[S]
 	o    Options
 
-	places  chan struct{}   // has one token for each context in flight
-	closing chan struct{}   // closed when the runner accepts no more contexts
-	alive   context.Context // ends with ErrClosed when all runs must stop
-	kill    context.CancelCauseFunc
+	places  chan struct{} // has one token for each context in flight
+	closing chan struct{} // closed when the runner accepts no more contexts
 
 	mu struct {
 		sync.Mutex
 		closed   bool
-		inFlight int
+		inFlight []*run[S]     // in no order
 		idle     chan struct{} // closed when closed is set and nothing is in flight
 	}
 }
@@ -40,7 +38,6 @@ func NewRunner[S any](log Log, view View[S], o Options) (*Runner[S], error) {
 	r := &Runner[S]{log: log, view: view, o: o}
 	r.places = make(chan struct{}, o.InFlightMax)
 	r.closing = make(chan struct{})
-	r.alive, r.kill = context.WithCancelCause(context.Background())
 	r.mu.idle = make(chan struct{})
 	return r, nil
 }
@@ -61,11 +58,15 @@ func NewRunner[S any](log Log, view View[S], o Options) (*Runner[S], error) {
 //     committed. If w has a Key, run it again to find out.
 //   - [ErrClosed]: the runner was shut down.
 func (r *Runner[S]) Run(ctx context.Context, w Work[S], opts ...Option) (Result, error) {
-	if err := r.enter(ctx); err != nil {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	one := r.newRun(w, opts)
+	one.cancel = cancel
+	if err := r.enter(ctx, one); err != nil {
 		return Result{Partition: w.Partition, ID: waltz.None, Mark: waltz.None}, refused(w.Partition, err)
 	}
-	defer r.leave() // also if Execute panics and the caller recovers, as net/http does
-	return r.newRun(w, opts).do(ctx)
+	defer r.leave(one) // also if Execute panics and the caller recovers, as net/http does
+	return one.do(ctx)
 }
 
 // Shutdown stops the runner. New contexts get [ErrClosed]. Shutdown returns nil when
@@ -83,7 +84,7 @@ func (r *Runner[S]) Shutdown(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 	}
-	r.kill(ErrClosed)
+	r.cancelAll()
 	<-r.mu.idle
 	return fmt.Errorf("shut down with %d transaction contexts in flight: %w", left, context.Cause(ctx))
 }
@@ -105,16 +106,25 @@ func (r *Runner[S]) stopTaking() (inFlight int) {
 	if !r.mu.closed {
 		r.mu.closed = true
 		close(r.closing)
-		r.o.Logger.Info("transaction context runner stops", "in_flight", r.mu.inFlight)
-		if r.mu.inFlight == 0 {
+		r.o.Logger.Info("transaction context runner stops", "in_flight", len(r.mu.inFlight))
+		if len(r.mu.inFlight) == 0 {
 			r.retireLocked()
 		}
 	}
-	return r.mu.inFlight
+	return len(r.mu.inFlight)
+}
+
+// cancelAll ends the contexts of all runs.
+func (r *Runner[S]) cancelAll() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, w := range r.mu.inFlight {
+		w.cancel(ErrClosed)
+	}
 }
 
 // enter counts a context as in flight. It waits if there are too many.
-func (r *Runner[S]) enter(ctx context.Context) error {
+func (r *Runner[S]) enter(ctx context.Context, w *run[S]) error {
 	select {
 	case r.places <- struct{}{}:
 	case <-r.closing:
@@ -128,22 +138,26 @@ func (r *Runner[S]) enter(ctx context.Context) error {
 		<-r.places
 		return ErrClosed
 	}
-	r.mu.inFlight++
+	w.index = len(r.mu.inFlight)
+	r.mu.inFlight = append(r.mu.inFlight, w)
 	return nil
 }
 
-func (r *Runner[S]) leave() {
+func (r *Runner[S]) leave(w *run[S]) {
 	<-r.places
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.mu.inFlight--
-	if r.mu.closed && r.mu.inFlight == 0 {
+	last := len(r.mu.inFlight) - 1
+	r.mu.inFlight[w.index] = r.mu.inFlight[last]
+	r.mu.inFlight[w.index].index = w.index
+	r.mu.inFlight[last] = nil
+	r.mu.inFlight = r.mu.inFlight[:last]
+	if r.mu.closed && len(r.mu.inFlight) == 0 {
 		r.retireLocked()
 	}
 }
 
 func (r *Runner[S]) retireLocked() {
-	r.kill(ErrClosed)
 	close(r.mu.idle)
 }
 

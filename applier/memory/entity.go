@@ -136,6 +136,7 @@ type Change struct {
 	entity entity
 	lock   waltz.LockID
 	next   func(value any) any // nil: the new value must be read
+	fresh  bool                // the old value is the zero value
 }
 
 // Changed says that a transaction changes an entity. The new value is read from the tables.
@@ -149,6 +150,13 @@ func (e Entity[S, K, V]) Becomes(key K, next func(value V) V) Change {
 		value, _ := v.(V)
 		return next(value)
 	}}
+}
+
+// FromZero says that the entity had the zero value before a change of [Entity.Becomes]. The view then
+// keeps the new value even if it has never read the old one, because new entities are often read next.
+func (c Change) FromZero() Change {
+	c.fresh = true
+	return c
 }
 
 // Under says which lock a transaction must take for the change, for write or append. If it has not, the

@@ -40,6 +40,11 @@ func newValues(bytesMax int) values { return values{bytesMax: bytesMax, slots: m
 func (v *values) put(e entity, value any, at waltz.ID) {
 	copy(v.latest[1:], v.latest[:])
 	v.latest[0] = e
+	v.set(v.slotOf(e), value, at)
+}
+
+// slotOf returns the slot of an entity, and adds an empty one if there is none.
+func (v *values) slotOf(e entity) *slot {
 	s := v.slots[e]
 	if s == nil {
 		s = &slot{entity: e, index: int32(len(v.clock)), bytes: slotBytes + len(e.text) + size(reflect.ValueOf(e.other))} //nolint:gosec // each slot has more than 100 bytes
@@ -47,7 +52,7 @@ func (v *values) put(e entity, value any, at waltz.ID) {
 		v.clock = append(v.clock, s)
 		v.slots[e] = s
 	}
-	v.set(s, value, at)
+	return s
 }
 
 // set sets a value. If it needs too much memory, others make room, or the value itself.
@@ -91,6 +96,7 @@ func (v *values) remove(s *slot) {
 func (v *values) change(c *changed) {
 	s := v.slots[c.entity]
 	if s == nil {
+		v.create(c)
 		return
 	}
 	next, ok := c.apply(s.value)
@@ -99,6 +105,16 @@ func (v *values) change(c *changed) {
 		return
 	}
 	v.set(s, next, c.at)
+}
+
+// create adds the value of a new entity.
+func (v *values) create(c *changed) {
+	if !c.fresh || !c.entity.kind.kept {
+		return
+	}
+	if value, ok := c.apply(nil); ok {
+		v.set(v.slotOf(c.entity), value, c.at)
+	}
 }
 
 // sample returns a random entity whose value is in memory, and those that were read from the tables last.

@@ -82,6 +82,7 @@ type worker[Tx, S any] struct {
 	late        context.Context // context of SQL transactions; it ends later than Run's, by StopGrace
 	size        size
 	blocked     time.Time // since when this instance loses all SQL transactions although the mark does not move; otherwise zero
+	overtaken   bool      // another instance has moved the mark last
 	handlersRan bool      // the last SQL transaction has reached the handlers
 	row         driver.Row
 	inARow      int    // number of transactions in a row that could not be applied
@@ -290,6 +291,9 @@ func (w *worker[Tx, S]) fenced() error {
 func (w *worker[Tx, S]) applyBatch(ctx context.Context, b *batch[Tx]) error {
 	w.update(func(s *PartitionStatus) { s.Oldest = b.oldest })
 	w.countAlready(b, waltz.None)
+	if err := w.standBack(ctx, b); err != nil {
+		return err
+	}
 	for b.mark > w.row.HighWaterMark {
 		if ctx.Err() != nil {
 			return ctx.Err()
@@ -307,6 +311,10 @@ func (w *worker[Tx, S]) applyBatch(ctx context.Context, b *batch[Tx]) error {
 			return err
 		}
 		w.countAlready(b, mine)
+		w.overtaken = w.row.HighWaterMark > mine
+		if err := w.standBack(ctx, b); err != nil {
+			return err
+		}
 	}
 	w.update(func(s *PartitionStatus) { s.Oldest = time.Time{} })
 	return nil

@@ -15,17 +15,28 @@ func (w *worker[Tx, S]) linger(ctx context.Context, began time.Time, n int) {
 	if left <= 0 || n < busyMin {
 		return
 	}
+	w.mu.Lock()
+	q := w.queue
+	w.mu.Unlock()
+	if end, _ := q.reported(); int(end-w.row.HighWaterMark) < w.a.o.BatchTransactionsMax/2 && !w.wantedWithin(0) {
+		w.pause(ctx, left)
+	}
+}
+
+// wantedWithin reports whether somebody waits for the tables, or has begun to wait within some time.
+func (w *worker[Tx, S]) wantedWithin(d time.Duration) bool {
 	select {
 	case <-w.wanted: // of a call that has its answer, unless it is among the waiters
 	default:
 	}
 	w.mu.Lock()
-	waiting, q := len(w.waiters) > 0, w.queue
-	w.mu.Unlock()
-	if end, _ := q.reported(); waiting || int(end-w.row.HighWaterMark) >= w.a.o.BatchTransactionsMax/2 {
-		return
-	}
-	over := time.NewTimer(left)
+	defer w.mu.Unlock()
+	return len(w.waiters) > 0 || time.Since(w.wantedAt) < d
+}
+
+// pause waits for some time, or until somebody begins to wait for the tables.
+func (w *worker[Tx, S]) pause(ctx context.Context, d time.Duration) {
+	over := time.NewTimer(d)
 	defer over.Stop()
 	select {
 	case <-over.C:

@@ -26,12 +26,13 @@ type partition[Tx, S any] struct {
 
 	refusedAt atomic.Pointer[time.Time] // when its last attempt began, while a foreign key makes it wait; otherwise nil
 
-	mu      sync.Mutex
-	status  PartitionStatus
-	asOf    time.Time  // the database had the mark in status at this time, or later
-	queue   *queue[Tx] // nil if there is no feed
-	waiters []*waiter
-	polling bool // a call of poll is reading the mark
+	mu       sync.Mutex
+	status   PartitionStatus
+	asOf     time.Time  // the database had the mark in status at this time, or later
+	queue    *queue[Tx] // nil if there is no feed
+	waiters  []*waiter
+	wantedAt time.Time // when the last waiter was added
+	polling  bool      // a call of poll is reading the mark
 }
 
 // waiter is one call of WaitFor.
@@ -309,6 +310,7 @@ func (p *partition[Tx, S]) addWaiter(id waltz.ID) (*waiter, State) {
 	}
 	w := &waiter{id, make(chan struct{})}
 	p.waiters = append(p.waiters, w)
+	p.wantedAt = time.Now()
 	notify(p.wanted)
 	return w, p.status.State
 }

@@ -1,0 +1,31 @@
+package applier
+
+import (
+	"context"
+)
+
+// standBackLingers is for how many times Options.Linger an instance leaves a batch to another one.
+const standBackLingers = 4
+
+// standBack leaves a batch to the instance that has won the last race, because a lost race costs the
+// database almost as much as a won one. It returns when that instance has applied the batch, when
+// the mark stops moving, or when somebody waits for the tables. The caller applies what is left.
+func (w *worker[Tx, S]) standBack(ctx context.Context, b *batch[Tx]) error {
+	pause := standBackLingers * w.a.o.Linger
+	if pause <= 0 || len(b.items) < busyMin {
+		return nil
+	}
+	for w.overtaken && b.mark > w.row.HighWaterMark && !w.wantedWithin(pause) {
+		w.pause(ctx, pause)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		mark := w.row.HighWaterMark
+		if err := w.refresh(ctx); err != nil {
+			return err
+		}
+		w.countAlready(b, mark)
+		w.overtaken = w.row.HighWaterMark > mark
+	}
+	return nil
+}

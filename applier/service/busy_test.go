@@ -97,9 +97,15 @@ func TestDecisionsTakeTurns(t *testing.T) {
 
 // One instance keeps a row busy without a break. The other one still gets it, soon and each time.
 func TestInstancesDoNotStarve(t *testing.T) {
+	t.Run("with reservations", func(t *testing.T) { testNoStarving(t, 0) })
+	t.Run("without", func(t *testing.T) { testNoStarving(t, -1) }) // as an older release
+}
+
+func testNoStarving(t *testing.T, memoryMax int) {
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1)
-		greedy, modest := s.start(bank...), s.start(bank...)
+		greedy := s.start(bank...)
+		modest := s.with(func(o *service.Options) { o.MemoryMax = memoryMax }).start(bank...)
 		greedy.put(funded{"a", 1 << 30}, funded{"b", 0})
 		s.log.Delay(roundTrip)
 		var done atomic.Bool

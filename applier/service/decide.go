@@ -138,7 +138,9 @@ func (c *call) execute(ctx context.Context, from source, b *txcontext.Builder) (
 	}
 	d := &Decision{call: c, ctx: ctx, source: from}
 	if c.ticket != nil {
-		c.ticket.Begin(from.position())
+		if c.ticket.Begin(from.position()) != nil {
+			return txcontext.Again(c.ticket.Wait)
+		}
 		defer func() {
 			// Nobody checks an error or a panic. So neither may depend on a transaction that might never commit.
 			if errors.Is(err, inflight.ErrWait) || !from.moved() && (err != nil || !d.ended) && c.ticket.Doubt() {
@@ -194,6 +196,7 @@ func (c *call) append(ctx context.Context, tx waltz.Transaction, changes []infli
 
 func (c *call) send(ctx context.Context, tx waltz.Transaction, changes []inflight.Change) (waltz.ID, error) {
 	if c.ticket == nil {
+		tx.Contender = inflight.Bystander
 		return c.by.log.Append(ctx, c.partition, tx)
 	}
 	id, err := c.ticket.Append(ctx, tx, changes)

@@ -1,6 +1,7 @@
 package inflight
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -19,6 +20,11 @@ type Partition struct {
 	number  waltz.Partition
 	waitFor func(context.Context, waltz.Partition, waltz.ID) error // until decisions see a transaction
 
+	locksMax        int                       // of a reservation
+	contender       waltz.Contender           // of this instance
+	ownReservations chan struct{}             // has a token for each reservation of a single decision
+	refused         atomic.Pointer[time.Time] // when the log was last found to grant no reservations
+
 	tickets atomic.Uint64 // number of tickets
 	started atomic.Uint64 // number of flights; changes only under mu
 	rested  atomic.Int64
@@ -30,11 +36,17 @@ type Partition struct {
 	bytes   int       // of those
 	seen    waltz.ID  // decisions see everything up to here
 	latency time.Duration
+	rounds  rounds
 }
 
 // New returns a partition without transactions. waitFor waits until decisions see a transaction.
 func New(log *waltz.Client, p waltz.Partition, waitFor func(context.Context, waltz.Partition, waltz.ID) error) *Partition {
-	return &Partition{log: log, number: p, waitFor: waitFor, lines: map[lineID]*line{}, seen: waltz.None, latency: time.Millisecond}
+	return &Partition{
+		log: log, number: p, waitFor: waitFor, lines: map[lineID]*line{}, seen: waltz.None, latency: time.Millisecond,
+		locksMax: cmp.Or(log.Limits().LocksMax, suspectsMax), contender: newContender(),
+		ownReservations: make(chan struct{}, ownReservationsMax),
+		rounds:          rounds{suspects: map[lineID]struct{}{}, contended: map[lineID]*contendedRow{}},
+	}
 }
 
 // Rested returns how many transactions were sent on top of others in flight.
@@ -167,14 +179,23 @@ func (p *Partition) addLocked(f *flight, reads []read, now time.Time) {
 }
 
 // end records the log's answer.
-func (p *Partition) end(f *flight, id waltz.ID, err error, sent time.Time) {
-	now, contended := time.Now(), err == nil && f.pending.Contended()
+func (t *Ticket) end(f *flight, id waltz.ID, err error, sent time.Time) {
+	p := t.p
+	now := time.Now()
+	contended := err == nil && f.pending.Contended()
+	winner := winnerOf(err)
+	t.releaseOwn()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	t.leaveRoundLocked()
+	if winner != waltz.None {
+		t.conflicts++
+		p.noteConflictLocked(f.changes, now)
+	}
 	f.keep = now.Add(linger)
 	switch {
 	case err != nil:
-		f.kill(winnerOf(err), now)
+		f.kill(winner, now)
 	case !f.dead:
 		f.id, f.dependents = id, nil
 		close(f.done)

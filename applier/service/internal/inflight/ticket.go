@@ -21,13 +21,16 @@ type Ticket struct {
 	at      waltz.ID // the position of its values
 	started uint64   // it sees the flights up to this one
 	reads   []read
-	few     [2]read // room for them
+	few     [2]read  // room for them
+	changes []Change // of the last transaction that it has tried to append
 
 	doubted  []*flight // on which an execution rested that appended nothing
 	plain    bool      // executions read only what is committed
 	reckless bool      // it has waited for too long, and leaves everything to the log
 
 	turns
+	escalation
+	membership
 }
 
 // read is a row that an execution has read.
@@ -35,6 +38,7 @@ type read struct {
 	lock waltz.LockID
 	id   lineID
 	from *flight // nil: from what is committed
+	list bool    // it stands for a list of rows
 }
 
 // Ticket begins a decision. Call [Ticket.End] at its end.
@@ -44,38 +48,95 @@ func (p *Partition) Ticket() *Ticket {
 	return t
 }
 
-// Begin begins an execution on the values at a position.
-func (t *Ticket) Begin(at waltz.ID) { t.at, t.reads = at, t.reads[:0] }
+// Begin begins an execution on the values at a position. Its only error is ErrWait.
+func (t *Ticket) Begin(at waltz.ID) error {
+	if t.nextStep() {
+		return ErrWait
+	}
+	t.at = at
+	t.reads = t.reads[:0]
+	return nil
+}
+
+// alone reports whether the decision ignores the other decisions of this instance.
+func (t *Ticket) alone() bool { return t.reckless || t.reserved != nil }
 
 // Read returns the value that a transaction in flight gives a row. If there is none, the caller reads what is
 // committed. slow says that new values of the row are seldom known, so that it is best to wait for its turn at once.
-func (t *Ticket) Read(row Row, slow bool) (value any, inFlight bool, _ error) {
+func (t *Ticket) Read(row Row, slow bool) (value any, inFlight bool, err error) {
 	r := read{lock: row.Lock, id: row.lineID()}
-	if !t.plain && !t.reckless {
-		t.p.mu.Lock()
-		defer t.p.mu.Unlock()
-		l := t.p.lines[r.id]
-		c := l.last(t.at)
-		if len(t.reads) == 0 { // the moment of an execution is that of its first read
-			t.started = t.p.started.Load()
-		}
-		switch {
-		case l == nil:
-		case slow && l.holder != nil && l.holder != t:
-			return nil, false, t.want(r.id, true)
-		case l.pause() > 0:
-			return nil, false, t.want(r.id, false)
-		case c == nil:
-		case !c.Known || c.Row != row:
-			return nil, false, t.lose(r.id, true)
-		case c.flight.number > t.started: // with it, the values would not be of one moment
-			return nil, false, t.lose(r.id, false)
-		default:
-			r.from, value = c.flight, c.Value
-		}
+	c, err := t.read(&r, row, slow)
+	if c == nil {
+		return nil, false, err
 	}
-	t.reads = append(t.reads, r)
-	return value, r.from != nil, nil
+	return c.Value, true, nil
+}
+
+// ReadList makes the decision depend on a list of rows, which the caller reads as it is committed. The
+// list's writers take its lock without reading it, so its value in flight is never known.
+//
+// If a writer is in flight, the execution can't commit. It still continues, on committed values alone. So
+// it finds the decision's other lists and loads its rows, before it holds up any writer.
+func (t *Ticket) ReadList(row Row) error {
+	_, err := t.read(&read{lock: row.Lock, id: row.lineID(), list: true}, row, false)
+	return err
+}
+
+// read records a read. It returns the change in flight whose value the decision gets, or nil.
+func (t *Ticket) read(r *read, row Row, slow bool) (from *Change, err error) {
+	if !t.alone() {
+		t.p.mu.Lock()
+		from, err = t.inFlightLocked(r, row, slow)
+		t.p.mu.Unlock()
+	}
+	if from != nil {
+		r.from = from.flight
+	}
+	if err == nil {
+		t.reads = append(t.reads, *r)
+	}
+	return from, err
+}
+
+func (t *Ticket) inFlightLocked(r *read, row Row, slow bool) (*Change, error) {
+	if !t.mayReadLocked(r.id) {
+		return nil, ErrWait
+	}
+	if len(t.reads) == 0 { // the moment of an execution is that of its first read
+		t.started = t.p.started.Load()
+	}
+	l := t.p.lines[r.id]
+	c := l.last(t.at)
+	switch {
+	case l == nil || t.plain:
+		return nil, nil
+	case slow && l.holder != nil && l.holder != t:
+		return nil, t.want(r.id, true)
+	case l.pause() > 0:
+		return nil, t.want(r.id, false)
+	case c == nil:
+		return nil, nil
+	case r.list:
+		return nil, t.meetWriter(r.id)
+	case !c.Known || c.Row != row:
+		return nil, t.lose(r.id, true)
+	case c.flight.number > t.started: // with it, the values would not be of one moment
+		return nil, t.lose(r.id, false)
+	}
+	return c, nil
+}
+
+// meetWriter handles a list that has a writer in flight.
+func (t *Ticket) meetWriter(list lineID) error {
+	if !slices.ContainsFunc(t.reads, func(r read) bool { return r.from != nil }) {
+		t.plain = true
+		return nil
+	}
+	// It has read values in flight, which don't fit the committed list. If this is not its first such
+	// list, there may be more, and the next execution finds them.
+	t.plain = t.lists.Load()
+	t.wantLists()
+	return t.lose(list, true)
 }
 
 // Doubt is for an execution that appends nothing. It reports whether that has read values in flight. Then its
@@ -101,12 +162,17 @@ func (t *Ticket) Append(ctx context.Context, tx waltz.Transaction, changes []Cha
 		c := &changes[i]
 		c.id, c.Known = c.lineID(), c.Known && canRest
 	}
+	t.changes = changes
+	tx.Contender = t.p.contender
+	if t.reserved != nil {
+		tx.Contender = t.contender
+	}
 	f, sent := &flight{changes: changes, done: make(chan struct{}), id: waltz.None, winner: waltz.None}, time.Now()
 	if err := t.start(f, tx, sent); err != nil {
 		return waltz.None, err
 	}
 	id, err := f.pending.Wait(ctx)
-	t.p.end(f, id, err, sent)
+	t.end(f, id, err, sent)
 	if err != nil {
 		t.lost.Add(1)
 	}
@@ -119,7 +185,7 @@ func (t *Ticket) start(f *flight, tx waltz.Transaction, now time.Time) (err erro
 	t.p.mu.Lock()
 	defer t.p.mu.Unlock()
 	t.p.seen = max(t.p.seen, t.at)
-	if !t.reckless {
+	if !t.alone() {
 		if err := t.checkLocked(f.changes); err != nil {
 			return err
 		}
@@ -138,15 +204,21 @@ func (t *Ticket) start(f *flight, tx waltz.Transaction, now time.Time) (err erro
 	}
 	t.p.addLocked(f, t.reads, now)
 	t.passLocked(f.changes)
+	t.sentLocked()
 	return nil
 }
 
 // checkLocked returns ErrWait if the log would refuse the transaction, or if it is not its turn.
 func (t *Ticket) checkLocked(changes []Change) (err error) {
+	list := false
 	for _, r := range t.reads {
 		if c := t.p.lines[r.id].last(t.at); c != nil && c.flight != r.from || r.from != nil && r.from.dead {
 			err = t.want(r.id, false)
+			list = list || r.list
 		}
+	}
+	if list {
+		t.wantLists()
 	}
 	if err != nil {
 		t.lost.Add(1)
@@ -154,7 +226,7 @@ func (t *Ticket) checkLocked(changes []Change) (err error) {
 	}
 	for i := range changes {
 		l := t.p.lines[changes[i].id]
-		if l != nil && l.holder != nil && l.holder != t && (changes[i].Read || l.holder.lost.Load() >= lossesMax) {
+		if l != nil && l.holder != nil && l.holder != t && (changes[i].Read || l.holder.excludes()) {
 			err = t.want(l.lock, true)
 		}
 	}
@@ -166,6 +238,16 @@ const patience = time.Second
 
 // Wait waits until it makes sense to execute again.
 func (t *Ticket) Wait(ctx context.Context) error {
+	if t.due {
+		if reserved, err := t.reserveOwn(ctx); reserved || err != nil {
+			return err
+		}
+	}
+	if t.needsRound {
+		if err := t.awaitRound(ctx); err != nil {
+			return err
+		}
+	}
 	if len(t.doubted) > 0 {
 		t.lost.Add(1)
 	}
@@ -175,6 +257,11 @@ func (t *Ticket) Wait(ctx context.Context) error {
 		}
 	}
 	t.doubted = nil
+	if t.lost.Load() >= lossesMax { // next time, it may lose on any other row
+		for _, r := range t.reads {
+			_ = t.want(r.id, false)
+		}
+	}
 	if err := t.takeTurns(ctx); err != nil {
 		return err
 	}

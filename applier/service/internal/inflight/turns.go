@@ -12,6 +12,7 @@ import (
 // locks, so no two decisions wait for each other.
 type turns struct {
 	lost    atomic.Int32 // how often others have come between
+	lists   atomic.Bool  // it has lost to the writer of a list
 	wanted  []lineID     // for which it has had to wait, in order
 	queues  bool         // it takes their turns
 	unknown bool         // it has met a change whose value it can't use
@@ -35,6 +36,20 @@ func (t *turns) lose(lock lineID, unknown bool) error {
 	t.unknown = t.unknown || unknown
 	return t.want(lock, unknown)
 }
+
+// wantLists asks for the turns of all lists that the execution has read.
+func (t *Ticket) wantLists() {
+	t.lists.Store(true)
+	t.unknown = true
+	for _, r := range t.reads {
+		if r.list {
+			_ = t.want(r.id, true)
+		}
+	}
+}
+
+// excludes reports whether the decision's turns also keep out those who change a row without reading it.
+func (t *turns) excludes() bool { return t.lost.Load() >= lossesMax || t.lists.Load() }
 
 // takeTurns waits for the turn of each lock that the decision wants.
 func (t *Ticket) takeTurns(ctx context.Context) error {
@@ -128,11 +143,13 @@ func (t *Ticket) passLocked(changes []Change) {
 	})
 }
 
-// End ends the decision.
+// End gives up all that the decision holds.
 func (t *Ticket) End() {
-	if len(t.held) > 0 {
+	t.releaseOwn()
+	if len(t.held) > 0 || t.round != nil {
 		t.p.mu.Lock()
 		defer t.p.mu.Unlock()
 		t.passLocked(nil)
+		t.leaveRoundLocked()
 	}
 }

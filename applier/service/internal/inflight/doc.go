@@ -10,6 +10,16 @@
 // is a conflict. There is one exception: a decision that has read a value in flight and appends nothing is
 // checked by nobody. It must call [Ticket.Doubt], and is then made again on what is committed.
 //
-// A chain that never ends would starve other instances. The log says when another client has lost a conflict.
-// The instance then leaves these rows alone for a moment, and twice as long if that was not enough.
+// Other instances are kept out with the log's reservations:
+//
+//   - Instances alternate on rows that they keep losing on. The waiting decisions of one instance
+//     share a reservation (rounds.go).
+//   - A decision that has lost several times gets a reservation of its own, at last one of the
+//     whole partition (escalate.go). That bounds the number of its executions.
+//
+// A decision never waits for a reservation while it has a turn or another reservation.
+//
+// A chain that never ends would starve clients that make no reservations. The log says when another
+// client has lost a conflict. The instance then leaves these rows alone for a moment, and twice as
+// long if that was not enough.
 package inflight

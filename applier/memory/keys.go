@@ -12,7 +12,7 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// keys tells of most business keys that were never used that they are new. It needs 10 to 50 bits for
+// keys tells of most business keys that were never used that they are new. It needs 10 to 100 bits for
 // each key. It never says that a used key is new. When it has reached its size, it takes more and more new keys
 // for used ones, and those are looked up in the tables.
 type keys struct {
@@ -44,6 +44,9 @@ func (k *keys) grow() {
 	size := k.room
 	if 2*size > fitting {
 		size, k.room = fitting, math.MaxUint
+	}
+	if 16*size < fitting { // each false answer costs a query, and a filter that is half full gives 50 times fewer
+		size *= 2
 	}
 	f := bloom.NewWithEstimates(size, falseRate)
 	k.filters, k.bytes = append(k.filters, f), k.bytes+int(f.Cap()/8)

@@ -42,6 +42,16 @@ func (p *partition[S]) unreadable() int {
 	return p.letters.unreadable
 }
 
+// noteNoLetters records which partitions have no dead letters at the start. Otherwise the first load would
+// read the letters, and forget all values that the view has learned from the log until then.
+func (v *View[S]) noteNoLetters() {
+	for _, s := range v.tables.Status() {
+		if s.Open == 0 {
+			v.partitions[s.Partition].adopt(&letters{epoch: s.Epoch, entities: map[entity]int{}, locks: map[uint64]int{}})
+		}
+	}
+}
+
 // watchLetters looks whether dead letters have come or gone, until ctx ends.
 func (v *View[S]) watchLetters(ctx context.Context) {
 	seen := make([]lettersSeen, len(v.partitions))

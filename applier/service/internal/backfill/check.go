@@ -14,7 +14,7 @@ import (
 )
 
 // Check returns an error if the program's indexes don't fit the tables. Call it at the start, with
-// the deploy metadata that the start is about to store.
+// the deploy metadata that the start is about to store. A start may be repeated.
 func (k *Keeper) Check(ctx context.Context, planned *registry.Record) error {
 	k.removed = slices.DeleteFunc(planned.Guarded(), func(had registry.Index) bool {
 		return slices.ContainsFunc(k.indexes, func(ix *lookup) bool { return ix.recorded == had })
@@ -24,7 +24,6 @@ func (k *Keeper) Check(ctx context.Context, planned *registry.Record) error {
 		k.leftovers = k.leftovers || progress.Removed
 	}
 	if len(k.indexes)+len(k.removed) == 0 {
-		k.state.setReady()
 		return nil
 	}
 	if (k.fresh || len(k.removed) > 0) && !k.Tables.HasAside() {
@@ -34,8 +33,11 @@ func (k *Keeper) Check(ctx context.Context, planned *registry.Record) error {
 }
 
 // Compare returns an error if a sample shows that the function of an index has changed. Call it at
-// the start, when the tables have the program's columns.
+// the end of the start, when the tables have the program's columns.
 func (k *Keeper) Compare(ctx context.Context) error {
+	if len(k.indexes)+len(k.removed) == 0 {
+		k.state.setReady()
+	}
 	if len(k.indexes) == 0 {
 		return nil
 	}

@@ -15,7 +15,8 @@ func (e *blockedError) Unwrap() error { return e.error }
 
 // state is what the keeper tells others: it is working, blocked or ready. Ready is final.
 type state struct {
-	ready chan struct{} // is closed when the indexes are ready
+	ready     chan struct{} // is closed when the indexes are ready
+	readyOnce sync.Once
 
 	mu      sync.Mutex
 	reason  error         // why they are not; nil if nothing is known
@@ -25,7 +26,7 @@ type state struct {
 
 func newState() *state { return &state{ready: make(chan struct{}), changed: make(chan struct{})} }
 
-func (s *state) setReady() { close(s.ready) }
+func (s *state) setReady() { s.readyOnce.Do(func() { close(s.ready) }) }
 
 func (s *state) isReady() bool {
 	select {

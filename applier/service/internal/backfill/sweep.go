@@ -7,6 +7,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
+	"github.com/waltz-log/waltz/internal/viewstate"
 )
 
 // tidy deletes superfluous entries and those of removed indexes, once the instance has taken over. It
@@ -24,7 +25,7 @@ func (k *Keeper) tidy(ctx context.Context) error {
 	}
 	for name, progress := range r.Indexes {
 		if progress.Removed {
-			s.gone[model.IndexID(name)] = name
+			s.gone[viewstate.IndexID(name)] = name
 		}
 	}
 	if len(s.unswept)+len(s.gone) == 0 {

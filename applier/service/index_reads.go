@@ -31,7 +31,7 @@ func (d *Decision) listAfter(p *model.Put, q *index.Query) (index.Result, error)
 	if err == nil && d.readAt(u) < 0 {
 		d.reads = append(d.reads, model.Read{Use: *u})
 		if d.ticket != nil {
-			_, _, err = d.ticket.Read(inFlightRow(u), false)
+			err = d.ticket.ReadList(inFlightRow(u))
 		}
 	}
 	var members index.Source

@@ -79,7 +79,7 @@ func TestAListWaitsForAMemberInFlight(t *testing.T) {
 		executions := 0
 		require.NoError(t, r.do(counted(&executions, func() {})))
 		writer.Wait()
-		require.Equal(t, 1, executions, "it has not listed what was out of date already")
+		require.Equal(t, 2, executions, "the first one only finds its lists and loads its rows")
 		require.Equal(t, []string{"count|2"}, r.rows(2, allWallets))
 	})
 }

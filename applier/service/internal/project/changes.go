@@ -34,13 +34,17 @@ func (d *Decoder) MemoryChanges(t *model.Transaction) []memory.Change {
 			all = append(all, d.under(t, w.Of.Table.Memory.Changed(w.Key), w.Lock))
 			continue
 		}
-		all = append(all, w.Of.Table.Memory.Becomes(w.Key, func(old rowtype.Row) rowtype.Row {
+		change := w.Of.Table.Memory.Becomes(w.Key, func(old rowtype.Row) rowtype.Row {
 			row, err := w.Apply(old)
 			if err != nil {
 				panic(err) // the memory then asks the tables
 			}
 			return row
-		}))
+		})
+		if w.Needs == model.NeedsMissing { // the instance that has inserted it has it in memory, too
+			change = change.FromZero()
+		}
+		all = append(all, change)
 	}
 	return all
 }

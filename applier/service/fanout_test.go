@@ -3,6 +3,7 @@ package service_test
 import (
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // A forum whose remarks are stamped, thread by thread.
@@ -99,6 +101,36 @@ func TestFanOutReachesEachRowOnce(t *testing.T) {
 		s.outcomes("stamp", rows+pages)
 		require.Equal(t, []string{"|0|1", "long|0|2", "long|1|278", "other|0|3"}, r.rows(3, stampCounts))
 	})
+}
+
+// An operator dead-letters and retries a task whose first attempt has not ended.
+func TestPageThatIsListedTwiceOpensEachTaskOnce(t *testing.T) {
+	s := onSQLite(t, 1).clocked()
+	var calls atomic.Int32
+	release := make(chan struct{})
+	slow := func(o stampOrdered) threadKey {
+		if calls.Add(1) == 1 {
+			<-release
+		}
+		return o.Of
+	}
+	stamp := service.ForEach("stamp", inThread, slow, func(d *service.Decision, _ stampOrdered, key remarkKey, _ remark) error {
+		return d.Put(remarkStamped{key})
+	})
+	r := s.start(append(slices.Clip(forum), stamp)...)
+	thread := threadKey{"a", "t"}
+	r.put(remarked{thread, 1, 3}, stampOrdered{thread})
+	soon(t, "the first attempt has begun", func() bool { return calls.Load() == 1 })
+	all := s.log.All(0)
+	cause := all[slices.IndexFunc(all, func(c waltz.Committed) bool { return strings.Contains(string(c.Data), `"Of"`) })]
+	task := reaction.Task{Lane: reaction.Lane{Service: s.Name, Reaction: "stamp"}, ID: cause.ID, Stamp: cause.Stamp}
+	record := reaction.Record{Step: reaction.SetAside, Service: s.Name, Reaction: "stamp", ByOperator: true}
+	s.log.Append(0, waltz.Transaction{Header: reaction.Header, Data: record.Data(), Key: task.AsideKey(0), Unseen: waltz.ID(len(all))})
+	s.ask(reaction.Retry, "stamp")
+	s.outcomes("stamp", 1+3)
+	close(release)
+	require.NoError(t, r.stop())
+	require.Len(t, s.logged("waltz.due:"), 3)
 }
 
 func TestRowThatFailsHoldsUpNoOther(t *testing.T) {

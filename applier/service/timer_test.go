@@ -113,6 +113,18 @@ func TestTimersInAColumnFireOnce(t *testing.T) {
 	})
 }
 
+// The database has an overdue timer, which a later transaction has canceled.
+func TestTimerIsNotFoundInTablesThatAreBehind(t *testing.T) {
+	s := onSQLite(t, 2).clocked()
+	events := withAlarms(ring)
+	s.after(events, s.alarmIn(time.Hour, "a", 1), s.alarmIn(time.Hour, "b", 1), s.alarmIn(2*time.Hour, "b", 2))
+	s.emptied().after(events, alarmRemoved{alarmKey{"a", 1}}, alarmRemoved{alarmKey{"b", 1}})
+	s.log.Advance(week)
+	s.start(events...)
+	s.outcomes("ring", 1)
+	require.Len(t, s.logged("waltz.due:"), 1)
+}
+
 func TestTimerGetsAnIndexInALiveTable(t *testing.T) {
 	s := onSQLite(t, 1)
 	s.after(alarmEvents, s.alarmIn(week, "a", 1))

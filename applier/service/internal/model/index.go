@@ -6,9 +6,8 @@ import (
 	"fmt"
 	"reflect"
 
-	"github.com/zeebo/xxh3"
-
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
+	"github.com/waltz-log/waltz/internal/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -78,12 +77,9 @@ func (ix *Index) resolve() (err error) {
 	}
 	lock := ix.Table.Subject.LockName + "." + waltz.LockName(ix.Name)
 	ix.Subject = Subject{LockName: lock, Placement: placement, Table: ix.Table, Index: ix}
-	ix.ID = IndexID(ix.String())
+	ix.ID = viewstate.IndexID(ix.String())
 	return nil
 }
-
-// IndexID returns the ID of the index with a name, such as users.email.
-func IndexID(name string) int32 { return int32(xxh3.HashString(name) >> 33) }
 
 // Use returns a value of the index, with its lock. value must be addressable.
 func (ix *Index) Use(value reflect.Value) (Use, error) {

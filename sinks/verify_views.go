@@ -46,34 +46,14 @@ func (v *verifier) compareView(ctx context.Context, plan *ivm.Plan, view *ivm.Vi
 	if err := v.tx.QueryRowContext(ctx, "SELECT count(*) FROM ("+view.Select+") AS v").Scan(&out.Rows); err != nil {
 		return err
 	}
-	query, err := v.atClock(ctx, plan, view)
-	if err != nil {
-		return err
-	}
-	found, err := verify.Compare(ctx, v.tx, v.layout.Dialect, verify.View{Columns: view.Columns, Stored: view.Select, Select: query})
+	compared := verify.View{Columns: view.Columns, Stored: view.Select, Select: v.selects[view.Name], Clock: plan.ClockOf(view.Name)}
+	found, err := verify.Compare(ctx, v.tx, v.layout.Dialect, compared)
 	out.Wrong = append(out.Wrong, found.Wrong...)
 	out.NotChecked = found.NotChecked
 	if found.Forgiven {
 		out.Note = "it breaks ties or rounds in another way than the SELECT did, which is as right"
 	}
 	return err
-}
-
-// atClock returns the SELECT of a view, in which the present is the time of the sink's clock.
-func (v *verifier) atClock(ctx context.Context, plan *ivm.Plan, view *ivm.View) (string, error) {
-	own := &ivm.Plan{Steps: slices.DeleteFunc(slices.Clone(plan.Steps), func(s *ivm.Step) bool { return !slices.Contains(s.Views, view.Name) })}
-	if own.Clock() == "" {
-		return v.selects[view.Name], nil
-	}
-	now, err := verify.Clock(ctx, v.tx, v.layout.Dialect, own.Clock())
-	if err != nil {
-		return "", err
-	}
-	setup, query := verify.At(v.layout.Dialect, v.selects[view.Name], now)
-	if setup != "" {
-		_, err = v.tx.ExecContext(ctx, setup)
-	}
-	return query, err
 }
 
 // unreadable returns why a query can't be run on the materialized views as they are, or "".

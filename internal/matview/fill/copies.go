@@ -25,18 +25,23 @@ func (c copies) of(table string) string {
 	return table
 }
 
-// redirect returns steps whose statements use the copies. The steps keep their names.
-func (c copies) redirect(d sqldialect.Dialect, steps []*ivm.Step) []*ivm.Step {
-	var pairs []string
-	for original, name := range c {
-		pairs = append(pairs, d.Quote(original), d.Quote(name))
+// redirect returns steps whose statements use the copies. The steps keep their names. prefix is that
+// of the steps and the clock.
+func (c copies) redirect(d sqldialect.Dialect, prefix string, steps []*ivm.Step) []*ivm.Step {
+	replace := func(s ivm.SQL) ivm.SQL {
+		for original, name := range c {
+			if strings.HasPrefix(original, prefix) {
+				s = ivm.SQL(strings.ReplaceAll(string(s), d.Quote(original), d.Quote(name)))
+			} else {
+				s = s.Reading(d.Quote(original), d.Quote(name))
+			}
+		}
+		return s
 	}
-	replacer := strings.NewReplacer(pairs...)
-	replace := func(s ivm.SQL) ivm.SQL { return ivm.SQL(replacer.Replace(string(s))) }
 	var all []*ivm.Step
 	for _, s := range steps {
 		own := *s
-		own.Fill = replacer.Replace(s.Fill)
+		own.Fill = string(replace(ivm.SQL(s.Fill)))
 		own.Clear = replace(s.Clear)
 		own.Merge = nil
 		for _, statement := range s.Merge {

@@ -9,36 +9,17 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqltable"
 )
-
-// findObjects lists the tables and indexes whose names have a prefix, each with its table.
-func findObjects(d sqldialect.Dialect) string {
-	switch d {
-	case sqldialect.PostgreSQL:
-		return `SELECT c.relname::text, coalesce(t.relname, c.relname)::text FROM pg_class AS c
-		 LEFT JOIN pg_index AS i ON i.indexrelid = c.oid LEFT JOIN pg_class AS t ON t.oid = i.indrelid
-		 WHERE left(c.relname, %d) = '%s' AND pg_table_is_visible(c.oid) AND NOT coalesce(i.indisprimary, false)`
-	case sqldialect.MySQL: // the copies of a job have indexes with the same names
-		return `SELECT table_name, table_name FROM information_schema.tables WHERE table_schema = database() AND left(table_name, %d) = '%s'
-		 UNION SELECT index_name, table_name FROM information_schema.statistics WHERE table_schema = database() AND left(index_name, %[1]d) = '%[2]s'
-		 AND left(table_name, %[1]d + 5) <> '%[2]s_fill'`
-	}
-	return `SELECT name, tbl_name FROM sqlite_schema WHERE substr(name, 1, %d) = '%s'`
-}
 
 // Objects has the names of tables and indexes, each with its table.
 type Objects map[string]string
 
 // Objects returns what the database has for the views.
 func (f *Filler) Objects(ctx context.Context) (Objects, error) {
-	rows, err := sqltable.Strings(ctx, sqltable.Standard(f.DB), 2, fmt.Sprintf(findObjects(f.Dialect), len(f.Prefix), f.Prefix))
-	found := Objects{}
-	for _, row := range rows {
-		found[row[0]] = row[1]
-	}
-	return found, err
+	return sqlcatalog.On(sqltable.Standard(f.DB), f.Dialect).Prefixed(ctx, f.Prefix, jobPrefix(f.Prefix))
 }
 
 // gone reports whether a table is known not to exist. Any process may drop those of a job that has ended.
@@ -99,6 +80,15 @@ func (f *Filler) wanted() []string {
 func (f *Filler) Missing(ctx context.Context) ([]string, error) {
 	found, err := f.Objects(ctx)
 	return slices.DeleteFunc(f.wanted(), func(name string) bool { return found[name] != "" }), err
+}
+
+// Lacks reports whether steps must be filled, or tables and indexes created. stored may be nil.
+func (f *Filler) Lacks(ctx context.Context, stored *ivm.Plan, broken upkeep.Broken) (bool, error) {
+	if len(f.Stale(stored, broken)) > 0 {
+		return true, nil
+	}
+	missing, err := f.Missing(ctx)
+	return len(missing) > 0, err
 }
 
 // Create creates the tables and indexes that the plan lacks. With online, an index does not lock out
@@ -205,13 +195,18 @@ func (f *Filler) Large(ctx context.Context, tables ...string) (bool, error) {
 	return false, nil
 }
 
+// ReadsLarge is [Filler.Large] for the tables that the plan reads.
+func (f *Filler) ReadsLarge(ctx context.Context) (bool, error) {
+	return f.Large(ctx, slices.Sorted(maps.Keys(f.Plan.Reads))...)
+}
+
 // Sweep drops the tables and indexes that the plan does not need. The database must keep no others.
 func (f *Filler) Sweep(ctx context.Context) error {
 	found, err := f.Objects(ctx)
 	if err != nil {
 		return err
 	}
-	wanted := f.wanted()
+	wanted := append(f.wanted(), f.HostTables...)
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		table := found[name]
 		switch {

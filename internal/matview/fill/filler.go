@@ -43,6 +43,8 @@ type Filler struct {
 
 	Plan   *ivm.Plan   // the views that are wanted; nil if there are none
 	Tables []ivm.Table // that they may read
+
+	HostTables []string // have the prefix, but belong to the host
 }
 
 // Stale returns the steps of the plan that a stored one, which may be nil, lacks or skips.

@@ -207,7 +207,7 @@ func (j *Job) choose(ctx context.Context) error {
 			j.addSource(f.On)
 		}
 	}
-	j.steps = j.copies.redirect(j.Dialect, needed)
+	j.steps = j.copies.redirect(j.Dialect, j.Prefix, needed)
 	for table, l := range j.logs {
 		l.columns, err = j.columnsOf(ctx, table)
 		if err != nil {
@@ -244,6 +244,7 @@ func (j *Job) addSource(name string) {
 func (j *Job) startLogging(ctx context.Context) error {
 	step := &ivm.Step{Name: j.name, Views: viewsOf(j.stale)}
 	added := &ivm.Plan{Format: ivm.Format, Compiler: ivm.Compiler, Reads: map[string][]string{}, Steps: []*ivm.Step{step}}
+	added.KeyTypes = j.Plan.KeyTypes
 	for table, l := range j.logs {
 		step.Feeds = append(step.Feeds, l.feeds(j.name)...)
 		added.Reads[table] = j.Plan.Reads[table]

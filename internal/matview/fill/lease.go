@@ -77,7 +77,7 @@ func (f *Filler) Vacate(ctx context.Context) error {
 			continue
 		}
 		age := Lease.Milliseconds() // if it has died before it wrote the row
-		query := fmt.Sprintf("SELECT %s - n FROM %s WHERE id = %d", f.NowSQL(), f.Dialect.Quote(name), rowBeat)
+		query := fmt.Sprintf("SELECT %s - n FROM %s WHERE id = %d", f.Dialect.Now(), f.Dialect.Quote(name), rowBeat)
 		err := upkeep.First(ctx, upkeep.Standard(f.DB), query, &age)
 		if err != nil && !f.gone(ctx, name) {
 			return err
@@ -120,7 +120,7 @@ func (f *Filler) Claim(ctx context.Context) (*Job, error) {
 	if f.Dialect == sqldialect.PostgreSQL { // after a crash it is as empty as the copies, which ends the job
 		create = strings.Replace(create, "TABLE", "UNLOGGED TABLE", 1)
 	}
-	insert := fmt.Sprintf("INSERT INTO %s (id, n) VALUES (%d, 0), (%d, %s), (%d, 0)", f.Dialect.Quote(j.name), rowCount, rowBeat, f.NowSQL(), rowDone)
+	insert := fmt.Sprintf("INSERT INTO %s (id, n) VALUES (%d, 0), (%d, %s), (%d, 0)", f.Dialect.Quote(j.name), rowCount, rowBeat, f.Dialect.Now(), rowDone)
 	if err := f.Host.Briefly(ctx, j.name, []string{create}); err != nil {
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func (f *Filler) Claim(ctx context.Context) (*Job, error) {
 
 // beat renews the lease until ctx ends. If it fails for too long, another process takes over.
 func (j *Job) beat(ctx context.Context) {
-	renew := fmt.Sprintf("UPDATE %s SET n = %s WHERE id = %d", j.Dialect.Quote(j.name), j.NowSQL(), rowBeat)
+	renew := fmt.Sprintf("UPDATE %s SET n = %s WHERE id = %d", j.Dialect.Quote(j.name), j.Dialect.Now(), rowBeat)
 	for sleep(ctx, beatEvery) == nil {
 		_, _ = j.DB.ExecContext(ctx, renew)
 	}

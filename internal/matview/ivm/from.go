@@ -92,7 +92,10 @@ func (c *compiler) named(at place, f *sqltree.From, env *environment) *query {
 		refuse(at, "a view reads only those before it: move %s up", name)
 	}
 	hint := mistake.Suggestion(name, mapped(env.views, func(v Definition) string { return v.Name }))
-	refuse(at, "the sink has no table %s%s", name, cmp.Or(hint, ": Waltz sees no changes of other tables, so bring its rows into the log, or join it in a view that is not materialized"))
+	if c.Service {
+		refuse(at, "the service keeps no table %s%s", name, cmp.Or(hint, ": a report reads only tables of NewTable that its kinds change, because Waltz sees no changes of others"))
+	}
+	refuse(at, "the sink has no table %s%s", name, cmp.Or(hint, ": if it is a table of a service, declare the SELECT there with service.NewReport; otherwise bring its rows into the log, or join it in a view that is not materialized"))
 	return nil
 }
 

@@ -91,6 +91,9 @@ func (c *compiler) checkFunction(e *expr) {
 	case slices.Contains([]string{"json_agg", "json_object_agg", "json_build_array", "json_build_object", "to_json"}, e.name):
 		refuse(e.place, "PostgreSQL can't compare values of the type json: write %s", strings.Replace(e.name, "json", "jsonb", 1))
 	case !listed && !immutable:
+		if c.Service {
+			refuse(e.place, "%s is not known to depend only on its arguments: store the value in a column, or apply the function when you read the report", e.name)
+		}
 		refuse(e.place, "%s is not known to depend only on its arguments: compute the value in a rule, or use the function in a view that is not materialized", e.name)
 	}
 }

@@ -83,6 +83,8 @@ func (g *grouping) addDependents(exprs []*expr) {
 		case e.kind == aggregate, slices.ContainsFunc(g.keys, e.same):
 		case e.kind != sqltree.Column:
 			return nil
+		case len(g.keys) > 0 && slices.Contains(known, e.item) && g.Dialect == PostgreSQL && g.Service:
+			refuse(e.place, "put %s into GROUP BY, too", e.column.name)
 		case len(g.keys) > 0 && slices.Contains(known, e.item) && g.Dialect == PostgreSQL:
 			refuse(e.place, "PostgreSQL does not see the key of a sink's table, which is a view: put %s into GROUP BY, too", e.column.name)
 		case len(g.keys) > 0 && slices.Contains(known, e.item):

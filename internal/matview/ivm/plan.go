@@ -2,6 +2,7 @@ package ivm
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -38,6 +39,8 @@ type Catalog struct {
 	Schema  string // may stand before the name of a table; "" if it is not known
 	Foreign bool   // the SQL may be for another kind of database, so syntax that this one lacks is accepted
 	Eager   bool   // expressions that can fail are stored, so that a batch notices that before a reader does
+	Typed   bool   // a table may be created again with other types, so those are a part of the names of steps
+	Service bool   // the tables are those of a service, not of a sink; this changes only the texts of problems
 	Tables  []Table
 	Views   []Definition // each reads only tables and the views before it
 }
@@ -45,7 +48,7 @@ type Catalog struct {
 // ClockTable returns the name of the table whose one row has the present time, in the column now.
 func (c *Catalog) ClockTable() string { return c.Prefix + "_clock" }
 
-// Table is a table that the sink's rules write.
+// Table is a table that the batches write.
 type Table struct {
 	Name    string // in the database
 	Label   string // for people
@@ -96,6 +99,9 @@ type Plan struct {
 	Compiler    int `json:"compiler,omitempty"`     // the earliest one that has made some of its steps; see [Compiler]
 
 	Parents []string `json:"parents,omitempty"` // the tables of which a row can have many join partners
+
+	// KeyTypes has the types of the key of each table, if a batch may not know all tables.
+	KeyTypes map[string][]string `json:"key_types,omitempty"`
 }
 
 // Step is a stored part of a query.
@@ -166,13 +172,16 @@ func (p *Plan) Clock() string {
 	}
 	for _, s := range p.Steps {
 		for _, f := range s.Feeds {
-			if strings.HasSuffix(f.On, "_clock") { // the names of tables end with a digit or a hash
+			if strings.HasPrefix(f.On, "waltz_") && strings.HasSuffix(f.On, "_clock") { // no table of a user has such a name
 				return f.On
 			}
 		}
 	}
 	return ""
 }
+
+// ClockOf is like [Plan.Clock], for one view.
+func (p *Plan) ClockOf(view string) string { return (&Plan{Steps: p.stepsOf(view)}).Clock() }
 
 // Isolate makes a step that fails break only its views, and not the batch.
 func (p *Plan) Isolate() {
@@ -217,6 +226,9 @@ func (p *Plan) With(other *Plan) *Plan {
 	both.Compiler = min(p.Compiler, other.Compiler)
 	both.TickSeconds = cmp.Or(p.TickSeconds, other.TickSeconds)
 	both.Parents = union(slices.Clone(p.Parents), other.Parents...)
+	both.KeyTypes = map[string][]string{}
+	maps.Copy(both.KeyTypes, other.KeyTypes)
+	maps.Copy(both.KeyTypes, p.KeyTypes)
 	for _, s := range p.Steps {
 		both.Steps = append(both.Steps, s.sharedWith(other.Step(s.Name)))
 	}
@@ -275,6 +287,12 @@ func (s SQL) Fill(fill func(h Hole, table string) string) string {
 		parts[i] = fill(Hole(h), table)
 	}
 	return strings.Join(parts, "")
+}
+
+// Reading returns the statement with another table in the place of a [Table]. Both names are quoted. A
+// column may have the same name, and stays.
+func (s SQL) Reading(table, other string) SQL {
+	return SQL(strings.NewReplacer("FROM "+table, "FROM "+other, "JOIN "+table, "JOIN "+other).Replace(string(s)))
 }
 
 // String returns the statement with the names of its holes in braces.

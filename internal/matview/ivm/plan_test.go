@@ -3,6 +3,7 @@ package ivm
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -54,6 +55,7 @@ func TestTranscripts(t *testing.T) {
 			plan, problems := Compile(catalog)
 			again, _ := Compile(catalog)
 			require.Equal(t, plan, again)
+			requireRedirectable(t, catalog, plan)
 			var b strings.Builder
 			for _, p := range problems {
 				sql := find(mapped(catalog.Views, func(v Definition) *Definition { return &v }), func(v *Definition) bool { return v.Name == p.View }).SQL
@@ -63,6 +65,19 @@ func TestTranscripts(t *testing.T) {
 			return b.String()
 		})
 	})
+}
+
+// requireRedirectable checks that [SQL.Reading] finds every place where a statement reads a table.
+func requireRedirectable(t *testing.T, c *Catalog, plan *Plan) {
+	for _, s := range plan.Steps {
+		statements := slices.Concat(s.Merge, mapped(s.Feeds, func(f Feed) SQL { return f.SQL }), []SQL{SQL(s.Fill)})
+		for _, statement := range statements {
+			for _, table := range c.Tables {
+				quoted := c.Dialect.Quote(table.Name)
+				require.NotContains(t, statement.Reading(quoted, "copy"), quoted)
+			}
+		}
+	}
 }
 
 func transcribe(out *strings.Builder, plan *Plan, statements bool) {

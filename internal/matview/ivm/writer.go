@@ -114,6 +114,9 @@ func (w *writer) nameSteps() {
 		if t.form != stream && slices.ContainsFunc(t.columns, w.mayBeTime) { // under the name without this, MySQL has texts
 			definition = append(definition, "times")
 		}
+		if w.Typed {
+			definition = append(definition, w.typesIn(w.definition(t)))
+		}
 		t.name = w.Prefix + "_" + digest(append(definition, salt...)...)
 	}
 	for _, t := range w.steps {
@@ -129,6 +132,19 @@ func (w *writer) nameSteps() {
 		}
 	}
 	w.indexes = nil // their tables may have had other names
+}
+
+// typesIn returns the types of the tables' columns that some SQL may read.
+func (w *writer) typesIn(sql string) (all []string) {
+	for _, t := range w.Tables {
+		for _, c := range t.Columns {
+			if strings.Contains(sql, w.quote(t.Name)) && strings.Contains(sql, "."+w.quote(c.Name)) {
+				all = append(all, t.Name+"."+c.Name+" "+c.Type.String())
+			}
+		}
+	}
+	slices.Sort(all)
+	return all
 }
 
 // rounded reports whether a value that is looked up can depend on the order of rows.

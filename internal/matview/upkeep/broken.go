@@ -135,6 +135,9 @@ func (s Store) Select(v *ivm.View) string {
 	// They come first in a join, where a database would evaluate a condition only for rows that it finds.
 	message := fmt.Sprintf("'materialized view %s is broken: ' || b.reason", v.Name)
 	row := fmt.Sprintf("FROM %s AS b WHERE b.result = '%s'", s.Dialect.Quote(s.brokenName()), v.Result)
+	if s.Outdated != "" { // LIMIT keeps the expression that fails out of the subquery
+		row = fmt.Sprintf("FROM (SELECT b.reason, b.%s %s UNION ALL %s LIMIT 1) AS b WHERE 1 = 1", brokenColumn, row, s.Outdated)
+	}
 	result := s.Dialect.Quote(v.Result) + " AS t1"
 	var guarded string
 	switch s.Dialect {

@@ -22,33 +22,17 @@ func (s Store) SelectClock(plan *ivm.Plan) string {
 	return fmt.Sprintf("SELECT %s FROM %s", s.Dialect.Quote("now"), s.Dialect.Quote(plan.Clock()))
 }
 
-// milliseconds returns an expression for the milliseconds of a time since 1970.
-func (s Store) milliseconds(at string) string {
-	return fmt.Sprintf(map[sqldialect.Dialect]string{
-		sqldialect.PostgreSQL: "CAST(extract(epoch FROM %s) * 1000 AS bigint)",
-		sqldialect.MySQL:      "TIMESTAMPDIFF(MICROSECOND, '1970-01-01 00:00:00', %s) DIV 1000",
-		sqldialect.SQLite:     "CAST(round((julianday(%s) - 2440587.5) * 86400000) AS INTEGER)",
-	}[s.Dialect], at)
-}
-
-// NowSQL returns an expression for the database's time, in milliseconds since 1970.
-func (s Store) NowSQL() string {
-	return s.milliseconds(map[sqldialect.Dialect]string{
-		sqldialect.PostgreSQL: "clock_timestamp()", sqldialect.MySQL: "UTC_TIMESTAMP(3)", sqldialect.SQLite: "'now'",
-	}[s.Dialect])
-}
-
 // Now returns the database's time.
 func (s Store) Now(ctx context.Context, c Conn) (time.Time, error) {
 	var now int64
-	err := First(ctx, c, "SELECT "+s.NowSQL(), &now)
+	err := First(ctx, c, "SELECT "+s.Dialect.Now(), &now)
 	return time.UnixMilli(now).UTC(), err
 }
 
 // Clock returns the time in the table of a clock.
 func (s Store) Clock(ctx context.Context, c Conn, table string) (time.Time, error) {
 	var now int64
-	err := First(ctx, c, "SELECT "+s.milliseconds(s.Dialect.Quote("now"))+" FROM "+s.Dialect.Quote(table), &now)
+	err := First(ctx, c, "SELECT "+s.Dialect.Milliseconds(s.Dialect.Quote("now"))+" FROM "+s.Dialect.Quote(table), &now)
 	return time.UnixMilli(now).UTC(), err
 }
 

@@ -2,6 +2,7 @@ package upkeep
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -64,6 +65,9 @@ type Store struct {
 	Prefix  string
 	// Fault classifies an error of the database. It returns false for other errors.
 	Fault func(error) (driver.Fault, bool)
+	// Outdated is a query that has a row while the tables have changes which the views lack. Its
+	// columns are the reason, which must not be a constant, and the number 1. It may be "".
+	Outdated string
 }
 
 // ErrPlan means that the stored plan can't be used.
@@ -100,6 +104,15 @@ func (s Store) Create(name, columns string) string {
 func (s Store) planTable() Table {
 	columns := "id int PRIMARY KEY, plan " + s.Dialect.TypeOf(schema.Type{Kind: schema.Text}) + " NOT NULL"
 	return Table{Name: s.Prefix, Column: "plan", Create: []string{s.Create(s.Prefix, columns)}}
+}
+
+// Stamp returns a hash of a plan and its indexes, or "" if it is nil.
+func Stamp(plan *ivm.Plan) string {
+	if plan == nil {
+		return ""
+	}
+	text, _ := json.Marshal([]any{plan, plan.Indexes}) // it consists of strings and numbers
+	return fmt.Sprintf("%x", sha256.Sum256(text))[:16]
 }
 
 // Load returns the stored plan.

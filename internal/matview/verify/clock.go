@@ -28,6 +28,23 @@ func Clock(ctx context.Context, db Querier, d sqldialect.Dialect, table string) 
 	return time.Parse(time.RFC3339Nano, text)
 }
 
+// setClock makes the time of the view's clock the present of its SELECT.
+func (c *checker) setClock(ctx context.Context) error {
+	if c.Clock == "" {
+		return nil
+	}
+	now, err := Clock(ctx, c.tx, c.dialect, c.Clock)
+	if err != nil {
+		return err
+	}
+	var setup string
+	setup, c.Select = At(c.dialect, c.Select, now)
+	if setup != "" {
+		_, err = c.tx.ExecContext(ctx, setup)
+	}
+	return err
+}
+
 // At returns a query that has the result which another one would have at some time. The session must
 // have the time zone UTC. On MySQL, the statement setup sets its clock; elsewhere setup is "".
 func At(d sqldialect.Dialect, query string, now time.Time) (setup, clocked string) {

@@ -26,6 +26,7 @@ type View struct {
 	Columns []string
 	Stored  string // the query for the rows that readers get
 	Select  string // its SELECT, with a WITH clause for the tables and views that it reads
+	Clock   string // the table with the time that is the present for it; "" if it reads none
 }
 
 // Result is the verdict on a view. The zero value means that it has the rows of its SELECT.
@@ -47,6 +48,9 @@ type checker struct {
 // Compare compares a view with its SELECT. The transaction must see one state of the database.
 func Compare(ctx context.Context, tx *sql.Tx, d sqldialect.Dialect, v View) (Result, error) {
 	c := &checker{View: v, tx: tx, dialect: d, numbers: make([]number, len(v.Columns))}
+	if err := c.setClock(ctx); err != nil {
+		return Result{}, err
+	}
 	if err := c.findTypes(ctx); err != nil {
 		return Result{}, err
 	}

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -44,7 +45,7 @@ type Maintainer struct {
 
 	pending  bool     // the file's SQL views are yet to be published
 	known    baseline // what the registry had after the last change
-	repairer repairer
+	repairer fill.Repairer
 }
 
 // Run runs an applier, and maintains its version meanwhile. If one of the two fails, both end.

@@ -32,7 +32,7 @@ func (m *Maintainer) watch(ctx context.Context, r *tables.Registry, looks chan<-
 			continue
 		}
 		m.Seen.Store(&seen.states)
-		m.logChanges(before, seen.states)
+		seen.states.LogChanges(m.Log, &before)
 		before = seen.states
 		select {
 		case looks <- seen:
@@ -59,17 +59,4 @@ func (m *Maintainer) look(ctx context.Context, r *tables.Registry) (seen look, e
 	}
 	seen.states, err = r.ViewStates(ctx, seen.version, m.Layout.Keeper)
 	return seen, err
-}
-
-func (m *Maintainer) logChanges(before, now tables.ViewStates) {
-	for name, failure := range now.Broken {
-		if _, was := before.Broken[name]; !was {
-			m.Log.Error("a materialized view is broken: its readers get an error until its data or its SQL is corrected", "view", name, "reason", failure.Reason)
-		}
-	}
-	for _, name := range now.Ready {
-		if _, was := before.Broken[name]; was {
-			m.Log.Info("a materialized view has recovered", "view", name)
-		}
-	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/matview/plain"
 	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/internal/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -12,14 +13,7 @@ import (
 
 // asNumber returns the expression by which a column is compared and sorted.
 func asNumber(d Dialect, c *rules.Column, prefix string) string {
-	name := prefix + d.Quote(c.Name)
-	switch {
-	case !d.KeepsText(&c.Type):
-		return name
-	case c.Type.Scale > 0: // NUMERIC makes an integer of 10.00, and a quarter of that is 2
-		return "CAST(" + name + " AS REAL)"
-	}
-	return "CAST(" + name + " AS NUMERIC)"
+	return plain.AsNumber(d, prefix+d.Quote(c.Name), &c.Type)
 }
 
 // columnType returns the type of a column in the database.

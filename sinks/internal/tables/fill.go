@@ -2,7 +2,6 @@ package tables
 
 import (
 	"context"
-	"crypto/sha256"
 	"database/sql"
 	"errors"
 	"fmt"
@@ -37,14 +36,6 @@ const (
 
 func hasPlan(stamp string) bool { return stamp != "" && stamp != noPlan }
 
-// stampOf returns the stamp of a plan, which may be nil.
-func stampOf(plan *ivm.Plan) string {
-	if plan == nil {
-		return ""
-	}
-	return fmt.Sprintf("%x", sha256.Sum256(toJSON([]any{plan, plan.Indexes})))[:16]
-}
-
 // Unfilled reports whether the materialized views of a version wait until it has caught up, because nobody reads it.
 func Unfilled(all []Version, v Version) bool {
 	return !hasPlan(v.stamp) && !v.Shown && v.ShownAt.IsZero() && shownOf(all, v.Sink).Version != 0
@@ -52,7 +43,7 @@ func Unfilled(all []Version, v Version) bool {
 
 // outdated reports whether the database keeps other views for a version than those of a layout.
 func (l Layout) outdated(all []Version, v Version) bool {
-	return l.Refill || l.Repair || v.stamp != stampOf(l.plan()) && (l.Fill || !Unfilled(all, v))
+	return l.Refill || l.Repair || v.stamp != upkeep.Stamp(l.plan()) && (l.Fill || !Unfilled(all, v))
 }
 
 func (r *Registry) setStamp(v Version, stamp string) string {
@@ -95,7 +86,7 @@ func (r *Registry) fill(ctx context.Context, l Layout, v Version) error {
 	if err := f.Vacate(ctx); err != nil && (!l.External || !refused(err)) {
 		return err
 	}
-	if f.Plan == nil || v.stamp == stampOf(f.Plan) && !l.Refill && !l.Repair {
+	if f.Plan == nil || v.stamp == upkeep.Stamp(f.Plan) && !l.Refill && !l.Repair {
 		return nil
 	}
 	if l.External {
@@ -145,20 +136,12 @@ func (r *Registry) work(ctx context.Context, l Layout, f *fill.Filler) (bool, er
 	if l.filled {
 		broken = nil
 	}
-	if len(f.Stale(stored, broken)) > 0 {
-		return true, nil
-	}
-	missing, err := f.Missing(ctx)
-	return len(missing) > 0, err
+	return f.Lacks(ctx, stored, broken)
 }
 
 // hurry returns [ErrLong] if a view reads a large table.
 func hurry(ctx context.Context, f *fill.Filler) error {
-	var read []string
-	for table := range f.Plan.Reads {
-		read = append(read, table)
-	}
-	large, err := f.Large(ctx, read...)
+	large, err := f.ReadsLarge(ctx)
 	if large {
 		return ErrLong
 	}
@@ -184,7 +167,7 @@ func (r *Registry) fence(ctx context.Context, v Version) error {
 // prune makes the database keep only the views of a layout. Readers must no longer see others.
 func (r *Registry) prune(ctx context.Context, l Layout, v Version) error {
 	f := r.filler(l, v)
-	if v.stamp == stampOf(f.Plan) && (f.Plan == nil || !l.Refill && !l.Repair) {
+	if v.stamp == upkeep.Stamp(f.Plan) && (f.Plan == nil || !l.Refill && !l.Repair) {
 		return nil
 	}
 	err := f.Exclusive(ctx, func(tx *sql.Tx, _ *ivm.Plan) error { return f.Host.Save(ctx, tx, f.Plan) })
@@ -201,7 +184,7 @@ func (r *Registry) prune(ctx context.Context, l Layout, v Version) error {
 			return err
 		}
 	}
-	return r.execute(ctx, []string{r.setStamp(v, stampOf(f.Plan))})
+	return r.execute(ctx, []string{r.setStamp(v, upkeep.Stamp(f.Plan))})
 }
 
 // stored returns the plan that the database has, or nil.

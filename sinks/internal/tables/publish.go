@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/sqlviews"
+	"github.com/waltz-log/waltz/internal/matview/plain"
 )
 
 // sqlView is an SQL view through which readers see a sink.
-type sqlView sqlviews.View
+type sqlView = plain.View
 
 // viewsOf returns the SQL views that the statements of [Layout.Show] create. A view comes after those
 // that it reads.
@@ -22,7 +22,7 @@ func viewsOf(show []string) []sqlView {
 	for _, s := range show {
 		if rest, is := strings.CutPrefix(s, "CREATE VIEW "); is {
 			name, query, _ := strings.Cut(rest, " AS ")
-			views = append(views, sqlView{strings.Trim(name, "`\""), query})
+			views = append(views, sqlView{Name: strings.Trim(name, "`\""), SQL: query})
 		}
 	}
 	return views
@@ -119,7 +119,7 @@ func (r *Registry) plan(ctx context.Context, all []Version, to Version) (*public
 		if !exists || !same && !slices.Contains(to.Tables, v.Name) {
 			p.upkeep = false
 		}
-		if !exists || !same || o.borrowed || slices.ContainsFunc(changed, v.mentions) {
+		if !exists || !same || o.borrowed || slices.ContainsFunc(changed, v.Mentions) {
 			p.stale, changed = append(p.stale, v), append(changed, v.Name)
 		}
 	}

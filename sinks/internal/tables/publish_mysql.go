@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/matview/plain"
 	"github.com/waltz-log/waltz/internal/sqlviews"
 )
 
@@ -70,8 +71,8 @@ func (r *Registry) stage(ctx context.Context, p *publication, s *swap) error {
 	}
 	for i, v := range p.stale {
 		query := v.SQL
-		if with := v.reads(p.stale[:i]); len(with) > 0 {
-			query, s.Bound = bind(MySQL, schema, with, v), append(s.Bound, v.Name)
+		if with := v.Reads(p.stale[:i]); len(with) > 0 {
+			query, s.Bound = plain.Bind(MySQL, schema, with, v), append(s.Bound, v.Name)
 		}
 		if _, err := r.DB.ExecContext(ctx, replaceView(newPrefix+v.Name, p.found[v.Name], query)); err != nil {
 			return wrongSQL(v.Name, err)
@@ -123,7 +124,7 @@ func (r *Registry) checkDependents(ctx context.Context, schema string, p *public
 		if name, own := strings.CutPrefix(d.Name, newPrefix); own && d.schema == schema {
 			return wrongSQL(name, fmt.Errorf("it reads %s, which the file does not define before it", p.locks[i]))
 		}
-		if _, err := r.probe(ctx, d.SQL); err != nil { // it is broken already, or this user can't tell
+		if _, err := plain.Probe(ctx, r.DB, d.SQL); err != nil { // it is broken already, or this user can't tell
 			continue
 		}
 		what := fmt.Sprintf("the view %q", d.schema+"."+d.Name)
@@ -131,7 +132,7 @@ func (r *Registry) checkDependents(ctx context.Context, schema string, p *public
 			return needed(what, "it reads "+p.gone[i])
 		}
 		d.SQL = qualifiedColumn.ReplaceAllString(d.SQL, "$1")
-		if _, err := r.probe(ctx, bind(MySQL, schema, d.reads(p.stale), d.sqlView)); is(err, noColumn) {
+		if _, err := plain.Probe(ctx, r.DB, plain.Bind(MySQL, schema, d.Reads(p.stale), d.sqlView)); is(err, noColumn) {
 			return needed(what, err)
 		}
 	}

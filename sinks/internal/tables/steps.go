@@ -70,7 +70,7 @@ func (h *host) Save(ctx context.Context, tx *sql.Tx, plan *ivm.Plan) error {
 	c := upkeep.Standard(tx)
 	stamp := noPlan
 	if plan != nil {
-		stamp = stampOf(plan) + unswept
+		stamp = upkeep.Stamp(plan) + unswept
 		if err := h.layout.store().Save(ctx, c, plan); err != nil {
 			return err
 		}
@@ -85,6 +85,22 @@ func (h *host) Briefly(ctx context.Context, table string, statements []string) e
 
 // Check asks the database for the types of the steps.
 func (h *host) Check(ctx context.Context) error { return h.checkAssumptions(ctx, h.layout) }
+
+// checkAssumptions calls [fill.Filler.CheckTypes], and gives its errors the codes of the manual.
+func (r *Registry) checkAssumptions(ctx context.Context, l Layout) error {
+	selects, err := r.Definitions(ctx, l)
+	if err != nil {
+		return err
+	}
+	err = r.filler(l, Version{}).CheckTypes(ctx, selects)
+	if e, is := errors.AsType[*fill.SelectError](err); is {
+		return wrongSQL(e.View, e.Err)
+	}
+	if _, is := errors.AsType[*fill.RefusedError](err); is {
+		return fmt.Errorf("SINK060 %w", err)
+	}
+	return err
+}
 
 // BuildIndex lifts the time limits for the build. That can't be in a transaction, so it takes a
 // connection of its own. Behind a pooler the limits stay, because other clients would lose them.

@@ -2,12 +2,12 @@ package tables
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/matview/plain"
 	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
@@ -31,7 +31,7 @@ func (r *Registry) toTry(ctx context.Context, p *publication) []sqlView {
 		if r.Dialect != SQLite || !p.found[v.Name].view || !slices.Contains(p.old, v) {
 			return false
 		}
-		_, err := r.probe(ctx, "SELECT * FROM "+SQLite.Quote(v.Name))
+		_, err := plain.Probe(ctx, r.DB, "SELECT * FROM "+SQLite.Quote(v.Name))
 		return err != nil
 	})
 }
@@ -50,12 +50,12 @@ func (r *Registry) tryLayout(ctx context.Context, l Layout, p *publication, whic
 		}
 	}
 	if l.plan().Clock() != "" {
-		missing = append(missing, sqlView{l.ClockView(), "SELECT CURRENT_TIMESTAMP AS " + l.Dialect.Quote("now")})
+		missing = append(missing, sqlView{Name: l.ClockView(), SQL: "SELECT CURRENT_TIMESTAMP AS " + l.Dialect.Quote("now")})
 	}
 	// The SQL of a table's own view is known to be right. Of a materialized view, the user's SELECT is tried.
-	plain := *p
-	plain.views = viewsOf(l.Plain().Show())
-	return r.try(ctx, missing, &plain, slices.DeleteFunc(slices.Clone(plain.views), func(w sqlView) bool {
+	tried := *p
+	tried.views = viewsOf(l.Plain().Show())
+	return r.try(ctx, missing, &tried, slices.DeleteFunc(slices.Clone(tried.views), func(w sqlView) bool {
 		return slices.Contains(v.Tables, w.Name) || !slices.Contains(namesOf(which), w.Name)
 	}))
 }
@@ -78,7 +78,7 @@ func (l Layout) standIn(v *rules.View) sqlView {
 		}
 		columns = append(columns, null+" AS "+l.Dialect.Quote(c.Name))
 	}
-	return sqlView{l.Table(v), "SELECT " + strings.Join(columns, ", ")}
+	return sqlView{Name: l.Table(v), SQL: "SELECT " + strings.Join(columns, ", ")}
 }
 
 // try lets the database check some views of a publication, as they will be afterwards. It changes nothing,
@@ -101,10 +101,10 @@ func (r *Registry) try(ctx context.Context, tables []sqlView, p *publication, wh
 		known := slices.Concat(tables, before)
 		for _, name := range hidden {
 			if p.found[name].view {
-				known = append(known, sqlView{name, "SELECT 1 AS " + absent})
+				known = append(known, sqlView{Name: name, SQL: "SELECT 1 AS " + absent})
 			}
 		}
-		columns, err := r.probe(ctx, bind(r.Dialect, schema, v.reads(known), v))
+		columns, err := plain.Probe(ctx, r.DB, plain.Bind(r.Dialect, schema, v.Reads(known), v))
 		var names []string
 		for _, column := range columns {
 			names = append(names, column.Name())
@@ -121,23 +121,6 @@ func (r *Registry) try(ctx context.Context, tables []sqlView, p *publication, wh
 		}
 	}
 	return nil
-}
-
-// probe returns the columns of a query. It reads no rows.
-func (r *Registry) probe(ctx context.Context, query string) ([]*sql.ColumnType, error) {
-	tx, err := r.DB.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = tx.Rollback() }() // it has only read
-	rows, err := tx.QueryContext(ctx, "SELECT * FROM ("+query+"\n) AS v LIMIT 0")
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	columns, err := rows.ColumnTypes()
-	rows.Next() // PostgreSQL may send its error after the columns
-	return columns, errors.Join(err, rows.Err())
 }
 
 // Schema returns the name with which SQL can qualify the views of a sink.

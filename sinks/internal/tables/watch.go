@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
@@ -18,13 +16,7 @@ import (
 )
 
 // ViewStates says how the materialized views of a version are doing.
-type ViewStates struct {
-	Ready   []string
-	Filling []string
-	Broken  map[string]upkeep.Failure
-	Clock   time.Time     // zero if no view reads it
-	Tick    time.Duration // how often it should advance
-}
+type ViewStates = fill.States
 
 // ViewStates returns the states of the materialized views that the database has for a version. It
 // needs no file. keeper remembers the plan of that version.
@@ -38,30 +30,7 @@ func (r *Registry) ViewStates(ctx context.Context, v Version, keeper *upkeep.Kee
 	if program == nil {
 		return states, err
 	}
-	plan := program.Plan
-	broken, err := store.BrokenIn(ctx, c, plan)
-	if err != nil {
-		return states, err
-	}
-	states.Broken = map[string]upkeep.Failure{}
-	for result, failure := range broken {
-		for _, name := range plan.ViewsOf(result) {
-			states.Broken[name] = failure
-		}
-	}
-	for _, view := range plan.Views {
-		if _, is := states.Broken[view.Name]; !is {
-			states.Ready = append(states.Ready, view.Name)
-		}
-	}
-	if step := fill.Logging(store.Prefix, plan); step != nil {
-		states.Filling = step.Views
-	}
-	if plan.Clock() != "" {
-		states.Tick = upkeep.Interval(plan)
-		states.Clock, err = store.Clock(ctx, c, plan.Clock())
-	}
-	return states, err
+	return fill.StatesOf(ctx, store, c, program.Plan)
 }
 
 // ViewStatesOf is like [Registry.ViewStates], for any version.
@@ -145,24 +114,7 @@ func (r *Registry) Evaluates(ctx context.Context, l Layout, view string) (bool, 
 	if err != nil {
 		return false, err
 	}
-	tx, err := r.DB.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
-	if err != nil {
-		return false, err
-	}
-	defer func() { _ = tx.Rollback() }() // it has only read
-	c := upkeep.Standard(tx)
-	if err := upkeep.ExecAll(ctx, c, upkeep.Unlimited(r.Dialect)...); err != nil {
-		return false, err
-	}
-	err = c.Query(ctx, l.Plain().Bind(schema, "SELECT * FROM "+r.Dialect.Quote(view), false), nil, func(rows scanner) error {
-		for rows.Next() { // only the error matters
-		}
-		return rows.Err()
-	})
-	if fault, known := l.store().Fault(err); known && fault.Class == applier.ClassData {
-		return false, nil
-	}
-	return err == nil, err
+	return r.filler(l, Version{}).Evaluates(ctx, l.Plain().Bind(schema, "SELECT * FROM "+r.Dialect.Quote(view), false))
 }
 
 // Vacate removes what the fill of a dead process has left.
@@ -174,37 +126,14 @@ func (r *Registry) Vacate(ctx context.Context, l Layout, v Version) error {
 	return err
 }
 
-// Tick moves the clock of a version's materialized views to the last multiple of its interval, and
-// returns how long it is until the next one. With a time that is not zero, it moves the clock there.
-// If no view reads the clock, it does nothing and returns 0.
+// Tick is [fill.Filler.Tick] for the materialized views of a layout.
 func (r *Registry) Tick(ctx context.Context, l Layout, to time.Time) (next time.Duration, err error) {
-	store := l.store()
-	// due returns the time that the clock should have, or zero if it has that.
-	due := func(c upkeep.Conn, plan *ivm.Plan) (time.Time, error) {
-		if plan.Clock() == "" {
-			return time.Time{}, nil
-		}
-		now, err := store.Now(ctx, c)
-		if err != nil {
-			return time.Time{}, err
-		}
-		wanted := upkeep.LastTick(plan, now)
-		next = wanted.Add(upkeep.Interval(plan)).Sub(now)
-		if !to.IsZero() {
-			wanted = to.Truncate(time.Millisecond)
-		}
-		clock, err := store.Clock(ctx, c, plan.Clock())
-		if err != nil || clock.Equal(wanted) {
-			return time.Time{}, err
-		}
-		return wanted, nil
-	}
-	plan, err := l.stored(ctx, upkeep.Standard(r.DB))
+	stored, err := l.stored(ctx, upkeep.Standard(r.DB))
 	if err != nil {
 		return 0, err
 	}
-	wanted, err := due(upkeep.Standard(r.DB), plan)
-	if err != nil || wanted.IsZero() {
+	due, next, err := r.filler(l, Version{}).Due(ctx, upkeep.Standard(r.DB), stored, to)
+	if err != nil || due.IsZero() {
 		return next, err
 	}
 	v, err := r.Find(ctx, l.Sink.Name, l.Sink.Version)
@@ -212,22 +141,8 @@ func (r *Registry) Tick(ctx context.Context, l Layout, to time.Time) (next time.
 		return 0, err
 	}
 	h := &host{r, l, v}
-	for { // a tick is like a batch of the first partition
-		err = r.filler(l, v).Transaction(ctx, func(tx *sql.Tx) error {
-			stored, err := h.lock(ctx, tx, viewstate.Store.LockFirstMark)
-			if err != nil {
-				return err
-			}
-			c := upkeep.Standard(tx)
-			wanted, err := due(c, stored) // another instance may have been faster
-			if err != nil || wanted.IsZero() {
-				return err
-			}
-			b := &upkeep.Batch{Store: store, Program: upkeep.NewProgram(stored), Conn: c, Keys: upkeep.Tick(r.Dialect, stored), Concurrent: len(v.Start) > 1}
-			return l.Keeper.Apply(ctx, b, func() error { return store.SetClock(ctx, c, stored.Clock(), wanted) })
-		})
-		if class, is := driver.ClassOf(err); !is || class != driver.ClassRetry { // it has found a broken view
-			return next, err
-		}
+	lock := func(ctx context.Context, tx *sql.Tx) (*ivm.Plan, error) {
+		return h.lock(ctx, tx, viewstate.Store.LockFirstMark)
 	}
+	return r.filler(l, v).Tick(ctx, fill.Ticker{Keeper: l.Keeper, Lock: lock, Concurrent: len(v.Start) > 1}, to)
 }

@@ -60,12 +60,7 @@ var ofReactions = []struct {
 	{ofService("reaction_held", "1 if this instance does not run the reaction, because it is held or fenced.", "reaction"), prometheus.GaugeValue, held},
 }
 
-func held(s service.ReactionStats) float64 {
-	if s.Held {
-		return 1
-	}
-	return 0
-}
+func held(s service.ReactionStats) float64 { return oneIf(s.Held) }
 
 // Describe implements prometheus.Collector.
 func (c *services) Describe(to chan<- *prometheus.Desc) {
@@ -77,6 +72,9 @@ func (c *services) Describe(to chan<- *prometheus.Desc) {
 		to <- m.desc
 	}
 	for _, m := range ofReactions {
+		to <- m.desc
+	}
+	for _, m := range ofReports {
 		to <- m.desc
 	}
 }
@@ -98,6 +96,11 @@ func (c *services) Collect(to chan<- prometheus.Metric) {
 		to <- prometheus.MustNewConstMetric(rested, prometheus.CounterValue, float64(stats.Rested), s.Name())
 		for _, r := range stats.Reactions {
 			for _, m := range ofReactions {
+				to <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(r), s.Name(), r.Name)
+			}
+		}
+		for _, r := range stats.Reports {
+			for _, m := range ofReports {
 				to <- prometheus.MustNewConstMetric(m.desc, m.kind, m.value(r), s.Name(), r.Name)
 			}
 		}

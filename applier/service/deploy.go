@@ -32,6 +32,7 @@ type tables struct {
 	checker  *ownsql.Checker
 	names    *fixednames.Publisher
 	queries  *portable.Translator
+	reports  reporting
 	empty    bool // they had no transaction when they were opened
 }
 
@@ -106,8 +107,11 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 	})
 	open := func(p waltz.Partition) int { return t.Status()[p].Open }
 	projector.Steps = []project.Step{decoder.Guard(open), decoder.TakeTurn(o.Name), t.checker.ClaimKeys}
-	err = t.names.Around(ctx, func() error {
-		return withDB(database, func(db *sql.DB) error { return t.deploy(ctx, e, db, decoder) })
+	err = withDB(database, func(db *sql.DB) error {
+		if err := t.names.Around(ctx, func() error { return t.deploy(ctx, e, db, decoder) }); err != nil {
+			return err
+		}
+		return t.openReports(ctx, e, o, database, db, projector)
 	})
 	if err != nil {
 		return nil, errors.Join(err, t.Close())
@@ -179,5 +183,5 @@ func (t *tables) Run(ctx context.Context) error {
 // Close closes the database.
 func (t *tables) Close() error {
 	t.names.Close()
-	return t.Store.Close()
+	return errors.Join(t.reports.close(), t.Store.Close())
 }

@@ -72,6 +72,7 @@ type Stats struct {
 	Memory []memory.Stats // for each partition; nil with MemoryMax: -1
 	// Reactions has one for each reaction. Their decisions don't count as Decisions.
 	Reactions []ReactionStats
+	Reports   []ReportStats // in the order of their declarations
 }
 
 // durations are the limits of Stats.Within.
@@ -103,6 +104,7 @@ func (s *Service) Stats() Stats {
 	c := &s.decider.counters
 	stats := Stats{Decisions: map[Code]uint64{}, Within: map[time.Duration]uint64{}, Retries: c.retries.Load(), Took: time.Duration(c.took.Load())}
 	stats.Reactions = s.reactions.stats()
+	stats.Reports = s.tables.reports.stats()
 	var sum uint64
 	for i, limit := range durations {
 		sum += c.within[i].Load()

@@ -107,7 +107,7 @@ func Migrate(ctx context.Context, o Options, all ...Event) error {
 	if err != nil {
 		return err
 	}
-	return s.Close()
+	return errors.Join(s.tables.reports.fill(ctx), s.Close())
 }
 
 func (s *Service) openParts(ctx context.Context, o *Options, reactions []*reaction) (err error) {

@@ -14,7 +14,7 @@ import (
 // of any view is missing.
 func inTheWay(err error) bool {
 	state := sqlviews.SQLState(err)
-	return state == "2BP01" || state == "0A000" || err != nil && strings.Contains(err.Error(), "error in view")
+	return state == "2BP01" || state == "0A000" || state == sqlviews.CodeNeeded || err != nil && strings.Contains(err.Error(), "error in view")
 }
 
 // detach frees the tables of a version from its views, and reports whether it had any. Readers then get

@@ -163,7 +163,8 @@ func (d *dropping) checkOwnTables(o DropOptions) error {
 	}
 	var own []string
 	for _, r := range d.Relations {
-		waltzs := slices.Contains(d.version.Tables, r.Name) || strings.HasPrefix(r.Name, viewstate.SpellingsPrefix)
+		waltzs := slices.Contains(d.version.Tables, r.Name) || strings.HasPrefix(r.Name, viewstate.SpellingsPrefix) ||
+			strings.HasPrefix(r.Name, viewstate.ReportsPrefix(d.version.Service))
 		if !waltzs && !r.View {
 			own = append(own, r.Name)
 		}
@@ -180,7 +181,7 @@ func (d *dropping) has(table string) bool {
 
 // owned returns the tables and views of a service, with those that hold the keys of its entities.
 func (d *dropping) owned(service viewstate.Inventory) []sqlcatalog.Relation {
-	all := slices.Clone(service.Relations)
+	all := slices.Concat(service.Steps, service.Relations)
 	for _, r := range d.existing {
 		if slices.ContainsFunc(service.Entities, func(entity string) bool { return viewstate.IsSpellingsTable(r.Name, entity) }) {
 			all = append(all, r)

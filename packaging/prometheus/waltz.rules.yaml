@@ -278,6 +278,13 @@ groups:
         annotations:
           summary: "Reaction {{ $labels.reaction }} of {{ $labels.service }} has calls that don't return in {{ $labels.instance }}."
           runbook_url: *manual
+      - alert: WaltzReportBroken
+        expr: max by (job, service, report) (waltz_service_report_broken == 1)
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The report {{ $labels.report }} of {{ $labels.service }} is broken."
+          runbook_url: *manual
       - alert: WaltzReactionHeld
         expr: min by (job, service, reaction) (waltz_service_reaction_held) > 0
         for: 15m

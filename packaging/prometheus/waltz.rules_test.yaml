@@ -272,6 +272,16 @@ tests:
             exp_annotations: { summary: "Reaction charge of shop has calls that don't return in a.", runbook_url: *manual }
   - interval: 1m
     input_series:
+      - { series: 'waltz_service_report_broken{job="app",instance="a",service="shop",report="revenue"}', values: 0x9 1x40 }
+    alert_rule_test:
+      - { alertname: WaltzReportBroken, eval_time: 20m }
+      - alertname: WaltzReportBroken
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: app, service: shop, report: revenue, severity: warning }
+            exp_annotations: { summary: "The report revenue of shop is broken.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
       - { series: 'waltz_service_reaction_held{job="app",instance="a",service="shop",reaction="charge"}', values: 1x50 }
       - { series: 'waltz_service_reaction_held{job="app",instance="b",service="shop",reaction="charge"}', values: 0x19 1x30 }
     alert_rule_test:

@@ -128,16 +128,23 @@ var arrows = []arrow{
 		why:  "sqldb links the drivers of all databases",
 	},
 	{
-		from: []string{"applier/service", "internal/schema", "internal/sqltable"},
+		from: []string{"applier/service", "applier/service/reports", "internal/schema", "internal/sqltable"},
 		to:   []string{"github.com/jackc/pgx/...", "github.com/go-sql-driver/mysql/...", "modernc.org/sqlite/..."},
 		deep: true,
 		why:  "a service links only the driver that it names",
 	},
 	{
 		from: []string{"applier/...", "internal/schema", "internal/sqltable"},
-		to:   []string{"sinks/...", "cel.dev/cel-go/...", "github.com/sqlc-dev/oliphant/..."},
+		to:   []string{"sinks/...", "cel.dev/cel-go/..."},
 		deep: true,
-		why:  "a service shares types and writers with sinks, but links neither CEL nor the SQL parser",
+		why:  "a service shares types and writers with sinks, but links no CEL",
+	},
+	{
+		from:   []string{"applier/...", "internal/schema", "internal/sqltable"},
+		except: []string{"applier/service/reports", "applier/service/internal/materialize"},
+		to:     []string{"internal/matview/...", "github.com/sqlc-dev/oliphant/..."},
+		deep:   true,
+		why:    "only a program that imports applier/service/reports links the SQL parser",
 	},
 	{
 		from: []string{"migrations"},

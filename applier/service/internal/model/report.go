@@ -69,3 +69,17 @@ func (p *Program) checkReports() error {
 	}
 	return nil
 }
+
+// FollowedBy returns a followed table that a report may read, directly or through others, or nil.
+func (p *Program) FollowedBy(r *Report) *Table {
+	if len(p.Followed) == 0 {
+		return nil
+	}
+	words := Words(r.Query.SQL())
+	for _, earlier := range slices.Backward(p.Reports[:slices.Index(p.Reports, r)]) {
+		if slices.Contains(words, earlier.Name) {
+			words = append(words, Words(earlier.Query.SQL())...)
+		}
+	}
+	return p.NamedFollowed(func(word string) bool { return slices.Contains(words, word) })
+}

@@ -2,7 +2,7 @@
 // transaction, and judges whether this instance understands it. A [Projector] folds a batch, and
 // writes its rows in the SQL transaction that moves the high-water mark.
 //
-// Whatever else must change in that SQL transaction is a [Step] of the Projector.
+// Whatever else must change in that SQL transaction is a [Step] of the Projector, or goes around its writes.
 package project
 
 import (
@@ -32,6 +32,9 @@ type Projector struct {
 	Gate       Gate
 	Steps      []Step
 	Cache      Cache
+	// Around calls write once, and may do something before and after the rows of a batch are written. It
+	// passes write the handle for the application's own SQL. It may be nil.
+	Around func(ctx context.Context, tx model.View, batch []*model.Transaction, write func(own model.View) error) error
 	// Context returns the context for the application's own SQL for a transaction.
 	Context func(ctx context.Context, c *waltz.Committed) context.Context
 }
@@ -49,29 +52,18 @@ func (p *Projector) Apply(ctx context.Context, tx model.View, batch []*model.Tra
 	}
 	cached := p.Cache.take(batch, admission.Position)
 	f := &fold{tx: tx, watcher: admission.Rows}
-	if err := f.load(ctx, batch, cached); err != nil {
-		return err
-	}
-	for _, t := range batch {
-		if err := f.change(t); err != nil {
-			return applier.Quarantine(p.explain(t, err))
-		}
-		if t.Kind == nil || t.Kind.Apply == nil {
-			continue
-		}
-		// Own SQL may read the rows, and must see the same wherever batches end.
-		if err := f.flush(ctx); err != nil {
+	write := func(own model.View) error {
+		if err := f.load(ctx, batch, cached); err != nil {
 			return err
 		}
-		view := tx
-		if admission.Watcher != nil {
-			view = admission.Watcher.Watch(tx, t.Kind.Header)
-		}
-		if err := t.Kind.Apply(p.Context(ctx, &t.Committed), view, t.Committed, t.Value); err != nil {
-			return err
-		}
+		return p.write(ctx, f, batch, own, admission.Watcher)
 	}
-	if err := f.flush(ctx); err != nil {
+	if p.Around == nil {
+		err = write(tx)
+	} else {
+		err = p.Around(ctx, tx, batch, write)
+	}
+	if err != nil {
 		return err
 	}
 	if admission.Rows != nil {
@@ -84,6 +76,30 @@ func (p *Projector) Apply(ctx context.Context, tx model.View, batch []*model.Tra
 		return nil
 	}
 	return admission.Watcher.Finish(ctx, tx)
+}
+
+// write writes the rows of a batch, and runs its own SQL on a handle. watcher may be nil.
+func (p *Projector) write(ctx context.Context, f *fold, batch []*model.Transaction, own model.View, watcher model.Watcher) error {
+	for _, t := range batch {
+		if err := f.change(t); err != nil {
+			return applier.Quarantine(p.explain(t, err))
+		}
+		if t.Kind == nil || t.Kind.Apply == nil {
+			continue
+		}
+		// Own SQL may read the rows, and must see the same wherever batches end.
+		if err := f.flush(ctx); err != nil {
+			return err
+		}
+		view := own
+		if watcher != nil {
+			view = watcher.Watch(own, t.Kind.Header)
+		}
+		if err := t.Kind.Apply(p.Context(ctx, &t.Committed), view, t.Committed, t.Value); err != nil {
+			return err
+		}
+	}
+	return f.flush(ctx)
 }
 
 // explain adds the remedy to the error of a write that another version has accepted.

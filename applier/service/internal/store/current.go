@@ -106,17 +106,8 @@ func (s *Store) CompleteAt(ctx context.Context, p waltz.Partition, id waltz.ID, 
 	})
 }
 
-// Current calls read once, with a snapshot that has everything that was committed before the call.
-// It returns the partitions whose dead letters that snapshot lacks.
-func (s *Store) Current(ctx context.Context, read Work) (incomplete []*txcontext.IncompleteError, _ error) {
-	ends, err := s.CatchUp(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return s.AtLeast(ctx, ends, read)
-}
-
-// AtLeast is like [Store.Current], with a snapshot that has a transaction of each partition.
+// AtLeast calls read once, with a snapshot that has a transaction of each partition. It returns the
+// partitions whose dead letters that snapshot lacks.
 func (s *Store) AtLeast(ctx context.Context, ends []waltz.ID, read Work) (incomplete []*txcontext.IncompleteError, _ error) {
 	for p, end := range ends {
 		if err := s.reach(ctx, waltz.Partition(p), end); err != nil {

@@ -58,8 +58,12 @@ func (r *replica) store(t *testing.T) *Store {
 func TestSnapshotsAreNeverBehind(t *testing.T) {
 	// Each way to read returns how many dead letters it has found in the last partition.
 	ways := map[string]func(ctx context.Context, s *Store, last waltz.Partition, read Work) (int, error){
-		"Current": func(ctx context.Context, s *Store, _ waltz.Partition, read Work) (int, error) {
-			incomplete, err := s.Current(ctx, read)
+		"AtLeast": func(ctx context.Context, s *Store, _ waltz.Partition, read Work) (int, error) {
+			ends, err := s.CatchUp(ctx)
+			if err != nil {
+				return 0, err
+			}
+			incomplete, err := s.AtLeast(ctx, ends, read)
 			return len(incomplete), err
 		},
 		"SnapshotAt": func(ctx context.Context, s *Store, last waltz.Partition, read Work) (open int, err error) {
@@ -81,7 +85,7 @@ func TestSnapshotsAreNeverBehind(t *testing.T) {
 			return len(dead), err
 		},
 	}
-	wantReads := map[string]int{"Current": 1, "SnapshotAt": 1}
+	wantReads := map[string]int{"AtLeast": 1, "SnapshotAt": 1}
 	for name, way := range ways {
 		for last := range waltz.Partition(2) {
 			synctest.Test(t, func(t *testing.T) {

@@ -1,0 +1,34 @@
+package metrics
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waltz-log/waltz/applier/service"
+)
+
+// ofReports are the metrics that each report of a service has.
+var ofReports = []struct {
+	desc  *prometheus.Desc
+	kind  prometheus.ValueType
+	value func(service.ReportStats) float64
+}{
+	{
+		ofService("report_broken", "1 while the report is broken, or its fill fails.", "report"), prometheus.GaugeValue,
+		func(s service.ReportStats) float64 { return oneIf(s.Broken != "") },
+	},
+	{
+		ofService("report_filling", "1 until a new or changed report is filled.", "report"), prometheus.GaugeValue,
+		func(s service.ReportStats) float64 { return oneIf(s.Filling) },
+	},
+	{
+		ofService("report_seconds_total", "Time of the report's statements in the batches of this instance.", "report"), prometheus.CounterValue,
+		func(s service.ReportStats) float64 { return s.Took.Seconds() },
+	},
+}
+
+func oneIf(condition bool) float64 {
+	if condition {
+		return 1
+	}
+	return 0
+}

@@ -1,0 +1,221 @@
+package materialize
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/report"
+	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/matview/ivm"
+	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sqltable"
+)
+
+// Fill implements [report.Keeper].
+func (k *keeper) Fill(ctx context.Context) error {
+	return k.leased(ctx, func(ctx context.Context) error {
+		for {
+			err := k.complete(ctx)
+			if errors.Is(err, fill.ErrOvertaken) { // that lasts while an instance without reports is running
+				err = k.postpone(ctx)
+			}
+			if err == nil || !k.passes(err) || !sleep(ctx, k.LookEvery) {
+				return err
+			}
+		}
+	})
+}
+
+// postpone creates everything that the reports need, and leaves their fill to a running instance.
+func (k *keeper) postpone(ctx context.Context) error {
+	err := k.Locked(ctx, k.db, func(ctx context.Context) error {
+		if err := k.filler.Create(ctx, true); err != nil {
+			return err
+		}
+		return k.filler.Postpone(ctx, outdatedReason)
+	})
+	if err != nil {
+		return err
+	}
+	return k.settle(ctx)
+}
+
+// complete fills the reports that the database lacks or that are outdated, and settles them.
+func (k *keeper) complete(ctx context.Context) error {
+	seen, err := k.look(ctx, upkeep.Standard(k.db), k.state())
+	if err != nil {
+		return err
+	}
+	lacks, err := k.filler.Lacks(ctx, seen.stored, nil)
+	if err != nil {
+		return err
+	}
+	failures := slices.Collect(maps.Values(seen.states(k.plan).Broken))
+	if lacks || !seen.keepsAll(k.plan) || slices.ContainsFunc(failures, isOutdated) {
+		if err := k.fill(ctx); err != nil {
+			return err
+		}
+	}
+	err = k.settle(ctx)
+	if k.refused(err) && k.published(ctx) { // only the sweep is missing, and Run warns of that
+		return nil
+	}
+	return err
+}
+
+func isOutdated(f upkeep.Failure) bool { return f.Reason == outdatedReason }
+
+// refused reports whether the database refuses a statement, as it does if the user lacks a privilege.
+func (k *keeper) refused(err error) bool {
+	fault, known := k.Tables.Fault(err)
+	return known && fault.Class == driver.ClassConfiguration
+}
+
+// fill makes the database keep the reports, beside those that it keeps already. It also fills the
+// broken ones again.
+func (k *keeper) fill(ctx context.Context) error {
+	var job *fill.Job
+	err := k.Locked(ctx, k.db, func(ctx context.Context) (err error) {
+		job, err = k.claim(ctx)
+		return err
+	})
+	if job != nil && err == nil {
+		return job.Run(ctx)
+	}
+	if !k.refused(err) {
+		return err
+	}
+	// A user who may not create tables can still fill those that exist, while the batches wait.
+	if missing, failed := k.filler.Missing(ctx); failed != nil || len(missing) > 0 {
+		return errors.Join(err, failed)
+	}
+	return k.filler.Locked(ctx, false)
+}
+
+// claim returns a job for the fill. If that is not worth a job, it fills the reports itself and returns nil.
+func (k *keeper) claim(ctx context.Context) (*fill.Job, error) {
+	if err := k.filler.Vacate(ctx); err != nil {
+		return nil, err
+	}
+	online, err := k.needsJob(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if online {
+		return k.filler.Claim(ctx)
+	}
+	if err := k.filler.Create(ctx, true); err != nil {
+		return nil, err
+	}
+	return nil, k.filler.Locked(ctx, false)
+}
+
+// needsJob reports whether a table that the reports read has rows, and a job can fill them. A job
+// replaces the quoted names of tables, so no string of a SELECT may look like one.
+func (k *keeper) needsJob(ctx context.Context) (needs bool, _ error) {
+	for table := range k.plan.Reads {
+		quoted := k.Dialect.Quote(table)
+		if slices.ContainsFunc(k.Program.Reports, func(r *model.Report) bool { return inString(r.Query.SQL(), quoted) }) {
+			return false, nil
+		}
+		var some int
+		if err := upkeep.First(ctx, upkeep.Standard(k.db), "SELECT 1 FROM "+quoted+" LIMIT 1", &some); err != nil {
+			return false, err
+		}
+		needs = needs || some > 0
+	}
+	return needs, nil
+}
+
+// inString reports whether some SQL may have a quoted name within a string.
+func inString(sql, quoted string) bool {
+	if strings.ContainsAny(sql, `$\`) { // other forms of strings
+		return strings.Contains(sql, quoted)
+	}
+	for i, part := range strings.Split(sql, "'") {
+		if i%2 == 1 && strings.Contains(part, quoted) {
+			return true
+		}
+	}
+	return false
+}
+
+// published reports whether the SQL views are known to be those of the program.
+func (k *keeper) published(ctx context.Context) bool {
+	digests, err := k.state().Views(ctx)
+	return err == nil && maps.Equal(digests, report.Digests(k.views))
+}
+
+// settle gives SQL readers the reports of the program, if it has started last. If it runs alone, settle
+// also removes all others.
+func (k *keeper) settle(ctx context.Context) error {
+	if due, _, err := k.unsettled(ctx); err != nil || !due {
+		return err
+	}
+	return k.Rename(ctx, func() error {
+		return k.Locked(ctx, k.db, func(ctx context.Context) error {
+			due, alone, err := k.unsettled(ctx) // another instance may have come between
+			if err != nil || !due {
+				return err
+			}
+			if err := k.publish(ctx); err != nil || !alone {
+				return err
+			}
+			return k.prune(ctx)
+		})
+	})
+}
+
+// unsettled reports whether settle has something to do, and whether no other program is running.
+func (k *keeper) unsettled(ctx context.Context) (due, alone bool, _ error) {
+	seen, err := k.look(ctx, upkeep.Standard(k.db), k.state())
+	if err != nil || seen.stamp == k.stamp || !seen.keepsAll(k.plan) {
+		return false, false, err
+	}
+	programs, err := k.state().Programs(ctx)
+	if err != nil || len(programs) == 0 || programs[0] != k.stamp {
+		return false, false, err
+	}
+	alone = len(programs) == 1
+	return alone || !k.published(ctx), alone, nil
+}
+
+// publish makes the reports of the program those of the stored plan, and those of the SQL views.
+func (k *keeper) publish(ctx context.Context) error {
+	err := k.filler.Exclusive(ctx, func(tx *sql.Tx, stored *ivm.Plan) error {
+		if seen := (&look{stored: stored}); !seen.keepsAll(k.plan) {
+			return fill.ErrOvertaken
+		}
+		return k.filler.Host.Save(ctx, tx, k.plan.With(stored))
+	})
+	if err != nil {
+		return err
+	}
+	return k.Publish(ctx, k.db, k.views)
+}
+
+// prune makes the database keep only the reports of the program. The SQL views must be its own.
+func (k *keeper) prune(ctx context.Context) error {
+	if err := k.filler.Vacate(ctx); err != nil {
+		return err
+	}
+	err := k.filler.Exclusive(ctx, func(tx *sql.Tx, _ *ivm.Plan) error { return k.filler.Host.Save(ctx, tx, k.plan) })
+	if err != nil {
+		return err
+	}
+	if err := k.filler.Sweep(ctx); err != nil {
+		return err
+	}
+	return k.filler.Exclusive(ctx, func(tx *sql.Tx, stored *ivm.Plan) error {
+		if !k.filler.Keeps(stored) {
+			return fill.ErrOvertaken
+		}
+		return k.State(sqltable.Standard(tx)).SetStamp(ctx, k.stamp)
+	})
+}

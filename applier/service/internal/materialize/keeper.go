@@ -1,0 +1,163 @@
+package materialize
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/service/internal/report"
+	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/matview/plain"
+	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sqlviews"
+	"github.com/waltz-log/waltz/internal/viewstate"
+)
+
+// keeper keeps the reports of one instance. It implements [report.Keeper].
+type keeper struct {
+	*report.Site
+	*compiled
+	instance string          // its lease has this ID
+	stamp    string          // of its plan; it identifies the program
+	views    []sqlviews.View // for SQL readers
+
+	db      *sql.DB
+	filler  *fill.Filler
+	batches upkeep.Keeper
+	skips   skips
+
+	seen    atomic.Pointer[look]
+	failure atomic.Pointer[string] // why the last fill has failed
+	closed  sync.Once
+}
+
+// Open implements report.Query.
+func (Query) Open(ctx context.Context, s *report.Site) (report.Keeper, error) {
+	db, err := s.OpenDB()
+	if err != nil {
+		return nil, err
+	}
+	k := &keeper{Site: s, db: db, instance: rand.Text()}
+	if err := k.prepare(ctx); err != nil {
+		return nil, errors.Join(err, db.Close())
+	}
+	if err := k.start(ctx); err != nil {
+		return nil, errors.Join(err, k.Close())
+	}
+	return k, nil
+}
+
+// prepare compiles the reports, and lets the database check their SELECTs. It changes nothing.
+func (k *keeper) prepare(ctx context.Context) error {
+	schema, err := k.catalog().Schema(ctx)
+	if err != nil {
+		return err
+	}
+	k.compiled, err = compile(k.Service, k.Program, k.Dialect, schema)
+	if err != nil {
+		return err
+	}
+	for _, text := range k.warnings {
+		k.Logger.Warn(text)
+	}
+	k.stamp = upkeep.Stamp(k.plan)
+	store := upkeep.Store{
+		Dialect: k.Dialect, Prefix: viewstate.ReportsPrefix(k.Service), Fault: k.Tables.Fault, Outdated: k.state().Outdated(outdatedReason),
+	}
+	k.filler = &fill.Filler{
+		Store: store, DB: k.db, Host: host{k}, Log: k.Logger.Logger, Plan: k.plan, Tables: k.tables, HostTables: k.state().Tables(),
+	}
+	for _, v := range k.plan.Views {
+		if _, err := plain.Probe(ctx, k.db, k.selects[v.Name]); err != nil {
+			return fmt.Errorf("report %s: the database refuses its SELECT: %w", v.Name, err)
+		}
+		k.views = append(k.views, sqlviews.View{Name: v.Name, SQL: store.Select(v)})
+	}
+	return nil
+}
+
+// start takes the lease, and fills the reports if their tables are small. What has to wait for others
+// is left to Run.
+func (k *keeper) start(ctx context.Context) error {
+	if err := k.install(ctx); err != nil {
+		return err
+	}
+	for _, v := range k.views {
+		if err := k.CheckName(ctx, k.db, v.Name); err != nil {
+			return err
+		}
+	}
+	large, err := k.filler.ReadsLarge(ctx)
+	if err == nil && !large {
+		err = k.complete(ctx)
+	}
+	if err != nil && (ctx.Err() != nil || !k.passes(err)) {
+		return err
+	}
+	seen, err := k.look(ctx, upkeep.Standard(k.db), k.state())
+	if err != nil {
+		return err
+	}
+	k.seen.Store(seen)
+	if !seen.keepsAll(k.plan) {
+		k.Logger.Info("reports are filled in the background, and can't be read until then")
+	}
+	return nil
+}
+
+// install creates the tables for the state of the reports, unless they exist, and renews the lease.
+func (k *keeper) install(ctx context.Context) error {
+	found, err := k.filler.Objects(ctx)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(k.filler.HostTables, func(name string) bool { return found[name] == "" }) {
+		err := k.Locked(ctx, k.db, func(ctx context.Context) error {
+			if err := sqlviews.Briefly(ctx, k.db, k.Dialect, k.state().Create()); err != nil {
+				return err
+			}
+			return k.renew(ctx) // a program without reports may be waiting to remove the tables
+		})
+		if err != nil {
+			return fmt.Errorf("create the tables for reports: %w", err)
+		}
+	}
+	return k.renew(ctx)
+}
+
+func (k *keeper) renew(ctx context.Context) error { return k.state().Renew(ctx, k.instance, k.stamp) }
+
+func (k *keeper) state() viewstate.Reports { return k.State(sqltable.Standard(k.db)) }
+
+func (k *keeper) catalog() sqlcatalog.Catalog { return sqlcatalog.On(sqltable.Standard(k.db), k.Dialect) }
+
+// passes reports whether work has only given way to others, or has met trouble that passes.
+func (k *keeper) passes(err error) bool {
+	if errors.Is(err, fill.ErrBusy) || errors.Is(err, fill.ErrOvertaken) || errors.Is(err, sqlviews.ErrInUse) {
+		return true
+	}
+	fault, known := k.Tables.Fault(err)
+	return known && (fault.Locked || fault.Class.Transient())
+}
+
+// releaseMax limits the time for ending the lease. Otherwise it runs out by itself.
+const releaseMax = time.Second
+
+// Close implements [report.Keeper].
+func (k *keeper) Close() (err error) {
+	k.closed.Do(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), releaseMax)
+		defer cancel()
+		_ = k.state().Release(ctx, k.instance)
+		err = k.db.Close()
+	})
+	return err
+}

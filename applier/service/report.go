@@ -1,0 +1,158 @@
+package service
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/report"
+	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
+	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sqldialect"
+)
+
+// Report is a materialized view of a service's tables. R is the type of its rows. A Report keeps no rows
+// itself, so it may be used concurrently, and by several services.
+type Report[R any] struct{ report model.Report }
+
+// ReportQuery is the SELECT of a report. The function Select of package applier/service/reports returns one.
+type ReportQuery = report.Query
+
+// ReportStats says how a report is doing, as an instance has seen it in the last second.
+type ReportStats = report.Stats
+
+// ErrReportUnavailable is in the error of a read of a report that is being filled, or is broken. The
+// error says which, and its code is [CodeUnavailable].
+var ErrReportUnavailable = report.ErrUnavailable
+
+// NewReport declares a report: a SELECT over the tables of the service, whose result changes in the same
+// SQL transaction as they do. Pass its [Report.Event] to Open. SQL readers find it as a view with its name.
+//
+// R is a struct with a field for each column that you read, with the types and tags of a table's row.
+// docs/services/reports.md has the rules.
+func NewReport[R any](name string, query ReportQuery) *Report[R] {
+	return &Report[R]{report: model.Report{Name: name, Query: query, RowType: reflect.TypeFor[R]()}}
+}
+
+// Index adds an index on some columns of the report, for its readers. Call it before Open. It returns r.
+func (r *Report[R]) Index(columns ...string) *Report[R] {
+	r.report.Indexes = append(r.report.Indexes, columns)
+	return r
+}
+
+// Event returns the declaration for [Open] and [NewSandbox]. A report may read those that come before it.
+func (r *Report[R]) Event() Event { return Event{kind: model.Declaration{Report: &r.report}} }
+
+// Get returns rows of the report, with the effects of everything that was committed before the call.
+// clauses follow the FROM of a query, such as "WHERE plan = $1 ORDER BY month LIMIT 12", and may be "".
+// They are SQL as in [Service.Read], so pass values in args. Only ORDER BY gives the rows an order.
+//
+// Get takes no locks, and waits at most for [Options.RequestMax]. If the tables lack dead letters, it
+// returns the rows together with a *txcontext.IncompleteError.
+func (r *Report[R]) Get(ctx context.Context, s *Service, clauses string, args ...any) ([]R, error) {
+	if err := r.declaredIn(s.program); err != nil {
+		return nil, err
+	}
+	if t := s.program.FollowedBy(&r.report); t != nil {
+		if err := s.decider.refuseInDecision(ctx, t); err != nil {
+			return nil, err
+		}
+	}
+	s.decider.noteQuery(ctx)
+	ctx, cancel := context.WithTimeout(ctx, s.requestMax)
+	defer cancel()
+	rows := []R{}
+	incomplete, err := s.decider.readAll(ctx, func(ctx context.Context, v model.View) error {
+		source, err := s.tables.reports.keeper.Source(ctx, v, &r.report)
+		if err != nil {
+			return err
+		}
+		return s.tables.reports.readers[&r.report].Read(ctx, v, source, clauses, args, reflect.ValueOf(&rows).Elem())
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read report %s: %w", r.report.Name, err)
+	}
+	if len(incomplete) > 0 {
+		return rows, incomplete[0]
+	}
+	return rows, nil
+}
+
+// Verify lets the database run the SELECT of the report, and returns an error with some of the rows that
+// differ. It reads all rows that the SELECT reads, and keeps no batch waiting.
+func (r *Report[R]) Verify(ctx context.Context, s *Service) error {
+	if err := r.declaredIn(s.program); err != nil {
+		return err
+	}
+	err := s.CatchUp(ctx)
+	if err == nil {
+		err = s.tables.reports.keeper.Verify(ctx, &r.report)
+	}
+	if err != nil {
+		return fmt.Errorf("verify report %s: %w", r.report.Name, err)
+	}
+	return nil
+}
+
+func (r *Report[R]) declaredIn(p *model.Program) error {
+	if !slices.Contains(p.Reports, &r.report) {
+		return fmt.Errorf("the service does not have the report %s: pass its Event to Open or NewSandbox", r.report.Name)
+	}
+	return nil
+}
+
+// In is like [Report.Get], for a sandbox. It checks the SELECT as Open does, and runs it on a copy of
+// the rows in SQLite's memory, at the time [Sandbox.Now]. So the test must import package applier/sqlite.
+func (r *Report[R]) In(b *Sandbox, clauses string, args ...any) ([]R, error) {
+	if b.err != nil {
+		return nil, b.err
+	}
+	program := b.decider.program
+	if err := r.declaredIn(program); err != nil {
+		return nil, err
+	}
+	source, err := r.report.Query.(report.Query).Plain(program, &r.report, b.Now)
+	if err != nil {
+		return nil, err
+	}
+	rows := []R{}
+	ctx := context.Background()
+	err = inMemory(ctx, program, b.state.rows, func(v model.View) error {
+		return report.NewReader(&r.report, v.Dialect).Read(ctx, v, source, clauses, args, reflect.ValueOf(&rows).Elem())
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read report %s: %w", r.report.Name, err)
+	}
+	return rows, nil
+}
+
+// inMemory calls read with a database in SQLite's memory that has the tables of a program, with some rows.
+func inMemory(ctx context.Context, p *model.Program, rows map[model.RowID]rowtype.Row, read func(model.View) error) error {
+	db, err := sql.Open("sqlite", ":memory:?_time_format=sqlite")
+	if err != nil {
+		return errors.New(`a sandbox computes reports with SQLite: add import _ "github.com/waltz-log/waltz/applier/sqlite" to the test`)
+	}
+	defer db.Close()
+	db.SetMaxOpenConns(1) // each connection would have its own database
+	v := model.View{SQL: Standard(db), Dialect: sqldialect.SQLite}
+	for _, t := range p.Tables {
+		var cells [][]schema.Value
+		for id, row := range rows {
+			if id.Of.Table == t && row != rowtype.Missing {
+				cells = append(cells, t.Rows.Cells(nil, id.Key, row))
+			}
+		}
+		table := t.In(v.Dialect)
+		if err := v.SQL.Exec(ctx, table.Create()); err != nil {
+			return err
+		}
+		if err := table.Insert(ctx, v.Conn(), cells); err != nil {
+			return err
+		}
+	}
+	return read(v)
+}

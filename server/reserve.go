@@ -24,7 +24,8 @@ func (s *service) Reserve(r *clientpb.ReserveRequest, stream grpc.ServerStreamin
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
 	defer context.AfterFunc(s.streams.Running(), cancel)()
-	err = p.Reserve(ctx, txn.Contender(r.GetContender()), locks, func(g partition.Grant) error {
+	_, connection := clientOf(ctx)
+	err = p.Reserve(ctx, connection, txn.Contender(r.GetContender()), locks, func(g partition.Grant) error {
 		return stream.Send(&clientpb.ReserveResponse{LastId: int64(g.Last), Contended: g.Contended})
 	})
 	if ctx.Err() != nil && stream.Context().Err() == nil {

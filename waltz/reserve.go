@@ -35,7 +35,8 @@ func (r *Reservation) Release() { r.release() }
 //
 // Call [Reservation.Release] when the contender's transactions are answered. A reservation also ends
 // after one second, with its connection or store session, and when a transaction of its contender
-// waits for another one. So it does not replace a transaction's locks.
+// waits for another one. So it does not replace a transaction's locks. If it ends because that second
+// is over, the client's reservations in the partition have no effect for the next ten seconds.
 //
 // ctx limits only the wait. With an older server, the error wraps [errors.ErrUnsupported].
 func (c *Client) Reserve(ctx context.Context, p Partition, by Contender, locks ...Lock) (*Reservation, error) {

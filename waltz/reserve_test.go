@@ -38,13 +38,13 @@ func TestAReservationHoldsOtherContenders(t *testing.T) {
 	})
 }
 
-func TestAReservationEndsByItself(t *testing.T) {
+func TestAReservationEndsWithItsClientOrInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := waltztest.New(t, 1)
-		hanging := log.Client()
+		dying := log.Client()
 		c := log.Client()
 		began := time.Now()
-		_, err := hanging.Reserve(t.Context(), 0, 1)
+		_, err := dying.Reserve(t.Context(), 0, 1)
 		require.NoError(t, err)
 
 		impatient, cancel := context.WithTimeout(t.Context(), time.Millisecond)
@@ -52,15 +52,14 @@ func TestAReservationEndsByItself(t *testing.T) {
 		_, err = c.Reserve(impatient, 0, 2)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 
-		r, err := c.Reserve(t.Context(), 0, 2)
+		require.NoError(t, dying.Close())
+		_, err = c.Reserve(t.Context(), 0, 2)
 		require.NoError(t, err)
-		require.True(t, r.Contended)
-		require.Equal(t, time.Second, time.Since(began))
+		require.Equal(t, time.Millisecond, time.Since(began))
 
-		require.NoError(t, c.Close())
-		_, err = hanging.Reserve(t.Context(), 0, 1)
-		require.NoError(t, err)
-		require.Equal(t, time.Second, time.Since(began), "it has ended with its client")
+		began = time.Now()
+		log.Append(0, waltz.Transaction{Locks: []waltz.Lock{waltz.LockName("seat").ID(1).Append()}, Contender: 3})
+		require.Equal(t, time.Second, time.Since(began))
 	})
 }
 

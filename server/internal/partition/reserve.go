@@ -2,8 +2,6 @@ package partition
 
 import (
 	"context"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/rpc/wire"
@@ -11,12 +9,8 @@ import (
 	"github.com/waltz-log/waltz/server/internal/reservations"
 )
 
-const (
-	// reservedMax is how long a reservation lasts. A client that hangs holds up others for no longer.
-	reservedMax = time.Second
-	// reservationsMax limits the reservations of a partition, granted or not (I9).
-	reservationsMax = 256
-)
+// reservedMax is how long a reservation lasts. A client that hangs holds up others for no longer.
+const reservedMax = time.Second
 
 // Grant says that a reservation has begun.
 type Grant struct {
@@ -26,14 +20,16 @@ type Grant struct {
 
 // Reserve reserves locks for a contender, or the whole partition if there are none. It calls granted
 // when the reservation begins, and returns when it has ended: with ctx, with the session, or after
-// reservedMax. Errors are *wire.Error, or those of ctx and granted.
-func (p *Partition) Reserve(ctx context.Context, by txn.Contender, locks []txn.Lock, granted func(Grant) error) error {
+// reservedMax. In the last case the connection is suspended: for a while, its reservations end as
+// soon as they are requested. Errors are *wire.Error, or those of ctx and granted.
+func (p *Partition) Reserve(ctx context.Context, connection string, by txn.Contender, locks []txn.Lock, granted func(Grant) error) error {
 	if p.session.Load() == nil {
 		return p.notOpen()
 	}
-	r := &reserveCall{by: by, locks: locks, granted: make(chan Grant, 1), ended: make(chan struct{})}
+	r := newReserveCall(connection, by, locks)
 	if !p.reserving.add(r) {
-		return wire.Refuse(wire.Unavailable, "partition %d has %d reservations already: ask again later", p.o.Partition, reservationsMax)
+		return wire.Refuse(wire.Unavailable, "partition %d has too many reservations (at most %d, and %d of one connection): ask again later",
+			p.o.Partition, reservationsMax, reservationsPerConnectionMax)
 	}
 	signal(p.wake)
 	defer signal(p.wake)
@@ -43,6 +39,8 @@ func (p *Partition) Reserve(ctx context.Context, by txn.Contender, locks []txn.L
 		if err := granted(g); err != nil {
 			return err
 		}
+	case <-r.suspended:
+		return granted(Grant{Last: txn.None})
 	case <-r.ended:
 		return wire.Refuse(wire.Unavailable, "partition %d has dropped its reservations: ask again", p.o.Partition)
 	case <-p.closing:
@@ -54,69 +52,23 @@ func (p *Partition) Reserve(ctx context.Context, by txn.Contender, locks []txn.L
 	defer over.Stop()
 	select {
 	case <-over.C:
+		p.reserving.suspend(connection)
+		p.o.Logger.Warn("a client has not released its reservation in time, and gets none for a while: it hangs, or one of its decisions is slow",
+			"partition", p.o.Partition, "connection", connection, "limit", reservedMax, "suspended_for", suspension)
+	case <-r.suspended:
 	case <-r.ended:
 	case <-ctx.Done():
 	}
 	return nil
 }
 
-// reserveCall is one call of [Partition.Reserve].
-type reserveCall struct {
-	by      txn.Contender
-	locks   []txn.Lock
-	granted chan Grant
-	ended   chan struct{} // closed if the owner drops it
-
-	queued *reservations.Reservation // only the owner uses it
-}
-
-// reserving passes the calls of [Partition.Reserve] to the owner.
-type reserving struct {
-	changed atomic.Bool // added or removed is not empty
-
-	mu             sync.Mutex
-	count          int // requests that the owner has not removed
-	added, removed []*reserveCall
-}
-
-func (m *reserving) add(r *reserveCall) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.count == reservationsMax {
-		return false
-	}
-	m.count++
-	m.added = append(m.added, r)
-	m.changed.Store(true)
-	return true
-}
-
-func (m *reserving) remove(r *reserveCall) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.removed = append(m.removed, r)
-	m.changed.Store(true)
-}
-
-func (m *reserving) take() (added, removed []*reserveCall) {
-	if !m.changed.Load() {
-		return nil, nil
-	}
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	added = m.added
-	removed = m.removed
-	m.added = nil
-	m.removed = nil
-	m.count -= len(removed)
-	m.changed.Store(false)
-	return added, removed
-}
-
 // advanceReservations ends and grants reservations, and sequences the attempts that have waited.
 func (o *owner) advanceReservations() {
 	added, removed := o.p.reserving.take()
 	for _, r := range added {
+		if r.isSuspended() {
+			continue
+		}
 		grant := func(contended bool) { r.granted <- Grant{Last: o.seq.Next() - 1, Contended: contended} }
 		r.queued = reservations.New(r.by, r.locks, grant, func() { close(r.ended) })
 		o.reserved.Add(r.queued)

@@ -1,7 +1,10 @@
 package partition
 
 import (
+	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -21,7 +24,7 @@ func TestReservationsEndWithTheSession(t *testing.T) {
 			granted := make(chan Grant, 1)
 			ended := make(chan error)
 			go func() {
-				ended <- b.Reserve(t.Context(), 1, nil, func(g Grant) error {
+				ended <- b.Reserve(t.Context(), "client", 1, nil, func(g Grant) error {
 					granted <- g
 					return nil
 				})
@@ -38,4 +41,52 @@ func TestReservationsEndWithTheSession(t *testing.T) {
 			require.Len(t, b.records(), 1)
 		})
 	}
+}
+
+// reserve asks for the whole partition, until ctx ends. The channel is closed by the grant.
+func (b *bundle) reserve(ctx context.Context, connection string) <-chan struct{} {
+	granted := make(chan struct{})
+	go func() {
+		_ = b.Reserve(ctx, connection, 1, nil, func(Grant) error {
+			close(granted)
+			return nil
+		})
+	}()
+	synctest.Wait()
+	return granted
+}
+
+// held reports whether the attempt of another contender has to wait.
+func (b *bundle) held(request uint64) bool {
+	a := b.attempt(request, txn.None, lock(txn.LockAppend, 5))
+	a.Contender = 2
+	n := b.send(a)
+	synctest.Wait()
+	return !b.answer(n).given
+}
+
+// A client asks for as many reservations as it may, and never releases one.
+func TestAClientThatHangsHoldsUpOthersOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := start(t, nil).ready()
+		defer b.done()
+		began := time.Now()
+		for range reservationsPerConnectionMax {
+			b.reserve(t.Context(), "hanging")
+		}
+		reason, _ := wire.ReasonOf(b.Reserve(t.Context(), "hanging", 1, nil, func(Grant) error { return nil }))
+		require.Equal(t, wire.Unavailable, reason)
+
+		sound, release := context.WithCancel(t.Context())
+		<-b.reserve(sound, "sound")
+		require.Equal(t, reservedMax, time.Since(began))
+		require.True(t, b.held(1))
+		release()
+
+		<-b.reserve(t.Context(), "hanging")
+		require.False(t, b.held(2), "the connection is suspended")
+		<-time.After(suspension)
+		<-b.reserve(t.Context(), "hanging")
+		require.True(t, b.held(3), "the suspension is over")
+	})
 }

@@ -7,12 +7,14 @@
 // Nothing here is needed for safety. To the sequencer, a held attempt is one that the network has
 // delayed, and it checks the locks of every attempt.
 //
-// Requests and held attempts wait in one queue:
+// The rules:
 //
-//   - A request is granted when it overlaps no granted reservation, and nothing before it in the queue.
-//   - An attempt continues when no granted reservation excludes it.
+//   - An attempt continues as soon as no granted reservation excludes it, before any request.
+//   - A request is granted when it overlaps no granted reservation, and no earlier request.
+//   - An attempt is overdue if a reservation that excludes it was granted after its arrival. Until it
+//     has continued, nothing more is granted.
 //
-// So an entry waits only for earlier ones, and for reservations that were granted when it arrived.
+// So an attempt waits for at most two reservations in a row, however many are requested.
 // A contender whose attempt is held loses its own reservations. So no two wait for each other.
 //
 // The package has no clock and no goroutine. The caller limits the number of reservations, and

@@ -45,15 +45,6 @@ func (s *lockSet) addAll(other *lockSet) {
 	}
 }
 
-// addMarks adds those of some locks that make others conflict.
-func (s *lockSet) addMarks(locks []txn.Lock) {
-	for _, l := range locks {
-		if l.Mode.Marks() {
-			s.add(l.Hash, marked)
-		}
-	}
-}
-
 func (s *lockSet) empty() bool { return !s.whole && len(s.uses) == 0 }
 
 // overlaps reports whether a transaction with one set can make one with the other set conflict.

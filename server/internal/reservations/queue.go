@@ -26,6 +26,14 @@ func New(by txn.Contender, locks []txn.Lock, grant func(contended bool), end fun
 	return r
 }
 
+func (r *Reservation) excludes(by txn.Contender, locks []txn.Lock) bool {
+	return r.by != by && r.locks.excludes(locks)
+}
+
+func (r *Reservation) isRival(other *Reservation) bool {
+	return r.by != other.by && r.locks.overlaps(&other.locks)
+}
+
 // Attempt is an attempt that is held.
 type Attempt struct {
 	By    txn.Contender
@@ -34,20 +42,17 @@ type Attempt struct {
 	// Continue hands the attempt to the sequencer, and Refuse answers it instead. The queue calls one
 	// of them, once.
 	Continue, Refuse func()
-}
 
-// entry is a place in the queue. One of its fields is nil.
-type entry struct {
-	request *Reservation
-	attempt *Attempt
+	overdue bool // a reservation that excludes it was granted after it had arrived
 }
 
 // Queue has the reservations of one partition, and the attempts that wait for them. It is not safe
 // for concurrent use, and the functions that it calls must not call it.
 type Queue struct {
 	granted  []*Reservation
-	waiting  []entry
-	bytes    int // of the held attempts
+	requests []*Reservation // in the order of their arrival
+	held     []*Attempt     // in the order of their arrival
+	bytes    int            // of the held attempts
 	bytesMax int
 	changed  bool // something may continue
 }
@@ -57,14 +62,14 @@ func NewQueue(bytesMax int) *Queue { return &Queue{bytesMax: bytesMax} }
 
 // Add queues a request. [Queue.Advance] grants it.
 func (q *Queue) Add(r *Reservation) {
-	q.waiting = append(q.waiting, entry{request: r})
+	q.requests = append(q.requests, r)
 	q.changed = true
 }
 
 // Remove ends a reservation or withdraws its request, if the queue still has it.
 func (q *Queue) Remove(r *Reservation) {
 	q.granted = slices.DeleteFunc(q.granted, func(other *Reservation) bool { return other == r })
-	q.waiting = slices.DeleteFunc(q.waiting, func(e entry) bool { return e.request == r })
+	q.requests = slices.DeleteFunc(q.requests, func(other *Reservation) bool { return other == r })
 	q.changed = true
 }
 
@@ -74,7 +79,7 @@ func (q *Queue) Excludes(by txn.Contender, locks []txn.Lock) bool {
 		return false
 	}
 	for _, r := range q.granted {
-		if r.by != by && r.locks.excludes(locks) {
+		if r.excludes(by, locks) {
 			return true
 		}
 	}
@@ -87,7 +92,7 @@ func (q *Queue) Hold(a *Attempt) bool {
 		return false
 	}
 	q.bytes += a.Bytes
-	q.waiting = append(q.waiting, entry{attempt: a})
+	q.held = append(q.held, a)
 	q.granted = slices.DeleteFunc(q.granted, func(r *Reservation) bool {
 		if r.by != a.By {
 			return false
@@ -99,41 +104,42 @@ func (q *Queue) Hold(a *Attempt) bool {
 	return true
 }
 
-// Advance lets attempts continue and grants requests, in the order of the queue.
+// Advance lets attempts continue, and then grants requests.
 func (q *Queue) Advance() {
 	if !q.changed {
 		return
 	}
 	q.changed = false
+	q.held = slices.DeleteFunc(q.held, q.tryContinue)
+	if len(q.requests) == 0 || slices.ContainsFunc(q.held, func(a *Attempt) bool { return a.overdue }) {
+		return
+	}
 	var ahead lockSet // of all that a request must wait for
 	for _, r := range q.granted {
 		ahead.addAll(&r.locks)
 	}
-	q.waiting = slices.DeleteFunc(q.waiting, func(e entry) bool {
-		if e.request != nil {
-			return q.tryGrant(e.request, &ahead)
+	q.requests = slices.DeleteFunc(q.requests, func(r *Reservation) bool {
+		free := !ahead.overlaps(&r.locks)
+		ahead.addAll(&r.locks)
+		if free {
+			q.grant(r)
+		} else if !r.contended {
+			r.contended = slices.ContainsFunc(q.granted, r.isRival)
 		}
-		return q.tryContinue(e.attempt, &ahead)
+		return free
 	})
 }
 
-func (q *Queue) tryGrant(r *Reservation, ahead *lockSet) bool {
-	waits := ahead.overlaps(&r.locks)
-	ahead.addAll(&r.locks)
-	if waits {
-		r.contended = r.contended || slices.ContainsFunc(q.granted, func(other *Reservation) bool {
-			return other.by != r.by && other.locks.overlaps(&r.locks)
-		})
-		return false
+func (q *Queue) grant(r *Reservation) {
+	for _, a := range q.held {
+		a.overdue = a.overdue || r.excludes(a.By, a.Locks)
 	}
 	q.granted = append(q.granted, r)
 	r.grant(r.contended)
-	return true
 }
 
-func (q *Queue) tryContinue(a *Attempt, ahead *lockSet) bool {
+func (q *Queue) tryContinue(a *Attempt) bool {
 	if q.Excludes(a.By, a.Locks) {
-		ahead.addMarks(a.Locks)
 		return false
 	}
 	q.bytes -= a.Bytes
@@ -143,15 +149,11 @@ func (q *Queue) tryContinue(a *Attempt, ahead *lockSet) bool {
 
 // Clear ends all reservations and requests, and refuses the held attempts.
 func (q *Queue) Clear() {
-	for _, r := range q.granted {
+	for _, r := range slices.Concat(q.granted, q.requests) {
 		r.end()
 	}
-	for _, e := range q.waiting {
-		if e.request != nil {
-			e.request.end()
-		} else {
-			e.attempt.Refuse()
-		}
+	for _, a := range q.held {
+		a.Refuse()
 	}
 	*q = Queue{bytesMax: q.bytesMax}
 }

@@ -62,22 +62,42 @@ func TestOnlyRivalsAreHeld(t *testing.T) {
 	s.want(t, "take 3", "take 4")
 }
 
-func TestNobodyOvertakes(t *testing.T) {
+func TestNoRequestOvertakesAnother(t *testing.T) {
+	s := newScript()
+	first := s.reserve(1, read(1))
+	s.want(t, "grant 1 false")
+	whole := s.reserve(4)
+	s.reserve(5, read(9))
+	s.want(t)
+	s.Remove(first)
+	s.want(t, "grant 4 true")
+	s.Remove(whole)
+	s.want(t, "grant 5 true")
+}
+
+func TestAnAttemptPassesTheRequests(t *testing.T) {
+	s := newScript()
+	first := s.reserve(1)
+	s.reserve(1)
+	s.want(t, "grant 1 false")
+	s.send(2, write(1))
+	s.Remove(first)
+	s.want(t, "take 2", "grant 1 false")
+}
+
+// Reservations of two locks take turns, so that one of them is always granted.
+func TestAnAttemptWaitsForTwoReservationsAtMost(t *testing.T) {
 	s := newScript()
 	first := s.reserve(1, read(1))
 	s.want(t, "grant 1 false")
 	s.send(2, write(1), write(2))
 	second := s.reserve(3, read(2))
-	whole := s.reserve(4)
-	s.reserve(5, read(9))
-	s.want(t)
+	s.want(t, "grant 3 false")
 	s.Remove(first)
-	s.want(t, "take 2", "grant 3 false")
+	s.reserve(4, read(1))
+	s.want(t)
 	s.Remove(second)
-	s.want(t, "grant 4 true")
-	s.send(6, appended(7))
-	s.Remove(whole)
-	s.want(t, "grant 5 true", "take 6")
+	s.want(t, "take 2", "grant 4 false")
 }
 
 func TestContendersNeverWaitForEachOther(t *testing.T) {
@@ -90,7 +110,7 @@ func TestContendersNeverWaitForEachOther(t *testing.T) {
 	s.want(t, "end 1", "take 2")
 	s.reserve(3)
 	s.Clear()
-	s.want(t, "end 2", "refuse 1", "end 3")
+	s.want(t, "end 2", "end 3", "refuse 1")
 }
 
 // While a reservation lasts, no attempt of a rival marks what it checks. When all are removed,

@@ -1,6 +1,7 @@
 package waltz
 
 import (
+	"errors"
 	"strings"
 	"sync"
 	"sync/atomic"

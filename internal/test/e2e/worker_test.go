@@ -27,7 +27,9 @@ type job struct {
 	Name       string // name of this process, unique in its test
 	Log        string // address of the log
 	Record     string // file that its recording is appended to
-	View       string // SQLite file, for workers that have one
+	View       string // SQLite file or address of a database, for workers that have one
+	Listen     string // address at which it serves HTTP
+	MemoryMax  int    // of its service
 	Seed       uint64
 	Goroutines int          // number of goroutines that call concurrently
 	Calls      int          // number of calls after which the worker ends; 0 if it never ends by itself
@@ -54,6 +56,7 @@ func work(text string) error {
 		"view":   viewWorker,
 		"move":   moveWorker,
 		"key":    keyWorker,
+		"hotel":  hotelWorker,
 	}
 	run := kinds[j.Kind]
 	if run == nil {

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"reflect"
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -111,6 +113,26 @@ func (d *Decision) checkLaterReads() error {
 	for _, r := range d.reads[d.put.Reads:] {
 		if slices.ContainsFunc(d.put.Entities, func(c model.Change) bool { return c.Lock == r.Lock }) {
 			return fmt.Errorf("the decision reads %s after PutOnce has changed it, and only tables show their new values: put what the answer needs of it into the transaction", &r.Use)
+		}
+	}
+	return nil
+}
+
+// checkOneMoment repeats a decision that only answers, if its reads may be of different moments. SQL
+// beside its source may be ahead of that, and no append lets the log check the locks. So it looks for
+// them in the log itself.
+func (d *Decision) checkOneMoment() error {
+	uncached := func(r model.Read) bool { return r.Of.Table == nil && !d.by.cacheable(r.Of) }
+	beside := d.queried || d.by.memory != nil && len(d.reads) > 1 && slices.ContainsFunc(d.reads, uncached)
+	if !beside || len(d.reads) == 0 {
+		return nil
+	}
+	for c, err := range d.by.log.Read(d.ctx, d.partition, d.source.position()+1, math.MaxInt64) {
+		if err != nil {
+			return fmt.Errorf("check that the answer is of one moment: %w", err)
+		}
+		if slices.ContainsFunc(d.reads, func(r model.Read) bool { return c.Took(r.Lock) }) {
+			return txcontext.Again(func(ctx context.Context) error { return d.by.sources.WaitFor(ctx, d.partition, c.ID) })
 		}
 	}
 	return nil

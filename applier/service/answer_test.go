@@ -1,6 +1,7 @@
 package service_test
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 	"net/http/httptest"
@@ -208,6 +209,27 @@ func TestAnswersAreOfOneMoment(t *testing.T) {
 		})
 	}
 	all.Wait()
+}
+
+// The query is protected by the lock of a row, but no append lets the log check that.
+func TestAnswerWithAQueryIsOfOneMoment(t *testing.T) {
+	t.Parallel()
+	at := onSQLite(t, 1)
+	s := at.start(bank...)
+	s.put(funded{"a", 1})
+	executions := 0
+	both, _, err := service.Do(t.Context(), s.Service, service.Request{}, func(d *service.Decision) (both [2]int32, _ error) {
+		both[0] = rowOf(d, wallets, "a").Balance
+		if executions++; executions <= 2 { // the first one is repeated anyway, because the log has grown
+			at.raw(0, "funded", `{"Wallet":"a","Amount":1}`, waltz.LockName("wallets").Text("a"))
+		}
+		err := s.Read(d.Context(), func(ctx context.Context, v service.View) error {
+			return v.QueryRow(ctx, `SELECT balance FROM wallets`).Scan(&both[1])
+		})
+		return both, cmp.Or(err, service.Unchanged())
+	})
+	require.NoError(t, err)
+	require.Equal(t, [2]int32{3, 3}, both)
 }
 
 func TestSandboxHasARequest(t *testing.T) {

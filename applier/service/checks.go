@@ -1,6 +1,7 @@
 package service
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -38,7 +39,15 @@ func (d *Decision) checkPut() error {
 
 // checkDecline returns the error with which a decision ends that has returned err.
 func (d *Decision) checkDecline(err error) error {
-	if d.err != nil || !d.readsEntity() || !declines(err) {
+	if d.err != nil || !declines(err) {
+		return err
+	}
+	if errors.Is(err, errUnchanged) {
+		if again := d.checkOneMoment(); again != nil {
+			return again
+		}
+	}
+	if !d.readsEntity() {
 		return err
 	}
 	if refused := d.checkEntities(); refused != nil {

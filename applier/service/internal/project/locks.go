@@ -69,12 +69,12 @@ func (d *Decoder) checkRow(t *model.Transaction, u *model.Use, own bool) error {
 		return misplaced(c, u, p)
 	case t.Failed != nil:
 	case p != c.Partition:
-		t.Failed = unlocked("it is in another partition than a row that it changes", "it changes %s, which belongs to partition %d: append it there, or place the table with PartitionBy as its writer does", u, p)
+		t.Failed = unlocked("it is in another partition than a row that it changes", "it changes %s, which belongs to partition %d: append it there, or place the table with PartitionBy as its writer does; if no decision reads the table, declare the kind with Follow", u, p)
 	case c.Took(u.Lock), t.Kind.Unlocked:
 	case own && d.changedOthers(t):
 		return renamedLock(c, u)
 	case !own:
-		t.Failed = unlocked(lacksLock, "it changes %s without its lock: its writer must take the lock %s with that key; if no decision depends on the row, declare the kind with AcceptUnlocked", u, u.Of.LockName)
+		t.Failed = unlocked(lacksLock, "it changes %s without its lock: its writer must take the lock %s with that key; if no decision reads the table, declare the kind with Follow; for imported history, with AcceptUnlocked", u, u.Of.LockName)
 	case d.Signature.Exact(c) && c.Took(model.Marker(u.Of.LockName)): // otherwise its version did not change this row
 		t.Failed = unlocked(lacksLock, "it changes %s without its lock: the function of its kind has named other rows before the append; if it was changed, raise Options.Version", u)
 	}

@@ -205,11 +205,11 @@ func (e loadError) Unwrap() error { return e.error }
 
 // lastChange returns the last transaction that may have changed one of some entities.
 func (p *partition[S]) lastChange(all []entity) waltz.ID {
-	p.mu.RLock()
-	defer p.mu.RUnlock()
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	last := p.recent.floor
 	for _, e := range all {
-		if c := p.recent.last[e]; c != nil {
+		if c := p.recent.lastOf(e); c != nil {
 			last = max(last, c.at)
 		}
 	}

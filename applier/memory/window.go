@@ -3,14 +3,15 @@ package memory
 import "github.com/waltz-log/waltz/waltz"
 
 // window remembers the last transactions of a partition. With them, a value from tables that are behind
-// can be brought up to date.
+// can be brought up to date. Only loads look for an entity's changes, so these are indexed on demand.
 type window struct {
 	size     int // number of transactions to remember
 	bytesMax int // for their data
 	bytes    int
 	floor    waltz.ID            // every transaction above it is remembered
 	past     []past              // in ascending order
-	last     map[entity]*changed // the last change of each entity
+	indexed  int                 // how many of them last knows
+	last     map[entity]*changed // the last change of each entity; see lastOf
 	used     map[string]waltz.ID // business keys
 }
 
@@ -42,11 +43,6 @@ func (w *window) add(t past) {
 		w.past = append(make([]past, 0, min(2*len(w.past)+64, w.size+w.size/4)), w.past...)
 	}
 	w.past = append(w.past, t)
-	for i := range t.changes {
-		c := &t.changes[i]
-		c.before = w.last[c.entity]
-		w.last[c.entity] = c
-	}
 	if t.key != "" {
 		w.used[t.key] = t.id
 	}
@@ -63,6 +59,10 @@ func (w *window) forget() {
 	if t.key != "" && w.used[t.key] == t.id {
 		delete(w.used, t.key)
 	}
+	if w.indexed == 0 {
+		return
+	}
+	w.indexed--
 	for i := range t.changes {
 		c := &t.changes[i]
 		if w.last[c.entity] == c {
@@ -72,11 +72,24 @@ func (w *window) forget() {
 	}
 }
 
+// lastOf returns the last change of an entity, or nil. It changes the window.
+func (w *window) lastOf(e entity) *changed {
+	for _, t := range w.past[w.indexed:] {
+		for i := range t.changes {
+			c := &t.changes[i]
+			c.before = w.last[c.entity]
+			w.last[c.entity] = c
+		}
+	}
+	w.indexed = len(w.past)
+	return w.last[e]
+}
+
 // since brings a value from the tables' mark up to the position of the window. It also returns the last
 // transaction that may have changed the value. If the new value can't be computed, it returns false,
 // and the transaction that the tables must have. mark must not be below the floor.
 func (w *window) since(mark waltz.ID, e entity, value any) (_ any, at waltz.ID, ok bool) {
-	last := w.last[e]
+	last := w.lastOf(e)
 	if last == nil {
 		return value, w.floor, true
 	}

@@ -38,6 +38,28 @@ func TestAReservationHoldsOtherContenders(t *testing.T) {
 	})
 }
 
+// Neither a reservation nor the wait for one exempts a transaction from the check of its locks.
+func TestLocksAreCheckedInSpiteOfAReservation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := waltztest.New(t, 1)
+		c := log.Client()
+		locks := []waltz.Lock{waltz.LockName("seat").ID(1).Write()}
+		r, err := c.Reserve(t.Context(), 0, 1, locks...)
+		require.NoError(t, err)
+		held, err := c.Start(0, waltz.Transaction{Locks: locks, Contender: 2})
+		require.NoError(t, err)
+		synctest.Wait()
+		log.Append(0, waltz.Transaction{Locks: locks})
+
+		var conflict *waltz.LockConflictError
+		_, err = c.Append(t.Context(), 0, waltz.Transaction{Locks: locks, Contender: 1})
+		require.ErrorAs(t, err, &conflict)
+		r.Release()
+		_, err = held.Wait(t.Context())
+		require.ErrorAs(t, err, &conflict)
+	})
+}
+
 func TestAReservationEndsWithItsClientOrInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := waltztest.New(t, 1)

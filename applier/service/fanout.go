@@ -138,4 +138,4 @@ func (t *task) recordRows(ctx context.Context, of records.FanOut, members []inde
 	return t.RecordDue(ctx, t.partition, records.Due{Row: members[fanOutPage].Key, FanOut: &next})
 }
 
-var errOriginLost = errors.New("a restore has lost the transaction that has caused this fan-out: discard the task")
+var errOriginLost = errors.New("a restore has lost the transaction that has caused this fan-out, and this row gets no outcome even if that is committed again: decide on the row yourself, and discard the task")

@@ -122,6 +122,11 @@ func TestALongListIsOneLock(t *testing.T) {
 // The memory has only the start of a long group. The tables may be ahead when the rest is read.
 func TestALongListIsOfOneMoment(t *testing.T) {
 	t.Parallel()
+	t.Run("own writer", func(t *testing.T) { testLongListOfOneMoment(t, false) })
+	t.Run("foreign writer", func(t *testing.T) { testLongListOfOneMoment(t, true) })
+}
+
+func testLongListOfOneMoment(t *testing.T, foreign bool) {
 	var during atomic.Pointer[func()] // is called when a list next looks at a row
 	numbers := service.NewTable[int, wallet]("numbers")
 	all := service.NewKeyGroup(numbers, "all", func(int) bool {
@@ -131,7 +136,8 @@ func TestALongListIsOfOneMoment(t *testing.T) {
 		return true
 	})
 	type edited struct{ Put, Delete []int }
-	r := onSQLite(t, 1).start(service.Apply("edited", func(w *service.Writes, e edited) {
+	s := onSQLite(t, 1)
+	r := s.start(service.Apply("edited", func(w *service.Writes, e edited) {
 		for _, n := range e.Put {
 			numbers.Put(w, n, wallet{})
 		}
@@ -141,7 +147,14 @@ func TestALongListIsOfOneMoment(t *testing.T) {
 	}, numbers))
 	r.put(edited{Put: rand.Perm(100)})
 
-	overtake := sync.OnceFunc(func() { r.put(edited{Delete: []int{99}}) })
+	overtake := sync.OnceFunc(func() {
+		if foreign { // the memory then drops the start of the group
+			s.raw(0, "edited", `{"Delete":[99]}`, waltz.LockName("numbers").Int(99), waltz.LockName("numbers.all").Text("true"))
+			r.put()
+		} else {
+			r.put(edited{Delete: []int{99}})
+		}
+	})
 	var lengths []int
 	require.NoError(t, r.do(func(d *service.Decision) error {
 		during.Store(&overtake)

@@ -78,6 +78,21 @@ func TestChangedScheduleMakesUpOnlyWhatBothHave(t *testing.T) {
 	require.Equal(t, "Jan 2 12:00 CET", s.struck(3)[2])
 }
 
+func TestANewExpressionLosesNoInstantToTheOldOne(t *testing.T) {
+	s := onSQLite(t, 1).clocked()
+	s.advanceTo(time.January, 1, 0)
+	s.start(striking("0 12 * * *")...)
+	s.awaitKeys("waltz.schedule:", 1)
+	next := s.start(striking("0 6 * * *")...)
+	s.awaitKeys("waltz.schedule:", 2)
+	require.NoError(t, next.stop())
+
+	s.advanceTo(time.January, 1, 14)
+	require.Equal(t, []string{"Jan 1 12:00 CET"}, s.struck(1))
+	s.start(striking("0 6 * * *")...)
+	require.Equal(t, "Jan 1 06:00 CET", s.struck(2)[1])
+}
+
 func TestScheduleInASandbox(t *testing.T) {
 	box := service.NewSandbox(striking("30 2 * * *")...)
 	box.Now = time.Date(2027, time.October, 30, 0, 30, 0, 0, time.UTC)

@@ -81,24 +81,27 @@ func (l Lane) OutcomePrefix() string { return l.prefix(donePrefix) }
 
 // TimerKey returns the idempotency key of the record for a timer.
 func (l Lane) TimerKey(d *Due) string {
-	return fmt.Sprintf("%s%s:%x", l.prefix(duePrefix), digest("%q %d", d.Row, d.At.UnixMicro()), d.Repeat)
+	return fmt.Sprintf("%s%s:%x", l.prefix(duePrefix), digest("%+q %d", d.Row, d.At.UnixMicro()), d.Repeat)
 }
 
 // InstantKey returns the idempotency key of the record for an instant of a schedule.
 func (l Lane) InstantKey(at time.Time) string { return l.key(duePrefix, max(0, at.Unix())) }
 
-// FanOutKey returns the idempotency key of the record for a row or a page of a fan-out.
+// FanOutKey returns the idempotency key of the record for a row or a page of a fan-out. If a restore
+// loses the cause and it is committed again, its rows keep their keys. Its pages don't: the old
+// ones name a transaction that is gone, so they would never list their rows.
 func (l Lane) FanOutKey(d *Due) string {
-	key := l.prefix(duePrefix) + digest("%q", d.FanOut.Key)
+	key := l.prefix(duePrefix) + digest("%+q", d.FanOut.Key)
 	if d.FanOut.Page > 0 {
-		return fmt.Sprintf("%s:page:%x", key, d.FanOut.Page)
+		return fmt.Sprintf("%s:page:%x:%x:%x", key, d.FanOut.Page, int64(d.FanOut.ID), uint64(d.FanOut.Stamp))
 	}
-	return key + ":" + digest("%q", d.Row)
+	return key + ":" + digest("%+q", d.Row)
 }
 
 // ScheduleKey returns the idempotency key of a record with a [Schedule].
 func (l Lane) ScheduleKey(number int64) string { return l.key(schedulePrefix, number) }
 
+// digest hashes a text. Quote strings with %+q: what %q escapes depends on the release of Go.
 func digest(format string, args ...any) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, format, args...))
 	return fmt.Sprintf("%x", sum[:16])

@@ -60,7 +60,7 @@ func (s *scheduleSearch) begin(ctx context.Context, opened time.Time) error {
 		return err
 	}
 	next := reaction.Schedule{Expression: s.Calendar.Expression, Zone: s.Calendar.Zone.String(), After: opened}
-	if was != nil && was.Expression == next.Expression && was.Zone == next.Zone {
+	if was != nil && s.applies(was) {
 		s.upcoming = s.Calendar.Next(was.After)
 		return nil
 	}
@@ -112,10 +112,20 @@ func (s *scheduleSearch) load(ctx context.Context) (*reaction.Schedule, error) {
 		return last.Schedule, err
 	}
 	due, err := s.fetch(ctx, instant, reaction.BecameDue)
-	if err == nil && due.Due.At.After(last.Schedule.After) {
+	if err != nil {
+		return nil, err
+	}
+	// An instance with an earlier expression may still run. Its instants say nothing about this one's.
+	foreign := s.applies(last.Schedule) && !s.Calendar.Has(due.Due.At)
+	if !foreign && due.Due.At.After(last.Schedule.After) {
 		last.Schedule.After = due.Due.At
 	}
-	return last.Schedule, err
+	return last.Schedule, nil
+}
+
+// applies reports whether a schedule of the log is this instance's.
+func (s *scheduleSearch) applies(logged *reaction.Schedule) bool {
+	return logged.Expression == s.Calendar.Expression && logged.Zone == s.Calendar.Zone.String()
 }
 
 func (s *scheduleSearch) fetch(ctx context.Context, id waltz.ID, step reaction.Step) (reaction.Record, error) {

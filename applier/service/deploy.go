@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/backfill"
@@ -106,7 +107,7 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 		Apply: project.DryRun, NoDryRuns: o.NoRehearsals, NoMemory: o.MemoryMax < 0,
 	})
 	open := func(p waltz.Partition) int { return t.Status()[p].Open }
-	projector.Steps = []project.Step{decoder.Guard(open), decoder.TakeTurn(o.Name), t.checker.ClaimKeys}
+	projector.Steps = []project.Step{decoder.Guard(open), t.checkBatch, decoder.TakeTurn(o.Name), t.checker.ClaimKeys}
 	err = withDB(database, func(db *sql.DB) error {
 		if err := t.names.Around(ctx, func() error { return t.deploy(ctx, e, db, decoder) }); err != nil {
 			return err
@@ -144,10 +145,10 @@ func (t *tables) deploy(ctx context.Context, e *environment, db *sql.DB, decoder
 		return err
 	}
 	t.empty = !applied
-	t.Check = func(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State) error {
+	t.Check = func(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State, began time.Time) error {
 		err := t.metadata.CheckSnapshot(ctx, v, p, at.Mark)
 		if err == nil {
-			err = t.indexes.CheckSnapshot(ctx, v, p, at)
+			err = t.indexes.CheckSnapshot(ctx, v, p, at, began)
 		}
 		if reason, is := errors.AsType[*model.Stop](err); is {
 			return decoder.Stop(reason)
@@ -161,6 +162,15 @@ func (t *tables) deploy(ctx context.Context, e *environment, db *sql.DB, decoder
 		return nil
 	}
 	return t.checker.Inspect(ctx, sqltable.Standard(db))
+}
+
+// checkBatch ends the instance if it must not write the entries of its indexes.
+func (t *tables) checkBatch(ctx context.Context, tx model.View, _ []*model.Transaction) error {
+	err := t.indexes.CheckBatch(ctx, tx)
+	if reason, is := errors.AsType[*model.Stop](err); is {
+		return t.stop(reason)
+	}
+	return err
 }
 
 // Run applies transactions and looks after the indexes, until ctx ends or the applier stops.

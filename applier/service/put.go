@@ -241,5 +241,9 @@ func (d *Decision) signed(all []waltz.LockID, changes []inflight.Change) (_ []wa
 		}
 	}
 	needed = len(all)
-	return append(all, d.by.signature.Version, model.CountLock(needed-before)), needed
+	all = append(all, d.by.signature.Version, model.CountLock(needed-before))
+	if len(d.by.decoder.Terms.Features) > 0 {
+		all = append(all, model.EntriesMarker())
+	}
+	return all, needed
 }

@@ -24,12 +24,14 @@ const (
 // logWait is how long a step waits for the log, and batches for the step.
 const logWait = 2 * time.Second
 
-// seal completes the program's indexes, and removes those that it lacks.
+// seal completes the program's indexes, and removes those that it lacks. It fails if a row that has
+// changed since the search is a duplicate.
 func (k *Keeper) seal(ctx context.Context) error {
-	if !k.fresh && len(k.removed) == 0 {
+	unique := k.unchecked()
+	if !k.fresh && len(k.removed)+len(unique) == 0 || !k.Tables.HasAside() {
 		return nil
 	}
-	err := k.catchUp(ctx, k.indexes, k.unchecked(), func(r *registry.Record) {
+	err := k.catchUp(ctx, k.indexes, unique, func(r *registry.Record) {
 		for _, had := range k.removed {
 			if slices.Contains(r.Guarded(), had) {
 				r.Unseal(had)
@@ -39,6 +41,7 @@ func (k *Keeper) seal(ctx context.Context) error {
 		for _, ix := range k.indexes {
 			if !r.Complete(ix.recorded) {
 				r.Seal(ix.recorded)
+				r.SetProgress(ix.recorded.Name, registry.Progress{SealedBy: k.build()})
 			}
 		}
 	})
@@ -94,6 +97,9 @@ func (k *Keeper) catchUp(ctx context.Context, indexes, unique []*lookup, reached
 // catchUpStep takes one fill towards the marks, and returns how many transactions it still lacks.
 func (k *Keeper) catchUpStep(ctx context.Context, tx model.View, r *registry.Record, ix *lookup, limit int, unique bool) (behind int64, _ error) {
 	f, err := k.fillOf(ctx, tx, r, ix)
+	if f == nil && unique {
+		f = ix.searched
+	}
 	if err != nil || f == nil {
 		return 0, err
 	}

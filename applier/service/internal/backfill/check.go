@@ -19,7 +19,10 @@ func (k *Keeper) Check(ctx context.Context, planned *registry.Record) error {
 	k.removed = slices.DeleteFunc(planned.Guarded(), func(had registry.Index) bool {
 		return slices.ContainsFunc(k.indexes, func(ix *lookup) bool { return ix.recorded == had })
 	})
-	k.fresh = slices.ContainsFunc(k.indexes, func(ix *lookup) bool { return !planned.Complete(ix.recorded) })
+	for _, ix := range k.indexes {
+		ix.untried = !planned.Complete(ix.recorded)
+	}
+	k.fresh = slices.ContainsFunc(k.indexes, isUntried)
 	for _, progress := range planned.Indexes {
 		k.leftovers = k.leftovers || progress.Removed
 	}
@@ -48,6 +51,34 @@ func (k *Keeper) Compare(ctx context.Context) error {
 		}
 		return k.compareAll(ctx, v, r)
 	})
+}
+
+func isUntried(ix *lookup) bool { return ix.untried }
+
+// CheckBatch returns a *model.Stop if the instance must not write entries. Call it in the SQL
+// transaction of each batch.
+func (k *Keeper) CheckBatch(ctx context.Context, tx model.View) error {
+	if k.state.isReady() || !slices.ContainsFunc(k.indexes, isUntried) {
+		return nil
+	}
+	r, err := k.Metadata.Read(ctx, tx)
+	if err != nil {
+		return err
+	}
+	return k.checkBuild(r)
+}
+
+// checkBuild returns a *model.Stop if another build has completed an index that this instance has
+// waited for. That build may have been deployed to correct this one's function.
+func (k *Keeper) checkBuild(r *registry.Record) error {
+	for _, ix := range k.indexes {
+		by := r.Progress(ix.recorded.Name).SealedBy
+		if ix.untried && by != "" && by != k.build() {
+			const text = "another build of the service has completed the index %s, perhaps with another function: if this one has the same, start it again"
+			return &model.Stop{Text: fmt.Sprintf(text, ix), Outdated: true}
+		}
+	}
+	return nil
 }
 
 // checkRemoved returns an error if the program lacks an index on which the serving release relies.

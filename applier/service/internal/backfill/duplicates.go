@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/registry"
 )
 
 // Limits of a search for duplicates.
@@ -31,9 +32,7 @@ func (k *Keeper) requireNoDuplicates(ctx context.Context, ix *lookup) error {
 	}
 	found, err := k.confirm(ctx, ix, ix.duplicates)
 	if err == nil && len(found) == 0 {
-		k.state.work(fmt.Errorf("the index %s is being searched for duplicates", ix))
-		found, err = k.findDuplicates(ctx, ix)
-		k.name(ix, found, "rows share a value of a new unique index, so this instance does not take over: change or delete all but one with the release that serves")
+		found, err = k.search(ctx, ix)
 	}
 	if err != nil {
 		return err
@@ -48,6 +47,19 @@ func (k *Keeper) requireNoDuplicates(ctx context.Context, ix *lookup) error {
 	const text = "the unique index %s is new, and at least %d of its values are in several rows: the instance's log output names their keys; " +
 		"change or delete those rows with a release that lacks the index, and this one takes over by itself"
 	return &blockedError{fmt.Errorf(text, ix, len(found))}
+}
+
+// search names the duplicates of a new index, and notes from where the seal must look for more.
+func (k *Keeper) search(ctx context.Context, ix *lookup) ([]duplicate, error) {
+	k.state.work(fmt.Errorf("the index %s is being searched for duplicates", ix))
+	marks, err := k.currentMarks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ix.searched = &registry.Fill{Scanned: true, From: marks}
+	found, err := k.findDuplicates(ctx, ix)
+	k.name(ix, found, "rows share a value of a new unique index, so this instance does not take over: change or delete all but one with the release that serves")
+	return found, err
 }
 
 // name logs the keys of duplicates. They may be personal data, so they are in no error.

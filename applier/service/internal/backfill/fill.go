@@ -26,9 +26,6 @@ func (k *Keeper) fill(ctx context.Context, ix *lookup) error {
 		return err
 	}
 	k.fresh = true
-	if k.build == "" {
-		k.build = thisBuild()
-	}
 	if !ix.adopted {
 		if err := k.adopt(ctx, ix); err != nil {
 			return err
@@ -63,7 +60,7 @@ func (k *Keeper) adopt(ctx context.Context, ix *lookup) error {
 	return nil
 }
 
-func (k *Keeper) buildOf(ix *lookup) string { return k.build + " " + ix.recorded.Feature }
+func (k *Keeper) buildOf(ix *lookup) string { return k.build() + " " + ix.recorded.Feature }
 
 // fillOf returns the fill of an index within a step, and begins one if there is none. It returns nil
 // if the index is complete.
@@ -138,6 +135,41 @@ func (k *Keeper) scanStep(ctx context.Context, tx model.View, ix *lookup, f *reg
 
 // failuresMax is how many rows are named for which the function of an index fails.
 const failuresMax = 100
+
+// nameFailures reads the tables of the new indexes that had no fill, as in a new version. Batches
+// don't name the rows for which a function fails.
+func (k *Keeper) nameFailures(ctx context.Context) error {
+	for _, ix := range k.indexes {
+		if ix.adopted || ix.named || k.Fence.Has(ix.recorded.Feature) {
+			continue
+		}
+		k.state.work(fmt.Errorf("the index %s is being checked", ix))
+		if err := k.tryRows(ctx, ix); err != nil {
+			return err
+		}
+		ix.named = true
+	}
+	return nil
+}
+
+func (k *Keeper) tryRows(ctx context.Context, ix *lookup) error {
+	progress := k.newProgress()
+	page := sqltable.Page{Limit: walkPage}
+	for done := 0; ix.failures < failuresMax; done += page.Limit {
+		var n int
+		var last string
+		err := k.read(ctx, func(ctx context.Context, v model.View) (err error) {
+			n, last, err = eachRow(ctx, v, ix.Table, page, k.collect(ix, new([]index.Stored)))
+			return err
+		})
+		if err != nil || n < page.Limit {
+			return err
+		}
+		page.After = ix.Table.Rows.Cells(nil, last, rowtype.Missing)
+		progress.log("still checking the rows of an index", "index", ix.String(), "rows_done", done+n)
+	}
+	return nil
+}
 
 // collect returns a function that appends the entry of a row, if it has one.
 func (k *Keeper) collect(ix *lookup, to *[]index.Stored) func(string, row) {

@@ -12,15 +12,12 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// guard has the last snapshot of each partition in which the indexes were complete. It is nil until
-// the instance relies on them.
-type guard = atomic.Pointer[[]guardedPartition]
-
-type guardedPartition struct {
-	// floor is the mark at which this instance saw a new index complete. A snapshot that began before
-	// the seal has no higher one, and nobody reads entries from it.
-	floor waltz.ID
-	last  atomic.Pointer[verified]
+// guard is what an instance knows once it relies on its indexes.
+type guard struct {
+	// since is when it saw them complete. An older snapshot may lack the seal, and nobody reads entries
+	// from it. The marks don't tell that, because a fill does not move them.
+	since time.Time
+	last  []atomic.Pointer[verified] // for each partition
 }
 
 // verified is a state of a partition in which the indexes were complete.
@@ -47,27 +44,27 @@ func (k *Keeper) rely(ctx context.Context) error {
 				return errLater
 			}
 		}
-		partitions := make([]guardedPartition, k.Partitions)
-		for p := range partitions {
-			partitions[p].floor = waltz.None - 1
-		}
 		if k.fresh {
-			marks, err := k.marks(ctx, v)
-			if err != nil {
+			if err := k.checkBuild(r); err != nil {
 				return err
-			}
-			for p, mark := range marks {
-				partitions[p].floor = mark
 			}
 			if err := k.compareAll(ctx, v, r); err != nil { // another program may have filled them
 				return err
 			}
 		}
 		if len(k.indexes) > 0 {
-			k.guard.Store(&partitions)
+			k.guard.Store(&guard{time.Now(), make([]atomic.Pointer[verified], k.Partitions)})
 		}
 		return nil
 	})
+}
+
+func (k *Keeper) currentMarks(ctx context.Context) (marks []waltz.ID, err error) {
+	err = k.read(ctx, func(ctx context.Context, v model.View) error {
+		marks, err = k.marks(ctx, v)
+		return err
+	})
+	return marks, err
 }
 
 // marks returns the high-water mark of each partition.
@@ -87,17 +84,12 @@ func (k *Keeper) marks(ctx context.Context, v model.View) ([]waltz.ID, error) {
 
 // CheckSnapshot returns a *model.Stop if the instance relies on an index that is not complete in a
 // snapshot. It asks the database once for each state of a partition.
-func (k *Keeper) CheckSnapshot(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State) error {
-	partitions := k.guard.Load()
-	if partitions == nil {
+func (k *Keeper) CheckSnapshot(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State, began time.Time) error {
+	g := k.guard.Load()
+	if g == nil || began.Before(g.since) {
 		return nil
 	}
-	g := &(*partitions)[p]
-	now := time.Now()
-	if last := g.last.Load(); last != nil && last.mark == at.Mark && last.epoch == at.Epoch && now.Sub(last.at) < verifiedFor {
-		return nil
-	}
-	if at.Mark <= g.floor {
+	if last := g.last[p].Load(); last != nil && last.mark == at.Mark && last.epoch == at.Epoch && began.Sub(last.at) < verifiedFor {
 		return nil
 	}
 	r, err := k.Metadata.Read(ctx, v)
@@ -110,6 +102,6 @@ func (k *Keeper) CheckSnapshot(ctx context.Context, v model.View, p waltz.Partit
 			return &model.Stop{Text: fmt.Sprintf(text, ix), Outdated: true}
 		}
 	}
-	g.last.Store(&verified{at.Mark, at.Epoch, now})
+	g.last[p].Store(&verified{at.Mark, at.Epoch, began})
 	return nil
 }

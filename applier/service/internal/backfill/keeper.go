@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
@@ -64,28 +66,32 @@ type Keeper struct {
 	Options
 	indexes []*lookup
 	state   *state
-	guard   guard
+	guard   atomic.Pointer[guard] // nil until the instance relies on the indexes
 
 	// Check sets these.
 	removed   []registry.Index // the tables have them, and the program has not
 	leftovers bool             // entries of a removed index wait to be deleted
 	fresh     bool             // an index was not complete at the start
 
-	build string // of this program; Run sets it when it first fills
+	build func() string // of this program
 }
 
 // lookup is an index of the program, with what Run knows about it.
 type lookup struct {
 	*model.Index
 	recorded   registry.Index
+	untried    bool     // it was not complete at the start, so no sample has tested the function
 	adopted    bool     // this instance has begun or resumed its fill
 	duplicates []uint64 // the hashes of those that were found last
-	failures   int      // rows for which its function has failed
+	// searched stands in for the fill of a complete index. It begins where the search for duplicates did.
+	searched *registry.Fill
+	named    bool // the rows for which its function fails have been looked for
+	failures int  // rows for which its function has failed
 }
 
 // New returns the keeper of a program's indexes. It reads nothing yet.
 func New(o Options) *Keeper {
-	k := &Keeper{Options: o, state: newState()}
+	k := &Keeper{Options: o, state: newState(), build: sync.OnceValue(thisBuild)}
 	for _, ix := range o.Program.Indexes() {
 		k.indexes = append(k.indexes, &lookup{Index: ix, recorded: ix.Recorded()})
 	}
@@ -182,6 +188,12 @@ func (k *Keeper) prepare(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := k.requireNoLetters(ctx); err != nil {
+		return err
+	}
+	if err := k.nameFailures(ctx); err != nil {
+		return err
+	}
 	for _, ix := range k.unchecked() {
 		if err := k.requireNoDuplicates(ctx, ix); err != nil {
 			return err
@@ -199,10 +211,32 @@ func (k *Keeper) prepare(ctx context.Context) error {
 	if err := k.catchUpWithLog(ctx); err != nil {
 		return err
 	}
+	if err := k.requireNoLetters(ctx); err != nil {
+		return err
+	}
 	if err := k.seal(ctx); err != nil {
 		return err
 	}
 	return k.rely(ctx)
+}
+
+// requireNoLetters returns errLater while dead letters keep a new version from taking over. The old
+// one serves meanwhile, and would outdate a search for duplicates. Package takeover names the letters.
+func (k *Keeper) requireNoLetters(ctx context.Context) error {
+	r, err := k.record(ctx)
+	if err != nil || !r.Building {
+		return err
+	}
+	marks, err := k.currentMarks(ctx)
+	if err != nil {
+		return err
+	}
+	_, open, err := k.Tables.OpenLetters(ctx, marks, 1)
+	if err != nil || open == 0 {
+		return err
+	}
+	k.state.work(nil)
+	return errLater
 }
 
 // established reports whether the tables and the fence have exactly the program's indexes.

@@ -19,7 +19,8 @@ func (k *Keeper) tidy(ctx context.Context) error {
 	}
 	s := sweep{Keeper: k, gone: map[int32]string{}}
 	for _, ix := range k.indexes {
-		if !r.Progress(ix.recorded.Name).Swept {
+		// With a fill, the entries also belong to a release in which the index has another shape.
+		if progress := r.Progress(ix.recorded.Name); !progress.Swept && progress.Fill == nil {
 			s.unswept = append(s.unswept, ix)
 		}
 	}
@@ -111,7 +112,9 @@ func (s *sweep) finish(_ context.Context, _ model.View, r *registry.Record) erro
 		r.SetProgress(name, registry.Progress{})
 	}
 	for _, ix := range s.unswept {
-		r.SetProgress(ix.recorded.Name, registry.Progress{Swept: true})
+		progress := r.Progress(ix.recorded.Name)
+		progress.Swept = true
+		r.SetProgress(ix.recorded.Name, progress)
 	}
 	return nil
 }

@@ -51,7 +51,7 @@ type Transaction struct {
 	// Superseded says that a later release with the same tables has committed it, which may apply it in
 	// another way.
 	Superseded bool
-	Own        bool // a version of this service has appended it
+	Own        bool // a version of this service has appended it, with the locks of its terms' indexes
 	// Indexed reports whether the terms under which it was committed had an index. nil stands for all.
 	Indexed func(*Index) bool
 }

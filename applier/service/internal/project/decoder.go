@@ -93,7 +93,8 @@ func (d *Decoder) Understand(c waltz.Committed) (*model.Transaction, error) {
 	k = k.Under(t.Fence)
 	t.Superseded = terms.Number > d.Terms.Number && terms.Version == d.Terms.Version
 	own := d.Signature.Own(&t.Committed)
-	t.Own = own
+	// A release that does not know the fence may commit after it. For indexes, that is another program.
+	t.Own = own && (len(terms.Features) == 0 || c.Took(model.EntriesMarker()))
 	if len(d.features) > 0 {
 		t.Indexed = func(ix *model.Index) bool { return terms.Has(d.features[ix]) }
 	}

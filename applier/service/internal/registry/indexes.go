@@ -38,9 +38,10 @@ func (ix Index) tableID() string {
 
 // Progress is the work on the entries of one index.
 type Progress struct {
-	Fill    *Fill `json:"fill,omitempty"`
-	Swept   bool  `json:"swept,omitempty"`   // the index has no superfluous entry
-	Removed bool  `json:"removed,omitempty"` // its entries wait to be deleted
+	Fill     *Fill  `json:"fill,omitempty"`
+	SealedBy string `json:"sealedBy,omitempty"` // the build whose fill has completed the index
+	Swept    bool   `json:"swept,omitempty"`    // the index has no superfluous entry
+	Removed  bool   `json:"removed,omitempty"`  // its entries wait to be deleted
 }
 
 // Fill is how far an index is filled. Each row up to After has its entry, unless a transaction above

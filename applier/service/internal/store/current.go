@@ -114,11 +114,12 @@ func (s *Store) AtLeast(ctx context.Context, ends []waltz.ID, read Work) (incomp
 			return nil, err
 		}
 	}
+	began := time.Now()
 	err := s.snapshotAtAll(ctx, ends, func(ctx context.Context, v model.View, states []txcontext.State) error {
 		incomplete = nil
 		for n, at := range states {
 			p := waltz.Partition(n)
-			if err := s.check(ctx, v, p, at); err != nil {
+			if err := s.check(ctx, v, p, at, began); err != nil {
 				return err
 			}
 			if at.Open > 0 {

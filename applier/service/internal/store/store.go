@@ -5,6 +5,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
@@ -39,9 +40,9 @@ type Work = func(ctx context.Context, tx model.View) error
 type Store struct {
 	Applier
 	Dialect sqltable.Dialect
-	// Check returns an error if nobody may read a partition in a snapshot. It may be nil. Set it
-	// before the store is shared.
-	Check func(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State) error
+	// Check returns an error if nobody may read a partition in a snapshot, which is not older
+	// than began. It may be nil. Set it before the store is shared.
+	Check func(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State, began time.Time) error
 
 	name     string
 	log      Log
@@ -71,9 +72,10 @@ func New[W, R any](name string, log Log, a *applier.Applier[W, R], h Handles[W, 
 	s := &Store{Applier: a, Dialect: h.Dialect, name: name, log: log, fault: a.Database().Fault}
 	s.slots = make(chan struct{}, borrowedMax)
 	s.snapshot = func(ctx context.Context, p waltz.Partition, key string, read Reader) error {
+		began := time.Now()
 		return a.Snapshot(ctx, p, key, func(ctx context.Context, r R, at txcontext.State) error {
 			v := model.View{SQL: h.Read(r), Dialect: h.Dialect}
-			if err := s.check(ctx, v, p, at); err != nil {
+			if err := s.check(ctx, v, p, at, began); err != nil {
 				return err
 			}
 			return read(ctx, v, at)
@@ -89,11 +91,11 @@ func New[W, R any](name string, log Log, a *applier.Applier[W, R], h Handles[W, 
 	return s
 }
 
-func (s *Store) check(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State) error {
+func (s *Store) check(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State, began time.Time) error {
 	if s.Check == nil {
 		return nil
 	}
-	return s.Check(ctx, v, p, at)
+	return s.Check(ctx, v, p, at, began)
 }
 
 // Snapshot implements txcontext.View. The snapshot may be older than what WaitFor has waited for:

@@ -23,20 +23,28 @@ func (c *Controller) qualify(ctx context.Context) error {
 	if !c.building.Load() {
 		return nil
 	}
-	letters, open, err := c.Tables.OpenLetters(ctx, *c.reached.Load(), namedMax)
-	if err != nil {
-		return err
-	}
-	if open == 0 {
+	served, err := c.checkLetters(ctx)
+	if err == nil && !served {
 		err = c.Tables.MarkServed(ctx)
-	} else if served, failed := c.Tables.Served(ctx); !served { // another instance may have been earlier
-		err = cmp.Or(failed, c.refuse(letters, open))
 	}
 	if err == nil {
 		c.building.Store(false)
 		c.Fences.notify()
 	}
 	return err
+}
+
+// checkLetters returns an *unservedError if dead letters keep the version from serving. served says
+// that it has some, and that another instance has served before them.
+func (c *Controller) checkLetters(ctx context.Context) (served bool, _ error) {
+	letters, open, err := c.Tables.OpenLetters(ctx, *c.reached.Load(), namedMax)
+	if err != nil || open == 0 {
+		return false, err
+	}
+	if served, err = c.Tables.Served(ctx); served {
+		return true, nil
+	}
+	return false, cmp.Or(err, c.refuse(letters, open))
 }
 
 func (c *Controller) refuse(letters []applier.Letter, open int) error {

@@ -181,6 +181,11 @@ func (c *Controller) advance(ctx context.Context) error {
 		}
 		c.behind.Store(false)
 	}
+	if c.building.Load() && len(c.Fences.program.Features) > 0 { // the indexes wait for dead letters
+		if _, err := c.checkLetters(ctx); err != nil {
+			return err
+		}
+	}
 	if err := c.awaitIndexes(ctx); err != nil {
 		return err
 	}

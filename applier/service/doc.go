@@ -16,8 +16,13 @@
 // happens, the log refuses the transaction, and the decision is made again. You don't choose any
 // locks.
 //
+// To find rows by something else than their key, declare an index: see [NewUnique] and [NewGroup].
+// [NewReport] keeps the result of a SELECT over the tables up to date, and [Follow] brings in another
+// service's transactions.
+//
 // A decision changes nothing outside of the log. What must happen after a commit is a reaction: see
-// [Effect] for calls to the outside, and [Then] for timers and steps across partitions.
+// [Effect] for calls to the outside, and [Then] for delays and steps across partitions. [At], [Every]
+// and [ForEach] decide at a time in a column, on a schedule, and for each row of a group.
 //
 // For tables with your own SQL, declare what decisions read with [NewEntity], and the kinds with
 // [On]. One service can have both sorts of tables.
@@ -31,6 +36,7 @@
 //
 //   - [Decision.Put] chooses the transaction that a decision appends to the log. [Table.Put]
 //     inserts or replaces a row while a transaction is applied.
+//   - [Table.Index] adds an SQL index, for your queries. Decisions read those of [NewUnique] and [NewGroup].
 //   - [NewTable] declares a table that Waltz creates and writes. [Open] learns of it through
 //     [Apply]. [Options.Tables] has the CREATE TABLE statements for your own SQL, and stays empty
 //     otherwise.

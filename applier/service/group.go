@@ -2,14 +2,11 @@ package service
 
 import (
 	"context"
-	"encoding/base64"
-	"errors"
 	"fmt"
 	"reflect"
 
 	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -60,6 +57,7 @@ type Range[O any] struct {
 	// Limit is the largest number of rows. 0 is no limit.
 	Limit int
 	// Cursor continues a list: it is [Page.Next] of the page before, with the same value and direction.
+	// Any other is refused with [Invalid].
 	Cursor string
 }
 
@@ -82,7 +80,7 @@ func (g *Group[K, R, V, O]) List(d *Decision, value V, r Range[O]) (Page[K, R], 
 	if err != nil {
 		return Page[K, R]{}, err
 	}
-	page, err := g.page(found)
+	page, err := g.page(q, found)
 	if err != nil {
 		return page, d.fail(err)
 	}
@@ -110,7 +108,7 @@ func (g *Group[K, R, V, O]) Get(ctx context.Context, s *Service, value V, r Rang
 	if err != nil {
 		return page, err
 	}
-	return g.page(found)
+	return g.page(q, found)
 }
 
 // In returns all rows of a group in a sandbox.
@@ -120,16 +118,13 @@ func (g *Group[K, R, V, O]) In(b *Sandbox, value V) []Entry[K, R] {
 		return nil
 	}
 	found, _ := b.decider.listFrom(context.Background(), &b.state, q) // a sandbox can't fail
-	page, _ := g.page(found)
+	page, _ := g.page(q, found)
 	return page.Entries
 }
 
 // Lock returns the lock of a group. A program that does not use this package takes it for append when it
 // adds, changes or removes a row of the group.
 func (g *Group[K, R, V, O]) Lock(value V) (waltz.LockID, error) { return g.of.lock(value) }
-
-// cursorMax is the length of the longest cursor.
-const cursorMax = 2 * (model.OrderMax + rowtype.IndexMax)
 
 func (g *Group[K, R, V, O]) query(value V, r *Range[O]) (*index.Query, error) {
 	use, err := g.of.use(value)
@@ -151,15 +146,13 @@ func (g *Group[K, R, V, O]) query(value V, r *Range[O]) (*index.Query, error) {
 	if r.Cursor == "" || err != nil {
 		return &q, err
 	}
-	last, err := base64.RawURLEncoding.DecodeString(r.Cursor[:min(len(r.Cursor), cursorMax)])
-	if err != nil || len(r.Cursor) > cursorMax {
-		return nil, Invalid(errors.New("the cursor is not one of this list: pass Next of the page before as it is, or none for the first page"))
+	if q.Span, err = q.Span.Continue(r.Cursor); err != nil {
+		return nil, Invalid(err)
 	}
-	q.Span = q.Span.After(string(last))
 	return &q, nil
 }
 
-func (g *Group[K, R, V, O]) page(found index.Result) (Page[K, R], error) {
+func (g *Group[K, R, V, O]) page(q *index.Query, found index.Result) (Page[K, R], error) {
 	page := Page[K, R]{Entries: make([]Entry[K, R], len(found.Members))}
 	for i, m := range found.Members {
 		if err := g.of.table.unpackEntry(m.Key, m.Row, &page.Entries[i]); err != nil {
@@ -167,7 +160,7 @@ func (g *Group[K, R, V, O]) page(found index.Result) (Page[K, R], error) {
 		}
 	}
 	if found.More {
-		page.Next = base64.RawURLEncoding.EncodeToString([]byte(found.Members[len(found.Members)-1].Position))
+		page.Next = q.Span.Cursor(found.Members[len(found.Members)-1].Position)
 	}
 	return page, nil
 }

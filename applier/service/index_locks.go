@@ -16,12 +16,17 @@ var ErrDuplicate = errors.New("is taken already")
 
 // moveEntries computes what a transaction does to the indexes of its rows, and checks the unique ones.
 func (d *Decision) moveEntries(p *model.Put) error {
+	_, sandboxed := d.source.(*sandboxSource)
+	examines := sandboxed || !p.Kind.Examined()
 	for i := range p.Rows {
 		r := &p.Rows[i]
 		for _, ix := range r.Of.Table.Lookups {
 			m, err := ix.Move(r.Key, r.Before, r.After)
 			if err != nil {
 				return err
+			}
+			if examines && !m.Repeatable(r.After) {
+				return fmt.Errorf("the function of the index %s is wrong: its result depends on the clock, on chance or on a variable: return what the row has, such as a date, and ask for a range", ix)
 			}
 			if m.To.Member() && m.To.Home != r.Home {
 				return fmt.Errorf("%s, but %s: the PartitionBy of an index must give the partition key of the row", r.Where(), m.To.Where())

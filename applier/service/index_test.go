@@ -425,6 +425,13 @@ func TestMistakesInIndexesAreExplained(t *testing.T) {
 		"a netip.Addr would be sorted as a string": func(t table) {
 			service.NewSortedGroup(t, "a", func(k member, _ mail) (member, netip.Addr, bool) { return k, netip.Addr{}, true }).PartitionBy(tenant)
 		},
+		"its result depends on the clock": func(t table) {
+			calls := 0
+			service.NewSortedGroup(t, "a", func(k member, _ mail) (member, int, bool) {
+				calls++
+				return k, calls, true
+			}).PartitionBy(tenant)
+		},
 		"has more than 500 bytes": func(t table) {
 			service.NewSortedGroup(t, "a", func(k member, _ mail) (member, string, bool) { return k, strings.Repeat("x", 500), true }).PartitionBy(tenant)
 		},
@@ -436,12 +443,24 @@ func TestMistakesInIndexesAreExplained(t *testing.T) {
 	}
 
 	b := service.NewSandbox(onTagged)
-	for _, r := range []service.Range[int64]{{Limit: -1}, {Cursor: "not base64"}, {Cursor: strings.Repeat("A", 1<<20)}} {
+	require.NoError(t, b.Given(tagged{1, "x", "a"}, tagged{2, "", "a"}, tagged{3, "", "b"}, tagged{4, "", "b"}))
+	require.ErrorContains(t, b.Given(tagged{5, "x", ""}), "declined in partition 0 at transaction 3")
+	list := func(box string, r service.Range[int64]) (next string, code service.Code) {
 		_, err := b.When(func(d *service.Decision) error {
-			_, err := inBox.List(d, "a", r)
-			return err
+			page, err := inBox.List(d, box, r)
+			next = page.Next
+			return cmp.Or(err, service.Unchanged())
 		})
-		require.Equal(t, service.CodeInvalid, b.CodeOf(err))
+		return next, b.CodeOf(err)
+	}
+	own, _ := list("a", service.Range[int64]{Limit: 1})
+	other, _ := list("b", service.Range[int64]{Limit: 1})
+	for _, r := range []service.Range[int64]{
+		{Limit: -1}, {Cursor: "not base64"}, {Cursor: "junk"}, {Cursor: strings.Repeat("A", 1<<20)},
+		{Cursor: own[:8]}, {Cursor: other}, {Cursor: own, Descending: true},
+	} {
+		_, code := list("a", r)
+		require.Equal(t, service.CodeInvalid, code, "%.20s", r.Cursor)
 	}
 	require.PanicsWithValue(t, "service: the index late is declared after its table was used: declare it beside the table, before Open", func() {
 		service.NewKeyGroup(tags, "late", func(int64) bool { return true })

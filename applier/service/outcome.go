@@ -128,7 +128,7 @@ func (s *Service) Explain(err error) (Code, string) {
 		s.logger.Error("request failed; to refuse it on purpose, return service.Decline", "error", err)
 	default:
 		if errors.Is(err, waltz.ErrTooManyLocks) {
-			s.logger.Once("too many rows", "", "a request was refused, because it reads or changes more rows than a transaction can lock: divide it, or raise --locks-max of the log's servers", "error", err)
+			s.logger.Once("too many rows", "", "a request was refused, because it reads or changes more rows than a transaction can lock: divide it, for example with ForEach, or raise --locks-max of the log's servers", "error", err)
 		}
 		return code, reasonOf(err).Error()
 	}

@@ -37,6 +37,7 @@ type Sandbox struct {
 	state     sandboxSource
 	order     commute.Checker
 	requests  int
+	commits   waltz.ID
 	done      map[string]sandboxRequest // by their keys
 	open      []sandboxTask             // by the time when they are due
 }
@@ -96,10 +97,22 @@ func (b *Sandbox) decide(ctx context.Context, c *call) (transaction any, _ error
 	if errors.Is(err, errUnchanged) {
 		return nil, nil
 	} else if err != nil {
-		return nil, txcontext.Final(err)
+		return nil, b.explain(err)
 	}
 	b.commit(d.put)
 	return d.put.Value, nil
+}
+
+// explain returns the error of a decision, with what a service would only log.
+func (b *Sandbox) explain(err error) error {
+	err = txcontext.Final(err)
+	if declined, is := errors.AsType[*txcontext.DeclinedError](err); is {
+		declined.Mark = b.commits - 1
+	}
+	if errors.Is(err, waltz.ErrTooManyLocks) {
+		return fmt.Errorf("%w; to change each row of a group, use ForEach", err)
+	}
+	return err
 }
 
 // commit applies a transaction whose rows and entries are computed.
@@ -110,6 +123,7 @@ func (b *Sandbox) commit(p *model.Put) {
 	for i := range p.Moves {
 		b.state.entries.Move(&p.Moves[i])
 	}
+	b.commits++
 	b.committed(p)
 }
 

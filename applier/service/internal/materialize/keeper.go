@@ -137,7 +137,9 @@ func (k *keeper) renew(ctx context.Context) error { return k.state().Renew(ctx, 
 
 func (k *keeper) state() viewstate.Reports { return k.State(sqltable.Standard(k.db)) }
 
-func (k *keeper) catalog() sqlcatalog.Catalog { return sqlcatalog.On(sqltable.Standard(k.db), k.Dialect) }
+func (k *keeper) catalog() sqlcatalog.Catalog {
+	return sqlcatalog.On(sqltable.Standard(k.db), k.Dialect)
+}
 
 // passes reports whether work has only given way to others, or has met trouble that passes.
 func (k *keeper) passes(err error) bool {

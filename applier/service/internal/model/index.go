@@ -187,5 +187,11 @@ func (m *Move) Locked(to []Use) []Use {
 	return to
 }
 
+// Repeatable reports whether the index's function gives the same entry when it gets the new row again.
+func (m *Move) Repeatable(after rowtype.Row) bool {
+	again, err := m.Index.Entry(m.Key, after)
+	return err == nil && again == m.To
+}
+
 // Claims reports whether the row takes a unique value that it did not have.
 func (m *Move) Claims() bool { return m.Index.Unique && m.To.Member() && m.From.Use != m.To.Use }

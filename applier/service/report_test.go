@@ -404,7 +404,8 @@ func TestAFailingReportBlocksNoRowAndIsRepaired(t *testing.T) {
 		steps := s.reportTables()
 		changes := steps[slices.IndexFunc(steps, func(name string) bool { return strings.HasSuffix(name, "_changes") })]
 		require.NoError(t, sqldb.Exec(t.Context(), s.address, "DROP TABLE "+changes))
-		r.put(clientSet{4, "10"})
+		require.NoError(t, r.tryPut(clientSet{4, "10"}))
+		s.eventually(func() bool { return len(s.sql("SELECT id FROM clients")) == 4 })
 		s.requireJudged(r, fails, counts)
 	})
 }

@@ -3,6 +3,7 @@
 package subscriptions
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 	"time"
@@ -55,8 +56,9 @@ var (
 	months        = service.NewTable[string, MonthClosed]("months")
 
 	byMonth   = service.NewKeyGroup(invoices, "month", func(p Period) string { return p.Month })
-	byAddress = service.NewUnique(subscriptions, "address", func(_ uuid.UUID, s Subscription) (string, bool) {
-		return strings.ToLower(s.Address), true
+	byAddress = service.NewUnique(subscriptions, "address", func(_ uuid.UUID, s Subscription) (string, bool) { return strings.ToLower(s.Address), true })
+	byRenewal = service.NewSortedGroup(subscriptions, "renewal", func(_ uuid.UUID, s Subscription) (string, time.Time, bool) {
+		return "active", *cmp.Or(s.RenewsAt, new(time.Time)), s.RenewsAt != nil
 	})
 )
 
@@ -88,9 +90,7 @@ var Events = []service.Event{
 	service.Apply("stated", func(w *service.Writes, s Statement) { statements.Insert(w, s.Period, s) }, statements),
 
 	service.At("renew", subscriptions, "renews_at", renew),
-	service.Every("close_month", "0 3 1 * *", "UTC", func(d *service.Decision, at time.Time) error {
-		return d.Put(MonthClosed{Month: at.AddDate(0, -1, 0).Format("2006-01")})
-	}),
+	service.Every("close_month", "0 3 1 * *", "UTC", closeMonth),
 	service.ForEach("statement", byMonth, func(m MonthClosed) string { return m.Month }, state),
 	revenue.Event(),
 }
@@ -129,6 +129,15 @@ func renew(d *service.Decision, id uuid.UUID, s Subscription) error {
 	due := *s.RenewsAt
 	next := due.AddDate(0, 1, min(0, 28-due.Day()))
 	return d.Put(Invoice{Period: Period{id, due.Format("2006-01")}, Cents: prices[s.Plan], PaidUntil: next})
+}
+
+// closeMonth fails while renewals are overdue, as after downtime, and is then tried again.
+func closeMonth(d *service.Decision, at time.Time) error {
+	_, overdue, err := byRenewal.First(d, "active", service.Range[time.Time]{Before: &at})
+	if err != nil || overdue {
+		return cmp.Or(err, errors.New("the month still lacks invoices"))
+	}
+	return d.Put(MonthClosed{Month: at.AddDate(0, -1, 0).Format("2006-01")})
 }
 
 // state makes the statement for an invoice, with the address of today.

@@ -75,6 +75,23 @@ func TestRenewalsStatementsAndRevenue(t *testing.T) {
 	require.Equal(t, []Revenue{{"2026-01", "pro", 2, 5800}, {"2026-02", "pro", 1, 2900}}, rows)
 }
 
+func TestAMonthIsNotClosedBeforeItsRenewals(t *testing.T) {
+	box := service.NewSandbox(Events...)
+	box.Now = time.Date(2026, 1, 31, 12, 0, 0, 0, time.UTC)
+	_, err := box.When(subscribing("ada@example.com", "pro"))
+	require.NoError(t, err)
+
+	box.Now = box.Now.Add(day) // no instance has run meanwhile
+	closing := func(d *service.Decision) error { return closeMonth(d, time.Date(2026, 2, 1, 3, 0, 0, 0, time.UTC)) }
+	_, err = box.When(closing)
+	require.ErrorContains(t, err, "lacks invoices")
+
+	_, err = box.Advance(time.Second)
+	require.NoError(t, err)
+	_, err = box.When(closing)
+	require.NoError(t, err)
+}
+
 func TestTheReportIsLive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := waltztest.New(t, 1)

@@ -21,7 +21,7 @@ func (d *Decision) place(u *model.Use) error {
 	case u.Colocated(&d.home):
 		return nil
 	case u.Of.Placement != model.ByOwnKey || d.home.Of.Placement != model.ByOwnKey:
-		return d.fail(fmt.Errorf("%s, but %s: a decision can only use what is in one partition, so place both together, or by the same key; see Together and PartitionBy", d.home.Where(), u.Where()))
+		return d.fail(fmt.Errorf("%s, but %s: a decision can only use what is in one partition, so place both together, or by the same key; see Together and PartitionBy; or take two steps, with a follow-up", d.home.Where(), u.Where()))
 	default:
 		d.by.logger.Once("two entities", u.Of.Name(), "a decision uses two entities that are placed by their own keys, which fails on a log with several partitions: declare them with Together or PartitionBy", "entity", u.Of.LockName, "other", d.home.Of.LockName)
 	}

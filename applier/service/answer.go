@@ -38,12 +38,12 @@ func PutOnce[R, T any](d *Decision, decide func(d *Decision, request R) (T, erro
 		if !is {
 			return none, d.fail(ErrKeyReused)
 		}
-		a.begun = true
+		d.beginAnswer()
 		return first, nil
 	}
 	transaction, err := decide(d, request)
 	if errors.Is(err, errUnchanged) {
-		a.begun = true
+		d.beginAnswer()
 		return transaction, nil
 	}
 	if err == nil {
@@ -52,9 +52,19 @@ func PutOnce[R, T any](d *Decision, decide func(d *Decision, request R) (T, erro
 	if err != nil {
 		return none, err
 	}
-	a.begun = true
+	d.beginAnswer()
 	a.put = d.put
 	return d.put.Value.(T), nil // as the log has it, so that a repeat gets the same
+}
+
+// answerIDsFirst is the number of the first new ID after PutOnce. A repeat skips those of the
+// transaction, so the answer's can't continue their count.
+const answerIDsFirst = 1 << 32
+
+// beginAnswer notes that PutOnce has succeeded.
+func (d *Decision) beginAnswer() {
+	d.answer.begun = true
+	d.ids = answerIDsFirst
 }
 
 // answerState is what one execution knows about an answer that is separate from its transaction.

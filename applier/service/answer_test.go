@@ -111,6 +111,25 @@ func TestAnswerHasMoreThanItsTransaction(t *testing.T) {
 	})
 }
 
+func TestRepeatedAnswerHasTheSameIDs(t *testing.T) {
+	t.Parallel()
+	box := service.NewSandbox(onFunded)
+	open := func(d *service.Decision, amount int32) (funded, error) {
+		return funded{d.NewID().String(), amount}, nil
+	}
+	request := func() [2]string {
+		ids, err := service.DoIn(box, service.Request{Key: "1"}, func(d *service.Decision) ([2]string, error) {
+			f, err := service.PutOnce(d, open, 1)
+			return [2]string{f.Wallet, d.NewID().String()}, err
+		})
+		require.NoError(t, err)
+		return ids
+	}
+	first := request()
+	require.NotEqual(t, first[0], first[1])
+	require.Equal(t, first, request())
+}
+
 func TestAnswerRefusesMistakes(t *testing.T) {
 	t.Parallel()
 	onEachAnswerer(t, func(t *testing.T, a answerer) {

@@ -18,7 +18,7 @@ func (d *Decision) readsEntity() bool {
 func (d *Decision) checkEntities() error {
 	for i := range d.reads {
 		if of := d.reads[i].Of; of.Table == nil {
-			if t := d.by.program.NamedFollowed(of.Entity.Names); t != nil {
+			if t := d.by.program.QueriedFollowed(of.Entity.Names); t != nil {
 				return fmt.Errorf("entity %s: %w", of.Name(), model.FollowedError(t))
 			}
 		}

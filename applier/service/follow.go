@@ -73,7 +73,7 @@ func (d *decider) refuseInDecision(ctx context.Context, t *model.Table) error {
 }
 
 // guardFollowed returns a function that calls read, and fails the enclosing decision if a query has
-// named a followed table.
+// named a followed table, or a report of one.
 func (d *decider) guardFollowed(ctx context.Context, read func(context.Context, View) error) func(context.Context, View) error {
 	if len(d.program.Followed) == 0 {
 		return read
@@ -85,7 +85,7 @@ func (d *decider) guardFollowed(ctx context.Context, read func(context.Context, 
 	return func(ctx context.Context, v View) error {
 		var words queryWords
 		err := read(ctx, View{&notingRows{SQL: v.sql, words: &words}, v.dialect})
-		if t := d.program.NamedFollowed(words.has); t != nil {
+		if t := d.program.QueriedFollowed(words.has); t != nil {
 			if refused := d.refuseInDecision(in.Context(), t); refused != nil {
 				return refused
 			}

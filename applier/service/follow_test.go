@@ -2,6 +2,7 @@ package service_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -165,6 +166,33 @@ func TestDecisionsCannotUseFollowedTables(t *testing.T) {
 			return d.Put(funded{"a", 1})
 		}))
 	}
+}
+
+func TestDecisionsCannotQueryReportsOfFollowedTables(t *testing.T) {
+	t.Parallel()
+	const query = `SELECT count(*) FROM all_orders`
+	counted := service.NewEntity("counted", func(ctx context.Context, v service.View, _ string) (n int64, err error) {
+		return n, v.QueryRow(ctx, query).Scan(&n)
+	})
+	ofFollowed := judge("all_orders", `SELECT count(*) AS n FROM plan_totals`)
+	ofOwn := judge("all_money", `SELECT count(*) AS n FROM wallets`)
+	s := onSQLite(t, 1)
+	f := s.start(followOrders, onFunded, ofFollowed.Event(), ofOwn.Event())
+	s.requireJudged(f, ofFollowed, ofOwn)
+	decideWith := func(query string) error {
+		return f.do(func(d *service.Decision) error {
+			err := f.Read(d.Context(), func(ctx context.Context, v service.View) error {
+				return v.QueryRow(ctx, query).Scan(new(int))
+			})
+			return errors.Join(err, d.Put(funded{"a", 1}))
+		})
+	}
+	require.NoError(t, decideWith(`SELECT count(*) FROM all_money`))
+	require.ErrorContains(t, decideWith(query), "reads the table plan_totals")
+	require.ErrorContains(t, f.do(func(d *service.Decision) error {
+		_, _ = counted.Read(d, "a")
+		return errNo
+	}), "entity counted: the decision reads the table plan_totals")
 }
 
 func onShopOrderAs(kind string) service.Event {

@@ -43,3 +43,16 @@ func (p *Program) NamedFollowed(has func(word string) bool) *Table {
 	}
 	return nil
 }
+
+// QueriedFollowed is like NamedFollowed, but also finds a table behind the name of a report.
+func (p *Program) QueriedFollowed(has func(word string) bool) *Table {
+	for _, r := range p.Reports {
+		if !has(r.Name) {
+			continue
+		}
+		if t := p.FollowedBy(r); t != nil {
+			return t
+		}
+	}
+	return p.NamedFollowed(has)
+}

@@ -105,8 +105,9 @@ func (r *Report[R]) declaredIn(p *model.Program) error {
 	return nil
 }
 
-// In is like [Report.Get], for a sandbox. It checks the SELECT as Open does, and runs it on a copy of
-// the rows in SQLite's memory, at the time [Sandbox.Now]. So the test must import package applier/sqlite.
+// In is like [Report.Get], for a sandbox. It runs the SELECT on a copy of the rows in SQLite's
+// memory, at the time [Sandbox.Now]. So the test must import package applier/sqlite, and the SELECT
+// must be one that Open accepts on SQLite.
 func (r *Report[R]) In(b *Sandbox, clauses string, args ...any) ([]R, error) {
 	if b.err != nil {
 		return nil, b.err

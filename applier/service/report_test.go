@@ -276,6 +276,8 @@ func TestAReportIsReadWithItsTypes(t *testing.T) {
 		want("WHERE latest = $1", at.In(time.FixedZone("", 7200)), pro)
 		want("WHERE day >= ?", *pro.Day, pro)
 		want("WHERE plan = $1", "'none")
+		_, err := get("plan = $1", "pro")
+		require.ErrorContains(t, err, "SELECT * FROM takings plan = $1")
 	}
 	events := []service.Event{onClientSet, onBillSet, takingsByPlan.Event()}
 	box := service.NewSandbox(events...)
@@ -318,6 +320,16 @@ func TestAWrongReportIsRefused(t *testing.T) {
 	require.ErrorContains(t, err, "column n: the value is NULL: make the field a pointer")
 	_, err = inBills.Get(t.Context(), r.Service, "")
 	require.ErrorContains(t, err, "does not have the report in_bills")
+}
+
+func TestASandboxChecksOnlyTheReportsThatItComputes(t *testing.T) {
+	monthly := judge("monthly", "SELECT date_trunc('month', paid_at) AS month, count(*) AS n FROM bills GROUP BY 1")
+	box := service.NewSandbox(shopWith(monthly, perPlan, ofReport)...)
+	_, err := monthly.In(box, "")
+	require.ErrorContains(t, err, "test it with a service on that database")
+	rows, err := ofReport.In(box, "")
+	require.NoError(t, err)
+	require.Len(t, rows, 1)
 }
 
 func aBill(number, cents int64) billSet {

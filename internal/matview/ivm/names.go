@@ -157,6 +157,7 @@ func (c *compiler) bind(e *sqltree.Expr, s *scope) *expr {
 	}
 	out.args = mapped(e.Args, func(arg *sqltree.Expr) *expr { return c.bind(arg, s) })
 	out.args = c.withoutSubtypes(e, out.args)
+	c.checkTimes(out)
 	if clocked := c.bindClock(out); clocked != nil {
 		return clocked
 	}
@@ -246,6 +247,7 @@ func (c *compiler) bindCall(out *expr, e *sqltree.Expr, s *scope, isAggregate bo
 	if out.call.arguments == 0 && isAggregate && e.Name != "count" && !clauses.Within {
 		refuse(out.place, "%s needs an argument", e.Name)
 	}
+	c.checkTimes(out)
 	return out
 }
 

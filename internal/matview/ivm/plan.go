@@ -40,7 +40,7 @@ type Catalog struct {
 	Foreign bool   // the SQL may be for another kind of database, so syntax that this one lacks is accepted
 	Eager   bool   // expressions that can fail are stored, so that a batch notices that before a reader does
 	Typed   bool   // a table may be created again with other types, so those are a part of the names of steps
-	Service bool   // the tables are those of a service, not of a sink; this changes only the texts of problems
+	Service bool   // the tables are those of a service, not of a sink; this changes only the problems
 	Tables  []Table
 	Views   []Definition // each reads only tables and the views before it
 }

@@ -24,7 +24,12 @@ func (q Query) SQL() string { return string(q) }
 
 // Plain implements report.Query.
 func (Query) Plain(p *model.Program, r *model.Report, now time.Time) (string, error) {
-	c, err := compile("", p, sqldialect.SQLite, "main")
+	// The others may be written for another database.
+	needed := &model.Program{Tables: p.Tables, Reports: p.Sources(r)}
+	c, err := compile("", needed, sqldialect.SQLite, "main")
+	if err != nil && strings.Contains(err.Error(), "SQLite") {
+		return "", fmt.Errorf("%w\na sandbox computes reports with SQLite: if this one is for another database, test it with a service on that database", err)
+	}
 	if err != nil {
 		return "", err
 	}

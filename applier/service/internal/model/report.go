@@ -75,11 +75,23 @@ func (p *Program) FollowedBy(r *Report) *Table {
 	if len(p.Followed) == 0 {
 		return nil
 	}
+	var words []string
+	for _, source := range p.Sources(r) {
+		words = append(words, Words(source.Query.SQL())...)
+	}
+	return p.NamedFollowed(func(word string) bool { return slices.Contains(words, word) })
+}
+
+// Sources returns the reports that a report may read, directly or through others, and then itself.
+func (p *Program) Sources(r *Report) []*Report {
+	all := []*Report{r}
 	words := Words(r.Query.SQL())
 	for _, earlier := range slices.Backward(p.Reports[:slices.Index(p.Reports, r)]) {
 		if slices.Contains(words, earlier.Name) {
+			all = append(all, earlier)
 			words = append(words, Words(earlier.Query.SQL())...)
 		}
 	}
-	return p.NamedFollowed(func(word string) bool { return slices.Contains(words, word) })
+	slices.Reverse(all)
+	return all
 }

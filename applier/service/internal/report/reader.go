@@ -62,9 +62,15 @@ func (r *Reader) Read(ctx context.Context, v model.View, source, clauses string,
 	name := r.dialect.Quote(r.report.Name)
 	with := fmt.Sprintf("WITH %s AS (SELECT %s FROM (%s\n) AS r) ", name, r.stored, source)
 	handle := r.translator.Over(prefixed{v.SQL, with})
+	withQuery := func(err error) error {
+		if err == nil || clauses == "" {
+			return err
+		}
+		return fmt.Errorf("SELECT * FROM %s %s: %w", r.report.Name, clauses, err)
+	}
 	rows, err := handle.Query(ctx, "SELECT "+r.selected+" FROM "+name+" "+clauses, args...)
 	if err != nil {
-		return err
+		return withQuery(err)
 	}
 	defer func() { _ = rows.Close() }() // Err has reported any error
 	into := make([]any, len(r.columns))
@@ -89,7 +95,7 @@ func (r *Reader) Read(ctx context.Context, v model.View, source, clauses string,
 		}
 		to.Set(reflect.Append(to, row))
 	}
-	return rows.Err()
+	return withQuery(rows.Err())
 }
 
 // prefixed puts a WITH clause in front of each query, after that has been translated.

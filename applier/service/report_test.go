@@ -382,6 +382,7 @@ func TestReportsRecoverFromARollingDeploy(t *testing.T) {
 		}
 		require.NoError(t, old.stop())
 		s.requireJudged(r, perPlan, inBills)
+		require.NotContains(t, r.logged(), "is corrected", "nothing needs correcting")
 
 		// The rollback removes them.
 		require.NoError(t, r.stop())

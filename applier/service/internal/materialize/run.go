@@ -55,7 +55,7 @@ func (k *keeper) leased(ctx context.Context, work func(context.Context) error) e
 // watch looks at the reports and advances their clock, until ctx ends. The applier reports a database
 // that does not answer.
 func (k *keeper) watch(ctx context.Context, looks chan<- *look) {
-	before := new(fill.States)
+	before := &fill.States{Broken: map[string]upkeep.Failure{}}
 	for sleep(ctx, k.LookEvery) {
 		seen, err := k.look(ctx, upkeep.Standard(k.db), k.state())
 		if k.refused(err) { // a program without reports may have removed them
@@ -67,7 +67,7 @@ func (k *keeper) watch(ctx context.Context, looks chan<- *look) {
 		}
 		k.seen.Store(seen)
 		states := seen.states(k.plan)
-		states.LogChanges(k.Logger.Logger, before)
+		k.logChanges(states, before)
 		before = states
 		select {
 		case looks <- seen:
@@ -75,6 +75,18 @@ func (k *keeper) watch(ctx context.Context, looks chan<- *look) {
 		}
 		k.warn(ctx, "the clock of the reports can't advance", k.tick(ctx, seen))
 	}
+}
+
+// logChanges logs the reports that have broken or recovered. It changes before. An outdated report is
+// no error: that is the course of a deploy.
+func (k *keeper) logChanges(now, before *fill.States) {
+	for name, failure := range now.Broken {
+		if _, was := before.Broken[name]; !was && isOutdated(failure) {
+			k.Logger.Warn("a report is broken because its tables were written without it: it is filled again, once no instance without reports is running", "report", name)
+			before.Broken[name] = failure
+		}
+	}
+	now.LogChanges(k.Logger.Logger, before)
 }
 
 func (k *keeper) tick(ctx context.Context, seen *look) error {

@@ -125,6 +125,7 @@ func takeOverUnderLoad(t *testing.T, before *instance, program, log, db string) 
 	}
 	after := &instance{daemon: start(t, program, log, db, address), t: t, address: address}
 	after.serves(t, "http://"+address+"/readyz")
+	require.Zero(t, after.said("a fill begins again"))
 	last := next.Load()
 	for n := last - 20; n < last+20; n++ {
 		post(address, savedMember(1000+n, fmt.Sprint("m", n), n))

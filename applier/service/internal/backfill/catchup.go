@@ -103,7 +103,8 @@ func (k *Keeper) catchUpStep(ctx context.Context, tx model.View, r *registry.Rec
 	if err != nil || f == nil {
 		return 0, err
 	}
-	if !f.Scanned { // an instance of an earlier release has erased the progress
+	if !f.Scanned {
+		k.Logger.Info("a fill begins again, because an instance of an earlier release has erased its progress", "index", ix.String())
 		return 0, errLater
 	}
 	marks, err := k.marks(ctx, tx)

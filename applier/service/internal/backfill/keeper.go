@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/store"
+	"github.com/waltz-log/waltz/internal/fence"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -202,10 +203,8 @@ func (k *Keeper) prepare(ctx context.Context) error {
 	if err := k.mayWork(); err != nil {
 		return err
 	}
-	if len(k.removed) == 0 {
-		if err := k.Fence.GiveNotice(ctx); err != nil {
-			return err
-		}
+	if err := k.giveNotice(ctx); err != nil {
+		return err
 	}
 	// The seal stops the old release. So all partitions must be there, for the fence to follow at once.
 	if err := k.catchUpWithLog(ctx); err != nil {
@@ -218,6 +217,23 @@ func (k *Keeper) prepare(ctx context.Context) error {
 		return err
 	}
 	return k.rely(ctx)
+}
+
+// giveNotice stops the instances that don't know the fence. None runs beside an index that is removed.
+func (k *Keeper) giveNotice(ctx context.Context) error {
+	if len(k.removed) > 0 {
+		return nil
+	}
+	if k.fresh {
+		err := k.edit(ctx, func(_ context.Context, _ model.View, r *registry.Record) error {
+			r.ExpectNotice(fence.Header)
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return k.Fence.GiveNotice(ctx)
 }
 
 // requireNoLetters returns errLater while dead letters keep a new version from taking over. The old

@@ -285,11 +285,11 @@ func TestAnIndexIsRolledBackAndAddedAgain(t *testing.T) {
 	now.enrolMany(10)
 	s.withoutIndexes("players.team")
 	old := s.start(newRoster().kind())
+	s.awaitEntries(0)
 	old.put(enrol(0, "ann", "t9"), enrol(20, "bob", "t9"))
 	_, err := next.inTeam.Get(t.Context(), now.Service, "t9", service.Range[playerKey]{})
 	require.Error(t, err)
 	require.ErrorContains(t, now.ends(), "the index players.team is no longer complete")
-	s.awaitEntries(0)
 
 	// A restart does not undo the rollback.
 	fenced := s.start(next.kind())
@@ -310,7 +310,9 @@ func TestAnIndexIsRenamed(t *testing.T) {
 	old.put(enrol(1, "ann", "t0"), enrol(2, "Ann", "t0"))
 	next := newRoster().withTeams("squad", everyPlayer).withNicks("nick", strings.ToLower)
 	s.refuses("the index players.team is missing", next.kind())
-	s.refuses("set Options.Fence to 1", next.kind())
+	_, err := s.try(next.kind())
+	require.ErrorContains(t, err, "set Options.Fence to 1")
+	require.NotContains(t, err.Error(), "--without", "that would stop the release that serves")
 
 	// The old release keeps its index until the new one can take over.
 	now := s.fenced(1).start(next.kind())

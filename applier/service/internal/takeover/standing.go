@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/fence"
@@ -71,14 +72,23 @@ func (f *Fences) refusal(h *fence.History) error {
 		return fmt.Errorf("%w: it has Options.Fence %d, and the service's fence is at %d: to go back to this release, run waltz service fence %s --to %[2]d%[5]s; to take over with it, set Options.Fence to %d",
 			ErrFenced, own, current.Number, h.Service, without, h.Highest()+1)
 	case len(lacked) > 0:
-		return fmt.Errorf("%w: it does not take the locks of the index %s: to go back to this release, run waltz service fence %s%s; to take over with it, set Options.Fence to %d",
-			ErrFenced, strings.Join(lacked, ", "), h.Service, without, h.Highest()+1)
+		back := ""
+		if f.mayBeEarlier(h) {
+			back = fmt.Sprintf("; if it is an earlier one and you roll back, run waltz service fence %s%s, which stops the instances that serve", h.Service, without)
+		}
+		return fmt.Errorf("%w: it does not take the locks of the index %s: if this is a new release, set Options.Fence to %d%s",
+			ErrFenced, strings.Join(lacked, ", "), h.Highest()+1, back)
 	}
 	added := strings.Join(indexesBeyond(&f.program, current), ", ")
 	if h.Standing(&f.program) == fence.Raising {
 		return fmt.Errorf("%w: it has not added the index %s to the fence yet", ErrFenced, added)
 	}
 	return fmt.Errorf("%w: the index %s was rolled back: to add it again, set Options.Fence to %d", ErrFenced, added, h.Highest()+1)
+}
+
+// mayBeEarlier reports whether the fence has had all of the program's indexes at one time.
+func (f *Fences) mayBeEarlier(h *fence.History) bool {
+	return slices.ContainsFunc(h.Entries, func(e fence.Entry) bool { return len(indexesBeyond(&f.program, &e.Terms)) == 0 })
 }
 
 // indexesBeyond returns the names of the indexes that some terms have, and others have not.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
@@ -22,7 +23,8 @@ const declareWait = time.Second
 func (s *Service) declare(ctx context.Context) (settled bool) {
 	var names []string
 	for _, e := range s.program.Kinds {
-		if e.Header == txn.HeaderOf(e.Name) { // a name can't stand for a header that was chosen freely
+		// A name can't stand for a header that was chosen freely. That of a followed kind is its writer's.
+		if e.Header == txn.HeaderOf(e.Name) && !e.Follows {
 			names = append(names, e.Name)
 		}
 	}
@@ -39,8 +41,36 @@ func (s *Service) declare(ctx context.Context) (settled bool) {
 	if err != nil {
 		s.logger.Warn("the log has refused the name of a kind, so tools show its header", "error", err)
 	}
+	s.checkFollowedNames(ctx)
 	return true
 }
+
+// checkFollowedNames warns of followed kinds that no writer has declared, since they may be misspelled.
+func (e *environment) checkFollowedNames(ctx context.Context) {
+	if len(e.program.Followed) == 0 {
+		return
+	}
+	names, err := e.log.Kinds(ctx)
+	if err != nil {
+		return // it is only a hint
+	}
+	var others []string
+	for h, name := range names {
+		if e.program.ByHeader[h] == nil && !e.program.Ignored[h] {
+			others = append(others, name)
+		}
+	}
+	slices.Sort(others)
+	for _, k := range e.program.Kinds {
+		if len(others) > 0 && k.Follows && k.Header == txn.HeaderOf(k.Name) && names[k.Header] == "" {
+			e.logger.Once("followed name", k.Name, "the log does not know the name of a followed kind: correct it, unless its writer has not started yet or declares no names",
+				"kind", k.Name, "other_kinds_in_the_log", others[:min(len(others), namesShown)])
+		}
+	}
+}
+
+// namesShown limits the names of kinds in a warning.
+const namesShown = 50
 
 // kindName returns the name of a header if the log tells it soon, and otherwise "".
 func (e *environment) kindName(h waltz.Header) string {

@@ -107,7 +107,7 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 		Apply: project.DryRun, NoDryRuns: o.NoRehearsals, NoMemory: o.MemoryMax < 0,
 	})
 	open := func(p waltz.Partition) int { return t.Status()[p].Open }
-	projector.Steps = []project.Step{decoder.Guard(open), t.checkBatch, decoder.TakeTurn(o.Name), t.checker.ClaimKeys}
+	projector.Steps = []project.Step{decoder.Guard(open), t.checkBatch, decoder.TakeTurn(o.Name), decoder.SampleFields(), t.checker.ClaimKeys}
 	err = withDB(database, func(db *sql.DB) error {
 		if err := t.names.Around(ctx, func() error { return t.deploy(ctx, e, db, decoder) }); err != nil {
 			return err

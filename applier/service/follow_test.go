@@ -393,3 +393,24 @@ func TestDeploysOfAFollower(t *testing.T) {
 	}, noted))
 	s.start(wider.FromNowOn())
 }
+
+func TestMisspellingsInAFollowerAreReported(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	shop := s.emptied().named("shop").start(onShopOrder)
+	shop.put(shopOrder{Tenant: "t", Plans: []string{"a"}})
+	type wrong struct{ Plan string }
+	type partly struct{ Tenant, Notes string }
+	warnings := func(e service.Event) string {
+		r := s.emptied().start(e)
+		r.put()
+		return r.logged()
+	}
+	require.Regexp(t, `fields=\[Plan\].*Plans`, warnings(service.Follow("ordered", func(*service.Writes, wrong) {}, planTotals)))
+	require.Contains(t, warnings(service.Follow("Ordered", func(*service.Writes, seenOrder) {}, planTotals)), "does not know the name of a followed kind")
+	for range 9 {
+		shop.put(shopOrder{Tenant: "t"})
+	}
+	require.Contains(t, warnings(service.Follow("ordered", func(*service.Writes, partly) {}, planTotals)), "fields=[Notes]")
+	require.Empty(t, warnings(followOrders))
+}

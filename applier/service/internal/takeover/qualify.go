@@ -59,7 +59,7 @@ func (c *Controller) refuse(letters []applier.Letter, open int) error {
 		}
 	}
 	text := fmt.Sprintf("version %d has not served yet, and its tables lack %d transactions of the log, because it can't apply %s: "+
-		"waltz dead list shows why; if a corrected function refuses them, keep the old one for them with service.Before; otherwise retry or discard them",
+		"waltz dead list shows why; if a corrected function refuses them, keep the old one for them with service.Before; if they are another service's, see service.Follow; otherwise retry or discard them",
 		c.Fences.program.Version, open, strings.Join(names, ", "))
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -195,8 +195,16 @@ func TestRepeatWithoutTimeIsUnknown(t *testing.T) {
 		return sendWithReceipt(d, sent{"a", "b", 1})
 	})
 	require.NoError(t, err)
-	_, _, err = service.Do(t.Context(), s.Service, request, func(*service.Decision) (sentReceipt, error) {
-		return sentReceipt{}, context.DeadlineExceeded
+	_, _, err = service.Do(t.Context(), s.Service, request, func(d *service.Decision) (sentReceipt, error) {
+		repeat := true // until the instance has seen the key, it decides as for a first request
+		_, err := service.PutOnce(d, func(d *service.Decision, s sent) (sent, error) {
+			repeat = false
+			return decideSent(d, s)
+		}, sent{"a", "b", 1})
+		if repeat {
+			err = context.DeadlineExceeded
+		}
+		return sentReceipt{}, err
 	})
 	require.Equal(t, service.CodeUnknown, s.CodeOf(err))
 }

@@ -456,8 +456,13 @@ func TestMistakesInIndexesAreExplained(t *testing.T) {
 	own, _ := list("a", service.Range[int64]{Limit: 1})
 	other, _ := list("b", service.Range[int64]{Limit: 1})
 	for _, r := range []service.Range[int64]{
-		{Limit: -1}, {Cursor: "not base64"}, {Cursor: "junk"}, {Cursor: strings.Repeat("A", 1<<20)},
-		{Cursor: own[:8]}, {Cursor: other}, {Cursor: own, Descending: true},
+		{Limit: -1},
+		{Cursor: "not base64"},
+		{Cursor: "junk"},
+		{Cursor: strings.Repeat("A", 1<<20)},
+		{Cursor: own[:8]},
+		{Cursor: other},
+		{Cursor: own, Descending: true},
 	} {
 		_, code := list("a", r)
 		require.Equal(t, service.CodeInvalid, code, "%.20s", r.Cursor)

@@ -20,6 +20,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/metrics"
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/service/reports"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/waltz"
@@ -95,8 +96,11 @@ waltz_service_reactions_set_aside{reaction="mail",service="party"} 140
 
 // serviceMetrics returns the address of the metrics of a service that has a reaction.
 func serviceMetrics(t *testing.T) string {
+	type row struct{ N int64 }
+	table := service.NewTable[string, row]("things")
+	report := service.NewReport[struct{ N int64 }]("total", reports.Select("SELECT count(*) AS n FROM things"))
 	s, err := service.Open(t.Context(), service.Options{Name: "s", Log: waltztest.Address, Schemes: []waltz.Scheme{waltztest.New(t, 1).Scheme()}, Database: sqlite.At(sqliteFile(t))},
-		service.Apply("k", func(*service.Writes, struct{}) {}), service.Then("r", 0, func(*service.Decision, struct{}) error { return nil }))
+		service.Apply("k", func(*service.Writes, struct{}) {}, table), service.Then("r", 0, func(*service.Decision, struct{}) error { return nil }), report.Event())
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	registry := prometheus.NewRegistry()

@@ -68,8 +68,10 @@ func conditions(scale Scale) []condition {
 		{"an order has as many lines as it says", equalSums(
 			`SELECT warehouse_id, district_id, id, line_count FROM orders`,
 			`SELECT warehouse_id, district_id, order_id, 1 FROM order_lines`)},
-		{"a line is delivered if and only if its order has a carrier",
-			`SELECT count(*)` + linesWithOrders + `WHERE (l.delivered_at IS NULL) <> (o.carrier_id IS NULL)`},
+		{
+			"a line is delivered if and only if its order has a carrier",
+			`SELECT count(*)` + linesWithOrders + `WHERE (l.delivered_at IS NULL) <> (o.carrier_id IS NULL)`,
+		},
 		{"a warehouse's payments are those of the history", equalSums(
 			`SELECT id, 0, 0, ytd FROM warehouses`,
 			`SELECT warehouse_id, 0, 0, amount FROM history`)},

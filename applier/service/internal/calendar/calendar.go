@@ -48,7 +48,7 @@ func parseSpec(expression string) (*cron.SpecSchedule, error) {
 		return nil, errors.New("it has a time zone of its own")
 	}
 	const fields = cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow
-	parser := cron.NewParser(fields | cron.Descriptor | cron.DomL | cron.DowOrDom)
+	parser := cron.MustNewParser(fields | cron.Descriptor | cron.DomL | cron.DowOrDom)
 	schedule, err := parser.WithMaxSearchYears(searchYears).Parse(expression)
 	if err != nil {
 		return nil, err

@@ -54,7 +54,7 @@ func PutOnce[R, T any](d *Decision, decide func(d *Decision, request R) (T, erro
 	}
 	d.beginAnswer()
 	a.put = d.put
-	return d.put.Value.(T), nil // as the log has it, so that a repeat gets the same
+	return d.put.OwnValue().(T), nil // as the log has it, so that a repeat gets the same
 }
 
 // answerIDsFirst is the number of the first new ID after PutOnce. A repeat skips those of the

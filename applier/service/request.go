@@ -197,8 +197,10 @@ func (c *call) once(ctx context.Context, r *keyed) (res txcontext.Result, value 
 	switch {
 	case err != nil || res.ID == waltz.None:
 		return res, nil, err
+	case !res.AlreadyDone && r.separate:
+		return res, nil, nil
 	case !res.AlreadyDone:
-		return res, c.last.Value, nil
+		return res, c.last.OwnValue(), nil
 	}
 	first, err := c.by.first(ctx, res, r)
 	if err != nil || !r.answers {

@@ -100,7 +100,7 @@ func (b *Sandbox) decide(ctx context.Context, c *call) (transaction any, _ error
 		return nil, b.explain(err)
 	}
 	b.commit(d.put)
-	return d.put.Value, nil
+	return d.put.OwnValue(), nil
 }
 
 // explain returns the error of a decision, with what a service would only log.

@@ -52,10 +52,20 @@ func (t *Table) Texts() string {
 	return strings.Join(all, ", ")
 }
 
+// nullText is the destination of one column.
+type nullText struct{ sql.NullString }
+
+// ScanBytes is what pgx calls instead of Scan. It saves an allocation.
+func (n *nullText) ScanBytes(text []byte) error {
+	n.String = string(text)
+	n.Valid = text != nil
+	return nil
+}
+
 // EachRow calls do for each row of a query that selects [Table.Texts]. parse is like [schema.ParseValue].
 // The slice is used again for the next row.
 func (t *Table) EachRow(s Scanner, parse func(string, *schema.Type) (schema.Value, error), do func(cells []schema.Value) error) error {
-	texts := make([]sql.NullString, len(t.Columns))
+	texts := make([]nullText, len(t.Columns))
 	cells, to := make([]schema.Value, len(texts)), make([]any, len(texts))
 	for i := range texts {
 		to[i] = &texts[i]

@@ -21,8 +21,18 @@ type Put struct {
 	Moves   []Move // of these rows, in the indexes that have them before or after
 	Reads   int    // how many reads the decision had made
 
+	copyable bool     // Value is of an exact type, so it can be shared with the memory and the tables
 	restored any      // Value, with the fields that its encoding has dropped
 	dropped  []string // these fields
+}
+
+// OwnValue returns the value for the application, which may change it.
+func (p *Put) OwnValue() any {
+	if !p.copyable || p.Kind.Plain {
+		return p.Value
+	}
+	value, _ := p.Kind.exact.Copy(p.Value)
+	return value
 }
 
 // ChangedRow is a row as the transaction leaves it.
@@ -85,9 +95,10 @@ func (k *Kind) Prepare(value any) (*Put, error) {
 		return nil, Invalid(err)
 	}
 	p := &Put{Data: data}
-	if k.exact.ReadsBack(data) {
-		p.Parsed = k.Evaluate(value)
-		p.Found = k.exact.Found
+	if read, found, certain := k.exact.ReadBack(value, data); certain {
+		p.Parsed = k.Evaluate(read)
+		p.Found = found
+		p.copyable = true
 		return p, p.Err
 	}
 	p.Parsed, err = k.Parse(&waltz.Committed{Header: k.Header, Data: data})

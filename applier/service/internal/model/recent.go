@@ -11,8 +11,8 @@ import (
 
 // Recent caches the last transactions that were parsed. The decision, the memory and the tables all
 // need each one, and only the first of them does the work. It holds only small ones. A value
-// with pointers is shared only between the memory and the tables, and only if the application gets
-// it nowhere but in the function of Apply, which must not change it.
+// with pointers is shared only if the application gets it nowhere but in the function of Apply,
+// which must not change it.
 type Recent [1024]atomic.Pointer[recentEntry]
 
 type recentEntry struct {
@@ -49,7 +49,7 @@ func (r *Recent) Parse(k *Kind, c *waltz.Committed) (*Parsed, error) {
 
 // Add adds a transaction that is about to be appended.
 func (r *Recent) Add(p *Put) {
-	if !p.Kind.Plain { // its caller may get the value as an answer, and change it
+	if !p.Kind.Plain && !p.copyable { // its caller may get the value as an answer, and change it
 		return
 	}
 	if slot := r.slot(p.Kind, p.Data); slot != nil {

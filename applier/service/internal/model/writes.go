@@ -74,12 +74,15 @@ func (w *Writes) Fail(err error) {
 	}
 }
 
+// roomMax limits how many writes are allocated in advance.
+const roomMax = 32
+
 // writes calls the function of a kind. After an error, it still returns the rows that were named.
 func (k *Kind) writes(value any, atOnce func(*Write)) (all []Write, err error) {
 	if k.Write == nil {
 		return nil, nil
 	}
-	w := &Writes{kind: k, all: make([]Write, 0, 3), atOnce: atOnce}
+	w := &Writes{kind: k, all: make([]Write, 0, k.room.Load()), atOnce: atOnce}
 	defer func() {
 		w.sealed = true
 		all = w.all
@@ -89,6 +92,9 @@ func (k *Kind) writes(value any, atOnce func(*Write)) (all []Write, err error) {
 		}
 	}()
 	k.Write(w, value)
+	if n := int32(min(len(w.all), roomMax)); n > k.room.Load() {
+		k.room.Store(n)
+	}
 	return
 }
 

@@ -4,51 +4,159 @@ import (
 	"bytes"
 	"encoding/json"
 	"reflect"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/google/uuid"
 )
 
-// Exact describes a type whose values always have the same fields in JSON, and read back as they were
-// written unless a text is not UTF-8. That need not be tried for each of them.
-type Exact struct{ Found Found }
+// Exact describes a type whose values read back from JSON as they were written, unless a string is
+// not UTF-8 or a time is not in UTC. So a copy can take the place of decoding.
+type Exact struct {
+	shape *Shape
+	parts *parts
+	found *Found // nil if the fields in JSON depend on the value
+}
+
+// parts says where a type has times, pointers and slices. It is nil if there are none.
+type parts struct {
+	isTime bool
+	elem   *parts // of a pointer or a slice
+	fields []fieldParts
+}
+
+type fieldParts struct {
+	index int
+	*parts
+}
 
 // Exact returns nil unless the shape's type t is such a one.
 func (s *Shape) Exact(t reflect.Type) *Exact {
-	if !exact(t) {
+	p, exact := partsOf(t, nil)
+	if !exact || p != nil && t.Kind() != reflect.Struct {
 		return nil
 	}
 	zero, err := json.Marshal(reflect.Zero(t).Interface())
 	if err != nil {
 		return nil
 	}
-	e := &Exact{s.Scan(zero)}
+	found := s.Scan(zero)
+	e := &Exact{shape: s, parts: p, found: &found}
 	for i := range s.Fields {
-		if !e.Found.Has(i) {
-			return nil
+		if !found.Has(i) {
+			e.found = nil
 		}
 	}
 	return e
 }
 
-// ReadsBack reports whether it is certain that the JSON of a value reads back. e may be nil.
-func (e *Exact) ReadsBack(data []byte) bool {
-	return e != nil && !bytes.Contains(data, []byte(`\ufffd`))
+// ReadBack returns what decoding and scanning a value's JSON would give. It returns false if only
+// these can tell. e may be nil.
+func (e *Exact) ReadBack(value any, data []byte) (read any, _ Found, certain bool) {
+	if e == nil || bytes.Contains(data, []byte(`\ufffd`)) {
+		return nil, Found{}, false
+	}
+	if read, certain = e.Copy(value); !certain {
+		return nil, Found{}, false
+	}
+	if e.found != nil {
+		return read, *e.found, len(e.found.Unknown) == 0
+	}
+	found := e.shape.Scan(data)
+	return read, found, len(found.Unknown) == 0
 }
 
-func exact(t reflect.Type) bool {
-	switch kind := t.Kind(); {
-	case t == reflect.TypeFor[uuid.UUID]():
-		return true
-	case encodesItself(t), decodesItself(t), t == reflect.TypeFor[json.Number]():
-		return false
-	case kind != reflect.Struct:
-		return kind == reflect.String || kind >= reflect.Bool && kind <= reflect.Uint64
+// Copy returns a value that shares nothing changeable with the given one. It returns false if a
+// time is not in UTC.
+func (e *Exact) Copy(value any) (any, bool) {
+	if e.parts == nil {
+		return value, true
 	}
-	for f := range t.Fields() {
-		if f.Anonymous || strings.Contains(f.Tag.Get("json"), ",") || !exact(f.Type) {
+	copied := copyOf(reflect.ValueOf(value))
+	inUTC := e.parts.detach(copied)
+	return copied.Interface(), inUTC
+}
+
+// detach replaces the pointers and slices of an addressable value with copies.
+func (p *parts) detach(v reflect.Value) (inUTC bool) {
+	switch {
+	case p == nil:
+		return true
+	case p.isTime:
+		at := *v.Addr().Interface().(*time.Time)
+		return at == at.UTC() && time.Local != time.UTC // decoding gives local times another zone
+	case v.Kind() == reflect.Struct:
+		return !slices.ContainsFunc(p.fields, func(f fieldParts) bool { return !f.detach(v.Field(f.index)) })
+	case v.IsNil():
+		return true
+	case v.Kind() == reflect.Pointer:
+		v.Set(copyOf(v.Elem()).Addr())
+		return p.elem.detach(v.Elem())
+	}
+	copied := reflect.MakeSlice(v.Type(), v.Len(), v.Len())
+	reflect.Copy(copied, v)
+	v.Set(copied)
+	for i := 0; p.elem != nil && i < v.Len(); i++ {
+		if !p.elem.detach(v.Index(i)) {
 			return false
 		}
 	}
-	return len(members(t, true)) == t.NumField()
+	return true
+}
+
+// partsOf returns false unless a type is exact. outer has the types that contain it.
+func partsOf(t reflect.Type, outer []reflect.Type) (_ *parts, exact bool) {
+	kind := t.Kind()
+	switch {
+	case t == reflect.TypeFor[uuid.UUID]():
+		return nil, true
+	case t == reflect.TypeFor[time.Time]():
+		return &parts{isTime: true}, true
+	case slices.Contains(outer, t):
+		return nil, false
+	case kind == reflect.Pointer:
+		if below := t.Elem().Kind(); below == reflect.Pointer || below == reflect.Slice { // null stands for two values
+			return nil, false
+		}
+		elem, exact := partsOf(t.Elem(), append(outer, t))
+		return &parts{elem: elem}, exact && t.Name() == ""
+	case encodesItself(t), decodesItself(t), t == reflect.TypeFor[json.Number]():
+		return nil, false
+	case kind == reflect.Slice:
+		elem, exact := partsOf(t.Elem(), append(outer, t))
+		return &parts{elem: elem}, exact
+	case kind == reflect.Struct:
+		return partsOfStruct(t, append(outer, t))
+	}
+	return nil, kind == reflect.String || kind >= reflect.Bool && kind <= reflect.Uint64
+}
+
+func partsOfStruct(t reflect.Type, outer []reflect.Type) (_ *parts, exact bool) {
+	var fields []fieldParts
+	stored := 0
+	for f := range t.Fields() {
+		tag := f.Tag.Get("json")
+		_, options, _ := strings.Cut(tag, ",")
+		harmless := options == "" || options == "omitempty" && f.Type.Kind() != reflect.Slice // an empty slice would become nil
+		below, exact := partsOf(f.Type, outer)
+		switch {
+		case !exact, !f.IsExported(), !harmless:
+			return nil, false
+		case !f.Anonymous:
+			stored++
+		case f.Type.Kind() == reflect.Struct && tag == "" && !encodesItself(f.Type):
+			stored += len(members(f.Type, true))
+		default:
+			return nil, false
+		}
+		if below != nil {
+			fields = append(fields, fieldParts{f.Index[0], below})
+		}
+	}
+	exact = len(members(t, true)) == stored // otherwise a field is omitted, or hidden by another
+	if fields == nil {
+		return nil, exact
+	}
+	return &parts{fields: fields}, exact
 }

@@ -223,7 +223,7 @@ func MayDrop(t reflect.Type) bool { return mayDrop(t, map[reflect.Type]bool{}) }
 
 func mayDrop(t reflect.Type, seen map[reflect.Type]bool) bool {
 	t = pointee(t)
-	if seen[t] || exact(t) || t == reflect.TypeFor[time.Time]() {
+	if _, exact := partsOf(t, nil); seen[t] || exact {
 		return false
 	}
 	seen[t] = true

@@ -42,7 +42,7 @@ func (p *partition[S]) compare(ctx context.Context, e entity) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := p.values.slots[e]
+	s := p.values.slots.find(e)
 	if s == nil || at.Mark < p.recent.floor || p.letters.open > 0 || !p.letters.cover(at) {
 		return
 	}

@@ -3,6 +3,7 @@ package memory
 import (
 	"context"
 	"fmt"
+	"hash/maphash"
 	"reflect"
 	"runtime/debug"
 
@@ -18,6 +19,7 @@ type Entity[S any, K comparable, V any] struct{ *kind }
 // kind is an Entity of any type.
 type kind struct {
 	name string
+	seed maphash.Seed // for its keys
 	// kept is false if the value has pointers, slices or maps. Contexts could change what they point
 	// to, so each one gets a value of its own.
 	kept bool
@@ -74,7 +76,7 @@ func keyOf[K comparable](e entity) (key K) {
 // Values are kept in memory if V has no pointers, slices or maps. Others are read from the tables
 // each time.
 func NewEntity[S any, K comparable, V any](name string, load func(ctx context.Context, s S, keys []K) (map[K]V, error)) Entity[S, K, V] {
-	return Entity[S, K, V]{&kind{name: name, key: func(e entity) any { return keyOf[K](e) }, kept: plain.Is(reflect.TypeFor[V]()), read: reader[S](func(ctx context.Context, s S, all []entity) (map[entity]any, error) {
+	return Entity[S, K, V]{&kind{name: name, seed: maphash.MakeSeed(), key: func(e entity) any { return keyOf[K](e) }, kept: plain.Is(reflect.TypeFor[V]()), read: reader[S](func(ctx context.Context, s S, all []entity) (map[entity]any, error) {
 		keys := make([]K, len(all))
 		for i, e := range all {
 			keys[i] = keyOf[K](e)

@@ -746,7 +746,7 @@ func TestWaitsEnd(t *testing.T) {
 	require.Less(t, heap()-before, 1<<20)
 }
 
-// A value needs at most 200 bytes of memory beside itself.
+// A value needs at most 140 bytes of memory beside itself.
 func TestMemoryOfAValue(t *testing.T) {
 	h := newHistory(1, 1)
 	h.fed.Store(0)
@@ -768,7 +768,7 @@ func TestMemoryOfAValue(t *testing.T) {
 	require.Eventually(t, func() bool { return v.Stats()[0].Values == n }, time.Minute, time.Millisecond)
 	each := (heap() - before) / n
 	t.Log(each, "bytes for a value of 8 bytes; counted as", v.Stats()[0].Bytes/n)
-	require.LessOrEqual(t, each, 208)
+	require.LessOrEqual(t, each, 148)
 	require.InDelta(t, each, v.Stats()[0].Bytes/n, 30)
 }
 

@@ -241,7 +241,7 @@ func (p *partition[S]) value(e entity) (value any, changed waltz.ID, open int, h
 	if open := p.letters.of(e); open > 0 {
 		return nil, waltz.None, open, false
 	}
-	s := p.values.slots[e]
+	s := p.values.slots.find(e)
 	if s == nil {
 		return nil, waltz.None, 0, false
 	}

@@ -4,7 +4,6 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"slices"
-	"sync/atomic"
 
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -15,27 +14,16 @@ type values struct {
 	bytesMax int
 	bytes    int
 	reserved int // of bytesMax, for the filter of business keys
-	slots    map[entity]*slot
-	clock    []*slot // all slots; the hand goes round and round
-	hand     int
+	slots    slots
+	hand     int       // of the clock, which goes round the slots
 	latest   [4]entity // those that were put last
 }
 
-// slot is the place of one value.
-type slot struct {
-	entity  entity
-	value   any
-	changed waltz.ID // nothing has changed the value after this transaction
-	bytes   int
-	index   int32       // in the clock
-	read    atomic.Bool // since the hand has passed
-}
-
-// slotBytes is what a value needs beside itself and its key, with its share of the map and the clock. See
+// slotBytes is what a value needs beside itself and its key, with its share of the index. See
 // TestMemoryOfAValue.
-const slotBytes = 184
+const slotBytes = 120
 
-func newValues(bytesMax int) values { return values{bytesMax: bytesMax, slots: map[entity]*slot{}} }
+func newValues(bytesMax int) values { return values{bytesMax: bytesMax} }
 
 func (v *values) put(e entity, value any, at waltz.ID) {
 	copy(v.latest[1:], v.latest[:])
@@ -45,12 +33,11 @@ func (v *values) put(e entity, value any, at waltz.ID) {
 
 // slotOf returns the slot of an entity, and adds an empty one if there is none.
 func (v *values) slotOf(e entity) *slot {
-	s := v.slots[e]
+	s := v.slots.find(e)
 	if s == nil {
-		s = &slot{entity: e, index: int32(len(v.clock)), bytes: slotBytes + len(e.text) + size(reflect.ValueOf(e.other))} //nolint:gosec // each slot has more than 100 bytes
+		s = v.slots.add(e)
+		s.bytes = slotBytes + len(e.text) + size(reflect.ValueOf(e.other))
 		v.bytes += s.bytes
-		v.clock = append(v.clock, s)
-		v.slots[e] = s
 	}
 	return s
 }
@@ -66,7 +53,7 @@ func (v *values) set(s *slot, value any, at waltz.ID) {
 // reserve leaves some of the memory to others, and removes values until the rest is enough.
 func (v *values) reserve(bytes int) {
 	v.reserved = bytes
-	for v.bytes+bytes > v.bytesMax && len(v.clock) > 0 {
+	for v.bytes+bytes > v.bytesMax && v.slots.len() > 0 {
 		v.makeRoom()
 	}
 }
@@ -74,8 +61,8 @@ func (v *values) reserve(bytes int) {
 // makeRoom removes the next value that was not read since the hand has passed it.
 func (v *values) makeRoom() {
 	for {
-		v.hand %= len(v.clock)
-		if s := v.clock[v.hand]; !s.read.Swap(false) {
+		v.hand %= v.slots.len()
+		if s := v.slots.at(v.hand); !s.read.Swap(false) {
 			v.remove(s)
 			return
 		}
@@ -84,17 +71,13 @@ func (v *values) makeRoom() {
 }
 
 func (v *values) remove(s *slot) {
-	last := v.clock[len(v.clock)-1]
-	v.clock[s.index], last.index = last, s.index
-	v.clock[len(v.clock)-1] = nil
-	v.clock = v.clock[:len(v.clock)-1]
-	delete(v.slots, s.entity)
 	v.bytes -= s.bytes
+	v.slots.remove(s)
 }
 
 // change applies a change to the value of its entity, if it is there.
 func (v *values) change(c *changed) {
-	s := v.slots[c.entity]
+	s := v.slots.find(c.entity)
 	if s == nil {
 		v.create(c)
 		return
@@ -120,12 +103,12 @@ func (v *values) create(c *changed) {
 // sample returns a random entity whose value is in memory, and those that were read from the tables last.
 // So a developer who tries a new decision hears of a mistake at once.
 func (v *values) sample() []entity {
-	if len(v.clock) == 0 {
+	if v.slots.len() == 0 {
 		return nil
 	}
-	all := []entity{v.clock[rand.IntN(len(v.clock))].entity}
+	all := []entity{v.slots.at(rand.IntN(v.slots.len())).entity}
 	for _, e := range v.latest {
-		if v.slots[e] != nil && !slices.Contains(all, e) {
+		if e.kind != nil && v.slots.find(e) != nil && !slices.Contains(all, e) {
 			all = append(all, e)
 		}
 	}

@@ -285,7 +285,7 @@ func (v *View[S]) Stats() []Stats {
 	for i, p := range v.partitions {
 		p.mu.RLock()
 		all[i] = Stats{
-			p.number, p.at(), len(p.values.clock), p.values.bytes, p.stats.loaded.Load(), p.stats.moved.Load(), p.stats.paced.Load(),
+			p.number, p.at(), p.values.slots.len(), p.values.bytes, p.stats.loaded.Load(), p.stats.moved.Load(), p.stats.paced.Load(),
 			p.values.reserved, p.stats.wrong.Load(), p.stats.unlocked.Load(),
 		}
 		p.mu.RUnlock()

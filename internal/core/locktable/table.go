@@ -16,7 +16,7 @@
 package locktable
 
 import (
-	"github.com/waltz-log/waltz/internal/core/probe"
+	"github.com/waltz-log/waltz/internal/probe"
 	"github.com/waltz-log/waltz/internal/txn"
 )
 

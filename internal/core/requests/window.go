@@ -13,7 +13,7 @@ package requests
 import (
 	"encoding/binary"
 
-	"github.com/waltz-log/waltz/internal/core/probe"
+	"github.com/waltz-log/waltz/internal/probe"
 	"github.com/waltz-log/waltz/internal/txn"
 )
 

@@ -36,7 +36,7 @@ var systemPackages = []string{"server/...", "storage/...", "metadata/...", "embe
 var arrows = []arrow{
 	// Protocol cores.
 	{
-		from: []string{"internal/core/...", "waltz/internal/monitor"},
+		from: []string{"internal/core/...", "internal/probe", "waltz/internal/monitor"},
 		to:   slices.Concat(outside, []string{"waltz/...", "proto/...", "internal/rpc/...", "internal/vfs"}),
 		why:  "a protocol core is pure: events in, outputs out, so that transcripts and simulation can drive it",
 	},

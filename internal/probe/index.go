@@ -1,7 +1,7 @@
-// Package probe implements the hash index that the lock table and the request
-// window share. It maps the hash of a key to the key's position in a ring.
+// Package probe implements a hash index without pointers. It maps the hash of a key to
+// the key's position in the caller's ring or array.
 //
-// The keys are stored only in the ring. A slot of the index has eight bytes: the
+// The keys are stored only there. A slot of the index has eight bytes: the
 // tag, which is a part of the key's hash, and the position. The index uses linear
 // probing. Removing an entry moves the following ones back, so there are no
 // tombstones, and the index never has to be rebuilt while entries come and go. It

@@ -267,31 +267,3 @@ func TestSandboxHasARequest(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, funded{"a", 1}, transaction)
 }
-
-// The decision, the memory and the tables share one copy of a transaction, which callers must not reach.
-func TestCallersDoNotShareTheirTransaction(t *testing.T) {
-	t.Parallel()
-	type gifts struct{ Amounts []int32 }
-	onGifts := service.Apply("gifts", func(w *service.Writes, g gifts) {
-		wallets.Update(w, "a", func(row *wallet) { row.Balance += g.Amounts[0] })
-	}, wallets)
-	s := onSQLite(t, 1).start(append([]service.Event{onGifts}, bank...)...)
-	s.put(funded{"a", 100})
-	for range 3 { // equal data has the same copy
-		given := gifts{[]int32{1}}
-		answer, _, err := service.Do(t.Context(), s.Service, service.Request{}, func(*service.Decision) (gifts, error) { return given, nil })
-		require.NoError(t, err)
-		require.Equal(t, given, answer)
-		given.Amounts[0] = 1000
-		answer.Amounts[0] = 1000
-	}
-	_, _, err := service.Do(t.Context(), s.Service, service.Request{}, func(d *service.Decision) (sentReceipt, error) {
-		g, err := service.PutOnce(d, func(*service.Decision, int) (gifts, error) { return gifts{[]int32{1}}, nil }, 0)
-		if err == nil {
-			g.Amounts[0] = 1000
-		}
-		return sentReceipt{}, err
-	})
-	require.NoError(t, err)
-	require.Equal(t, []string{"a|104"}, s.rows(2, allWallets))
-}

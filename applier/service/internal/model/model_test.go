@@ -138,3 +138,21 @@ func TestRecentKeepsKindsApart(t *testing.T) {
 	other, _ := recent.Parse(kind(t, modeltest.Kind[returned]("returned", nil)), c)
 	require.Equal(t, returned{"A1"}, other.Value)
 }
+
+// The memory and the tables get the decision's copy of a transaction, so no caller may reach it.
+func TestCallersDoNotShareTheirTransaction(t *testing.T) {
+	type booked struct{ Seats []string }
+	k := kind(t, modeltest.Kind("booked", func(*model.Writes, booked) {}, modeltest.Table("seats")))
+	given := booked{[]string{"A1"}}
+	p, err := k.Prepare(given)
+	require.NoError(t, err)
+	var recent model.Recent
+	recent.Add(p)
+	given.Seats[0] = "changed in the request"
+	p.OwnValue().(booked).Seats[0] = "changed in the answer"
+
+	parsed, err := recent.Parse(k, &waltz.Committed{Header: k.Header, Data: p.Data})
+	require.NoError(t, err)
+	require.Same(t, p.Parsed, parsed)
+	require.Equal(t, booked{[]string{"A1"}}, parsed.Value)
+}

@@ -28,11 +28,13 @@ type saved struct{ Members []member }
 
 var members = service.NewTable[int64, member]("members")
 
-// indexes.go sets these.
-var (
-	configure = func(*service.Options) {}
-	addRoutes = func(*service.Service) {}
-)
+// program has the methods of withIndexes if indexes.go is compiled, too.
+type program struct{}
+
+type withIndexes interface {
+	configure(*service.Options)
+	addRoutes(*service.Service)
+}
 
 func main() {
 	flag.Parse()
@@ -54,7 +56,10 @@ func run(log, db, listen string) error {
 	default:
 		o.Database = sqlite.At(db)
 	}
-	configure(&o)
+	indexes, hasIndexes := any(program{}).(withIndexes)
+	if hasIndexes {
+		indexes.configure(&o)
+	}
 	s, err := service.Open(ctx, o, service.Apply("saved", func(w *service.Writes, s saved) {
 		for _, m := range s.Members {
 			members.Put(w, m.ID, m)
@@ -65,6 +70,8 @@ func run(log, db, listen string) error {
 	}
 	http.Handle("POST /members", service.Handle(s, func(d *service.Decision, s saved) error { return d.Put(s) }))
 	http.HandleFunc("GET /readyz", s.Ready)
-	addRoutes(s)
+	if hasIndexes {
+		indexes.addRoutes(s)
+	}
 	return s.Serve(ctx, listen, nil)
 }

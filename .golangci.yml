@@ -71,6 +71,10 @@ linters:
       # A sentinel's comment may say when it occurs: "ErrClosed: the store was closed."
       - linters: [revive]
         text: comment on exported var Err
+      # In an example, one comment may stand for a group of types.
+      - path: examples/
+        linters: [revive]
+        text: comment on exported type
       - path: (cmd|examples|bench|scripts|internal/test/compat)/
         linters: [forbidigo]
       - path: _test\.go

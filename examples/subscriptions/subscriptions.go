@@ -28,7 +28,7 @@ type Period struct {
 	Month        string
 }
 
-// Moved and these types are the other transactions. Invoice and Statement are also rows.
+// The other transactions. Invoice and Statement are also rows.
 type (
 	Moved struct {
 		ID      uuid.UUID

@@ -85,7 +85,7 @@ func (p *parts) detach(v reflect.Value) (inUTC bool) {
 		return true
 	case p.isTime:
 		at := *v.Addr().Interface().(*time.Time)
-		return at == at.UTC() && time.Local != time.UTC // decoding gives local times another zone
+		return at.Location() == time.UTC && time.Local != time.UTC // decoding gives local times another zone
 	case v.Kind() == reflect.Struct:
 		return !slices.ContainsFunc(p.fields, func(f fieldParts) bool { return !f.detach(v.Field(f.index)) })
 	case v.IsNil():

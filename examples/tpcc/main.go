@@ -35,7 +35,7 @@ type options struct {
 func main() {
 	var o options
 	flags := flag.NewFlagSet("tpcc load|run|check|serve", flag.ExitOnError)
-	flags.StringVar(&o.log, "log", "file:///var/tmp/tpcc", "the log")
+	flags.StringVar(&o.log, "log", "file:///var/tmp/tpcc-log", "the log")
 	flags.StringVar(&o.db, "db", "sqlite:///var/tmp/tpcc.db", "the database: postgres://..., mysql://... or sqlite://...")
 	flags.BoolVar(&o.rival, "plpgsql", false, "use functions in PostgreSQL, and no log")
 	flags.IntVar(&o.warehouses, "warehouses", 4, "the number of warehouses")

@@ -88,6 +88,7 @@ func TestWritersOfAGroupDontConflict(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
 	one, other := s.start(onShelved), s.start(onShelved)
+	one.put(oneBook(0, "put", book{Shelf: "a"})) // an instance's first decision may conflict with its own fence
 	executions := 0
 	require.NoError(t, one.do(func(d *service.Decision) error {
 		err := d.Put(oneBook(1, "put", book{Shelf: "a"}))

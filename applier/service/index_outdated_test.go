@@ -1,7 +1,6 @@
 package service_test
 
 import (
-	"cmp"
 	"strings"
 	"testing"
 
@@ -17,7 +16,10 @@ func TestARequestOfAnInstanceThatHasLostAnIndexCanBeRepeated(t *testing.T) {
 	r := s.start(newRoster().withNicks("nick", strings.ToLower).kind())
 	r.put(enrol(1, "ann", "t0"))
 	s.unseal("players.nick")
-	err := cmp.Or(r.tryPut(enrol(2, "bob", "t0")), r.ends())
+	if err := r.tryPut(enrol(2, "bob", "t0")); err != nil { // the instance may end before, during or after it
+		require.Equal(t, service.CodeUnavailable, r.CodeOf(err))
+	}
+	err := r.ends()
 	require.ErrorIs(t, err, service.ErrOutdated)
 	require.Equal(t, service.CodeUnavailable, r.CodeOf(err))
 }

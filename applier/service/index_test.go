@@ -1,11 +1,13 @@
 package service_test
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -131,6 +133,9 @@ func testLongListOfOneMoment(t *testing.T, foreign bool) {
 	var during atomic.Pointer[func()] // is called when a list next looks at a row
 	numbers := service.NewTable[int, wallet]("numbers")
 	all := service.NewKeyGroup(numbers, "all", func(int) bool {
+		if during.Load() == nil || !bytes.Contains(debug.Stack(), []byte("(*Decision).list")) { // checks in the background call it, too
+			return true
+		}
 		if f := during.Swap(nil); f != nil {
 			(*f)()
 		}

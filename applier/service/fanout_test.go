@@ -168,6 +168,22 @@ func TestFanOutInASandbox(t *testing.T) {
 	require.Equal(t, []any{remarkStamped{remarkKey{"a", 1}}, remarkStamped{remarkKey{"a", 4}}}, happened)
 }
 
+func TestFanOutSkipsARowThatMovesAfterItWasListed(t *testing.T) {
+	thread := threadKey{"a", "t"}
+	move := remarked{threadKey{"a", "other"}, 2, 2}
+	each := service.ForEach("stamp", inThread, func(o stampOrdered) threadKey { return o.Of }, func(d *service.Decision, _ stampOrdered, key remarkKey, _ remark) error {
+		if key.N == 1 {
+			return d.Put(move)
+		}
+		return d.Put(remarkStamped{key})
+	})
+	box := service.NewSandbox(append(slices.Clip(forum), each)...)
+	require.NoError(t, box.Given(remarked{thread, 1, 3}, stampOrdered{thread}))
+	happened, err := box.Advance(0)
+	require.NoError(t, err)
+	require.Equal(t, []any{move, remarkStamped{remarkKey{"a", 3}}}, happened)
+}
+
 func TestFanOutRefusesASortedGroup(t *testing.T) {
 	type ranked struct{ Rank int }
 	table := service.NewTable[int, ranked]("ranks")

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -84,6 +85,32 @@ func TestAListWaitsForAMemberInFlight(t *testing.T) {
 		require.Equal(t, 2, executions, "the first one only finds its lists and loads its rows")
 		require.Equal(t, []string{"count|2"}, r.rows(2, allWallets))
 	})
+}
+
+// The instance knows that such an execution is outdated, so the caller must not get its error.
+func TestAnErrorIsNotBasedOnAListThatLacksAnOwnWrite(t *testing.T) {
+	for name, fail := range map[string]func() error{
+		"error": func() error { return errors.New("no such book") },
+		"panic": func() error { panic("no such book") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := onSQLite(t, 1)
+				r := s.start(onShelved)
+				r.put(oneBook(1, "put", book{Code: "a"}))
+				s.log.SuspendFeed()
+				require.NoError(t, r.tryPut(oneBook(1, "put", book{Code: "b"})))
+				time.AfterFunc(100*time.Millisecond, s.log.ResumeFeed)
+				require.NoError(t, r.do(func(d *service.Decision) error {
+					_, found, err := byCode.Find(d, "b")
+					if err == nil && !found {
+						return fail()
+					}
+					return cmp.Or(err, service.Unchanged())
+				}))
+			})
+		})
+	}
 }
 
 func TestWritersOfAGroupDontConflict(t *testing.T) {

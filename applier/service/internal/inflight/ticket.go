@@ -26,6 +26,7 @@ type Ticket struct {
 
 	doubted  []*flight // on which an execution rested that appended nothing
 	plain    bool      // executions read only what is committed
+	outdated bool      // an execution has read a list without a writer in flight
 	reckless bool      // it has waited for too long, and leaves everything to the log
 
 	turns
@@ -130,6 +131,7 @@ func (t *Ticket) inFlightLocked(r *read, row Row, slow bool) (*Change, error) {
 func (t *Ticket) meetWriter(list lineID) error {
 	if !slices.ContainsFunc(t.reads, func(r read) bool { return r.from != nil }) {
 		t.plain = true
+		t.outdated = true
 		return nil
 	}
 	// It has read values in flight, which don't fit the committed list. If this is not its first such
@@ -138,6 +140,9 @@ func (t *Ticket) meetWriter(list lineID) error {
 	t.wantLists()
 	return t.lose(list, true)
 }
+
+// Outdated reports whether an execution has read a list that lacks a transaction of this instance.
+func (t *Ticket) Outdated() bool { return t.outdated }
 
 // Doubt is for an execution that appends nothing. It reports whether that has read values in flight. Then its
 // result must not count: call Wait, and execute again.

@@ -71,8 +71,8 @@ linters:
       # A sentinel's comment may say when it occurs: "ErrClosed: the store was closed."
       - linters: [revive]
         text: comment on exported var Err
-      # In an example, one comment may stand for a group of types.
-      - path: examples/
+      # This example has one comment for a group of types.
+      - path: examples/subscriptions/subscriptions\.go
         linters: [revive]
         text: comment on exported type
       - path: (cmd|examples|bench|scripts|internal/test/compat)/

@@ -9,7 +9,7 @@ import (
 )
 
 // slots is a hash table of values, which are numbered from 0. Unlike a map, it has no pointer to a
-// slot and no second copy of its key, so the garbage collector has half as much to follow.
+// slot and no second copy of its key, so the garbage collector has fewer pointers to follow.
 // A *slot is valid until the next call of remove.
 type slots struct {
 	index  probe.Index
@@ -61,11 +61,11 @@ func (t *slots) add(e entity) *slot {
 	s := t.at(n)
 	s.entity = e
 	s.tag = e.tag()
-	t.index.Insert(s.tag, uint32(n)) //nolint:gosec // each slot has more than 100 bytes
+	t.index.Insert(s.tag, uint32(n)) //nolint:gosec // 2^32 slots would need over 300 GB
 	return s
 }
 
-// entryOf returns where the index has a slot.
+// entryOf returns the entry of the index that refers to a slot.
 func (t *slots) entryOf(s *slot) int {
 	return t.index.Find(s.tag, func(n uint32) bool { return t.at(int(n)) == s })
 }
@@ -79,7 +79,7 @@ func (t *slots) remove(s *slot) {
 	s.entity, s.value, s.changed, s.bytes, s.tag = last.entity, last.value, last.changed, last.bytes, last.tag
 	s.read.Store(last.read.Load())
 	*last = slot{}
-	if keep := t.len()/chunkSlots + 2; len(t.chunks) > keep {
+	if keep := t.len()/chunkSlots + 2; len(t.chunks) > keep { // one spare chunk, for the next add
 		clear(t.chunks[keep:])
 		t.chunks = t.chunks[:keep]
 	}

@@ -35,7 +35,7 @@ type call struct {
 	first     model.Use // that has chosen the partition
 	ticket    *inflight.Ticket
 	crowded   bool       // reads with another context than the decision's take no locks, because there is no room
-	caughtUp  bool       // it has waited for the end of the log, because an outdated execution has failed
+	caughtUp  bool       // it was repeated once, after it had failed on an outdated list
 	last      *model.Put // the last one that was prepared
 }
 
@@ -150,7 +150,7 @@ func (c *call) execute(ctx context.Context, from source, b *txcontext.Builder) (
 			} else if c.ticket.Outdated() && !c.caughtUp && d.failedByItself(err) {
 				_ = recover()
 				c.caughtUp = true
-				err = txcontext.Again(c.catchUp)
+				err = txcontext.Again(func(ctx context.Context) error { return c.by.catchUp(ctx, c.partition) })
 			}
 		}()
 	}
@@ -180,22 +180,13 @@ func (c *call) execute(ctx context.Context, from source, b *txcontext.Builder) (
 	return nil
 }
 
-// failedByItself reports whether the function has panicked, or returned an error that the runner does
-// not check as it does a decline.
+// failedByItself reports whether the application's function has panicked, or returned an error of its
+// own. A decline does not count: the runner already repeats it if the view was behind.
 func (d *Decision) failedByItself(err error) bool {
 	if d.err != nil || d.source.moved() {
 		return false
 	}
 	return !d.ended || err != nil && !declines(err)
-}
-
-// catchUp waits until decisions see everything that is committed.
-func (c *call) catchUp(ctx context.Context) error {
-	end, err := c.by.log.HighWaterMark(ctx, c.partition)
-	if err != nil {
-		return err
-	}
-	return c.by.sources.WaitFor(ctx, c.partition, end)
 }
 
 func (c *call) append(ctx context.Context, tx waltz.Transaction, changes []inflight.Change) (waltz.ID, error) {

@@ -34,13 +34,18 @@ func (c *call) doneBefore(ctx context.Context) error {
 	return err
 }
 
-// current waits until decisions see all that is committed in a partition. If it fails, nobody knows whether a request was done there.
-func (d *decider) current(ctx context.Context, p waltz.Partition) error {
+// catchUp waits until decisions see all that is committed in a partition.
+func (d *decider) catchUp(ctx context.Context, p waltz.Partition) error {
 	end, err := d.log.HighWaterMark(ctx, p)
-	if err == nil && end != waltz.None {
-		err = d.sources.WaitFor(ctx, p, end)
+	if err != nil || end == waltz.None {
+		return err
 	}
-	if err != nil {
+	return d.sources.WaitFor(ctx, p, end)
+}
+
+// current is like catchUp. If it fails, nobody knows whether a request was done in the partition.
+func (d *decider) current(ctx context.Context, p waltz.Partition) error {
+	if err := d.catchUp(ctx, p); err != nil {
 		return &waltz.UnknownError{Partition: p, Err: err}
 	}
 	return nil

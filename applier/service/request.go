@@ -197,7 +197,7 @@ func (c *call) once(ctx context.Context, r *keyed) (res txcontext.Result, value 
 	switch {
 	case err != nil || res.ID == waltz.None:
 		return res, nil, err
-	case !res.AlreadyDone && r.separate:
+	case !res.AlreadyDone && (!r.answers || r.separate): // nobody needs a copy of the transaction
 		return res, nil, nil
 	case !res.AlreadyDone:
 		return res, c.last.OwnValue(), nil

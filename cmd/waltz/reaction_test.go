@@ -94,7 +94,7 @@ waltz_service_reactions_set_aside{reaction="mail",service="party"} 140
 	require.Contains(t, says(1, "discard", "--log", log, "--all", "--wait", "1ms"), "1 of 1 tasks have no result")
 }
 
-// serviceMetrics returns the address of the metrics of a service that has a reaction.
+// serviceMetrics returns the address of the metrics of a service that has a reaction and a report.
 func serviceMetrics(t *testing.T) string {
 	type row struct{ N int64 }
 	table := service.NewTable[string, row]("things")

@@ -26,7 +26,7 @@ type Ticket struct {
 
 	doubted  []*flight // on which an execution rested that appended nothing
 	plain    bool      // executions read only what is committed
-	outdated bool      // an execution has read a list without a writer in flight
+	outdated bool      // see Outdated
 	reckless bool      // it has waited for too long, and leaves everything to the log
 
 	turns
@@ -141,7 +141,8 @@ func (t *Ticket) meetWriter(list lineID) error {
 	return t.lose(list, true)
 }
 
-// Outdated reports whether an execution has read a list that lacks a transaction of this instance.
+// Outdated reports whether an execution has read a list while a transaction of this instance was
+// changing it. The list then lacks that change.
 func (t *Ticket) Outdated() bool { return t.outdated }
 
 // Doubt is for an execution that appends nothing. It reports whether that has read values in flight. Then its

@@ -21,7 +21,7 @@ type Put struct {
 	Moves   []Move // of these rows, in the indexes that have them before or after
 	Reads   int    // how many reads the decision had made
 
-	copyable bool     // Value is of an exact type, so it can be shared with the memory and the tables
+	copyable bool     // callers get copies of Value, so the memory and the tables can share it
 	restored any      // Value, with the fields that its encoding has dropped
 	dropped  []string // these fields
 }

@@ -59,7 +59,7 @@ type Kind struct {
 
 	exact    *shape.Exact // nil: each value must be read back
 	examined atomic.Int32 // number of decisions for which Write was examined
-	room     atomic.Int32 // the most writes that a transaction has had, up to roomMax
+	room     atomic.Int32 // how many writes to allocate: the most so far, up to roomMax
 }
 
 func newKind(d Declaration) *Kind {

@@ -49,7 +49,7 @@ func (r *Recent) Parse(k *Kind, c *waltz.Committed) (*Parsed, error) {
 
 // Add adds a transaction that is about to be appended.
 func (r *Recent) Add(p *Put) {
-	if !p.Kind.Plain && !p.copyable { // its caller may get the value as an answer, and change it
+	if !p.Kind.Plain && !p.copyable { // its caller gets this very value, and may change it
 		return
 	}
 	if slot := r.slot(p.Kind, p.Data); slot != nil {

@@ -51,8 +51,8 @@ func (s *Shape) Exact(t reflect.Type) *Exact {
 	return e
 }
 
-// ReadBack returns what decoding and scanning a value's JSON would give. It returns false if only
-// these can tell. e may be nil.
+// ReadBack returns what decoding and scanning a value's JSON would give. It returns false if the
+// caller must decode the JSON instead. e may be nil.
 func (e *Exact) ReadBack(value any, data []byte) (read any, _ Found, certain bool) {
 	if e == nil || bytes.Contains(data, []byte(`\ufffd`)) {
 		return nil, Found{}, false
@@ -85,7 +85,8 @@ func (p *parts) detach(v reflect.Value) (inUTC bool) {
 		return true
 	case p.isTime:
 		at := *v.Addr().Interface().(*time.Time)
-		return at.Location() == time.UTC && time.Local != time.UTC // decoding gives local times another zone
+		// If a program has set time.Local to UTC, its times count as local, and decoding replaces their zone.
+		return at.Location() == time.UTC && time.Local != time.UTC
 	case v.Kind() == reflect.Struct:
 		return !slices.ContainsFunc(p.fields, func(f fieldParts) bool { return !f.detach(v.Field(f.index)) })
 	case v.IsNil():
@@ -116,7 +117,7 @@ func partsOf(t reflect.Type, outer []reflect.Type) (_ *parts, exact bool) {
 	case slices.Contains(outer, t):
 		return nil, false
 	case kind == reflect.Pointer:
-		if below := t.Elem().Kind(); below == reflect.Pointer || below == reflect.Slice { // null stands for two values
+		if below := t.Elem().Kind(); below == reflect.Pointer || below == reflect.Slice { // a pointer to nil would read back as nil
 			return nil, false
 		}
 		elem, exact := partsOf(t.Elem(), append(outer, t))

@@ -62,6 +62,27 @@ type (
 	// changed the target, or another server may have claimed a session. It may also come
 	// without a change.
 	Touched struct{}
+	// Configure has the fields of a [Trim] that come from the log's retention. It may come at any
+	// time. Without a Setting, it is ignored.
+	Configure struct {
+		Setting      []byte
+		SegmentBytes int64
+	}
+	// Raise says that the records below Start need not stay on the replicas. If the log has an
+	// archive, the caller must have read them back from it. See [Leader.Start].
+	Raise struct{ Start txn.ID }
+	// Trimmed answers SendTrim, with its Start and Revision.
+	Trimmed struct {
+		Storage  string
+		Replica  Identity
+		Start    txn.ID
+		Revision int
+	}
+	// NotTrimmed says that a SendTrim without a Map should be sent again.
+	NotTrimmed struct {
+		Storage string
+		Replica Identity
+	}
 )
 
 func (Told) isEvent()       {}
@@ -76,6 +97,10 @@ func (Installed) isEvent()  {}
 func (Failed) isEvent()     {}
 func (Retry) isEvent()      {}
 func (Touched) isEvent()    {}
+func (Configure) isEvent()  {}
+func (Raise) isEvent()      {}
+func (Trimmed) isEvent()    {}
+func (NotTrimmed) isEvent() {}
 
 // Output is something that the caller of a [Leader] must do. Outputs must be carried out in
 // the order in which the Leader returned them.
@@ -118,6 +143,13 @@ type (
 		Storage string
 		Message Install
 	}
+	// SendTrim asks a replica to begin at the local start. The answer is Trimmed or Failed. If the
+	// message has no Map, the replica takes appends meanwhile, and the answer may be NotTrimmed.
+	SendTrim struct {
+		Storage  string
+		Revision int // of the message's setting
+		Message  Trim
+	}
 	// Opened says that the session is open. Everything up to High is committed, and the
 	// first append follows it.
 	Opened struct {
@@ -153,6 +185,7 @@ func (SendOpen) isOutput()     {}
 func (SendTruncate) isOutput() {}
 func (SendCopy) isOutput()     {}
 func (SendInstall) isOutput()  {}
+func (SendTrim) isOutput()     {}
 func (Opened) isOutput()       {}
 func (Ready) isOutput()        {}
 func (Unfit) isOutput()        {}

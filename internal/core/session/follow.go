@@ -22,6 +22,10 @@ type replica struct {
 	again   bool     // it had failed, and is being opened again
 	waits   *Told    // set if it has promised an unknown session, and is opened after the others
 	why     error    // why it can't take part or has no vote
+
+	start    txn.ID // the start that it has on disk
+	revision int    // of the setting that it has on disk
+	trimming bool   // a Trim is unanswered
 }
 
 // step is how far a replica has come. The code compares steps, so their order matters.
@@ -34,6 +38,7 @@ const (
 	opening              // Open was sent
 	promised             // it has promised, and waits for the choice or is not in the target
 	truncating
+	skipping // it is told to continue at the local start
 	copying
 	learned // a newcomer that has its copy and waits for the others
 	installingReplica
@@ -122,7 +127,7 @@ func (l *Leader) promised(e Promised) {
 		return
 	}
 	r.promise, r.last, r.step = e.Promise, e.Promise.Last, promised
-	r.promise.Map = e.Promise.Map
+	r.start = e.Promise.Start
 	r.floor = l.committed // None until the session is open
 	l.judge(r)
 	if l.phase == choosing {
@@ -154,6 +159,7 @@ func (l *Leader) choose() {
 	}
 	if l.source != nil {
 		l.high, l.logMap = l.source.promise.Last, Map(l.source.promise.Map).Clone()
+		l.learnStart(l.source.start)
 	}
 	l.last, l.phase = l.high, installing
 	for _, r := range l.replicas {
@@ -183,13 +189,8 @@ func (l *Leader) bringIn(r *replica) {
 		return
 	case r.promise.Installed < l.session:
 		r.goal = max(l.high, r.floor)
-	case r.returned():
-		r.step = counted
-		l.emit(Ready{Storage: r.storage, Replica: r.promise.Replica, Last: r.last})
-		l.commit()
-		return
 	default:
-		l.install(r)
+		l.resume(r)
 		return
 	}
 	agreed := Agreement(l.logMap, r.goal, r.promise.Map, r.promise.Last)
@@ -197,6 +198,7 @@ func (l *Leader) bringIn(r *replica) {
 		l.reject(r, givenUp(r.promise, agreed))
 		return
 	}
+	l.learnStart(r.start)
 	if agreed < r.promise.Last {
 		r.step, r.last = truncating, agreed
 		l.emit(SendTruncate{Storage: r.storage, Message: Truncate{
@@ -205,6 +207,21 @@ func (l *Leader) bringIn(r *replica) {
 		return
 	}
 	l.copyTo(r)
+}
+
+// resume continues with a replica that had installed this session before it was opened again.
+func (l *Leader) resume(r *replica) {
+	switch {
+	case l.belowStart(r):
+		l.skip(r)
+	case r.returned():
+		r.step = counted
+		l.emit(Ready{Storage: r.storage, Replica: r.promise.Replica, Last: r.last})
+		l.commit()
+		l.trim(r)
+	default:
+		l.install(r)
+	}
 }
 
 func (l *Leader) truncated(e Truncated) {
@@ -231,6 +248,10 @@ func (l *Leader) copied(e Copied) {
 func (l *Leader) copyTo(r *replica) {
 	if !l.wanted(r.storage) {
 		r.step, r.near = away, false // the target has changed in the meantime
+		return
+	}
+	if l.belowStart(r) {
+		l.skip(r)
 		return
 	}
 	if r.last >= r.goal {
@@ -289,6 +310,7 @@ func (l *Leader) installed(e Installed) {
 		l.record()
 	case open:
 		l.emit(Ready{Storage: r.storage, Replica: r.promise.Replica, Last: r.last})
+		l.trim(r)
 		l.recordReturned()
 	}
 }

@@ -64,6 +64,8 @@ func (l *Leader) check(r *replica) error {
 	switch {
 	case p.Installed > p.Promised || p.Committed > p.Last || p.Replica.Incarnation == 0:
 		return fmt.Errorf("%w: installed %d, promised %d, committed %d, last %d", ErrForeignData, p.Installed, p.Promised, p.Committed, p.Last)
+	case p.Start < 0 || p.Start-1 > p.Committed:
+		return fmt.Errorf("%w: it begins at %d, but only the records up to %d are committed", ErrForeignData, p.Start, p.Committed)
 	case len(l.m.Members) == 0 && p.Last != txn.None:
 		return fmt.Errorf("%w: the partition is new, but the replica has records up to %d", ErrForeignData, p.Last)
 	}

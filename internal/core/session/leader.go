@@ -47,6 +47,7 @@ type Leader struct {
 	source     *replica       // the replica whose log was chosen; nil before the choice and if the partition is new
 	high       txn.ID         // the end of the chosen log; docs/internals/replication.md calls it h
 	logMap     Map            // map of the chosen log and of what was appended since
+	retention  retention
 
 	last      txn.ID   // last appended transaction
 	committed txn.ID   // last committed transaction; valid when the session is open
@@ -128,6 +129,14 @@ func (l *Leader) Step(e Event) []Output {
 		l.retry(e.Storage)
 	case Touched:
 		l.lookAgain()
+	case Configure:
+		l.configure(e)
+	case Raise:
+		l.raise(e.Start)
+	case Trimmed:
+		l.trimmed(e)
+	case NotTrimmed:
+		l.notTrimmed(e)
 	}
 	return l.out
 }
@@ -202,12 +211,15 @@ func (l *Leader) changed() {
 // ChangeM at a time.
 func (l *Leader) settled() {
 	l.changing, l.reading = false, false
+	l.learnStart(l.m.Start)
+	l.trimReplicas()
 	if l.touched {
 		l.touched = false
 		l.read()
 		return
 	}
 	l.recordReturned()
+	l.recordStart()
 	l.followTarget()
 }
 
@@ -245,6 +257,7 @@ func (l *Leader) notChanged() {
 // the M that the claim wrote (rule 1).
 func (l *Leader) openReplicas() {
 	l.phase = choosing
+	l.learnStart(l.m.Start)
 	for _, storage := range l.m.Replicas() {
 		l.replicas = append(l.replicas, &replica{storage: storage, step: asked})
 	}
@@ -279,12 +292,13 @@ func (l *Leader) Appended(storage string, a Appended) []Output {
 		return nil
 	}
 	r.last = max(r.last, a.Last)
+	l.out = l.out[:0]
+	l.trim(r)
 	if r.step == counted {
 		l.commit()
-		return nil
+	} else {
+		l.recordReturned()
 	}
-	l.out = l.out[:0]
-	l.recordReturned()
 	return l.out
 }
 

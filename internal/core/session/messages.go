@@ -46,6 +46,7 @@ type Promise struct {
 	Last      txn.ID // last record of the log
 	Committed txn.ID // everything up to here is committed, perhaps more
 	Map       []StampStart
+	Start     txn.ID // first record that the replica has; the map still begins at 0
 }
 
 // Truncate asks a replica to drop all records above Last. The replica must have promised

@@ -62,7 +62,7 @@ func (r Reason) String() string {
 // RefusedError is returned if a replica refuses a message. It has the state of the replica.
 // Nothing was changed.
 type RefusedError struct {
-	Message   string // the refused message: open, truncate, copy, install, confirm or append
+	Message   string // the refused message: open, truncate, copy, install, confirm, append or trim
 	Reason    Reason
 	Partition txn.Partition
 	Session   txn.SessionID // session of the message

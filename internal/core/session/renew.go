@@ -74,6 +74,13 @@ func (s PartitionState) Renew(id txn.SessionID, held []Held) PartitionState {
 		return next // no session was ever open
 	}
 	next.Opened = best.Promise.Reached()
+	start := min(s.Start, best.Promise.Last+1)
+	for _, h := range held {
+		if Agreement(best.Promise.Map, best.Promise.Last, h.Promise.Map, h.Promise.Last) >= h.Promise.Start-1 {
+			start = max(start, h.Promise.Start)
+		}
+	}
+	next = next.startingAt(start, best.Promise.Map)
 	var had []string
 	for _, h := range held {
 		if h.Promise.Installed != best.Promise.Installed || h.Promise.Installed == 0 && h.Storage != best.Storage {

@@ -24,8 +24,8 @@ import (
 // replayed through the same Apply methods.
 //
 // Installed is never above Promised, and Committed is never above Last. Map describes the
-// records 0 to Last. Promised, Installed and Committed never decrease. A ReplicaState is
-// not safe for concurrent use.
+// records 0 to Last, also those below Start, which are all committed. Promised, Installed,
+// Committed and Start never decrease. A ReplicaState is not safe for concurrent use.
 type ReplicaState struct {
 	Partition txn.Partition
 	Self      Identity      // Incarnation is on disk, Start is drawn when the process starts
@@ -35,6 +35,7 @@ type ReplicaState struct {
 	LastStamp txn.SessionID
 	Committed txn.ID // everything up to here is committed, perhaps more
 	Map       Map
+	Start     txn.ID // the records below it were trimmed
 }
 
 // NewReplicaState returns the state of a new, empty replica.
@@ -46,7 +47,7 @@ func NewReplicaState(p txn.Partition, self Identity) *ReplicaState {
 func (s *ReplicaState) Promise() Promise {
 	return Promise{
 		Replica: s.Self, Promised: s.Promised, Installed: s.Installed,
-		Last: s.Last, Committed: s.Committed, Map: s.Map.Clone(),
+		Last: s.Last, Committed: s.Committed, Map: s.Map.Clone(), Start: s.Start,
 	}
 }
 

@@ -21,6 +21,10 @@ type PartitionState struct {
 	Claims []txn.SessionID `json:"claims,omitempty"`
 
 	Recoveries []Recovery `json:"recoveries,omitempty"` // the latest forced recoveries, oldest first
+
+	// Start is the local start. The records below it are committed, and replicas need not have them.
+	Start      txn.ID        `json:"start,omitempty"`
+	StartStamp txn.SessionID `json:"start_stamp,omitempty"` // of the record before Start
 }
 
 // Member is one replica of the session that opened last.
@@ -91,7 +95,7 @@ func (s PartitionState) Replicas() []string {
 // same reports whether two states are equal. It ignores Claims and Recoveries.
 func (s PartitionState) same(as PartitionState) bool {
 	return s.Generation == as.Generation && s.Session == as.Session && s.Opened == as.Opened &&
-		slices.Equal(s.Members, as.Members) && slices.Equal(s.Target, as.Target)
+		s.Start == as.Start && slices.Equal(s.Members, as.Members) && slices.Equal(s.Target, as.Target)
 }
 
 // Clone returns a copy that shares nothing with s.

@@ -78,8 +78,12 @@ type Config struct {
 	// still M's target, the session opens on them. Otherwise it opens on the present
 	// members.
 	Prepared []string
-	Events   Events
-	Logger   *slog.Logger // default: no logs
+	// Retention returns what the replicas keep of the log's retention; see [session.Trim]. It is
+	// called when the session opens and by [Session.Trim], and must not block. It may be nil. While
+	// the setting is empty and the local start is 0, no storage gets a Trim.
+	Retention func() (setting []byte, segmentBytes int64)
+	Events    Events
+	Logger    *slog.Logger // default: no logs
 	// Backoff is the time before a failed replica is tried again. It doubles with each
 	// failure, up to BackoffMax. The defaults are 50 ms and 1 s.
 	Backoff    time.Duration

@@ -59,6 +59,8 @@ func (s *Session) performLocked(out []session.Output) {
 			s.goDo(func() { s.sendCopy(o, sources) })
 		case session.SendInstall:
 			s.goDo(func() { s.call(o.Storage, o) })
+		case session.SendTrim:
+			s.goDo(func() { s.sendTrim(o) })
 		case session.Opened:
 			s.openedLocked(o)
 		case session.Ready:

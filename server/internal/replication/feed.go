@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/core/flow"
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/txn"
 )
 
@@ -72,6 +73,11 @@ func (s *Session) readFor(l *link, g flow.Group) {
 		last, err = lastOf(frame, g.Prev+1, g.Last)
 	}
 	s.mu.Lock()
+	if errors.Is(err, session.ErrTrimmed) && !l.progress.Gone() {
+		s.replicaFailedLocked(l.name, err) // when it is opened again, it continues at the start
+		s.mu.Unlock()
+		return
+	}
 	if err != nil {
 		wait := s.troubleLocked(l.name, "replica can't be caught up", err)
 		s.mu.Unlock()

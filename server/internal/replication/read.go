@@ -15,7 +15,7 @@ import (
 
 // Read returns committed records: at least the first, at most up to last, and as many as
 // fit into bytesMax. Their checksums are verified. If a storage can't give them, Read
-// asks another one.
+// asks another one. Below the local start, the error is a [session.TrimmedError].
 func (s *Session) Read(ctx context.Context, first, last txn.ID, bytesMax int) (record.Frame, error) {
 	last, err := s.readable(first, last)
 	if err != nil {
@@ -34,11 +34,12 @@ func (s *Session) readable(first, last txn.ID) (txn.ID, error) {
 	if first < 0 || first > last {
 		return last, fmt.Errorf("read partition %d from %d to %d: committed are 0 to %d", s.c.Partition, first, last, committed)
 	}
-	return last, nil
+	return last, s.checkStart(first)
 }
 
 // At returns the ID of the first committed transaction with timestamp t or later. If
-// there is none, it returns the last committed ID + 1.
+// there is none, it returns the last committed ID + 1. Transactions below the local start are
+// not searched.
 func (s *Session) At(ctx context.Context, t txn.Timestamp) (id txn.ID, err error) {
 	s.mu.Lock()
 	committed := s.mu.leader.Committed()
@@ -52,7 +53,7 @@ func (s *Session) At(ctx context.Context, t txn.Timestamp) (id txn.ID, err error
 	if err != nil {
 		return txn.None, fmt.Errorf("find a time in partition %d: %w", s.c.Partition, err)
 	}
-	return min(id, committed+1), nil
+	return max(s.Start(), min(id, committed+1)), nil
 }
 
 // readWithout reads from any replica except one. If none of them can answer, it returns
@@ -65,6 +66,7 @@ func (s *Session) readWithout(ctx context.Context, without *link, first, last tx
 		return len(f), err
 	})
 	if err != nil {
+		err = cmp.Or(s.checkStart(first), err)
 		return nil, fmt.Errorf("read partition %d from %d to %d: %w", s.c.Partition, first, last, err)
 	}
 	return f, nil
@@ -132,7 +134,7 @@ func (s *Session) timed(ctx context.Context, l *link, limit time.Duration, call 
 	l.route.underWay--
 	if err == nil {
 		l.route.answered(took, n)
-	} else if !record.IsCorrupt(err) && !errors.Is(err, context.Canceled) { // other records may be sound
+	} else if !record.IsCorrupt(err) && !errors.Is(err, session.ErrTrimmed) && !errors.Is(err, context.Canceled) { // other records may be sound
 		l.route.cost += failureCost
 	}
 	return err

@@ -141,6 +141,7 @@ func (s *Session) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	setting := s.setting()
 	s.mu.Lock()
 	leader, first := session.NewLeader(s.c.Partition, s.c.Generation, storages)
 	leader.Keep(s.c.Prepared)
@@ -148,6 +149,7 @@ func (s *Session) open(ctx context.Context) error {
 	s.goDo(s.watchM)
 	s.stepLater(s.c.AskMax, session.Waited{}) // a storage that is away or slow can't delay the opening for longer
 	s.performLocked(first)
+	s.performLocked(leader.Step(setting))
 	s.mu.Unlock()
 	select {
 	case <-s.opened:
@@ -188,7 +190,7 @@ func (s *Session) notOpened(ctx context.Context) error {
 // goes on without it.
 func (s *Session) readHighTime(ctx context.Context) error {
 	high := s.High()
-	if high == txn.None {
+	if high < s.Start() { // the storages have no record
 		return nil
 	}
 	f, err := s.Read(ctx, high, high, 1)

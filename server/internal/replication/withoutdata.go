@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -25,6 +26,7 @@ func (s *Session) ReadWithoutData(ctx context.Context, first, last txn.ID, bytes
 		return n, err
 	})
 	if err != nil {
+		err = cmp.Or(s.checkStart(first), err)
 		return nil, fmt.Errorf("read partition %d from %d to %d without data: %w", s.c.Partition, first, last, err)
 	}
 	return f, nil

@@ -28,7 +28,11 @@ func (s *Session) stepAfter(storage string, e session.Event) {
 	if t := s.mu.troubles[storage]; t != nil {
 		t.err = nil // it answers; the leader decides whether it can take part
 	}
+	start := s.mu.leader.Start()
 	s.performLocked(s.mu.leader.Step(e))
+	if s.mu.leader.Start() > start {
+		s.wakeLocked()
+	}
 	s.watchMajorityLocked()
 	committed, isOpen := s.settleLocked(), s.mu.isOpen
 	s.mu.Unlock()

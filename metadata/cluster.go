@@ -16,7 +16,7 @@ import (
 )
 
 // FormatVersion is the format version of the values that this package stores. A cluster
-// with a newer version is refused.
+// with a newer version is refused. See also [RaiseFormat].
 const FormatVersion = 1
 
 // PartitionsMax is the highest number of partitions of a new cluster. One server may own all of
@@ -169,7 +169,7 @@ func namedTwice(target []string) (string, bool) {
 // SaveStorages writes the storages and the replication. It corrects or deletes the
 // storages that an interrupted call has left.
 func (f Founding) SaveStorages(ctx context.Context, s Store) error {
-	left, err := s.List(ctx, StoragesKey)
+	left, err := StorageNames(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -273,6 +273,11 @@ func list[T any](ctx context.Context, s Store, key string) ([]T, error) {
 	if err != nil {
 		return nil, err
 	}
+	return loadAll[T](ctx, s, key, names)
+}
+
+// loadAll reads the values with these names below a key.
+func loadAll[T any](ctx context.Context, s Store, key string, names []string) ([]T, error) {
 	var all []T
 	for _, name := range names {
 		v, _, err := load[T](ctx, s, key+"/"+name)

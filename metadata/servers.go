@@ -20,6 +20,9 @@ type Server struct {
 type ServerEntry struct {
 	Server
 	Report *Report `json:"report,omitempty"` // nil if the server's release makes no reports
+	// Protocol is the highest version of the protocol that the server speaks. Releases below
+	// version 4 leave it out.
+	Protocol int `json:"protocol,omitempty"`
 }
 
 // ReportVersion is the format of the reports that this release writes and understands.

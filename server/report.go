@@ -38,7 +38,7 @@ func (m *member) contactStorages(ctx context.Context) error {
 	if m.s.o.open != nil {
 		return nil // there are no storages
 	}
-	names, err := m.s.o.Metadata.List(ctx, metadata.StoragesKey)
+	names, err := metadata.StorageNames(ctx, m.s.o.Metadata)
 	if err != nil {
 		return fmt.Errorf("list the storages: %w", err)
 	}

@@ -19,6 +19,11 @@ var (
 	ErrClosed       = errors.New("client is closed")
 )
 
+// ErrTrimmed means that a call needs a transaction that the log has discarded (see
+// [Retention.Discard]). The message names the first readable transaction, and so does
+// [Client.Bounds]. Trying again does not help.
+var ErrTrimmed = errors.New("log has discarded the transaction")
+
 // Errors of a log that can't serve at the moment. Append waits until the trouble is
 // over or its context ends. So these errors are the cause inside an [UnknownError],
 // or inside the errors of Dial, Read and other calls.
@@ -58,7 +63,7 @@ func (e *StaleError) Error() string {
 //
 // The error wraps the context's error, and the last error of the server or the
 // connection, if there was one. It wraps [ErrCorrupt] if the log is damaged where the
-// transaction may have been committed.
+// transaction may have been committed, and [ErrTrimmed] if it has discarded that part.
 type UnknownError struct {
 	Partition Partition
 	RequestID RequestID

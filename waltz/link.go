@@ -133,11 +133,19 @@ func (l *link) openStream(ctx context.Context, method string, request any) (grpc
 }
 
 func (l *link) highWaterMark(ctx context.Context, p Partition) (ID, error) {
-	r, err := l.api.HighWaterMark(ctx, &clientpb.HighWaterMarkRequest{Partition: int32(p), ClusterKey: l.c.cluster.key})
+	r, err := l.bounds(ctx, p)
 	if err != nil {
-		return None, callError(err)
+		return None, err
 	}
 	return ID(r.GetHighWaterMark()), nil
+}
+
+func (l *link) bounds(ctx context.Context, p Partition) (*clientpb.HighWaterMarkResponse, error) {
+	r, err := l.api.HighWaterMark(ctx, &clientpb.HighWaterMarkRequest{Partition: int32(p), ClusterKey: l.c.cluster.key})
+	if err != nil {
+		return nil, callError(err)
+	}
+	return r, nil
 }
 
 func (l *link) at(ctx context.Context, p Partition, t txn.Timestamp) (ID, error) {

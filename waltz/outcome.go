@@ -57,6 +57,8 @@ func kindOf(r wire.Reason) error {
 		return ErrOutOfRange
 	case wire.Diverged:
 		return ErrDiverged
+	case wire.Trimmed:
+		return ErrTrimmed
 	case wire.NotOwner, wire.NotOpen, wire.Unavailable, wire.ShuttingDown, wire.MarkTooOld, wire.TooEarly:
 		return ErrUnavailable
 	}
@@ -95,7 +97,7 @@ func optionalCallError(err error) error {
 
 // permanent reports whether a read has failed with an error that trying again can't help.
 func permanent(err error) bool {
-	for _, e := range []error{ErrCorrupt, ErrInvalid, ErrNoPartition, ErrOutOfRange, ErrDiverged, ErrOtherCluster, ErrClosed, errNotWaltz} {
+	for _, e := range []error{ErrCorrupt, ErrInvalid, ErrNoPartition, ErrOutOfRange, ErrDiverged, ErrTrimmed, ErrOtherCluster, ErrClosed, errNotWaltz} {
 		if errors.Is(err, e) {
 			return true
 		}

@@ -25,7 +25,8 @@ func (c *Client) HighWaterMark(ctx context.Context, p Partition) (ID, error) {
 }
 
 // At returns the ID of the first transaction that was committed at t or later. If
-// there is none, it returns the ID that the next transaction will get.
+// there is none, it returns the ID that the next transaction will get. If the answer may be a
+// transaction that the log has discarded, the error is [ErrTrimmed].
 func (c *Client) At(ctx context.Context, p Partition, t time.Time) (ID, error) {
 	id := None
 	err := c.retry(ctx, p, func(ctx context.Context, l *link) error {

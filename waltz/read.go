@@ -16,7 +16,8 @@ import (
 
 // Read returns an iterator over the committed transactions from first to last, both
 // included, in order. It ends after last, or after the high-water mark at the time of
-// the call if that is lower. If a connection breaks, it resumes.
+// the call if that is lower. If a connection breaks, it resumes. If the log has discarded
+// the next transaction, the error is [ErrTrimmed].
 //
 // After an error the iteration ends. Transactions that came together share memory, so
 // clone the Data of one that you keep for long.

@@ -61,7 +61,7 @@ func TestUnknownReasonUntilTheEndIsUnknown(t *testing.T) {
 func TestRefusalOfAResendHidesNoCommit(t *testing.T) {
 	for _, reason := range []clientpb.Reason{
 		clientpb.Reason_REASON_NO_PARTITION, clientpb.Reason_REASON_OTHER_CLUSTER, clientpb.Reason_REASON_CORRUPT,
-		clientpb.Reason_REASON_OUT_OF_RANGE, clientpb.Reason_REASON_DIVERGED,
+		clientpb.Reason_REASON_OUT_OF_RANGE, clientpb.Reason_REASON_DIVERGED, clientpb.Reason_REASON_TRIMMED,
 	} {
 		c, _ := refuseAfterCommit(t, clientpb.Reason_REASON_UNAVAILABLE, reason)
 		_, err := c.Append(testContext(t), 0, Transaction{})
@@ -79,10 +79,11 @@ func TestMonitorKnowsEveryReason(t *testing.T) {
 		"LOCK_CONFLICT": monitor.LockConflict, "STALE": monitor.Stale, "TOO_LARGE": monitor.TooLarge, "TOO_MANY_LOCKS": monitor.TooManyLocks,
 		"INVALID": monitor.Invalid, "NOT_OWNER": monitor.NotOwner, "UNAVAILABLE": monitor.Unavailable, "STORAGE_FULL": monitor.StorageFull,
 		"SHUTTING_DOWN": monitor.ShuttingDown, "MARK_TOO_OLD": monitor.MarkTooOld, "NOT_OPEN": monitor.NotOpen, "TOO_EARLY": monitor.TooEarly,
+		"TRIMMED": monitor.Trimmed,
 	} {
 		require.EqualValues(t, clientpb.Reason_value["REASON_"+name], r, name)
 	}
-	require.Len(t, clientpb.Reason_name, int(monitor.TooEarly)+1, "a new reason needs a new version of the protocol: see wire.Reason.For")
+	require.Len(t, clientpb.Reason_name, int(monitor.Trimmed)+1, "a new reason needs a new version of the protocol: see wire.Reason.For")
 }
 
 func TestClientTellsItsVersion(t *testing.T) {

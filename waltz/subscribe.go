@@ -123,7 +123,7 @@ func newSubscription(c *Client, o SubscribeOptions) *Subscription {
 // If the feed is interrupted, Next waits until it resumes or ctx ends. If the feed
 // has ended, Next returns what has arrived before, and then the reason. The reason is
 // [ErrClosed] if the subscription or the client was closed. Otherwise it is an error
-// such as [ErrCorrupt].
+// such as [ErrCorrupt] or [ErrTrimmed].
 func (s *Subscription) Next(ctx context.Context, max int) (Batch, error) {
 	for {
 		if b, ok, err := s.take(max); ok || err != nil {

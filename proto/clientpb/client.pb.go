@@ -8,7 +8,7 @@
 // client.
 //
 // Each call should have the header waltz-protocol-max: the highest version of the protocol that the
-// client speaks. This file describes version 3. A client without the header is sent version 1.
+// client speaks. This file describes version 4. A client without the header is sent version 1.
 
 package clientpb
 
@@ -65,6 +65,10 @@ const (
 	// one of the requests. Nothing was done, and this is not final, since that request may still
 	// arrive. Send the transaction again behind it. If it is refused for good, so is this one.
 	Reason_REASON_TOO_EARLY Reason = 17
+	// The log has discarded a transaction that the call needs. This is final. For an append, it
+	// means that an earlier sending may have been committed in the discarded part. A client below
+	// version 4 gets CORRUPT for an append, and INVALID for other calls.
+	Reason_REASON_TRIMMED Reason = 18
 )
 
 // Enum value maps for Reason.
@@ -88,6 +92,7 @@ var (
 		15: "REASON_DIVERGED",
 		16: "REASON_NOT_OPEN",
 		17: "REASON_TOO_EARLY",
+		18: "REASON_TRIMMED",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":    0,
@@ -108,6 +113,7 @@ var (
 		"REASON_DIVERGED":       15,
 		"REASON_NOT_OPEN":       16,
 		"REASON_TOO_EARLY":      17,
+		"REASON_TRIMMED":        18,
 	}
 )
 
@@ -833,7 +839,7 @@ type Refused struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`
 	Reason        Reason                 `protobuf:"varint,2,opt,name=reason,proto3,enum=waltz.client.v1.Reason" json:"reason,omitempty"`
-	TransactionId int64                  `protobuf:"varint,3,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"` // LOCK_CONFLICT: the highest ID that conflicts; STALE: the floor; MARK_TOO_OLD: the high-water mark
+	TransactionId int64                  `protobuf:"varint,3,opt,name=transaction_id,json=transactionId,proto3" json:"transaction_id,omitempty"` // LOCK_CONFLICT: the highest ID that conflicts; STALE: the floor; MARK_TOO_OLD: the high-water mark; TRIMMED: the first readable ID
 	Message       string                 `protobuf:"bytes,4,opt,name=message,proto3" json:"message,omitempty"`                                   // for people: details, and what to do
 	Limit         int64                  `protobuf:"varint,5,opt,name=limit,proto3" json:"limit,omitempty"`                                      // TOO_LARGE, TOO_MANY_LOCKS: the limit
 	unknownFields protoimpl.UnknownFields
@@ -1258,6 +1264,8 @@ func (x *HighWaterMarkRequest) GetClusterKey() string {
 type HighWaterMarkResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	HighWaterMark int64                  `protobuf:"zigzag64,1,opt,name=high_water_mark,json=highWaterMark,proto3" json:"high_water_mark,omitempty"`
+	First         int64                  `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`                             // the first ID that can be read; it is 0 unless the log discards
+	LocalStart    int64                  `protobuf:"varint,3,opt,name=local_start,json=localStart,proto3" json:"local_start,omitempty"` // the first ID that the storage nodes have
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1295,6 +1303,20 @@ func (*HighWaterMarkResponse) Descriptor() ([]byte, []int) {
 func (x *HighWaterMarkResponse) GetHighWaterMark() int64 {
 	if x != nil {
 		return x.HighWaterMark
+	}
+	return 0
+}
+
+func (x *HighWaterMarkResponse) GetFirst() int64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *HighWaterMarkResponse) GetLocalStart() int64 {
+	if x != nil {
+		return x.LocalStart
 	}
 	return 0
 }
@@ -1728,6 +1750,187 @@ func (x *Ancestor) GetCuts() []int64 {
 	return nil
 }
 
+type RetentionRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetentionRequest) Reset() {
+	*x = RetentionRequest{}
+	mi := &file_clientpb_client_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetentionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetentionRequest) ProtoMessage() {}
+
+func (x *RetentionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetentionRequest.ProtoReflect.Descriptor instead.
+func (*RetentionRequest) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *RetentionRequest) GetClusterKey() string {
+	if x != nil {
+		return x.ClusterKey
+	}
+	return ""
+}
+
+type RetentionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Bytes         int64                  `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"`              // how much the storage nodes keep of all partitions together; 0: no limit
+	AgeUs         int64                  `protobuf:"varint,2,opt,name=age_us,json=ageUs,proto3" json:"age_us,omitempty"` // how long they keep a transaction, in microseconds; 0: no limit
+	Discard       bool                   `protobuf:"varint,3,opt,name=discard,proto3" json:"discard,omitempty"`          // older transactions are gone
+	Archive       string                 `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"`           // address of the archive that has the older transactions, or empty
+	Earlier       []*EarlierArchive      `protobuf:"bytes,5,rep,name=earlier,proto3" json:"earlier,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RetentionResponse) Reset() {
+	*x = RetentionResponse{}
+	mi := &file_clientpb_client_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RetentionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RetentionResponse) ProtoMessage() {}
+
+func (x *RetentionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RetentionResponse.ProtoReflect.Descriptor instead.
+func (*RetentionResponse) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *RetentionResponse) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *RetentionResponse) GetAgeUs() int64 {
+	if x != nil {
+		return x.AgeUs
+	}
+	return 0
+}
+
+func (x *RetentionResponse) GetDiscard() bool {
+	if x != nil {
+		return x.Discard
+	}
+	return false
+}
+
+func (x *RetentionResponse) GetArchive() string {
+	if x != nil {
+		return x.Archive
+	}
+	return ""
+}
+
+func (x *RetentionResponse) GetEarlier() []*EarlierArchive {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
+// An archive of an ancestor, or of this log before its archive was changed.
+type EarlierArchive struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Address       string                 `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
+	ClusterKey    string                 `protobuf:"bytes,2,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"` // of the log that it was written for
+	Cuts          []int64                `protobuf:"zigzag64,3,rep,packed,name=cuts,proto3" json:"cuts,omitempty"`                     // for each partition, the last transaction that is read from it, or -1
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EarlierArchive) Reset() {
+	*x = EarlierArchive{}
+	mi := &file_clientpb_client_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EarlierArchive) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EarlierArchive) ProtoMessage() {}
+
+func (x *EarlierArchive) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EarlierArchive.ProtoReflect.Descriptor instead.
+func (*EarlierArchive) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *EarlierArchive) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *EarlierArchive) GetClusterKey() string {
+	if x != nil {
+		return x.ClusterKey
+	}
+	return ""
+}
+
+func (x *EarlierArchive) GetCuts() []int64 {
+	if x != nil {
+		return x.Cuts
+	}
+	return nil
+}
+
 // Asks for a reservation. Without any lock, it is one of the whole partition.
 type ReserveRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1743,7 +1946,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[24]
+	mi := &file_clientpb_client_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1755,7 +1958,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[24]
+	mi := &file_clientpb_client_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1768,7 +1971,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{24}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReserveRequest) GetPartition() int32 {
@@ -1824,7 +2027,7 @@ type ReserveResponse struct {
 
 func (x *ReserveResponse) Reset() {
 	*x = ReserveResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[25]
+	mi := &file_clientpb_client_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1836,7 +2039,7 @@ func (x *ReserveResponse) String() string {
 func (*ReserveResponse) ProtoMessage() {}
 
 func (x *ReserveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[25]
+	mi := &file_clientpb_client_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1849,7 +2052,7 @@ func (x *ReserveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveResponse.ProtoReflect.Descriptor instead.
 func (*ReserveResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{25}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReserveResponse) GetLastId() int64 {
@@ -1959,9 +2162,12 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x14HighWaterMarkRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1f\n" +
 	"\vcluster_key\x18\x02 \x01(\tR\n" +
-	"clusterKey\"?\n" +
+	"clusterKey\"v\n" +
 	"\x15HighWaterMarkResponse\x12&\n" +
-	"\x0fhigh_water_mark\x18\x01 \x01(\x12R\rhighWaterMark\"c\n" +
+	"\x0fhigh_water_mark\x18\x01 \x01(\x12R\rhighWaterMark\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\x03R\x05first\x12\x1f\n" +
+	"\vlocal_start\x18\x03 \x01(\x03R\n" +
+	"localStart\"c\n" +
 	"\tAtRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1f\n" +
 	"\vcluster_key\x18\x02 \x01(\tR\n" +
@@ -1989,6 +2195,20 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\x12$\n" +
 	"\x0erestored_at_us\x18\x02 \x01(\x03R\frestoredAtUs\x12\x12\n" +
+	"\x04cuts\x18\x03 \x03(\x12R\x04cuts\"3\n" +
+	"\x10RetentionRequest\x12\x1f\n" +
+	"\vcluster_key\x18\x01 \x01(\tR\n" +
+	"clusterKey\"\xaf\x01\n" +
+	"\x11RetentionResponse\x12\x14\n" +
+	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x15\n" +
+	"\x06age_us\x18\x02 \x01(\x03R\x05ageUs\x12\x18\n" +
+	"\adiscard\x18\x03 \x01(\bR\adiscard\x12\x18\n" +
+	"\aarchive\x18\x04 \x01(\tR\aarchive\x129\n" +
+	"\aearlier\x18\x05 \x03(\v2\x1f.waltz.client.v1.EarlierArchiveR\aearlier\"_\n" +
+	"\x0eEarlierArchive\x12\x18\n" +
+	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x1f\n" +
+	"\vcluster_key\x18\x02 \x01(\tR\n" +
+	"clusterKey\x12\x12\n" +
 	"\x04cuts\x18\x03 \x03(\x12R\x04cuts\"\xd0\x01\n" +
 	"\x0eReserveRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1f\n" +
@@ -2002,7 +2222,7 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\fappend_locks\x18\x06 \x03(\x06R\vappendLocks\"H\n" +
 	"\x0fReserveResponse\x12\x17\n" +
 	"\alast_id\x18\x01 \x01(\x12R\x06lastId\x12\x1c\n" +
-	"\tcontended\x18\x02 \x01(\bR\tcontended*\xab\x03\n" +
+	"\tcontended\x18\x02 \x01(\bR\tcontended*\xbf\x03\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14REASON_LOCK_CONFLICT\x10\x01\x12\x10\n" +
@@ -2022,11 +2242,12 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x13REASON_OUT_OF_RANGE\x10\x0e\x12\x13\n" +
 	"\x0fREASON_DIVERGED\x10\x0f\x12\x13\n" +
 	"\x0fREASON_NOT_OPEN\x10\x10\x12\x14\n" +
-	"\x10REASON_TOO_EARLY\x10\x11*I\n" +
+	"\x10REASON_TOO_EARLY\x10\x11\x12\x12\n" +
+	"\x0eREASON_TRIMMED\x10\x12*I\n" +
 	"\bDataMode\x12\x11\n" +
 	"\rDATA_MODE_ALL\x10\x00\x12\x12\n" +
 	"\x0eDATA_MODE_NONE\x10\x01\x12\x16\n" +
-	"\x12DATA_MODE_FILTERED\x10\x022\xac\x06\n" +
+	"\x12DATA_MODE_FILTERED\x10\x022\x80\a\n" +
 	"\x05Waltz\x12O\n" +
 	"\bDescribe\x12 .waltz.client.v1.DescribeRequest\x1a!.waltz.client.v1.DescribeResponse\x12M\n" +
 	"\x06Append\x12\x1e.waltz.client.v1.AppendRequest\x1a\x1f.waltz.client.v1.AppendResponse(\x010\x01\x12T\n" +
@@ -2036,7 +2257,8 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x02At\x12\x1a.waltz.client.v1.AtRequest\x1a\x1b.waltz.client.v1.AtResponse\x12[\n" +
 	"\fDeclareKinds\x12$.waltz.client.v1.DeclareKindsRequest\x1a%.waltz.client.v1.DeclareKindsResponse\x12F\n" +
 	"\x05Kinds\x12\x1d.waltz.client.v1.KindsRequest\x1a\x1e.waltz.client.v1.KindsResponse\x12R\n" +
-	"\tAncestors\x12!.waltz.client.v1.AncestorsRequest\x1a\".waltz.client.v1.AncestorsResponse\x12N\n" +
+	"\tAncestors\x12!.waltz.client.v1.AncestorsRequest\x1a\".waltz.client.v1.AncestorsResponse\x12R\n" +
+	"\tRetention\x12!.waltz.client.v1.RetentionRequest\x1a\".waltz.client.v1.RetentionResponse\x12N\n" +
 	"\aReserve\x12\x1f.waltz.client.v1.ReserveRequest\x1a .waltz.client.v1.ReserveResponse0\x01B+Z)github.com/waltz-log/waltz/proto/clientpbb\x06proto3"
 
 var (
@@ -2052,7 +2274,7 @@ func file_clientpb_client_proto_rawDescGZIP() []byte {
 }
 
 var file_clientpb_client_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_clientpb_client_proto_goTypes = []any{
 	(Reason)(0),                   // 0: waltz.client.v1.Reason
 	(DataMode)(0),                 // 1: waltz.client.v1.DataMode
@@ -2080,8 +2302,11 @@ var file_clientpb_client_proto_goTypes = []any{
 	(*AncestorsRequest)(nil),      // 23: waltz.client.v1.AncestorsRequest
 	(*AncestorsResponse)(nil),     // 24: waltz.client.v1.AncestorsResponse
 	(*Ancestor)(nil),              // 25: waltz.client.v1.Ancestor
-	(*ReserveRequest)(nil),        // 26: waltz.client.v1.ReserveRequest
-	(*ReserveResponse)(nil),       // 27: waltz.client.v1.ReserveResponse
+	(*RetentionRequest)(nil),      // 26: waltz.client.v1.RetentionRequest
+	(*RetentionResponse)(nil),     // 27: waltz.client.v1.RetentionResponse
+	(*EarlierArchive)(nil),        // 28: waltz.client.v1.EarlierArchive
+	(*ReserveRequest)(nil),        // 29: waltz.client.v1.ReserveRequest
+	(*ReserveResponse)(nil),       // 30: waltz.client.v1.ReserveResponse
 }
 var file_clientpb_client_proto_depIdxs = []int32{
 	4,  // 0: waltz.client.v1.DescribeResponse.limits:type_name -> waltz.client.v1.Limits
@@ -2092,31 +2317,34 @@ var file_clientpb_client_proto_depIdxs = []int32{
 	0,  // 5: waltz.client.v1.Refused.reason:type_name -> waltz.client.v1.Reason
 	1,  // 6: waltz.client.v1.SubscribeRequest.data:type_name -> waltz.client.v1.DataMode
 	25, // 7: waltz.client.v1.AncestorsResponse.ancestors:type_name -> waltz.client.v1.Ancestor
-	2,  // 8: waltz.client.v1.Waltz.Describe:input_type -> waltz.client.v1.DescribeRequest
-	5,  // 9: waltz.client.v1.Waltz.Append:input_type -> waltz.client.v1.AppendRequest
-	11, // 10: waltz.client.v1.Waltz.Subscribe:input_type -> waltz.client.v1.SubscribeRequest
-	13, // 11: waltz.client.v1.Waltz.Read:input_type -> waltz.client.v1.ReadRequest
-	15, // 12: waltz.client.v1.Waltz.HighWaterMark:input_type -> waltz.client.v1.HighWaterMarkRequest
-	17, // 13: waltz.client.v1.Waltz.At:input_type -> waltz.client.v1.AtRequest
-	19, // 14: waltz.client.v1.Waltz.DeclareKinds:input_type -> waltz.client.v1.DeclareKindsRequest
-	21, // 15: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
-	23, // 16: waltz.client.v1.Waltz.Ancestors:input_type -> waltz.client.v1.AncestorsRequest
-	26, // 17: waltz.client.v1.Waltz.Reserve:input_type -> waltz.client.v1.ReserveRequest
-	3,  // 18: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
-	8,  // 19: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
-	12, // 20: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
-	14, // 21: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
-	16, // 22: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
-	18, // 23: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
-	20, // 24: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
-	22, // 25: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
-	24, // 26: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
-	27, // 27: waltz.client.v1.Waltz.Reserve:output_type -> waltz.client.v1.ReserveResponse
-	18, // [18:28] is the sub-list for method output_type
-	8,  // [8:18] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	28, // 8: waltz.client.v1.RetentionResponse.earlier:type_name -> waltz.client.v1.EarlierArchive
+	2,  // 9: waltz.client.v1.Waltz.Describe:input_type -> waltz.client.v1.DescribeRequest
+	5,  // 10: waltz.client.v1.Waltz.Append:input_type -> waltz.client.v1.AppendRequest
+	11, // 11: waltz.client.v1.Waltz.Subscribe:input_type -> waltz.client.v1.SubscribeRequest
+	13, // 12: waltz.client.v1.Waltz.Read:input_type -> waltz.client.v1.ReadRequest
+	15, // 13: waltz.client.v1.Waltz.HighWaterMark:input_type -> waltz.client.v1.HighWaterMarkRequest
+	17, // 14: waltz.client.v1.Waltz.At:input_type -> waltz.client.v1.AtRequest
+	19, // 15: waltz.client.v1.Waltz.DeclareKinds:input_type -> waltz.client.v1.DeclareKindsRequest
+	21, // 16: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
+	23, // 17: waltz.client.v1.Waltz.Ancestors:input_type -> waltz.client.v1.AncestorsRequest
+	26, // 18: waltz.client.v1.Waltz.Retention:input_type -> waltz.client.v1.RetentionRequest
+	29, // 19: waltz.client.v1.Waltz.Reserve:input_type -> waltz.client.v1.ReserveRequest
+	3,  // 20: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
+	8,  // 21: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
+	12, // 22: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
+	14, // 23: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
+	16, // 24: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
+	18, // 25: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
+	20, // 26: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
+	22, // 27: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
+	24, // 28: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
+	27, // 29: waltz.client.v1.Waltz.Retention:output_type -> waltz.client.v1.RetentionResponse
+	30, // 30: waltz.client.v1.Waltz.Reserve:output_type -> waltz.client.v1.ReserveResponse
+	20, // [20:31] is the sub-list for method output_type
+	9,  // [9:20] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_clientpb_client_proto_init() }
@@ -2130,7 +2358,7 @@ func file_clientpb_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_clientpb_client_proto_rawDesc), len(file_clientpb_client_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   26,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

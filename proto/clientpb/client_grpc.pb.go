@@ -8,7 +8,7 @@
 // client.
 //
 // Each call should have the header waltz-protocol-max: the highest version of the protocol that the
-// client speaks. This file describes version 3. A client without the header is sent version 1.
+// client speaks. This file describes version 4. A client without the header is sent version 1.
 
 package clientpb
 
@@ -34,6 +34,7 @@ const (
 	Waltz_DeclareKinds_FullMethodName  = "/waltz.client.v1.Waltz/DeclareKinds"
 	Waltz_Kinds_FullMethodName         = "/waltz.client.v1.Waltz/Kinds"
 	Waltz_Ancestors_FullMethodName     = "/waltz.client.v1.Waltz/Ancestors"
+	Waltz_Retention_FullMethodName     = "/waltz.client.v1.Waltz/Retention"
 	Waltz_Reserve_FullMethodName       = "/waltz.client.v1.Waltz/Reserve"
 )
 
@@ -60,7 +61,8 @@ type WaltzClient interface {
 	// HighWaterMark returns the ID of the last committed transaction, or -1 if there is
 	// none.
 	HighWaterMark(ctx context.Context, in *HighWaterMarkRequest, opts ...grpc.CallOption) (*HighWaterMarkResponse, error)
-	// At returns the ID of the first transaction that was committed at a time or later.
+	// At returns the ID of the first transaction that was committed at a time or later. If that one
+	// may have been discarded, the reason is TRIMMED.
 	At(ctx context.Context, in *AtRequest, opts ...grpc.CallOption) (*AtResponse, error)
 	// DeclareKinds tells the log names of kinds of transactions, so that tools can show them. A
 	// kind's header is 2^30 plus the lower 30 bits of the XXH3-64 hash of its name. If a name is
@@ -72,6 +74,9 @@ type WaltzClient interface {
 	// Ancestors returns the logs from whose backups this log was restored. Older servers answer
 	// with gRPC's status UNIMPLEMENTED, which means that there are none.
 	Ancestors(ctx context.Context, in *AncestorsRequest, opts ...grpc.CallOption) (*AncestorsResponse, error)
+	// Retention returns how much of the log the storage nodes keep, and where the rest is. Older
+	// servers answer with gRPC's status UNIMPLEMENTED, which means that they keep everything.
+	Retention(ctx context.Context, in *RetentionRequest, opts ...grpc.CallOption) (*RetentionResponse, error)
 	// Reserve reserves locks for a contender. The server sends one response when it grants the
 	// reservation. Until the stream ends, transactions of other contenders wait if they would make
 	// one with these locks conflict. The client ends the stream by cancelling it, and the server
@@ -198,6 +203,16 @@ func (c *waltzClient) Ancestors(ctx context.Context, in *AncestorsRequest, opts 
 	return out, nil
 }
 
+func (c *waltzClient) Retention(ctx context.Context, in *RetentionRequest, opts ...grpc.CallOption) (*RetentionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RetentionResponse)
+	err := c.cc.Invoke(ctx, Waltz_Retention_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *waltzClient) Reserve(ctx context.Context, in *ReserveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReserveResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Waltz_ServiceDesc.Streams[3], Waltz_Reserve_FullMethodName, cOpts...)
@@ -240,7 +255,8 @@ type WaltzServer interface {
 	// HighWaterMark returns the ID of the last committed transaction, or -1 if there is
 	// none.
 	HighWaterMark(context.Context, *HighWaterMarkRequest) (*HighWaterMarkResponse, error)
-	// At returns the ID of the first transaction that was committed at a time or later.
+	// At returns the ID of the first transaction that was committed at a time or later. If that one
+	// may have been discarded, the reason is TRIMMED.
 	At(context.Context, *AtRequest) (*AtResponse, error)
 	// DeclareKinds tells the log names of kinds of transactions, so that tools can show them. A
 	// kind's header is 2^30 plus the lower 30 bits of the XXH3-64 hash of its name. If a name is
@@ -252,6 +268,9 @@ type WaltzServer interface {
 	// Ancestors returns the logs from whose backups this log was restored. Older servers answer
 	// with gRPC's status UNIMPLEMENTED, which means that there are none.
 	Ancestors(context.Context, *AncestorsRequest) (*AncestorsResponse, error)
+	// Retention returns how much of the log the storage nodes keep, and where the rest is. Older
+	// servers answer with gRPC's status UNIMPLEMENTED, which means that they keep everything.
+	Retention(context.Context, *RetentionRequest) (*RetentionResponse, error)
 	// Reserve reserves locks for a contender. The server sends one response when it grants the
 	// reservation. Until the stream ends, transactions of other contenders wait if they would make
 	// one with these locks conflict. The client ends the stream by cancelling it, and the server
@@ -293,6 +312,9 @@ func (UnimplementedWaltzServer) Kinds(context.Context, *KindsRequest) (*KindsRes
 }
 func (UnimplementedWaltzServer) Ancestors(context.Context, *AncestorsRequest) (*AncestorsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Ancestors not implemented")
+}
+func (UnimplementedWaltzServer) Retention(context.Context, *RetentionRequest) (*RetentionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Retention not implemented")
 }
 func (UnimplementedWaltzServer) Reserve(*ReserveRequest, grpc.ServerStreamingServer[ReserveResponse]) error {
 	return status.Error(codes.Unimplemented, "method Reserve not implemented")
@@ -455,6 +477,24 @@ func _Waltz_Ancestors_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Waltz_Retention_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RetentionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaltzServer).Retention(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waltz_Retention_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaltzServer).Retention(ctx, req.(*RetentionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Waltz_Reserve_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(ReserveRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -496,6 +536,10 @@ var Waltz_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Ancestors",
 			Handler:    _Waltz_Ancestors_Handler,
+		},
+		{
+			MethodName: "Retention",
+			Handler:    _Waltz_Retention_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

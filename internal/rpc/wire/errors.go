@@ -35,6 +35,7 @@ const (
 	Diverged      = Reason(clientpb.Reason_REASON_DIVERGED)
 	NotOpen       = Reason(clientpb.Reason_REASON_NOT_OPEN)
 	TooEarly      = Reason(clientpb.Reason_REASON_TOO_EARLY)
+	Trimmed       = Reason(clientpb.Reason_REASON_TRIMMED)
 	reasonUnknown = Reason(clientpb.Reason_REASON_UNSPECIFIED)
 )
 
@@ -61,6 +62,7 @@ var reasons = [...]struct {
 	{Diverged, codes.FailedPrecondition, "log has another transaction at the high-water mark"},
 	{NotOpen, codes.Unavailable, "partition is not open"},
 	{TooEarly, codes.Unavailable, "transaction rests on one that has not arrived"},
+	{Trimmed, codes.OutOfRange, "log has discarded the transaction"},
 }
 
 func (r Reason) String() string {
@@ -76,6 +78,9 @@ func (r Reason) String() string {
 // version 1 report a reason that they don't know as a refusal for good, also if an earlier sending
 // was committed. So each new reason for appends needs an older one here that asks for the same.
 func (r Reason) For(protocol int) Reason {
+	if r == Trimmed && protocol < trimmedSince {
+		return Corrupt // the only final reason after which all clients report the outcome as unknown
+	}
 	if r == TooEarly && protocol < 3 {
 		r = NotOpen
 	}
@@ -83,6 +88,20 @@ func (r Reason) For(protocol int) Reason {
 		return ShuttingDown
 	}
 	return r
+}
+
+// trimmedSince is the first version of the protocol that has the reason Trimmed.
+const trimmedSince = 4
+
+// ReadErrorFor returns the error of a read or a feed as it is sent to a client that speaks a version
+// of the protocol. A client that does not know Trimmed would try again forever, so it gets Invalid.
+// OutOfRange would make it believe that the log has lost its end.
+func ReadErrorFor(err error, protocol int) error {
+	e, refused := errors.AsType[*Error](err)
+	if !refused || e.Reason != Trimmed || protocol >= trimmedSince {
+		return err
+	}
+	return Refuse(Invalid, "%v", e)
 }
 
 // Label returns the name of the reason in metrics, for example lock_conflict. It returns
@@ -107,7 +126,7 @@ func (r Reason) code() codes.Code {
 // Error is a refusal of one transaction or of a call.
 type Error struct {
 	Reason        Reason
-	TransactionID txn.ID // LockConflict: the cause; Stale: the floor; MarkTooOld: the high-water mark
+	TransactionID txn.ID // LockConflict: the cause; Stale: the floor; MarkTooOld: the high-water mark; Trimmed: the first readable ID
 	Limit         int64  // TooLarge, TooManyLocks: the limit
 	Message       string // details in addition to the reason; may be empty
 }

@@ -44,9 +44,10 @@ const (
 	Diverged
 	NotOpen
 	TooEarly // the server lacks an attempt that this one rests on
+	Trimmed  // the log has discarded the part in which the transaction may have been committed
 )
 
-func (r Reason) known() bool { return r >= Accepted && r <= TooEarly }
+func (r Reason) known() bool { return r >= Accepted && r <= Trimmed }
 
 // ForNow reports whether the attempt is sent again, because the reason passes with time.
 // A reason that this version does not know counts as Unavailable.

@@ -132,7 +132,7 @@ func (w *world) refuse() {
 		return // no server refuses for good what it has committed
 	}
 	delete(w.onWire[i], seq)
-	if reason == Unavailable || reason > TooEarly {
+	if reason == Unavailable || reason > Trimmed {
 		w.maybe[a] = true
 		if rapid.Bool().Draw(w.t, "it was committed before") {
 			w.commit(a)

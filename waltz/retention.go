@@ -1,0 +1,88 @@
+package waltz
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/waltz-log/waltz/proto/clientpb"
+)
+
+// Retention says how much of a log its storage nodes keep, and what becomes of the rest. The zero
+// value means that they keep everything.
+type Retention struct {
+	Bytes int64         // the limit for all partitions together, in equal shares; 0: none
+	Age   time.Duration // the limit for the age of a transaction; 0: none
+	// Discard says that transactions past the limit are gone. Reading them fails with
+	// [ErrTrimmed]. It is chosen when the log is created, and never changes.
+	Discard bool
+	// Archive is the address of the archive, or "". Servers read the transactions past the
+	// limit from there, so readers notice only a delay.
+	Archive string
+	// Earlier has the other archives that servers read.
+	Earlier []EarlierArchive
+}
+
+// EarlierArchive is the archive of an [Ancestor], or of this log before its archive was changed.
+type EarlierArchive struct {
+	Address string
+	LogID   string // of the log that it was written for
+	Cuts    []ID   // for each partition, the last transaction that is read from it, or None
+}
+
+// Retention returns the log's retention. An operator may change it at any time, except for Discard.
+func (c *Client) Retention(ctx context.Context) (Retention, error) {
+	var sent *clientpb.RetentionResponse
+	err := c.retry(ctx, 0, func(ctx context.Context, l *link) (err error) {
+		sent, err = l.api.Retention(ctx, &clientpb.RetentionRequest{ClusterKey: c.cluster.key})
+		return optionalCallError(err)
+	})
+	if err != nil {
+		return Retention{}, fmt.Errorf("read the log's retention: %w", err)
+	}
+	r := Retention{
+		Bytes:   sent.GetBytes(),
+		Age:     time.Duration(sent.GetAgeUs()) * time.Microsecond,
+		Discard: sent.GetDiscard(),
+		Archive: sent.GetArchive(),
+	}
+	for _, e := range sent.GetEarlier() {
+		if len(e.GetCuts()) != c.Partitions() {
+			return Retention{}, fmt.Errorf("wrong answer from the server: an earlier archive has %d partitions, but the log has %d",
+				len(e.GetCuts()), c.Partitions())
+		}
+		earlier := EarlierArchive{Address: e.GetAddress(), LogID: e.GetClusterKey()}
+		for _, cut := range e.GetCuts() {
+			earlier.Cuts = append(earlier.Cuts, ID(cut))
+		}
+		r.Earlier = append(r.Earlier, earlier)
+	}
+	return r, nil
+}
+
+// Bounds says which transactions a partition has. All three IDs only rise.
+type Bounds struct {
+	// First is the first transaction that can be read. It is 0 unless the log discards.
+	First ID
+	// LocalStart is the first transaction that the storage nodes have. Those from First up to it
+	// are read from the archive.
+	LocalStart ID
+	// HighWaterMark is the last committed transaction, as [Client.HighWaterMark] returns it.
+	HighWaterMark ID
+}
+
+// Bounds returns which transactions a partition has. In a log that discards, First may rise before
+// the caller has read it.
+func (c *Client) Bounds(ctx context.Context, p Partition) (Bounds, error) {
+	var sent *clientpb.HighWaterMarkResponse
+	err := c.retry(ctx, p, func(ctx context.Context, l *link) (err error) {
+		sent, err = l.bounds(ctx, p)
+		return err
+	})
+	if err != nil {
+		return Bounds{}, fmt.Errorf("bounds of partition %d: %w", p, err)
+	}
+	b := Bounds{First: ID(sent.GetFirst()), LocalStart: ID(sent.GetLocalStart()), HighWaterMark: ID(sent.GetHighWaterMark())}
+	c.learn(p, b.HighWaterMark)
+	return b, nil
+}

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
@@ -84,7 +83,7 @@ func runBackupRun(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	metrics := backupMetrics(o.Monitor)
+	metrics := o.Monitor.Collectors()
 	if file := cmd.Flag(verificationFlag).Value.String(); file != "" {
 		metrics = append(metrics, verificationMetrics(file, store))
 	}
@@ -142,26 +141,5 @@ func newBackupResult(store backup.Store, r *backup.Result) backupResult {
 	return backupResult{
 		Destination: store.String(), ClusterKey: r.ClusterKey, Partitions: r.Partitions, Transactions: records, Bytes: bytes,
 		AddedTransactions: r.Added.Records, AddedBytes: r.Added.Bytes, CompleteUntil: completeUntil(&r.State),
-	}
-}
-
-func backupMetrics(m *backup.Monitor) []prometheus.Collector {
-	gauge := func(name, help string, value func(backup.Status) float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return value(m.Status()) })
-	}
-	counter := func(name, help string, value func(backup.Status) int64) prometheus.Collector {
-		return prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(value(m.Status())) })
-	}
-	return []prometheus.Collector{
-		gauge("waltz_backup_lag_seconds", "The backup has everything that was acknowledged longer ago than this.",
-			func(s backup.Status) float64 { return s.Lag.Seconds() }),
-		gauge("waltz_backup_transactions", "Transactions in the backup.",
-			func(s backup.Status) float64 { return float64(s.Stored) }),
-		counter("waltz_backup_written_bytes_total", "Bytes of transactions that this process has stored.",
-			func(s backup.Status) int64 { return s.Added.Bytes }),
-		counter("waltz_backup_written_objects_total", "Objects that this process has stored.",
-			func(s backup.Status) int64 { return s.Added.Objects }),
-		counter("waltz_backup_failures_total", "Reads of the log and writes to the destination that have failed and were tried again.",
-			func(s backup.Status) int64 { return s.Failures }),
 	}
 }

@@ -96,8 +96,8 @@ func (m *Monitor) currentLocked(t time.Time) (recovered bool) {
 	return recovered
 }
 
-// failed notes a failure, and reports whether to log it.
-func (m *Monitor) failed(err error) (news bool) {
+// Failed notes a failure, and reports whether to log it.
+func (m *Monitor) Failed(err error) (news bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.failedAt = time.Now()

@@ -204,7 +204,7 @@ func final(err error) bool {
 }
 
 func (r *run) trouble(err error) {
-	if r.Monitor.failed(err) {
+	if r.Monitor.Failed(err) {
 		r.Logger.Warn("backup is falling behind, trying again", "error", err)
 	}
 }

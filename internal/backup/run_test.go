@@ -16,21 +16,28 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 
-	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/internal/vfs"
-	"github.com/waltz-log/waltz/server"
-	"github.com/waltz-log/waltz/storage"
 	"github.com/waltz-log/waltz/waltz"
 )
+
+// Embedded is a running embedded log.
+type Embedded struct {
+	Dial  func(context.Context, string) (net.Conn, error)
+	Close func(context.Context) error
+}
+
+// OpenEmbedded is set by the external test package. Package embedded imports this package, so the
+// tests here can't import it.
+var OpenEmbedded func(ctx context.Context, files *vfs.Mem, partitions int, now func() time.Time) (*Embedded, error)
 
 // testLog is an embedded log in memory. Its clients find it again after a restart.
 type testLog struct {
 	t          *testing.T
 	partitions int
-	running    atomic.Pointer[embedded.Waltz]
+	running    atomic.Pointer[Embedded]
 	files      *vfs.Mem
 	client     *waltz.Client
 	calls      atomic.Int64 // of clients from dial
@@ -51,10 +58,7 @@ func withLog(t *testing.T, partitions int, test func(t *testing.T, l *testLog)) 
 }
 
 func (l *testLog) start(files *vfs.Mem) {
-	w, err := embedded.Open(l.t.Context(), embedded.Options{
-		Dir: "/log", FS: files, Partitions: l.partitions, Storage: storage.Options{JournalFileBytes: 1 << 20},
-		Server: server.Options{Now: func() time.Time { return time.Now().Add(time.Duration(l.ahead.Load())) }},
-	})
+	w, err := OpenEmbedded(l.t.Context(), files, l.partitions, func() time.Time { return time.Now().Add(time.Duration(l.ahead.Load())) })
 	require.NoError(l.t, err)
 	l.files = files
 	l.running.Store(w)

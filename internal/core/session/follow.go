@@ -161,6 +161,10 @@ func (l *Leader) choose() {
 		l.high, l.logMap = l.source.promise.Last, Map(l.source.promise.Map).Clone()
 		l.learnStart(l.source.start)
 	}
+	if !l.m.ReachesStart(Promise{Last: l.high, Map: l.logMap}) {
+		l.end(fmt.Errorf("%w: %w: the best log ends at %d, and lacks transactions that were trimmed below %d", ErrNoMajority, ErrWiped, l.high, l.m.Start))
+		return
+	}
 	l.last, l.phase = l.high, installing
 	for _, r := range l.replicas {
 		l.bringIn(r)

@@ -23,6 +23,7 @@
 //     act as the controller, or it dies halfway.
 //   - An attempt rests on others, and arrives before them or long after them. One of the servers
 //     may speak an older protocol, which has no such attempts.
+//   - Servers raise the local start at any time, so replicas that are behind can't be copied to.
 //   - A compare-and-set takes effect, but its answer is lost.
 //   - The operator wants other replicas, or assigns the partition to another server.
 //     While the newcomers get their copy, they crash, lose their disks, and lose or
@@ -37,7 +38,7 @@
 // # What is checked
 //
 // After every step, the simulator checks the invariants I1 to I6 of ARCHITECTURE.md and
-// the rules P1 to P7 of docs/internals/simulation.md, as far as the step can have broken them.
+// the rules P1 to P7 and P10 of docs/internals/simulation.md, as far as the step can have broken them.
 //
 // # Seeds
 //

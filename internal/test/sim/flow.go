@@ -224,7 +224,9 @@ func (l *link) readFromAnother(g flow.Group) {
 func (s *storage) readRange(p *packet) {
 	last := min(p.group.Last, p.group.Prev+1+txn.ID(s.w.messages%4), txn.ID(len(s.mem.log))-1)
 	a := &packet{kind: rangeSent, t: p.t, s: s, link: p.link, group: p.group}
-	if last > p.group.Prev {
+	if p.group.Prev+1 < s.mem.state.Start {
+		a.why = session.ErrTrimmed
+	} else if last > p.group.Prev {
 		a.group.Last, a.group.Frame = last, frameOf(slices.Clone(s.mem.log[p.group.Prev+1:last+1]))
 	}
 	s.w.push(a)
@@ -233,6 +235,10 @@ func (s *storage) readRange(p *packet) {
 // rangeArrived continues with the records that another replica has returned. They must be
 // from the session's log.
 func (t *serverSession) rangeArrived(p *packet) {
+	if p.why != nil {
+		t.linkFailed(p.link, p.why)
+		return
+	}
 	if end, ok := p.group.Frame.End(); ok && t.leader.Agrees(end.ID, end.Stamp) {
 		t.w.flows.Read++
 		t.w.note("%c reads %d to %d for s%d", int64(t.server.letter()), int64(p.group.Prev+1), int64(p.group.Last), int64(p.link.s.index+1))

@@ -177,6 +177,7 @@ func (s *storage) converged(id txn.SessionID, end txn.ID) {
 	d := &s.disk
 	demand(d.state.Installed == id && d.state.Last == end, "P5", "s%d has installed %d and ends at %d: want %d, %d", s.index+1, d.state.Installed, d.state.Last, id, end)
 	demand(end < 0 || d.log[end] == s.w.truth[end], "I2", "s%d holds another record %d", s.index+1, end)
+	demand(d.state.Start == s.w.register.m.Start, "P10", "s%d begins at %d, and M at %d", s.index+1, d.state.Start, s.w.register.m.Start)
 	m, ok := s.w.register.m.Member(s.name)
 	demand(ok && m == session.Member{Storage: s.name, Incarnation: d.state.Self.Incarnation, Installed: id}, "P5", "M remembers s%d as %v", s.index+1, m)
 }

@@ -62,8 +62,8 @@ func (w *world) forceRecover(a action) bool {
 }
 
 // keepOne chooses the replica to keep: the one with the fullest log, or the named one. Then
-// it claims a session, and the replica promises it. If that shows other records than before,
-// everything begins again, as in internal/admin.
+// it claims a session, and the replica promises it. If it refuses, or has other records than
+// before, everything begins again, as in internal/admin.
 func (w *world) keepOne(able []*storage, named int) (*storage, session.Promise) {
 	for {
 		kept := able[max(0, named)]
@@ -83,7 +83,7 @@ func (w *world) keepOne(able []*storage, named int) (*storage, session.Promise) 
 		}
 		kept.sync(1)
 		promise := kept.disk.state.Promise()
-		if promise.SameLog(held) {
+		if promise.Promised == open.Session && promise.SameLog(held) {
 			kept.fence = max(kept.fence, promise.Promised)
 			return kept, promise
 		}

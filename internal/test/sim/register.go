@@ -28,6 +28,7 @@ func (w *world) compareAndSet(t *serverSession, m session.PartitionState, versio
 		return false
 	}
 	w.checkRegister(&r.m, &m)
+	w.checkStart(t, &r.m, &m)
 	w.learners.join(&r.m, &m)
 	r.m, r.version = m, r.version+1
 	if m.Session == m.Opened {

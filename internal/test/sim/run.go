@@ -17,6 +17,7 @@ type Result struct {
 	Flows    Flows
 	Owners   Owners
 	Chains   Chains
+	Trims    Trims
 	Forced   int   // number of forced recoveries
 	Renewed  int   // how often the metadata was brought up to date with the storages
 	Closed   bool  // no session could open at the end, because too many disks were lost
@@ -65,6 +66,7 @@ func (r *Result) play(run *running, next func(*world) (action, bool)) {
 			r.Messages, r.Faults, r.Hash, r.Closed = w.messages, w.faults, w.trace.hash, w.closed
 			r.Learners, r.Flows, r.Forced = w.learners, w.flows, w.recoveries
 			r.Renewed, r.Owners, r.Chains = w.renewed, w.changes, w.chains
+			r.Trims = w.trims
 		}
 		switch v := recover().(type) {
 		case nil:

@@ -12,6 +12,7 @@ const (
 	opSubscribe           // a client subscribes, perhaps again
 	opOpen                // a server begins a session, or looks whether it should
 	opConfirm             // a client asks for the end of the log
+	opRaise               // a server raises the local start
 
 	// The faults.
 	opCrash          // a storage crashes
@@ -136,6 +137,7 @@ func drawSetup(seed uint64, rnd *rand.Rand) setup {
 	} else {
 		s.weights[opVanish] = 0
 	}
+	s.weights[opRaise] = []int{0, 0, 100, 600}[rnd.IntN(4)]
 	if s.disaster {
 		s.weights[opBackup], s.weights[opRestore] = 80, 80
 	}

@@ -12,6 +12,7 @@ type Progress struct {
 	Flows                       Flows
 	Owners                      Owners
 	Chains                      Chains
+	Trims                       Trims
 	Forced                      uint64 // forced recoveries
 	Closed                      uint64 // schedules that ended without a session, because too many disks were lost
 }
@@ -73,6 +74,7 @@ func (s *search) finish(r *Result) {
 	s.done.Flows.add(r.Flows)
 	s.done.Owners.add(r.Owners)
 	s.done.Chains.add(r.Chains)
+	s.done.Trims.add(r.Trims)
 	s.done.Forced += uint64(r.Forced)
 	if r.Closed {
 		s.done.Closed++

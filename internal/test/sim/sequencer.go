@@ -40,7 +40,7 @@ func (t *serverSession) rebuild() {
 	}
 	q, high := t.server.process, t.leader.High()
 	if last, stamp := q.seq.Last(); last != high || stamp != t.leader.StampAt(high) {
-		first := max(0, high-txn.ID(t.w.window)+1)
+		first := max(t.leader.Start(), high-txn.ID(t.w.window)+1)
 		recs, ok := t.read(first, high)
 		if !ok {
 			t.w.push(&packet{kind: rebuildTimer, t: t})
@@ -67,8 +67,11 @@ func (t *serverSession) read(first, last txn.ID) ([]*rec, bool) {
 	if high := t.leader.High(); first > high {
 		return t.own[first-high-1 : last-high], true
 	}
+	if first < t.leader.Start() {
+		return t.readArchived(first, last)
+	}
 	for _, l := range t.links {
-		if l == nil || !l.s.up || t.w.cut[t.server.index][l.s.index] || txn.ID(len(l.s.mem.log)) <= last {
+		if l == nil || !l.s.up || t.w.cut[t.server.index][l.s.index] || txn.ID(len(l.s.mem.log)) <= last || first < l.s.mem.state.Start {
 			continue
 		}
 		if !t.leader.Agrees(last, l.s.mem.log[last].stamp) {

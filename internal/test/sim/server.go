@@ -144,6 +144,9 @@ func (t *serverSession) perform(out []session.Output) {
 		case session.SendInstall:
 			t.choice()
 			t.request(o.Storage, o)
+		case session.SendTrim:
+			t.choice()
+			t.request(o.Storage, o)
 		case session.Opened:
 			t.opened(o)
 		case session.Ready:
@@ -287,6 +290,13 @@ func (t *serverSession) gaveUp(p *packet) {
 		p.call.done = true
 		t.w.note("%c does not hear whether M was changed", int64(t.server.letter()))
 		t.notChanged()
+	case session.SendTrim:
+		if m := p.out.(session.SendTrim).Message; len(m.Map) == 0 {
+			p.call.done = true
+			t.step(session.NotTrimmed{Storage: p.s.name, Replica: m.Replica})
+			return
+		}
+		t.callFailed(p, errNoAnswer)
 	default:
 		t.callFailed(p, errNoAnswer)
 	}

@@ -20,7 +20,7 @@ func schedules() uint64 {
 	return testrun.Size[uint64](400, 3_000, 1_000_000)
 }
 
-// TestSchedules checks P1 to P7 and I1 to I6 in many schedules. If a seed fails, the test
+// TestSchedules checks P1 to P7, P10 and I1 to I6 in many schedules. If a seed fails, the test
 // prints its shortest form. To see the whole schedule, use go run ./scripts/sim -from
 // SEED -v.
 func TestSchedules(t *testing.T) {
@@ -41,6 +41,9 @@ func TestSchedules(t *testing.T) {
 	require.Greater(t, done.Flows.Refused, done.Schedules, "storages have no room for a while")
 	require.Greater(t, done.Flows.Silent, done.Schedules/10, "replicas don't answer")
 	require.Greater(t, done.Flows.Stalled, done.Schedules/50, "full disks keep majorities from taking appends")
+	require.Greater(t, done.Trims.Dropped, done.Schedules/2, "replicas are trimmed")
+	require.Greater(t, done.Trims.Skipped, done.Schedules/5, "some continue at the start")
+	require.Greater(t, done.Trims.Behind, done.Schedules/100, "also in the session that they have installed")
 	require.Greater(t, done.Owners.Assigned, done.Schedules, "partitions are assigned")
 	require.Greater(t, done.Owners.Rivals, done.Schedules/5, "two servers act as the controller")
 	require.Greater(t, done.Owners.HandedOver, done.Schedules/10, "partitions are handed over")

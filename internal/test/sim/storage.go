@@ -46,6 +46,8 @@ type entry struct {
 	promise, install txn.SessionID // set for a promise or an install
 	truncate         bool          // drop everything above last
 	last             txn.ID
+	start            txn.ID // set for a trim; recs are the records that it skips
+	below            session.Map
 	recs             []*rec
 	frame            record.Frame
 	committed        txn.ID
@@ -102,6 +104,9 @@ func (i *image) apply(e *entry) {
 	case e.truncate:
 		i.state.ApplyTruncate(e.last)
 		i.log = i.log[:e.last+1]
+	case e.start != 0:
+		i.state.ApplyTrim(e.start, e.below)
+		i.log = append(i.log, e.recs...)
 	case e.recs != nil:
 		last := e.recs[len(e.recs)-1]
 		i.state.ApplyRecords(e.frame, record.Span{First: e.recs[0].id, Last: last.id, LastStamp: last.stamp})
@@ -258,6 +263,8 @@ func (s *storage) handle(p *packet) (session.Event, error) {
 			s.write(entry{install: o.Message.Session, committed: txn.None})
 		}
 		return session.Installed{Storage: s.name, Replica: o.Message.Replica}, nil
+	case session.SendTrim:
+		return s.trim(p.t, o)
 	}
 	panic("not a message to a storage")
 }
@@ -266,7 +273,10 @@ func (s *storage) handle(p *packet) (session.Event, error) {
 func (s *storage) readFor(p *packet) {
 	o := p.out.(session.SendCopy)
 	to := s.w.storage(o.Storage)
-	if txn.ID(len(s.mem.log)) <= o.First {
+	if o.First < s.mem.state.Start && p.t.isOpen { // the source is sound, so only the other one fails
+		p.call.source = nil
+	}
+	if txn.ID(len(s.mem.log)) <= o.First || o.First < s.mem.state.Start {
 		s.w.push(&packet{kind: fromStorage, t: p.t, s: to, call: p.call, why: errMissing})
 		return
 	}

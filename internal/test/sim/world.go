@@ -47,6 +47,8 @@ type world struct {
 	learners         Learners
 	flows            Flows
 	chains           Chains
+	trims            Trims
+	startMax         txn.ID // the highest local start that M or a copy of it has had
 }
 
 const (
@@ -151,6 +153,8 @@ func (w *world) act(a action) {
 		w.servers[int(a.a)%len(w.servers)].reopen(a.b%8 == 0)
 	case opConfirm:
 		w.servers[int(a.a)%len(w.servers)].confirm()
+	case opRaise:
+		w.servers[int(a.a)%len(w.servers)].raise(a.b)
 	default:
 		if w.fault(a) {
 			w.faults++

@@ -165,7 +165,7 @@ func (s *Session) open(ctx context.Context) error {
 // session that the metadata has lost.
 func (s *Session) storages(ctx context.Context) ([]string, error) {
 	all := slices.Sorted(maps.Keys(s.c.Storages))
-	registered, err := s.c.Metadata.List(ctx, metadata.StoragesKey)
+	registered, err := metadata.StorageNames(ctx, s.c.Metadata)
 	if err != nil {
 		return nil, fmt.Errorf("list the storages: %w", err)
 	}

@@ -36,6 +36,9 @@ type Leader struct {
 	Session       txn.SessionID `json:"session"`
 	HighWaterMark txn.ID        `json:"high_water_mark"`   // last committed transaction that it knows of
 	Problem       string        `json:"problem,omitempty"` // why the partition is not open, or can't append now
+	// TrimWaitsFor says why the partition's local start does not rise although the retention asks
+	// for it. It is empty if nothing holds it back.
+	TrimWaitsFor string `json:"trim_waits_for,omitempty"`
 	// Unfit has the replicas that can't take part until an operator does something about
 	// them: the names of their storages, with the reasons.
 	Unfit map[string]error `json:"-"`

@@ -25,6 +25,9 @@ type Retention struct {
 	Archive string `json:"archive,omitempty"`
 	// Earlier has the archives that hold the part of the log before that of Archive, the oldest first.
 	Earlier []EarlierArchive `json:"earlier,omitempty"`
+	// Revision rises with each change by an operator. Storages keep copies of the retention, and
+	// the one with the highest revision is the latest.
+	Revision int64 `json:"revision,omitempty"`
 }
 
 // EarlierArchive is the archive of an ancestor, or one that the log has had before its present one.

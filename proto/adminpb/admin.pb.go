@@ -94,6 +94,7 @@ type StatusResponse struct {
 	StoppedServers  []*Server              `protobuf:"bytes,10,rep,name=stopped_servers,json=stoppedServers,proto3" json:"stopped_servers,omitempty"`    // they have run, and are not running now
 	MetadataProblem string                 `protobuf:"bytes,11,opt,name=metadata_problem,json=metadataProblem,proto3" json:"metadata_problem,omitempty"` // why the metadata can't be read; only with without_metadata
 	MetadataLost    bool                   `protobuf:"varint,12,opt,name=metadata_lost,json=metadataLost,proto3" json:"metadata_lost,omitempty"`         // the metadata answers, but does not have the cluster
+	Retention       *Retention             `protobuf:"bytes,13,opt,name=retention,proto3" json:"retention,omitempty"`                                    // absent if the log has never had one, or if the metadata can't be read
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -212,6 +213,90 @@ func (x *StatusResponse) GetMetadataLost() bool {
 	return false
 }
 
+func (x *StatusResponse) GetRetention() *Retention {
+	if x != nil {
+		return x.Retention
+	}
+	return nil
+}
+
+// Retention says how much of the log the storages keep, and where the rest is.
+type Retention struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Bytes           int64                  `protobuf:"varint,1,opt,name=bytes,proto3" json:"bytes,omitempty"`                                           // for all partitions together; 0: no limit by size
+	AgeSeconds      int64                  `protobuf:"varint,2,opt,name=age_seconds,json=ageSeconds,proto3" json:"age_seconds,omitempty"`               // 0: no limit by age
+	Discard         bool                   `protobuf:"varint,3,opt,name=discard,proto3" json:"discard,omitempty"`                                       // there is no archive, and what is trimmed is gone
+	Archive         string                 `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"`                                        // its address
+	EarlierArchives []string               `protobuf:"bytes,5,rep,name=earlier_archives,json=earlierArchives,proto3" json:"earlier_archives,omitempty"` // addresses of archives with older parts of the log, the oldest first
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
+func (x *Retention) Reset() {
+	*x = Retention{}
+	mi := &file_adminpb_admin_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Retention) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Retention) ProtoMessage() {}
+
+func (x *Retention) ProtoReflect() protoreflect.Message {
+	mi := &file_adminpb_admin_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Retention.ProtoReflect.Descriptor instead.
+func (*Retention) Descriptor() ([]byte, []int) {
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Retention) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+func (x *Retention) GetAgeSeconds() int64 {
+	if x != nil {
+		return x.AgeSeconds
+	}
+	return 0
+}
+
+func (x *Retention) GetDiscard() bool {
+	if x != nil {
+		return x.Discard
+	}
+	return false
+}
+
+func (x *Retention) GetArchive() string {
+	if x != nil {
+		return x.Archive
+	}
+	return ""
+}
+
+func (x *Retention) GetEarlierArchives() []string {
+	if x != nil {
+		return x.EarlierArchives
+	}
+	return nil
+}
+
 // Access says how a process is protected.
 type Access struct {
 	state                protoimpl.MessageState `protogen:"open.v1"`
@@ -223,7 +308,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_adminpb_admin_proto_msgTypes[2]
+	mi := &file_adminpb_admin_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -235,7 +320,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[2]
+	mi := &file_adminpb_admin_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -248,7 +333,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{2}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Access) GetNoPolicy() bool {
@@ -283,7 +368,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_adminpb_admin_proto_msgTypes[3]
+	mi := &file_adminpb_admin_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -295,7 +380,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[3]
+	mi := &file_adminpb_admin_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -308,7 +393,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{3}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Server) GetName() string {
@@ -402,7 +487,7 @@ type Storage struct {
 
 func (x *Storage) Reset() {
 	*x = Storage{}
-	mi := &file_adminpb_admin_proto_msgTypes[4]
+	mi := &file_adminpb_admin_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -414,7 +499,7 @@ func (x *Storage) String() string {
 func (*Storage) ProtoMessage() {}
 
 func (x *Storage) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[4]
+	mi := &file_adminpb_admin_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -427,7 +512,7 @@ func (x *Storage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Storage.ProtoReflect.Descriptor instead.
 func (*Storage) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{4}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Storage) GetName() string {
@@ -532,16 +617,17 @@ type Partition struct {
 	Leader        *Leader                `protobuf:"bytes,7,opt,name=leader,proto3" json:"leader,omitempty"` // absent if no server owns the partition
 	Health        string                 `protobuf:"bytes,8,opt,name=health,proto3" json:"health,omitempty"` // ok, changing, degraded, unavailable
 	Recoveries    []*Recovery            `protobuf:"bytes,9,rep,name=recoveries,proto3" json:"recoveries,omitempty"`
-	Old           string                 `protobuf:"bytes,10,opt,name=old,proto3" json:"old,omitempty"`       // how it is known that the metadata is older than the storages; empty if it is not
-	Owner         string                 `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"`   // server that the partition is assigned to; empty if one server owns all
-	Prefer        string                 `protobuf:"bytes,12,opt,name=prefer,proto3" json:"prefer,omitempty"` // server on which an operator wants the partition; empty if any will do
+	Old           string                 `protobuf:"bytes,10,opt,name=old,proto3" json:"old,omitempty"`                                  // how it is known that the metadata is older than the storages; empty if it is not
+	Owner         string                 `protobuf:"bytes,11,opt,name=owner,proto3" json:"owner,omitempty"`                              // server that the partition is assigned to; empty if one server owns all
+	Prefer        string                 `protobuf:"bytes,12,opt,name=prefer,proto3" json:"prefer,omitempty"`                            // server on which an operator wants the partition; empty if any will do
+	LocalStart    int64                  `protobuf:"varint,13,opt,name=local_start,json=localStart,proto3" json:"local_start,omitempty"` // the first transaction that the storages keep
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_adminpb_admin_proto_msgTypes[5]
+	mi := &file_adminpb_admin_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -553,7 +639,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[5]
+	mi := &file_adminpb_admin_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -566,7 +652,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{5}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Partition) GetPartition() int32 {
@@ -653,6 +739,13 @@ func (x *Partition) GetPrefer() string {
 	return ""
 }
 
+func (x *Partition) GetLocalStart() int64 {
+	if x != nil {
+		return x.LocalStart
+	}
+	return 0
+}
+
 type Replica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Storage       string                 `protobuf:"bytes,1,opt,name=storage,proto3" json:"storage,omitempty"`
@@ -667,14 +760,16 @@ type Replica struct {
 	Lag           int64                  `protobuf:"varint,10,opt,name=lag,proto3" json:"lag,omitempty"` // number of transactions that it lacks
 	Incarnation   uint64                 `protobuf:"fixed64,11,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	LastStamp     int64                  `protobuf:"varint,12,opt,name=last_stamp,json=lastStamp,proto3" json:"last_stamp,omitempty"`
-	Unfit         bool                   `protobuf:"varint,13,opt,name=unfit,proto3" json:"unfit,omitempty"` // it can't take part until an operator does what the problem says
+	Unfit         bool                   `protobuf:"varint,13,opt,name=unfit,proto3" json:"unfit,omitempty"`                             // it can't take part until an operator does what the problem says
+	LocalStart    int64                  `protobuf:"varint,14,opt,name=local_start,json=localStart,proto3" json:"local_start,omitempty"` // the first transaction that it has
+	Bytes         int64                  `protobuf:"varint,15,opt,name=bytes,proto3" json:"bytes,omitempty"`                             // its size on the disk
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_adminpb_admin_proto_msgTypes[6]
+	mi := &file_adminpb_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -686,7 +781,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[6]
+	mi := &file_adminpb_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -699,7 +794,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{6}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Replica) GetStorage() string {
@@ -793,20 +888,35 @@ func (x *Replica) GetUnfit() bool {
 	return false
 }
 
+func (x *Replica) GetLocalStart() int64 {
+	if x != nil {
+		return x.LocalStart
+	}
+	return 0
+}
+
+func (x *Replica) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
 type Leader struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Open          bool                   `protobuf:"varint,1,opt,name=open,proto3" json:"open,omitempty"`
 	Session       int64                  `protobuf:"varint,2,opt,name=session,proto3" json:"session,omitempty"`
 	HighWaterMark int64                  `protobuf:"zigzag64,3,opt,name=high_water_mark,json=highWaterMark,proto3" json:"high_water_mark,omitempty"`
-	Problem       string                 `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"` // why the partition is not open, or can't append now
-	Server        string                 `protobuf:"bytes,5,opt,name=server,proto3" json:"server,omitempty"`   // name of the server; empty if it is alone
+	Problem       string                 `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`                                 // why the partition is not open, or can't append now
+	Server        string                 `protobuf:"bytes,5,opt,name=server,proto3" json:"server,omitempty"`                                   // name of the server; empty if it is alone
+	TrimWaitsFor  string                 `protobuf:"bytes,6,opt,name=trim_waits_for,json=trimWaitsFor,proto3" json:"trim_waits_for,omitempty"` // why the local start does not rise; empty if nothing holds it back
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Leader) Reset() {
 	*x = Leader{}
-	mi := &file_adminpb_admin_proto_msgTypes[7]
+	mi := &file_adminpb_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -818,7 +928,7 @@ func (x *Leader) String() string {
 func (*Leader) ProtoMessage() {}
 
 func (x *Leader) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[7]
+	mi := &file_adminpb_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -831,7 +941,7 @@ func (x *Leader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leader.ProtoReflect.Descriptor instead.
 func (*Leader) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{7}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Leader) GetOpen() bool {
@@ -869,6 +979,13 @@ func (x *Leader) GetServer() string {
 	return ""
 }
 
+func (x *Leader) GetTrimWaitsFor() string {
+	if x != nil {
+		return x.TrimWaitsFor
+	}
+	return ""
+}
+
 type Recovery struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	AtUs          int64                  `protobuf:"varint,1,opt,name=at_us,json=atUs,proto3" json:"at_us,omitempty"` // microseconds since 1970 UTC
@@ -885,7 +1002,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_adminpb_admin_proto_msgTypes[8]
+	mi := &file_adminpb_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -897,7 +1014,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[8]
+	mi := &file_adminpb_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -910,7 +1027,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{8}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Recovery) GetAtUs() int64 {
@@ -981,7 +1098,7 @@ type PutStorageRequest struct {
 
 func (x *PutStorageRequest) Reset() {
 	*x = PutStorageRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[9]
+	mi := &file_adminpb_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -993,7 +1110,7 @@ func (x *PutStorageRequest) String() string {
 func (*PutStorageRequest) ProtoMessage() {}
 
 func (x *PutStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[9]
+	mi := &file_adminpb_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1006,7 +1123,7 @@ func (x *PutStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutStorageRequest.ProtoReflect.Descriptor instead.
 func (*PutStorageRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{9}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PutStorageRequest) GetName() string {
@@ -1045,7 +1162,7 @@ type PutStorageResponse struct {
 
 func (x *PutStorageResponse) Reset() {
 	*x = PutStorageResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[10]
+	mi := &file_adminpb_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1057,7 +1174,7 @@ func (x *PutStorageResponse) String() string {
 func (*PutStorageResponse) ProtoMessage() {}
 
 func (x *PutStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[10]
+	mi := &file_adminpb_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1070,7 +1187,7 @@ func (x *PutStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutStorageResponse.ProtoReflect.Descriptor instead.
 func (*PutStorageResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{10}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{11}
 }
 
 type DrainStorageRequest struct {
@@ -1083,7 +1200,7 @@ type DrainStorageRequest struct {
 
 func (x *DrainStorageRequest) Reset() {
 	*x = DrainStorageRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[11]
+	mi := &file_adminpb_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1095,7 +1212,7 @@ func (x *DrainStorageRequest) String() string {
 func (*DrainStorageRequest) ProtoMessage() {}
 
 func (x *DrainStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[11]
+	mi := &file_adminpb_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1108,7 +1225,7 @@ func (x *DrainStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStorageRequest.ProtoReflect.Descriptor instead.
 func (*DrainStorageRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{11}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DrainStorageRequest) GetName() string {
@@ -1134,7 +1251,7 @@ type DrainStorageResponse struct {
 
 func (x *DrainStorageResponse) Reset() {
 	*x = DrainStorageResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[12]
+	mi := &file_adminpb_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1146,7 +1263,7 @@ func (x *DrainStorageResponse) String() string {
 func (*DrainStorageResponse) ProtoMessage() {}
 
 func (x *DrainStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[12]
+	mi := &file_adminpb_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1159,7 +1276,7 @@ func (x *DrainStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStorageResponse.ProtoReflect.Descriptor instead.
 func (*DrainStorageResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{12}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DrainStorageResponse) GetReplicas() int32 {
@@ -1178,7 +1295,7 @@ type RemoveStorageRequest struct {
 
 func (x *RemoveStorageRequest) Reset() {
 	*x = RemoveStorageRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[13]
+	mi := &file_adminpb_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1190,7 +1307,7 @@ func (x *RemoveStorageRequest) String() string {
 func (*RemoveStorageRequest) ProtoMessage() {}
 
 func (x *RemoveStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[13]
+	mi := &file_adminpb_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1203,7 +1320,7 @@ func (x *RemoveStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveStorageRequest.ProtoReflect.Descriptor instead.
 func (*RemoveStorageRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{13}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RemoveStorageRequest) GetName() string {
@@ -1221,7 +1338,7 @@ type RemoveStorageResponse struct {
 
 func (x *RemoveStorageResponse) Reset() {
 	*x = RemoveStorageResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[14]
+	mi := &file_adminpb_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1233,7 +1350,7 @@ func (x *RemoveStorageResponse) String() string {
 func (*RemoveStorageResponse) ProtoMessage() {}
 
 func (x *RemoveStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[14]
+	mi := &file_adminpb_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1246,7 +1363,7 @@ func (x *RemoveStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveStorageResponse.ProtoReflect.Descriptor instead.
 func (*RemoveStorageResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{14}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{15}
 }
 
 type MoveRequest struct {
@@ -1259,7 +1376,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[15]
+	mi := &file_adminpb_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1271,7 +1388,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[15]
+	mi := &file_adminpb_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1284,7 +1401,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{15}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *MoveRequest) GetPartition() int32 {
@@ -1311,7 +1428,7 @@ type MoveResponse struct {
 
 func (x *MoveResponse) Reset() {
 	*x = MoveResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[16]
+	mi := &file_adminpb_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1440,7 @@ func (x *MoveResponse) String() string {
 func (*MoveResponse) ProtoMessage() {}
 
 func (x *MoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[16]
+	mi := &file_adminpb_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1453,7 @@ func (x *MoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResponse.ProtoReflect.Descriptor instead.
 func (*MoveResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{16}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *MoveResponse) GetChange() *Change {
@@ -1367,7 +1484,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_adminpb_admin_proto_msgTypes[17]
+	mi := &file_adminpb_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1379,7 +1496,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[17]
+	mi := &file_adminpb_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1392,7 +1509,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{17}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Change) GetPartition() int32 {
@@ -1441,7 +1558,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[18]
+	mi := &file_adminpb_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1453,7 +1570,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[18]
+	mi := &file_adminpb_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1466,7 +1583,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{18}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RebalanceRequest) GetDryRun() bool {
@@ -1500,7 +1617,7 @@ type RebalanceResponse struct {
 
 func (x *RebalanceResponse) Reset() {
 	*x = RebalanceResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[19]
+	mi := &file_adminpb_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1512,7 +1629,7 @@ func (x *RebalanceResponse) String() string {
 func (*RebalanceResponse) ProtoMessage() {}
 
 func (x *RebalanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[19]
+	mi := &file_adminpb_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1525,7 +1642,7 @@ func (x *RebalanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceResponse.ProtoReflect.Descriptor instead.
 func (*RebalanceResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{19}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RebalanceResponse) GetChanges() []*Change {
@@ -1554,7 +1671,7 @@ type ForceRecoverRequest struct {
 
 func (x *ForceRecoverRequest) Reset() {
 	*x = ForceRecoverRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[20]
+	mi := &file_adminpb_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1566,7 +1683,7 @@ func (x *ForceRecoverRequest) String() string {
 func (*ForceRecoverRequest) ProtoMessage() {}
 
 func (x *ForceRecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[20]
+	mi := &file_adminpb_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1579,7 +1696,7 @@ func (x *ForceRecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceRecoverRequest.ProtoReflect.Descriptor instead.
 func (*ForceRecoverRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{20}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ForceRecoverRequest) GetPartition() int32 {
@@ -1623,7 +1740,7 @@ type ForceRecoverResponse struct {
 
 func (x *ForceRecoverResponse) Reset() {
 	*x = ForceRecoverResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[21]
+	mi := &file_adminpb_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1635,7 +1752,7 @@ func (x *ForceRecoverResponse) String() string {
 func (*ForceRecoverResponse) ProtoMessage() {}
 
 func (x *ForceRecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[21]
+	mi := &file_adminpb_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1648,7 +1765,7 @@ func (x *ForceRecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceRecoverResponse.ProtoReflect.Descriptor instead.
 func (*ForceRecoverResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{21}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ForceRecoverResponse) GetPartition() int32 {
@@ -1697,7 +1814,7 @@ type UpdateMetadataRequest struct {
 
 func (x *UpdateMetadataRequest) Reset() {
 	*x = UpdateMetadataRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[22]
+	mi := &file_adminpb_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1709,7 +1826,7 @@ func (x *UpdateMetadataRequest) String() string {
 func (*UpdateMetadataRequest) ProtoMessage() {}
 
 func (x *UpdateMetadataRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[22]
+	mi := &file_adminpb_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1722,7 +1839,7 @@ func (x *UpdateMetadataRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateMetadataRequest.ProtoReflect.Descriptor instead.
 func (*UpdateMetadataRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{22}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *UpdateMetadataRequest) GetPartitions() []int32 {
@@ -1755,7 +1872,7 @@ type UpdateMetadataResponse struct {
 
 func (x *UpdateMetadataResponse) Reset() {
 	*x = UpdateMetadataResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[23]
+	mi := &file_adminpb_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1767,7 +1884,7 @@ func (x *UpdateMetadataResponse) String() string {
 func (*UpdateMetadataResponse) ProtoMessage() {}
 
 func (x *UpdateMetadataResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[23]
+	mi := &file_adminpb_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1780,7 +1897,7 @@ func (x *UpdateMetadataResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateMetadataResponse.ProtoReflect.Descriptor instead.
 func (*UpdateMetadataResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{23}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *UpdateMetadataResponse) GetPartitions() []*UpdatedPartition {
@@ -1804,7 +1921,7 @@ type UpdatedPartition struct {
 
 func (x *UpdatedPartition) Reset() {
 	*x = UpdatedPartition{}
-	mi := &file_adminpb_admin_proto_msgTypes[24]
+	mi := &file_adminpb_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1816,7 +1933,7 @@ func (x *UpdatedPartition) String() string {
 func (*UpdatedPartition) ProtoMessage() {}
 
 func (x *UpdatedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[24]
+	mi := &file_adminpb_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1829,7 +1946,7 @@ func (x *UpdatedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatedPartition.ProtoReflect.Descriptor instead.
 func (*UpdatedPartition) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{24}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UpdatedPartition) GetPartition() int32 {
@@ -1884,7 +2001,7 @@ type PreferRequest struct {
 
 func (x *PreferRequest) Reset() {
 	*x = PreferRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[25]
+	mi := &file_adminpb_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +2013,7 @@ func (x *PreferRequest) String() string {
 func (*PreferRequest) ProtoMessage() {}
 
 func (x *PreferRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[25]
+	mi := &file_adminpb_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +2026,7 @@ func (x *PreferRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferRequest.ProtoReflect.Descriptor instead.
 func (*PreferRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{25}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PreferRequest) GetPartition() int32 {
@@ -1934,7 +2051,7 @@ type PreferResponse struct {
 
 func (x *PreferResponse) Reset() {
 	*x = PreferResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[26]
+	mi := &file_adminpb_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1946,7 +2063,7 @@ func (x *PreferResponse) String() string {
 func (*PreferResponse) ProtoMessage() {}
 
 func (x *PreferResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[26]
+	mi := &file_adminpb_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1959,7 +2076,7 @@ func (x *PreferResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferResponse.ProtoReflect.Descriptor instead.
 func (*PreferResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{26}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{27}
 }
 
 type ChecksumRequest struct {
@@ -1974,7 +2091,7 @@ type ChecksumRequest struct {
 
 func (x *ChecksumRequest) Reset() {
 	*x = ChecksumRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[27]
+	mi := &file_adminpb_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1986,7 +2103,7 @@ func (x *ChecksumRequest) String() string {
 func (*ChecksumRequest) ProtoMessage() {}
 
 func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[27]
+	mi := &file_adminpb_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1999,7 +2116,7 @@ func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumRequest.ProtoReflect.Descriptor instead.
 func (*ChecksumRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{27}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ChecksumRequest) GetPartition() int32 {
@@ -2040,7 +2157,7 @@ type ChecksumResponse struct {
 
 func (x *ChecksumResponse) Reset() {
 	*x = ChecksumResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[28]
+	mi := &file_adminpb_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2052,7 +2169,7 @@ func (x *ChecksumResponse) String() string {
 func (*ChecksumResponse) ProtoMessage() {}
 
 func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[28]
+	mi := &file_adminpb_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2065,7 +2182,7 @@ func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumResponse.ProtoReflect.Descriptor instead.
 func (*ChecksumResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{28}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ChecksumResponse) GetBytes() int64 {
@@ -2091,7 +2208,7 @@ type ForgetServerRequest struct {
 
 func (x *ForgetServerRequest) Reset() {
 	*x = ForgetServerRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[29]
+	mi := &file_adminpb_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2103,7 +2220,7 @@ func (x *ForgetServerRequest) String() string {
 func (*ForgetServerRequest) ProtoMessage() {}
 
 func (x *ForgetServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[29]
+	mi := &file_adminpb_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2116,7 +2233,7 @@ func (x *ForgetServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetServerRequest.ProtoReflect.Descriptor instead.
 func (*ForgetServerRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{29}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ForgetServerRequest) GetName() string {
@@ -2134,7 +2251,7 @@ type ForgetServerResponse struct {
 
 func (x *ForgetServerResponse) Reset() {
 	*x = ForgetServerResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[30]
+	mi := &file_adminpb_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +2263,7 @@ func (x *ForgetServerResponse) String() string {
 func (*ForgetServerResponse) ProtoMessage() {}
 
 func (x *ForgetServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[30]
+	mi := &file_adminpb_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +2276,103 @@ func (x *ForgetServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetServerResponse.ProtoReflect.Descriptor instead.
 func (*ForgetServerResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{30}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{31}
+}
+
+type SetRetentionRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Limit         string                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`     // a size such as 256MiB, an age such as 7d, or none; empty changes nothing
+	Archive       string                 `protobuf:"bytes,2,opt,name=archive,proto3" json:"archive,omitempty"` // an absolute folder, s3://BUCKET/PREFIX, or none; empty changes nothing
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetRetentionRequest) Reset() {
+	*x = SetRetentionRequest{}
+	mi := &file_adminpb_admin_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRetentionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRetentionRequest) ProtoMessage() {}
+
+func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_adminpb_admin_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRetentionRequest.ProtoReflect.Descriptor instead.
+func (*SetRetentionRequest) Descriptor() ([]byte, []int) {
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *SetRetentionRequest) GetLimit() string {
+	if x != nil {
+		return x.Limit
+	}
+	return ""
+}
+
+func (x *SetRetentionRequest) GetArchive() string {
+	if x != nil {
+		return x.Archive
+	}
+	return ""
+}
+
+type SetRetentionResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Warnings      []string               `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetRetentionResponse) Reset() {
+	*x = SetRetentionResponse{}
+	mi := &file_adminpb_admin_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetRetentionResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetRetentionResponse) ProtoMessage() {}
+
+func (x *SetRetentionResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_adminpb_admin_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetRetentionResponse.ProtoReflect.Descriptor instead.
+func (*SetRetentionResponse) Descriptor() ([]byte, []int) {
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *SetRetentionResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 var File_adminpb_admin_proto protoreflect.FileDescriptor
@@ -2171,7 +2384,7 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\n" +
 	"partitions\x18\x01 \x03(\x05R\n" +
 	"partitions\x12)\n" +
-	"\x10without_metadata\x18\x02 \x01(\bR\x0fwithoutMetadata\"\xf1\x03\n" +
+	"\x10without_metadata\x18\x02 \x01(\bR\x0fwithoutMetadata\"\xaa\x04\n" +
 	"\x0eStatusResponse\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\x12!\n" +
@@ -2188,7 +2401,15 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\x0fstopped_servers\x18\n" +
 	" \x03(\v2\x16.waltz.admin.v1.ServerR\x0estoppedServers\x12)\n" +
 	"\x10metadata_problem\x18\v \x01(\tR\x0fmetadataProblem\x12#\n" +
-	"\rmetadata_lost\x18\f \x01(\bR\fmetadataLost\"[\n" +
+	"\rmetadata_lost\x18\f \x01(\bR\fmetadataLost\x127\n" +
+	"\tretention\x18\r \x01(\v2\x19.waltz.admin.v1.RetentionR\tretention\"\xa1\x01\n" +
+	"\tRetention\x12\x14\n" +
+	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x1f\n" +
+	"\vage_seconds\x18\x02 \x01(\x03R\n" +
+	"ageSeconds\x12\x18\n" +
+	"\adiscard\x18\x03 \x01(\bR\adiscard\x12\x18\n" +
+	"\aarchive\x18\x04 \x01(\tR\aarchive\x12)\n" +
+	"\x10earlier_archives\x18\x05 \x03(\tR\x0fearlierArchives\"[\n" +
 	"\x06Access\x12\x1b\n" +
 	"\tno_policy\x18\x01 \x01(\bR\bnoPolicy\x124\n" +
 	"\x16certificate_expires_us\x18\x02 \x01(\x03R\x14certificateExpiresUs\"\xa6\x02\n" +
@@ -2220,7 +2441,7 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	" \x01(\x03R\rdiskSizeBytes\x12&\n" +
 	"\x0fdisk_free_bytes\x18\v \x01(\x03R\rdiskFreeBytes\x12,\n" +
 	"\x12disk_reserve_bytes\x18\f \x01(\x03R\x10diskReserveBytes\x12\x19\n" +
-	"\bdisk_low\x18\r \x01(\bR\adiskLow\"\x8a\x03\n" +
+	"\bdisk_low\x18\r \x01(\bR\adiskLow\"\xab\x03\n" +
 	"\tPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1e\n" +
 	"\n" +
@@ -2238,7 +2459,9 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\x03old\x18\n" +
 	" \x01(\tR\x03old\x12\x14\n" +
 	"\x05owner\x18\v \x01(\tR\x05owner\x12\x16\n" +
-	"\x06prefer\x18\f \x01(\tR\x06prefer\"\xd8\x02\n" +
+	"\x06prefer\x18\f \x01(\tR\x06prefer\x12\x1f\n" +
+	"\vlocal_start\x18\r \x01(\x03R\n" +
+	"localStart\"\x8f\x03\n" +
 	"\aReplica\x12\x18\n" +
 	"\astorage\x18\x01 \x01(\tR\astorage\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x1a\n" +
@@ -2254,13 +2477,17 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\vincarnation\x18\v \x01(\x06R\vincarnation\x12\x1d\n" +
 	"\n" +
 	"last_stamp\x18\f \x01(\x03R\tlastStamp\x12\x14\n" +
-	"\x05unfit\x18\r \x01(\bR\x05unfit\"\x90\x01\n" +
+	"\x05unfit\x18\r \x01(\bR\x05unfit\x12\x1f\n" +
+	"\vlocal_start\x18\x0e \x01(\x03R\n" +
+	"localStart\x12\x14\n" +
+	"\x05bytes\x18\x0f \x01(\x03R\x05bytes\"\xb6\x01\n" +
 	"\x06Leader\x12\x12\n" +
 	"\x04open\x18\x01 \x01(\bR\x04open\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x03R\asession\x12&\n" +
 	"\x0fhigh_water_mark\x18\x03 \x01(\x12R\rhighWaterMark\x12\x18\n" +
 	"\aproblem\x18\x04 \x01(\tR\aproblem\x12\x16\n" +
-	"\x06server\x18\x05 \x01(\tR\x06server\"\xca\x01\n" +
+	"\x06server\x18\x05 \x01(\tR\x06server\x12$\n" +
+	"\x0etrim_waits_for\x18\x06 \x01(\tR\ftrimWaitsFor\"\xca\x01\n" +
 	"\bRecovery\x12\x13\n" +
 	"\x05at_us\x18\x01 \x01(\x03R\x04atUs\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x03R\asession\x12\x12\n" +
@@ -2346,7 +2573,12 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\x03sum\x18\x02 \x01(\fR\x03sum\")\n" +
 	"\x13ForgetServerRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x16\n" +
-	"\x14ForgetServerResponse2\xa2\a\n" +
+	"\x14ForgetServerResponse\"E\n" +
+	"\x13SetRetentionRequest\x12\x14\n" +
+	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x18\n" +
+	"\aarchive\x18\x02 \x01(\tR\aarchive\"2\n" +
+	"\x14SetRetentionResponse\x12\x1a\n" +
+	"\bwarnings\x18\x01 \x03(\tR\bwarnings2\xfd\a\n" +
 	"\x05Admin\x12G\n" +
 	"\x06Status\x12\x1d.waltz.admin.v1.StatusRequest\x1a\x1e.waltz.admin.v1.StatusResponse\x12S\n" +
 	"\n" +
@@ -2359,7 +2591,8 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\x0eUpdateMetadata\x12%.waltz.admin.v1.UpdateMetadataRequest\x1a&.waltz.admin.v1.UpdateMetadataResponse\x12G\n" +
 	"\x06Prefer\x12\x1d.waltz.admin.v1.PreferRequest\x1a\x1e.waltz.admin.v1.PreferResponse\x12M\n" +
 	"\bChecksum\x12\x1f.waltz.admin.v1.ChecksumRequest\x1a .waltz.admin.v1.ChecksumResponse\x12Y\n" +
-	"\fForgetServer\x12#.waltz.admin.v1.ForgetServerRequest\x1a$.waltz.admin.v1.ForgetServerResponseB*Z(github.com/waltz-log/waltz/proto/adminpbb\x06proto3"
+	"\fForgetServer\x12#.waltz.admin.v1.ForgetServerRequest\x1a$.waltz.admin.v1.ForgetServerResponse\x12Y\n" +
+	"\fSetRetention\x12#.waltz.admin.v1.SetRetentionRequest\x1a$.waltz.admin.v1.SetRetentionResponseB*Z(github.com/waltz-log/waltz/proto/adminpbb\x06proto3"
 
 var (
 	file_adminpb_admin_proto_rawDescOnce sync.Once
@@ -2373,82 +2606,88 @@ func file_adminpb_admin_proto_rawDescGZIP() []byte {
 	return file_adminpb_admin_proto_rawDescData
 }
 
-var file_adminpb_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_adminpb_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_adminpb_admin_proto_goTypes = []any{
 	(*StatusRequest)(nil),          // 0: waltz.admin.v1.StatusRequest
 	(*StatusResponse)(nil),         // 1: waltz.admin.v1.StatusResponse
-	(*Access)(nil),                 // 2: waltz.admin.v1.Access
-	(*Server)(nil),                 // 3: waltz.admin.v1.Server
-	(*Storage)(nil),                // 4: waltz.admin.v1.Storage
-	(*Partition)(nil),              // 5: waltz.admin.v1.Partition
-	(*Replica)(nil),                // 6: waltz.admin.v1.Replica
-	(*Leader)(nil),                 // 7: waltz.admin.v1.Leader
-	(*Recovery)(nil),               // 8: waltz.admin.v1.Recovery
-	(*PutStorageRequest)(nil),      // 9: waltz.admin.v1.PutStorageRequest
-	(*PutStorageResponse)(nil),     // 10: waltz.admin.v1.PutStorageResponse
-	(*DrainStorageRequest)(nil),    // 11: waltz.admin.v1.DrainStorageRequest
-	(*DrainStorageResponse)(nil),   // 12: waltz.admin.v1.DrainStorageResponse
-	(*RemoveStorageRequest)(nil),   // 13: waltz.admin.v1.RemoveStorageRequest
-	(*RemoveStorageResponse)(nil),  // 14: waltz.admin.v1.RemoveStorageResponse
-	(*MoveRequest)(nil),            // 15: waltz.admin.v1.MoveRequest
-	(*MoveResponse)(nil),           // 16: waltz.admin.v1.MoveResponse
-	(*Change)(nil),                 // 17: waltz.admin.v1.Change
-	(*RebalanceRequest)(nil),       // 18: waltz.admin.v1.RebalanceRequest
-	(*RebalanceResponse)(nil),      // 19: waltz.admin.v1.RebalanceResponse
-	(*ForceRecoverRequest)(nil),    // 20: waltz.admin.v1.ForceRecoverRequest
-	(*ForceRecoverResponse)(nil),   // 21: waltz.admin.v1.ForceRecoverResponse
-	(*UpdateMetadataRequest)(nil),  // 22: waltz.admin.v1.UpdateMetadataRequest
-	(*UpdateMetadataResponse)(nil), // 23: waltz.admin.v1.UpdateMetadataResponse
-	(*UpdatedPartition)(nil),       // 24: waltz.admin.v1.UpdatedPartition
-	(*PreferRequest)(nil),          // 25: waltz.admin.v1.PreferRequest
-	(*PreferResponse)(nil),         // 26: waltz.admin.v1.PreferResponse
-	(*ChecksumRequest)(nil),        // 27: waltz.admin.v1.ChecksumRequest
-	(*ChecksumResponse)(nil),       // 28: waltz.admin.v1.ChecksumResponse
-	(*ForgetServerRequest)(nil),    // 29: waltz.admin.v1.ForgetServerRequest
-	(*ForgetServerResponse)(nil),   // 30: waltz.admin.v1.ForgetServerResponse
+	(*Retention)(nil),              // 2: waltz.admin.v1.Retention
+	(*Access)(nil),                 // 3: waltz.admin.v1.Access
+	(*Server)(nil),                 // 4: waltz.admin.v1.Server
+	(*Storage)(nil),                // 5: waltz.admin.v1.Storage
+	(*Partition)(nil),              // 6: waltz.admin.v1.Partition
+	(*Replica)(nil),                // 7: waltz.admin.v1.Replica
+	(*Leader)(nil),                 // 8: waltz.admin.v1.Leader
+	(*Recovery)(nil),               // 9: waltz.admin.v1.Recovery
+	(*PutStorageRequest)(nil),      // 10: waltz.admin.v1.PutStorageRequest
+	(*PutStorageResponse)(nil),     // 11: waltz.admin.v1.PutStorageResponse
+	(*DrainStorageRequest)(nil),    // 12: waltz.admin.v1.DrainStorageRequest
+	(*DrainStorageResponse)(nil),   // 13: waltz.admin.v1.DrainStorageResponse
+	(*RemoveStorageRequest)(nil),   // 14: waltz.admin.v1.RemoveStorageRequest
+	(*RemoveStorageResponse)(nil),  // 15: waltz.admin.v1.RemoveStorageResponse
+	(*MoveRequest)(nil),            // 16: waltz.admin.v1.MoveRequest
+	(*MoveResponse)(nil),           // 17: waltz.admin.v1.MoveResponse
+	(*Change)(nil),                 // 18: waltz.admin.v1.Change
+	(*RebalanceRequest)(nil),       // 19: waltz.admin.v1.RebalanceRequest
+	(*RebalanceResponse)(nil),      // 20: waltz.admin.v1.RebalanceResponse
+	(*ForceRecoverRequest)(nil),    // 21: waltz.admin.v1.ForceRecoverRequest
+	(*ForceRecoverResponse)(nil),   // 22: waltz.admin.v1.ForceRecoverResponse
+	(*UpdateMetadataRequest)(nil),  // 23: waltz.admin.v1.UpdateMetadataRequest
+	(*UpdateMetadataResponse)(nil), // 24: waltz.admin.v1.UpdateMetadataResponse
+	(*UpdatedPartition)(nil),       // 25: waltz.admin.v1.UpdatedPartition
+	(*PreferRequest)(nil),          // 26: waltz.admin.v1.PreferRequest
+	(*PreferResponse)(nil),         // 27: waltz.admin.v1.PreferResponse
+	(*ChecksumRequest)(nil),        // 28: waltz.admin.v1.ChecksumRequest
+	(*ChecksumResponse)(nil),       // 29: waltz.admin.v1.ChecksumResponse
+	(*ForgetServerRequest)(nil),    // 30: waltz.admin.v1.ForgetServerRequest
+	(*ForgetServerResponse)(nil),   // 31: waltz.admin.v1.ForgetServerResponse
+	(*SetRetentionRequest)(nil),    // 32: waltz.admin.v1.SetRetentionRequest
+	(*SetRetentionResponse)(nil),   // 33: waltz.admin.v1.SetRetentionResponse
 }
 var file_adminpb_admin_proto_depIdxs = []int32{
-	4,  // 0: waltz.admin.v1.StatusResponse.storages:type_name -> waltz.admin.v1.Storage
-	5,  // 1: waltz.admin.v1.StatusResponse.states:type_name -> waltz.admin.v1.Partition
-	3,  // 2: waltz.admin.v1.StatusResponse.servers:type_name -> waltz.admin.v1.Server
-	3,  // 3: waltz.admin.v1.StatusResponse.stopped_servers:type_name -> waltz.admin.v1.Server
-	2,  // 4: waltz.admin.v1.Server.access:type_name -> waltz.admin.v1.Access
-	2,  // 5: waltz.admin.v1.Storage.access:type_name -> waltz.admin.v1.Access
-	6,  // 6: waltz.admin.v1.Partition.replicas:type_name -> waltz.admin.v1.Replica
-	7,  // 7: waltz.admin.v1.Partition.leader:type_name -> waltz.admin.v1.Leader
-	8,  // 8: waltz.admin.v1.Partition.recoveries:type_name -> waltz.admin.v1.Recovery
-	17, // 9: waltz.admin.v1.MoveResponse.change:type_name -> waltz.admin.v1.Change
-	17, // 10: waltz.admin.v1.RebalanceResponse.changes:type_name -> waltz.admin.v1.Change
-	8,  // 11: waltz.admin.v1.ForceRecoverResponse.recovery:type_name -> waltz.admin.v1.Recovery
-	6,  // 12: waltz.admin.v1.ForceRecoverResponse.replicas:type_name -> waltz.admin.v1.Replica
-	24, // 13: waltz.admin.v1.UpdateMetadataResponse.partitions:type_name -> waltz.admin.v1.UpdatedPartition
-	0,  // 14: waltz.admin.v1.Admin.Status:input_type -> waltz.admin.v1.StatusRequest
-	9,  // 15: waltz.admin.v1.Admin.PutStorage:input_type -> waltz.admin.v1.PutStorageRequest
-	11, // 16: waltz.admin.v1.Admin.DrainStorage:input_type -> waltz.admin.v1.DrainStorageRequest
-	13, // 17: waltz.admin.v1.Admin.RemoveStorage:input_type -> waltz.admin.v1.RemoveStorageRequest
-	15, // 18: waltz.admin.v1.Admin.Move:input_type -> waltz.admin.v1.MoveRequest
-	18, // 19: waltz.admin.v1.Admin.Rebalance:input_type -> waltz.admin.v1.RebalanceRequest
-	20, // 20: waltz.admin.v1.Admin.ForceRecover:input_type -> waltz.admin.v1.ForceRecoverRequest
-	22, // 21: waltz.admin.v1.Admin.UpdateMetadata:input_type -> waltz.admin.v1.UpdateMetadataRequest
-	25, // 22: waltz.admin.v1.Admin.Prefer:input_type -> waltz.admin.v1.PreferRequest
-	27, // 23: waltz.admin.v1.Admin.Checksum:input_type -> waltz.admin.v1.ChecksumRequest
-	29, // 24: waltz.admin.v1.Admin.ForgetServer:input_type -> waltz.admin.v1.ForgetServerRequest
-	1,  // 25: waltz.admin.v1.Admin.Status:output_type -> waltz.admin.v1.StatusResponse
-	10, // 26: waltz.admin.v1.Admin.PutStorage:output_type -> waltz.admin.v1.PutStorageResponse
-	12, // 27: waltz.admin.v1.Admin.DrainStorage:output_type -> waltz.admin.v1.DrainStorageResponse
-	14, // 28: waltz.admin.v1.Admin.RemoveStorage:output_type -> waltz.admin.v1.RemoveStorageResponse
-	16, // 29: waltz.admin.v1.Admin.Move:output_type -> waltz.admin.v1.MoveResponse
-	19, // 30: waltz.admin.v1.Admin.Rebalance:output_type -> waltz.admin.v1.RebalanceResponse
-	21, // 31: waltz.admin.v1.Admin.ForceRecover:output_type -> waltz.admin.v1.ForceRecoverResponse
-	23, // 32: waltz.admin.v1.Admin.UpdateMetadata:output_type -> waltz.admin.v1.UpdateMetadataResponse
-	26, // 33: waltz.admin.v1.Admin.Prefer:output_type -> waltz.admin.v1.PreferResponse
-	28, // 34: waltz.admin.v1.Admin.Checksum:output_type -> waltz.admin.v1.ChecksumResponse
-	30, // 35: waltz.admin.v1.Admin.ForgetServer:output_type -> waltz.admin.v1.ForgetServerResponse
-	25, // [25:36] is the sub-list for method output_type
-	14, // [14:25] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	5,  // 0: waltz.admin.v1.StatusResponse.storages:type_name -> waltz.admin.v1.Storage
+	6,  // 1: waltz.admin.v1.StatusResponse.states:type_name -> waltz.admin.v1.Partition
+	4,  // 2: waltz.admin.v1.StatusResponse.servers:type_name -> waltz.admin.v1.Server
+	4,  // 3: waltz.admin.v1.StatusResponse.stopped_servers:type_name -> waltz.admin.v1.Server
+	2,  // 4: waltz.admin.v1.StatusResponse.retention:type_name -> waltz.admin.v1.Retention
+	3,  // 5: waltz.admin.v1.Server.access:type_name -> waltz.admin.v1.Access
+	3,  // 6: waltz.admin.v1.Storage.access:type_name -> waltz.admin.v1.Access
+	7,  // 7: waltz.admin.v1.Partition.replicas:type_name -> waltz.admin.v1.Replica
+	8,  // 8: waltz.admin.v1.Partition.leader:type_name -> waltz.admin.v1.Leader
+	9,  // 9: waltz.admin.v1.Partition.recoveries:type_name -> waltz.admin.v1.Recovery
+	18, // 10: waltz.admin.v1.MoveResponse.change:type_name -> waltz.admin.v1.Change
+	18, // 11: waltz.admin.v1.RebalanceResponse.changes:type_name -> waltz.admin.v1.Change
+	9,  // 12: waltz.admin.v1.ForceRecoverResponse.recovery:type_name -> waltz.admin.v1.Recovery
+	7,  // 13: waltz.admin.v1.ForceRecoverResponse.replicas:type_name -> waltz.admin.v1.Replica
+	25, // 14: waltz.admin.v1.UpdateMetadataResponse.partitions:type_name -> waltz.admin.v1.UpdatedPartition
+	0,  // 15: waltz.admin.v1.Admin.Status:input_type -> waltz.admin.v1.StatusRequest
+	10, // 16: waltz.admin.v1.Admin.PutStorage:input_type -> waltz.admin.v1.PutStorageRequest
+	12, // 17: waltz.admin.v1.Admin.DrainStorage:input_type -> waltz.admin.v1.DrainStorageRequest
+	14, // 18: waltz.admin.v1.Admin.RemoveStorage:input_type -> waltz.admin.v1.RemoveStorageRequest
+	16, // 19: waltz.admin.v1.Admin.Move:input_type -> waltz.admin.v1.MoveRequest
+	19, // 20: waltz.admin.v1.Admin.Rebalance:input_type -> waltz.admin.v1.RebalanceRequest
+	21, // 21: waltz.admin.v1.Admin.ForceRecover:input_type -> waltz.admin.v1.ForceRecoverRequest
+	23, // 22: waltz.admin.v1.Admin.UpdateMetadata:input_type -> waltz.admin.v1.UpdateMetadataRequest
+	26, // 23: waltz.admin.v1.Admin.Prefer:input_type -> waltz.admin.v1.PreferRequest
+	28, // 24: waltz.admin.v1.Admin.Checksum:input_type -> waltz.admin.v1.ChecksumRequest
+	30, // 25: waltz.admin.v1.Admin.ForgetServer:input_type -> waltz.admin.v1.ForgetServerRequest
+	32, // 26: waltz.admin.v1.Admin.SetRetention:input_type -> waltz.admin.v1.SetRetentionRequest
+	1,  // 27: waltz.admin.v1.Admin.Status:output_type -> waltz.admin.v1.StatusResponse
+	11, // 28: waltz.admin.v1.Admin.PutStorage:output_type -> waltz.admin.v1.PutStorageResponse
+	13, // 29: waltz.admin.v1.Admin.DrainStorage:output_type -> waltz.admin.v1.DrainStorageResponse
+	15, // 30: waltz.admin.v1.Admin.RemoveStorage:output_type -> waltz.admin.v1.RemoveStorageResponse
+	17, // 31: waltz.admin.v1.Admin.Move:output_type -> waltz.admin.v1.MoveResponse
+	20, // 32: waltz.admin.v1.Admin.Rebalance:output_type -> waltz.admin.v1.RebalanceResponse
+	22, // 33: waltz.admin.v1.Admin.ForceRecover:output_type -> waltz.admin.v1.ForceRecoverResponse
+	24, // 34: waltz.admin.v1.Admin.UpdateMetadata:output_type -> waltz.admin.v1.UpdateMetadataResponse
+	27, // 35: waltz.admin.v1.Admin.Prefer:output_type -> waltz.admin.v1.PreferResponse
+	29, // 36: waltz.admin.v1.Admin.Checksum:output_type -> waltz.admin.v1.ChecksumResponse
+	31, // 37: waltz.admin.v1.Admin.ForgetServer:output_type -> waltz.admin.v1.ForgetServerResponse
+	33, // 38: waltz.admin.v1.Admin.SetRetention:output_type -> waltz.admin.v1.SetRetentionResponse
+	27, // [27:39] is the sub-list for method output_type
+	15, // [15:27] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_adminpb_admin_proto_init() }
@@ -2462,7 +2701,7 @@ func file_adminpb_admin_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_adminpb_admin_proto_rawDesc), len(file_adminpb_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   31,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

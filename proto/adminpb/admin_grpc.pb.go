@@ -37,6 +37,7 @@ const (
 	Admin_Prefer_FullMethodName         = "/waltz.admin.v1.Admin/Prefer"
 	Admin_Checksum_FullMethodName       = "/waltz.admin.v1.Admin/Checksum"
 	Admin_ForgetServer_FullMethodName   = "/waltz.admin.v1.Admin/ForgetServer"
+	Admin_SetRetention_FullMethodName   = "/waltz.admin.v1.Admin/SetRetention"
 )
 
 // AdminClient is the client API for Admin service.
@@ -69,6 +70,8 @@ type AdminClient interface {
 	Checksum(ctx context.Context, in *ChecksumRequest, opts ...grpc.CallOption) (*ChecksumResponse, error)
 	// ForgetServer makes the cluster forget a server that is not running.
 	ForgetServer(ctx context.Context, in *ForgetServerRequest, opts ...grpc.CallOption) (*ForgetServerResponse, error)
+	// SetRetention changes how much of the log the storages keep, and where its archive is.
+	SetRetention(ctx context.Context, in *SetRetentionRequest, opts ...grpc.CallOption) (*SetRetentionResponse, error)
 }
 
 type adminClient struct {
@@ -189,6 +192,16 @@ func (c *adminClient) ForgetServer(ctx context.Context, in *ForgetServerRequest,
 	return out, nil
 }
 
+func (c *adminClient) SetRetention(ctx context.Context, in *SetRetentionRequest, opts ...grpc.CallOption) (*SetRetentionResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SetRetentionResponse)
+	err := c.cc.Invoke(ctx, Admin_SetRetention_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // AdminServer is the server API for Admin service.
 // All implementations must embed UnimplementedAdminServer
 // for forward compatibility.
@@ -219,6 +232,8 @@ type AdminServer interface {
 	Checksum(context.Context, *ChecksumRequest) (*ChecksumResponse, error)
 	// ForgetServer makes the cluster forget a server that is not running.
 	ForgetServer(context.Context, *ForgetServerRequest) (*ForgetServerResponse, error)
+	// SetRetention changes how much of the log the storages keep, and where its archive is.
+	SetRetention(context.Context, *SetRetentionRequest) (*SetRetentionResponse, error)
 	mustEmbedUnimplementedAdminServer()
 }
 
@@ -261,6 +276,9 @@ func (UnimplementedAdminServer) Checksum(context.Context, *ChecksumRequest) (*Ch
 }
 func (UnimplementedAdminServer) ForgetServer(context.Context, *ForgetServerRequest) (*ForgetServerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ForgetServer not implemented")
+}
+func (UnimplementedAdminServer) SetRetention(context.Context, *SetRetentionRequest) (*SetRetentionResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetRetention not implemented")
 }
 func (UnimplementedAdminServer) mustEmbedUnimplementedAdminServer() {}
 func (UnimplementedAdminServer) testEmbeddedByValue()               {}
@@ -481,6 +499,24 @@ func _Admin_ForgetServer_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Admin_SetRetention_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetRetentionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(AdminServer).SetRetention(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Admin_SetRetention_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(AdminServer).SetRetention(ctx, req.(*SetRetentionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Admin_ServiceDesc is the grpc.ServiceDesc for Admin service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -531,6 +567,10 @@ var Admin_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ForgetServer",
 			Handler:    _Admin_ForgetServer_Handler,
+		},
+		{
+			MethodName: "SetRetention",
+			Handler:    _Admin_SetRetention_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -113,7 +113,11 @@ func DeleteStorage(ctx context.Context, s Store, name string, version Version) e
 // ListStorages returns all storages, sorted by name. To hear of changes, watch
 // [StoragesKey].
 func ListStorages(ctx context.Context, s Store) ([]Storage, error) {
-	return list[Storage](ctx, s, StoragesKey)
+	names, err := StorageNames(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	return loadAll[Storage](ctx, s, StoragesKey, names)
 }
 
 // LoadReplication reads how many replicas each partition should have, and the version of

@@ -34,6 +34,12 @@ func (s *Storage) Checksum(ctx context.Context, p txn.Partition, first, last txn
 	return d, nil
 }
 
+// Sum returns only the sum of [Storage.Checksum].
+func (s *Storage) Sum(ctx context.Context, p txn.Partition, first, last txn.ID) ([16]byte, error) {
+	d, err := s.Checksum(ctx, p, first, last)
+	return d.Sum, err
+}
+
 func (s *Storage) checksum(ctx context.Context, d *Digest) error {
 	r, err := s.replica(d.Partition)
 	if err != nil {

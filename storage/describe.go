@@ -28,6 +28,7 @@ type ReplicaReport struct {
 	Bytes          int64         // size of all records, in segments and in memory, without indexes
 	Oldest, Newest txn.Timestamp // of the first and last record; 0 if missing or unreadable
 	OldestReadable bool          // false if there is a first record that can't be read
+	Setting        []byte        // as in the last Trim that had one
 
 	// Info is a copy of ReplicaInfo.
 	//

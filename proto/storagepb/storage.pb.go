@@ -7,7 +7,7 @@
 // The contract between servers and storages, and between operators and storages.
 //
 // Every call has two headers. waltz-protocol is the lowest version of the protocol that the caller
-// speaks; the optional waltz-protocol-max is the highest. This file describes version 2.
+// speaks; the optional waltz-protocol-max is the highest. This file describes version 4.
 // waltz-cluster is the cluster's key. If the storage belongs to another cluster, it refuses
 // the call, and names both keys. A new storage belongs to the cluster of the first server
 // that calls it. Calls of StorageAdmin may leave out waltz-cluster.
@@ -59,6 +59,7 @@ const (
 	Reason_REASON_NOT_COMMITTED     Reason = 19 // the damaged records are not known to be committed
 	Reason_REASON_OTHER_RECORDS     Reason = 20 // the source of a repair has other records
 	Reason_REASON_OTHER_INCARNATION Reason = 21 // the replica has another incarnation than the caller wants
+	Reason_REASON_TRIMMED           Reason = 22 // the records lie below the replica's local start
 )
 
 // Enum value maps for Reason.
@@ -86,6 +87,7 @@ var (
 		19: "REASON_NOT_COMMITTED",
 		20: "REASON_OTHER_RECORDS",
 		21: "REASON_OTHER_INCARNATION",
+		22: "REASON_TRIMMED",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":       0,
@@ -110,6 +112,7 @@ var (
 		"REASON_NOT_COMMITTED":     19,
 		"REASON_OTHER_RECORDS":     20,
 		"REASON_OTHER_INCARNATION": 21,
+		"REASON_TRIMMED":           22,
 	}
 )
 
@@ -848,6 +851,7 @@ type OpenResponse struct {
 	Last          int64                  `protobuf:"zigzag64,5,opt,name=last,proto3" json:"last,omitempty"`
 	Committed     int64                  `protobuf:"zigzag64,6,opt,name=committed,proto3" json:"committed,omitempty"`
 	Map           []*StampStart          `protobuf:"bytes,7,rep,name=map,proto3" json:"map,omitempty"`
+	LocalStart    int64                  `protobuf:"varint,8,opt,name=local_start,json=localStart,proto3" json:"local_start,omitempty"` // the replica has no record below it; map describes those, too
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -929,6 +933,13 @@ func (x *OpenResponse) GetMap() []*StampStart {
 		return x.Map
 	}
 	return nil
+}
+
+func (x *OpenResponse) GetLocalStart() int64 {
+	if x != nil {
+		return x.LocalStart
+	}
+	return 0
 }
 
 // The records from first on have this stamp, up to the first of the next entry.
@@ -1345,6 +1356,152 @@ func (*InstallResponse) Descriptor() ([]byte, []int) {
 	return file_storagepb_storage_proto_rawDescGZIP(), []int{16}
 }
 
+type TrimRequest struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Partition   int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	Session     int64                  `protobuf:"varint,2,opt,name=session,proto3" json:"session,omitempty"`
+	Incarnation uint64                 `protobuf:"fixed64,3,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
+	Start       uint64                 `protobuf:"fixed64,4,opt,name=start,proto3" json:"start,omitempty"`
+	LocalStart  int64                  `protobuf:"varint,5,opt,name=local_start,json=localStart,proto3" json:"local_start,omitempty"` // first record to keep; may be 0, only to bring the last two fields
+	Stamp       int64                  `protobuf:"varint,6,opt,name=stamp,proto3" json:"stamp,omitempty"`                             // of the record before local_start
+	// The session map of the records below local_start. With it, a replica that lacks the record
+	// before local_start drops its log, and continues at local_start.
+	Map           []*StampStart `protobuf:"bytes,7,rep,name=map,proto3" json:"map,omitempty"`
+	Setting       []byte        `protobuf:"bytes,8,opt,name=setting,proto3" json:"setting,omitempty"`                                // the log's retention; only remembered, for ListReplicas; empty: unchanged
+	SegmentBytes  int64         `protobuf:"varint,9,opt,name=segment_bytes,json=segmentBytes,proto3" json:"segment_bytes,omitempty"` // largest size of the replica's segments from now on; 0: unchanged
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrimRequest) Reset() {
+	*x = TrimRequest{}
+	mi := &file_storagepb_storage_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrimRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrimRequest) ProtoMessage() {}
+
+func (x *TrimRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_storagepb_storage_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrimRequest.ProtoReflect.Descriptor instead.
+func (*TrimRequest) Descriptor() ([]byte, []int) {
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *TrimRequest) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *TrimRequest) GetSession() int64 {
+	if x != nil {
+		return x.Session
+	}
+	return 0
+}
+
+func (x *TrimRequest) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+func (x *TrimRequest) GetStart() uint64 {
+	if x != nil {
+		return x.Start
+	}
+	return 0
+}
+
+func (x *TrimRequest) GetLocalStart() int64 {
+	if x != nil {
+		return x.LocalStart
+	}
+	return 0
+}
+
+func (x *TrimRequest) GetStamp() int64 {
+	if x != nil {
+		return x.Stamp
+	}
+	return 0
+}
+
+func (x *TrimRequest) GetMap() []*StampStart {
+	if x != nil {
+		return x.Map
+	}
+	return nil
+}
+
+func (x *TrimRequest) GetSetting() []byte {
+	if x != nil {
+		return x.Setting
+	}
+	return nil
+}
+
+func (x *TrimRequest) GetSegmentBytes() int64 {
+	if x != nil {
+		return x.SegmentBytes
+	}
+	return 0
+}
+
+type TrimResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrimResponse) Reset() {
+	*x = TrimResponse{}
+	mi := &file_storagepb_storage_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrimResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrimResponse) ProtoMessage() {}
+
+func (x *TrimResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_storagepb_storage_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrimResponse.ProtoReflect.Descriptor instead.
+func (*TrimResponse) Descriptor() ([]byte, []int) {
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{18}
+}
+
 type ConfirmRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Fields 1 to 4 ask one replica, and count only without confirms. Its refusal is the error of the
@@ -1365,7 +1522,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_storagepb_storage_proto_msgTypes[17]
+	mi := &file_storagepb_storage_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1534,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[17]
+	mi := &file_storagepb_storage_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1547,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{17}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{19}
 }
 
 // Deprecated: Marked as deprecated in storagepb/storage.proto.
@@ -1444,7 +1601,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_storagepb_storage_proto_msgTypes[18]
+	mi := &file_storagepb_storage_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1456,7 +1613,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[18]
+	mi := &file_storagepb_storage_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1469,7 +1626,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{18}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Confirm) GetPartition() int32 {
@@ -1509,7 +1666,7 @@ type ConfirmResponse struct {
 
 func (x *ConfirmResponse) Reset() {
 	*x = ConfirmResponse{}
-	mi := &file_storagepb_storage_proto_msgTypes[19]
+	mi := &file_storagepb_storage_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1678,7 @@ func (x *ConfirmResponse) String() string {
 func (*ConfirmResponse) ProtoMessage() {}
 
 func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[19]
+	mi := &file_storagepb_storage_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1691,7 @@ func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmResponse) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{19}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ConfirmResponse) GetAnswers() []*Confirmed {
@@ -1554,7 +1711,7 @@ type Confirmed struct {
 
 func (x *Confirmed) Reset() {
 	*x = Confirmed{}
-	mi := &file_storagepb_storage_proto_msgTypes[20]
+	mi := &file_storagepb_storage_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1566,7 +1723,7 @@ func (x *Confirmed) String() string {
 func (*Confirmed) ProtoMessage() {}
 
 func (x *Confirmed) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[20]
+	mi := &file_storagepb_storage_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1579,7 +1736,7 @@ func (x *Confirmed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirmed.ProtoReflect.Descriptor instead.
 func (*Confirmed) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{20}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Confirmed) GetConfirmed() bool {
@@ -1609,7 +1766,7 @@ type ReadRequest struct {
 
 func (x *ReadRequest) Reset() {
 	*x = ReadRequest{}
-	mi := &file_storagepb_storage_proto_msgTypes[21]
+	mi := &file_storagepb_storage_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1621,7 +1778,7 @@ func (x *ReadRequest) String() string {
 func (*ReadRequest) ProtoMessage() {}
 
 func (x *ReadRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[21]
+	mi := &file_storagepb_storage_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1634,7 +1791,7 @@ func (x *ReadRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadRequest.ProtoReflect.Descriptor instead.
 func (*ReadRequest) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{21}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ReadRequest) GetPartition() int32 {
@@ -1681,7 +1838,7 @@ type ReadResponse struct {
 
 func (x *ReadResponse) Reset() {
 	*x = ReadResponse{}
-	mi := &file_storagepb_storage_proto_msgTypes[22]
+	mi := &file_storagepb_storage_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1693,7 +1850,7 @@ func (x *ReadResponse) String() string {
 func (*ReadResponse) ProtoMessage() {}
 
 func (x *ReadResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[22]
+	mi := &file_storagepb_storage_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1706,7 +1863,7 @@ func (x *ReadResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadResponse.ProtoReflect.Descriptor instead.
 func (*ReadResponse) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{22}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReadResponse) GetFrame() []byte {
@@ -1726,7 +1883,7 @@ type AtRequest struct {
 
 func (x *AtRequest) Reset() {
 	*x = AtRequest{}
-	mi := &file_storagepb_storage_proto_msgTypes[23]
+	mi := &file_storagepb_storage_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1738,7 +1895,7 @@ func (x *AtRequest) String() string {
 func (*AtRequest) ProtoMessage() {}
 
 func (x *AtRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[23]
+	mi := &file_storagepb_storage_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1751,7 +1908,7 @@ func (x *AtRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AtRequest.ProtoReflect.Descriptor instead.
 func (*AtRequest) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{23}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AtRequest) GetPartition() int32 {
@@ -1777,7 +1934,7 @@ type AtResponse struct {
 
 func (x *AtResponse) Reset() {
 	*x = AtResponse{}
-	mi := &file_storagepb_storage_proto_msgTypes[24]
+	mi := &file_storagepb_storage_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1789,7 +1946,7 @@ func (x *AtResponse) String() string {
 func (*AtResponse) ProtoMessage() {}
 
 func (x *AtResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[24]
+	mi := &file_storagepb_storage_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1802,12 +1959,108 @@ func (x *AtResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AtResponse.ProtoReflect.Descriptor instead.
 func (*AtResponse) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{24}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AtResponse) GetTransactionId() int64 {
 	if x != nil {
 		return x.TransactionId
+	}
+	return 0
+}
+
+type SuffixRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Partition     int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	Bytes         int64                  `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SuffixRequest) Reset() {
+	*x = SuffixRequest{}
+	mi := &file_storagepb_storage_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SuffixRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SuffixRequest) ProtoMessage() {}
+
+func (x *SuffixRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_storagepb_storage_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SuffixRequest.ProtoReflect.Descriptor instead.
+func (*SuffixRequest) Descriptor() ([]byte, []int) {
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *SuffixRequest) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *SuffixRequest) GetBytes() int64 {
+	if x != nil {
+		return x.Bytes
+	}
+	return 0
+}
+
+type SuffixResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         int64                  `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"` // the local start, if the replica has no more than so many bytes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SuffixResponse) Reset() {
+	*x = SuffixResponse{}
+	mi := &file_storagepb_storage_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SuffixResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SuffixResponse) ProtoMessage() {}
+
+func (x *SuffixResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_storagepb_storage_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SuffixResponse.ProtoReflect.Descriptor instead.
+func (*SuffixResponse) Descriptor() ([]byte, []int) {
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *SuffixResponse) GetFirst() int64 {
+	if x != nil {
+		return x.First
 	}
 	return 0
 }
@@ -1819,13 +2072,14 @@ type Failure struct {
 	Message       string                 `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"` // for people
 	Refused       *Refused               `protobuf:"bytes,3,opt,name=refused,proto3" json:"refused,omitempty"` // for REASON_REFUSED
 	Damage        *Damage                `protobuf:"bytes,4,opt,name=damage,proto3" json:"damage,omitempty"`   // for REASON_DAMAGED and REASON_CORRUPT
+	Trimmed       *Trimmed               `protobuf:"bytes,5,opt,name=trimmed,proto3" json:"trimmed,omitempty"` // for REASON_TRIMMED
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Failure) Reset() {
 	*x = Failure{}
-	mi := &file_storagepb_storage_proto_msgTypes[25]
+	mi := &file_storagepb_storage_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1837,7 +2091,7 @@ func (x *Failure) String() string {
 func (*Failure) ProtoMessage() {}
 
 func (x *Failure) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[25]
+	mi := &file_storagepb_storage_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1850,7 +2104,7 @@ func (x *Failure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failure.ProtoReflect.Descriptor instead.
 func (*Failure) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{25}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Failure) GetReason() Reason {
@@ -1881,6 +2135,66 @@ func (x *Failure) GetDamage() *Damage {
 	return nil
 }
 
+func (x *Failure) GetTrimmed() *Trimmed {
+	if x != nil {
+		return x.Trimmed
+	}
+	return nil
+}
+
+// A replica has no records below its local start.
+type Trimmed struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Partition     int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	LocalStart    int64                  `protobuf:"varint,2,opt,name=local_start,json=localStart,proto3" json:"local_start,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Trimmed) Reset() {
+	*x = Trimmed{}
+	mi := &file_storagepb_storage_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Trimmed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Trimmed) ProtoMessage() {}
+
+func (x *Trimmed) ProtoReflect() protoreflect.Message {
+	mi := &file_storagepb_storage_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Trimmed.ProtoReflect.Descriptor instead.
+func (*Trimmed) Descriptor() ([]byte, []int) {
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *Trimmed) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *Trimmed) GetLocalStart() int64 {
+	if x != nil {
+		return x.LocalStart
+	}
+	return 0
+}
+
 // A replica's refusal. It has the state of the replica.
 type Refused struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1899,7 +2213,7 @@ type Refused struct {
 
 func (x *Refused) Reset() {
 	*x = Refused{}
-	mi := &file_storagepb_storage_proto_msgTypes[26]
+	mi := &file_storagepb_storage_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1911,7 +2225,7 @@ func (x *Refused) String() string {
 func (*Refused) ProtoMessage() {}
 
 func (x *Refused) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[26]
+	mi := &file_storagepb_storage_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1924,7 +2238,7 @@ func (x *Refused) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Refused.ProtoReflect.Descriptor instead.
 func (*Refused) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{26}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Refused) GetMessage() string {
@@ -2005,7 +2319,7 @@ type Damage struct {
 
 func (x *Damage) Reset() {
 	*x = Damage{}
-	mi := &file_storagepb_storage_proto_msgTypes[27]
+	mi := &file_storagepb_storage_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2331,7 @@ func (x *Damage) String() string {
 func (*Damage) ProtoMessage() {}
 
 func (x *Damage) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[27]
+	mi := &file_storagepb_storage_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2344,7 @@ func (x *Damage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damage.ProtoReflect.Descriptor instead.
 func (*Damage) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{27}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *Damage) GetPartition() int32 {
@@ -2089,7 +2403,7 @@ type ListReplicasRequest struct {
 
 func (x *ListReplicasRequest) Reset() {
 	*x = ListReplicasRequest{}
-	mi := &file_storagepb_storage_proto_msgTypes[28]
+	mi := &file_storagepb_storage_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2101,7 +2415,7 @@ func (x *ListReplicasRequest) String() string {
 func (*ListReplicasRequest) ProtoMessage() {}
 
 func (x *ListReplicasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[28]
+	mi := &file_storagepb_storage_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2114,7 +2428,7 @@ func (x *ListReplicasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReplicasRequest.ProtoReflect.Descriptor instead.
 func (*ListReplicasRequest) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{28}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListReplicasRequest) GetPartitions() []int32 {
@@ -2149,7 +2463,7 @@ type ListReplicasResponse struct {
 
 func (x *ListReplicasResponse) Reset() {
 	*x = ListReplicasResponse{}
-	mi := &file_storagepb_storage_proto_msgTypes[29]
+	mi := &file_storagepb_storage_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2161,7 +2475,7 @@ func (x *ListReplicasResponse) String() string {
 func (*ListReplicasResponse) ProtoMessage() {}
 
 func (x *ListReplicasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[29]
+	mi := &file_storagepb_storage_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2174,7 +2488,7 @@ func (x *ListReplicasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReplicasResponse.ProtoReflect.Descriptor instead.
 func (*ListReplicasResponse) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{29}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ListReplicasResponse) GetReplicas() []*ReplicaReport {
@@ -2209,21 +2523,23 @@ type ReplicaReport struct {
 	Committed     int64                  `protobuf:"zigzag64,6,opt,name=committed,proto3" json:"committed,omitempty"`
 	Map           []*StampStart          `protobuf:"bytes,7,rep,name=map,proto3" json:"map,omitempty"`
 	Service       ReplicaService         `protobuf:"varint,8,opt,name=service,proto3,enum=waltz.storage.v1.ReplicaService" json:"service,omitempty"`
-	Segments      int64                  `protobuf:"varint,9,opt,name=segments,proto3" json:"segments,omitempty"`                  // number of segments
-	Bytes         int64                  `protobuf:"varint,10,opt,name=bytes,proto3" json:"bytes,omitempty"`                       // size of all records
-	OldestUs      int64                  `protobuf:"varint,11,opt,name=oldest_us,json=oldestUs,proto3" json:"oldest_us,omitempty"` // timestamp of the first record; 0 if there is none, or if it can't be read
-	NewestUs      int64                  `protobuf:"varint,12,opt,name=newest_us,json=newestUs,proto3" json:"newest_us,omitempty"` // timestamp of the last record
-	Damage        []*Damage              `protobuf:"bytes,13,rep,name=damage,proto3" json:"damage,omitempty"`                      // records that can't be read
-	Closed        *Damage                `protobuf:"bytes,14,opt,name=closed,proto3" json:"closed,omitempty"`                      // damage because of which the replica accepts no messages; absent if there is none
-	Members       []string               `protobuf:"bytes,15,rep,name=members,proto3" json:"members,omitempty"`                    // of the installed session; empty if its server has not named them
-	Leaving       bool                   `protobuf:"varint,16,opt,name=leaving,proto3" json:"leaving,omitempty"`                   // see ListReplicasRequest.announce
+	Segments      int64                  `protobuf:"varint,9,opt,name=segments,proto3" json:"segments,omitempty"`                        // number of segments
+	Bytes         int64                  `protobuf:"varint,10,opt,name=bytes,proto3" json:"bytes,omitempty"`                             // size of all records
+	OldestUs      int64                  `protobuf:"varint,11,opt,name=oldest_us,json=oldestUs,proto3" json:"oldest_us,omitempty"`       // timestamp of the first record; 0 if there is none, or if it can't be read
+	NewestUs      int64                  `protobuf:"varint,12,opt,name=newest_us,json=newestUs,proto3" json:"newest_us,omitempty"`       // timestamp of the last record
+	Damage        []*Damage              `protobuf:"bytes,13,rep,name=damage,proto3" json:"damage,omitempty"`                            // records that can't be read
+	Closed        *Damage                `protobuf:"bytes,14,opt,name=closed,proto3" json:"closed,omitempty"`                            // damage because of which the replica accepts no messages; absent if there is none
+	Members       []string               `protobuf:"bytes,15,rep,name=members,proto3" json:"members,omitempty"`                          // of the installed session; empty if its server has not named them
+	Leaving       bool                   `protobuf:"varint,16,opt,name=leaving,proto3" json:"leaving,omitempty"`                         // see ListReplicasRequest.announce
+	LocalStart    int64                  `protobuf:"varint,17,opt,name=local_start,json=localStart,proto3" json:"local_start,omitempty"` // the replica has no record below it
+	Setting       []byte                 `protobuf:"bytes,18,opt,name=setting,proto3" json:"setting,omitempty"`                          // as in the last TrimRequest that had one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReplicaReport) Reset() {
 	*x = ReplicaReport{}
-	mi := &file_storagepb_storage_proto_msgTypes[30]
+	mi := &file_storagepb_storage_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2235,7 +2551,7 @@ func (x *ReplicaReport) String() string {
 func (*ReplicaReport) ProtoMessage() {}
 
 func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[30]
+	mi := &file_storagepb_storage_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2248,7 +2564,7 @@ func (x *ReplicaReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaReport.ProtoReflect.Descriptor instead.
 func (*ReplicaReport) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{30}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReplicaReport) GetPartition() int32 {
@@ -2363,6 +2679,20 @@ func (x *ReplicaReport) GetLeaving() bool {
 	return false
 }
 
+func (x *ReplicaReport) GetLocalStart() int64 {
+	if x != nil {
+		return x.LocalStart
+	}
+	return 0
+}
+
+func (x *ReplicaReport) GetSetting() []byte {
+	if x != nil {
+		return x.Setting
+	}
+	return nil
+}
+
 type CreateReplicaRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Partition     int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
@@ -2372,7 +2702,7 @@ type CreateReplicaRequest struct {
 
 func (x *CreateReplicaRequest) Reset() {
 	*x = CreateReplicaRequest{}
-	mi := &file_storagepb_storage_proto_msgTypes[31]
+	mi := &file_storagepb_storage_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2384,7 +2714,7 @@ func (x *CreateReplicaRequest) String() string {
 func (*CreateReplicaRequest) ProtoMessage() {}
 
 func (x *CreateReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[31]
+	mi := &file_storagepb_storage_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2397,7 +2727,7 @@ func (x *CreateReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReplicaRequest.ProtoReflect.Descriptor instead.
 func (*CreateReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{31}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CreateReplicaRequest) GetPartition() int32 {
@@ -2416,7 +2746,7 @@ type CreateReplicaResponse struct {
 
 func (x *CreateReplicaResponse) Reset() {
 	*x = CreateReplicaResponse{}
-	mi := &file_storagepb_storage_proto_msgTypes[32]
+	mi := &file_storagepb_storage_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2758,7 @@ func (x *CreateReplicaResponse) String() string {
 func (*CreateReplicaResponse) ProtoMessage() {}
 
 func (x *CreateReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[32]
+	mi := &file_storagepb_storage_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2441,7 +2771,7 @@ func (x *CreateReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateReplicaResponse.ProtoReflect.Descriptor instead.
 func (*CreateReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{32}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CreateReplicaResponse) GetIncarnation() uint64 {
@@ -2463,7 +2793,7 @@ type RemoveReplicaRequest struct {
 
 func (x *RemoveReplicaRequest) Reset() {
 	*x = RemoveReplicaRequest{}
-	mi := &file_storagepb_storage_proto_msgTypes[33]
+	mi := &file_storagepb_storage_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2475,7 +2805,7 @@ func (x *RemoveReplicaRequest) String() string {
 func (*RemoveReplicaRequest) ProtoMessage() {}
 
 func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[33]
+	mi := &file_storagepb_storage_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2488,7 +2818,7 @@ func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{33}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RemoveReplicaRequest) GetPartition() int32 {
@@ -2527,7 +2857,7 @@ type RemoveReplicaResponse struct {
 
 func (x *RemoveReplicaResponse) Reset() {
 	*x = RemoveReplicaResponse{}
-	mi := &file_storagepb_storage_proto_msgTypes[34]
+	mi := &file_storagepb_storage_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2539,7 +2869,7 @@ func (x *RemoveReplicaResponse) String() string {
 func (*RemoveReplicaResponse) ProtoMessage() {}
 
 func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[34]
+	mi := &file_storagepb_storage_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2552,7 +2882,7 @@ func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{34}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{39}
 }
 
 type SetAvailableRequest struct {
@@ -2565,7 +2895,7 @@ type SetAvailableRequest struct {
 
 func (x *SetAvailableRequest) Reset() {
 	*x = SetAvailableRequest{}
-	mi := &file_storagepb_storage_proto_msgTypes[35]
+	mi := &file_storagepb_storage_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2577,7 +2907,7 @@ func (x *SetAvailableRequest) String() string {
 func (*SetAvailableRequest) ProtoMessage() {}
 
 func (x *SetAvailableRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[35]
+	mi := &file_storagepb_storage_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2590,7 +2920,7 @@ func (x *SetAvailableRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAvailableRequest.ProtoReflect.Descriptor instead.
 func (*SetAvailableRequest) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{35}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetAvailableRequest) GetPartition() int32 {
@@ -2615,7 +2945,7 @@ type SetAvailableResponse struct {
 
 func (x *SetAvailableResponse) Reset() {
 	*x = SetAvailableResponse{}
-	mi := &file_storagepb_storage_proto_msgTypes[36]
+	mi := &file_storagepb_storage_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2627,7 +2957,7 @@ func (x *SetAvailableResponse) String() string {
 func (*SetAvailableResponse) ProtoMessage() {}
 
 func (x *SetAvailableResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[36]
+	mi := &file_storagepb_storage_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2640,7 +2970,7 @@ func (x *SetAvailableResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAvailableResponse.ProtoReflect.Descriptor instead.
 func (*SetAvailableResponse) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{36}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{41}
 }
 
 type ResetReplicaRequest struct {
@@ -2657,7 +2987,7 @@ type ResetReplicaRequest struct {
 
 func (x *ResetReplicaRequest) Reset() {
 	*x = ResetReplicaRequest{}
-	mi := &file_storagepb_storage_proto_msgTypes[37]
+	mi := &file_storagepb_storage_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +2999,7 @@ func (x *ResetReplicaRequest) String() string {
 func (*ResetReplicaRequest) ProtoMessage() {}
 
 func (x *ResetReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[37]
+	mi := &file_storagepb_storage_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +3012,7 @@ func (x *ResetReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetReplicaRequest.ProtoReflect.Descriptor instead.
 func (*ResetReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{37}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ResetReplicaRequest) GetPartition() int32 {
@@ -2723,7 +3053,7 @@ type ResetReplicaResponse struct {
 
 func (x *ResetReplicaResponse) Reset() {
 	*x = ResetReplicaResponse{}
-	mi := &file_storagepb_storage_proto_msgTypes[38]
+	mi := &file_storagepb_storage_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2735,7 +3065,7 @@ func (x *ResetReplicaResponse) String() string {
 func (*ResetReplicaResponse) ProtoMessage() {}
 
 func (x *ResetReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[38]
+	mi := &file_storagepb_storage_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2748,7 +3078,7 @@ func (x *ResetReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetReplicaResponse.ProtoReflect.Descriptor instead.
 func (*ResetReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{38}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ResetReplicaResponse) GetIncarnation() uint64 {
@@ -2776,7 +3106,7 @@ type ChecksumRequest struct {
 
 func (x *ChecksumRequest) Reset() {
 	*x = ChecksumRequest{}
-	mi := &file_storagepb_storage_proto_msgTypes[39]
+	mi := &file_storagepb_storage_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2788,7 +3118,7 @@ func (x *ChecksumRequest) String() string {
 func (*ChecksumRequest) ProtoMessage() {}
 
 func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[39]
+	mi := &file_storagepb_storage_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2801,7 +3131,7 @@ func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumRequest.ProtoReflect.Descriptor instead.
 func (*ChecksumRequest) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{39}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ChecksumRequest) GetPartition() int32 {
@@ -2838,7 +3168,7 @@ type ChecksumResponse struct {
 
 func (x *ChecksumResponse) Reset() {
 	*x = ChecksumResponse{}
-	mi := &file_storagepb_storage_proto_msgTypes[40]
+	mi := &file_storagepb_storage_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2850,7 +3180,7 @@ func (x *ChecksumResponse) String() string {
 func (*ChecksumResponse) ProtoMessage() {}
 
 func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[40]
+	mi := &file_storagepb_storage_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2863,7 +3193,7 @@ func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumResponse.ProtoReflect.Descriptor instead.
 func (*ChecksumResponse) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{40}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ChecksumResponse) GetSum() []byte {
@@ -2909,7 +3239,7 @@ type ScrubRequest struct {
 
 func (x *ScrubRequest) Reset() {
 	*x = ScrubRequest{}
-	mi := &file_storagepb_storage_proto_msgTypes[41]
+	mi := &file_storagepb_storage_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2921,7 +3251,7 @@ func (x *ScrubRequest) String() string {
 func (*ScrubRequest) ProtoMessage() {}
 
 func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[41]
+	mi := &file_storagepb_storage_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2934,7 +3264,7 @@ func (x *ScrubRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubRequest.ProtoReflect.Descriptor instead.
 func (*ScrubRequest) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{41}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{46}
 }
 
 type ScrubResponse struct {
@@ -2948,7 +3278,7 @@ type ScrubResponse struct {
 
 func (x *ScrubResponse) Reset() {
 	*x = ScrubResponse{}
-	mi := &file_storagepb_storage_proto_msgTypes[42]
+	mi := &file_storagepb_storage_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2960,7 +3290,7 @@ func (x *ScrubResponse) String() string {
 func (*ScrubResponse) ProtoMessage() {}
 
 func (x *ScrubResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[42]
+	mi := &file_storagepb_storage_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2973,7 +3303,7 @@ func (x *ScrubResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubResponse.ProtoReflect.Descriptor instead.
 func (*ScrubResponse) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{42}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ScrubResponse) GetRecords() int64 {
@@ -3005,7 +3335,7 @@ type ScrubStateRequest struct {
 
 func (x *ScrubStateRequest) Reset() {
 	*x = ScrubStateRequest{}
-	mi := &file_storagepb_storage_proto_msgTypes[43]
+	mi := &file_storagepb_storage_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3017,7 +3347,7 @@ func (x *ScrubStateRequest) String() string {
 func (*ScrubStateRequest) ProtoMessage() {}
 
 func (x *ScrubStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[43]
+	mi := &file_storagepb_storage_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3030,7 +3360,7 @@ func (x *ScrubStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubStateRequest.ProtoReflect.Descriptor instead.
 func (*ScrubStateRequest) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{43}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{48}
 }
 
 type ScrubStateResponse struct {
@@ -3050,7 +3380,7 @@ type ScrubStateResponse struct {
 
 func (x *ScrubStateResponse) Reset() {
 	*x = ScrubStateResponse{}
-	mi := &file_storagepb_storage_proto_msgTypes[44]
+	mi := &file_storagepb_storage_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3062,7 +3392,7 @@ func (x *ScrubStateResponse) String() string {
 func (*ScrubStateResponse) ProtoMessage() {}
 
 func (x *ScrubStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[44]
+	mi := &file_storagepb_storage_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3075,7 +3405,7 @@ func (x *ScrubStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScrubStateResponse.ProtoReflect.Descriptor instead.
 func (*ScrubStateResponse) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{44}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ScrubStateResponse) GetRunning() bool {
@@ -3155,7 +3485,7 @@ type RepairRequest struct {
 
 func (x *RepairRequest) Reset() {
 	*x = RepairRequest{}
-	mi := &file_storagepb_storage_proto_msgTypes[45]
+	mi := &file_storagepb_storage_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3167,7 +3497,7 @@ func (x *RepairRequest) String() string {
 func (*RepairRequest) ProtoMessage() {}
 
 func (x *RepairRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[45]
+	mi := &file_storagepb_storage_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3180,7 +3510,7 @@ func (x *RepairRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairRequest.ProtoReflect.Descriptor instead.
 func (*RepairRequest) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{45}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RepairRequest) GetPartition() int32 {
@@ -3240,7 +3570,7 @@ type RepairResponse struct {
 
 func (x *RepairResponse) Reset() {
 	*x = RepairResponse{}
-	mi := &file_storagepb_storage_proto_msgTypes[46]
+	mi := &file_storagepb_storage_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3252,7 +3582,7 @@ func (x *RepairResponse) String() string {
 func (*RepairResponse) ProtoMessage() {}
 
 func (x *RepairResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storagepb_storage_proto_msgTypes[46]
+	mi := &file_storagepb_storage_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3265,7 +3595,7 @@ func (x *RepairResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RepairResponse.ProtoReflect.Descriptor instead.
 func (*RepairResponse) Descriptor() ([]byte, []int) {
-	return file_storagepb_storage_proto_rawDescGZIP(), []int{46}
+	return file_storagepb_storage_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RepairResponse) GetDone() bool {
@@ -3375,7 +3705,7 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\bstorages\x18\x05 \x03(\v2+.waltz.storage.v1.OpenRequest.StoragesEntryR\bstorages\x1a;\n" +
 	"\rStoragesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe2\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x83\x02\n" +
 	"\fOpenResponse\x12 \n" +
 	"\vincarnation\x18\x01 \x01(\x06R\vincarnation\x12\x14\n" +
 	"\x05start\x18\x02 \x01(\x06R\x05start\x12\x1a\n" +
@@ -3383,7 +3713,9 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\tinstalled\x18\x04 \x01(\x03R\tinstalled\x12\x12\n" +
 	"\x04last\x18\x05 \x01(\x12R\x04last\x12\x1c\n" +
 	"\tcommitted\x18\x06 \x01(\x12R\tcommitted\x12.\n" +
-	"\x03map\x18\a \x03(\v2\x1c.waltz.storage.v1.StampStartR\x03map\"8\n" +
+	"\x03map\x18\a \x03(\v2\x1c.waltz.storage.v1.StampStartR\x03map\x12\x1f\n" +
+	"\vlocal_start\x18\b \x01(\x03R\n" +
+	"localStart\"8\n" +
 	"\n" +
 	"StampStart\x12\x14\n" +
 	"\x05stamp\x18\x01 \x01(\x03R\x05stamp\x12\x14\n" +
@@ -3412,7 +3744,19 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\x05start\x18\x04 \x01(\x06R\x05start\x12\x12\n" +
 	"\x04last\x18\x05 \x01(\x12R\x04last\x12\x18\n" +
 	"\amembers\x18\x06 \x03(\tR\amembers\"\x11\n" +
-	"\x0fInstallResponse\"\xc7\x01\n" +
+	"\x0fInstallResponse\"\xa3\x02\n" +
+	"\vTrimRequest\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x18\n" +
+	"\asession\x18\x02 \x01(\x03R\asession\x12 \n" +
+	"\vincarnation\x18\x03 \x01(\x06R\vincarnation\x12\x14\n" +
+	"\x05start\x18\x04 \x01(\x06R\x05start\x12\x1f\n" +
+	"\vlocal_start\x18\x05 \x01(\x03R\n" +
+	"localStart\x12\x14\n" +
+	"\x05stamp\x18\x06 \x01(\x03R\x05stamp\x12.\n" +
+	"\x03map\x18\a \x03(\v2\x1c.waltz.storage.v1.StampStartR\x03map\x12\x18\n" +
+	"\asetting\x18\b \x01(\fR\asetting\x12#\n" +
+	"\rsegment_bytes\x18\t \x01(\x03R\fsegmentBytes\"\x0e\n" +
+	"\fTrimResponse\"\xc7\x01\n" +
 	"\x0eConfirmRequest\x12 \n" +
 	"\tpartition\x18\x01 \x01(\x05B\x02\x18\x01R\tpartition\x12\x1c\n" +
 	"\asession\x18\x02 \x01(\x03B\x02\x18\x01R\asession\x12$\n" +
@@ -3442,12 +3786,22 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\atime_us\x18\x02 \x01(\x03R\x06timeUs\"3\n" +
 	"\n" +
 	"AtResponse\x12%\n" +
-	"\x0etransaction_id\x18\x01 \x01(\x12R\rtransactionId\"\xbc\x01\n" +
+	"\x0etransaction_id\x18\x01 \x01(\x12R\rtransactionId\"C\n" +
+	"\rSuffixRequest\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x14\n" +
+	"\x05bytes\x18\x02 \x01(\x03R\x05bytes\"&\n" +
+	"\x0eSuffixResponse\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x03R\x05first\"\xf1\x01\n" +
 	"\aFailure\x120\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x18.waltz.storage.v1.ReasonR\x06reason\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x123\n" +
 	"\arefused\x18\x03 \x01(\v2\x19.waltz.storage.v1.RefusedR\arefused\x120\n" +
-	"\x06damage\x18\x04 \x01(\v2\x18.waltz.storage.v1.DamageR\x06damage\"\xf2\x01\n" +
+	"\x06damage\x18\x04 \x01(\v2\x18.waltz.storage.v1.DamageR\x06damage\x123\n" +
+	"\atrimmed\x18\x05 \x01(\v2\x19.waltz.storage.v1.TrimmedR\atrimmed\"H\n" +
+	"\aTrimmed\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1f\n" +
+	"\vlocal_start\x18\x02 \x01(\x03R\n" +
+	"localStart\"\xf2\x01\n" +
 	"\aRefused\x12\x18\n" +
 	"\amessage\x18\x01 \x01(\tR\amessage\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\x05R\x03why\x12\x1c\n" +
@@ -3478,7 +3832,7 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\bstorages\x18\x03 \x03(\v24.waltz.storage.v1.ListReplicasResponse.StoragesEntryR\bstorages\x1a;\n" +
 	"\rStoragesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xab\x04\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe6\x04\n" +
 	"\rReplicaReport\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\x06R\vincarnation\x12\x1a\n" +
@@ -3496,7 +3850,10 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\x06damage\x18\r \x03(\v2\x18.waltz.storage.v1.DamageR\x06damage\x120\n" +
 	"\x06closed\x18\x0e \x01(\v2\x18.waltz.storage.v1.DamageR\x06closed\x12\x18\n" +
 	"\amembers\x18\x0f \x03(\tR\amembers\x12\x18\n" +
-	"\aleaving\x18\x10 \x01(\bR\aleaving\"4\n" +
+	"\aleaving\x18\x10 \x01(\bR\aleaving\x12\x1f\n" +
+	"\vlocal_start\x18\x11 \x01(\x03R\n" +
+	"localStart\x12\x18\n" +
+	"\asetting\x18\x12 \x01(\fR\asetting\"4\n" +
 	"\x14CreateReplicaRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\"9\n" +
 	"\x15CreateReplicaResponse\x12 \n" +
@@ -3561,7 +3918,7 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\arecords\x18\x04 \x01(\x03R\arecords\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x03R\x05bytes\x12\x1a\n" +
 	"\bsegments\x18\x06 \x01(\x03R\bsegments\x12,\n" +
-	"\x04left\x18\a \x03(\v2\x18.waltz.storage.v1.DamageR\x04left*\x86\x04\n" +
+	"\x04left\x18\a \x03(\v2\x18.waltz.storage.v1.DamageR\x04left*\x9a\x04\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x12\n" +
 	"\x0eREASON_REFUSED\x10\x01\x12\x0f\n" +
@@ -3585,12 +3942,13 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\x12REASON_NEEDS_RESET\x10\x12\x12\x18\n" +
 	"\x14REASON_NOT_COMMITTED\x10\x13\x12\x18\n" +
 	"\x14REASON_OTHER_RECORDS\x10\x14\x12\x1c\n" +
-	"\x18REASON_OTHER_INCARNATION\x10\x15*\x92\x01\n" +
+	"\x18REASON_OTHER_INCARNATION\x10\x15\x12\x12\n" +
+	"\x0eREASON_TRIMMED\x10\x16*\x92\x01\n" +
 	"\x0eReplicaService\x12\x1e\n" +
 	"\x1aREPLICA_SERVICE_IN_SERVICE\x10\x00\x12\"\n" +
 	"\x1eREPLICA_SERVICE_OUT_OF_SERVICE\x10\x01\x12\x1e\n" +
 	"\x1aREPLICA_SERVICE_UNASSIGNED\x10\x02\x12\x1c\n" +
-	"\x18REPLICA_SERVICE_REMOVING\x10\x032\xb6\x05\n" +
+	"\x18REPLICA_SERVICE_REMOVING\x10\x032\xca\x06\n" +
 	"\aStorage\x12Q\n" +
 	"\bDescribe\x12!.waltz.storage.v1.DescribeRequest\x1a\".waltz.storage.v1.DescribeResponse\x12O\n" +
 	"\x06Append\x12\x1f.waltz.storage.v1.AppendRequest\x1a .waltz.storage.v1.AppendResponse(\x010\x01\x12E\n" +
@@ -3599,8 +3957,10 @@ const file_storagepb_storage_proto_rawDesc = "" +
 	"\x04Copy\x12\x1d.waltz.storage.v1.CopyRequest\x1a\x1e.waltz.storage.v1.CopyResponse\x12N\n" +
 	"\aInstall\x12 .waltz.storage.v1.InstallRequest\x1a!.waltz.storage.v1.InstallResponse\x12N\n" +
 	"\aConfirm\x12 .waltz.storage.v1.ConfirmRequest\x1a!.waltz.storage.v1.ConfirmResponse\x12E\n" +
+	"\x04Trim\x12\x1d.waltz.storage.v1.TrimRequest\x1a\x1e.waltz.storage.v1.TrimResponse\x12E\n" +
 	"\x04Read\x12\x1d.waltz.storage.v1.ReadRequest\x1a\x1e.waltz.storage.v1.ReadResponse\x12?\n" +
-	"\x02At\x12\x1b.waltz.storage.v1.AtRequest\x1a\x1c.waltz.storage.v1.AtResponse2\xb6\x06\n" +
+	"\x02At\x12\x1b.waltz.storage.v1.AtRequest\x1a\x1c.waltz.storage.v1.AtResponse\x12K\n" +
+	"\x06Suffix\x12\x1f.waltz.storage.v1.SuffixRequest\x1a .waltz.storage.v1.SuffixResponse2\xb6\x06\n" +
 	"\fStorageAdmin\x12]\n" +
 	"\fListReplicas\x12%.waltz.storage.v1.ListReplicasRequest\x1a&.waltz.storage.v1.ListReplicasResponse\x12`\n" +
 	"\rCreateReplica\x12&.waltz.storage.v1.CreateReplicaRequest\x1a'.waltz.storage.v1.CreateReplicaResponse\x12`\n" +
@@ -3626,7 +3986,7 @@ func file_storagepb_storage_proto_rawDescGZIP() []byte {
 }
 
 var file_storagepb_storage_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_storagepb_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_storagepb_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_storagepb_storage_proto_goTypes = []any{
 	(Reason)(0),                   // 0: waltz.storage.v1.Reason
 	(ReplicaService)(0),           // 1: waltz.storage.v1.ReplicaService
@@ -3647,103 +4007,114 @@ var file_storagepb_storage_proto_goTypes = []any{
 	(*CopyResponse)(nil),          // 16: waltz.storage.v1.CopyResponse
 	(*InstallRequest)(nil),        // 17: waltz.storage.v1.InstallRequest
 	(*InstallResponse)(nil),       // 18: waltz.storage.v1.InstallResponse
-	(*ConfirmRequest)(nil),        // 19: waltz.storage.v1.ConfirmRequest
-	(*Confirm)(nil),               // 20: waltz.storage.v1.Confirm
-	(*ConfirmResponse)(nil),       // 21: waltz.storage.v1.ConfirmResponse
-	(*Confirmed)(nil),             // 22: waltz.storage.v1.Confirmed
-	(*ReadRequest)(nil),           // 23: waltz.storage.v1.ReadRequest
-	(*ReadResponse)(nil),          // 24: waltz.storage.v1.ReadResponse
-	(*AtRequest)(nil),             // 25: waltz.storage.v1.AtRequest
-	(*AtResponse)(nil),            // 26: waltz.storage.v1.AtResponse
-	(*Failure)(nil),               // 27: waltz.storage.v1.Failure
-	(*Refused)(nil),               // 28: waltz.storage.v1.Refused
-	(*Damage)(nil),                // 29: waltz.storage.v1.Damage
-	(*ListReplicasRequest)(nil),   // 30: waltz.storage.v1.ListReplicasRequest
-	(*ListReplicasResponse)(nil),  // 31: waltz.storage.v1.ListReplicasResponse
-	(*ReplicaReport)(nil),         // 32: waltz.storage.v1.ReplicaReport
-	(*CreateReplicaRequest)(nil),  // 33: waltz.storage.v1.CreateReplicaRequest
-	(*CreateReplicaResponse)(nil), // 34: waltz.storage.v1.CreateReplicaResponse
-	(*RemoveReplicaRequest)(nil),  // 35: waltz.storage.v1.RemoveReplicaRequest
-	(*RemoveReplicaResponse)(nil), // 36: waltz.storage.v1.RemoveReplicaResponse
-	(*SetAvailableRequest)(nil),   // 37: waltz.storage.v1.SetAvailableRequest
-	(*SetAvailableResponse)(nil),  // 38: waltz.storage.v1.SetAvailableResponse
-	(*ResetReplicaRequest)(nil),   // 39: waltz.storage.v1.ResetReplicaRequest
-	(*ResetReplicaResponse)(nil),  // 40: waltz.storage.v1.ResetReplicaResponse
-	(*ChecksumRequest)(nil),       // 41: waltz.storage.v1.ChecksumRequest
-	(*ChecksumResponse)(nil),      // 42: waltz.storage.v1.ChecksumResponse
-	(*ScrubRequest)(nil),          // 43: waltz.storage.v1.ScrubRequest
-	(*ScrubResponse)(nil),         // 44: waltz.storage.v1.ScrubResponse
-	(*ScrubStateRequest)(nil),     // 45: waltz.storage.v1.ScrubStateRequest
-	(*ScrubStateResponse)(nil),    // 46: waltz.storage.v1.ScrubStateResponse
-	(*RepairRequest)(nil),         // 47: waltz.storage.v1.RepairRequest
-	(*RepairResponse)(nil),        // 48: waltz.storage.v1.RepairResponse
-	nil,                           // 49: waltz.storage.v1.OpenRequest.StoragesEntry
-	nil,                           // 50: waltz.storage.v1.ListReplicasResponse.StoragesEntry
+	(*TrimRequest)(nil),           // 19: waltz.storage.v1.TrimRequest
+	(*TrimResponse)(nil),          // 20: waltz.storage.v1.TrimResponse
+	(*ConfirmRequest)(nil),        // 21: waltz.storage.v1.ConfirmRequest
+	(*Confirm)(nil),               // 22: waltz.storage.v1.Confirm
+	(*ConfirmResponse)(nil),       // 23: waltz.storage.v1.ConfirmResponse
+	(*Confirmed)(nil),             // 24: waltz.storage.v1.Confirmed
+	(*ReadRequest)(nil),           // 25: waltz.storage.v1.ReadRequest
+	(*ReadResponse)(nil),          // 26: waltz.storage.v1.ReadResponse
+	(*AtRequest)(nil),             // 27: waltz.storage.v1.AtRequest
+	(*AtResponse)(nil),            // 28: waltz.storage.v1.AtResponse
+	(*SuffixRequest)(nil),         // 29: waltz.storage.v1.SuffixRequest
+	(*SuffixResponse)(nil),        // 30: waltz.storage.v1.SuffixResponse
+	(*Failure)(nil),               // 31: waltz.storage.v1.Failure
+	(*Trimmed)(nil),               // 32: waltz.storage.v1.Trimmed
+	(*Refused)(nil),               // 33: waltz.storage.v1.Refused
+	(*Damage)(nil),                // 34: waltz.storage.v1.Damage
+	(*ListReplicasRequest)(nil),   // 35: waltz.storage.v1.ListReplicasRequest
+	(*ListReplicasResponse)(nil),  // 36: waltz.storage.v1.ListReplicasResponse
+	(*ReplicaReport)(nil),         // 37: waltz.storage.v1.ReplicaReport
+	(*CreateReplicaRequest)(nil),  // 38: waltz.storage.v1.CreateReplicaRequest
+	(*CreateReplicaResponse)(nil), // 39: waltz.storage.v1.CreateReplicaResponse
+	(*RemoveReplicaRequest)(nil),  // 40: waltz.storage.v1.RemoveReplicaRequest
+	(*RemoveReplicaResponse)(nil), // 41: waltz.storage.v1.RemoveReplicaResponse
+	(*SetAvailableRequest)(nil),   // 42: waltz.storage.v1.SetAvailableRequest
+	(*SetAvailableResponse)(nil),  // 43: waltz.storage.v1.SetAvailableResponse
+	(*ResetReplicaRequest)(nil),   // 44: waltz.storage.v1.ResetReplicaRequest
+	(*ResetReplicaResponse)(nil),  // 45: waltz.storage.v1.ResetReplicaResponse
+	(*ChecksumRequest)(nil),       // 46: waltz.storage.v1.ChecksumRequest
+	(*ChecksumResponse)(nil),      // 47: waltz.storage.v1.ChecksumResponse
+	(*ScrubRequest)(nil),          // 48: waltz.storage.v1.ScrubRequest
+	(*ScrubResponse)(nil),         // 49: waltz.storage.v1.ScrubResponse
+	(*ScrubStateRequest)(nil),     // 50: waltz.storage.v1.ScrubStateRequest
+	(*ScrubStateResponse)(nil),    // 51: waltz.storage.v1.ScrubStateResponse
+	(*RepairRequest)(nil),         // 52: waltz.storage.v1.RepairRequest
+	(*RepairResponse)(nil),        // 53: waltz.storage.v1.RepairResponse
+	nil,                           // 54: waltz.storage.v1.OpenRequest.StoragesEntry
+	nil,                           // 55: waltz.storage.v1.ListReplicasResponse.StoragesEntry
 }
 var file_storagepb_storage_proto_depIdxs = []int32{
 	5,  // 0: waltz.storage.v1.AppendRequest.appends:type_name -> waltz.storage.v1.Append
 	7,  // 1: waltz.storage.v1.AppendResponse.appended:type_name -> waltz.storage.v1.Appended
 	8,  // 2: waltz.storage.v1.AppendResponse.failed:type_name -> waltz.storage.v1.Failed
 	9,  // 3: waltz.storage.v1.AppendResponse.fullness:type_name -> waltz.storage.v1.Fullness
-	27, // 4: waltz.storage.v1.Failed.failure:type_name -> waltz.storage.v1.Failure
-	49, // 5: waltz.storage.v1.OpenRequest.storages:type_name -> waltz.storage.v1.OpenRequest.StoragesEntry
+	31, // 4: waltz.storage.v1.Failed.failure:type_name -> waltz.storage.v1.Failure
+	54, // 5: waltz.storage.v1.OpenRequest.storages:type_name -> waltz.storage.v1.OpenRequest.StoragesEntry
 	12, // 6: waltz.storage.v1.OpenResponse.map:type_name -> waltz.storage.v1.StampStart
-	20, // 7: waltz.storage.v1.ConfirmRequest.confirms:type_name -> waltz.storage.v1.Confirm
-	22, // 8: waltz.storage.v1.ConfirmResponse.answers:type_name -> waltz.storage.v1.Confirmed
-	27, // 9: waltz.storage.v1.Confirmed.failure:type_name -> waltz.storage.v1.Failure
-	0,  // 10: waltz.storage.v1.Failure.reason:type_name -> waltz.storage.v1.Reason
-	28, // 11: waltz.storage.v1.Failure.refused:type_name -> waltz.storage.v1.Refused
-	29, // 12: waltz.storage.v1.Failure.damage:type_name -> waltz.storage.v1.Damage
-	32, // 13: waltz.storage.v1.ListReplicasResponse.replicas:type_name -> waltz.storage.v1.ReplicaReport
-	50, // 14: waltz.storage.v1.ListReplicasResponse.storages:type_name -> waltz.storage.v1.ListReplicasResponse.StoragesEntry
-	12, // 15: waltz.storage.v1.ReplicaReport.map:type_name -> waltz.storage.v1.StampStart
-	1,  // 16: waltz.storage.v1.ReplicaReport.service:type_name -> waltz.storage.v1.ReplicaService
-	29, // 17: waltz.storage.v1.ReplicaReport.damage:type_name -> waltz.storage.v1.Damage
-	29, // 18: waltz.storage.v1.ReplicaReport.closed:type_name -> waltz.storage.v1.Damage
-	29, // 19: waltz.storage.v1.ScrubResponse.damage:type_name -> waltz.storage.v1.Damage
-	27, // 20: waltz.storage.v1.RepairRequest.failure:type_name -> waltz.storage.v1.Failure
-	29, // 21: waltz.storage.v1.RepairResponse.left:type_name -> waltz.storage.v1.Damage
-	2,  // 22: waltz.storage.v1.Storage.Describe:input_type -> waltz.storage.v1.DescribeRequest
-	4,  // 23: waltz.storage.v1.Storage.Append:input_type -> waltz.storage.v1.AppendRequest
-	10, // 24: waltz.storage.v1.Storage.Open:input_type -> waltz.storage.v1.OpenRequest
-	13, // 25: waltz.storage.v1.Storage.Truncate:input_type -> waltz.storage.v1.TruncateRequest
-	15, // 26: waltz.storage.v1.Storage.Copy:input_type -> waltz.storage.v1.CopyRequest
-	17, // 27: waltz.storage.v1.Storage.Install:input_type -> waltz.storage.v1.InstallRequest
-	19, // 28: waltz.storage.v1.Storage.Confirm:input_type -> waltz.storage.v1.ConfirmRequest
-	23, // 29: waltz.storage.v1.Storage.Read:input_type -> waltz.storage.v1.ReadRequest
-	25, // 30: waltz.storage.v1.Storage.At:input_type -> waltz.storage.v1.AtRequest
-	30, // 31: waltz.storage.v1.StorageAdmin.ListReplicas:input_type -> waltz.storage.v1.ListReplicasRequest
-	33, // 32: waltz.storage.v1.StorageAdmin.CreateReplica:input_type -> waltz.storage.v1.CreateReplicaRequest
-	35, // 33: waltz.storage.v1.StorageAdmin.RemoveReplica:input_type -> waltz.storage.v1.RemoveReplicaRequest
-	37, // 34: waltz.storage.v1.StorageAdmin.SetAvailable:input_type -> waltz.storage.v1.SetAvailableRequest
-	39, // 35: waltz.storage.v1.StorageAdmin.ResetReplica:input_type -> waltz.storage.v1.ResetReplicaRequest
-	41, // 36: waltz.storage.v1.StorageAdmin.Checksum:input_type -> waltz.storage.v1.ChecksumRequest
-	43, // 37: waltz.storage.v1.StorageAdmin.Scrub:input_type -> waltz.storage.v1.ScrubRequest
-	45, // 38: waltz.storage.v1.StorageAdmin.ScrubState:input_type -> waltz.storage.v1.ScrubStateRequest
-	47, // 39: waltz.storage.v1.StorageAdmin.Repair:input_type -> waltz.storage.v1.RepairRequest
-	3,  // 40: waltz.storage.v1.Storage.Describe:output_type -> waltz.storage.v1.DescribeResponse
-	6,  // 41: waltz.storage.v1.Storage.Append:output_type -> waltz.storage.v1.AppendResponse
-	11, // 42: waltz.storage.v1.Storage.Open:output_type -> waltz.storage.v1.OpenResponse
-	14, // 43: waltz.storage.v1.Storage.Truncate:output_type -> waltz.storage.v1.TruncateResponse
-	16, // 44: waltz.storage.v1.Storage.Copy:output_type -> waltz.storage.v1.CopyResponse
-	18, // 45: waltz.storage.v1.Storage.Install:output_type -> waltz.storage.v1.InstallResponse
-	21, // 46: waltz.storage.v1.Storage.Confirm:output_type -> waltz.storage.v1.ConfirmResponse
-	24, // 47: waltz.storage.v1.Storage.Read:output_type -> waltz.storage.v1.ReadResponse
-	26, // 48: waltz.storage.v1.Storage.At:output_type -> waltz.storage.v1.AtResponse
-	31, // 49: waltz.storage.v1.StorageAdmin.ListReplicas:output_type -> waltz.storage.v1.ListReplicasResponse
-	34, // 50: waltz.storage.v1.StorageAdmin.CreateReplica:output_type -> waltz.storage.v1.CreateReplicaResponse
-	36, // 51: waltz.storage.v1.StorageAdmin.RemoveReplica:output_type -> waltz.storage.v1.RemoveReplicaResponse
-	38, // 52: waltz.storage.v1.StorageAdmin.SetAvailable:output_type -> waltz.storage.v1.SetAvailableResponse
-	40, // 53: waltz.storage.v1.StorageAdmin.ResetReplica:output_type -> waltz.storage.v1.ResetReplicaResponse
-	42, // 54: waltz.storage.v1.StorageAdmin.Checksum:output_type -> waltz.storage.v1.ChecksumResponse
-	44, // 55: waltz.storage.v1.StorageAdmin.Scrub:output_type -> waltz.storage.v1.ScrubResponse
-	46, // 56: waltz.storage.v1.StorageAdmin.ScrubState:output_type -> waltz.storage.v1.ScrubStateResponse
-	48, // 57: waltz.storage.v1.StorageAdmin.Repair:output_type -> waltz.storage.v1.RepairResponse
-	40, // [40:58] is the sub-list for method output_type
-	22, // [22:40] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	12, // 7: waltz.storage.v1.TrimRequest.map:type_name -> waltz.storage.v1.StampStart
+	22, // 8: waltz.storage.v1.ConfirmRequest.confirms:type_name -> waltz.storage.v1.Confirm
+	24, // 9: waltz.storage.v1.ConfirmResponse.answers:type_name -> waltz.storage.v1.Confirmed
+	31, // 10: waltz.storage.v1.Confirmed.failure:type_name -> waltz.storage.v1.Failure
+	0,  // 11: waltz.storage.v1.Failure.reason:type_name -> waltz.storage.v1.Reason
+	33, // 12: waltz.storage.v1.Failure.refused:type_name -> waltz.storage.v1.Refused
+	34, // 13: waltz.storage.v1.Failure.damage:type_name -> waltz.storage.v1.Damage
+	32, // 14: waltz.storage.v1.Failure.trimmed:type_name -> waltz.storage.v1.Trimmed
+	37, // 15: waltz.storage.v1.ListReplicasResponse.replicas:type_name -> waltz.storage.v1.ReplicaReport
+	55, // 16: waltz.storage.v1.ListReplicasResponse.storages:type_name -> waltz.storage.v1.ListReplicasResponse.StoragesEntry
+	12, // 17: waltz.storage.v1.ReplicaReport.map:type_name -> waltz.storage.v1.StampStart
+	1,  // 18: waltz.storage.v1.ReplicaReport.service:type_name -> waltz.storage.v1.ReplicaService
+	34, // 19: waltz.storage.v1.ReplicaReport.damage:type_name -> waltz.storage.v1.Damage
+	34, // 20: waltz.storage.v1.ReplicaReport.closed:type_name -> waltz.storage.v1.Damage
+	34, // 21: waltz.storage.v1.ScrubResponse.damage:type_name -> waltz.storage.v1.Damage
+	31, // 22: waltz.storage.v1.RepairRequest.failure:type_name -> waltz.storage.v1.Failure
+	34, // 23: waltz.storage.v1.RepairResponse.left:type_name -> waltz.storage.v1.Damage
+	2,  // 24: waltz.storage.v1.Storage.Describe:input_type -> waltz.storage.v1.DescribeRequest
+	4,  // 25: waltz.storage.v1.Storage.Append:input_type -> waltz.storage.v1.AppendRequest
+	10, // 26: waltz.storage.v1.Storage.Open:input_type -> waltz.storage.v1.OpenRequest
+	13, // 27: waltz.storage.v1.Storage.Truncate:input_type -> waltz.storage.v1.TruncateRequest
+	15, // 28: waltz.storage.v1.Storage.Copy:input_type -> waltz.storage.v1.CopyRequest
+	17, // 29: waltz.storage.v1.Storage.Install:input_type -> waltz.storage.v1.InstallRequest
+	21, // 30: waltz.storage.v1.Storage.Confirm:input_type -> waltz.storage.v1.ConfirmRequest
+	19, // 31: waltz.storage.v1.Storage.Trim:input_type -> waltz.storage.v1.TrimRequest
+	25, // 32: waltz.storage.v1.Storage.Read:input_type -> waltz.storage.v1.ReadRequest
+	27, // 33: waltz.storage.v1.Storage.At:input_type -> waltz.storage.v1.AtRequest
+	29, // 34: waltz.storage.v1.Storage.Suffix:input_type -> waltz.storage.v1.SuffixRequest
+	35, // 35: waltz.storage.v1.StorageAdmin.ListReplicas:input_type -> waltz.storage.v1.ListReplicasRequest
+	38, // 36: waltz.storage.v1.StorageAdmin.CreateReplica:input_type -> waltz.storage.v1.CreateReplicaRequest
+	40, // 37: waltz.storage.v1.StorageAdmin.RemoveReplica:input_type -> waltz.storage.v1.RemoveReplicaRequest
+	42, // 38: waltz.storage.v1.StorageAdmin.SetAvailable:input_type -> waltz.storage.v1.SetAvailableRequest
+	44, // 39: waltz.storage.v1.StorageAdmin.ResetReplica:input_type -> waltz.storage.v1.ResetReplicaRequest
+	46, // 40: waltz.storage.v1.StorageAdmin.Checksum:input_type -> waltz.storage.v1.ChecksumRequest
+	48, // 41: waltz.storage.v1.StorageAdmin.Scrub:input_type -> waltz.storage.v1.ScrubRequest
+	50, // 42: waltz.storage.v1.StorageAdmin.ScrubState:input_type -> waltz.storage.v1.ScrubStateRequest
+	52, // 43: waltz.storage.v1.StorageAdmin.Repair:input_type -> waltz.storage.v1.RepairRequest
+	3,  // 44: waltz.storage.v1.Storage.Describe:output_type -> waltz.storage.v1.DescribeResponse
+	6,  // 45: waltz.storage.v1.Storage.Append:output_type -> waltz.storage.v1.AppendResponse
+	11, // 46: waltz.storage.v1.Storage.Open:output_type -> waltz.storage.v1.OpenResponse
+	14, // 47: waltz.storage.v1.Storage.Truncate:output_type -> waltz.storage.v1.TruncateResponse
+	16, // 48: waltz.storage.v1.Storage.Copy:output_type -> waltz.storage.v1.CopyResponse
+	18, // 49: waltz.storage.v1.Storage.Install:output_type -> waltz.storage.v1.InstallResponse
+	23, // 50: waltz.storage.v1.Storage.Confirm:output_type -> waltz.storage.v1.ConfirmResponse
+	20, // 51: waltz.storage.v1.Storage.Trim:output_type -> waltz.storage.v1.TrimResponse
+	26, // 52: waltz.storage.v1.Storage.Read:output_type -> waltz.storage.v1.ReadResponse
+	28, // 53: waltz.storage.v1.Storage.At:output_type -> waltz.storage.v1.AtResponse
+	30, // 54: waltz.storage.v1.Storage.Suffix:output_type -> waltz.storage.v1.SuffixResponse
+	36, // 55: waltz.storage.v1.StorageAdmin.ListReplicas:output_type -> waltz.storage.v1.ListReplicasResponse
+	39, // 56: waltz.storage.v1.StorageAdmin.CreateReplica:output_type -> waltz.storage.v1.CreateReplicaResponse
+	41, // 57: waltz.storage.v1.StorageAdmin.RemoveReplica:output_type -> waltz.storage.v1.RemoveReplicaResponse
+	43, // 58: waltz.storage.v1.StorageAdmin.SetAvailable:output_type -> waltz.storage.v1.SetAvailableResponse
+	45, // 59: waltz.storage.v1.StorageAdmin.ResetReplica:output_type -> waltz.storage.v1.ResetReplicaResponse
+	47, // 60: waltz.storage.v1.StorageAdmin.Checksum:output_type -> waltz.storage.v1.ChecksumResponse
+	49, // 61: waltz.storage.v1.StorageAdmin.Scrub:output_type -> waltz.storage.v1.ScrubResponse
+	51, // 62: waltz.storage.v1.StorageAdmin.ScrubState:output_type -> waltz.storage.v1.ScrubStateResponse
+	53, // 63: waltz.storage.v1.StorageAdmin.Repair:output_type -> waltz.storage.v1.RepairResponse
+	44, // [44:64] is the sub-list for method output_type
+	24, // [24:44] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_storagepb_storage_proto_init() }
@@ -3757,7 +4128,7 @@ func file_storagepb_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_storagepb_storage_proto_rawDesc), len(file_storagepb_storage_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   49,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -7,7 +7,7 @@
 // The contract between servers and storages, and between operators and storages.
 //
 // Every call has two headers. waltz-protocol is the lowest version of the protocol that the caller
-// speaks; the optional waltz-protocol-max is the highest. This file describes version 2.
+// speaks; the optional waltz-protocol-max is the highest. This file describes version 4.
 // waltz-cluster is the cluster's key. If the storage belongs to another cluster, it refuses
 // the call, and names both keys. A new storage belongs to the cluster of the first server
 // that calls it. Calls of StorageAdmin may leave out waltz-cluster.
@@ -39,8 +39,10 @@ const (
 	Storage_Copy_FullMethodName     = "/waltz.storage.v1.Storage/Copy"
 	Storage_Install_FullMethodName  = "/waltz.storage.v1.Storage/Install"
 	Storage_Confirm_FullMethodName  = "/waltz.storage.v1.Storage/Confirm"
+	Storage_Trim_FullMethodName     = "/waltz.storage.v1.Storage/Trim"
 	Storage_Read_FullMethodName     = "/waltz.storage.v1.Storage/Read"
 	Storage_At_FullMethodName       = "/waltz.storage.v1.Storage/At"
+	Storage_Suffix_FullMethodName   = "/waltz.storage.v1.Storage/Suffix"
 )
 
 // StorageClient is the client API for Storage service.
@@ -72,12 +74,18 @@ type StorageClient interface {
 	// question for session 0 returns what the replica has promised and installed: that is in
 	// the refusal.
 	Confirm(ctx context.Context, in *ConfirmRequest, opts ...grpc.CallOption) (*ConfirmResponse, error)
+	// Trim raises the local start of a replica, which then deletes its records below it. The new
+	// start is durable when Trim returns. A replica with a local start above 0 refuses Open to
+	// callers below version 4. Since version 4.
+	Trim(ctx context.Context, in *TrimRequest, opts ...grpc.CallOption) (*TrimResponse, error)
 	// Read returns the records from first on, up to last. It returns at least one record. It
 	// may return fewer than asked for, and no more than fit into bytes_max. It can leave out
 	// the data of the records. A server that opens a partition needs only the rest of them.
 	Read(ctx context.Context, in *ReadRequest, opts ...grpc.CallOption) (*ReadResponse, error)
 	// At returns the ID of the first record that was committed at a time or later.
 	At(ctx context.Context, in *AtRequest, opts ...grpc.CallOption) (*AtResponse, error)
+	// Suffix returns about the first ID of the newest so many bytes of a replica. Since version 4.
+	Suffix(ctx context.Context, in *SuffixRequest, opts ...grpc.CallOption) (*SuffixResponse, error)
 }
 
 type storageClient struct {
@@ -161,6 +169,16 @@ func (c *storageClient) Confirm(ctx context.Context, in *ConfirmRequest, opts ..
 	return out, nil
 }
 
+func (c *storageClient) Trim(ctx context.Context, in *TrimRequest, opts ...grpc.CallOption) (*TrimResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TrimResponse)
+	err := c.cc.Invoke(ctx, Storage_Trim_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *storageClient) Read(ctx context.Context, in *ReadRequest, opts ...grpc.CallOption) (*ReadResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReadResponse)
@@ -175,6 +193,16 @@ func (c *storageClient) At(ctx context.Context, in *AtRequest, opts ...grpc.Call
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(AtResponse)
 	err := c.cc.Invoke(ctx, Storage_At_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageClient) Suffix(ctx context.Context, in *SuffixRequest, opts ...grpc.CallOption) (*SuffixResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SuffixResponse)
+	err := c.cc.Invoke(ctx, Storage_Suffix_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -210,12 +238,18 @@ type StorageServer interface {
 	// question for session 0 returns what the replica has promised and installed: that is in
 	// the refusal.
 	Confirm(context.Context, *ConfirmRequest) (*ConfirmResponse, error)
+	// Trim raises the local start of a replica, which then deletes its records below it. The new
+	// start is durable when Trim returns. A replica with a local start above 0 refuses Open to
+	// callers below version 4. Since version 4.
+	Trim(context.Context, *TrimRequest) (*TrimResponse, error)
 	// Read returns the records from first on, up to last. It returns at least one record. It
 	// may return fewer than asked for, and no more than fit into bytes_max. It can leave out
 	// the data of the records. A server that opens a partition needs only the rest of them.
 	Read(context.Context, *ReadRequest) (*ReadResponse, error)
 	// At returns the ID of the first record that was committed at a time or later.
 	At(context.Context, *AtRequest) (*AtResponse, error)
+	// Suffix returns about the first ID of the newest so many bytes of a replica. Since version 4.
+	Suffix(context.Context, *SuffixRequest) (*SuffixResponse, error)
 	mustEmbedUnimplementedStorageServer()
 }
 
@@ -247,11 +281,17 @@ func (UnimplementedStorageServer) Install(context.Context, *InstallRequest) (*In
 func (UnimplementedStorageServer) Confirm(context.Context, *ConfirmRequest) (*ConfirmResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Confirm not implemented")
 }
+func (UnimplementedStorageServer) Trim(context.Context, *TrimRequest) (*TrimResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Trim not implemented")
+}
 func (UnimplementedStorageServer) Read(context.Context, *ReadRequest) (*ReadResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Read not implemented")
 }
 func (UnimplementedStorageServer) At(context.Context, *AtRequest) (*AtResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method At not implemented")
+}
+func (UnimplementedStorageServer) Suffix(context.Context, *SuffixRequest) (*SuffixResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Suffix not implemented")
 }
 func (UnimplementedStorageServer) mustEmbedUnimplementedStorageServer() {}
 func (UnimplementedStorageServer) testEmbeddedByValue()                 {}
@@ -389,6 +429,24 @@ func _Storage_Confirm_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Storage_Trim_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TrimRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServer).Trim(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Storage_Trim_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServer).Trim(ctx, req.(*TrimRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Storage_Read_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReadRequest)
 	if err := dec(in); err != nil {
@@ -425,6 +483,24 @@ func _Storage_At_Handler(srv interface{}, ctx context.Context, dec func(interfac
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Storage_Suffix_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SuffixRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServer).Suffix(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Storage_Suffix_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServer).Suffix(ctx, req.(*SuffixRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Storage_ServiceDesc is the grpc.ServiceDesc for Storage service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -457,12 +533,20 @@ var Storage_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Storage_Confirm_Handler,
 		},
 		{
+			MethodName: "Trim",
+			Handler:    _Storage_Trim_Handler,
+		},
+		{
 			MethodName: "Read",
 			Handler:    _Storage_Read_Handler,
 		},
 		{
 			MethodName: "At",
 			Handler:    _Storage_At_Handler,
+		},
+		{
+			MethodName: "Suffix",
+			Handler:    _Storage_Suffix_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

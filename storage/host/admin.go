@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/proto/storagepb"
 	"github.com/waltz-log/waltz/storage"
@@ -59,9 +60,10 @@ func replicaProto(d *storage.ReplicaReport) *storagepb.ReplicaReport {
 	r := &storagepb.ReplicaReport{
 		Partition: int32(d.Partition), Incarnation: uint64(d.Promise.Replica.Incarnation),
 		Promised: int64(d.Promise.Promised), Installed: int64(d.Promise.Installed),
-		Last: int64(d.Promise.Last), Committed: int64(d.Promise.Committed), Map: stampStarts(d.Promise.Map),
+		Last: int64(d.Promise.Last), Committed: int64(d.Promise.Committed), Map: storagewire.MapProto(d.Promise.Map),
 		Service: storagepb.ReplicaService(d.Service), Segments: int64(d.Segments), Bytes: d.Bytes,
 		NewestUs: int64(d.Newest), Damage: damages(d.Damage),
+		LocalStart: int64(d.Promise.Start), Setting: d.Setting,
 	}
 	if d.OldestReadable {
 		r.OldestUs = int64(d.Oldest)

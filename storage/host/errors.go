@@ -11,7 +11,7 @@ import (
 )
 
 // sentinels lists the errors that are sent as a reason and a message. Errors about damage,
-// corruption and refusals have more data. See failure.
+// corruption, refusals and trimmed records have more data. See failure.
 var sentinels = [...]struct {
 	err    error
 	reason storagewire.Reason
@@ -40,6 +40,9 @@ func failure(err error) *storagewire.Error {
 	}
 	if r, ok := errors.AsType[*session.RefusedError](err); ok {
 		return &storagewire.Error{Reason: storagewire.Refused, Message: err.Error(), Refused: r}
+	}
+	if t, ok := errors.AsType[*session.TrimmedError](err); ok {
+		return &storagewire.Error{Reason: storagewire.Trimmed, Message: err.Error(), Trimmed: t}
 	}
 	if d, ok := errors.AsType[*storage.DamagedError](err); ok {
 		return &storagewire.Error{Reason: storagewire.Damaged, Message: err.Error(), Damage: damageOf(d)}

@@ -18,6 +18,9 @@ func (s *service) Open(ctx context.Context, r *storagepb.OpenRequest) (*storagep
 		return nil, status(err)
 	}
 	m := session.Open{Partition: txn.Partition(r.GetPartition()), Session: txn.SessionID(r.GetSession()), After: txn.SessionID(r.GetAfter())}
+	if err := s.checkTrimmed(ctx, st, m.Partition); err != nil {
+		return nil, status(err)
+	}
 	p, err := st.Open(ctx, m)
 	if r.GetCreate() && errors.Is(err, storage.ErrNoReplica) {
 		if _, err = st.CreateReplica(ctx, m.Partition); err == nil {
@@ -30,16 +33,9 @@ func (s *service) Open(ctx context.Context, r *storagepb.OpenRequest) (*storagep
 	s.peers.setStorages(first(ctx, storagewire.HeaderStorage), r.GetStorages())
 	return &storagepb.OpenResponse{
 		Incarnation: uint64(p.Replica.Incarnation), Start: uint64(p.Replica.Start),
-		Promised: int64(p.Promised), Installed: int64(p.Installed), Last: int64(p.Last), Committed: int64(p.Committed), Map: stampStarts(p.Map),
+		Promised: int64(p.Promised), Installed: int64(p.Installed), Last: int64(p.Last), Committed: int64(p.Committed), Map: storagewire.MapProto(p.Map),
+		LocalStart: int64(p.Start),
 	}, nil
-}
-
-func stampStarts(m []session.StampStart) []*storagepb.StampStart {
-	all := make([]*storagepb.StampStart, len(m))
-	for i, e := range m {
-		all[i] = &storagepb.StampStart{Stamp: int64(e.Stamp), First: int64(e.First)}
-	}
-	return all
 }
 
 // Truncate implements the gRPC service.

@@ -65,8 +65,8 @@ func rules() map[string]rule {
 	add(rule{roles: staff}, server, "Leaders")
 
 	add(rule{roles: policy.Member}, storage, "Append")
-	add(rule{roles: staff, audit: sessions}, storage, "Open", "Truncate", "Install") // a restore and a recovery use them
-	add(rule{roles: staff}, storage, "Copy", "Describe", "Confirm", "Read", "At")
+	add(rule{roles: staff, audit: sessions}, storage, "Open", "Truncate", "Install", "Trim") // a restore and a recovery use them
+	add(rule{roles: staff}, storage, "Copy", "Describe", "Confirm", "Read", "At", "Suffix")
 	add(rule{roles: staff, audit: looks}, storageAdmin, "ListReplicas", "Checksum", "ScrubState")
 	add(rule{roles: staff, audit: changes}, storageAdmin, "CreateReplica", "RemoveReplica", "SetAvailable", "ResetReplica", "Scrub", "Repair")
 	return all

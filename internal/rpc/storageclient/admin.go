@@ -45,7 +45,7 @@ func (s Service) String() string {
 // ReplicaReport describes one replica of a storage.
 type ReplicaReport struct {
 	Partition      txn.Partition
-	Promise        session.Promise // its state; Start is set only in the answer to Open
+	Promise        session.Promise // its state; Replica.Start is set only in the answer to Open
 	Service        Service
 	Segments       int
 	Bytes          int64         // size of segments and indexes, and of what is still to be written to them
@@ -54,6 +54,7 @@ type ReplicaReport struct {
 	Closed         *storagewire.Damage // why it accepts no messages any more; nil if it does
 	Members        []string            // of the installed session; empty if its server has not named them
 	Leaving        bool                // see [Client.Announce]
+	Setting        []byte              // as in the last [session.Trim] that had one
 }
 
 // Storage describes a storage process.
@@ -106,11 +107,12 @@ func replicaOf(r *storagepb.ReplicaReport) ReplicaReport {
 		Promise: session.Promise{
 			Replica:  session.Identity{Incarnation: session.Incarnation(r.GetIncarnation())},
 			Promised: txn.SessionID(r.GetPromised()), Installed: txn.SessionID(r.GetInstalled()),
-			Last: txn.ID(r.GetLast()), Committed: txn.ID(r.GetCommitted()), Map: mapOf(r.GetMap()),
+			Last: txn.ID(r.GetLast()), Committed: txn.ID(r.GetCommitted()), Map: storagewire.MapOf(r.GetMap()),
+			Start: txn.ID(r.GetLocalStart()),
 		},
 		Service: Service(r.GetService()), Segments: int(r.GetSegments()), Bytes: r.GetBytes(),
 		Oldest: txn.Timestamp(r.GetOldestUs()), Newest: txn.Timestamp(r.GetNewestUs()), Damage: damageOf(r.GetDamage()),
-		Members: r.GetMembers(), Leaving: r.GetLeaving(),
+		Members: r.GetMembers(), Leaving: r.GetLeaving(), Setting: r.GetSetting(),
 	}
 	if r.GetClosed() != nil {
 		d.Closed = storagewire.DamageOf(r.GetClosed())

@@ -21,7 +21,8 @@ func (c *Client) Open(ctx context.Context, m session.Open) (session.Promise, err
 	return session.Promise{
 		Replica:  session.Identity{Incarnation: session.Incarnation(r.GetIncarnation()), Start: session.Start(r.GetStart())},
 		Promised: txn.SessionID(r.GetPromised()), Installed: txn.SessionID(r.GetInstalled()),
-		Last: txn.ID(r.GetLast()), Committed: txn.ID(r.GetCommitted()), Map: mapOf(r.GetMap()),
+		Last: txn.ID(r.GetLast()), Committed: txn.ID(r.GetCommitted()), Map: storagewire.MapOf(r.GetMap()),
+		Start: txn.ID(r.GetLocalStart()),
 	}, nil
 }
 
@@ -73,11 +74,4 @@ func (c *Client) At(ctx context.Context, p txn.Partition, t txn.Timestamp) (txn.
 		return txn.None, c.problem(err)
 	}
 	return txn.ID(r.GetTransactionId()), nil
-}
-
-func mapOf(starts []*storagepb.StampStart) (m []session.StampStart) {
-	for _, e := range starts {
-		m = append(m, session.StampStart{Stamp: txn.SessionID(e.GetStamp()), First: txn.ID(e.GetFirst())})
-	}
-	return m
 }

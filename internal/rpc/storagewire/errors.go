@@ -48,6 +48,7 @@ const (
 	NotCommitted  = Reason(storagepb.Reason_REASON_NOT_COMMITTED)
 	OtherRecords  = Reason(storagepb.Reason_REASON_OTHER_RECORDS)
 	OtherReplica  = Reason(storagepb.Reason_REASON_OTHER_INCARNATION)
+	Trimmed       = Reason(storagepb.Reason_REASON_TRIMMED)
 )
 
 // storageCodes has the gRPC status code of each reason.
@@ -73,6 +74,7 @@ var storageCodes = map[Reason]codes.Code{
 	NotCommitted:  codes.FailedPrecondition,
 	OtherRecords:  codes.DataLoss,
 	OtherReplica:  codes.FailedPrecondition,
+	Trimmed:       codes.OutOfRange,
 }
 
 // Damage says which records can't be read, and in which file they are.
@@ -85,14 +87,15 @@ type Damage struct {
 }
 
 // Error says why a storage failed a call or an append. It can be sent over the
-// network. Depending on its reason, it unwraps to a *[session.RefusedError], to
-// [session.ErrFull], [session.ErrBusy] or [session.ErrNoReplica], or to a
+// network. Depending on its reason, it unwraps to a *[session.RefusedError], a
+// *[session.TrimmedError], [session.ErrFull], [session.ErrBusy] or [session.ErrNoReplica], or to a
 // *[record.CorruptError] for damage and corruption.
 type Error struct {
 	Reason  Reason
 	Message string
 	Refused *session.RefusedError // for Refused
 	Damage  *Damage               // for Damaged and Corrupt
+	Trimmed *session.TrimmedError // for Trimmed
 }
 
 // Fail returns a Error with a message.
@@ -109,6 +112,11 @@ func (e *Error) Unwrap() error {
 		if e.Refused != nil {
 			return e.Refused
 		}
+	case Trimmed:
+		if e.Trimmed != nil {
+			return e.Trimmed
+		}
+		return session.ErrTrimmed
 	case DiskFull:
 		return session.ErrFull
 	case Busy:
@@ -199,6 +207,9 @@ func (e *Error) Proto() *storagepb.Failure {
 	if e.Damage != nil {
 		f.Damage = e.Damage.Proto()
 	}
+	if t := e.Trimmed; t != nil {
+		f.Trimmed = &storagepb.Trimmed{Partition: int32(t.Partition), LocalStart: int64(t.Start)}
+	}
 	return f
 }
 
@@ -214,6 +225,9 @@ func ErrorOf(f *storagepb.Failure) *Error {
 	}
 	if d := f.GetDamage(); d != nil {
 		e.Damage = DamageOf(d)
+	}
+	if t := f.GetTrimmed(); t != nil {
+		e.Trimmed = &session.TrimmedError{Partition: txn.Partition(t.GetPartition()), Start: txn.ID(t.GetLocalStart())}
 	}
 	return e
 }

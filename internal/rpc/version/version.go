@@ -19,7 +19,8 @@ import (
 const (
 	First    = 1
 	Chains   = 3 // appends may rest on appends in flight
-	Protocol = 3
+	Trims    = 4 // a partition may have a local start above 0
+	Protocol = 4
 )
 
 // Header is the gRPC header with the highest version that the caller speaks.

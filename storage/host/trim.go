@@ -1,0 +1,54 @@
+package host
+
+import (
+	"context"
+
+	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/rpc/storagewire"
+	"github.com/waltz-log/waltz/internal/rpc/version"
+	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/proto/storagepb"
+	"github.com/waltz-log/waltz/storage"
+)
+
+// Trim implements the gRPC service.
+func (s *service) Trim(ctx context.Context, r *storagepb.TrimRequest) (*storagepb.TrimResponse, error) {
+	st, err := s.of(ctx)
+	if err == nil {
+		err = st.Trim(ctx, session.Trim{
+			Partition: txn.Partition(r.GetPartition()), Session: txn.SessionID(r.GetSession()), Replica: replicaOf(r),
+			Start: txn.ID(r.GetLocalStart()), Stamp: txn.SessionID(r.GetStamp()), Map: storagewire.MapOf(r.GetMap()),
+			Setting: r.GetSetting(), SegmentBytes: r.GetSegmentBytes(),
+		})
+	}
+	return &storagepb.TrimResponse{}, status(err)
+}
+
+// Suffix implements the gRPC service.
+func (s *service) Suffix(ctx context.Context, r *storagepb.SuffixRequest) (*storagepb.SuffixResponse, error) {
+	st, err := s.of(ctx)
+	if err == nil {
+		err = s.admitRead(ctx)
+	}
+	if err != nil {
+		return nil, status(err)
+	}
+	defer s.dismissRead()
+	id, err := st.Suffix(ctx, txn.Partition(r.GetPartition()), r.GetBytes())
+	return &storagepb.SuffixResponse{First: int64(id)}, status(err)
+}
+
+// checkTrimmed returns an error if a replica is trimmed and the caller knows nothing of that. Such
+// a caller would take the replica for a whole log.
+func (h *Host) checkTrimmed(ctx context.Context, st *storage.Storage, p txn.Partition) error {
+	protocol := version.OfCaller(ctx)
+	if protocol >= version.Trims {
+		return nil
+	}
+	if state, err := st.State(p); err == nil && state.Start > 0 {
+		return storagewire.Fail(storagewire.OtherProtocol,
+			"storage%s has trimmed partition %d below transaction %d, which needs version %d of the protocol, but the caller knows only %d: upgrade the caller",
+			h.called(), p, state.Start, version.Trims, protocol)
+	}
+	return nil
+}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -23,7 +24,9 @@ type Applier[Tx, S any] struct {
 	identity   driver.Identity
 	handlers   []Handler[Tx]
 	logger     *slog.Logger
-	partitions []*partition[Tx, S]
+	set        partset.Set
+	partitions []*partition[Tx, S] // those of the set
+	byNumber   []*partition[Tx, S] // for each partition of the log; nil outside of the set
 
 	mu      sync.Mutex
 	closed  bool
@@ -42,7 +45,7 @@ type run struct {
 //
 // Open checks the options and that the view belongs to this log. It inserts the marks
 // of partitions that have none. The applier closes db, even if Open fails. Errors are
-// mistakes in options or handlers, [ErrOtherLog], and those of the database.
+// mistakes in options or handlers, [ErrOtherLog], [ErrOtherSet], and those of the database.
 //
 // If the log was restored from the view's log, the view goes on with it: see [Descendant].
 // If the view has more than was restored, the error is [ErrDiverged].
@@ -66,6 +69,10 @@ func open[Tx, S any](ctx context.Context, log Log, db driver.Database[Tx, S], o 
 		o: o, log: log, db: db, handlers: handlers, logger: o.Logger.With("view", o.Name, "version", o.Version),
 		identity: driver.Identity{Name: o.Name, Version: o.Version, LogID: log.LogID()},
 	}
+	a.set, err = partset.New(o.Partitions, log.Partitions())
+	if err != nil {
+		return nil, fmt.Errorf("view %s: %w", o.Name, err)
+	}
 	rows, err := a.load(ctx)
 	if err != nil {
 		return nil, err
@@ -75,11 +82,14 @@ func open[Tx, S any](ctx context.Context, log Log, db driver.Database[Tx, S], o 
 			return nil, err
 		}
 	}
-	if len(rows) != log.Partitions() {
-		return nil, fmt.Errorf("view %s has %d partitions, but the log has %d: open the view with its own log, or start a new version of it", o.Name, len(rows), log.Partitions())
+	if err := a.checkSet(rows); err != nil {
+		return nil, err
 	}
+	a.byNumber = make([]*partition[Tx, S], log.Partitions())
 	for _, row := range rows {
-		a.partitions = append(a.partitions, newPartition(a, row))
+		p := newPartition(a, row)
+		a.partitions = append(a.partitions, p)
+		a.byNumber[row.Partition] = p
 	}
 	return a, nil
 }
@@ -126,13 +136,16 @@ func (a *Applier[Tx, S]) Version() int { return a.o.Version }
 func (a *Applier[Tx, S]) Database() driver.Database[Tx, S] { return a.db }
 
 func (a *Applier[Tx, S]) partition(p waltz.Partition) (*partition[Tx, S], error) {
-	if p < 0 || int(p) >= len(a.partitions) {
-		return nil, fmt.Errorf("view %s: partition %d: %w, it has 0 to %d", a.o.Name, p, waltz.ErrNoPartition, len(a.partitions)-1)
+	if p < 0 || int(p) >= len(a.byNumber) {
+		return nil, fmt.Errorf("view %s: partition %d: %w, it has 0 to %d", a.o.Name, p, waltz.ErrNoPartition, len(a.byNumber)-1)
 	}
-	return a.partitions[p], nil
+	if a.byNumber[p] == nil {
+		return nil, fmt.Errorf("view %s: %w", a.o.Name, &MisdirectedError{Partition: p, Set: a.Partitions()})
+	}
+	return a.byNumber[p], nil
 }
 
-// Run applies the transactions of all partitions until ctx ends. Then it finishes the
+// Run applies the transactions of the view's partitions until ctx ends. Then it finishes the
 // current batches and returns nil. If one partition has to stop, all stop, and Run
 // returns the reason. That can be a [*TransactionError], [ErrGap], [ErrOtherLog],
 // [ErrDiverged], [ErrTooManyDead], [ErrQuarantineFull] or [ErrImplicitCommit]. Trouble

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/options"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // MigrateMode says what Open does with the tables that Waltz needs.
@@ -79,6 +80,11 @@ type Options struct {
 	// Instance is the name of this process in the database and in logs. It has at
 	// most 100 bytes. Default: host, process ID and a random text.
 	Instance string
+	// Partitions is the set of partitions that the view applies, so that several databases can share
+	// a log. The database records it when the view is created, and Open refuses another one with
+	// [ErrOtherSet]. Calls for other partitions fail with a [*MisdirectedError]. See
+	// [ParsePartitions]. Default nil: all.
+	Partitions []waltz.Partition
 
 	// Migrate says what Open does with the tables that Waltz needs. Default
 	// [MigrateAuto].

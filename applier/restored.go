@@ -24,7 +24,7 @@ type Descendant interface {
 // load returns the rows of the view. If they name an ancestor of the log, it moves them to the log.
 func (a *Applier[Tx, S]) load(ctx context.Context) ([]driver.Row, error) {
 	for {
-		rows, err := a.db.Load(ctx, a.identity, a.log.Partitions())
+		rows, err := a.loadRows(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("view %s: load marks: %w", a.o.Name, err)
 		}
@@ -35,6 +35,9 @@ func (a *Applier[Tx, S]) load(ctx context.Context) ([]driver.Row, error) {
 		from, found, err := a.ancestorOf(ctx, rows)
 		if err != nil || !found {
 			return rows, err
+		}
+		if err := a.checkSet(rows); err != nil {
+			return nil, err
 		}
 		if err := a.compareRestored(ctx, rows, from); err != nil {
 			return nil, err
@@ -59,7 +62,7 @@ func (a *Applier[Tx, S]) ancestorOf(ctx context.Context, rows []driver.Row) (_ w
 		return waltz.Ancestor{}, false, fmt.Errorf("view %s was made from log %q, this is log %q: %w", a.o.Name, rows[0].LogID, a.identity.LogID, err)
 	}
 	for _, ancestor := range all {
-		if ancestor.LogID == rows[0].LogID && len(ancestor.Cuts) >= len(rows) {
+		if ancestor.LogID == rows[0].LogID && len(ancestor.Cuts) > int(rows[len(rows)-1].Partition) {
 			return ancestor, true, nil
 		}
 	}

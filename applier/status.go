@@ -90,7 +90,8 @@ func (s PartitionStatus) Lag(now time.Time) Lag {
 	return l
 }
 
-// Status returns the status of all partitions, in order.
+// Status returns the status of the view's partitions, in order. With Options.Partitions, the index
+// of one need not be its number.
 func (a *Applier[Tx, S]) Status() []PartitionStatus {
 	out := make([]PartitionStatus, len(a.partitions))
 	for i, p := range a.partitions {

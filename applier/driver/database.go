@@ -99,6 +99,15 @@ type Database[Tx, S any] interface {
 	Failed(ctx context.Context, r Ref, epoch int64, l Letter) error
 }
 
+// SetLoader is a [Database] whose views can have a set of the log's partitions.
+type SetLoader interface {
+	// LoadSet is like Load. If the view has no rows, it records that the view has only the partitions
+	// in set, which is in ascending order. From then on, Load and LoadSet return only the rows of
+	// these partitions, whatever they are asked for. Of instances that call them at the same time,
+	// one decides about all partitions.
+	LoadSet(ctx context.Context, v Identity, partitions int, set []waltz.Partition) ([]Row, error)
+}
+
 // Mover is a [Database] whose views can go on with a log that was restored from theirs.
 type Mover interface {
 	// Move stores another LogID in the rows of a view and raises their epochs, in one SQL

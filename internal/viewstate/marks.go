@@ -8,12 +8,19 @@ import (
 	"github.com/waltz-log/waltz/internal/txn"
 )
 
+// Placeholder is the log_id of the rows that a view with a set of partitions has for all others. They
+// record the set. Their high-water mark stays at -1, and only statements that lock or delete the marks
+// of a view use them. A release that knows no sets takes them for the rows of another log: it refuses
+// the view, and prints this string. It must never change.
+const Placeholder = "none: this partition is not in the set of this database"
+
 // Mark says how far a view is in one partition.
 type Mark struct {
 	View
 	Number        Number
 	Partition     txn.Partition
 	HighWaterMark txn.ID // txn.None if the view has no transaction
+	Stamp         int64  // of that transaction; 0 if it is not known, and below 0 if the view is damaged
 	Epoch         int64  // raised to stop instances with an old state
 	Open          int    // dead letters that nobody has discarded, with the transactions held behind them
 	Applied       int64  // transactions for which there was a handler
@@ -27,7 +34,7 @@ type Mark struct {
 type Number int64
 
 // Marks returns the marks of a view, by partition, with one query. A view that has never been
-// opened has none.
+// opened has none. One with a set of partitions has only those.
 func (s Store) Marks(ctx context.Context, v View) ([]Mark, error) {
 	return s.marks(ctx, "WHERE name = ? AND version = ?", v.Name, v.Version)
 }
@@ -41,7 +48,7 @@ func (s Store) MarksOfVersions(ctx context.Context, name string) ([]Mark, error)
 func (s Store) AllMarks(ctx context.Context) ([]Mark, error) { return s.marks(ctx, "") }
 
 func (s Store) marks(ctx context.Context, where string, args ...any) ([]Mark, error) {
-	query := `SELECT name, version, number, {partition}, high_water_mark, epoch, open_letters, applied, skipped, state, last_error_code, log_id
+	query := `SELECT name, version, number, {partition}, high_water_mark, epoch, open_letters, applied, skipped, state, last_error_code, log_id, stamp
 		FROM waltz_high_water_marks ` + where + ` ORDER BY name, version, {partition}`
 	var all []Mark
 	var m Mark
@@ -49,9 +56,12 @@ func (s Store) marks(ctx context.Context, where string, args ...any) ([]Mark, er
 	var state string
 	into := []any{
 		&m.Name, &m.Version, (*int64)(&m.Number), &partition, (*int64)(&m.HighWaterMark), &m.Epoch, &m.Open,
-		&m.Applied, &m.Skipped, &state, &m.Code, &m.LogID,
+		&m.Applied, &m.Skipped, &state, &m.Code, &m.LogID, &m.Stamp,
 	}
 	err := s.each(ctx, MarksTable, query, args, into, func() {
+		if m.LogID == Placeholder {
+			return
+		}
 		m.Partition = txn.Partition(partition)
 		m.Stopped = state == "stopped"
 		all = append(all, m)
@@ -63,7 +73,7 @@ func (s Store) marks(ctx context.Context, where string, args ...any) ([]Mark, er
 // batches that are being applied, and no other batch begins.
 func (s Store) LockMarks(ctx context.Context, v View) error { return s.lockMarks(ctx, v, "") }
 
-// firstMark is the condition for the mark that every view has.
+// firstMark is the condition for the row that every view has. It may be a placeholder.
 const firstMark = " AND {partition} = 0"
 
 // LockFirstMark is like [Store.LockMarks], but lets the batches of the other partitions continue.

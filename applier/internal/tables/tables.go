@@ -11,11 +11,14 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -153,14 +156,29 @@ VALUES (?, ?, ?, -1, 0, '', {never}, ?, '', '', {now}, 0, 0, 0, '') {keep}`
 )
 
 // Load implements [driver.Database].
-func (t *Tables) Load(ctx context.Context, v driver.Identity, partitions int) (rows []driver.Row, err error) {
+func (t *Tables) Load(ctx context.Context, v driver.Identity, partitions int) ([]driver.Row, error) {
+	return t.LoadSet(ctx, v, partitions, nil)
+}
+
+var _ driver.SetLoader = (*Tables)(nil)
+
+// LoadSet implements [driver.SetLoader]. Each other partition gets a placeholder: see
+// [viewstate.Placeholder]. All instances insert the same rows in the same order, so the first one
+// inserts them all.
+func (t *Tables) LoadSet(ctx context.Context, v driver.Identity, partitions int, set []waltz.Partition) (rows []driver.Row, err error) {
+	logOf := func(p waltz.Partition) string {
+		if partset.Set(set).Has(p) {
+			return v.LogID
+		}
+		return viewstate.Placeholder
+	}
 	err = t.transaction(ctx, func(x *tx) error {
 		if rows, err = t.rows(ctx, x, ofView, v.Name, v.Version); err != nil {
 			return err
 		}
 		there := make(map[waltz.Partition]bool)
 		for _, r := range rows {
-			if r.LogID != v.LogID {
+			if r.LogID != logOf(r.Partition) {
 				return nil
 			}
 			there[r.Partition] = true
@@ -172,7 +190,7 @@ func (t *Tables) Load(ctx context.Context, v driver.Identity, partitions int) (r
 			if there[p] {
 				continue
 			}
-			if _, err := x.exec(seedRow, v.Name, v.Version, int(p), v.LogID); err != nil {
+			if _, err := x.exec(seedRow, v.Name, v.Version, int(p), logOf(p)); err != nil {
 				return err
 			}
 		}
@@ -184,7 +202,7 @@ func (t *Tables) Load(ctx context.Context, v driver.Identity, partitions int) (r
 			err = fmt.Errorf("table waltz_high_water_marks has %d rows of view %s version %d, but the row of partition %d is missing: restore it, or start a new version of the view", len(rows), v.Name, v.Version, p)
 		}
 	}
-	return rows, err
+	return slices.DeleteFunc(rows, func(r driver.Row) bool { return r.LogID == viewstate.Placeholder }), err
 }
 
 // moveRow raises the epoch, so that steps of instances that still follow the old log fail.
@@ -240,9 +258,9 @@ func (t *Tables) EachKey(ctx context.Context, r driver.Ref, each func(key string
 func (t *Tables) Rows(ctx context.Context, name string) ([]driver.Row, error) {
 	const order = ` ORDER BY name, version, {partition}`
 	if name == "" {
-		return t.rows(ctx, t.DB, order)
+		return t.rows(ctx, t.DB, ` WHERE log_id <> ?`+order, viewstate.Placeholder)
 	}
-	return t.rows(ctx, t.DB, ` WHERE name = ?`+order, name)
+	return t.rows(ctx, t.DB, ` WHERE log_id <> ? AND name = ?`+order, viewstate.Placeholder, name)
 }
 
 // leaseSlack is how much later than expected a lease may end, before it counts as taken

@@ -1,0 +1,73 @@
+package applier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/partset"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// ErrOtherSet means that the view was built with other partitions than Options.Partitions has.
+var ErrOtherSet = errors.New("the view has another set of partitions")
+
+// MisdirectedError means that nothing was done, because a partition is not in the view's set. Ask
+// the view that has it.
+type MisdirectedError struct {
+	Partition waltz.Partition   // that was needed
+	Set       []waltz.Partition // that the view has
+}
+
+func (e *MisdirectedError) Error() string {
+	return fmt.Sprintf("partition %d belongs to another database: this one has %s", e.Partition, partset.Set(e.Set))
+}
+
+// ParsePartitions reads a value for Options.Partitions, such as "0-3,8". For "", it returns nil.
+func ParsePartitions(text string) ([]waltz.Partition, error) {
+	if text == "" {
+		return nil, nil
+	}
+	return partset.Parse(text)
+}
+
+// Partitions returns the partitions that the view has, in ascending order.
+func (a *Applier[Tx, S]) Partitions() []waltz.Partition {
+	return slices.Clone(a.set.In(len(a.byNumber)))
+}
+
+// loadRows returns the rows of the view. A new view gets those of the set.
+func (a *Applier[Tx, S]) loadRows(ctx context.Context) ([]driver.Row, error) {
+	if a.set == nil {
+		return a.db.Load(ctx, a.identity, a.log.Partitions())
+	}
+	db, can := a.db.(driver.SetLoader)
+	if !can {
+		return nil, errors.New("the driver can't record a set of partitions: leave Options.Partitions out")
+	}
+	return db.LoadSet(ctx, a.identity, a.log.Partitions(), a.set)
+}
+
+// checkSet returns an error unless the rows are those of the partitions that are to be applied.
+func (a *Applier[Tx, S]) checkSet(rows []driver.Row) error {
+	var stored partset.Set
+	for _, row := range rows {
+		stored = append(stored, row.Partition)
+	}
+	count := a.log.Partitions()
+	if slices.Equal(stored, a.set.In(count)) {
+		return nil
+	}
+	if len(stored) == 0 || int(stored[len(stored)-1]) >= count {
+		return fmt.Errorf("view %s has %d partitions, but the log has %d: open the view with its own log, or start a new version of it", a.o.Name, len(rows), count)
+	}
+	remedy := "give it the set " + stored.Text()
+	if len(stored) == count {
+		stored = nil
+		remedy = "give it no set"
+	}
+	return &worded{fmt.Sprintf("view %s was built with %s, and is now opened with %s: nothing was written; %s, or rebuild it with the new set in an empty database or as a higher version",
+		a.o.Name, stored, a.set, remedy), []error{ErrOtherSet}}
+}

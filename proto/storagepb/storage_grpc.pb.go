@@ -75,8 +75,8 @@ type StorageClient interface {
 	// the refusal.
 	Confirm(ctx context.Context, in *ConfirmRequest, opts ...grpc.CallOption) (*ConfirmResponse, error)
 	// Trim raises the local start of a replica, which then deletes its records below it. The new
-	// start is durable when Trim returns. A replica with a local start above 0 refuses Open to
-	// callers below version 4. Since version 4.
+	// start is durable when Trim returns. A replica with a local start above 0 or with a setting
+	// refuses Open to callers below version 4. Since version 4.
 	Trim(ctx context.Context, in *TrimRequest, opts ...grpc.CallOption) (*TrimResponse, error)
 	// Read returns the records from first on, up to last. It returns at least one record. It
 	// may return fewer than asked for, and no more than fit into bytes_max. It can leave out
@@ -239,8 +239,8 @@ type StorageServer interface {
 	// the refusal.
 	Confirm(context.Context, *ConfirmRequest) (*ConfirmResponse, error)
 	// Trim raises the local start of a replica, which then deletes its records below it. The new
-	// start is durable when Trim returns. A replica with a local start above 0 refuses Open to
-	// callers below version 4. Since version 4.
+	// start is durable when Trim returns. A replica with a local start above 0 or with a setting
+	// refuses Open to callers below version 4. Since version 4.
 	Trim(context.Context, *TrimRequest) (*TrimResponse, error)
 	// Read returns the records from first on, up to last. It returns at least one record. It
 	// may return fewer than asked for, and no more than fit into bytes_max. It can leave out

@@ -38,17 +38,17 @@ func (s *service) Suffix(ctx context.Context, r *storagepb.SuffixRequest) (*stor
 	return &storagepb.SuffixResponse{First: int64(id)}, status(err)
 }
 
-// checkTrimmed returns an error if a replica is trimmed and the caller knows nothing of that. Such
-// a caller would take the replica for a whole log.
+// checkTrimmed returns an error if a replica has had a Trim, and the caller's release has none.
+// Such a caller would take the replica for a whole log.
 func (h *Host) checkTrimmed(ctx context.Context, st *storage.Storage, p txn.Partition) error {
 	protocol := version.OfCaller(ctx)
 	if protocol >= version.Trims {
 		return nil
 	}
-	if state, err := st.State(p); err == nil && state.Start > 0 {
+	if d, err := st.Describe(ctx, p); err == nil && (d.Promise.Start > 0 || len(d.Setting) > 0) {
 		return storagewire.Fail(storagewire.OtherProtocol,
-			"storage%s has trimmed partition %d below transaction %d, which needs version %d of the protocol, but the caller knows only %d: upgrade the caller",
-			h.called(), p, state.Start, version.Trims, protocol)
+			"storage%s has a retention for partition %d, which needs version %d of the protocol, but the caller knows only %d: upgrade the caller",
+			h.called(), p, version.Trims, protocol)
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func rules() map[string]rule {
 	}
 	add(rule{roles: policy.Any}, health, "Check", "List", "Watch")
 
-	add(rule{roles: policy.Any}, client, "Describe", "Kinds", "Ancestors")
+	add(rule{roles: policy.Any}, client, "Describe", "Kinds", "Ancestors", "Retention")
 	add(rule{roles: policy.Read, scope: ofPartition}, client, "Subscribe", "Read", "At")
 	add(rule{roles: policy.Read | policy.Append | policy.Member, scope: ofPartition}, client, "HighWaterMark") // the next owner asks for it
 	add(rule{roles: policy.Append, scope: eachTransaction}, client, "Append")
@@ -58,7 +58,7 @@ func rules() map[string]rule {
 
 	add(rule{roles: policy.Admin, audit: looks}, admin, "Status", "Checksum")
 	add(rule{roles: policy.Admin, audit: changes}, admin,
-		"PutStorage", "DrainStorage", "RemoveStorage", "Move", "Rebalance", "ForceRecover", "UpdateMetadata", "Prefer", "ForgetServer")
+		"PutStorage", "DrainStorage", "RemoveStorage", "Move", "Rebalance", "ForceRecover", "UpdateMetadata", "Prefer", "ForgetServer", "SetRetention")
 
 	add(rule{roles: policy.Member}, server, "HandOver")
 	add(rule{roles: policy.Member}, contact, "Ping")

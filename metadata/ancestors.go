@@ -18,6 +18,9 @@ type Ancestor struct {
 	// Cuts has, for each partition, the last transaction that this log has of the ancestor, or -1.
 	// What the ancestor had beyond it is not in this log.
 	Cuts []txn.ID `json:"cuts"`
+	// Backup is the address of the ancestor's backup at the time of the restore. It has no secrets.
+	// It is empty if an earlier release made the restore.
+	Backup string `json:"backup,omitempty"`
 }
 
 // ancestorFormat is the format version of a stored ancestor.

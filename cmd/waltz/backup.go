@@ -14,7 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/backup"
-	"github.com/waltz-log/waltz/internal/backup/s3"
+	"github.com/waltz-log/waltz/internal/objectstore/s3"
 )
 
 func newBackup() *cobra.Command {

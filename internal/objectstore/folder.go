@@ -1,12 +1,14 @@
-package backup
+package objectstore
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -39,6 +41,77 @@ func (f *folder) Get(ctx context.Context, name string) ([]byte, error) {
 		return nil, err
 	}
 	return os.ReadFile(filepath.Join(f.dir, name))
+}
+
+func (f *folder) GetRange(ctx context.Context, name string, offset int64, buf []byte) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	file, err := os.Open(filepath.Join(f.dir, name))
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	if _, err = file.ReadAt(buf, offset); errors.Is(err, io.EOF) {
+		return ErrShort
+	}
+	return err
+}
+
+func (f *folder) List(ctx context.Context, dir, after string, limit int) ([]string, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	children, err := f.children(dir)
+	if err != nil {
+		return nil, err
+	}
+	var names []string
+	for _, name := range children {
+		switch isDir := strings.HasSuffix(name, "/"); {
+		case len(names) == limit:
+			return names, nil
+		case !isDir && name > after:
+			names = append(names, name)
+		case isDir && (name > after || strings.HasPrefix(after, name)):
+			inner, err := f.List(ctx, name, after, limit-len(names))
+			if err != nil {
+				return nil, err
+			}
+			names = append(names, inner...)
+		}
+	}
+	return names, nil
+}
+
+// children returns the sorted names of what is directly in dir. Those of folders end with a slash.
+func (f *folder) children(dir string) ([]string, error) {
+	entries, err := os.ReadDir(filepath.Join(f.dir, dir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	var names []string
+	for _, e := range entries {
+		switch name := dir + e.Name(); {
+		case name == partialDir:
+		case e.IsDir():
+			names = append(names, name+"/")
+		default:
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+func (f *folder) Delete(ctx context.Context, name string) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	if err := os.Remove(filepath.Join(f.dir, name)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
 }
 
 func (f *folder) Create(ctx context.Context, name string, data []byte) error {

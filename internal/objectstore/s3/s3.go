@@ -16,6 +16,7 @@ import (
 	"io/fs"
 	"net/http"
 	"net/url"
+	"os"
 	"path"
 	"strings"
 	"time"
@@ -23,6 +24,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"github.com/waltz-log/waltz/internal/objectstore"
 )
 
 const (
@@ -79,11 +82,28 @@ func parseEndpoint(text string) (*url.URL, error) {
 	return u, nil
 }
 
-// Store is a backup.Store in a bucket.
+// Store is a objectstore.Store in a bucket.
 type Store struct {
 	address   Address
 	client    minio.Core
 	transport *http.Transport
+}
+
+// Open returns the store at an address, which is a bucket or a folder. It sends no request. A bucket's
+// credentials come from the environment.
+func Open(address string) (objectstore.Store, error) {
+	if _, isS3, _ := objectstore.Parse(address); !isS3 {
+		return objectstore.Open(address)
+	}
+	a, err := Parse(address)
+	if err != nil {
+		return nil, err
+	}
+	s, err := New(a, os.Getenv)
+	if err != nil {
+		return nil, err
+	}
+	return s, nil
 }
 
 // New returns the store at an address. It sends no request. getenv gives the credentials, and what the
@@ -119,7 +139,7 @@ func (s *Store) Close() { s.transport.CloseIdleConnections() }
 
 func (s *Store) String() string { return "s3://" + path.Join(s.address.Bucket, s.address.Prefix) }
 
-// Get implements backup.Store.
+// Get implements objectstore.Store.
 func (s *Store) Get(ctx context.Context, name string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, transferMax)
 	defer cancel()
@@ -136,7 +156,55 @@ func (s *Store) Get(ctx context.Context, name string) ([]byte, error) {
 	return data, err
 }
 
-// Create implements backup.Store.
+// GetRange implements objectstore.Store.
+func (s *Store) GetRange(ctx context.Context, name string, offset int64, buf []byte) error {
+	ctx, cancel := context.WithTimeout(ctx, transferMax)
+	defer cancel()
+	var o minio.GetObjectOptions
+	if err := o.SetRange(offset, offset+int64(len(buf))-1); err != nil {
+		return err
+	}
+	body, info, _, err := s.client.GetObject(ctx, s.address.Bucket, path.Join(s.address.Prefix, name), o)
+	if err != nil {
+		return s.explain(err)
+	}
+	defer func() { _ = body.Close() }() // it was only read
+	if info.Size < int64(len(buf)) {
+		return objectstore.ErrShort
+	}
+	_, err = io.ReadFull(body, buf)
+	return err
+}
+
+// List implements objectstore.Store.
+func (s *Store) List(ctx context.Context, dir, after string, limit int) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, transferMax)
+	defer cancel()
+	root := strings.TrimPrefix(s.address.Prefix+"/", "/")
+	o := minio.ListObjectsOptions{Prefix: root + dir, Recursive: true, MaxKeys: min(limit, 1000)}
+	if after != "" {
+		o.StartAfter = root + after
+	}
+	var names []string
+	for info := range s.client.ListObjectsIter(ctx, s.address.Bucket, o) {
+		if info.Err != nil {
+			return nil, s.explain(info.Err)
+		}
+		if names = append(names, strings.TrimPrefix(info.Key, root)); len(names) == limit {
+			break
+		}
+	}
+	return names, ctx.Err() // the library ends a canceled listing without an error
+}
+
+// Delete implements objectstore.Store. In a bucket with versions, it only hides the object.
+func (s *Store) Delete(ctx context.Context, name string) error {
+	ctx, cancel := context.WithTimeout(ctx, transferMax)
+	defer cancel()
+	return s.explain(s.client.RemoveObject(ctx, s.address.Bucket, path.Join(s.address.Prefix, name), minio.RemoveObjectOptions{}))
+}
+
+// Create implements objectstore.Store.
 func (s *Store) Create(ctx context.Context, name string, data []byte) (err error) {
 	var o minio.PutObjectOptions
 	o.SetMatchETagExcept("*")
@@ -149,7 +217,7 @@ func (s *Store) Create(ctx context.Context, name string, data []byte) (err error
 	return s.explain(err)
 }
 
-// Replace implements backup.Store.
+// Replace implements objectstore.Store.
 func (s *Store) Replace(ctx context.Context, name string, data []byte) error {
 	return s.explain(s.put(ctx, name, data, minio.PutObjectOptions{}))
 }

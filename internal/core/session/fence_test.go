@@ -41,6 +41,10 @@ var afterOpen = map[string]struct {
 	"CheckConfirm": {5, func(s *session.ReplicaState, a address) error {
 		return s.CheckConfirm(session.Confirm{Partition: a.partition, Session: a.session, Replica: a.replica})
 	}},
+	"CheckTrim": {5, func(s *session.ReplicaState, a address) error {
+		_, err := s.CheckTrim(&session.Trim{Partition: a.partition, Session: a.session, Replica: a.replica, Start: 3, Stamp: 3})
+		return err
+	}},
 	"CheckAppend": {5, func(s *session.ReplicaState, a address) error {
 		f, span := checkedFrame(5, 10, 12)
 		_, err := s.CheckAppend(&session.Append{Partition: a.partition, Session: a.session, Replica: a.replica, PrevID: 9, PrevStamp: 5, Records: f}, span)

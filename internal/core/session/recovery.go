@@ -35,7 +35,7 @@ func (s PartitionState) ClaimRecovery(p txn.Partition, keep Promise, draw txn.Se
 // Recover returns M after a forced recovery. The kept replica is the only member and the
 // only target. It must have promised the session that M has claimed last. So a server that
 // has a session open, or is opening one, must begin again. The local start is lowered if the
-// log ends below it; see [PartitionState.ReachesStart].
+// log does not reach it; see [PartitionState.ReachesStart].
 func (s PartitionState) Recover(kept Held, at txn.Timestamp) PartitionState {
 	is, next := kept.Promise, s.Clone()
 	r := Recovery{
@@ -45,7 +45,7 @@ func (s PartitionState) Recover(kept Held, at txn.Timestamp) PartitionState {
 	next.Claims, next.Opened = []txn.SessionID{s.Session}, max(s.Opened, r.LastStamp) // earlier claims no longer matter
 	next.Members = []Member{{Storage: kept.Storage, Incarnation: is.Replica.Incarnation, Installed: is.Installed}}
 	next.Target = []string{kept.Storage}
-	next = next.startingAt(max(is.Start, min(s.Start, is.Last+1)), is.Map)
+	next = next.startingAt(s.startOf(is), is.Map)
 	for _, m := range s.Members {
 		if m.Storage != kept.Storage {
 			r.Gone = append(r.Gone, m.Storage)

@@ -74,7 +74,7 @@ func (s PartitionState) Renew(id txn.SessionID, held []Held) PartitionState {
 		return next // no session was ever open
 	}
 	next.Opened = best.Promise.Reached()
-	start := min(s.Start, best.Promise.Last+1)
+	start := s.startOf(best.Promise)
 	for _, h := range held {
 		if Agreement(best.Promise.Map, best.Promise.Last, h.Promise.Map, h.Promise.Last) >= h.Promise.Start-1 {
 			start = max(start, h.Promise.Start)

@@ -97,6 +97,14 @@ func (s PartitionState) ReachesStart(p Promise) bool {
 	return before <= p.Last && Map(p.Map).StampAt(before) == s.StartStamp
 }
 
+// startOf returns the local start of the partition if it continues with a replica's log.
+func (s PartitionState) startOf(p Promise) txn.ID {
+	if s.ReachesStart(p) {
+		return max(s.Start, p.Start)
+	}
+	return p.Start
+}
+
 // startingAt returns M with a local start in the log that logMap describes.
 func (s PartitionState) startingAt(start txn.ID, logMap Map) PartitionState {
 	s.Start = start

@@ -47,6 +47,9 @@ type storage struct {
 	damaged   [2]txn.ID     // these records can't be read, if the second is not 0
 	garbled   bool          // ReadWithoutData returns damaged records
 	mute      bool          // Confirm answers as if nothing had been promised since
+	trims     int           // number of calls of Trim
+	noTrim    bool          // Trim fails
+	setting   string        // of the last Trim
 }
 
 var (
@@ -270,6 +273,10 @@ func (s *storage) Read(ctx context.Context, _ txn.Partition, first, last txn.ID,
 	s.set(func() {
 		s.reads++
 		if err = s.down; err != nil {
+			return
+		}
+		if first < s.state.Start {
+			err = &session.TrimmedError{Start: s.state.Start}
 			return
 		}
 		last = min(last, txn.ID(len(s.log)-1))

@@ -38,7 +38,8 @@ status prints, as an operator would.
 
 Afterwards it checks that every acknowledged transaction is there once, that locks and
 real time hold over the whole history, that all replicas have the same bytes, and that
-every consumer and every view has exactly what is in the log.
+every consumer and every view has exactly what is in the log. With --retention, it also
+restores the archive, and compares that log.
 
 The run ends when --transactions are committed and each fault has hit --hits times. The
 summary counts each fault that really hit something. The exit code is 1 if a promise was
@@ -52,6 +53,7 @@ ZooKeeper's Java archive in /usr/share/java; in a copy of the project,
 make install-deps installs it.`,
 		Example: `  waltz torture
   waltz torture --seed 7 --duration 1m --hits 1
+  waltz torture --retention 8MiB
   waltz torture --faults kill-server,kill-storage,cut --transactions 50000 --partitions 16`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return runTorture(cmd, o) },
@@ -66,6 +68,7 @@ make install-deps installs it.`,
 	f.IntVar(&o.Clients, "clients", 2, "number of clients")
 	f.IntVar(&o.InFlight, "inflight", 64, "appends in flight of each client")
 	f.Uint64Var(&o.Locks, "locks", 1000, "number of different locks in each partition; with fewer, there are more conflicts")
+	f.StringVar(&o.Retention, "retention", "", "keep only this size or age on the storage nodes, and the rest in an archive (default: everything)")
 	f.Uint64Var(&o.Seed, "seed", 0, "seed of the faults (default: at random)")
 	f.StringSlice("faults", nil, "faults to make, "+string(torture.KillServer)+",... (default: all that this machine allows)")
 	f.StringVar(&o.Dir, "dir", "", "new folder for the run; it is kept (default: a temporary one, kept only after a failure)")

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/zeebo/xxh3"
@@ -21,6 +22,12 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
+// check is one step of [run.check].
+type check struct {
+	name string
+	do   func() error
+}
+
 // check looks for broken promises. The error says why it could not look.
 func (r *run) check(ctx context.Context, s *Summary) error {
 	client, err := dial(ctx, r.cluster.Address, slog.New(slog.DiscardHandler))
@@ -29,10 +36,7 @@ func (r *run) check(ctx context.Context, s *Summary) error {
 	}
 	h := &history.History{Logs: map[waltz.Partition][]history.Entry{}}
 	s.Checks, s.Outcomes = map[string]float64{}, map[string]int{}
-	for _, check := range []struct {
-		name string
-		do   func() error
-	}{
+	checks := []check{
 		{"read the log", func() error { return readLog(ctx, client, h) }},
 		{"read the recordings", func() error { return r.readRecordings(h) }},
 		{"history", func() error { return broken(s, h.Check()) }},
@@ -40,7 +44,12 @@ func (r *run) check(ctx context.Context, s *Summary) error {
 		{"consumers", func() error { return r.checkConsumers(ctx, s, h) }},
 		{"views", func() error { return r.checkViews(ctx, s, h) }},
 		{"replicas", func() error { return r.checkReplicas(ctx, s) }},
-	} {
+	}
+	if r.Retention != "" {
+		checks = slices.Insert(checks, 0, check{"trimmed", func() error { return r.checkTrimmed(ctx, s) }})
+		checks = append(checks, check{"archive", func() error { return r.checkArchive(ctx, s, h) }})
+	}
+	for _, check := range checks {
 		r.at("checking: " + check.name)
 		began := time.Now()
 		if err := check.do(); err != nil {
@@ -124,33 +133,34 @@ func checkLinear(s *Summary, h *history.History) error {
 // checkConsumers reads every partition again from the start, once for each client, over
 // subscriptions. Each must get the same as the log has.
 func (r *run) checkConsumers(ctx context.Context, s *Summary, h *history.History) error {
-	want := map[waltz.Partition]uint64{}
-	for p, log := range h.Logs {
-		d := digest{}
-		for i := range log {
-			d.add(&log[i])
-		}
-		want[p] = d.sum
-	}
 	for _, c := range r.clients {
-		client, err := dial(ctx, r.cluster.Address, slog.New(slog.DiscardHandler))
-		if err != nil {
-			return err
-		}
-		for p, log := range h.Logs {
-			got, err := consumed(ctx, client, p, len(log))
-			if err != nil {
-				return errors.Join(fmt.Errorf("partition %d: %w", p, err), client.Close())
-			}
-			if got != want[p] {
-				s.Broken = append(s.Broken, fmt.Sprintf("%s: partition %d: consumer %s has the checksum %x, and the log %x", history.Complete, p, c.name, got, want[p]))
-			}
-		}
-		if err := client.Close(); err != nil {
+		if err := compareLogs(ctx, s, h, r.cluster.Address, c.name); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// compareLogs subscribes to all partitions of a log, and compares them with the history.
+func compareLogs(ctx context.Context, s *Summary, h *history.History, address, consumer string) error {
+	client, err := dial(ctx, address, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return err
+	}
+	for p, log := range h.Logs {
+		want := digest{}
+		for i := range log {
+			want.add(&log[i])
+		}
+		got, err := consumed(ctx, client, p, len(log))
+		if err != nil {
+			return errors.Join(fmt.Errorf("partition %d: %w", p, err), client.Close())
+		}
+		if got != want.sum {
+			s.Broken = append(s.Broken, fmt.Sprintf("%s: partition %d: consumer %s has the checksum %x, and the log %x", history.Complete, p, consumer, got, want.sum))
+		}
+	}
+	return client.Close()
 }
 
 // digest is a checksum over transactions in their order.
@@ -169,6 +179,11 @@ func (d *digest) add(e *history.Entry) {
 }
 
 func consumed(ctx context.Context, client *waltz.Client, p waltz.Partition, count int) (uint64, error) {
+	mark, err := client.HighWaterMark(ctx, p)
+	if err != nil {
+		return 0, err
+	}
+	count = min(count, int(mark)+1) // a log that lacks some gives another checksum
 	feed, err := client.Subscribe(ctx, waltz.SubscribeOptions{Partition: p})
 	if err != nil {
 		return 0, err

@@ -16,6 +16,11 @@ func mountSmall(dir string, size int64) error {
 
 func unmount(dir string) error { return unix.Unmount(dir, unix.MNT_DETACH) }
 
+// exchange swaps the names of two files or folders in one step.
+func exchange(a, b string) error {
+	return unix.Renameat2(unix.AT_FDCWD, a, unix.AT_FDCWD, b, unix.RENAME_EXCHANGE)
+}
+
 // fill writes a file until the disk is full.
 func fill(name string) error {
 	f, err := os.Create(name)

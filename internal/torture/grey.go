@@ -202,6 +202,8 @@ func (o *Options) whyNot(f Fault) string {
 	switch {
 	case slices.Contains([]Fault{CutOffServer, HiddenServer, FrozenServer, WrongAddress}, f) && o.Servers < 2:
 		return "it needs at least 2 servers, so that one can take over"
+	case (f == KillBackup || f == ArchiveAway) && o.Retention == "":
+		return "it needs --retention, so that there is an archive"
 	case f == SlowStorage && o.Storages < 3:
 		return "it needs at least 3 storages, so that a majority is left"
 	case f == CutOffServer && !process.SeesSockets():

@@ -96,14 +96,18 @@ func (r *run) healthy(ctx context.Context) error {
 	return fmt.Errorf("%w: %s", context.Cause(ctx), why)
 }
 
-// settledOwners returns the owners of all partitions, when none of them has to move, and all of them have
-// what they were given.
-func (r *run) settledOwners(ctx context.Context) (owners []metadata.Owner, err error) {
+func (r *run) openMetadata() (metadata.Store, error) {
 	o, err := zk.Parse(r.cluster.Address)
 	if err != nil {
 		return nil, err
 	}
-	store, err := zk.Open(o)
+	return zk.Open(o)
+}
+
+// settledOwners returns the owners of all partitions, when none of them has to move, and all of them have
+// what they were given.
+func (r *run) settledOwners(ctx context.Context) (owners []metadata.Owner, err error) {
+	store, err := r.openMetadata()
 	if err != nil {
 		return nil, err
 	}

@@ -16,6 +16,7 @@ type Options struct {
 	InFlight                               int    // appends in flight of each client
 	Locks                                  uint64 // number of different locks in each partition
 	Seed                                   uint64
+	Retention                              string // as for waltz cluster create; with it, the log has an archive
 	Faults                                 []Fault
 	Optional                               []Fault // those of Faults that are left out if the machine or the size of the cluster does not allow them
 
@@ -53,6 +54,8 @@ const (
 	FrozenServer     Fault = "frozen-server"
 	SlowStorage      Fault = "slow-storage"
 	WrongAddress     Fault = "wrong-address"
+	KillBackup       Fault = "kill-backup"
+	ArchiveAway      Fault = "archive-away"
 )
 
 // kinds returns all faults, with what they do and how.
@@ -80,6 +83,8 @@ func kinds() []kind {
 		{FrozenServer, "a server is stopped with SIGSTOP until others have taken over", (*run).freezeServer, true},
 		{SlowStorage, "a storage answers as late as with a dying disk", (*run).slowStorage, true},
 		{WrongAddress, "a server is started with the address of another process", (*run).misconfigureServer, true},
+		{KillBackup, "with --retention: the process that writes the archive is killed", (*run).killBackup, false},
+		{ArchiveAway, "with --retention: nobody can read or write the archive for a while", (*run).takeArchiveAway, false},
 	}
 }
 

@@ -137,6 +137,7 @@ func (r *run) say(format string, args ...any) {
 func (r *run) start(ctx context.Context) (err error) {
 	r.cluster, err = localcluster.New(localcluster.Options{
 		Dir: r.Dir, Waltz: r.Waltz, Partitions: r.Partitions, Servers: r.Servers, Storages: r.Storages, Replicas: min(3, r.Storages), Links: true,
+		Retention: r.Retention, Archive: r.archive(),
 	})
 	if err != nil {
 		return err

@@ -5,10 +5,11 @@ type Summary struct {
 	Passed       bool               `json:"passed"`
 	Seed         uint64             `json:"seed"`
 	Seconds      float64            `json:"seconds"`
-	Transactions int                `json:"transactions"` // in the log
-	Outcomes     map[string]int     `json:"outcomes"`     // of all appends
-	Faults       map[Fault]int      `json:"faults"`       // how often each of them has hit something
-	Missed       map[Fault]int      `json:"missed"`       // how often each of them has hit nothing
+	Transactions int                `json:"transactions"`      // in the log
+	Trimmed      int64              `json:"trimmed,omitempty"` // transactions that only the archive has
+	Outcomes     map[string]int     `json:"outcomes"`          // of all appends
+	Faults       map[Fault]int      `json:"faults"`            // how often each of them has hit something
+	Missed       map[Fault]int      `json:"missed"`            // how often each of them has hit nothing
 	Impossible   map[Fault]string   `json:"impossible,omitempty"`
 	Commands     map[string]int     `json:"commands"`        // that waltz cluster status printed, and that were run
 	Checks       map[string]float64 `json:"checks"`          // seconds that each check took; those that are missing were not made

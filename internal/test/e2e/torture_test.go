@@ -42,6 +42,11 @@ func TestTorture(t *testing.T) {
 	t.Run("wiped_storages", func(t *testing.T) {
 		torture(t, 1, "--hits", "4", "--transactions", "0", "--faults", "wipe-storage")
 	})
+	// Disks are replaced while the log is trimmed, and its archive comes and goes.
+	t.Run("retention", func(t *testing.T) {
+		torture(t, 1, "--hits", "2", "--transactions", "60000", "--partitions", "2", "--retention", "2MiB",
+			"--faults", "wipe-storage,kill-server,kill-storage,kill-backup,archive-away")
+	})
 	// Partitions move while appends go on, and there are few locks, so that many appends meet.
 	t.Run("restarts", func(t *testing.T) {
 		torture(t, 1, "--hits", "4", "--transactions", "0", "--locks", "50", "--faults", "restart")

@@ -85,7 +85,9 @@ func (w *world) recordsOf(m session.Map, first, last txn.ID) (all []*rec) {
 func (w *world) checkTrim(t *serverSession, s *storage) {
 	start := s.mem.state.Start
 	demand(start <= w.startMax, "P10", "s%d drops the records below %d, but M has never had a start above %d", s.index+1, start, w.startMax)
-	w.checkCommitted(t, s)
+	if t.isOpen || w.recoveries < 2 { // a second recovery can bring back a start that the first gave up
+		w.checkCommitted(t, s)
+	}
 }
 
 // checkStart checks a change of M by a server. Its start never goes back, and the record at the

@@ -35,6 +35,9 @@ type Options struct {
 	// Ensemble names running ZooKeeper servers, as host:port,... With it, the cluster starts none.
 	Ensemble string
 
+	// Retention and Archive are the flags of waltz cluster create. With Archive, a backup writes it.
+	Retention, Archive string
+
 	Layout Layout
 	Flags  []string // further flags for every storage and server, such as --log-level=error
 
@@ -58,8 +61,9 @@ type Cluster struct {
 	ZooKeeper *Process   `json:"zookeeper"` // nil in a layout without it, and with [Options].Ensemble
 	Storages  []*Process `json:"storages"`
 	Servers   []*Process `json:"servers"`
-	Create    []string   `json:"create"`          // the arguments of waltz that create it; nil if the server does that
-	Links     []Link     `json:"links,omitempty"` // empty without [Options].Links
+	Backup    *Process   `json:"backup,omitempty"` // nil without [Options].Archive
+	Create    []string   `json:"create"`           // the arguments of waltz that create it; nil if the server does that
+	Links     []Link     `json:"links,omitempty"`  // empty without [Options].Links
 
 	dir string
 }
@@ -127,20 +131,22 @@ func Open(dir string) (*Cluster, error) {
 	return c, nil
 }
 
-// All returns all processes: ZooKeeper, the storages and the servers.
-func (c *Cluster) All() []*Process { return slices.Concat(c.zooKeepers(), c.Storages, c.Servers) }
+// All returns all processes: ZooKeeper, the storages, the servers and the backup.
+func (c *Cluster) All() []*Process {
+	return slices.Concat(optional(c.ZooKeeper), c.Storages, c.Servers, optional(c.Backup))
+}
 
-func (c *Cluster) zooKeepers() []*Process {
-	if c.ZooKeeper == nil {
+func optional(p *Process) []*Process {
+	if p == nil {
 		return nil
 	}
-	return []*Process{c.ZooKeeper}
+	return []*Process{p}
 }
 
 // Start starts all processes that are not running, and creates the cluster if it is new. It
 // returns when the servers accept connections. The partitions may still be opening.
 func (c *Cluster) Start(ctx context.Context) error {
-	if err := start(ctx, slices.Concat(c.zooKeepers(), c.Storages)...); err != nil {
+	if err := start(ctx, slices.Concat(optional(c.ZooKeeper), c.Storages)...); err != nil {
 		return err
 	}
 	if c.ZooKeeper != nil {
@@ -153,7 +159,10 @@ func (c *Cluster) Start(ctx context.Context) error {
 			return err
 		}
 	}
-	return start(ctx, c.Servers...)
+	if err := start(ctx, c.Servers...); err != nil {
+		return err
+	}
+	return start(ctx, optional(c.Backup)...)
 }
 
 // start starts those processes that are not running, and waits until all accept connections.
@@ -206,10 +215,10 @@ func (c *Cluster) create(ctx context.Context) error {
 	return os.WriteFile(done, nil, 0o644)
 }
 
-// Stop stops all processes: first the servers, then the storages and ZooKeeper. What they have
+// Stop stops all processes: first the backup, then the servers, the storages and ZooKeeper. What they have
 // written stays in the folder.
 func (c *Cluster) Stop() error {
-	return errors.Join(stop(c.Servers), stop(c.Storages), stop(c.zooKeepers()))
+	return errors.Join(stop(optional(c.Backup)), stop(c.Servers), stop(c.Storages), stop(optional(c.ZooKeeper)))
 }
 
 func stop(all []*Process) error {

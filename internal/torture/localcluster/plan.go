@@ -23,7 +23,7 @@ type planner struct {
 
 // plan chooses the addresses, and how each process is started.
 func (c *Cluster) plan(o Options) error {
-	ports, err := process.FreePorts(2 + 2*o.Storages + 3*o.Servers)
+	ports, err := process.FreePorts(3 + 2*o.Storages + 3*o.Servers)
 	if err != nil {
 		return err
 	}
@@ -62,6 +62,9 @@ func (p *planner) withZooKeeper() error {
 		p.Address += "?" + TLSQuery(p.o.Certs, "app")
 		p.Create = append(p.Create, TLSFlags(p.o.Certs, "admin")...)
 	}
+	if p.o.Archive != "" {
+		p.archive()
+	}
 	for _, named := range p.storages() {
 		p.Create = append(p.Create, "--storage", named)
 	}
@@ -72,6 +75,14 @@ func (p *planner) withZooKeeper() error {
 		p.Servers = append(p.Servers, s)
 	}
 	return nil
+}
+
+// archive gives the cluster a retention, and plans the backup that writes its archive.
+func (p *planner) archive() {
+	p.Create = append(p.Create, "--retention", p.o.Retention, "--archive", p.o.Archive)
+	address := process.Address(p.port())
+	args := []string{"waltz", "backup", "run", "--follow", "--log", p.Address, "--to", p.o.Archive, "--metrics-listen", address}
+	p.Backup = &Process{Name: "backup", Program: p.o.Waltz, Args: args, Address: address}
 }
 
 // storages plans the storages, and returns NAME=ADDRESS for each.

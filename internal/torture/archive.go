@@ -1,0 +1,141 @@
+package torture
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/torture/history"
+	"github.com/waltz-log/waltz/internal/torture/localcluster"
+	"github.com/waltz-log/waltz/metadata"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// archive returns the folder of the archive, or "" if the run has no retention.
+func (r *run) archive() string {
+	if r.Retention == "" {
+		return ""
+	}
+	return filepath.Join(r.Dir, "archive")
+}
+
+// killBackup kills the process that writes the archive.
+func (r *run) killBackup(ctx context.Context, rng *rand.Rand) (bool, error) {
+	away := between(rng, 0, 3*time.Second)
+	p, done := r.claimProcess(rng, []*localcluster.Process{r.cluster.Backup})
+	defer done()
+	if p == nil {
+		return false, errBusy
+	}
+	r.say("%s is killed for %s", p.Name, away)
+	hit, err := p.Kill(ctx)
+	if err != nil {
+		return false, err
+	}
+	if !hit {
+		return false, fmt.Errorf("%s had ended by itself; see %s", p.Name, p.Log())
+	}
+	return true, errors.Join(pause(ctx, away), p.Start())
+}
+
+// takeArchiveAway puts a file in the place of the archive's folder, so that every access fails.
+func (r *run) takeArchiveAway(ctx context.Context, rng *rand.Rand) (bool, error) {
+	long := between(rng, time.Second, 10*time.Second)
+	p, done := r.claimProcess(rng, []*localcluster.Process{r.cluster.Backup})
+	defer done()
+	if p == nil {
+		return false, errBusy
+	}
+	if err := p.Await(ctx); err != nil { // a backup does not start without its destination
+		return false, err
+	}
+	other := r.archive() + ".away"
+	if err := os.WriteFile(other, nil, 0o644); err != nil {
+		return false, err
+	}
+	r.say("the archive is away for %s", long)
+	if err := exchange(r.archive(), other); err != nil {
+		return false, err
+	}
+	return true, errors.Join(pause(ctx, long), exchange(r.archive(), other))
+}
+
+// trimmedMax is how long a healthy cluster may take to trim all its partitions.
+const trimmedMax = time.Minute
+
+// checkTrimmed waits until every partition was trimmed. Otherwise the run has proven nothing about it.
+func (r *run) checkTrimmed(ctx context.Context, s *Summary) error {
+	for end := time.Now().Add(trimmedMax); ; {
+		starts, err := r.localStarts(ctx)
+		if err != nil {
+			return err
+		}
+		whole := 0
+		s.Trimmed = 0
+		for _, start := range starts {
+			s.Trimmed += int64(start)
+			if start == 0 {
+				whole++
+			}
+		}
+		if whole == 0 {
+			return nil
+		}
+		if time.Now().After(end) {
+			s.Broken = append(s.Broken, fmt.Sprintf("not all partitions were trimmed, so nothing is proven about it: they begin at %v", starts))
+			return nil
+		}
+		if err := pause(ctx, statusEvery); err != nil {
+			return err
+		}
+	}
+}
+
+// checkArchive makes a new log from the archive alone, and compares it with the history.
+func (r *run) checkArchive(ctx context.Context, s *Summary, h *history.History) (err error) {
+	if _, running := r.cluster.Backup.Pid(); !running {
+		return fmt.Errorf("the backup had ended by itself; see %s", r.cluster.Backup.Log())
+	}
+	if err := r.cluster.Backup.Stop(); err != nil { // it copies the rest first
+		return err
+	}
+	dir := filepath.Join(r.Dir, "restored")
+	for _, args := range [][]string{
+		{"backup", "verify", "--from", r.archive()},
+		{"restore", "--from", r.archive(), "--until", "end", "--dir", filepath.Join(dir, "log")},
+	} {
+		if out, err := r.command(ctx, args...); err != nil {
+			s.Broken = append(s.Broken, fmt.Sprintf("whole archive: %v\n%s", err, out))
+			return nil
+		}
+	}
+	restored, err := localcluster.New(localcluster.Options{Dir: dir, Waltz: r.Waltz, Partitions: r.Partitions, Layout: localcluster.Dev, Temporary: true})
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, restored.Stop()) }()
+	if err := restored.Start(ctx); err != nil {
+		return err
+	}
+	return compareLogs(ctx, s, h, restored.Address, "of the restored log")
+}
+
+func (r *run) localStarts(ctx context.Context) (starts []waltz.ID, err error) {
+	store, err := r.openMetadata()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+	for p := range waltz.Partition(r.Partitions) {
+		m, _, err := metadata.LoadPartition(ctx, store, p)
+		if err != nil {
+			return nil, err
+		}
+		starts = append(starts, m.Start)
+	}
+	return starts, nil
+}

@@ -1,4 +1,4 @@
-// Package s3 keeps a backup in a bucket of Amazon S3, or of a compatible store that has conditional
+// Package s3 keeps objects in a bucket of Amazon S3, or of a compatible store that has conditional
 // writes. It is a package of its own so that only the command waltz links the S3 library.
 //
 // It talks to the store's endpoint and to nothing else. Credentials come from the environment only.
@@ -8,11 +8,12 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/md5"
 	"crypto/sha256"
+	"encoding/base64"
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"net/http"
 	"net/url"
@@ -40,7 +41,7 @@ const (
 	objectMax = 1 << 30
 )
 
-// Address says where a backup is. Its text is s3://BUCKET/PREFIX?endpoint=URL&region=NAME, where
+// Address says where a store is. Its text is s3://BUCKET/PREFIX?endpoint=URL&region=NAME, where
 // everything after the bucket may be left out.
 type Address struct {
 	Bucket, Prefix, Endpoint, Region string
@@ -113,7 +114,8 @@ func New(a Address, getenv func(string) string) (*Store, error) {
 	if id == "" || secret == "" {
 		return nil, errors.New("no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 	}
-	endpoint, err := parseEndpoint(cmp.Or(a.Endpoint, getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL"), amazon))
+	given := cmp.Or(a.Endpoint, getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL"))
+	endpoint, err := parseEndpoint(cmp.Or(given, amazon))
 	if err != nil {
 		return nil, fmt.Errorf("AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL: %w", err)
 	}
@@ -126,10 +128,13 @@ func New(a Address, getenv func(string) string) (*Store, error) {
 	client, err := minio.New(endpoint.Host, &minio.Options{
 		Creds:  credentials.NewStaticV4(id, secret, getenv("AWS_SESSION_TOKEN")),
 		Region: cmp.Or(a.Region, getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION")),
-		Secure: secure, Transport: transport, MaxRetries: triesMax,
+		Secure: secure, Transport: ownErrors{transport}, MaxRetries: triesMax,
 	})
 	if err != nil {
 		return nil, err
+	}
+	if given != "" { // the library would replace Amazon's ordinary endpoints with those for IPv6
+		client.SetS3EnableDualstack(strings.Contains(endpoint.Host, ".dualstack."))
 	}
 	return &Store{address: a, client: minio.Core{Client: client}, transport: transport}, nil
 }
@@ -139,49 +144,15 @@ func (s *Store) Close() { s.transport.CloseIdleConnections() }
 
 func (s *Store) String() string { return "s3://" + path.Join(s.address.Bucket, s.address.Prefix) }
 
-// Get implements objectstore.Store.
-func (s *Store) Get(ctx context.Context, name string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(ctx, transferMax)
-	defer cancel()
-	body, info, _, err := s.client.GetObject(ctx, s.address.Bucket, path.Join(s.address.Prefix, name), minio.GetObjectOptions{})
-	if err != nil {
-		return nil, s.explain(err)
-	}
-	defer func() { _ = body.Close() }() // it was only read
-	if info.Size < 0 || info.Size > objectMax {
-		return io.ReadAll(io.LimitReader(body, objectMax))
-	}
-	data := make([]byte, info.Size)
-	_, err = io.ReadFull(body, data)
-	return data, err
-}
-
-// GetRange implements objectstore.Store.
-func (s *Store) GetRange(ctx context.Context, name string, offset int64, buf []byte) error {
-	ctx, cancel := context.WithTimeout(ctx, transferMax)
-	defer cancel()
-	var o minio.GetObjectOptions
-	if err := o.SetRange(offset, offset+int64(len(buf))-1); err != nil {
-		return err
-	}
-	body, info, _, err := s.client.GetObject(ctx, s.address.Bucket, path.Join(s.address.Prefix, name), o)
-	if err != nil {
-		return s.explain(err)
-	}
-	defer func() { _ = body.Close() }() // it was only read
-	if info.Size < int64(len(buf)) {
-		return objectstore.ErrShort
-	}
-	_, err = io.ReadFull(body, buf)
-	return err
-}
+// key returns the name of an object in the bucket.
+func (s *Store) key(name string) string { return path.Join(s.address.Prefix, name) }
 
 // List implements objectstore.Store.
 func (s *Store) List(ctx context.Context, dir, after string, limit int) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, transferMax)
 	defer cancel()
 	root := strings.TrimPrefix(s.address.Prefix+"/", "/")
-	o := minio.ListObjectsOptions{Prefix: root + dir, Recursive: true, MaxKeys: min(limit, 1000)}
+	o := minio.ListObjectsOptions{Prefix: root + dir, Recursive: true, MaxKeys: min(limit, 1000), FetchOwner: new(false)}
 	if after != "" {
 		o.StartAfter = root + after
 	}
@@ -201,11 +172,14 @@ func (s *Store) List(ctx context.Context, dir, after string, limit int) ([]strin
 func (s *Store) Delete(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, transferMax)
 	defer cancel()
-	return s.explain(s.client.RemoveObject(ctx, s.address.Bucket, path.Join(s.address.Prefix, name), minio.RemoveObjectOptions{}))
+	return s.explain(s.client.RemoveObject(ctx, s.address.Bucket, s.key(name), minio.RemoveObjectOptions{}))
 }
 
 // Create implements objectstore.Store.
 func (s *Store) Create(ctx context.Context, name string, data []byte) (err error) {
+	if err := s.checkConditional(); err != nil {
+		return err
+	}
 	var o minio.PutObjectOptions
 	o.SetMatchETagExcept("*")
 	for range triesMax {
@@ -215,6 +189,14 @@ func (s *Store) Create(ctx context.Context, name string, data []byte) (err error
 		}
 	}
 	return s.explain(err)
+}
+
+// checkConditional refuses a store that is known to lack conditional writes. It may still be read.
+func (s *Store) checkConditional() error {
+	if s3utils.IsGoogleEndpoint(*s.client.EndpointURL()) {
+		return errors.New("can't write to Google Cloud Storage, which ignores If-None-Match, so two writers would overwrite each other: use another store, or a folder")
+	}
+	return nil
 }
 
 // Replace implements objectstore.Store.
@@ -228,7 +210,9 @@ func (s *Store) put(ctx context.Context, name string, data []byte, o minio.PutOb
 	defer cancel()
 	o.ContentType, o.DisableContentSha256 = "application/octet-stream", true // no second checksum, in chunks
 	sum := sha256.Sum256(data)
-	_, err := s.client.PutObject(ctx, s.address.Bucket, path.Join(s.address.Prefix, name), bytes.NewReader(data), int64(len(data)), "", hex.EncodeToString(sum[:]), o)
+	forLock := md5.Sum(data) // a bucket with Object Lock refuses a write without it
+	_, err := s.client.PutObject(ctx, s.address.Bucket, s.key(name), bytes.NewReader(data), int64(len(data)),
+		base64.StdEncoding.EncodeToString(forLock[:]), hex.EncodeToString(sum[:]), o)
 	return err
 }
 
@@ -242,6 +226,10 @@ func (s *Store) explain(err error) error {
 		return fs.ErrExist
 	case r.Code == minio.NoSuchBucket:
 		return fmt.Errorf("%s has no bucket %s: create it first", s.client.EndpointURL(), s.address.Bucket)
+	case r.StatusCode == http.StatusRequestedRangeNotSatisfiable:
+		return objectstore.ErrShort
+	case r.Code == "InvalidObjectState":
+		return fmt.Errorf("the object is in an archival storage class such as Glacier: restore it with the store's own tools, and remove the lifecycle rule of bucket %s that has moved it", s.address.Bucket)
 	case r.StatusCode == http.StatusForbidden || r.StatusCode == http.StatusUnauthorized:
 		return fmt.Errorf("%s answers %s: check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and that they may list the bucket and get and put its objects", s.client.EndpointURL(), r.Code)
 	}

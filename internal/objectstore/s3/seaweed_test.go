@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/objectstore/storetest"
 	"github.com/waltz-log/waltz/internal/process"
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/waltz"
@@ -113,6 +114,21 @@ func TestOnSeaweedFS(t *testing.T) {
 		got, err := s.Get(t.Context(), "a")
 		require.NoError(t, err)
 		require.Equal(t, <-won, got)
+	})
+
+	t.Run("the contract", func(t *testing.T) { storetest.Run(t, open(t, at("contract"))) })
+
+	t.Run("the contract with versions and Object Lock", func(t *testing.T) {
+		s := open(t, Address{Bucket: "locked", Endpoint: endpoint})
+		require.NoError(t, s.client.MakeBucket(t.Context(), "locked", minio.MakeBucketOptions{ObjectLocking: true}))
+		require.NoError(t, s.client.SetObjectLockConfig(t.Context(), "locked", new(minio.Compliance), new(uint(1)), new(minio.Days)))
+		storetest.Run(t, s)
+		require.ErrorIs(t, s.Create(t.Context(), "b", []byte("other")), fs.ErrExist)
+		require.NoError(t, s.Replace(t.Context(), "b", []byte("repaired")))
+		got, err := s.Get(t.Context(), "b")
+		require.NoError(t, err)
+		require.Equal(t, "repaired", string(got))
+		require.NoError(t, s.Create(t.Context(), "a/1/0", []byte("deleted before")))
 	})
 
 	t.Run("mistakes", func(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"net/url"
 	"os"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -152,7 +153,7 @@ func (s *Store) List(ctx context.Context, dir, after string, limit int) ([]strin
 	ctx, cancel := context.WithTimeout(ctx, transferMax)
 	defer cancel()
 	root := strings.TrimPrefix(s.address.Prefix+"/", "/")
-	o := minio.ListObjectsOptions{Prefix: root + dir, Recursive: true, MaxKeys: min(limit, 1000), FetchOwner: new(false)}
+	o := minio.ListObjectsOptions{Prefix: root + dir, Recursive: true, MaxKeys: min(limit+1, 1000), FetchOwner: new(false)}
 	if after != "" {
 		o.StartAfter = root + after
 	}
@@ -161,9 +162,16 @@ func (s *Store) List(ctx context.Context, dir, after string, limit int) ([]strin
 		if info.Err != nil {
 			return nil, s.explain(info.Err)
 		}
-		if names = append(names, strings.TrimPrefix(info.Key, root)); len(names) == limit {
+		// In a bucket with versions, SeaweedFS also lists the name to start after.
+		if name := strings.TrimPrefix(info.Key, root); name > after {
+			names = append(names, name)
+		}
+		if len(names) == limit {
 			break
 		}
+	}
+	if !slices.IsSorted(names) {
+		return nil, fmt.Errorf("%s does not list objects in the order of their names: use a general purpose bucket", s.client.EndpointURL())
 	}
 	return names, ctx.Err() // the library ends a canceled listing without an error
 }

@@ -4,14 +4,9 @@ package s3
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"syscall"
 	"testing"
 	"time"
 
@@ -21,63 +16,11 @@ import (
 
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/objectstore/storetest"
-	"github.com/waltz-log/waltz/internal/process"
 	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/test/seaweed"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
-
-const identities = `{"identities": [{"name": "tester", "credentials": [{"accessKey": "tester", "secretKey": "top-secret"}], "actions": ["Admin", "Read", "List", "Write"]}]}`
-
-// seaweed starts SeaweedFS on the loopback interface, with the bucket "backups", and returns its endpoint.
-func seaweed(t *testing.T) string {
-	t.Helper()
-	weed, err := exec.LookPath("weed")
-	require.NoError(t, err, "scripts/check.sh s3 fetches SeaweedFS, and runs this test")
-
-	dir := t.TempDir()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "s3.json"), []byte(identities), 0o600))
-	args := []string{
-		"server", "-dir=.", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-master.telemetry=false", "-master.peers=none", "-master.volumeSizeLimitMB=1024",
-		"-volume.max=32", "-volume.minFreeSpace=0", "-filer.localSocket=filer.sock", "-s3", "-s3.config=s3.json", "-s3.localSocket=s3.sock", "-s3.port.iceberg=0",
-	}
-	ports, err := process.FreePorts(8)
-	require.NoError(t, err)
-	parts := []string{"s3", "master", "volume", "filer"}
-	for i, part := range parts {
-		args = append(args, fmt.Sprintf("-%s.port=%d", part, ports[2*i]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[2*i+1]))
-	}
-	cmd := exec.Command(weed, args...)
-	// While a new master adds more than one volume, it refuses some writes.
-	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir, "TMPDIR=" + dir, "WEED_MASTER_VOLUME_GROWTH_COPY_1=1"}
-	log := filepath.Join(dir, "log")
-	child, err := process.Start(cmd, process.Options{Log: log, Orphan: syscall.SIGKILL})
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		child.Kill()
-		for i, part := range parts {
-			_ = os.Remove(fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%d.sock", part, ports[2*i+1])) // no flag moves them
-		}
-	})
-
-	endpoint := "http://" + process.Address(ports[0])
-	s := open(t, Address{Bucket: "backups", Endpoint: endpoint})
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	err = process.Until(ctx, child.Alive, func(ctx context.Context) error {
-		made := s.client.MakeBucket(ctx, "backups", minio.MakeBucketOptions{}) // an earlier try may have made it
-		var writes errgroup.Group
-		for i := range 8 {
-			writes.Go(func() error { return s.Replace(ctx, fmt.Sprint("ready/", i), []byte("yes")) })
-		}
-		if err := writes.Wait(); err != nil {
-			return errors.Join(made, err)
-		}
-		return nil
-	})
-	require.NoError(t, err, process.Tail(log, 30))
-	return endpoint
-}
 
 func open(t *testing.T, a Address, env ...string) *Store {
 	t.Helper()
@@ -89,7 +32,7 @@ func open(t *testing.T, a Address, env ...string) *Store {
 
 func TestOnSeaweedFS(t *testing.T) {
 	t.Parallel()
-	endpoint := seaweed(t)
+	endpoint := seaweed.Start(t)
 	at := func(prefix string) Address { return Address{Bucket: "backups", Prefix: prefix, Endpoint: endpoint} }
 
 	t.Run("one of three creates an object", func(t *testing.T) {

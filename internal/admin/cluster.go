@@ -10,6 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/internal/admin/status"
+	"github.com/waltz-log/waltz/internal/objectstore"
+	"github.com/waltz-log/waltz/internal/retention"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
@@ -73,6 +75,9 @@ type Operator interface {
 	Prefer(ctx context.Context, p txn.Partition, server string) error
 	// Checksum reads and verifies the records first to last of a replica. [Verify] uses it.
 	Checksum(ctx context.Context, p txn.Partition, storage string, first, last txn.ID) (Checksum, error)
+	// SetRetention changes the retention or the archive, and returns warnings. Package retention
+	// has the rules. If the archive changes, each partition opens a new session.
+	SetRetention(ctx context.Context, r retention.Request) (warnings []string, err error)
 }
 
 // Leaders is a server that is alone, and tells what it knows about the partitions.
@@ -103,6 +108,8 @@ type Cluster struct {
 	Now      func() time.Time         // default: time.Now
 	Logger   *slog.Logger             // default: none
 	AskMax   time.Duration            // how long a storage may take to answer; default 3 s
+	// OpenArchive opens the archives that SetRetention checks. Default: folders only.
+	OpenArchive func(ctx context.Context, address string) (objectstore.Store, error)
 }
 
 var _ Operator = (*Cluster)(nil)

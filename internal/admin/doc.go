@@ -1,6 +1,7 @@
 // Package admin has the commands with which an operator looks at a cluster and changes
 // it: create a cluster, show its state, add, drain and remove storages, move partitions,
-// recover a partition whose majority is lost for good, and bring old metadata up to date.
+// recover a partition whose majority is lost for good, bring old metadata up to date, and set
+// the retention.
 //
 // A command changes the metadata by compare-and-set. The server that owns a partition
 // watches the metadata and does the rest: it copies to the new replicas while appends go

@@ -39,7 +39,7 @@ func (c *Cluster) Move(ctx context.Context, p txn.Partition, to []string) (Chang
 	var storages []metadata.Storage
 	change := Change{Partition: p, To: to, Next: to, State: Begun}
 	err := c.change(ctx, p, func(m *metadata.PartitionState) (err error) {
-		if storages, err = c.mayHave(ctx, *m, to); err != nil {
+		if storages, err = c.mayHave(ctx, p, *m, to); err != nil {
 			return err
 		}
 		change.From = slices.Clone(m.Target)
@@ -56,7 +56,7 @@ func (c *Cluster) Move(ctx context.Context, p txn.Partition, to []string) (Chang
 // mayHave returns an error if the replicas of a partition may not be on this set of
 // storages. Otherwise it returns all storages of the cluster. It must be called for each
 // attempt to make a change, because a storage may have been removed since the last one.
-func (c *Cluster) mayHave(ctx context.Context, m metadata.PartitionState, set []string) ([]metadata.Storage, error) {
+func (c *Cluster) mayHave(ctx context.Context, p txn.Partition, m metadata.PartitionState, set []string) ([]metadata.Storage, error) {
 	storages, err := metadata.ListStorages(ctx, c.Metadata)
 	if err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func (c *Cluster) mayHave(ctx context.Context, m metadata.PartitionState, set []
 			return nil, refusef("storage %s is draining, so it gets no new replicas", name)
 		}
 	}
-	return storages, nil
+	return storages, c.checkReleases(ctx, p, m, set)
 }
 
 func checkSet(storages []metadata.Storage, set []string) error {

@@ -122,7 +122,7 @@ func (c *Cluster) step(ctx context.Context, change Change) error {
 		if !session.SameStorages(m.Target, change.From) {
 			return refusef("somebody else has just changed partition %d: try again", change.Partition)
 		}
-		if _, err := c.mayHave(ctx, *m, change.Next); err != nil {
+		if _, err := c.mayHave(ctx, change.Partition, *m, change.Next); err != nil {
 			return fmt.Errorf("move partition %d: %w", change.Partition, err)
 		}
 		m.Target = slices.Clone(change.Next)

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/retention"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
@@ -32,11 +33,12 @@ type Rebuild struct {
 
 // Rebuilt is the result of [RebuildMetadata].
 type Rebuilt struct {
-	ClusterKey string    `json:"cluster_key"`
-	Replicas   int       `json:"replicas"`
-	Existed    bool      `json:"existed"` // the metadata had this cluster already, and nothing was changed
-	Done       bool      `json:"done"`
-	Partitions []Updated `json:"partitions"`
+	ClusterKey string     `json:"cluster_key"`
+	Replicas   int        `json:"replicas"`
+	Existed    bool       `json:"existed"` // the metadata had this cluster already, and nothing was changed
+	Done       bool       `json:"done"`
+	Partitions []Updated  `json:"partitions"`
+	Retention  *Retention `json:"retention,omitempty"` // as the storages keep it
 }
 
 // ErrMayLose: the command has changed nothing, because acknowledged transactions may be lost.
@@ -69,6 +71,11 @@ func RebuildMetadata(ctx context.Context, m metadata.Store, r Rebuild) (done Reb
 		return done, err
 	}
 	done.Replicas = f.Replication.Replicas
+	setting, _, err := retention.Latest(v.settings())
+	if err != nil {
+		return done, err
+	}
+	done.Retention = DescribeRetention(setting)
 	plans := make([]rebuilding, f.Cluster.Partitions)
 	err = forPartitions(ctx, len(plans), func(ctx context.Context, p txn.Partition) (err error) {
 		plans[p], err = v.plan(ctx, m, p, f)
@@ -220,6 +227,9 @@ func (v *survey) write(ctx context.Context, m metadata.Store, f metadata.Foundin
 	if err := f.SaveStorages(ctx, m); err != nil {
 		return err
 	}
+	if _, err := retention.Recover(ctx, m, v.settings()); err != nil {
+		return err
+	}
 	err := forPartitions(ctx, len(plans), func(ctx context.Context, p txn.Partition) error {
 		state, held, err := v.rebuild(ctx, m, p, plans[p])
 		results[p].Done, results[p].Session, results[p].Members, results[p].Last = true, state.Session, state.Target, lastOf(held)
@@ -256,6 +266,12 @@ func (v *survey) rebuild(ctx context.Context, m metadata.Store, p txn.Partition,
 		return claim, nil, err
 	}
 	state := metadata.PartitionState{Target: plan.target}.Renew(id, held)
+	if state.Start > 0 { // a restored log may be trimmed before its storages have a setting
+		err = metadata.RaiseFormat(ctx, m)
+	}
+	if err = errors.Join(err, retention.EndAt(ctx, m, p, lastOf(held))); err != nil {
+		return claim, nil, err
+	}
 	_, err = metadata.SavePartition(ctx, m, p, state, version)
 	return state, held, partitionError(p, err)
 }

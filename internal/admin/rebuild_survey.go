@@ -159,6 +159,14 @@ func (v *survey) held(p txn.Partition, all bool) (held []session.Held) {
 	return held
 }
 
+// settings returns the copies of the retention that the replicas keep.
+func (v *survey) settings() (all [][]byte) {
+	for _, replicas := range v.replicas {
+		all = append(all, settingsOf(replicas)...)
+	}
+	return all
+}
+
 // checkInService refuses a replica that is only out of service, and may have more than the others.
 func (v *survey) checkInService(p txn.Partition, held []session.Held) error {
 	best, _ := session.Fullest(held)

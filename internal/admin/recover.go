@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/core/quorum"
 	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/retention"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
@@ -74,12 +75,20 @@ func (c *Cluster) forceRecover(ctx context.Context, p txn.Partition, r Recover) 
 	if err != nil {
 		return Report{}, err
 	}
-	report, kept, err := c.planRecovery(p, m, leader, c.ask(ctx, storages, []txn.Partition{p}), r)
-	if err == nil && !r.Accept {
-		err = refusef("nothing was changed: read what would be lost, and accept it")
+	setting, _, err := metadata.LoadRetention(ctx, c.Metadata)
+	if err != nil {
+		return Report{}, err
 	}
+	report, kept, err := c.planRecovery(p, m, leader, c.ask(ctx, storages, []txn.Partition{p}), r)
 	if err != nil {
 		return report, err
+	}
+	if err := retention.CheckEnd(setting, p, m, kept.Promise); err != nil {
+		return Report{Partition: p, Replicas: report.Replicas}, retentionError(err)
+	}
+	report.Losses = append(report.Losses, archiveAhead(setting, kept.Promise.Last)...)
+	if !r.Accept {
+		return report, refusef("nothing was changed: read what would be lost, and accept it")
 	}
 	if report.Recovery, err = c.keepOnly(ctx, p, m, version, kept); err != nil {
 		return Report{}, partitionError(p, err)
@@ -108,6 +117,9 @@ func (c *Cluster) keepOnly(ctx context.Context, p txn.Partition, m metadata.Part
 	}
 	if err != nil {
 		return none, fmt.Errorf("storage %s does not promise session %d, so nothing was given up: try again: %w", kept.Storage, open.Session, err)
+	}
+	if err := retention.EndAt(ctx, c.Metadata, p, promise.Last); err != nil {
+		return none, err
 	}
 	m = m.Recover(session.Held{Storage: kept.Storage, Promise: promise}, txn.TimestampOf(c.now()))
 	_, err = metadata.SavePartition(ctx, c.Metadata, p, m, version)

@@ -42,6 +42,8 @@ type Status struct {
 	MetadataProblem string `json:"metadata_problem,omitempty"`
 	// MetadataLost is set if the metadata answers, but does not have the cluster.
 	MetadataLost bool `json:"metadata_lost,omitempty"`
+	// Retention is nil if the log keeps everything and has no archive.
+	Retention *Retention `json:"retention,omitempty"`
 }
 
 // Access says how a process is protected.
@@ -87,6 +89,8 @@ type PartitionState struct {
 	// Old is set if the metadata is older than the storages, and says why that is known.
 	// Then the partition can't be opened before [Operator.UpdateMetadata].
 	Old string `json:"old,omitempty"`
+	// Start is the local start: the first transaction that the storages keep.
+	Start txn.ID `json:"local_start,omitempty"`
 }
 
 // The values of [PartitionState].Health.
@@ -120,7 +124,9 @@ type Replica struct {
 	Lag         int64               `json:"lag"` // number of transactions that it lacks up to the high-water mark
 	// Unfit is set if the replica can't take part until an operator does what Problem
 	// says. If a change brings in this replica, the change waits for that, too.
-	Unfit bool `json:"unfit,omitempty"`
+	Unfit bool   `json:"unfit,omitempty"`
+	Start txn.ID `json:"local_start,omitempty"` // the first transaction that it has
+	Bytes int64  `json:"bytes,omitempty"`       // its size on the disk
 
 	closed  bool // its journal is damaged
 	givenUp bool // a forced recovery gave up some of its records
@@ -174,9 +180,10 @@ func (c *Cluster) Status(ctx context.Context, partitions []txn.Partition) (Statu
 
 // layout is the part of the metadata that does not grow with the number of partitions.
 type layout struct {
-	cluster  metadata.Cluster
-	storages []metadata.Storage
-	replicas int
+	cluster   metadata.Cluster
+	storages  []metadata.Storage
+	replicas  int
+	retention metadata.Retention
 }
 
 func loadLayout(ctx context.Context, m metadata.Store, cluster metadata.Cluster) (layout, error) {
@@ -185,7 +192,11 @@ func loadLayout(ctx context.Context, m metadata.Store, cluster metadata.Cluster)
 		return layout{}, err
 	}
 	replication, _, err := metadata.LoadReplication(ctx, m)
-	return layout{cluster, storages, replication.Replicas}, err
+	if err != nil {
+		return layout{}, err
+	}
+	retention, _, err := metadata.LoadRetention(ctx, m)
+	return layout{cluster, storages, replication.Replicas, retention}, err
 }
 
 // chosen checks the partitions that a caller has named. None stands for all.
@@ -209,6 +220,7 @@ func (c *Cluster) compose(l layout, states []metadata.PartitionState, partitions
 	s := Status{
 		ClusterKey: l.cluster.Key, ClusterName: l.cluster.Name, Partitions: l.cluster.Partitions, Replicas: l.replicas,
 		Storages: []StorageStatus{}, Servers: servers.running, Stopped: servers.stopped, States: []PartitionState{},
+		Retention: DescribeRetention(l.retention),
 	}
 	for _, one := range l.storages {
 		a := found[one.Name]
@@ -286,8 +298,8 @@ func (a answer) problem() string {
 	return ""
 }
 
-const diskFull = "its disk is full, and nothing of a log can be deleted: enlarge the disk, and the storage goes on by itself; " +
-	"or add a storage with a larger disk, drain this one and rebalance"
+const diskFull = "its disk is full: enlarge the disk, and the storage goes on by itself; " +
+	"or add a storage with a larger disk, drain this one and rebalance; or keep less on it: waltz cluster retention --help"
 
 // ask asks all storages for their replicas.
 func (c *Cluster) ask(ctx context.Context, storages []metadata.Storage, partitions []txn.Partition) map[string]answer {
@@ -350,7 +362,7 @@ func AccessOf(p *secure.Peer) Access {
 func (c *Cluster) describe(p txn.Partition, m metadata.PartitionState, leader *Leader, found map[string]answer) PartitionState {
 	s := PartitionState{
 		Partition: p, Generation: m.Generation, Session: m.Session, Opened: m.Opened, Target: m.Target,
-		Replicas: []Replica{}, Recoveries: m.Recoveries, Leader: leader,
+		Replicas: []Replica{}, Recoveries: m.Recoveries, Leader: leader, Start: m.Start,
 	}
 	high := txn.None
 	for _, name := range m.Replicas() {
@@ -362,6 +374,7 @@ func (c *Cluster) describe(p txn.Partition, m metadata.PartitionState, leader *L
 		}
 		s.Replicas = append(s.Replicas, r)
 		high = max(high, r.Last)
+		s.Start = max(s.Start, r.Start) // it may have risen since m was read
 	}
 	remedies(m, &s, found)
 	if s.Leader != nil && s.Leader.Open {
@@ -374,7 +387,7 @@ func (c *Cluster) describe(p txn.Partition, m metadata.PartitionState, leader *L
 	}
 	for i := range s.Replicas {
 		if r := &s.Replicas[i]; r.Known {
-			r.Lag = max(0, int64(high-r.Last))
+			r.Lag = max(0, int64(high-max(r.Last, s.Start-1)))
 		}
 	}
 	s.Health = c.health(m, s)
@@ -403,6 +416,10 @@ func inspect(m metadata.PartitionState, name string, p txn.Partition, a answer) 
 	case a.replicas == nil:
 		r.Problem = fmt.Sprintf("there is no storage %s in the metadata", name)
 		return r
+	case m.Start > 0 && a.cannotTrim():
+		r.Problem = tooOld
+		r.Unfit = true
+		return r
 	case !has:
 		r.Problem = "it has no replica of the partition"
 		return r
@@ -410,6 +427,8 @@ func inspect(m metadata.PartitionState, name string, p txn.Partition, a answer) 
 	is := held.Promise
 	r.Known, r.Incarnation, r.Promised, r.Installed = true, is.Replica.Incarnation, is.Promised, is.Installed
 	r.Last, r.LastStamp, r.Committed = is.Last, session.Map(is.Map).StampAt(is.Last), is.Committed
+	r.Start = is.Start
+	r.Bytes = held.Bytes
 	switch {
 	case held.Closed != nil:
 		r.Problem, r.closed = "its journal is damaged, so it can't take part", true

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/retention"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
@@ -56,6 +57,9 @@ func (c *Cluster) UpdateMetadata(ctx context.Context, u Update) ([]Updated, erro
 	}
 	found := c.ask(ctx, storages, u.Partitions)
 	if err := allAnswer(found, u); err != nil {
+		return nil, err
+	}
+	if err := c.recoverRetention(ctx, found); err != nil {
 		return nil, err
 	}
 	all := []Updated{}
@@ -129,6 +133,13 @@ func (c *Cluster) update(ctx context.Context, p txn.Partition, found map[string]
 		return done, false, err
 	}
 	best, _ := session.Fullest(held)
+	setting, _, err := metadata.LoadRetention(ctx, c.Metadata)
+	if err == nil {
+		err = retentionError(retention.CheckEnd(setting, p, m, best.Promise))
+	}
+	if err != nil {
+		return done, false, err
+	}
 	done = Updated{Partition: p, Last: best.Promise.Last, Members: []string{}, Losses: mayBeLost(best, held, u)}
 	if len(done.Losses) > 0 && !u.Accept {
 		return done, true, nil
@@ -139,6 +150,9 @@ func (c *Cluster) update(ctx context.Context, p txn.Partition, found map[string]
 	}
 	id += 1 + txn.SessionID(rand.Int64N(session.DrawMax))
 	if held, err = fence(ctx, c.Storages.Find, p, id, held); err != nil {
+		return done, true, err
+	}
+	if err := retention.EndAt(ctx, c.Metadata, p, lastOf(held)); err != nil {
 		return done, true, err
 	}
 	m = m.Renew(id, held)

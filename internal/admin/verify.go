@@ -41,15 +41,16 @@ type Verified struct {
 // VerifiedPartition says what was compared of a partition.
 type VerifiedPartition struct {
 	Partition    txn.Partition `json:"partition"`
-	Transactions int64         `json:"transactions"` // committed ones that were compared
-	Bytes        int64         `json:"bytes"`        // of their records, on one replica
-	Storages     []string      `json:"storages"`     // with replicas that have all of them, with the same bytes
+	Transactions int64         `json:"transactions"`          // committed ones that were compared
+	Bytes        int64         `json:"bytes"`                 // of their records, on one replica
+	Storages     []string      `json:"storages"`              // with replicas that have all of them, with the same bytes
+	Start        txn.ID        `json:"local_start,omitempty"` // the transactions below it are not on the storages
 }
 
 // Verify checks everything that must agree in a healthy cluster: its state ([Status.Findings]),
-// and the replicas of each partition, byte by byte, up to the last committed transaction. Appends
-// may go on. Verify changes nothing. flags are as in [Status.Findings]. progress is called after
-// each step. The error says why Verify could not finish.
+// and the replicas of each partition, byte by byte, from the local start up to the last committed
+// transaction. Appends and trimming may go on. Verify changes nothing. flags are as in
+// [Status.Findings]. progress is called after each step. The error says why Verify could not finish.
 func Verify(ctx context.Context, o Operator, partitions []txn.Partition, flags string, progress func(p txn.Partition, next, last txn.ID)) (Verified, error) {
 	s, err := o.Status(ctx, partitions)
 	if err != nil {
@@ -110,7 +111,7 @@ type comparison struct {
 }
 
 func newComparison(o Operator, s Status, p PartitionState, last txn.ID) *comparison {
-	c := &comparison{o: o, address: map[string]string{}, ends: map[string]txn.ID{}, last: last, result: VerifiedPartition{Partition: p.Partition, Storages: []string{}}}
+	c := &comparison{o: o, address: map[string]string{}, ends: map[string]txn.ID{}, last: last, result: VerifiedPartition{Partition: p.Partition, Storages: []string{}, Start: p.Start}}
 	for _, one := range s.Storages {
 		c.address[one.Name] = one.Address
 	}
@@ -148,7 +149,7 @@ const (
 
 func (c *comparison) run(ctx context.Context, progress func(p txn.Partition, next, last txn.ID)) error {
 	step := txn.ID(stepFirst)
-	for next := txn.ID(0); next <= c.last; {
+	for next := c.result.Start; next <= c.last; next = max(next, c.result.Start) {
 		storages, last := c.having(next, min(c.last, next+step-1))
 		if len(storages) == 0 {
 			break
@@ -194,7 +195,7 @@ func (c *comparison) having(first, limit txn.ID) (storages []string, last txn.ID
 }
 
 // sums asks storages for the checksum of the same range. One that can't give it is a finding, and
-// is asked no more.
+// is asked no more. If the range was trimmed meanwhile, there are no sums, and the start has risen.
 func (c *comparison) sums(ctx context.Context, storages []string, first, last txn.ID) (map[string]Checksum, error) {
 	sums, errs := make([]Checksum, len(storages)), make([]error, len(storages))
 	var wg sync.WaitGroup
@@ -204,6 +205,12 @@ func (c *comparison) sums(ctx context.Context, storages []string, first, last tx
 	wg.Wait()
 	if ctx.Err() != nil {
 		return nil, fmt.Errorf("partition %d was compared up to transaction %d of %d: %w", c.result.Partition, first-1, c.last, context.Cause(ctx))
+	}
+	if errors.Join(errs...) != nil {
+		if now, err := c.o.Status(ctx, []txn.Partition{c.result.Partition}); err == nil && now.States[0].Start > first {
+			c.result.Start = now.States[0].Start
+			return nil, nil
+		}
 	}
 	all := map[string]Checksum{}
 	for i, storage := range storages {
@@ -247,6 +254,9 @@ func (c *comparison) explain(ctx context.Context, groups [][]string, first, last
 		sums, err := c.sums(ctx, all, first, middle)
 		if err != nil {
 			return err
+		}
+		if first < c.result.Start {
+			return nil // the rest is compared again
 		}
 		if now := grouped(sums); len(now) > 1 {
 			groups, last = now, middle

@@ -6,8 +6,11 @@ import (
 	"slices"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/retention"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
@@ -116,4 +119,14 @@ func (c *Client) Prefer(ctx context.Context, p txn.Partition, server string) err
 func (c *Client) Checksum(ctx context.Context, p txn.Partition, storage string, first, last txn.ID) (admin.Checksum, error) {
 	r, err := c.api.Checksum(ctx, &adminpb.ChecksumRequest{Partition: int32(p), Storage: storage, First: int64(first), Last: int64(last)})
 	return admin.Checksum{Bytes: r.GetBytes(), Sum: string(r.GetSum())}, fromStatus(err)
+}
+
+// SetRetention implements [admin.Operator].
+func (c *Client) SetRetention(ctx context.Context, r retention.Request) ([]string, error) {
+	answer, err := c.api.SetRetention(ctx, &adminpb.SetRetentionRequest{Limit: r.Limit, Archive: r.Archive})
+	if status.Code(err) == codes.Unimplemented {
+		return nil, fmt.Errorf("%w: this is waltz dev, or a server of a release without retention: "+
+			"start waltz dev with --retention and --archive, or upgrade the server", admin.ErrRefused)
+	}
+	return answer.GetWarnings(), fromStatus(err)
 }

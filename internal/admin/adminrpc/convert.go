@@ -94,6 +94,7 @@ func statusTo(s admin.Status) *adminpb.StatusResponse {
 		ClusterKey: s.ClusterKey, ClusterName: s.ClusterName, Partitions: int32(s.Partitions), Replicas: int32(s.Replicas),
 		Storages: each(s.Storages, storageTo), States: each(s.States, stateTo), Servers: each(s.Servers, serverTo),
 		StoppedServers: each(s.Stopped, serverTo), MetadataProblem: s.MetadataProblem, MetadataLost: s.MetadataLost,
+		Retention: retentionTo(s.Retention),
 	}
 }
 
@@ -103,6 +104,24 @@ func statusFrom(s *adminpb.StatusResponse) admin.Status {
 		ClusterKey: s.GetClusterKey(), ClusterName: s.GetClusterName(), Partitions: int(s.GetPartitions()), Replicas: int(s.GetReplicas()),
 		Storages: each(s.GetStorages(), storageFrom), States: each(s.GetStates(), stateFrom), Servers: each(s.GetServers(), serverFrom),
 		Stopped: each(s.GetStoppedServers(), serverFrom), MetadataProblem: s.GetMetadataProblem(), MetadataLost: s.GetMetadataLost(),
+		Retention: retentionFrom(s.GetRetention()),
+	}
+}
+
+func retentionTo(r *admin.Retention) *adminpb.Retention {
+	if r == nil {
+		return nil
+	}
+	return &adminpb.Retention{Bytes: r.Bytes, AgeSeconds: r.AgeSeconds, Discard: r.Discard, Archive: r.Archive, EarlierArchives: r.Earlier}
+}
+
+func retentionFrom(r *adminpb.Retention) *admin.Retention {
+	if r == nil {
+		return nil
+	}
+	return &admin.Retention{
+		Bytes: r.GetBytes(), AgeSeconds: r.GetAgeSeconds(), Discard: r.GetDiscard(), Archive: r.GetArchive(),
+		Earlier: append([]string{}, r.GetEarlierArchives()...),
 	}
 }
 
@@ -155,7 +174,7 @@ func accessFrom(a *adminpb.Access) admin.Access {
 func stateTo(s admin.PartitionState) *adminpb.Partition {
 	p := &adminpb.Partition{
 		Partition: int32(s.Partition), Generation: s.Generation, Session: int64(s.Session), Opened: int64(s.Opened), Target: s.Target,
-		Replicas: each(s.Replicas, replicaTo), Health: s.Health,
+		Replicas: each(s.Replicas, replicaTo), Health: s.Health, LocalStart: int64(s.Start),
 	}
 	p.Old, p.Owner, p.Prefer = s.Old, s.Owner, s.Prefer
 	for _, r := range s.Recoveries {
@@ -163,6 +182,7 @@ func stateTo(s admin.PartitionState) *adminpb.Partition {
 	}
 	if l := s.Leader; l != nil {
 		p.Leader = &adminpb.Leader{Open: l.Open, Session: int64(l.Session), HighWaterMark: int64(l.HighWaterMark), Problem: l.Problem, Server: l.Server}
+		p.Leader.TrimWaitsFor = l.TrimWaitsFor
 	}
 	return p
 }
@@ -171,6 +191,7 @@ func stateFrom(p *adminpb.Partition) admin.PartitionState {
 	s := admin.PartitionState{
 		Partition: txn.Partition(p.GetPartition()), Generation: p.GetGeneration(), Session: txn.SessionID(p.GetSession()),
 		Opened: txn.SessionID(p.GetOpened()), Target: p.GetTarget(), Replicas: each(p.GetReplicas(), replicaFrom), Health: p.GetHealth(),
+		Start: txn.ID(p.GetLocalStart()),
 	}
 	s.Old, s.Owner, s.Prefer = p.GetOld(), p.GetOwner(), p.GetPrefer()
 	for _, r := range p.GetRecoveries() {
@@ -178,6 +199,7 @@ func stateFrom(p *adminpb.Partition) admin.PartitionState {
 	}
 	if l := p.GetLeader(); l != nil {
 		s.Leader = &admin.Leader{Open: l.GetOpen(), Session: txn.SessionID(l.GetSession()), HighWaterMark: txn.ID(l.GetHighWaterMark()), Problem: l.GetProblem(), Server: l.GetServer()}
+		s.Leader.TrimWaitsFor = l.GetTrimWaitsFor()
 	}
 	return s
 }
@@ -186,7 +208,7 @@ func replicaTo(r admin.Replica) *adminpb.Replica {
 	return &adminpb.Replica{
 		Storage: r.Storage, Role: r.Role, Recorded: int64(r.Recorded), Problem: r.Problem, Known: r.Known, Incarnation: uint64(r.Incarnation),
 		Promised: int64(r.Promised), Installed: int64(r.Installed), Last: int64(r.Last), LastStamp: int64(r.LastStamp), Committed: int64(r.Committed), Lag: r.Lag,
-		Unfit: r.Unfit,
+		Unfit: r.Unfit, LocalStart: int64(r.Start), Bytes: r.Bytes,
 	}
 }
 
@@ -195,7 +217,7 @@ func replicaFrom(r *adminpb.Replica) admin.Replica {
 		Storage: r.GetStorage(), Role: r.GetRole(), Recorded: txn.SessionID(r.GetRecorded()), Problem: r.GetProblem(), Known: r.GetKnown(),
 		Incarnation: session.Incarnation(r.GetIncarnation()), Promised: txn.SessionID(r.GetPromised()), Installed: txn.SessionID(r.GetInstalled()),
 		Last: txn.ID(r.GetLast()), LastStamp: txn.SessionID(r.GetLastStamp()), Committed: txn.ID(r.GetCommitted()), Lag: r.GetLag(),
-		Unfit: r.GetUnfit(),
+		Unfit: r.GetUnfit(), Start: txn.ID(r.GetLocalStart()), Bytes: r.GetBytes(),
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/retention"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
@@ -97,4 +98,10 @@ func (s *service) Prefer(ctx context.Context, r *adminpb.PreferRequest) (*adminp
 func (s *service) Checksum(ctx context.Context, r *adminpb.ChecksumRequest) (*adminpb.ChecksumResponse, error) {
 	sum, err := s.o.Checksum(ctx, txn.Partition(r.GetPartition()), r.GetStorage(), txn.ID(r.GetFirst()), txn.ID(r.GetLast()))
 	return &adminpb.ChecksumResponse{Bytes: sum.Bytes, Sum: []byte(sum.Sum)}, toStatus(err)
+}
+
+// SetRetention implements the contract.
+func (s *service) SetRetention(ctx context.Context, r *adminpb.SetRetentionRequest) (*adminpb.SetRetentionResponse, error) {
+	warnings, err := s.o.SetRetention(ctx, retention.Request{Limit: r.GetLimit(), Archive: r.GetArchive()})
+	return &adminpb.SetRetentionResponse{Warnings: warnings}, toStatus(err)
 }

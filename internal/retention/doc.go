@@ -1,0 +1,25 @@
+// Package retention has the rules by which a log's [metadata.Retention] is set, changed and
+// recovered. Operators' commands and embedded logs share them. It trims nothing: servers do that.
+//
+// # The rules
+//
+//   - A limit without an archive discards transactions. Only a new log can get one, so a forgotten
+//     archive never deletes anything.
+//   - Every trimmed transaction stays readable. So an archive can't be removed once something is
+//     trimmed. An archive that is replaced becomes an earlier one, unless the others have all
+//     trimmed transactions.
+//   - An earlier archive is never read beyond what it shares with the log.
+//
+// # Changing the archive of a log that is served
+//
+// A server may be about to raise a local start because of a pack in the old archive. So a change
+// takes four steps:
+//
+//  1. It stores the old retention without its limit.
+//  2. It claims a session in each partition. A server raises a start by compare-and-set within its
+//     session, and reads the retention in that session. So no start can rise any more.
+//  3. It reads the starts, which say what the old archive is needed for.
+//  4. It stores the new retention.
+//
+// If it is interrupted, the log has its old archive and no limit, so it keeps too much.
+package retention

@@ -261,3 +261,25 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestReach(t *testing.T) {
+	t.Parallel()
+	h := history{}.extend(1, 60, 10)
+	m := newMemory()
+	a := New(m, "key")
+	packs := h.pack(t, a, 5, 10, 20, 30, 40, 50, 60)
+	unlisted, data := h.builder(t, 10, 35).finish()
+	m.set(a.packName(unlisted.Pack), data)
+	require.NoError(t, m.Delete(t.Context(), a.packName(packs[2])))
+	require.NoError(t, m.Delete(t.Context(), a.entryName(1, 40)))
+	m.objects[a.packName(packs[5])][100]++
+	for from, want := range map[txn.ID][2]txn.ID{
+		0: {0, 0}, 5: {20, 20}, 12: {20, 20}, 25: {25, 25}, 30: {40, 40}, 45: {45, 45}, 50: {60, 50}, 70: {70, 70},
+	} {
+		byNames, err := a.Reach(t.Context(), 1, from)
+		require.NoError(t, err)
+		verified, err := a.VerifiedReach(t.Context(), 1, from)
+		require.NoError(t, err)
+		require.Equal(t, want, [2]txn.ID{byNames, verified}, from)
+	}
+}

@@ -16,7 +16,7 @@ import (
 )
 
 // pageNames is how many names one listing asks for.
-const pageNames = 256
+const pageNames = 500
 
 // Packs returns the packs of a partition in order, beginning with the one that has the ID from. It
 // ends after the last one. For a damaged entry, and for a gap before a pack, it returns a

@@ -15,7 +15,8 @@ func newLogAt() *cobra.Command {
 		Short: "Print the ID of the first transaction at or after a time",
 		Long: `Print the ID of the first transaction that was committed at or after a time. Write TIME
 as in 2026-01-31T12:00:00Z, or as a duration: 90m means 90 minutes ago. If there is no
-such transaction, the command prints the ID that the next one will get.`,
+such transaction, the command prints the ID that the next one will get. If the log
+has discarded the transactions of that time, the command fails and names the first ID.`,
 		Example: `  waltz log at --log waltz://127.0.0.1:7171 --partition 0 2026-01-31T12:00:00Z
   waltz log at --log file:///var/tmp/waltz 1h30m`,
 		Args: cobra.ExactArgs(1),

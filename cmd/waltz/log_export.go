@@ -36,7 +36,7 @@ complete. If its name ends with .gz, it is compressed.`,
 	}
 	logFlags(cmd)
 	cmd.Flags().Int32("partition", 0, "partition, from 0 (default: all)")
-	cmd.Flags().Int64("from", 0, "first transaction ID")
+	cmd.Flags().Int64("from", 0, "first transaction ID (default: the first one that the log has)")
 	cmd.Flags().Int64("to", -1, "last transaction ID (default: the high-water mark)")
 	return cmd
 }
@@ -93,19 +93,13 @@ func (e *export) write(c *waltz.Client, to io.Writer) error {
 	}
 	out, kinds := bufio.NewWriterSize(to, 64<<10), newKindNames(e.cmd, c)
 	for p := first; p < end; p++ {
-		ctx, cancel := withTimeout(e.cmd)
-		mark, err := c.HighWaterMark(ctx, p)
-		if cancel(); err != nil {
-			return err
-		}
-		for tx, err := range c.Read(e.cmd.Context(), p, e.first, min(e.last, mark)) {
-			if err == nil {
-				_, err = out.Write(rowfile.Export(out.AvailableBuffer(), &tx, kinds.of(tx.Header)))
-			}
-			if err != nil {
-				return err
-			}
+		err := readEach(e.cmd, c, p, e.first, e.last, func(tx waltz.Committed) error {
 			e.rows.Add(1)
+			_, err := out.Write(rowfile.Export(out.AvailableBuffer(), &tx, kinds.of(tx.Header)))
+			return err
+		})
+		if err != nil {
+			return err
 		}
 	}
 	return out.Flush()

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"math"
 
 	"github.com/spf13/cobra"
@@ -21,7 +22,7 @@ table shows it instead of the header, and JSON has it as "kind".`,
 	}
 	logFlags(cmd)
 	partitionFlag(cmd)
-	cmd.Flags().Int64("from", 0, "first transaction ID")
+	cmd.Flags().Int64("from", 0, "first transaction ID (default: the first one that the log has)")
 	cmd.Flags().Int64("to", -1, "last transaction ID (default: the high-water mark)")
 	return cmd
 }
@@ -36,13 +37,7 @@ func runLogRead(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 	return onLog(cmd, func(c *waltz.Client) error {
-		ctx, cancel := withTimeout(cmd)
-		hwm, err := c.HighWaterMark(ctx, p)
-		cancel()
-		if err != nil {
-			return err
-		}
-		return printRange(cmd, c, p, first, min(last, hwm))
+		return printRange(cmd, c, p, first, last)
 	})
 }
 
@@ -70,16 +65,38 @@ func printRange(cmd *cobra.Command, c *waltz.Client, p waltz.Partition, first, l
 	if err != nil {
 		return err
 	}
-	if first > last {
-		return out.close()
+	if err := readEach(cmd, c, p, first, last, out.print); err != nil {
+		return err
 	}
-	for tx, err := range c.Read(cmd.Context(), p, first, last) {
+	return out.close()
+}
+
+// readEach calls take with each transaction of a range, up to the high-water mark. Without --from,
+// it begins with the first one that the log has.
+func readEach(cmd *cobra.Command, c *waltz.Client, p waltz.Partition, first, last waltz.ID, take func(waltz.Committed) error) error {
+	for {
+		ctx, cancel := withTimeout(cmd)
+		bounds, err := c.Bounds(ctx, p)
+		cancel()
 		if err != nil {
 			return err
 		}
-		if err := out.print(tx); err != nil {
+		// The log may discard more before the read begins. Then the beginning is chosen again.
+		movable := !cmd.Flags().Changed("from") && bounds.First <= last
+		if movable {
+			first = bounds.First
+		}
+		for tx, readErr := range c.Read(cmd.Context(), p, first, min(last, bounds.HighWaterMark)) {
+			if err = readErr; err != nil {
+				break
+			}
+			movable = false
+			if err := take(tx); err != nil {
+				return err
+			}
+		}
+		if !movable || !errors.Is(err, waltz.ErrTrimmed) {
 			return err
 		}
 	}
-	return out.close()
 }

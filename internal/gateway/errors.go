@@ -28,7 +28,15 @@ func diverged(cause any) *problem.Problem {
 	return problem.New(http.StatusConflict, "diverged", "%v: this is another log, or it has lost its end: rebuild what you have built from it", cause)
 }
 
+func trimmed(cause any) *problem.Problem {
+	return problem.New(http.StatusGone, "trimmed", "%v", cause)
+}
+
 func unknown(cause error) *problem.Problem {
+	if errors.Is(cause, waltz.ErrTrimmed) {
+		return problem.New(http.StatusGatewayTimeout, "unknown",
+			"this sending wrote nothing, but an earlier one may be committed, and a repeat can't find out: give each new transaction a recent high_water_mark: %v", cause)
+	}
 	return problem.New(http.StatusGatewayTimeout, "unknown",
 		"the transaction may be committed, now or later: if it has a request_id, send it again unchanged, and otherwise look for it in the log: %v", cause)
 }
@@ -65,6 +73,8 @@ func problemOf(err error) *problem.Problem {
 		return notFound("%v", err)
 	case errors.Is(err, waltz.ErrDiverged):
 		return diverged(err)
+	case errors.Is(err, waltz.ErrTrimmed):
+		return trimmed(err)
 	case errors.Is(err, waltz.ErrCorrupt):
 		return problem.New(http.StatusInternalServerError, "damaged", "%v: waltz cluster status says what to do", err)
 	}

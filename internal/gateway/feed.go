@@ -104,22 +104,26 @@ func parseEventID(text string) (*position, error) {
 func (g *gateway) locate(c *call, after *position) (position, error) {
 	ctx, cancel := g.waiting(c)
 	defer cancel()
-	mark, err := g.client.HighWaterMark(ctx, c.partition)
+	bounds, err := g.client.Bounds(ctx, c.partition)
 	if err != nil {
 		return position{}, err
 	}
+	mark := bounds.HighWaterMark
 	if after == nil {
 		after = &position{id: mark}
 	}
 	switch {
 	case after.id > mark:
 		return *after, diverged(fmt.Sprintf("the feed is to begin after transaction %d, but the high-water mark is %d", after.id, mark))
+	case after.id+1 < bounds.First:
+		return *after, trimmed(fmt.Sprintf("the log has discarded transaction %d: partition %d begins with transaction %d",
+			after.id+1, c.partition, bounds.First))
 	case after.id == waltz.None:
 		return position{id: waltz.None}, nil
 	}
 	found, err := g.client.Fetch(ctx, c.partition, []waltz.ID{after.id})
 	switch {
-	case errors.Is(err, waltz.ErrCorrupt): // what follows may be readable
+	case errors.Is(err, waltz.ErrCorrupt), errors.Is(err, waltz.ErrTrimmed): // what follows may be readable
 		return *after, nil
 	case err != nil:
 		return *after, err

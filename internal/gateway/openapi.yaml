@@ -133,7 +133,7 @@ paths:
         One call looks at a bounded stretch of the log. So a page may be short or empty although more
         follows. Go on with `next` until it is null. A transaction must pass all filters.
       parameters:
-        - { name: from, in: query, description: "The lowest ID, also with order=desc.", schema: { type: integer, format: int64, minimum: 0, default: 0 } }
+        - { name: from, in: query, description: "The lowest ID, also with order=desc. Default: the first one that the log has.", schema: { type: integer, format: int64, minimum: 0 } }
         - { name: to, in: query, description: "The highest ID, also with order=desc. Default: the high-water mark.", schema: { type: integer, format: int64, minimum: 0 } }
         - { name: since, in: query, description: "Only what was committed at this time or later: RFC 3339, or a duration such as 90m for that long ago.", schema: { type: string } }
         - { name: until, in: query, description: "Only what was committed before this time, which is written like since.", schema: { type: string } }
@@ -363,6 +363,7 @@ components:
       properties:
         partition: { type: integer, format: int32 }
         high_water_mark: { type: integer, format: int64, minimum: -1, description: Of the partition when the call began. }
+        first: { type: integer, format: int64, description: The first ID that the partition has. It is present if the log has discarded earlier ones. }
         transactions: { type: array, items: { $ref: "#/components/schemas/Transaction" } }
         scanned:
           type: object

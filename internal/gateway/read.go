@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -63,6 +64,7 @@ type scan struct {
 	backwards    bool
 	limit        int
 
+	first    waltz.ID // that the log has
 	from, to waltz.ID // what is still to be looked at
 	json     []byte   // that is not sent yet
 	sent     int
@@ -78,22 +80,42 @@ func (g *gateway) page(c *call) error {
 		return err
 	}
 	return g.withPage(c, func(ctx context.Context, b []byte) ([]byte, error) {
-		mark, err := s.narrow(ctx)
-		if err != nil {
-			return b, err
+		// If the log has just discarded more, a range without a beginning gets a new one.
+		for before := waltz.None; ; {
+			try := *s
+			page, err := try.fill(ctx, b)
+			if !errors.Is(err, waltz.ErrTrimmed) || s.hasBeginning() || try.first == before {
+				return page, err
+			}
+			before = try.first
 		}
-		s.json = append(appendMark(b, c.partition, mark), `,"transactions":[`...)
-		read := s.forwards
-		if s.backwards {
-			read = s.newestFirst
-		}
-		// What was read before an error is a page. The next call meets the error again.
-		if err := read(ctx); err != nil && s.seen == 0 {
-			return b, err
-		}
-		return s.finish(), nil
 	})
 }
+
+// fill appends the page to b.
+func (s *scan) fill(ctx context.Context, b []byte) ([]byte, error) {
+	mark, err := s.narrow(ctx)
+	if err != nil {
+		return b, err
+	}
+	s.json = appendMark(b, s.partition, mark)
+	if s.first > 0 {
+		s.json = appendNumber(s.json, `,"first":`, s.first)
+	}
+	s.json = append(s.json, `,"transactions":[`...)
+	read := s.forwards
+	if s.backwards {
+		read = s.newestFirst
+	}
+	// What was read before an error is a page. The next call meets the error again.
+	if err := read(ctx); err != nil && s.seen == 0 {
+		return b, err
+	}
+	return s.finish(), nil
+}
+
+// hasBeginning reports whether the caller has said where the range begins.
+func (s *scan) hasBeginning() bool { return s.call.query.Has("from") || s.since != nil }
 
 func (g *gateway) newScan(c *call) (s *scan, err error) {
 	s = &scan{client: g.client, call: c, partition: c.partition}
@@ -145,9 +167,14 @@ func (c *call) time(name string) (*time.Time, error) {
 
 // narrow limits the range to the log and to the times, and returns the high-water mark.
 func (s *scan) narrow(ctx context.Context) (waltz.ID, error) {
-	mark, err := s.client.HighWaterMark(ctx, s.partition)
+	bounds, err := s.client.Bounds(ctx, s.partition)
 	if err != nil {
-		return mark, err
+		return waltz.None, err
+	}
+	mark := bounds.HighWaterMark
+	s.first = bounds.First
+	if !s.hasBeginning() {
+		s.from = min(s.first, s.to) // a range that is gone is an error
 	}
 	s.to = min(s.to, mark)
 	if s.since != nil {
@@ -268,9 +295,11 @@ func (s *scan) finish() []byte {
 	if s.from > s.to {
 		return append(b, `,"remaining":0,"next":null}`...)
 	}
+	if s.hasBeginning() || !s.backwards || s.first == 0 {
+		s.call.query.Set("from", s.from.String())
+	}
 	s.call.query.Del("since")
 	s.call.query.Del("until")
-	s.call.query.Set("from", s.from.String())
 	s.call.query.Set("to", s.to.String())
 	b = appendNumber(b, `,"remaining":`, s.to-s.from+1)
 	return append(appendText(b, `,"next":`, "/v1/partitions/"+s.partition.String()+"/transactions?"+s.call.query.Encode()), '}')

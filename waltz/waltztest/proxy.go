@@ -75,6 +75,10 @@ func (p *proxy) Kinds(ctx context.Context, r *clientpb.KindsRequest) (*clientpb.
 	return p.node.Kinds(ctx, r)
 }
 
+func (p *proxy) Retention(ctx context.Context, r *clientpb.RetentionRequest) (*clientpb.RetentionResponse, error) {
+	return p.node.Retention(ctx, r)
+}
+
 func (p *proxy) Read(r *clientpb.ReadRequest, to grpc.ServerStreamingServer[clientpb.ReadResponse]) error {
 	from, err := p.node.Read(to.Context(), r)
 	if err != nil {

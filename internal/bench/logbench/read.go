@@ -63,12 +63,17 @@ func (l Log) Read(ctx context.Context, headersOnly bool) (f ReadFigures, err err
 }
 
 func (r *reading) read(ctx context.Context, c *waltz.Client, o waltz.SubscribeOptions, end waltz.ID) (err error) {
+	bounds, err := c.Bounds(ctx, o.Partition)
+	if err != nil {
+		return err
+	}
+	o.From = bounds.First
 	feed, err := c.Subscribe(ctx, o)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, feed.Close()) }()
-	for mark := waltz.None; mark < end; {
+	for mark := o.From - 1; mark < end; {
 		began := time.Now()
 		batch, err := feed.Next(ctx, readBatch)
 		if err != nil {

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -77,7 +78,11 @@ func (p *partition) search(ctx context.Context) error {
 	for p.mark < end {
 		waiting, cancel := p.im.withTimeout(ctx, 1)
 		batch, err := feed.Next(waiting, 0)
-		if cancel(); err != nil {
+		cancel()
+		if errors.Is(err, waltz.ErrTrimmed) {
+			return fmt.Errorf("%w: an import can't tell which of its rows the log has had: use waltz log append", err)
+		}
+		if err != nil {
 			return fmt.Errorf("read partition %d after transaction %d: %w", p.number, p.mark, err)
 		}
 		for i := range batch.Transactions {

@@ -97,7 +97,7 @@ function listOf(state, about) {
   const filtered = Object.values(filter).some(Boolean);
   const move = (/** @type {import("./route.js").Changes} */ where) => here({ from: null, to: null, id: null, at: null, follow: null, ...where });
   const hasNewer = !all && !follow && search.high >= 0 && search.high < search.end;
-  const hasOlder = !all && search.low > 0 && search.low < Infinity;
+  const hasOlder = !all && search.low > search.first && search.low < Infinity;
   const pager = (/** @type {boolean} */ keys) => h("nav.pager", { "aria-label": "Pages of the log" },
     button("Newest", (from != null || to != null) && move({})),
     button("Newer", hasNewer && move({ from: search.high + 1 }), keys ? "[" : undefined),
@@ -106,7 +106,7 @@ function listOf(state, about) {
   return [
     h("header", null,
       h("h2", null, all ? "All partitions" : `Partition ${partition}`),
-      h("span.count", null, !all && search.end >= 0 && counted(search.end + 1, "transaction")),
+      h("span.count", null, !all && search.end >= 0 && counted(search.end + 1 - search.first, "transaction")),
       filtered && h("a.clear", { href: url("/log", { partition: param("partition") }) }, "Clear filters"),
       !all && h("div.tools", null, h(follow ? "a.button.follow.on" : "a.button.follow", { href: move({ follow: follow ? null : 1 }), "data-key": "f" }, follow ? "Following" : "Follow"), pager(true))),
     h("div", null, (filtered || all) && !failure && progress(state), failure && failed(failure, search.found.length > 0),

@@ -17,6 +17,7 @@ export const pageSize = 50;
 export class Search {
   /** @type {Transaction[]} newest first */ found = [];
   /** The high-water mark of the partition. */ end = -1;
+  /** The first transaction that the partition has. */ first = 0;
   /** The stretch of the partition whose matches are in found. */ low = Infinity;
   high = -1;
   scanned = 0;
@@ -44,7 +45,7 @@ export class Search {
     const { partition, filter, from, to } = this.query;
     const left = (this.#partitions ??= partition === "all" ? await this.#listPartitions(signal) : [partition]);
     while (left.length) {
-      const range = from == null ? { order: "desc", to } : { from };
+      const range = from == null ? { order: "desc", to } : { from: from || null }; // 0 means the oldest
       const page = await get(this.#next ?? path(left[0], { ...filter, ...range, limit: pageSize }), signal);
       this.#take(page);
       this.#next = this.#foundThere < pageSize ? page.next : null;
@@ -88,6 +89,7 @@ export class Search {
     const all = this.query.partition === "all";
     const upwards = this.query.from != null;
     if (!this.#next) this.end = page.high_water_mark;
+    this.first = page.first ?? 0;
     if (page.scanned) {
       this.scanned += page.scanned.to - page.scanned.from + 1;
       this.low = Math.min(this.low, page.scanned.from);

@@ -30,6 +30,15 @@ func RaiseFormat(ctx context.Context, s Store) error {
 	return nil
 }
 
+// FormatRaised reports whether [RaiseFormat] was called.
+func FormatRaised(ctx context.Context, s Store) (bool, error) {
+	_, _, err := s.Get(ctx, StorageKey(retentionMarker))
+	if errors.Is(err, ErrNotFound) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
 // StorageNames returns the names of all storages, sorted. Use it instead of listing [StoragesKey],
 // which also has the marker of [RaiseFormat]. The error can be [ErrNewerFormat].
 func StorageNames(ctx context.Context, s Store) ([]string, error) {

@@ -319,6 +319,7 @@ func (s *diskSession) Close(context.Context) error {
 }
 
 func (s *diskSession) Confirm(context.Context) error { return nil }
+func (s *diskSession) Start() txn.ID                 { return 0 }
 func (s *diskSession) ID() txn.SessionID             { return 1 }
 func (s *diskSession) High() txn.ID                  { return txn.None }
 func (s *diskSession) StampAt(txn.ID) txn.SessionID  { return 0 }

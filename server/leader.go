@@ -29,6 +29,7 @@ func (s *Server) Leader(p txn.Partition) (status.Leader, bool) {
 	owned := s.mu.owned[p]
 	is := owned.Stats()
 	leader := status.Leader{Open: is.Open, Session: is.Session, HighWaterMark: is.HighWaterMark}
+	leader.TrimWaitsFor = s.retainer.trimmer.Status(p).WaitsFor
 	if session := owned.session.Load(); session != nil && session.Err() == nil {
 		state, out := session.Standing()
 		leader.Unfit, leader.Details = session.Stats().Unfit, &status.Details{State: state, Out: out}

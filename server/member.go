@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/core/assign"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -300,7 +301,7 @@ const refreshMax = 10 * time.Second
 // A controller of an older release would give partitions to an isolated server. So that one tells it
 // that it is leaving.
 func (m *member) announce(ctx context.Context) error {
-	want := metadata.ServerEntry{Server: m.self(), Report: m.newReport()}
+	want := metadata.ServerEntry{Server: m.self(), Report: m.newReport(), Protocol: version.Protocol}
 	m.mu.Lock()
 	want.Leaving = m.leaving || m.oldControls && assign.Isolated(want.Report)
 	is, lost := m.announced, m.lost

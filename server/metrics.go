@@ -18,11 +18,12 @@ type Metric struct {
 }
 
 // metric is a Metric and the function that reads it from a snapshot. Exactly one of
-// value, reasons, replica and server is set.
+// value, reasons, label, replica and server is set.
 type metric struct {
 	Metric
 	value   func(*PartitionStats) float64
 	reasons func(*PartitionStats) map[wire.Reason]uint64
+	label   func(*PartitionStats) string // the metric is 1 with this label, or missing
 	replica func(*partition.Replica) (value float64, known bool)
 	server  func(*Stats) float64
 }
@@ -75,6 +76,20 @@ func catalogue() []metric {
 			Metric:  Metric{"waltz_server_refused_total", "Transactions refused, by reason.", []string{"partition", "reason"}, counter},
 			reasons: func(p *PartitionStats) map[wire.Reason]uint64 { return p.Refused },
 		},
+		perPartition("local_start", "ID of the first transaction that the storage nodes have.", gauge, func(p *PartitionStats) float64 { return float64(p.LocalStart) }),
+		perPartition("retention_excess_bytes", "About how much the partition has beyond its share of the retention.", gauge, func(p *PartitionStats) float64 { return float64(p.Trim.ExcessBytes) }),
+		perPartition("retention_excess_seconds", "By how much the oldest local transaction is older than the retention.", gauge, func(p *PartitionStats) float64 { return p.Trim.ExcessAge.Seconds() }),
+		{
+			Metric: Metric{"waltz_server_trim_waiting", "1 while the local start can't rise as the retention asks, by reason; missing otherwise.", []string{"partition", "reason"}, gauge},
+			label:  func(p *PartitionStats) string { return p.Trim.WaitsFor },
+		},
+		perServer("retention_share_bytes", "How much each partition keeps on the storage nodes; 0 without a limit.", gauge, func(s *Stats) float64 { return float64(s.Retention.ShareBytes) }),
+		perServer("retention_age_seconds", "How long the storage nodes keep a transaction; 0 without a limit.", gauge, func(s *Stats) float64 { return s.Retention.Age.Seconds() }),
+		perServer("archive_unreachable_total", "Reads of the archive that have failed, for trimming or for clients.", counter, func(s *Stats) float64 { return float64(s.Retention.ArchiveUnreachable) }),
+		perServer("archive_damaged_total", "Reads of the archive that have found damage or another history.", counter, func(s *Stats) float64 { return float64(s.Retention.ArchiveDamaged) }),
+		perServer("cold_reads_total", "Reads below a local start that the archive has served.", counter, func(s *Stats) float64 { return float64(s.Retention.ColdReads) }),
+		perServer("cold_read_bytes_total", "Bytes of those reads, before filters.", counter, func(s *Stats) float64 { return float64(s.Retention.ColdBytes) }),
+		perServer("cold_readers_waiting", "Feeds and reads below a local start that wait for room in their own budget.", gauge, func(s *Stats) float64 { return float64(s.Retention.ColdReaders.Waiting) }),
 		perServer("cache_bytes", "Committed records kept in memory for subscribers, in bytes.", gauge, func(s *Stats) float64 { return float64(s.CacheBytes) }),
 		perServer("subscriptions", "Subscriptions of all partitions.", gauge, func(s *Stats) float64 { return float64(s.Subscribers) }),
 		perServer("reader_bytes", "Records that feeds and reads hold for clients, in bytes.", gauge, func(s *Stats) float64 { return float64(s.Readers.Bytes) }),
@@ -150,6 +165,12 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 func (m *metric) collect(to chan<- prometheus.Metric, d *prometheus.Desc, p *PartitionStats) {
 	if m.value != nil {
 		to <- prometheus.MustNewConstMetric(d, m.Type, m.value(p), p.Partition.String())
+		return
+	}
+	if m.label != nil {
+		if label := m.label(p); label != "" {
+			to <- prometheus.MustNewConstMetric(d, m.Type, 1, p.Partition.String(), label)
+		}
 		return
 	}
 	if m.replica != nil {

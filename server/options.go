@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
+	"github.com/waltz-log/waltz/internal/objectstore"
 	"github.com/waltz-log/waltz/internal/options"
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
@@ -23,6 +24,9 @@ type Storage = replication.Storage
 // FindFunc returns the storage that has a name in the metadata, or false if the name is
 // not known. It may be called concurrently and must not block.
 type FindFunc = replication.FindFunc
+
+// ArchiveStore gives the server access to the objects of an archive.
+type ArchiveStore = objectstore.Store
 
 // windowTransactions is the number of transactions whose request IDs and locks a
 // partition remembers. It is a constant, because clients rely on it being large.
@@ -99,7 +103,8 @@ type Options struct {
 	// partitions together. The default is 32 MiB.
 	CacheBytesMax int
 	// ReaderBytesMax limits the records that feeds and reads hold for clients, all together. Each
-	// client gets a share of it. The default is 256 MiB.
+	// client gets a share of it. The default is 256 MiB. Reads of an archive get a quarter of that
+	// in addition.
 	ReaderBytesMax int
 	// ReadIDsMax is how many transactions one Read may ask for by ID. The default is
 	// 10,000.
@@ -115,6 +120,10 @@ type Options struct {
 	// repairs them with the records of other replicas. The default is 1 min. If it is
 	// negative, the server never does that.
 	HealEvery time.Duration
+
+	// OpenArchive returns the store at the address of an archive. The server only reads it. If it
+	// fails, the archive counts as unreachable. The default opens folders, but no buckets.
+	OpenArchive func(address string) (ArchiveStore, error)
 
 	Logger *slog.Logger     // default: no logs
 	Now    func() time.Time // default: time.Now
@@ -146,6 +155,9 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if o.Credentials == nil {
 		o.Credentials = (*secure.Identity)(nil).Credentials()
+	}
+	if o.OpenArchive == nil {
+		o.OpenArchive = objectstore.Open
 	}
 	if o.Now == nil {
 		o.Now = time.Now

@@ -159,11 +159,14 @@ const confirmShare = time.Millisecond
 
 func (s *Server) openSession(ctx context.Context, o *owned, p txn.Partition, committed func(txn.ID)) (partition.Session, error) {
 	s.awaitStorage(ctx, o)
+	if err := s.retainer.settings.Know(ctx); err != nil {
+		return nil, err
+	}
 	last := o.session.Swap(nil)
 	session, err := replication.Open(ctx, replication.Config{
 		Partition: p, Generation: o.generation.Load(), Metadata: s.o.Metadata, Storages: s.o.Storages, Find: s.o.Find,
-		Prepared: last.Prepared(),
-		Events:   replication.Events{Committed: committed}, Logger: s.o.Logger, QueueMax: 2 * s.o.InFlightBytesMax,
+		Prepared: last.Prepared(), Retention: s.retainer.trimmer.ForStorages,
+		Events: replication.Events{Committed: committed}, Logger: s.o.Logger, QueueMax: 2 * s.o.InFlightBytesMax,
 		HealEvery: s.o.HealEvery, LostMax: lostMax, ConfirmEvery: max(time.Second, time.Duration(s.o.Partitions)*confirmShare),
 	})
 	if o.noMajority = errors.Is(err, replication.ErrNoMajority); err != nil {
@@ -194,7 +197,7 @@ func (s *Server) awaitStorage(ctx context.Context, o *owned) {
 
 func (s *Server) partitionOptions(p txn.Partition) partition.Options {
 	return partition.Options{
-		Partition: p, Tail: s.cache.NewTail(), Logger: s.o.Logger, Now: s.o.Now,
+		Partition: p, Tail: s.cache.NewTail(), Cold: s.retainer.cold, Logger: s.o.Logger, Now: s.o.Now,
 		DataBytesMax: s.o.DataBytesMax, LocksMax: s.o.LocksMax,
 		InboxBytesMax: s.o.InboxBytesMax, InFlightBytesMax: s.o.InFlightBytesMax, FrameBytesMax: s.o.FrameBytesMax,
 		WindowTransactions: windowTransactions, LockMarksMax: s.o.LockMarksMax,

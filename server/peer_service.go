@@ -47,6 +47,7 @@ func (s *peerService) Leaders(ctx context.Context, r *serverpb.LeadersRequest) (
 	_, leaders, _ := s.server.Leaders(ctx) // never fails
 	for p, is := range leaders {
 		leader := &serverpb.Leader{Partition: int32(p), Open: is.Open, Session: int64(is.Session), HighWaterMark: int64(is.HighWaterMark), Problem: is.Problem}
+		leader.TrimWaitsFor = strings.ToValidUTF8(is.TrimWaitsFor, "?")
 		for storage, why := range is.Unfit {
 			leader.Unfit = append(leader.Unfit, &serverpb.Unfit{Storage: storage, Problem: why.Error(), GivenUp: errors.Is(why, session.ErrGivenUp)})
 		}

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/proto/clientpb"
@@ -23,7 +24,7 @@ func (s *service) Read(r *clientpb.ReadRequest, stream grpc.ServerStreamingServe
 	if err != nil {
 		return wire.Status(err)
 	}
-	out, err := s.readers.open(stream, budget.Read, len(r.GetIds()))
+	out, err := s.readers.open(stream, p, budget.Read, len(r.GetIds()))
 	if err != nil {
 		return wire.Status(err)
 	}
@@ -33,9 +34,17 @@ func (s *service) Read(r *clientpb.ReadRequest, stream grpc.ServerStreamingServe
 	}
 	rd := reader{partition: p, headersOnly: r.GetHeadersOnly(), out: out}
 	if len(r.GetIds()) > 0 {
-		return wire.Status(rd.ids(stream.Context(), r.GetIds()))
+		return readStatus(stream.Context(), rd.ids(stream.Context(), r.GetIds()))
 	}
-	return wire.Status(rd.span(stream.Context(), txn.ID(r.GetFirst()), txn.ID(r.GetLast()), rd.all))
+	return readStatus(stream.Context(), rd.span(stream.Context(), txn.ID(r.GetFirst()), txn.ID(r.GetLast()), rd.all))
+}
+
+// readStatus returns the status of a call that has read the log, in a form that its caller knows.
+func readStatus(ctx context.Context, err error) error {
+	if err == nil {
+		return nil
+	}
+	return wire.Status(wire.ReadErrorFor(err, version.OfCaller(ctx)))
 }
 
 // checkRange refuses a malformed request, and a request for transactions above the
@@ -79,7 +88,7 @@ type reader struct {
 // span reads transactions first to last in chunks, and sends what choose makes of each.
 func (r *reader) span(ctx context.Context, first, last txn.ID, choose func(record.Frame) record.Frame) error {
 	for first <= last {
-		size, err := r.out.Reserve(ctx)
+		size, err := r.out.Reserve(ctx, first)
 		if err != nil {
 			return err
 		}

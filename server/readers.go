@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
+	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/server/internal/budget"
 )
 
@@ -24,27 +25,33 @@ const (
 	itemsPerSlot = 1024
 )
 
-// readers admits feeds and reads, within one budget.
-type readers struct{ *budget.Budget }
+// readers admits feeds and reads. Messages from below a local start have a budget of their own. So
+// readers that wait for an archive never take the room of those that follow the end of the log.
+type readers struct{ hot, cold *budget.Budget }
 
 func newReaders(o Options) (*readers, error) {
 	// A message ends with the frame or record that fills it.
 	messageMax := budget.Large + max(o.FrameBytesMax, record.Size(o.LocksMax+1, record.KeyMax, o.DataBytesMax))
 	var m options.Mistakes
 	options.Between(&m, "ReaderBytesMax", &o.ReaderBytesMax, max(256<<20, 16*messageMax), 8*messageMax, 1<<40)
-	return &readers{budget.New(budget.Options{
+	hot := budget.Options{
 		Bytes: o.ReaderBytesMax, MessageMax: messageMax, Slots: [...]int{budget.Feed: o.SubscribersMax, budget.Read: readsMax}, Logger: o.Logger,
-	})}, m.Err("server options")
+	}
+	cold := hot
+	cold.Bytes = max(hot.Bytes/4, 8*messageMax)
+	return &readers{hot: budget.New(hot), cold: budget.New(cold)}, m.Err("server options")
 }
 
-// open admits a stream whose request has a number of headers or IDs. The outlet must be closed.
-func (r *readers) open(stream grpc.ServerStream, k budget.Kind, items int) (*outlet, error) {
+// open admits a stream of a partition, whose request has a number of headers or IDs. The outlet must
+// be closed.
+func (r *readers) open(stream grpc.ServerStream, p *owned, k budget.Kind, items int) (*outlet, error) {
 	client, connection := clientOf(stream.Context())
-	share, err := r.Open(client, connection, k, 1+items/itemsPerSlot)
+	share, err := r.hot.Open(client, connection, k, 1+items/itemsPerSlot)
 	if err != nil {
 		return nil, wire.Refuse(wire.Unavailable, "%v", err)
 	}
-	o := &outlet{stream: stream, share: share, size: budget.Large, idle: make(chan struct{}, 1)}
+	o := &outlet{stream: stream, partition: p, hot: share, size: budget.Large, idle: make(chan struct{}, 1)}
+	o.openCold = func() (*budget.Reader, error) { return r.cold.Open(client, connection, k, 1) }
 	o.idle <- struct{}{}
 	return o, nil
 }
@@ -72,26 +79,44 @@ func clientOf(ctx context.Context) (client, connection string) {
 // them. So the last byte of each message is in a buffer whose pool is the outlet. gRPC has one
 // message at a time, and the next one is read meanwhile.
 type outlet struct {
-	stream grpc.ServerStream
-	share  *budget.Reader
-	size   int           // of the last message, as the budget advised it
-	idle   chan struct{} // has a token while gRPC has no message
+	stream    grpc.ServerStream
+	partition *owned
+	hot, cold *budget.Reader // cold is nil until it is needed
+	openCold  func() (*budget.Reader, error)
+	share     *budget.Reader // the one of them that has the last reservation
+	size      int            // of the last message, as the budget advised it
+	idle      chan struct{}  // has a token while gRPC has no message
 
 	// These belong to whoever has taken the token.
 	message wire.Marshaler
+	payer   *budget.Reader // counts the message
 	bytes   int
 	last    []byte
 }
 
 // Reserve implements feed.Room.
-func (o *outlet) Reserve(ctx context.Context) (size int, err error) {
+func (o *outlet) Reserve(ctx context.Context, next txn.ID) (size int, err error) {
 	if o.size < budget.Large { // room is short, so nothing is read ahead
 		if err := o.drain(ctx); err != nil {
 			return 0, err
 		}
 	}
+	if o.share, err = o.shareFor(next); err != nil {
+		return 0, wire.Refuse(wire.Unavailable, "%v", err)
+	}
 	o.size, err = o.share.Reserve(ctx)
 	return o.size, err
+}
+
+// shareFor returns the share for a message that begins with a transaction.
+func (o *outlet) shareFor(next txn.ID) (_ *budget.Reader, err error) {
+	if !o.partition.IsCold(next) {
+		return o.hot, nil
+	}
+	if o.cold == nil {
+		o.cold, err = o.openCold()
+	}
+	return o.cold, err
 }
 
 // Release implements feed.Room.
@@ -108,6 +133,7 @@ func (o *outlet) send(ctx context.Context, m wire.Marshaler, frames ...record.Fr
 		return err
 	}
 	o.message, o.bytes = m, bytes
+	o.payer = o.share
 	err := o.stream.SendMsg(o)
 	if err != nil {
 		o.written() // gRPC may never free it
@@ -144,7 +170,10 @@ func (o *outlet) drain(ctx context.Context) error {
 // keeps that message even after the handler has returned.
 func (o *outlet) close(ctx context.Context) {
 	_ = o.drain(ctx)
-	o.share.Close()
+	o.hot.Close()
+	if o.cold != nil {
+		o.cold.Close()
+	}
 }
 
 // MarshalWire implements wire.Marshaler.
@@ -173,6 +202,6 @@ func (o *outlet) Get(length int) *[]byte { return new(make([]byte, length)) }
 
 // Put implements mem.BufferPool. gRPC calls it when it has written or dropped a message.
 func (o *outlet) Put(*[]byte) {
-	o.share.Free(o.bytes)
+	o.payer.Free(o.bytes)
 	o.written()
 }

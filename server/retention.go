@@ -2,16 +2,97 @@ package server
 
 import (
 	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
 
+	"github.com/waltz-log/waltz/internal/rpc/storageclient"
+	"github.com/waltz-log/waltz/internal/rpc/version"
+	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/proto/clientpb"
+	"github.com/waltz-log/waltz/server/internal/replication"
+	"github.com/waltz-log/waltz/server/internal/retention"
 )
+
+// retainer connects the parts of package retention, and owns their goroutines.
+type retainer struct {
+	settings *retention.Settings
+	trimmer  *retention.Trimmer
+	cold     *retention.Cold
+
+	ctx     context.Context // ends with stop
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+}
+
+func newRetainer(o Options, open func() []retention.Open) *retainer {
+	r := &retainer{settings: retention.NewSettings(o.Metadata, o.ClusterKey, o.OpenArchive)}
+	r.cold = retention.NewCold(r.settings, o.Logger)
+	r.trimmer = retention.NewTrimmer(retention.Options{
+		Settings:   r.settings,
+		Partitions: o.Partitions,
+		Open:       open,
+		Nodes:      retention.Nodes{Names: slices.Collect(maps.Keys(o.Storages)), Protocol: o.storageProtocol},
+		Logger:     o.Logger,
+		Now:        o.Now,
+	})
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	return r
+}
+
+func (r *retainer) start() {
+	r.running.Go(func() { r.settings.Watch(r.ctx) })
+	r.running.Go(func() { r.trimmer.Run(r.ctx) })
+}
+
+func (r *retainer) stop() {
+	r.cancel()
+	r.running.Wait()
+}
+
+// storageProtocol returns the highest version of the protocol that a storage speaks.
+func (o Options) storageProtocol(ctx context.Context, name string) (int, error) {
+	storage, known := replication.Config{Storages: o.Storages, Find: o.Find}.Storage(name)
+	if !known {
+		return 0, errors.New("storage " + name + " is not known to this server")
+	}
+	switch s := storage.(type) {
+	case interface {
+		Describe(context.Context) (storageclient.Storage, error)
+	}:
+		d, err := s.Describe(ctx)
+		return d.Version.Protocol, err
+	case replication.Trimmer: // it is in this process
+		return version.Protocol, nil
+	}
+	return version.First, nil
+}
+
+// openPartitions returns the partitions that the server owns, and that are open.
+func (s *Server) openPartitions() (open []retention.Open) {
+	s.mu.RLock()
+	all := slices.Clone(s.mu.owned)
+	s.mu.RUnlock()
+	for p, o := range all {
+		if o == nil {
+			continue
+		}
+		session := o.session.Load()
+		if committed, err := o.Committed(); err == nil && session != nil {
+			o.Start() // so that IsCold learns of the last trim
+			open = append(open, retention.Open{Partition: txn.Partition(p), Session: session, Committed: committed})
+		}
+	}
+	return open
+}
 
 // Retention implements clientpb.WaltzServer.
 func (s *service) Retention(ctx context.Context, r *clientpb.RetentionRequest) (*clientpb.RetentionResponse, error) {
 	var setting metadata.Retention
 	err := s.onKinds(ctx, r.GetClusterKey(), func(ctx context.Context) (err error) {
-		setting, _, err = metadata.LoadRetention(ctx, s.o.Metadata)
+		setting, err = s.retainer.settings.Fresh(ctx)
 		return err
 	})
 	if err != nil {

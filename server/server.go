@@ -42,9 +42,10 @@ type Server struct {
 		handedOver       []uint64        // by partition; its number among them
 		subscribers      int
 	}
-	cluster *knownCluster
-	streams *streams.Group
-	member  *member // nil if there is only this server
+	cluster  *knownCluster
+	retainer *retainer
+	streams  *streams.Group
+	member   *member // nil if there is only this server
 }
 
 // New makes a server. It does nothing before Start. The error names all mistakes in the
@@ -61,6 +62,7 @@ func New(o Options) (*Server, error) {
 	s.mu.owned, s.mu.handedOver = make([]*owned, o.Partitions), make([]uint64, o.Partitions)
 	s.mu.releasing = map[*owned]bool{}
 	s.cluster = newKnownCluster(o.Metadata, o.ClusterKey)
+	s.retainer = newRetainer(o, s.openPartitions)
 	if o.Name != "" {
 		s.member = newMember(s)
 	}
@@ -90,6 +92,7 @@ func (s *Server) Start() {
 		return
 	}
 	s.mu.started = true
+	s.retainer.start()
 	if s.member != nil {
 		s.member.start()
 		return
@@ -184,6 +187,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	s.mu.stopped = true
 	all := slices.AppendSeq(slices.Clone(s.mu.owned), maps.Keys(s.mu.releasing))
 	s.mu.Unlock()
+	s.retainer.stop()
 	err := closeAll(ctx, all)
 	s.awaitReplies(ctx)
 	s.streams.Stop(ctx)

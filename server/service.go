@@ -65,11 +65,12 @@ func (s *service) HighWaterMark(ctx context.Context, r *clientpb.HighWaterMarkRe
 	if err != nil {
 		return nil, wire.Status(err)
 	}
+	first, start := p.Bounds() // before the mark, so that they are not above it
 	hwm, err := p.HighWaterMark(ctx)
 	if err != nil {
 		return nil, wire.Status(err)
 	}
-	return &clientpb.HighWaterMarkResponse{HighWaterMark: int64(hwm)}, nil
+	return &clientpb.HighWaterMarkResponse{HighWaterMark: int64(hwm), First: int64(first), LocalStart: int64(start)}, nil
 }
 
 // At implements clientpb.WaltzServer.
@@ -80,7 +81,7 @@ func (s *service) At(ctx context.Context, r *clientpb.AtRequest) (*clientpb.AtRe
 	}
 	id, err := p.At(ctx, txn.Timestamp(r.GetTimeUs()))
 	if err != nil {
-		return nil, wire.Status(err)
+		return nil, readStatus(ctx, err)
 	}
 	return &clientpb.AtResponse{TransactionId: int64(id)}, nil
 }

@@ -29,7 +29,10 @@ func (s *service) Subscribe(r *clientpb.SubscribeRequest, stream grpc.ServerStre
 	if err != nil {
 		return wire.Status(err)
 	}
-	out, err := s.readers.open(stream, budget.Feed, len(o.Headers))
+	if err := p.CheckKept(o.HighWaterMark + 1); err != nil { // the answer must not depend on the cache
+		return readStatus(stream.Context(), err)
+	}
+	out, err := s.readers.open(stream, p, budget.Feed, len(o.Headers))
 	if err != nil {
 		return wire.Status(err)
 	}
@@ -44,7 +47,7 @@ func (s *service) Subscribe(r *clientpb.SubscribeRequest, stream grpc.ServerStre
 	if ctx.Err() != nil && stream.Context().Err() == nil {
 		err = errStopping()
 	}
-	return wire.Status(err)
+	return readStatus(stream.Context(), err)
 }
 
 func (s *Server) countSubscribers(change int) {

@@ -291,6 +291,9 @@ func (s *Session) ReadWithoutData(ctx context.Context, first, last txn.ID, bytes
 	return out, err
 }
 
+// Start implements partition.Session. A fake log is never trimmed.
+func (s *Session) Start() txn.ID { return 0 }
+
 // HighTime implements partition.Session.
 func (s *Session) HighTime() txn.Timestamp { return s.highTime }
 

@@ -65,6 +65,9 @@ func (h *history) high() txn.ID {
 	return txn.ID(len(h.at)) - 1
 }
 
+// ColdStamp implements Log.
+func (h *history) ColdStamp(txn.ID) (txn.SessionID, bool) { return 0, false }
+
 // Confirm implements Log.
 func (h *history) Confirm(context.Context) error {
 	if h.confirm == nil {
@@ -459,7 +462,7 @@ type countedRoom struct {
 	reserved atomic.Int32
 }
 
-func (r *countedRoom) Reserve(context.Context) (int, error) {
+func (r *countedRoom) Reserve(context.Context, txn.ID) (int, error) {
 	r.reserved.Add(1)
 	return r.size, nil
 }

@@ -29,6 +29,8 @@ type Log interface {
 	// about bytesMax bytes. The bytes never change. While there is no store session, Read
 	// returns a refusal with wire.Unavailable.
 	Read(ctx context.Context, first, last txn.ID, bytesMax int) (record.Frame, error)
+	// ColdStamp returns the stamp of a transaction if it is below the local start. It reads nothing.
+	ColdStamp(id txn.ID) (_ txn.SessionID, cold bool)
 	// Confirm returns nil if the tail has everything that was committed before the call.
 	// If nobody can tell, it returns a refusal with wire.Unavailable.
 	Confirm(ctx context.Context) error
@@ -58,17 +60,17 @@ type Options struct {
 
 // Room limits the memory of a subscription.
 type Room interface {
-	// Reserve waits until there is room for a message, and returns about how many bytes it may
-	// have. The reservation ends when the message is sent, or with Release.
-	Reserve(ctx context.Context) (size int, err error)
+	// Reserve waits until there is room for a message that begins with transaction next, and returns
+	// about how many bytes it may have. The reservation ends when the message is sent, or with Release.
+	Reserve(ctx context.Context, next txn.ID) (size int, err error)
 	// Release ends a reservation without a message.
 	Release()
 }
 
 type unlimited struct{}
 
-func (unlimited) Reserve(context.Context) (int, error) { return chunkBytes, nil }
-func (unlimited) Release()                             {}
+func (unlimited) Reserve(context.Context, txn.ID) (int, error) { return chunkBytes, nil }
+func (unlimited) Release()                                     {}
 
 // Stats counts what subscriptions send.
 type Stats interface {
@@ -154,7 +156,7 @@ func (s *Subscription) await(ctx context.Context) error {
 // left out, or the end of the log is reached. It reports whether there is a message. If there is
 // none, it keeps no room: other subscriptions need it while this one waits for its log.
 func (s *Subscription) fill(ctx context.Context, out *wire.Fed) (filled bool, err error) {
-	size, err := s.room.Reserve(ctx)
+	size, err := s.room.Reserve(ctx, s.next)
 	if err != nil {
 		return false, err
 	}
@@ -259,11 +261,17 @@ func (s *Subscription) verify(ctx context.Context, stamp txn.SessionID) error {
 
 // stampOf reads the stamp of a transaction from the log.
 func (s *Subscription) stampOf(ctx context.Context, id txn.ID) (txn.SessionID, error) {
-	if _, err := s.room.Reserve(ctx); err != nil {
+	if stamp, cold := s.log.ColdStamp(id); cold {
+		return stamp, nil
+	}
+	if _, err := s.room.Reserve(ctx, id); err != nil {
 		return 0, err
 	}
 	defer s.room.Release()
 	frame, err := s.log.Read(ctx, id, id, 1)
+	if stamp, cold := s.log.ColdStamp(id); cold { // it was trimmed meanwhile
+		return stamp, nil
+	}
 	if err != nil {
 		return 0, err
 	}

@@ -171,9 +171,7 @@ func (o *owner) take(g *Group, a *wire.Attempt) *wire.Error {
 			"high-water mark %d is beyond the end of the log, %d: is it another log?", a.Floor(), o.seq.Next()-1)})
 	case sequencer.Forgotten:
 		o.p.counters.searches.Add(1)
-		return o.searcher.add(search{
-			from: g.From, attempt: a.Clone(), next: max(a.Floor()+1, g.searchedBefore), damaged: txn.None, bytes: len(a.Data),
-		})
+		return o.searcher.begin(search{from: g.From, attempt: a.Clone(), next: max(a.Floor()+1, g.searchedBefore), bytes: len(a.Data)})
 	case sequencer.MarkTooOld:
 		return &wire.Error{
 			Reason: wire.MarkTooOld, TransactionID: o.seq.Committed(),

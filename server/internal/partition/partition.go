@@ -22,6 +22,7 @@ type Partition struct {
 	inbox    *inbox
 	wake     chan struct{} // readable when the owner has something to do
 	session  atomic.Pointer[sessionRef]
+	start    atomic.Int64 // the local start, as last seen
 	counters counters
 
 	reserving reserving
@@ -119,14 +120,17 @@ func (p *Partition) confirm(ctx context.Context, s Session) error {
 	return wire.Refuse(wire.Unavailable, "partition %d: %v", p.o.Partition, err)
 }
 
-// Read returns committed records like [Session.Read]. Errors are *wire.Error, or the
-// context's.
+// Read returns committed records like [Session.Read], also below the local start. Errors are
+// *wire.Error, or the context's.
 func (p *Partition) Read(ctx context.Context, first, last txn.ID, bytesMax int) (record.Frame, error) {
 	s := p.session.Load()
 	if s == nil {
 		return nil, p.notOpen()
 	}
 	frame, err := s.Read(ctx, first, last, bytesMax)
+	if start, trimmed := trimmedTo(err); trimmed && first < start {
+		return p.readCold(ctx, s, start, first, last, bytesMax)
+	}
 	if err != nil {
 		return nil, p.readError(ctx, err)
 	}
@@ -146,6 +150,9 @@ func (p *Partition) At(ctx context.Context, t txn.Timestamp) (txn.ID, error) {
 	id, err := s.At(ctx, t)
 	if err != nil {
 		return txn.None, p.readError(ctx, err)
+	}
+	if start := s.Start(); start > 0 && id <= start { // storages know nothing before it
+		return p.atCold(ctx, s, t, start)
 	}
 	hwm, _ := p.o.Tail.Committed()
 	return min(id, hwm+1), nil

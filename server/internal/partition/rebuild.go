@@ -11,8 +11,8 @@ import (
 // request still commits only once (I4), and no conflict is missed or made up (I5).
 //
 // It reads the last Options.WindowTransactions transactions, but at most
-// Options.TailBytesMax bytes, and nothing at or below damage. Older transactions are
-// below the floors. The answers are exact even then: a client that has not seen a
+// Options.TailBytesMax bytes, and nothing at or below damage or below the local start. Older
+// transactions are below the floors. The answers are exact even then: a client that has not seen a
 // transaction at or below the floor is stale, and a request that may be one of them is
 // searched for in the log. So neither large transactions nor damage keep a partition
 // closed.

@@ -19,8 +19,14 @@ type search struct {
 	from    Answerer
 	attempt wire.Attempt // a copy that belongs to the search
 	next    txn.ID
-	damaged txn.ID // last transaction that can't be read and may be this one, or None
+	gap     gap // the last one that may have this attempt
 	bytes   int
+}
+
+// gap is a range of the log that can't be searched. The zero value means that there is none.
+type gap struct {
+	last txn.ID
+	why  *wire.Error // the refusal of an attempt that may be in it
 }
 
 func (s *search) refuse(p *Partition, why wire.Error) {
@@ -38,8 +44,9 @@ func (s *search) refuse(p *Partition, why wire.Error) {
 // that knows nothing of the log delays only clients like itself. A pass ends when nobody
 // waits for its answers any more.
 //
-// Damaged records can't be searched. If an attempt may be one of them and is not found
-// elsewhere, it is refused as corrupt. Other attempts are not affected.
+// Records can't be searched if they are damaged, discarded, or in an archive that is unreachable.
+// If an attempt may be one of them and is not found elsewhere, it is refused with a reason that
+// leaves its outcome open (I8). Other attempts are not affected.
 //
 // The floor of the request window rises while the log is read. So a pass does not stop at
 // the floor, but reads up to the high-water mark. By the time the owner gets the attempt
@@ -58,6 +65,15 @@ type searcher struct {
 
 func newSearcher(p *Partition) *searcher {
 	return &searcher{p: p, further: &searcher{p: p}}
+}
+
+// begin queues a new search. One that begins below the local start goes to the second searcher at
+// once, so that a slow archive does not delay the others.
+func (s *searcher) begin(one search) *wire.Error {
+	if s.p.IsCold(one.next) {
+		return s.further.add(one)
+	}
+	return s.add(one)
 }
 
 // add queues a search, or refuses it if too many wait (I9). If no other search waits, its
@@ -129,11 +145,11 @@ func (s *searcher) pass(ctx context.Context, batch []search) {
 
 // scanned is how far a scan has come.
 type scanned struct {
-	end     txn.ID // the ID after the last transaction that it came to
-	damaged txn.ID // last transaction below end that it could not read, or None
-	bytes   int
-	more    bool  // it has read as much as it may, and the log goes on
-	err     error // why it could not go on
+	end   txn.ID // the ID after the last transaction that it came to
+	gap   gap    // the last one below end
+	bytes int
+	more  bool  // it has read as much as it may, and the log goes on
+	err   error // why it could not go on
 }
 
 var errNobodyWaits = errors.New("nobody waits for the answer")
@@ -141,7 +157,7 @@ var errNobodyWaits = errors.New("nobody waits for the answer")
 // scan looks for requests from transaction next to the high-water mark, as long as
 // anybody waits for an answer.
 func (s *searcher) scan(ctx context.Context, next txn.ID, found map[txn.RequestID]txn.ID, waited func() bool) scanned {
-	seen := scanned{end: next, damaged: txn.None}
+	seen := scanned{end: next}
 	for seen.err == nil {
 		hwm, err := s.p.Committed()
 		if err != nil || seen.end > hwm {
@@ -157,13 +173,16 @@ func (s *searcher) scan(ctx context.Context, next txn.ID, found map[txn.RequestI
 			return seen
 		}
 		frame, err := s.p.Read(ctx, seen.end, hwm, searchChunkBytes)
-		if damaged(err) {
-			seen.pass(ctx, s.p, hwm)
-			continue
-		}
-		if seen.err = err; err == nil {
+		switch {
+		case err == nil:
 			seen.bytes += len(frame)
 			seen.look(frame, found)
+		case damaged(err):
+			seen.pass(ctx, s.p, hwm)
+		case s.p.IsCold(seen.end):
+			seen.passCold(s.p, err)
+		default:
+			seen.err = err
 		}
 	}
 	return seen
@@ -185,7 +204,18 @@ func (s *scanned) pass(ctx context.Context, p *Partition, hwm txn.ID) {
 		return err
 	})
 	if s.err = err; err == nil {
-		s.damaged, s.end = last, last+1
+		s.gap = gap{last, wire.Refuse(wire.Corrupt,
+			"partition %d: transaction %d is damaged, so nobody can tell whether this request was committed", p.o.Partition, last)}
+		s.end = last + 1
+	}
+}
+
+// passCold skips to the local start, because reading below it has failed with err.
+func (s *scanned) passCold(p *Partition, err error) {
+	s.end = p.Start()
+	s.gap = gap{s.end - 1, refusal(p.o.Partition, err)}
+	if reason, _ := wire.ReasonOf(err); reason == wire.Trimmed {
+		s.gap.why = p.discarded(s.end, "nobody can tell whether this request was committed before")
 	}
 }
 
@@ -194,8 +224,8 @@ func (s *scanned) pass(ctx context.Context, p *Partition, hwm txn.ID) {
 // back to the owner. If the log can't tell, it is refused.
 func (s *searcher) conclude(one *search, id txn.ID, seen scanned) {
 	p, seq := s.p, one.attempt.Seq
-	if seen.damaged >= one.next {
-		one.damaged = seen.damaged
+	if seen.gap.why != nil && seen.gap.last >= one.next {
+		one.gap = seen.gap
 	}
 	switch {
 	case id != txn.None:
@@ -209,9 +239,8 @@ func (s *searcher) conclude(one *search, id txn.ID, seen scanned) {
 		if why := to.add(*one); why != nil {
 			one.refuse(p, *why)
 		}
-	case one.damaged != txn.None:
-		one.refuse(p, *wire.Refuse(wire.Corrupt, "partition %d: transaction %d is damaged, so nobody can tell whether this request was committed",
-			p.o.Partition, one.damaged))
+	case one.gap.why != nil:
+		one.refuse(p, *one.gap.why)
 	case seen.err != nil:
 		one.refuse(p, *refusal(p.o.Partition, seen.err))
 	default:

@@ -17,7 +17,9 @@ type Session interface {
 	// 0. HighTime is also 0 if the record is damaged.
 	High() txn.ID
 	HighTime() txn.Timestamp
-	// StampAt returns the stamp of a record up to High, or 0 for None.
+	// Start returns the local start. A read below it fails with a *session.TrimmedError.
+	Start() txn.ID
+	// StampAt returns the stamp of a committed record, also below the local start, or 0 for None.
 	StampAt(id txn.ID) txn.SessionID
 	// Append hands over the next records. last is the ID of the last one. Append blocks
 	// only while the session's bounded queue is full. That takes long only if the session
@@ -29,7 +31,7 @@ type Session interface {
 	Read(ctx context.Context, first, last txn.ID, bytesMax int) (record.Frame, error)
 	Reader
 	// At returns the first committed transaction with timestamp t or later. If there is
-	// none, it returns the end of the log.
+	// none, it returns the end of the log. It looks only from the local start on.
 	At(ctx context.Context, t txn.Timestamp) (txn.ID, error)
 	// Confirm returns nil if no other session had opened when it was called. Then this
 	// session knows everything that was committed by that time. Confirm waits while that

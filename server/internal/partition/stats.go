@@ -45,10 +45,19 @@ type Stats struct {
 	FedCachedBytes            uint64 // sent to subscribers from memory
 	FedReadBytes              uint64 // sent to subscribers from storages
 
-	Replicas Replicas // of the open session; the server fills it in
+	Replicas   Replicas // of the open session; the server fills it in
+	LocalStart txn.ID   // the first transaction that the storages have; the server fills it in
+	Trim       Trim     // the server fills it in
 
 	CommitLatency      [len(LatencyBounds) + 1]uint64 // number of frames in each bucket, from sequencing to commit
 	CommitLatencyTotal time.Duration
+}
+
+// Trim says how far a partition is from its retention.
+type Trim struct {
+	ExcessBytes int64         // about how much it has beyond its share
+	ExcessAge   time.Duration // by how much its oldest transaction is too old
+	WaitsFor    string        // why the local start does not rise, as a label; empty if nothing holds it back
 }
 
 // Replicas describes the replicas of a partition.

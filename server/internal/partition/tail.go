@@ -46,16 +46,22 @@ type tail struct {
 // errTailTooLong ends a step whose transactions are larger than those of the step before.
 var errTailTooLong = errors.New("transactions are larger than expected")
 
-// read reads backwards from high to oldest. It ends early if the bytes are used up or
-// something is damaged.
+// read reads backwards from high to oldest. It ends early at the local start, if the bytes are
+// used up, or if something is damaged.
 func (t *tail) read(ctx context.Context, oldest, high txn.ID) error {
 	t.next = high + 1
 	enough := t.left / tailRest
 	for n := tailFirst; n > 0 && t.next > oldest && t.left > enough && t.lost.ranges == 0; {
 		d, left := &sequencer.Digest{First: max(oldest, t.next-txn.ID(n))}, t.left
-		switch err := t.step(ctx, d, t.next-1); {
+		first := d.First
+		err := t.step(ctx, d, t.next-1)
+		switch start, trimmed := trimmedTo(err); {
 		case err == nil:
 			t.digests, t.next = append(t.digests, d), d.First
+		case trimmed && start > first:
+			oldest = start
+			t.left = left
+			continue
 		case !errors.Is(err, errTailTooLong):
 			return err
 		}
@@ -80,7 +86,7 @@ func (t *tail) step(ctx context.Context, d *sequencer.Digest, last txn.ID) error
 			}
 			return nil
 		})
-		if damaged(err) {
+		if _, trimmed := trimmedTo(err); damaged(err) && !trimmed {
 			t.lost.add(next, err)
 			next, err = damageEnd(next, last, func(id txn.ID) error {
 				_, err := t.reader.ReadWithoutData(ctx, id, id, 1)

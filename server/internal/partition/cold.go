@@ -1,0 +1,107 @@
+package partition
+
+import (
+	"context"
+	"errors"
+
+	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/rpc/wire"
+	"github.com/waltz-log/waltz/internal/txn"
+)
+
+// Cold gives a partition the transactions below its local start. Its methods may be called
+// concurrently. Errors are *wire.Error, or the context's.
+type Cold interface {
+	// Discards reports whether those transactions are gone. Then the other methods are not called.
+	Discards() bool
+	// Read is like [Session.Read]. It refuses records that are not of the history.
+	Read(ctx context.Context, h History, first, last txn.ID, bytesMax int) (record.Frame, error)
+	// At returns the first transaction up to last with timestamp t or later, or last + 1.
+	At(ctx context.Context, h History, t txn.Timestamp, last txn.ID) (txn.ID, error)
+}
+
+// History identifies the log of a partition.
+type History struct {
+	Partition txn.Partition
+	StampAt   func(txn.ID) txn.SessionID // the session map
+}
+
+func (p *Partition) history(s Session) History {
+	return History{Partition: p.o.Partition, StampAt: s.StampAt}
+}
+
+// Start returns the local start. While the partition is not open, it returns the last known one.
+func (p *Partition) Start() txn.ID {
+	if s := p.session.Load(); s != nil {
+		p.learnStart(s.Start())
+	}
+	return txn.ID(p.start.Load())
+}
+
+func (p *Partition) learnStart(start txn.ID) {
+	for known := p.start.Load(); int64(start) > known; known = p.start.Load() {
+		p.start.CompareAndSwap(known, int64(start))
+	}
+}
+
+// IsCold reports whether a transaction is known to be below the local start. It takes no lock, and
+// may not know yet of the last trim.
+func (p *Partition) IsCold(id txn.ID) bool { return int64(id) < p.start.Load() }
+
+// Bounds returns the first transaction that can be read, and the local start.
+func (p *Partition) Bounds() (first, start txn.ID) {
+	start = p.Start()
+	if start > 0 && p.o.Cold.Discards() {
+		return start, start
+	}
+	return 0, start
+}
+
+// CheckKept returns a refusal if the log has discarded a transaction.
+func (p *Partition) CheckKept(id txn.ID) error {
+	if first, _ := p.Bounds(); id < first {
+		return p.discarded(first, "transaction "+id.String()+" is gone")
+	}
+	return nil
+}
+
+func (p *Partition) discarded(first txn.ID, what string) *wire.Error {
+	e := wire.Refuse(wire.Trimmed, "%s: partition %d begins with transaction %d", what, p.o.Partition, first)
+	e.TransactionID = first
+	return e
+}
+
+// ColdStamp implements [feed.Log].
+func (p *Partition) ColdStamp(id txn.ID) (txn.SessionID, bool) {
+	s := p.session.Load()
+	if s == nil || id >= s.Start() {
+		return 0, false
+	}
+	return s.StampAt(id), true
+}
+
+// trimmedTo returns the local start if err says that a read began below it.
+func trimmedTo(err error) (start txn.ID, trimmed bool) {
+	if e, is := errors.AsType[*session.TrimmedError](err); is {
+		return e.Start, true
+	}
+	return 0, false
+}
+
+// readCold is Read for a transaction below start.
+func (p *Partition) readCold(ctx context.Context, s Session, start, first, last txn.ID, bytesMax int) (record.Frame, error) {
+	p.learnStart(start)
+	if err := p.CheckKept(first); err != nil {
+		return nil, err
+	}
+	return p.o.Cold.Read(ctx, p.history(s), first, min(last, start-1), bytesMax)
+}
+
+// atCold is At for a time that is not after that of the transaction at the local start.
+func (p *Partition) atCold(ctx context.Context, s Session, t txn.Timestamp, start txn.ID) (txn.ID, error) {
+	if p.o.Cold.Discards() {
+		return txn.None, p.discarded(start, "transactions of that time may be gone")
+	}
+	return p.o.Cold.At(ctx, p.history(s), t, start-1)
+}

@@ -81,7 +81,7 @@ func TestStalledReadersStayWithinTheBudget(t *testing.T) {
 				require.NoError(t, open(b.ctx, clientpb.NewWaltzClient(stalled)))
 			}
 			require.Eventually(t, func() bool {
-				s := b.readers.Stats()
+				s := b.readers.hot.Stats()
 				return s.Waiting+int(s.Refused) >= streams-budget/4/recordBytes && s.Bytes > budget/8
 			}, waitMax, tick)
 
@@ -101,7 +101,7 @@ func TestStalledReadersStayWithinTheBudget(t *testing.T) {
 			require.Less(t, grown, budget/2+streams*streamBytes)
 
 			require.NoError(t, stalled.Close())
-			require.Eventually(t, func() bool { s := b.readers.Stats(); return s.Bytes == 0 && s.Waiting == 0 }, waitMax, tick)
+			require.Eventually(t, func() bool { s := b.readers.hot.Stats(); return s.Bytes == 0 && s.Waiting == 0 }, waitMax, tick)
 		})
 	}
 }
@@ -114,7 +114,7 @@ func TestOneConnectionLeavesSubscriptionsForOthers(t *testing.T) {
 		_, err := greedy.Subscribe(b.ctx, &clientpb.SubscribeRequest{HighWaterMark: -1})
 		require.NoError(t, err)
 	}
-	require.Eventually(t, func() bool { return b.readers.Stats().Refused == 19 }, waitMax, tick)
+	require.Eventually(t, func() bool { return b.readers.hot.Stats().Refused == 19 }, waitMax, tick)
 	feed, err := clientpb.NewWaltzClient(connect()).Subscribe(b.ctx, &clientpb.SubscribeRequest{HighWaterMark: -1})
 	require.NoError(t, err)
 	b.stream().append(tx(0, 1))
@@ -128,7 +128,7 @@ func TestBudgetHasRoomForTheLargestRecords(t *testing.T) {
 	require.Error(t, err, "it has no metadata, which does not matter here")
 	r, err := newReaders(o)
 	require.NoError(t, err)
-	require.Greater(t, r.Stats().BytesMax, 1<<30)
+	require.Greater(t, r.hot.Stats().BytesMax, 1<<30)
 	o.ReaderBytesMax = 256 << 20
 	_, err = newReaders(o)
 	require.ErrorContains(t, err, "ReaderBytesMax")

@@ -22,5 +22,11 @@
 // storage without metadata, because the storage belongs to a log whose identity is
 // lost. It also refuses a folder into which waltz restore has not finished writing.
 //
+// # Retention
+//
+// With [Options.Retention] and [Options.Archive], the folder keeps only the end of the log. The
+// process writes the archive, as waltz backup run --follow would, and reads older transactions from
+// it. The log also opens and takes appends while the archive is away. Then nothing is trimmed.
+//
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package embedded

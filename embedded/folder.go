@@ -23,10 +23,11 @@ const (
 
 // folder is what a running log uses of its folder.
 type folder struct {
-	lock     io.Closer
-	metadata *local.Store
-	storage  *storage.Storage
-	cluster  metadata.Cluster
+	lock      io.Closer
+	metadata  *local.Store
+	storage   *storage.Storage
+	cluster   metadata.Cluster
+	retention metadata.Retention
 }
 
 // openFolder locks the folder, opens or creates the log in it, and opens the storage.
@@ -49,12 +50,18 @@ func openFolder(ctx context.Context, o Options) (_ *folder, err error) {
 	if f.storage, err = openStorage(ctx, o, f.cluster); err != nil {
 		return nil, err
 	}
+	if err := recoverRetention(ctx, o, f.metadata, f.storage); err != nil {
+		return nil, err
+	}
 	if o.AcceptLoss {
 		if err := acceptLoss(ctx, o, f.metadata, f.storage); err != nil {
 			return nil, err
 		}
 	}
 	if err := checkStorage(ctx, o, f.metadata, f.storage); err != nil {
+		return nil, err
+	}
+	if f.retention, err = f.setRetention(ctx, o); err != nil {
 		return nil, err
 	}
 	return f, nil
@@ -120,6 +127,9 @@ func create(ctx context.Context, m metadata.Store, o Options) (metadata.Cluster,
 		return metadata.Cluster{}, &NoLogError{Dir: o.Dir}
 	}
 	c := metadata.NewCluster(o.ClusterName, max(o.Partitions, partitionsDefault))
+	if err := checkNewRetention(ctx, o, c); err != nil {
+		return c, err
+	}
 	if err := metadata.Create(ctx, m, c, []string{storageName}); err != nil {
 		return c, err
 	}

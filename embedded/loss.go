@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/retention"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/storage"
@@ -21,6 +22,10 @@ func orAccept(dir string) string {
 // acceptLoss makes it possible to open every partition, with what the storage still
 // has. If it crashes on the way, it can be called again.
 func acceptLoss(ctx context.Context, o Options, m metadata.Store, s *storage.Storage) error {
+	setting, _, err := metadata.LoadRetention(ctx, m)
+	if err != nil {
+		return err
+	}
 	for _, replica := range s.Replicas() {
 		p := replica.Partition
 		state, version, err := metadata.LoadPartition(ctx, m, p)
@@ -31,8 +36,19 @@ func acceptLoss(ctx context.Context, o Options, m metadata.Store, s *storage.Sto
 		if replica.ClosedBy == nil && (!known || matches(replica, member)) {
 			continue
 		}
+		if replica.ClosedBy == nil { // else its end is only known after the salvage
+			if err := retention.CheckEnd(setting, p, state, replica.Promise); err != nil {
+				return err
+			}
+		}
 		done, err := s.Salvage(ctx, p)
 		if err != nil {
+			return err
+		}
+		if err := retention.CheckEnd(setting, p, state, done.Promise); err != nil {
+			return err
+		}
+		if err := retention.EndAt(ctx, m, p, done.Promise.Last); err != nil {
 			return err
 		}
 		state, open := state.ClaimRecovery(p, done.Promise, 0)

@@ -41,6 +41,18 @@ type Options struct {
 	Partitions int
 	// ClusterName is the name of a new log, for people. Default: "embedded".
 	ClusterName string
+	// Retention limits how much of the log the folder keeps: a size such as "256MiB", with at least
+	// 1 MiB for each partition, an age such as "7d", "36h" or "90min", or "none". It is stored.
+	// Default: the stored one, and "none" for a new log.
+	//
+	// WITHOUT AN ARCHIVE, OLDER TRANSACTIONS ARE DELETED. That is only possible for a new log, and
+	// a service refuses such a log.
+	Retention string
+	// Archive is where the whole log is kept: a folder outside Dir, s3://BUCKET/PREFIX, or "none".
+	// The log writes a backup there, and reads from it what Retention has trimmed. So it has the
+	// only copy of old transactions. S3 needs package embedded/s3archive. The address is stored.
+	// Default: the stored one, and "none" for a new log.
+	Archive string
 	// Listen is a TCP address on which other processes can reach the log. Port 0 means
 	// any free port. Default: no TCP.
 	Listen string
@@ -95,6 +107,11 @@ func (o Options) withDefaults() (Options, error) {
 	m.Want(o.Mode <= CreateNew, "Mode is %d: want OpenOrCreate, OpenExisting or CreateNew", o.Mode)
 	m.Want(o.Policy == "" || o.TLS != waltz.TLS{}, "Policy is set, but TLS is not: roles belong to certificates")
 	options.AtLeast(&m, "ReadyMax", &o.ReadyMax, readyDefault, 0)
+	_, err := o.retentionRequest().Resolve()
+	m.Want(err == nil, "%v", err)
+	if o.Server.OpenArchive == nil {
+		o.Server.OpenArchive = openFolderArchive
+	}
 	if o.FS == nil {
 		o.FS = vfs.OS{}
 	}

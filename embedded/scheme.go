@@ -21,7 +21,8 @@ import (
 // With ?partitions=N, a new log gets N partitions. An existing log must have N.
 // With ?listen=127.0.0.1:7171, other processes on this machine, such as waltz backup,
 // reach the log at waltz://127.0.0.1:7171. With ?locks-max=N, a transaction may take N
-// locks instead of 256.
+// locks instead of 256. With ?retention=50GiB&archive=/mnt/archive, the folder keeps 50 GiB,
+// and the archive the whole log: see [Options.Retention].
 var Scheme = NewScheme(Options{})
 
 // NewScheme returns a [Scheme] with options, such as a logger. The address sets Dir
@@ -86,6 +87,16 @@ func (o Options) withURL(u *url.URL) (Options, error) {
 			o.Listen = values[0]
 			continue
 		}
+		if field := map[string]*string{"retention": &o.Retention, "archive": &o.Archive}[name]; field != nil {
+			*field = values[0]
+			if len(values) > 1 || values[0] == "" {
+				return o, fmt.Errorf("%w: parameter %s: want one value", waltz.ErrAddress, name)
+			}
+			if _, err := o.retentionRequest().Resolve(); err != nil {
+				return o, fmt.Errorf("%w: %w", waltz.ErrAddress, err)
+			}
+			continue
+		}
 		n, err := strconv.Atoi(values[0])
 		if name == "locks-max" {
 			if len(values) > 1 || err != nil || n < 1 || n >= record.LocksMax {
@@ -96,7 +107,7 @@ func (o Options) withURL(u *url.URL) (Options, error) {
 		}
 		o.Partitions = n
 		if name != "partitions" || len(values) > 1 || err != nil || n < 1 || n > o.partitionsMax() {
-			return o, fmt.Errorf("%w: parameter %s: want partitions=N with N from 1 to %d, locks-max=N, or listen=HOST:PORT", waltz.ErrAddress, name, PartitionsMax)
+			return o, fmt.Errorf("%w: parameter %s: want partitions=N with N from 1 to %d, locks-max=N, retention=SIZE, archive=DEST, or listen=HOST:PORT", waltz.ErrAddress, name, PartitionsMax)
 		}
 	}
 	return o, nil

@@ -7,11 +7,13 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/waltz-log/waltz/embedded/internal/archiver"
 	"github.com/waltz-log/waltz/internal/rpc/guard"
 	"github.com/waltz-log/waltz/internal/rpc/memnet"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
@@ -26,16 +28,17 @@ var ErrClosed = errors.New("embedded Waltz is closed")
 // Waltz is a running log: one server with one storage. Use [Open] to make one. All
 // methods may be called concurrently.
 type Waltz struct {
-	o       Options
-	cluster metadata.Cluster
-	folder  *folder // has the lock, the metadata and the storage
-	server  *server.Server
-	grpc    *grpc.Server
-	guard   *guard.Guard
-	memory  *memnet.Listener
-	tcp     net.Listener // nil if Options.Listen is empty
-	serving sync.WaitGroup
-	damaged *server.DamagedError // partitions that stay closed; nil if there are none
+	o        Options
+	cluster  metadata.Cluster
+	folder   *folder // has the lock, the metadata and the storage
+	server   *server.Server
+	grpc     *grpc.Server
+	guard    *guard.Guard
+	memory   *memnet.Listener
+	tcp      net.Listener // nil if Options.Listen is empty
+	serving  sync.WaitGroup
+	damaged  *server.DamagedError // partitions that stay closed; nil if there are none
+	archiver *archiver.Archiver   // nil if the log has no archive
 
 	closing   sync.Once
 	closeErr  error
@@ -95,7 +98,32 @@ func (w *Waltz) start(ctx context.Context) (err error) {
 		return err
 	}
 	w.serve(id.Credentials(w.o.TLSAllow...))
-	return nil
+	return w.startArchiver(ready)
+}
+
+// startArchiver begins to copy the log to its archive, if it has one.
+func (w *Waltz) startArchiver(ctx context.Context) (err error) {
+	address := w.folder.retention.Archive
+	if address == "" {
+		return archiver.Forget(ctx, w.folder.metadata)
+	}
+	w.archiver, err = archiver.Start(ctx, archiver.Options{
+		Address: address, Open: w.o.Server.OpenArchive, Metadata: w.folder.metadata, Dial: w.Dial, Logger: w.o.Logger,
+	})
+	return err
+}
+
+// finishArchive copies the rest to the archive. It leaves half of the time to the appends in flight.
+func (w *Waltz) finishArchive(ctx context.Context) {
+	if w.archiver == nil {
+		return
+	}
+	if end, ends := ctx.Deadline(); ends {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Until(end)/2)
+		defer cancel()
+	}
+	w.archiver.Finish(ctx)
 }
 
 // ready waits until all partitions are open, except for damaged ones. It returns an
@@ -242,22 +270,37 @@ func (w *Waltz) Damaged() *server.DamagedError { return w.damaged }
 // Server returns the server, for statistics and metrics.
 func (w *Waltz) Server() *server.Server { return w.server }
 
-// Collectors returns the Prometheus metrics of the server, the storage and the policy.
+// Retention returns the log's retention and its archives, as they were when it was opened.
+func (w *Waltz) Retention() metadata.Retention { return w.folder.retention }
+
+// Collectors returns the Prometheus metrics of the server, the storage and the policy, and of the
+// backup that writes the archive.
 func (w *Waltz) Collectors() []prometheus.Collector {
-	return append([]prometheus.Collector{w.server.Collector(), host.Collector(w.folder.storage)}, w.guard.Collectors()...)
+	all := append([]prometheus.Collector{w.server.Collector(), host.Collector(w.folder.storage)}, w.guard.Collectors()...)
+	if w.archiver != nil {
+		all = append(all, w.archiver.Collectors()...)
+	}
+	return all
 }
 
 // Close answers the appends in flight, closes all connections and releases the
 // folder. If ctx ends first, or if the storage has failed, appends in flight get no
 // answer. If Close is called again, it waits for the first call and returns its
 // error.
+//
+// First, it copies to the archive what was acknowledged before the call. If that fails or takes
+// too long, the next Open does it.
 func (w *Waltz) Close(ctx context.Context) error {
 	w.closing.Do(func() {
 		w.fail(ErrClosed)
 		close(w.stopWatch)
 		ctx, cancel := w.untilFailed(ctx)
+		w.finishArchive(ctx)
 		err := w.server.Stop(ctx)
 		cancel()
+		if w.archiver != nil {
+			err = errors.Join(err, w.archiver.Close())
+		}
 		w.grpc.Stop()
 		w.serving.Wait()
 		w.closeErr = errors.Join(err, w.folder.close())
@@ -274,6 +317,12 @@ func (w *Waltz) abandon() error {
 		if err := w.server.Stop(stopped); err != nil && !errors.Is(err, context.Canceled) {
 			errs = append(errs, err)
 		}
+	}
+	if w.grpc != nil { // it has the listeners
+		close(w.stopWatch)
+		w.grpc.Stop()
+		w.serving.Wait()
+		return errors.Join(append(errs, w.folder.close())...)
 	}
 	if w.tcp != nil {
 		errs = append(errs, w.tcp.Close())

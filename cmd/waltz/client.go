@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/objectstore/s3"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/metadata/zk"
 	"github.com/waltz-log/waltz/waltz"
@@ -53,9 +54,11 @@ func dialLog(ctx context.Context, cmd *cobra.Command, addr, clusterKey string, m
 	plain.User, plain.Password = zkUser()
 	encrypted := plain
 	encrypted.TLS = id.ClientConfig
+	inFolder := embedded.Options{Logger: log, Mode: embedded.OpenExisting} // a mistyped address must not create a log; only waltz dev does
+	inFolder.Server.OpenArchive = s3.Open
 	return waltz.Dial(ctx, addr, waltz.Options{
 		Schemes: []waltz.Scheme{
-			embedded.NewScheme(embedded.Options{Logger: log, Mode: embedded.OpenExisting}), // a mistyped address must not create a log; only waltz dev does
+			embedded.NewScheme(inFolder),
 			zk.NewScheme(plain), zk.NewScheme(encrypted),
 		},
 		ClusterKey: clusterKey, TLS: tlsFiles(cmd), GRPC: more, Logger: log,

@@ -41,7 +41,7 @@ If ZooKeeper wants a user, set the environment variable WALTZ_ZK_AUTH to user:pa
 	}
 	asGroup(cmd)
 	cmd.AddCommand(newClusterCreate(), newClusterStatus(), newClusterCanStop(), newClusterVerify(), newClusterStorage(), newClusterMove(), newClusterPrefer(), newClusterForget(), newClusterRebalance(),
-		newClusterRecover(), newClusterUpdate(), newClusterRebuild())
+		newClusterRetention(), newClusterRecover(), newClusterUpdate(), newClusterRebuild())
 	return cmd
 }
 
@@ -111,7 +111,7 @@ func operate(cmd *cobra.Command, f func(context.Context, admin.Operator) error) 
 		return err
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
-	o := &admin.Cluster{Metadata: m, Storages: d, Logger: log}
+	o := &admin.Cluster{Metadata: m, Storages: d, Logger: log, OpenArchive: openArchiveAsOperator}
 	if isShared(address) {
 		o.Servers = &adminrpc.Servers{ClusterKey: c.Key, Credentials: id.Credentials()}
 	}

@@ -1,13 +1,16 @@
 package main
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/retention"
 	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -28,6 +31,11 @@ If there are enough failure domains, no two replicas of a partition are in the s
 The number of partitions can never be changed. Storage nodes and replicas can. Next, start
 the storage nodes (waltz storage run) and the servers (waltz server run).
 
+With --retention and --archive, the storage nodes keep only the end of the log, and waltz
+backup run --follow --to ARCHIVE must write the archive: see waltz cluster retention --help.
+WITHOUT --archive, --retention DELETES older transactions, and services refuse the log. That
+can only be chosen here.
+
 If a cluster has lost its metadata, don't create it again: use waltz cluster
 rebuild-metadata.`,
 		Example: `  waltz cluster create --metadata file:///var/lib/waltz/metadata --partitions 16 --replicas 3 --storage s1=10.0.0.1:7272/rack1 --storage s2=10.0.0.2:7272/rack2 --storage s3=10.0.0.3:7272/rack3
@@ -43,6 +51,7 @@ rebuild-metadata.`,
 	f.Int("partitions", 1, "number of partitions of the log")
 	f.Int("replicas", 0, "number of replicas of each partition (default: 3, or fewer if there are fewer storage nodes)")
 	f.StringArray("storage", nil, "a storage node, name=host:port/group; group is its failure domain, by default one of its own; repeat the flag for each storage node")
+	retentionFlags(cmd, "none")
 	return cmd
 }
 
@@ -74,18 +83,54 @@ func runClusterCreate(cmd *cobra.Command, _ []string) (err error) {
 	if err := cluster.Check(); err != nil { // check first, so that a mistake creates no folder
 		return &usageError{err}
 	}
+	ctx, cancel := withTimeout(cmd)
+	defer cancel()
+	request, err := retentionRequest(cmd)
+	if err != nil {
+		return err
+	}
+	log := retention.Log{Cluster: metadata.Cluster{Partitions: cluster.Partitions}, Open: openArchiveAsOperator, New: true}
+	if err := log.CheckNew(ctx, request); errors.Is(err, retention.ErrInvalid) {
+		return &usageError{err}
+	} else if err != nil {
+		return err
+	}
 	m, err := openMetadata(cmd, nil)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
-	ctx, cancel := withTimeout(cmd)
-	defer cancel()
 	c, targets, err := admin.Found(ctx, m, cluster)
 	if err != nil {
 		return err
 	}
+	log.Metadata = m
+	log.Cluster = c
+	if err := setFirstRetention(ctx, cmd, log, request); err != nil {
+		return err
+	}
 	return printObject(cmd, createdCluster{c.Key, c.Name, c.Partitions, len(targets[0]), len(cluster.Storages)})
+}
+
+// setFirstRetention stores the retention of a new cluster, and says what it means. It comes after
+// the cluster's own entry, so an interrupted command never leaves a retention to another cluster.
+func setFirstRetention(ctx context.Context, cmd *cobra.Command, log retention.Log, r retention.Request) error {
+	changed, err := log.Change(ctx, r)
+	if err != nil {
+		return fmt.Errorf("the cluster was created, but perhaps without its retention: see %s: %w",
+			"waltz cluster retention "+metadataArgs(metadataAddress(cmd))+sameTLS(cmd), err)
+	}
+	warnings := changed.Warnings
+	if changed.Retention.Discard {
+		warnings = append(warnings, retention.DiscardWarning)
+	}
+	if archive := changed.Retention.Archive; archive != "" {
+		warnings = append(warnings, archiveDuties(archive)...)
+	}
+	for _, warning := range warnings {
+		warnf(cmd, "%s", warning)
+	}
+	return nil
 }
 
 // clusterFromFlags returns the cluster that --partitions and a list of storages describe.

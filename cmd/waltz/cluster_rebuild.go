@@ -17,7 +17,8 @@ func newClusterRebuild() *cobra.Command {
 		Short: "Rebuild metadata that is lost, from the storage nodes",
 		Long: `Rebuild the metadata of a cluster that has lost it, from the storage nodes. Start them
 all, and name them as in waltz cluster create. The cluster keeps its key, its partitions
-and its transactions, so clients and views continue. Servers may still run.
+and its transactions, so clients and views continue. It also keeps its retention and the
+addresses of its archives. Servers may still run.
 
 The command changes nothing if a storage node is missing or belongs to another cluster.
 Name those that are permanently lost with --lost. If transactions may be lost with them,
@@ -123,6 +124,9 @@ func printRebuilt(cmd *cobra.Command, done admin.Rebuilt) error {
 		for _, loss := range p.Losses {
 			fmt.Fprintf(out, "partition %d: %s\n", p.Partition, loss)
 		}
+	}
+	if done.Retention != nil {
+		fmt.Fprintln(out, done.Retention)
 	}
 	what := "nothing was changed"
 	if done.Done {

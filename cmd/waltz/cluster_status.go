@@ -105,7 +105,11 @@ func printStatus(cmd *cobra.Command, s admin.Diagnosis) error {
 		return printObject(cmd, s)
 	}
 	out := cmd.OutOrStdout()
-	fmt.Fprintf(out, "cluster %s (%s): %s, %s each\n\n", s.ClusterName, s.ClusterKey, counted(s.Partitions, "partition"), counted(s.Replicas, "replica"))
+	fmt.Fprintf(out, "cluster %s (%s): %s, %s each\n", s.ClusterName, s.ClusterKey, counted(s.Partitions, "partition"), counted(s.Replicas, "replica"))
+	if s.Retention != nil {
+		fmt.Fprintf(out, "%s; details: %s\n", s.Retention, clusterCommand(cmd, "retention"))
+	}
+	fmt.Fprintln(out)
 	if err := printStorages(out, s.Storages); err != nil {
 		return err
 	}

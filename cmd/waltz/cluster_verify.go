@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"text/tabwriter"
 	"time"
@@ -22,7 +23,8 @@ command
 
 - looks for everything that waltz cluster status shows,
 - checks that each partition is open on the server that it is assigned to,
-- reads all committed transactions on all replicas, and compares their bytes.
+- reads all committed transactions on all replicas, and compares their bytes. What was
+  trimmed is only in the archive, which waltz backup verify checks.
 
 The last step reads the whole log from all disks, so it can take long. On a terminal,
 the command shows how far it is. Each finding has a line that says what to do.
@@ -88,6 +90,9 @@ func printVerifiedCluster(cmd *cobra.Command, v admin.Verified) error {
 	}
 	if err := w.Flush(); err != nil {
 		return err
+	}
+	if slices.ContainsFunc(v.Partitions, func(p admin.VerifiedPartition) bool { return p.Start > 0 }) {
+		fmt.Fprintln(out, "\ntrimmed transactions were not compared; waltz backup verify checks an archive")
 	}
 	if len(v.Findings) == 0 {
 		fmt.Fprintln(out, "\neverything agrees")

@@ -9,6 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/objectstore/s3"
+	"github.com/waltz-log/waltz/internal/retention"
 )
 
 func newDev() *cobra.Command {
@@ -21,6 +24,13 @@ kill -9. When it is ready, the command prints one line on stdout, with its addre
 With --http-listen, it also serves the log as HTTP and JSON, and a console for a browser,
 as waltz gateway does. A second line on stdout has the URL.
 
+With --retention and --archive, the folder keeps only the end of the log. The process writes
+a backup to the archive, and reads older transactions from it. Both are stored, so later
+starts need neither flag. WITHOUT --archive, --retention DELETES older transactions. That is
+only possible for a new log, and services refuse such a log.
+
+` + archiveHelp + `
+
 Damage can keep partitions closed. The line on stdout names them, and the others are
 served. Restore the folder from a backup. If there is none, --accept-data-loss opens the
 partitions with what can still be read, and the process logs what is lost.
@@ -30,6 +40,7 @@ ends with exit code 0. If the disk fails, it ends with 1. Then check the disk, a
 the process again.`,
 		Example: `  waltz dev --dir /var/tmp/waltz --listen 127.0.0.1:7171 --partitions 4
   waltz dev --dir /var/tmp/waltz --http-listen 127.0.0.1:7180
+  waltz dev --dir /var/tmp/waltz --retention 256MiB --archive /mnt/archive/waltz
   waltz dev --dir /var/tmp/waltz --metrics-listen 127.0.0.1:7172`,
 		Args: cobra.NoArgs,
 		RunE: runDev,
@@ -38,6 +49,7 @@ the process again.`,
 	f.String("dir", "", "folder of the log; it is created if it does not exist")
 	f.Int("partitions", 0, "number of partitions of a new log, by default 1; an existing log must have this number")
 	f.Bool("accept-data-loss", false, "open partitions that damage keeps closed, without the transactions that can't be read")
+	retentionFlags(cmd, "the stored one, or none")
 	listenFlags(cmd, "127.0.0.1:7171")
 	readerFlags(cmd)
 	locksFlag(cmd)
@@ -48,13 +60,14 @@ the process again.`,
 
 // ready is what dev prints.
 type ready struct {
-	Address    string `json:"address"`
-	Partitions int    `json:"partitions"`
-	ClusterKey string `json:"cluster_key"`
-	Dir        string `json:"dir"`
-	Metrics    string `json:"metrics,omitempty"`
-	URL        string `json:"url,omitempty"`                // of --http-listen
-	Damaged    []int  `json:"damaged_partitions,omitempty"` // partitions that stay closed
+	Address    string           `json:"address"`
+	Partitions int              `json:"partitions"`
+	ClusterKey string           `json:"cluster_key"`
+	Dir        string           `json:"dir"`
+	Metrics    string           `json:"metrics,omitempty"`
+	URL        string           `json:"url,omitempty"`                // of --http-listen
+	Damaged    []int            `json:"damaged_partitions,omitempty"` // partitions that stay closed
+	Retention  *admin.Retention `json:"retention,omitempty"`
 }
 
 func runDev(cmd *cobra.Command, _ []string) (err error) {
@@ -76,6 +89,9 @@ func runDev(cmd *cobra.Command, _ []string) (err error) {
 		return err
 	}
 	w, err := embedded.Open(cmd.Context(), o)
+	if errors.Is(err, retention.ErrInvalid) {
+		err = &usageError{err}
+	}
 	if err != nil {
 		return errors.Join(err, closeListener(l))
 	}
@@ -95,7 +111,7 @@ func runDev(cmd *cobra.Command, _ []string) (err error) {
 	defer func() { err = errors.Join(err, stopHTTP()) }()
 	metrics, stop := serveMetricsOn(l, w.Server().Healthy, slices.Concat(tlsMetrics(id), w.Collectors(), web.collectors())...)
 	defer stop()
-	r := ready{"waltz://" + w.Addr().String(), w.Cluster().Partitions, w.Cluster().Key, o.Dir, metrics, web.url(), damaged(w)}
+	r := ready{"waltz://" + w.Addr().String(), w.Cluster().Partitions, w.Cluster().Key, o.Dir, metrics, web.url(), damaged(w), admin.DescribeRetention(w.Retention())}
 	if err := printReady(cmd, r); err != nil {
 		return err
 	}
@@ -135,6 +151,13 @@ func devOptions(cmd *cobra.Command) (o embedded.Options, err error) {
 			return o, err
 		}
 	}
+	r, err := retentionRequest(cmd)
+	if err != nil {
+		return o, err
+	}
+	o.Retention = r.Limit
+	o.Archive = r.Archive
+	o.Server.OpenArchive = s3.Open
 	limitReaders(cmd, &o.Server)
 	limitLocks(cmd, &o.Server)
 	o.Listen = f.Lookup("listen").Value.String()
@@ -164,11 +187,14 @@ func printReady(cmd *cobra.Command, r ready) error {
 	if f == "json" {
 		return printObject(cmd, r)
 	}
-	closed := ""
+	notes := ""
 	if len(r.Damaged) > 0 {
-		closed = fmt.Sprintf("; closed because of damage: partitions %v", r.Damaged)
+		notes = fmt.Sprintf("; closed because of damage: partitions %v", r.Damaged)
 	}
-	text := fmt.Sprintf("serving %s: %s in %s%s\n", r.Address, counted(r.Partitions, "partition"), r.Dir, closed)
+	if r.Retention != nil {
+		notes += "; " + r.Retention.String()
+	}
+	text := fmt.Sprintf("serving %s: %s in %s%s\n", r.Address, counted(r.Partitions, "partition"), r.Dir, notes)
 	if r.URL != "" {
 		text += openLine(r.URL)
 	}

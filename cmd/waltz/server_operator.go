@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/admin"
 	"github.com/waltz-log/waltz/internal/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/objectstore/s3"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/metadata"
@@ -22,7 +23,7 @@ type serverOperator struct {
 }
 
 func newServerOperator(cmd *cobra.Command, s *server.Server, c metadata.Cluster, m metadata.Store, storages *storageclient.Directory, id *secure.Identity, log *slog.Logger) *serverOperator {
-	o := &serverOperator{Cluster: &admin.Cluster{Metadata: m, Storages: storages, Logger: log}, close: func() {}}
+	o := &serverOperator{Cluster: &admin.Cluster{Metadata: m, Storages: storages, Logger: log, OpenArchive: s3.Open}, close: func() {}}
 	if !isShared(metadataAddress(cmd)) {
 		o.Leaders = s
 		return o

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/admin"
 	"github.com/waltz-log/waltz/internal/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/objectstore/s3"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/safeurl"
@@ -38,6 +39,9 @@ logs which ones it waits for.
 With --create, the command creates the cluster if there is none. It has --partitions
 partitions, and each of them has a replica on every storage node of --storages. To choose
 fewer replicas, use waltz cluster create.
+
+If the cluster has an archive (waltz cluster retention), the server reads it. For S3, it
+needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in its environment.
 
 SIGTERM and SIGINT stop the process. It gives its partitions to the other servers,
 answers the requests that it has accepted, and ends with exit code 0.`,
@@ -108,6 +112,7 @@ func runServer(cmd *cobra.Command, _ []string) (err error) {
 	}
 	o := server.Options{
 		ClusterKey: c.Key, ClusterName: c.Name, Partitions: c.Partitions, Metadata: m, Find: find(storages), Credentials: id.Credentials(), Logger: log,
+		OpenArchive: s3.Open,
 	}
 	if isShared(metadataAddress(cmd)) {
 		o.Name, o.Address = nameAndAddress(cmd, l.Addr())

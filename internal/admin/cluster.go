@@ -109,7 +109,7 @@ type Cluster struct {
 	Logger   *slog.Logger             // default: none
 	AskMax   time.Duration            // how long a storage may take to answer; default 3 s
 	// OpenArchive opens the archives that SetRetention checks. Default: folders only.
-	OpenArchive func(ctx context.Context, address string) (objectstore.Store, error)
+	OpenArchive func(address string) (objectstore.Store, error)
 }
 
 var _ Operator = (*Cluster)(nil)

@@ -60,7 +60,7 @@ func (c *Cluster) SetRetention(ctx context.Context, r retention.Request) (warnin
 	}
 	log := retention.Log{Metadata: c.Metadata, Cluster: cluster, Open: c.OpenArchive}
 	if log.Open == nil {
-		log.Open = func(_ context.Context, address string) (objectstore.Store, error) { return objectstore.Open(address) }
+		log.Open = objectstore.Open
 	}
 	changed, err := log.Change(ctx, r)
 	if err != nil {
@@ -105,10 +105,8 @@ func (c *Cluster) recoverRetention(ctx context.Context, found map[string]answer)
 // tooOld is the problem of a storage that can't have a replica of a trimmed partition.
 const tooOld = "its release can't keep a partition that is trimmed: upgrade it"
 
-// cannotTrim reports whether the storage has answered, and is of a release without retention.
-func (a answer) cannotTrim() bool {
-	return a.err == nil && a.version.Protocol > 0 && a.version.Protocol < version.Trims
-}
+// cannotTrim reports whether a process has told its version, and that has no retention.
+func cannotTrim(v version.Version) bool { return v.Protocol > 0 && v.Protocol < version.Trims }
 
 // checkReleases refuses to move a trimmed partition to a storage that could never be filled.
 func (c *Cluster) checkReleases(ctx context.Context, p txn.Partition, m metadata.PartitionState, set []string) error {
@@ -123,7 +121,7 @@ func (c *Cluster) checkReleases(ctx context.Context, p txn.Partition, m metadata
 	}
 	found := c.ask(ctx, newcomers, []txn.Partition{p})
 	for _, s := range newcomers {
-		if found[s.Name].cannotTrim() {
+		if cannotTrim(found[s.Name].version) {
 			return refusef("storage %s: %s", s.Name, tooOld)
 		}
 	}
@@ -137,4 +135,19 @@ func archiveAhead(r metadata.Retention, last txn.ID) []string {
 	}
 	return []string{fmt.Sprintf("the archive %s may have transactions above %d: waltz backup verify shows its end, and waltz restore brings them back. "+
 		"If the log continues without them, its backup and its trimming stop until it gets a new archive: waltz cluster retention --archive DEST", r.Archive, last)}
+}
+
+// TooOldToTrim names a process whose release has no retention, such as "storage s1", or returns "".
+func (s Status) TooOldToTrim() string {
+	for _, one := range s.Servers {
+		if cannotTrim(one.Version) {
+			return "server " + one.Name
+		}
+	}
+	for _, one := range s.Storages {
+		if cannotTrim(one.Version) {
+			return "storage " + one.Name
+		}
+	}
+	return ""
 }

@@ -416,7 +416,7 @@ func inspect(m metadata.PartitionState, name string, p txn.Partition, a answer) 
 	case a.replicas == nil:
 		r.Problem = fmt.Sprintf("there is no storage %s in the metadata", name)
 		return r
-	case m.Start > 0 && a.cannotTrim():
+	case m.Start > 0 && cannotTrim(a.version):
 		r.Problem = tooOld
 		r.Unfit = true
 		return r

@@ -18,12 +18,12 @@ const lookMax = 8 * time.Second
 
 // stores opens archives, and closes them all at the end.
 type stores struct {
-	open   func(ctx context.Context, address string) (objectstore.Store, error)
+	open   func(address string) (objectstore.Store, error)
 	opened []objectstore.Store
 }
 
-func (s *stores) get(ctx context.Context, address string) (objectstore.Store, error) {
-	store, err := s.open(ctx, address)
+func (s *stores) get(address string) (objectstore.Store, error) {
+	store, err := s.open(address)
 	if err != nil {
 		return objectstore.Unavailable(address, err), err
 	}
@@ -41,7 +41,7 @@ func (s *stores) close() {
 
 // checkArchive refuses a new archive that can't serve this log. One that is away gets a warning.
 func (l Log) checkArchive(ctx context.Context, stores *stores, r metadata.Retention) (warning string, err error) {
-	store, err := stores.get(ctx, r.Archive)
+	store, err := stores.get(r.Archive)
 	if err != nil {
 		return "", invalidf("archive: %w", err)
 	}
@@ -70,7 +70,7 @@ func (l Log) checkArchive(ctx context.Context, stores *stores, r metadata.Retent
 // so if an archive was moved or copied. It reads the catalog, and two records of each partition.
 func (l Log) hasTrimmed(ctx context.Context, stores *stores, r metadata.Retention, states []metadata.PartitionState) bool {
 	open := func(address, clusterKey string) *archive.Archive {
-		store, _ := stores.get(ctx, address) // the store repeats the error if it is needed
+		store, _ := stores.get(address) // the store repeats the error if it is needed
 		return archive.New(store, clusterKey)
 	}
 	o := archive.ReaderOptions{Current: open(r.Archive, l.Cluster.Key)}

@@ -21,7 +21,7 @@ type Log struct {
 	Metadata metadata.Store
 	Cluster  metadata.Cluster
 	// Open opens an archive without I/O. A new archive that it can't open is refused.
-	Open func(ctx context.Context, address string) (objectstore.Store, error)
+	Open func(address string) (objectstore.Store, error)
 	// Dir is the folder of an embedded log. No server of such a log runs during a change.
 	Dir string
 	// New says that the log is being created. Only then may it get a limit without an archive.

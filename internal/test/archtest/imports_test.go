@@ -190,10 +190,11 @@ var arrows = []arrow{
 		why:  "a backup is a client of the log, and needs no more than the role to read",
 	},
 	{
-		from: []string{"waltz/...", "embedded/...", "applier/...", "sinks/...", "internal/backup", "internal/restore"},
-		to:   []string{"github.com/minio/..."},
-		deep: true,
-		why:  "only the command line links the S3 library",
+		from:   []string{"waltz/...", "embedded/...", "applier/...", "sinks/...", "internal/backup", "internal/restore", "server/...", "internal/archive"},
+		except: []string{"embedded/s3archive"},
+		to:     []string{"github.com/minio/..."},
+		deep:   true,
+		why:    "only the command line, and a program that imports embedded/s3archive, link the S3 library",
 	},
 	{
 		from: []string{"examples/..."}, except: []string{"metadata/zk"}, // for its address scheme
@@ -306,7 +307,7 @@ var wireFiles = []string{
 	"server/*.go", // the package server is the gRPC service; the rest is below server/internal
 	"storage/host/*.go",
 	"internal/rpc/storageclient/*.go",
-	"waltz/dial.go", "waltz/link.go", "waltz/ask.go", "waltz/ancestors.go", "waltz/reserve.go", // each makes one kind of call
+	"waltz/dial.go", "waltz/link.go", "waltz/ask.go", "waltz/ancestors.go", "waltz/reserve.go", "waltz/retention.go", // each makes one kind of call
 	"internal/admin/adminrpc/*.go", // both ends of proto/adminpb
 	"waltz/internal/codec/*.go",
 	"waltz/waltztest/proxy.go", // a proxy that causes faults between client and server

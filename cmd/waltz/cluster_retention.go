@@ -1,0 +1,174 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/bytesize"
+	"github.com/waltz-log/waltz/internal/objectstore"
+	"github.com/waltz-log/waltz/internal/retention"
+	"github.com/waltz-log/waltz/internal/shell"
+	"github.com/waltz-log/waltz/internal/txn"
+)
+
+func newClusterRetention() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "retention",
+		Short: "Show or change how much of the log the storage nodes keep",
+		Long: `Show or change how much of the log the storage nodes keep, and where its archive is.
+
+The table has each partition's local start: the first transaction that is on the storage
+nodes. Servers read earlier ones from the archive. The lines below it say what trimming
+waits for.
+
+The archive is a backup. Keep waltz backup run --follow --to ARCHIVE running, since only
+what it has stored is trimmed. From then on, the archive has the only copy.
+
+An existing log can't get a retention without an archive. An archive can't be removed once
+something is trimmed. If you name another one, the old one stays in use for what the new one
+lacks, and appends pause for a moment.
+
+` + archiveHelp + ` Every server must reach it.`,
+		Example: `  waltz cluster retention --zk 10.0.0.1:2181
+  waltz cluster retention --zk 10.0.0.1:2181 --retention 500GiB --archive s3://archives/waltz
+  waltz cluster retention --zk 10.0.0.1:2181 --retention none`,
+		Args: cobra.NoArgs,
+		RunE: runClusterRetention,
+	}
+	operatorFlags(cmd)
+	retentionFlags(cmd, "no change")
+	return cmd
+}
+
+// retentionReport is what retention prints.
+type retentionReport struct {
+	admin.Retention
+	Partitions []retainedPartition `json:"partitions"`
+	Warnings   []string            `json:"warnings"`
+}
+
+type retainedPartition struct {
+	Partition     txn.Partition `json:"partition"`
+	LocalStart    txn.ID        `json:"local_start"`
+	HighWaterMark txn.ID        `json:"high_water_mark"`
+	Bytes         int64         `json:"bytes"` // of its largest replica
+	WaitsFor      string        `json:"trim_waits_for"`
+}
+
+func runClusterRetention(cmd *cobra.Command, _ []string) error {
+	r, err := retentionRequest(cmd)
+	if err != nil {
+		return err
+	}
+	f, err := format(cmd)
+	if err != nil {
+		return err
+	}
+	return operate(cmd, func(ctx context.Context, o admin.Operator) error {
+		var warnings []string
+		if r != (retention.Request{}) {
+			if warnings, err = o.SetRetention(ctx, r); err != nil {
+				return err
+			}
+		}
+		if r.Archive != "" && r.Archive != retention.None {
+			warnings = append(warnings, archiveDuties(r.Archive)...)
+		}
+		s, err := o.Status(ctx, nil)
+		if err != nil {
+			return err
+		}
+		report := newRetentionReport(s, warnings)
+		if f == "json" {
+			return printObject(cmd, report)
+		}
+		return report.print(cmd.OutOrStdout())
+	})
+}
+
+// archiveDuties says what an operator must do for the new archive of a cluster.
+func archiveDuties(address string) []string {
+	all := []string{"servers only read the archive. Nothing is trimmed unless this keeps running: " +
+		"waltz backup run --log LOG --follow --to " + shell.Quote(address)}
+	if _, isS3, _ := objectstore.Parse(address); isS3 {
+		return append(all, "every server needs credentials for the archive in its environment")
+	}
+	return append(all, "every server and the backup must see the same folder at "+address)
+}
+
+func newRetentionReport(s admin.Status, warnings []string) retentionReport {
+	report := retentionReport{Retention: admin.Retention{Earlier: []string{}}, Warnings: append([]string{}, warnings...)}
+	if s.Retention != nil {
+		report.Retention = *s.Retention
+	}
+	if report.Discard {
+		report.Warnings = append(report.Warnings, retention.DiscardWarning)
+	}
+	limited := report.Bytes > 0 || report.AgeSeconds > 0
+	for _, p := range s.States {
+		row := retainedPartition{Partition: p.Partition, LocalStart: p.Start, HighWaterMark: txn.None}
+		for _, r := range p.Replicas {
+			row.Bytes = max(row.Bytes, r.Bytes)
+			row.HighWaterMark = max(row.HighWaterMark, r.Committed)
+		}
+		switch {
+		case p.Leader != nil && p.Leader.Open:
+			row.HighWaterMark = p.Leader.HighWaterMark
+			row.WaitsFor = p.Leader.TrimWaitsFor
+		case limited:
+			row.WaitsFor = "no server has the partition open"
+		}
+		if old := s.TooOldToTrim(); limited && row.WaitsFor == "" && old != "" {
+			row.WaitsFor = old + " must run a release that can trim" // an old server does not say so itself
+		}
+		report.Partitions = append(report.Partitions, row)
+	}
+	return report
+}
+
+func (r retentionReport) print(out io.Writer) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintf(w, "retention\t%s\n", r.Limit())
+	if r.Archive == "" {
+		r.Archive = retention.None
+	}
+	fmt.Fprintf(w, "archive\t%s\n", r.Archive)
+	for _, address := range r.Earlier {
+		fmt.Fprintf(w, "earlier archive\t%s\n", address)
+	}
+	fmt.Fprintln(w, "\npartition\tlocal_start\thigh_water_mark\tsize")
+	var reasons []string
+	waiting := map[string][]txn.Partition{}
+	for _, p := range r.Partitions {
+		fmt.Fprintf(w, "%d\t%d\t%d\t%s\n", p.Partition, p.LocalStart, p.HighWaterMark, bytesize.Show(p.Bytes))
+		if p.WaitsFor == "" {
+			continue
+		}
+		if waiting[p.WaitsFor] == nil {
+			reasons = append(reasons, p.WaitsFor)
+		}
+		waiting[p.WaitsFor] = append(waiting[p.WaitsFor], p.Partition)
+	}
+	if err := w.Flush(); err != nil {
+		return err
+	}
+	if len(reasons)+len(r.Warnings) > 0 {
+		fmt.Fprintln(out)
+	}
+	for _, reason := range reasons {
+		which := fmt.Sprint("partitions ", waiting[reason])
+		if len(waiting[reason]) == len(r.Partitions) {
+			which = "all partitions"
+		}
+		fmt.Fprintf(out, "%s: trimming waits: %s\n", which, reason)
+	}
+	for _, warning := range r.Warnings {
+		fmt.Fprintln(out, "warning:", warning)
+	}
+	return nil
+}

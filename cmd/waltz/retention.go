@@ -1,0 +1,53 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
+	"github.com/waltz-log/waltz/internal/objectstore"
+	"github.com/waltz-log/waltz/internal/objectstore/s3"
+	"github.com/waltz-log/waltz/internal/retention"
+)
+
+// archiveHelp explains the addresses of archives.
+const archiveHelp = `An archive is a folder on another disk, or s3://BUCKET/PREFIX. For a store other than
+Amazon's, add ?endpoint=https://HOST:PORT. The credentials are in AWS_ACCESS_KEY_ID,
+AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, the region in AWS_REGION.`
+
+// retentionFlags adds --retention and --archive. unset says what applies without them.
+func retentionFlags(cmd *cobra.Command, unset string) {
+	f := cmd.Flags()
+	f.String("retention", "", "how much of the log a storage node keeps: a size such as 256MiB, an age such as 7d or 36h, or none (default: "+unset+")")
+	f.String("archive", "", "where the whole log is kept: a folder, s3://BUCKET/PREFIX, or none (default: "+unset+")")
+	config.Check(f.Lookup("retention"), func(text string) error {
+		_, err := retention.Request{Limit: text}.Resolve()
+		return err
+	})
+}
+
+// retentionRequest returns what --retention and --archive ask for.
+func retentionRequest(cmd *cobra.Command) (retention.Request, error) {
+	r, err := retention.Request{Limit: cmd.Flag("retention").Value.String(), Archive: cmd.Flag("archive").Value.String()}.Resolve()
+	if err != nil {
+		return r, &usageError{err}
+	}
+	if r.Limit != "" && r.Archive == "" && cmd.Flag("archive").Changed { // such as a variable that is not set
+		return r, usagef("--archive is empty: name a folder or s3://BUCKET/PREFIX, or write %s", retention.None)
+	}
+	if _, isS3, _ := objectstore.Parse(r.Archive); isS3 {
+		if _, err := s3.Parse(r.Archive); err != nil {
+			return r, usagef("archive: %w", err)
+		}
+	}
+	return r, nil
+}
+
+// openArchiveAsOperator opens an archive for a command that only checks it. Servers need the
+// credentials, but an operator's machine may lack them. Then the archive counts as away.
+func openArchiveAsOperator(address string) (objectstore.Store, error) {
+	store, err := s3.Open(address)
+	if _, wrong := s3.Parse(address); err != nil && wrong == nil {
+		return objectstore.Unavailable(address, err), nil
+	}
+	return store, err
+}

@@ -1,0 +1,200 @@
+// Package archiver writes the archive of an embedded log. It runs the code of waltz backup run
+// --follow, as a client in the log's process. Unlike that command it never gives up, because the
+// log must start and take appends while its archive is away.
+//
+// An empty folder may be a disk that is not mounted. If a backup began there and the log was trimmed
+// to it, the next mount would hide the only copy. So the metadata key "archive-begun" has the
+// address at which the backup has begun, as a JSON string. It is never begun there again.
+package archiver
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/url"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/objectstore"
+	"github.com/waltz-log/waltz/metadata"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+const (
+	pauseMin = 250 * time.Millisecond
+	pauseMax = 10 * time.Second
+	// finishMax limits the last copy, if the backup was not running when it was told to stop.
+	finishMax = 5 * time.Second
+)
+
+// Options of an [Archiver]. All are required.
+type Options struct {
+	Address  string // of the archive
+	Open     func(address string) (objectstore.Store, error)
+	Metadata metadata.Store
+	Dial     func(ctx context.Context, address string) (net.Conn, error) // connects to the log
+	Logger   *slog.Logger
+}
+
+// Archiver copies a log to its archive until it is stopped.
+type Archiver struct {
+	o       Options
+	client  *waltz.Client
+	monitor *backup.Monitor
+	cancel  context.CancelFunc
+	done    chan struct{}
+}
+
+// Start connects to the log, and begins to copy it. ctx limits only the call.
+func Start(ctx context.Context, o Options) (*Archiver, error) {
+	inMemory := waltz.Scheme{Name: "file", Open: func(context.Context, *url.URL) (waltz.Transport, error) {
+		return waltz.Transport{Addresses: []string{"embedded"}, Dial: o.Dial}, nil
+	}}
+	client, err := waltz.Dial(ctx, "file:///embedded", waltz.Options{Schemes: []waltz.Scheme{inMemory}})
+	if err != nil {
+		return nil, fmt.Errorf("connect the archive's backup to the log: %w", err)
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	a := &Archiver{o: o, client: client, monitor: backup.NewMonitor(), cancel: cancel, done: make(chan struct{})}
+	go func() {
+		defer close(a.done)
+		a.run(ctx)
+	}()
+	return a, nil
+}
+
+// Collectors returns the metrics of the backup.
+func (a *Archiver) Collectors() []prometheus.Collector { return a.monitor.Collectors() }
+
+// Finish copies what the log has acknowledged so far, and ends the copying. It returns when that is
+// done, has failed, or ctx has ended. What is missing then is copied after the next start.
+func (a *Archiver) Finish(ctx context.Context) {
+	a.cancel()
+	select {
+	case <-a.done:
+	case <-ctx.Done():
+	}
+}
+
+// Close ends the copying, and returns when its goroutine has ended.
+func (a *Archiver) Close() error {
+	a.cancel()
+	err := a.client.Close()
+	<-a.done
+	return err
+}
+
+func (a *Archiver) run(ctx context.Context) {
+	for pause := pauseMin; ctx.Err() == nil; pause = min(2*pause, pauseMax) {
+		result, err := a.copy(ctx, true)
+		if err == nil && result.ClusterKey != "" {
+			return // it was stopped, and has copied the rest
+		}
+		if ctx.Err() == nil && a.monitor.Failed(err) {
+			a.o.Logger.Error("the archive can't be written, so nothing is trimmed; trying again", "archive", a.o.Address, "error", err)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+		}
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishMax)
+	defer cancel()
+	if _, err := a.copy(ctx, false); err != nil {
+		a.o.Logger.Warn("the archive may lack the latest transactions until the next start", "archive", a.o.Address, "error", err)
+	}
+}
+
+// copy runs the backup once.
+func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error) {
+	store, err := a.o.Open(a.o.Address)
+	if err != nil {
+		return backup.Result{}, err
+	}
+	if c, ok := store.(interface{ Close() }); ok {
+		defer c.Close()
+	}
+	begun, _, err := loadBegun(ctx, a.o.Metadata)
+	if err != nil {
+		return backup.Result{}, err
+	}
+	_, err = backup.Open(ctx, store)
+	_, damaged := errors.AsType[*backup.DamageError](err) // Run completes an interrupted beginning
+	switch empty := errors.Is(err, backup.ErrNoBackup); {
+	case empty && begun == a.o.Address:
+		return backup.Result{}, fmt.Errorf("%w any more: mount its disk. If it has moved or is lost, name another archive", err)
+	case empty:
+		store = &beginning{Store: store, note: a.noteBegun}
+	case err == nil || damaged:
+		if err := a.noteBegun(ctx); err != nil {
+			return backup.Result{}, err
+		}
+	default:
+		return backup.Result{}, err
+	}
+	return backup.Run(ctx, a.client, store, backup.Options{Follow: follow, Monitor: a.monitor, Logger: a.o.Logger})
+}
+
+const begunKey = "archive-begun"
+
+func loadBegun(ctx context.Context, m metadata.Store) (address string, version metadata.Version, err error) {
+	data, version, err := m.Get(ctx, begunKey)
+	if errors.Is(err, metadata.ErrNotFound) {
+		return "", metadata.Absent, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(data, &address)
+	}
+	return address, version, err
+}
+
+func (a *Archiver) noteBegun(ctx context.Context) error {
+	begun, version, err := loadBegun(ctx, a.o.Metadata)
+	if err != nil || begun == a.o.Address {
+		return err
+	}
+	data, err := json.Marshal(a.o.Address)
+	if err == nil {
+		_, err = a.o.Metadata.Set(ctx, begunKey, data, version)
+	}
+	return err
+}
+
+// Forget lets a backup begin again where one has begun. Call it for a log that has no archive.
+func Forget(ctx context.Context, m metadata.Store) error {
+	_, version, err := loadBegun(ctx, m)
+	if err != nil || version == metadata.Absent {
+		return err
+	}
+	return m.Delete(ctx, begunKey, version)
+}
+
+// beginning is an empty store. It calls note when its first object has been created.
+type beginning struct {
+	objectstore.Store
+	note func(context.Context) error
+
+	mu    sync.Mutex
+	noted bool
+}
+
+// Create implements [objectstore.Store].
+func (b *beginning) Create(ctx context.Context, name string, data []byte) error {
+	if err := b.Store.Create(ctx, name, data); err != nil {
+		return err
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.noted {
+		return nil
+	}
+	err := b.note(ctx)
+	b.noted = err == nil
+	return err
+}

@@ -1,0 +1,74 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/objectstore"
+	"github.com/waltz-log/waltz/internal/retention"
+	"github.com/waltz-log/waltz/metadata"
+	"github.com/waltz-log/waltz/storage"
+)
+
+// openFolderArchive is the default of Options.Server.OpenArchive.
+func openFolderArchive(address string) (objectstore.Store, error) {
+	if strings.HasPrefix(address, "s3:") {
+		return nil, errors.New("this program does not link S3: set Options.Server.OpenArchive to Open of package embedded/s3archive")
+	}
+	return objectstore.Open(address)
+}
+
+func (o Options) retentionRequest() retention.Request {
+	return retention.Request{Limit: o.Retention, Archive: o.Archive}
+}
+
+// checkNewRetention refuses a retention before a log is created for it.
+func checkNewRetention(ctx context.Context, o Options, c metadata.Cluster) error {
+	log := retention.Log{Cluster: c, Open: o.Server.OpenArchive, Dir: o.Dir}
+	return log.CheckNew(ctx, o.retentionRequest())
+}
+
+// recoverRetention stores the retention that the storage keeps, if the metadata is an older copy.
+func recoverRetention(ctx context.Context, o Options, m metadata.Store, s *storage.Storage) error {
+	replicas, err := s.List(ctx)
+	if err != nil {
+		return err
+	}
+	var settings [][]byte
+	for _, r := range replicas {
+		settings = append(settings, r.Setting)
+	}
+	recovered, err := retention.Recover(ctx, m, settings)
+	if recovered {
+		o.Logger.Warn("the retention in the metadata is older than the storage, and is brought up to date")
+	}
+	return err
+}
+
+// setRetention stores the retention that the options ask for, and returns the one that applies.
+func (f *folder) setRetention(ctx context.Context, o Options) (metadata.Retention, error) {
+	log := retention.Log{Metadata: f.metadata, Cluster: f.cluster, Open: o.Server.OpenArchive, Dir: o.Dir, New: f.unused()}
+	changed, err := log.Change(ctx, o.retentionRequest())
+	if err != nil {
+		return metadata.Retention{}, err
+	}
+	for _, warning := range changed.Warnings {
+		o.Logger.Warn("archive has changed", "warning", warning)
+	}
+	if r := changed.Retention; r.Discard && r.Limited() {
+		o.Logger.Warn(retention.DiscardWarning, "retention", retention.ShowLimit(r))
+	}
+	return changed.Retention, nil
+}
+
+// unused reports whether no partition has ever had a session. Such a log is still being created,
+// also if a crash has interrupted that.
+func (f *folder) unused() bool {
+	for _, r := range f.storage.Replicas() {
+		if r.ClosedBy != nil || r.Promise.Promised != 0 {
+			return false
+		}
+	}
+	return true
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/server/internal/partition"
+	"github.com/waltz-log/waltz/server/internal/retention"
 )
 
 // Metric describes one metric.
@@ -18,12 +19,12 @@ type Metric struct {
 }
 
 // metric is a Metric and the function that reads it from a snapshot. Exactly one of
-// value, reasons, label, replica and server is set.
+// value, reasons, labeled, replica and server is set.
 type metric struct {
 	Metric
 	value   func(*PartitionStats) float64
 	reasons func(*PartitionStats) map[wire.Reason]uint64
-	label   func(*PartitionStats) string // the metric is 1 with this label, or missing
+	labeled func(*Stats) map[string]int // for the whole server, by the value of its label
 	replica func(*partition.Replica) (value float64, known bool)
 	server  func(*Stats) float64
 }
@@ -78,10 +79,10 @@ func catalogue() []metric {
 		},
 		perPartition("local_start", "ID of the first transaction that the storage nodes have.", gauge, func(p *PartitionStats) float64 { return float64(p.LocalStart) }),
 		perPartition("retention_excess_bytes", "About how much the partition has beyond its share of the retention.", gauge, func(p *PartitionStats) float64 { return float64(p.Trim.ExcessBytes) }),
-		perPartition("retention_excess_seconds", "By how much the oldest local transaction is older than the retention.", gauge, func(p *PartitionStats) float64 { return p.Trim.ExcessAge.Seconds() }),
+		perPartition("retention_excess_seconds", "For how long the retention's age has asked for a higher local start.", gauge, func(p *PartitionStats) float64 { return p.Trim.ExcessAge.Seconds() }),
 		{
-			Metric: Metric{"waltz_server_trim_waiting", "1 while the local start can't rise as the retention asks, by reason; missing otherwise.", []string{"partition", "reason"}, gauge},
-			label:  func(p *PartitionStats) string { return p.Trim.WaitsFor },
+			Metric:  Metric{"waltz_server_trim_waiting_partitions", "Partitions whose local start can't rise as the retention asks, by reason.", []string{"reason"}, gauge},
+			labeled: trimWaiting,
 		},
 		perServer("retention_share_bytes", "How much each partition keeps on the storage nodes; 0 without a limit.", gauge, func(s *Stats) float64 { return float64(s.Retention.ShareBytes) }),
 		perServer("retention_age_seconds", "How long the storage nodes keep a transaction; 0 without a limit.", gauge, func(s *Stats) float64 { return s.Retention.Age.Seconds() }),
@@ -97,6 +98,19 @@ func catalogue() []metric {
 		perServer("readers_waiting", "Feeds and reads that wait for room in their client's share.", gauge, func(s *Stats) float64 { return float64(s.Readers.Waiting) }),
 		perServer("readers_refused_total", "Feeds and reads that were refused, since there were too many.", counter, func(s *Stats) float64 { return float64(s.Readers.Refused) }),
 	}
+}
+
+func trimWaiting(s *Stats) map[string]int {
+	counts := map[string]int{}
+	for _, reason := range retention.Reasons() {
+		counts[string(reason)] = 0
+	}
+	for i := range s.Partitions {
+		if reason := s.Partitions[i].Trim.WaitsFor; reason != "" {
+			counts[reason]++
+		}
+	}
+	return counts
 }
 
 func flag(b bool) float64 {
@@ -153,6 +167,12 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 			to <- prometheus.MustNewConstMetric(c.descs[i], m.Type, m.server(&stats))
 			continue
 		}
+		if m.labeled != nil {
+			for label, n := range m.labeled(&stats) {
+				to <- prometheus.MustNewConstMetric(c.descs[i], m.Type, float64(n), label)
+			}
+			continue
+		}
 		for p := range stats.Partitions {
 			m.collect(to, c.descs[i], &stats.Partitions[p])
 		}
@@ -165,12 +185,6 @@ func (c *collector) Collect(to chan<- prometheus.Metric) {
 func (m *metric) collect(to chan<- prometheus.Metric, d *prometheus.Desc, p *PartitionStats) {
 	if m.value != nil {
 		to <- prometheus.MustNewConstMetric(d, m.Type, m.value(p), p.Partition.String())
-		return
-	}
-	if m.label != nil {
-		if label := m.label(p); label != "" {
-			to <- prometheus.MustNewConstMetric(d, m.Type, 1, p.Partition.String(), label)
-		}
 		return
 	}
 	if m.replica != nil {

@@ -274,7 +274,7 @@ func TestMetrics(t *testing.T) {
 	}
 	for _, m := range Metrics() {
 		require.NotEmpty(t, m.Help)
-		if slices.Contains(m.Labels, "storage") || m.Name == "waltz_server_trim_waiting" { // the fake log has no storages
+		if slices.Contains(m.Labels, "storage") { // the fake log has no storages
 			values[m.Name] = 0
 		}
 		require.Contains(t, values, m.Name)

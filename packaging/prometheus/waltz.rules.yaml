@@ -195,6 +195,44 @@ groups:
         annotations:
           summary: "The backup of {{ $labels.instance }} has not been verified in the last nine days."
           runbook_url: *manual
+  - name: waltz-retention
+    rules:
+      - alert: WaltzArchiveUnreachable
+        expr: |
+          max by (job, instance) (
+            waltz_server_trim_waiting_partitions{reason="archive_unreachable"} > 0
+            or increase(waltz_server_archive_unreachable_total[2m]) > 0
+          )
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Server {{ $labels.instance }} can't read the archive: old transactions can't be read, and disks fill."
+          runbook_url: *manual
+      - alert: WaltzArchiveWrong
+        expr: max by (job, instance) (increase(waltz_server_archive_damaged_total[1h])) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Server {{ $labels.instance }} has found damage or another history in the archive."
+          runbook_url: *manual
+      - alert: WaltzTrimmingWaits
+        expr: max by (job, reason) (waltz_server_trim_waiting_partitions{reason=~"upgrade|cluster"}) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Trimming in {{ $labels.job }} waits, for the reason {{ $labels.reason }}."
+          runbook_url: *manual
+      - alert: WaltzRetentionExceeded
+        expr: |
+          count by (job) (
+            waltz_server_retention_excess_bytes > on (job, instance) group_left () (waltz_server_retention_share_bytes + 64 * 1024 * 1024)
+            or waltz_server_retention_excess_seconds > on (job, instance) group_left () (waltz_server_retention_age_seconds / 2 + 3600)
+          )
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Partitions of {{ $labels.job }} that are far beyond their retention: {{ $value }}."
+          runbook_url: *manual
   - name: waltz-views
     rules:
       - alert: WaltzViewStopped

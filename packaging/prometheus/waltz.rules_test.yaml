@@ -453,3 +453,48 @@ tests:
         exp_alerts:
           - exp_labels: { job: app, service: bank, severity: critical }
             exp_annotations: { summary: "Decisions of bank end as unavailable or unknown.", runbook_url: *manual }
+  # One server has trimming wait for its archive, another fails readers, and a third sees a hiccup.
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_trim_waiting_partitions{job="waltz",instance="a",reason="archive_unreachable"}', values: 0x9 2x40 }
+      - { series: 'waltz_server_archive_unreachable_total{job="waltz",instance="b"}', values: 0x9 5+5x40 }
+      - { series: 'waltz_server_archive_unreachable_total{job="waltz",instance="c"}', values: 0x28 3x21 }
+      - { series: 'waltz_server_trim_waiting_partitions{job="waltz",instance="c",reason="archive_behind"}', values: 1x50 }
+      - { series: 'waltz_server_archive_damaged_total{job="waltz",instance="a"}', values: 0x14 1x35 }
+      - { series: 'waltz_server_trim_waiting_partitions{job="waltz",instance="b",reason="upgrade"}', values: 0x4 3x45 }
+    alert_rule_test:
+      - { alertname: WaltzArchiveUnreachable, eval_time: 10m }
+      - { alertname: WaltzArchiveWrong, eval_time: 10m }
+      - { alertname: WaltzTrimmingWaits, eval_time: 10m }
+      - alertname: WaltzArchiveUnreachable
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: critical }
+            exp_annotations: { summary: "Server a can't read the archive: old transactions can't be read, and disks fill.", runbook_url: *manual }
+          - exp_labels: { job: waltz, instance: b, severity: critical }
+            exp_annotations: { summary: "Server b can't read the archive: old transactions can't be read, and disks fill.", runbook_url: *manual }
+      - alertname: WaltzArchiveWrong
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: critical }
+            exp_annotations: { summary: "Server a has found damage or another history in the archive.", runbook_url: *manual }
+      - alertname: WaltzTrimmingWaits
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, reason: upgrade, severity: warning }
+            exp_annotations: { summary: "Trimming in waltz waits, for the reason upgrade.", runbook_url: *manual }
+  # The backup has stopped. Partition 0 outgrows its size and 1 its age, and 2 only waits for a pack.
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_server_retention_share_bytes{job="waltz",instance="a"}', values: 1000000000x50 }
+      - { series: 'waltz_server_retention_age_seconds{job="waltz",instance="a"}', values: 3600x50 }
+      - { series: 'waltz_server_retention_excess_bytes{job="waltz",instance="a",partition="0"}', values: 0+100000000x50 }
+      - { series: 'waltz_server_retention_excess_seconds{job="waltz",instance="a",partition="1"}', values: 5000+60x50 }
+      - { series: 'waltz_server_retention_excess_bytes{job="waltz",instance="a",partition="2"}', values: 60000000x50 }
+    alert_rule_test:
+      - { alertname: WaltzRetentionExceeded, eval_time: 10m }
+      - alertname: WaltzRetentionExceeded
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, severity: warning }
+            exp_annotations: { summary: "Partitions of waltz that are far beyond their retention: 2.", runbook_url: *manual }

@@ -22,6 +22,11 @@ const (
 	Cluster            Reason = "cluster"             // the metadata or the storage nodes fail
 )
 
+// Reasons returns all reasons.
+func Reasons() []Reason {
+	return []Reason{Upgrade, ArchiveBehind, ArchiveUnreachable, ArchiveDamaged, ArchiveDiffers, Cluster}
+}
+
 // waitError is an error with its Reason.
 type waitError struct {
 	reason Reason

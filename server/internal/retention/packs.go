@@ -46,6 +46,7 @@ func (s *step) archived(ctx context.Context, start, wanted txn.ID) (txn.ID, erro
 		if end > wanted {
 			s.nextPack = moment{l.last + 1, l.pack.LastTime.Time()}
 			if s.set.Age > 0 {
+				s.ExcessAge = 0
 				s.dueBy(s.nextPack.time.Add(s.set.Age))
 			}
 			break

@@ -186,10 +186,10 @@ func (s *step) byAge(ctx context.Context, start txn.ID) (txn.ID, error) {
 	if oldest, err := s.timeOf(ctx, start+spare); err != nil {
 		s.dueBy(s.now.Add(pauseMax)) // if that transaction is damaged, At may still answer
 	} else {
-		s.ExcessAge = max(0, s.now.Sub(oldest)-s.set.Age)
 		if s.nextPack.id > start {
 			oldest = s.nextPack.time
 		}
+		s.ExcessAge = max(0, s.now.Sub(oldest)-s.set.Age)
 		if due := oldest.Add(s.set.Age + slack); !s.now.After(due) {
 			s.dueBy(due)
 			return start, nil

@@ -209,7 +209,7 @@ func (t *Trimmer) segmentBytes(set *setting) int64 {
 // Status says how far a partition is from its retention, as of the last measurement.
 type Status struct {
 	ExcessBytes int64         // about how much it has beyond its share
-	ExcessAge   time.Duration // by how much its oldest transaction is too old
+	ExcessAge   time.Duration // by how much its oldest transaction, or the last of its oldest pack, is too old
 	Reason      Reason        // why the local start does not rise; empty if nothing holds it back
 	WaitsFor    string        // the same for people
 }

@@ -134,9 +134,6 @@ func (w *retained) add(n int) {
 			p, err := w.client.Start(0, tx)
 			require.NoError(w.t, err)
 			pending = append(pending, p)
-			if i == 0 {
-				_, _ = p.Wait(w.ctx) // so that it gets its ID
-			}
 		}
 		for _, p := range pending {
 			_, err := p.Wait(w.ctx)

@@ -47,14 +47,14 @@ func (p *partition[S]) unreadable() int {
 func (v *View[S]) noteNoLetters() {
 	for _, s := range v.tables.Status() {
 		if s.Open == 0 {
-			v.partitions[s.Partition].adopt(&letters{epoch: s.Epoch, entities: map[entity]int{}, locks: map[uint64]int{}})
+			v.byNumber[s.Partition].adopt(&letters{epoch: s.Epoch, entities: map[entity]int{}, locks: map[uint64]int{}})
 		}
 	}
 }
 
 // watchLetters looks whether dead letters have come or gone, until ctx ends.
 func (v *View[S]) watchLetters(ctx context.Context) {
-	seen := make([]lettersSeen, len(v.partitions))
+	seen := make([]lettersSeen, len(v.byNumber))
 	every := time.NewTicker(lettersEvery)
 	defer every.Stop()
 	for {
@@ -64,7 +64,7 @@ func (v *View[S]) watchLetters(ctx context.Context) {
 		case <-every.C:
 		}
 		for _, s := range v.tables.Status() {
-			p, was, now := v.partitions[s.Partition], &seen[s.Partition], lettersSeen{s.Epoch, s.Open, s.Skipped}
+			p, was, now := v.byNumber[s.Partition], &seen[s.Partition], lettersSeen{s.Epoch, s.Open, s.Skipped}
 			p.trim(s.HighWaterMark)
 			if now == *was {
 				continue

@@ -46,7 +46,7 @@ type waiter struct {
 func newPartition[S any](v *View[S], n waltz.Partition) *partition[S] {
 	p := &partition[S]{v: v, number: n, begun: make(chan struct{}), waiters: map[*waiter]struct{}{}}
 	share := v.o.BytesMax / v.o.Busy
-	if int(n) >= v.o.Busy {
+	if n > v.set[v.o.Busy-1] {
 		share /= 1000
 	}
 	p.values = newValues(max(1, share))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/options"
+	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -77,7 +79,9 @@ type View[S any] struct {
 	o          Options
 	log        applier.Log
 	tables     Tables[S]
-	partitions []*partition[S]
+	set        []waltz.Partition // that the tables have
+	partitions []*partition[S]   // those of the set
+	byNumber   []*partition[S]   // nil outside of the set
 
 	once    sync.Once
 	running atomic.Bool     // Run was called
@@ -89,14 +93,21 @@ type View[S any] struct {
 var ErrEnded = errors.New("the view in memory does not follow the log any more")
 
 // New returns a view of the entities that o describes. They are read from tables when they are needed.
+// If tables has the method Partitions, as an applier does, the view has only those partitions.
 func New[S any](log applier.Log, tables Tables[S], o Options) (*View[S], error) {
-	o, err := o.filled(log.Partitions())
+	set := partset.All(log.Partitions())
+	if t, has := tables.(interface{ Partitions() []waltz.Partition }); has {
+		set = t.Partitions()
+	}
+	o, err := o.filled(len(set))
 	if err != nil {
 		return nil, err
 	}
-	v := &View[S]{o: o, log: log, tables: tables, ended: make(chan struct{})}
-	for n := range waltz.Partition(log.Partitions()) {
-		v.partitions = append(v.partitions, newPartition(v, n))
+	v := &View[S]{o: o, log: log, tables: tables, set: set, ended: make(chan struct{})}
+	v.byNumber = make([]*partition[S], log.Partitions())
+	for _, n := range set {
+		v.byNumber[n] = newPartition(v, n)
+		v.partitions = append(v.partitions, v.byNumber[n])
 	}
 	return v, nil
 }
@@ -136,10 +147,13 @@ func (v *View[S]) run(ctx context.Context) error {
 }
 
 func (v *View[S]) partition(p waltz.Partition) (*partition[S], error) {
-	if p < 0 || int(p) >= len(v.partitions) {
-		return nil, fmt.Errorf("partition %d: %w, there are 0 to %d", p, waltz.ErrNoPartition, len(v.partitions)-1)
+	if p < 0 || int(p) >= len(v.byNumber) {
+		return nil, fmt.Errorf("partition %d: %w, there are 0 to %d", p, waltz.ErrNoPartition, len(v.byNumber)-1)
 	}
-	return v.partitions[p], nil
+	if v.byNumber[p] == nil {
+		return nil, &applier.MisdirectedError{Partition: p, Set: slices.Clone(v.set)}
+	}
+	return v.byNumber[p], nil
 }
 
 // Reads reads values as of one position of the log. Use it only until the function that got it returns.

@@ -37,6 +37,8 @@ type call struct {
 	crowded   bool       // reads with another context than the decision's take no locks, because there is no room
 	caughtUp  bool       // it was repeated once, after it had failed on an outdated list
 	last      *model.Put // the last one that was prepared
+
+	refuseOnly error // if not nil, the call was moved into the set, and ends with this instead of committing
 }
 
 // Decide calls decide, and commits the transaction that it puts. Result has the transaction's
@@ -79,12 +81,14 @@ func (c *call) place(ctx context.Context) {
 		return
 	}
 	d := &Decision{call: c, ctx: ctx, placing: true}
-	switch err := d.execute(); { // if it declines or fails without an entity, it will do so again
+	err := d.execute()
+	switch { // if it declines or fails without an entity, it will do so again
 	case c.first.Of != nil:
 		c.partition = c.by.partitioner.Of(&c.first)
 	case err == nil || c.by.program.Spread: // otherwise the key may be in partition 0, from a time when the request did not fail
 		c.partition = c.by.log.PartitionFor(c.key)
 	}
+	c.keepInSet(ctx, d, err)
 }
 
 // execute calls the function. After a read has failed, it goes on with zero values, and may well panic. Then the error of
@@ -109,6 +113,9 @@ func (c *call) run(ctx context.Context) (txcontext.Result, error) {
 	}
 	if c.reacting == nil && (records.Reserved(c.key) || fence.Reserved(c.key)) {
 		return nothing, model.Refusal{Reason: fmt.Errorf("%w: keys that begin like this one are those of reactions and fences: choose another", waltz.ErrInvalid)}
+	}
+	if err := c.by.checkPartition(c.partition); err != nil {
+		return nothing, err
 	}
 	err := c.by.takeover.Await(ctx)
 	if err == nil {
@@ -155,6 +162,7 @@ func (c *call) execute(ctx context.Context, from source, b *txcontext.Builder) (
 		}()
 	}
 	missed, err := c.by.running.Run(d, d.execute)
+	err = d.withinSet(err)
 	switch {
 	case missed:
 		return errRepeat

@@ -32,7 +32,7 @@ type decider struct {
 	locksMax  int // of a transaction
 
 	memory    *memory.View[model.View] // nil if decisions read the tables
-	inFlight  []*inflight.Partition    // nil in the same case
+	inFlight  []*inflight.Partition    // by number; nil in the same case, and outside of the set
 	indexes   *index.Cache
 	omissions deploy.Omissions
 	sources   txcontext.View[source]
@@ -69,8 +69,9 @@ func (d *decider) openMemory(o *Options) (err error) {
 		return err
 	}
 	d.sources = memorySources{d.memory}
-	for p := range waltz.Partition(d.partitioner.Count) {
-		d.inFlight = append(d.inFlight, inflight.New(d.log, p, d.memory.WaitFor))
+	d.inFlight = make([]*inflight.Partition, d.partitioner.Count)
+	for _, p := range d.partitions() {
+		d.inFlight[p] = inflight.New(d.log, p, d.memory.WaitFor)
 	}
 	// Decisions take turns, so a pause after a conflict would only let other instances overtake them. It
 	// begins to matter after some twenty conflicts.

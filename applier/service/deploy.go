@@ -72,7 +72,7 @@ func withGrants(err error, flags string) error {
 
 func openTablesIn(ctx context.Context, database Database, e *environment, o *Options, decoder *project.Decoder, fences *takeover.Fences, hasReactions bool) (_ *tables, err error) {
 	t := &tables{metadata: deploy.New(deploy.Options{
-		Service: o.Name, Version: o.Version, Fence: o.Fence, Partitions: e.partitioner.Count, Program: e.program, Statements: o.Tables,
+		Service: o.Name, Version: o.Version, Fence: o.Fence, Partitions: e.partitioner.Count, Set: e.set, Program: e.program, Statements: o.Tables,
 		Reactions: hasReactions, Dialect: database.dialect(), Logger: e.logger.Logger,
 	})}
 	t.names = &fixednames.Publisher{
@@ -106,7 +106,7 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 		Program: e.program, OwnTables: t.metadata.OwnTables(), Dialect: t.Dialect, Tables: t.Store, Log: e.log, Logger: e.logger,
 		Apply: project.DryRun, NoDryRuns: o.NoRehearsals, NoMemory: o.MemoryMax < 0,
 	})
-	open := func(p waltz.Partition) int { return t.Status()[p].Open }
+	open := func(p waltz.Partition) int { return statusOf(t.Status(), p).Open }
 	projector.Steps = []project.Step{decoder.Guard(open), t.checkBatch, decoder.TakeTurn(o.Name), decoder.SampleFields(), t.checker.ClaimKeys}
 	err = withDB(database, func(db *sql.DB) error {
 		if err := t.names.Around(ctx, func() error { return t.deploy(ctx, e, db, decoder) }); err != nil {

@@ -91,6 +91,9 @@ func (t *task) listRows(ctx context.Context) (records.Step, error) {
 	if err != nil {
 		return "", reactor.Final(err)
 	}
+	if err := by.checkOutcome(t.partition); err != nil {
+		return "", err
+	}
 	of, err := t.ownFanOut(ctx)
 	if err != nil {
 		return "", err

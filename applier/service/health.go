@@ -36,9 +36,9 @@ func (s *Service) Check(ctx context.Context) error {
 	defer cancel()
 	var all errgroup.Group
 	all.SetLimit(16)
-	var marks []waltz.ID
+	marks := slices.Repeat([]waltz.ID{waltz.None}, s.partitioner.Count)
 	for _, p := range s.Status() {
-		marks = append(marks, p.HighWaterMark)
+		marks[p.Partition] = p.HighWaterMark
 		all.Go(func() error {
 			if p.State != applier.StateApplying && p.State != applier.StateStandingBy {
 				return fmt.Errorf("partition %d is %s, and %d transactions behind the log", p.Partition, p.State, p.Lag(time.Now()).Transactions)
@@ -114,7 +114,9 @@ func (s *Service) Stats() Stats {
 		stats.Decisions[Code(code)] = c.decisions[code].Load()
 	}
 	for _, p := range s.decider.inFlight {
-		stats.Rested += uint64(p.Rested())
+		if p != nil {
+			stats.Rested += uint64(p.Rested())
+		}
 	}
 	if s.decider.memory != nil {
 		stats.Memory = s.decider.memory.Stats()

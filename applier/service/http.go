@@ -119,7 +119,8 @@ type done struct {
 }
 
 type problem struct {
-	Error string `json:"error"`
+	Error     string           `json:"error"`
+	Partition *waltz.Partition `json:"partition,omitempty"` // of a misdirected request
 }
 
 // Answer writes value as JSON. If err is not nil, it tells the caller what that means for the
@@ -128,13 +129,18 @@ type problem struct {
 //	400  declined with [Invalid], with the reason
 //	404  declined with [NotFound], with the reason
 //	409  declined, with the reason
+//	421  its partition belongs to another database; the field "partition" names it
 //	422  the idempotency key belongs to another request
 //	503  not done, or nobody knows; the text says which of them, and the request can be repeated
 //	500  a mistake in the service, which is logged
 func (s *Service) Answer(w http.ResponseWriter, value any, err error) {
 	code, text := s.Explain(err)
 	if code != CodeOK {
-		value = problem{text}
+		p := problem{Error: text}
+		if code == CodeMisdirected {
+			p.Partition = &misdirected(err).Partition
+		}
+		value = p
 	}
 	if code.HTTPStatus() == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", "1")
@@ -150,7 +156,7 @@ func (s *Service) Ready(w http.ResponseWriter, r *http.Request) {
 		ctx = r.Context()
 	}
 	if err := s.Check(ctx); err != nil {
-		s.write(w, http.StatusServiceUnavailable, problem{err.Error()})
+		s.write(w, http.StatusServiceUnavailable, problem{Error: err.Error()})
 		return
 	}
 	s.write(w, http.StatusOK, map[string]bool{"ready": true})

@@ -26,6 +26,12 @@ type Options struct {
 	// Database is the database for the tables. The function At of package applier/sqlite,
 	// applier/postgres or applier/mysql returns one.
 	Database Database
+	// Partitions is the set of partitions that Database has, so that several databases can share a log. The
+	// database records it, and Open refuses another one with applier.ErrOtherSet. Decisions and reads for
+	// other partitions fail with an *applier.MisdirectedError, and follow-ups into them are dead-lettered.
+	// Reports, followed tables and [Service.Read] cover only the set. See applier.ParsePartitions and
+	// docs/services/partition-sets.md. Default nil: all.
+	Partitions []waltz.Partition
 	// Version is the version of the tables. Raise it if they must be built again, for example for a new column, or
 	// because a function was wrong. The new version builds its tables from the log, while instances of the old one
 	// go on with theirs. They are beside Database, under its name with _v2 and so on: in a schema of PostgreSQL, a
@@ -84,7 +90,7 @@ type Options struct {
 	// and other instances may run them.
 	HoldReactions bool
 	// Tune may change the options of the applier that writes the tables, such as Mode, Migrate or Hooks. Name, Version,
-	// NoKeys and UnknownHeaders stay as they are.
+	// Partitions, NoKeys and UnknownHeaders stay as they are.
 	Tune func(o *applier.Options)
 	// Tracer gets spans for decisions, appends, applies and reactions. The function New of package applier/tracing returns
 	// one for OpenTelemetry. Default: none.
@@ -143,5 +149,6 @@ func (o *Options) applier() applier.Options {
 		o.Tune(&a)
 	}
 	a.Name, a.Version, a.NoKeys, a.UnknownHeaders = o.Name, 1, false, applier.SkipUnknown
+	a.Partitions = o.Partitions
 	return a
 }

@@ -50,6 +50,7 @@ const (
 	CodeUnavailable             // it can be sent again
 	CodeUnknown                 // it may be committed; sending it again with the same key tells
 	CodeInternal                // there is a mistake in the service
+	CodeMisdirected             // its partition belongs to another database: see [Options.Partitions]
 )
 
 var meanings = [...]struct {
@@ -66,6 +67,7 @@ var meanings = [...]struct {
 	CodeUnavailable: {"unavailable", http.StatusServiceUnavailable, codes.Unavailable, "nothing was done: send it again"},
 	CodeUnknown:     {"unknown", http.StatusServiceUnavailable, codes.DeadlineExceeded, "it is not known whether this was done: send it again with the same Idempotency-Key to find out"},
 	CodeInternal:    {"internal", http.StatusInternalServerError, codes.Internal, "nothing was done: there is a mistake in the service, see its log"},
+	CodeMisdirected: {"misdirected", http.StatusMisdirectedRequest, codes.OutOfRange, ""},
 }
 
 // String returns the name of the code, as it is in metrics.
@@ -93,6 +95,8 @@ func (d *decider) codeOf(err error) Code {
 			return CodeNotFound
 		case refused:
 			return CodeInvalid
+		case misdirected(err) != nil:
+			return CodeMisdirected
 		case d.passes(err):
 			return CodeUnavailable
 		case errors.Is(err, ErrKeyReused):
@@ -126,6 +130,8 @@ func (s *Service) Explain(err error) (Code, string) {
 		s.logger.Warn("request not done", "error", err)
 	case CodeInternal:
 		s.logger.Error("request failed; to refuse it on purpose, return service.Decline", "error", err)
+	case CodeMisdirected:
+		return code, "nothing was done: " + misdirected(err).Error()
 	default:
 		if errors.Is(err, waltz.ErrTooManyLocks) {
 			s.logger.Once("too many rows", "", "a request was refused, because it reads or changes more rows than a transaction can lock: divide it, for example with ForEach, or raise --locks-max of the log's servers", "error", err)
@@ -152,6 +158,7 @@ func reasonOf(err error) error {
 //	CodeUnavailable  Unavailable
 //	CodeUnknown      DeadlineExceeded
 //	CodeInternal     Internal
+//	CodeMisdirected  OutOfRange
 func (s *Service) GRPCError(err error) error {
 	code, text := s.Explain(err)
 	return status.Error(meanings[code].grpc, text)

@@ -23,6 +23,9 @@ func (r *reactions) react(ctx context.Context, of *reaction, a *reactor.Attempt)
 	t.due = a.Found
 	t.requested = a.Requested()
 	step, err := t.run(ctx)
+	if !r.by.set.Has(t.partition) { // such a task can only be discarded
+		t.partition = a.Partition
+	}
 	if a.Free(); err == nil && step != "" {
 		err = r.Persist(ctx, "record the outcome of "+of.name, func(ctx context.Context) error {
 			_, _, err := r.Commit(ctx, t.partition, a.DoneKey(), a.Record(step))
@@ -223,6 +226,10 @@ func (t *task) commit(ctx context.Context, prepare func(context.Context, *call))
 	ctx = c.startTrace(ctx, t.name)
 	defer c.leaveTrace()
 	prepare(ctx, c)
+	if err := c.by.checkOutcome(c.partition); err != nil {
+		c.endTrace(txcontext.Result{Partition: c.partition, ID: waltz.None}, err)
+		return false, err
+	}
 	decide := c.decide
 	c.decide = func(d *Decision) error {
 		err := decide(d)

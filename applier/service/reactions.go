@@ -45,6 +45,7 @@ func openReactions(ctx context.Context, by *decider, o *Options, all []*reaction
 	ro := reactor.Options{Service: by.name, Log: by.log, Host: r, Lease: o.ReactionLease, Now: by.now, LookEvery: o.lookEvery, Logger: by.logger.Logger}
 	ro.StableKeys = o.StableEffectKeys
 	ro.Held = o.HoldReactions
+	ro.Set = by.set
 	for _, d := range all {
 		ro.Reactions = append(ro.Reactions, r.describe(d))
 	}
@@ -140,7 +141,7 @@ func (r *reactions) Confirm(ctx context.Context, p waltz.Partition, id waltz.ID)
 // Index implements reactor.Host.
 func (r *reactions) Index(ctx context.Context, read func(context.Context, *records.Index) error) error {
 	return r.by.tables.Borrow(ctx, func() error { // a thousand lanes must not take all connections
-		return r.by.tables.Snapshot(ctx, 0, "", func(ctx context.Context, v model.View, _ txcontext.State) error {
+		return r.by.tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
 			x, err := records.OpenIndex(ctx, v.Conn(), v.Dialect, r.by.name)
 			if err != nil {
 				return err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
@@ -21,6 +22,8 @@ func (s *Service) CatchUp(ctx context.Context) error {
 
 // Read calls read with the tables as they are now. They have the effects of everything that was
 // committed before the call, also after a failover of the database, and on a replica.
+//
+// With [Options.Partitions], the tables have only the rows of those partitions.
 //
 // Read takes no locks. So a decision may depend on its result only if it also reads a row that every change
 // of that result changes: lock the parent, and query its children. Such a decision may use ReadIncomplete.
@@ -54,12 +57,17 @@ func (s *Service) read(ctx context.Context, read func(context.Context, View) err
 	})
 }
 
-// readAll calls read with a snapshot of all partitions, for a read outside of decisions. It returns
+// readAll calls read with a snapshot of the whole set, for a read outside of decisions. It returns
 // the partitions whose dead letters that lacks.
 func (d *decider) readAll(ctx context.Context, read store.Work) ([]*txcontext.IncompleteError, error) {
-	ends, _, err := d.targets(ctx, 0, d.partitioner.Count)
+	partitions := d.partitions()
+	ids, _, err := d.targets(ctx, partitions)
 	if err != nil {
 		return nil, err
+	}
+	ends := slices.Repeat([]waltz.ID{waltz.None}, d.partitioner.Count)
+	for i, p := range partitions {
+		ends[p] = ids[i]
 	}
 	return d.tables.AtLeast(ctx, ends, read)
 }

@@ -23,6 +23,9 @@ func (c *call) doneBefore(ctx context.Context) error {
 	p := c.partition
 	if c.first.Of == nil && c.by.partitioner.Count > 1 { // that key has chosen the partition
 		p = c.by.log.PartitionFor(c.former.key)
+		if !c.by.set.Has(p) {
+			return nil
+		}
 		if err := c.by.current(ctx, p); err != nil {
 			return err
 		}
@@ -52,9 +55,9 @@ func (d *decider) current(ctx context.Context, p waltz.Partition) error {
 }
 
 // doneElsewhere is for a request that was declined before it has named a row, for example after a deadline. It may have been
-// done earlier, in any partition. If not, the result stays.
+// done earlier, in any partition of the set. If not, the result stays.
 func (d *decider) doneElsewhere(ctx context.Context, key string, r *keyed, res txcontext.Result, declined error) (txcontext.Result, error) {
-	for p := range waltz.Partition(d.partitioner.Count) {
+	for _, p := range d.partitions() {
 		if err := d.current(ctx, p); err != nil {
 			return res, err
 		}

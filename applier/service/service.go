@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
 	"github.com/waltz-log/waltz/applier/service/internal/warnings"
 	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -39,6 +40,7 @@ type environment struct {
 	signature   model.Signature
 	log         *waltz.Client
 	partitioner model.Partitioner
+	set         partset.Set // the partitions that the database has
 	opened      time.Time
 	ends        []freshness.Partition // where each partition of the log has ended lately
 
@@ -49,10 +51,11 @@ type environment struct {
 	life       context.Context // ends when the instance no longer follows the log
 }
 
-// usedPartitions returns how many partitions have rows or entities of the service. They are the first ones.
+// usedPartitions returns how many partitions have rows or entities of the service. They are the first ones
+// of the set.
 func (e *environment) usedPartitions() int {
 	if e.program.Spread {
-		return e.partitioner.Count
+		return len(e.partitions())
 	}
 	return 1
 }
@@ -111,8 +114,13 @@ func Migrate(ctx context.Context, o Options, all ...Event) error {
 }
 
 func (s *Service) openParts(ctx context.Context, o *Options, reactions []*reaction) (err error) {
+	s.set, err = partset.New(o.Partitions, s.partitioner.Count)
+	if err != nil {
+		return fmt.Errorf("open service %s: %w", o.Name, err)
+	}
 	terms := newTerms(o, s.program)
 	fences := takeover.NewFences(o.Name, terms, s.log, s.partitioner.Count)
+	fences.Limit(s.set)
 	s.decoder = project.NewDecoder(project.DecoderOptions{
 		Program: s.program, Signature: s.signature, Partitioner: s.partitioner, Recent: new(model.Recent), Logger: s.logger,
 		Terms: terms, BlockUnknownKinds: o.BlockUnknownKinds, KindName: s.kindName,
@@ -153,6 +161,6 @@ func (s *Service) Log() *waltz.Client { return s.log }
 // Name returns the name of the service.
 func (s *Service) Name() string { return s.name }
 
-// Status returns how far the tables are, for each partition. With Name and Status, a Service can be
+// Status returns how far the tables are, for each of their partitions. With Name and Status, a Service can be
 // given to metrics.New of package applier/metrics.
 func (s *Service) Status() []applier.PartitionStatus { return s.tables.Status() }

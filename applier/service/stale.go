@@ -85,15 +85,15 @@ func (d *decider) staleReads(ctx context.Context) *staleReads {
 	return s
 }
 
-// targets returns the transactions that a read outside of decisions must see, for count partitions
-// from first on. If the read may be stale, the tables have them already, and the memory may never
+// targets returns the transactions that a read outside of decisions must see, one for each of some
+// partitions. If the read may be stale, the tables have them already, and the memory may never
 // get them.
-func (d *decider) targets(ctx context.Context, first waltz.Partition, count int) (ids []waltz.ID, stale bool, err error) {
-	ids = make([]waltz.ID, count)
+func (d *decider) targets(ctx context.Context, partitions []waltz.Partition) (ids []waltz.ID, stale bool, err error) {
+	ids = make([]waltz.ID, len(partitions))
 	reads := d.staleReads(ctx)
 	if reads == nil {
-		for i := range ids {
-			if ids[i], err = d.logEnd(ctx, first+waltz.Partition(i)); err != nil {
+		for i, p := range partitions {
+			if ids[i], err = d.logEnd(ctx, p); err != nil {
 				return nil, false, err
 			}
 		}
@@ -102,8 +102,7 @@ func (d *decider) targets(ctx context.Context, first waltz.Partition, count int)
 	waiting, cancel := context.WithTimeout(ctx, reads.wait)
 	defer cancel()
 	var statuses []applier.PartitionStatus
-	for i := range ids {
-		p := first + waltz.Partition(i)
+	for i, p := range partitions {
 		ids[i], err = d.catchUpWith(waiting, p)
 		if err == nil {
 			continue
@@ -114,15 +113,19 @@ func (d *decider) targets(ctx context.Context, first waltz.Partition, count int)
 		if statuses == nil {
 			statuses = d.tables.Status()
 		}
-		ids[i] = statuses[p].HighWaterMark
-		reads.add(&statuses[p], d.asOf(&statuses[p]))
+		status := statusOf(statuses, p)
+		ids[i] = status.HighWaterMark
+		reads.add(status, d.asOf(status))
 	}
 	return ids, true, nil
 }
 
 // target is like targets, for one partition.
 func (d *decider) target(ctx context.Context, p waltz.Partition) (id waltz.ID, stale bool, _ error) {
-	ids, stale, err := d.targets(ctx, p, 1)
+	if err := d.checkPartition(p); err != nil {
+		return waltz.None, false, err
+	}
+	ids, stale, err := d.targets(ctx, []waltz.Partition{p})
 	if err != nil {
 		return waltz.None, stale, err
 	}

@@ -8,7 +8,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
 	"github.com/waltz-log/waltz/internal/fence"
-	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -56,7 +55,7 @@ func (n noticing) GiveNotice(ctx context.Context) error { return n.Fences.GiveNo
 
 // Served implements takeover.Tables.
 func (t *tables) Served(ctx context.Context) (served bool, err error) {
-	err = t.Snapshot(ctx, 0, "", func(ctx context.Context, v model.View, _ txcontext.State) error {
+	err = t.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
 		served, err = t.metadata.Served(ctx, v)
 		return err
 	})
@@ -73,7 +72,7 @@ func (t *tables) MarkServed(ctx context.Context) error {
 
 // activate tells the operator's tools and SQL readers that the instance has become active.
 func (s *Service) activate(ctx context.Context, restored bool) {
-	if records := len(s.takeover.Fences.History(0).Entries); records > 0 && s.tables.HasAside() {
+	if records := len(s.takeover.Fences.History(s.set.First()).Entries); records > 0 && s.tables.HasAside() {
 		err := s.tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {
 			return s.tables.metadata.MarkAdmitted(ctx, tx, records)
 		})

@@ -14,7 +14,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/store"
 	"github.com/waltz-log/waltz/internal/fence"
-	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -295,7 +294,7 @@ func (k *Keeper) edit(ctx context.Context, change func(ctx context.Context, tx m
 
 // read calls do with a snapshot.
 func (k *Keeper) read(ctx context.Context, do func(ctx context.Context, v model.View) error) error {
-	return k.Tables.Snapshot(ctx, 0, "", func(ctx context.Context, v model.View, _ txcontext.State) error { return do(ctx, v) })
+	return k.Tables.AnySnapshot(ctx, do)
 }
 
 // record returns the deploy metadata as it is now.

@@ -20,7 +20,7 @@ import (
 type addedColumns struct {
 	all     []nullcheck.Column
 	used    []atomic.Bool          // for each column: the metadata is known to have it
-	replays []*nullcheck.Partition // of the partitions that have rows
+	replays []*nullcheck.Partition // of the partitions that have rows, the first ones of the set
 }
 
 func (a *addedColumns) close() {
@@ -41,7 +41,8 @@ const replayBytesMax = 128 << 20
 func (d *deployment) checkColumns(ctx context.Context, r *registry.Record) error {
 	d.added.close() // a start may be repeated
 	d.declared.Added = nil
-	partitions := 1
+	own := d.Set.In(d.Partitions)
+	partitions := own[:1]
 	for _, t := range d.Program.Tables {
 		for _, name := range slices.Concat(r.Unused(d.declared, t.Name), r.Unchecked(t.Name)) {
 			c := nullcheck.Column{Table: t, Index: t.Rows.Column(name)}
@@ -51,7 +52,7 @@ func (d *deployment) checkColumns(ctx context.Context, r *registry.Record) error
 				d.unchecked = append(d.unchecked, recorded(c))
 			}
 			if t.Subject.Placement != model.Together || d.Program.Followed[t] {
-				partitions = d.Partitions
+				partitions = own
 			}
 		}
 	}
@@ -61,9 +62,9 @@ func (d *deployment) checkColumns(ctx context.Context, r *registry.Record) error
 	d.added.used = make([]atomic.Bool, len(d.added.all))
 	o := nullcheck.Options{
 		Program: d.Program, Signature: d.signature, Columns: d.added.all, Log: d.Log,
-		Understand: d.understand, Observe: d.observe, BytesMax: replayBytesMax / partitions, Logger: d.Logger,
+		Understand: d.understand, Observe: d.observe, BytesMax: replayBytesMax / len(partitions), Logger: d.Logger,
 	}
-	for p := range waltz.Partition(partitions) {
+	for _, p := range partitions {
 		d.added.replays = append(d.added.replays, nullcheck.New(o, p))
 	}
 	if len(d.unchecked) > 0 {
@@ -79,8 +80,9 @@ func (d *deployment) checkColumns(ctx context.Context, r *registry.Record) error
 // replay takes all replays up to the marks of the tables.
 func (d *deployment) replay(ctx context.Context, step func(*nullcheck.Partition, context.Context, nullcheck.Tables, waltz.ID) error) error {
 	tables := applied{metadata: d.Metadata, conn: sqltable.Standard(d.DB), excused: &d.excused}
-	for n, replay := range d.added.replays {
-		p := waltz.Partition(n)
+	own := d.Set.In(d.Partitions)
+	for i, replay := range d.added.replays {
+		p := own[i]
 		mark, err := d.Tables.HighWaterMark(ctx, p)
 		if err != nil {
 			return err
@@ -153,10 +155,14 @@ func (d *deployment) recordColumns(r *registry.Record) error {
 // CheckSnapshot returns a *model.Stop if a snapshot of a partition lacks a value in an added column,
 // because an instance without the column has applied a transaction.
 func (m *Metadata) CheckSnapshot(ctx context.Context, v model.View, p waltz.Partition, mark waltz.ID) error {
-	if int(p) >= len(m.added.replays) {
+	i := int(p)
+	if m.Set != nil {
+		i = slices.Index(m.Set, p)
+	}
+	if i >= len(m.added.replays) {
 		return nil
 	}
-	err := m.added.replays[p].Follow(ctx, applied{metadata: m, conn: v.Conn()}, mark)
+	err := m.added.replays[i].Follow(ctx, applied{metadata: m, conn: v.Conn()}, mark)
 	if missed, is := errors.AsType[*nullcheck.Missed](err); is {
 		return &model.Stop{Text: m.remedy(missed).Error()}
 	}

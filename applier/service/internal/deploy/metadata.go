@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/warnings"
+	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/internal/sqltable"
 	"github.com/waltz-log/waltz/internal/viewstate"
 )
@@ -18,7 +19,8 @@ type Options struct {
 	Service    string
 	Version    int
 	Fence      int
-	Partitions int // of its log
+	Partitions int         // of its log
+	Set        partset.Set // of its database
 	Program    *model.Program
 	Statements []string // that create the tables of its own SQL
 	Reactions  bool     // it has some

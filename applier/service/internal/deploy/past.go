@@ -38,13 +38,13 @@ type search struct {
 
 // readMarks reads the high-water marks, and reports whether there is one.
 func (p *past) readMarks(ctx context.Context) (applied bool, _ error) {
-	p.marks = p.marks[:0]
-	for n := range waltz.Partition(p.options.Partitions) {
+	p.marks = slices.Repeat([]waltz.ID{waltz.None}, p.options.Partitions)
+	for _, n := range p.options.Set.In(p.options.Partitions) {
 		mark, err := p.tables.HighWaterMark(ctx, n)
 		if err != nil {
 			return false, err
 		}
-		p.marks = append(p.marks, mark)
+		p.marks[n] = mark
 		applied = applied || mark != waltz.None
 	}
 	return applied, nil

@@ -27,7 +27,7 @@ func (d *deployment) planServing(ctx context.Context, p *plan) {
 func (d *deployment) logIsEmpty(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, emptyWait)
 	defer cancel()
-	for p := range waltz.Partition(d.Partitions) {
+	for _, p := range d.Set.In(d.Partitions) {
 		if end, err := d.Log.HighWaterMark(ctx, p); err != nil || end != waltz.None {
 			return false
 		}

@@ -16,7 +16,7 @@ const recordingMax = 256
 
 // record appends a record for each due task, unless the partition has its key.
 func (l *lane) record(ctx context.Context, all []reaction.Due, key func(*reaction.Due) string) error {
-	p := l.r.partitions[l.Partition]
+	p := l.r.byNumber[l.Partition]
 	select {
 	case <-p.begun: // an earlier record would be before the lane's start
 	case <-ctx.Done():
@@ -45,7 +45,7 @@ func (l *lane) record(ctx context.Context, all []reaction.Due, key func(*reactio
 // RecordDue opens tasks of a fan-out in a partition, unless they exist. It waits while the log is
 // unavailable.
 func (a *Attempt) RecordDue(ctx context.Context, p waltz.Partition, all ...reaction.Due) error {
-	l := a.l.lanes[p]
+	l := a.l.laneIn(p)
 	return l.r.Persist(ctx, "record the rows of "+l.Name, func(ctx context.Context) error {
 		return l.record(ctx, all, l.FanOutKey)
 	})

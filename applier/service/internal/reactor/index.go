@@ -13,6 +13,9 @@ func (r *Reactor) catchUp(ctx context.Context) error {
 	asking, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
 	for p, end := range r.Log.ReportedHighWaterMarks(asking) {
+		if !r.Set.Has(p) {
+			continue
+		}
 		if err := r.waitFor(ctx, p, end); err != nil {
 			return err
 		}
@@ -28,7 +31,7 @@ func (r *Reactor) waitFor(ctx context.Context, p waltz.Partition, id waltz.ID) e
 	if err := r.Host.WaitFor(ctx, p, id); err != nil {
 		return err
 	}
-	for waited := &r.partitions[p].waited; ; {
+	for waited := &r.byNumber[p].waited; ; {
 		old := waited.Load()
 		if old >= int64(id) || waited.CompareAndSwap(old, int64(id)) {
 			return nil
@@ -46,9 +49,9 @@ func (r *Reactor) index(ctx context.Context, read func(context.Context, *reactio
 	for {
 		behind := -1
 		err := r.Host.Index(ctx, func(ctx context.Context, x *reaction.Index) error {
-			for p, id := range want {
-				if x.Mark(waltz.Partition(p)) < id {
-					behind = p
+			for i, id := range want {
+				if x.Mark(r.partitions[i].number) < id {
+					behind = i
 					return nil
 				}
 			}
@@ -58,7 +61,7 @@ func (r *Reactor) index(ctx context.Context, read func(context.Context, *reactio
 			return err
 		}
 		// The same marks are asked for again, so that a replica with a steady lag gets there.
-		if err := r.Host.Confirm(ctx, waltz.Partition(behind), want[behind]); err != nil {
+		if err := r.Host.Confirm(ctx, r.partitions[behind].number, want[behind]); err != nil {
 			return err
 		}
 		if !sleep(ctx, pauseMin) {

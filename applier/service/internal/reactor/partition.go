@@ -140,8 +140,8 @@ func (p *partition) start(ctx context.Context, end waltz.ID) error {
 	var known []string
 	err = p.index(ctx, func(ctx context.Context, x *reaction.Index) (err error) {
 		lastClock, err = x.LastClock(ctx, p.number)
-		if p.number == 0 && err == nil {
-			known, err = x.Names(ctx, 0)
+		if p.number == p.Set.First() && err == nil {
+			known, err = x.Names(ctx, p.number)
 		}
 		for i := 0; i < len(last) && err == nil; i++ {
 			last[i], err = x.LastClaim(ctx, p.lanes[i].Lane)

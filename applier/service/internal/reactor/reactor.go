@@ -1,6 +1,7 @@
 package reactor
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier/service/internal/calendar"
+	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -66,6 +68,8 @@ type Options struct {
 	LookEvery time.Duration    // how soon it must be noticed that this clock was set
 	Logger    *slog.Logger
 
+	Set partset.Set // the partitions whose lanes it runs; nil: all
+
 	StableKeys bool // switch all lanes to stable keys at the start
 	Held       bool // stay paused, whatever SetPaused says
 }
@@ -73,8 +77,9 @@ type Options struct {
 // Reactor runs reactions. All methods may be called concurrently.
 type Reactor struct {
 	Options
-	name       string // of this instance, in claims
-	partitions []*partition
+	name       string       // of this instance, in claims
+	partitions []*partition // those of the set
+	byNumber   []*partition // nil outside of the set
 	all        []*shared
 	recount    chan struct{} // has a token if other tasks may be set aside now
 	pause      pauseSwitch
@@ -92,12 +97,18 @@ type Reactor struct {
 type shared struct {
 	Reaction
 	slots  chan struct{} // has a token for each attempt that runs
-	lanes  []*lane
-	finder *finder // nil without timers and without a calendar
+	lanes  []*lane       // of the partitions in the set
+	finder *finder       // nil without timers and without a calendar
 
 	outcomes, failures, aside, backingOff atomic.Int64
 	hung                                  atomic.Int64 // calls that ignore their context, and keep their slots
 	troubleWarning                        throttle
+}
+
+// laneIn returns the lane of a partition in the set.
+func (s *shared) laneIn(p waltz.Partition) *lane {
+	i, _ := slices.BinarySearchFunc(s.lanes, p, func(l *lane, p waltz.Partition) int { return cmp.Compare(l.Partition, p) })
+	return s.lanes[i]
 }
 
 // New returns a reactor. A new reaction begins where the log ends now, in the partitions that answer before ctx ends.
@@ -109,16 +120,20 @@ func New(ctx context.Context, o Options) *Reactor {
 	for _, d := range o.Reactions {
 		s := &shared{Reaction: d, slots: make(chan struct{}, d.Concurrency)}
 		r.all = append(r.all, s)
-		if d.Timers != nil || d.Calendar != nil {
+		if d.Calendar != nil && !o.Set.Has(0) {
+			o.Logger.Info("a schedule runs only in the database that has partition 0, and not here", "reaction", d.Name)
+		} else if d.Timers != nil || d.Calendar != nil {
 			s.finder = newFinder(r, s)
 			r.finders = append(r.finders, s.finder)
 		}
 	}
 	var asking errgroup.Group
 	asking.SetLimit(16)
-	for n := range waltz.Partition(o.Log.Partitions()) {
+	r.byNumber = make([]*partition, o.Log.Partitions())
+	for _, n := range o.Set.In(o.Log.Partitions()) {
 		p := newPartition(r, n)
 		r.partitions = append(r.partitions, p)
+		r.byNumber[n] = p
 		asking.Go(func() (err error) {
 			p.opened, err = o.Log.HighWaterMark(ctx, n)
 			p.openedKnown = err == nil
@@ -131,7 +146,7 @@ func New(ctx context.Context, o Options) *Reactor {
 
 // Started waits until the log has the beginning of each reaction in a partition. What is committed from then on gets its reactions.
 func (r *Reactor) Started(ctx context.Context, p waltz.Partition, ended <-chan struct{}) error {
-	started := r.partitions[p].started
+	started := r.byNumber[p].started
 	select {
 	case <-started:
 		return nil

@@ -155,10 +155,10 @@ func hashPosition(text []byte, c *waltz.Committed) [sha256.Size]byte {
 
 // causeOf returns the cause of a task, or nil if the log does not have it.
 func (r *Reactor) causeOf(ctx context.Context, t reaction.Task) (*waltz.Committed, error) {
-	if int(t.Partition) >= len(r.partitions) {
+	if int(t.Partition) >= len(r.byNumber) {
 		return nil, nil
 	}
-	if !r.partitions[t.Partition].clock.has(t.ID) {
+	if p := r.byNumber[t.Partition]; p == nil || !p.clock.has(t.ID) {
 		end, err := r.Log.HighWaterMark(ctx, t.Partition)
 		if err != nil || end < t.ID {
 			return nil, err

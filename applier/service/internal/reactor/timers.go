@@ -106,7 +106,7 @@ func (s *timerSearch) step(ctx context.Context, now time.Time) error {
 		s.reading += time.Since(began)
 	}
 	for p, all := range page.unrecorded {
-		if err := s.record(ctx, s.lanes[p], all); err != nil {
+		if err := s.record(ctx, s.laneIn(p), all); err != nil {
 			return err
 		}
 	}
@@ -186,7 +186,7 @@ func (s *timerSearch) read(ctx context.Context, now time.Time, limit int) (page 
 			}
 		}
 		for p, due := range page.unrecorded {
-			if page.unrecorded[p], err = s.lanes[p].withoutTask(ctx, x, due); err != nil {
+			if page.unrecorded[p], err = s.laneIn(p).withoutTask(ctx, x, due); err != nil {
 				return err
 			}
 		}
@@ -198,7 +198,8 @@ func (s *timerSearch) read(ctx context.Context, now time.Time, limit int) (page 
 // current reports whether a snapshot is past the rebuild of a partition, which passes through old
 // timers. If not, the partition will ask for a sweep when it begins.
 func (s *timerSearch) current(x *reaction.Index, p waltz.Partition) bool {
-	return s.r.partitions[p].hasBegun() && x.Mark(p) >= s.r.partitions[p].present
+	in := s.r.byNumber[p]
+	return in != nil && in.hasBegun() && x.Mark(p) >= in.present
 }
 
 // withoutTask returns those of some due timers that need a task.

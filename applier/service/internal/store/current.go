@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
@@ -13,15 +14,15 @@ import (
 )
 
 // CatchUp waits until the tables have everything that was committed before the call. It returns the
-// last transaction of each partition.
+// last transaction of each partition, and None outside of the set.
 func (s *Store) CatchUp(ctx context.Context) ([]waltz.ID, error) {
-	ends := make([]waltz.ID, s.log.Partitions())
-	for p := range ends {
+	ends := slices.Repeat([]waltz.ID{waltz.None}, s.log.Partitions())
+	for _, p := range s.set {
 		var err error
-		if ends[p], err = s.log.HighWaterMark(ctx, waltz.Partition(p)); err != nil {
+		if ends[p], err = s.log.HighWaterMark(ctx, p); err != nil {
 			return nil, err
 		}
-		if err := s.reach(ctx, waltz.Partition(p), ends[p]); err != nil {
+		if err := s.reach(ctx, p, ends[p]); err != nil {
 			return nil, err
 		}
 	}
@@ -106,19 +107,19 @@ func (s *Store) CompleteAt(ctx context.Context, p waltz.Partition, id waltz.ID, 
 	})
 }
 
-// AtLeast calls read once, with a snapshot that has a transaction of each partition. It returns the
-// partitions whose dead letters that snapshot lacks.
+// AtLeast calls read once, with a snapshot that has a transaction of each partition in the set. It
+// returns the partitions whose dead letters that snapshot lacks.
 func (s *Store) AtLeast(ctx context.Context, ends []waltz.ID, read Work) (incomplete []*txcontext.IncompleteError, _ error) {
-	for p, end := range ends {
-		if err := s.reach(ctx, waltz.Partition(p), end); err != nil {
+	for _, p := range s.set {
+		if err := s.reach(ctx, p, ends[p]); err != nil {
 			return nil, err
 		}
 	}
 	began := time.Now()
 	err := s.snapshotAtAll(ctx, ends, func(ctx context.Context, v model.View, states []txcontext.State) error {
 		incomplete = nil
-		for n, at := range states {
-			p := waltz.Partition(n)
+		for _, p := range s.set {
+			at := states[p]
 			if err := s.check(ctx, v, p, at, began); err != nil {
 				return err
 			}
@@ -131,17 +132,17 @@ func (s *Store) AtLeast(ctx context.Context, ends []waltz.ID, read Work) (incomp
 	return incomplete, err
 }
 
-// snapshotAtAll calls read with a snapshot whose own marks have reached ends in all partitions.
+// snapshotAtAll calls read with a snapshot whose own marks have reached ends in the whole set.
 func (s *Store) snapshotAtAll(ctx context.Context, ends []waltz.ID, read func(context.Context, model.View, []txcontext.State) error) error {
 	return s.untilCurrent(ctx, func() error {
-		return s.snapshot(ctx, 0, "", func(ctx context.Context, v model.View, first txcontext.State) error {
+		return s.snapshot(ctx, s.set[0], "", func(ctx context.Context, v model.View, first txcontext.State) error {
 			states, err := s.states(ctx, v, first)
 			if err != nil {
 				return err
 			}
-			for p, at := range states {
-				if at.Mark < ends[p] {
-					return &behindError{waltz.Partition(p), at.Mark, ends[p]}
+			for _, p := range s.set {
+				if mark := states[p].Mark; mark < ends[p] {
+					return &behindError{p, mark, ends[p]}
 				}
 			}
 			return read(ctx, v, states)
@@ -152,8 +153,8 @@ func (s *Store) snapshotAtAll(ctx context.Context, ends []waltz.ID, read func(co
 // states returns the state of each partition in a snapshot, which has come with that of the first.
 func (s *Store) states(ctx context.Context, v model.View, first txcontext.State) ([]txcontext.State, error) {
 	all := make([]txcontext.State, s.log.Partitions())
-	if len(all) == 1 {
-		all[0] = first
+	if len(s.set) == 1 {
+		all[s.set[0]] = first
 		return all, nil
 	}
 	marks, err := viewstate.On(v.Conn(), v.Dialect).Marks(ctx, viewstate.Service(s.name))

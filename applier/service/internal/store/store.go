@@ -46,6 +46,7 @@ type Store struct {
 
 	name     string
 	log      Log
+	set      []waltz.Partition // that the database has
 	snapshot func(ctx context.Context, p waltz.Partition, key string, read Reader) error
 	aside    func(ctx context.Context, keep bool, work Work) error // nil if the driver can't
 	fault    func(err error) (applier.Fault, bool)
@@ -69,7 +70,7 @@ type asider[W any] interface {
 
 // New returns the store of the service with a name. It owns a.
 func New[W, R any](name string, log Log, a *applier.Applier[W, R], h Handles[W, R]) *Store {
-	s := &Store{Applier: a, Dialect: h.Dialect, name: name, log: log, fault: a.Database().Fault}
+	s := &Store{Applier: a, Dialect: h.Dialect, name: name, log: log, set: a.Partitions(), fault: a.Database().Fault}
 	s.slots = make(chan struct{}, borrowedMax)
 	s.snapshot = func(ctx context.Context, p waltz.Partition, key string, read Reader) error {
 		began := time.Now()
@@ -103,6 +104,14 @@ func (s *Store) check(ctx context.Context, v model.View, p waltz.Partition, at t
 func (s *Store) Snapshot(ctx context.Context, p waltz.Partition, key string, read Reader) error {
 	return s.snapshot(ctx, p, key, read)
 }
+
+// AnySnapshot calls read with a snapshot, for a reader that needs no high-water mark.
+func (s *Store) AnySnapshot(ctx context.Context, read Work) error {
+	return s.snapshot(ctx, s.set[0], "", func(ctx context.Context, v model.View, _ txcontext.State) error { return read(ctx, v) })
+}
+
+// Partitions returns the partitions that the database has. The caller must not change them.
+func (s *Store) Partitions() []waltz.Partition { return s.set }
 
 // HasAside reports whether the driver has SQL transactions for [Store.Aside].
 func (s *Store) HasAside() bool { return s.aside != nil }

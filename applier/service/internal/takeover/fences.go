@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/internal/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -22,6 +23,7 @@ type Fences struct {
 	log        fence.Fetcher
 	tables     Snapshots
 	partitions []partition
+	set        partset.Set   // never nil
 	changed    chan struct{} // has a token after a new record
 }
 
@@ -43,6 +45,7 @@ type partition struct {
 // before any other method.
 func NewFences(service string, program fence.Terms, log fence.Fetcher, partitions int) *Fences {
 	f := &Fences{program: program, log: log, partitions: make([]partition, partitions), changed: make(chan struct{}, 1)}
+	f.Limit(nil)
 	none := &fence.History{Service: service}
 	for i := range f.partitions {
 		p := &f.partitions[i]
@@ -52,6 +55,10 @@ func NewFences(service string, program fence.Terms, log fence.Fetcher, partition
 	}
 	return f
 }
+
+// Limit makes f ignore the partitions outside of a set. Their own instances raise the fence there.
+// Call it before f is shared.
+func (f *Fences) Limit(set partset.Set) { f.set = set.In(len(f.partitions)) }
 
 // ReadFrom names the tables, which are opened after the decoder that uses f.
 func (f *Fences) ReadFrom(tables Snapshots) { f.tables = tables }

@@ -64,7 +64,7 @@ const noticeTime = 500 * time.Millisecond
 // features. Their transactions don't take its lock, so only time keeps them from following that record.
 // The notice is a record that changes nothing, and is in the first partition with transactions.
 func (f *Fences) GiveNotice(ctx context.Context, log Log) error {
-	for p := range waltz.Partition(len(f.partitions)) {
+	for _, p := range f.set {
 		empty := false
 		needed := func(h *fence.History, end waltz.ID) bool {
 			empty = end == waltz.None

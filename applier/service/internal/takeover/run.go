@@ -36,7 +36,7 @@ type runner struct {
 	caughtUp   bool
 	fenced     bool
 	deactivate context.CancelFunc // ends the context of Hooks.Active; nil unless the instance is active
-	records    int                // in partition 0, when the instance became active
+	records    int                // in the first partition, when the instance became active
 	failure    string             // the last one that was logged
 }
 

@@ -13,7 +13,8 @@ import (
 
 // standing returns the worst standing of the program, and a partition in which it has that.
 func (f *Fences) standing() (worst fence.Standing, in waltz.Partition) {
-	for p := range waltz.Partition(len(f.partitions)) {
+	in = f.set.First()
+	for _, p := range f.set {
 		if s := f.History(p).Standing(&f.program); s > worst {
 			worst = s
 			in = p
@@ -24,7 +25,7 @@ func (f *Fences) standing() (worst fence.Standing, in waltz.Partition) {
 
 // Refresh learns all records that the tables have. It does not wait for the applier.
 func (f *Fences) Refresh(ctx context.Context) error {
-	for p := range waltz.Partition(len(f.partitions)) {
+	for _, p := range f.set {
 		if err := f.loadOnce(ctx, p, math.MaxInt64); err != nil {
 			return err
 		}
@@ -40,7 +41,7 @@ func (f *Fences) Admitted() bool {
 
 // Has reports whether the last known terms of all partitions have a feature.
 func (f *Fences) Has(feature string) bool {
-	for p := range waltz.Partition(len(f.partitions)) {
+	for _, p := range f.set {
 		if !f.History(p).Current().Has(feature) {
 			return false
 		}

@@ -165,8 +165,8 @@ func (c *Controller) Check(ctx context.Context, marks []waltz.ID) error {
 
 // learn waits until the records up to some marks are known.
 func (c *Controller) learn(ctx context.Context, marks []waltz.ID) error {
-	for p, mark := range marks {
-		if err := c.Fences.Reach(ctx, waltz.Partition(p), mark); err != nil {
+	for _, p := range c.Fences.set {
+		if err := c.Fences.Reach(ctx, p, marks[p]); err != nil {
 			return err
 		}
 	}
@@ -237,8 +237,8 @@ func (c *Controller) catchUp(ctx context.Context) error {
 func (c *Controller) catchUpOnce(ctx context.Context) error {
 	all, waiting := errgroup.WithContext(ctx)
 	all.SetLimit(16)
-	ends := make([]waltz.ID, len(c.Fences.partitions))
-	for p := range waltz.Partition(len(c.Fences.partitions)) {
+	ends := slices.Repeat([]waltz.ID{waltz.None}, len(c.Fences.partitions))
+	for _, p := range c.Fences.set {
 		all.Go(func() error {
 			asking, cancel := context.WithTimeout(waiting, askMax)
 			defer cancel()

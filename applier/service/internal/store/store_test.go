@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/modeltest"
+	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -41,7 +42,7 @@ func (*replica) Letters(context.Context, waltz.Partition, applier.LetterQuery) (
 
 func (r *replica) store(t *testing.T) *Store {
 	v := modeltest.SQLite(t)
-	return &Store{Applier: r, log: r, name: "shop", snapshot: func(ctx context.Context, p waltz.Partition, _ string, read Reader) error {
+	return &Store{Applier: r, log: r, set: partset.All(r.partitions), name: "shop", snapshot: func(ctx context.Context, p waltz.Partition, _ string, read Reader) error {
 		r.mark = min(r.mark+1, end)
 		at := txcontext.State{Mark: r.mark, Open: int(max(0, r.mark-end+1))}
 		require.NoError(t, v.SQL.Exec(ctx, fmt.Sprintf(`DROP TABLE IF EXISTS waltz_high_water_marks;

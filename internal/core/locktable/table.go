@@ -59,6 +59,9 @@ func New(transactionsMax, marksMax int, floor txn.ID) *Table {
 // Floor returns the highest transaction ID that the table has forgotten a lock of.
 func (t *Table) Floor() txn.ID { return t.floor }
 
+// RaiseFloor makes the floor at least id.
+func (t *Table) RaiseFloor(id txn.ID) { t.floor = max(t.floor, id) }
+
 // Marks returns the number of locks in the table.
 func (t *Table) Marks() int { return int(t.tail - t.head) }
 
@@ -134,7 +137,7 @@ func (t *Table) evict(old txn.ID) {
 		if s := t.find(m.hash); t.index.At(s) == pos { // otherwise the lock was taken again later
 			t.index.Remove(s)
 		}
-		t.floor = m.id
+		t.RaiseFloor(m.id)
 		t.head++
 	}
 }

@@ -19,6 +19,11 @@ func (s *Sequencer) Forget(next txn.ID) {
 	s.next, s.stamp = next, 0
 }
 
+// StartAt treats the locks below the local start as forgotten. Call it before Open. The server of
+// an earlier session may have read the log only from there, and called an attempt stale. A late
+// copy of that attempt must not commit because this sequencer remembers more (I8).
+func (s *Sequencer) StartAt(start txn.ID) { s.locks.RaiseFloor(start - 1) }
+
 // Remember adds committed transactions. They must follow the last ones that were added.
 func (s *Sequencer) Remember(d *Digest) {
 	s.time = max(s.time, d.time)

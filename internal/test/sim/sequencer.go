@@ -55,6 +55,7 @@ func (t *serverSession) rebuild() {
 		t.w.note("%c: the sequencer remembers %d to %d", int64(t.server.letter()), int64(first), int64(high))
 	}
 	q.t = t
+	q.seq.StartAt(t.leader.Start())
 	q.seq.Open(t.leader.Session(), high, t.leader.StampAt(high), 0)
 }
 

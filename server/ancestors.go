@@ -12,7 +12,7 @@ func (s *service) Ancestors(ctx context.Context, r *clientpb.AncestorsRequest) (
 	return answer, s.onKinds(ctx, r.GetClusterKey(), func(ctx context.Context) error {
 		all, err := s.cluster.ancestors(ctx)
 		for _, a := range all {
-			sent := &clientpb.Ancestor{ClusterKey: a.Key, RestoredAtUs: a.RestoredAt.UnixMicro()}
+			sent := &clientpb.Ancestor{ClusterKey: a.Key, RestoredAtUs: a.RestoredAt.UnixMicro(), Backup: a.Backup}
 			for _, cut := range a.Cuts {
 				sent.Cuts = append(sent.Cuts, int64(cut))
 			}

@@ -14,6 +14,7 @@ type Ancestor struct {
 	LogID      string    // see [Client.LogID]
 	RestoredAt time.Time // when its backup was restored
 	Cuts       []ID      // for each partition, the last transaction that this log has of it, or None
+	Backup     string    // the address of that backup at the time, or "" if it is not known
 }
 
 // Ancestors returns the logs from which this one was restored, the oldest first. A log that was not
@@ -35,7 +36,7 @@ func (c *Client) Ancestors(ctx context.Context) ([]Ancestor, error) {
 		if len(sent.GetCuts()) != c.Partitions() {
 			return nil, fmt.Errorf("wrong answer from the server: an ancestor has %d partitions, but the log has %d", len(sent.GetCuts()), c.Partitions())
 		}
-		a := Ancestor{LogID: sent.GetClusterKey(), RestoredAt: time.UnixMicro(sent.GetRestoredAtUs()).UTC()}
+		a := Ancestor{LogID: sent.GetClusterKey(), RestoredAt: time.UnixMicro(sent.GetRestoredAtUs()).UTC(), Backup: sent.GetBackup()}
 		for _, cut := range sent.GetCuts() {
 			a.Cuts = append(a.Cuts, ID(cut))
 		}

@@ -36,6 +36,9 @@ func TestEveryRouteAndStatus(t *testing.T) {
 	log.Delay(0)
 	note(a.do(http.MethodGet, feedPath+"?from=99", ""))
 	note(hasty.do(http.MethodGet, transactions, ""))
+	for _, got := range discarded(t) {
+		note(got)
+	}
 
 	doc, err := contract()
 	require.NoError(t, err)

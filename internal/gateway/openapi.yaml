@@ -149,6 +149,7 @@ paths:
           content: { application/json: { schema: { $ref: "#/components/schemas/Page" } } }
         "400": { $ref: "#/components/responses/Invalid" }
         "404": { $ref: "#/components/responses/NotFound" }
+        "410": { $ref: "#/components/responses/Trimmed" }
         "503": { $ref: "#/components/responses/Unavailable" }
         default: { $ref: "#/components/responses/Other" }
   /v1/partitions/{partition}/transactions/{id}:
@@ -166,6 +167,7 @@ paths:
           content: { application/json: { schema: { $ref: "#/components/schemas/Transaction" } } }
         "400": { $ref: "#/components/responses/Invalid" }
         "404": { $ref: "#/components/responses/NotFound" }
+        "410": { $ref: "#/components/responses/Trimmed" }
         "503": { $ref: "#/components/responses/Unavailable" }
         default: { $ref: "#/components/responses/Other" }
   /v1/partitions/{partition}/feed:
@@ -195,6 +197,7 @@ paths:
         "409":
           description: "`diverged`: the log lacks the transaction that the caller has seen last, or has another in its place."
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+        "410": { $ref: "#/components/responses/Trimmed" }
         "503": { $ref: "#/components/responses/Unavailable" }
         default: { $ref: "#/components/responses/Other" }
   /v1/openapi.json:
@@ -236,6 +239,9 @@ components:
       content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
     NotFound:
       description: "`not-found`: the log has no such partition or transaction."
+      content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
+    Trimmed:
+      description: "`trimmed`: the log has discarded a transaction that the call needs. The detail names the first one that it has."
       content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
     Unavailable:
       description: "`unavailable`: the log did not answer in time. `busy`: the gateway is at a limit. Nothing was written. Try again."

@@ -1695,6 +1695,7 @@ type Ancestor struct {
 	RestoredAtUs int64                  `protobuf:"varint,2,opt,name=restored_at_us,json=restoredAtUs,proto3" json:"restored_at_us,omitempty"` // when its backup was restored, in microseconds since 1970 UTC
 	// For each partition, the last transaction that this log has of the ancestor, or -1.
 	Cuts          []int64 `protobuf:"zigzag64,3,rep,packed,name=cuts,proto3" json:"cuts,omitempty"`
+	Backup        string  `protobuf:"bytes,4,opt,name=backup,proto3" json:"backup,omitempty"` // address of the backup that was restored; empty if it is not known
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1748,6 +1749,13 @@ func (x *Ancestor) GetCuts() []int64 {
 		return x.Cuts
 	}
 	return nil
+}
+
+func (x *Ancestor) GetBackup() string {
+	if x != nil {
+		return x.Backup
+	}
+	return ""
 }
 
 type RetentionRequest struct {
@@ -2190,12 +2198,13 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\"L\n" +
 	"\x11AncestorsResponse\x127\n" +
-	"\tancestors\x18\x01 \x03(\v2\x19.waltz.client.v1.AncestorR\tancestors\"e\n" +
+	"\tancestors\x18\x01 \x03(\v2\x19.waltz.client.v1.AncestorR\tancestors\"}\n" +
 	"\bAncestor\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\x12$\n" +
 	"\x0erestored_at_us\x18\x02 \x01(\x03R\frestoredAtUs\x12\x12\n" +
-	"\x04cuts\x18\x03 \x03(\x12R\x04cuts\"3\n" +
+	"\x04cuts\x18\x03 \x03(\x12R\x04cuts\x12\x16\n" +
+	"\x06backup\x18\x04 \x01(\tR\x06backup\"3\n" +
 	"\x10RetentionRequest\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\"\xaf\x01\n" +

@@ -1,6 +1,7 @@
 package torture
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -32,14 +33,31 @@ func (r *run) killBackup(ctx context.Context, rng *rand.Rand) (bool, error) {
 		return false, errBusy
 	}
 	r.say("%s is killed for %s", p.Name, away)
+	if err := r.reviveBackup(); err != nil {
+		return false, err
+	}
 	hit, err := p.Kill(ctx)
 	if err != nil {
 		return false, err
 	}
-	if !hit {
-		return false, fmt.Errorf("%s had ended by itself; see %s", p.Name, p.Log())
+	return hit, errors.Join(pause(ctx, away), p.Start())
+}
+
+// reviveBackup starts the backup again if it has given up at its start, as its systemd unit would.
+// It does so if the archive or the log is away then. Once it has begun, it must never give up.
+func (r *run) reviveBackup() error {
+	p := r.cluster.Backup
+	if _, running := p.Pid(); running {
+		return nil
 	}
-	return true, errors.Join(pause(ctx, away), p.Start())
+	log, err := os.ReadFile(p.Log())
+	if err != nil {
+		return err
+	}
+	if bytes.LastIndex(log, []byte("backup begins")) > bytes.LastIndex(log, []byte("serving metrics")) {
+		return fmt.Errorf("%s had ended by itself; see %s", p.Name, p.Log())
+	}
+	return p.Start()
 }
 
 // takeArchiveAway puts a file in the place of the archive's folder, so that every access fails.
@@ -50,7 +68,7 @@ func (r *run) takeArchiveAway(ctx context.Context, rng *rand.Rand) (bool, error)
 	if p == nil {
 		return false, errBusy
 	}
-	if err := p.Await(ctx); err != nil { // a backup does not start without its destination
+	if err := os.MkdirAll(r.archive(), 0o700); err != nil {
 		return false, err
 	}
 	other := r.archive() + ".away"
@@ -61,7 +79,7 @@ func (r *run) takeArchiveAway(ctx context.Context, rng *rand.Rand) (bool, error)
 	if err := exchange(r.archive(), other); err != nil {
 		return false, err
 	}
-	return true, errors.Join(pause(ctx, long), exchange(r.archive(), other))
+	return true, errors.Join(pause(ctx, long), exchange(r.archive(), other), r.reviveBackup())
 }
 
 // trimmedMax is how long a healthy cluster may take to trim all its partitions.
@@ -71,7 +89,7 @@ const trimmedMax = time.Minute
 func (r *run) checkTrimmed(ctx context.Context, s *Summary) error {
 	for end := time.Now().Add(trimmedMax); ; {
 		starts, err := r.localStarts(ctx)
-		if err != nil {
+		if err = errors.Join(err, r.reviveBackup()); err != nil {
 			return err
 		}
 		whole := 0

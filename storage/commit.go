@@ -15,7 +15,8 @@ import (
 type batch struct {
 	group   *journal.Group
 	steps   []step
-	appends int // number of frames in the group
+	appends int  // number of frames in the group
+	roll    bool // begin the next journal file first, if it is ready
 }
 
 // step is the part of a batch that belongs to one message.
@@ -155,8 +156,8 @@ func (b *batch) crowded() bool {
 
 // commit writes a batch to the journal. While the disk is full, it waits and tries again.
 func (s *Storage) commit(b *batch) error {
-	if b.group.Empty() {
-		return nil
+	if err := s.rollFor(b); err != nil || b.group.Empty() {
+		return err
 	}
 	file, waited := s.journal.Current(), false
 	for {
@@ -184,6 +185,18 @@ func (s *Storage) commit(b *batch) error {
 			return err
 		}
 	}
+}
+
+// rollFor begins the next journal file if a batch asks for it, and nobody has to wait for that.
+func (s *Storage) rollFor(b *batch) error {
+	if !b.roll || !s.journal.Prepared() {
+		return nil
+	}
+	if err := s.journal.Roll(); err != nil && !journal.IsFull(err) {
+		return err
+	}
+	s.requestCheckpoint()
+	return nil
 }
 
 // pause waits for the duration d. It returns false if the context ended first.
@@ -236,6 +249,10 @@ func (s *Storage) applyLocked(b *batch, st *step, cost int) {
 		s.mu.space.published += int64(st.len)
 	case journal.Flushed:
 		st.r.Synced = max(st.r.Synced, min(st.e.Last, st.r.InSegments))
+	case journal.Trim:
+		st.e.Body = b.group.Body(st.body, st.len)
+		s.mu.backlog -= st.r.Apply(&st.e, replicas.Chunk{})
+		s.noteTrimLocked(st.r)
 	default:
 		s.mu.backlog -= st.r.Apply(&st.e, replicas.Chunk{})
 	}

@@ -43,7 +43,7 @@ func TestCrashAtEverySyncPoint(t *testing.T) {
 	atLeast, workloadsMin := testrun.Size(60, 200, 12_000), testrun.Size(2, 4, 50)
 	workloads, points, seen := 0, 0, &events{}
 	for seed := firstSeed(t); points < atLeast || workloads < workloadsMin; seed++ {
-		points += crashWorkload(t, seed, seen)
+		points += crashWorkload(t, newDriver(t, seed, seen))
 		workloads++
 	}
 	t.Logf("workloads × sync points = %d × %.0f = %d; on the way %+v", workloads, float64(points)/float64(workloads), points, *seen)
@@ -105,8 +105,8 @@ func (c *camera) shoot(fsys *vfs.Mem) {
 
 // crashWorkload runs one workload and checks its images, in make test only every third. It returns
 // how many images there were.
-func crashWorkload(t *testing.T, seed uint64, seen *events) int {
-	d := newDriver(t, seed, seen)
+func crashWorkload(t *testing.T, d *driver) int {
+	seed := d.seed
 	d.open()
 	for range 8 + 4*(seed%4) {
 		d.step()
@@ -118,7 +118,7 @@ func crashWorkload(t *testing.T, seed uint64, seen *events) int {
 		if i%testrun.Size(3, 1, 1) != 0 {
 			continue
 		}
-		c := checker{t: t, m: d.m, rnd: rand.New(rand.NewPCG(seed, uint64(i))), seen: seen}
+		c := checker{t: t, m: d.m, rnd: rand.New(rand.NewPCG(seed, uint64(i))), seen: d.seen}
 		c.check(img, fmt.Sprintf("seed %d, sync point %d", seed, i), true)
 	}
 	return len(d.cam.images)
@@ -156,7 +156,11 @@ func (c *checker) open(img image, name string) []int {
 	require.NoError(c.t, err, name)
 	requireUndamaged(c.t, s, name)
 	found := checkState(c.t, c.m, s, img.at, name)
+	replicas := s.Replicas()
 	require.NoError(c.t, s.Close(), name)
+	for _, r := range replicas {
+		requireTrimmedFiles(c.t, img.fs, r.Partition, r.Promise, name)
+	}
 	return found
 }
 
@@ -242,16 +246,16 @@ func checkState(t *testing.T, m *model, s *storage.Storage, at cut, name string)
 		if at.answered[p] > 0 {
 			require.Equal(t, m.partitions[p].self, promise.Replica.Incarnation, name)
 		}
-		found = append(found, matching(t, p, at, promise, readAll(t, s, txn.Partition(p), 4096), name))
+		found = append(found, matching(t, p, at, promise, infoOf(t, s, txn.Partition(p)).Setting, readAll(t, s, txn.Partition(p), 4096), name))
 	}
 	return found
 }
 
-func matching(t *testing.T, p int, at cut, promise session.Promise, log record.Frame, name string) int {
+func matching(t *testing.T, p int, at cut, promise session.Promise, setting []byte, log record.Frame, name string) int {
 	t.Helper()
 	var why string
 	for k := len(at.given[p]); k >= max(at.answered[p], 1); k-- {
-		diff := after(at.given[p][:k]).same(promise, log)
+		diff := after(at.given[p][:k]).same(promise, setting, log)
 		if diff == "" {
 			return k
 		}

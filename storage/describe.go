@@ -26,7 +26,7 @@ type ReplicaReport struct {
 	ReplicaInfo
 	Service        Service
 	Bytes          int64         // size of all records, in segments and in memory, without indexes
-	Oldest, Newest txn.Timestamp // of the first and last record; 0 if missing or unreadable
+	Oldest, Newest txn.Timestamp // of the record at the local start and of the last one; 0 if missing or unreadable
 	OldestReadable bool          // false if there is a first record that can't be read
 	Setting        []byte        // as in the last Trim that had one
 
@@ -63,15 +63,15 @@ func (s *Storage) List(ctx context.Context, only ...txn.Partition) ([]ReplicaRep
 
 func (s *Storage) describe(ctx context.Context, r *replica) ReplicaReport {
 	s.mu.Lock()
-	d := ReplicaReport{ReplicaInfo: s.infoLocked(r), Service: r.NextService}
+	d := ReplicaReport{ReplicaInfo: s.infoLocked(r), Service: r.NextService, Setting: slices.Clone(r.Retention.Setting)}
 	for _, c := range r.Tail {
 		d.Bytes += int64(max(c.Len, len(c.Frame)))
 	}
 	s.mu.Unlock()
 	d.Info = d.ReplicaInfo
 	d.Bytes += r.log.Bytes()
-	d.Oldest, d.Newest = s.timeOf(ctx, r, 0), s.timeOf(ctx, r, d.Promise.Last)
-	d.OldestReadable = d.Oldest != 0 || d.Promise.Last < 0
+	d.Oldest, d.Newest = s.timeOf(ctx, r, d.Promise.Start), s.timeOf(ctx, r, d.Promise.Last)
+	d.OldestReadable = d.Oldest != 0 || d.Promise.Last < d.Promise.Start
 	return d
 }
 

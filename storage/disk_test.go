@@ -340,7 +340,7 @@ func bumpFormat(t *testing.T, fsys *vfs.Mem, name string) bool {
 		return false
 	}
 	b = b[:size]
-	binary.LittleEndian.PutUint32(b[8:], 2)
+	binary.LittleEndian.PutUint32(b[8:], 3)
 	binary.LittleEndian.PutUint32(b[12:], 0)
 	binary.LittleEndian.PutUint32(b[12:], crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
 	f, err := fsys.Open(name)

@@ -21,7 +21,8 @@
 // [Open] returns a [Storage]. Its methods are for three kinds of callers:
 //
 //   - The server that owns a partition sends the messages of package session: Open,
-//     Truncate, Copy and Install begin a session. Append and Confirm follow.
+//     Truncate, Copy and Install begin a session. Append and Confirm follow. Trim
+//     deletes old records, and Suffix tells where the newest bytes begin.
 //   - Readers call Read, ReadWithoutData and At.
 //   - Operators call CreateReplica, RemoveReplica, SetAvailable, Reset, Repair and Salvage
 //     to change a replica. They call List, Damage, Scrub and Checksum to see how the
@@ -55,6 +56,23 @@
 // A process never adds groups to a journal file that has groups of an earlier process. It
 // syncs the last of these files before it answers any call, because the earlier process
 // may have been killed before its own sync.
+//
+// # Trimming
+//
+// Each replica has a local start, and has no records below it. Its session map still begins at 0.
+// Trim raises the start in this order:
+//
+//  1. The folder gets format 2, if this is its first Trim. Older releases then refuse it.
+//  2. The journal syncs the new start. From then on, reads below it get [ErrTrimmed], and damage
+//     below it is forgotten. Trim returns.
+//  3. The flusher deletes the segments that lie below the start. A read that loses its file is
+//     repeated, and gets ErrTrimmed.
+//
+// So a crash leaves too much, and never too little. The next process repeats step 3. Trim needs no
+// new room on the disk, and passes appends that wait for it.
+//
+// Trimmed records remain in the segment that has the start, and in journal files. A busy log soon
+// deletes or overwrites those. For other logs, a goroutine erases them (see Options.EraseInterval).
 //
 // # When the disk fails
 //

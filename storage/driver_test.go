@@ -35,6 +35,7 @@ type driver struct {
 	pending sync.WaitGroup // appends without an answer
 	fails   atomic.Bool    // calls may have failed, so this storage may fail, too
 	seen    *events
+	trims   bool // the steps include Trim
 }
 
 const crashPartitions = 3
@@ -127,6 +128,9 @@ func (d *driver) work() {
 		return
 	}
 	d.appends()
+	if d.trims {
+		d.trim()
+	}
 }
 
 // fillDisk works while the disk has little room or none. After a while there is room

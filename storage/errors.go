@@ -50,6 +50,8 @@ var (
 	ErrWithoutData = errors.New("records without their data can't be stored")
 	// ErrOutOfRange: the replica does not have the record, or does not have it yet.
 	ErrOutOfRange = errors.New("record is not in the log")
+	// ErrTrimmed: the record lies below the local start of the replica. See [Storage.Trim].
+	ErrTrimmed = session.ErrTrimmed
 )
 
 // DamagedError says which records of a partition can't be read, and in which file they

@@ -51,16 +51,17 @@ func (s *Storage) flushLoop() {
 	}
 }
 
-// flushOnce makes a checkpoint or flushes the replicas, if one of them was requested. It
-// returns false if the disk is full and the caller must try again.
+// flushOnce removes trimmed segments. It then makes a checkpoint or flushes the replicas, if one
+// of them was requested. It returns false if the disk is full and the caller must try again.
 func (s *Storage) flushOnce() bool {
 	s.runTasks()
 	s.mu.Lock()
 	want := s.mu.want
 	s.mu.want.checkpoint, s.mu.want.flush = false, false
 	s.mu.Unlock()
-	var err error
+	err := s.trimAll() // first, because it makes room for the rest
 	switch {
+	case err != nil:
 	case want.checkpoint:
 		err = s.checkpoint()
 	case want.flush:
@@ -211,8 +212,12 @@ func (s *Storage) flushReplica(r *replica, before uint64) error {
 func (s *Storage) flushTail(r *replica) error {
 	s.mu.Lock()
 	end, cuts, tail := r.InSegments, r.Cuts, replicas.Hold(r.Tail)
+	start := r.Now.Start
 	s.mu.Unlock()
 	defer replicas.Release(tail)
+	if err := r.log.Trim(start, end); err != nil {
+		return err
+	}
 	if err := r.log.Rebuild(); err != nil {
 		return err
 	}
@@ -221,7 +226,7 @@ func (s *Storage) flushTail(r *replica) error {
 			return err
 		}
 	}
-	done, err := s.writeTail(r, tail)
+	done, err := s.writeTail(r, tail, start)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if r.Cuts != cuts {
@@ -233,9 +238,9 @@ func (s *Storage) flushTail(r *replica) error {
 }
 
 // writeTail writes chunks to segments and returns the last record that it has written or
-// skipped. It skips a chunk that can't be read from the journal any more, and notes it as
-// damage.
-func (s *Storage) writeTail(r *replica, tail []replicas.Chunk) (done txn.ID, err error) {
+// skipped. It skips the records below start. It also skips a chunk that can't be read from the
+// journal any more, and notes it as damage.
+func (s *Storage) writeTail(r *replica, tail []replicas.Chunk, start txn.ID) (done txn.ID, err error) {
 	passed := txn.None
 	for _, c := range tail {
 		f, err := s.frame(r.Now.Partition, c)
@@ -245,7 +250,7 @@ func (s *Storage) writeTail(r *replica, tail []replicas.Chunk) (done txn.ID, err
 			continue
 		}
 		if err == nil {
-			err = r.log.Append(replicas.Cut(f, c.First, c.Last))
+			err = r.log.Append(replicas.Cut(f, max(c.First, start), c.Last))
 		}
 		if err != nil {
 			return r.log.End(), err

@@ -12,6 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/storage/internal/damage"
 	"github.com/waltz-log/waltz/storage/internal/header"
 	"github.com/waltz-log/waltz/storage/internal/journal"
 )
@@ -19,7 +20,8 @@ import (
 // The folder of a storage:
 //
 //	LOCK                 held while a process uses the folder
-//	storage              128 bytes: header (package header) with the cluster key
+//	storage              128 bytes: header (package header) with the cluster key and the
+//	                     folder's format: 1, or 2 since its first Trim
 //	scrub                96 bytes: position of the background scrub; may be lost
 //	peers                the other storages, see package host; may be lost
 //	journal/             package journal
@@ -39,6 +41,9 @@ type folder struct {
 	dir     string
 	cluster string
 	made    sharedSync // of the folder of partitions
+
+	raising sync.Mutex  // held while the format is raised
+	trims   atomic.Bool // the header is known to have format 2 on the disk
 }
 
 func (f *folder) journal() string { return path.Join(f.dir, journalDir) }
@@ -95,11 +100,11 @@ func (f *folder) checkHeader() (odd, err error) {
 	case err != nil:
 		return nil, err
 	case key == "":
-		return nil, f.writeHeader()
+		return nil, f.writeHeader(false)
 	case key != f.cluster:
 		return nil, fmt.Errorf("cluster key is %q, not %q: %w", key, f.cluster, header.ErrOtherCluster)
 	case odd != nil:
-		return odd, f.writeHeader()
+		return odd, f.writeHeader(false)
 	}
 	return nil, nil
 }
@@ -108,7 +113,8 @@ func (f *folder) checkHeader() (odd, err error) {
 // is new. If the header is missing or damaged, identity takes the key from the journal,
 // and odd says what is wrong with the header.
 func (f *folder) identity() (key string, odd, err error) {
-	if key, err = f.clusterKey(); key != "" || err != nil && !errors.Is(err, header.ErrDamaged) {
+	found, err := f.readHeader()
+	if key = found.Cluster; key != "" || err != nil && !errors.Is(err, header.ErrDamaged) {
 		return key, nil, err
 	}
 	known, lost := journal.ClusterKey(f.fs, f.journal())
@@ -121,26 +127,25 @@ func (f *folder) identity() (key string, odd, err error) {
 	return known, err, nil
 }
 
-// clusterKey returns the cluster key in the header, or "" if there is no header.
-func (f *folder) clusterKey() (string, error) {
+// readHeader returns the header. It is zero if there is none.
+func (f *folder) readHeader() (header.Header, error) {
 	h, err := f.fs.Open(path.Join(f.dir, headerName))
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
+		return header.Header{}, nil
 	}
 	if err != nil {
-		return "", err
+		return header.Header{}, err
 	}
 	defer h.Close() // only read
 	b := make([]byte, header.Size)
 	if n, err := h.ReadAt(b, 0); n < len(b) {
-		return "", fmt.Errorf("read %s: %w: %w", headerName, header.ErrDamaged, err)
+		return header.Header{}, fmt.Errorf("read %s: %w: %w", headerName, header.ErrDamaged, err)
 	}
-	found, err := header.Parse(b, headerMagic)
-	return found.Cluster, err
+	return header.Parse(b, headerMagic)
 }
 
 // writeHeader writes the header to a temporary file, syncs it and renames it.
-func (f *folder) writeHeader() error {
+func (f *folder) writeHeader(trims bool) error {
 	name := path.Join(f.dir, headerName)
 	if err := f.fs.Remove(name + ".tmp"); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -149,17 +154,63 @@ func (f *folder) writeHeader() error {
 	if err != nil {
 		return err
 	}
-	_, err = h.WriteAt(header.Header{Magic: headerMagic, Cluster: f.cluster}.Encode(header.Size), 0)
+	if err := f.putHeader(h, trims); err != nil {
+		return err
+	}
+	if err := f.fs.Rename(name+".tmp", name); err != nil {
+		return err
+	}
+	return f.syncDir()
+}
+
+func (f *folder) syncDir() error {
+	if err := f.fs.SyncDir(f.dir); err != nil {
+		return fmt.Errorf("sync storage folder: %w", damage.SyncFailed(err))
+	}
+	return nil
+}
+
+// putHeader writes the header to a file, and syncs and closes the file.
+func (f *folder) putHeader(h vfs.File, trims bool) error {
+	_, err := h.WriteAt(header.Header{Magic: headerMagic, Cluster: f.cluster, Trims: trims}.Encode(header.Size), 0)
 	if err == nil {
 		err = h.Sync()
 	}
 	if err = errors.Join(err, h.Close()); err != nil {
 		return fmt.Errorf("write %s: %w", headerName, err)
 	}
-	if err := f.fs.Rename(name+".tmp", name); err != nil {
-		return err
+	return nil
+}
+
+// raiseFormat gives the folder format 2, durably. After an error it may be called again, because
+// it writes the whole header again.
+func (f *folder) raiseFormat() error {
+	f.raising.Lock()
+	defer f.raising.Unlock()
+	if f.trims.Load() {
+		return nil
 	}
-	return f.fs.SyncDir(f.dir)
+	err := f.writeHeader(true)
+	if journal.IsFull(err) {
+		// Overwriting needs no room. If a crash tears this write, the next start repairs the header.
+		var h vfs.File
+		if h, err = f.fs.Open(path.Join(f.dir, headerName)); err == nil {
+			err = f.putHeader(h, true)
+		}
+		if err == nil {
+			err = f.syncDir() // writeHeader may have renamed its file
+		}
+	}
+	f.trims.Store(err == nil)
+	return err
+}
+
+// keepFormat is raiseFormat for a folder whose journal has had a Trim. Its header has format 1 only
+// if it was damaged and written again.
+func (f *folder) keepFormat() error {
+	found, err := f.readHeader()
+	f.trims.Store(err == nil && found.Trims)
+	return f.raiseFormat()
 }
 
 // partitions returns the partitions that have a folder.

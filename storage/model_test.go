@@ -50,7 +50,9 @@ type logState struct {
 	exists              bool
 	promised, installed txn.SessionID
 	committed           txn.ID
-	records             [][]byte
+	start               txn.ID
+	setting             string
+	records             [][]byte // also the trimmed ones
 	stamps              []txn.SessionID
 }
 
@@ -167,12 +169,14 @@ func stepRecords(f record.Frame, committed txn.ID) change {
 }
 
 // same says how a replica differs from s. It returns "" if it does not differ.
-func (s *logState) same(p session.Promise, log record.Frame) string {
+func (s *logState) same(p session.Promise, setting []byte, log record.Frame) string {
 	switch {
 	case p.Promised != s.promised || p.Installed != s.installed || p.Last != s.last() || p.Committed != s.committed:
 		return fmt.Sprintf("has promised %d, installed %d, last %d, committed %d; model %d, %d, %d, %d",
 			p.Promised, p.Installed, p.Last, p.Committed, s.promised, s.installed, s.last(), s.committed)
-	case !bytes.Equal(log, bytes.Join(s.records, nil)):
+	case p.Start != s.start || string(setting) != s.setting:
+		return fmt.Sprintf("has start %d, setting %q; model %d, %q", p.Start, setting, s.start, s.setting)
+	case !bytes.Equal(log, bytes.Join(s.records[s.start:], nil)):
 		return fmt.Sprintf("has another log up to %d", p.Last)
 	}
 	for id, stamp := range s.stamps {

@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/internal/vfs"
 	"github.com/waltz-log/waltz/storage/internal/header"
 	"github.com/waltz-log/waltz/storage/internal/journal"
+	"github.com/waltz-log/waltz/storage/internal/segment"
 )
 
 // Options says where a storage is and how much it may use. Only Dir and ClusterKey are
@@ -31,7 +32,7 @@ type Options struct {
 	// have to wait. Default 8, at least 2.
 	JournalFilesMax int
 	// SegmentBytes is the size of a segment file. When a segment is full, the partition
-	// begins the next one. Default 64 MiB, at least 4 KiB.
+	// begins the next one. Trim may set a lower size for a replica. Default 64 MiB, at least 4 KiB.
 	SegmentBytes int64
 	// QueueBytes is how much may wait for the journal. Above it, Append has to wait. It is
 	// also how much unused memory the storage keeps for later appends. Default 16 MiB, at
@@ -56,6 +57,10 @@ type Options struct {
 	// ScrubInterval is the pause between two passes of the background scrub. Default 24 h,
 	// at least 1 s.
 	ScrubInterval time.Duration
+	// EraseInterval is how often the storage looks for trimmed records that are still in the
+	// journal, or in a segment with other records. They leave the disk within two intervals.
+	// Default 1 h, at least 1 s.
+	EraseInterval time.Duration
 	// ReserveBytes is how much of the disk stays free. Appends that would take a part of it are
 	// refused, so that a full storage can still be restarted, read and moved. Default 256 MiB, but
 	// at most an eighth of the free space and the log together. A negative value turns the
@@ -118,7 +123,7 @@ func (o Options) withDefaults() (Options, error) {
 	options.AtLeast(&m, "JournalFileBytes", &o.JournalFileBytes, 64<<20, 4*journal.Block)
 	o.JournalFileBytes = (o.JournalFileBytes + journal.Block - 1) &^ (journal.Block - 1)
 	options.AtLeast(&m, "JournalFilesMax", &o.JournalFilesMax, 8, 2)
-	options.AtLeast(&m, "SegmentBytes", &o.SegmentBytes, 64<<20, 4<<10)
+	options.AtLeast(&m, "SegmentBytes", &o.SegmentBytes, 64<<20, segment.BytesMin)
 	options.AtLeast(&m, "QueueBytes", &o.QueueBytes, 16<<20, 64<<10)
 	options.AtLeast(&m, "FlushBytes", &o.FlushBytes, 1<<20, 4<<10)
 	options.AtLeast(&m, "BacklogBytes", &o.BacklogBytes, max(64<<20, o.FlushBytes), o.FlushBytes)
@@ -128,6 +133,7 @@ func (o Options) withDefaults() (Options, error) {
 		options.AtLeast(&m, "ScrubBytesPerSecond", &o.ScrubBytesPerSecond, 8<<20, 64<<10)
 	}
 	options.AtLeast(&m, "ScrubInterval", &o.ScrubInterval, 24*time.Hour, time.Second)
+	options.AtLeast(&m, "EraseInterval", &o.EraseInterval, time.Hour, time.Second)
 	options.AtLeast(&m, "RetryInterval", &o.RetryInterval, 250*time.Millisecond, time.Millisecond)
 	return o, m.Err("storage options")
 }

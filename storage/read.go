@@ -2,6 +2,7 @@ package storage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"runtime"
 
@@ -16,7 +17,7 @@ import (
 // however large, and more if they fit into bytesMax. It may return fewer than would fit. To
 // get the rest, call Read again with the next ID. Read returns only durable records, and
 // verifies each of them. The caller owns the frame. Errors: [ErrOutOfRange],
-// [*DamagedError], [ErrNoReplica], [ErrOutOfService].
+// [ErrTrimmed], [*DamagedError], [ErrNoReplica], [ErrOutOfService].
 func (s *Storage) Read(ctx context.Context, p txn.Partition, first, last txn.ID, bytesMax int) (record.Frame, error) {
 	return s.ReadInto(ctx, p, first, last, bytesMax, nil)
 }
@@ -62,13 +63,28 @@ func (s *Storage) readReplica(ctx context.Context, r *replica, first, last txn.I
 		f, err := s.readFrom(ctx, r, w, bytesMax, buf)
 		replicas.Release(w.chunks)
 		if s.moved(r, w.moves, w.cuts, err) {
-			continue // the records were moved to segments or cut during the read
+			continue // the records were moved to segments, cut or trimmed during the read
 		}
 		if err != nil {
 			s.noteDamage(r, err, func() bool { return r.Moves != w.moves })
+			return nil, s.untrimmed(r, err)
 		}
-		return f, err
+		return f, nil
 	}
+}
+
+// untrimmed returns the error of a read without the trimmed records that its damage begins with.
+func (s *Storage) untrimmed(r *replica, err error) error {
+	d, ok := errors.AsType[*DamagedError](err)
+	if !ok {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if part := r.Untrimmed(d); part != nil && part != d {
+		return part
+	}
+	return err
 }
 
 // where says where records are. If chunks is empty, they are in segments. Otherwise the reader
@@ -84,6 +100,9 @@ type where struct {
 func (s *Storage) locate(r *replica, first, last txn.ID, bytesMax int) (where, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if first >= 0 && first < r.Now.Start {
+		return where{}, &session.TrimmedError{Partition: r.Now.Partition, Start: r.Now.Start}
+	}
 	if first < 0 || last < first || first > r.Now.Last {
 		if d, _ := r.DamageAt(first); d != nil {
 			return where{}, d
@@ -91,7 +110,7 @@ func (s *Storage) locate(r *replica, first, last txn.ID, bytesMax int) (where, e
 		if d := r.ClosedBy; d != nil && d.First <= first && first <= d.Last {
 			return where{}, d // the journal may have lost this record
 		}
-		return where{}, fmt.Errorf("to %d, of 0 to %d: %w", last, r.Now.Last, ErrOutOfRange)
+		return where{}, fmt.Errorf("to %d, of %d to %d: %w", last, r.Now.Start, r.Now.Last, ErrOutOfRange)
 	}
 	d, bad := r.DamageAt(first)
 	if d != nil {
@@ -113,7 +132,7 @@ func (s *Storage) locate(r *replica, first, last txn.ID, bytesMax int) (where, e
 		}
 	}
 	if from == to {
-		return where{}, fmt.Errorf("of 0 to %d: %w", r.Now.Last, ErrOutOfRange)
+		return where{}, fmt.Errorf("of %d to %d: %w", r.Now.Start, r.Now.Last, ErrOutOfRange)
 	}
 	w.chunks = replicas.Hold(r.Tail[from:to])
 	return w, nil
@@ -173,7 +192,8 @@ func (s *Storage) moved(r *replica, moves, cuts uint64, err error) bool {
 }
 
 // At returns the ID of the first record whose timestamp is t or later. If there is none, it
-// returns the ID after the last record. It returns the same errors as Read.
+// returns the ID after the last record. It searches from the local start on, so the ID is never
+// below that. It returns the same errors as Read.
 func (s *Storage) At(ctx context.Context, p txn.Partition, t txn.Timestamp) (txn.ID, error) {
 	id, err := s.at(ctx, p, t)
 	if err != nil {
@@ -193,8 +213,9 @@ func (s *Storage) at(ctx context.Context, p txn.Partition, t txn.Timestamp) (txn
 		}
 		s.mu.Lock()
 		moves, cuts, inSegments, tail := r.Moves, r.Cuts, r.InSegments, replicas.Hold(r.Tail)
+		start := r.Now.Start
 		s.mu.Unlock()
-		id, err := r.log.At(t, inSegments)
+		id, err := r.log.At(t, start, inSegments)
 		if err == nil && id > inSegments {
 			id, err = s.atTail(p, t, id, tail)
 		}
@@ -206,22 +227,22 @@ func (s *Storage) at(ctx context.Context, p txn.Partition, t txn.Timestamp) (txn
 	}
 }
 
-// atTail returns the ID of the first record in tail whose timestamp is t or later. If there
-// is none, it returns the ID after the last record. If tail is empty, it returns otherwise.
-func (s *Storage) atTail(p txn.Partition, t txn.Timestamp, otherwise txn.ID, tail []replicas.Chunk) (txn.ID, error) {
+// atTail returns the ID of the first record in tail from next on whose timestamp is t or later. If
+// there is none, it returns the ID after the last record. If tail is empty, it returns next.
+func (s *Storage) atTail(p txn.Partition, t txn.Timestamp, next txn.ID, tail []replicas.Chunk) (txn.ID, error) {
 	for _, c := range tail {
 		f, err := s.frame(p, c)
 		if err != nil {
 			return txn.None, err
 		}
-		for rec := range replicas.Cut(f, c.First, c.Last).Trusted() {
+		for rec := range replicas.Cut(f, max(c.First, next), c.Last).Trusted() {
 			if rec.Time >= t {
 				return rec.ID, nil
 			}
-			otherwise = rec.ID + 1
+			next = rec.ID + 1
 		}
 	}
-	return otherwise, nil
+	return next, nil
 }
 
 // State returns the same as Open, but the replica promises nothing. Everything in the

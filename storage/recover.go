@@ -79,6 +79,9 @@ func (s *Storage) adopt(p txn.Partition, state *replicas.State, log *segment.Log
 	}
 	r := &replica{State: state, log: log}
 	s.mu.replicas[p] = r
+	if state.Trims() {
+		s.noteTrimLocked(r)
+	}
 	for _, c := range state.Tail {
 		s.mu.space.replayed += int64(c.Len)
 	}
@@ -86,6 +89,11 @@ func (s *Storage) adopt(p txn.Partition, state *replicas.State, log *segment.Log
 		s.reportDamage(state.ClosedBy, s.o.Remedies.Journal)
 	}
 	if stateLost(state) {
+		return nil
+	}
+	if state.Now.Start > 0 && state.InSegments < state.Now.Start {
+		// All segments are trimmed. The flusher removes them, once the journal has synced
+		// what was replayed.
 		return nil
 	}
 	if err := log.Cut(state.InSegments); err != nil {

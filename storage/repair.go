@@ -49,6 +49,8 @@ type Repaired struct {
 // Repair replaces damaged records with the records of another replica. The repair is
 // durable when Repair returns. Appends and reads continue while it runs.
 //
+// Trimmed records are neither checked nor asked for.
+//
 // Repair reads the segments that have damaged records, and asks the source for the records
 // that it can't read. It forgets damage to records that it can read after all. If from is
 // nil, Repair does only that, and returns an error if there are records that it can't read.
@@ -83,6 +85,7 @@ type repair struct {
 	done Repaired
 
 	// The state of the replica when the current piece was begun.
+	start     txn.ID // the local start
 	end       txn.ID // last record in segments
 	cuts      uint64
 	committed txn.ID
@@ -139,6 +142,7 @@ func (j *repair) ranges() ([]DamagedError, error) {
 		all = append(all, *d)
 	}
 	for _, first := range j.r.log.DamagedHeaders() {
+		first = max(first, j.r.Now.Start)
 		all = append(all, DamagedError{First: first, Last: first})
 	}
 	slices.SortFunc(all, func(a, b DamagedError) int { return cmp.Compare(a.First, b.First) })
@@ -151,7 +155,7 @@ func (j *repair) mend(ctx context.Context, first, last txn.ID) (all error) {
 		next, err := j.piece(ctx, first)
 		switch {
 		case segment.Moved(err):
-			continue // the log was truncated at the same time
+			continue // the log was truncated or trimmed at the same time
 		case errors.Is(err, ErrNotCommitted):
 			all = errors.Join(all, err)
 		case err != nil:
@@ -166,23 +170,29 @@ func (j *repair) mend(ctx context.Context, first, last txn.ID) (all error) {
 }
 
 // piece repairs the segment that has the record id, and returns the first ID after that
-// segment.
+// segment. If the record is trimmed, piece only returns the local start.
 func (j *repair) piece(ctx context.Context, id txn.ID) (next txn.ID, err error) {
 	s, r := j.s, j.r
 	if err := j.prepare(ctx, id); err != nil {
 		return 0, s.diskError(ctx, err)
 	}
+	if id < j.start {
+		return j.start, nil
+	}
 	if id > j.end {
 		return id, nil
 	}
 	asked := error(nil)
-	w, err := r.log.Rewrite(ctx, id, j.end, segment.Mend{
+	w, err := r.log.Rewrite(ctx, id, j.start, j.end, segment.Mend{
 		Right: func(rec *record.Record) bool { return rec.Stamp == j.stamps.StampAt(rec.ID) },
 		Fetch: func(ctx context.Context, first, last txn.ID) (f record.Frame, err error) {
 			f, asked = j.fetch(ctx, first, last)
 			return f, asked
 		},
 	})
+	if asked != nil && s.startOf(r) > j.start {
+		return 0, segment.ErrMoved // the source need not have what was trimmed meanwhile
+	}
 	if asked != nil {
 		return j.behind(id), asked
 	}
@@ -223,6 +233,7 @@ func (j *repair) prepare(ctx context.Context, id txn.ID) error {
 		defer j.s.mu.Unlock()
 		now := &j.r.Now
 		j.end, j.cuts, j.stamps = j.r.InSegments, j.r.Cuts, now.Map.Clone()
+		j.start = now.Start
 		j.committed = max(now.Committed, min(j.m.Committed, now.Last))
 		return nil
 	})
@@ -260,7 +271,7 @@ func (j *repair) fetch(ctx context.Context, first, last txn.ID) (record.Frame, e
 // adopt replaces the old segment with the new one, unless the replica was truncated since
 // prepare.
 func (j *repair) adopt(ctx context.Context, w *segment.Rewrite) error {
-	if w.Records == 0 && !w.Header {
+	if w.Records == 0 && !w.Header && !w.Trims {
 		return j.r.log.Discard(w)
 	}
 	err := j.s.onFlusher(ctx, func() error {
@@ -269,6 +280,9 @@ func (j *repair) adopt(ctx context.Context, w *segment.Rewrite) error {
 		}
 		err := j.r.log.Adopt(w)
 		j.touch()
+		if err == nil {
+			_, err = j.s.trimSegments(j.r)
+		}
 		return err
 	})
 	if err == nil {

@@ -17,7 +17,7 @@ type Reset struct {
 	// Incarnation is the incarnation that the caller wants to reset. So a repeated call
 	// does not reset the replica twice. Zero means any incarnation.
 	Incarnation session.Incarnation
-	// Keep keeps the records from the start of the log up to the first damage. Then less
+	// Keep keeps the records from the local start up to the first damage. Then less
 	// has to be copied from other replicas.
 	Keep bool
 }
@@ -57,6 +57,9 @@ type ResetDone struct {
 // so a session may cut everything. The replica keeps its promise, if the promise is known,
 // and still refuses older sessions (I3).
 //
+// A trimmed replica that keeps records also keeps its local start, and no session may cut below
+// that. If it keeps no record, it begins at 0 again, like a new replica.
+//
 // All this is true only if no session number is given out twice. If the metadata was also
 // restored from an older copy, this is not certain. Then do not use Keep.
 func (s *Storage) Reset(ctx context.Context, m Reset) (ResetDone, error) {
@@ -93,11 +96,16 @@ func (s *Storage) reset(ctx context.Context, r *replica, keep bool) (ResetDone, 
 			}
 		}
 		s.mu.Lock()
-		if keep && r.NextCuts != k.cuts { // truncated since keep: some kept records may be gone
-			s.mu.Unlock()
+		start := r.Next.Start
+		if keep && (r.NextCuts != k.cuts || start > k.start && start > k.last) {
+			s.mu.Unlock() // truncated or trimmed since keep: the kept records may be gone
 			continue
 		}
-		e := journal.Entry{Kind: journal.Reset, Partition: r.Now.Partition, Session: txn.SessionID(random()), Last: k.last}
+		if k.last < start {
+			start = 0
+			k.last = txn.None
+		}
+		e := journal.Entry{Kind: journal.Reset, Partition: r.Now.Partition, Session: txn.SessionID(random()), First: start, Last: k.last}
 		wait, err := s.writeEntryLocked(r, e)
 		done := ResetDone{Replica: r.Next.Self, Last: k.last}
 		s.mu.Unlock()
@@ -116,9 +124,10 @@ func (s *Storage) reset(ctx context.Context, r *replica, keep bool) (ResetDone, 
 // end of ctx prevents this, the next flushTail does it.
 func (s *Storage) cutNow(ctx context.Context, r *replica) error {
 	return s.diskError(ctx, s.onFlusher(ctx, func() error {
-		s.mu.Lock()
-		end := r.InSegments
-		s.mu.Unlock()
+		end, err := s.trimSegments(r)
+		if err != nil {
+			return err
+		}
 		if err := r.log.Cut(end); err != nil && !damage.Is(err) {
 			return err
 		}
@@ -129,8 +138,8 @@ func (s *Storage) cutNow(ctx context.Context, r *replica) error {
 // kept says which records a reset keeps. cuts is the number of truncations at the time when
 // they were found.
 type kept struct {
-	last txn.ID
-	cuts uint64
+	start, last txn.ID
+	cuts        uint64
 }
 
 // keep finds the records that may be kept, and makes them durable in segments.
@@ -146,9 +155,10 @@ func (s *Storage) keep(ctx context.Context, r *replica) (kept, error) {
 	}
 	s.mu.Lock()
 	last, cuts, stamps := s.undamagedLocked(r), r.Cuts, r.Now.Map.Clone()
+	start := r.Now.Start
 	s.mu.Unlock()
-	last, err = r.log.Prefix(ctx, last, func(rec *record.Record) bool { return rec.Stamp == stamps.StampAt(rec.ID) })
-	return kept{last: last, cuts: cuts}, err
+	last, err = r.log.Prefix(ctx, start, last, func(rec *record.Record) bool { return rec.Stamp == stamps.StampAt(rec.ID) })
+	return kept{start: start, last: last, cuts: cuts}, err
 }
 
 // undamagedLocked returns the last record in segments before the first possible damage, in

@@ -32,14 +32,22 @@ type Salvaged struct {
 // changes nothing. After a crash, the replica is either unchanged or completely salvaged.
 // Errors: [ErrNoReplica], [ErrFull], [ErrClosed], [ErrFailed].
 func (s *Storage) Salvage(ctx context.Context, p txn.Partition) (Salvaged, error) {
-	done, err := s.salvage(ctx, p)
+	return s.SalvageFrom(ctx, p, 0, 0)
+}
+
+// SalvageFrom is Salvage for a partition that may be trimmed. start is its local start according
+// to the metadata, and stamp is that of the record before it. The journal may have lost both. The
+// replica then begins at start: the records below it do not count as lost, and their IDs are not
+// used again.
+func (s *Storage) SalvageFrom(ctx context.Context, p txn.Partition, start txn.ID, stamp txn.SessionID) (Salvaged, error) {
+	done, err := s.salvage(ctx, p, start, stamp)
 	if err != nil {
 		return Salvaged{}, fmt.Errorf("salvage replica of partition %d: %w", p, err)
 	}
 	return done, nil
 }
 
-func (s *Storage) salvage(ctx context.Context, p txn.Partition) (Salvaged, error) {
+func (s *Storage) salvage(ctx context.Context, p txn.Partition, start txn.ID, stamp txn.SessionID) (Salvaged, error) {
 	ctx, end, err := s.administer(ctx, p)
 	if err != nil {
 		return Salvaged{}, err
@@ -54,7 +62,13 @@ func (s *Storage) salvage(ctx context.Context, p txn.Partition) (Salvaged, error
 		}
 		return Salvaged{Promise: r.Now.Promise(), Lost: slices.Clone(r.Damage)}, nil
 	}
+	found := trimmedPart(&r.Now, start, stamp)
 	s.mu.Unlock()
+	if found.start > 0 {
+		if err := s.folder.raiseFormat(); err != nil {
+			return Salvaged{}, s.mayFail(err)
+		}
+	}
 	if err := s.onFlusher(ctx, func() error {
 		if err := s.flushReplica(r, 0); err != nil {
 			return err
@@ -63,8 +77,7 @@ func (s *Storage) salvage(ctx context.Context, p txn.Partition) (Salvaged, error
 	}); err != nil {
 		return Salvaged{}, s.diskError(ctx, err)
 	}
-	found, err := survey(ctx, r.log)
-	if err != nil {
+	if err := found.survey(ctx, r.log); err != nil {
 		return Salvaged{}, s.diskError(ctx, err)
 	}
 	return s.replace(ctx, r, found)
@@ -72,16 +85,31 @@ func (s *Storage) salvage(ctx context.Context, p txn.Partition) (Salvaged, error
 
 // surveyed says what can be read of a log.
 type surveyed struct {
-	last    txn.ID // last record that can be read
+	start   txn.ID // the local start
+	last    txn.ID // last record that can be read, or start - 1
 	stamps  session.Map
 	damaged []*damage.Error // damage up to last
 }
 
-// survey reads all segments of a log.
-func survey(ctx context.Context, log *segment.Log) (surveyed, error) {
-	found := surveyed{last: txn.None}
+// trimmedPart returns what is known of the trimmed part of a closed replica, from its state and
+// from the metadata's start and stamp.
+func trimmedPart(old *session.ReplicaState, start txn.ID, stamp txn.SessionID) surveyed {
+	below := old.Map.Cut(max(old.Start, start) - 1).Clone()
+	switch {
+	case old.Start > start && len(below) > 0:
+		start = old.Start
+	case start <= 0:
+		return surveyed{last: txn.None}
+	case below.StampAt(start-1) != stamp:
+		below = session.Map{{Stamp: stamp}} // the earlier stamps are lost
+	}
+	return surveyed{start: start, last: start - 1, stamps: below}
+}
+
+// survey reads the segments of a log from the local start on.
+func (found *surveyed) survey(ctx context.Context, log *segment.Log) error {
 	var damaged []*damage.Error
-	err := log.Survey(ctx, func(rec *record.Record) {
+	err := log.Survey(ctx, found.start, func(rec *record.Record) {
 		found.stamps = found.stamps.Extend(rec.Stamp, found.last+1)
 		found.last = rec.ID
 	}, func(d *damage.Error) { damaged = append(damaged, d) })
@@ -90,7 +118,7 @@ func survey(ctx context.Context, log *segment.Log) (surveyed, error) {
 			found.damaged = append(found.damaged, d)
 		}
 	}
-	return found, err
+	return err
 }
 
 // replace replaces a closed replica with a new one that has the records that were found.
@@ -107,11 +135,15 @@ func (s *Storage) replace(ctx context.Context, r *replica, found surveyed) (Salv
 	state := replicas.Checkpointed(session.ReplicaState{
 		Partition: old.Partition, Self: session.Identity{Incarnation: session.Incarnation(random()), Start: s.start},
 		Promised: max(old.Promised, stamp), Installed: max(old.Installed, stamp),
-		Last: found.last, LastStamp: stamp, Committed: found.last, Map: found.stamps,
+		Last: found.last, LastStamp: stamp, Committed: found.last, Map: found.stamps, Start: found.start,
 	})
 	for _, d := range found.damaged {
-		state.AddDamage(d)
+		if d = state.Untrimmed(d); d != nil {
+			state.AddDamage(d)
+		}
 	}
+	state.Retention = r.Retention
+	state.NextRetention = r.Retention
 	state.Service, state.NextService = r.Service, r.NextService
 	state.Moves, state.Cuts, state.NextCuts = r.Moves+1, r.Cuts+1, r.Cuts+1
 	done := Salvaged{Promise: state.Now.Promise(), Lost: slices.Clone(state.Damage)}

@@ -14,7 +14,7 @@ type ScrubReport struct {
 	Damage         []*DamagedError // all known damage, as returned by Storage.Damage
 }
 
-// Scrub reads and verifies every record of every segment, and every index. It reads as fast
+// Scrub reads and verifies every record from the local start on, and every index. It reads as fast
 // as the disk allows, and stops when ctx ends. The report lists all damage. From then on,
 // Read refuses the damaged records without reading them. A damaged index is rebuilt in the
 // background. Scrub does not affect the background scrub (see [ScrubState]).
@@ -42,6 +42,7 @@ func (s *Storage) scrubReplica(ctx context.Context, r *replica, p segment.Pass) 
 		again = false
 		s.mu.Lock()
 		cuts, rewrites := r.Cuts, r.rewrites
+		p.Start = r.Now.Start
 		p.Last = r.InSegments
 		s.mu.Unlock()
 		changed := func() bool { return r.Cuts != cuts || r.rewrites != rewrites }

@@ -18,7 +18,8 @@ type Stats struct {
 	QueueBytes   int // bytes that wait for the journal
 	BacklogBytes int // bytes in memory that wait for the segments
 	Replicas     int
-	Damaged      int // replicas with damage
+	Damaged      int   // replicas with damage
+	Trimmed      int64 // transactions below the local starts of all replicas
 	// Full says that the journal or the segments wait for room on the disk, or that only its
 	// reserve is left. If only the segments wait, appends are still accepted for a while.
 	Full bool
@@ -32,6 +33,7 @@ type Stats struct {
 // counters are the parts of Stats that are counted.
 type counters struct {
 	appends, waits, checkpoints uint64
+	trims                       uint64 // see noteTrimLocked
 }
 
 func (c *counters) committed(b *batch) { c.appends += uint64(b.appends) }
@@ -52,6 +54,7 @@ func (s *Storage) Stats() Stats {
 			continue
 		}
 		st.Replicas++
+		st.Trimmed += int64(r.Now.Start)
 		if r.ClosedBy != nil || len(r.Damage) > 0 {
 			st.Damaged++
 		}

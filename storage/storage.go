@@ -45,6 +45,7 @@ type Storage struct {
 	administering sync.WaitGroup // calls that create, repair, reset or remove replicas
 	scrubbing     sync.WaitGroup // the goroutine that reads all segments again and again
 	measuring     sync.WaitGroup // the goroutine that looks at the free space
+	erasing       sync.WaitGroup // the goroutine that erases what is left of trimmed records
 	scrub         scrubber
 
 	mu struct {
@@ -66,6 +67,7 @@ type Storage struct {
 		odd      []*DamagedError                 // damage that lost no transaction
 		busy     map[txn.Partition]chan struct{} // see administer; closed when the call ends
 		tasks    []*task                         // for the flusher
+		trimmed  map[*replica]struct{}           // replicas that may have segments below their start
 	}
 }
 
@@ -125,6 +127,7 @@ func newStorage(o Options) *Storage {
 	s.scrub.s = s
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	s.mu.replicas, s.mu.busy = map[txn.Partition]*replica{}, map[txn.Partition]chan struct{}{}
+	s.mu.trimmed = map[*replica]struct{}{}
 	s.mu.queue, s.mu.spare = s.newBatch(), s.newBatch()
 	s.mu.wake, s.mu.room = make(chan struct{}, 1), make(chan struct{})
 	return s
@@ -148,6 +151,11 @@ func (s *Storage) open() (err error) {
 	if err != nil {
 		return err
 	}
+	if slices.ContainsFunc(s.replicas(), (*replica).Trims) {
+		if err := s.folder.keepFormat(); err != nil {
+			return err
+		}
+	}
 	var said spaceSaid
 	_ = s.measure(&said) // the journal asks at once whether the disk is tight
 	j, err := journal.Start(journal.Config{
@@ -168,6 +176,7 @@ func (s *Storage) open() (err error) {
 	if s.o.ScrubBytesPerSecond > 0 {
 		s.scrubbing.Go(s.scrub.run)
 	}
+	s.erasing.Go((&eraser{s: s}).run)
 	s.committing.Go(s.commitLoop)
 	s.flushing.Go(s.flushLoop)
 	s.o.Logger.Info("storage opened", "dir", s.o.Dir, "replicas", held, "journal_files", len(found.Files))
@@ -217,6 +226,7 @@ func (s *Storage) close() error {
 	s.administering.Wait()
 	s.scrubbing.Wait()
 	s.measuring.Wait()
+	s.erasing.Wait()
 	s.settle()
 	err := s.journal.Close()
 	s.files.Close()
@@ -373,7 +383,7 @@ func (s *Storage) setJournalFull(cause *error, err error) {
 
 // noteDamage remembers damage that a read has found, logs it, and returns whether it is
 // new. It also writes the damage to the journal, so that the next process knows it from the
-// start. It ignores errors that are not damage.
+// start. It ignores errors that are not damage, and damage to trimmed records.
 //
 // changed may be nil. Otherwise noteDamage calls it with mu locked. If it returns true, the
 // records were moved or replaced since the read, and noteDamage does nothing.
@@ -383,7 +393,7 @@ func (s *Storage) noteDamage(r *replica, err error, changed func() bool) (added 
 		return false
 	}
 	s.mu.Lock()
-	if changed != nil && changed() {
+	if d = r.Untrimmed(d); d == nil || changed != nil && changed() {
 		s.mu.Unlock()
 		return false
 	}

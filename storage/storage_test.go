@@ -92,13 +92,13 @@ func (m *member) try(f record.Frame) error {
 	return <-done
 }
 
-// readAll reads a partition from the start.
+// readAll reads a partition from its local start.
 func readAll(t testing.TB, s *storage.Storage, p txn.Partition, bytesMax int) record.Frame {
 	t.Helper()
 	st, err := s.State(p)
 	require.NoError(t, err)
 	var all record.Frame
-	for next := txn.ID(0); next <= st.Last; {
+	for next := st.Start; next <= st.Last; {
 		f, err := s.Read(context.Background(), p, next, st.Last, bytesMax)
 		require.NoError(t, err)
 		span, err := f.Check()

@@ -187,7 +187,7 @@ func readStored(ctx context.Context, in *storage.Inspection, p txn.Partition, ne
 			break
 		}
 		if err != nil {
-			return rows, fmt.Errorf("read transaction %d: %w", next, err)
+			return rows, fmt.Errorf("read transaction %d: %w", next, sayStart(err))
 		}
 		bytes += len(frame)
 		for r := range frame.Trusted() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -52,6 +53,7 @@ type replicaRow struct {
 	Incarnation string        `json:"incarnation"`
 	Promised    txn.SessionID `json:"promised"`
 	Installed   txn.SessionID `json:"installed"`
+	Start       txn.ID        `json:"start"` // the records below it were trimmed
 	Last        txn.ID        `json:"last"`
 	Committed   txn.ID        `json:"committed"`
 	Segments    int           `json:"segments"`
@@ -72,7 +74,7 @@ func replicaRowOf(r storageclient.ReplicaReport) replicaRow {
 	row := replicaRow{
 		Partition: int32(r.Partition), Service: r.Service.String(), Incarnation: fmt.Sprint(uint64(r.Promise.Replica.Incarnation)),
 		Promised: r.Promise.Promised, Installed: r.Promise.Installed, Last: r.Promise.Last, Committed: r.Promise.Committed,
-		Segments: r.Segments, Bytes: r.Bytes, Damage: damageRows(r.Damage),
+		Start: r.Promise.Start, Segments: r.Segments, Bytes: r.Bytes, Damage: damageRows(r.Damage),
 	}
 	if r.Closed != nil {
 		row.Closed = r.Closed.Reason
@@ -101,10 +103,17 @@ func printReplicas(cmd *cobra.Command, who storageclient.Storage, all []storagec
 
 func printReplicaRows(out io.Writer, rows []replicaRow) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "partition\tservice\tincarnation\tpromised\tinstalled\tlast\tcommitted\tsegments\tbytes\tproblem")
+	trimmed := slices.ContainsFunc(rows, func(r replicaRow) bool { return r.Start > 0 })
+	start := func(cell any) string { // a log without retention has no such column
+		if !trimmed {
+			return ""
+		}
+		return fmt.Sprint(cell, "\t")
+	}
+	fmt.Fprintf(w, "partition\tservice\tincarnation\tpromised\tinstalled\t%slast\tcommitted\tsegments\tbytes\tproblem\n", start("start"))
 	for _, r := range rows {
-		fmt.Fprintf(w, "%d\t%s\t%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n", r.Partition, r.Service, r.Incarnation, r.Promised, r.Installed,
-			r.Last, r.Committed, r.Segments, r.Bytes, orDash(r.problem()))
+		fmt.Fprintf(w, "%d\t%s\t%s\t%d\t%d\t%s%d\t%d\t%d\t%d\t%s\n", r.Partition, r.Service, r.Incarnation, r.Promised, r.Installed,
+			start(int64(r.Start)), r.Last, r.Committed, r.Segments, r.Bytes, orDash(r.problem()))
 	}
 	return w.Flush()
 }

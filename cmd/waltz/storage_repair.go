@@ -81,7 +81,7 @@ Normally the partition's server does this by itself.`,
 	replicaFlags(cmd)
 	f := cmd.Flags()
 	f.StringSlice("source", nil, "addresses of the storage nodes to copy records from, host:port,...")
-	f.Int64("from", 0, "first transaction ID to check")
+	f.Int64("from", 0, "first transaction ID to check; trimmed ones are skipped")
 	f.Int64("to", -1, "last transaction ID to check (default: repair the damage that is known)")
 	f.Int64("committed", 0, "high-water mark of the partition, if the replica does not know it")
 	return cmd

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/waltz"
@@ -190,9 +191,17 @@ func newStorageChecksum() *cobra.Command {
 		RunE:    runStorageChecksum,
 	}
 	replicaFlags(cmd)
-	cmd.Flags().Int64("from", 0, "first transaction ID")
+	cmd.Flags().Int64("from", 0, "first transaction ID (default: the first one that the replica has)")
 	cmd.Flags().Int64("to", -1, "last transaction ID (default: the last one that the replica knows to be committed)")
 	return cmd
+}
+
+// sayStart adds the remedy to an error about trimmed transactions.
+func sayStart(err error) error {
+	if t, ok := errors.AsType[*session.TrimmedError](err); ok {
+		return fmt.Errorf("%w: use --from %d or higher", err, t.Start)
+	}
+	return err
 }
 
 // checksum is what checksum prints.
@@ -215,16 +224,24 @@ func runStorageChecksum(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 	return onReplica(cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) error {
-		if last < 0 {
+		if fromStart := !cmd.Flags().Changed("from"); fromStart || last < 0 {
 			all, err := c.Replicas(ctx, p)
-			if err != nil || len(all) == 0 {
-				return errors.Join(fmt.Errorf("the storage has no replica of partition %d", p), err)
+			switch {
+			case err != nil:
+				return err
+			case len(all) == 0:
+				return fmt.Errorf("partition %d: %w", p, session.ErrNoReplica)
 			}
-			last = int64(all[0].Promise.Committed)
+			if last < 0 {
+				last = int64(all[0].Promise.Committed)
+			}
+			if start := int64(all[0].Promise.Start); fromStart && last >= start-1 {
+				first = start
+			}
 		}
 		d, err := c.Checksum(ctx, p, txn.ID(first), txn.ID(last))
 		if err != nil {
-			return err
+			return sayStart(err)
 		}
 		return printObject(cmd, checksum{int32(p), d.First, d.Last, d.Records, d.Bytes, fmt.Sprintf("%x", d.Sum)})
 	})

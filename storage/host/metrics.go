@@ -54,6 +54,7 @@ func Metrics() []Metric {
 		{"waltz_storage_disk_reserve_bytes", "Appends are refused when no more than this is free, so that the log can still be read and moved.", gauge, func(s *sample) float64 { return float64(s.disk.ReserveBytes) }},
 		{"waltz_storage_disk_low", "1 if the log has nine tenths of the space that it can get, or more. Enlarge the disk.", gauge, func(s *sample) float64 { return flag(s.disk.Low) }},
 		{"waltz_storage_log_bytes", "Size of the segments of all replicas.", gauge, func(s *sample) float64 { return float64(s.disk.LogBytes) }},
+		{"waltz_storage_trimmed_transactions", "Transactions below the local starts of all replicas. With a retention, it grows with the log.", gauge, func(s *sample) float64 { return float64(s.Trimmed) }},
 		{"waltz_storage_full", "1 while the disk is full, or only its reserve is left, and appends are refused.", gauge, func(s *sample) float64 { return flag(s.Full) }},
 	}
 }

@@ -12,6 +12,10 @@
 //	    30    2  zero
 //	    32   64  cluster key
 //	    96    .  zero, up to the length of the block
+//
+// All files have format 1, with one exception. The header of the storage's folder gets format 2
+// before the journal has its first Trim. A release that knows only format 1 would take trimmed
+// segments for damage.
 package header
 
 import (
@@ -27,11 +31,14 @@ import (
 const (
 	// Size is the minimum length of a header block.
 	Size = 128
-	// Version is the format that this code writes, and the newest that it reads.
-	Version = 1
+	// Version is the newest format that this code reads.
+	Version = trimFormat
 	// ClusterMax is the maximum length of a cluster key in bytes.
 	ClusterMax = 64
 	magicSize  = 8
+
+	firstFormat = 1
+	trimFormat  = 2
 )
 
 var (
@@ -49,6 +56,7 @@ type Header struct {
 	Cluster   string
 	Number    uint64
 	Partition txn.Partition
+	Trims     bool // the block has format 2
 }
 
 // Encode returns a block of the given size, which must be at least Size.
@@ -59,7 +67,11 @@ func (h Header) Encode(size int) []byte {
 	b := make([]byte, size)
 	le := binary.LittleEndian
 	copy(b, h.Magic)
-	le.PutUint32(b[8:], Version)
+	format := uint32(firstFormat)
+	if h.Trims {
+		format = trimFormat
+	}
+	le.PutUint32(b[8:], format)
 	le.PutUint64(b[16:], h.Number)
 	le.PutUint32(b[24:], uint32(h.Partition))
 	le.PutUint16(b[28:], uint16(len(h.Cluster)))
@@ -87,14 +99,18 @@ func Parse(b []byte, magic string) (Header, error) {
 	if got, want := checksum(b), le.Uint32(b[12:]); got != want {
 		return Header{}, fmt.Errorf("%w: checksum is %08x, it says %08x", ErrDamaged, got, want)
 	}
-	if v := le.Uint32(b[8:]); v > Version {
-		return Header{}, fmt.Errorf("format %d, known up to %d: %w", v, Version, ErrNewerFormat)
+	format := le.Uint32(b[8:])
+	if format > Version {
+		return Header{}, fmt.Errorf("format %d, known up to %d: %w", format, Version, ErrNewerFormat)
 	}
 	n := le.Uint16(b[28:])
 	if n > ClusterMax {
 		return Header{}, fmt.Errorf("%w: cluster key of %d bytes", ErrDamaged, n)
 	}
-	return Header{Magic: magic, Cluster: string(b[32 : 32+n]), Number: le.Uint64(b[16:]), Partition: txn.Partition(le.Uint32(b[24:]))}, nil
+	return Header{
+		Magic: magic, Cluster: string(b[32 : 32+n]), Number: le.Uint64(b[16:]), Partition: txn.Partition(le.Uint32(b[24:])),
+		Trims: format >= trimFormat,
+	}, nil
 }
 
 // checksum returns the checksum of a block, calculated with zeros in the place of the

@@ -13,7 +13,8 @@
 //
 // A file is filled with zeros before it is used. A sync of blocks that were written before
 // takes less than half the time of a sync that must allocate them. For the same reason,
-// files that are no longer needed are used again under a higher number.
+// files that are no longer needed are used again under a higher number. Such a file still has
+// old groups until they are overwritten. [Writer.Erase] gets rid of them.
 //
 // Journal files are written past the page cache ([vfs.Direct]), because only a start reads
 // them. Most of the cost of a cached write is the new page in the cache.
@@ -52,7 +53,8 @@
 //	    24    8  last ID
 //	    32    8  session
 //	    40    8  committed
-//	    48    .  body: a frame as it came (its records have checksums), or a state
+//	    48    .  body: a frame as it came (its records have checksums), or a state,
+//	             damage or a trim (package replicas)
 //
 // The first group of each file holds the state of all replicas at that time. So recovery
 // starts at the oldest file on disk and replays the entries in order. Its duration depends

@@ -41,7 +41,7 @@ const (
 	// Flushed says that synced segments have all records up to Last.
 	Flushed
 	// Reset gives the replica a new incarnation, which is in Session. The replica keeps its
-	// records up to Last, which are in synced segments.
+	// records from First to Last, which are in synced segments. First is its local start.
 	Reset
 	// Service says whether the replica takes messages. Session is a replicas.Service.
 	Service
@@ -51,6 +51,9 @@ const (
 	Repaired
 	// Gone says that the replica and its files no longer exist.
 	Gone
+	// Trim raises the local start to First. Body has the rest of the message. Only a storage of
+	// format 2 has this kind.
+	Trim
 )
 
 func (k Kind) String() string {
@@ -77,6 +80,8 @@ func (k Kind) String() string {
 		return "repaired"
 	case Gone:
 		return "gone"
+	case Trim:
+		return "trim"
 	}
 	return fmt.Sprintf("kind(%d)", uint8(k))
 }

@@ -25,6 +25,7 @@ type keeper struct {
 	oldest uint64 // number of the oldest file on disk
 	next   uint64 // number of the next file to prepare
 	fill   bool   // fill.tmp has its full size and can be used
+	filler uint64 // number of the file whose bytes fill.tmp has; 0 if it is not known
 	short  bool   // the last attempt found no room
 	full   bool   // the last call of Config.Full had an error
 }
@@ -108,8 +109,9 @@ func (k *keeper) freeOne(number uint64) error {
 	switch {
 	case damaged: // keep it for the operator
 		err = c.FS.Rename(name, name+damagedSuffix)
-	case !k.fill && info.Size() == k.w.fileBytes():
+	case !k.fill && info.Size() == k.w.fileBytes() && !k.w.erases(number):
 		err = c.FS.Rename(name, path.Join(c.Dir, fillName))
+		k.filler = number
 		k.fill = err == nil
 	default:
 		err = c.FS.Remove(name)
@@ -215,6 +217,7 @@ func (k *keeper) name(f vfs.File) error {
 // file full of zeros.
 func (k *keeper) filled(temp string) (vfs.File, error) {
 	c := &k.w.c
+	k.fill = k.fill && !k.w.erases(k.filler)
 	if k.fill {
 		f, err := c.FS.Open(temp)
 		if err != nil {
@@ -235,6 +238,7 @@ func (k *keeper) filled(temp string) (vfs.File, error) {
 		return nil, errors.Join(err, f.Close(), removeIfThere(c.FS, temp)) // give the space back
 	}
 	k.fill = true
+	k.filler = k.next
 	k.countFile(func(s *Stats) { s.FilesZeroed++ })
 	return f, nil
 }

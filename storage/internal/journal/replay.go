@@ -302,7 +302,7 @@ func checkBody(e Entry) error {
 	case Records:
 		_, err := record.Frame(e.Body).Check()
 		return err
-	case State, Damaged:
+	case State, Damaged, Trim:
 		if _, ok := StateContent(e.Body); !ok {
 			return errors.New("a replica's state is damaged")
 		}

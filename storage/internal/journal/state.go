@@ -6,11 +6,11 @@ import (
 	"github.com/waltz-log/waltz/internal/record"
 )
 
-// The body of a State or Damaged entry begins with the CRC-32C of the rest of the body.
+// The body of a State, Damaged or Trim entry begins with the CRC-32C of the rest of the body.
 // So it can be verified even if its group is damaged.
 const stateHeader = 4
 
-// StateBody returns the body of a State or Damaged entry with the given content.
+// StateBody returns the body of a State, Damaged or Trim entry with the given content.
 func StateBody(content []byte) []byte {
 	b := binary.LittleEndian.AppendUint32(make([]byte, 0, stateHeader+len(content)), record.Checksum(content))
 	return append(b, content...)

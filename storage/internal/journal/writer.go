@@ -75,6 +75,7 @@ type Writer struct {
 	mu struct {
 		sync.Mutex
 		freeTo  uint64          // files with lower numbers are no longer needed
+		eraseTo uint64          // files with lower numbers are deleted, and not used again
 		damaged map[uint64]bool // files that are renamed and kept instead of freed
 		number  uint64          // number of the current file
 		bytes   int64           // size of the files to prepare
@@ -319,6 +320,23 @@ func (w *Writer) Free(number uint64) {
 	w.mu.freeTo = max(w.mu.freeTo, min(number, w.mu.number))
 	w.mu.Unlock()
 	w.wakeKeeper()
+}
+
+// Erase says that the bytes of all files that exist now must leave the disk. It returns the number
+// of the first file that has none of them. They are gone when the files before that one are freed.
+// Files with damage stay.
+func (w *Writer) Erase() (clean uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.mu.eraseTo = w.mu.number + 2 // the next file may be prepared already
+	return w.mu.eraseTo
+}
+
+// erases reports whether the bytes of a file must not be used again.
+func (w *Writer) erases(number uint64) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return number < w.mu.eraseTo
 }
 
 // Current returns the number of the current file.

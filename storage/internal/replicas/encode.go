@@ -24,21 +24,24 @@ import (
 //	    56    4  number of entries in the session map
 //	    60    4  number of damaged ranges
 //	    64    4  flags; bit 0: closed, the replica takes no messages;
-//	             bits 1 and 2: its Service
+//	             bits 1 and 2: its Service; bit 3: the state ends with the trim part
 //	    68    4  zero
 //	    72  16n  session map: stamp, first ID
 //	     .    .  damaged ranges: first ID, last ID, offset (8 each),
 //	             length of file name and of reason (2 each), file name, reason;
 //	             if closed, one more range: why it is closed
+//	     .    .  trim part, only in a storage of format 2: local start (8), then a Retention
+//	             as in the entry of kind Trim
 const (
 	stateFixed = 72
 	flagClosed = 1
+	flagTrims  = 8
 )
 
 // Encode returns a State entry with the current state of the replica.
 func (r *State) Encode() journal.Entry {
 	s, le := &r.Now, binary.LittleEndian
-	b := make([]byte, 0, stateFixed+16*len(s.Map))
+	b := make([]byte, 0, stateFixed+mapEntrySize*len(s.Map))
 	for _, v := range []int64{
 		int64(s.Self.Incarnation), int64(s.Promised), int64(s.Installed), int64(s.Last),
 		int64(s.LastStamp), int64(s.Committed), int64(r.Synced),
@@ -49,20 +52,44 @@ func (r *State) Encode() journal.Entry {
 	if r.ClosedBy != nil {
 		flags |= flagClosed
 	}
+	if r.Trims() {
+		flags |= flagTrims
+	}
 	b = le.AppendUint32(b, uint32(len(s.Map)))
 	b = le.AppendUint32(b, uint32(len(r.Damage)))
 	b = le.AppendUint64(b, uint64(flags))
-	for _, m := range s.Map {
-		b = le.AppendUint64(b, uint64(m.Stamp))
-		b = le.AppendUint64(b, uint64(m.First))
-	}
+	b = appendMap(b, s.Map)
 	for _, d := range r.Damage {
 		b = appendDamage(b, d)
 	}
 	if r.ClosedBy != nil {
 		b = appendDamage(b, r.ClosedBy)
 	}
+	if r.Trims() {
+		b = le.AppendUint64(b, uint64(s.Start))
+		b = appendRetention(b, r.Retention)
+	}
 	return journal.Entry{Kind: journal.State, Partition: s.Partition, Body: journal.StateBody(b)}
+}
+
+// mapEntrySize is the size of one entry of a session map.
+const mapEntrySize = 16
+
+func appendMap(b []byte, m session.Map) []byte {
+	for _, e := range m {
+		b = binary.LittleEndian.AppendUint64(b, uint64(e.Stamp))
+		b = binary.LittleEndian.AppendUint64(b, uint64(e.First))
+	}
+	return b
+}
+
+// decodeMap returns the session map that fills b.
+func decodeMap(b []byte) (m session.Map) {
+	le := binary.LittleEndian
+	for ; len(b) >= mapEntrySize; b = b[mapEntrySize:] {
+		m = append(m, session.StampStart{Stamp: txn.SessionID(le.Uint64(b)), First: txn.ID(le.Uint64(b[8:]))})
+	}
+	return m
 }
 
 func appendDamage(b []byte, d *damage.Error) []byte {
@@ -95,12 +122,11 @@ func Decode(e journal.Entry, start session.Start) (r *State, err error) {
 		Synced: txn.ID(field(6)),
 	}
 	maps, ranges, flags := int(le.Uint32(b[56:])), int(le.Uint32(b[60:])), le.Uint64(b[64:])
-	if b = b[stateFixed:]; len(b) < 16*maps {
+	if b = b[stateFixed:]; len(b) < mapEntrySize*maps {
 		return nil, errors.New("session map is cut")
 	}
-	for ; maps > 0; maps, b = maps-1, b[16:] {
-		r.Now.Map = append(r.Now.Map, session.StampStart{Stamp: txn.SessionID(le.Uint64(b)), First: txn.ID(le.Uint64(b[8:]))})
-	}
+	r.Now.Map = decodeMap(b[:mapEntrySize*maps])
+	b = b[mapEntrySize*maps:]
 	for range ranges + int(flags&flagClosed) {
 		var d *damage.Error
 		if d, b, ok = cutDamage(b); !ok {
@@ -108,6 +134,12 @@ func Decode(e journal.Entry, start session.Start) (r *State, err error) {
 		}
 		d.Partition = e.Partition
 		r.Damage = append(r.Damage, d)
+	}
+	if flags&flagTrims != 0 {
+		flags &^= flagTrims
+		if b, ok = r.cutTrimPart(b); !ok {
+			return nil, errors.New("local start or retention is cut")
+		}
 	}
 	if len(b) > 0 || flags>>1 > uint64(serviceMax) {
 		return nil, fmt.Errorf("%d bytes behind the state, flags %x", len(b), flags)
@@ -124,6 +156,16 @@ func Decode(e journal.Entry, start session.Start) (r *State, err error) {
 	return r, err
 }
 
+// cutTrimPart reads the trim part at the start of b into r, and returns the rest of b.
+func (r *State) cutTrimPart(b []byte) (rest []byte, ok bool) {
+	if len(b) < 8 {
+		return nil, false
+	}
+	r.Now.Start = txn.ID(binary.LittleEndian.Uint64(b))
+	r.Retention, rest, ok = cutRetention(b[8:])
+	return rest, ok
+}
+
 // check returns an error if the state is impossible. Don't call it for a closed replica,
 // which may have any state.
 func (r *State) check() error {
@@ -131,6 +173,8 @@ func (r *State) check() error {
 	switch {
 	case s.Installed > s.Promised || s.Committed > s.Last || r.Synced > s.Last || s.Last < txn.None:
 		return fmt.Errorf("promised %d, installed %d, last %d, committed %d, synced %d", s.Promised, s.Installed, s.Last, s.Committed, r.Synced)
+	case s.Start < 0 || s.Start > 0 && s.Start-1 > min(s.Committed, r.Synced):
+		return fmt.Errorf("local start %d, committed %d, synced %d", s.Start, s.Committed, r.Synced)
 	case s.LastStamp != s.Map.StampAt(s.Last):
 		return fmt.Errorf("last stamp %d, the session map says %d", s.LastStamp, s.Map.StampAt(s.Last))
 	}

@@ -1,6 +1,7 @@
 package replicas
 
 import (
+	"errors"
 	"fmt"
 	"path"
 	"slices"
@@ -73,9 +74,27 @@ func (v *Recovery) Entry(e journal.Entry, at journal.Place, opens bool) error {
 		v.heal(r, e.Last)
 	case journal.Damaged:
 		return v.marked(r, e)
+	case journal.Trim:
+		t, ok := decodeTrim(e.Body)
+		if !ok {
+			return errors.New("journal entry about a trim is incomplete")
+		}
+		v.prepareTrim(r, e.First, t.below, at)
 	}
 	v.apply(r, &e, Chunk{At: at, Len: len(e.Body)})
 	return nil
+}
+
+// prepareTrim adjusts a replica to a Trim. Missing records below its start no longer matter. But
+// if the log ends below the start, and there is no session map for the rest, the replica is closed.
+func (v *Recovery) prepareTrim(r *State, start txn.ID, below session.Map, at journal.Place) {
+	v.heal(r, start-1)
+	if start-1 <= r.Now.Last || len(below) > 0 {
+		return
+	}
+	d := v.place(r.Now.Partition, start, damage.Unknown, at, "the session map below its local start was lost")
+	r.ClosedBy = d
+	r.Now.Last = start - 1
 }
 
 // apply applies an entry to a replica. The entry may split or shorten a damaged range. If
@@ -122,7 +141,7 @@ func (v *Recovery) marked(r *State, e journal.Entry) error {
 	if err != nil {
 		return err
 	}
-	if d.First <= r.Now.Last {
+	if d = r.Untrimmed(d); d != nil && d.First <= r.Now.Last {
 		r.AddDamage(d)
 		v.permanent[d] = true
 	}
@@ -175,7 +194,9 @@ func (v *Recovery) reconcile(old, s *State, at journal.Place) {
 	s.Tail, s.Cuts, s.Moves = old.Tail, old.Cuts, old.Moves
 	s.InSegments = max(old.InSegments, s.Synced)
 	for _, d := range old.Damage {
-		s.AddDamage(d)
+		if d = s.Untrimmed(d); d != nil {
+			s.AddDamage(d)
+		}
 	}
 	if s.ClosedBy == nil && len(s.Damage) > 0 {
 		s.ClosedBy = old.ClosedBy
@@ -237,6 +258,11 @@ func (v *Recovery) Lost(e journal.Entry, at journal.Place, why string) {
 		r.Now.Map = r.Now.Map.Extend(max(e.Session, r.Now.LastStamp), e.First)
 		r.Now.Last, r.Now.LastStamp = e.Last, max(e.Session, r.Now.LastStamp)
 		r.Now.ApplyCommitted(e.Committed)
+	case e.Kind == journal.Trim: // the next session brings the retention again
+		v.Oddities = append(v.Oddities, v.place(e.Partition, 0, txn.None, at, why))
+		e.Body = nil
+		v.prepareTrim(r, e.First, nil, at)
+		v.apply(r, &e, Chunk{})
 	default:
 		v.Oddities = append(v.Oddities, v.place(e.Partition, 0, txn.None, at, why))
 	}

@@ -10,6 +10,9 @@
 //
 // Records up to InSegments are in segments. Later records are in Tail. There is no gap
 // between the two, except after damage. Records up to Synced are in synced segments.
+//
+// Trimmed records count as being in synced segments, so InSegments and Synced are at least
+// Now.Start - 1. The first chunk of Tail may begin with trimmed records. Damage has none.
 package replicas
 
 import (
@@ -37,7 +40,8 @@ type State struct {
 	Damage     []*damage.Error
 	ClosedBy   *damage.Error // damage because of which the replica takes no messages, or nil
 
-	Service, NextService Service // Service belongs to Now, NextService to Next
+	Service, NextService     Service // Service belongs to Now, NextService to Next
+	Retention, NextRetention Retention
 }
 
 // Service says whether a replica takes messages.
@@ -105,6 +109,7 @@ func (r *State) Settle() {
 	r.Next = r.Now
 	r.Next.Map = r.Now.Map.Clone()
 	r.NextCuts, r.NextService = r.Cuts, r.Service
+	r.NextRetention = r.Retention
 }
 
 // Queue changes Next after an entry was put into the queue of the journal.
@@ -121,6 +126,8 @@ func (r *State) Queue(e *journal.Entry) {
 		if r.NextService == Removing {
 			r.NextCuts++
 		}
+	case journal.Trim:
+		r.NextRetention = r.NextRetention.with(trimOf(e).Retention)
 	}
 }
 
@@ -141,6 +148,7 @@ func (r *State) Apply(e *journal.Entry, c Chunk) (freed int) {
 		r.Synced = max(r.Synced, r.InSegments)
 	case journal.Reset:
 		freed = r.truncate(e.Last)
+		freed += r.trim()
 		r.Damage, r.ClosedBy, r.Service = nil, nil, r.Service.afterReset()
 	case journal.Service:
 		if r.Service = Service(e.Session); r.Service == Removing {
@@ -149,6 +157,9 @@ func (r *State) Apply(e *journal.Entry, c Chunk) (freed int) {
 		}
 	case journal.Repaired:
 		r.ClearDamage(e.First, e.Last)
+	case journal.Trim:
+		r.Retention = r.Retention.with(trimOf(e).Retention)
+		freed = r.trim()
 	}
 	return freed
 }
@@ -167,21 +178,26 @@ func step(s *session.ReplicaState, e *journal.Entry) {
 		if Service(e.Session) == Removing {
 			s.ApplyTruncate(txn.None)
 			s.Committed = txn.None
+			s.Start = 0
 		}
+	case journal.Trim:
+		s.ApplyTrim(e.First, trimOf(e).below)
 	case journal.Records:
 		s.ApplyRecords(e.Body, record.Span{Partition: e.Partition, First: e.First, Last: e.Last, LastStamp: e.Session})
 		s.ApplyCommitted(e.Committed)
 	}
 }
 
-// reset changes s to the state of a new replica that has the same log up to e.Last. The
-// new replica has no installed session and knows no committed transaction, so a session
-// may replace all its records. It keeps its promise, because a promise also binds all
+// reset changes s to the state of a new replica that has the same log from e.First to e.Last.
+// The new replica has no installed session and knows of none of its records that it is committed,
+// so a session may replace them all. It keeps its promise, because a promise also binds all
 // later incarnations of a replica (I3).
 func reset(s *session.ReplicaState, e *journal.Entry) {
 	s.ApplyTruncate(e.Last)
 	s.Self.Incarnation = session.Incarnation(e.Session)
-	s.Installed, s.Committed = 0, txn.None
+	s.Installed = 0
+	s.Start = e.First
+	s.Committed = s.Start - 1
 }
 
 // truncate removes everything above last, and returns how many bytes of memory were freed.
@@ -190,6 +206,9 @@ func (r *State) truncate(last txn.ID) (freed int) {
 	r.Moves++
 	r.InSegments, r.Synced = min(r.InSegments, last), min(r.Synced, last)
 	n := sort.Search(len(r.Tail), func(i int) bool { return r.Tail[i].First > last })
+	if last == r.InSegments {
+		n = 0 // the first chunk may be left with trimmed records only
+	}
 	for _, c := range r.Tail[n:] {
 		freed += c.Cost
 	}

@@ -75,6 +75,14 @@ func (l *Log) removeLast(all []Extent) error {
 	rest, first := slices.Clone(all[:len(all)-1]), all[len(all)-1].First
 	l.extents.Store(&rest)
 	l.w.dirDirty = true
+	if err := l.closeUnsynced(first); err != nil {
+		return err
+	}
+	return l.removeFiles(first)
+}
+
+// closeUnsynced closes a segment that is about to be removed, if it waits for its sync.
+func (l *Log) closeUnsynced(first txn.ID) error {
 	// A segment that was cut and then filled again is there twice.
 	for i := 0; i < len(l.w.unsynced); {
 		a := l.w.unsynced[i]
@@ -87,7 +95,7 @@ func (l *Log) removeLast(all []Extent) error {
 			return err
 		}
 	}
-	return l.removeFiles(first)
+	return nil
 }
 
 // removeBegun removes segments above end that have no records and are not in Extents. They

@@ -40,4 +40,9 @@
 //
 // A truncation removes whole segments and cuts one. The journal's entry for the truncation
 // is synced before that, and its file is freed only after Sync has returned.
+//
+// A trim removes whole segments below the local start, after the journal has synced that start.
+// So the first segment may begin below the start. A crash may bring back any of the removed files,
+// and the next process removes them again. The journal is the authority on the start: the
+// segments can't show whether their predecessors were trimmed or lost.
 package segment

@@ -39,15 +39,15 @@ type Config struct {
 
 // Log is the part of a partition's log that is in segments.
 //
-// Only one goroutine may call Cut, Append, Flush, Sync, Seal, Rebuild, Adopt and Close.
-// Read, At, Scrub, Prefix, Rewrite, Bytes and Extents may be called concurrently, also
-// with those. If Cut removes records while they are being read, the read may fail or may
-// return them. The caller must check for that.
+// Only one goroutine may call Cut, Trim, Append, Flush, Sync, Seal, Rebuild, Adopt and Close.
+// The other methods may be called concurrently, also with those. If Cut or Trim removes records
+// while they are being read, the read may fail or may return them. The caller must check for that.
 type Log struct {
 	c       Config
 	extents atomic.Pointer[[]Extent] // replaced, never changed
 	suspect atomic.Pointer[string]   // name of an index that a reader found damaged
 	sizes   sync.Map                 // of the files of earlier processes, by Extent
+	limit   atomic.Int64             // see LimitSegments
 	headers headers
 	w       writer
 }

@@ -103,8 +103,11 @@ func (l *Log) lookup(e Extent, before func(entry) bool) (at entry, next txn.ID, 
 }
 
 // suspectIndex notes that an index is damaged, so that Rebuild rebuilds it. It reports
-// the same index only once.
+// the same index only once, and none of a segment that was removed during the read.
 func (l *Log) suspectIndex(first txn.ID, why error) {
+	if all := l.Extents(); len(all) == 0 || first < all[0].First {
+		return
+	}
 	name := indexName(first)
 	if old := l.suspect.Swap(&name); old == nil || *old != name {
 		l.c.Odd(l.path(name), why.Error())

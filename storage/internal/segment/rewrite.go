@@ -34,6 +34,7 @@ type Rewrite struct {
 	First, Last    txn.ID // the records that it has
 	Records, Bytes int64  // number and size of the records that were fetched
 	Header         bool   // the header of the old segment is damaged
+	Trims          bool   // the old segment begins with trimmed records, which the Rewrite lacks
 
 	old   Extent // the old segment; its size is -1 if there is none
 	parts []part
@@ -57,14 +58,14 @@ var ErrMoved = errors.New("segments have changed meanwhile")
 func Moved(err error) bool { return errors.Is(err, ErrMoved) }
 
 // Rewrite makes a repaired copy of the segment that has the record id, or should have it.
-// It copies the records that are undamaged and right, and fetches the others. end is the
-// end of the log.
+// It copies the records that are undamaged and right, and fetches the others. start is the
+// local start of the log, and end is its end. The copy has no record below start.
 //
 // Rewrite changes nothing in the log itself. The new files are synced when it returns.
 // Nobody may write to the segment at the same time, so call Seal before. The caller must
 // pass the result to Adopt or to Discard, unless there is an error.
-func (l *Log) Rewrite(ctx context.Context, id, end txn.ID, m Mend) (*Rewrite, error) {
-	w := &rewriter{l: l, m: m, rw: l.piece(id, end)}
+func (l *Log) Rewrite(ctx context.Context, id, start, end txn.ID, m Mend) (*Rewrite, error) {
+	w := &rewriter{l: l, m: m, rw: l.piece(id, start, end)}
 	err := w.run(ctx)
 	if err == nil {
 		return w.rw, nil
@@ -74,14 +75,14 @@ func (l *Log) Rewrite(ctx context.Context, id, end txn.ID, m Mend) (*Rewrite, er
 
 // piece returns the range of records to rewrite: the segment that should have the record
 // id, or the whole gap if there is no such segment.
-func (l *Log) piece(id, end txn.ID) *Rewrite {
+func (l *Log) piece(id, start, end txn.ID) *Rewrite {
 	if e, ok := l.find(id); ok {
-		return &Rewrite{First: e.First, Last: min(e.Last, end), old: e}
+		return &Rewrite{First: max(e.First, start), Last: min(e.Last, end), Trims: e.First < start, old: e}
 	}
-	w := &Rewrite{First: 0, Last: end, old: Extent{Size: -1}}
+	w := &Rewrite{First: start, Last: end, old: Extent{Size: -1}}
 	for _, e := range l.Extents() {
 		if e.Last < id {
-			w.First = e.Last + 1
+			w.First = max(e.Last+1, start)
 		}
 		if e.First > id {
 			w.Last = min(w.Last, e.First-1)
@@ -96,7 +97,7 @@ type rewriter struct {
 	l    *Log
 	m    Mend
 	rw   *Rewrite
-	from *reader // the old segment; nil if it can't be read at all
+	from *reader // the old segment; nil if it can't be read at all; may be past next
 	max  int64   // size of a file; when it is reached, the next file begins
 
 	f, x    vfs.File // the segment that is being written, and its index
@@ -110,12 +111,15 @@ type rewriter struct {
 }
 
 func (w *rewriter) run(ctx context.Context) error {
-	w.max, w.next = w.l.c.Bytes, w.rw.First
+	w.max, w.next = w.l.segmentBytes(), w.rw.First
 	if err := w.openOld(); err != nil {
 		return err
 	}
 	if w.from != nil {
 		defer w.l.c.Files.release(w.from.f)
+		if err := w.l.skipTo(w.from, w.next); err != nil {
+			return err
+		}
 	}
 	for w.next <= w.rw.Last {
 		if err := ctx.Err(); err != nil {
@@ -150,7 +154,7 @@ func (w *rewriter) openOld() error {
 // step copies one record from the old segment. If it can't be read or is not the right
 // one, step fetches it.
 func (w *rewriter) step(ctx context.Context) error {
-	if w.from != nil {
+	if w.from != nil && w.from.id == w.next {
 		rec, n, err := w.from.record(bufferMax)
 		if err == nil && w.m.Right(&rec) {
 			raw := w.from.buf[w.from.off-w.from.start:][:n]
@@ -168,7 +172,9 @@ func (w *rewriter) step(ctx context.Context) error {
 // them.
 func (w *rewriter) fetch(ctx context.Context) error {
 	last := w.rw.Last
-	if w.from != nil {
+	if w.from != nil && w.from.id > w.next {
+		last = min(last, w.from.id-1)
+	} else if w.from != nil {
 		if e, ok := w.l.behind(w.from); ok {
 			last = min(last, e.id-1)
 		}
@@ -202,7 +208,7 @@ func (w *rewriter) add(rec *record.Record, raw []byte) error {
 	}
 	w.buf = append(w.buf, raw...)
 	w.next++
-	if w.from != nil {
+	if w.from != nil && w.from.id == rec.ID {
 		w.from.id, w.from.off = w.from.id+1, w.from.off+int64(len(raw))
 	}
 	if len(w.buf) >= bufferMax {
@@ -287,6 +293,7 @@ func (l *Log) Discard(w *Rewrite) error {
 // Adopt renames one file after the other. It begins with the last new segment, and renames
 // each index before its segment. The first new segment comes last, because it replaces the
 // old one. So after a crash in between, every record is in the old segment or in a new one.
+// If the Rewrite lacks trimmed records, the old segment stays for them until the next Trim.
 func (l *Log) Adopt(w *Rewrite) error {
 	if !l.still(w) {
 		return fmt.Errorf("adopt segment %s: %w", l.path(segmentName(w.First)), ErrMoved)
@@ -307,7 +314,11 @@ func (l *Log) Adopt(w *Rewrite) error {
 
 // still reports whether the old segment is unchanged since the Rewrite was begun.
 func (l *Log) still(w *Rewrite) bool {
-	if a := l.w.active; a != nil && a.first >= w.First && a.first <= w.Last {
+	first := w.First
+	if w.Trims {
+		first = w.old.First
+	}
+	if a := l.w.active; a != nil && a.first >= first && a.first <= w.Last {
 		return false
 	}
 	for _, e := range l.Extents() {
@@ -338,15 +349,15 @@ func (l *Log) place(e Extent) {
 	l.extents.Store(&all)
 }
 
-// Prefix reads the log from its start, and returns the last record before the first one
+// Prefix reads the log from its local start, and returns the last record before the first one
 // that is damaged or not right. It reads no record above last.
-func (l *Log) Prefix(ctx context.Context, last txn.ID, right func(*record.Record) bool) (txn.ID, error) {
-	end := txn.None
-	for _, e := range l.Extents() {
-		if e.First != end+1 || e.First > last {
+func (l *Log) Prefix(ctx context.Context, start, last txn.ID, right func(*record.Record) bool) (txn.ID, error) {
+	end := start - 1
+	for _, e := range l.between(start, last) {
+		if e.First > end+1 {
 			break
 		}
-		to, err := l.prefixOf(ctx, e, min(e.Last, last), right)
+		to, err := l.prefixOf(ctx, e, end+1, min(e.Last, last), right)
 		if err != nil {
 			return txn.None, err
 		}
@@ -357,13 +368,16 @@ func (l *Log) Prefix(ctx context.Context, last txn.ID, right func(*record.Record
 	return end, nil
 }
 
-func (l *Log) prefixOf(ctx context.Context, e Extent, last txn.ID, right func(*record.Record) bool) (txn.ID, error) {
+func (l *Log) prefixOf(ctx context.Context, e Extent, first, last txn.ID, right func(*record.Record) bool) (txn.ID, error) {
 	r, err := l.reader(e, entry{id: e.First, offset: header.Size}, e.Last+1)
 	if err != nil {
-		return e.First - 1, tell(err, func(error) {})
+		return first - 1, tell(err, func(error) {})
 	}
 	defer l.c.Files.release(r.f)
 	r.own = make([]byte, 0, bufferMax)
+	if err := l.skipTo(r, first); err != nil || r.id > first {
+		return first - 1, err
+	}
 	for r.id <= last {
 		if err := ctx.Err(); err != nil {
 			return txn.None, context.Cause(ctx)

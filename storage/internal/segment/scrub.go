@@ -15,6 +15,8 @@ import (
 // Pass says which part of a log to scrub.
 type Pass struct {
 	From, Last txn.ID // Scrub begins with the segment that has the record From
+	// Start is the local start. Records below it are not counted, but Found may be called for them.
+	Start txn.ID
 	// Found is called for each damaged range of records. Required.
 	Found func(error)
 	// Pace is called before each read, with the number of bytes. It may wait, to limit
@@ -29,6 +31,7 @@ type Pass struct {
 // Scrub reads and verifies all records of a pass, and the indexes. A damaged index is
 // reported, and rebuilt later, as after a normal read. Damage is not an error of Scrub.
 func (l *Log) Scrub(ctx context.Context, p Pass) (records, bytes int64, err error) {
+	p.From = max(p.From, p.Start)
 	next := p.From
 	for _, e := range l.Extents() {
 		if e.First > p.Last {
@@ -91,7 +94,10 @@ func (l *Log) scrubOne(ctx context.Context, e Extent, last txn.ID, p Pass) (reco
 		if number := s.n; s.takes(r.off) {
 			x.check(number, entry{id: r.id, offset: r.off, time: rec.Time})
 		}
-		records, bytes = records+1, bytes+int64(n)
+		if r.id >= p.Start {
+			records++
+			bytes += int64(n)
+		}
 		r.id, r.off = r.id+1, r.off+int64(n)
 	}
 	if last == e.Last {
@@ -197,10 +203,10 @@ func (s *indexScrub) close() {
 	}
 }
 
-// Survey reads all segments. It calls whole for each undamaged record, and damaged for
-// each damaged range. The log may have an unknown end.
-func (l *Log) Survey(ctx context.Context, whole func(*record.Record), damaged func(*damage.Error)) error {
-	next := txn.ID(0)
+// Survey reads the segments from the local start on. It calls whole for each undamaged record,
+// and damaged for each damaged range, which may begin below start. The log may have an unknown end.
+func (l *Log) Survey(ctx context.Context, start txn.ID, whole func(*record.Record), damaged func(*damage.Error)) error {
+	next := start
 	found := func(err error) {
 		if d, ok := errors.AsType[*damage.Error](err); ok {
 			damaged(d)
@@ -214,6 +220,9 @@ func (l *Log) Survey(ctx context.Context, whole func(*record.Record), damaged fu
 		if i == len(all)-1 {
 			e.Last = damage.Unknown - 1 // read to the end of the file
 		}
+		if e.Last < start {
+			continue
+		}
 		r, err := l.reader(e, entry{id: e.First, offset: header.Size}, e.Last+1)
 		if err != nil {
 			if !damage.Is(err) {
@@ -222,8 +231,8 @@ func (l *Log) Survey(ctx context.Context, whole func(*record.Record), damaged fu
 			found(err)
 			continue
 		}
-		err = l.surveyOne(ctx, r, whole, found)
-		next = max(r.id, e.First)
+		err = l.surveyOne(ctx, r, start, whole, found)
+		next = max(r.id, e.First, start)
 		l.c.Files.release(r.f)
 		if err != nil {
 			return err
@@ -232,7 +241,7 @@ func (l *Log) Survey(ctx context.Context, whole func(*record.Record), damaged fu
 	return nil
 }
 
-func (l *Log) surveyOne(ctx context.Context, r *reader, whole func(*record.Record), found func(error)) error {
+func (l *Log) surveyOne(ctx context.Context, r *reader, start txn.ID, whole func(*record.Record), found func(error)) error {
 	r.own = make([]byte, 0, scrubBuffer)
 	for r.id <= r.e.Last && r.off < r.size {
 		if err := ctx.Err(); err != nil {
@@ -245,7 +254,9 @@ func (l *Log) surveyOne(ctx context.Context, r *reader, whole func(*record.Recor
 			}
 			continue
 		}
-		whole(&rec)
+		if rec.ID >= start {
+			whole(&rec)
+		}
 		r.id, r.off = r.id+1, r.off+int64(n)
 	}
 	return nil

@@ -101,7 +101,7 @@ func TestAgainstASlice(t *testing.T) {
 		require.Equal(t, string(bytes.Join(frames(want), nil)), string(b.readAll(t, last, rapid.IntRange(1, 9000).Draw(t, "max"))))
 		for range 5 {
 			ts := txn.Timestamp(rapid.IntRange(-5, len(want)*10+5).Draw(t, "time"))
-			at, err := b.l.At(ts, last)
+			at, err := b.l.At(ts, 0, last)
 			require.NoError(t, err)
 			require.Equal(t, max(0, min(last+1, txn.ID((ts+9)/10))), at)
 		}
@@ -300,7 +300,7 @@ func FuzzIndex(f *testing.F) {
 				require.Equal(t, frame(id, 1, 430), got)
 			}
 		}
-		_, _ = b.l.At(100, 29)
+		_, _ = b.l.At(100, 0, 29)
 		_, _, _ = b.l.Scrub(context.Background(), Pass{Last: 29, Found: func(error) {}})
 		require.NoError(t, b.l.Rebuild())
 		require.NoError(t, b.l.Close())

@@ -7,31 +7,28 @@ import (
 	"github.com/waltz-log/waltz/storage/internal/header"
 )
 
-// At returns the ID of the first record whose timestamp is t or later. It searches the
-// records up to last, and returns last + 1 if there is none. It reads about a dozen index
-// entries and a few KiB of records.
-func (l *Log) At(t txn.Timestamp, last txn.ID) (txn.ID, error) {
-	all := l.Extents()
-	all = all[:sort.Search(len(all), func(i int) bool { return all[i].First > last })]
+// At returns the ID of the first record whose timestamp is t or later. It searches the records
+// from start to last, and returns last + 1 if there is none. It reads about a dozen index entries
+// and a few KiB of records.
+func (l *Log) At(t txn.Timestamp, start, last txn.ID) (txn.ID, error) {
+	all := l.between(start, last)
+	if len(all) == 0 {
+		return last + 1, nil
+	}
 	var err error
-	i := sort.Search(len(all), func(i int) bool {
+	later := all[1:] // the first record of all[0] may be trimmed
+	i := sort.Search(len(later), func(i int) bool {
 		if err != nil {
 			return true
 		}
 		var began txn.Timestamp
-		began, err = l.began(all[i])
+		began, err = l.began(later[i])
 		return began >= t
 	})
 	if err != nil {
 		return txn.None, err
 	}
-	if i == 0 {
-		if len(all) == 0 {
-			return last + 1, nil
-		}
-		return all[0].First, nil
-	}
-	return l.within(all[i-1], t, min(last, all[i-1].Last))
+	return l.within(all[i], t, start, min(last, all[i].Last))
 }
 
 // began returns the timestamp of the first record of a segment.
@@ -45,9 +42,9 @@ func (l *Log) began(e Extent) (txn.Timestamp, error) {
 	return rec.Time, err
 }
 
-// within searches one segment. Its first record must be older than t.
-func (l *Log) within(e Extent, t txn.Timestamp, last txn.ID) (txn.ID, error) {
-	at, next := l.seek(e, func(x entry) bool { return x.time < t })
+// within searches the records of one segment from start to last.
+func (l *Log) within(e Extent, t txn.Timestamp, start, last txn.ID) (txn.ID, error) {
+	at, next := l.seek(e, func(x entry) bool { return x.time < t || x.id <= start })
 	r, err := l.reader(e, at, next)
 	if err != nil {
 		return txn.None, err
@@ -58,7 +55,7 @@ func (l *Log) within(e Extent, t txn.Timestamp, last txn.ID) (txn.ID, error) {
 		if err != nil {
 			return txn.None, err
 		}
-		if rec.Time >= t {
+		if rec.Time >= t && rec.ID >= start {
 			break
 		}
 		r.off += int64(n)

@@ -29,6 +29,7 @@ type writer struct {
 	unsynced []*active // earlier segments that are not yet synced
 	written  int64     // bytes of records that were written since the last Sync
 	dirDirty bool      // the folder must be synced: files were created or removed
+	swept    bool      // the folder has no files of trimmed segments that Extents lacks
 }
 
 // active is a segment that is being written, or that was written and is not yet synced.
@@ -87,7 +88,7 @@ func (l *Log) add(f record.Frame) error {
 	if len(f) == 0 {
 		return nil
 	}
-	full := w.active != nil && w.active.size+int64(w.out.len()+len(f)) > l.c.Bytes && w.active.size+int64(w.out.len()) > header.Size
+	full := w.active != nil && w.active.size+int64(w.out.len()+len(f)) > l.segmentBytes() && w.active.size+int64(w.out.len()) > header.Size
 	if w.active == nil || full || f.TrustedID() != w.last+1 {
 		if err := l.roll(f.TrustedID()); err != nil {
 			return err

@@ -80,9 +80,10 @@ func (s *Server) openPartitions() (open []retention.Open) {
 			continue
 		}
 		session := o.session.Load()
+		bytes := o.CommittedBytes() // first, so that it counts nothing above committed
 		if committed, err := o.Committed(); err == nil && session != nil {
 			o.Start() // so that IsCold learns of the last trim
-			open = append(open, retention.Open{Partition: txn.Partition(p), Session: session, Committed: committed})
+			open = append(open, retention.Open{Partition: txn.Partition(p), Session: session, Committed: committed, Bytes: bytes})
 		}
 	}
 	return open

@@ -35,7 +35,7 @@ func trimmed(cause any) *problem.Problem {
 func unknown(cause error) *problem.Problem {
 	if errors.Is(cause, waltz.ErrTrimmed) {
 		return problem.New(http.StatusGatewayTimeout, "unknown",
-			"this sending wrote nothing, but an earlier one may be committed, and a repeat can't find out: give each new transaction a recent high_water_mark: %v", cause)
+			"the transaction may be committed, and a repeat can't find out: give each new transaction a recent high_water_mark: %v", cause)
 	}
 	return problem.New(http.StatusGatewayTimeout, "unknown",
 		"the transaction may be committed, now or later: if it has a request_id, send it again unchanged, and otherwise look for it in the log: %v", cause)

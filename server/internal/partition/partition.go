@@ -128,13 +128,15 @@ func (p *Partition) Read(ctx context.Context, first, last txn.ID, bytesMax int) 
 		return nil, p.notOpen()
 	}
 	frame, err := s.Read(ctx, first, last, bytesMax)
-	if start, trimmed := trimmedTo(err); trimmed && first < start {
+	if err == nil {
+		return frame, nil
+	}
+	// A trim may have overtaken the read. Then it does not matter how the storages have failed.
+	start, _ := trimmedTo(err)
+	if start = max(start, s.Start()); first < start {
 		return p.readCold(ctx, s, start, first, last, bytesMax)
 	}
-	if err != nil {
-		return nil, p.readError(ctx, err)
-	}
-	return frame, nil
+	return nil, p.readError(ctx, err)
 }
 
 // At returns the first committed transaction with timestamp t or later. If there is none,

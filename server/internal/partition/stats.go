@@ -82,6 +82,7 @@ type Replica struct {
 type counters struct {
 	sequencedN, sequencedBytes, frames, committedN, duplicates atomic.Uint64
 	searches, opens, losses, fedCached, fedRead, damagedTails  atomic.Uint64
+	committedBytes                                             atomic.Uint64
 	refusals                                                   [reasonsMax]atomic.Uint64
 	latency                                                    [len(LatencyBounds) + 1]atomic.Uint64
 	latencyTotal, inFlight                                     atomic.Int64
@@ -98,6 +99,7 @@ func (c *counters) sequenced(f *sequencer.Frame, inFlight int) {
 func (c *counters) committed(f *sequencer.Frame, inFlight int, took time.Duration) {
 	c.inFlight.Store(int64(inFlight))
 	c.committedN.Add(uint64(f.Last - f.First + 1))
+	c.committedBytes.Add(uint64(len(f.Records)))
 	i := 0
 	for i < len(LatencyBounds) && took > LatencyBounds[i] {
 		i++
@@ -105,6 +107,9 @@ func (c *counters) committed(f *sequencer.Frame, inFlight int, took time.Duratio
 	c.latency[i].Add(1)
 	c.latencyTotal.Add(int64(took))
 }
+
+// CommittedBytes returns the size of all records that were committed since the partition was made.
+func (p *Partition) CommittedBytes() uint64 { return p.counters.committedBytes.Load() }
 
 func (c *counters) refused(r wire.Reason, n int) {
 	if r > 0 && r < reasonsMax {

@@ -26,6 +26,7 @@ type state struct {
 	measured  *setting  // that the last step has used
 	sent      *setting  // that the storage nodes have got
 	committed txn.ID    // at the last step
+	bytes     uint64    // at the last step
 	due       time.Time // of the next step if nothing is appended; zero: never
 
 	pause   time.Duration // after the last failure; 0 after a success
@@ -42,15 +43,15 @@ type moment struct {
 }
 
 // needsStep reports whether a step could change anything. For an idle partition, it is false until
-// a transaction gets too old.
-func (s *state) needsStep(set *setting, committed txn.ID, now time.Time) bool {
+// a transaction gets too old. A size is measured eight times in the bytes of a segment.
+func (s *state) needsStep(set *setting, p Open, segmentBytes int64, now time.Time) bool {
 	switch {
 	case s.measured != set, !s.due.IsZero() && !now.Before(s.due):
 		return true
-	case committed == s.committed:
+	case p.Committed == s.committed:
 		return false
 	}
-	return set.Bytes > 0 || set.Age > 0 && s.due.IsZero()
+	return set.Bytes > 0 && p.Bytes-s.bytes >= uint64(segmentBytes/8) || set.Age > 0 && s.due.IsZero()
 }
 
 // waitFor sets what trimming waits for. nil means nothing.
@@ -80,6 +81,7 @@ func (s *step) run(ctx context.Context) {
 	}
 	appended := s.Committed != s.committed
 	s.committed = s.Committed
+	s.bytes = s.Bytes
 	s.due = time.Time{}
 
 	start := s.Session.Start()

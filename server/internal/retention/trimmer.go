@@ -38,6 +38,7 @@ type Open struct {
 	Partition txn.Partition
 	Session   Session
 	Committed txn.ID
+	Bytes     uint64 // that this server has committed; it only grows
 }
 
 // Options configure a [Trimmer]. All are required.
@@ -170,7 +171,7 @@ func (t *Trimmer) claim(one *tracked, p Open, set *setting) (state, bool) {
 	now := t.o.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if one.busy || !one.state.needsStep(set, p.Committed, now) {
+	if one.busy || !one.state.needsStep(set, p, t.segmentBytes(set), now) {
 		return state{}, false
 	}
 	one.busy = true

@@ -41,7 +41,7 @@ func acceptLoss(ctx context.Context, o Options, m metadata.Store, s *storage.Sto
 				return err
 			}
 		}
-		done, err := s.Salvage(ctx, p)
+		done, err := s.SalvageFrom(ctx, p, state.Start, state.StartStamp)
 		if err != nil {
 			return err
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/internal/admin"
 	"github.com/waltz-log/waltz/internal/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/retention"
 	"github.com/waltz-log/waltz/internal/rpc/memnet"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/txn"
@@ -95,6 +96,11 @@ func (o *operator) Checksum(_ context.Context, p txn.Partition, storage string, 
 	return admin.Checksum{Bytes: 9, Sum: "\xff\x00"}, o.err
 }
 
+func (o *operator) SetRetention(_ context.Context, r retention.Request) ([]string, error) {
+	o.asked = append(o.asked, r)
+	return []string{"keep it"}, o.err
+}
+
 // serve returns a client that is connected to an operator.
 func serve(t *testing.T, o admin.Operator) admin.Operator {
 	l, s := memnet.Listen("admin"), grpc.NewServer()
@@ -116,20 +122,21 @@ func serve(t *testing.T, o admin.Operator) admin.Operator {
 func TestNothingIsLostOnTheWay(t *testing.T) {
 	replica := admin.Replica{
 		Storage: "s1", Role: admin.RoleMember, Recorded: 3, Problem: "p", Known: true, Incarnation: 1<<64 - 1,
-		Promised: 5, Installed: 4, Last: -1, LastStamp: 2, Committed: -1, Lag: 9, Unfit: true,
+		Promised: 5, Installed: 4, Last: -1, LastStamp: 2, Committed: -1, Lag: 9, Unfit: true, Start: 11, Bytes: 12,
 	}
 	recovery := session.Recovery{At: 1, Session: 2, Kept: "s1", Last: 3, LastStamp: 4, Installed: 5, Opened: 6, Gone: []string{"s2"}}
 	access := admin.Access{NoPolicy: true, CertificateExpires: time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)}
 	o := &operator{
 		status: admin.Status{
 			ServerAccess: admin.Access{NoPolicy: true}, MetadataProblem: "m", MetadataLost: true,
+			Retention:  &admin.Retention{Bytes: 1, AgeSeconds: 2, Discard: true, Archive: "/a", Earlier: []string{"/b"}},
 			Stopped:    []admin.ServerStatus{{Server: metadata.Server{Name: "b", Address: "b:1"}, Problem: "z"}},
 			ClusterKey: "k", ClusterName: "n", Partitions: 2, Replicas: 3, Server: version.Own(),
 			Servers:  []admin.ServerStatus{{Server: metadata.Server{Name: "a", Address: "a:1", Leaving: true}, Partitions: 2, Problem: "y", Unable: "u", Probation: "p", Access: access, Version: version.Version{Protocol: 7, Release: "v7"}}},
 			Storages: []admin.StorageStatus{{Storage: metadata.Storage{Name: "s1", Address: "a:1", Group: "g", State: metadata.Draining}, Replicas: 4, Problem: "x", Access: access, Disk: admin.Disk{SizeBytes: 3, FreeBytes: 2, ReserveBytes: 1, Low: true}, Version: version.Version{Protocol: 8, Release: "v8"}}},
 			States: []admin.PartitionState{{
 				Partition: 1, Generation: 2, Session: 3, Opened: 4, Target: []string{"s1"}, Replicas: []admin.Replica{replica},
-				Leader: &admin.Leader{Server: "a", Open: true, Session: 3, HighWaterMark: -1, Problem: "l"}, Health: admin.Degraded, Owner: "a", Prefer: "b", Recoveries: []session.Recovery{recovery}, Old: "o",
+				Leader: &admin.Leader{Server: "a", Open: true, Session: 3, HighWaterMark: -1, Problem: "l", TrimWaitsFor: "w"}, Health: admin.Degraded, Owner: "a", Prefer: "b", Recoveries: []session.Recovery{recovery}, Old: "o", Start: 13,
 			}, {Replicas: []admin.Replica{}}},
 		},
 		change:  admin.Change{Partition: 1, From: []string{"a"}, To: []string{"b"}, Next: []string{"a", "b"}, State: admin.Begun},
@@ -169,6 +176,9 @@ func TestNothingIsLostOnTheWay(t *testing.T) {
 	sum, err := c.Checksum(ctx, 5, "s1", 6, 7)
 	require.NoError(t, err)
 	require.Equal(t, admin.Checksum{Bytes: 9, Sum: "\xff\x00"}, sum)
+	warnings, err = c.SetRetention(ctx, retention.Request{Limit: "7d", Archive: "/a"})
+	require.NoError(t, err)
+	require.Equal(t, []string{"keep it"}, warnings)
 	require.Equal(t, []any{
 		[]txn.Partition{1, 2},
 		metadata.Storage{Name: "s", Address: "a", Group: "g"},
@@ -179,6 +189,7 @@ func TestNothingIsLostOnTheWay(t *testing.T) {
 		admin.Recover{Accept: true, Keep: "s1", Lost: []string{"s2"}},
 		admin.Update{Partitions: []txn.Partition{3}, Accept: true, Lost: []string{"s2"}},
 		txn.Partition(4), "a", txn.Partition(5), "s1", txn.ID(6), txn.ID(7),
+		retention.Request{Limit: "7d", Archive: "/a"},
 	}, o.asked)
 }
 

@@ -454,6 +454,11 @@ func TestTrimmedRecordsLeaveTheDisk(t *testing.T) {
 				require.NotContains(t, content, fmt.Sprintf("0/1/%d\x00", id), name)
 			}
 		}
+		for _, image := range images {
+			if len(whole{}.segments(t, image)) > 1 { // the next process deletes the old segment
+				images = append(images, crashes(image, func(fsys vfs.FS) { require.NoError(t, open(t, tiny(fsys)).Close()) })...)
+			}
+		}
 		for i, image := range append(images, last) {
 			s := open(t, tiny(image))
 			require.Equal(t, string(from(want, start)), string(readAll(t, s, 0, 3000)), i)

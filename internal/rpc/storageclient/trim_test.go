@@ -1,0 +1,93 @@
+package storageclient_test
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
+
+	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/rpc/memnet"
+	"github.com/waltz-log/waltz/internal/rpc/storagewire"
+	"github.com/waltz-log/waltz/internal/rpc/version"
+	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/proto/storagepb"
+)
+
+// An empty replica continues at a start, and everything about it comes back over the network.
+func TestTrim(t *testing.T) {
+	ctx := t.Context()
+	p := start(t, vfs.NewMem(), nil)
+	c := client(t, p, nil)
+	below := []session.StampStart{{Stamp: 2}, {Stamp: 4, First: 70}}
+	require.NoError(t, c.Trim(ctx, session.Trim{
+		Partition: 3, Session: 5, Replica: open(t, c, 3, 5).self,
+		Start: 100, Stamp: 4, Map: below, Setting: []byte("setting"), SegmentBytes: 8 << 10,
+	}))
+	l := open(t, c, 3, 5)
+	promise, err := c.Open(ctx, session.Open{Partition: 3, Session: 5})
+	require.NoError(t, err)
+	require.Equal(t, session.Promise{Replica: l.self, Promised: 5, Installed: 5, Start: 100, Last: 99, Committed: 99, Map: below}, promise)
+	got := newAnswers()
+	for range 3 {
+		require.NoError(t, c.TryAppend(l.message(1, 1000), got.done))
+		require.NoError(t, got.next(t).err)
+	}
+
+	first, err := c.Suffix(ctx, 3, 1500)
+	require.NoError(t, err)
+	require.Equal(t, txn.ID(101), first)
+	sum, err := c.Sum(ctx, 3, 100, 102)
+	require.NoError(t, err)
+	want, err := p.host.Storage().Sum(ctx, 3, 100, 102)
+	require.NoError(t, err)
+	require.Equal(t, want, sum)
+	all, err := c.Replicas(ctx)
+	require.NoError(t, err)
+	require.Equal(t, txn.ID(100), all[0].Promise.Start)
+	require.Equal(t, "setting", string(all[0].Setting))
+
+	_, errRead := c.Read(ctx, 3, 99, 102, 1)
+	_, errSum := c.Sum(ctx, 3, 0, 102)
+	for _, err := range []error{errRead, errSum} {
+		trimmed, _ := errors.AsType[*session.TrimmedError](err)
+		require.Equal(t, &session.TrimmedError{Partition: 3, Start: 100}, trimmed, "%v", err)
+	}
+}
+
+func TestOldServerOpensNoReplicaWithARetention(t *testing.T) {
+	p := start(t, vfs.NewMem(), nil)
+	c := client(t, p, nil)
+	open(t, c, 0, 1)
+	require.NoError(t, c.Trim(t.Context(), session.Trim{Partition: 1, Session: 1, Replica: open(t, c, 1, 1).self, Setting: []byte("setting")}))
+
+	conn, err := grpc.NewClient("passthrough:///storage:1", grpc.WithContextDialer(p.dial), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	require.NoError(t, err)
+	defer conn.Close()
+	old := storagepb.NewStorageClient(conn)
+	ctx := metadata.AppendToOutgoingContext(t.Context(), storagewire.HeaderProtocol, "1", version.Header, "3", storagewire.HeaderCluster, cluster)
+	_, err = old.Open(ctx, &storagepb.OpenRequest{Partition: 0, Session: 2})
+	require.NoError(t, err)
+	_, err = old.Open(ctx, &storagepb.OpenRequest{Partition: 1, Session: 2})
+	require.ErrorContains(t, err, "upgrade the caller")
+	open(t, c, 1, 1) // it has promised nothing
+}
+
+func TestOldStorageCannotTrim(t *testing.T) {
+	p := &process{net: memnet.Listen("storage"), grpc: grpc.NewServer(), done: make(chan error, 1)}
+	go func() { p.done <- p.grpc.Serve(p.net) }()
+	c := client(t, p, nil)
+	_, errSuffix := c.Suffix(t.Context(), 0, 1)
+	errTrim := c.Trim(t.Context(), session.Trim{})
+	p.grpc.Stop()
+	require.NoError(t, <-p.done)
+	for _, err := range []error{errSuffix, errTrim} {
+		reason, _ := storagewire.ReasonOf(err)
+		require.Equal(t, storagewire.OtherProtocol, reason)
+		require.ErrorContains(t, err, "upgrade this storage node")
+	}
+}

@@ -92,6 +92,19 @@ func (s *Storage) Replicas() []ReplicaInfo {
 	return all
 }
 
+// Settings returns the Setting of each replica's last Trim that had one. It reads nothing from the
+// disk.
+func (s *Storage) Settings() (all [][]byte) {
+	for _, r := range s.replicas() {
+		s.mu.Lock()
+		if len(r.Retention.Setting) > 0 {
+			all = append(all, slices.Clone(r.Retention.Setting))
+		}
+		s.mu.Unlock()
+	}
+	return all
+}
+
 // Damage returns all known damage. Some damage has lost no transaction, for example in an
 // index. In these entries, Last is below First.
 func (s *Storage) Damage() []*DamagedError {

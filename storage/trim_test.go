@@ -147,7 +147,7 @@ func TestTrimBoundsTheDisk(t *testing.T) {
 				for _, bytes := range []int{1, 3000, keep} {
 					first, err := s.Suffix(t.Context(), 0, int64(bytes))
 					require.NoError(t, err)
-					require.GreaterOrEqual(t, len(from(all, first)), min(bytes, len(all)))
+					require.GreaterOrEqual(t, len(from(all, first)), min(bytes, len(from(all, infoOf(t, s, 0).Promise.Start))))
 					require.Less(t, len(from(all, first)), bytes+6<<10)
 					if bytes == keep {
 						m.trim(first)
@@ -155,6 +155,11 @@ func TestTrimBoundsTheDisk(t *testing.T) {
 				}
 				synctest.Wait()
 				require.Less(t, s.Disk().LogBytes, int64(keep+3*segment))
+			}
+			for start := infoOf(t, s, 0).Promise.Start; start <= m.last+1; start++ {
+				m.trim(start)
+				synctest.Wait()
+				require.Equal(t, string(from(all, start)), string(readAll(t, s, 0, keep)))
 			}
 			require.NoError(t, s.Close())
 		}

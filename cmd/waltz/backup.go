@@ -2,19 +2,15 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net/url"
-	"os"
-	"path/filepath"
-	"regexp"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/objectstore"
 	"github.com/waltz-log/waltz/internal/objectstore/s3"
+	"github.com/waltz-log/waltz/metadata"
 )
 
 func newBackup() *cobra.Command {
@@ -25,7 +21,7 @@ func newBackup() *cobra.Command {
   waltz backup verify --from /var/backups/waltz`,
 	}
 	asGroup(cmd)
-	cmd.AddCommand(newBackupRun(), newBackupVerify())
+	cmd.AddCommand(newBackupRun(), newBackupVerify(), newBackupPrune())
 	return cmd
 }
 
@@ -36,42 +32,38 @@ AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, the region in AW
 
 // openDestination returns the store of the backup that a flag names.
 func openDestination(cmd *cobra.Command, flag string) (backup.Store, error) {
-	dir, bucket, err := parseDestination(cmd.Flag(flag).Value.String())
-	if err != nil {
-		return nil, usagef("--%s: %w", flag, err)
-	}
-	if dir != "" {
-		dir, err = filepath.Abs(dir)
-		return backup.Folder(dir), err
-	}
-	store, err := s3.New(bucket, os.Getenv)
+	store, err := s3.Open(cmd.Flag(flag).Value.String())
 	if err != nil {
 		return nil, usagef("--%s: %w", flag, err)
 	}
 	return store, nil
 }
 
-// withPassword matches a mistyped address with a password. It must not pass for a folder, whose name is printed.
-var withPassword = regexp.MustCompile(`(?i):.*@|password=`)
-
-// parseDestination returns either a folder or an address in S3. Its errors don't repeat the text.
-func parseDestination(text string) (dir string, bucket s3.Address, err error) {
-	switch {
-	case strings.HasPrefix(text, "s3:"):
-		bucket, err = s3.Parse(text)
-		return "", bucket, err
-	case withPassword.MatchString(strings.TrimPrefix(text, "file:")):
-		return "", bucket, errors.New("want a folder or s3://BUCKET/PREFIX, without a password")
-	case strings.HasPrefix(text, "file:"):
-		u, err := url.Parse(text)
-		if err != nil || u.Host != "" || u.User != nil || u.RawQuery != "" || u.Fragment != "" || !strings.HasPrefix(u.Path, "/") {
-			return "", bucket, errors.New("want an absolute folder, as in file:///var/backups/waltz")
-		}
-		return u.Path, bucket, nil
-	case text == "" || strings.Contains(text, "://"):
-		return "", bucket, errors.New("want a folder or s3://BUCKET/PREFIX")
+// checkDestination returns an error if a text is not the address of a backup. It does not repeat the text.
+func checkDestination(text string) error {
+	_, isS3, err := objectstore.Parse(text)
+	if isS3 {
+		_, err = s3.Parse(text)
 	}
-	return text, bucket, nil
+	return err
+}
+
+// earlierBackup is the address of the backup that another one depends on. It is null in JSON if
+// there is none.
+type earlierBackup struct{ *metadata.EarlierArchive }
+
+func (e earlierBackup) MarshalJSON() ([]byte, error) {
+	if e.EarlierArchive == nil {
+		return json.Marshal(nil)
+	}
+	return json.Marshal(e.Address)
+}
+
+func (e earlierBackup) String() string {
+	if e.EarlierArchive == nil {
+		return "nothing"
+	}
+	return e.Address
 }
 
 // backupTime is a time that may be unknown. Then it is null in JSON.

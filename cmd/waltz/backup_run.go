@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/bytesize"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -27,9 +28,16 @@ You can stop or kill the process at any time, and start it again. It only reads 
 A destination belongs to one log. Another log is refused, and so is one that has lost
 transactions that are in the backup.
 
+With --packs, the transactions are also put into large packs for each partition, which
+replace the small objects. The backup is then checked in the background, and repaired from
+the log. It keeps its packs from then on, and releases without packs refuse it. The backup
+of a log that has an archive always has packs. If damage is known and can't be repaired,
+the exit code is 1.
+
 ` + destinationHelp,
 		Example: `  waltz backup run --log waltz://127.0.0.1:7171 --to /var/backups/waltz
-  waltz backup run --log zk://10.0.0.1:2181/waltz --to s3://backups/waltz --follow`,
+  waltz backup run --log zk://10.0.0.1:2181/waltz --to s3://backups/waltz --follow
+  waltz backup run --log waltz://127.0.0.1:7171 --to /var/backups/waltz --follow --packs --prune-after 24h`,
 		Args: cobra.NoArgs,
 		RunE: runBackupRun,
 	}
@@ -38,13 +46,22 @@ transactions that are in the backup.
 	f.String("to", "", "where the backup is: a folder or s3://BUCKET/PREFIX")
 	f.Bool("follow", false, "keep copying new transactions until the process is stopped")
 	f.Duration("interval", time.Second, "with --follow, the longest time between two copies; each makes an object if there are new transactions")
+	f.Bool("packs", false, "keep the transactions in large packs for each partition, from now on")
+	f.Duration("pack-age", backup.DefaultPackAge, "with packs, the time after which all partitions are packed, however little they have")
+	f.Duration("prune-after", 0, "with packs, delete small objects this long after they were packed, as waltz backup prune does (default: never)")
+	f.Bool("check", false, "with packs, check the whole backup now, and repair it")
+	f.Duration("check-every", backup.DefaultCheckEvery, "with packs and --follow, the time from the start of one check to that of the next")
+	f.String("check-rate", "8MiB", "with packs and --follow, the most that a check reads in a second")
 	f.String("metrics-listen", "", "address of Prometheus metrics at /metrics and of health at /healthz, host:port (default: none)")
 	f.String(verificationFlag, "", "file in which waltz backup verify records its result; the metrics then show it (default: none)")
 	need(cmd, "to")
-	config.Check(f.Lookup("to"), orEmpty(func(text string) error {
-		_, _, err := parseDestination(text)
-		return err
-	}))
+	config.Check(f.Lookup("to"), orEmpty(checkDestination))
+	config.Check(f.Lookup("check-rate"), func(text string) error {
+		if n, err := bytesize.Parse(text); err != nil || n < checkRateMin {
+			return errors.New("want a size of 64KiB or more, such as 8MiB")
+		}
+		return nil
+	})
 	config.Check(f.Lookup("metrics-listen"), orEmpty(checkListen))
 	pprofFlag(cmd)
 	config.AddFlags(f)
@@ -54,12 +71,27 @@ transactions that are in the backup.
 // intervalMin keeps a mistyped unit from flooding the log and the destination.
 const intervalMin = 10 * time.Millisecond
 
+// checkRateMin keeps a forgotten unit from stopping the check.
+const checkRateMin = 64 << 10
+
 func backupOptions(cmd *cobra.Command) (o backup.Options, err error) {
 	f := cmd.Flags()
 	o.Follow, _ = f.GetBool("follow")
 	o.Interval, _ = f.GetDuration("interval")
 	o.Timeout, _ = f.GetDuration("timeout")
+	o.Packs, _ = f.GetBool("packs")
+	o.PackAge, _ = f.GetDuration("pack-age")
+	o.PruneAfter, _ = f.GetDuration("prune-after")
+	o.Check, _ = f.GetBool("check")
+	o.CheckEvery, _ = f.GetDuration("check-every")
+	o.CheckBytesPerSecond, _ = bytesize.Parse(f.Lookup("check-rate").Value.String())
 	switch {
+	case o.PackAge < time.Second:
+		return o, usagef("--pack-age %s: want 1s or more", o.PackAge)
+	case o.CheckEvery < time.Second:
+		return o, usagef("--check-every %s: want 1s or more", o.CheckEvery)
+	case o.PruneAfter < 0:
+		return o, usagef("--prune-after %s: want more than 0, or 0 for never", o.PruneAfter)
 	case o.Interval < intervalMin:
 		return o, usagef("--interval %s: want %s or more", o.Interval, intervalMin)
 	case o.Timeout <= 0:
@@ -87,7 +119,10 @@ func runBackupRun(cmd *cobra.Command, _ []string) error {
 	if file := cmd.Flag(verificationFlag).Value.String(); file != "" {
 		metrics = append(metrics, verificationMetrics(file, store))
 	}
-	addr, stop, err := serveMetrics(cmd, func() error { return o.Monitor.Status().Trouble }, metrics...)
+	addr, stop, err := serveMetrics(cmd, func() error {
+		s := o.Monitor.Status()
+		return errors.Join(s.Trouble, s.JobTrouble)
+	}, metrics...)
 	if err != nil {
 		return err
 	}
@@ -98,22 +133,21 @@ func runBackupRun(cmd *cobra.Command, _ []string) error {
 	var result backup.Result
 	err = onLog(cmd, func(c *waltz.Client) (err error) {
 		if !o.Follow {
-			defer progress(cmd.Context(), cmd.ErrOrStderr(), func() string {
-				s := o.Monitor.Status()
-				return fmt.Sprintf("%d of %d transactions are in the backup", s.Stored, s.Known)
-			})()
+			defer progress(cmd.Context(), cmd.ErrOrStderr(), func() string { return backupProgress(o.Monitor.Status()) })()
 		}
 		result, err = backup.Run(cmd.Context(), c, store, o)
 		return err
 	})
 	_, locked := errors.AsType[*embedded.LockedError](err)
-	_, damaged := errors.AsType[*backup.DamageError](err)
+	damage, damaged := errors.AsType[*backup.DamageError](err)
 	stopped := cmd.Context().Err() != nil
 	switch {
 	case locked:
 		return fmt.Errorf("%w. %s", err, reachEmbedded)
 	case damaged:
-		return fmt.Errorf("%w. %s", err, damageRemedy)
+		return fmt.Errorf("%w. %s", err, unrepairedRemedy(damage, result.Packs))
+	case errors.Is(err, backup.ErrNoPacks):
+		return fmt.Errorf("%w. Add --packs", err)
 	case stopped && errors.Is(err, context.Canceled) && !o.Follow:
 		return errors.New("stopped before the backup was complete: the same command goes on from here")
 	case stopped && o.Follow && result.ClusterKey == "":
@@ -125,15 +159,38 @@ func runBackupRun(cmd *cobra.Command, _ []string) error {
 	return printObject(cmd, newBackupResult(store, &result))
 }
 
+func backupProgress(s backup.Status) string {
+	text := fmt.Sprintf("%d of %d transactions are in the backup", s.Stored, s.Known)
+	if s.Packs > 0 {
+		text += fmt.Sprintf(", %s written", counted(int(s.Packs), "pack"))
+	}
+	if s.Checked > 0 {
+		text += fmt.Sprintf(", %s checked", bytesize.Show(s.Checked))
+	}
+	return text
+}
+
+// unrepairedRemedy says what to do about damage with which backup run ends.
+func unrepairedRemedy(d *backup.DamageError, packs bool) string {
+	switch {
+	case d.Range != nil:
+		return "It was not repaired. If the log has these transactions, run this command again with --check. Otherwise put back a copy or an earlier version of the object"
+	case packs:
+		return "Run this command again with --check. If that fails, put back a copy of the object, or back the log up to a new, empty destination and keep this one"
+	}
+	return damageRemedy
+}
+
 type backupResult struct {
-	Destination       string     `json:"destination"`
-	ClusterKey        string     `json:"cluster_key"`
-	Partitions        int        `json:"partitions"`
-	Transactions      int64      `json:"transactions"`
-	Bytes             int64      `json:"bytes"`
-	AddedTransactions int64      `json:"added_transactions"`
-	AddedBytes        int64      `json:"added_bytes"`
-	CompleteUntil     backupTime `json:"complete_until"`
+	Destination       string        `json:"destination"`
+	ClusterKey        string        `json:"cluster_key"`
+	Partitions        int           `json:"partitions"`
+	Transactions      int64         `json:"transactions"`
+	Bytes             int64         `json:"bytes"`
+	AddedTransactions int64         `json:"added_transactions"`
+	AddedBytes        int64         `json:"added_bytes"`
+	DependsOn         earlierBackup `json:"depends_on"`
+	CompleteUntil     backupTime    `json:"complete_until"`
 }
 
 func newBackupResult(store backup.Store, r *backup.Result) backupResult {
@@ -141,5 +198,6 @@ func newBackupResult(store backup.Store, r *backup.Result) backupResult {
 	return backupResult{
 		Destination: store.String(), ClusterKey: r.ClusterKey, Partitions: r.Partitions, Transactions: records, Bytes: bytes,
 		AddedTransactions: r.Added.Records, AddedBytes: r.Added.Bytes, CompleteUntil: completeUntil(&r.State),
+		DependsOn: earlierBackup{r.Needs},
 	}
 }

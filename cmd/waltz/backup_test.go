@@ -18,6 +18,7 @@ import (
 
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/objectstore"
 	"github.com/waltz-log/waltz/internal/process"
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/safeurl/safeurltest"
@@ -31,12 +32,14 @@ func TestDestinationsThatAreFolders(t *testing.T) {
 		"backup": "backup", "/my backups/me@home": "/my backups/me@home", "/backups/2026-01-31T12:00": "/backups/2026-01-31T12:00",
 		"/backups/day=31": "/backups/day=31", "file:///my%20backups": "/my backups", `C:\backups`: `C:\backups`,
 	} {
-		dir, _, err := parseDestination(text)
+		dir, _, err := objectstore.Parse(text)
 		require.NoError(t, err, text)
+		want, err = filepath.Abs(want)
+		require.NoError(t, err)
 		require.Equal(t, want, dir)
 	}
 	for _, form := range safeurltest.Forms() {
-		_, _, err := parseDestination(form)
+		err := checkDestination(form)
 		require.Error(t, err, form)
 		require.Empty(t, safeurltest.Found(err.Error()))
 	}

@@ -20,7 +20,8 @@ func newBackupVerify() *cobra.Command {
 		Short: "Read a whole backup, and name every object that is damaged or missing",
 		Long: `Read a whole backup, and check every object and transaction. It needs no log, and the
 backup may be in use. If an object is damaged or missing, the exit code is 1, and the
-numbers are those of the part before it.
+numbers are those of what can still be restored. Small objects whose transactions are in
+packs are not needed, and do not count.
 
 With --run-config, the command verifies the backup that waltz backup run makes with that
 configuration file. If the file has the key verification-file, the result is recorded
@@ -38,7 +39,7 @@ there, and the metrics of waltz backup run show it.
 	return cmd
 }
 
-const damageRemedy = "If you have a copy of the object, put it back. Otherwise back the log up to a new, empty destination, and keep this one until that is complete"
+const damageRemedy = "If you have a copy of the object, put it back. Otherwise repair the backup from the log with waltz backup run --packs --check, or back the log up to a new, empty destination, and keep this one until that is complete"
 
 type backupReport struct {
 	Destination    string         `json:"destination"`
@@ -46,6 +47,8 @@ type backupReport struct {
 	ClusterName    string         `json:"cluster_name"`
 	Partitions     int            `json:"partitions"`
 	Objects        int64          `json:"objects"`
+	Packs          int64          `json:"packs"`
+	DependsOn      earlierBackup  `json:"depends_on"`
 	Transactions   int64          `json:"transactions"`
 	Bytes          int64          `json:"bytes"`
 	HighWaterMarks []int64        `json:"high_water_marks"`
@@ -120,8 +123,12 @@ func verifyBackup(cmd *cobra.Command, store backup.Store) error {
 	}
 	s := &found.Intact
 	warnOfClocks(cmd, s)
+	if found.Needs != nil {
+		warnf(cmd, "the first transactions of the log are still only in %s: keep that backup, and verify it, too", found.Needs.Address)
+	}
 	r := backupReport{
 		Destination: store.String(), ClusterKey: s.ClusterKey, ClusterName: s.Name, Partitions: s.Partitions, Objects: found.Objects,
+		Packs: found.Packs, DependsOn: earlierBackup{found.Needs},
 		HighWaterMarks: []int64{}, CompleteUntil: completeUntil(s), Damage: damagedObjects{},
 	}
 	r.Transactions, r.Bytes = s.Size()

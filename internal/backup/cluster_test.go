@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"slices"
@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/test/e2e/cluster"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -19,8 +20,8 @@ func TestTwoFollowersThroughFailovers(t *testing.T) {
 	c := cluster.New(t, cluster.Options{Partitions: 3, Storage: cluster.Small})
 	c.StartServer()
 	c.Whole(patience)
-	s, o := Folder(t.TempDir()), Options{Interval: 20 * time.Millisecond, Timeout: patience, ObjectBytes: 4 << 10}
-	followers := []*follower{follow(t, c.Dial(), s, o), follow(t, c.Dial(), s, o)}
+	s, o := backup.Folder(t.TempDir()), backup.Options{Interval: 20 * time.Millisecond, Timeout: patience, ObjectBytes: 4 << 10}
+	followers := []*backup.Follower{backup.Follow(t, c.Dial(), s, o), backup.Follow(t, c.Dial(), s, o)}
 	load := c.Load(3, 100)
 	for range 2 {
 		load.Progress(50, patience)
@@ -30,7 +31,7 @@ func TestTwoFollowersThroughFailovers(t *testing.T) {
 	load.Progress(50, patience)
 	load.Halt()
 	require.Eventually(t, func() bool {
-		r, err := Open(t.Context(), s)
+		r, err := backup.Open(t.Context(), s)
 		if err != nil {
 			return false
 		}
@@ -38,9 +39,9 @@ func TestTwoFollowersThroughFailovers(t *testing.T) {
 		return records >= int64(load.Acked())
 	}, patience, 10*time.Millisecond)
 	for _, f := range followers {
-		require.NoError(t, f.stop())
+		require.NoError(t, f.Stop())
 	}
-	require.True(t, slices.Equal(recordsOf(t, c.Dial()), contents(t, s)))
+	require.True(t, slices.Equal(backup.RecordsOf(t, c.Dial()), backup.Contents(t, s)))
 	load.Judge(patience)
 }
 
@@ -50,22 +51,22 @@ func TestForcedRecoveryWithALossIsRefused(t *testing.T) {
 	c.StartServer()
 	c.Whole(patience)
 	operator := &admin.Cluster{Metadata: c.Meta, Storages: c.Operate().Storages, AskMax: patience}
-	appendAndBackUp := func(s Store, n int) error {
+	appendAndBackUp := func(s backup.Store, n int) error {
 		client := c.Dial()
 		defer func() { require.NoError(t, client.Close()) }()
 		for range n {
 			_, err := client.Append(t.Context(), 0, waltz.Transaction{})
 			require.NoError(t, err)
 		}
-		_, err := Run(t.Context(), client, s, Options{Timeout: patience})
+		_, err := backup.Run(t.Context(), client, s, backup.Options{Timeout: patience})
 		return err
 	}
-	s := newMemory()
+	s := backup.NewMemory()
 	require.NoError(t, appendAndBackUp(s, 1))
 	c.Equal(0, 0, patience)
 	c.Storages[0].Kill()
 	require.NoError(t, appendAndBackUp(s, 2))
-	want := contents(t, s)
+	want := backup.Contents(t, s)
 
 	c.Front().Stop(t.Context())
 	c.Storages[1].Kill()
@@ -77,7 +78,7 @@ func TestForcedRecoveryWithALossIsRefused(t *testing.T) {
 	}, patience, 10*time.Millisecond)
 	c.StartServer()
 	err := appendAndBackUp(s, 3)
-	require.ErrorIs(t, err, ErrOtherHistory)
+	require.ErrorIs(t, err, backup.ErrOtherHistory)
 	require.ErrorContains(t, err, "partition 0 has another transaction with the ID 2")
-	require.Equal(t, want, contents(t, s))
+	require.Equal(t, want, backup.Contents(t, s))
 }

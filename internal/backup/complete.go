@@ -37,16 +37,35 @@ func (r *Reader) TimeCut(ctx context.Context, t txn.Timestamp) ([]txn.ID, error)
 	if before(&r.State) {
 		return r.Last(), nil
 	}
-	start, err := r.seek(ctx, before)
+	cut, err := r.belowTime(ctx, t, before)
 	if err != nil {
 		return nil, err
 	}
-	cut := start.Last()
 	err = r.Read(ctx, ReadOptions{From: Next(cut), Until: t}, func(_ record.Frame, s record.Span) error {
 		cut[s.Partition] = s.Last
 		return nil
 	})
 	return cut, err
+}
+
+// belowTime returns IDs at or a little below those of [Reader.TimeCut].
+func (r *Reader) belowTime(ctx context.Context, t txn.Timestamp, early func(*State) bool) ([]txn.ID, error) {
+	var cut []txn.ID
+	var err error
+	if r.base != nil && !early(&r.base.State) {
+		cut, err = r.belowTimeInPacks(ctx, t)
+	} else {
+		var start position
+		start, err = r.seek(ctx, early)
+		cut = start.Last()
+	}
+	if err != nil {
+		return nil, err
+	}
+	for p, e := range r.Ends { // after a salvage, the chain may be past the reader's end
+		cut[p] = min(cut[p], e.Last)
+	}
+	return r.belowTimeInEarlier(ctx, t, cut)
 }
 
 // Next returns the first IDs after a cut.
@@ -115,27 +134,64 @@ func (w *window) cut() []txn.ID {
 }
 
 // AsOf returns the backup as it was with its last recovery point that has the time t or an earlier
-// one. It may read the whole backup. The errors are those of [Reader.Read], and [ErrIncomplete].
+// one. Without packs, it may read the whole backup. Where small objects were pruned, only the points
+// of checkpoints remain. The errors are those of [Reader.Read], and [ErrIncomplete].
 func (r *Reader) AsOf(ctx context.Context, t txn.Timestamp) (*Reader, error) {
 	if r.Point != nil && r.Point.Time <= t {
 		return r, nil
 	}
 	var found *Reader
 	passed := false
-	err := r.walk(ctx, make([]txn.ID, r.Partitions), func(p *position) bool {
-		passed = p.Complete() > t // the clock may still be set back, so this is not the end
-		if p.Point != nil && !passed {
-			found = &Reader{*p, r.store}
+	last := r.Last()
+	visit := func(p *position) bool {
+		passed = p.Complete() > t
+		if p.Point != nil && !passed && AtMost(p.Point.High, last) {
+			found = new(*r)
+			found.position = *p
 		}
-		return true
-	})
-	if _, damaged := errors.AsType[*DamageError](err); err != nil && (!damaged || !passed) {
+		return !passed || !r.Packs // the clock may still be set back
+	}
+	var err error
+	if r.Packs {
+		err = r.walkNear(ctx, t, visit)
+	} else {
+		err = r.walk(ctx, r.chainFirst(), visit)
+	}
+	if err != nil && (asDamage(err) == nil || !passed && !r.salvaged) {
 		return nil, err
 	}
 	if found == nil {
 		return nil, ErrIncomplete
 	}
 	return found, nil
+}
+
+// walkNear calls visit with some positions that lead up to a time of the backup's clock, until that
+// returns false. It searches, so it assumes that the clock was not set back. A damaged object only
+// costs recovery points.
+func (r *Reader) walkNear(ctx context.Context, t txn.Timestamp, visit func(*position) bool) error {
+	early := func(s *State) bool { return s.Complete() <= t }
+	c, err := searchCheckpoints(ctx, r.store, r.checkpoints, func(c *checkpoint) bool { return early(&c.State) })
+	if err != nil {
+		return err
+	}
+	if c != nil {
+		visit(&c.position)
+	}
+	p, err := r.seek(ctx, early)
+	if err != nil {
+		return err
+	}
+	if c != nil && p.objects < c.objects {
+		p = c.position
+	}
+	if !visit(&p) {
+		return nil
+	}
+	if err := r.walkFrom(ctx, p, visit); asDamage(err) == nil {
+		return err
+	}
+	return nil
 }
 
 // ConfirmedBefore reports whether the backup had confirmed a transaction above a cut before t, by
@@ -147,6 +203,13 @@ func (r *Reader) ConfirmedBefore(ctx context.Context, cut []txn.ID, t txn.Timest
 	found := above(&r.position)
 	if found || AtMost(r.Last(), cut) {
 		return found, nil
+	}
+	if r.Packs {
+		then, err := r.AsOf(ctx, t-1)
+		if errors.Is(err, ErrIncomplete) {
+			return false, nil
+		}
+		return err == nil && above(&then.position), err
 	}
 	err := r.walk(ctx, Next(cut), func(p *position) bool {
 		found = above(p)
@@ -162,6 +225,10 @@ func (r *Reader) walk(ctx context.Context, from []txn.ID, visit func(*position) 
 	if err != nil {
 		return err
 	}
+	return r.walkFrom(ctx, p, visit)
+}
+
+func (r *Reader) walkFrom(ctx context.Context, p position, visit func(*position) bool) error {
 	for o, err := range objects(ctx, r.store, p.objects, r.objects) {
 		if err == nil {
 			err = p.advance(r.store, o)

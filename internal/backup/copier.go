@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -22,8 +22,9 @@ const (
 	// confirmMax is the number of partitions up to which each round takes a recovery point. With
 	// more, rounds take one less often. The others copy what the servers report.
 	confirmMax = 64
-	// quietRounds is the number of rounds between the things that an idle backup does, too: it writes the
-	// head, asks for the names of kinds, and compares the last stamps.
+	// quietRounds is the number of rounds between the things that an idle backup does, too: it asks for
+	// the names of kinds and the retention, and compares the last stamps. It is also the number of
+	// intervals between two heads.
 	quietRounds = 10
 )
 
@@ -38,7 +39,11 @@ type copier struct {
 	asks    chan struct{} // has a token for each running call
 	streams chan struct{} // has a token for each running read
 	full    chan struct{} // has a token if the next object is full
-	headDue bool          // the head must be written at the end of the round; only run uses it
+
+	// Only run uses these.
+	headAt    time.Time // when the last head was written
+	headDue   bool      // the head must be written at the end of the round
+	headPacks bool      // the last head says that the backup has packs
 
 	mu         sync.Mutex
 	w          *Writer
@@ -92,12 +97,12 @@ func (o *Options) nextPace(last time.Duration, bytes int64) time.Duration {
 // once does a single round, however long it takes.
 func (c *copier) once(ctx context.Context) error {
 	named := make(chan error, 1)
-	c.tasks.Go(func() { named <- c.addKinds(ctx) })
+	c.tasks.Go(func() { named <- c.addSettings(ctx) })
 	if err := c.wait(ctx, c.start(ctx, 0), nil); err != nil {
 		return err
 	}
 	if err := <-named; err != nil && ctx.Err() == nil { // the records are complete without them
-		c.r.Logger.Warn("the backup may lack names of kinds, a later run adds them", "error", err)
+		c.r.Logger.Warn("the backup may lack names of kinds or the retention, a later run adds them", "error", err)
 	}
 	c.headDue = true
 	if err := c.flush(ctx, true); err != nil {
@@ -114,11 +119,13 @@ func (c *copier) once(ctx context.Context) error {
 
 // follow does one round, and returns when the next one is due.
 func (c *copier) follow(ctx context.Context, round int, due <-chan struct{}) error {
-	if round%quietRounds == 0 {
+	if time.Since(c.headAt) >= quietRounds*c.r.Interval {
 		c.headDue = true
+	}
+	if round%quietRounds == 0 {
 		c.tasks.Go(func() {
-			if err := c.addKinds(ctx); err != nil {
-				c.r.Logger.Debug("the backup's names of kinds may be out of date", "error", err)
+			if err := c.addSettings(ctx); err != nil {
+				c.r.Logger.Debug("the backup's names of kinds or its retention may be out of date", "error", err)
 			}
 		})
 	}
@@ -235,23 +242,17 @@ func limited(ctx context.Context, tokens chan struct{}, f func() error) error {
 	}
 }
 
-// read adds a partition's records up to the task's mark. It gives up if the log sends nothing for too long.
+// read adds a partition's records up to the task's mark.
 func (c *copier) read(ctx context.Context, t task) error {
-	reading, cancel := context.WithCancel(ctx)
-	defer cancel()
-	silence := time.AfterFunc(c.r.Timeout, cancel)
-	defer silence.Stop()
-	last := t.end.Last
-	err := c.r.client.CopyRecords(reading, t.partition, last, t.end.Stamp, t.mark, func(f record.Frame, s record.Span) error {
-		silence.Stop()
-		defer silence.Reset(c.r.Timeout)
-		last = s.Last
-		return c.add(ctx, frame{s, f})
+	err := c.r.copyRecords(ctx, Range{t.partition, t.end.Last + 1, t.mark}, t.end.Stamp, func(f frame) error {
+		c.r.upkeep.packer.saw(f)
+		return c.add(ctx, f)
 	})
-	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
-		return fmt.Errorf("the log has sent nothing for %s: %w", c.r.Timeout, err)
+	if errors.Is(err, waltz.ErrTrimmed) {
+		return fmt.Errorf("%w: %w. Keep %s, which has the log up to the gap. Back up to a new, empty destination, and often enough for the log's retention",
+			ErrOutrun, err, c.r.store)
 	}
-	return c.r.explainLoss(t.partition, last, err)
+	return err
 }
 
 // add adds a frame to the next object, as soon as that is not full.
@@ -300,12 +301,21 @@ func (c *copier) end(ctx context.Context, t task, err error) {
 	state.current = t.began
 }
 
-func (c *copier) addKinds(ctx context.Context) error {
-	names, err := c.r.kinds(ctx)
+// addSettings adds the names of kinds and the retention. It waits for only half of the timeout, so
+// that finish has time left to store the transactions while the log's metadata is unreachable.
+func (c *copier) addSettings(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, c.r.Timeout/2)
+	defer cancel()
+	retention, retentionErr := c.r.client.Retention(ctx)
+	kinds, err := c.r.client.Kinds(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.w.AddKinds(names)
-	return err
+	c.w.AddKinds(slices.Collect(maps.Values(kinds)))
+	if retentionErr == nil {
+		c.w.setRetention(limitsOf(retention))
+		c.w.setPacks(retention.Archive != "")
+	}
+	return cmp.Or(retentionErr, err)
 }
 
 // flush stores what was added. At the end of a round, it also writes the head if that is due.
@@ -344,8 +354,12 @@ func (c *copier) seal() (s sealed, current time.Time, newStamp bool) {
 func (c *copier) store(ctx context.Context, s sealed, newStamp, endOfRound bool) error {
 	before := c.r.result.Point
 	moved := s.Point != nil && (before == nil || !slices.Equal(s.Point.Mark, before.Mark))
-	c.headDue = c.headDue || s.records != nil || moved
-	if !c.headDue {
+	// Without an object, only the head can have the recovery point.
+	c.headDue = c.headDue || moved && s.records == nil
+	// Packs are made only when the head has their format, which older releases refuse.
+	withHead := endOfRound && c.headDue || s.Packs && !c.headPacks ||
+		s.records != nil && c.w.objects%stateEvery == 0 && time.Since(c.headAt) >= c.r.Interval
+	if s.records == nil && !withHead {
 		return nil
 	}
 	if newStamp {
@@ -353,9 +367,8 @@ func (c *copier) store(ctx context.Context, s sealed, newStamp, endOfRound bool)
 			return err
 		}
 	}
-	// A full object is stored with a single request, but not all of a long round.
-	withHead := endOfRound || c.w.objects%stateEvery == 0
-	if withHead {
+	// A full object is stored without this request, but not all of a long round.
+	if endOfRound || withHead {
 		if err := c.r.checkPresent(ctx); err != nil {
 			return err
 		}
@@ -364,9 +377,14 @@ func (c *copier) store(ctx context.Context, s sealed, newStamp, endOfRound bool)
 		return err
 	}
 	c.r.count(s)
-	if !withHead {
-		return nil
+	if withHead {
+		if err := c.w.writeHead(ctx, s); err != nil {
+			return err
+		}
+		c.headAt = time.Now()
+		c.headDue = c.headDue && !endOfRound
+		c.headPacks = s.Packs
 	}
-	c.headDue = !endOfRound
-	return c.w.writeHead(ctx, s)
+	c.r.upkeep.reach(c.w.stored(s))
+	return nil
 }

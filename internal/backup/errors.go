@@ -3,6 +3,9 @@ package backup
 import (
 	"errors"
 	"fmt"
+
+	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // Errors about the destination.
@@ -17,6 +20,12 @@ var (
 	ErrOverwrites = errors.New("the store overwrites objects that it is asked to keep")
 	// ErrOvertaken: another writer has added to the backup. Open it again.
 	ErrOvertaken = errors.New("another process has added to the backup")
+	// ErrNoPacks: the call needs a backup with packs.
+	ErrNoPacks = errors.New("the backup has no packs")
+	// ErrNeedsEarlier: the records are in an earlier backup, which is not open.
+	ErrNeedsEarlier = errors.New("the backup depends on an earlier one")
+	// ErrEmptyArchive: the store is the archive of a trimmed log, but has no backup.
+	ErrEmptyArchive = errors.New("the log's archive is empty")
 )
 
 // Errors about the log.
@@ -25,6 +34,8 @@ var (
 	ErrOtherLog = errors.New("the backup is of another log")
 	// ErrOtherHistory: the log has the backup's cluster key, but not all of its transactions.
 	ErrOtherHistory = errors.New("the log has lost transactions that are in the backup")
+	// ErrOutrun: the log has discarded transactions before they were copied.
+	ErrOutrun = errors.New("the log has discarded transactions that the backup lacks")
 )
 
 // DamageError names an object that is missing or damaged.
@@ -32,6 +43,15 @@ type DamageError struct {
 	Store  string // the store, for people
 	Object string // the object's name in the store
 	Reason string // such as "is missing"
+	// Range has the transactions of a pack or of its entry in the catalog. It is nil for other objects.
+	Range *Range
+}
+
+// Range is a run of transactions.
+type Range struct {
+	Partition txn.Partition `json:"partition"`
+	First     txn.ID        `json:"first"`
+	Last      txn.ID        `json:"last"`
 }
 
 func (e *DamageError) Error() string {
@@ -47,4 +67,30 @@ func damage(s Store, object, format string, args ...any) *DamageError {
 func isMissing(err error) bool {
 	d, ok := errors.AsType[*DamageError](err)
 	return ok && d.Reason == reasonMissing
+}
+
+// asDamage returns the damage that err is or wraps, or nil.
+func asDamage(err error) *DamageError {
+	d, _ := errors.AsType[*DamageError](err)
+	return d
+}
+
+// fromArchive turns an error of package archive into one of this package. last is where damage
+// ends if the catalog has nothing after it.
+func fromArchive(err error, last txn.ID) error {
+	d, damaged := errors.AsType[*archive.DamageError](err)
+	switch {
+	case damaged:
+		r := &Range{d.Partition, d.First, d.Last}
+		if r.Last == txn.None {
+			r.Last = max(last, r.First)
+		}
+		reason := fmt.Sprintf("%s (transactions %d to %d of partition %d)", d.Reason, r.First, r.Last, r.Partition)
+		return &DamageError{Store: d.Store, Object: d.Object, Reason: reason, Range: r}
+	case errors.Is(err, archive.ErrNewerFormat):
+		return fmt.Errorf("%w: %w", ErrNewerFormat, err)
+	case errors.Is(err, archive.ErrOtherHistory):
+		return fmt.Errorf("%w: %w", ErrOtherHistory, err)
+	}
+	return err
 }

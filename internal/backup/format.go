@@ -9,6 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"strconv"
+	"strings"
 
 	"github.com/zeebo/xxh3"
 
@@ -19,11 +21,13 @@ import (
 // The package's comment has the layout.
 const (
 	magic         = "WALTZBAK"
-	formatVersion = 1
+	formatVersion = 2 // the newest; see Manifest.format
 	prefixSize    = len(magic) + 4
 	sumSize       = 16
 	suffixSize    = 4 + sumSize
 	headName      = "head"
+	prunedName    = "pruned"
+	objectsDir    = "objects/"
 	// stateEvery says which objects are sure to have a state: those whose number it divides. A
 	// reader can begin after each of them.
 	stateEvery = 64
@@ -32,11 +36,22 @@ const (
 // frameBytes is the size from which a reader begins a new frame.
 const frameBytes = 1 << 20
 
-func objectName(n int64) string { return fmt.Sprintf("objects/%06d/%04d", n/10000, n%10000) }
+func objectName(n int64) string { return objectsDir + numberName(n) }
 
-// index describes an object or the head.
+func checkpointName(n int64) string { return "checkpoints/" + numberName(n) }
+
+func numberName(n int64) string { return fmt.Sprintf("%06d/%04d", n/10000, n%10000) }
+
+// objectNumber is the inverse of objectName.
+func objectNumber(name string) (int64, bool) {
+	digits := strings.Replace(strings.TrimPrefix(name, objectsDir), "/", "", 1)
+	n, err := strconv.ParseInt(digits, 10, 64)
+	return n, err == nil && n >= 0 && objectName(n) == name
+}
+
+// index describes an object, the head or a checkpoint.
 type index struct {
-	Number   int64         `json:"number"`             // in the head: the number of objects
+	Number   int64         `json:"number"`             // in the head and a checkpoint: the number of objects
 	Previous string        `json:"previous,omitempty"` // checksum of object Number-1
 	Complete txn.Timestamp `json:"complete,omitempty"` // State.Complete with this object
 	// State includes this object. It is there in the head, if the manifest has changed, and as
@@ -44,6 +59,12 @@ type index struct {
 	State *State `json:"state,omitempty"`
 	// Point is there if it is new, and together with State.
 	Point *storedPoint `json:"recovery_point,omitempty"`
+
+	// Checkpoints is their number: in the head at least, in a checkpoint with itself.
+	Checkpoints int64 `json:"checkpoints,omitempty"`
+	// Made and Whole are those of a checkpoint.
+	Made  txn.Timestamp `json:"made,omitempty"`
+	Whole bool          `json:"whole,omitempty"`
 }
 
 // object is an object or the head, verified as far as that is possible without the others.
@@ -57,11 +78,12 @@ type object struct {
 
 // begin starts an object in buf. Records are appended to the result.
 func begin(buf []byte) []byte {
-	return binary.LittleEndian.AppendUint32(append(buf[:0], magic...), formatVersion)
+	return append(append(buf[:0], magic...), 0, 0, 0, 0) // finish sets the version
 }
 
 // finish completes an object, and returns it with its checksum.
-func finish(b []byte, x index) (data []byte, sum string) {
+func finish(b []byte, x index, m *Manifest) (data []byte, sum string) {
+	binary.LittleEndian.PutUint32(b[len(magic):], m.format())
 	text, err := json.Marshal(x)
 	if err != nil {
 		panic(err) // an index has only numbers and strings
@@ -71,7 +93,7 @@ func finish(b []byte, x index) (data []byte, sum string) {
 	return append(b, hash[:]...), hex.EncodeToString(hash[:])
 }
 
-// get reads and verifies an object or the head.
+// get reads and verifies an object, the head or a checkpoint.
 func get(ctx context.Context, s Store, name string) (*object, error) {
 	data, err := s.Get(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -87,10 +109,11 @@ func get(ctx context.Context, s Store, name string) (*object, error) {
 	if err != nil {
 		return nil, damage(s, name, "%v", err)
 	}
-	if name != headName && name != objectName(o.Number) {
+	inChain := strings.HasPrefix(name, objectsDir)
+	if inChain && name != objectName(o.Number) {
 		return nil, damage(s, name, "has the content of %s", objectName(o.Number))
 	}
-	if o.State == nil && (name == headName || o.Number%stateEvery == 0) {
+	if o.State == nil && (!inChain || o.Number%stateEvery == 0) {
 		return nil, damage(s, name, "does not say where the partitions end")
 	}
 	o.name = name
@@ -106,7 +129,7 @@ func decode(data []byte) (*object, error) {
 	if hash := xxh3.Hash128(body).Bytes(); !bytes.Equal(hash[:], sum) {
 		return nil, errors.New("has a wrong checksum")
 	}
-	if v := binary.LittleEndian.Uint32(data[len(magic):]); v != formatVersion {
+	if v := binary.LittleEndian.Uint32(data[len(magic):]); v < 1 || v > formatVersion {
 		return nil, fmt.Errorf("%w: it has version %d: use a newer release of Waltz", ErrNewerFormat, v)
 	}
 	size := int64(binary.LittleEndian.Uint32(body[len(body)-4:]))
@@ -119,7 +142,7 @@ func decode(data []byte) (*object, error) {
 	if err := json.Unmarshal(text, &o.index); err != nil {
 		return nil, fmt.Errorf("has a malformed index: %w", err)
 	}
-	if s := o.State; o.Number < 0 || s != nil && (s.Partitions < 1 || len(s.Ends) != s.Partitions) {
+	if s := o.State; o.Number < 0 || o.Checkpoints < 0 || s != nil && !s.wellFormed() {
 		return nil, errors.New("has a malformed index")
 	}
 	if o.State != nil {

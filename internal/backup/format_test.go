@@ -2,12 +2,9 @@ package backup
 
 import (
 	"encoding/binary"
-	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -204,7 +201,8 @@ func TestWhatIsBeforeDamageCanBeRead(t *testing.T) {
 	require.Equal(t, early.now, r.Complete())
 	got, err = read(t, r, ReadOptions{})
 	require.NoError(t, err)
-	require.Equal(t, early.want(ReadOptions{}), got)
+	require.Equal(t, []string{early.want(ReadOptions{})[0], m.want(ReadOptions{})[1], ""}, got, "the object has only partition 0")
+	require.Equal(t, map[txn.Partition]*DamageError{0: d}, r.Damage)
 
 	r, err = Open(t.Context(), s)
 	require.NoError(t, err)
@@ -253,8 +251,6 @@ func TestNewerFormatIsNoDamage(t *testing.T) {
 	require.ErrorIs(t, err, ErrNewerFormat)
 }
 
-var freeze = flag.Bool("freeze", false, "write the backup in testdata for the present format version, if there is none")
-
 // The files in testdata/v1 never change.
 func TestFrozenFormat(t *testing.T) {
 	t.Parallel()
@@ -276,11 +272,6 @@ func TestFrozenFormat(t *testing.T) {
 		w.Ends[1].Complete = 250
 		require.NoError(t, w.Flush(t.Context()))
 	}
-	dir := filepath.Join("testdata", fmt.Sprint("v", formatVersion))
-	if _, err := os.Stat(dir); err != nil && *freeze {
-		write(Folder(dir))
-	}
-
 	frozen := Folder("testdata/v1")
 	require.Equal(t, []string{string(slices.Concat(frames...)), ""}, contents(t, frozen))
 	r, err := Open(t.Context(), frozen)
@@ -290,7 +281,7 @@ func TestFrozenFormat(t *testing.T) {
 	now := newMemory()
 	write(now)
 	for name, data := range now.objects {
-		want, err := Folder(dir).Get(t.Context(), name)
+		want, err := frozen.Get(t.Context(), name)
 		require.NoError(t, err)
 		require.Equal(t, want, data, "%s: other bytes need a new format version", name)
 	}

@@ -24,7 +24,7 @@ func (r *run) compareAll(ctx context.Context, ends []End) error {
 // compare returns an error unless the log has the last transaction of a partition. An ID and a stamp
 // never mean two different transactions, so the log then has all before it, too.
 func (r *run) compare(ctx context.Context, p txn.Partition, e End) error {
-	if e.Last == txn.None {
+	if e.Last == txn.None || e.Stamp == 0 { // the log had discarded it when the backup began
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
@@ -32,6 +32,9 @@ func (r *run) compare(ctx context.Context, p txn.Partition, e End) error {
 	found, err := r.client.Fetch(ctx, p, []txn.ID{e.Last})
 	if err == nil && (found[0].Stamp != e.Stamp || txn.TimestampOf(found[0].Time) != e.Time) {
 		err = waltz.ErrDiverged
+	}
+	if errors.Is(err, waltz.ErrTrimmed) { // the next read compares the stamp, or finds the gap
+		return nil
 	}
 	return r.explainLoss(p, e.Last, err)
 }

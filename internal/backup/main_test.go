@@ -6,12 +6,14 @@ import (
 	"io/fs"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"github.com/waltz-log/waltz/internal/objectstore"
 	"github.com/waltz-log/waltz/internal/record"
 )
 
@@ -58,6 +60,39 @@ func (m *memory) Get(ctx context.Context, name string) ([]byte, error) {
 		return nil, fs.ErrNotExist
 	}
 	return slices.Clone(data), ctx.Err()
+}
+
+func (m *memory) GetRange(ctx context.Context, name string, offset int64, buf []byte) error {
+	data, err := m.Get(ctx, name)
+	if err == nil && copy(buf, data[min(offset, int64(len(data))):]) < len(buf) {
+		err = objectstore.ErrShort
+	}
+	return err
+}
+
+func (m *memory) List(ctx context.Context, dir, after string, limit int) ([]string, error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.gets++
+	if m.down {
+		return nil, errDown
+	}
+	var names []string
+	for name := range m.objects {
+		if strings.HasPrefix(name, dir) && name > after {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names[:min(limit, len(names))], ctx.Err()
+}
+
+func (m *memory) Delete(_ context.Context, name string) error {
+	m.locked(func() { delete(m.objects, name) })
+	if m.after != nil {
+		return m.after(name)
+	}
+	return nil
 }
 
 func (m *memory) Create(_ context.Context, name string, data []byte) error {

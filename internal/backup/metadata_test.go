@@ -1,4 +1,4 @@
-package backup
+package backup_test
 
 import (
 	"testing"
@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/test/e2e/cluster"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
@@ -25,8 +26,8 @@ func TestBackupContinuesWhileTheMetadataIsDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := cluster.New(t, cluster.Options{Storage: cluster.Small})
 		c.StartServer()
-		s := newMemory()
-		_, err := Run(t.Context(), c.Dial(), s, Options{})
+		s := backup.NewMemory()
+		_, err := backup.Run(t.Context(), c.Dial(), s, backup.Options{})
 		require.NoError(t, err)
 		c.Front().Stop(t.Context())
 		c.StartServer()
@@ -34,21 +35,21 @@ func TestBackupContinuesWhileTheMetadataIsDown(t *testing.T) {
 		appendOne(t, client)
 		c.Front().Metadata.Suffer(cluster.Hanging)
 
-		_, err = Run(t.Context(), client, s, Options{})
+		_, err = backup.Run(t.Context(), client, s, backup.Options{})
 		require.NoError(t, err)
-		require.Equal(t, recordsOf(t, client), contents(t, s))
+		require.Equal(t, backup.RecordsOf(t, client), backup.Contents(t, s))
 
-		f := follow(t, client, s, Options{Interval: time.Hour})
+		f := backup.Follow(t, client, s, backup.Options{Interval: time.Hour})
 		synctest.Wait()
 		appendOne(t, client)
-		require.NoError(t, f.stop())
-		require.Equal(t, recordsOf(t, client), contents(t, s), "a backup that is stopped copies the rest")
+		require.NoError(t, f.Stop())
+		require.Equal(t, backup.RecordsOf(t, client), backup.Contents(t, s), "a backup that is stopped copies the rest")
 
-		other := newMemory()
-		_, err = OpenWriter(t.Context(), other, Manifest{ClusterKey: "another", Partitions: 1})
+		other := backup.NewMemory()
+		_, err = backup.OpenWriter(t.Context(), other, backup.Manifest{ClusterKey: "another", Partitions: 1})
 		require.NoError(t, err)
-		_, err = Run(t.Context(), client, other, Options{})
-		require.ErrorIs(t, err, ErrOtherLog)
+		_, err = backup.Run(t.Context(), client, other, backup.Options{})
+		require.ErrorIs(t, err, backup.ErrOtherLog)
 	})
 }
 
@@ -65,7 +66,7 @@ func TestFirstBackupHasTheAncestorsThatTheMetadataHasLost(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, c.Meta.Delete(t.Context(), key, version))
 		}
-		result, err := Run(t.Context(), client, newMemory(), Options{})
+		result, err := backup.Run(t.Context(), client, backup.NewMemory(), backup.Options{})
 		require.NoError(t, err)
 		require.Equal(t, ancestors, result.Ancestors)
 	})

@@ -21,5 +21,26 @@ func (m *Monitor) Collectors() []prometheus.Collector {
 			func(s Status) int64 { return s.Added.Objects }),
 		counter("waltz_backup_failures_total", "Reads of the log and writes to the destination that have failed and were tried again.",
 			func(s Status) int64 { return s.Failures }),
+		counter("waltz_backup_written_packs_total", "Packs that this process has stored.",
+			func(s Status) int64 { return s.Packs }),
+		gauge("waltz_backup_unpacked_transactions", "Transactions of a backup with packs that are only in small objects.",
+			func(s Status) float64 { return float64(s.Unpacked) }),
+		gauge("waltz_backup_pack_lag_seconds", "How long packs have been due. 0 if none are.",
+			func(s Status) float64 { return s.PackLag.Seconds() }),
+		gauge("waltz_backup_damaged_objects", "Packs and other objects that are known to be damaged or missing, and are not repaired.",
+			func(s Status) float64 { return float64(s.Damaged) }),
+		counter("waltz_backup_repaired_objects_total", "Damaged or missing objects that this process has repaired.",
+			func(s Status) int64 { return s.Repaired }),
+		gauge("waltz_backup_check_age_seconds", "Time since the last full check ended, or else since the first began. 0 without packs.",
+			func(s Status) float64 { return s.CheckAge.Seconds() }),
+		counter("waltz_backup_pruned_objects_total", "Small objects that this process has deleted.",
+			func(s Status) int64 { return s.Pruned }),
+		gauge("waltz_backup_needs_earlier", "1 while the beginning of the log is only in an earlier backup.",
+			func(s Status) float64 {
+				if s.NeedsEarlier {
+					return 1
+				}
+				return 0
+			}),
 	}
 }

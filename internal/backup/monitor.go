@@ -1,6 +1,10 @@
 package backup
 
 import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -19,6 +23,17 @@ type Monitor struct {
 	marks    []txn.ID // by partition: the highest ID that the log is known to have
 	failedAt time.Time
 	warnedAt time.Time
+
+	discarded int64     // number of records below the backup's first
+	dueSince  time.Time // when packs became due that are not made yet; zero if none are
+	checkedAt time.Time // when the last full check ended, or the first began; zero without packs
+	jobs      map[string]*jobTrouble
+}
+
+// jobTrouble is the failure of a job that has not worked since.
+type jobTrouble struct {
+	err      error
+	warnedAt time.Time
 }
 
 // Status is what a [Monitor] knows.
@@ -31,10 +46,22 @@ type Status struct {
 	Added    Counts // by this process
 	Failures int64  // number of reads and writes that have failed, and were tried again
 	Trouble  error  // the last failure, until the backup has got past it
+
+	// The rest is zero without packs.
+	Packs        int64         // number of packs that this process has made
+	Unpacked     int64         // number of records that are only in small objects
+	PackLag      time.Duration // how long packs have been due
+	Damaged      int64         // number of objects that are known to be damaged, and are not repaired
+	Repaired     int64         // number of objects that this process has repaired
+	Checked      int64         // bytes that this process has checked
+	CheckAge     time.Duration // since the last full check ended, or else since the first began
+	Pruned       int64         // number of small objects that this process has deleted
+	NeedsEarlier bool          // the beginning of the log is only in an earlier backup
+	JobTrouble   error         // why packing, checking or pruning fails now
 }
 
 // NewMonitor returns a monitor for [Options].
-func NewMonitor() *Monitor { return &Monitor{began: time.Now()} }
+func NewMonitor() *Monitor { return &Monitor{began: time.Now(), jobs: map[string]*jobTrouble{}} }
 
 // Status returns how the backup is doing now.
 func (m *Monitor) Status() Status {
@@ -47,7 +74,16 @@ func (m *Monitor) Status() Status {
 	for _, mark := range m.marks {
 		s.Known += int64(mark + 1)
 	}
-	s.Known = max(s.Known, s.Stored)
+	s.Known = max(s.Known-m.discarded, s.Stored)
+	if !m.dueSince.IsZero() {
+		s.PackLag = time.Since(m.dueSince)
+	}
+	if !m.checkedAt.IsZero() {
+		s.CheckAge = max(0, time.Since(m.checkedAt))
+	}
+	for _, job := range slices.Sorted(maps.Keys(m.jobs)) {
+		s.JobTrouble = errors.Join(s.JobTrouble, fmt.Errorf("%s: %w", job, m.jobs[job].err))
+	}
 	return s
 }
 
@@ -56,8 +92,10 @@ func (m *Monitor) opened(s *State) {
 	defer m.mu.Unlock()
 	m.status.Stored, _ = s.Size()
 	m.marks = m.marks[:0]
+	m.discarded = -m.status.Stored
 	for _, e := range s.Ends {
 		m.marks = append(m.marks, e.Last)
+		m.discarded += int64(e.Last + 1)
 	}
 	// A time in the future is from a wrong clock, and would hide the lag.
 	if t := s.Complete().Time(); s.Complete() != 0 && t.After(m.upTo) && t.Before(time.Now()) {
@@ -106,5 +144,50 @@ func (m *Monitor) Failed(err error) (news bool) {
 	}
 	m.status.Trouble = err
 	m.status.Failures++
+	return news
+}
+
+// update changes the status.
+func (m *Monitor) update(change func(*Status)) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	change(&m.status)
+}
+
+// packsDue notes that packs are due, or that all are made.
+func (m *Monitor) packsDue(due bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !due {
+		m.dueSince = time.Time{}
+	} else if m.dueSince.IsZero() {
+		m.dueSince = time.Now()
+	}
+}
+
+func (m *Monitor) checked(at time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.checkedAt = at
+}
+
+// jobEnded notes the result of a job's step, and reports whether to log it.
+func (m *Monitor) jobEnded(job string, err error) (news bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	t, failing := m.jobs[job]
+	if err == nil {
+		delete(m.jobs, job)
+		return failing
+	}
+	if !failing {
+		t = &jobTrouble{}
+		m.jobs[job] = t
+	}
+	t.err = err
+	m.status.Failures++
+	if news = time.Since(t.warnedAt) >= warnEvery; news {
+		t.warnedAt = time.Now()
+	}
 	return news
 }

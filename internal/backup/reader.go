@@ -1,18 +1,24 @@
 package backup
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/txn"
 )
 
-// Reader reads a backup as it was when it was opened. Its methods may be called concurrently.
+// Reader reads a backup as it was when it was opened. Its methods may be called concurrently, except
+// for [Reader.OpenEarlier].
 type Reader struct {
-	position
-	store Store
+	chainEnd
+	// Damage says why a partition ends early. Only [OpenIntact] sets it.
+	Damage map[txn.Partition]*DamageError
+
+	store    Store
+	earlier  *Reader
+	salvaged bool // the state is what OpenIntact has found, and not that after the last object
 }
 
 // Open opens a backup. It reads only its end. Errors can be [ErrNoBackup], [ErrNewerFormat] and a
@@ -22,38 +28,12 @@ func Open(ctx context.Context, s Store) (*Reader, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Reader{end, s}, nil
-}
-
-// OpenIntact reads a whole backup, and opens the part before the first object that is damaged or
-// missing. It needs no head. It also returns that damage, or nil if there is none.
-func OpenIntact(ctx context.Context, s Store) (*Reader, *DamageError, error) {
-	v := verifier{store: s}
-	switch err := v.run(ctx, nil); {
-	case err != nil:
-		return nil, nil, err
-	case len(v.damage) == 0:
-		return &Reader{v.intact, s}, nil, nil
-	case v.intact.objects == 0:
-		return nil, nil, v.damage[0]
-	}
-	return &Reader{v.intact, s}, v.damage[0], nil
-}
-
-// checkEnd compares the position after all objects with what the head has said.
-func (r *Reader) checkEnd(p *position) *DamageError {
-	if p.sum != r.sum {
-		return damage(r.store, headName, "does not follow %s: one of them is from another backup", objectName(r.objects-1))
-	}
-	if err := p.adopt(&r.State); err != nil {
-		return damage(r.store, headName, "%v", err)
-	}
-	return nil
+	return &Reader{chainEnd: end, store: s}, nil
 }
 
 // ReadOptions say which records [Reader.Read] returns. The zero value means all.
 type ReadOptions struct {
-	// From has the first wanted ID of each partition. nil means 0 for all.
+	// From has the first wanted ID of each partition. nil means [Manifest.First], and so do lower IDs.
 	From []txn.ID
 	// To has the last wanted ID of each partition. nil means its end.
 	To []txn.ID
@@ -63,50 +43,161 @@ type ReadOptions struct {
 }
 
 // Read passes verified records to take, as they are in the log. Each partition's come in order and
-// without gaps. The partitions take turns. take may keep a frame, which holds its whole object in memory.
+// without gaps. The partitions take turns. take is called for one frame at a time, but not always by
+// the same goroutine. It may keep a frame, which holds its whole object in memory.
 //
-// Read stops at the first [*DamageError]. It looks at few objects before the first wanted record. With
-// To or Until, damage after the last one does not count.
+// Read looks at few objects before the first wanted record. With To or Until, damage after the last
+// one does not count. Without packs, it stops at the first [*DamageError]. With packs, damage counts
+// only if a wanted record is neither in a sound pack nor in a sound object. The error can also be
+// [ErrNeedsEarlier].
 func (r *Reader) Read(ctx context.Context, o ReadOptions, take func(record.Frame, record.Span) error) error {
-	if o.From == nil {
-		o.From = make([]txn.ID, r.Partitions)
-	}
-	if len(o.From) != r.Partitions {
+	if o.From != nil && len(o.From) != r.Partitions {
 		return fmt.Errorf("read a backup of %d partitions from %d IDs", r.Partitions, len(o.From))
 	}
 	if o.To != nil && len(o.To) != r.Partitions {
 		return fmt.Errorf("read a backup of %d partitions up to %d IDs", r.Partitions, len(o.To))
 	}
-	p, err := r.seek(ctx, func(s *State) bool { return s.before(o.From) })
+	return r.read(ctx, newSelection(&r.State, o, take))
+}
+
+// read takes records from the earlier backup, the packs up to the last checkpoint, and the chain.
+// Where the chain has a gap, it looks for later packs.
+func (r *Reader) read(ctx context.Context, s *selection) error {
+	if err := r.readEarlier(ctx, s); err != nil {
+		return err
+	}
+	if !r.Packs {
+		return r.readChain(ctx, s)
+	}
+	if err := r.readPacks(ctx, s, r.checkpointed); err != nil {
+		return err
+	}
+	for {
+		err := r.readChain(ctx, s)
+		if asDamage(err) == nil {
+			return err
+		}
+		before := s.frames
+		if err := r.readPacks(ctx, s, lastPacked); err != nil {
+			return err
+		}
+		if s.frames == before {
+			return err
+		}
+	}
+}
+
+// readChain takes records from small objects.
+func (r *Reader) readChain(ctx context.Context, s *selection) error {
+	tolerant := r.Packs || r.salvaged
+	stopsEarly := tolerant || s.partial
+	if s.open == 0 && tolerant {
+		return nil
+	}
+	start, err := r.seek(ctx, s.wantsNoneOf)
 	if err != nil {
 		return err
 	}
-	c := newCut(r, o)
-	for obj, err := range objects(ctx, r.store, p.objects, r.objects) {
-		if c.open == 0 && (o.Until != 0 || o.To != nil) {
-			return nil
+	pass := newChainPass(r, s, start)
+	if err := pass.blockBelow(&start.State); err != nil {
+		return err
+	}
+	for o, err := range objects(ctx, r.store, start.objects, r.objects) {
+		if s.open == len(pass.blocked) && stopsEarly {
+			break
 		}
 		if err == nil {
-			err = p.advance(r.store, obj)
+			err = pass.take(o)
+		} else if d := asDamage(err); d != nil && tolerant && !pass.passedUntil() {
+			pass.lose(d)
+			continue
 		}
-		// A time after that of the backup's end is from a clock that was ahead.
-		passed := o.Until != 0 && p.Complete() > o.Until && p.Complete() <= r.Complete()
-		if _, ok := errors.AsType[*DamageError](err); ok && passed {
+		if asDamage(err) != nil && pass.passedUntil() {
 			return nil // all that was acknowledged until then is before the damage
 		}
 		if err != nil {
 			return err
 		}
-		if p.objects == r.objects {
-			if d := r.checkEnd(&p); d != nil {
-				return d
-			}
+	}
+	return pass.end()
+}
+
+// chainPass is one pass of a read over the chain.
+type chainPass struct {
+	walker
+	r       *Reader
+	s       *selection
+	lost    *DamageError // the first object of the last run that could not be read
+	inGap   bool
+	blocked map[txn.Partition]bool // the chain lacks the next wanted record
+	failure *DamageError           // why the first of them is blocked
+}
+
+func newChainPass(r *Reader, s *selection, start position) *chainPass {
+	return &chainPass{walker: walker{r.store, start, true}, r: r, s: s, blocked: map[txn.Partition]bool{}}
+}
+
+// passedUntil reports whether the pass has seen all that was acknowledged up to the time Until. A
+// time after that of the backup's end is from a clock that was ahead.
+func (c *chainPass) passedUntil() bool {
+	complete := c.at.Complete()
+	return c.s.until != 0 && c.lost == nil && c.failure == nil && complete > c.s.until && complete <= c.r.Complete()
+}
+
+func (c *chainPass) lose(d *DamageError) {
+	if !c.inGap {
+		c.lost = d
+	}
+	c.inGap = true
+	c.skip()
+}
+
+func (c *chainPass) take(o *object) error {
+	c.inGap = false
+	if err := c.next(o); err != nil {
+		return err
+	}
+	if o.Number+1 == c.r.objects && !c.r.salvaged {
+		if d := c.checkEnd(&c.r.position); d != nil {
+			return d
 		}
-		for _, f := range obj.frames {
-			if f = c.apply(f); len(f.bytes) == 0 {
-				continue
-			}
-			if err := take(f.bytes, f.Span); err != nil {
+	}
+	for _, f := range o.frames {
+		var err error
+		switch p := f.Partition; {
+		case c.s.ended[p] || c.blocked[p]:
+		case f.First > c.s.next[p]:
+			err = c.block(p)
+		default:
+			err = c.s.offer(f)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// block notes that the chain lacks the next record of a partition. Only a salvage continues then.
+func (c *chainPass) block(p txn.Partition) error {
+	d := cmp.Or(c.s.damage[p], c.lost)
+	if d == nil {
+		d = damage(c.store, objectsDir, "lacks transaction %d of partition %d", c.s.next[p], p)
+	}
+	c.blocked[p] = true
+	c.failure = cmp.Or(c.failure, d)
+	if !c.s.salvage {
+		return d
+	}
+	c.s.damage[p] = d
+	return nil
+}
+
+// blockBelow blocks the partitions whose next wanted record is not after a state.
+func (c *chainPass) blockBelow(s *State) error {
+	for i, e := range s.Ends {
+		if p := txn.Partition(i); c.s.wants(p, e.Last) && !c.blocked[p] {
+			if err := c.block(p); err != nil {
 				return err
 			}
 		}
@@ -114,17 +205,28 @@ func (r *Reader) Read(ctx context.Context, o ReadOptions, take func(record.Frame
 	return nil
 }
 
-// seek returns a late position whose state is early enough. It is a binary search among the
-// objects that are sure to have a state.
+// end returns damage if records are still wanted.
+func (c *chainPass) end() error {
+	if err := c.blockBelow(&c.r.State); err != nil {
+		return err
+	}
+	if c.failure != nil {
+		return c.failure
+	}
+	return nil
+}
+
+// seek returns a late position whose state is early enough, or else the first one from which the
+// chain can be read. It is a binary search among the objects that are sure to have a state.
 func (r *Reader) seek(ctx context.Context, early func(*State) bool) (position, error) {
-	p, err := first(ctx, r.store)
+	p, err := r.floor(ctx, early)
 	if err != nil {
 		return p, err
 	}
-	for low, high := int64(1), (r.objects-1)/stateEvery; low <= high; {
+	for low, high := (p.objects+stateEvery-1)/stateEvery, (r.objects-1)/stateEvery; low <= high; {
 		middle := (low + high) / 2
 		o, err := get(ctx, r.store, objectName(middle*stateEvery))
-		if _, damaged := errors.AsType[*DamageError](err); err != nil && !damaged {
+		if err != nil && asDamage(err) == nil {
 			return p, err
 		}
 		// If a damaged object is needed, Read comes to it.
@@ -137,6 +239,23 @@ func (r *Reader) seek(ctx context.Context, early func(*State) bool) (position, e
 	return p, nil
 }
 
+// floor returns the position from which seek searches.
+func (r *Reader) floor(ctx context.Context, early func(*State) bool) (position, error) {
+	switch {
+	case r.base != nil && early(&r.base.State):
+		return r.base.position, nil
+	case r.Packs:
+		pruned, err := getPruned(ctx, r.store)
+		if pruned != nil && pruned.ClusterKey == r.ClusterKey && pruned.Partitions == r.Partitions {
+			return pruned.position, nil
+		}
+		return r.start(), err
+	case r.salvaged:
+		return r.start(), nil
+	}
+	return first(ctx, r.store)
+}
+
 // before reports whether every partition ends before its ID.
 func (s *State) before(ids []txn.ID) bool {
 	for p, e := range s.Ends {
@@ -145,57 +264,4 @@ func (s *State) before(ids []txn.ID) bool {
 		}
 	}
 	return true
-}
-
-// cut picks the wanted records from frames.
-type cut struct {
-	ReadOptions
-	ended []bool // by partition: no more records are wanted
-	open  int    // number of partitions that have not ended
-}
-
-func newCut(r *Reader, o ReadOptions) *cut {
-	c := &cut{ReadOptions: o, ended: make([]bool, r.Partitions)}
-	c.To = r.Last()
-	for p := range c.To {
-		if o.To != nil {
-			c.To[p] = min(c.To[p], o.To[p])
-		}
-		c.ended[p] = o.From[p] > c.To[p]
-		if !c.ended[p] {
-			c.open++
-		}
-	}
-	return c
-}
-
-// apply returns the wanted part of a frame, which may be empty.
-func (c *cut) apply(f frame) frame {
-	p := f.Partition
-	if c.ended[p] || f.Last < c.From[p] {
-		return frame{}
-	}
-	ended := f.Last >= c.To[p]
-	// Times only rise while the stamp is the same.
-	if f.First < c.From[p] || f.Last > c.To[p] || c.Until != 0 && (f.LastTime > c.Until || f.bytes.TrustedStamp() != f.LastStamp) {
-		rest := f.bytes
-		for rest.TrustedID() < c.From[p] {
-			rest = rest[rest.TrustedLen():]
-		}
-		n, span := 0, record.Span{Partition: p, First: rest.TrustedID()}
-		for r := range rest.Trusted() {
-			if r.ID > c.To[p] || c.Until != 0 && r.Time > c.Until {
-				ended = true
-				break
-			}
-			n += rest[n:].TrustedLen()
-			span.Last, span.LastStamp, span.LastTime, span.Records = r.ID, r.Stamp, r.Time, span.Records+1
-		}
-		f = frame{span, rest[:n:n]}
-	}
-	if ended {
-		c.ended[p] = true
-		c.open--
-	}
-	return f
 }

@@ -5,11 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/options"
+	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -26,6 +30,25 @@ type Options struct {
 	// ObjectBytes is the size from which an object is stored at once. Two of them are in memory.
 	// Default: 8 MiB.
 	ObjectBytes int
+
+	// Packs makes the backup keep packs from now on. It also does if it has some, or if the log has an
+	// archive. The options below apply only then.
+	Packs bool
+	// PackBytes is the size of a full pack. A retention by size can lower it. Default and maximum: 64 MiB.
+	PackBytes int64
+	// PackAge is the time after which all partitions are packed, however little they have. A
+	// retention by age can lower it. Default: 6 h.
+	PackAge time.Duration
+	// PruneAfter, if it is not 0, makes Run call [Prune] with this time to keep.
+	PruneAfter time.Duration
+	// Check begins a check of the whole backup at once. Without Follow, Run completes it at full speed.
+	Check bool
+	// CheckEvery is the time from the beginning of one check to that of the next, with Follow.
+	// Default: 24 h.
+	CheckEvery time.Duration
+	// CheckBytesPerSecond limits a check, with Follow. Default: 8 MiB.
+	CheckBytesPerSecond int64
+
 	// Monitor tells other goroutines how the backup is doing. It may be nil.
 	Monitor *Monitor
 	// Logger gets a line when trouble begins and when it ends. Default: no logging.
@@ -34,11 +57,23 @@ type Options struct {
 	now func() time.Time // the clock for recovery points; default: time.Now
 }
 
+// Defaults of [Options].
+const (
+	DefaultPackAge             = 6 * time.Hour
+	DefaultCheckEvery          = 24 * time.Hour
+	DefaultCheckBytesPerSecond = 8 << 20
+)
+
 func (o Options) withDefaults() (Options, error) {
 	var m options.Mistakes
 	options.AtLeast(&m, "Interval", &o.Interval, time.Second, time.Millisecond)
 	options.AtLeast(&m, "Timeout", &o.Timeout, 10*time.Second, 1)
 	options.AtLeast(&m, "ObjectBytes", &o.ObjectBytes, 8<<20, 1)
+	options.Between(&m, "PackBytes", &o.PackBytes, archive.PackBytes, 1, archive.PackBytes)
+	options.AtLeast(&m, "PackAge", &o.PackAge, DefaultPackAge, 1)
+	options.AtLeast(&m, "PruneAfter", &o.PruneAfter, 0, 0)
+	options.AtLeast(&m, "CheckEvery", &o.CheckEvery, DefaultCheckEvery, 1)
+	options.AtLeast(&m, "CheckBytesPerSecond", &o.CheckBytesPerSecond, DefaultCheckBytesPerSecond, 1)
 	if o.now == nil {
 		o.now = time.Now
 	}
@@ -55,6 +90,8 @@ func (o Options) withDefaults() (Options, error) {
 type Result struct {
 	State        // of the whole backup
 	Added Counts // by this call
+	// Needs is the earlier backup that has the beginning of the log, or nil if this one is whole.
+	Needs *metadata.EarlierArchive
 }
 
 // Counts are an amount of stored data.
@@ -65,8 +102,11 @@ type Counts struct{ Objects, Records, Bytes int64 }
 //
 // With [Options.Follow], it goes on until ctx ends. Then it takes up to [Options.Timeout] to copy the
 // rest, and returns nil. It gives up only if the store does not work at the start, and for errors that
-// waiting does not cure: [ErrOtherLog], [ErrOtherHistory], [ErrOverwrites], [ErrNewerFormat], and a
-// [*DamageError] at the backup's start or end.
+// waiting does not cure: [ErrOtherLog], [ErrOtherHistory], [ErrOutrun], [ErrOverwrites],
+// [ErrNewerFormat], and without packs a [*DamageError] at the backup's start or end.
+//
+// With packs, damage does not stop it. But if some is known and not repaired at the end, Run returns
+// it as a [*DamageError].
 func Run(ctx context.Context, c *waltz.Client, s Store, o Options) (Result, error) {
 	o, err := o.withDefaults()
 	if err != nil {
@@ -74,11 +114,18 @@ func Run(ctx context.Context, c *waltz.Client, s Store, o Options) (Result, erro
 	}
 	r := &run{Options: o, client: c, store: s}
 	if r.manifest, err = r.describe(ctx); err == nil {
-		err = r.repeat(ctx)
+		r.upkeep = newUpkeep(r)
+		err = r.work(ctx)
 	}
 	if o.Follow && ctx.Err() != nil && !final(err) {
 		err = nil
 		r.finish(ctx)
+	}
+	if r.upkeep != nil {
+		r.result.Needs = (&chainEnd{position{State: r.result.State}, r.upkeep.base.Load()}).Needs()
+		if err == nil {
+			err = r.upkeep.checker.unrepaired()
+		}
 	}
 	if errors.Is(err, waltz.ErrOtherCluster) {
 		err = fmt.Errorf("%w: %w. If the log was restored or made again, back it up to a new, empty destination", ErrOtherLog, err)
@@ -92,37 +139,23 @@ type run struct {
 	client   *waltz.Client
 	store    Store
 	manifest Manifest
+	upkeep   *upkeep
 	opened   bool // the backup was open once
 	result   Result
 }
 
-// describe returns the manifest of the log, without the names of kinds.
-//
-// A backup of this log has its ancestors already, so it continues without the log's metadata.
-func (r *run) describe(ctx context.Context) (Manifest, error) {
-	m := Manifest{ClusterKey: r.client.LogID(), Name: r.client.Name(), Partitions: r.client.Partitions()}
-	stored, err := first(ctx, r.store)
-	exists := err == nil // OpenWriter reports the errors of the store
-	if exists && stored.ClusterKey == m.ClusterKey {
-		m.Ancestors = stored.Ancestors
-		return m, nil
+// work copies the log, and does the upkeep.
+func (r *run) work(ctx context.Context) error {
+	if !r.Follow {
+		if err := r.repeat(ctx); err != nil {
+			return err
+		}
+		return r.upkeep.once(ctx)
 	}
-	m.Ancestors, err = r.ancestors(ctx)
-	if exists { // the ancestors only improve the message
-		return m, m.checkSame(r.store, &stored.Manifest)
-	}
-	return m, err
-}
-
-func (r *run) ancestors(ctx context.Context) ([]metadata.Ancestor, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
-	defer cancel()
-	ancestors, err := r.client.Ancestors(ctx)
-	var all []metadata.Ancestor
-	for _, a := range ancestors {
-		all = append(all, metadata.Ancestor{Key: a.LogID, RestoredAt: a.RestoredAt, Cuts: a.Cuts})
-	}
-	return all, err
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return r.repeat(ctx) })
+	g.Go(func() error { return r.upkeep.follow(ctx) })
+	return g.Wait()
 }
 
 // repeat opens the backup and copies to it. After an error, it begins again with what the store has,
@@ -150,13 +183,20 @@ func (r *run) repeat(ctx context.Context) error {
 
 func (r *run) attempt(ctx context.Context) error {
 	if r.opened { // a backup that has vanished is not begun again: its disk may only be unmounted
-		if _, err := Open(ctx, r.store); err != nil {
+		if _, err := Open(ctx, r.store); err != nil && (asDamage(err) == nil || !r.result.Packs) {
 			return err
 		}
 	}
 	w, err := OpenWriter(ctx, r.store, r.manifest)
 	if err != nil {
 		return err
+	}
+	if !w.Packs && (r.Check || r.PruneAfter > 0) {
+		return fmt.Errorf("%w: checking and pruning need them", ErrNoPacks)
+	}
+	if w.passed != nil {
+		r.Logger.Warn("the end of the backup is damaged, its transactions are copied again", "error", w.passed)
+		r.upkeep.packer.require(w.objects - 1)
 	}
 	if !r.opened {
 		records, _ := w.Size()
@@ -199,7 +239,7 @@ func (r *run) count(s sealed) {
 // final reports whether trying again does not help.
 func final(err error) bool {
 	_, damaged := errors.AsType[*DamageError](err)
-	return damaged || slices.ContainsFunc([]error{ErrOtherLog, ErrOtherHistory, ErrOverwrites, ErrNewerFormat, waltz.ErrOtherCluster, waltz.ErrClosed},
+	return damaged || slices.ContainsFunc([]error{ErrOtherLog, ErrOtherHistory, ErrOutrun, ErrOverwrites, ErrNewerFormat, ErrNoPacks, waltz.ErrOtherCluster, waltz.ErrClosed},
 		func(e error) bool { return errors.Is(err, e) })
 }
 
@@ -209,13 +249,24 @@ func (r *run) trouble(err error) {
 	}
 }
 
-// kinds returns the names of kinds. It waits for only half of the timeout, so that finish has time
-// left to store the transactions while the log's metadata is unreachable.
-func (r *run) kinds(ctx context.Context) ([]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, r.Timeout/2)
+// copyRecords passes a range of the log's records to take, and perhaps some more. stamp is that of
+// the record before them, or 0. It gives up if the log sends nothing for too long.
+func (r *run) copyRecords(ctx context.Context, ids Range, stamp txn.SessionID, take func(frame) error) error {
+	reading, cancel := context.WithCancel(ctx)
 	defer cancel()
-	kinds, err := r.client.Kinds(ctx)
-	return slices.Collect(maps.Values(kinds)), err
+	silence := time.AfterFunc(r.Timeout, cancel)
+	defer silence.Stop()
+	last := ids.First - 1
+	err := r.client.CopyRecords(reading, ids.Partition, last, stamp, ids.Last, func(f record.Frame, s record.Span) error {
+		silence.Stop()
+		defer silence.Reset(r.Timeout)
+		last = s.Last
+		return take(frame{s, f})
+	})
+	if errors.Is(err, context.Canceled) && ctx.Err() == nil {
+		return fmt.Errorf("the log has sent nothing for %s: %w", r.Timeout, err)
+	}
+	return r.explainLoss(ids.Partition, last, err)
 }
 
 // checkPresent returns an error if the backup is no longer in its store.
@@ -223,6 +274,9 @@ func (r *run) checkPresent(ctx context.Context) error {
 	o, err := get(ctx, r.store, objectName(0))
 	if isMissing(err) {
 		return fmt.Errorf("%s has vanished from %s", objectName(0), r.store)
+	}
+	if asDamage(err) != nil && r.result.Packs { // not final: the next writer replaces it
+		return errors.New(err.Error())
 	}
 	if err != nil {
 		return err

@@ -10,13 +10,55 @@ import (
 	"github.com/waltz-log/waltz/metadata"
 )
 
-// Manifest says which log a backup is of. Only Kinds changes.
+// Manifest says which log a backup is of. Only Kinds, Retention and Packs change.
 type Manifest struct {
 	ClusterKey string              `json:"cluster_key"`
 	Name       string              `json:"name"`
 	Partitions int                 `json:"partitions"`
 	Kinds      []string            `json:"kinds,omitempty"`     // names of kinds of transactions, sorted
 	Ancestors  []metadata.Ancestor `json:"ancestors,omitempty"` // the oldest first
+	// Retention has the log's size limit, age limit and Discard. It is nil if the log has none.
+	Retention *metadata.Retention `json:"retention,omitempty"`
+	// Packs says that the backup has packs. It is never switched off.
+	Packs bool `json:"packs,omitempty"`
+	// Begin says, by partition, after which transaction the chain begins. It is nil if the chain
+	// begins at 0.
+	Begin []End `json:"begin,omitempty"`
+	// Earlier is the backup that has the transactions up to Begin. If it is nil, the log has
+	// discarded them.
+	Earlier *metadata.EarlierArchive `json:"earlier,omitempty"`
+}
+
+// format returns the format version of the backup.
+func (m *Manifest) format() uint32 {
+	if m.Packs || m.Begin != nil {
+		return 2
+	}
+	return 1
+}
+
+// origin returns the state before the first record of the chain.
+func (m *Manifest) origin() State {
+	s := State{Manifest: *m, Ends: slices.Clone(m.Begin)}
+	if m.Begin == nil {
+		s.Ends = slices.Repeat([]End{{Last: txn.None}}, m.Partitions)
+	}
+	return s
+}
+
+// chainFirst returns the ID at which the chain begins in each partition.
+func (m *Manifest) chainFirst() []txn.ID {
+	origin := m.origin()
+	return Next(origin.Last())
+}
+
+// First returns the first ID of each partition that can be restored. It is 0 unless the log had
+// discarded transactions before the backup began.
+func (m *Manifest) First() []txn.ID {
+	if m.Earlier != nil {
+		return make([]txn.ID, m.Partitions)
+	}
+	return m.chainFirst()
 }
 
 // End says where a partition ends in the backup.
@@ -57,12 +99,22 @@ func (s *State) Complete() txn.Timestamp {
 	return least
 }
 
-// Size returns the number of records, and their bytes.
+// Size returns the number of records from [Manifest.First] on, and the bytes of those in the chain.
 func (s *State) Size() (records, bytes int64) {
-	for _, e := range s.Ends {
-		records += int64(e.Last + 1)
+	for p, first := range s.First() {
+		records += int64(s.Ends[p].Last + 1 - first)
 	}
 	return records, s.Bytes
+}
+
+func (s *State) wellFormed() bool {
+	switch {
+	case s.Partitions < 1 || len(s.Ends) != s.Partitions:
+		return false
+	case s.Begin == nil:
+		return s.Earlier == nil
+	}
+	return len(s.Begin) == s.Partitions && (s.Earlier == nil || len(s.Earlier.Cuts) == s.Partitions)
 }
 
 func (s *State) clone() State {

@@ -5,65 +5,126 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"reflect"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 )
 
 // Writer adds to a backup. It collects records in memory until [Writer.Flush]. Only one goroutine may use
 // it. After a failed Flush, open a new one.
 type Writer struct {
-	position // its state includes what is not stored yet
-	store    Store
-	buf      []byte // the next object
-	spare    []byte // the memory of the last one
-	newKinds bool
+	position    // its state includes what is not stored yet
+	store       Store
+	buf         []byte // the next object
+	spare       []byte // the memory of the last one
+	newManifest bool
 	// sealedPoint is the recovery point that the last object has.
 	sealedPoint *RecoveryPoint
+	// passed is damage at the end of the chain, after which the writer continues. It may be nil.
+	passed *DamageError
 }
 
 // OpenWriter opens the backup of a log, or begins it if the store is empty. Errors can be
 // [ErrOtherLog], [ErrOverwrites], [ErrNewerFormat] and a [*DamageError].
+//
+// With packs, it continues after damage: the next checkpoint makes the damaged objects needless.
 func OpenWriter(ctx context.Context, s Store, m Manifest) (*Writer, error) {
+	w := &Writer{store: s, buf: begin(nil)}
 	end, err := findEnd(ctx, s)
-	if errors.Is(err, ErrNoBackup) || isMissing(err) {
+	if d := asDamage(err); d != nil && d.Object == headName {
+		end, err = findEndWithoutHead(ctx, s, &m, d)
+	}
+	if errors.Is(err, ErrNoBackup) || isMissing(err) && end.Partitions == 0 {
 		end, err = found(ctx, s, m)
+	}
+	packs := m.Packs || end.Packs
+	if d := asDamage(err); d != nil && packs && end.Partitions > 0 {
+		w.passed = d
+		err = end.skipRest(ctx, s)
 	}
 	if err == nil {
 		err = m.checkSame(s, &end.Manifest)
 	}
-	if err == nil {
-		err = checkStore(ctx, s, &end)
-	}
 	if err != nil {
 		return nil, err
 	}
-	w := &Writer{position: end, store: s, buf: begin(nil)}
+	w.position = end.position
+	if err := w.checkStore(ctx, end.base, packs); err != nil {
+		return nil, err
+	}
+	w.newManifest = w.sum == "" // the next object needs a state
 	w.AddKinds(m.Kinds)
+	w.setPacks(packs)
 	return w, nil
+}
+
+// findEndWithoutHead returns the end of a backup that has packs or is to get them. For any other,
+// it returns the head's damage.
+func findEndWithoutHead(ctx context.Context, s Store, m *Manifest, d *DamageError) (chainEnd, error) {
+	base, _, err := lastCheckpoint(ctx, s, 0)
+	switch {
+	case err != nil:
+		return chainEnd{}, err
+	case base != nil:
+		p := base.position
+		p.State = base.clone()
+		return findEndFrom(ctx, s, p)
+	case !m.Packs:
+		return chainEnd{}, d
+	}
+	p, err := first(ctx, s)
+	if err != nil {
+		return chainEnd{}, d
+	}
+	return findEndFrom(ctx, s, p)
+}
+
+// skipRest moves past all objects that exist, and keeps the state. So their records are copied again.
+func (p *position) skipRest(ctx context.Context, s Store) error {
+	p.sum = ""
+	p.objects++
+	for page, err := range listObjects(ctx, s, p.objects-1) {
+		if err != nil {
+			return err
+		}
+		p.objects = page[len(page)-1] + 1
+	}
+	return nil
 }
 
 // found begins a backup in a store without a head, or completes a beginning. It refuses a backup that
 // has lost its head.
-func found(ctx context.Context, s Store, m Manifest) (position, error) {
+func found(ctx context.Context, s Store, m Manifest) (chainEnd, error) {
 	if _, err := get(ctx, s, objectName(1)); !isMissing(err) {
 		return findEnd(ctx, s) // another writer may have made the head by now
 	}
-	state := State{Manifest: m, Ends: slices.Repeat([]End{{Last: txn.None}}, m.Partitions)}
-	data, _ := finish(begin(nil), index{State: &state})
-	if err := s.Create(ctx, objectName(0), data); err != nil && !errors.Is(err, fs.ErrExist) {
-		return position{}, fmt.Errorf("write %s in %s: %w", objectName(0), s, err)
+	if err := s.Create(ctx, objectName(0), m.firstObject()); err != nil && !errors.Is(err, fs.ErrExist) {
+		return chainEnd{}, fmt.Errorf("write %s in %s: %w", objectName(0), s, err)
 	}
 	p, err := first(ctx, s)
 	if err != nil {
-		return p, err
+		return chainEnd{}, err
 	}
 	if err := s.Create(ctx, headName, p.head()); err != nil && !errors.Is(err, fs.ErrExist) {
-		return p, fmt.Errorf("write %s in %s: %w", headName, s, err)
+		return chainEnd{}, fmt.Errorf("write %s in %s: %w", headName, s, err)
 	}
 	return findEnd(ctx, s)
+}
+
+// firstObject returns the bytes of object 0.
+func (m *Manifest) firstObject() []byte {
+	data, _ := finish(begin(nil), index{State: new(m.origin())}, m)
+	return data
+}
+
+// replace makes an object, or replaces it.
+func replace(ctx context.Context, s Store, name string, data []byte) error {
+	if err := s.Replace(ctx, name, data); err != nil {
+		return fmt.Errorf("write %s in %s: %w", name, s, err)
+	}
+	return nil
 }
 
 // checkSame returns an error if the log m is not the log of a backup.
@@ -80,15 +141,23 @@ func (m *Manifest) checkSame(s Store, stored *Manifest) error {
 }
 
 // checkStore verifies the first and the last object, and that the store keeps an object that exists.
-func checkStore(ctx context.Context, s Store, end *position) error {
-	last, err := get(ctx, s, objectName(end.objects-1))
-	if err != nil {
-		return err
-	}
-	if last.sum != end.sum {
-		return damage(s, headName, "does not follow %s: one of them is from another backup", last.name)
+func (w *Writer) checkStore(ctx context.Context, base *checkpoint, packs bool) error {
+	s := w.store
+	if w.sum != "" && (base == nil || base.objects < w.objects) {
+		switch last, err := get(ctx, s, objectName(w.objects-1)); {
+		case packs && asDamage(err) != nil:
+			w.passed = asDamage(err)
+		case err != nil:
+			return err
+		case last.sum != w.sum && (!packs || last.Number > 0): // object 0 may have been replaced
+			return damage(s, headName, "does not follow %s: one of them is from another backup", last.name)
+		}
 	}
 	o, err := get(ctx, s, objectName(0))
+	if packs && asDamage(err) != nil {
+		o = &object{name: objectName(0), raw: w.firstObject()}
+		err = replace(ctx, s, o.name, o.raw)
+	}
 	if err != nil {
 		return err
 	}
@@ -101,8 +170,16 @@ func checkStore(ctx context.Context, s Store, end *position) error {
 	return nil
 }
 
+// index returns the index of a head at the position.
+func (p *position) index() index {
+	return index{
+		Number: p.objects, Previous: p.sum, Complete: p.Complete(), State: &p.State, Point: p.storedPoint(),
+		Checkpoints: p.checkpoints,
+	}
+}
+
 func (p *position) head() []byte {
-	data, _ := finish(begin(nil), index{Number: p.objects, Previous: p.sum, Complete: p.Complete(), State: &p.State, Point: p.storedPoint()})
+	data, _ := finish(begin(nil), p.index(), &p.Manifest)
 	return data
 }
 
@@ -137,7 +214,24 @@ func (w *Writer) Reach(point *RecoveryPoint) bool {
 func (w *Writer) AddKinds(names []string) {
 	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(w.Kinds, names))))
 	if !slices.Equal(all, w.Kinds) {
-		w.Kinds, w.newKinds = all, true
+		w.Kinds = all
+		w.newManifest = true
+	}
+}
+
+// setPacks switches packs on, if on is set.
+func (w *Writer) setPacks(on bool) {
+	if on && !w.Packs {
+		w.Packs = true
+		w.newManifest = true
+	}
+}
+
+// setRetention puts the log's limits into the manifest. r may be nil.
+func (w *Writer) setRetention(r *metadata.Retention) {
+	if !reflect.DeepEqual(r, w.Retention) {
+		w.Retention = r
+		w.newManifest = true
 	}
 }
 
@@ -161,9 +255,9 @@ type sealed struct {
 
 // seal ends the next object. While it is stored, another goroutine may add to the one after it.
 func (w *Writer) seal() sealed {
-	s := sealed{State: w.clone(), withAll: w.newKinds, newPoint: w.Point != w.sealedPoint}
-	if len(w.buf) > prefixSize || w.newKinds {
-		s.records, w.buf, w.spare, w.newKinds = w.buf, begin(w.spare), nil, false
+	s := sealed{State: w.clone(), withAll: w.newManifest, newPoint: w.Point != w.sealedPoint}
+	if len(w.buf) > prefixSize || w.newManifest {
+		s.records, w.buf, w.spare, w.newManifest = w.buf, begin(w.spare), nil, false
 		w.sealedPoint = w.Point
 	}
 	return s
@@ -182,20 +276,42 @@ func (w *Writer) writeObject(ctx context.Context, s sealed) error {
 	if s.newPoint || x.State != nil {
 		x.Point = s.storedPoint()
 	}
-	data, sum := finish(s.records, x)
+	data, sum := finish(s.records, x, &s.Manifest)
 	if err := w.store.Create(ctx, objectName(x.Number), data); errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("%w in %s", ErrOvertaken, w.store)
 	} else if err != nil {
 		return fmt.Errorf("write %s in %s: %w", objectName(x.Number), w.store, err)
 	}
+	if err := w.checkNameWasNew(ctx); err != nil {
+		return err
+	}
 	w.objects, w.sum, w.spare = w.objects+1, sum, data
 	return nil
 }
 
+// checkNameWasNew returns [ErrOvertaken] if the object that was just created may have existed before,
+// and was deleted. Only objects below a checkpoint are deleted, and checkpoints never are. So that
+// checkpoint was there before the creation, and this call finds it.
+func (w *Writer) checkNameWasNew(ctx context.Context) error {
+	for {
+		switch c, err := getCheckpoint(ctx, w.store, w.checkpoints); {
+		case isMissing(err):
+			return nil
+		case asDamage(err) != nil || err == nil && c.objects > w.objects:
+			return fmt.Errorf("%w in %s", ErrOvertaken, w.store)
+		case err != nil:
+			return err
+		}
+		w.checkpoints++
+	}
+}
+
+// stored returns the end of the chain, after writeObject.
+func (w *Writer) stored(s sealed) *position {
+	return &position{s.State, w.objects, w.sum, w.checkpoints}
+}
+
 // writeHead stores the head, after writeObject.
 func (w *Writer) writeHead(ctx context.Context, s sealed) error {
-	if err := w.store.Replace(ctx, headName, (&position{s.State, w.objects, w.sum}).head()); err != nil {
-		return fmt.Errorf("write %s in %s: %w", headName, w.store, err)
-	}
-	return nil
+	return replace(ctx, w.store, headName, w.stored(s).head())
 }

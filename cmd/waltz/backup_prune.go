@@ -1,0 +1,71 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/backup"
+)
+
+func newBackupPrune() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "prune",
+		Short: "Delete the small objects of a backup whose transactions are in packs",
+		Long: `Delete the small objects of a backup whose transactions are in packs. The command reads
+those packs first, and stops if one is damaged. It never deletes a pack, so every
+transaction can still be restored. Of the deleted objects' recovery points, one remains for
+each time at which all partitions were packed.
+
+It needs no log, and the backup may be in use. You can stop it at any time. In S3, it
+needs the right to delete.
+
+` + destinationHelp,
+		Example: `  waltz backup prune --from /var/backups/waltz
+  waltz backup prune --from s3://backups/waltz --keep 168h`,
+		Args: cobra.NoArgs,
+		RunE: runBackupPrune,
+	}
+	cmd.Flags().String("from", "", "where the backup is: a folder or s3://BUCKET/PREFIX")
+	cmd.Flags().Duration("keep", 24*time.Hour, "keep small objects for this time after they were packed")
+	need(cmd, "from")
+	return cmd
+}
+
+type pruneResult struct {
+	Destination    string `json:"destination"`
+	VerifiedPacks  int64  `json:"verified_packs"`
+	DeletedObjects int64  `json:"deleted_objects"`
+	KeptObjects    int64  `json:"kept_objects"`
+}
+
+func runBackupPrune(cmd *cobra.Command, _ []string) error {
+	keep, _ := cmd.Flags().GetDuration("keep")
+	if keep < 0 {
+		return usagef("--keep %s: want 0 or more", keep)
+	}
+	store, err := openDestination(cmd, "from")
+	if err != nil {
+		return err
+	}
+	var done atomic.Pointer[backup.PruneResult]
+	done.Store(&backup.PruneResult{})
+	stop := progress(cmd.Context(), cmd.ErrOrStderr(), func() string {
+		r := done.Load()
+		return fmt.Sprintf("%s verified, %s deleted", counted(int(r.Verified), "pack"), counted(int(r.Deleted), "small object"))
+	})
+	r, err := backup.Prune(cmd.Context(), store, backup.PruneOptions{Keep: keep, Progress: func(r backup.PruneResult) { done.Store(&r) }})
+	stop()
+	switch _, damaged := errors.AsType[*backup.DamageError](err); {
+	case damaged:
+		return fmt.Errorf("%w. The small objects from there on are kept. Repair the backup with waltz backup run --check", err)
+	case errors.Is(err, backup.ErrNoPacks):
+		return fmt.Errorf("%w. Make packs with waltz backup run --packs", err)
+	case err != nil:
+		return err
+	}
+	return printObject(cmd, pruneResult{store.String(), r.Verified, r.Deleted, r.Kept})
+}

@@ -1,0 +1,163 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/objectstore"
+	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/metadata"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// describe returns the manifest of the log, without the names of kinds.
+//
+// A backup of this log has its ancestors already, so it continues without the log's metadata.
+func (r *run) describe(ctx context.Context) (Manifest, error) {
+	m := Manifest{ClusterKey: r.client.LogID(), Name: r.client.Name(), Partitions: r.client.Partitions(), Packs: r.Packs}
+	stored, err := first(ctx, r.store)
+	exists := err == nil // OpenWriter reports the errors of the store
+	if exists && stored.ClusterKey == m.ClusterKey {
+		m.Ancestors = stored.Ancestors
+		return m, nil
+	}
+	empty := isMissing(err) && withoutHead(ctx, r.store, nil) != nil
+	m.Ancestors, err = r.ancestors(ctx)
+	switch {
+	case exists: // the ancestors only improve the message
+		return m, m.checkSame(r.store, &stored.Manifest)
+	case err == nil:
+		err = r.chooseBegin(ctx, &m, empty)
+	}
+	return m, err
+}
+
+func (r *run) ancestors(ctx context.Context) ([]metadata.Ancestor, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	ancestors, err := r.client.Ancestors(ctx)
+	var all []metadata.Ancestor
+	for _, a := range ancestors {
+		all = append(all, metadata.Ancestor{Key: a.LogID, RestoredAt: a.RestoredAt, Cuts: a.Cuts, Backup: a.Backup})
+	}
+	return all, err
+}
+
+func (r *run) retention(ctx context.Context) (waltz.Retention, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	return r.client.Retention(ctx)
+}
+
+func (r *run) bounds(ctx context.Context, p txn.Partition) (waltz.Bounds, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	return r.client.Bounds(ctx, p)
+}
+
+// limitsOf returns what a manifest keeps of a retention.
+func limitsOf(r waltz.Retention) *metadata.Retention {
+	if r.Bytes == 0 && r.Age == 0 && !r.Discard {
+		return nil
+	}
+	return &metadata.Retention{Bytes: r.Bytes, Age: r.Age, Discard: r.Discard}
+}
+
+// chooseBegin completes the manifest of a new backup.
+func (r *run) chooseBegin(ctx context.Context, m *Manifest, empty bool) error {
+	retention, err := r.retention(ctx)
+	if err != nil {
+		return err
+	}
+	m.Retention = limitsOf(retention)
+	m.Packs = m.Packs || retention.Archive != ""
+	if retention.Discard {
+		return r.beginAtFirst(ctx, m)
+	}
+	earlier := earlierBackup(m, retention)
+	if empty && r.isAt(retention.Archive) {
+		if err := r.checkNothingTrimmed(ctx, retention); err != nil {
+			return err
+		}
+	}
+	if !m.Packs || earlier == nil || r.isAt(earlier.Address) || slices.Max(earlier.Cuts) == txn.None {
+		return nil
+	}
+	return r.beginAfter(ctx, m, earlier)
+}
+
+// isAt reports whether an address names the backup's store.
+func (r *run) isAt(address string) bool {
+	dir, isS3, err := objectstore.Parse(address)
+	if isS3 {
+		bucket, _, _ := strings.Cut(address, "?")
+		return strings.TrimRight(bucket, "/") == r.store.String()
+	}
+	return err == nil && dir == r.store.String()
+}
+
+// earlierBackup returns the backup that has the most of the log's past, or nil: the archive that the
+// log has had before, or the backup from which it was restored.
+func earlierBackup(m *Manifest, retention waltz.Retention) *metadata.EarlierArchive {
+	if n := len(retention.Earlier); n > 0 && retention.Earlier[n-1].LogID == m.ClusterKey {
+		e := retention.Earlier[n-1]
+		return &metadata.EarlierArchive{Address: e.Address, ClusterKey: e.LogID, Cuts: e.Cuts}
+	}
+	if n := len(m.Ancestors); n > 0 && m.Ancestors[n-1].Backup != "" && len(m.Ancestors[n-1].Cuts) == m.Partitions {
+		a := m.Ancestors[n-1]
+		return &metadata.EarlierArchive{Address: a.Backup, ClusterKey: a.Key, Cuts: a.Cuts}
+	}
+	return nil
+}
+
+// checkNothingTrimmed refuses to begin the log's archive again if the log depends on what it had.
+func (r *run) checkNothingTrimmed(ctx context.Context, retention waltz.Retention) error {
+	return eachPartition(ctx, r.client.Partitions(), asksMax, func(ctx context.Context, p txn.Partition) error {
+		elsewhere := txn.None
+		for _, e := range retention.Earlier {
+			elsewhere = max(elsewhere, e.Cuts[p])
+		}
+		bounds, err := r.bounds(ctx, p)
+		if err != nil || bounds.LocalStart <= elsewhere+1 {
+			return err
+		}
+		return fmt.Errorf("%w: %s had the only copy of transactions %d to %d of partition %d. Check that it is mounted, or put it back",
+			ErrEmptyArchive, r.store, elsewhere+1, bounds.LocalStart-1, p)
+	})
+}
+
+// beginAtFirst lets the chain begin at the first transactions that a log still has.
+func (r *run) beginAtFirst(ctx context.Context, m *Manifest) error {
+	begin := make([]End, m.Partitions)
+	err := eachPartition(ctx, m.Partitions, asksMax, func(ctx context.Context, p txn.Partition) error {
+		bounds, err := r.bounds(ctx, p)
+		begin[p].Last = bounds.First - 1
+		return err
+	})
+	if err == nil && slices.ContainsFunc(begin, func(e End) bool { return e.Last != txn.None }) {
+		m.Begin = begin
+	}
+	return err
+}
+
+// beginAfter lets the chain begin after the cuts of an earlier backup.
+func (r *run) beginAfter(ctx context.Context, m *Manifest, earlier *metadata.EarlierArchive) error {
+	m.Earlier = earlier
+	m.Begin = make([]End, m.Partitions)
+	return eachPartition(ctx, m.Partitions, streamsMax, func(ctx context.Context, p txn.Partition) error {
+		end := &m.Begin[p]
+		if end.Last = earlier.Cuts[p]; end.Last == txn.None {
+			return nil
+		}
+		ctx, cancel := context.WithTimeout(ctx, r.Timeout)
+		defer cancel()
+		found, err := r.client.Fetch(ctx, p, []txn.ID{end.Last})
+		if err == nil {
+			end.Stamp = found[0].Stamp
+			end.Time = txn.TimestampOf(found[0].Time)
+		}
+		return err
+	})
+}

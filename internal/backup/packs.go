@@ -1,0 +1,167 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/txn"
+)
+
+// packReadsMax is how many partitions' packs are read at a time.
+const packReadsMax = 8
+
+// eachPartition calls do for the partitions, several at a time. It stops at the first error.
+func eachPartition(ctx context.Context, partitions, limit int, do func(context.Context, txn.Partition) error) error {
+	g, running := errgroup.WithContext(ctx)
+	g.SetLimit(limit)
+	for p := range txn.Partition(partitions) {
+		if running.Err() != nil {
+			break
+		}
+		g.Go(func() error { return do(running, p) })
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	return ctx.Err()
+}
+
+// packsOf returns the packs of a partition, from the one that has the ID first to the last one. They
+// must reach the ID last. For a gap or a damaged entry, it returns a [*DamageError] and continues.
+// Any other error ends it.
+func packsOf(ctx context.Context, a *archive.Archive, p txn.Partition, first, last txn.ID) iter.Seq2[archive.Pack, error] {
+	return func(yield func(archive.Pack, error) bool) {
+		next := first
+		for k, err := range a.Packs(ctx, p, first) {
+			err = fromArchive(err, last)
+			d := asDamage(err)
+			if !yield(k, err) || err != nil && d == nil {
+				return
+			}
+			if next = k.Last + 1; d != nil {
+				next = d.Range.Last + 1
+			}
+		}
+		if next <= last {
+			yield(archive.Pack{}, lacking(a, Range{p, next, last}))
+		}
+	}
+}
+
+// lacking returns the damage of a catalog that ends too early.
+func lacking(store fmt.Stringer, r Range) *DamageError {
+	return &DamageError{
+		Store: store.String(), Object: fmt.Sprintf("the catalog of partition %d", r.Partition),
+		Reason: fmt.Sprintf("lacks transactions %d to %d", r.First, r.Last), Range: &r,
+	}
+}
+
+// packsUpTo is like packsOf, but ends at the ID last.
+func packsUpTo(ctx context.Context, a *archive.Archive, r Range) iter.Seq2[archive.Pack, error] {
+	return func(yield func(archive.Pack, error) bool) {
+		if r.First > r.Last {
+			return
+		}
+		for k, err := range packsOf(ctx, a, r.Partition, r.First, r.Last) {
+			last := k.Last
+			if d := asDamage(err); d != nil {
+				last = d.Range.Last
+			}
+			if !yield(k, err) || last >= r.Last {
+				return
+			}
+		}
+	}
+}
+
+// verifyPack reads a whole pack.
+func verifyPack(ctx context.Context, a *archive.Archive, k archive.Pack) error {
+	return fromArchive(a.Verify(ctx, k), k.Last)
+}
+
+// ownFirst returns the first ID of each partition that the backup has without an earlier one.
+func (e *chainEnd) ownFirst() []txn.ID {
+	if e.base != nil && e.base.whole {
+		return make([]txn.ID, e.Partitions)
+	}
+	return e.chainFirst()
+}
+
+// packedEnd returns the ID up to which a partition is read from packs.
+type packedEnd func(context.Context, *archive.Archive, txn.Partition) (txn.ID, error)
+
+// checkpointed is the packedEnd that the last checkpoint promises.
+func (r *Reader) checkpointed(_ context.Context, _ *archive.Archive, p txn.Partition) (txn.ID, error) {
+	if r.base == nil {
+		return txn.None, nil
+	}
+	return r.base.Ends[p].Last, nil
+}
+
+// lastPacked is the packedEnd that the catalog has now.
+func lastPacked(ctx context.Context, a *archive.Archive, p txn.Partition) (txn.ID, error) {
+	k, err := a.End(ctx, p)
+	if d, damaged := errors.AsType[*archive.DamageError](err); damaged {
+		return d.First - 1, nil
+	}
+	return k.Last, fromArchive(err, txn.None)
+}
+
+// readPacks takes records from packs. Damage stops only its own partition, and is noted in s.
+func (r *Reader) readPacks(ctx context.Context, s *selection, end packedEnd) error {
+	a := archive.New(r.store, r.ClusterKey)
+	packs := archive.NewReader(archive.ReaderOptions{Current: a})
+	turn := make(chan struct{}, 1) // guards all of s but a partition's own elements of slices
+	return eachPartition(ctx, r.Partitions, packReadsMax, func(ctx context.Context, p txn.Partition) error {
+		if s.ended[p] {
+			return nil
+		}
+		last, err := end(ctx, a, p)
+		for err == nil && s.wants(p, last) {
+			var f frame
+			f.bytes, err = packs.Read(ctx, p, s.next[p], min(last, s.to[p]), frameBytes)
+			if err == nil {
+				f, err = checkFrame(f.bytes)
+			}
+			if d := asDamage(fromArchive(err, last)); d != nil {
+				return limited(ctx, turn, func() error {
+					if s.damage[p] == nil {
+						s.damage[p] = d
+					}
+					return nil
+				})
+			}
+			if err != nil {
+				return fromArchive(err, last)
+			}
+			err = limited(ctx, turn, func() error { return s.offer(f) })
+		}
+		return err
+	})
+}
+
+// belowTimeInPacks returns IDs up to the last checkpoint whose records are earlier than t. It reads
+// one block of a pack in each partition.
+func (r *Reader) belowTimeInPacks(ctx context.Context, t txn.Timestamp) ([]txn.ID, error) {
+	packs := archive.NewReader(archive.ReaderOptions{Current: archive.New(r.store, r.ClusterKey)})
+	first := r.ownFirst()
+	cut := r.base.Last()
+	err := eachPartition(ctx, r.Partitions, packReadsMax, func(ctx context.Context, p txn.Partition) error {
+		if r.base.Ends[p].Time <= t || cut[p] < first[p] {
+			return nil
+		}
+		id, err := packs.At(ctx, p, t, cut[p])
+		if archive.IsDamage(err) { // the time may be before the first pack; otherwise Read finds the damage
+			id = first[p]
+			err = nil
+		}
+		cut[p] = max(id, first[p]) - 1
+		return fromArchive(err, cut[p])
+	})
+	return cut, err
+}

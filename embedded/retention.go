@@ -31,15 +31,7 @@ func checkNewRetention(ctx context.Context, o Options, c metadata.Cluster) error
 
 // recoverRetention stores the retention that the storage keeps, if the metadata is an older copy.
 func recoverRetention(ctx context.Context, o Options, m metadata.Store, s *storage.Storage) error {
-	replicas, err := s.List(ctx)
-	if err != nil {
-		return err
-	}
-	var settings [][]byte
-	for _, r := range replicas {
-		settings = append(settings, r.Setting)
-	}
-	recovered, err := retention.Recover(ctx, m, settings)
+	recovered, err := retention.Recover(ctx, m, s.Settings())
 	if recovered {
 		o.Logger.Warn("the retention in the metadata is older than the storage, and is brought up to date")
 	}

@@ -1,13 +1,16 @@
 // Package s3archive lets an embedded log keep its archive in S3, or in a compatible store. It is a
-// package of its own, so that other programs don't link the S3 library.
+// package of its own, so that other programs don't link the S3 library. Most programs start with
+// package [applier/service].
 //
 //	o := embedded.Options{Dir: "/var/lib/ledger", Retention: "50GiB", Archive: "s3://archives/ledger"}
 //	o.Server.OpenArchive = s3archive.Open
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package s3archive
 
 import (
+	"github.com/waltz-log/waltz/internal/objectstore"
 	"github.com/waltz-log/waltz/internal/objectstore/s3"
-	"github.com/waltz-log/waltz/server"
 )
 
 // Open opens the archive in a folder, or at s3://BUCKET/PREFIX. It sends no request.
@@ -15,4 +18,4 @@ import (
 // For a store other than Amazon's, add ?endpoint=https://HOST:PORT, or set AWS_ENDPOINT_URL. The
 // credentials are in AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, and the region
 // is in AWS_REGION.
-func Open(address string) (server.ArchiveStore, error) { return s3.Open(address) }
+func Open(address string) (objectstore.Store, error) { return s3.Open(address) }

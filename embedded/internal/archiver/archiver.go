@@ -31,6 +31,8 @@ const (
 	pauseMax = 10 * time.Second
 	// finishMax limits the last copy, if the backup was not running when it was told to stop.
 	finishMax = 5 * time.Second
+	// pruneAfter is how long small objects stay although their transactions are in packs.
+	pruneAfter = time.Hour
 )
 
 // Options of an [Archiver]. All are required.
@@ -138,7 +140,7 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	default:
 		return backup.Result{}, err
 	}
-	return backup.Run(ctx, a.client, store, backup.Options{Follow: follow, Monitor: a.monitor, Logger: a.o.Logger})
+	return backup.Run(ctx, a.client, store, backup.Options{Follow: follow, PruneAfter: pruneAfter, Monitor: a.monitor, Logger: a.o.Logger})
 }
 
 const begunKey = "archive-begun"

@@ -284,7 +284,7 @@ func (l *Leader) Append(first, last txn.ID) error {
 
 // Appended handles a storage's answer to an append. It may raise [Leader.Committed].
 // Answers from before the replica was last opened are ignored (rule 3). Appended returns
-// outputs only if a replica has just caught up, or passed the local start. Step can raise Committed too, when such a
+// outputs only if a replica has just caught up, or can be trimmed further. Step can raise Committed too, when such a
 // replica begins to count.
 func (l *Leader) Appended(storage string, a Appended) []Output {
 	r := l.replica(storage)

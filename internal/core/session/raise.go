@@ -61,13 +61,14 @@ func (l *Leader) trimReplicas() {
 }
 
 // trim sends the start and the setting to a replica that takes appends, unless it has them. One
-// that is still behind the start gets them when it has passed it, or when it is opened again.
+// that is behind the start drops all that it has, since a full disk may be what holds it back.
 func (l *Leader) trim(r *replica) {
-	known := r.start >= l.retention.start && r.revision == l.retention.revision
-	if known || l.phase != open || r.step < taking || r.trimming || l.belowStart(r) {
+	start := min(l.retention.start, r.last+1)
+	known := r.start >= start && r.revision == l.retention.revision
+	if known || l.phase != open || r.step < taking || r.trimming {
 		return
 	}
-	l.sendTrim(r, nil)
+	l.sendTrim(r, start, nil)
 }
 
 // belowStart reports whether a replica lacks records that the others may have dropped.
@@ -76,14 +77,14 @@ func (l *Leader) belowStart(r *replica) bool { return r.last+1 < l.retention.sta
 // skip lets a replica continue at the start. Its log must be a beginning of the session's.
 func (l *Leader) skip(r *replica) {
 	r.step = skipping
-	l.sendTrim(r, l.logMap.Cut(l.retention.start-1).Clone())
+	l.sendTrim(r, l.retention.start, l.logMap.Cut(l.retention.start-1).Clone())
 }
 
-func (l *Leader) sendTrim(r *replica, below Map) {
+func (l *Leader) sendTrim(r *replica, start txn.ID, below Map) {
 	r.trimming = true
 	l.emit(SendTrim{Storage: r.storage, Revision: l.retention.revision, Message: Trim{
 		Partition: l.partition, Session: l.session, Replica: r.promise.Replica,
-		Start: l.retention.start, Stamp: l.logMap.StampAt(l.retention.start - 1), Map: below,
+		Start: start, Stamp: l.logMap.StampAt(start - 1), Map: below,
 		Setting: l.retention.setting.Setting, SegmentBytes: l.retention.setting.SegmentBytes,
 	}})
 }

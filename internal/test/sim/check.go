@@ -274,7 +274,7 @@ func (w *world) checkTransaction(r *rec) {
 		panic(violation{"I4", fmt.Sprintf("request %d is committed as %d and as %d", a.n, a.committed, r.id)})
 	}
 	a.committed = r.id
-	if r.id > 0 {
+	if r.id > 0 && !w.timeless[r.id-1] {
 		demand(r.time >= w.truth[r.id-1].time, "time", "record %d is older than the one before it", r.id)
 	}
 	if a.refused && !a.forgotten() {

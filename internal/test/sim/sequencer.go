@@ -54,6 +54,9 @@ func (t *serverSession) rebuild() {
 		q.seq.Remember(&d)
 		t.w.note("%c: the sequencer remembers %d to %d", int64(t.server.letter()), int64(first), int64(high))
 	}
+	if t.leader.Start() > high { // a forced recovery has kept a replica without records
+		t.w.timeless[high] = true
+	}
 	q.t = t
 	q.seq.StartAt(t.leader.Start())
 	q.seq.Open(t.leader.Session(), high, t.leader.StampAt(high), 0)

@@ -48,7 +48,8 @@ type world struct {
 	flows            Flows
 	chains           Chains
 	trims            Trims
-	startMax         txn.ID // the highest local start that M or a copy of it has had
+	timeless         map[txn.ID]bool // records whose time a session could not read
+	startMax         txn.ID          // the highest local start that M or a copy of it has had
 }
 
 const (
@@ -76,6 +77,7 @@ type rec struct {
 
 func newWorld(s setup, words bool) *world {
 	w := &world{setup: s, written: make(map[place]*rec, 128), attempts: make(map[txn.RequestID]*attempt, 128)}
+	w.timeless = map[txn.ID]bool{}
 	w.trace = trace{hash: hashStart, words: words}
 	for i := range s.storages {
 		w.storages = append(w.storages, newStorage(w, i))

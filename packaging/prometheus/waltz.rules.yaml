@@ -195,6 +195,34 @@ groups:
         annotations:
           summary: "The backup of {{ $labels.instance }} has not been verified in the last nine days."
           runbook_url: *manual
+      - alert: WaltzBackupDamaged
+        expr: max by (job, instance) (waltz_backup_damaged_objects) > 0
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "The backup of {{ $labels.instance }} has damage that it can't repair."
+          runbook_url: *manual
+      - alert: WaltzBackupPacksBehind
+        expr: max by (job, instance) (waltz_backup_pack_lag_seconds) > 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Packs of the backup of {{ $labels.instance }} have been due for an hour."
+          runbook_url: *manual
+      - alert: WaltzBackupCheckOverdue
+        expr: max by (job, instance) (waltz_backup_check_age_seconds) > 30 * 24 * 3600
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup of {{ $labels.instance }} has not been checked completely for 30 days."
+          runbook_url: *manual
+      - alert: WaltzBackupNeedsEarlier
+        expr: max by (job, instance) (waltz_backup_needs_earlier) == 1
+        for: 2d
+        labels: { severity: warning }
+        annotations:
+          summary: "The backup of {{ $labels.instance }} still depends on an earlier one."
+          runbook_url: *manual
   - name: waltz-retention
     rules:
       - alert: WaltzArchiveUnreachable

@@ -498,3 +498,35 @@ tests:
         exp_alerts:
           - exp_labels: { job: waltz, severity: warning }
             exp_annotations: { summary: "Partitions of waltz that are far beyond their retention: 2.", runbook_url: *manual }
+  # The packs of a backup are damaged, late, unchecked and incomplete.
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_backup_damaged_objects{job="waltz",instance="a"}', values: 0x9 2x40 }
+      - { series: 'waltz_backup_pack_lag_seconds{job="waltz",instance="a"}', values: 3000+60x50 }
+      - { series: 'waltz_backup_check_age_seconds{job="waltz",instance="a"}', values: 2591500+60x50 }
+      - { series: 'waltz_backup_needs_earlier{job="waltz",instance="a"}', values: 1x3000 }
+    alert_rule_test:
+      - { alertname: WaltzBackupDamaged, eval_time: 10m }
+      - alertname: WaltzBackupDamaged
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: critical }
+            exp_annotations: { summary: "The backup of a has damage that it can't repair.", runbook_url: *manual }
+      - { alertname: WaltzBackupPacksBehind, eval_time: 10m }
+      - alertname: WaltzBackupPacksBehind
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "Packs of the backup of a have been due for an hour.", runbook_url: *manual }
+      - { alertname: WaltzBackupCheckOverdue, eval_time: 10m }
+      - alertname: WaltzBackupCheckOverdue
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "The backup of a has not been checked completely for 30 days.", runbook_url: *manual }
+      - { alertname: WaltzBackupNeedsEarlier, eval_time: 10m }
+      - alertname: WaltzBackupNeedsEarlier
+        eval_time: 49h
+        exp_alerts:
+          - exp_labels: { job: waltz, instance: a, severity: warning }
+            exp_annotations: { summary: "The backup of a still depends on an earlier one.", runbook_url: *manual }

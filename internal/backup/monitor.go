@@ -25,6 +25,7 @@ type Monitor struct {
 	warnedAt time.Time
 
 	discarded int64     // number of records below the backup's first
+	packed    int64     // number of records up to the ends of the packs; -1 without packs
 	dueSince  time.Time // when packs became due that are not made yet; zero if none are
 	checkedAt time.Time // when the last full check ended, or the first began; zero without packs
 	jobs      map[string]*jobTrouble
@@ -61,7 +62,7 @@ type Status struct {
 }
 
 // NewMonitor returns a monitor for [Options].
-func NewMonitor() *Monitor { return &Monitor{began: time.Now(), jobs: map[string]*jobTrouble{}} }
+func NewMonitor() *Monitor { return &Monitor{began: time.Now(), packed: -1, jobs: map[string]*jobTrouble{}} }
 
 // Status returns how the backup is doing now.
 func (m *Monitor) Status() Status {
@@ -75,6 +76,9 @@ func (m *Monitor) Status() Status {
 		s.Known += int64(mark + 1)
 	}
 	s.Known = max(s.Known-m.discarded, s.Stored)
+	if m.packed >= 0 {
+		s.Unpacked = max(0, s.Stored+m.discarded-m.packed)
+	}
 	if !m.dueSince.IsZero() {
 		s.PackLag = time.Since(m.dueSince)
 	}
@@ -152,6 +156,18 @@ func (m *Monitor) update(change func(*Status)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	change(&m.status)
+}
+
+func (m *Monitor) setPacked(records int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.packed = records
+}
+
+func (m *Monitor) addPacked(records int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.packed += records
 }
 
 // packsDue notes that packs are due, or that all are made.

@@ -105,7 +105,8 @@ func (k *packer) step(ctx context.Context) error {
 			k.goal = end
 		}
 	}
-	defer k.tellUnpacked()
+	k.tellPacked()
+	defer k.tellPacked()
 	if err := k.packAll(ctx, end); err != nil {
 		return err
 	}
@@ -265,6 +266,7 @@ func (k *packer) catchUp(ctx context.Context, end *position, p txn.Partition) er
 		if err != nil {
 			return err
 		}
+		k.Monitor.addPacked(int64(made.Last - t.last))
 		*t = tip{made.Last, made.LastStamp, true, volume{int64(made.Last - made.First + 1), made.Bytes}}
 		k.mu.Lock()
 		k.seen[p].records -= t.sample.records
@@ -308,10 +310,11 @@ func (k *packer) loadTip(ctx context.Context, p txn.Partition) error {
 	return nil
 }
 
-func (k *packer) tellUnpacked() {
+// tellPacked tells the monitor how far the packs are.
+func (k *packer) tellPacked() {
 	var records int64
-	for p, e := range k.end.Load().Ends {
-		records += int64(max(0, e.Last-k.tips[p].last))
+	for _, t := range k.tips {
+		records += int64(t.last + 1)
 	}
-	k.Monitor.update(func(s *Status) { s.Unpacked = records })
+	k.Monitor.setPacked(records)
 }

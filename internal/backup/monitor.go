@@ -62,7 +62,9 @@ type Status struct {
 }
 
 // NewMonitor returns a monitor for [Options].
-func NewMonitor() *Monitor { return &Monitor{began: time.Now(), packed: -1, jobs: map[string]*jobTrouble{}} }
+func NewMonitor() *Monitor {
+	return &Monitor{began: time.Now(), packed: -1, jobs: map[string]*jobTrouble{}}
+}
 
 // Status returns how the backup is doing now.
 func (m *Monitor) Status() Status {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"path/filepath"
 	"sync/atomic"
@@ -10,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/admin"
-	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/restore"
 	"github.com/waltz-log/waltz/internal/txn"
 )
@@ -34,12 +32,17 @@ the log has follow-ups, it writes nothing, and the exit code is 2.
 --until with a time cuts by the times of the transactions. If a server's clock was wrong,
 --clock backup cuts at the backup's last recovery point up to that time.
 
+--adopt copies only what is not in the backup's packs, so it is quick for a log of any
+size. The new log reads the rest from the backup, which must then be kept forever. Neither
+the command nor the new log ever writes to it.
+
 If the command is stopped, run it again: it continues where it stopped. Until it has
 finished, nobody can use the new log.
 
 ` + destinationHelp,
 		Example: `  waltz restore --from /var/backups/waltz --until complete --dir /var/lib/ledger
   waltz restore --from /var/backups/waltz --until 2026-01-31T12:00:00Z --dir /tmp/yesterday
+  waltz restore --from /mnt/archive/ledger --adopt --until complete --dir /var/lib/ledger
   waltz restore --from s3://backups/ledger --until complete --zk 10.0.0.1:2181 --storage s1=10.0.0.1:7272 --storage s2=10.0.0.2:7272 --storage s3=10.0.0.3:7272`,
 		Args: cobra.NoArgs,
 		RunE: runRestore,
@@ -48,7 +51,9 @@ finished, nobody can use the new log.
 	f.String("from", "", "the backup: a folder or s3://BUCKET/PREFIX")
 	f.String("until", "", `where to cut the partitions: "complete", "end", or a time such as 2026-01-31T12:00:00Z (default: the end)`)
 	f.String("clock", "log", `whose clock a time in --until refers to: "log" or "backup"`)
-	f.Bool("accept-data-loss", false, "if the backup is damaged, restore the part before the damage")
+	f.Bool("accept-data-loss", false, "if the backup is damaged, end each partition before its first lost transaction")
+	f.Bool("adopt", false, "leave the packed transactions in the backup, and let the new log read them there")
+	f.StringArray("earlier", nil, "the new address of an earlier backup that this one needs; repeat the flag for each that has moved")
 	f.String("dir", "", "folder of the new embedded log")
 	metadataFlags(cmd, "where to keep the new cluster's metadata")
 	f.StringArray("storage", nil, "a storage node of the new cluster, name=host:port/group; repeat the flag for each storage node")
@@ -73,6 +78,9 @@ type restoredLog struct {
 
 	Lost    perPartition   `json:"lost"` // in the backup, but not restored
 	Choices restoreChoices `json:"choices"`
+
+	LocalStarts []txn.ID `json:"local_starts"` // the first transaction of each partition that storage nodes have
+	Adopted     []string `json:"adopted"`      // the backups from which the log reads those before
 }
 
 func runRestore(cmd *cobra.Command, _ []string) error {
@@ -81,9 +89,9 @@ func runRestore(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	plan, err := restoreSource(cmd)
+	plan, err := planRestoreOf(cmd)
 	if err != nil {
-		return adviseRestore(err)
+		return adviseRestore(cmd, err)
 	}
 	o := plan.Options
 	var done atomic.Int64
@@ -95,15 +103,22 @@ func runRestore(cmd *cobra.Command, _ []string) error {
 	r, err := into(o)
 	stop()
 	if err != nil {
-		return adviseRestore(err)
+		return adviseRestore(cmd, err)
 	}
 	out := restoredLog{
 		ClusterKey: r.Cluster.Key, ClusterName: r.Cluster.Name, RestoredFrom: r.From.Key, Partitions: r.Cluster.Partitions, Cuts: r.From.Cuts,
 		CompleteUntil: plan.complete, BytesCopied: r.Bytes, Seconds: time.Since(began).Seconds(),
-		Lost: lostOf(o.Backup, r.From.Cuts), Choices: plan.choices,
+		Lost: lostOf(o.Backup, r.From.Cuts), Choices: plan.choices, LocalStarts: r.Starts, Adopted: []string{},
 	}
-	for _, cut := range r.From.Cuts {
-		out.Transactions += int64(cut + 1)
+	for p, first := range o.Backup.First() {
+		out.Transactions += int64(r.From.Cuts[p] + 1 - first)
+	}
+	for _, e := range r.Retention.Earlier {
+		out.Adopted = append(out.Adopted, e.Address)
+		warnf(cmd, "keep %s: the log reads its older transactions there", e.Address)
+	}
+	if o.Adopt != nil {
+		warnf(cmd, "the log has no retention and no archive of its own yet: set both, with a new destination as the archive")
 	}
 	return printObject(cmd, out)
 }
@@ -156,43 +171,4 @@ func restoreFounding(cmd *cobra.Command) (f admin.Founding, err error) {
 		return f, &usageError{err}
 	}
 	return f, nil
-}
-
-// restoreSource opens the backup, and decides what is restored of it.
-func restoreSource(cmd *cobra.Command) (restorePlan, error) {
-	u, err := parseUntil(cmd)
-	if err != nil {
-		return restorePlan{}, err
-	}
-	b, err := openRestored(cmd)
-	if err != nil {
-		return restorePlan{}, err
-	}
-	return planRestore(cmd, b, u)
-}
-
-// openRestored opens the backup, or with --accept-data-loss its part before any damage.
-func openRestored(cmd *cobra.Command) (*backup.Reader, error) {
-	store, err := openDestination(cmd, "from")
-	if err != nil {
-		return nil, err
-	}
-	if cmd.Flag("accept-data-loss").Value.String() != "true" {
-		return backup.Open(cmd.Context(), store)
-	}
-	stop := progress(cmd.Context(), cmd.ErrOrStderr(), func() string { return "reading the whole backup to find its first damage" })
-	r, damage, err := backup.OpenIntact(cmd.Context(), store)
-	stop()
-	if damage != nil {
-		warnf(cmd, "%v; only the part before the damage is restored", damage)
-	}
-	return r, err
-}
-
-// adviseRestore adds the remedy to the error of a damaged backup.
-func adviseRestore(err error) error {
-	if _, damaged := errors.AsType[*backup.DamageError](err); damaged {
-		return fmt.Errorf("%w: put a good copy of it there and run this command again, or add --accept-data-loss to restore only the part before it", err)
-	}
-	return err
 }

@@ -153,10 +153,13 @@ func (p *restorePlan) checkMoments(cmd *cobra.Command, u untilFlags) error {
 		followUps, err = restore.HasFollowUps(ctx, b, excess)
 		stop()
 	}
-	if err != nil {
+	has := "has follow-ups"
+	switch {
+	case errors.Is(err, restore.ErrSearchTooLong):
+		has = "has reactions, which may be follow-ups"
+	case err != nil:
 		return err
-	}
-	if !followUps {
+	case !followUps:
 		warnf(cmd, "%s, and so will those of the log. The choices are:%s", different, p.choices.explain())
 		return nil
 	}
@@ -165,12 +168,12 @@ func (p *restorePlan) checkMoments(cmd *cobra.Command, u untilFlags) error {
 			return err
 		}
 	}
-	return usagef("%s, and the log has follow-ups. Nothing was written. Choose one:%s", different, p.choices.explain())
+	return usagef("%s, and the log %s. Nothing was written. Choose one:%s", different, has, p.choices.explain())
 }
 
 // unlessDamage returns nil for the error of a damaged backup, and any other error unchanged.
 func unlessDamage(err error) error {
-	if _, damaged := errors.AsType[*backup.DamageError](err); damaged {
+	if isBackupDamage(err) {
 		return nil
 	}
 	return err

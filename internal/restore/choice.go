@@ -38,17 +38,28 @@ func FindExcess(ctx context.Context, b *backup.Reader, consistent, cut []txn.ID)
 	return e, err
 }
 
+// ErrSearchTooLong: a backup has reactions, and is too large to find out if any is a follow-up.
+var ErrSearchTooLong = errors.New("the backup is too large to search it for follow-ups")
+
+// searchBytesMax is how much of a backup with packs is searched for follow-ups.
+const searchBytesMax = 256 << 20
+
 // HasFollowUps reports whether a backup has the claim of a follow-up. The claims of older releases don't
 // tell follow-ups from effects, so an outcome in another partition than its cause counts, too.
 //
 // It reads the backup up to the first such record, but only if the log has reactions at all. If
-// the backup lacks the names of kinds, e still shows every outcome that the cut can harm.
+// the backup lacks the names of kinds, e still shows every outcome that the cut can harm. For a backup
+// with packs, the error can be [ErrSearchTooLong].
 func HasFollowUps(ctx context.Context, b *backup.Reader, e Excess) (bool, error) {
 	if e.crossed || !slices.Contains(b.Kinds, reaction.Kind) {
 		return e.crossed, nil
 	}
 	found := errors.New("found")
+	searched := 0
 	err := b.Read(ctx, backup.ReadOptions{}, func(f record.Frame, s record.Span) error {
+		if searched += len(f); b.Packs && searched > searchBytesMax {
+			return ErrSearchTooLong
+		}
 		for r := range f.Trusted() {
 			if _, crosses := crossing(b, s.Partition, r.Key); crosses || claimsFollowUp(r.Header, r.Data) {
 				return found

@@ -13,8 +13,12 @@ import (
 	"github.com/waltz-log/waltz/metadata"
 )
 
-// claimFormat is the format version of a stored claim.
-const claimFormat = 1
+// The format versions of a stored claim. They have the same fields.
+const (
+	claimFormat = 1
+	// claimFormatRetention keeps releases without retention from continuing a restore that has one.
+	claimFormatRetention = 2
+)
 
 // claim is the value of [metadata.RestoreKey].
 type claim struct {
@@ -39,7 +43,7 @@ func (a *attempt) look(ctx context.Context) error {
 		a.version = version
 	}
 	switch {
-	case a.claim.FormatVersion > claimFormat:
+	case a.claim.FormatVersion > claimFormatRetention:
 		return fmt.Errorf("%w: a newer version has begun this restore, so finish it with that one", metadata.ErrNewerFormat)
 	case a.claim.From != a.Backup.ClusterKey:
 		return fmt.Errorf("%w: a restore of log %s has begun here, but this backup is of log %s: finish that restore, or choose an empty place",
@@ -108,6 +112,9 @@ func (a *attempt) take(ctx context.Context) error {
 		seen = max(seen, end.Stamp)
 	}
 	a.claim.Session = max(a.claim.Session, sessionFloor(seen, len(a.Backup.Ancestors), time.Now())) + 1 + rand.N[txn.SessionID](session.DrawMax)
+	if a.hasRetention() {
+		a.claim.FormatVersion = claimFormatRetention
+	}
 	if err := a.saveClaim(ctx); err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ func (a *attempt) copyAll(ctx context.Context) error {
 		if !p.unproven {
 			return nil
 		}
-		return p.truncate(ctx, txn.None, 0)
+		return p.empty(ctx)
 	})
 	if err != nil {
 		return err
@@ -55,12 +55,13 @@ func (a *attempt) copyAll(ctx context.Context) error {
 // pass reads the backup once, and copies what the replicas lack.
 func (a *attempt) pass(ctx context.Context) error {
 	o, records := backup.ReadOptions{To: a.Cut, Until: a.Until}, int64(0)
+	firsts := a.Backup.First()
 	for _, p := range a.partitions {
 		first := p.last + 1
 		if p.unproven {
 			first = p.last
 		}
-		o.From, records = append(o.From, first), records+int64(p.last+1)
+		o.From, records = append(o.From, first), records+int64(p.last+1-firsts[p.number])
 	}
 	rounds := make(chan *round)
 	g, ctx := errgroup.WithContext(ctx)

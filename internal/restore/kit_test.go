@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/objectstore"
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/internal/vfs"
@@ -25,21 +26,32 @@ import (
 type history struct {
 	*backup.Reader
 	records [][]record.Frame // by partition and ID
+	store   backup.Store
+	adopt   *Adoption
 }
 
 // newHistory returns a log with so many records in each partition. Their stamps begin at stamp.
 func newHistory(t *testing.T, key string, stamp txn.SessionID, sizes ...int) history {
-	store := backup.Folder(t.TempDir())
-	w, err := backup.OpenWriter(t.Context(), store, backup.Manifest{ClusterKey: key, Partitions: len(sizes), Kinds: []string{"sold"}})
+	return newHistoryOf(t, backup.Manifest{ClusterKey: key}, stamp, sizes...)
+}
+
+// newHistoryOf is like newHistory. The backup has only the records after m.Begin.
+func newHistoryOf(t *testing.T, m backup.Manifest, stamp txn.SessionID, sizes ...int) history {
+	m.Partitions = len(sizes)
+	m.Kinds = []string{"sold"}
+	store := objectstore.Folder(t.TempDir())
+	w, err := backup.OpenWriter(t.Context(), store, m)
 	require.NoError(t, err)
-	h := history{records: make([][]record.Frame, len(sizes))}
+	h := history{records: make([][]record.Frame, len(sizes)), store: store}
 	for p, n := range sizes {
 		for i := range n {
 			f := record.Append(nil, &record.Record{
 				Partition: txn.Partition(p), ID: txn.ID(i), Stamp: stamp + txn.SessionID(i/4), Time: txn.Timestamp(i + 1), Data: fmt.Append(nil, stamp, i),
 			}, nil)
 			h.records[p] = append(h.records[p], f)
-			require.NoError(t, w.Add(f))
+			if m.Begin == nil || txn.ID(i) > m.Begin[p].Last {
+				require.NoError(t, w.Add(f))
+			}
 		}
 	}
 	require.NoError(t, w.Flush(t.Context()))
@@ -85,7 +97,7 @@ func (pl *place) restore(h history, until txn.Timestamp, changes int64) (Result,
 	for p := range h.Partitions {
 		f.Targets = append(f.Targets, names[p%3:p%3+2])
 	}
-	return Run(pl.t.Context(), Options{Backup: h.Reader, Until: until, Metadata: pl, Storages: pl, Founding: f})
+	return Run(pl.t.Context(), Options{Backup: h.Reader, Until: until, Adopt: h.adopt, Metadata: pl, Storages: pl, Founding: f})
 }
 
 const never = 1 << 60
@@ -148,7 +160,18 @@ func (s modelStorage) Truncate(_ context.Context, m session.Truncate) error {
 		write, err := r.CheckTruncate(m)
 		if write {
 			r.ApplyTruncate(m.Last)
-			r.records = r.records[:m.Last+1]
+			r.records = r.records[:m.Last+1-r.Start]
+		}
+		return err
+	})
+}
+
+func (s modelStorage) Trim(_ context.Context, m session.Trim) error {
+	return s.on(m.Partition, func(r *modelReplica) error {
+		write, err := r.CheckTrim(&m)
+		if write {
+			r.records = r.records[min(int(m.Start-r.Start), len(r.records)):]
+			r.ApplyTrim(m.Start, m.Map)
 		}
 		return err
 	})
@@ -181,7 +204,8 @@ func (s modelStorage) Install(_ context.Context, m session.Install) error {
 	})
 }
 
-// has checks that there is a cluster whose members have exactly the records of h up to the cuts.
+// has checks that there is a cluster whose members have exactly the records of h from their local
+// starts up to the cuts.
 func (pl *place) has(h history, cuts ...txn.ID) {
 	t, ctx := pl.t, pl.t.Context()
 	t.Helper()
@@ -196,7 +220,11 @@ func (pl *place) has(h history, cuts ...txn.ID) {
 		for _, m := range state.Members {
 			r := pl.replicas[fmt.Sprint(m.Storage, "/", p)]
 			require.Equal(t, c.Key, pl.keys[m.Storage])
-			require.Equal(t, slices.Concat(h.records[p][:cut+1]...), slices.Concat(r.records...))
+			require.Equal(t, slices.Concat(h.records[p][state.Start:cut+1]...), slices.Concat(r.records...))
+			require.Equal(t, state.Start, r.Start)
+			if h.Begin == nil || h.Earlier != nil {
+				require.True(t, slices.Equal(session.Map{}.ExtendFrame(slices.Concat(h.records[p][:cut+1]...)), r.Map), "%v", r.Map)
+			}
 			require.Equal(t, metadata.Member{Storage: m.Storage, Incarnation: r.Self.Incarnation, Installed: r.Installed}, m)
 			require.Equal(t, state.Opened, r.Installed)
 			told = append(told, r.Promise().Told(m.Storage))

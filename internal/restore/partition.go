@@ -26,6 +26,7 @@ type partition struct {
 	version  metadata.Version // of its state in the metadata
 	session  txn.SessionID
 	replicas []*replica
+	start    start
 
 	last  txn.ID        // the last record that the replicas have, or that is on its way to them
 	stamp txn.SessionID // of last
@@ -67,8 +68,8 @@ func (p *partition) send(ctx context.Context, do func(context.Context, *replica)
 	return g.Wait()
 }
 
-// open lets all replicas promise the session. It keeps the records that all of them have, up to end.
-func (p *partition) open(ctx context.Context, storages map[string]Storage, end txn.ID) error {
+// open lets all replicas promise the session.
+func (p *partition) open(ctx context.Context, storages map[string]Storage) error {
 	for _, name := range p.target {
 		p.replicas = append(p.replicas, &replica{Storage: storages[name], name: name})
 	}
@@ -85,20 +86,32 @@ func (p *partition) open(ctx context.Context, storages map[string]Storage, end t
 			return fmt.Errorf("storages %s and %s are the same storage node: each name needs its own", other, r.name)
 		}
 		names[r.promise.Replica.Incarnation] = r.name
+	}
+	return p.checkStart()
+}
+
+// align keeps the records that all replicas have, up to end.
+func (p *partition) align(ctx context.Context, end txn.ID) error {
+	for _, r := range p.replicas {
 		end = min(end, r.promise.Last)
 	}
 	stamp := session.Map(p.replicas[0].promise.Map).StampAt(end)
 	for _, r := range p.replicas {
 		if session.Map(r.promise.Map).StampAt(end) != stamp {
-			return p.truncate(ctx, txn.None, 0)
+			return p.empty(ctx)
 		}
 	}
 	return p.truncate(ctx, end, stamp)
 }
 
+// empty drops all records from the start on.
+func (p *partition) empty(ctx context.Context) error {
+	return p.truncate(ctx, p.start.id-1, p.start.stamp())
+}
+
 // truncate drops the records above last.
 func (p *partition) truncate(ctx context.Context, last txn.ID, stamp txn.SessionID) error {
-	p.last, p.stamp, p.unproven = last, stamp, last != txn.None
+	p.last, p.stamp, p.unproven = last, stamp, last >= p.start.id
 	return p.send(ctx, func(ctx context.Context, r *replica) error {
 		if r.promise.Last <= last {
 			return nil
@@ -114,13 +127,18 @@ func (p *partition) install(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		now, err := r.Open(ctx, session.Open{Partition: p.number, Session: p.session})
-		if err == nil && now.Replica.Incarnation != r.promise.Replica.Incarnation {
-			err = session.ErrWiped
-		}
-		r.promise = now
-		return err
+		return p.askAgain(ctx, r)
 	})
+}
+
+// askAgain replaces the promise of a replica with its present state.
+func (p *partition) askAgain(ctx context.Context, r *replica) error {
+	now, err := r.Open(ctx, session.Open{Partition: p.number, Session: p.session})
+	if err == nil && now.Replica.Incarnation != r.promise.Replica.Incarnation {
+		err = session.ErrWiped
+	}
+	r.promise = now
+	return err
 }
 
 func (p *partition) held() (all []session.Held) {

@@ -6,9 +6,11 @@
 //  1. Claim. It checks that there is no log, and writes the key [metadata.RestoreKey] with the new
 //     cluster's identity and a new session number. No cluster can be created while that key exists.
 //  2. Open. All replicas promise the session. An earlier attempt that still runs can't write any more.
+//     If the log starts above 0, they get that start and the session map below it.
 //  3. Copy. The replicas get the records that they lack, byte for byte.
 //  4. Install. Only when all partitions are whole, the replicas install the session.
-//  5. Record. It writes members, storages, names of kinds and ancestors, and marks the key as complete.
+//  5. Record. It writes members, storages, names of kinds, ancestors and the retention, and marks the
+//     key as complete.
 //  6. Publish. It writes the cluster's own entry, and deletes the key.
 //
 // Servers need the cluster's entry, so none serves a part of the log. An attempt that finds the key
@@ -17,6 +19,9 @@
 //
 // The restored log has a new cluster key, because the IDs beyond its cuts will mean other
 // transactions. Its ancestors are in its metadata, so that a view can prove that it is not ahead.
+//
+// A log starts above 0 if it discards, or if the restore adopts the backup's packs. Those then become
+// an earlier archive of the new log. A restore never writes to a backup, and neither does its log.
 package restore
 
 import (
@@ -42,6 +47,7 @@ type Storage interface {
 	Open(ctx context.Context, m session.Open) (session.Promise, error)
 	Truncate(ctx context.Context, m session.Truncate) error
 	Copy(ctx context.Context, m session.Copy) error
+	Trim(ctx context.Context, m session.Trim) error
 	Install(ctx context.Context, m session.Install) error
 	io.Closer
 }
@@ -57,6 +63,8 @@ type Storages interface {
 // Options describe a restore.
 type Options struct {
 	Backup   *backup.Reader
+	Address  string        // of the backup, for the ancestors; it has no secrets
+	Adopt    *Adoption     // nil copies all records
 	Until    txn.Timestamp // each partition ends before its first later record; 0: all records
 	Cut      []txn.ID      // the highest ID that is restored of each partition; nil: no limit
 	Metadata metadata.Store
@@ -70,18 +78,17 @@ type Options struct {
 
 // Result describes a restored log.
 type Result struct {
-	Cluster metadata.Cluster
-	From    metadata.Ancestor // the log of the backup, and where it was cut
-	Bytes   int64             // of the records that this attempt has copied, counted once
+	Cluster   metadata.Cluster
+	From      metadata.Ancestor // the log of the backup, and where it was cut
+	Bytes     int64             // of the records that this attempt has copied, counted once
+	Starts    []txn.ID          // the first transaction that the storages have of each partition
+	Retention metadata.Retention
 }
 
-// Run restores a backup, or goes on where an earlier attempt has stopped. Errors can be [ErrOccupied]
-// and a *[backup.DamageError].
+// Run restores a backup, or goes on where an earlier attempt has stopped. Errors can be [ErrOccupied],
+// [ErrNothingToAdopt], and the DamageError of package backup or archive.
 func Run(ctx context.Context, o Options) (Result, error) {
 	a := &attempt{Options: o}
-	if a.Cut == nil {
-		a.Cut = a.Backup.Last()
-	}
 	if err := a.look(ctx); err != nil {
 		return Result{}, err
 	}
@@ -99,6 +106,7 @@ type attempt struct {
 	claim      claim
 	version    metadata.Version // of the claim
 	partitions []*partition
+	retention  metadata.Retention
 	bytes      int64
 }
 
@@ -117,6 +125,12 @@ func (a *attempt) fill(ctx context.Context) error {
 	if err := a.checkEmpty(ctx); err != nil {
 		return err
 	}
+	if err := a.planCut(ctx); err != nil {
+		return err
+	}
+	if err := a.planStarts(ctx); err != nil {
+		return err
+	}
 	if err := a.take(ctx); err != nil {
 		return err
 	}
@@ -124,6 +138,43 @@ func (a *attempt) fill(ctx context.Context) error {
 		return err
 	}
 	return a.record(ctx)
+}
+
+// planCut gives Cut its default. No cut lies below what the backup has.
+func (a *attempt) planCut(ctx context.Context) (err error) {
+	switch {
+	case a.Cut != nil:
+		a.Cut = slices.Clone(a.Cut)
+	case a.Adopt != nil && a.Until != 0: // the copy alone would not see times below the start
+		if a.Cut, err = a.Backup.TimeCut(ctx, a.Until); err != nil {
+			return err
+		}
+	default:
+		a.Cut = a.Backup.Last()
+	}
+	for p, first := range a.Backup.First() {
+		a.Cut[p] = max(a.Cut[p], first-1)
+	}
+	return nil
+}
+
+// prepare takes step 2. It changes no records unless all replicas can be used.
+func (a *attempt) prepare(ctx context.Context, storages map[string]Storage) error {
+	setting, err := a.setting()
+	if err != nil {
+		return err
+	}
+	if err := a.each(ctx, func(ctx context.Context, p *partition) error { return p.open(ctx, storages) }); err != nil {
+		return err
+	}
+	return a.each(ctx, func(ctx context.Context, p *partition) error {
+		if a.hasRetention() {
+			if err := p.trim(ctx, setting); err != nil {
+				return err
+			}
+		}
+		return p.align(ctx, a.Cut[p.number])
+	})
 }
 
 func (a *attempt) fillStorages(ctx context.Context) (err error) {
@@ -140,9 +191,7 @@ func (a *attempt) fillStorages(ctx context.Context) (err error) {
 		}
 		storages[name] = s
 	}
-	if err := a.each(ctx, func(ctx context.Context, p *partition) error {
-		return p.open(ctx, storages, a.Cut[p.number])
-	}); err != nil {
+	if err := a.prepare(ctx, storages); err != nil {
 		return err
 	}
 	if err := a.copyAll(ctx); err != nil {
@@ -159,7 +208,10 @@ func (a *attempt) record(ctx context.Context) error {
 	if err != nil {
 		return overtaken(err)
 	}
-	from := metadata.Ancestor{Key: a.Backup.ClusterKey, RestoredAt: time.Now().UTC().Truncate(time.Microsecond)}
+	if err := a.saveRetention(ctx); err != nil {
+		return fmt.Errorf("record the retention: %w", err)
+	}
+	from := metadata.Ancestor{Key: a.Backup.ClusterKey, Backup: a.Address, RestoredAt: time.Now().UTC().Truncate(time.Microsecond)}
 	for _, p := range a.partitions {
 		from.Cuts = append(from.Cuts, p.last)
 	}
@@ -185,6 +237,13 @@ func (a *attempt) publish(ctx context.Context) (Result, error) {
 	if len(all) == 0 {
 		return Result{}, errors.New("the metadata has lost the ancestors of the restored log: restore into an empty place")
 	}
+	r := Result{Cluster: a.claim.Cluster, From: all[len(all)-1], Bytes: a.bytes}
+	if r.Retention, _, err = metadata.LoadRetention(ctx, a.Metadata); err != nil {
+		return Result{}, err
+	}
+	if r.Starts, err = a.loadStarts(ctx); err != nil {
+		return Result{}, err
+	}
 	err = metadata.SaveCluster(ctx, a.Metadata, a.claim.Cluster)
 	if errors.Is(err, metadata.ErrVersion) { // an earlier attempt may have written it
 		var found metadata.Cluster
@@ -198,5 +257,18 @@ func (a *attempt) publish(ctx context.Context) (Result, error) {
 	if err := a.Metadata.Delete(ctx, metadata.RestoreKey, a.version); err != nil && !errors.Is(err, metadata.ErrNotFound) {
 		return Result{}, err
 	}
-	return Result{Cluster: a.claim.Cluster, From: all[len(all)-1], Bytes: a.bytes}, nil
+	return r, nil
+}
+
+// loadStarts returns the local starts, which an earlier attempt may have chosen.
+func (a *attempt) loadStarts(ctx context.Context) ([]txn.ID, error) {
+	starts := make([]txn.ID, a.claim.Cluster.Partitions)
+	for p := range starts {
+		state, _, err := metadata.LoadPartition(ctx, a.Metadata, txn.Partition(p))
+		if err != nil {
+			return nil, err
+		}
+		starts[p] = state.Start
+	}
+	return starts, nil
 }

@@ -85,7 +85,7 @@ func TestRestoreAdoptsPacks(t *testing.T) {
 		Adopted     []string `json:"adopted"`
 	}
 	require.NoError(t, json.Unmarshal([]byte(stdout), &out))
-	require.Equal(t, []txn.ID{9, 9}, out.LocalStarts)
+	require.Equal(t, []txn.ID{8, 8}, out.LocalStarts)
 	require.Equal(t, []string{from}, out.Adopted)
 
 	c := dialFolder(t, dir)
@@ -116,6 +116,7 @@ func TestAcceptDataLossNeverAdvisesItself(t *testing.T) {
 	t.Parallel()
 	from := madeUpBackup(t, 1, 1)
 	require.NoError(t, os.Remove(from+"/objects/000000/0000"))
+	require.NoError(t, os.Remove(from+"/head"))
 	_, stderr, code := runHere([]string{"restore", "--from", from, "--accept-data-loss", "--dir", t.TempDir()})
 	require.Equal(t, 1, code)
 	require.Contains(t, stderr, "put a good copy")

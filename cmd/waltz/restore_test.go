@@ -113,12 +113,13 @@ func TestRestoreKeepsTheLog(t *testing.T) {
 
 	// A restore of the restored log, to a time before the first restore.
 	until := all[1].Time.Format(time.RFC3339Nano)
-	require.Equal(t, []waltz.ID{1, 1}, restored(t, "--from", backUpLog(t, c), "--until", until, "--dir", dir+"/third").Cuts)
+	backups := []string{from, backUpLog(t, c)}
+	require.Equal(t, []waltz.ID{1, 1}, restored(t, "--from", backups[1], "--until", until, "--dir", dir+"/third").Cuts)
 	ancestors, err := dialFolder(t, dir+"/third").Ancestors(ctx)
 	require.NoError(t, err)
 	require.Len(t, ancestors, 2)
 	for i, id := range []string{old.LogID(), c.LogID()} {
-		require.Equal(t, waltz.Ancestor{LogID: id, RestoredAt: ancestors[i].RestoredAt, Cuts: []waltz.ID{1, 1}}, ancestors[i])
+		require.Equal(t, waltz.Ancestor{LogID: id, RestoredAt: ancestors[i].RestoredAt, Cuts: []waltz.ID{1, 1}, Backup: backups[i]}, ancestors[i])
 	}
 	require.Equal(t, []waltz.ID{2, 2}, restored(t, "--from", from, "--until", "complete", "--dir", dir+"/complete").Cuts)
 }

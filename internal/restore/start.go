@@ -88,8 +88,8 @@ func (a *attempt) planAfterDiscarded(ctx context.Context) error {
 	return err
 }
 
-// planAdoption lets each partition start where its packs end or have their first gap. The last record
-// is always copied, because the next session reads its time.
+// planAdoption lets each partition start at its last packed record before any gap. That record is
+// copied, so a cut at the gap still leaves the next session one from which to read the time.
 func (a *attempt) planAdoption(ctx context.Context) error {
 	var o archive.ReaderOptions
 	for _, s := range a.Adopt.Archives {
@@ -103,9 +103,14 @@ func (a *attempt) planAdoption(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(lookupsInFlightMax)
 	for _, p := range a.partitions {
-		g.Go(func() (err error) {
-			if p.start.id, err = a.Adopt.reach(ctx, p.number, a.Cut[p.number], needed); err != nil {
+		g.Go(func() error {
+			reach, err := a.Adopt.reach(ctx, p.number, a.Cut[p.number]+1, needed)
+			if err != nil {
 				return err
+			}
+			p.start.id = max(reach-1, 0)
+			for _, cuts := range needed {
+				cuts[p.number] = min(cuts[p.number], p.start.id-1)
 			}
 			p.start.below, err = reader.Stamps(ctx, p.number, p.start.id-1)
 			return err

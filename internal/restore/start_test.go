@@ -52,7 +52,7 @@ func TestAdoptionCopiesOnlyTheTail(t *testing.T) {
 	h.pack(t, 0, 0, 5, 10)
 	h.pack(t, 3, 0, 6)
 	for until, want := range map[txn.Timestamp]struct{ starts, cuts []txn.ID }{
-		0: {[]txn.ID{10, 0, 0, 5}, []txn.ID{11, -1, 2, 5}},
+		0: {[]txn.ID{9, 0, 0, 5}, []txn.ID{11, -1, 2, 5}},
 		4: {[]txn.ID{3, 0, 0, 3}, []txn.ID{3, -1, 2, 3}},
 	} {
 		pl := newPlace(t)
@@ -74,7 +74,7 @@ func TestAdoptionEndsAtTheFirstLostPack(t *testing.T) {
 	h.pack(t, 0, 0, 4, 8, 12, 16)
 	require.NoError(t, os.Remove(h.packFile(t, 2)))
 	require.NoError(t, os.Truncate(h.packFile(t, 1), 50))
-	for verify, start := range map[bool]txn.ID{false: 8, true: 4} {
+	for verify, start := range map[bool]txn.ID{false: 7, true: 3} {
 		h := h.adopted()
 		h.adopt.Verify = verify
 		pl := newPlace(t)
@@ -92,10 +92,10 @@ func TestAdoptionOverAnEarlierBackup(t *testing.T) {
 		earlier, own []txn.ID // bounds of packs
 		cuts         []txn.ID // of the adopted archives
 	}{
-		"a cut inside a pack": {[]txn.ID{0, 6, 14}, []txn.ID{10, 16}, []txn.ID{9, 15}},
-		"a gap between them":  {[]txn.ID{0, 6}, []txn.ID{10, 16}, []txn.ID{5}},
-		"a filled gap":        {[]txn.ID{0, 6}, []txn.ID{6, 10, 16}, []txn.ID{5, 15}},
-		"a whole copy":        {[]txn.ID{0, 6}, []txn.ID{0, 10, 16}, []txn.ID{15}},
+		"a cut inside a pack": {[]txn.ID{0, 6, 14}, []txn.ID{10, 16}, []txn.ID{9, 14}},
+		"a gap between them":  {[]txn.ID{0, 6}, []txn.ID{10, 16}, []txn.ID{4}},
+		"a filled gap":        {[]txn.ID{0, 6}, []txn.ID{6, 10, 16}, []txn.ID{5, 14}},
+		"a whole copy":        {[]txn.ID{0, 6}, []txn.ID{0, 10, 16}, []txn.ID{14}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			earlier := newHistoryOf(t, backup.Manifest{ClusterKey: "older", Packs: true}, 5, 14)
@@ -135,7 +135,7 @@ func TestAdoptionKilledAfterEachChange(t *testing.T) {
 		mayRefuse     bool
 	}{
 		"same":                       {h.adopted(), h.adopted(), 0, 9, false},
-		"earlier, above the start":   {h.adopted(), h.adopted(), 7, 6, false},
+		"earlier, at the start":      {h.adopted(), h.adopted(), 6, 5, false},
 		"earlier, below the start":   {h.adopted(), h.adopted(), 3, 2, true},
 		"adopts after a copy":        {h, h.adopted(), 0, 9, false},
 		"adopts another history":     {h, other.adopted(), 0, 9, false},

@@ -119,7 +119,7 @@ func TestAcceptDataLossNeverAdvisesItself(t *testing.T) {
 	require.NoError(t, os.Remove(from+"/head"))
 	_, stderr, code := runHere([]string{"restore", "--from", from, "--accept-data-loss", "--dir", t.TempDir()})
 	require.Equal(t, 1, code)
-	require.Contains(t, stderr, "put a good copy")
+	require.Contains(t, stderr, "objects/000000/0000 is missing")
 	require.NotContains(t, stderr, "--accept-data-loss")
 }
 

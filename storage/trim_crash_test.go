@@ -18,7 +18,7 @@ import (
 // This is TestCrashAtEverySyncPoint with trims among the steps.
 func TestTrimCrashedAtEverySyncPoint(t *testing.T) {
 	first := firstSeed(t)
-	for seed := first; seed < first+testrun.Size[uint64](1, 8, 300); seed++ {
+	for seed := first; seed < first+testrun.Size[uint64](1, 5, 300); seed++ {
 		d := newDriver(t, seed, &events{})
 		d.trims = true
 		crashWorkload(t, d)

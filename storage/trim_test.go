@@ -205,16 +205,21 @@ func TestTrimFreesAFullDisk(t *testing.T) {
 
 // A process that finds a Trim in the page cache deletes nothing before it has synced the journal.
 func TestUnsyncedTrimDeletesNothing(t *testing.T) {
-	for _, start := range []txn.ID{trimmedStart, 39} {
+	for _, start := range testrun.Size([]txn.ID{39}, []txn.ID{trimmedStart, 39}, []txn.ID{1, trimmedStart, 38, 39}) {
 		w := newWhole(t)
-		s := open(t, repairOptions(w.fs))
+		s := open(t, small(w.fs)) // the Trim fits into the current journal file
 		trim := join(t, s, 0, 4).trimAt(start)
 		require.Eventually(t, func() bool { return s.Stats().Checkpoints > 0 }, time.Minute, time.Millisecond)
 		w.fs.Inject(vfs.Rule{Op: vfs.OpDatasync, Match: "*.journal", Err: syscall.EIO})
 		require.ErrorIs(t, s.Trim(t.Context(), trim), storage.ErrFailed)
 		require.Error(t, s.Close())
 		w.fs.ClearRules()
-		for i, image := range crashes(w.fs, func(fsys vfs.FS) { require.NoError(t, open(t, repairOptions(fsys)).Close()) }) {
+		restart := func(fsys vfs.FS) {
+			s := open(t, repairOptions(fsys))
+			require.Equal(t, start, infoOf(t, s, 0).Promise.Start)
+			require.NoError(t, s.Close())
+		}
+		for i, image := range crashes(w.fs, restart) {
 			s := open(t, repairOptions(image))
 			require.Equal(t, string(from(w.want, infoOf(t, s, 0).Promise.Start)), string(readAll(t, s, 0, 3000)), i)
 			require.NoError(t, s.Close())
@@ -461,7 +466,7 @@ func TestTrimmedRecordsLeaveTheDisk(t *testing.T) {
 		}
 		for _, image := range images {
 			if len(whole{}.segments(t, image)) > 1 { // the next process deletes the old segment
-				images = append(images, crashes(image, func(fsys vfs.FS) { require.NoError(t, open(t, tiny(fsys)).Close()) })...)
+				images = append(images, crashesOfSegmentFolder(t, image.Clone())...)
 			}
 		}
 		for i, image := range append(images, last) {
@@ -471,4 +476,19 @@ func TestTrimmedRecordsLeaveTheDisk(t *testing.T) {
 			require.NoError(t, s.Close())
 		}
 	})
+}
+
+// crashesOfSegmentFolder opens and closes a storage. It returns what a crash could leave just before
+// the first sync of the folder of segments.
+func crashesOfSegmentFolder(t *testing.T, fsys *vfs.Mem) (images []*vfs.Mem) {
+	fsys.SetSyncHook(func(op vfs.Op, name string) {
+		if op != vfs.OpSyncDir || name != path.Clean(segmentDir) || images != nil {
+			return
+		}
+		for seed := range uint64(24) {
+			images = append(images, fsys.CrashClone(seed))
+		}
+	})
+	require.NoError(t, open(t, tiny(fsys)).Close())
+	return images
 }

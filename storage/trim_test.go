@@ -409,7 +409,7 @@ func TestSalvageOfATrimmedReplica(t *testing.T) {
 	}
 }
 
-// A Trim whose body is damaged still has its start. If it had the session map, the replica is closed.
+// A Trim whose body is damaged still has its start. A lost session map closes the replica.
 func TestDamagedTrimEntry(t *testing.T) {
 	for start, closed := range map[txn.ID]bool{3: false, 100: true} {
 		fsys := vfs.NewMem()

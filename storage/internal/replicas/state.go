@@ -189,8 +189,8 @@ func step(s *session.ReplicaState, e *journal.Entry) {
 }
 
 // reset changes s to the state of a new replica that has the same log from e.First to e.Last.
-// The new replica has no installed session and knows of none of its records that it is committed,
-// so a session may replace them all. It keeps its promise, because a promise also binds all
+// The new replica has no installed session, and only its trimmed records count as committed. So a
+// session may replace all the others. It keeps its promise, because a promise also binds all
 // later incarnations of a replica (I3).
 func reset(s *session.ReplicaState, e *journal.Entry) {
 	s.ApplyTruncate(e.Last)

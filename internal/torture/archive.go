@@ -3,6 +3,7 @@ package torture
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -12,8 +13,6 @@ import (
 
 	"github.com/waltz-log/waltz/internal/torture/history"
 	"github.com/waltz-log/waltz/internal/torture/localcluster"
-	"github.com/waltz-log/waltz/metadata"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // archive returns the folder of the archive, or "" if the run has no retention.
@@ -82,29 +81,52 @@ func (r *run) takeArchiveAway(ctx context.Context, rng *rand.Rand) (bool, error)
 	return true, errors.Join(pause(ctx, long), exchange(r.archive(), other), r.reviveBackup())
 }
 
-// trimmedMax is how long a healthy cluster may take to trim all its partitions.
-const trimmedMax = time.Minute
+// trimmedMax is how long a healthy cluster may take to get within its retention.
+const trimmedMax = 2 * time.Minute
 
-// checkTrimmed waits until every partition was trimmed. Otherwise the run has proven nothing about it.
+// retention is what waltz cluster retention prints.
+type retention struct {
+	Bytes      int64
+	Partitions []struct {
+		LocalStart int64 `json:"local_start"`
+		Bytes      int64
+	}
+}
+
+// excess says in which way the log is not within its retention, or returns "". A partition that
+// was never trimmed proves nothing.
+func (r retention) excess() string {
+	for p, one := range r.Partitions {
+		switch share := r.Bytes / int64(len(r.Partitions)); {
+		case one.LocalStart == 0:
+			return fmt.Sprintf("partition %d was never trimmed", p)
+		case share > 0 && one.Bytes > 2*share:
+			return fmt.Sprintf("partition %d keeps %d bytes, and its share is %d", p, one.Bytes, share)
+		}
+	}
+	return ""
+}
+
+// checkTrimmed waits until the log is within its retention.
 func (r *run) checkTrimmed(ctx context.Context, s *Summary) error {
 	for end := time.Now().Add(trimmedMax); ; {
-		starts, err := r.localStarts(ctx)
+		out, err := r.command(ctx, "cluster", "retention", "--zk", r.cluster.ZooKeeper.Address, "--output", "json")
 		if err = errors.Join(err, r.reviveBackup()); err != nil {
 			return err
 		}
-		whole := 0
-		s.Trimmed = 0
-		for _, start := range starts {
-			s.Trimmed += int64(start)
-			if start == 0 {
-				whole++
-			}
+		var state retention
+		if err := json.Unmarshal([]byte(out), &state); err != nil {
+			return err
 		}
-		if whole == 0 {
+		excess := state.excess()
+		if excess == "" {
+			for _, one := range state.Partitions {
+				s.Trimmed += one.LocalStart
+			}
 			return nil
 		}
 		if time.Now().After(end) {
-			s.Broken = append(s.Broken, fmt.Sprintf("not all partitions were trimmed, so nothing is proven about it: they begin at %v", starts))
+			s.Broken = append(s.Broken, fmt.Sprintf("bounded disks: %s\n%s", excess, out))
 			return nil
 		}
 		if err := pause(ctx, statusEvery); err != nil {
@@ -140,20 +162,4 @@ func (r *run) checkArchive(ctx context.Context, s *Summary, h *history.History) 
 		return err
 	}
 	return compareLogs(ctx, s, h, restored.Address, "of the restored log")
-}
-
-func (r *run) localStarts(ctx context.Context) (starts []waltz.ID, err error) {
-	store, err := r.openMetadata()
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = errors.Join(err, store.Close()) }()
-	for p := range waltz.Partition(r.Partitions) {
-		m, _, err := metadata.LoadPartition(ctx, store, p)
-		if err != nil {
-			return nil, err
-		}
-		starts = append(starts, m.Start)
-	}
-	return starts, nil
 }

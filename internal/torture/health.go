@@ -96,18 +96,14 @@ func (r *run) healthy(ctx context.Context) error {
 	return fmt.Errorf("%w: %s", context.Cause(ctx), why)
 }
 
-func (r *run) openMetadata() (metadata.Store, error) {
+// settledOwners returns the owners of all partitions, when none of them has to move, and all of them have
+// what they were given.
+func (r *run) settledOwners(ctx context.Context) (owners []metadata.Owner, err error) {
 	o, err := zk.Parse(r.cluster.Address)
 	if err != nil {
 		return nil, err
 	}
-	return zk.Open(o)
-}
-
-// settledOwners returns the owners of all partitions, when none of them has to move, and all of them have
-// what they were given.
-func (r *run) settledOwners(ctx context.Context) (owners []metadata.Owner, err error) {
-	store, err := r.openMetadata()
+	store, err := zk.Open(o)
 	if err != nil {
 		return nil, err
 	}

@@ -53,6 +53,9 @@ type Options struct {
 	// only copy of old transactions. S3 needs package embedded/s3archive. The address is stored.
 	// Default: the stored one, and "none" for a new log.
 	Archive string
+	// PruneAfter is how long the archive keeps small objects whose transactions are also in packs.
+	// A negative value keeps them forever. It is not stored. Default: 24 h.
+	PruneAfter time.Duration
 	// Listen is a TCP address on which other processes can reach the log. Port 0 means
 	// any free port. Default: no TCP.
 	Listen string
@@ -98,6 +101,7 @@ const (
 	partitionsDefault = 1
 	nameDefault       = "embedded"
 	readyDefault      = 30 * time.Second
+	pruneDefault      = 24 * time.Hour
 )
 
 func (o Options) withDefaults() (Options, error) {
@@ -109,6 +113,7 @@ func (o Options) withDefaults() (Options, error) {
 	options.AtLeast(&m, "ReadyMax", &o.ReadyMax, readyDefault, 0)
 	_, err := o.retentionRequest().Resolve()
 	m.Want(err == nil, "%v", err)
+	o.PruneAfter = cmp.Or(o.PruneAfter, pruneDefault)
 	if o.Server.OpenArchive == nil {
 		o.Server.OpenArchive = openFolderArchive
 	}

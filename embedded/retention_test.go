@@ -149,6 +149,7 @@ func TestRetentionInAnAddress(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "log")
 	for query, why := range map[string]string{
 		"retention=7":                          "a retention is a size",
+		"prune-after=-1h":                      "parameter prune-after",
 		"retention=7d&archive=":                "want one value",
 		"retention=7d&archive=/a;b":            "malformed",
 		"retention=7d&archiv=/a":               "parameter archiv",

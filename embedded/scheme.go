@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -22,7 +23,8 @@ import (
 // With ?listen=127.0.0.1:7171, other processes on this machine, such as waltz backup,
 // reach the log at waltz://127.0.0.1:7171. With ?locks-max=N, a transaction may take N
 // locks instead of 256. With ?retention=50GiB&archive=/mnt/archive, the folder keeps 50 GiB,
-// and the archive the whole log: see [Options.Retention].
+// and the archive the whole log: see [Options.Retention]. ?prune-after=168h sets
+// [Options.PruneAfter], and 0 means never.
 var Scheme = NewScheme(Options{})
 
 // NewScheme returns a [Scheme] with options, such as a logger. The address sets Dir
@@ -97,6 +99,14 @@ func (o Options) withURL(u *url.URL) (Options, error) {
 			}
 			continue
 		}
+		if name == "prune-after" {
+			after, err := time.ParseDuration(values[0])
+			if len(values) > 1 || err != nil || after < 0 {
+				return o, fmt.Errorf("%w: parameter prune-after: want a time such as 24h, or 0 for never", waltz.ErrAddress)
+			}
+			o.PruneAfter = cmp.Or(after, -1)
+			continue
+		}
 		n, err := strconv.Atoi(values[0])
 		if name == "locks-max" {
 			if len(values) > 1 || err != nil || n < 1 || n >= record.LocksMax {
@@ -107,7 +117,7 @@ func (o Options) withURL(u *url.URL) (Options, error) {
 		}
 		o.Partitions = n
 		if name != "partitions" || len(values) > 1 || err != nil || n < 1 || n > o.partitionsMax() {
-			return o, fmt.Errorf("%w: parameter %s: want partitions=N with N from 1 to %d, locks-max=N, retention=SIZE, archive=DEST, or listen=HOST:PORT", waltz.ErrAddress, name, PartitionsMax)
+			return o, fmt.Errorf("%w: parameter %s: want partitions=N with N from 1 to %d, locks-max=N, retention=SIZE, archive=DEST, prune-after=TIME, or listen=HOST:PORT", waltz.ErrAddress, name, PartitionsMax)
 		}
 	}
 	return o, nil

@@ -55,6 +55,7 @@ func dialLog(ctx context.Context, cmd *cobra.Command, addr, clusterKey string, m
 	encrypted := plain
 	encrypted.TLS = id.ClientConfig
 	inFolder := embedded.Options{Logger: log, Mode: embedded.OpenExisting} // a mistyped address must not create a log; only waltz dev does
+	inFolder.PruneAfter = -1                                               // that is left to the program that usually has the log
 	inFolder.Server.OpenArchive = s3.Open
 	return waltz.Dial(ctx, addr, waltz.Options{
 		Schemes: []waltz.Scheme{

@@ -94,7 +94,7 @@ func runClusterRetention(cmd *cobra.Command, _ []string) error {
 // archiveDuties says what an operator must do for the new archive of a cluster.
 func archiveDuties(address string) []string {
 	all := []string{"servers only read the archive. Nothing is trimmed unless this keeps running: " +
-		"waltz backup run --log LOG --follow --to " + shell.Quote(address)}
+		"waltz backup run --log LOG --follow --prune-after 24h --to " + shell.Quote(address)}
 	if _, isS3, _ := objectstore.Parse(address); isS3 {
 		return append(all, "every server needs credentials for the archive in its environment")
 	}

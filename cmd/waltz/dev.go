@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -50,6 +52,7 @@ the process again.`,
 	f.Int("partitions", 0, "number of partitions of a new log, by default 1; an existing log must have this number")
 	f.Bool("accept-data-loss", false, "open partitions that damage keeps closed, without the transactions that can't be read")
 	retentionFlags(cmd, "the stored one, or none")
+	f.Duration("prune-after", 24*time.Hour, "delete the archive's small objects this long after they were packed; 0 means never")
 	listenFlags(cmd, "127.0.0.1:7171")
 	readerFlags(cmd)
 	locksFlag(cmd)
@@ -158,6 +161,11 @@ func devOptions(cmd *cobra.Command) (o embedded.Options, err error) {
 	o.Retention = r.Limit
 	o.Archive = r.Archive
 	o.Server.OpenArchive = s3.Open
+	pruneAfter, _ := f.GetDuration("prune-after")
+	if pruneAfter < 0 {
+		return o, usagef("--prune-after %s: want more than 0, or 0 for never", pruneAfter)
+	}
+	o.PruneAfter = cmp.Or(pruneAfter, -1)
 	limitReaders(cmd, &o.Server)
 	limitLocks(cmd, &o.Server)
 	o.Listen = f.Lookup("listen").Value.String()

@@ -31,17 +31,16 @@ const (
 	pauseMax = 10 * time.Second
 	// finishMax limits the last copy, if the backup was not running when it was told to stop.
 	finishMax = 5 * time.Second
-	// pruneAfter is how long small objects stay although their transactions are in packs.
-	pruneAfter = time.Hour
 )
 
 // Options of an [Archiver]. All are required.
 type Options struct {
-	Address  string // of the archive
-	Open     func(address string) (objectstore.Store, error)
-	Metadata metadata.Store
-	Dial     func(ctx context.Context, address string) (net.Conn, error) // connects to the log
-	Logger   *slog.Logger
+	Address    string // of the archive
+	Open       func(address string) (objectstore.Store, error)
+	Metadata   metadata.Store
+	Dial       func(ctx context.Context, address string) (net.Conn, error) // connects to the log
+	Logger     *slog.Logger
+	PruneAfter time.Duration // as in [backup.Options]; 0: never
 }
 
 // Archiver copies a log to its archive until it is stopped.
@@ -140,7 +139,7 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	default:
 		return backup.Result{}, err
 	}
-	return backup.Run(ctx, a.client, store, backup.Options{Follow: follow, PruneAfter: pruneAfter, Monitor: a.monitor, Logger: a.o.Logger})
+	return backup.Run(ctx, a.client, store, backup.Options{Follow: follow, PruneAfter: a.o.PruneAfter, Monitor: a.monitor, Logger: a.o.Logger})
 }
 
 const begunKey = "archive-begun"

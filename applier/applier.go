@@ -111,19 +111,7 @@ func checkHandlers[Tx any](policy Policy, handlers []Handler[Tx]) error {
 
 // fits returns an error if nothing may be applied to the view, because it belongs to
 // another log or is damaged.
-func (a *Applier[Tx, S]) fits(row driver.Row) error {
-	switch {
-	case row.LogID != a.identity.LogID:
-		return otherLogError(a.o.Name, row.Partition, row.LogID, a.identity.LogID)
-	case row.Damaged:
-		return a.errDamaged(row)
-	}
-	return nil
-}
-
-func (a *Applier[Tx, S]) errDamaged(row driver.Row) error {
-	return fmt.Errorf("view %s: partition %d is damaged: %w", a.o.Name, row.Partition, ErrImplicitCommit)
-}
+func (a *Applier[Tx, S]) fits(row driver.Row) error { return checkRow(row, a.identity.LogID) }
 
 // Name returns the name of the view.
 func (a *Applier[Tx, S]) Name() string { return a.o.Name }
@@ -148,8 +136,8 @@ func (a *Applier[Tx, S]) partition(p waltz.Partition) (*partition[Tx, S], error)
 // Run applies the transactions of the view's partitions until ctx ends. Then it finishes the
 // current batches and returns nil. If one partition has to stop, all stop, and Run
 // returns the reason. That can be a [*TransactionError], [ErrGap], [ErrOtherLog],
-// [ErrDiverged], [ErrTooManyDead], [ErrQuarantineFull] or [ErrImplicitCommit]. Trouble
-// that passes does not end Run.
+// [ErrDiverged], [ErrTooManyDead], [ErrQuarantineFull], [ErrImplicitCommit] or
+// [waltz.ErrTrimmed]. Trouble that passes does not end Run.
 func (a *Applier[Tx, S]) Run(ctx context.Context) (err error) {
 	ctx, r, err := a.begin(ctx)
 	if err != nil {

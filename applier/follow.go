@@ -3,7 +3,6 @@ package applier
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -72,7 +71,19 @@ func (p *partition[Tx, S]) work(ctx context.Context) error {
 	if err := w.begin(ctx); err != nil {
 		return err
 	}
-	return w.follow(ctx)
+	began := w.row.HighWaterMark
+	err := w.follow(ctx)
+	if !errors.Is(err, waltz.ErrTrimmed) {
+		return err
+	}
+	// Only this instance's feed may be behind, while another one has applied what is discarded.
+	if err := w.reload(ctx); err != nil {
+		return err
+	}
+	if w.row.HighWaterMark > began {
+		return errAgain
+	}
+	return err
 }
 
 // worker applies a partition from one mark on, until another instance has taken the
@@ -166,7 +177,7 @@ func (w *worker[Tx, S]) follow(ctx context.Context) error {
 	feed, err := w.a.log.Subscribe(feedCtx, w.subscription())
 	if err != nil {
 		cancel()
-		return fmt.Errorf("view %s: %w", w.a.o.Name, err)
+		return feedError(w.row, err)
 	}
 	q := newQueue(w.a.o, w.emptyBatch(), w.row.HighWaterMark)
 	w.attach(q)
@@ -225,10 +236,8 @@ func (w *worker[Tx, S]) consume(ctx context.Context, q *queue[Tx]) error {
 	for ctx.Err() == nil {
 		b, err := q.take(spare)
 		switch {
-		case errors.Is(err, waltz.ErrDiverged):
-			return divergedError(w.a.o.Name, w.ref.Partition, w.row.HighWaterMark, err)
 		case err != nil:
-			return fmt.Errorf("view %s: %w", w.a.o.Name, err)
+			return feedError(w.row, err)
 		case b == nil:
 			err = w.wait(ctx, q, renew, letters)
 		default:

@@ -68,34 +68,11 @@ func (p *partition[Tx, S]) verify(ctx context.Context) error {
 
 // compare checks that the log has the last transaction of a row. It returns the log's high-water mark.
 func (p *partition[Tx, S]) compare(ctx context.Context, row driver.Row) (waltz.ID, error) {
-	name := p.a.o.Name
-	end, err := p.a.log.HighWaterMark(ctx, p.ref.Partition)
-	if err != nil {
-		return end, fmt.Errorf("view %s: %w", name, err)
+	end, err := compareEnd(ctx, p.a.log, row)
+	if err == nil {
+		p.verified.Store(true)
 	}
-	if row.HighWaterMark > end {
-		return end, aheadError(name, p.ref.Partition, row.HighWaterMark, end)
-	}
-	if err := p.a.compareStamp(ctx, row); err != nil {
-		return end, err
-	}
-	p.verified.Store(true)
-	return end, nil
-}
-
-// compareStamp returns an [ErrDiverged] if the log has another transaction at the mark of a row.
-func (a *Applier[Tx, S]) compareStamp(ctx context.Context, row driver.Row) error {
-	if row.HighWaterMark == waltz.None || row.Stamp == 0 {
-		return nil
-	}
-	stamp, err := a.log.Stamp(ctx, row.Partition, row.HighWaterMark)
-	if err != nil {
-		return fmt.Errorf("view %s: %w", a.o.Name, err)
-	}
-	if stamp != 0 && stamp != row.Stamp {
-		return divergedError(a.o.Name, row.Partition, row.HighWaterMark, waltz.ErrDiverged)
-	}
-	return nil
+	return end, err
 }
 
 // setRow updates the status from a row. Its mark may be older than the known one.

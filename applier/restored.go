@@ -32,14 +32,14 @@ func (a *Applier[Tx, S]) load(ctx context.Context) ([]driver.Row, error) {
 		if !can {
 			return rows, nil
 		}
-		from, found, err := a.ancestorOf(ctx, rows)
+		from, found, err := ancestorOf(ctx, a.log, rows)
 		if err != nil || !found {
 			return rows, err
 		}
 		if err := a.checkSet(rows); err != nil {
 			return nil, err
 		}
-		if err := a.compareRestored(ctx, rows, from); err != nil {
+		if err := compareRestored(ctx, a.log, rows, from); err != nil {
 			return nil, err
 		}
 		switch err := mover.Move(ctx, rows, a.identity.LogID); {
@@ -52,14 +52,14 @@ func (a *Applier[Tx, S]) load(ctx context.Context) ([]driver.Row, error) {
 }
 
 // ancestorOf returns the ancestor of the log that all rows name, if there is one.
-func (a *Applier[Tx, S]) ancestorOf(ctx context.Context, rows []driver.Row) (_ waltz.Ancestor, found bool, _ error) {
-	log, can := a.log.(Descendant)
-	if !can || len(rows) == 0 || rows[0].LogID == a.identity.LogID || slices.ContainsFunc(rows, func(r driver.Row) bool { return r.LogID != rows[0].LogID }) {
+func ancestorOf(ctx context.Context, log Log, rows []driver.Row) (_ waltz.Ancestor, found bool, _ error) {
+	descendant, can := log.(Descendant)
+	if !can || len(rows) == 0 || rows[0].LogID == log.LogID() || slices.ContainsFunc(rows, func(r driver.Row) bool { return r.LogID != rows[0].LogID }) {
 		return waltz.Ancestor{}, false, nil
 	}
-	all, err := log.Ancestors(ctx)
+	all, err := descendant.Ancestors(ctx)
 	if err != nil {
-		return waltz.Ancestor{}, false, fmt.Errorf("view %s was made from log %q, this is log %q: %w", a.o.Name, rows[0].LogID, a.identity.LogID, err)
+		return waltz.Ancestor{}, false, fmt.Errorf("view %s was made from log %q, this is log %q: %w", rows[0].Name, rows[0].LogID, log.LogID(), err)
 	}
 	for _, ancestor := range all {
 		if ancestor.LogID == rows[0].LogID && len(ancestor.Cuts) > int(rows[len(rows)-1].Partition) {
@@ -71,15 +71,15 @@ func (a *Applier[Tx, S]) ancestorOf(ctx context.Context, rows []driver.Row) (_ w
 
 // compareRestored returns an error unless the log has the transactions of all rows. It compares the
 // marks with the cuts, and not with the log's end, because the log may have grown since.
-func (a *Applier[Tx, S]) compareRestored(ctx context.Context, rows []driver.Row, from waltz.Ancestor) error {
+func compareRestored(ctx context.Context, log Log, rows []driver.Row, from waltz.Ancestor) error {
 	for _, row := range rows {
 		if row.Damaged {
-			return a.errDamaged(row)
+			return damagedError(row)
 		}
 		if cut := from.Cuts[row.Partition]; row.HighWaterMark > cut {
-			return beyondCutError(a.o.Name, row, from)
+			return beyondCutError(row.Name, row, from)
 		}
-		if err := a.compareStamp(ctx, row); err != nil {
+		if err := compareStamp(ctx, log, row); err != nil {
 			return err
 		}
 	}

@@ -79,6 +79,9 @@ func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := checkWholeLog(ctx, log); err != nil {
+		return nil, errors.Join(fmt.Errorf("open service %s: %w", o.Name, err), log.Close())
+	}
 	s := &Service{&instance{environment: &environment{
 		name: o.Name, program: program, signature: model.NewSignature(o.Name, o.Version),
 		log: log, partitioner: model.Partitioner{Count: log.Partitions(), ForKey: log.PartitionFor},

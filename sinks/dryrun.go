@@ -35,8 +35,12 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 	if err != nil {
 		return nil, err
 	}
-	if err := s.inRegistry(func(r *tables.Registry) error { _, err := r.Find(ctx, s.Name(), s.Version()); return err }); err != nil {
+	set, err := s.storedSet(ctx)
+	if err != nil {
 		return nil, err
+	}
+	if !set.Has(p) {
+		return nil, &applier.MisdirectedError{Partition: p, Set: set}
 	}
 	all, err := read(ctx, client, p, from, to, nil)
 	if err != nil {
@@ -50,6 +54,7 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 	if err := s.fill(&o); err != nil {
 		return nil, err
 	}
+	o.Partitions = set
 	log := struct{ applier.Log }{applier.FromClient(client)} // no Descendant: a dry run must not move the view to a restored log
 	l := s.layout(d, client.Partitions())
 	l.Meter, l.Folds, l.Keeper = nil, nil, new(upkeep.Keeper) // nothing of it counts

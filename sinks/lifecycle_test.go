@@ -417,7 +417,7 @@ func TestVerifyNeedsTheMarksOfItsLog(t *testing.T) {
 	require.NoError(t, err)
 
 	s = counter(t, s.DB(), "earliest", 2, "")
-	_, err = s.install(t.Context(), s.layout(tables.SQLite, 2), applier.FromClient(c)) // then the process dies
+	_, err = s.install(t.Context(), s.layout(tables.SQLite, 2), applier.FromClient(c), nil) // then the process dies
 	require.NoError(t, err)
 	_, err = s.Verify(t.Context(), c, 1)
 	require.ErrorContains(t, err, "waltz sink run creates it")

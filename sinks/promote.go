@@ -29,12 +29,12 @@ const promoteWait = time.Second
 // It refuses a version that was built with other rules than those of the file. If the new version is behind
 // the old one, Promote waits as long as it moves. Then the error is [ErrBehind], because readers would go
 // back in time. The error is [ErrIncomplete] if the new version has dead letters that the old one has
-// applied, unless they were discarded, if it has skipped more transactions, if it starts later, or if one of
-// its materialized views is broken.
+// applied, unless they were discarded, if it has skipped more transactions, if it starts later, if its set lacks
+// a partition, or if one of its materialized views is broken.
 func (s *Sink) Promote(ctx context.Context) error { return s.promote(ctx, false) }
 
-// PromoteIncomplete is like [Sink.Promote], but accepts dead letters, skipped transactions, a later start and
-// broken views. It also accepts that the old version has more transactions, if that was made from another log, such as
+// PromoteIncomplete is like [Sink.Promote], but accepts dead letters, skipped transactions, a later start, another
+// set of partitions and broken views. It also accepts that the old version has more transactions, if that was made from another log, such as
 // the one from which this log was restored.
 func (s *Sink) PromoteIncomplete(ctx context.Context) error { return s.promote(ctx, true) }
 
@@ -106,12 +106,20 @@ func (s *Sink) complete(ctx context.Context, r *tables.Registry, start []int64) 
 	if err != nil {
 		return err
 	}
-	for i, p := range next.Partitions[:min(len(next.Partitions), len(shown.Partitions))] {
+	for _, was := range shown.Partitions {
+		i := was.Partition
+		p, has := next.partition(i)
+		if !has && len(next.Partitions) > 0 {
+			return fmt.Errorf("%w: version %d has %s, and version %d has %s", ErrIncomplete, next.Version, next.set(), shown.Version, shown.set())
+		}
+		if !has {
+			continue
+		}
 		if start[i] > old.Start[i] {
 			return fmt.Errorf("%w: in partition %d, version %d starts at transaction %d, and version %d at %d",
 				ErrIncomplete, p.Partition, next.Version, start[i]+1, shown.Version, old.Start[i]+1)
 		}
-		if skipped := shown.Partitions[i].Skipped; p.Skipped > skipped { // which ones is not stored
+		if skipped := was.Skipped; p.Skipped > skipped { // which ones is not stored
 			return fmt.Errorf("%w: in partition %d, version %d has skipped %d transactions, and version %d has skipped %d: correct the rules in a new version",
 				ErrIncomplete, p.Partition, next.Version, p.Skipped, shown.Version, skipped)
 		}
@@ -154,10 +162,12 @@ func (v *Version) transactions() (n int64) {
 
 // behind returns an error if the version lacks transactions that another one has.
 func (v *Version) behind(other *Version) error {
-	for i, p := range other.Partitions {
+	for _, p := range other.Partitions {
 		mark := waltz.None
-		if i < len(v.Partitions) {
-			mark = v.Partitions[i].HighWaterMark
+		if own, has := v.partition(p.Partition); has {
+			mark = own.HighWaterMark
+		} else if len(v.Partitions) > 0 { // it has another set, and waiting would not help
+			continue
 		}
 		if mark < p.HighWaterMark {
 			return fmt.Errorf("%w: in partition %d, version %d has %d transactions, and version %d has %d",

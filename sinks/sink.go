@@ -18,12 +18,17 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/file"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // Options stand above what a sink file says.
 type Options struct {
 	Log string // address of the log
 	DB  string // address of the database
+
+	// Partitions is the set of partitions that the database has: see [applier.Options]. Default nil:
+	// that of the file, or all.
+	Partitions []waltz.Partition
 
 	// Decode turns the data of a transaction into JSON, if it has another form in the log that the file
 	// can't describe. If it returns an error, the transaction can't be applied (SINK_DATA). It may be
@@ -89,6 +94,7 @@ func Parse(path string, text []byte, o Options) (*Sink, error) {
 		s.rules.Decode = o.Decode
 	}
 	s.check(l)
+	s.readSet(l)
 	if s.checkAddresses(l); l.Err() == nil {
 		s.checkTests(l)
 		s.checkKeys(l)

@@ -10,12 +10,13 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/sinks/internal/share"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // start returns the high-water marks from which a new version begins, as the file says.
-func (s *Sink) start(ctx context.Context, log applier.Log) ([]int64, error) {
+func (s *Sink) start(ctx context.Context, log applier.Log, set partset.Set) ([]int64, error) {
 	marks := make([]int64, log.Partitions())
 	for p := range marks {
 		end, err := log.HighWaterMark(ctx, waltz.Partition(p))
@@ -23,6 +24,9 @@ func (s *Sink) start(ctx context.Context, log applier.Log) ([]int64, error) {
 			return nil, err
 		}
 		first, err := s.first(ctx, log, waltz.Partition(p), end)
+		if err == nil && set.Has(waltz.Partition(p)) {
+			err = s.checkReadable(ctx, log, waltz.Partition(p), first)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -62,16 +66,37 @@ func (s *Sink) first(ctx context.Context, log applier.Log, p waltz.Partition, en
 	case at.IsZero():
 		return id, nil
 	}
-	if shared, is := log.(*share.Log); is {
-		log = shared.Log
-	}
-	l, can := log.(interface {
+	l, can := unshared(log).(interface {
 		At(context.Context, waltz.Partition, time.Time) (waltz.ID, error)
 	})
 	if !can {
 		return 0, errors.New("this log can't tell which transactions came after a time")
 	}
 	return l.At(ctx, p, at)
+}
+
+// checkReadable refuses a new version whose first transaction the log has discarded.
+func (s *Sink) checkReadable(ctx context.Context, log applier.Log, p waltz.Partition, first waltz.ID) error {
+	l, can := unshared(log).(interface {
+		Bounds(context.Context, waltz.Partition) (waltz.Bounds, error)
+	})
+	if !can {
+		return nil
+	}
+	b, err := l.Bounds(ctx, p)
+	if err != nil || first >= b.First {
+		return err
+	}
+	return fmt.Errorf("sink %s would begin at transaction %d of partition %d: %w, and begins at %d; nothing was created: "+
+		"write start: latest or a later time in the file's source, if the tables may lack what came before", s.Name(), first, p, waltz.ErrTrimmed, b.First)
+}
+
+// unshared returns the log behind that of [Share], which has more methods.
+func unshared(log applier.Log) applier.Log {
+	if shared, is := log.(*share.Log); is {
+		return shared.Log
+	}
+	return log
 }
 
 // began moves the marks of a new view to those from which it begins.

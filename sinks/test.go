@@ -215,6 +215,7 @@ func (t *tester) on(db string) *Sink {
 	plain.Decode = nil
 	plain.MarkBroken = false
 	other.plans = t.plans
+	other.options.Partitions = nil
 	other.frozen = cmp.Or(t.last, firstTime)
 	other.rules, other.foreignSQL = &plain, !strings.Contains(db, "://")
 	if other.options.DB = db; !strings.Contains(db, "://") {

@@ -4,9 +4,11 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/sqltable"
 	"github.com/waltz-log/waltz/internal/viewstate"
@@ -28,7 +30,7 @@ type Verified struct {
 	// SampleOf is the number of rows in the table, if only a sample of them was checked. Otherwise it is 0.
 	SampleOf int `json:"sample_of,omitempty"`
 
-	// Note says what else to know about the check of a materialized view.
+	// Note says what else to know about the check, such as of a materialized view.
 	Note string `json:"note,omitempty"`
 
 	// NotChecked says why there is no verdict. For example, a materialized view differs from a SELECT
@@ -113,12 +115,13 @@ type verifier struct {
 	bytesMax int
 	tx       *sql.Tx
 	client   *waltz.Client
-	shown    bool                      // readers see the file's version
-	start    []int64                   // high-water marks from which the sink began
-	schema   string                    // that has the sink's views
-	selects  map[string]string         // of the views, by name
-	broken   map[string]upkeep.Failure // materialized views, by name
-	marks    []waltz.ID
+	shown    bool                                  // readers see the file's version
+	start    []int64                               // high-water marks from which the sink began
+	schema   string                                // that has the sink's views
+	selects  map[string]string                     // of the views, by name
+	broken   map[string]upkeep.Failure             // materialized views, by name
+	set      partset.Set                           // the partitions that the tables have
+	marks    []waltz.ID                            // by partition; None outside of the set
 	missing  map[waltz.Partition]map[waltz.ID]bool // transactions that the tables lack
 	open     map[waltz.Partition]int               // number of those that nobody has discarded
 }
@@ -126,15 +129,16 @@ type verifier struct {
 // checkLog calls [Version.Check] for the state that is verified.
 func (v *verifier) checkLog(ctx context.Context, logID string) error {
 	version := Version{Sink: v.sink.Name(), Version: v.sink.Version(), LogID: logID}
-	for p, mark := range v.marks {
-		version.Partitions = append(version.Partitions, Partition{Partition: waltz.Partition(p), HighWaterMark: mark})
+	for _, p := range v.set {
+		version.Partitions = append(version.Partitions, Partition{Partition: p, HighWaterMark: v.marks[p]})
 	}
 	return version.Check(ctx, v.client)
 }
 
 // readMarks reads how far the tables are, and which transactions could not be applied.
 func (v *verifier) readMarks(ctx context.Context) error {
-	v.marks, v.missing, v.open = make([]waltz.ID, v.client.Partitions()), map[waltz.Partition]map[waltz.ID]bool{}, map[waltz.Partition]int{}
+	v.marks = slices.Repeat([]waltz.ID{waltz.None}, v.client.Partitions())
+	v.missing, v.open = map[waltz.Partition]map[waltz.ID]bool{}, map[waltz.Partition]int{}
 	state := viewstate.On(sqltable.Standard(v.tx), v.layout.Dialect)
 	view := viewstate.View{Name: v.sink.Name(), Version: v.sink.Version()}
 	marks, err := state.Marks(ctx, view)
@@ -147,13 +151,14 @@ func (v *verifier) readMarks(ctx context.Context) error {
 		}
 		if int(m.Partition) < len(v.marks) {
 			v.marks[m.Partition] = m.HighWaterMark
+			v.set = append(v.set, m.Partition)
 		}
 	}
 	if len(v.start) != len(v.marks) {
 		return fmt.Errorf("version %d of sink %s was made from a log with another number of partitions, %d and not %d: verify it with that log",
 			v.sink.Version(), v.sink.Name(), len(v.start), len(v.marks))
 	}
-	if len(marks) != len(v.marks) {
+	if len(marks) == 0 {
 		return fmt.Errorf("the database has no version %d of sink %s for this log: waltz sink run creates it", v.sink.Version(), v.sink.Name())
 	}
 	if err := v.checkLog(ctx, marks[0].LogID); err != nil {
@@ -173,13 +178,16 @@ func (v *verifier) readMarks(ctx context.Context) error {
 // complete looks for transactions that the tables lack. Being behind is not wrong.
 func (v *verifier) complete(ctx context.Context) (Verified, error) {
 	out := Verified{Check: "all transactions", Wrong: []string{}}
-	for p, mark := range v.marks {
-		end, err := v.client.HighWaterMark(ctx, waltz.Partition(p))
+	if len(v.set) < len(v.marks) {
+		out.Note = "the tables have only " + v.set.String()
+	}
+	for _, p := range v.set {
+		end, err := v.client.HighWaterMark(ctx, p)
 		if err != nil {
 			return out, err
 		}
-		out.Behind += max(0, int64(end-mark))
-		if n := v.open[waltz.Partition(p)]; n > 0 {
+		out.Behind += max(0, int64(end-v.marks[p]))
+		if n := v.open[p]; n > 0 {
 			out.Wrong = append(out.Wrong, fmt.Sprintf("partition %d has %d dead letters: waltz dead list shows them", p, n))
 		}
 	}

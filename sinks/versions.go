@@ -21,8 +21,8 @@ type Version struct {
 	Paused     bool        `json:"paused"` // nobody applies it
 	Same       bool        `json:"same"`   // its tables come from the rules of the file
 	Created    time.Time   `json:"created"`
-	Partitions []Partition `json:"partitions"`
-	LogID      string      `json:"log_id"` // of the log that it was made from; "" if it has not begun
+	Partitions []Partition `json:"partitions"` // those of its set
+	LogID      string      `json:"log_id"`     // of the log that it was made from; "" if it has not begun
 
 	Materialized []MaterializedView `json:"materialized,omitempty"` // those that the database has, sorted by name
 	Clock        time.Time          `json:"clock,omitzero"`         // the present time for them, if one reads it
@@ -38,12 +38,14 @@ func (v *Version) Check(ctx context.Context, log *waltz.Client) error {
 	if err != nil {
 		return err
 	}
-	i := slices.IndexFunc(ancestors, func(a waltz.Ancestor) bool { return a.LogID == v.LogID && len(a.Cuts) >= len(v.Partitions) })
+	i := slices.IndexFunc(ancestors, func(a waltz.Ancestor) bool {
+		return a.LogID == v.LogID && !slices.ContainsFunc(v.Partitions, func(p Partition) bool { return int(p.Partition) >= len(a.Cuts) })
+	})
 	if i < 0 {
 		return fmt.Errorf("%w: version %d of sink %s was made from log %q, this is log %q", applier.ErrOtherLog, v.Version, v.Sink, v.LogID, log.LogID())
 	}
-	for p, at := range v.Partitions {
-		if at.HighWaterMark > ancestors[i].Cuts[p] {
+	for _, at := range v.Partitions {
+		if at.HighWaterMark > ancestors[i].Cuts[at.Partition] {
 			return fmt.Errorf("%w: version %d of sink %s is ahead of the restored log in partition %d: build a higher version", applier.ErrDiverged, v.Version, v.Sink, at.Partition)
 		}
 	}

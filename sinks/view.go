@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -75,8 +76,12 @@ func (s *Sink) open(ctx context.Context, log applier.Log, o applier.Options, pub
 	if err != nil {
 		return nil, err
 	}
+	set, err := partset.New(o.Partitions, log.Partitions())
+	if err != nil {
+		return nil, fmt.Errorf("sink %s: %w", s.Name(), err)
+	}
 	l := s.layout(d, log.Partitions())
-	start, err := s.install(ctx, l, log)
+	start, err := s.install(ctx, l, log, set)
 	if err != nil {
 		return nil, err
 	}
@@ -122,6 +127,9 @@ func (s *Sink) fill(o *applier.Options) error {
 	o.Policy = map[string]applier.Policy{
 		"dead_letter": applier.PolicyDeadLetter, "quarantine_key": applier.PolicyQuarantineKey, "skip": applier.PolicySkip,
 	}[f.Errors.Data.Value]
+	if s.options.Partitions != nil {
+		o.Partitions = s.options.Partitions
+	}
 	o.IKnowThisLosesData = f.Errors.Loss.Value
 	if f.Errors.DeadMax.Given {
 		o.DeadMax = int(f.Errors.DeadMax.Value)
@@ -158,9 +166,9 @@ func parseBytes(text string) (int, error) {
 }
 
 // install creates the tables, and returns the high-water marks from which the sink began.
-func (s *Sink) install(ctx context.Context, l tables.Layout, log applier.Log) (start []int64, err error) {
+func (s *Sink) install(ctx context.Context, l tables.Layout, log applier.Log, set partset.Set) (start []int64, err error) {
 	err = s.inRegistry(func(r *tables.Registry) error {
-		if err := r.Install(ctx, l, func(ctx context.Context) ([]int64, error) { return s.start(ctx, log) }); err != nil {
+		if err := r.Install(ctx, l, func(ctx context.Context) ([]int64, error) { return s.start(ctx, log, set) }); err != nil {
 			return err
 		}
 		v, err := r.Find(ctx, s.Name(), s.Version())

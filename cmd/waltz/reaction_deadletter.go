@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/internal/sqltable"
 	"github.com/waltz-log/waltz/waltz"
@@ -121,6 +122,9 @@ func (t *tasks) lastClaim(ctx context.Context, c *waltz.Client, l reaction.Lane)
 	x, err := reaction.OpenIndex(ctx, sqltable.Standard(db.Pool), db.Dialect, l.Service)
 	if err != nil {
 		return nil, none, err
+	}
+	if !x.Set().Has(l.Partition) && int(l.Partition) < c.Partitions() {
+		return nil, none, &applier.MisdirectedError{Partition: l.Partition, Set: x.Set()}
 	}
 	id, err := x.LastClaim(ctx, l)
 	if err != nil {

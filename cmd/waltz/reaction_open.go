@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/internal/sqltable"
 	"github.com/waltz-log/waltz/waltz"
@@ -86,7 +87,10 @@ func (s *openSearch) searchService(service string) (lanes int, _ error) {
 		return 0, err
 	}
 	var behind int64
-	for p := range waltz.Partition(s.log.Partitions()) {
+	if p := waltz.Partition(s.tasks.partition); p >= 0 && !x.Set().Has(p) {
+		return 0, &applier.MisdirectedError{Partition: p, Set: x.Set()}
+	}
+	for _, p := range x.Set() {
 		end, err := s.end(p)
 		if err != nil {
 			return 0, err

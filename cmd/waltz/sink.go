@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
@@ -43,6 +44,11 @@ func sinkFlags(cmd *cobra.Command, log bool) {
 	cmd.Flags().String("db", "", "address of the database: sqlite:///abs/file, postgres://... or mysql://... (default: the one in the file)")
 }
 
+// partitionSetFlag is for the commands that apply a log. The others use the set that the database records.
+func partitionSetFlag(cmd *cobra.Command) {
+	cmd.Flags().String("partition-set", "", "partitions that this database has, such as 0-3,8 (default: those in the file, or all)")
+}
+
 // loadSink loads the file that a command names. Only lint prints warnings.
 func loadSink(cmd *cobra.Command, file string) (*sinks.Sink, error) {
 	log, err := logger(cmd)
@@ -58,6 +64,11 @@ func loadSink(cmd *cobra.Command, file string) (*sinks.Sink, error) {
 			if err := checkDB(o.DB); err != nil {
 				return nil, err
 			}
+		}
+	}
+	if f := cmd.Flag("partition-set"); f != nil {
+		if o.Partitions, err = applier.ParsePartitions(f.Value.String()); err != nil {
+			return nil, usagef("--partition-set: %w", err)
 		}
 	}
 	if err := checkSinkFile(file); err != nil {

@@ -100,8 +100,10 @@ func dryRunRange(cmd *cobra.Command, s *sinks.Sink, c *waltz.Client, p waltz.Par
 	if from = waltz.ID(first); !cmd.Flag("from").Changed {
 		from = 0 // if there is no such version, DryRun says so
 		for _, v := range versions {
-			if v.Version == s.Version() && int(p) < len(v.Partitions) {
-				from = v.Partitions[p].HighWaterMark + 1
+			for _, at := range v.Partitions {
+				if v.Version == s.Version() && at.Partition == p {
+					from = at.HighWaterMark + 1
+				}
 			}
 		}
 	}

@@ -29,6 +29,7 @@ views that were added or changed, and fails if one of them is broken.`,
 		RunE:    runSinkRebuild,
 	}
 	sinkFlags(cmd, true)
+	partitionSetFlag(cmd)
 	cmd.Flags().Bool("refill", false, "compute all materialized views again from the tables, after a change by hand")
 	return cmd
 }
@@ -67,10 +68,11 @@ func rebuild(cmd *cobra.Command, s *sinks.Sink, c *waltz.Client) (out rebuildRes
 		return out, err
 	}
 	defer func() { err = errors.Join(err, v.Close()) }()
-	ends := make([]waltz.ID, c.Partitions())
+	ends := map[waltz.Partition]waltz.ID{}
 	var total, begin int64
-	for p := range ends {
-		if ends[p], err = c.HighWaterMark(cmd.Context(), waltz.Partition(p)); err != nil {
+	for _, status := range v.Status() {
+		p := status.Partition
+		if ends[p], err = c.HighWaterMark(cmd.Context(), p); err != nil {
 			return out, err
 		}
 		total += int64(ends[p]) + 1
@@ -84,7 +86,7 @@ func rebuild(cmd *cobra.Command, s *sinks.Sink, c *waltz.Client) (out rebuildRes
 	go func() {
 		defer close(reached)
 		for p, end := range ends {
-			if v.WaitFor(ctx, waltz.Partition(p), end) != nil {
+			if v.WaitFor(ctx, p, end) != nil {
 				<-ctx.Done() // Run has ended, and returns the reason
 			}
 		}

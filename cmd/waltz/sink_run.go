@@ -20,6 +20,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
+	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
@@ -43,6 +44,7 @@ several databases. Then their metrics also have the labels version and db.`,
 		RunE: runSinkRun,
 	}
 	sinkFlags(cmd, true)
+	partitionSetFlag(cmd)
 	cmd.Flags().String("metrics-listen", "", "address of Prometheus metrics at /metrics and of health at /healthz, host:port (default: none)")
 	config.Check(cmd.Flag("metrics-listen"), orEmpty(checkListen))
 	pprofFlag(cmd)
@@ -257,11 +259,12 @@ func watchLog(ctx context.Context, c *waltz.Client, together []*runningSink, eve
 		case <-ctx.Done():
 			return
 		}
-		err := probeLog(ctx, c, every)
-		if ctx.Err() != nil {
-			return
-		}
+		probed := map[waltz.Partition]error{}
 		for _, r := range together {
+			err := probeLog(ctx, c, r.partitions(c), every, probed)
+			if ctx.Err() != nil {
+				return
+			}
 			wasSilent := r.logSilent.Swap(err != nil)
 			if err != nil && !wasSilent {
 				log.Warn("the log does not answer", "sink", r.Name(), "error", err)
@@ -270,12 +273,25 @@ func watchLog(ctx context.Context, c *waltz.Client, together []*runningSink, eve
 	}
 }
 
-// probeLog returns an error if a partition does not answer in time.
-func probeLog(ctx context.Context, c *waltz.Client, timeout time.Duration) error {
-	for p := range waltz.Partition(c.Partitions()) {
-		asking, cancel := context.WithTimeout(ctx, timeout)
-		_, err := c.HighWaterMark(asking, p)
-		cancel()
+// partitions returns the partitions that the sink applies, or all while it has no view.
+func (r *runningSink) partitions(c *waltz.Client) (set partset.Set) {
+	for _, p := range r.Status() {
+		set = append(set, p.Partition)
+	}
+	return set.In(c.Partitions())
+}
+
+// probeLog returns an error if one of some partitions does not answer in time. It asks only those that
+// are not in probed, and adds them.
+func probeLog(ctx context.Context, c *waltz.Client, set partset.Set, timeout time.Duration, probed map[waltz.Partition]error) error {
+	for _, p := range set {
+		err, known := probed[p]
+		if !known {
+			asking, cancel := context.WithTimeout(ctx, timeout)
+			_, err = c.HighWaterMark(asking, p)
+			cancel()
+			probed[p] = err
+		}
 		if err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/internal/sqltable"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/internal/viewstate"
@@ -22,6 +23,7 @@ type Index struct {
 	service string
 	numbers map[txn.Partition][]viewstate.Number // under which the keys of each partition are stored: one each
 	all     []viewstate.Number
+	set     partset.Set
 	marks   map[txn.Partition]txn.ID
 }
 
@@ -37,9 +39,13 @@ func OpenIndex(ctx context.Context, c sqltable.Conn, d sqltable.Dialect, service
 		x.marks[m.Partition] = m.HighWaterMark
 		x.numbers[m.Partition] = []viewstate.Number{m.Number}
 		x.all = append(x.all, m.Number)
+		x.set = append(x.set, m.Partition)
 	}
 	return x, err
 }
+
+// Set returns the partitions that the view has.
+func (x *Index) Set() partset.Set { return x.set }
 
 // Mark returns the high-water mark that a partition had when the index was opened. It holds for all
 // later answers if the connection reads one snapshot.

@@ -37,13 +37,14 @@ type Source struct {
 	_  struct{} `short:"log"`
 	At mistake.Place
 
-	Log      text                   `key:"log" doc:"address of the log, such as waltz://127.0.0.1:7171; --log overrides it"`
-	Headers  []text                 `key:"headers" default:"those of kinds or of the schema file, or all" doc:"the transactions that are read, by their headers or the names of their kinds"`
-	Record   Record                 `key:"record" doc:"schema of the data, if it is JSON: its fields, or a file with them"`
-	Kinds    yamlfile.Pairs[Record] `key:"kinds" doc:"instead of record: the name or the header of each kind of transaction, with its own fields"`
-	Protobuf *Protobuf              `key:"protobuf" doc:"message of the data, if it is encoded with Protocol Buffers"`
-	Changes  *Changes               `key:"changes" doc:"says that the data is a change of a row, which mirrors copy: true, debezium, or where its parts are"`
-	Start    text                   `key:"start" default:"earliest" doc:"where a new version begins: earliest, latest, a transaction ID, or a time such as 2026-03-01T10:00:00Z"`
+	Log        text                   `key:"log" doc:"address of the log, such as waltz://127.0.0.1:7171; --log overrides it"`
+	Headers    []text                 `key:"headers" default:"those of kinds or of the schema file, or all" doc:"the transactions that are read, by their headers or the names of their kinds"`
+	Record     Record                 `key:"record" doc:"schema of the data, if it is JSON: its fields, or a file with them"`
+	Kinds      yamlfile.Pairs[Record] `key:"kinds" doc:"instead of record: the name or the header of each kind of transaction, with its own fields"`
+	Protobuf   *Protobuf              `key:"protobuf" doc:"message of the data, if it is encoded with Protocol Buffers"`
+	Changes    *Changes               `key:"changes" doc:"says that the data is a change of a row, which mirrors copy: true, debezium, or where its parts are"`
+	Partitions []text                 `key:"partitions" default:"all" doc:"the set of partitions that this database has, such as 0-3,8; another set needs a new version; --partition-set overrides it"`
+	Start      text                   `key:"start" default:"earliest" doc:"where a new version begins: earliest, latest, a transaction ID, or a time such as 2026-03-01T10:00:00Z"`
 }
 
 // Protobuf names the message that the data is.

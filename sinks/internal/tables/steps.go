@@ -59,7 +59,7 @@ func (h *host) lock(ctx context.Context, tx *sql.Tx, marks func(viewstate.Store,
 	if err := marks(state, ctx, view); err != nil {
 		return nil, h.inUse(ctx, err, []string{viewstate.MarksTable})
 	}
-	if locked, err := state.Marks(ctx, view); err != nil || len(locked) != len(v.Start) {
+	if locked, err := state.Marks(ctx, view); err != nil || len(locked) == 0 {
 		return nil, errors.Join(err, fmt.Errorf("version %d of sink %s has not run yet: waltz sink rebuild starts it", v.Version, v.Sink))
 	}
 	return h.layout.stored(ctx, upkeep.Standard(tx))

@@ -78,7 +78,7 @@ progress and errors go to stderr.`,
 	completeWith(root, "log-level", "debug", "info", "warn", "error")
 	asGroup(root)
 	addVersionFlag(root)
-	root.AddCommand(newDev(), newGateway(), newServer(), newStorage(), newCluster(), newBackup(), newRestore(), newCerts(), newToken(), newLog(), newMigrate(), newService(), newDead(), newReaction(), newSink(), newBench(), newTorture(), newVersion())
+	root.AddCommand(newDev(), newGateway(), newServer(), newStorage(), newCluster(), newBackup(), newRestore(), newCerts(), newToken(), newLog(), newMigrate(), newService(), newDead(), newReaction(), newSink(), newView(), newBench(), newTorture(), newVersion())
 	addDefaultCommands(root)
 	checkFlagsFirst(root)
 	return root

@@ -1,0 +1,118 @@
+package viewdb
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/url"
+	"os"
+	"path/filepath"
+
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/viewstate"
+)
+
+// Rows returns the high-water marks of all views of a database, and those of the later versions of its
+// services. The Version of a service's row is that of the service. Only what says where a view stands
+// in its log is filled in.
+func Rows(ctx context.Context, address string) (all []driver.Row, _ error) {
+	later, err := Beside(ctx, address)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range append([]Place{{Address: address}}, later...) {
+		err := untouched(p.Address, func(db DB) error {
+			rows, err := db.rows(ctx, p.Version)
+			all = append(all, rows...)
+			return err
+		})
+		switch {
+		case err == nil:
+		case p.Version > 0:
+			return nil, fmt.Errorf("%s: %w", p.Name, err)
+		case !errors.Is(err, ErrMissing) || len(later) == 0: // the file of version 1 may have been deleted
+			return nil, err
+		}
+	}
+	return all, nil
+}
+
+// rows returns the marks of a place. In that of a later version, only services with this version count.
+func (db DB) rows(ctx context.Context, version int) (all []driver.Row, _ error) {
+	if exists, err := db.Catalog().Exists(ctx, viewstate.MarksTable); err != nil || !exists {
+		return nil, err
+	}
+	services, err := db.ServiceVersions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	marks, stamps, err := db.stampedMarks(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range marks {
+		row := driver.Row{HighWaterMark: m.HighWaterMark, Stamp: txn.SessionID(max(0, stamps[m.Number])), Damaged: stamps[m.Number] < 0}
+		row.Identity = driver.Identity{Name: m.Name, Version: m.Version, LogID: m.LogID}
+		row.Partition = m.Partition
+		if own, is := services[m.Name]; is && m.View == viewstate.Service(m.Name) {
+			row.Version = own
+		}
+		if version == 0 || services[m.Name] == version {
+			all = append(all, row)
+		}
+	}
+	return all, nil
+}
+
+// stampedMarks reads the marks and their stamps in one snapshot, because the view may be running.
+func (db DB) stampedMarks(ctx context.Context) ([]viewstate.Mark, map[viewstate.Number]int64, error) {
+	o := &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true}
+	if db.Dialect == sqldialect.SQLite {
+		o.Isolation = sql.LevelDefault // every read transaction sees one state there
+	}
+	tx, err := db.Pool.BeginTx(ctx, o)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer tx.Rollback()
+	state := viewstate.On(sqltable.Standard(tx), db.Dialect)
+	marks, err := state.AllMarks(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	stamps, err := state.Stamps(ctx)
+	return marks, stamps, err
+}
+
+// untouched is like [With], but leaves every byte of an SQLite file as it is, and works in a read-only
+// folder. An ordinary connection would switch a copy to WAL mode.
+func untouched(address string, do func(DB) error) error {
+	if !sqlite.IsURL(address) {
+		return With(address, do)
+	}
+	if err := Find(address); err != nil {
+		return err
+	}
+	path, err := sqlite.Path(address)
+	if err == nil {
+		path, err = filepath.EvalSymlinks(path) // the write-ahead log is beside the file itself
+	}
+	if err != nil {
+		return err
+	}
+	query := "mode=ro&_pragma=busy_timeout(5000)"
+	if _, err := os.Stat(path + "-wal"); errors.Is(err, fs.ErrNotExist) { // so nobody has it open
+		query = "immutable=1"
+	}
+	pool, err := sql.Open("sqlite", (&url.URL{Scheme: "file", Path: path, RawQuery: query}).String())
+	if err != nil {
+		return err
+	}
+	return errors.Join(do(DB{pool, sqldialect.SQLite}), pool.Close())
+}

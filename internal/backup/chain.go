@@ -166,12 +166,20 @@ func (p *position) advanceToEnd(ctx context.Context, s Store) error {
 
 // withoutHead returns ErrNoBackup for an empty store, and otherwise missing.
 func withoutHead(ctx context.Context, s Store, missing error) error {
-	for _, name := range []string{objectName(0), objectName(1), checkpointName(0)} {
-		if _, err := get(ctx, s, name); !isMissing(err) {
-			return missing
-		}
+	if !isEmpty(ctx, s) {
+		return missing
 	}
 	return fmt.Errorf("%w in %s", ErrNoBackup, s)
+}
+
+// isEmpty reports whether a store is known to lack the first objects of a backup.
+func isEmpty(ctx context.Context, s Store) bool {
+	for _, name := range []string{objectName(0), objectName(1), checkpointName(0)} {
+		if _, err := get(ctx, s, name); !isMissing(err) {
+			return false
+		}
+	}
+	return true
 }
 
 // walker follows the chain, also past damage. After damage, it checks objects by themselves and

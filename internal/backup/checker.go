@@ -150,8 +150,10 @@ func (s *checkState) fits(partitions int) bool {
 
 func (c *checker) save(ctx context.Context) error {
 	// Some stores take only one write a second to a name.
-	if err := sleep(ctx, time.Until(c.savedAt.Add(min(c.Interval, time.Second)))); err != nil {
-		return err
+	if wait := time.Until(c.savedAt.Add(min(c.Interval, time.Second))); wait > 0 {
+		if err := sleep(ctx, wait); err != nil {
+			return err
+		}
 	}
 	data, err := json.Marshal(c.state)
 	if err == nil {
@@ -195,8 +197,8 @@ func (c *checker) check(ctx context.Context) error {
 		return err
 	}
 	c.state.At = nil
+	c.changed = true // so the next step stores it, if this one can't
 	c.state.Ended = c.now().UTC()
-	c.changed = true
 	c.tell()
 	return c.save(ctx)
 }
@@ -241,10 +243,7 @@ func (c *checker) passed(ctx context.Context, bytes int64, err error) error {
 	if err := c.repairAll(ctx); err != nil {
 		return err
 	}
-	if c.savedAt.IsZero() {
-		c.savedAt = time.Now().Add(-time.Second)
-	}
-	if time.Since(c.savedAt) >= saveEvery {
+	if c.Follow && time.Since(c.savedAt) >= saveEvery {
 		if err := c.save(ctx); err != nil {
 			return err
 		}

@@ -23,15 +23,26 @@ func (r *run) describe(ctx context.Context) (Manifest, error) {
 		m.Ancestors = stored.Ancestors
 		return m, nil
 	}
-	empty := isMissing(err) && withoutHead(ctx, r.store, nil) != nil
 	m.Ancestors, err = r.ancestors(ctx)
 	switch {
 	case exists: // the ancestors only improve the message
 		return m, m.checkSame(r.store, &stored.Manifest)
-	case err == nil:
-		err = r.chooseBegin(ctx, &m, empty)
+	case err == nil && isEmpty(ctx, r.store):
+		err = r.chooseBegin(ctx, &m)
 	}
 	return m, err
+}
+
+// requirePacks returns [ErrNoPacks] if the options need packs, and the backup neither has nor gets any.
+func (r *run) requirePacks(ctx context.Context, m *Manifest) error {
+	if m.Packs || !r.Check && r.PruneAfter == 0 {
+		return nil
+	}
+	retention, err := r.retention(ctx)
+	if err == nil && retention.Archive == "" {
+		err = fmt.Errorf("%w: checking and pruning need them", ErrNoPacks)
+	}
+	return err
 }
 
 func (r *run) ancestors(ctx context.Context) ([]metadata.Ancestor, error) {
@@ -66,22 +77,25 @@ func limitsOf(r waltz.Retention) *metadata.Retention {
 }
 
 // chooseBegin completes the manifest of a new backup.
-func (r *run) chooseBegin(ctx context.Context, m *Manifest, empty bool) error {
+func (r *run) chooseBegin(ctx context.Context, m *Manifest) error {
 	retention, err := r.retention(ctx)
 	if err != nil {
 		return err
 	}
 	m.Retention = limitsOf(retention)
 	m.Packs = m.Packs || retention.Archive != ""
+	if err := r.requirePacks(ctx, m); err != nil {
+		return err
+	}
 	if retention.Discard {
 		return r.beginAtFirst(ctx, m)
 	}
-	earlier := earlierBackup(m, retention)
-	if empty && r.isAt(retention.Archive) {
+	if r.isAt(retention.Archive) {
 		if err := r.checkNothingTrimmed(ctx, retention); err != nil {
 			return err
 		}
 	}
+	earlier := earlierBackup(m, retention)
 	if !m.Packs || earlier == nil || r.isAt(earlier.Address) || slices.Max(earlier.Cuts) == txn.None {
 		return nil
 	}

@@ -12,8 +12,12 @@ import (
 	"github.com/waltz-log/waltz/internal/txn"
 )
 
-// packReadsMax is how many partitions' packs are read at a time.
-const packReadsMax = 8
+const (
+	// packReadsMax is how many partitions' packs are read at a time.
+	packReadsMax = 8
+	// firstReadBytes is small, because a read up to a time may want only a few records.
+	firstReadBytes = 64 << 10
+)
 
 // eachPartition calls do for the partitions, several at a time. It stops at the first error.
 func eachPartition(ctx context.Context, partitions, limit int, do func(context.Context, txn.Partition) error) error {
@@ -122,9 +126,9 @@ func (r *Reader) readPacks(ctx context.Context, s *selection, end packedEnd) err
 			return nil
 		}
 		last, err := end(ctx, a, p)
-		for err == nil && s.wants(p, last) {
+		for size := firstReadBytes; err == nil && s.wants(p, last); size = frameBytes {
 			var f frame
-			f.bytes, err = packs.Read(ctx, p, s.next[p], min(last, s.to[p]), frameBytes)
+			f.bytes, err = packs.Read(ctx, p, s.next[p], min(last, s.to[p]), size)
 			if err == nil {
 				f, err = checkFrame(f.bytes)
 			}

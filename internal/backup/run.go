@@ -191,8 +191,8 @@ func (r *run) attempt(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if !w.Packs && (r.Check || r.PruneAfter > 0) {
-		return fmt.Errorf("%w: checking and pruning need them", ErrNoPacks)
+	if err := r.requirePacks(ctx, &w.Manifest); err != nil {
+		return err
 	}
 	if w.passed != nil {
 		r.Logger.Warn("the end of the backup is damaged, its transactions are copied again", "error", w.passed)

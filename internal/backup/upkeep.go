@@ -25,10 +25,10 @@ type upkeep struct {
 	packer  *packer
 	checker *checker
 
-	end     atomic.Pointer[position]   // of the stored chain; nil until it has packs
-	base    atomic.Pointer[checkpoint] // the latest that is known, or nil
-	begun   chan struct{}              // closed when end is set
-	beginUp sync.Once
+	end   atomic.Pointer[position]   // of the stored chain; nil until it has packs
+	base  atomic.Pointer[checkpoint] // the latest that is known, or nil
+	begun chan struct{}              // closed when end is set
+	begin sync.Once
 }
 
 func newUpkeep(r *run) *upkeep {
@@ -43,7 +43,7 @@ func newUpkeep(r *run) *upkeep {
 func (u *upkeep) reach(p *position) {
 	if p.Packs {
 		u.end.Store(p)
-		u.beginUp.Do(func() { close(u.begun) })
+		u.begin.Do(func() { close(u.begun) })
 	}
 }
 

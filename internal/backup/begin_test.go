@@ -11,10 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/objectstore"
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/test/e2e/cluster"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
+	"github.com/waltz-log/waltz/server"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -142,5 +144,31 @@ func TestBackupOfALogThatDiscards(t *testing.T) {
 		trim()
 		_, err = backup.Run(ctx, client, s, backup.Options{Follow: true})
 		require.ErrorIs(t, err, backup.ErrOutrun)
+	})
+}
+
+func TestEmptyArchiveOfATrimmedLogIsRefused(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := backup.NewMemory()
+		c := cluster.New(t, cluster.Options{Storage: cluster.Small, Server: func(o *server.Options) {
+			o.OpenArchive = func(string) (objectstore.Store, error) { return s, nil }
+		}})
+		dir := t.TempDir()
+		_, err := metadata.SaveRetention(t.Context(), c.Meta, metadata.Retention{Age: time.Minute, Archive: dir}, metadata.Absent)
+		require.NoError(t, err)
+		c.StartServer()
+		client := c.Dial()
+		f := backup.Follow(t, client, s, backup.Options{})
+		time.Sleep(time.Second)
+		appendOne(t, client)
+		appendOne(t, client)
+		time.Sleep(2 * time.Minute)
+		require.NoError(t, f.Stop())
+
+		_, err = backup.Run(t.Context(), client, backup.Folder(dir), backup.Options{})
+		require.ErrorIs(t, err, backup.ErrEmptyArchive)
+		_, err = backup.Run(t.Context(), client, backup.Folder(t.TempDir()), backup.Options{})
+		require.NoError(t, err, "a second backup")
 	})
 }

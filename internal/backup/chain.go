@@ -166,20 +166,24 @@ func (p *position) advanceToEnd(ctx context.Context, s Store) error {
 
 // withoutHead returns ErrNoBackup for an empty store, and otherwise missing.
 func withoutHead(ctx context.Context, s Store, missing error) error {
-	if !isEmpty(ctx, s) {
+	if empty, _ := isEmpty(ctx, s); !empty {
 		return missing
 	}
 	return fmt.Errorf("%w in %s", ErrNoBackup, s)
 }
 
-// isEmpty reports whether a store is known to lack the first objects of a backup.
-func isEmpty(ctx context.Context, s Store) bool {
+// isEmpty reports whether a store lacks the first objects of a backup.
+func isEmpty(ctx context.Context, s Store) (bool, error) {
 	for _, name := range []string{objectName(0), objectName(1), checkpointName(0)} {
-		if _, err := get(ctx, s, name); !isMissing(err) {
-			return false
+		switch _, err := get(ctx, s, name); {
+		case isMissing(err):
+		case asDamage(err) != nil:
+			return false, nil
+		default:
+			return false, err
 		}
 	}
-	return true
+	return true, nil
 }
 
 // walker follows the chain, also past damage. After damage, it checks objects by themselves and

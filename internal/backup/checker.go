@@ -206,27 +206,41 @@ func (c *checker) check(ctx context.Context) error {
 // checkChain checks the small objects after the last checkpoint.
 func (c *checker) checkChain(ctx context.Context, at *checkPlace) error {
 	end := c.end.Load()
+	base := c.base.Load()
 	w := walker{store: c.store, at: end.start()}
-	for ; ; at.Object++ {
-		if base := c.base.Load(); at.Object <= base.objects {
+	for {
+		if at.Object <= base.objects {
 			at.Object = base.objects
 			w = walker{c.store, base.position, true}
 		}
 		if at.Object >= end.objects {
 			return nil
 		}
-		var size int
-		o, err := get(ctx, c.store, objectName(at.Object))
-		if err == nil {
-			size = len(o.raw)
-			err = w.next(o)
-		} else {
-			w.skip()
+		size, result := c.checkObject(ctx, &w, at.Object)
+		if asDamage(result) != nil { // any process may have packed and pruned it since
+			latest, _, err := lastCheckpoint(ctx, c.store, base.checkpoints)
+			if err != nil {
+				return err
+			}
+			if latest != nil && latest.objects > at.Object {
+				base = latest
+				continue
+			}
 		}
-		if err := c.passed(ctx, int64(size), err); err != nil {
+		if err := c.passed(ctx, size, result); err != nil {
 			return err
 		}
+		at.Object++
 	}
+}
+
+func (c *checker) checkObject(ctx context.Context, w *walker, n int64) (size int64, err error) {
+	o, err := get(ctx, c.store, objectName(n))
+	if err != nil {
+		w.skip()
+		return 0, err
+	}
+	return int64(len(o.raw)), w.next(o)
 }
 
 // passed takes the result for one object, and waits as long as the rate demands.

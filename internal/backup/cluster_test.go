@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/admin"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/test/e2e/cluster"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -43,6 +44,43 @@ func TestTwoFollowersThroughFailovers(t *testing.T) {
 	}
 	require.True(t, slices.Equal(backup.RecordsOf(t, c.Dial()), backup.Contents(t, s)))
 	load.Judge(patience)
+}
+
+func TestTwoFollowersPackAndPruneThroughFailovers(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	c := cluster.New(t, cluster.Options{Partitions: 3, Storage: cluster.Small})
+	c.StartServer()
+	c.Whole(patience)
+	s := backup.Folder(t.TempDir())
+	start := func(packBytes int64) *backup.Follower {
+		return backup.Follow(t, c.Dial(), s, backup.Options{
+			Interval: 20 * time.Millisecond, Timeout: patience, ObjectBytes: 4 << 10,
+			Packs: true, PackBytes: packBytes, PackAge: 200 * time.Millisecond, PruneAfter: 1, CheckEvery: time.Second,
+		})
+	}
+	followers := []*backup.Follower{start(8 << 10), start(13 << 10)}
+	load := c.Load(3, 100)
+	for range 4 {
+		load.Progress(200, patience)
+		backup.Contents(t, s)
+		c.Front().Kill()
+		c.StartServer()
+	}
+	load.Halt()
+	require.Eventually(t, func() bool {
+		r, err := backup.Open(t.Context(), s)
+		if err != nil {
+			return false
+		}
+		records, _ := r.Size()
+		return records >= int64(load.Acked()) && followers[0].Status().Pruned+followers[1].Status().Pruned > 0
+	}, patience, 10*time.Millisecond)
+	for _, f := range followers {
+		require.NoError(t, f.Stop())
+		require.Zero(t, f.Status().Repaired)
+	}
+	require.True(t, slices.Equal(backup.RecordsOf(t, c.Dial()), backup.Contents(t, s)))
 }
 
 func TestForcedRecoveryWithALossIsRefused(t *testing.T) {

@@ -17,17 +17,22 @@ import (
 // A backup of this log has its ancestors already, so it continues without the log's metadata.
 func (r *run) describe(ctx context.Context) (Manifest, error) {
 	m := Manifest{ClusterKey: r.client.LogID(), Name: r.client.Name(), Partitions: r.client.Partitions(), Packs: r.Packs}
+	empty, err := isEmpty(ctx, r.store)
+	if err != nil {
+		return m, err
+	}
+	r.exists = !empty
 	stored, err := first(ctx, r.store)
-	exists := err == nil // OpenWriter reports the errors of the store
-	if exists && stored.ClusterKey == m.ClusterKey {
+	readable := err == nil // OpenWriter reports the errors of the store
+	if readable && stored.ClusterKey == m.ClusterKey {
 		m.Ancestors = stored.Ancestors
 		return m, nil
 	}
 	m.Ancestors, err = r.ancestors(ctx)
 	switch {
-	case exists: // the ancestors only improve the message
+	case readable: // the ancestors only improve the message
 		return m, m.checkSame(r.store, &stored.Manifest)
-	case err == nil && isEmpty(ctx, r.store):
+	case err == nil && empty:
 		err = r.chooseBegin(ctx, &m)
 	}
 	return m, err

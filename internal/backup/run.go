@@ -140,6 +140,7 @@ type run struct {
 	store    Store
 	manifest Manifest
 	upkeep   *upkeep
+	exists   bool // the store had a backup at the start
 	opened   bool // the backup was open once
 	result   Result
 }
@@ -182,9 +183,11 @@ func (r *run) repeat(ctx context.Context) error {
 }
 
 func (r *run) attempt(ctx context.Context) error {
-	if r.opened { // a backup that has vanished is not begun again: its disk may only be unmounted
-		if _, err := Open(ctx, r.store); err != nil && (asDamage(err) == nil || !r.result.Packs) {
+	if r.exists || r.opened { // a backup that has vanished is not begun again: its disk may only be unmounted
+		if empty, err := isEmpty(ctx, r.store); err != nil {
 			return err
+		} else if empty {
+			return fmt.Errorf("%w in %s", ErrNoBackup, r.store)
 		}
 	}
 	w, err := OpenWriter(ctx, r.store, r.manifest)

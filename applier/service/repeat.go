@@ -65,6 +65,9 @@ func (d *decider) doneElsewhere(ctx context.Context, key string, r *keyed, res t
 			return done, err
 		}
 	}
+	if d.set != nil && d.codeOf(declined) == CodeDeclined {
+		d.logger.Once("decline in a set", "", "a request with an idempotency key was declined before it has read a row, so it is not known whether another set of partitions has done it before: read a row first")
+	}
 	return res, declined
 }
 

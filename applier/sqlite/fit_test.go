@@ -2,6 +2,7 @@ package sqlite_test
 
 import (
 	"context"
+	"errors"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -52,7 +53,9 @@ func applyAll(t *testing.T, log applier.Log, address string, set ...waltz.Partit
 	var waiting sync.WaitGroup
 	waiting.Go(func() {
 		p := a.Partitions()[0]
-		if end, _ := log.HighWaterMark(ctx, p); a.WaitFor(ctx, p, end) == nil {
+		end, _ := log.HighWaterMark(ctx, p)
+		var stopped *applier.StoppedError
+		if err := a.WaitFor(ctx, p, end); !errors.As(err, &stopped) && !errors.Is(err, applier.ErrDiverged) { // otherwise Run ends by itself
 			cancel()
 		}
 	})

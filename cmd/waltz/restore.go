@@ -33,8 +33,8 @@ the log has follow-ups, it writes nothing, and the exit code is 2.
 --clock backup cuts at the backup's last recovery point up to that time.
 
 --adopt copies only what is not in the backup's packs, so it is quick for a log of any
-size. The new log reads the rest from the backup, which must then be kept forever. Neither
-the command nor the new log ever writes to it.
+size. The new log reads the rest from the backup, so keep that. Neither the command nor
+the new log ever writes to it.
 
 If the command is stopped, run it again: it continues where it stopped. Until it has
 finished, nobody can use the new log.

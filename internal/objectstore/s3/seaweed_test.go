@@ -83,6 +83,33 @@ func TestOnSeaweedFS(t *testing.T) {
 		require.ErrorContains(t, err, "answers SignatureDoesNotMatch")
 	})
 
+	t.Run("packs are pruned and repaired under Object Lock", func(t *testing.T) {
+		ctx := t.Context()
+		c := waltztest.New(t, 1).Client()
+		s := open(t, Address{Bucket: "packed", Endpoint: endpoint})
+		require.NoError(t, s.client.MakeBucket(ctx, "packed", minio.MakeBucketOptions{ObjectLocking: true}))
+		require.NoError(t, s.client.SetObjectLockConfig(ctx, "packed", new(minio.Compliance), new(uint(1)), new(minio.Days)))
+		o := backup.Options{Timeout: time.Minute, Packs: true, PackAge: 1, PruneAfter: 1, Check: true}
+		for range 3 {
+			_, err := c.Append(ctx, 0, waltz.Transaction{})
+			require.NoError(t, err)
+			_, err = backup.Run(ctx, c, s, o)
+			require.NoError(t, err)
+			packs, err := s.List(ctx, "packs/"+c.LogID()+"/0/data/", "", 1)
+			require.NoError(t, err)
+			require.NoError(t, s.Replace(ctx, packs[0], []byte("damaged")))
+		}
+		_, err := backup.Run(ctx, c, s, o)
+		require.NoError(t, err)
+		report, err := backup.Verify(ctx, s, nil)
+		require.NoError(t, err)
+		require.Empty(t, report.Damage)
+		require.EqualValues(t, 3, report.Packs)
+		small, err := s.List(ctx, "objects/", "", 10)
+		require.NoError(t, err)
+		require.Len(t, small, 1)
+	})
+
 	t.Run("two backups at once, and a lost object", func(t *testing.T) {
 		c, s := waltztest.New(t, 2).Client(), open(t, at("a/log"))
 		var want [2][]byte

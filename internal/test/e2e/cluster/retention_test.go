@@ -484,6 +484,30 @@ func TestAgeOfAnIdlePartition(t *testing.T) {
 	}
 }
 
+func TestReadAheadStopsAtTheLocalStart(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+		defer cancel()
+		w := &retained{t: t, ctx: ctx, Cluster: cluster.New(t, cluster.Options{Storage: cluster.Small})}
+		w.set(metadata.Retention{Bytes: retainedShare, Discard: true})
+		team := w.Team("a")
+		w.client = team.Dial("a")
+		w.add(200)
+		start := w.settled().LocalStart
+		require.Positive(t, start)
+		var output strings.Builder
+		next := team.Start("b", func(_ *cluster.Server, o *server.Options) { o.Logger = slog.New(slog.NewTextHandler(&output, nil)) })
+		time.Sleep(time.Second)
+		team.Server("a").Stop(w.ctx)
+		w.client = team.Dial("b")
+		require.Equal(t, start, w.settled().LocalStart)
+		next.Stop(w.ctx)
+		require.NotContains(t, output.String(), "can't be read ahead")
+		require.Contains(t, output.String(), fmt.Sprintf("lock_floor=%d ", start-1))
+	})
+}
+
 func TestTrimmingWaitsForTheUpgrade(t *testing.T) {
 	withRetention(t, metadata.Retention{}, func(t *testing.T, w *retained) {
 		waits := func(whom ...string) {

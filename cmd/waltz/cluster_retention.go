@@ -24,7 +24,7 @@ func newClusterRetention() *cobra.Command {
 
 The table has each partition's local start: the first transaction that is on the storage
 nodes. Servers read earlier ones from the archive. The lines below it say what trimming
-waits for.
+waits for. For waltz dev, use its own flags, and waltz log hwm.
 
 The archive is a backup. Keep waltz backup run --follow --to ARCHIVE running, since only
 what it has stored is trimmed. From then on, the archive has the only copy.

@@ -61,6 +61,11 @@ func (l Log) Change(ctx context.Context, r Request) (Changed, error) {
 	if err != nil || reflect.DeepEqual(next.Retention, old) {
 		return next, err
 	}
+	if next.Retention.Discard { // an older server would not tell services that the log discards
+		if err := metadata.RaiseFormat(ctx, l.Metadata); err != nil {
+			return Changed{}, err
+		}
+	}
 	served := l.Dir == "" && version != metadata.Absent
 	if served && (next.Retention.Archive != old.Archive || next.Retention.Discard != old.Discard) {
 		return l.changePaused(ctx, old, version, r)

@@ -121,6 +121,9 @@ func TestOnlyANewLogDiscards(t *testing.T) {
 	l.refuses(retention.Request{Limit: "1d"}, retention.ErrRefused, why)
 
 	l = newLog(t, retention.Request{Limit: "1d"})
+	raised, err := metadata.FormatRaised(t.Context(), l.Metadata)
+	require.NoError(t, err)
+	require.True(t, raised, "older servers must not serve it")
 	require.True(t, l.change(retention.Request{Limit: "2d"}).Discard)
 	require.False(t, l.change(retention.Request{Archive: t.TempDir()}).Discard, "nothing is lost yet")
 

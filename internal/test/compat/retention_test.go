@@ -27,8 +27,8 @@ type retained struct {
 // awaitRetention waits until the state of partition 0 is as wanted, and returns it.
 func awaitRetention(t *testing.T, now *release, c *localcluster.Cluster, want func(retained) bool) (p retained) {
 	t.Helper()
-	require.NoError(t, process.Until(patient(t), nil, func(ctx context.Context) error {
-		out, err := try(ctx, now.waltz(t), "cluster", "retention", "--server", c.Servers[0].Address, "-o", "json")
+	require.NoError(t, process.Until(patient(t), nil, func(context.Context) error {
+		out, err := try(t.Context(), now.waltz(t), "cluster", "retention", "--server", c.Servers[0].Address, "-o", "json")
 		if err != nil {
 			return err
 		}
@@ -65,7 +65,7 @@ func TestRetention(t *testing.T) {
 	run(t, now.waltz(t), "log", "import", "--log", c.Address, "--partition", "0", file)
 	pay(t, now, c.Address, 1)
 	stored := records(t, old, c.Address)
-	run(t, now.waltz(t), "backup", "run", "--log", c.Address, "--to", archive)
+	start(t, now.waltz(t), "backup", "run", "--log", c.Address, "--to", archive, "--follow")
 
 	for _, p := range []*localcluster.Process{c.Servers[1], c.Storages[2]} {
 		waiting := awaitRetention(t, now, c, func(r retained) bool { return strings.Contains(r.WaitsFor, " "+p.Name) })

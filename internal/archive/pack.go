@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sort"
 
 	"github.com/zeebo/xxh3"
@@ -130,6 +131,12 @@ func (b *Builder) Add(f record.Frame) error {
 	b.stamps = b.stamps.ExtendFrame(f)
 	b.buf = append(b.buf, f...)
 	return nil
+}
+
+// Grow makes room for a pack whose records have so many bytes.
+func (b *Builder) Grow(bytes int64) {
+	size := packHeaderSize + bytes + (bytes/blockBytes+1)*blockEntrySize + packFooterSize
+	b.buf = slices.Grow(b.buf, max(0, int(size)-len(b.buf)))
 }
 
 // Bytes returns the size of the records.

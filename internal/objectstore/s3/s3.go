@@ -84,7 +84,7 @@ func parseEndpoint(text string) (*url.URL, error) {
 	return u, nil
 }
 
-// Store is a objectstore.Store in a bucket.
+// Store is an objectstore.Store in a bucket.
 type Store struct {
 	address   Address
 	client    minio.Core

@@ -21,7 +21,7 @@ func TestClusterRetention(t *testing.T) {
 		Setup: setUp,
 		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){
 			"up": up, "halt": halt, "until": until, "exits": exits, "freeport": freePort, "waltz": succeeds,
-			"fill": fillLog, "trimmed": awaitTrimmed,
+			"fill": fillLog, "trimmed": untilTrimmed,
 		},
 	})
 }
@@ -33,8 +33,8 @@ func fillLog(ts *testscript.TestScript, _ bool, args []string) {
 	}
 }
 
-// awaitTrimmed waits until the local start of partition 0 is at least an ID: trimmed SERVER ID
-func awaitTrimmed(ts *testscript.TestScript, _ bool, args []string) {
+// untilTrimmed waits until the local start of partition 0 is at least an ID: trimmed SERVER ID
+func untilTrimmed(ts *testscript.TestScript, _ bool, args []string) {
 	want, err := strconv.ParseInt(args[1], 10, 64)
 	ts.Check(err)
 	ctx, cancel := context.WithTimeout(context.Background(), untilMax)

@@ -8,6 +8,7 @@ import (
 	"os"
 
 	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/horizon"
 	"github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/sinks/internal/propose"
 	"github.com/waltz-log/waltz/waltz"
@@ -74,7 +75,7 @@ func sampleOf(ctx context.Context, client *waltz.Client) (sample []waltz.Committ
 			if err != nil {
 				return nil, err
 			}
-			if c.Header == reaction.Header || c.Header == fence.Header {
+			if c.Header == reaction.Header || c.Header == fence.Header || c.Header == horizon.Header {
 				continue
 			}
 			c.Data = bytes.Clone(c.Data) // or it would keep its whole message in memory

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/inflight"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/horizon"
 	records "github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -29,10 +30,16 @@ type call struct {
 	reacting    *txcontext.Runner[source] // runs it, if it commits the outcome of a reaction
 	trace       *callTrace                // nil unless its span is recorded
 
+	expires    bool  // the key is that of a request
+	generation int64 // of that key
+	// premise returns an error if the horizon of keys forbids an execution. It may be nil.
+	premise func() error
+
 	now       time.Time
 	seed      string // of new IDs
 	partition waltz.Partition
 	first     model.Use // that has chosen the partition
+	placedBy  int       // the number of new IDs before that
 	ticket    *inflight.Ticket
 	crowded   bool       // reads with another context than the decision's take no locks, because there is no room
 	caughtUp  bool       // it was repeated once, after it had failed on an outdated list
@@ -49,7 +56,8 @@ type call struct {
 // If decide declines, this is based on everything that was committed before the call, and on nothing that is not committed.
 //
 // key is a business key of at most 255 bytes, or "" for none. In each partition, only one transaction
-// with the same key commits, for ever. So a caller that had no answer can repeat its request with the
+// with the same key commits, for ever, also with [Options.RequestKeysFor].
+// So a caller that had no answer can repeat its request with the
 // same key. If ctx has a caller ([WithCaller]), the key counts only for that one.
 //
 // [Service.CodeOf] and txcontext.OutcomeOf say what the error means for the caller.
@@ -82,6 +90,7 @@ func (c *call) place(ctx context.Context) {
 	}
 	d := &Decision{call: c, ctx: ctx, placing: true}
 	err := d.execute()
+	c.placedBy = int(min(d.ids, placingIDsMax))
 	switch { // if it declines or fails without an entity, it will do so again
 	case c.first.Of != nil:
 		c.partition = c.by.partitioner.Of(&c.first)
@@ -114,6 +123,9 @@ func (c *call) run(ctx context.Context) (txcontext.Result, error) {
 	if c.reacting == nil && (records.Reserved(c.key) || fence.Reserved(c.key)) {
 		return nothing, model.Refusal{Reason: fmt.Errorf("%w: keys that begin like this one are those of reactions and fences: choose another", waltz.ErrInvalid)}
 	}
+	if horizon.Reserved(c.key) {
+		return nothing, model.Refusal{Reason: fmt.Errorf("%w: keys that begin like this one are those of requests that expire: choose another", waltz.ErrInvalid)}
+	}
 	if err := c.by.checkPartition(c.partition); err != nil {
 		return nothing, err
 	}
@@ -124,12 +136,20 @@ func (c *call) run(ctx context.Context) (txcontext.Result, error) {
 	if err != nil {
 		return nothing, &txcontext.ExpiredError{Partition: c.partition, Cause: err}
 	}
+	if c.expires {
+		return c.commitRequest(ctx)
+	}
+	return c.commit(ctx)
+}
+
+// commit is run in one generation of keys.
+func (c *call) commit(ctx context.Context) (txcontext.Result, error) {
 	if c.by.inFlight != nil {
 		c.ticket = c.by.inFlight[c.partition].Ticket()
 		defer c.ticket.End()
 	}
 	runner := cmp.Or(c.reacting, c.by.runner)
-	work := txcontext.Work[source]{Partition: c.partition, Key: c.key, Execute: c.attempt}
+	work := txcontext.Work[source]{Partition: c.partition, Key: c.loggedKey(c.key), Execute: c.attempt}
 	res, err := runner.Run(ctx, work)
 	if err != nil && errors.Is(err, ErrFenced) && c.by.takeover.Readmitted(ctx, c.partition) {
 		res, err = runner.Run(ctx, work)
@@ -143,6 +163,11 @@ func (c *call) run(ctx context.Context) (txcontext.Result, error) {
 func (c *call) execute(ctx context.Context, from source, b *txcontext.Builder) (err error) {
 	if err := c.by.admit(ctx, c.partition, from); err != nil {
 		return err
+	}
+	if c.premise != nil {
+		if err := c.premise(); err != nil {
+			return err
+		}
 	}
 	d := &Decision{call: c, ctx: ctx, source: from}
 	if c.ticket != nil {
@@ -198,6 +223,9 @@ func (d *Decision) failedByItself(err error) bool {
 }
 
 func (c *call) append(ctx context.Context, tx waltz.Transaction, changes []inflight.Change) (waltz.ID, error) {
+	if err := c.checkFenceLock(&tx); err != nil {
+		return waltz.None, err
+	}
 	if c.former != nil {
 		if err := c.doneBefore(ctx); err != nil {
 			// The runner would take an unknown outcome for that of its own append.

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/memory"
 	"github.com/waltz-log/waltz/applier/service/internal/ambient"
 	"github.com/waltz-log/waltz/applier/service/internal/deploy"
+	"github.com/waltz-log/waltz/applier/service/internal/expiry"
 	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/inflight"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
@@ -28,6 +29,7 @@ type decider struct {
 	decoder   *project.Decoder
 	tables    *tables
 	takeover  *takeover.Controller
+	expiry    *expiry.Keeper
 	fenceLock waltz.LockID
 	locksMax  int // of a transaction
 
@@ -47,6 +49,7 @@ type decider struct {
 
 func newDecider(e *environment, o *Options, decoder *project.Decoder, t *tables, c *takeover.Controller) (_ *decider, err error) {
 	d := &decider{environment: e, decoder: decoder, tables: t, takeover: c, fenceLock: fence.Lock(e.name), locksMax: cmp.Or(e.log.Limits().LocksMax, math.MaxInt)}
+	d.expiry = d.newExpiry(o)
 	d.sources = tableSources{t.Store}
 	d.runs = txcontext.Options{Logger: o.Logger}
 	if o.MemoryMax >= 0 {

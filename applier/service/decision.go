@@ -42,12 +42,17 @@ func (d *Decision) Now() time.Time { return d.now }
 
 // NewID returns an ID for something new. Each call returns another one. They follow from the caller and the
 // idempotency key, so a repeated request gets the same ones. Without a key, they are random. Don't use them as secrets.
+// A key that is used again after it has expired gives other IDs: see [Options.RequestKeysFor].
 func (d *Decision) NewID() uuid.UUID {
 	if d.seed == "" {
 		d.seed = rand.Text()
 	}
-	sum := sha256.Sum256(append(binary.BigEndian.AppendUint64(make([]byte, 0, 128), d.ids), d.seed...))
 	d.ids++
+	return newID(d.seed, d.ids-1)
+}
+
+func newID(seed string, n uint64) uuid.UUID {
+	sum := sha256.Sum256(append(binary.BigEndian.AppendUint64(make([]byte, 0, 128), n), seed...))
 	return asUUID(sum[:])
 }
 

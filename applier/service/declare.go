@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/horizon"
 	records "github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/waltz"
@@ -30,6 +31,9 @@ func (s *Service) declare(ctx context.Context) (settled bool) {
 	}
 	if s.takeover.Raises() {
 		names = append(names, fence.Kind)
+	}
+	if s.decoder.Terms.Has(horizon.Feature) {
+		names = append(names, horizon.Kind)
 	}
 	if s.reactions != nil {
 		names = append(names, records.Kind)

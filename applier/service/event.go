@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/horizon"
 	records "github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/waltz"
@@ -37,7 +38,7 @@ func newEvent[T any](kind waltz.Kind[T]) Event {
 
 // newProgram checks what a service declares.
 func newProgram(all []Event) (_ *model.Program, reactions []*reaction, _ error) {
-	kinds := []model.Declaration{{Header: records.Header, Ignored: true}, {Header: fence.Header, Ignored: true}}
+	kinds := []model.Declaration{{Header: records.Header, Ignored: true}, {Header: fence.Header, Ignored: true}, {Header: horizon.Header, Ignored: true}}
 	for _, e := range all {
 		if e.reaction == nil {
 			kinds = append(kinds, e.kind)

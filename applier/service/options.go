@@ -70,6 +70,12 @@ type Options struct {
 	// RequestMax limits the time for a request of [Handle], [Respond], [Do] and [Table.Get], and for every request to
 	// [Service.Serve]. After that, the request's context ends, and [Service.Answer] tells the caller what is known. Default 10s.
 	RequestMax time.Duration
+	// RequestKeysFor lets idempotency keys expire: those of [Handle], [Respond] and [Do], and those of
+	// settled tasks of reactions. A request's key is kept for at least this time. After about one and
+	// a half times as long, a request with it is a new one, and gets other IDs. Keys of [Service.Decide]
+	// stay. The first instance with the option fences those without it. Releases of Waltz without the
+	// option can't run the service again. Default 0: keys never expire. Otherwise at least 1s.
+	RequestKeysFor time.Duration
 	// MemoryMax limits the memory for what decisions have read and for the filter of business keys, in bytes. A value that is in memory is as
 	// exact as one in the tables, and is there at once. Default 256 MiB. With -1, decisions always
 	// read the tables, and don't take turns. Then a transaction that can't be applied refuses all decisions of its partition,
@@ -99,18 +105,21 @@ type Options struct {
 	Logger *slog.Logger
 
 	lookEvery time.Duration // how often a timer looks whether the clock was set
+	ownClock  bool          // Now is not the default
 }
 
 func (o Options) filled() (Options, error) {
 	if o.Logger == nil {
 		o.Logger = slog.Default()
 	}
+	o.ownClock = o.Now != nil
 	if o.lookEvery = 10 * time.Millisecond; o.Now == nil {
 		o.Now, o.lookEvery = time.Now, time.Second
 	}
 	var m options.Mistakes
 	options.AtLeast(&m, "RequestMax", &o.RequestMax, 10*time.Second, time.Millisecond)
 	options.AtLeast(&m, "ReactionLease", &o.ReactionLease, 5*time.Second, 100*time.Millisecond)
+	m.Want(o.RequestKeysFor == 0 || o.RequestKeysFor >= time.Second, "RequestKeysFor is %v: want at least 1s, or 0 for keys that never expire", o.RequestKeysFor)
 	options.Between(&m, "Version", &o.Version, 1, 1, 1<<30)
 	m.Want(fixednames.ValidPrefix(o.ReaderPrefix), "ReaderPrefix must have up to 30 lower-case letters, digits and '_', and begin with a letter, but not with waltz_ or sqlite_")
 	options.Between(&m, "Fence", &o.Fence, 0, 0, 1<<30)

@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/service/internal/expiry"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reactor"
 	records "github.com/waltz-log/waltz/internal/reaction"
@@ -236,7 +237,14 @@ func (t *task) commit(ctx context.Context, prepare func(context.Context, *call))
 		failed = err != nil && d.err == nil && !declines(err)
 		return err
 	}
+	guard := c.by.expiry.Guard(ctx, c.partition, c.key, &t.Task, nil)
+	c.premise = guard.Check
 	res, err := c.run(ctx)
+	if errors.Is(err, expiry.ErrExpired) {
+		res.ID = guard.Instead
+		res.AlreadyDone = true
+		err = nil
+	}
 	c.endTrace(res, err)
 	switch {
 	case err == nil && res.ID == waltz.None:

@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/service/internal/expiry"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reactor"
+	"github.com/waltz-log/waltz/internal/horizon"
 	records "github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/internal/viewstate"
@@ -105,16 +107,22 @@ func (r *reactions) stats() (all []ReactionStats) {
 
 // Commit implements reactor.Host. The record is not signed, so instances that don't know its kind leave it out.
 func (r *reactions) Commit(ctx context.Context, p waltz.Partition, key string, record *records.Record) (waltz.ID, bool, error) {
+	admit := r.by.admit
+	if record.Claim != nil && record.Claim.Owner == "" { // anybody may begin or give up a lane
+		admit = r.by.learnFence
+	}
+	guard := r.by.expiry.Guard(ctx, p, key, record.By, record)
 	res, err := r.runner.Run(ctx, txcontext.Work[source]{Partition: p, Key: key, Execute: func(ctx context.Context, from source, b *txcontext.Builder) error {
-		if record.Claim == nil || record.Claim.Owner != "" { // anybody may begin or give up a lane
-			if err := r.by.admit(ctx, p, from); err != nil {
-				return err
-			}
-			b.Read(r.by.fenceLock)
+		if err := admit(ctx, p, from); err != nil {
+			return err
 		}
+		b.Read(r.by.fenceLock)
 		b.Put(records.Header, record.Data())
-		return nil
+		return guard.Check()
 	}})
+	if errors.Is(err, expiry.ErrExpired) {
+		return guard.Instead, true, nil
+	}
 	return res.ID, res.AlreadyDone, pausedIfFenced(err)
 }
 
@@ -149,6 +157,14 @@ func (r *reactions) Index(ctx context.Context, read func(context.Context, *recor
 			return read(ctx, x)
 		})
 	})
+}
+
+// Horizon implements reactor.Host.
+func (r *reactions) Horizon(p waltz.Partition) *horizon.Record { return r.by.horizon(p) }
+
+// Expired implements reactor.Host.
+func (r *reactions) Expired(ctx context.Context, l records.Lane, through waltz.ID) (waltz.ID, error) {
+	return r.by.expiry.Settled(ctx, l, through)
 }
 
 // Lacks implements reactor.Host. It only warns, because a rollback must be able to start.

@@ -16,7 +16,9 @@ func (*doneBefore) Error() string { return "the request was done before" }
 
 // formerLock returns the lock of the key without a caller. The transaction reads it, so that it is refused
 // if that key is committed after doneBefore has looked.
-func (c *call) formerLock() waltz.Lock { return waltz.LockName(c.former.key).ID(txn.KeySeed).Read() }
+func (c *call) formerLock() waltz.Lock {
+	return waltz.LockName(c.loggedKey(c.former.key)).ID(txn.KeySeed).Read()
+}
 
 // doneBefore returns a *doneBefore if the request was done under its key without a caller.
 func (c *call) doneBefore(ctx context.Context) error {
@@ -30,7 +32,7 @@ func (c *call) doneBefore(ctx context.Context) error {
 			return err
 		}
 	}
-	res, err := c.by.doneIn(ctx, p, c.former.key, c.former)
+	res, _, err := c.by.doneIn(ctx, p, c.former.key, c.former)
 	if err == nil && res.AlreadyDone {
 		return &doneBefore{res}
 	}
@@ -46,9 +48,17 @@ func (d *decider) catchUp(ctx context.Context, p waltz.Partition) error {
 	return d.sources.WaitFor(ctx, p, end)
 }
 
-// current is like catchUp. If it fails, nobody knows whether a request was done in the partition.
+// current is like catchUp, and also learns which keys have expired. If it fails, nobody knows whether
+// a request was done in the partition.
 func (d *decider) current(ctx context.Context, p waltz.Partition) error {
-	if err := d.catchUp(ctx, p); err != nil {
+	end, err := d.log.HighWaterMark(ctx, p)
+	if err == nil && end != waltz.None {
+		err = d.sources.WaitFor(ctx, p, end)
+	}
+	if err == nil {
+		err = d.takeover.Fences.Reach(ctx, p, end)
+	}
+	if err != nil {
 		return &waltz.UnknownError{Partition: p, Err: err}
 	}
 	return nil
@@ -56,12 +66,14 @@ func (d *decider) current(ctx context.Context, p waltz.Partition) error {
 
 // doneElsewhere is for a request that was declined before it has named a row, for example after a deadline. It may have been
 // done earlier, in any partition of the set. If not, the result stays.
-func (d *decider) doneElsewhere(ctx context.Context, key string, r *keyed, res txcontext.Result, declined error) (txcontext.Result, error) {
+func (c *call) doneElsewhere(ctx context.Context, r *keyed, res txcontext.Result, declined error) (txcontext.Result, error) {
+	d := c.by
 	for _, p := range d.partitions() {
 		if err := d.current(ctx, p); err != nil {
 			return res, err
 		}
-		if done, err := d.doneIn(ctx, p, key, r); err != nil || done.AlreadyDone {
+		if done, generation, err := d.doneIn(ctx, p, c.key, r); err != nil || done.AlreadyDone {
+			c.generation = generation
 			return done, err
 		}
 	}
@@ -71,19 +83,15 @@ func (d *decider) doneElsewhere(ctx context.Context, key string, r *keyed, res t
 	return res, declined
 }
 
-// doneIn looks whether a partition has the same request under a key.
-func (d *decider) doneIn(ctx context.Context, p waltz.Partition, key string, r *keyed) (txcontext.Result, error) {
-	res := txcontext.Result{Partition: p, ID: waltz.None, Mark: waltz.None}
-	done := res
-	err := d.sources.Snapshot(ctx, p, key, func(_ context.Context, _ source, at txcontext.State) error {
-		done.ID, done.Mark, done.AlreadyDone = at.Done, at.Mark, at.Done != waltz.None
-		return nil
-	})
+// doneIn looks whether a partition has the same request under a key, and in which generation.
+func (d *decider) doneIn(ctx context.Context, p waltz.Partition, key string, r *keyed) (_ txcontext.Result, generation int64, _ error) {
+	h := d.horizon(p)
+	done, generation, err := d.findKey(ctx, p, key, h, h.Generation())
 	if err != nil || !done.AlreadyDone {
-		return res, err
+		return done, generation, err
 	}
 	if _, err = d.first(ctx, done, r); errors.Is(err, ErrKeyReused) {
-		return res, nil
+		return notDone(p), generation, nil
 	}
-	return done, err
+	return done, generation, err
 }

@@ -180,6 +180,7 @@ func (c *call) once(ctx context.Context, r *keyed) (res txcontext.Result, value 
 		return txcontext.Result{ID: waltz.None, Mark: waltz.None}, nil, Invalid(errors.New("Idempotency-Key is not UTF-8"))
 	}
 	c.place(ctx)
+	c.expires = c.key != ""
 	if c.key != r.key && !r.answers && len(r.key) <= keyMax && utf8.ValidString(r.key) {
 		c.former = r
 	}
@@ -192,7 +193,7 @@ func (c *call) once(ctx context.Context, r *keyed) (res txcontext.Result, value 
 		return before.Result, nil, nil
 	}
 	if declined && c.key != "" && c.first.Of == nil && c.by.usedPartitions() > 1 {
-		res, err = c.by.doneElsewhere(ctx, c.key, r, res, err)
+		res, err = c.doneElsewhere(ctx, r, res, err)
 	}
 	switch {
 	case err != nil || res.ID == waltz.None:
@@ -211,6 +212,9 @@ func (c *call) once(ctx context.Context, r *keyed) (res txcontext.Result, value 
 		return res, nil, ErrKeyReused
 	}
 	value, err = k.Decode(*first)
+	if err == nil && r.separate {
+		err = c.seedAgain(ctx)
+	}
 	if err == nil && r.separate {
 		err = c.answerAgain(ctx, res.Partition, value)
 	}

@@ -109,6 +109,7 @@ func (s *Service) follow(ctx context.Context) error {
 	})
 	others.Go(func() { s.takeover.Run(ctx, takeover.Hooks{Pause: s.pauseReactions, Active: s.activate}) })
 	others.Go(func() { s.tables.reports.run(ctx) })
+	others.Go(func() { s.decider.expiry.Run(ctx) })
 	if s.decider.memory != nil {
 		others.Go(func() {
 			defer cancel()

@@ -30,6 +30,8 @@ type Sandbox struct {
 	// Partition is where [Sandbox.Given] says that followed transactions come from. Change it between
 	// two of them to check that they commute. See [Follow].
 	Partition waltz.Partition
+	// RequestKeysFor is [Options.RequestKeysFor]. In a sandbox, a key expires exactly after that time.
+	RequestKeysFor time.Duration
 
 	decider   *decider
 	reactions []*reaction

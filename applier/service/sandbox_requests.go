@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/waltz"
@@ -35,6 +36,8 @@ func DoIn[T any](b *Sandbox, r Request, decide func(d *Decision) (T, error)) (T,
 type sandboxRequest struct {
 	fingerprint []waltz.LockID
 	put         *model.Put
+	at          time.Time
+	generation  int64 // how often its key had expired before
 }
 
 // once makes a decision, unless its key was used. It returns the request's transaction, or nil.
@@ -46,10 +49,16 @@ func (b *Sandbox) once(r *keyed, decide func(*Decision) error) (transaction any,
 	c := b.decider.newCall(ctx, r.key, decide)
 	c.request = b.Request
 	first, done := b.done[c.key]
+	c.generation = first.generation
+	if done && b.RequestKeysFor > 0 && b.Now.Sub(first.at) >= b.RequestKeysFor {
+		done = false
+		c.generation++
+	}
+	c.seed = c.loggedKey(c.key)
 	if !done {
 		transaction, err = b.decide(ctx, c)
 		if transaction != nil {
-			b.done[c.key] = sandboxRequest{r.fingerprint.Locks, c.last}
+			b.done[c.key] = sandboxRequest{r.fingerprint.Locks, c.last, b.Now, c.generation}
 		}
 		return transaction, err
 	}

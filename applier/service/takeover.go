@@ -8,6 +8,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
 	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/horizon"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -36,6 +37,9 @@ func newTerms(o *Options, p *model.Program) fence.Terms {
 	terms := fence.Terms{Number: o.Fence, Version: o.Version}
 	for _, ix := range p.Indexes() {
 		terms.Features = append(terms.Features, ix.Feature())
+	}
+	if o.RequestKeysFor > 0 {
+		terms.Features = append(terms.Features, horizon.Feature)
 	}
 	slices.Sort(terms.Features)
 	return terms
@@ -85,17 +89,21 @@ func (s *Service) activate(ctx context.Context, restored bool) {
 
 // admit returns an error unless the fence lets the instance append on what a source has.
 func (d *decider) admit(ctx context.Context, p waltz.Partition, from source) error {
-	fences := d.takeover.Fences
-	if at := from.position(); !fences.Knows(p, at) {
-		var err error
-		if snapshot, is := from.(*tableSource); is { // it holds a connection, and must not wait for another
-			err = fences.Load(ctx, snapshot.view, p, at)
-		} else {
-			err = fences.Reach(ctx, p, at)
-		}
-		if err != nil {
-			return err
-		}
+	if err := d.learnFence(ctx, p, from); err != nil {
+		return err
 	}
 	return d.takeover.Admit(p)
+}
+
+// learnFence waits until the records of the fence and of the horizon that a source has are known.
+func (d *decider) learnFence(ctx context.Context, p waltz.Partition, from source) error {
+	fences := d.takeover.Fences
+	at := from.position()
+	if fences.Knows(p, at) {
+		return nil
+	}
+	if snapshot, is := from.(*tableSource); is { // it holds a connection, and must not wait for another
+		return fences.Load(ctx, snapshot.view, p, at)
+	}
+	return fences.Reach(ctx, p, at)
 }

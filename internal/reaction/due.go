@@ -18,7 +18,11 @@ type Due struct {
 	At  time.Time `json:"at,omitzero"`   // the value of a timer, or an instant
 	Row string    `json:"row,omitempty"` // the key of a row
 	// Repeat counts the earlier tasks for the same timer: the same row with the same value.
-	Repeat int     `json:"repeat,omitempty"`
+	Repeat int `json:"repeat,omitempty"`
+	// Generation is set if the keys of earlier tasks for the timer may have expired. It is that of the
+	// partition's horizon, and Repeat counts within it.
+	Generation int64 `json:"generation,omitempty"`
+
 	FanOut *FanOut `json:"fan_out,omitempty"`
 }
 
@@ -81,7 +85,14 @@ func (l Lane) OutcomePrefix() string { return l.prefix(donePrefix) }
 
 // TimerKey returns the idempotency key of the record for a timer.
 func (l Lane) TimerKey(d *Due) string {
-	return fmt.Sprintf("%s%s:%x", l.prefix(duePrefix), digest("%+q %d", d.Row, d.At.UnixMicro()), d.Repeat)
+	if d.Generation > 0 {
+		return fmt.Sprintf("%s%x:%x", l.timerPrefix(d), d.Repeat, d.Generation)
+	}
+	return fmt.Sprintf("%s%x", l.timerPrefix(d), d.Repeat)
+}
+
+func (l Lane) timerPrefix(d *Due) string {
+	return l.prefix(duePrefix) + digest("%+q %d", d.Row, d.At.UnixMicro()) + ":"
 }
 
 // InstantKey returns the idempotency key of the record for an instant of a schedule.

@@ -71,6 +71,9 @@ type Record struct {
 
 	Due      *Due      `json:"due,omitempty"`
 	Schedule *Schedule `json:"schedule,omitempty"`
+
+	// By is the task whose attempt commits the record, or nil.
+	By *Task `json:"-"`
 }
 
 // Position is the place of a transaction.

@@ -16,6 +16,7 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 
 	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/horizon"
 	"github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
@@ -127,10 +128,10 @@ func (e *Evaluator) Changes(tx Transaction) ([]Change, error) {
 	return e.evaluate(tx)
 }
 
-// leavesOut reports whether a transaction is the bookkeeping of a service: a record of its reactions or
-// of its fence. A sink reads that only if it names the kind.
+// leavesOut reports whether a transaction is the bookkeeping of a service: a record of its reactions,
+// of its fence or of the expiry of its keys. A sink reads that only if it names the kind.
 func (e *Evaluator) leavesOut(tx Transaction) bool {
-	bookkeeping := tx.Header == int32(reaction.Header) || tx.Header == int32(fence.Header)
+	bookkeeping := tx.Header == int32(reaction.Header) || tx.Header == int32(fence.Header) || tx.Header == int32(horizon.Header)
 	return bookkeeping && e.sink.Headers == nil
 }
 

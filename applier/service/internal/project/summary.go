@@ -4,6 +4,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/shape"
+	"github.com/waltz-log/waltz/internal/horizon"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -27,6 +28,7 @@ func (p *Projector) summarize(batch []*model.Transaction) (all []*registry.Seen)
 			all = append(all, &k.Seen)
 		}
 		if t.Kind == nil {
+			k.Horizon = k.Horizon || c.Header == horizon.Header && p.Signature.Own(c)
 			continue
 		}
 		k.found.Add(&t.Found)

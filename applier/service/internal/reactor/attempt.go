@@ -243,5 +243,5 @@ func (a *Attempt) store(f *reaction.Failure) {
 
 // Record returns a record about the task.
 func (a *Attempt) Record(step reaction.Step) *reaction.Record {
-	return &reaction.Record{Step: step, Service: a.Service, Reaction: a.Reaction, Cause: &reaction.Position{Partition: a.Partition, ID: a.ID}}
+	return &reaction.Record{Step: step, Service: a.Service, Reaction: a.Reaction, Cause: &reaction.Position{Partition: a.Partition, ID: a.ID}, By: &a.Task}
 }

@@ -46,7 +46,8 @@
 // So a rebuilt database repeats nothing and loses nothing.
 //
 // A restore cuts each partition at another point, so an outcome may be lost although a claim counts it. On a restored log, follow-ups
-// therefore go over all their causes once more.
+// therefore go over all their causes once more, but for those whose keys have expired. Package expiry
+// says why no task runs twice without its key.
 //
 // # A task that ends the process
 //

@@ -14,8 +14,9 @@ import (
 // Further ones wait.
 const recordingMax = 256
 
-// record appends a record for each due task, unless the partition has its key.
-func (l *lane) record(ctx context.Context, all []reaction.Due, key func(*reaction.Due) string) error {
+// record appends a record for each due task, unless the partition has its key. by is the task
+// that has found them, or nil.
+func (l *lane) record(ctx context.Context, by *reaction.Task, all []reaction.Due, key func(*reaction.Due) string) error {
 	p := l.r.byNumber[l.Partition]
 	select {
 	case <-p.begun: // an earlier record would be before the lane's start
@@ -34,7 +35,7 @@ func (l *lane) record(ctx context.Context, all []reaction.Due, key func(*reactio
 		}
 		g.Go(func() error {
 			defer func() { <-p.recording }()
-			record := &reaction.Record{Step: reaction.BecameDue, Service: l.Service, Reaction: l.Name, Due: &all[i]}
+			record := &reaction.Record{Step: reaction.BecameDue, Service: l.Service, Reaction: l.Name, Due: &all[i], By: by}
 			_, _, err := l.r.Host.Commit(ctx, l.Partition, key(record.Due), record)
 			return err
 		})
@@ -47,7 +48,7 @@ func (l *lane) record(ctx context.Context, all []reaction.Due, key func(*reactio
 func (a *Attempt) RecordDue(ctx context.Context, p waltz.Partition, all ...reaction.Due) error {
 	l := a.l.laneIn(p)
 	return l.r.Persist(ctx, "record the rows of "+l.Name, func(ctx context.Context) error {
-		return l.record(ctx, all, l.FanOutKey)
+		return l.record(ctx, &a.Task, all, l.FanOutKey)
 	})
 }
 

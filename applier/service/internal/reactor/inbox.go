@@ -26,6 +26,8 @@ type news struct {
 	claim    *reaction.Claim
 	requests []request // at most requestsMax
 	results  []result  // at most one for each attempt that runs
+
+	checkpoint bool // the horizon has moved
 }
 
 // request is an operator's wish to retry or discard.

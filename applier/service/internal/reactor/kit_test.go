@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	_ "modernc.org/sqlite"
 
+	"github.com/waltz-log/waltz/internal/horizon"
 	"github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/internal/sqltable"
 	"github.com/waltz-log/waltz/waltz"
@@ -117,6 +118,12 @@ func (in *instance) Commit(ctx context.Context, p waltz.Partition, key string, r
 		}
 	}
 	return waltz.None, false, ErrPaused
+}
+
+func (*instance) Horizon(waltz.Partition) *horizon.Record { return nil }
+
+func (*instance) Expired(context.Context, reaction.Lane, waltz.ID) (waltz.ID, error) {
+	return waltz.None, nil
 }
 
 func (in *instance) WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error {

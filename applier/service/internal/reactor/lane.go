@@ -37,6 +37,7 @@ type lane struct {
 
 	refused     bool // the host has returned ErrPaused
 	interrupted bool // the lane was paused, and must claim again before it starts an attempt
+	checkpoint  bool // the horizon has moved since the last claim
 
 	claim   reaction.Claim // the last one
 	heard   time.Time      // when this instance learnt of that claim, or when it sent it if it is its own
@@ -44,6 +45,7 @@ type lane struct {
 	swept   time.Time      // when a standby has last looked which tasks are settled
 	foreign waltz.ID       // other instances may have settled causes up to here
 	touched waltz.ID       // earlier owners may have started the tasks up to here
+	expired waltz.ID       // after a restore, the tasks up to here are settled, and may have no keys
 	checked int            // the tasks up to this serial number were looked up in the index
 }
 
@@ -57,6 +59,7 @@ func newLane(r *Reactor, s *shared, c *clock) *lane {
 	l := &lane{Lane: reaction.Lane{Service: r.Service, Reaction: s.Name, Partition: c.partition}, shared: s, r: r, clock: c}
 	l.bytesMax = min(max(windowsBytes/r.Log.Partitions(), windowBytesMin), windowBytesMax)
 	l.causes = l.Causes(s.Header, s.Source)
+	l.expired = waltz.None
 	l.spares = &s.backingOff
 	l.inbox.wake, l.inbox.bytesMax = make(chan struct{}, 1), l.bytesMax
 	return l
@@ -176,6 +179,7 @@ func (l *lane) hear() {
 	if n.claim != nil {
 		l.adopt(*n.claim)
 	}
+	l.checkpoint = l.checkpoint || n.checkpoint
 	l.requests = lastRequests(append(l.requests, n.requests...))
 	for _, r := range n.results {
 		l.refused = l.refused || r.refused

@@ -47,7 +47,7 @@ func (l *lane) planOwner(s *standing) (wait time.Duration, _ step) {
 	if s.unrecorded >= checkpointEvery {
 		wait = min(wait, l.r.Lease/4-s.quiet)
 	}
-	if wait <= 0 || l.interrupted || l.trial.crashes != l.claim.Crashes {
+	if wait <= 0 || l.interrupted || l.checkpoint && s.unrecorded > 0 || l.trial.crashes != l.claim.Crashes {
 		return 0, l.renew
 	}
 	if l.fresh != nil {
@@ -147,6 +147,7 @@ func (l *lane) adopt(c reaction.Claim) {
 		l.touched = touchedBefore(&c, &l.claim)
 	}
 	l.claim = c
+	l.checkpoint = false
 	l.heard = time.Now()
 	switch {
 	case !l.owned():
@@ -180,7 +181,7 @@ func touchedBefore(c, previous *reaction.Claim) waltz.ID {
 // settledBy returns up to where a claim proves that all is settled.
 func (l *lane) settledBy(c *reaction.Claim) waltz.ID {
 	if l.Anywhere && c.Log != l.r.Log.LogID() {
-		return c.Start
+		return max(c.Start, l.expired)
 	}
 	return c.Settled
 }

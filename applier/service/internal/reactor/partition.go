@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/horizon"
 	"github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -199,6 +200,9 @@ func (p *partition) startLane(ctx context.Context, l *lane, last, end waltz.ID) 
 	if err == nil && p.StableKeys {
 		c, err = l.stabilize(ctx, c)
 	}
+	if err == nil && l.Anywhere && c.Log != p.Log.LogID() {
+		l.expired, err = p.Host.Expired(ctx, l.Lane, end)
+	}
 	if err == nil {
 		l.begin(c, end)
 	}
@@ -254,7 +258,7 @@ func (p *partition) recall(ctx context.Context) error {
 
 // follow passes what is committed after a transaction to the lanes, until ctx ends.
 func (p *partition) follow(ctx context.Context, at waltz.ID) {
-	headers := append([]waltz.Header{reaction.Header}, p.clock.headers...)
+	headers := append([]waltz.Header{reaction.Header, horizon.Header}, p.clock.headers...)
 	for _, f := range p.finders {
 		if f.Timers != nil {
 			headers = append(headers, f.Timers.Writers...)
@@ -277,6 +281,8 @@ func (p *partition) follow(ctx context.Context, at waltz.ID) {
 			for i := range b.Transactions { // claims come first, so that nobody starts what belongs to the next owner
 				if c := &b.Transactions[i]; c.Header == reaction.Header && !reaction.IsOutcome(c.Key) && !reaction.IsDue(c.Key) {
 					p.deliver(c)
+				} else if horizon.Is(p.Service, c.Header, c.Key) {
+					p.askForClaims()
 				}
 			}
 			for _, l := range p.lanes {
@@ -286,6 +292,14 @@ func (p *partition) follow(ctx context.Context, at waltz.ID) {
 			at = b.HighWaterMark
 		}
 	})
+}
+
+// askForClaims makes the owners of the lanes record how far they are. Only the keys of tasks that a
+// claim counts can expire.
+func (p *partition) askForClaims() {
+	for _, l := range p.lanes {
+		l.inbox.tell(func(n *news) { n.checkpoint = true })
+	}
 }
 
 // deliver passes a record to its lane.

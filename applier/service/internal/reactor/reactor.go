@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier/service/internal/calendar"
+	"github.com/waltz-log/waltz/internal/horizon"
 	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/waltz"
@@ -44,6 +45,7 @@ type Reaction struct {
 // Host is what the reactor needs of its service.
 type Host interface {
 	// Commit appends a record, unless the partition has its key. It returns the transaction that has the key.
+	// If the key may have expired, that is a later transaction: for a claim, a later claim.
 	Commit(ctx context.Context, p waltz.Partition, key string, r *reaction.Record) (_ waltz.ID, already bool, _ error)
 	// WaitFor waits until the index has a transaction.
 	WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error
@@ -51,6 +53,11 @@ type Host interface {
 	Confirm(ctx context.Context, p waltz.Partition, id waltz.ID) error
 	// Index calls read with one snapshot. That may be older than what WaitFor has seen.
 	Index(ctx context.Context, read func(context.Context, *reaction.Index) error) error
+	// Horizon returns the last record about the expiry of a partition's keys that is known, or nil.
+	Horizon(p waltz.Partition) *horizon.Record
+	// Expired returns up to which cause the settled tasks of a lane may have lost their keys, or None. It
+	// knows of all expiry up to a transaction.
+	Expired(ctx context.Context, l reaction.Lane, through waltz.ID) (waltz.ID, error)
 	// Lacks is told of a reaction that the log has, and Options.Reactions does not.
 	Lacks(name string)
 	// StoreFailure is reaction.StoreFailure.

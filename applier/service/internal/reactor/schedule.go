@@ -49,7 +49,7 @@ func (s *scheduleSearch) opened(now time.Time) time.Time {
 
 func (s *scheduleSearch) record(ctx context.Context, at time.Time) error {
 	l := s.lanes[0]
-	return l.record(ctx, []reaction.Due{{At: at}}, func(*reaction.Due) string { return l.InstantKey(at) })
+	return l.record(ctx, nil, []reaction.Due{{At: at}}, func(*reaction.Due) string { return l.InstantKey(at) })
 }
 
 // begin finds out where the schedule continues. If the log has another expression or none, it records

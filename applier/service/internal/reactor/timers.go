@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/horizon"
 	"github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -60,14 +61,16 @@ const (
 )
 
 // watchTimers tells the finder of the transactions that may have set a timer. An outcome is among
-// them, because a timer that was set again while its task was open needs a new one.
+// them, because a timer that was set again while its task was open needs a new one. So is a move of
+// the horizon, which may have refused the record of an old timer.
 func (l *lane) watchTimers(b *waltz.Batch) {
 	if l.Timers == nil {
 		return
 	}
 	outcomes := l.OutcomePrefix()
 	for i := len(b.Transactions) - 1; i >= 0; i-- {
-		if c := &b.Transactions[i]; slices.Contains(l.Timers.Writers, c.Header) || strings.HasPrefix(c.Key, outcomes) {
+		c := &b.Transactions[i]
+		if slices.Contains(l.Timers.Writers, c.Header) || strings.HasPrefix(c.Key, outcomes) || horizon.Is(l.Service, c.Header, c.Key) {
 			l.finder.noteChange(l.Partition, c.ID)
 			return
 		}
@@ -146,7 +149,7 @@ func (s *timerSearch) beginPass(ctx context.Context) error {
 func (s *timerSearch) record(ctx context.Context, l *lane, all []reaction.Due) error {
 	limited, cancel := context.WithTimeout(ctx, recordMax)
 	defer cancel()
-	err := l.record(limited, all, l.TimerKey)
+	err := l.record(limited, nil, all, l.TimerKey)
 	if err == nil || ctx.Err() != nil || errors.Is(err, ErrPaused) {
 		return err
 	}
@@ -208,6 +211,16 @@ func (s *timerSearch) current(x *reaction.Index, p waltz.Partition) bool {
 // timer, the timer was set to that value again, and gets another task. Only a task that an operator
 // has discarded leaves its timer behind.
 func (l *lane) withoutTask(ctx context.Context, x *reaction.Index, timers []reaction.Due) (unrecorded []reaction.Due, _ error) {
+	h := l.r.Host.Horizon(l.Partition)
+	for ; len(timers) > 0 && h.MayHaveForgotten(timers[0].At); timers = timers[1:] { // they are sorted by time
+		t, needed, err := l.oldTimer(ctx, x, timers[0], h.Number)
+		if err != nil {
+			return nil, err
+		}
+		if needed {
+			unrecorded = append(unrecorded, t)
+		}
+	}
 	for len(timers) > 0 {
 		keys := make([]string, len(timers))
 		for i := range timers {
@@ -234,6 +247,24 @@ func (l *lane) withoutTask(ctx context.Context, x *reaction.Index, timers []reac
 		timers = again
 	}
 	return unrecorded, nil
+}
+
+// oldTimer returns the next task of a timer whose earlier tasks may have lost their keys. It needs
+// none while one of those that have a key has not ended.
+func (l *lane) oldTimer(ctx context.Context, x *reaction.Index, t reaction.Due, generation int64) (_ reaction.Due, needed bool, _ error) {
+	causes, repeat, err := x.TimerTasks(ctx, l.Lane, &t, generation)
+	if err != nil {
+		return t, false, err
+	}
+	ended, err := l.ended(ctx, x, causes)
+	for _, cause := range causes {
+		if !ended[cause] {
+			return t, false, err
+		}
+	}
+	t.Generation = generation
+	t.Repeat = repeat
+	return t, err == nil, err
 }
 
 // ended returns those of some causes that have an outcome, and were not discarded.

@@ -16,6 +16,8 @@ type Seen struct {
 	Unknown []string // fields that the program lacks
 	// Unsure means that they may have any field, because their data is not JSON.
 	Unsure bool
+	// Horizon means that one is a record with which the service's idempotency keys expire.
+	Horizon bool
 }
 
 // Limits of a record. Beyond them, what is skipped is not recorded.
@@ -61,6 +63,10 @@ func (p *Passage) Declare() {
 
 // Pass records that transactions go into the tables. If it returns an error, they must not.
 func (p *Passage) Pass(s *Seen) error {
+	if s.Horizon && p.Format < formatExpiring {
+		p.Format = formatExpiring
+		p.Changed = true
+	}
 	k, was := p.Program.Kind(s.Header), p.Kinds[s.Header]
 	switch {
 	case k == nil:

@@ -26,8 +26,12 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// format is the version of the stored form.
-const format = 1
+// The versions of the stored form. They have the same fields. The second says that idempotency keys
+// expire, and keeps out the releases that would not find them.
+const (
+	format         = 1
+	formatExpiring = 2
+)
 
 // State is the state of a part.
 type State string
@@ -98,8 +102,8 @@ func Parse(text string) (*Record, error) {
 	if text == "" {
 		return r, nil
 	}
-	if err := json.Unmarshal([]byte(text), r); r.Format > format {
-		return nil, fmt.Errorf("the record of the service has format %d, and this program knows %d: %w", r.Format, format, ErrOutdated)
+	if err := json.Unmarshal([]byte(text), r); r.Format > formatExpiring {
+		return nil, fmt.Errorf("the record of the service has format %d, and this program knows %d: %w", r.Format, formatExpiring, ErrOutdated)
 	} else if err != nil {
 		return nil, fmt.Errorf("the record of the service is damaged: %w", err)
 	}

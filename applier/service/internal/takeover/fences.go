@@ -9,22 +9,24 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/horizon"
 	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/internal/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Fences knows the fence records of a service. It learns them from the transactions that the instance
-// reads anyway, and asks the tables only about those that it has not seen. All methods may be called
-// concurrently.
+// Fences knows the records of a service that take its fence lock: those of the fence, and the last
+// one of the horizon. It learns them from the transactions that the instance reads anyway, and asks
+// the tables only about those that it has not seen. All methods may be called concurrently.
 type Fences struct {
 	program    fence.Terms
 	log        fence.Fetcher
 	tables     Snapshots
 	partitions []partition
 	set        partset.Set   // never nil
-	changed    chan struct{} // has a token after a new record
+	changed    chan struct{} // has a token after a new record of the fence
+	moved      chan struct{} // has a token after a new record of the horizon
 }
 
 // Snapshots is what [Fences] needs of the service's store.
@@ -36,7 +38,8 @@ type Snapshots interface {
 
 type partition struct {
 	history atomic.Pointer[fence.History]
-	through atomic.Int64  // the history has all records up to this transaction, and may have later ones
+	horizon atomic.Pointer[horizon.Record]
+	through atomic.Int64  // all records up to this transaction are known, and perhaps later ones
 	mu      sync.Mutex    // for those who change the history
 	loading chan struct{} // has a token while somebody asks the tables
 }
@@ -46,6 +49,7 @@ type partition struct {
 func NewFences(service string, program fence.Terms, log fence.Fetcher, partitions int) *Fences {
 	f := &Fences{program: program, log: log, partitions: make([]partition, partitions), changed: make(chan struct{}, 1)}
 	f.Limit(nil)
+	f.moved = make(chan struct{}, 1)
 	none := &fence.History{Service: service}
 	for i := range f.partitions {
 		p := &f.partitions[i]
@@ -92,6 +96,9 @@ func (f *Fences) Observe(ctx context.Context, c *waltz.Committed) (*fence.Terms,
 	}
 	if fence.Reserved(c.Key) {
 		f.extend(p, p.history.Load().With(c))
+	}
+	if err := f.observeHorizon(p, c); err != nil {
+		return nil, err
 	}
 	p.through.CompareAndSwap(int64(c.ID-1), int64(c.ID))
 	return p.history.Load().At(c.ID), nil
@@ -153,6 +160,9 @@ func (f *Fences) Load(ctx context.Context, v model.View, n waltz.Partition, mark
 		return err
 	}
 	f.extend(p, history)
+	if err := f.loadHorizon(ctx, v, n, history); err != nil {
+		return err
+	}
 	for {
 		through := p.through.Load()
 		if through >= int64(mark) || p.through.CompareAndSwap(through, int64(mark)) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/horizon"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -61,7 +62,7 @@ func (f *Fences) Refusal() error {
 func (f *Fences) refusal(h *fence.History) error {
 	own := f.program.Number
 	current := h.Current()
-	lacked := indexesBeyond(current, &f.program)
+	lacked := featuresBeyond(current, &f.program)
 	without := ""
 	if len(lacked) > 0 {
 		without = " --without " + strings.Join(lacked, ",")
@@ -77,23 +78,36 @@ func (f *Fences) refusal(h *fence.History) error {
 		if f.mayBeEarlier(h) {
 			back = fmt.Sprintf("; if it is an earlier one and you roll back, run waltz service fence %s%s, which stops the instances that serve", h.Service, without)
 		}
-		return fmt.Errorf("%w: it does not take the locks of the index %s: if this is a new release, set Options.Fence to %d%s",
-			ErrFenced, strings.Join(lacked, ", "), h.Highest()+1, back)
+		return fmt.Errorf("%w: %s: if this is a new release, set Options.Fence to %d%s",
+			ErrFenced, describe(lacked, "it does not take the locks of the index", "it lacks the option"), h.Highest()+1, back)
 	}
-	added := strings.Join(indexesBeyond(&f.program, current), ", ")
+	added := describe(featuresBeyond(&f.program, current), "the index", "the option")
 	if h.Standing(&f.program) == fence.Raising {
-		return fmt.Errorf("%w: it has not added the index %s to the fence yet", ErrFenced, added)
+		return fmt.Errorf("%w: it has not added %s to the fence yet", ErrFenced, added)
 	}
-	return fmt.Errorf("%w: the index %s was rolled back: to add it again, set Options.Fence to %d", ErrFenced, added, h.Highest()+1)
+	return fmt.Errorf("%w: %s was rolled back: to add it again, set Options.Fence to %d", ErrFenced, added, h.Highest()+1)
 }
 
-// mayBeEarlier reports whether the fence has had all of the program's indexes at one time.
+// mayBeEarlier reports whether the fence has had all of the program's features at one time.
 func (f *Fences) mayBeEarlier(h *fence.History) bool {
-	return slices.ContainsFunc(h.Entries, func(e fence.Entry) bool { return len(indexesBeyond(&f.program, &e.Terms)) == 0 })
+	return slices.ContainsFunc(h.Entries, func(e fence.Entry) bool { return len(featuresBeyond(&f.program, &e.Terms)) == 0 })
 }
 
-// indexesBeyond returns the names of the indexes that some terms have, and others have not.
-func indexesBeyond(t, other *fence.Terms) (names []string) {
+// describe names some features in a message. index and option introduce the two sorts.
+func describe(names []string, index, option string) string {
+	indexes := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == horizon.Feature })
+	var parts []string
+	if len(indexes) > 0 {
+		parts = append(parts, index+" "+strings.Join(indexes, ", "))
+	}
+	if len(indexes) < len(names) {
+		parts = append(parts, option+" RequestKeysFor")
+	}
+	return strings.Join(parts, " and ")
+}
+
+// featuresBeyond returns the names of the features that some terms have, and others have not.
+func featuresBeyond(t, other *fence.Terms) (names []string) {
 	for _, feature := range t.Features {
 		if !other.Has(feature) {
 			names = append(names, fence.IndexName(feature))

@@ -48,8 +48,9 @@
 //
 // Contexts don't wait for the tables, unless these are more than some thousand transactions behind.
 //
-// Most business keys are new. A Bloom filter of all keys that were ever used tells that without
-// asking the database. It is built in the background after a start.
+// Most business keys are new. A Bloom filter of all keys that the tables have tells that without
+// asking the database. It is built in the background. If there are many keys, that waits until the
+// lookups in the database have cost about as much. So a start does not read them.
 //
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package memory

@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"errors"
 	"math"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 type keys struct {
 	filters  []*bloom.BloomFilter // each is four times as large as the one before
 	room     uint                 // number of keys that fit into the last one
+	added    int
 	bytes    int
 	bytesMax int
 }
@@ -34,6 +36,7 @@ func (k *keys) add(key string) {
 		k.grow()
 	}
 	k.room--
+	k.added++
 	k.filters[len(k.filters)-1].AddString(key)
 }
 
@@ -72,27 +75,75 @@ func (p *partition[S]) addKey(key string) {
 	}
 }
 
-// collectKeys reads all business keys of the partition. Until it is done, keys are looked up in the
-// tables.
+// The filter is built when that pays. A start reads at most firstKeys keys. Each key that is looked
+// up in the tables allows keysPerLookup more, which take about as long to read.
+const (
+	firstKeys     = 1000
+	keysPerLookup = 256
+)
+
+// errTooMany means that the tables have more keys than may be read now.
+var errTooMany = errors.New("too many business keys")
+
+// collectKeys builds the filter of the partition's business keys, until ctx ends. While there is
+// none, keys are looked up in the tables.
 func (p *partition[S]) collectKeys(ctx context.Context) {
 	if p.begin(ctx) != nil {
 		return
 	}
 	pauses := backoff.NewExponentialBackOff()
-	for ctx.Err() == nil {
-		err := p.collectOnce(ctx)
-		if err == nil {
+	for limit := int64(firstKeys); ctx.Err() == nil; {
+		err := p.collectOnce(ctx, limit)
+		switch {
+		case errors.Is(err, errTooMany):
+			p.dropKeys()
+			limit *= 4
+			p.awaitKeys(ctx, func() bool { return p.lookups.Load()*keysPerLookup >= limit })
+		case err != nil:
+			p.v.o.Logger.Debug("could not read all business keys, trying again", "partition", p.number, "error", err)
+			select {
+			case <-time.After(pauses.NextBackOff()):
+			case <-ctx.Done():
+			}
+		case p.keysExceed(1):
 			return
-		}
-		p.v.o.Logger.Debug("could not read all business keys, trying again", "partition", p.number, "error", err)
-		select {
-		case <-time.After(pauses.NextBackOff()):
-		case <-ctx.Done():
+		default: // when the filter is overfull, many of its keys may have expired
+			if p.awaitKeys(ctx, func() bool { return p.keysExceed(2) }) {
+				p.dropKeys()
+			}
 		}
 	}
 }
 
-func (p *partition[S]) collectOnce(ctx context.Context) error {
+// awaitKeys waits for a condition that lookups make true. It returns false if ctx has ended.
+func (p *partition[S]) awaitKeys(ctx context.Context, met func() bool) bool {
+	for !met() {
+		select {
+		case <-p.lookedUp:
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return true
+}
+
+// keysExceed reports whether the filter has more than some times the keys that fit into it.
+func (p *partition[S]) keysExceed(times int) bool {
+	p.mu.RLock()
+	defer p.mu.RUnlock()
+	return p.keys.added > times*p.keys.bytesMax*8/keyBits
+}
+
+func (p *partition[S]) dropKeys() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.keys = nil
+	p.collecting = nil
+	p.values.reserve(0)
+}
+
+// collectOnce builds the filter, unless the tables have more keys than a limit.
+func (p *partition[S]) collectOnce(ctx context.Context, limit int64) error {
 	// From now on, the keys of new transactions are added, too. So only those up to the window's floor
 	// must come from the tables.
 	p.mu.Lock()
@@ -121,11 +172,20 @@ func (p *partition[S]) collectOnce(ctx context.Context) error {
 		}
 		batch = batch[:0]
 	}
-	err := p.v.tables.EachKey(ctx, p.number, func(key string) {
+	reading, stop := context.WithCancel(ctx)
+	defer stop()
+	err := p.v.tables.EachKey(reading, p.number, func(key string) {
+		if limit--; limit < 0 {
+			stop()
+			return
+		}
 		if batch = append(batch, key); len(batch) == most {
 			flush()
 		}
 	})
+	if limit < 0 {
+		return errTooMany
+	}
 	if err != nil {
 		return err
 	}
@@ -143,6 +203,11 @@ func (p *partition[S]) done(ctx context.Context, key string) (waltz.ID, error) {
 		id, floor, known := p.remembers(key)
 		if known {
 			return id, nil
+		}
+		p.lookups.Add(1)
+		select {
+		case p.lookedUp <- struct{}{}:
+		default:
 		}
 		// The window does not have the key. So the tables must know everything below the window.
 		at, err := p.ofTables(ctx, key)

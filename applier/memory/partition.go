@@ -23,6 +23,9 @@ type partition[S any] struct {
 	position atomic.Int64 // everything up to here has been counted; changes only under mu
 	tables   atomic.Int64 // the tables have had everything up to here
 
+	lookups  atomic.Int64  // of business keys in the tables
+	lookedUp chan struct{} // has a token after one
+
 	mu         sync.RWMutex
 	recent     window
 	values     values
@@ -45,6 +48,7 @@ type waiter struct {
 
 func newPartition[S any](v *View[S], n waltz.Partition) *partition[S] {
 	p := &partition[S]{v: v, number: n, begun: make(chan struct{}), waiters: map[*waiter]struct{}{}}
+	p.lookedUp = make(chan struct{}, 1)
 	share := v.o.BytesMax / v.o.Busy
 	if n > v.set[v.o.Busy-1] {
 		share /= 1000

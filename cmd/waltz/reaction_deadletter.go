@@ -7,8 +7,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/horizon"
 	"github.com/waltz-log/waltz/internal/reaction"
 	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -96,10 +98,14 @@ func (t *tasks) deadLetter(ctx context.Context, c *waltz.Client, task reaction.T
 	}
 	task.Stamp = cause[0].Stamp
 	rounds, err := x.Rounds(ctx, task.Lane, reaction.Range{First: task.ID, Last: task.ID}, true)
+	if err != nil {
+		return err
+	}
+	expired, err := expiredTasks(ctx, c, x, task.Lane) // afterwards, so that it covers a missing key
 	switch {
 	case err != nil:
 		return err
-	case rounds[task] == reaction.Ended:
+	case rounds[task] == reaction.Ended, rounds[task] == 0 && task.ID <= expired:
 		return fmt.Errorf("the task of %s has its outcome already", name)
 	case rounds[task] > 0:
 		return nil
@@ -110,6 +116,13 @@ func (t *tasks) deadLetter(ctx context.Context, c *waltz.Client, task reaction.T
 	}
 	_, err = c.Append(ctx, task.Partition, waltz.Transaction{Header: reaction.Header, Data: record.Data(), Key: task.AsideKey(0), Unseen: end + 1})
 	return err
+}
+
+// expiredTasks returns up to which cause the settled tasks of a lane may have lost their keys, or None.
+func expiredTasks(ctx context.Context, c *waltz.Client, x *reaction.Index, l reaction.Lane) (waltz.ID, error) {
+	records := horizon.Reader{Service: l.Service, View: viewstate.On(x.Conn, x.Dialect), Log: c}
+	r, err := records.LastIntact(ctx, c, l.Partition)
+	return r.Settled(l.Reaction), err
 }
 
 // lastClaim returns the index of a lane's service, and the lane's last claim in it.

@@ -126,11 +126,15 @@ func (s *openSearch) end(p waltz.Partition) (waltz.ID, error) {
 func (s *openSearch) searchLane(x *reaction.Index, l reaction.Lane, end waltz.ID) error {
 	ctx, cancel := withTimeout(s.cmd)
 	claim, err := completeClaim(ctx, s.log, x, l)
+	expired := waltz.None
+	if err == nil {
+		expired, err = expiredTasks(ctx, s.log, x, l)
+	}
 	cancel()
 	if err != nil {
 		return err
 	}
-	for first := claim.SettledIn(s.log.LogID()) + 1; first <= end && !s.out.More; first += causesPage {
+	for first := max(claim.SettledIn(s.log.LogID()), expired) + 1; first <= end && !s.out.More; first += causesPage {
 		s.status.Store(new(fmt.Sprintf("searching partition %d for %s: at transaction %d of %d", l.Partition, l.Reaction, first, end)))
 		if err := s.searchPage(x, l, l.Causes(claim.Header, claim.Source), reaction.Range{First: first, Last: min(end, first+causesPage-1)}); err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/horizon"
 	"github.com/waltz-log/waltz/internal/safeurl"
 	"github.com/waltz-log/waltz/internal/servicedb"
 	"github.com/waltz-log/waltz/internal/viewdb"
@@ -34,6 +35,9 @@ With --without, admit the releases that lack an index, such as users.email, and 
 those that have it. The tables then no longer keep its entries. Stop the instances with
 the index afterwards. To add it again, raise Options.Fence.
 
+With --without expiring-keys, admit the instances without Options.RequestKeysFor. No
+further key expires then. Releases of Waltz that lack that option still can't start.
+
 The fence is in the log. The service's database only spares the command a search of it.`,
 		Example: `  waltz service fence seats --db postgres://app@localhost/app --log waltz://127.0.0.1:7171
   waltz service fence seats --to 0 --db postgres://app@localhost/app --log waltz://127.0.0.1:7171
@@ -44,7 +48,7 @@ The fence is in the log. The service's database only spares the command a search
 	dbFlags(cmd)
 	logFlags(cmd)
 	cmd.Flags().Int("to", 0, "move the fence to this number")
-	cmd.Flags().StringSlice("without", nil, "take these indexes out of the fence")
+	cmd.Flags().StringSlice("without", nil, "take these indexes, or expiring-keys, out of the fence")
 	return cmd
 }
 
@@ -59,6 +63,8 @@ type fenceJSON struct {
 	Highest   int             `json:"highest"`           // that it has ever had
 	Since     *waltz.ID       `json:"since"`             // the transaction that has set it; null if none has
 	Indexes   []string        `json:"indexes,omitempty"` // whose locks an instance must take
+	// ExpiringKeys says that an instance must have Options.RequestKeysFor.
+	ExpiringKeys bool `json:"expiring_keys,omitempty"`
 }
 
 func runServiceFence(cmd *cobra.Command, args []string) error {
@@ -100,7 +106,11 @@ type partitionFence struct {
 func (f *partitionFence) toJSON() fenceJSON {
 	out := fenceJSON{Partition: f.partition, Fence: f.history.Current().Number, Highest: f.history.Highest()}
 	for _, feature := range f.history.Current().Features {
-		out.Indexes = append(out.Indexes, fence.IndexName(feature))
+		if feature == horizon.Feature {
+			out.ExpiringKeys = true
+		} else {
+			out.Indexes = append(out.Indexes, fence.IndexName(feature))
+		}
 	}
 	if n := len(f.history.Entries); n > 0 {
 		out.Since = &f.history.Entries[n-1].ID
@@ -276,6 +286,9 @@ func (out *fenceStatus) print(to io.Writer) error {
 	slices.Sort(indexes)
 	if len(indexes) > 0 {
 		fmt.Fprintf(to, "\nInstances must have the indexes %s.\n", strings.Join(slices.Compact(indexes), ", "))
+	}
+	if slices.ContainsFunc(out.Partitions, func(p fenceJSON) bool { return p.ExpiringKeys }) {
+		fmt.Fprintln(to, "\nInstances must have Options.RequestKeysFor.")
 	}
 	return nil
 }

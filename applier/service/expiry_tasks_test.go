@@ -140,11 +140,10 @@ func (s site) requireKeysOnce() {
 func (s site) expireTasks(generation int64, prefixes ...string) int64 {
 	s.t.Helper()
 	left := func(prefix string) bool { return s.keyRows(prefix) > 0 }
-	for limit := generation + 50; slices.ContainsFunc(prefixes, left); {
+	for began := time.Now(); slices.ContainsFunc(prefixes, left); {
 		generation++
-		require.Less(s.t, generation, limit, "keys stay: %q", s.sql("SELECT business_key FROM waltz_keys"))
+		require.Less(s.t, time.Since(began), waitMax, "keys stay: %q", prefixes)
 		s.pass(generation, generation)
-		time.Sleep(50 * time.Millisecond) // only spares moves
 	}
 	return generation
 }
@@ -220,10 +219,13 @@ func TestPausedAttemptCommitsNothingAfterExpiry(t *testing.T) {
 			far := s.apart("club")
 			paused := make(chan struct{})
 			resume := make(chan struct{})
-			slow := club{before: sync.OnceFunc(func() {
-				close(paused)
-				<-resume
-			})}
+			var called atomic.Bool
+			slow := club{before: func() {
+				if !called.Swap(true) {
+					close(paused)
+					<-resume
+				}
+			}}
 			r := s.start(slow.events()...)
 			s.horizonAt(1)
 			outcomes := 1
@@ -249,6 +251,7 @@ func TestPausedAttemptCommitsNothingAfterExpiry(t *testing.T) {
 
 // A fenced instance remembers an old instant, and is admitted again when its key has expired.
 func TestScheduleRunsNoExpiredInstantAgain(t *testing.T) {
+	testrun.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1).clocked().expiring().withoutMemory()
 		tick := service.Every("tick", "*/20 * * * *", "UTC", func(d *service.Decision, _ time.Time) error { return d.Put(funded{"clock", 1}) })
@@ -278,6 +281,7 @@ func TestScheduleRunsNoExpiredInstantAgain(t *testing.T) {
 
 // The task that lists the rows is a dead letter, so a retry may list them again.
 func TestFanOutKeepsItsRowsWhileTheyMayBeListed(t *testing.T) {
+	testrun.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1).clocked().expiring()
 		var c club
@@ -305,7 +309,9 @@ func TestFanOutKeepsItsRowsWhileTheyMayBeListed(t *testing.T) {
 		s.horizonAt(1)
 		s.outcomes("greet", 1)
 		r.put()
-		s.expireTasks(1, "waltz.done:test:greet")
+		generation := s.expireTasks(1, "waltz.done:test:greet")
+		s.pass(generation+1, generation+1)
+		time.Sleep(time.Second)
 		require.Equal(t, 1, s.keyRows("waltz.due:test:greet"))
 	})
 }

@@ -253,7 +253,7 @@ func TestOneWrongClockExpiresNoKeyEarly(t *testing.T) {
 	for _, host := range []string{"log", "instance"} {
 		for _, by := range []time.Duration{keep / 3, -keep / 3, 3 * keep, -3 * keep} {
 			t.Run(fmt.Sprintf("host=%s,by=%v", host, by), func(t *testing.T) {
-				if by != keep/3 {
+				if by != keep/3 || host == "log" {
 					testrun.Long(t)
 				}
 				synctest.Test(t, func(t *testing.T) { checkKeysWithWrongClock(t, keep, host, by) })

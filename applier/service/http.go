@@ -23,7 +23,8 @@ const bodyMax = 1 << 20
 //
 // If a request has the header Idempotency-Key, it is done only once, however often it is sent. The key
 // counts for one service, one caller ([WithCaller]), one pattern of a ServeMux and one partition. If the key was already used
-// with a different body, method, path or query, the answer is 422.
+// with a different body, method, path or query, the answer is 422. Keys are kept forever, or for
+// [Options.RequestKeysFor].
 //
 // For that, the log keeps a hash of the request, which confirms a guess. So give each field of T that
 // has a password or another secret the tag `waltz:"secret"`. The hash skips it.

@@ -53,7 +53,7 @@ var errNotYet = errors.New("not yet")
 
 // look moves the horizon of a partition if it is time.
 func (m *mover) look(ctx context.Context, p waltz.Partition) {
-	for m.due(m.Horizons.Horizon(p), m.trusted(m.Now())) && m.Fence.Admit(p) == nil && time.Since(m.began) >= m.postponed[p] {
+	for m.due(m.Horizons.Horizon(p), m.trusted(m.Now())) && m.admitted(p) && time.Since(m.began) >= m.postponed[p] {
 		limited, cancel := context.WithTimeout(ctx, moveMax)
 		err := m.move(limited, p)
 		cancel()
@@ -61,7 +61,8 @@ func (m *mover) look(ctx context.Context, p waltz.Partition) {
 			continue
 		}
 		m.postponed[p] = time.Since(m.began) + retryLooks*m.LookEvery
-		if ctx.Err() == nil && !errors.Is(err, errNotYet) {
+		_, stale := errors.AsType[*waltz.StaleError](err)
+		if ctx.Err() == nil && !stale && !errors.Is(err, errNotYet) {
 			m.Logger.Warn("idempotency keys don't expire for now, and this is tried again", "partition", p, "error", err)
 		}
 	}
@@ -87,19 +88,16 @@ func (m *mover) trusted(t time.Time) time.Time {
 
 // move makes one attempt to append the next record. Another instance may be faster.
 func (m *mover) move(ctx context.Context, p waltz.Partition) error {
-	end, err := m.Log.HighWaterMark(ctx, p)
+	end, err := m.catchUp(ctx, p)
 	if err != nil {
-		return err
-	}
-	if err := m.Horizons.Reach(ctx, p, end); err != nil {
 		return err
 	}
 	last := m.Horizons.Horizon(p)
 	if err := m.noteRestore(ctx, p, last); err != nil {
 		return err
 	}
-	if !m.due(last, m.trusted(m.Now())) || m.Fence.Admit(p) != nil {
-		return nil //nolint:nilerr // a fenced instance leaves this to the others
+	if !m.due(last, m.trusted(m.Now())) || !m.admitted(p) {
+		return nil
 	}
 	present, err := m.present(ctx, p)
 	if err != nil {
@@ -112,15 +110,32 @@ func (m *mover) move(ctx context.Context, p waltz.Partition) error {
 	if err != nil {
 		return err
 	}
+	return m.append(ctx, p, last, next)
+}
+
+func (m *mover) admitted(p waltz.Partition) bool { return m.Fence.Admit(p) == nil }
+
+// catchUp learns all records of a partition, and returns its end.
+func (m *mover) catchUp(ctx context.Context, p waltz.Partition) (waltz.ID, error) {
+	end, err := m.Log.HighWaterMark(ctx, p)
+	if err != nil {
+		return end, err
+	}
+	return end, m.Horizons.Reach(ctx, p, end)
+}
+
+// append appends the record after the last one, unless the horizon or the fence has moved.
+func (m *mover) append(ctx context.Context, p waltz.Partition, last, next *horizon.Record) error {
+	end, err := m.catchUp(ctx, p) // in a busy partition, the earlier end would be stale
+	if err != nil || m.Horizons.Horizon(p) != last || !m.admitted(p) {
+		return err
+	}
 	next.At = m.Now().UTC()
 	tx := m.signed(next.Data())
 	tx.Key = horizon.Key(m.Service, next.Number)
 	tx.Locks = append(tx.Locks, fence.Lock(m.Service).Write())
 	tx.Unseen = end + 1
 	id, err := m.Log.Append(ctx, p, tx)
-	if _, stale := errors.AsType[*waltz.StaleError](err); stale {
-		return nil
-	}
 	if conflict, is := errors.AsType[*waltz.LockConflictError](err); is {
 		return m.Horizons.Reach(ctx, p, conflict.TransactionID)
 	}
@@ -170,7 +185,7 @@ func (m *mover) present(ctx context.Context, p waltz.Partition) (time.Time, erro
 	}
 	ahead := probe[0].Time.Sub(own)
 	if ahead.Abs() > max(m.period(), time.Second) {
-		return time.Time{}, fmt.Errorf("the log's clock is %v ahead of this instance's: correct the wrong one", ahead.Round(time.Second))
+		return time.Time{}, fmt.Errorf("the log's clock and this instance's differ by %v: correct the wrong one", ahead.Abs().Round(time.Second))
 	}
 	return m.trusted(own.Add(min(0, ahead))), nil
 }

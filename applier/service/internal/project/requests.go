@@ -16,8 +16,11 @@ import (
 // changes, and then the fingerprint. So there is one if they are more than the changes can have
 // needed. That is known only if the writer has computed the same changes as this program.
 func (d *Decoder) IsRequest(c *waltz.Committed) bool {
+	if !d.Signature.Exact(c) {
+		return false
+	}
 	t, err := d.Understand(*c)
-	if err != nil || t.Kind == nil || t.Failed != nil || t.Fence != d.Terms.Number || !d.Signature.Exact(c) {
+	if err != nil || t.Kind == nil || t.Failed != nil || t.Fence != d.Terms.Number {
 		return false
 	}
 	terms, err := d.Observe(c)

@@ -51,6 +51,8 @@ func (p *partition[Tx, S]) stop(ctx context.Context, err error) error {
 	f := fault(err, p.a.db.Fault)
 	if t, is := errors.AsType[*TransactionError](err); is {
 		f = t.Fault
+	} else if errors.Is(err, waltz.ErrTrimmed) {
+		f = Fault{Class: ClassConfiguration, Code: "trimmed", Text: "the log has discarded the next transaction"}
 	}
 	p.setState(StateStopped, f, err)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.a.o.StopGrace)

@@ -38,7 +38,7 @@ func (s *Storage) Salvage(ctx context.Context, p txn.Partition) (Salvaged, error
 // SalvageFrom is Salvage for a partition that may be trimmed. start is its local start according
 // to the metadata, and stamp is that of the record before it. The journal may have lost both. The
 // replica then begins at start: the records below it do not count as lost, and their IDs are not
-// used again.
+// used again. If the journal has lost the stamps before that one, they are 0 in the session map.
 func (s *Storage) SalvageFrom(ctx context.Context, p txn.Partition, start txn.ID, stamp txn.SessionID) (Salvaged, error) {
 	done, err := s.salvage(ctx, p, start, stamp)
 	if err != nil {
@@ -101,7 +101,7 @@ func trimmedPart(old *session.ReplicaState, start txn.ID, stamp txn.SessionID) s
 	case start <= 0:
 		return surveyed{last: txn.None}
 	case below.StampAt(start-1) != stamp:
-		below = session.Map{{Stamp: stamp}} // the earlier stamps are lost
+		below = session.LostBelow(start-1, stamp)
 	}
 	return surveyed{start: start, last: start - 1, stamps: below}
 }

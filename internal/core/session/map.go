@@ -17,7 +17,17 @@ import (
 // that each session has only one writer, which writes each ID once.
 type Map []StampStart
 
-// StampAt returns the stamp of a record that is in the log. For [txn.None] it returns 0.
+// LostBelow returns the map of a log of which only the stamp of the last record is known. The
+// records before it get the stamp 0, which no session has.
+func LostBelow(last txn.ID, stamp txn.SessionID) Map {
+	if last == 0 {
+		return Map{{Stamp: stamp}}
+	}
+	return Map{{}, {Stamp: stamp, First: last}}
+}
+
+// StampAt returns the stamp of a record that is in the log. It returns 0 for [txn.None], and for
+// a trimmed record whose stamp is lost (see [LostBelow]).
 func (m Map) StampAt(id txn.ID) txn.SessionID {
 	if i := m.run(id); i >= 0 {
 		return m[i].Stamp

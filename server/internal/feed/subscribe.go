@@ -29,7 +29,8 @@ type Log interface {
 	// about bytesMax bytes. The bytes never change. While there is no store session, Read
 	// returns a refusal with wire.Unavailable.
 	Read(ctx context.Context, first, last txn.ID, bytesMax int) (record.Frame, error)
-	// ColdStamp returns the stamp of a transaction if it is below the local start. It reads nothing.
+	// ColdStamp returns the stamp of a transaction below the local start, if it is known without
+	// a read.
 	ColdStamp(id txn.ID) (_ txn.SessionID, cold bool)
 	// Confirm returns nil if the tail has everything that was committed before the call.
 	// If nobody can tell, it returns a refusal with wire.Unavailable.

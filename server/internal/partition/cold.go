@@ -78,7 +78,8 @@ func (p *Partition) ColdStamp(id txn.ID) (txn.SessionID, bool) {
 	if s == nil || id >= s.Start() {
 		return 0, false
 	}
-	return s.StampAt(id), true
+	stamp := s.StampAt(id)
+	return stamp, stamp != 0 // else a salvage has lost it, and only the archive has it
 }
 
 // trimmedTo returns the local start if err says that a read began below it.

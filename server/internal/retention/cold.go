@@ -122,14 +122,14 @@ func (c *Cold) read(ctx context.Context, r *archive.Reader, h partition.History,
 }
 
 // checkStamps compares verified records with the session map. Stamps never fall, so it checks only
-// both ends of each run with the same stamp.
+// both ends of each run with the same stamp. A salvaged log may have lost the stamps, and has 0.
 func checkStamps(h partition.History, f record.Frame) error {
 	for before := txn.SessionID(-1); len(f) > 0; {
 		id := f.TrustedID()
 		stamp := f.TrustedStamp()
 		f = f[f.TrustedLen():]
 		if stamp != before || len(f) == 0 || f.TrustedStamp() != stamp {
-			if want := h.StampAt(id); want != stamp {
+			if want := h.StampAt(id); want != stamp && want != 0 {
 				return otherHistory(id, stamp, want)
 			}
 		}

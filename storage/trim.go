@@ -11,12 +11,14 @@ import (
 	"github.com/waltz-log/waltz/storage/internal/replicas"
 )
 
-// settingBytesMax limits the setting of a Trim. Each journal file begins with those of all replicas.
+// settingBytesMax limits the setting of a Trim, and about those of all replicas together. Each
+// journal file begins with them, and a setting may itself grow with the number of partitions.
 const settingBytesMax = 1 << 20
 
 // Trim raises the local start of a replica, and so deletes its records below m.Start. If the log
 // ends below m.Start, and m has a session map, the log continues at m.Start. The replica also
-// remembers m.Setting, of at most 1 MiB, and m.SegmentBytes.
+// remembers m.SegmentBytes, and m.Setting, of at most 1 MiB. But only the first partitions remember
+// the setting: as many as have room for it in 1 MiB.
 //
 // All this is durable when Trim returns. The files are deleted a moment later. Trim works on a full
 // disk, as long as the current journal file has room. The first Trim that changes anything raises
@@ -51,6 +53,9 @@ func (s *Storage) queueTrim(m *session.Trim) (wait func(context.Context) error, 
 			Message: "trim", Reason: session.Malformed, Partition: m.Partition, Session: m.Session,
 			Detail: fmt.Sprintf("segments of %d bytes, and a setting of %d, which may have %d", m.SegmentBytes, len(m.Setting), settingBytesMax),
 		}
+	}
+	if int64(m.Partition)*int64(len(m.Setting)) > settingBytesMax {
+		m.Setting = nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

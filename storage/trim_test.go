@@ -492,3 +492,15 @@ func crashesOfSegmentFolder(t *testing.T, fsys *vfs.Mem) (images []*vfs.Mem) {
 	require.NoError(t, open(t, tiny(fsys)).Close())
 	return images
 }
+
+// A setting may have an entry for each partition, and each journal file begins with all settings.
+func TestOnlyTheFirstPartitionsKeepALargeSetting(t *testing.T) {
+	s := open(t, small(vfs.NewMem()))
+	for _, p := range []txn.Partition{0, 4000} {
+		trim := join(t, s, p, 1).trimAt(0)
+		trim.Setting = bytes.Repeat([]byte("s"), 1<<10)
+		require.NoError(t, s.Trim(t.Context(), trim))
+	}
+	require.Len(t, s.Settings(), 1)
+	require.NoError(t, s.Close())
+}

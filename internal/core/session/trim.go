@@ -23,7 +23,8 @@ type Trim struct {
 	Map       []StampStart  // of the records below Start; empty if the replica is known to have them
 
 	// Setting is the log's retention. A storage keeps it for the case that the metadata is lost, and
-	// does not read it. If it is empty, the storage keeps the one that it has.
+	// does not read it. If it is empty, the storage keeps the one that it has. A large one is kept
+	// only with the first partitions, so look for the latest one in all replicas.
 	Setting []byte
 	// SegmentBytes limits the size of the replica's next segments. If it is 0, the limit stays.
 	SegmentBytes int64

@@ -114,8 +114,8 @@ func (s *Settings) Fresh(ctx context.Context) (metadata.Retention, error) {
 // load reads the retention, and returns the current setting. That is the same pointer as long as the
 // retention is the same.
 //
-// Nobody deletes a retention. If it is gone, the metadata was lost, and the last one stays, so that
-// the archive can still be read. Then load returns nil.
+// Nobody deletes a retention, or lowers its revision. If that seems so, the metadata was lost or set
+// back. Then the last one stays, so that the archive can still be read, and load returns nil.
 func (s *Settings) load(ctx context.Context) (*setting, error) {
 	ctx, cancel := context.WithTimeout(ctx, loadMax)
 	defer cancel()
@@ -125,7 +125,7 @@ func (s *Settings) load(ctx context.Context) (*setting, error) {
 		if err != nil {
 			return nil, fmt.Errorf("read the retention: %w", err)
 		}
-		if version == metadata.Absent {
+		if version == metadata.Absent || before != nil && r.Revision < before.Revision {
 			s.current.CompareAndSwap(nil, &setting{})
 			return nil, nil
 		}

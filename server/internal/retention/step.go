@@ -252,7 +252,7 @@ func (s *step) trim(ctx context.Context, start txn.ID) error {
 	case err != nil:
 		return err
 	case current == nil:
-		return errors.New("the metadata has lost the retention")
+		return errors.New("the metadata has lost the latest retention: set it again with waltz cluster retention")
 	case current != s.set:
 		return nil // the next step uses it
 	}

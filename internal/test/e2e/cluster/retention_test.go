@@ -548,3 +548,12 @@ func TestTrimmingWaitsForTheUpgrade(t *testing.T) {
 		require.EqualValues(t, 100, w.settled().LocalStart, "a failed node no longer matters")
 	})
 }
+
+// The metadata is set back while the server runs.
+func TestOlderRetentionIsNotFollowed(t *testing.T) {
+	withRetention(t, metadata.Retention{Bytes: 100 * retainedShare, Discard: true, Revision: 2}, func(t *testing.T, w *retained) {
+		w.add(200)
+		w.set(metadata.Retention{Bytes: retainedShare, Discard: true, Revision: 1})
+		require.Zero(t, w.settled().LocalStart)
+	})
+}

@@ -279,6 +279,7 @@ func (l *Leader) copyTo(r *replica) {
 			PrevID: r.last, PrevStamp: l.logMap.StampAt(r.last),
 		},
 	})
+	l.trim(r)
 }
 
 // copySource returns a storage that has the log up to r.goal, or "" if there is none.

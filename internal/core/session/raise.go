@@ -60,12 +60,12 @@ func (l *Leader) trimReplicas() {
 	}
 }
 
-// trim sends the start and the setting to a replica that takes appends, unless it has them. One
-// that is behind the start drops all that it has, since a full disk may be what holds it back.
+// trim sends the start and the setting to a replica that takes copies or appends, unless it has
+// them. One that is behind the start drops all that it has, since a full disk may hold it back.
 func (l *Leader) trim(r *replica) {
 	start := min(l.retention.start, r.last+1)
 	known := r.start >= start && r.revision == l.retention.revision
-	if known || l.phase != open || r.step < taking || r.trimming {
+	if known || r.step < copying || r.trimming {
 		return
 	}
 	l.sendTrim(r, start, nil)
@@ -122,7 +122,7 @@ func (l *Leader) skipped(r *replica) {
 
 // notTrimmed sends a Trim again. A replica that can't trim still counts.
 func (l *Leader) notTrimmed(e NotTrimmed) {
-	if r := l.replica(e.Storage); r != nil && r.step >= taking && r.is(e.Replica) {
+	if r := l.replica(e.Storage); r != nil && r.step >= copying && r.is(e.Replica) {
 		r.trimming = false
 		l.trim(r)
 	}

@@ -50,6 +50,7 @@ type storage struct {
 	trims     int           // number of calls of Trim
 	noTrim    bool          // Trim fails
 	setting   string        // of the last Trim
+	fullBelow txn.ID        // Copy fails until the replica begins here
 }
 
 var (
@@ -149,6 +150,10 @@ func (s *storage) Truncate(_ context.Context, m session.Truncate) (err error) {
 func (s *storage) Copy(_ context.Context, m session.Copy) (err error) {
 	s.set(func() {
 		if err = s.down; err != nil {
+			return
+		}
+		if s.state.Start < s.fullBelow {
+			err = errBroke
 			return
 		}
 		s.copies++

@@ -142,3 +142,23 @@ func TestChecksumsNeedAMajority(t *testing.T) {
 	damage(c.storages["s2"])
 	require.Error(t, s.Checksums(t.Context(), 0, 4, sum))
 }
+
+// A replica that has missed a Trim may have no room for its copy without it.
+func TestFullReplicaIsTrimmedBeforeItsCopy(t *testing.T) {
+	c := newCluster(t, 3)
+	s := c.open()
+	c.append(s, 0, 9)
+	c.equal(9, "s1", "s2", "s3")
+	s3 := c.storages["s3"]
+	s3.set(func() { s3.down = errBroke })
+	c.append(s, 10, 19)
+	c.waitCommitted(19)
+	require.NoError(t, s.Trim(t.Context(), 5))
+	require.NoError(t, s.Close(t.Context()))
+
+	c.open()
+	s3.set(func() { s3.fullBelow = 5 })
+	s3.restart()
+	c.begin(5, "s3")
+	c.equal(19, "s1", "s2", "s3")
+}

@@ -14,7 +14,7 @@ type Retention struct {
 	Bytes int64         // the limit for all partitions together, in equal shares; 0: none
 	Age   time.Duration // the limit for the age of a transaction; 0: none
 	// Discard says that transactions past the limit are gone. Reading them fails with
-	// [ErrTrimmed]. It is chosen when the log is created, and never changes.
+	// [ErrTrimmed]. It is chosen when the log is created, and is final once something is gone.
 	Discard bool
 	// Archive is the address of the archive, or "". Servers read the transactions past the
 	// limit from there, so readers notice only a delay.
@@ -30,7 +30,7 @@ type EarlierArchive struct {
 	Cuts    []ID   // for each partition, the last transaction that is read from it, or None
 }
 
-// Retention returns the log's retention. An operator may change it at any time, except for Discard.
+// Retention returns the log's retention. An operator may change it, but not make a log discard.
 func (c *Client) Retention(ctx context.Context) (Retention, error) {
 	var sent *clientpb.RetentionResponse
 	err := c.retry(ctx, 0, func(ctx context.Context, l *link) (err error) {

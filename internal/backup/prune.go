@@ -29,17 +29,17 @@ type PruneOptions struct {
 type PruneResult struct {
 	Verified int64 // number of packs that were read
 	Deleted  int64 // number of small objects
-	Kept     int64 // number of small objects that remain, without object 0
+	Kept     int64 // number of small objects that remain, without object 0 and those after the head
 }
 
 // Prune deletes the small objects below a checkpoint, after it has read the packs that have their
 // records. Their recovery points go with them. It needs no log, the backup may be in use, and it may
-// be killed at any time. Errors can be those of [Open], [ErrNoPacks], and a [*DamageError] of a pack.
+// be killed at any time. Errors can be [ErrNoBackup], [ErrNoPacks], and a [*DamageError].
 func Prune(ctx context.Context, s Store, o PruneOptions) (PruneResult, error) {
 	if o.now == nil {
 		o.now = time.Now
 	}
-	end, err := findEnd(ctx, s)
+	end, err := roughEnd(ctx, s)
 	if err != nil {
 		return PruneResult{}, err
 	}
@@ -48,8 +48,26 @@ func Prune(ctx context.Context, s Store, o PruneOptions) (PruneResult, error) {
 	}
 	p := &pruner{PruneOptions: o, store: s, done: end.start()}
 	err = p.run(ctx, &end)
-	p.result.Kept = end.objects - p.done.objects
+	p.result.Kept = max(0, end.objects-p.done.objects)
 	return p.result, err
+}
+
+// roughEnd returns the head or the last checkpoint, whichever is later. It reads no small object.
+func roughEnd(ctx context.Context, s Store) (chainEnd, error) {
+	head, err := get(ctx, s, headName)
+	if isMissing(err) {
+		err = withoutHead(ctx, s, err)
+	}
+	if err != nil {
+		return chainEnd{}, err
+	}
+	base, count, err := lastCheckpoint(ctx, s, head.Checkpoints)
+	end := chainEnd{named(head), base}
+	if base != nil && base.objects > end.objects {
+		end.position = base.position
+	}
+	end.checkpoints = count
+	return end, err
 }
 
 type pruner struct {

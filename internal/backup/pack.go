@@ -21,6 +21,7 @@ type draft struct {
 	rest  Range         // what may still be added
 	stamp txn.SessionID // of the record before rest, or 0
 	size  int64         // the pack ends with the record that brings it to this size
+	room  int64         // bytes that the builder has memory for
 }
 
 // add adds the part of a frame that fits.
@@ -28,8 +29,12 @@ func (d *draft) add(f frame) error {
 	if f.First != d.rest.First {
 		return fmt.Errorf("transaction %d has come instead of %d", f.First, d.rest.First)
 	}
-	if room := d.size - d.Bytes(); f.Last > d.rest.Last || int64(len(f.bytes)) > room {
-		f = f.part(f.First, func(r *record.Record, bytes int) bool { return r.ID <= d.rest.Last && int64(bytes) < room })
+	if left := d.size - d.Bytes(); f.Last > d.rest.Last || int64(len(f.bytes)) > left {
+		f = f.part(f.First, func(r *record.Record, bytes int) bool { return r.ID <= d.rest.Last && int64(bytes) < left })
+	}
+	if need := d.Bytes() + int64(len(f.bytes)); need > d.room { // append would copy it all five times
+		d.room = max(need, min(8*need, d.size+d.size/64))
+		d.Grow(d.room)
 	}
 	if err := d.Add(f.bytes); err != nil {
 		return err

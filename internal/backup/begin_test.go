@@ -44,7 +44,7 @@ func TestBackupOfARestoredLogBeginsAtTheCut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx := t.Context()
 		c := cluster.New(t, cluster.Options{Storage: cluster.Small})
-		parent := metadata.Ancestor{Key: "parent", RestoredAt: time.Unix(1, 0).UTC(), Cuts: []txn.ID{2}, Backup: "/earlier"}
+		parent := metadata.Ancestor{Key: "parent", RestoredAt: time.Now().Add(time.Hour).UTC(), Cuts: []txn.ID{2}, Backup: "/earlier"}
 		require.NoError(t, metadata.SaveAncestors(ctx, c.Meta, []metadata.Ancestor{parent}))
 		c.StartServer()
 		client := c.Dial()

@@ -50,15 +50,14 @@ func (r *Reader) TimeCut(ctx context.Context, t txn.Timestamp) ([]txn.ID, error)
 
 // belowTime returns IDs at or a little below those of [Reader.TimeCut].
 func (r *Reader) belowTime(ctx context.Context, t txn.Timestamp, early func(*State) bool) ([]txn.ID, error) {
-	var cut []txn.ID
+	var start position
 	var err error
 	if r.base != nil && !early(&r.base.State) {
-		cut, err = r.belowTimeInPacks(ctx, t)
-	} else {
-		var start position
-		start, err = r.seek(ctx, early)
-		cut = start.Last()
+		start = r.base.position
+	} else if start, err = r.seek(ctx, early); err != nil {
+		return nil, err
 	}
+	cut, err := r.belowTimeInPacks(ctx, t, &start.State) // after a prune, seek's start may be too late
 	if err != nil {
 		return nil, err
 	}

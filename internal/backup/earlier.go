@@ -2,9 +2,11 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
@@ -22,49 +24,114 @@ func (e *chainEnd) Needs() *metadata.EarlierArchive {
 }
 
 // OpenEarlier opens the backups that this one needs, so that reads span all of them. open returns
-// the store at an address. If it fails, those that were opened stay so.
-func (r *Reader) OpenEarlier(ctx context.Context, open func(address string) (Store, error)) error {
+// the store at an address. moved are addresses that are tried before the stored ones. If it fails,
+// those that were opened stay so.
+func (r *Reader) OpenEarlier(ctx context.Context, open func(address string) (Store, error), moved ...string) error {
+	moved = slices.Clone(moved)
 	for range earlierMax {
-		needed := r.Needs()
-		if needed == nil {
+		if r.Needs() == nil {
 			return nil
 		}
-		earlier, err := openNeeded(ctx, needed, open)
-		if err != nil {
-			return fmt.Errorf("%w: %s needs the backup in %s: %w", ErrNeedsEarlier, r.store, needed.Address, err)
+		if err := r.findEarlier(ctx, open, slices.Concat(moved, []string{r.Earlier.Address})); err != nil {
+			return r.useOwnPacks(ctx, fmt.Errorf("%w: %s needs the backup in %s: %w", ErrNeedsEarlier, r.store, r.Earlier.Address, err))
 		}
-		r.earlier = earlier
-		r = earlier
+		moved = slices.DeleteFunc(moved, func(address string) bool { return address == r.earlierAddress })
+		r = r.earlier
 	}
 	return fmt.Errorf("%w: more than %d backups depend on each other, such as %s", ErrNeedsEarlier, earlierMax, r.store)
 }
 
-func openNeeded(ctx context.Context, needed *metadata.EarlierArchive, open func(string) (Store, error)) (*Reader, error) {
-	s, err := open(needed.Address)
+// findEarlier takes the first of some backups that has the transactions up to Begin.
+func (r *Reader) findEarlier(ctx context.Context, open func(string) (Store, error), addresses []string) error {
+	var failures []error
+	for _, address := range addresses {
+		earlier, err := r.openNeeded(ctx, open, address)
+		if err == nil {
+			r.earlier = earlier
+			r.earlierAddress = address
+			return nil
+		}
+		failures = append(failures, err)
+	}
+	return errors.Join(failures...)
+}
+
+func (r *Reader) openNeeded(ctx context.Context, open func(string) (Store, error), address string) (*Reader, error) {
+	s, err := open(address)
 	if err != nil {
 		return nil, err
 	}
-	r, err := Open(ctx, s)
+	earlier, err := Open(ctx, s)
 	if asDamage(err) != nil { // the damage may be after the cuts
-		r, _, err = OpenIntact(ctx, s)
+		earlier, _, err = OpenIntact(ctx, s)
 	}
-	switch {
+	switch needed := r.Earlier; {
 	case err != nil:
 		return nil, err
-	case r.ClusterKey != needed.ClusterKey || r.Partitions != len(needed.Cuts):
-		return nil, fmt.Errorf("%s has the log %s instead of %s", s, r.ClusterKey, needed.ClusterKey)
-	case !AtMost(needed.Cuts, r.Last()):
+	case earlier.ClusterKey != needed.ClusterKey || earlier.Partitions != len(needed.Cuts):
+		return nil, fmt.Errorf("%s has the log %s instead of %s", s, earlier.ClusterKey, needed.ClusterKey)
+	case !AtMost(needed.Cuts, earlier.Last()):
 		return nil, fmt.Errorf("%s ends before the transactions at which the later backup begins", s)
 	}
-	return r, nil
+	return earlier, earlier.checkHistory(ctx, r.Begin)
 }
 
-// Archives returns the earlier backups that this one needs, the oldest first, as far as
+// checkHistory returns an error if the backup has other transactions than those after which a later
+// one begins. The cluster key does not show that: a log keeps it when it loses transactions.
+func (r *Reader) checkHistory(ctx context.Context, begin []End) error {
+	o := ReadOptions{From: r.ownFirst(), To: slices.Repeat([]txn.ID{txn.None}, r.Partitions)}
+	for p, e := range begin {
+		if e.Last >= o.From[p] && e.Stamp != r.Ends[p].Stamp { // one session writes one history
+			o.From[p] = e.Last
+			o.To[p] = e.Last
+		}
+	}
+	if slices.Max(o.To) == txn.None {
+		return nil
+	}
+	err := r.Read(ctx, o, func(_ record.Frame, s record.Span) error {
+		if s.LastStamp == begin[s.Partition].Stamp {
+			return nil
+		}
+		return fmt.Errorf("%s has another history of the log at transaction %d of partition %d", r.store, s.Last, s.Partition)
+	})
+	if asDamage(err) != nil { // a read that needs those transactions comes to it
+		return nil
+	}
+	return err
+}
+
+// useOwnPacks makes the reader whole if its packs have all transactions up to Begin, and otherwise
+// returns unmet. The only checkpoint that says so may have been lost after the earlier backup was
+// deleted.
+func (r *Reader) useOwnPacks(ctx context.Context, unmet error) error {
+	a := archive.New(r.store, r.ClusterKey)
+	err := eachPartition(ctx, r.Partitions, packReadsMax, func(ctx context.Context, p txn.Partition) error {
+		reach, err := a.Reach(ctx, p, 0)
+		if err == nil && reach <= r.Begin[p].Last {
+			return unmet
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	base := checkpoint{position: r.start()}
+	if r.base != nil {
+		base = *r.base
+	}
+	base.whole = true
+	r.base = &base
+	return nil
+}
+
+// Archives returns the earlier backups that this one needs, the oldest first, where
 // [Reader.OpenEarlier] has found them. Their cuts say what this log has of each.
 func (r *Reader) Archives() []metadata.EarlierArchive {
 	var all []metadata.EarlierArchive
-	for cuts := r.Last(); r != nil && r.Needs() != nil; r = r.earlier {
-		e := *r.Needs()
+	for cuts := r.Last(); r.earlier != nil; r = r.earlier {
+		e := *r.Earlier
+		e.Address = r.earlierAddress
 		cuts = lowest(cuts, e.Cuts)
 		e.Cuts = cuts
 		all = append(all, e)

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -161,22 +162,32 @@ func (r *run) beginAtFirst(ctx context.Context, m *Manifest) error {
 	return err
 }
 
-// beginAfter lets the chain begin after the cuts of an earlier backup.
+// beginAfter lets the chain begin after the cuts of an earlier backup, unless a recovery with a loss
+// has taken the log below them. It then lacks a cut's transaction, or has one from after the restore.
 func (r *run) beginAfter(ctx context.Context, m *Manifest, earlier *metadata.EarlierArchive) error {
-	m.Earlier = earlier
-	m.Begin = make([]End, m.Partitions)
-	return eachPartition(ctx, m.Partitions, streamsMax, func(ctx context.Context, p txn.Partition) error {
-		end := &m.Begin[p]
+	begin := make([]End, m.Partitions)
+	err := eachPartition(ctx, m.Partitions, streamsMax, func(ctx context.Context, p txn.Partition) error {
+		end := &begin[p]
 		if end.Last = earlier.Cuts[p]; end.Last == txn.None {
 			return nil
 		}
 		ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 		defer cancel()
 		found, err := r.client.Fetch(ctx, p, []txn.ID{end.Last})
-		if err == nil {
-			end.Stamp = found[0].Stamp
-			end.Time = txn.TimestampOf(found[0].Time)
+		if err != nil {
+			return err
 		}
-		return err
+		if earlier.ClusterKey != m.ClusterKey && found[0].Time.After(m.Ancestors[len(m.Ancestors)-1].RestoredAt) {
+			return waltz.ErrDiverged
+		}
+		end.Stamp = found[0].Stamp
+		end.Time = txn.TimestampOf(found[0].Time)
+		return nil
 	})
+	if errors.Is(err, waltz.ErrOutOfRange) || errors.Is(err, waltz.ErrDiverged) {
+		return nil
+	}
+	m.Earlier = earlier
+	m.Begin = begin
+	return err
 }

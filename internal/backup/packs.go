@@ -149,14 +149,14 @@ func (r *Reader) readPacks(ctx context.Context, s *selection, end packedEnd) err
 	})
 }
 
-// belowTimeInPacks returns IDs up to the last checkpoint whose records are earlier than t. It reads
-// one block of a pack in each partition.
-func (r *Reader) belowTimeInPacks(ctx context.Context, t txn.Timestamp) ([]txn.ID, error) {
+// belowTimeInPacks returns IDs up to a state whose records are not later than t. It reads one block
+// of a pack in each partition that ends later there.
+func (r *Reader) belowTimeInPacks(ctx context.Context, t txn.Timestamp, s *State) ([]txn.ID, error) {
 	packs := archive.NewReader(archive.ReaderOptions{Current: archive.New(r.store, r.ClusterKey)})
 	first := r.ownFirst()
-	cut := r.base.Last()
+	cut := s.Last()
 	err := eachPartition(ctx, r.Partitions, packReadsMax, func(ctx context.Context, p txn.Partition) error {
-		if r.base.Ends[p].Time <= t || cut[p] < first[p] {
+		if s.Ends[p].Time <= t || cut[p] < first[p] {
 			return nil
 		}
 		id, err := packs.At(ctx, p, t, cut[p])

@@ -17,8 +17,10 @@ type Reader struct {
 	Damage map[txn.Partition]*DamageError
 
 	store    Store
-	earlier  *Reader
 	salvaged bool // the state is what OpenIntact has found, and not that after the last object
+
+	earlier        *Reader
+	earlierAddress string
 }
 
 // Open opens a backup. It reads only its end. Errors can be [ErrNoBackup], [ErrNewerFormat] and a

@@ -31,7 +31,7 @@ what it has stored is trimmed. From then on, the archive has the only copy.
 
 An existing log can't get a retention without an archive. An archive can't be removed once
 something is trimmed. If you name another one, the old one stays in use for what the new one
-lacks, and appends pause for a moment.
+lacks. With each change, appends pause for a moment.
 
 ` + archiveHelp + ` Every server must reach it.`,
 		Example: `  waltz cluster retention --zk 10.0.0.1:2181

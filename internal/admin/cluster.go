@@ -76,7 +76,7 @@ type Operator interface {
 	// Checksum reads and verifies the records first to last of a replica. [Verify] uses it.
 	Checksum(ctx context.Context, p txn.Partition, storage string, first, last txn.ID) (Checksum, error)
 	// SetRetention changes the retention or the archive, and returns warnings. Package retention
-	// has the rules. If the archive changes, each partition opens a new session.
+	// has the rules. After a change, each partition opens a new session.
 	SetRetention(ctx context.Context, r retention.Request) (warnings []string, err error)
 }
 

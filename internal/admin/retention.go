@@ -58,6 +58,13 @@ func (c *Cluster) SetRetention(ctx context.Context, r retention.Request) (warnin
 	if err != nil {
 		return nil, err
 	}
+	storages, err := metadata.ListStorages(ctx, c.Metadata)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.recoverRetention(ctx, storages); err != nil { // the change would hide a later one
+		return nil, err
+	}
 	log := retention.Log{Metadata: c.Metadata, Cluster: cluster, Open: c.OpenArchive}
 	if log.Open == nil {
 		log.Open = objectstore.Open
@@ -90,9 +97,10 @@ func settingsOf[K comparable](replicas map[K]storageclient.ReplicaReport) (all [
 }
 
 // recoverRetention stores the retention that the storages keep, if the metadata has an older one.
-func (c *Cluster) recoverRetention(ctx context.Context, found map[string]answer) error {
+// It asks for all partitions, because not each replica has a copy.
+func (c *Cluster) recoverRetention(ctx context.Context, storages []metadata.Storage) error {
 	var settings [][]byte
-	for _, a := range found {
+	for _, a := range c.ask(ctx, storages, nil) {
 		settings = append(settings, settingsOf(a.replicas)...)
 	}
 	recovered, err := retention.Recover(ctx, c.Metadata, settings)

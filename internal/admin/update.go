@@ -59,7 +59,7 @@ func (c *Cluster) UpdateMetadata(ctx context.Context, u Update) ([]Updated, erro
 	if err := allAnswer(found, u); err != nil {
 		return nil, err
 	}
-	if err := c.recoverRetention(ctx, found); err != nil {
+	if err := c.recoverRetention(ctx, storages); err != nil {
 		return nil, err
 	}
 	all := []Updated{}

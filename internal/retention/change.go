@@ -70,6 +70,11 @@ func (l Log) Change(ctx context.Context, r Request) (Changed, error) {
 	if served && (next.Retention.Archive != old.Archive || next.Retention.Discard != old.Discard) {
 		return l.changePaused(ctx, old, version, r)
 	}
+	if l.Dir == "" {
+		if _, err := l.eachPartition(ctx, l.fence); err != nil {
+			return Changed{}, err
+		}
+	}
 	next.Retention, _, err = l.save(ctx, next.Retention, version)
 	return next, err
 }

@@ -9,6 +9,8 @@
 //     trimmed. An archive that is replaced becomes an earlier one, unless the others have all
 //     trimmed transactions.
 //   - An earlier archive is never read beyond what it shares with the log.
+//   - Every change of a served log claims a session in each partition. Only a session shows that a
+//     copy of the metadata is old, and servers must not follow an old limit or archive.
 //
 // # Changing the archive of a log that is served
 //

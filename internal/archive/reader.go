@@ -170,6 +170,9 @@ func (r *Reader) search(ctx context.Context, p txn.Partition, id txn.ID, use fun
 			continue
 		}
 		e, err := s.findPack(ctx, p, d.First, id)
+		if IsDamage(err) && d.First > 0 { // the entry before the gap may lie inside a longer pack
+			e, err = s.findPack(ctx, p, 0, id)
+		}
 		if err == nil {
 			err = use(s, e)
 		} else if IsDamage(err) {

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/vfs"
@@ -22,6 +23,8 @@ const (
 	// partialAge is the age from which a partial file counts as left by a killed process. If its writer
 	// lives after all, that write fails and is repeated.
 	partialAge = 10 * time.Minute
+	// publishTries is how often a write makes its folder. Deletes remove that while it is empty.
+	publishTries = 20
 )
 
 // Folder returns the store in a folder. The first write creates the folder.
@@ -108,8 +111,12 @@ func (f *folder) Delete(ctx context.Context, name string) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if err := os.Remove(filepath.Join(f.dir, name)); !errors.Is(err, fs.ErrNotExist) {
+	path := filepath.Join(f.dir, name)
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
+	}
+	if dir := filepath.Dir(path); dir != f.dir {
+		_ = syscall.Rmdir(dir) // it fails while the folder has other objects
 	}
 	return nil
 }
@@ -134,9 +141,6 @@ func (f *folder) write(ctx context.Context, name string, data []byte, publish fu
 	if err := errors.Join(ctx.Err(), makeDir(partials)); err != nil {
 		return err
 	}
-	if err := makeDir(filepath.Dir(path)); err != nil {
-		return err
-	}
 	f.sweep(partials)
 	file, err := os.CreateTemp(partials, partialPrefix)
 	if err != nil {
@@ -149,7 +153,15 @@ func (f *folder) write(ctx context.Context, name string, data []byte, publish fu
 	if err := errors.Join(err, file.Close()); err != nil {
 		return err
 	}
-	if err := publish(file.Name(), path); err != nil {
+	for range publishTries {
+		if err = makeDir(filepath.Dir(path)); err == nil {
+			err = publish(file.Name(), path)
+		}
+		if !errors.Is(err, fs.ErrNotExist) {
+			break
+		}
+	}
+	if err != nil {
 		return err
 	}
 	return vfs.OS{}.SyncDir(filepath.Dir(path))

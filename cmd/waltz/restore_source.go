@@ -87,26 +87,18 @@ func openRestoreSource(cmd *cobra.Command) (restoreSource, error) {
 	if s.Reader, err = openRestored(cmd, own.store); err != nil {
 		return s, err
 	}
-	opened := map[string]restoreArchive{} // by the address that a later backup has for it
+	opened := map[string]objectstore.Store{}
+	stop := progress(cmd.Context(), cmd.ErrOrStderr(), func() string { return "looking at the earlier backups" })
 	err = s.OpenEarlier(cmd.Context(), func(address string) (store backup.Store, err error) {
-		for _, ancestor := range s.Ancestors {
-			if a, ok := moved[ancestor.Key]; ok && ancestor.Backup == address {
-				opened[address] = a
-				return a.store, nil
-			}
-		}
-		store, err = s3.Open(address)
-		opened[address] = restoreArchive{metadata.EarlierArchive{Address: address}, store}
-		return store, err
-	})
+		opened[address], err = s3.Open(address)
+		return opened[address], err
+	}, moved...)
+	stop()
 	if err != nil {
 		return s, err
 	}
 	for _, e := range s.Archives() {
-		a := opened[e.Address]
-		a.ClusterKey = e.ClusterKey
-		a.Cuts = e.Cuts
-		s.archives = append(s.archives, a)
+		s.archives = append(s.archives, restoreArchive{e, opened[e.Address]})
 	}
 	own.ClusterKey = s.ClusterKey
 	own.Cuts = s.Last()
@@ -114,26 +106,19 @@ func openRestoreSource(cmd *cobra.Command) (restoreSource, error) {
 	return s, nil
 }
 
-// movedBackups returns the backups in --earlier by their cluster keys.
-func movedBackups(cmd *cobra.Command) (map[string]restoreArchive, error) {
+// movedBackups returns the addresses in --earlier.
+func movedBackups(cmd *cobra.Command) ([]string, error) {
 	addresses, err := cmd.Flags().GetStringArray("earlier")
 	if err != nil {
 		return nil, err
 	}
-	moved := map[string]restoreArchive{}
+	var moved []string
 	for _, address := range addresses {
 		a, err := openArchiveFlag("earlier", address)
 		if err != nil {
 			return nil, err
 		}
-		b, err := backup.Open(cmd.Context(), a.store)
-		if isBackupDamage(err) { // it may be after the cuts
-			b, _, err = findIntact(cmd, a.store)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("--earlier: %w", err)
-		}
-		moved[b.ClusterKey] = a
+		moved = append(moved, a.Address)
 	}
 	return moved, nil
 }

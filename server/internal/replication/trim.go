@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/txn"
 )
 
@@ -24,6 +25,9 @@ type Trimmer interface {
 var (
 	// ErrOtherSum means that a replica's records have another checksum than the expected one.
 	ErrOtherSum = errors.New("the records have another checksum")
+	// ErrSumDamaged means that no replica has another checksum, and that a majority would agree if
+	// those counted that have damaged records in the range.
+	ErrSumDamaged = errors.New("the storages have damaged records")
 
 	errCannotTrim = errors.New("the storage can't trim")
 )
@@ -131,27 +135,34 @@ func (s *Session) Suffix(ctx context.Context, bytes int64) (id txn.ID, err error
 
 // Checksums returns nil if the committed records first to last have the checksum sum on a majority
 // of the members. It asks no more replicas than it needs. If one has other records, and no majority
-// agrees, the error wraps [ErrOtherSum].
+// agrees, the error wraps [ErrOtherSum]. See also [ErrSumDamaged].
 func (s *Session) Checksums(ctx context.Context, first, last txn.ID, sum [16]byte) error {
 	agreed := map[string]bool{}
+	answered := map[string]bool{}
 	var errs []error
 	for _, l := range s.readers(nil, last) {
-		if err := s.compareSum(ctx, l, first, last, sum); err != nil {
+		err := s.compareSum(ctx, l, first, last, sum)
+		agreed[l.name] = err == nil
+		answered[l.name] = err == nil || record.IsCorrupt(err)
+		if err != nil {
 			errs = append(errs, named(l.name, err))
-			continue
-		}
-		agreed[l.name] = true
-		s.mu.Lock()
-		enough := s.mu.leader.Majority(func(storage string) bool { return agreed[storage] })
-		s.mu.Unlock()
-		if enough {
+		} else if s.majority(agreed) {
 			return nil
 		}
+	}
+	if s.majority(answered) && !errors.Is(errors.Join(errs...), ErrOtherSum) {
+		errs = append(errs, ErrSumDamaged)
 	}
 	if len(errs) == 0 {
 		errs = append(errs, ErrNoMajority)
 	}
 	return fmt.Errorf("compare transactions %d to %d of partition %d with the storages: %w", first, last, s.c.Partition, errors.Join(errs...))
+}
+
+func (s *Session) majority(storages map[string]bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.mu.leader.Majority(func(storage string) bool { return storages[storage] })
 }
 
 func (s *Session) compareSum(ctx context.Context, l *link, first, last txn.ID, sum [16]byte) error {

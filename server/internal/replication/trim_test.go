@@ -35,8 +35,15 @@ func (s *storage) Trim(_ context.Context, m session.Trim) (err error) {
 func (s *storage) Suffix(context.Context, txn.Partition, int64) (txn.ID, error) { return 0, nil }
 
 func (s *storage) Sum(ctx context.Context, p txn.Partition, first, last txn.ID) ([16]byte, error) {
-	f, err := s.Read(ctx, p, first, last, 1<<30)
-	return xxh3.Hash128(f).Bytes(), err
+	var all []byte
+	for id := first; id <= last; id++ {
+		f, err := s.Read(ctx, p, id, id, 1)
+		if err != nil {
+			return [16]byte{}, err
+		}
+		all = append(all, f...)
+	}
+	return xxh3.Hash128(all).Bytes(), nil
 }
 
 // begin waits until the storages begin at start.
@@ -140,7 +147,8 @@ func TestChecksumsNeedAMajority(t *testing.T) {
 	damage(c.storages["s1"])
 	require.NoError(t, s.Checksums(t.Context(), 0, 4, sum))
 	damage(c.storages["s2"])
-	require.Error(t, s.Checksums(t.Context(), 0, 4, sum))
+	require.ErrorIs(t, s.Checksums(t.Context(), 0, 4, sum), replication.ErrSumDamaged)
+	require.NotErrorIs(t, s.Checksums(t.Context(), 0, 5, sum), replication.ErrSumDamaged, "the third one differs")
 }
 
 // A replica that has missed a Trim may have no room for its copy without it.

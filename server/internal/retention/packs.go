@@ -148,6 +148,9 @@ func (s *step) readBack(ctx context.Context, l listed) error {
 	if errors.Is(err, replication.ErrOtherSum) {
 		return &waitError{ArchiveDiffers, fmt.Errorf("the archive in %s has another history: %w", l.archive, err)}
 	}
+	if errors.Is(err, replication.ErrSumDamaged) && l.last == l.pack.Last {
+		return nil // the pack is the only sound copy, and its last stamp shows that it is of this log
+	}
 	return err
 }
 

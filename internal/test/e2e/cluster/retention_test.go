@@ -314,6 +314,20 @@ func TestTrimsOnlyWhatItHasReadBack(t *testing.T) {
 	})
 }
 
+func TestDamageOnAllReplicasDoesNotStopTrimming(t *testing.T) {
+	withRetention(t, archived, func(t *testing.T, w *retained) {
+		w.add(600)
+		require.Zero(t, w.settled().LocalStart)
+		for _, s := range w.Storages {
+			require.True(t, s.Damage(0))
+		}
+		require.ErrorIs(t, w.read(w.ctx, 0), waltz.ErrCorrupt)
+		w.pack(w.packs, 0, 399)
+		require.EqualValues(t, 400, w.settled().LocalStart)
+		require.NoError(t, w.read(w.ctx, 0))
+	})
+}
+
 func TestArchiveThatChangesDuringTheReadBack(t *testing.T) {
 	withRetention(t, archived, func(t *testing.T, w *retained) {
 		w.add(200)

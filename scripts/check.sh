@@ -81,7 +81,7 @@ s3() {
 	local bin
 	step "backups on S3"
 	if bin=$(scripts/get-conda.sh seaweedfs=4.18); then
-		PATH=$bin:$PATH scripts/test.sh -tags s3 -run SeaweedFS ./internal/objectstore/s3 ./internal/test/e2e
+		PATH=$bin:$PATH scripts/test.sh -tags s3 -run SeaweedFS ./internal/objectstore/s3 ./embedded/s3archive ./internal/test/e2e
 	else
 		untested+=", backups on S3"
 	fi

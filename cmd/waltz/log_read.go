@@ -1,8 +1,13 @@
 package main
 
 import (
+	"context"
 	"errors"
+	"fmt"
+	"iter"
 	"math"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -86,7 +91,7 @@ func readEach(cmd *cobra.Command, c *waltz.Client, p waltz.Partition, first, las
 		if movable {
 			first = bounds.First
 		}
-		for tx, readErr := range c.Read(cmd.Context(), p, first, min(last, bounds.HighWaterMark)) {
+		for tx, readErr := range readWithin(cmd, c, p, first, min(last, bounds.HighWaterMark)) {
 			if err = readErr; err != nil {
 				break
 			}
@@ -97,6 +102,26 @@ func readEach(cmd *cobra.Command, c *waltz.Client, p waltz.Partition, first, las
 		}
 		if !movable || !errors.Is(err, waltz.ErrTrimmed) {
 			return err
+		}
+	}
+}
+
+// readWithin is Client.Read, but gives up if the next transaction takes longer than --timeout.
+func readWithin(cmd *cobra.Command, c *waltz.Client, p waltz.Partition, first, last waltz.ID) iter.Seq2[waltz.Committed, error] {
+	return func(yield func(waltz.Committed, error) bool) {
+		timeout, _ := cmd.Flags().GetDuration("timeout")
+		ctx, cancel := context.WithCancel(cmd.Context())
+		defer cancel()
+		late := time.AfterFunc(timeout, cancel)
+		defer late.Stop()
+		for tx, err := range c.Read(ctx, p, first, last) {
+			if !late.Stop() && err != nil {
+				err = fmt.Errorf("gave up after --timeout %s: %s", timeout, strings.Replace(err.Error(), context.Canceled.Error(), "no answer", 1))
+			}
+			if !yield(tx, err) {
+				return
+			}
+			late.Reset(timeout)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package feed
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -120,11 +121,16 @@ func (s *Subscription) Run(ctx context.Context, send func(*wire.Fed) error) erro
 			return err
 		}
 		var filled bool
+		var cold error
 		err := patiently(ctx, func() (err error) {
 			filled, err = s.fill(ctx, out)
+			if err != nil && s.isCold() {
+				cold = err // an archive may be away for long, so the client must hear why it waits
+				return nil
+			}
 			return err
 		})
-		if err != nil {
+		if err = cmp.Or(err, cold); err != nil {
 			return err
 		}
 		if !filled {
@@ -135,6 +141,12 @@ func (s *Subscription) Run(ctx context.Context, send func(*wire.Fed) error) erro
 		}
 		clear(out.Frames) // or a subscription that waits would keep them
 	}
+}
+
+// isCold reports whether the next transaction is below the local start.
+func (s *Subscription) isCold() bool {
+	_, cold := s.log.ColdStamp(s.next)
+	return cold
 }
 
 // await waits until the next transaction is committed.

@@ -132,6 +132,7 @@ waltz_service_decisions_total{code="declined",service="test"} 1
 waltz_service_decisions_total{code="internal",service="test"} 1
 waltz_service_decisions_total{code="invalid",service="test"} 1
 waltz_service_decisions_total{code="key_reused",service="test"} 0
+waltz_service_decisions_total{code="misdirected",service="test"} 0
 waltz_service_decisions_total{code="not_found",service="test"} 1
 waltz_service_decisions_total{code="ok",service="test"} 1
 waltz_service_decisions_total{code="unavailable",service="test"} 0

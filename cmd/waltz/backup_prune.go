@@ -17,8 +17,8 @@ func newBackupPrune() *cobra.Command {
 		Short: "Delete the small objects of a backup whose transactions are in packs",
 		Long: `Delete the small objects of a backup whose transactions are in packs. The command reads
 those packs first, and stops if one is damaged. It never deletes a pack, so every
-transaction can still be restored. Of the deleted objects' recovery points, one remains for
-each time at which all partitions were packed.
+transaction can still be restored. Of the deleted objects' recovery points, one remains
+for each time at which all partitions were packed.
 
 It needs no log, and the backup may be in use. You can stop it at any time. In S3, it
 needs the right to delete.

@@ -32,9 +32,9 @@ The number of partitions can never be changed. Storage nodes and replicas can. N
 the storage nodes (waltz storage run) and the servers (waltz server run).
 
 With --retention and --archive, the storage nodes keep only the end of the log, and waltz
-backup run --follow --to ARCHIVE must write the archive: see waltz cluster retention --help.
-WITHOUT --archive, --retention DELETES older transactions, and services refuse the log. That
-can only be chosen here.
+backup run --follow --to ARCHIVE must write the archive: see waltz cluster retention
+--help. WITHOUT --archive, --retention DELETES older transactions, and services refuse the
+log. That can only be chosen here.
 
 If a cluster has lost its metadata, don't create it again: use waltz cluster
 rebuild-metadata.`,

@@ -30,10 +30,11 @@ The archive is a backup. Keep waltz backup run --follow --to ARCHIVE running, si
 what it has stored is trimmed. From then on, the archive has the only copy.
 
 An existing log can't get a retention without an archive. An archive can't be removed once
-something is trimmed. If you name another one, the old one stays in use for what the new one
-lacks. With each change, appends pause for a moment.
+something is trimmed. If you name another one, the old one stays in use for what the new
+one lacks. With each change, appends pause for a moment.
 
-` + archiveHelp + ` Every server must reach it.`,
+` + archiveHelp + `
+Every server must reach the archive.`,
 		Example: `  waltz cluster retention --zk 10.0.0.1:2181
   waltz cluster retention --zk 10.0.0.1:2181 --retention 500GiB --archive s3://archives/waltz
   waltz cluster retention --zk 10.0.0.1:2181 --retention none`,

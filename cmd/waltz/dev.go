@@ -26,10 +26,10 @@ kill -9. When it is ready, the command prints one line on stdout, with its addre
 With --http-listen, it also serves the log as HTTP and JSON, and a console for a browser,
 as waltz gateway does. A second line on stdout has the URL.
 
-With --retention and --archive, the folder keeps only the end of the log. The process writes
-a backup to the archive, and reads older transactions from it. Both are stored, so later
-starts need neither flag. WITHOUT --archive, --retention DELETES older transactions. That is
-only possible for a new log, and services refuse such a log.
+With --retention and --archive, the folder keeps only the end of the log. The process
+writes a backup to the archive, and reads older transactions from it. Both are stored, so
+later starts need neither flag. WITHOUT --archive, --retention DELETES older transactions.
+That is only possible for a new log, and services refuse such a log.
 
 ` + archiveHelp + `
 

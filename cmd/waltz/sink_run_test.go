@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/sinks"
@@ -81,6 +82,13 @@ func TestSinksThatAreDownAreReported(t *testing.T) {
 	require.ErrorContains(t, ended, "3D000")
 }
 
+// viewOfOnePartition can only tell that it applies partition 0.
+type viewOfOnePartition struct{ sinks.View }
+
+func (viewOfOnePartition) Status() []applier.PartitionStatus {
+	return make([]applier.PartitionStatus, 1)
+}
+
 func TestSinkThatLosesItsLogIsNotUp(t *testing.T) {
 	t.Parallel()
 	link := logBehindProxy(t)
@@ -91,7 +99,7 @@ func TestSinkThatLosesItsLogIsNotUp(t *testing.T) {
 	s, err := sinks.Parse("s.yaml", []byte(file), sinks.Options{})
 	require.NoError(t, err)
 	r := &runningSink{Sink: s}
-	r.view.Store(new(sinks.View))
+	r.view.Store(new(sinks.View(viewOfOnePartition{})))
 	ctx, stop := context.WithCancel(t.Context())
 	var watcher sync.WaitGroup
 	watcher.Go(func() { watchLog(ctx, c, []*runningSink{r}, 100*time.Millisecond, slog.New(slog.DiscardHandler)) })

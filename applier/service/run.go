@@ -98,6 +98,7 @@ func (s *Service) follow(ctx context.Context) error {
 	var (
 		others     sync.WaitGroup
 		remembered error
+		refused    error
 		reason     *model.Stop
 	)
 	others.Go(func() {
@@ -110,6 +111,14 @@ func (s *Service) follow(ctx context.Context) error {
 	others.Go(func() { s.takeover.Run(ctx, takeover.Hooks{Pause: s.pauseReactions, Active: s.activate}) })
 	others.Go(func() { s.tables.reports.run(ctx) })
 	others.Go(func() { s.decider.expiry.Run(ctx) })
+	if !s.whole {
+		others.Go(func() {
+			if err := checkWholeLog(ctx, s.log); err != nil && ctx.Err() == nil && !errors.Is(err, waltz.ErrClosed) {
+				refused = fmt.Errorf("service %s has stopped: %w", s.name, err)
+				cancel()
+			}
+		})
+	}
 	if s.decider.memory != nil {
 		others.Go(func() {
 			defer cancel()
@@ -120,6 +129,9 @@ func (s *Service) follow(ctx context.Context) error {
 	s.tracer.stopped(err)
 	cancel()
 	others.Wait()
+	if refused != nil {
+		return refused
+	}
 	if reason == nil {
 		reason, _ = errors.AsType[*model.Stop](err)
 	}

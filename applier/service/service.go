@@ -31,6 +31,7 @@ type instance struct {
 
 	end      context.CancelFunc // ends life
 	declared bool               // Open has told the log the names of the kinds
+	whole    bool               // Open has learnt that the log discards nothing
 }
 
 // environment is what all parts of a service share. Nothing changes it after Open.
@@ -79,7 +80,8 @@ func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := checkWholeLog(ctx, log); err != nil {
+	whole, err := checkWholeLogSoon(ctx, log)
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open service %s: %w", o.Name, err), log.Close())
 	}
 	s := &Service{&instance{environment: &environment{
@@ -89,6 +91,7 @@ func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
 		logger: warnings.New(o.Logger.With("service", o.Name)), tracer: newTracer(&o, log.Partitions()),
 		now: o.Now, requestMax: o.RequestMax,
 	}}}
+	s.whole = whole
 	s.life, s.end = context.WithCancel(context.Background())
 	untie := context.AfterFunc(ctx, s.end)
 	err = s.openParts(ctx, &o, reactions)

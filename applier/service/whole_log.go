@@ -3,6 +3,7 @@ package service
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -16,4 +17,19 @@ func checkWholeLog(ctx context.Context, log *waltz.Client) error {
 	}
 	return errors.New("the log has a retention and no archive, so it deletes transactions that a rebuild of the tables needs: " +
 		"give it an archive or the retention none, which is possible until something is trimmed, or use another log")
+}
+
+// wholeLogWait is how long Open waits for the retention. The owner of partition 0 tells it, and an
+// instance must be able to start while that is away.
+const wholeLogWait = 5 * time.Second
+
+// checkWholeLogSoon is like checkWholeLog, but gives up if the log does not answer in time.
+func checkWholeLogSoon(ctx context.Context, log *waltz.Client) (checked bool, _ error) {
+	limited, cancel := context.WithTimeout(ctx, wholeLogWait)
+	defer cancel()
+	err := checkWholeLog(limited, log)
+	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+		return false, nil
+	}
+	return true, err
 }

@@ -1,11 +1,11 @@
 package service
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -129,12 +129,20 @@ func (d *decider) stateAfter(ctx context.Context, p waltz.Partition, key string,
 // placingIDsMax is in how many of its first new IDs a request's partition key is looked for.
 const placingIDsMax = 8
 
+// drawnSeed returns one of the seeds that a request may have in its generation. Each partition counts
+// its own generations, so the seed names the partition, too.
+func (c *call) drawnSeed(draw int) string {
+	if c.generation == 0 {
+		return c.key
+	}
+	return fmt.Sprintf("%s\x00%d:%d", c.loggedKey(c.key), c.partition, draw)
+}
+
 // seedIDs gives the call the seed of its generation. The IDs of generation 0 have placed the call, and
 // a repeat must find its key in the same partition. So seeds are drawn until one places it there,
 // too. The n-th draw must never change, because a repeat needs the same IDs.
 func (c *call) seedIDs(ctx context.Context) error {
-	key := c.loggedKey(c.key)
-	c.seed = key
+	c.seed = c.drawnSeed(0)
 	placed := c.first
 	if c.generation == 0 || c.placedBy == 0 || placed.Of == nil {
 		return nil
@@ -150,7 +158,7 @@ func (c *call) seedIDs(ctx context.Context) error {
 				return nil
 			}
 		}
-		c.seed = key + "\x00" + strconv.Itoa(draw)
+		c.seed = c.drawnSeed(draw)
 	}
 	return context.Cause(ctx)
 }
@@ -167,12 +175,32 @@ func (c *call) withIDs(u model.Use) model.Use {
 	return u
 }
 
-// seedAgain gives a repeated request the seed of the first one.
-func (c *call) seedAgain(ctx context.Context) error {
-	if err := c.seedIDs(ctx); err != nil {
+// seedAgain gives a repeated request the seed of the one that has committed a transaction.
+func (c *call) seedAgain(ctx context.Context, first *waltz.Committed) error {
+	c.partition = first.Partition
+	err := c.seedIDs(ctx)
+	if c.generation > 0 && c.first.Of == nil && c.by.partitioner.Count > 1 {
+		err = c.findSeed(ctx, first.Data)
+	}
+	if err != nil {
 		return &waltz.UnknownError{Partition: c.partition, Err: err}
 	}
 	return nil
+}
+
+// findSeed is for a repeat that was declined before its first row, and so can't draw again. It takes
+// the seed of the new IDs in the first transaction. If that has none, the seed stays.
+func (c *call) findSeed(ctx context.Context, data []byte) error {
+	for draw := 0; draw < drawsEach*c.by.partitioner.Count && ctx.Err() == nil; draw++ {
+		seed := c.drawnSeed(draw)
+		for n := range uint64(placingIDsMax) {
+			if id := newID(seed, n); bytes.Contains(data, []byte(id.String())) || bytes.Contains(data, id[:]) {
+				c.seed = seed
+				return nil
+			}
+		}
+	}
+	return context.Cause(ctx)
 }
 
 // checkFenceLock refuses a transaction whose key may expire, if it has no room for the lock that

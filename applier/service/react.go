@@ -87,6 +87,8 @@ func (t *task) readCause(ctx context.Context) (err error) {
 	case t.cause == nil:
 	case t.Origin == nil:
 		err = reactor.Final(errOriginLost)
+	case !t.host.by.set.Has(t.Origin.Partition): // another database has listed this row of a fan-out
+		err = t.host.by.checkOutcome(t.Origin.Partition)
 	default:
 		t.decoded, err = t.host.applied(ctx, t.Origin)
 	}

@@ -213,7 +213,7 @@ func (c *call) once(ctx context.Context, r *keyed) (res txcontext.Result, value 
 	}
 	value, err = k.Decode(*first)
 	if err == nil && r.separate {
-		err = c.seedAgain(ctx)
+		err = c.seedAgain(ctx, first)
 	}
 	if err == nil && r.separate {
 		err = c.answerAgain(ctx, res.Partition, value)

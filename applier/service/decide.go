@@ -56,9 +56,9 @@ type call struct {
 // If decide declines, this is based on everything that was committed before the call, and on nothing that is not committed.
 //
 // key is a business key of at most 255 bytes, or "" for none. In each partition, only one transaction
-// with the same key commits, for ever, also with [Options.RequestKeysFor].
-// So a caller that had no answer can repeat its request with the
-// same key. If ctx has a caller ([WithCaller]), the key counts only for that one.
+// with the same key commits, forever, also with [Options.RequestKeysFor]. So a caller that had no
+// answer can repeat its request with the same key. If ctx has a caller ([WithCaller]), the key counts
+// only for that one.
 //
 // [Service.CodeOf] and txcontext.OutcomeOf say what the error means for the caller.
 func (s *Service) Decide(ctx context.Context, key string, decide func(d *Decision) error) (txcontext.Result, error) {

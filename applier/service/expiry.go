@@ -129,8 +129,8 @@ func (d *decider) stateAfter(ctx context.Context, p waltz.Partition, key string,
 // placingIDsMax is in how many of its first new IDs a request's partition key is looked for.
 const placingIDsMax = 8
 
-// drawnSeed returns one of the seeds that a request may have in its generation. Each partition counts
-// its own generations, so the seed names the partition, too.
+// drawnSeed returns one of the seeds that a request may have in its generation. Each partition
+// counts its own generations, so the seed names the partition, too.
 func (c *call) drawnSeed(draw int) string {
 	if c.generation == 0 {
 		return c.key
@@ -138,9 +138,9 @@ func (c *call) drawnSeed(draw int) string {
 	return fmt.Sprintf("%s\x00%d:%d", c.loggedKey(c.key), c.partition, draw)
 }
 
-// seedIDs gives the call the seed of its generation. The IDs of generation 0 have placed the call, and
-// a repeat must find its key in the same partition. So seeds are drawn until one places it there,
-// too. The n-th draw must never change, because a repeat needs the same IDs.
+// seedIDs gives the call the seed of its generation. The IDs of generation 0 have placed the call,
+// and a repeat must find its key in the same partition. So seeds are drawn until one places it
+// there, too. The n-th draw must never change, because a repeat needs the same IDs.
 func (c *call) seedIDs(ctx context.Context) error {
 	c.seed = c.drawnSeed(0)
 	placed := c.first

@@ -144,6 +144,9 @@ func (s site) expireTasks(generation int64, prefixes ...string) int64 {
 		generation++
 		require.Less(s.t, time.Since(began), waitMax, "keys stay: %q", prefixes)
 		s.pass(generation, generation)
+		// A sweep that waits for another partition does not end. Without this, moves would outrun the others.
+		moved := time.Now()
+		soon(s.t, "a sweep", func() bool { return s.keyRows(horizon.RecordPrefix) <= 3*s.partitions || time.Since(moved) > time.Second })
 	}
 	return generation
 }
@@ -293,7 +296,7 @@ func TestFanOutKeepsItsRowsWhileTheyMayBeListed(t *testing.T) {
 				cause = tx
 			}
 		}
-		// An operator has dead-lettered the task after an instance has recorded its rows, and has died.
+		// An instance has recorded a row and has died. An operator has dead-lettered its task.
 		lane := reaction.Lane{Service: "test", Reaction: "greet"}
 		task := reaction.Task{Lane: lane, ID: cause.ID, Stamp: cause.Stamp}
 		due := reaction.Due{Row: "1", FanOut: &reaction.FanOut{Position: reaction.Position{ID: cause.ID}, Stamp: cause.Stamp, Key: "k"}}

@@ -210,6 +210,22 @@ func TestRequestCommitsOnceAcrossAMove(t *testing.T) {
 	}
 }
 
+func TestExpiredKeyGivesAnotherStableEffectKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1).clocked().expiring().with(func(o *service.Options) { o.StableEffectKeys = true })
+		keys := make(chan string, 2)
+		r := s.start(onParcelSent, service.Effect("ship", func(_ context.Context, key string, _ parcelSent) (any, error) {
+			keys <- key
+			return nil, nil
+		}))
+		s.horizonAt(1)
+		r.sendParcel("", "a")
+		s.pass(2, 4)
+		r.sendParcel("", "a")
+		require.NotEqual(t, <-keys, <-keys)
+	})
+}
+
 func TestInstanceWithoutTheOptionObeysTheHorizon(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 2).clocked()

@@ -73,8 +73,8 @@ type records struct {
 	expired *horizon.Record // the last intact one up to First; nil: no key may be deleted
 }
 
-// sweep deletes what has expired by a record of a partition, or by a later one. Unless the last sweep
-// is known to be unfinished, the database says whether there is work.
+// sweep deletes what has expired by a record of a partition, or by a later one. Unless the last
+// sweep is known to be unfinished, the database says whether there is work.
 func (k *Keeper) sweep(ctx context.Context, p waltz.Partition, h *horizon.Record, unfinished bool) error {
 	s := &sweep{Keeper: k, partition: p, told: time.Now()}
 	s.needed = map[waltz.Partition]waltz.ID{}
@@ -142,13 +142,13 @@ func (s *sweep) firstGeneration(ctx context.Context, r *horizon.Record) error {
 	route := regexp.MustCompile(`^` + regexp.QuoteMeta(s.Service) + ` [A-Z]+ /[^ ]*:`)
 	requests := func(ctx context.Context, page []row) (all []row, _ error) {
 		var doubted []row
-		for _, row := range page {
+		for _, one := range page {
 			switch {
-			case row.id > r.ID:
-			case route.MatchString(row.key):
-				all = append(all, row)
+			case one.id > r.ID:
+			case route.MatchString(one.key): // the pattern of a ServeMux
+				all = append(all, one)
 			default:
-				doubted = append(doubted, row)
+				doubted = append(doubted, one)
 			}
 		}
 		proven, err := s.provenRequests(ctx, doubted)

@@ -28,7 +28,7 @@ func (f *Fences) observeHorizon(p *partition, c *waltz.Committed) error {
 	return err
 }
 
-// loadHorizon reads the last record from a snapshot. There is none unless the fence has had its feature.
+// loadHorizon reads the last record from a snapshot. Only a fence with the feature admits records.
 func (f *Fences) loadHorizon(ctx context.Context, v model.View, p waltz.Partition, h *fence.History) error {
 	if !slices.ContainsFunc(h.Entries, func(e fence.Entry) bool { return e.Has(horizon.Feature) }) {
 		return nil

@@ -146,7 +146,9 @@ func (s site) expireTasks(generation int64, prefixes ...string) int64 {
 		s.pass(generation, generation)
 		// A sweep that waits for another partition does not end. Without this, moves would outrun the others.
 		moved := time.Now()
-		soon(s.t, "a sweep", func() bool { return s.keyRows(horizon.RecordPrefix) <= 3*s.partitions || time.Since(moved) > time.Second })
+		soon(s.t, "a sweep", func() bool {
+			return s.keyRows(horizon.RecordPrefix) <= 3*s.partitions || time.Since(moved) > time.Second
+		})
 	}
 	return generation
 }

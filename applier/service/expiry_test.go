@@ -339,3 +339,19 @@ func TestPlacingARequestByItsNewIDCostsOneExecution(t *testing.T) {
 		require.EqualValues(t, 3*10, executions.Load())
 	})
 }
+
+func TestKeysOfOtherServicesLeaveTheView(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1).clocked().expiring()
+		task := func(service string) string { return "waltz.done:" + service + ":mail:0:0000000000000001:1" }
+		for _, key := range []string{task("tes"), task("test"), task("test2"), horizon.RequestKey("zoo", 1, "a"), "zoo import:1"} {
+			s.log.Append(0, waltz.Transaction{Header: 1, Key: key})
+		}
+		s.start(onParcelSent)
+		s.horizonAt(1)
+		s.pass(2, 3)
+		s.awaitKeyRows(horizon.RecordPrefix, 3)
+		stay := s.sql("SELECT business_key FROM waltz_keys WHERE transaction_id < 5 ORDER BY 1")
+		require.Equal(t, []string{task("test"), "zoo import:1"}, stay)
+	})
+}

@@ -45,7 +45,7 @@ func BenchmarkRetentionGrowth(b *testing.B) {
 			log := "waltz://" + c.Servers[0].Address
 			benchFill(b, log, size-had)
 			had = size
-			awaitTrimmed(b, 64<<20, "--zk", c.ZooKeeper.Address)
+			awaitTrimmed(b, 64<<20, c.ZooKeeper.Address)
 			name := fmt.Sprint("-", size/n, "n")
 			b.ReportMetric(folderMiB(b, node), "disk-MiB"+name)
 			b.ReportMetric(folderMiB(b, filepath.Join(node, "partitions")), "segments-MiB"+name)
@@ -90,7 +90,10 @@ func BenchmarkRetentionReads(b *testing.B) {
 	_, cold := benchDev(b, b.TempDir(), "--retention", "64MiB", "--archive", b.TempDir())
 	benchFill(b, hot, 2_000_000)
 	benchFill(b, cold, 2_000_000)
-	awaitTrimmed(b, 64<<20, "--server", cold[len("waltz://"):])
+	type bounds struct {
+		Starts []int64 `json:"local_starts"`
+	}
+	awaitJSON(b, func(r bounds) bool { return len(r.Starts) > 0 && slices.Min(r.Starts) > 450_000 }, "log", "hwm", "--log", cold)
 	rate := func(log string) float64 { return timed(b, "bench", "read", "--log", log).RecordsPerSec }
 	for b.Loop() {
 		b.ReportMetric(0, "ns/op")
@@ -153,11 +156,11 @@ func awaitJSON[T any](b *testing.B, met func(T) bool, args ...string) {
 }
 
 // awaitTrimmed waits until no partition has more than its share and a pack.
-func awaitTrimmed(b *testing.B, retention int64, cluster ...string) {
+func awaitTrimmed(b *testing.B, retention int64, zk string) {
 	type partition struct{ Bytes int64 }
 	awaitJSON(b, func(r struct{ Partitions []partition }) bool {
 		return !slices.ContainsFunc(r.Partitions, func(p partition) bool { return p.Bytes > retention/int64(len(r.Partitions))*3/2 })
-	}, append([]string{"cluster", "retention"}, cluster...)...)
+	}, "cluster", "retention", "--zk", zk)
 }
 
 func folderMiB(b *testing.B, dir string) (sum float64) {

@@ -53,6 +53,15 @@ type Options struct {
 	// only copy of old transactions. S3 needs package embedded/s3archive. The address is stored.
 	// Default: the stored one, and "none" for a new log.
 	Archive string
+	// EarlierArchive is the new address of an earlier archive that has moved. It is stored.
+	EarlierArchive string
+	// DropEarlierArchives makes the log forget its earlier archives, which may then be deleted. Open
+	// fails while the log needs one. The log output says when it no longer does.
+	DropEarlierArchives bool
+	// AcceptArchiveLoss is how many trimmed transactions the log may give up for good, because its
+	// archives have lost them or later ones. If there are more, Open fails and says how many. Set it
+	// only for a single start, together with a new, empty Archive.
+	AcceptArchiveLoss int64
 	// PruneAfter is how long the archive keeps small objects whose transactions are also in packs.
 	// A negative value keeps them forever. It is not stored. Default: 24 h.
 	PruneAfter time.Duration

@@ -20,7 +20,9 @@ func openFolderArchive(address string) (objectstore.Store, error) {
 }
 
 func (o Options) retentionRequest() retention.Request {
-	return retention.Request{Limit: o.Retention, Archive: o.Archive}
+	return retention.Request{
+		Limit: o.Retention, Archive: o.Archive, Earlier: o.EarlierArchive, DropEarlier: o.DropEarlierArchives, LossMax: o.AcceptArchiveLoss,
+	}
 }
 
 // checkNewRetention refuses a retention before a log is created for it.
@@ -46,7 +48,7 @@ func (f *folder) setRetention(ctx context.Context, o Options) (metadata.Retentio
 		return metadata.Retention{}, err
 	}
 	for _, warning := range changed.Warnings {
-		o.Logger.Warn("archive has changed", "warning", warning)
+		o.Logger.Warn("archive is set, with a warning", "warning", warning)
 	}
 	if r := changed.Retention; r.Discard && r.Limited() {
 		o.Logger.Warn(retention.DiscardWarning, "retention", retention.ShowLimit(r))

@@ -25,6 +25,9 @@ type Retention struct {
 	Archive string `json:"archive,omitempty"`
 	// Earlier has the archives that hold the part of the log before that of Archive, the oldest first.
 	Earlier []EarlierArchive `json:"earlier,omitempty"`
+	// First has, for each partition, the first transaction that can be read. It is nil unless an
+	// operator has accepted the loss of archived transactions.
+	First []txn.ID `json:"first,omitempty"`
 	// Revision rises with each change by an operator. Storages keep copies of the retention, and
 	// the one with the highest revision is the latest.
 	Revision int64 `json:"revision,omitempty"`
@@ -41,6 +44,14 @@ type EarlierArchive struct {
 
 // Limited reports whether the retention has a size or an age.
 func (r Retention) Limited() bool { return r.Bytes > 0 || r.Age > 0 }
+
+// FirstOf returns a partition's entry of First, or 0.
+func (r Retention) FirstOf(p txn.Partition) txn.ID {
+	if int(p) >= len(r.First) {
+		return 0
+	}
+	return r.First[p]
+}
 
 // Share returns how many bytes each partition keeps, or 0 if the size has no limit.
 func (r Retention) Share(partitions int) int64 {

@@ -105,6 +105,9 @@ func (s *service) Retention(ctx context.Context, r *clientpb.RetentionRequest) (
 		Discard: setting.Discard,
 		Archive: setting.Archive,
 	}
+	for _, first := range setting.First {
+		answer.First = append(answer.First, int64(first))
+	}
 	for _, e := range setting.Earlier {
 		sent := &clientpb.EarlierArchive{Address: e.Address, ClusterKey: e.ClusterKey}
 		for _, cut := range e.Cuts {

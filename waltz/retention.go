@@ -21,6 +21,9 @@ type Retention struct {
 	Archive string
 	// Earlier has the other archives that servers read.
 	Earlier []EarlierArchive
+	// First has each partition's first readable transaction, if an operator has accepted the loss
+	// of archived ones. Otherwise it is nil. Reading below it fails with [ErrTrimmed].
+	First []ID
 }
 
 // EarlierArchive is the archive of an [Ancestor], or of this log before its archive was changed.
@@ -46,6 +49,12 @@ func (c *Client) Retention(ctx context.Context) (Retention, error) {
 		Discard: sent.GetDiscard(),
 		Archive: sent.GetArchive(),
 	}
+	if n := len(sent.GetFirst()); n != 0 && n != c.Partitions() {
+		return Retention{}, fmt.Errorf("wrong answer from the server: %d first transactions for %d partitions", n, c.Partitions())
+	}
+	for _, first := range sent.GetFirst() {
+		r.First = append(r.First, ID(first))
+	}
 	for _, e := range sent.GetEarlier() {
 		if len(e.GetCuts()) != c.Partitions() {
 			return Retention{}, fmt.Errorf("wrong answer from the server: an earlier archive has %d partitions, but the log has %d",
@@ -62,7 +71,8 @@ func (c *Client) Retention(ctx context.Context) (Retention, error) {
 
 // Bounds says which transactions a partition has. All three IDs only rise.
 type Bounds struct {
-	// First is the first transaction that can be read. It is 0 unless the log discards.
+	// First is the first transaction that can be read. It is 0 unless the log discards, or has
+	// lost archived transactions.
 	First ID
 	// LocalStart is the first transaction that the storage nodes have. Those from First up to it
 	// are read from the archive.

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/bytesize"
+	"github.com/waltz-log/waltz/internal/retention"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -174,7 +175,8 @@ func backupProgress(s backup.Status) string {
 func unrepairedRemedy(d *backup.DamageError, packs bool) string {
 	switch {
 	case d.Range != nil:
-		return "It was not repaired. If the log has these transactions, run this command again with --check. Otherwise put back a copy or an earlier version of the object"
+		return "It was not repaired. If the log has these transactions, run this command again with --check. Otherwise put back a copy or an earlier version of the object. " +
+			"If there is none, and this is the log's archive, " + retention.LossRemedy
 	case packs:
 		return "Run this command again with --check. If that fails, put back a copy of the object, or back the log up to a new, empty destination and keep this one"
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -31,18 +32,21 @@ what it has stored is trimmed. From then on, the archive has the only copy.
 
 An existing log can't get a retention without an archive. An archive can't be removed once
 something is trimmed. If you name another one, the old one stays in use for what the new
-one lacks. With each change, appends pause for a moment.
+one lacks. Delete it only after --drop-earlier has succeeded. With each change, appends
+pause for a moment.
 
 ` + archiveHelp + `
 Every server must reach the archive.`,
 		Example: `  waltz cluster retention --zk 10.0.0.1:2181
   waltz cluster retention --zk 10.0.0.1:2181 --retention 500GiB --archive s3://archives/waltz
-  waltz cluster retention --zk 10.0.0.1:2181 --retention none`,
+  waltz cluster retention --zk 10.0.0.1:2181 --retention none
+  waltz cluster retention --zk 10.0.0.1:2181 --drop-earlier`,
 		Args: cobra.NoArgs,
 		RunE: runClusterRetention,
 	}
 	operatorFlags(cmd)
 	retentionFlags(cmd, "no change")
+	earlierFlags(cmd)
 	return cmd
 }
 
@@ -80,7 +84,7 @@ func runClusterRetention(cmd *cobra.Command, _ []string) error {
 		if r.Archive != "" && r.Archive != retention.None {
 			warnings = append(warnings, archiveDuties(r.Archive)...)
 		}
-		s, err := o.Status(ctx, nil)
+		s, err := statusAfter(ctx, o, r)
 		if err != nil {
 			return err
 		}
@@ -90,6 +94,26 @@ func runClusterRetention(cmd *cobra.Command, _ []string) error {
 		}
 		return report.print(cmd.OutOrStdout())
 	})
+}
+
+// statusAfter returns the status. A change closes all partitions for a moment, and a closed one has
+// no exact high-water mark. So it waits a little for them.
+func statusAfter(ctx context.Context, o admin.Operator, r retention.Request) (admin.Status, error) {
+	for end := time.Now().Add(3 * time.Second); ; {
+		s, err := o.Status(ctx, nil)
+		open := true
+		for _, p := range s.States {
+			open = open && (p.Leader == nil || p.Leader.Open)
+		}
+		if err != nil || open || r == (retention.Request{}) || time.Now().After(end) {
+			return s, err
+		}
+		select {
+		case <-time.After(100 * time.Millisecond):
+		case <-ctx.Done():
+			return s, nil
+		}
+	}
 }
 
 // archiveDuties says what an operator must do for the new archive of a cluster.
@@ -110,9 +134,15 @@ func newRetentionReport(s admin.Status, warnings []string) retentionReport {
 	if report.Discard {
 		report.Warnings = append(report.Warnings, retention.DiscardWarning)
 	}
+	if len(report.Earlier) > 0 && len(warnings) == 0 {
+		report.Warnings = append(report.Warnings, "keep the earlier archives until this command succeeds with --drop-earlier")
+	}
 	limited := report.Bytes > 0 || report.AgeSeconds > 0
 	for _, p := range s.States {
 		row := retainedPartition{Partition: p.Partition, LocalStart: p.Start, HighWaterMark: txn.None}
+		if p.Start > 0 { // it never passes the last committed transaction
+			row.HighWaterMark = p.Start
+		}
 		for _, r := range p.Replicas {
 			row.Bytes = max(row.Bytes, r.Bytes)
 			row.HighWaterMark = max(row.HighWaterMark, r.Committed)
@@ -141,6 +171,9 @@ func (r retentionReport) print(out io.Writer) error {
 	fmt.Fprintf(w, "archive\t%s\n", r.Archive)
 	for _, address := range r.Earlier {
 		fmt.Fprintf(w, "earlier archive\t%s\n", address)
+	}
+	if len(r.First) > 0 {
+		fmt.Fprintf(w, "lost below\t%v\n", r.First)
 	}
 	fmt.Fprintln(w, "\npartition\tlocal_start\thigh_water_mark\tsize")
 	var reasons []string

@@ -52,6 +52,7 @@ the process again.`,
 	f.Int("partitions", 0, "number of partitions of a new log, by default 1; an existing log must have this number")
 	f.Bool("accept-data-loss", false, "open partitions that damage keeps closed, without the transactions that can't be read")
 	retentionFlags(cmd, "the stored one, or none")
+	earlierFlags(cmd)
 	f.Duration("prune-after", 24*time.Hour, "delete the archive's small objects this long after they were packed; 0 means never")
 	listenFlags(cmd, "127.0.0.1:7171")
 	readerFlags(cmd)
@@ -160,6 +161,9 @@ func devOptions(cmd *cobra.Command) (o embedded.Options, err error) {
 	}
 	o.Retention = r.Limit
 	o.Archive = r.Archive
+	o.EarlierArchive = r.Earlier
+	o.DropEarlierArchives = r.DropEarlier
+	o.AcceptArchiveLoss = r.LossMax
 	o.Server.OpenArchive = s3.Open
 	pruneAfter, _ := f.GetDuration("prune-after")
 	if pruneAfter < 0 {

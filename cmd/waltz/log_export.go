@@ -99,6 +99,7 @@ func (e *export) write(c *waltz.Client, to io.Writer) error {
 			return err
 		})
 		if err != nil {
+			_ = out.Flush() // so that the last line is whole
 			return err
 		}
 	}

@@ -33,8 +33,9 @@ the log has follow-ups, it writes nothing, and the exit code is 2.
 --clock backup cuts at the backup's last recovery point up to that time.
 
 --adopt copies only what is not in the backup's packs, so it is quick for a log of any
-size. The new log reads the rest from the backup, so keep that. Neither the command nor
-the new log ever writes to it.
+size. The new log reads the rest from the backup, so keep that until waltz cluster
+retention or waltz dev succeeds with --drop-earlier. Neither the command nor the new log
+ever writes to it.
 
 If the command is stopped, run it again: it continues where it stopped. Until it has
 finished, nobody can use the new log.
@@ -115,7 +116,7 @@ func runRestore(cmd *cobra.Command, _ []string) error {
 	}
 	for _, e := range r.Retention.Earlier {
 		out.Adopted = append(out.Adopted, e.Address)
-		warnf(cmd, "keep %s: the log reads its older transactions there", e.Address)
+		warnf(cmd, "keep %s: the log reads its older transactions there, until --drop-earlier succeeds", e.Address)
 	}
 	if o.Adopt != nil {
 		warnf(cmd, "the log has no retention and no archive of its own yet: set both, with a new destination as the archive")

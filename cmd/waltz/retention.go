@@ -25,18 +25,33 @@ func retentionFlags(cmd *cobra.Command, unset string) {
 	})
 }
 
-// retentionRequest returns what --retention and --archive ask for.
+// earlierFlags adds the flags for the archives that an existing log has had.
+func earlierFlags(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.String("earlier", "", "the new address of an earlier archive that has moved")
+	f.Bool("drop-earlier", false, "forget the earlier archives, so that you can delete them; refused while the log needs one")
+	f.Int64("accept-archive-loss", 0, "with a new, empty --archive: give up at most this many trimmed transactions FOR GOOD, up to the last one that no archive has; 1 shows the number")
+}
+
+// retentionRequest returns what the flags of retentionFlags and earlierFlags ask for.
 func retentionRequest(cmd *cobra.Command) (retention.Request, error) {
-	r, err := retention.Request{Limit: cmd.Flag("retention").Value.String(), Archive: cmd.Flag("archive").Value.String()}.Resolve()
+	f := cmd.Flags()
+	r := retention.Request{Limit: cmd.Flag("retention").Value.String(), Archive: cmd.Flag("archive").Value.String()}
+	r.Earlier, _ = f.GetString("earlier") // a command that creates a log lacks these
+	r.DropEarlier, _ = f.GetBool("drop-earlier")
+	r.LossMax, _ = f.GetInt64("accept-archive-loss")
+	r, err := r.Resolve()
 	if err != nil {
 		return r, &usageError{err}
 	}
 	if r.Limit != "" && r.Archive == "" && cmd.Flag("archive").Changed { // such as a variable that is not set
 		return r, usagef("--archive is empty: name a folder or s3://BUCKET/PREFIX, or write %s", retention.None)
 	}
-	if _, isS3, _ := objectstore.Parse(r.Archive); isS3 {
-		if _, err := s3.Parse(r.Archive); err != nil {
-			return r, usagef("archive: %w", err)
+	for _, address := range []string{r.Archive, r.Earlier} {
+		if _, isS3, _ := objectstore.Parse(address); isS3 {
+			if _, err := s3.Parse(address); err != nil {
+				return r, usagef("archive: %w", err)
+			}
 		}
 	}
 	return r, nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/objectstore"
@@ -21,17 +22,22 @@ type Retention struct {
 	Discard    bool     `json:"discard"`     // there is no archive, and what is trimmed is gone
 	Archive    string   `json:"archive"`
 	Earlier    []string `json:"earlier_archives"` // the oldest first
+	// First has each partition's first readable transaction, if archived ones are lost.
+	First []int64 `json:"first,omitempty"`
 }
 
 // DescribeRetention returns the description of a retention, or nil if it keeps everything and has
 // no archive.
 func DescribeRetention(r metadata.Retention) *Retention {
-	if !r.Limited() && !r.Discard && r.Archive == "" && len(r.Earlier) == 0 {
+	if !r.Limited() && !r.Discard && r.Archive == "" && len(r.Earlier) == 0 && r.First == nil {
 		return nil
 	}
 	d := &Retention{Bytes: r.Bytes, AgeSeconds: int64(r.Age / time.Second), Discard: r.Discard, Archive: r.Archive, Earlier: []string{}}
 	for _, e := range r.Earlier {
 		d.Earlier = append(d.Earlier, e.Address)
+	}
+	for _, first := range r.First {
+		d.First = append(d.First, int64(first))
 	}
 	return d
 }
@@ -43,13 +49,24 @@ func (r Retention) Limit() string {
 
 // String returns the limit and the archive in one line.
 func (r Retention) String() string {
+	text := "retention " + r.Limit()
 	switch {
+	case r.Discard && (r.Bytes > 0 || r.AgeSeconds > 0):
+		text += ", without an archive: trimmed transactions are deleted"
 	case r.Discard:
-		return fmt.Sprintf("retention %s, without an archive: trimmed transactions are deleted", r.Limit())
+		text += ", without an archive: what was trimmed is gone, and nothing more is trimmed"
 	case r.Archive == "":
-		return fmt.Sprintf("retention %s, without an archive: nothing is trimmed", r.Limit())
+		text += ", without an archive: nothing is trimmed"
+	default:
+		text += ", archive " + r.Archive
 	}
-	return fmt.Sprintf("retention %s, archive %s", r.Limit(), r.Archive)
+	if len(r.Earlier) > 0 {
+		text += "; older transactions are read from " + strings.Join(r.Earlier, ", ")
+	}
+	if len(r.First) > 0 {
+		text += "; archived transactions are lost"
+	}
+	return text
 }
 
 // SetRetention implements [Operator].

@@ -38,6 +38,9 @@ func (r *Reader) Stamps(ctx context.Context, p txn.Partition, last txn.ID) (sess
 func (r *Reader) At(ctx context.Context, p txn.Partition, t txn.Timestamp, last txn.ID) (txn.ID, error) {
 	// All below low are earlier than t, and none above high is.
 	low := txn.ID(0)
+	if int(p) < len(r.first) {
+		low = r.first[p]
+	}
 	for high := last; low <= high; {
 		s, k, err := r.probe(ctx, p, low, high)
 		if err != nil {

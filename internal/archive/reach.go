@@ -2,6 +2,8 @@ package archive
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"iter"
 
 	"github.com/waltz-log/waltz/internal/txn"
@@ -77,4 +79,40 @@ func (a *Archive) VerifiedReach(ctx context.Context, p txn.Partition, from txn.I
 		from = k.Last + 1
 	}
 	return from, nil
+}
+
+// Run is a range of IDs.
+type Run struct{ First, Last txn.ID }
+
+// Runs returns, in order, the ranges between first and last that are in listed packs. It reads the
+// index at the end of each pack, which shows one that is missing or cut short. With verify, it
+// fetches the whole pack. The error, which may come with ranges, is the last reason for a gap.
+func (a *Archive) Runs(ctx context.Context, p txn.Partition, first, last txn.ID, verify bool) (runs []Run, wrong error) {
+	if first > last {
+		return nil, nil
+	}
+	for k, err := range a.Packs(ctx, p, first) {
+		if d, damaged := errors.AsType[*DamageError](err); damaged && d.First > last || err == nil && k.First > last {
+			break
+		}
+		if err == nil && verify {
+			err = a.Verify(ctx, k)
+		} else if err == nil {
+			_, err = a.index(ctx, k)
+		}
+		switch n := len(runs); {
+		case IsDamage(err):
+			wrong = err
+		case err != nil:
+			return runs, err
+		case n > 0 && k.First <= runs[n-1].Last+1:
+			runs[n-1].Last = min(k.Last, last)
+		default:
+			runs = append(runs, Run{max(k.First, first), min(k.Last, last)})
+		}
+	}
+	if len(runs) == 0 && wrong == nil {
+		wrong = fmt.Errorf("%s has no pack of partition %d with transactions %d to %d", a, p, first, last)
+	}
+	return runs, wrong
 }

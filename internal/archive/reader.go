@@ -37,6 +37,8 @@ type ReaderOptions struct {
 	Current *Archive
 	// Earlier are archives of the log's ancestors, or that it had before, the oldest first.
 	Earlier []Source
+	// First has, for each partition, the ID from which [Reader.At] searches. nil means 0.
+	First []txn.ID
 	// CacheBytes bounds the indexes and the records read ahead. The default is 64 MiB.
 	CacheBytes int64
 }
@@ -50,12 +52,13 @@ type ReaderOptions struct {
 type Reader struct {
 	current *Archive
 	sources []*Source // the newest first
+	first   []txn.ID
 	cache   cache
 }
 
 // NewReader returns a reader. It sends no request.
 func NewReader(o ReaderOptions) *Reader {
-	r := &Reader{current: o.Current, cache: cache{bytesMax: cmp.Or(o.CacheBytes, 64<<20)}}
+	r := &Reader{current: o.Current, first: o.First, cache: cache{bytesMax: cmp.Or(o.CacheBytes, 64<<20)}}
 	if o.Current != nil {
 		r.sources = append(r.sources, &Source{Archive: o.Current})
 	}
@@ -203,8 +206,13 @@ func weightier(old, err error) error {
 		}
 		return 3
 	}
-	if weight(err) > weight(old) {
-		return err
+	if weight(err) < weight(old) {
+		old, err = err, old
+	} else if weight(err) == weight(old) {
+		return old
 	}
-	return old
+	if IsDamage(old) && !IsDamage(err) { // the archive that does not answer may never have had the range
+		return fmt.Errorf("%w; and %s", err, old.Error())
+	}
+	return err
 }

@@ -100,6 +100,14 @@ func (r *run) chooseBegin(ctx context.Context, m *Manifest) error {
 		if err := r.checkNothingTrimmed(ctx, retention); err != nil {
 			return err
 		}
+	} else if retention.Archive != "" {
+		r.Logger.Warn("this backup is not the log's archive, so trimming does not use it", "destination", r.store.String(), "archive", retention.Archive)
+	}
+	if retention.First != nil { // no earlier backup is whole, so this one depends on none
+		for _, first := range retention.First {
+			m.Begin = append(m.Begin, End{Last: first - 1})
+		}
+		return nil
 	}
 	earlier := earlierBackup(m, retention)
 	if !m.Packs || earlier == nil || r.isAt(earlier.Address) || slices.Max(earlier.Cuts) == txn.None {
@@ -136,6 +144,9 @@ func earlierBackup(m *Manifest, retention waltz.Retention) *metadata.EarlierArch
 func (r *run) checkNothingTrimmed(ctx context.Context, retention waltz.Retention) error {
 	return eachPartition(ctx, r.client.Partitions(), asksMax, func(ctx context.Context, p txn.Partition) error {
 		elsewhere := txn.None
+		if retention.First != nil {
+			elsewhere = retention.First[p] - 1
+		}
 		for _, e := range retention.Earlier {
 			elsewhere = max(elsewhere, e.Cuts[p])
 		}
@@ -143,7 +154,8 @@ func (r *run) checkNothingTrimmed(ctx context.Context, retention waltz.Retention
 		if err != nil || bounds.LocalStart <= elsewhere+1 {
 			return err
 		}
-		return fmt.Errorf("%w: %s had the only copy of transactions %d to %d of partition %d. Check that it is mounted, or put it back",
+		return fmt.Errorf("%w: %s had the only copy of transactions %d to %d of partition %d. Check that it is mounted, or put it back. "+
+			"If it is lost, follow 'The archive is lost' in the manual's page on retention",
 			ErrEmptyArchive, r.store, elsewhere+1, bounds.LocalStart-1, p)
 	})
 }

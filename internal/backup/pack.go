@@ -61,7 +61,7 @@ func (k *packer) pack(ctx context.Context, ids Range, stamp txn.SessionID, size 
 	if err != nil && !final(err) && k.logLacks(ctx, ids.Partition, err) {
 		if chainErr := k.fromChain(ctx, d); chainErr == nil {
 			err = nil
-		} else {
+		} else if ids.First >= k.end.Load().chainFirst()[ids.Partition] { // this backup has no others
 			err = fmt.Errorf("%w, and no small object has them: %s", err, chainErr.Error())
 		}
 	}

@@ -47,22 +47,26 @@ func (s start) stamp() txn.SessionID { return s.below.StampAt(s.id - 1) }
 // planStarts decides the local starts and the retention of the new log. It only reads.
 func (a *attempt) planStarts(ctx context.Context) error {
 	old := a.Backup.Retention
-	discards := old != nil && old.Discard || slices.Max(a.Backup.First()) > 0
+	discards := old != nil && old.Discard
+	lost := !discards && slices.Max(a.Backup.First()) > 0
 	switch {
 	case a.Adopt != nil && discards:
 		return fmt.Errorf("%w: its log discards old transactions, so it has no archive", ErrNothingToAdopt)
+	case a.Adopt != nil && lost:
+		return fmt.Errorf("%w: its log has lost its first transactions", ErrNothingToAdopt)
 	case a.Adopt != nil && !a.Backup.Packs:
 		return fmt.Errorf("%w: it has no packs", ErrNothingToAdopt)
 	case a.Adopt != nil:
 		return a.planAdoption(ctx)
+	case lost:
+		a.retention = metadata.Retention{First: a.Backup.First(), Revision: 1}
+		return a.planAfterDiscarded(ctx)
 	case !discards:
 		return nil
 	}
 	a.retention = metadata.Retention{Discard: true, Revision: 1}
-	if old != nil {
-		a.retention.Bytes = old.Bytes
-		a.retention.Age = old.Age
-	}
+	a.retention.Bytes = old.Bytes
+	a.retention.Age = old.Age
 	return a.planAfterDiscarded(ctx)
 }
 

@@ -186,3 +186,13 @@ func TestLogThatDiscardsBeginsWithItsBackup(t *testing.T) {
 	retention.Revision = 1
 	require.Equal(t, retention, r.Retention)
 }
+
+func TestLogThatHasLostItsBeginningDoesNotDiscard(t *testing.T) {
+	t.Parallel()
+	h := newHistoryOf(t, backup.Manifest{
+		ClusterKey: "old", Packs: true, Retention: &metadata.Retention{Bytes: 1 << 30}, Begin: []backup.End{{Last: 5}, {Last: txn.None}, {Last: 2}},
+	}, 5, 10, 2, 3)
+	r, err := newPlace(t).restore(h, 0, never)
+	require.NoError(t, err)
+	require.Equal(t, metadata.Retention{First: []txn.ID{6, 0, 3}, Revision: 1}, r.Retention)
+}

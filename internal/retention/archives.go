@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/objectstore"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/shell"
 	"github.com/waltz-log/waltz/metadata"
 )
 
@@ -60,57 +60,13 @@ func (l Log) checkArchive(ctx context.Context, stores *stores, r metadata.Retent
 	case errors.Is(err, backup.ErrNoBackup):
 	case err != nil:
 		return fmt.Sprintf("the archive %s was not checked, and nothing is trimmed until it works: %v", store, err), nil
+	case found.ClusterKey != l.Cluster.Key && l.New:
+		return "", refusef("%s has the backup of another log, with key %s. If that log is lost, bring it back with waltz restore --from %s. "+
+			"For a new log, choose an empty destination", store, found.ClusterKey, shell.Quote(r.Archive))
+	case found.ClusterKey != l.Cluster.Key && slices.ContainsFunc(r.Earlier, func(e metadata.EarlierArchive) bool { return e.ClusterKey == found.ClusterKey }):
+		return "", refusef(ofOther+". If this is the new place of an earlier archive, name it with --earlier", store, found.ClusterKey)
 	case found.ClusterKey != l.Cluster.Key:
 		return "", refusef(ofOther, store, found.ClusterKey)
 	}
 	return "", nil
-}
-
-// hasTrimmed reports whether the archives of r are known to have all trimmed transactions. That is
-// so if an archive was moved or copied. It reads the catalog, and two records of each partition.
-func (l Log) hasTrimmed(ctx context.Context, stores *stores, r metadata.Retention, states []metadata.PartitionState) bool {
-	open := func(address, clusterKey string) *archive.Archive {
-		store, _ := stores.get(address) // the store repeats the error if it is needed
-		return archive.New(store, clusterKey)
-	}
-	o := archive.ReaderOptions{Current: open(r.Archive, l.Cluster.Key)}
-	for _, e := range r.Earlier {
-		o.Earlier = append(o.Earlier, archive.Source{Archive: open(e.Address, e.ClusterKey), Cuts: e.Cuts})
-	}
-	reader := archive.NewReader(o)
-	for p, state := range states {
-		from := txn.ID(0)
-		for _, e := range r.Earlier {
-			if p < len(e.Cuts) {
-				from = max(from, e.Cuts[p]+1)
-			}
-		}
-		if state.Start > 0 && !hasBelow(ctx, reader, txn.Partition(p), from, state) {
-			return false
-		}
-	}
-	return true
-}
-
-// hasBelow reports whether a reader has a partition's transactions below its local start. Its
-// current archive must have those from the ID from on.
-func hasBelow(ctx context.Context, r *archive.Reader, p txn.Partition, from txn.ID, state metadata.PartitionState) bool {
-	last := state.Start - 1
-	for pack, err := range r.Packs(ctx, p, from) {
-		if err != nil || from > last {
-			break
-		}
-		from = pack.Last + 1
-	}
-	if from <= last {
-		return false
-	}
-	if _, err := r.Read(ctx, p, 0, 0, 1); err != nil {
-		return false
-	}
-	frame, _ := r.Read(ctx, p, last, last, 1)
-	for rec := range frame.Trusted() {
-		return rec.Stamp == state.StartStamp
-	}
-	return false
 }

@@ -2,9 +2,11 @@ package retention
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/metadata"
 )
 
@@ -49,37 +51,82 @@ func (l Log) plan(ctx context.Context, old metadata.Retention, r Request, states
 	default:
 		next.Discard = true
 	}
-	if next.Archive == "" || next.Archive == old.Archive {
-		return c, nil
+	err = l.planArchives(ctx, old, r, &c, states)
+	return c, err
+}
+
+// planArchives makes the changes of c that depend on what the archives have.
+func (l Log) planArchives(ctx context.Context, old metadata.Retention, r Request, c *Changed, states []metadata.PartitionState) error {
+	s := l.survey(states)
+	defer s.stores.close()
+	next := &c.Retention
+	if r.Earlier != "" {
+		if err := s.moveEarlier(ctx, next, r.Earlier); err != nil {
+			return err
+		}
 	}
-	return c, l.replaceArchive(ctx, old, &c, states)
+	replaced := next.Archive != "" && next.Archive != old.Archive
+	if r.LossMax > 0 {
+		if _, err := s.openBackup(ctx, next.Archive); !replaced || !errors.Is(err, backup.ErrNoBackup) {
+			return refusef("a loss is accepted only together with a new, empty archive that can be reached from here. If it was accepted before, leave that option out")
+		}
+	}
+	if replaced {
+		if err := l.replaceArchive(ctx, s, old.Archive, c, r.LossMax > 0); err != nil {
+			return err
+		}
+	}
+	if r.LossMax > 0 {
+		loss, err := s.giveUp(ctx, next, r.LossMax)
+		if err != nil {
+			return err
+		}
+		c.Warnings = append(c.Warnings, loss)
+	}
+	if r.DropEarlier {
+		return s.dropEarlier(ctx, next)
+	}
+	return nil
 }
 
 // replaceArchive checks the new archive of c, and keeps the old one as an earlier one if needed.
-func (l Log) replaceArchive(ctx context.Context, old metadata.Retention, c *Changed, states []metadata.PartitionState) error {
+// If a loss follows, the old one always stays: it may have a sound copy of a damaged pack.
+func (l Log) replaceArchive(ctx context.Context, s survey, old string, c *Changed, losing bool) error {
 	ctx, cancel := context.WithTimeout(ctx, lookMax)
 	defer cancel()
-	stores := &stores{open: l.Open}
-	defer stores.close()
 	next := &c.Retention
-	warning, err := l.checkArchive(ctx, stores, *next)
+	warning, err := l.checkArchive(ctx, s.stores, *next)
 	if err != nil {
 		return err
 	}
 	if warning != "" {
 		c.Warnings = append(c.Warnings, warning)
 	}
-	if old.Archive == "" || l.hasTrimmed(ctx, stores, *next, states) {
+	next.Earlier = l.without(next.Earlier, next.Archive)
+	if old == "" || !losing && s.lacking(ctx, *next) == nil {
 		return nil
 	}
-	kept := metadata.EarlierArchive{Address: old.Archive, ClusterKey: l.Cluster.Key}
-	for _, s := range states {
-		kept.Cuts = append(kept.Cuts, s.Start-1)
+	kept := metadata.EarlierArchive{Address: old, ClusterKey: l.Cluster.Key}
+	for _, state := range s.states {
+		kept.Cuts = append(kept.Cuts, state.Start-1)
 	}
-	next.Earlier = slices.DeleteFunc(slices.Clone(old.Earlier), func(e metadata.EarlierArchive) bool {
-		return e.Address == kept.Address && e.ClusterKey == kept.ClusterKey
-	})
-	next.Earlier = append(next.Earlier, kept)
-	c.Warnings = append(c.Warnings, fmt.Sprintf("keep %s: it stays in use for the trimmed transactions that the new archive lacks", old.Archive))
+	next.Earlier = append(l.without(next.Earlier, old), kept)
+	if losing {
+		return nil
+	}
+	c.Warnings = append(c.Warnings, fmt.Sprintf("keep %s until --drop-earlier succeeds: it stays in use for the trimmed transactions that the new archive lacks", old))
+	if err := s.lacking(ctx, *next); err != nil && ctx.Err() == nil {
+		c.Warnings = append(c.Warnings, fmt.Sprintf("as seen from here, %v. The backup stops there until it is back. If it is lost, %s", err, LossRemedy))
+	}
 	return nil
+}
+
+// without returns the earlier archives but that of this log at an address.
+func (l Log) without(all []metadata.EarlierArchive, address string) (rest []metadata.EarlierArchive) {
+	for _, e := range all {
+		if e.Address != address || e.ClusterKey != l.Cluster.Key {
+			rest = append(rest, e)
+		}
+	}
+	return rest
 }

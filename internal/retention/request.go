@@ -1,6 +1,8 @@
 package retention
 
 import (
+	"strings"
+
 	"github.com/waltz-log/waltz/internal/objectstore"
 )
 
@@ -11,6 +13,12 @@ const None = "none"
 type Request struct {
 	Limit   string // a size such as 256MiB, an age such as 7d, or None
 	Archive string // a folder, s3://BUCKET/PREFIX, or None
+	Earlier string // the new address of an earlier archive
+	// DropEarlier removes the earlier archives. It is refused while the log needs one.
+	DropEarlier bool
+	// LossMax is how many trimmed transactions may be given up because no archive has them. It
+	// needs a new, empty Archive.
+	LossMax int64
 }
 
 // Resolve returns the request with an absolute folder. If it can't be read, the error is an
@@ -21,15 +29,30 @@ func (r Request) Resolve() (Request, error) {
 			return r, err
 		}
 	}
-	if r.Archive == "" || r.Archive == None {
-		return r, nil
+	if r.LossMax < 0 {
+		return r, invalidf("a loss of %d transactions can't be accepted: want 1 or more", r.LossMax)
 	}
-	dir, isS3, err := objectstore.Parse(r.Archive)
-	if err != nil {
-		return r, invalidf("archive: %w", err)
+	var err error
+	if r.Earlier, err = resolveAddress(r.Earlier); err != nil || r.Archive == None {
+		return r, err
 	}
-	if !isS3 {
-		r.Archive = dir
+	r.Archive, err = resolveAddress(r.Archive)
+	return r, err
+}
+
+func resolveAddress(address string) (string, error) {
+	if address == "" {
+		return "", nil
 	}
-	return r, nil
+	if strings.HasPrefix(address, "~") {
+		return address, invalidf("archive: no shell has expanded the ~ in the address: write the whole path")
+	}
+	dir, isS3, err := objectstore.Parse(address)
+	switch {
+	case err != nil:
+		return address, invalidf("archive: %w", err)
+	case isS3:
+		return address, nil
+	}
+	return dir, nil
 }

@@ -228,6 +228,7 @@ type Retention struct {
 	Discard         bool                   `protobuf:"varint,3,opt,name=discard,proto3" json:"discard,omitempty"`                                       // there is no archive, and what is trimmed is gone
 	Archive         string                 `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"`                                        // its address
 	EarlierArchives []string               `protobuf:"bytes,5,rep,name=earlier_archives,json=earlierArchives,proto3" json:"earlier_archives,omitempty"` // addresses of archives with older parts of the log, the oldest first
+	First           []int64                `protobuf:"varint,6,rep,packed,name=first,proto3" json:"first,omitempty"`                                    // by partition, the first readable transaction; empty unless archived ones are lost
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -293,6 +294,13 @@ func (x *Retention) GetArchive() string {
 func (x *Retention) GetEarlierArchives() []string {
 	if x != nil {
 		return x.EarlierArchives
+	}
+	return nil
+}
+
+func (x *Retention) GetFirst() []int64 {
+	if x != nil {
+		return x.First
 	}
 	return nil
 }
@@ -2281,8 +2289,11 @@ func (*ForgetServerResponse) Descriptor() ([]byte, []int) {
 
 type SetRetentionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Limit         string                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`     // a size such as 256MiB, an age such as 7d, or none; empty changes nothing
-	Archive       string                 `protobuf:"bytes,2,opt,name=archive,proto3" json:"archive,omitempty"` // an absolute folder, s3://BUCKET/PREFIX, or none; empty changes nothing
+	Limit         string                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`                                 // a size such as 256MiB, an age such as 7d, or none; empty changes nothing
+	Archive       string                 `protobuf:"bytes,2,opt,name=archive,proto3" json:"archive,omitempty"`                             // an absolute folder, s3://BUCKET/PREFIX, or none; empty changes nothing
+	Earlier       string                 `protobuf:"bytes,3,opt,name=earlier,proto3" json:"earlier,omitempty"`                             // the new address of an earlier archive
+	DropEarlier   bool                   `protobuf:"varint,4,opt,name=drop_earlier,json=dropEarlier,proto3" json:"drop_earlier,omitempty"` // remove the earlier archives; refused while the log needs one
+	LossMax       int64                  `protobuf:"varint,5,opt,name=loss_max,json=lossMax,proto3" json:"loss_max,omitempty"`             // how many trimmed transactions that no archive has may be given up
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2329,6 +2340,27 @@ func (x *SetRetentionRequest) GetArchive() string {
 		return x.Archive
 	}
 	return ""
+}
+
+func (x *SetRetentionRequest) GetEarlier() string {
+	if x != nil {
+		return x.Earlier
+	}
+	return ""
+}
+
+func (x *SetRetentionRequest) GetDropEarlier() bool {
+	if x != nil {
+		return x.DropEarlier
+	}
+	return false
+}
+
+func (x *SetRetentionRequest) GetLossMax() int64 {
+	if x != nil {
+		return x.LossMax
+	}
+	return 0
 }
 
 type SetRetentionResponse struct {
@@ -2402,14 +2434,15 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	" \x03(\v2\x16.waltz.admin.v1.ServerR\x0estoppedServers\x12)\n" +
 	"\x10metadata_problem\x18\v \x01(\tR\x0fmetadataProblem\x12#\n" +
 	"\rmetadata_lost\x18\f \x01(\bR\fmetadataLost\x127\n" +
-	"\tretention\x18\r \x01(\v2\x19.waltz.admin.v1.RetentionR\tretention\"\xa1\x01\n" +
+	"\tretention\x18\r \x01(\v2\x19.waltz.admin.v1.RetentionR\tretention\"\xb7\x01\n" +
 	"\tRetention\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x1f\n" +
 	"\vage_seconds\x18\x02 \x01(\x03R\n" +
 	"ageSeconds\x12\x18\n" +
 	"\adiscard\x18\x03 \x01(\bR\adiscard\x12\x18\n" +
 	"\aarchive\x18\x04 \x01(\tR\aarchive\x12)\n" +
-	"\x10earlier_archives\x18\x05 \x03(\tR\x0fearlierArchives\"[\n" +
+	"\x10earlier_archives\x18\x05 \x03(\tR\x0fearlierArchives\x12\x14\n" +
+	"\x05first\x18\x06 \x03(\x03R\x05first\"[\n" +
 	"\x06Access\x12\x1b\n" +
 	"\tno_policy\x18\x01 \x01(\bR\bnoPolicy\x124\n" +
 	"\x16certificate_expires_us\x18\x02 \x01(\x03R\x14certificateExpiresUs\"\xa6\x02\n" +
@@ -2573,10 +2606,13 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\x03sum\x18\x02 \x01(\fR\x03sum\")\n" +
 	"\x13ForgetServerRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x16\n" +
-	"\x14ForgetServerResponse\"E\n" +
+	"\x14ForgetServerResponse\"\x9d\x01\n" +
 	"\x13SetRetentionRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x18\n" +
-	"\aarchive\x18\x02 \x01(\tR\aarchive\"2\n" +
+	"\aarchive\x18\x02 \x01(\tR\aarchive\x12\x18\n" +
+	"\aearlier\x18\x03 \x01(\tR\aearlier\x12!\n" +
+	"\fdrop_earlier\x18\x04 \x01(\bR\vdropEarlier\x12\x19\n" +
+	"\bloss_max\x18\x05 \x01(\x03R\alossMax\"2\n" +
 	"\x14SetRetentionResponse\x12\x1a\n" +
 	"\bwarnings\x18\x01 \x03(\tR\bwarnings2\xfd\a\n" +
 	"\x05Admin\x12G\n" +

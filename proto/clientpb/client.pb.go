@@ -1809,6 +1809,7 @@ type RetentionResponse struct {
 	Discard       bool                   `protobuf:"varint,3,opt,name=discard,proto3" json:"discard,omitempty"`          // older transactions are gone
 	Archive       string                 `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"`           // address of the archive that has the older transactions, or empty
 	Earlier       []*EarlierArchive      `protobuf:"bytes,5,rep,name=earlier,proto3" json:"earlier,omitempty"`
+	First         []int64                `protobuf:"varint,6,rep,packed,name=first,proto3" json:"first,omitempty"` // by partition, the first readable transaction; empty unless archived ones are lost
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1874,6 +1875,13 @@ func (x *RetentionResponse) GetArchive() string {
 func (x *RetentionResponse) GetEarlier() []*EarlierArchive {
 	if x != nil {
 		return x.Earlier
+	}
+	return nil
+}
+
+func (x *RetentionResponse) GetFirst() []int64 {
+	if x != nil {
+		return x.First
 	}
 	return nil
 }
@@ -2207,13 +2215,14 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x06backup\x18\x04 \x01(\tR\x06backup\"3\n" +
 	"\x10RetentionRequest\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
-	"clusterKey\"\xaf\x01\n" +
+	"clusterKey\"\xc5\x01\n" +
 	"\x11RetentionResponse\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x15\n" +
 	"\x06age_us\x18\x02 \x01(\x03R\x05ageUs\x12\x18\n" +
 	"\adiscard\x18\x03 \x01(\bR\adiscard\x12\x18\n" +
 	"\aarchive\x18\x04 \x01(\tR\aarchive\x129\n" +
-	"\aearlier\x18\x05 \x03(\v2\x1f.waltz.client.v1.EarlierArchiveR\aearlier\"_\n" +
+	"\aearlier\x18\x05 \x03(\v2\x1f.waltz.client.v1.EarlierArchiveR\aearlier\x12\x14\n" +
+	"\x05first\x18\x06 \x03(\x03R\x05first\"_\n" +
 	"\x0eEarlierArchive\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x1f\n" +
 	"\vcluster_key\x18\x02 \x01(\tR\n" +

@@ -22,6 +22,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/objectstore"
+	"github.com/waltz-log/waltz/internal/retention"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -29,6 +30,8 @@ import (
 const (
 	pauseMin = 250 * time.Millisecond
 	pauseMax = 10 * time.Second
+	// earlierPauseMax is the longest pause between two surveys. Each sends two requests for every pack.
+	earlierPauseMax = time.Hour
 	// finishMax limits the last copy, if the backup was not running when it was told to stop.
 	finishMax = 5 * time.Second
 )
@@ -41,6 +44,8 @@ type Options struct {
 	Dial       func(ctx context.Context, address string) (net.Conn, error) // connects to the log
 	Logger     *slog.Logger
 	PruneAfter time.Duration // as in [backup.Options]; 0: never
+	Cluster    metadata.Cluster
+	HasEarlier bool // the log has earlier archives
 }
 
 // Archiver copies a log to its archive until it is stopped.
@@ -65,6 +70,11 @@ func Start(ctx context.Context, o Options) (*Archiver, error) {
 	a := &Archiver{o: o, client: client, monitor: backup.NewMonitor(), cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(a.done)
+		var watching sync.WaitGroup
+		defer watching.Wait()
+		if o.HasEarlier {
+			watching.Go(func() { a.watchEarlier(ctx) })
+		}
 		a.run(ctx)
 	}()
 	return a, nil
@@ -112,6 +122,19 @@ func (a *Archiver) run(ctx context.Context) {
 	}
 }
 
+// watchEarlier logs once that the earlier archives are no longer needed.
+func (a *Archiver) watchEarlier(ctx context.Context) {
+	log := retention.Log{Metadata: a.o.Metadata, Cluster: a.o.Cluster, Open: a.o.Open}
+	for pause := pauseMin; log.NeedsEarlier(ctx) != nil; pause = min(2*pause, earlierPauseMax) {
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return
+		}
+	}
+	a.o.Logger.Info("the archive has all trimmed transactions: the earlier archives can be dropped", "archive", a.o.Address)
+}
+
 // copy runs the backup once.
 func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error) {
 	store, err := a.o.Open(a.o.Address)
@@ -129,7 +152,8 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	_, damaged := errors.AsType[*backup.DamageError](err) // Run completes an interrupted beginning
 	switch empty := errors.Is(err, backup.ErrNoBackup); {
 	case empty && begun == a.o.Address:
-		return backup.Result{}, fmt.Errorf("%w any more: mount its disk. If it has moved or is lost, name another archive", err)
+		return backup.Result{}, fmt.Errorf("%w any more: mount its disk. If it has moved, name the new place as the archive. "+
+			"If it is lost, %s", err, retention.LossRemedy)
 	case empty:
 		store = &beginning{Store: store, note: a.noteBegun}
 	case err == nil || damaged:

@@ -176,7 +176,7 @@ func TestNothingIsLostOnTheWay(t *testing.T) {
 	sum, err := c.Checksum(ctx, 5, "s1", 6, 7)
 	require.NoError(t, err)
 	require.Equal(t, admin.Checksum{Bytes: 9, Sum: "\xff\x00"}, sum)
-	warnings, err = c.SetRetention(ctx, retention.Request{Limit: "7d", Archive: "/a"})
+	warnings, err = c.SetRetention(ctx, retention.Request{Limit: "7d", Archive: "/a", Earlier: "/b", DropEarlier: true, LossMax: 3})
 	require.NoError(t, err)
 	require.Equal(t, []string{"keep it"}, warnings)
 	require.Equal(t, []any{
@@ -189,7 +189,7 @@ func TestNothingIsLostOnTheWay(t *testing.T) {
 		admin.Recover{Accept: true, Keep: "s1", Lost: []string{"s2"}},
 		admin.Update{Partitions: []txn.Partition{3}, Accept: true, Lost: []string{"s2"}},
 		txn.Partition(4), "a", txn.Partition(5), "s1", txn.ID(6), txn.ID(7),
-		retention.Request{Limit: "7d", Archive: "/a"},
+		retention.Request{Limit: "7d", Archive: "/a", Earlier: "/b", DropEarlier: true, LossMax: 3},
 	}, o.asked)
 }
 

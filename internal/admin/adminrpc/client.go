@@ -123,7 +123,9 @@ func (c *Client) Checksum(ctx context.Context, p txn.Partition, storage string, 
 
 // SetRetention implements [admin.Operator].
 func (c *Client) SetRetention(ctx context.Context, r retention.Request) ([]string, error) {
-	answer, err := c.api.SetRetention(ctx, &adminpb.SetRetentionRequest{Limit: r.Limit, Archive: r.Archive})
+	answer, err := c.api.SetRetention(ctx, &adminpb.SetRetentionRequest{
+		Limit: r.Limit, Archive: r.Archive, Earlier: r.Earlier, DropEarlier: r.DropEarlier, LossMax: r.LossMax,
+	})
 	if status.Code(err) == codes.Unimplemented {
 		return nil, fmt.Errorf("%w: this is waltz dev, or a server of a release without retention: "+
 			"start waltz dev with --retention and --archive, or upgrade the server", admin.ErrRefused)

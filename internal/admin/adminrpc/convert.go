@@ -112,7 +112,7 @@ func retentionTo(r *admin.Retention) *adminpb.Retention {
 	if r == nil {
 		return nil
 	}
-	return &adminpb.Retention{Bytes: r.Bytes, AgeSeconds: r.AgeSeconds, Discard: r.Discard, Archive: r.Archive, EarlierArchives: r.Earlier}
+	return &adminpb.Retention{Bytes: r.Bytes, AgeSeconds: r.AgeSeconds, Discard: r.Discard, Archive: r.Archive, EarlierArchives: r.Earlier, First: r.First}
 }
 
 func retentionFrom(r *adminpb.Retention) *admin.Retention {
@@ -121,7 +121,7 @@ func retentionFrom(r *adminpb.Retention) *admin.Retention {
 	}
 	return &admin.Retention{
 		Bytes: r.GetBytes(), AgeSeconds: r.GetAgeSeconds(), Discard: r.GetDiscard(), Archive: r.GetArchive(),
-		Earlier: append([]string{}, r.GetEarlierArchives()...),
+		Earlier: append([]string{}, r.GetEarlierArchives()...), First: r.GetFirst(),
 	}
 }
 

@@ -102,6 +102,8 @@ func (s *service) Checksum(ctx context.Context, r *adminpb.ChecksumRequest) (*ad
 
 // SetRetention implements the contract.
 func (s *service) SetRetention(ctx context.Context, r *adminpb.SetRetentionRequest) (*adminpb.SetRetentionResponse, error) {
-	warnings, err := s.o.SetRetention(ctx, retention.Request{Limit: r.GetLimit(), Archive: r.GetArchive()})
+	warnings, err := s.o.SetRetention(ctx, retention.Request{
+		Limit: r.GetLimit(), Archive: r.GetArchive(), Earlier: r.GetEarlier(), DropEarlier: r.GetDropEarlier(), LossMax: r.GetLossMax(),
+	})
 	return &adminpb.SetRetentionResponse{Warnings: warnings}, toStatus(err)
 }

@@ -13,8 +13,8 @@ import (
 // Cold gives a partition the transactions below its local start. Its methods may be called
 // concurrently. Errors are *wire.Error, or the context's.
 type Cold interface {
-	// Discards reports whether those transactions are gone. Then the other methods are not called.
-	Discards() bool
+	// First returns the first transaction that can be read, at most start. Those below it are gone.
+	First(p txn.Partition, start txn.ID) txn.ID
 	// Read is like [Session.Read]. It refuses records that are not of the history.
 	Read(ctx context.Context, h History, first, last txn.ID, bytesMax int) (record.Frame, error)
 	// At returns the first transaction up to last with timestamp t or later, or last + 1.
@@ -52,10 +52,10 @@ func (p *Partition) IsCold(id txn.ID) bool { return int64(id) < p.start.Load() }
 // Bounds returns the first transaction that can be read, and the local start.
 func (p *Partition) Bounds() (first, start txn.ID) {
 	start = p.Start()
-	if start > 0 && p.o.Cold.Discards() {
-		return start, start
+	if start == 0 {
+		return 0, 0
 	}
-	return 0, start
+	return p.o.Cold.First(p.o.Partition, start), start
 }
 
 // CheckKept returns a refusal if the log has discarded a transaction.
@@ -101,8 +101,12 @@ func (p *Partition) readCold(ctx context.Context, s Session, start, first, last 
 
 // atCold is At for a time that is not after that of the transaction at the local start.
 func (p *Partition) atCold(ctx context.Context, s Session, t txn.Timestamp, start txn.ID) (txn.ID, error) {
-	if p.o.Cold.Discards() {
-		return txn.None, p.discarded(start, "transactions of that time may be gone")
+	first := p.o.Cold.First(p.o.Partition, start)
+	if first < start {
+		id, err := p.o.Cold.At(ctx, p.history(s), t, start-1)
+		if err != nil || first == 0 || id > first {
+			return id, err
+		}
 	}
-	return p.o.Cold.At(ctx, p.history(s), t, start-1)
+	return txn.None, p.discarded(first, "transactions of that time may be gone")
 }

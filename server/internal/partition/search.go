@@ -210,13 +210,16 @@ func (s *scanned) pass(ctx context.Context, p *Partition, hwm txn.ID) {
 	}
 }
 
-// passCold skips to the local start, because reading below it has failed with err.
+// passCold skips what is gone, or else to the local start, because a read has failed with err.
 func (s *scanned) passCold(p *Partition, err error) {
-	s.end = p.Start()
-	s.gap = gap{s.end - 1, refusal(p.o.Partition, err)}
-	if reason, _ := wire.ReasonOf(err); reason == wire.Trimmed {
-		s.gap.why = p.discarded(s.end, "nobody can tell whether this request was committed before")
+	first, start := p.Bounds()
+	if reason, _ := wire.ReasonOf(err); reason == wire.Trimmed && first > s.end {
+		s.end = first
+		s.gap = gap{first - 1, p.discarded(first, "nobody can tell whether this request was committed before")}
+		return
 	}
+	s.end = start
+	s.gap = gap{start - 1, refusal(p.o.Partition, err)}
 }
 
 // conclude ends the search for one attempt, or passes the attempt on to the next search.

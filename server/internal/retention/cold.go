@@ -48,8 +48,14 @@ func (c *Cold) Stats() ColdStats {
 	return ColdStats{Reads: c.reads.Load(), Bytes: c.bytes.Load(), Failures: c.failures.ofArchive()}
 }
 
-// Discards implements [partition.Cold].
-func (c *Cold) Discards() bool { return c.settings.last().Discard }
+// First implements [partition.Cold].
+func (c *Cold) First(p txn.Partition, start txn.ID) txn.ID {
+	set := c.settings.last()
+	if set.Discard {
+		return start
+	}
+	return min(set.FirstOf(p), start)
+}
 
 // Read implements [partition.Cold].
 func (c *Cold) Read(ctx context.Context, h partition.History, first, last txn.ID, bytesMax int) (frame record.Frame, err error) {
@@ -94,7 +100,7 @@ func (c *Cold) use(ctx context.Context, p txn.Partition, read func(context.Conte
 	case ctx.Err() != nil:
 		return ctx.Err()
 	}
-	c.failures.add(err, "partition", p)
+	c.failures.add(err, "partition", p, "remedy", "put it back, or follow 'The archive is lost' in the manual's page on retention")
 	if reasonOf(err) == ArchiveUnreachable || c.outdated(within, used) {
 		return wire.Refuse(wire.Unavailable, "read partition %d from the archive: %v", p, err)
 	}

@@ -77,6 +77,7 @@ func (r *running) importParcel(caller, key string) (repeat bool) {
 const keptFor = time.Hour
 
 func (s site) expiring() site { return s.with(func(o *service.Options) { o.RequestKeysFor = keptFor }) }
+
 func (s site) withoutMemory() site {
 	return s.with(func(o *service.Options) { o.MemoryMax = -1 })
 }

@@ -178,7 +178,7 @@ func isEmpty(ctx context.Context, s Store) (bool, error) {
 		switch _, err := get(ctx, s, name); {
 		case isMissing(err):
 		case asDamage(err) != nil:
-			return false, nil
+			return false, nil //nolint:nilerr // a damaged object is there
 		default:
 			return false, err
 		}

@@ -47,7 +47,7 @@ func getCheckpoint(ctx context.Context, s Store, n int64) (*checkpoint, error) {
 func getPruned(ctx context.Context, s Store) (*checkpoint, error) {
 	c, err := readCheckpoint(ctx, s, prunedName)
 	if asDamage(err) != nil {
-		return nil, nil
+		return nil, nil //nolint:nilerr // see above
 	}
 	return c, err
 }

@@ -96,7 +96,7 @@ func (r *Reader) checkHistory(ctx context.Context, begin []End) error {
 		return fmt.Errorf("%s has another history of the log at transaction %d of partition %d", r.store, s.Last, s.Partition)
 	})
 	if asDamage(err) != nil { // a read that needs those transactions comes to it
-		return nil
+		return nil //nolint:nilerr // see above
 	}
 	return err
 }

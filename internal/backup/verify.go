@@ -270,7 +270,7 @@ func (v *verifier) openCovered(ctx context.Context) (*Reader, error) {
 		err = r.Read(ctx, ReadOptions{From: from}, func(record.Frame, record.Span) error { return nil })
 	}
 	if asDamage(err) != nil {
-		return nil, nil
+		return nil, nil //nolint:nilerr // the report has the damage already
 	}
 	return r, err
 }

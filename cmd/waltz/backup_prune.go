@@ -61,7 +61,7 @@ func runBackupPrune(cmd *cobra.Command, _ []string) error {
 	stop()
 	switch _, damaged := errors.AsType[*backup.DamageError](err); {
 	case damaged:
-		return fmt.Errorf("%w. The small objects from there on are kept. Repair the backup with waltz backup run --check", err)
+		return fmt.Errorf("%w. The small objects from there on are kept. Repair the backup with waltz backup run --repair", err)
 	case errors.Is(err, backup.ErrNoPacks):
 		return fmt.Errorf("%w. Make packs with waltz backup run --packs", err)
 	case err != nil:

@@ -50,7 +50,7 @@ the exit code is 1.
 	f.Bool("packs", false, "keep the transactions in large packs for each partition, from now on")
 	f.Duration("pack-age", backup.DefaultPackAge, "with packs, the time after which all partitions are packed, however little they have")
 	f.Duration("prune-after", 0, "with packs, delete small objects this long after they were packed, as waltz backup prune does (default: never)")
-	f.Bool("check", false, "with packs, check the whole backup now, and repair it")
+	f.Bool("repair", false, "with packs, check the whole backup now, and repair it")
 	f.Duration("check-every", backup.DefaultCheckEvery, "with packs and --follow, the time from the start of one check to that of the next")
 	f.String("check-rate", "8MiB", "with packs and --follow, the most that a check reads in a second")
 	f.String("metrics-listen", "", "address of Prometheus metrics at /metrics and of health at /healthz, host:port (default: none)")
@@ -83,7 +83,7 @@ func backupOptions(cmd *cobra.Command) (o backup.Options, err error) {
 	o.Packs, _ = f.GetBool("packs")
 	o.PackAge, _ = f.GetDuration("pack-age")
 	o.PruneAfter, _ = f.GetDuration("prune-after")
-	o.Check, _ = f.GetBool("check")
+	o.Check, _ = f.GetBool("repair")
 	o.CheckEvery, _ = f.GetDuration("check-every")
 	o.CheckBytesPerSecond, _ = bytesize.Parse(f.Lookup("check-rate").Value.String())
 	switch {
@@ -175,10 +175,10 @@ func backupProgress(s backup.Status) string {
 func unrepairedRemedy(d *backup.DamageError, packs bool) string {
 	switch {
 	case d.Range != nil:
-		return "It was not repaired. If the log has these transactions, run this command again with --check. Otherwise put back a copy or an earlier version of the object. " +
+		return "It was not repaired. If the log has these transactions, run this command again with --repair. Otherwise put back a copy or an earlier version of the object. " +
 			"If there is none, and this is the log's archive, " + retention.LossRemedy
 	case packs:
-		return "Run this command again with --check. If that fails, put back a copy of the object, or back the log up to a new, empty destination and keep this one"
+		return "Run this command again with --repair. If that fails, put back a copy of the object, or back the log up to a new, empty destination and keep this one"
 	}
 	return damageRemedy
 }

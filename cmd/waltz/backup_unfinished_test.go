@@ -9,12 +9,14 @@ import (
 	"github.com/waltz-log/waltz/internal/objectstore"
 )
 
-func TestVerifyFailsBeforeTheFirstCopy(t *testing.T) {
+func TestVerifyTellsOfAnUnfinishedFirstCopy(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	_, err := backup.OpenWriter(t.Context(), objectstore.Folder(dir), backup.Manifest{ClusterKey: "key", Partitions: 1})
-	require.NoError(t, err)
-	_, stderr, code := runHere([]string{"backup", "verify", "--from", dir})
-	require.Equal(t, 1, code)
-	require.Contains(t, stderr, "its first copy is not finished")
+	for packs, want := range map[bool]int{false: 0, true: 1} {
+		dir := t.TempDir()
+		_, err := backup.OpenWriter(t.Context(), objectstore.Folder(dir), backup.Manifest{ClusterKey: "key", Partitions: 1, Packs: packs})
+		require.NoError(t, err)
+		_, stderr, code := runHere([]string{"backup", "verify", "--from", dir})
+		require.Equal(t, want, code)
+		require.Contains(t, stderr, "first copy is not finished")
+	}
 }

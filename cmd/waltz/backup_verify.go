@@ -22,8 +22,8 @@ func newBackupVerify() *cobra.Command {
 		Long: `Read a whole backup, and check every object and transaction. It needs no log, and the
 backup may be in use. If an object is damaged or missing, the exit code is 1, and the
 numbers are those of what can still be restored. Small objects whose transactions are in
-packs are not needed, and do not count. The exit code is also 1 until the first copy is
-finished.
+packs are not needed, and do not count. With packs, the exit code is also 1 until the
+first copy is finished.
 
 With --run-config, the command verifies the backup that waltz backup run makes with that
 configuration file. If the file has the key verification-file, the result is recorded
@@ -41,10 +41,10 @@ there, and the metrics of waltz backup run show it.
 	return cmd
 }
 
-const damageRemedy = "If you have a copy of the object, put it back. Otherwise repair the backup from the log with waltz backup run --packs --check, or back the log up to a new, empty destination, and keep this one until that is complete"
+const damageRemedy = "If you have a copy of the object, put it back. Otherwise repair the backup from the log with waltz backup run --packs --repair, or back the log up to a new, empty destination, and keep this one until that is complete"
 
 // packRemedy is for a backup with packs. It may be an archive, so the log may have no other copy.
-const packRemedy = "If you have a copy of the object, put it back. Otherwise run waltz backup run --check with the log that has written this backup, " +
+const packRemedy = "If you have a copy of the object, put it back. Otherwise run waltz backup run --repair with the log that has written this backup, " +
 	"which repairs it from that log or from small objects. If that log is gone, waltz restore without --adopt reads the small objects, unless they are pruned. " +
 	"If neither helps, and a log reads its trimmed transactions here, " + retention.LossRemedy
 
@@ -157,6 +157,8 @@ func verifyBackup(cmd *cobra.Command, store backup.Store) error {
 		return fmt.Errorf("%w. %s", found.Damage[0], remedy)
 	case n > 1:
 		return fmt.Errorf("%w, and %s more. %s", found.Damage[0], counted(n-1, "object"), remedy)
+	case r.CompleteUntil.at == nil && !s.Packs: // scripts rely on exit code 0
+		warnf(cmd, "the backup's first copy is not finished")
 	case r.CompleteUntil.at == nil:
 		return fmt.Errorf("%w: its first copy is not finished. Run waltz backup run, or look at its log output if it runs", backup.ErrIncomplete)
 	}

@@ -39,6 +39,7 @@ func BenchmarkRetentionGrowth(b *testing.B) {
 		})
 		require.NoError(b, err)
 		require.NoError(b, c.Start(b.Context()))
+		awaitHealthy(b, c)
 		node := filepath.Join(dir, c.Storages[0].Name)
 		had := 0
 		for _, size := range []int{n, 10 * n} {
@@ -127,6 +128,9 @@ func benchFill(b *testing.B, log string, count int) {
 	var g errgroup.Group
 	for p := range waltz.Partition(client.Partitions()) {
 		g.Go(func() error {
+			if _, err := client.HighWaterMark(b.Context(), p); err != nil { // it waits until the partition is open
+				return err
+			}
 			batch := slices.Repeat([]waltz.Transaction{{Data: make([]byte, 512)}}, 500)
 			for range count / client.Partitions() / len(batch) {
 				if _, err := client.AppendBatch(b.Context(), p, batch); err != nil {
@@ -176,18 +180,20 @@ func folderMiB(b *testing.B, dir string) (sum float64) {
 	return sum
 }
 
+func awaitHealthy(b *testing.B, c *localcluster.Cluster) {
+	awaitJSON(b, func(s admin.Status) bool {
+		return len(s.States) > 0 && !slices.ContainsFunc(s.States, func(p admin.PartitionState) bool { return p.Health != admin.OK })
+	}, "cluster", "status", "--zk", c.ZooKeeper.Address)
+}
+
 // replaceDisk returns the seconds from the start of an empty storage node until all its replicas count.
 func replaceDisk(b *testing.B, c *localcluster.Cluster, dir string) float64 {
-	healthy := func(s admin.Status) bool {
-		return len(s.States) > 0 && !slices.ContainsFunc(s.States, func(p admin.PartitionState) bool { return p.Health != admin.OK })
-	}
-	status := []string{"cluster", "status", "--zk", c.ZooKeeper.Address}
 	_, err := c.Storages[0].Kill(b.Context())
 	require.NoError(b, err)
 	require.NoError(b, os.RemoveAll(dir))
 	began := time.Now()
 	require.NoError(b, c.Storages[0].Start())
-	awaitJSON(b, healthy, status...)
+	awaitHealthy(b, c)
 	return time.Since(began).Seconds()
 }
 

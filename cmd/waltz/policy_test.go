@@ -36,6 +36,7 @@ Health/Watch read append admin member
 Waltz/Describe read append admin member
 Waltz/Kinds read append admin member
 Waltz/Ancestors read append admin member
+Waltz/Retention read append admin member
 Waltz/Append append
 Waltz/DeclareKinds append
 Waltz/Reserve append
@@ -54,6 +55,7 @@ Admin/ForceRecover admin
 Admin/UpdateMetadata admin
 Admin/Prefer admin
 Admin/ForgetServer admin
+Admin/SetRetention admin
 Server/HandOver member
 Server/Leaders admin member
 Contact/Ping member
@@ -66,6 +68,8 @@ Storage/Install admin member
 Storage/Confirm admin member
 Storage/Read admin member
 Storage/At admin member
+Storage/Trim admin member
+Storage/Suffix admin member
 StorageAdmin/ListReplicas admin member
 StorageAdmin/CreateReplica admin member
 StorageAdmin/RemoveReplica admin member

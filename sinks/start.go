@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -15,17 +16,18 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// start returns the high-water marks from which a new version begins, as the file says.
+// start returns the high-water marks from which a new version begins, as the file says. Those of
+// partitions outside of the set are None.
 func (s *Sink) start(ctx context.Context, log applier.Log, set partset.Set) ([]int64, error) {
-	marks := make([]int64, log.Partitions())
-	for p := range marks {
-		end, err := log.HighWaterMark(ctx, waltz.Partition(p))
+	marks := slices.Repeat([]int64{int64(waltz.None)}, log.Partitions())
+	for _, p := range set.In(log.Partitions()) {
+		end, err := log.HighWaterMark(ctx, p)
 		if err != nil {
 			return nil, err
 		}
-		first, err := s.first(ctx, log, waltz.Partition(p), end)
-		if err == nil && set.Has(waltz.Partition(p)) {
-			err = s.checkReadable(ctx, log, waltz.Partition(p), first)
+		first, err := s.first(ctx, log, p, end)
+		if err == nil {
+			err = s.checkReadable(ctx, log, p, first)
 		}
 		if err != nil {
 			return nil, err

@@ -28,7 +28,8 @@ type Options struct {
 	Database Database
 	// Partitions is the set of partitions that Database has, so that several databases can share a log. The
 	// database records it, and Open refuses another one with applier.ErrOtherSet. Decisions and reads for
-	// other partitions fail with an *applier.MisdirectedError, and follow-ups into them are dead-lettered.
+	// other partitions fail with an *applier.MisdirectedError, and follow-ups into them are
+	// dead-lettered unless an instance with both partitions runs them.
 	// Reports, followed tables and [Service.Read] cover only the set. See applier.ParsePartitions and
 	// docs/services/partition-sets.md. Default nil: all.
 	Partitions []waltz.Partition

@@ -75,12 +75,12 @@ func (c *call) drawIDs(ctx context.Context) {
 	}
 }
 
-// checkOutcome dead-letters a task whose outcome belongs into a partition of another database. This
-// one could neither read its rows nor see that it is done.
+// checkOutcome refuses a task whose outcome belongs into a partition of another database. This one
+// could neither read its rows nor see that it is done.
 func (e *environment) checkOutcome(p waltz.Partition) error {
 	if err := e.checkPartition(p); err != nil {
-		return reactor.Final(fmt.Errorf("a reaction can't leave its set of partitions, and %w; "+
-			"place its rows by the key of its cause, or rebuild with both partitions in one set", err))
+		return reactor.Elsewhere(fmt.Errorf("a reaction can't leave its set of partitions, and %w; "+
+			"the task may not have run, so don't discard it: list and retry it in a database that has both partitions", err))
 	}
 	return nil
 }

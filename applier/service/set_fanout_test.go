@@ -3,6 +3,7 @@ package service_test
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -16,7 +17,7 @@ import (
 func TestARowOfAFanOutFromAnotherSetIsDeadLettered(t *testing.T) {
 	testrun.Long(t)
 	synctest.Test(t, func(t *testing.T) {
-		s := onSQLite(t, 2).clocked()
+		s := onSQLite(t, 2).clocked().leased(time.Second)
 		var c club
 		whole := s.with(func(o *service.Options) { o.HoldReactions = true }).start(c.events()...)
 		whole.put(clubJoined{1, 1}, clubMet{s.apart("club")})

@@ -124,7 +124,7 @@ func TestRequestsToASet(t *testing.T) {
 }
 
 func TestAFollowUpStaysInItsSet(t *testing.T) {
-	s := onSQLite(t, 3).clocked()
+	s := onSQLite(t, 3).clocked().leased(100 * time.Millisecond)
 	var next map[string]string
 	events := withLibrary(service.Then("next", 0, func(d *service.Decision, r returned) error { return d.Put(lent{next[r.Book]}) }))
 	r := s.only(1, 2).start(events...)

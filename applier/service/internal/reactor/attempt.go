@@ -34,6 +34,8 @@ type Attempt struct {
 	ctx    context.Context
 	once   sync.Once
 	freed  bool
+
+	offered bool // as its task was at the start
 }
 
 // result is the end of an attempt.
@@ -41,6 +43,7 @@ type result struct {
 	task     *task
 	settled  bool
 	refused  bool // with ErrPaused
+	offer    bool // another instance may be able to run the task
 	attempts int  // that have failed
 	again    time.Time
 }
@@ -69,6 +72,7 @@ func (l *lane) start(ctx context.Context, t *task) {
 	l.running++
 	a := &Attempt{Task: l.identity(t), Cause: t.cause, Number: t.attempts + 1, Discard: t.discard, l: l, task: t, round: t.round, ctx: ctx}
 	a.stable = l.claim.Stable
+	a.offered = t.offered
 	a.MayHaveRun = t.tried || t.round > 0 || t.cause.ID <= l.touched
 	t.tried = true
 	l.r.gate.attempts.Add(1)
@@ -177,6 +181,12 @@ func (a *Attempt) end(err error) {
 			}
 		case a.ctx.Err() != nil || errors.Is(err, ErrPaused):
 			res.attempts = a.Number - 1
+		case a.mustOffer(err):
+			res.attempts = a.Number - 1
+			res.offer = true
+			if l.offerWarning.due() {
+				l.r.Logger.Warn("this instance leaves a reaction to others for a lease, because it can't run a task", a.describe(err)...)
+			}
 		case isTrouble:
 			res.attempts, res.again = a.Number-1, l.r.backoffTime().Add(pauseMax/4+rand.N(pauseMax/4))
 			if l.troubleWarning.due() {

@@ -39,6 +39,11 @@
 // nothing until it has succeeded. A standby measures both times with its monotonic clock. An instance
 // that stops in order, or is paused, gives up its lanes.
 //
+// An instance with a set of partitions can't see an outcome in another set. So it may take a lane
+// from a healthy owner, and then meet a task that it can't run. It gives the lane up for a lease,
+// and an instance that has both partitions takes it at once. Only a task that still seems open
+// afterwards is dead-lettered. That one is done already, or no instance could run it.
+//
 // # Where a lane begins
 //
 // The first claim has the position at which the reaction was introduced. Each later one says up to where all causes are settled.

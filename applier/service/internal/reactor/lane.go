@@ -35,7 +35,8 @@ type lane struct {
 	attempts       context.Context
 	cancelAttempts context.CancelFunc
 
-	refused     bool // the host has returned ErrPaused
+	refused     bool // the host has returned ErrPaused, or the lane is offering
+	offering    bool // the lane is given up for a task that it can't run
 	interrupted bool // the lane was paused, and must claim again before it starts an attempt
 	checkpoint  bool // the horizon has moved since the last claim
 
@@ -108,6 +109,7 @@ func (l *lane) serve(ctx, resumed, cut context.Context, drain time.Duration) {
 	overdue := time.AfterFunc(l.Timeout+drain, l.cancelAttempts)
 	l.end(cut)
 	overdue.Stop()
+	l.noteOffer()
 	l.endTrial()
 	l.oldestDue.Store(0)
 	l.interrupted = true
@@ -182,7 +184,8 @@ func (l *lane) hear() {
 	l.checkpoint = l.checkpoint || n.checkpoint
 	l.requests = lastRequests(append(l.requests, n.requests...))
 	for _, r := range n.results {
-		l.refused = l.refused || r.refused
+		l.refused = l.refused || r.refused || r.offer
+		l.offering = l.offering || r.offer
 		l.trialEnded(r)
 		if l.running--; r.settled {
 			l.settle(r.task)

@@ -109,7 +109,7 @@ type shared struct {
 
 	outcomes, failures, aside, backingOff atomic.Int64
 	hung                                  atomic.Int64 // calls that ignore their context, and keep their slots
-	troubleWarning                        throttle
+	troubleWarning, offerWarning          throttle
 }
 
 // laneIn returns the lane of a partition in the set.

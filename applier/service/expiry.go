@@ -17,14 +17,11 @@ import (
 )
 
 func (d *decider) newExpiry(o *Options) *expiry.Keeper {
-	eo := expiry.Options{
+	return expiry.New(expiry.Options{
 		Service: d.name, Signature: d.signature, Log: d.log, Tables: d.tables.Store, Horizons: d.takeover.Fences, Fence: d.takeover,
 		IsRequest: d.decoder.IsRequest, Logger: d.logger, Now: o.Now, LookEvery: o.lookEvery, Settable: o.ownClock,
-	}
-	if !o.HoldReactions { // an operator is repairing a restore, and needs the keys as they are
-		eo.For = o.RequestKeysFor
-	}
-	return expiry.New(eo)
+		For: o.RequestKeysFor, Held: o.HoldReactions,
+	})
 }
 
 // horizon returns the last record about the expiry of a partition's keys that is known, or nil.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -93,7 +94,7 @@ func (p *payouts) start(log payoutLog, db string, o service.Options) (s *service
 	o.Name = "pay"
 	o.Log = log.address
 	o.Database = sqlite.At(db)
-	o.Logger = slog.New(slog.DiscardHandler)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.ReactionLease = 200 * time.Millisecond
 	s, err := service.Open(p.t.Context(), o,
 		service.Apply("asked", func(w *service.Writes, a payoutAsked) { use(w, a.From) }, payoutAccounts),

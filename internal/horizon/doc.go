@@ -10,7 +10,10 @@
 //
 //	waltz.horizon:SERVICE:NUMBER
 //
-// A transaction of that kind without a key is a probe. Only its timestamp matters.
+// A transaction of that kind without a key is a probe. Its data is {}, and only its
+// timestamp matters. In a restored log, its data may also be a [Rest] as JSON. The first such probe
+// of a service after the partition's cut says when its horizon began to rest: at the later of that
+// time and the timestamp.
 //
 // Records and probes have the service's signature. So a release that does not know them stops at
 // the first one.

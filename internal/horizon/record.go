@@ -57,6 +57,12 @@ type Lane struct {
 	FollowUp bool      `json:"follow_up,omitempty"` // its outcomes may be in any partition
 }
 
+// Rest is the data of a probe that begins the rest of a service's horizon in a restored log.
+type Rest struct {
+	Service string    `json:"service"`
+	At      time.Time `json:"at"` // by the writer's clock
+}
+
 // Generation returns the generation of the requests that follow the record.
 func (r *Record) Generation() int64 {
 	if r == nil {

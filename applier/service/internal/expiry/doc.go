@@ -54,7 +54,9 @@
 // by a record had reached its Ends. So it fits a restored log only if that record is intact.
 //
 // The horizon of a restored log rests for the time that keys are kept. Until then, a request that
-// was lost can be repeated in its generation, with the same IDs and effect keys.
+// was lost can be repeated in its generation, with the same IDs and effect keys. The first instance
+// that could move the horizon begins the rest with a probe. So neither a late start shortens it,
+// nor do restarts prolong it.
 //
 // # Clocks
 //

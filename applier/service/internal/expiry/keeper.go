@@ -34,6 +34,9 @@ type Options struct {
 	LookEvery time.Duration // how soon it must be noticed that this clock was set
 	// Settable says that a test sets the clock, so that its jumps count as time that has passed.
 	Settable bool
+	// Held says that an operator may be repairing a restore, and needs the keys as they are. The
+	// instance appends nothing. It only warns of what the restore may have lost.
+	Held bool
 }
 
 // Horizons is what the instance knows of the records.

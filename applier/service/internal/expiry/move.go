@@ -16,14 +16,14 @@ import (
 // mover appends the records. One goroutine owns it.
 type mover struct {
 	*Keeper
-	began      time.Time // monotonic time counts from it
-	jumps      jumps
-	postponed  map[waltz.Partition]time.Duration // until when, in monotonic time
-	restoredAt time.Time                         // zero until it was needed
+	began     time.Time // monotonic time counts from it
+	jumps     jumps
+	postponed map[waltz.Partition]time.Duration // until when, in monotonic time
+	rests     []rest                            // for each partition
 }
 
 func newMover(k *Keeper) *mover {
-	return &mover{Keeper: k, began: time.Now(), postponed: map[waltz.Partition]time.Duration{}}
+	return &mover{Keeper: k, began: time.Now(), postponed: map[waltz.Partition]time.Duration{}, rests: make([]rest, k.Log.Partitions())}
 }
 
 // period is the least time between two records.
@@ -53,9 +53,15 @@ var errNotYet = errors.New("not yet")
 
 // look moves the horizon of a partition if it is time.
 func (m *mover) look(ctx context.Context, p waltz.Partition) {
-	for m.due(m.Horizons.Horizon(p), m.trusted(m.Now())) && m.admitted(p) && time.Since(m.began) >= m.postponed[p] {
+	for time.Since(m.began) >= m.postponed[p] && m.admitted(p) {
+		step := m.move
+		if !m.rests[p].known {
+			step = m.noteRestore
+		} else if m.Held || !m.due(p, m.Horizons.Horizon(p), m.trusted(m.Now())) {
+			return
+		}
 		limited, cancel := context.WithTimeout(ctx, moveMax)
-		err := m.move(limited, p)
+		err := step(limited, p)
 		cancel()
 		if err == nil {
 			continue
@@ -69,11 +75,11 @@ func (m *mover) look(ctx context.Context, p waltz.Partition) {
 }
 
 // due reports whether a record should follow the last one. Record 0 only announces the others.
-func (m *mover) due(last *horizon.Record, now time.Time) bool {
+func (m *mover) due(p waltz.Partition, last *horizon.Record, now time.Time) bool {
 	if last.Generation() == 0 {
 		return true
 	}
-	rests := last.Log != m.Log.LogID() && now.Sub(m.restoredAt) < m.For
+	rests := last.Log != m.Log.LogID() && now.Sub(m.rests[p].began) < m.For
 	return now.Sub(last.At) >= m.period() && !rests
 }
 
@@ -93,17 +99,14 @@ func (m *mover) move(ctx context.Context, p waltz.Partition) error {
 		return err
 	}
 	last := m.Horizons.Horizon(p)
-	if err := m.noteRestore(ctx, p, last); err != nil {
-		return err
-	}
-	if !m.due(last, m.trusted(m.Now())) || !m.admitted(p) {
+	if !m.due(p, last, m.trusted(m.Now())) || !m.admitted(p) {
 		return nil
 	}
 	present, err := m.present(ctx, p)
 	if err != nil {
 		return err
 	}
-	if !m.due(last, present) {
+	if !m.due(p, last, present) {
 		return errNotYet
 	}
 	next, err := m.next(ctx, p, last, end, present)
@@ -146,23 +149,6 @@ func (m *mover) append(ctx context.Context, p waltz.Partition, last, next *horiz
 		m.Logger.Info("idempotency keys have expired", "partition", p, "committed_before", next.FirstAt)
 	}
 	return m.Horizons.Reach(ctx, p, id)
-}
-
-// noteRestore learns when the log was restored, if its last record is from before that.
-func (m *mover) noteRestore(ctx context.Context, p waltz.Partition, last *horizon.Record) error {
-	if last.Generation() == 0 || last.Log == m.Log.LogID() || !m.restoredAt.IsZero() {
-		return nil
-	}
-	ancestors, err := m.Log.Ancestors(ctx)
-	if err != nil || len(ancestors) == 0 {
-		return err
-	}
-	m.restoredAt = ancestors[len(ancestors)-1].RestoredAt
-	if due := last.At.Add(m.period()); due.Before(m.restoredAt) {
-		m.Logger.Warn("the restore may have lost a move of the horizon of idempotency keys: "+
-			"a lost request that was first sent after that gets other IDs and effect keys when it is repeated", "partition", p, "move_was_due", due)
-	}
-	return nil
 }
 
 // signed returns a transaction at which releases that don't know the horizon stop. Other services

@@ -13,12 +13,13 @@ import (
 func TestHorizonRestsAfterARestore(t *testing.T) {
 	log := waltztest.New(t, 1).Client()
 	m := newMover(New(Options{Log: log, For: time.Hour}))
-	m.restoredAt = time.Now()
-	last := &horizon.Record{Number: 3, At: m.restoredAt.Add(-time.Hour), Log: "ancestor"}
-	require.False(t, m.due(last, m.restoredAt.Add(59*time.Minute)))
-	require.True(t, m.due(last, m.restoredAt.Add(time.Hour)))
+	began := time.Now()
+	m.rests[0].began = began
+	last := &horizon.Record{Number: 3, At: began.Add(-time.Hour), Log: "ancestor"}
+	require.False(t, m.due(0, last, began.Add(59*time.Minute)))
+	require.True(t, m.due(0, last, began.Add(time.Hour)))
 	last.Log = log.LogID()
-	require.True(t, m.due(last, m.restoredAt))
+	require.True(t, m.due(0, last, began))
 }
 
 func TestJumpsAreDiscountedUntilTheTimeHasPassed(t *testing.T) {

@@ -32,6 +32,7 @@ type Client struct {
 	router *router
 
 	listening atomic.Int64 // number of feeds and calls that wait for a server
+	readWarn  atomic.Int64 // when a read that keeps failing was last logged, in Unix seconds
 
 	mu       sync.Mutex
 	closed   bool

@@ -7,6 +7,7 @@ import (
 	"io"
 	"iter"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -41,7 +42,7 @@ func (c *Client) read(ctx context.Context, p Partition, first, last ID, yield fu
 	d := decoder{partition: p, last: first - 1, wanted: always}
 	stopped := false
 	keep := func(tx Committed) bool { stopped = !yield(tx, nil); return !stopped }
-	return c.retry(ctx, p, func(ctx context.Context, l *link) error {
+	return c.retryRead(ctx, p, func(ctx context.Context, l *link) error {
 		if stopped || d.last >= last {
 			return nil
 		}
@@ -121,7 +122,7 @@ func (c *Client) fetch(ctx context.Context, p Partition, ids []ID, out []Committ
 		out, rest = append(out, tx), rest[1:]
 		return true
 	}
-	err := c.retry(ctx, p, func(ctx context.Context, l *link) error {
+	err := c.retryRead(ctx, p, func(ctx context.Context, l *link) error {
 		d := decoder{partition: p, last: None, wanted: always}
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -135,6 +136,26 @@ func (c *Client) fetch(ctx context.Context, p Partition, ids []ID, out []Committ
 		return errors.Join(wrong, err)
 	})
 	return out, err
+}
+
+// stalledAfter is how long a read may fail before that is logged.
+const stalledAfter = 2 * time.Second
+
+// retryRead is retry for a read of transactions. It logs one that keeps failing, since nothing else
+// tells that the owner can't read the archive.
+func (c *Client) retryRead(ctx context.Context, p Partition, step func(context.Context, *link) error) error {
+	began := time.Now()
+	return c.retry(ctx, p, func(ctx context.Context, l *link) error {
+		err := step(ctx, l)
+		if err == nil || permanent(err) || ctx.Err() != nil || time.Since(began) < stalledAfter {
+			return err
+		}
+		last := c.readWarn.Load()
+		if time.Since(time.Unix(last, 0)) >= outageEvery && c.readWarn.CompareAndSwap(last, time.Now().Unix()) {
+			c.log.Warn("a read keeps failing, trying again", "partition", p, "error", err)
+		}
+		return err
+	})
 }
 
 // retry calls step with the connection of a partition's owner, until step succeeds or

@@ -115,7 +115,8 @@ func (d *Decision) execute() (err error) {
 }
 
 // run executes the decision until it ends.
-func (c *call) run(ctx context.Context) (txcontext.Result, error) {
+func (c *call) run(ctx context.Context) (_ txcontext.Result, err error) {
+	defer func() { err = c.by.explainWait(err) }()
 	nothing := txcontext.Result{Partition: c.partition, ID: waltz.None, Mark: waltz.None}
 	if len(c.key) > keyMax || !utf8.ValidString(c.key) {
 		return nothing, model.Refusal{Reason: fmt.Errorf("%w: the key must be UTF-8, and have at most %d bytes", waltz.ErrInvalid, keyMax)}
@@ -129,7 +130,7 @@ func (c *call) run(ctx context.Context) (txcontext.Result, error) {
 	if err := c.by.checkPartition(c.partition); err != nil {
 		return nothing, err
 	}
-	err := c.by.takeover.Await(ctx)
+	err = c.by.takeover.Await(ctx)
 	if err == nil {
 		err = c.by.started(ctx, c.partition)
 	}

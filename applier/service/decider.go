@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
@@ -33,13 +34,14 @@ type decider struct {
 	fenceLock waltz.LockID
 	locksMax  int // of a transaction
 
-	memory    *memory.View[model.View] // nil if decisions read the tables
-	inFlight  []*inflight.Partition    // by number; nil in the same case, and outside of the set
-	indexes   *index.Cache
-	omissions deploy.Omissions
-	sources   txcontext.View[source]
-	runs      txcontext.Options
-	runner    *txcontext.Runner[source]
+	memory     *memory.View[model.View] // nil if decisions read the tables
+	inFlight   []*inflight.Partition    // by number; nil in the same case, and outside of the set
+	knowsLocks []atomic.Bool            // by number: the locks of a dead letter have been read
+	indexes    *index.Cache
+	omissions  deploy.Omissions
+	sources    txcontext.View[source]
+	runs       txcontext.Options
+	runner     *txcontext.Runner[source]
 
 	// started waits until what is committed in a partition gets its reactions.
 	started  func(ctx context.Context, p waltz.Partition) error
@@ -64,6 +66,7 @@ func newDecider(e *environment, o *Options, decoder *project.Decoder, t *tables,
 func (d *decider) openMemory(o *Options) (err error) {
 	bytes, _ := o.memoryShares(d.program)
 	d.indexes = index.NewCache()
+	d.knowsLocks = make([]atomic.Bool, d.partitioner.Count)
 	d.omissions = deploy.Omissions{Metadata: d.tables.metadata, Tables: d.tables}
 	d.memory, err = memory.New(applier.FromClient(d.log), d.tables.Store, memory.Options{
 		Changes: d.memoryChanges, Locks: d.letterLocks, Kinds: d.program.Names(), BytesMax: bytes, Busy: d.usedPartitions(), Logger: d.logger.Logger,
@@ -109,7 +112,10 @@ var errUnknownChanges = errors.New("the transaction may change anything")
 
 // letterLocks returns the locks that some dead letters have taken. The database does not keep them.
 func (d *decider) letterLocks(ctx context.Context, p waltz.Partition, ids []waltz.ID) (hashes []uint64, _ error) {
-	all, err := d.log.Fetch(ctx, p, ids)
+	all, err := d.archived.To("read the locks of a dead letter").Fetch(ctx, p, ids)
+	if err == nil {
+		d.knowsLocks[p].Store(true)
+	}
 	for i := range all {
 		hashes = append(hashes, all[i].LockHashes()...)
 	}

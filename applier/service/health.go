@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -26,9 +27,21 @@ const (
 
 // Check returns nil if this instance can serve: the log answers, and the tables follow it and are not far behind.
 // So an instance is not ready while it rebuilds its tables or fills an index. Nor is one that is fenced, whose
-// new unique index has duplicates, or whose version has not served yet and has dead letters. The error may be shown to anybody. Use it for the
+// new unique index has duplicates, whose version has not served yet and has dead letters, or whose
+// decisions wait for the log's archive. The error may be shown to anybody. Use it for the
 // health service of gRPC; [Service.Ready] does so for HTTP.
 func (s *Service) Check(ctx context.Context) error {
+	if err := s.archived.Err(); err != nil {
+		return err
+	}
+	err := s.check(ctx)
+	if err != nil {
+		return cmp.Or(s.archived.Err(), err) // it may have come up meanwhile
+	}
+	return nil
+}
+
+func (s *Service) check(ctx context.Context) error {
 	if err := s.tables.indexes.Problem(); err != nil {
 		return err
 	}
@@ -51,14 +64,51 @@ func (s *Service) Check(ctx context.Context) error {
 			if behind := end - p.HighWaterMark; p.HighWaterMark < p.StartMark || behind > behindMax && !fresh {
 				return fmt.Errorf("partition %d is %s, and %d transactions behind the log", p.Partition, p.State, behind)
 			}
-			return nil
+			return s.decider.checkLetters(ctx, p)
 		})
 	}
 	if err := all.Wait(); err != nil {
 		return err
 	}
 	err := s.takeover.Check(ctx, marks)
+	if err == nil {
+		err = s.checkReactions(ctx)
+	}
 	return cmp.Or(s.tables.indexes.Problem(), err) // it may have come up meanwhile
+}
+
+// checkLetters returns an error if the locks of a partition's dead letters can't be read. Decisions
+// need them once after a start.
+func (d *decider) checkLetters(ctx context.Context, p applier.PartitionStatus) error {
+	if d.memory == nil || p.IncompleteSince == waltz.None || d.knowsLocks[p.Partition].Load() {
+		return nil
+	}
+	if _, err := d.letterLocks(ctx, p.Partition, []waltz.ID{p.IncompleteSince}); err != nil {
+		return fmt.Errorf("the dead letters of partition %d can't be read from the log", p.Partition)
+	}
+	return nil
+}
+
+// checkReactions returns an error while decisions wait for the start of the reactions.
+func (s *Service) checkReactions(ctx context.Context) error {
+	for _, p := range s.partitions() {
+		if s.reactions.started(ctx, p) != nil {
+			return fmt.Errorf("the reactions have not started in partition %d yet", p)
+		}
+	}
+	return nil
+}
+
+// explainWait adds the reason to the error of a decision whose time is up, if the instance waits for
+// the log's archive.
+func (d *decider) explainWait(err error) error {
+	if d.archived == nil || !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	if reason := d.archived.Err(); reason != nil {
+		return fmt.Errorf("%w; %w", err, reason)
+	}
+	return err
 }
 
 // Stats counts what an instance has done since Open. Package applier/metrics gives it to Prometheus.

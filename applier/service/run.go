@@ -111,6 +111,7 @@ func (s *Service) follow(ctx context.Context) error {
 	others.Go(func() { s.takeover.Run(ctx, takeover.Hooks{Pause: s.pauseReactions, Active: s.activate}) })
 	others.Go(func() { s.tables.reports.run(ctx) })
 	others.Go(func() { s.decider.expiry.Run(ctx) })
+	others.Go(func() { s.archived.Watch(ctx, s.Status) })
 	if !s.whole {
 		others.Go(func() {
 			if err := checkWholeLog(ctx, s.log); err != nil && ctx.Err() == nil && !errors.Is(err, waltz.ErrClosed) {

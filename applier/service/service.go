@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service/internal/archived"
 	"github.com/waltz-log/waltz/applier/service/internal/freshness"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/project"
@@ -44,6 +45,7 @@ type environment struct {
 	set         partset.Set // the partitions that the database has
 	opened      time.Time
 	ends        []freshness.Partition // where each partition of the log has ended lately
+	archived    *archived.Waits       // nil in a sandbox
 
 	logger     *warnings.Log
 	tracer     *tracer // nil: none
@@ -92,6 +94,7 @@ func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
 		now: o.Now, requestMax: o.RequestMax,
 	}}}
 	s.whole = whole
+	s.archived = archived.New(log, s.logger.Logger)
 	s.life, s.end = context.WithCancel(context.Background())
 	untie := context.AfterFunc(ctx, s.end)
 	err = s.openParts(ctx, &o, reactions)
@@ -125,7 +128,7 @@ func (s *Service) openParts(ctx context.Context, o *Options, reactions []*reacti
 		return fmt.Errorf("open service %s: %w", o.Name, err)
 	}
 	terms := newTerms(o, s.program)
-	fences := takeover.NewFences(o.Name, terms, s.log, s.partitioner.Count)
+	fences := takeover.NewFences(o.Name, terms, s.archived.To("read the records of its fence and of expiring keys"), s.partitioner.Count)
 	fences.Limit(s.set)
 	s.decoder = project.NewDecoder(project.DecoderOptions{
 		Program: s.program, Signature: s.signature, Partitioner: s.partitioner, Recent: new(model.Recent), Logger: s.logger,

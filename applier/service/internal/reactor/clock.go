@@ -63,7 +63,7 @@ func (c *clock) begin(ctx context.Context, end, indexed, last waltz.ID) error {
 	if last == waltz.None || last > end { // the feed brings a later one
 		return nil
 	}
-	all, err := c.r.Log.Fetch(ctx, c.partition, []waltz.ID{last})
+	all, err := c.r.byNumber[c.partition].fetchOld(ctx, last)
 	if err == nil {
 		c.observe(&waltz.Batch{Transactions: all, HighWaterMark: indexed})
 	}

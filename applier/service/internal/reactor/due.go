@@ -19,7 +19,7 @@ const recordingMax = 256
 func (l *lane) record(ctx context.Context, by *reaction.Task, all []reaction.Due, key func(*reaction.Due) string) error {
 	p := l.r.byNumber[l.Partition]
 	select {
-	case <-p.begun: // an earlier record would be before the lane's start
+	case <-l.begun: // an earlier record would be before the lane's start
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

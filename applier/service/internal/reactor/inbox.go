@@ -47,6 +47,13 @@ func lastRequests(all []request) []request { return all[max(0, len(all)-requests
 // weight returns the memory for a task.
 func weight(c *waltz.Committed) int { return len(c.Data) + 512 }
 
+// begin says that the inbox gets what is committed after end. Nobody else may use it yet.
+func (in *inbox) begin(end waltz.ID) {
+	in.from = end
+	in.through = end
+	in.woken = end
+}
+
 // offer adds the causes of the next batch.
 func (in *inbox) offer(b *waltz.Batch, causes reaction.Causes) {
 	in.mu.Lock()

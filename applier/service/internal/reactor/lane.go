@@ -24,6 +24,9 @@ type lane struct {
 	origin    atomic.Pointer[waltz.Committed] // the cause of the fan-out of the last attempt
 	oldestDue atomic.Int64                    // after Reactor.began; 0 unless this instance owns the lane and a task is open
 
+	begun     chan struct{} // closed when the lane has its last claim, and the partition has begun
+	postponed waltz.ID      // the last claim if the partition has begun without it; otherwise None
+
 	window
 	read      waltz.ID // each cause up to here is in the window, or settled
 	requests  []request
@@ -61,15 +64,15 @@ func newLane(r *Reactor, s *shared, c *clock) *lane {
 	l.bytesMax = min(max(windowsBytes/r.Log.Partitions(), windowBytesMin), windowBytesMax)
 	l.causes = l.Causes(s.Header, s.Source)
 	l.expired = waltz.None
+	l.begun = make(chan struct{})
 	l.spares = &s.backingOff
 	l.inbox.wake, l.inbox.bytesMax = make(chan struct{}, 1), l.bytesMax
 	return l
 }
 
-// begin sets the last claim. The inbox gets what is committed after end.
-func (l *lane) begin(c reaction.Claim, end waltz.ID) {
+// begin sets the last claim.
+func (l *lane) begin(c reaction.Claim) {
 	l.claim, l.heard, l.read = c, time.Now(), l.settledBy(&c)
-	l.inbox.from, l.inbox.through, l.inbox.woken = end, end, end
 }
 
 // step is something for which a lane has to ask the log or the database.

@@ -129,7 +129,7 @@ func (l *lane) commit(ctx context.Context, c reaction.Claim) (reaction.Claim, wa
 }
 
 func (l *lane) fetchClaim(ctx context.Context, id waltz.ID) (reaction.Claim, error) {
-	all, err := l.r.Log.Fetch(ctx, l.Partition, []waltz.ID{id})
+	all, err := l.r.byNumber[l.Partition].fetchOld(ctx, id)
 	if err != nil {
 		return reaction.Claim{}, err
 	}

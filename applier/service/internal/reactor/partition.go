@@ -28,6 +28,12 @@ type partition struct {
 	recording   chan struct{} // has a token for each record of a due task that is being appended
 	clock       *clock
 	waited      atomic.Int64 // the highest transaction that the view has had
+
+	// These are fixed once started is closed.
+	localStart   waltz.ID
+	archiveUntil time.Time // until when the start waits for the archive
+
+	unrecalled bool // recall was postponed; fixed once begun
 }
 
 // feedBytes is the buffer of a feed.
@@ -56,6 +62,14 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 	} else if err != nil {
 		return err
 	}
+	outer := ctx
+	ctx, fail := context.WithCancelCause(outer)
+	defer fail(nil)
+	for _, l := range p.lanes {
+		if l.postponed == waltz.None {
+			close(l.begun)
+		}
+	}
 	close(p.begun)
 	for _, f := range p.finders {
 		f.changed.Store(true)
@@ -67,7 +81,19 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 	var follower sync.WaitGroup
 	follower.Go(func() { p.follow(following, end) })
 	for _, l := range p.lanes {
-		lanes.Go(func() { l.run(ctx, cut, drain) })
+		lanes.Go(func() {
+			if l.postponed != waltz.None {
+				if err := p.startLate(ctx, l, end); err != nil {
+					fail(err)
+					return
+				}
+				close(l.begun)
+			}
+			l.run(ctx, cut, drain)
+		})
+	}
+	if p.unrecalled {
+		lanes.Go(func() { _ = p.Persist(ctx, fmt.Sprint("read earlier retries in partition ", p.number), p.recall) })
 	}
 	if slices.ContainsFunc(p.all, func(s *shared) bool { return s.Anywhere || s.Delay > 0 }) { // effects need no time
 		lanes.Go(func() { p.clock.run(ctx, cut, p.probed) })
@@ -75,6 +101,9 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 	lanes.Wait()
 	stop()
 	follower.Wait()
+	if !errors.Is(context.Cause(ctx), context.Cause(outer)) {
+		return context.Cause(ctx)
+	}
 	return nil
 }
 
@@ -87,14 +116,7 @@ func (p *partition) probed() {
 }
 
 // hasBegun reports whether the view has caught up, and the log has the beginning of each lane.
-func (p *partition) hasBegun() bool {
-	select {
-	case <-p.begun:
-		return true
-	default:
-		return false
-	}
-}
+func (p *partition) hasBegun() bool { return closed(p.begun) }
 
 // begin prepares the lanes, and returns up to where they know the log. If the host refuses the first
 // claim of a reaction, begin tries again later, with the same position.
@@ -106,10 +128,17 @@ func (p *partition) begin(ctx context.Context) (end waltz.ID, _ error) {
 			if end, err = p.Log.HighWaterMark(ctx, p.number); err != nil {
 				return err
 			}
-			if err := p.start(ctx, end); err != nil {
+			if err = p.start(ctx, end); errors.Is(err, errArchive) { // all lanes wait, but no request
+				started()
+			}
+			if err != nil {
 				return err
 			}
-			return p.recall(ctx)
+			err = p.recall(ctx)
+			if p.unrecalled = errors.Is(err, errArchive); p.unrecalled {
+				return nil
+			}
+			return err
 		})
 		refused := errors.Is(err, ErrPaused)
 		if err == nil || refused {
@@ -131,10 +160,11 @@ func (p *partition) start(ctx context.Context, end waltz.ID) error {
 		return err
 	}
 	// A rebuild takes long, and what was committed meanwhile must not count as new.
-	present, err := p.Log.HighWaterMark(ctx, p.number)
+	bounds, err := p.Log.Bounds(ctx, p.number)
 	if err != nil {
 		return err
 	}
+	present := bounds.HighWaterMark
 	p.present = present
 	last := make([]waltz.ID, len(p.lanes))
 	lastClock := waltz.None
@@ -154,17 +184,28 @@ func (p *partition) start(ctx context.Context, end waltz.ID) error {
 			p.Host.Lacks(name)
 		}
 	}
-	if err == nil {
-		err = p.clock.begin(ctx, present, end, lastClock)
-	}
 	if err != nil {
 		return err
 	}
-	var refused error
+	if !closed(p.started) {
+		p.localStart = bounds.LocalStart
+		p.archiveUntil = time.Now().Add(archiveWait)
+	}
+	refused := p.clock.begin(ctx, present, end, lastClock)
+	if refused != nil && !errors.Is(refused, errArchive) {
+		return refused
+	}
 	for i, l := range p.lanes {
-		if err := p.startLane(ctx, l, last[i], end); errors.Is(err, ErrPaused) {
+		l.inbox.begin(end)
+		l.postponed = waltz.None
+		switch err := p.startLane(ctx, l, last[i], end); {
+		case errors.Is(err, ErrPaused):
 			refused = err // the other lanes may still record their beginning
-		} else if err != nil {
+		case errors.Is(err, errArchive) && last[i] != waltz.None:
+			l.postponed = last[i]
+		case errors.Is(err, errArchive): // it has made its first claim, or found that of another instance
+			refused = err
+		case err != nil:
 			return err
 		}
 	}
@@ -201,10 +242,13 @@ func (p *partition) startLane(ctx context.Context, l *lane, last, end waltz.ID) 
 		c, err = l.stabilize(ctx, c)
 	}
 	if err == nil && l.Anywhere && c.Log != p.Log.LogID() {
-		l.expired, err = p.Host.Expired(ctx, l.Lane, end)
+		err = p.readOld(ctx, 0, func(ctx context.Context) (err error) { // records of the horizon
+			l.expired, err = p.Host.Expired(ctx, l.Lane, end)
+			return err
+		})
 	}
 	if err == nil {
-		l.begin(c, end)
+		l.begin(c)
 	}
 	return err
 }
@@ -249,7 +293,7 @@ func (p *partition) recall(ctx context.Context) error {
 		return err
 	}
 	slices.Sort(ids)
-	all, err := p.Log.Fetch(ctx, p.number, ids)
+	all, err := p.fetchOld(ctx, ids...)
 	for i := range all {
 		p.deliver(&all[i])
 	}

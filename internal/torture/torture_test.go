@@ -7,7 +7,7 @@ import (
 )
 
 func options() Options {
-	return Options{Partitions: 1, Servers: 2, Storages: 3, Clients: 1, InFlight: 1, Locks: 1, Hits: 1, Transactions: 1, Seed: 7, Faults: Faults()}
+	return Options{Partitions: 1, Servers: 2, Storages: 3, Clients: 1, InFlight: 1, Locks: 1, Hits: 1, Transactions: 1, Seed: 7, Faults: Faults(), Retention: "1MiB"}
 }
 
 // The same seed makes the same faults in the same order, and every fault once before one comes again.

@@ -212,7 +212,7 @@ func raiseVersion(t *testing.T, path string) {
 	block := make([]byte, 4096)
 	_, err = f.ReadAt(block, 0)
 	require.NoError(t, err)
-	block[8]++
+	block[8] = 99
 	clear(block[12:16])
 	binary.LittleEndian.PutUint32(block[12:], record.Checksum(block))
 	_, err = f.WriteAt(block, 0)

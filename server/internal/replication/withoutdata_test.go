@@ -3,6 +3,7 @@ package replication_test
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -31,6 +32,7 @@ func TestReadWithoutData(t *testing.T) {
 	c.append(s, 0, 99)
 	c.waitCommitted(99)
 	c.equal(99, "s1", "s2", "s3")
+	require.Eventually(t, func() bool { return replica(s, "s2").Last == 99 }, patience, time.Millisecond, "s2 has answered")
 	whole, err := s.Read(t.Context(), 10, 99, 1<<20)
 	require.NoError(t, err)
 	var want record.Frame

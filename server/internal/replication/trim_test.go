@@ -120,7 +120,6 @@ func TestReplicaThatCannotTrimStillCounts(t *testing.T) {
 	c.waitCommitted(10)
 }
 
-// This test catches the mutant trim-by-fenced-owner.
 func TestReplacedOwnerCannotTrim(t *testing.T) {
 	c := newCluster(t, 3)
 	old := c.open()

@@ -85,7 +85,7 @@ type Result struct {
 	Retention metadata.Retention
 }
 
-// Run restores a backup, or goes on where an earlier attempt has stopped. Errors can be [ErrOccupied],
+// Run restores a backup, or continues where an earlier attempt has stopped. Errors can be [ErrOccupied],
 // [ErrNothingToAdopt], and the DamageError of package backup or archive.
 func Run(ctx context.Context, o Options) (Result, error) {
 	a := &attempt{Options: o}

@@ -59,7 +59,7 @@ func (r *run) reviveBackup() error {
 	return p.Start()
 }
 
-// takeArchiveAway puts a file in the place of the archive's folder, so that every access fails.
+// takeArchiveAway replaces the archive's folder with a file, so that every access fails.
 func (r *run) takeArchiveAway(ctx context.Context, rng *rand.Rand) (bool, error) {
 	long := between(rng, time.Second, 10*time.Second)
 	p, done := r.claimProcess(rng, []*localcluster.Process{r.cluster.Backup})

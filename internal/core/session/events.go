@@ -144,7 +144,7 @@ type (
 		Message Install
 	}
 	// SendTrim asks a replica to begin at the local start. The answer is Trimmed or Failed. If the
-	// message has no Map, the replica goes on meanwhile, and the answer may be NotTrimmed.
+	// message has no Map, the replica still takes records, and the answer may be NotTrimmed.
 	SendTrim struct {
 		Storage  string
 		Revision int // of the message's setting

@@ -108,7 +108,7 @@ func (l *Leader) trimmed(e Trimmed) {
 	}
 }
 
-// skipped continues with a replica whose log now ends at a former start.
+// skipped continues with a replica that has answered skip. The start may have risen since.
 func (l *Leader) skipped(r *replica) {
 	if r.promise.Installed == l.session {
 		l.resume(r)

@@ -148,7 +148,7 @@ type scanned struct {
 	end   txn.ID // the ID after the last transaction that it came to
 	gap   gap    // the last one below end
 	bytes int
-	more  bool  // it has read as much as it may, and the log goes on
+	more  bool  // it has read as much as it may, and the log has more
 	err   error // why it could not go on
 }
 

@@ -16,7 +16,7 @@ import (
 type Trimmer interface {
 	// Trim lets the replica begin at m.Start. When it returns, this is durable.
 	Trim(ctx context.Context, m session.Trim) error
-	// Suffix returns about the first ID of the replica's newest so many bytes.
+	// Suffix estimates the ID from which the rest of the replica has the given size.
 	Suffix(ctx context.Context, p txn.Partition, bytes int64) (txn.ID, error)
 	// Sum returns the checksum of the records first to last.
 	Sum(ctx context.Context, p txn.Partition, first, last txn.ID) ([16]byte, error)
@@ -25,8 +25,8 @@ type Trimmer interface {
 var (
 	// ErrOtherSum means that a replica's records have another checksum than the expected one.
 	ErrOtherSum = errors.New("the records have another checksum")
-	// ErrSumDamaged means that no replica has another checksum, and that a majority would agree if
-	// those counted that have damaged records in the range.
+	// ErrSumDamaged means that damaged records keep a majority from confirming the checksum. A
+	// majority has answered, and no replica has another checksum.
 	ErrSumDamaged = errors.New("the storages have damaged records")
 
 	errCannotTrim = errors.New("the storage can't trim")
@@ -114,7 +114,7 @@ func (s *Session) checkStart(id txn.ID) error {
 	return nil
 }
 
-// Suffix returns about the first transaction of the partition's newest so many bytes.
+// Suffix estimates the ID from which the rest of the partition has the given size.
 func (s *Session) Suffix(ctx context.Context, bytes int64) (id txn.ID, err error) {
 	s.mu.Lock()
 	committed := s.mu.leader.Committed()

@@ -37,6 +37,7 @@ type fake struct {
 	onFeed   func(*clientpb.SubscribeResponse)                            // bends a feed message
 	onRead   func(*clientpb.ReadResponse)
 	feedErr  error // next Subscribe ends with it at once
+	readErr  error // next Read ends with it, after all its transactions
 	requests []*clientpb.AppendRequest
 }
 
@@ -300,7 +301,11 @@ func (f *fake) Read(in *clientpb.ReadRequest, stream grpc.ServerStreamingServer[
 			return err
 		}
 	}
-	return nil
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	err := f.readErr
+	f.readErr = nil
+	return err
 }
 
 func (f *fake) HighWaterMark(_ context.Context, in *clientpb.HighWaterMarkRequest) (*clientpb.HighWaterMarkResponse, error) {

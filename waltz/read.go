@@ -123,6 +123,9 @@ func (c *Client) fetch(ctx context.Context, p Partition, ids []ID, out []Committ
 		return true
 	}
 	err := c.retryRead(ctx, p, func(ctx context.Context, l *link) error {
+		if len(rest) == 0 { // the stream broke after its last transaction; no IDs would mean a range
+			return nil
+		}
 		d := decoder{partition: p, last: None, wanted: always}
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()

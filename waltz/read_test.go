@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/proto/clientpb"
@@ -99,6 +101,24 @@ func TestFetch(t *testing.T) {
 	f.set(func(f *fake) { f.onRead = func(r *clientpb.ReadResponse) { r.Frame = log.parts[0].frames[7] } })
 	_, err = c.Fetch(testContext(t), 0, []ID{5})
 	require.ErrorIs(t, err, ErrCorrupt)
+}
+
+func TestReadAndFetchSurviveABreakAfterTheLastTransaction(t *testing.T) {
+	log := newFakeLog(1)
+	log.fill(0, 10, 4)
+	f := log.start(t)
+	c := dial(t, f.addr, Options{})
+	breakAtEnd := func(f *fake) { f.readErr = status.Error(codes.Unavailable, "connection reset") }
+
+	f.set(breakAtEnd)
+	all, err := c.Fetch(testContext(t), 0, []ID{7})
+	require.NoError(t, err)
+	requireDense(t, 7, 7, all)
+
+	f.set(breakAtEnd)
+	all, err = collect(t, c, 0, 3, 5)
+	require.NoError(t, err)
+	requireDense(t, 3, 5, all)
 }
 
 func TestQueries(t *testing.T) {

@@ -1,0 +1,87 @@
+package capture
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Format is the version of a capture's records.
+const Format = 1
+
+// ErrFormat means that a record is damaged, or comes from a later release.
+var ErrFormat = errors.New("the record of the capture is damaged, or comes from a later release of waltz")
+
+// Manifest is the whole state of a capture. A new one is appended when anything in it changes, and from time
+// to time, so that the log can be trimmed. Readers skip fields that they don't know.
+type Manifest struct {
+	Format int `json:"format"`
+	Catalog
+	Position Position `json:"position"`
+	// Counter is the highest number that a table's ID or a copy has had.
+	Counter int64 `json:"counter"`
+	// Answered is the ID of the last request that the copies take into account, or None.
+	Answered waltz.ID `json:"answered"`
+	// Problem says why some of what views need is not captured, with a remedy.
+	Problem string `json:"problem,omitempty"`
+
+	ID waltz.ID `json:"-"` // of its record
+}
+
+// Position is a place in the history of a source. The log has every transaction that has ended at LSN or before.
+type Position struct {
+	System   string `json:"system"` // the identifier of the PostgreSQL cluster
+	Database string `json:"database"`
+	Timeline int32  `json:"timeline"`
+	LSN      LSN    `json:"lsn"`
+}
+
+// Copy is one pass over the rows of a table. Changes are appended between its rows, and a row may be newer than
+// the changes that follow it. So the table is exact only when the copy is ready.
+type Copy struct {
+	Number int64  `json:"number"`
+	Reason string `json:"reason"` // for people
+	// After is the ID of a record before the copy. A reader needs all commits above it. Those have all
+	// columns that were captured for the copy.
+	After waltz.ID `json:"after"`
+	Ready bool     `json:"ready,omitempty"`
+
+	Rows     int64    `json:"rows"`             // so far
+	Estimate int64    `json:"estimate"`         // of all rows; 0 if it is not known
+	Cursor   []string `json:"cursor,omitempty"` // the key of the last row, while more follow
+}
+
+// Continues reports whether the log has every change of a mirror up to this manifest. The mirror has some
+// columns of the table with an ID, and was filled by the copy with a number.
+func (m *Manifest) Continues(table, filledBy int64, columns []int) bool {
+	i := slices.IndexFunc(m.Tables, func(t Table) bool { return t.ID == table })
+	if i < 0 {
+		return false
+	}
+	for _, number := range columns {
+		c := m.Tables[i].Numbered(number)
+		if c == nil || c.Since == 0 || c.Since > filledBy {
+			return false
+		}
+	}
+	return true
+}
+
+// ParseManifest reads the record of a manifest.
+func ParseManifest(c *waltz.Committed) (*Manifest, error) {
+	m := &Manifest{ID: c.ID}
+	if json.Unmarshal(c.Data, m) != nil || m.Format != Format {
+		return nil, fmt.Errorf("transaction %d: %w", c.ID, ErrFormat)
+	}
+	return m, nil
+}
+
+// Request asks the capturer to copy some tables again. A copy that begins after the request answers it.
+type Request struct {
+	Sink   string      `json:"sink"`
+	Reason string      `json:"reason"`
+	Tables []TableName `json:"tables"`
+}

@@ -1,0 +1,115 @@
+package capture
+
+import (
+	"context"
+	"fmt"
+	"iter"
+	"slices"
+
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Log is the part of a *waltz.Client that reading a capture needs.
+type Log interface {
+	Bounds(ctx context.Context, p waltz.Partition) (waltz.Bounds, error)
+	Read(ctx context.Context, p waltz.Partition, first, last waltz.ID) iter.Seq2[waltz.Committed, error]
+}
+
+// Reader reads the records of a capture.
+type Reader struct {
+	Log  Log
+	Name Name
+}
+
+// Changes calls each for the changes of the commit with an ID. It reads the parts from the log, one at a time.
+func (r Reader) Changes(ctx context.Context, id waltz.ID, c *Commit, d *Decoder, each func(*Change) error) error {
+	d.unfinished = nil
+	if c.FirstPart != waltz.None {
+		part := r.Name.Header(KindPart)
+		for record, err := range r.Log.Read(ctx, Partition, c.FirstPart, id-1) {
+			if err == nil && record.Header == part {
+				err = d.Write(record.Data, each)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	if err := d.Write(c.Tail, each); err != nil {
+		return err
+	}
+	return d.End()
+}
+
+// Head is the end of a capture.
+type Head struct {
+	Manifest *Manifest // the newest one, or nil if the log has none
+	LSN      LSN       // of the newest commit or manifest
+	Bounds   waltz.Bounds
+}
+
+// Sizes of the ranges in which Head searches from the end, in transactions.
+const (
+	searchMin = 16
+	searchMax = 1 << 16
+)
+
+// Head finds the newest manifest and position.
+func (r Reader) Head(ctx context.Context) (Head, error) {
+	bounds, err := r.Log.Bounds(ctx, Partition)
+	if err != nil {
+		return Head{}, err
+	}
+	head := Head{Bounds: bounds}
+	newest, err := r.newest(ctx, bounds)
+	if err != nil || newest == nil {
+		return head, err
+	}
+	if newest.Header == r.Name.Header(KindCommit) {
+		commit, err := ParseCommit(newest)
+		if err != nil || commit.Manifest < bounds.First {
+			return head, err
+		}
+		head.LSN = commit.LSN
+		if newest, err = r.last(ctx, commit.Manifest, commit.Manifest); err != nil {
+			return head, err
+		}
+		if newest == nil {
+			return head, fmt.Errorf("transaction %d: %w", commit.Manifest, ErrFormat)
+		}
+	}
+	if head.Manifest, err = ParseManifest(newest); err != nil {
+		return head, err
+	}
+	head.LSN = max(head.LSN, head.Manifest.Position.LSN)
+	return head, nil
+}
+
+// newest returns the last commit or manifest of the log, or nil.
+func (r Reader) newest(ctx context.Context, bounds waltz.Bounds) (*waltz.Committed, error) {
+	size := waltz.ID(searchMin)
+	for last := bounds.HighWaterMark; last >= bounds.First; size = min(4*size, searchMax) {
+		first := max(last-size+1, bounds.First)
+		found, err := r.last(ctx, first, last)
+		if err != nil || found != nil {
+			return found, err
+		}
+		last = first - 1
+	}
+	return nil, nil
+}
+
+// last returns the last commit or manifest in a range, or nil.
+func (r Reader) last(ctx context.Context, first, last waltz.ID) (*waltz.Committed, error) {
+	wanted := []waltz.Header{r.Name.Header(KindCommit), r.Name.Header(KindManifest)}
+	var found *waltz.Committed
+	for record, err := range r.Log.Read(ctx, Partition, first, last) {
+		if err != nil {
+			return nil, err
+		}
+		if slices.Contains(wanted, record.Header) {
+			found = &record
+		}
+	}
+	return found, nil
+}

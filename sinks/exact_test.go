@@ -111,7 +111,7 @@ func (m model) apply(c *rules.Change) bool {
 	fresh := make([]rules.Value, len(c.Cells))
 	for i := range fresh {
 		column := &c.View.Columns[i]
-		given := c.Has&(1<<i) != 0
+		given := c.Has.Contains(i)
 		switch {
 		case !exists && given:
 			fresh[i] = c.Cells[i]

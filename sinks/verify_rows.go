@@ -17,12 +17,13 @@ type comparison struct {
 	replay   *tables.Replay
 	results  map[*rules.View]*Verified
 	one      map[*rules.View]uint64 // a sample has one of so many keys
+	unknown  map[uint64]bool        // hashes of keys whose rows have values from a row outside the sample
 	compared int
 }
 
 // compare returns a result for each table.
 func (v *verifier) compare(ctx context.Context) (out []Verified, err error) {
-	c := &comparison{verifier: v, results: map[*rules.View]*Verified{}, one: map[*rules.View]uint64{}}
+	c := &comparison{verifier: v, results: map[*rules.View]*Verified{}, one: map[*rules.View]uint64{}, unknown: map[uint64]bool{}}
 	c.replay = tables.NewReplay(v.layout, v.bytesMax, c.note)
 	defer func() { err = errors.Join(err, c.replay.Close()) }()
 	out = make([]Verified, len(v.sink.rules.Views))
@@ -62,7 +63,11 @@ func (v *comparison) chooseSample(ctx context.Context, view *rules.View) error {
 // chosen reports whether the key of a row is compared.
 func (v *comparison) chosen(view *rules.View, cells []rules.Value) bool {
 	one, sample := v.one[view]
-	return !sample || v.replay.Hash(view, cells)%one == 0
+	if !sample {
+		return true
+	}
+	hash := v.replay.Hash(view, cells)
+	return hash%one == 0 && !v.unknown[hash]
 }
 
 // readLog reads the log up to the marks.
@@ -108,15 +113,25 @@ func (v *comparison) add(e *rules.Evaluator, all []waltz.Committed, end waltz.ID
 			return from.Failed(err)
 		}
 		for i := range changes {
-			if !v.chosen(changes[i].View, changes[i].Cells) {
-				continue
-			}
-			if err := v.replay.Add(from, &changes[i]); err != nil {
+			if err := v.addChange(from, &changes[i]); err != nil {
 				return err
 			}
 		}
 	}
 	return nil
+}
+
+// addChange gives a change to the replay if it concerns the sample.
+func (v *comparison) addChange(from tables.Origin, c *rules.Change) error {
+	switch {
+	case c.Op() == rules.Truncate:
+	case !v.chosen(c.View, c.Cells):
+		return nil
+	case c.From != nil && !v.chosen(c.View, c.From):
+		v.unknown[v.replay.Hash(c.View, c.Cells)] = true
+		c = new(c.Deletion(c.Cells))
+	}
+	return v.replay.Add(from, c)
 }
 
 // progressRows is the number of rows between two lines of progress.

@@ -88,6 +88,12 @@ func (b *builder) rule(f *file.Rule, r *Rule) {
 			b.given[c.name]++
 		}
 	}
+	for _, c := range r.cells {
+		r.has = r.has.With(c.column)
+	}
+	for _, column := range r.counts {
+		r.has = r.has.With(column)
+	}
 	for _, e := range f.Expect {
 		i := b.view.Column(e.Key)
 		if i < 0 {

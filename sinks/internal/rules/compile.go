@@ -30,8 +30,8 @@ const (
 	codeName        = "SINK031"
 )
 
-// columnsMax is the largest number of columns of a table.
-const columnsMax = 64
+// columnsMax is the largest number of columns of a table. InnoDB allows 1017.
+const columnsMax = 1000
 
 // Compile turns a sink file into rules. dir is the folder of the file, where paths begin. What
 // is wrong is added to l, and then the result can't be used.

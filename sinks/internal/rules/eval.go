@@ -31,14 +31,17 @@ const (
 	Insert           // the row must be new
 	Update           // the row must exist
 	Delete
+	Truncate // deletes all rows
 )
 
-// Change is a change of one row.
+// Change is a change of one row, or a truncate.
 type Change struct {
 	View  *View
 	Rule  *Rule
-	Cells []Value // one for each column
-	Has   uint64  // bit i is set if Cells[i] has a value
+	Cells []Value   // one for each column
+	Has   ColumnSet // the cells that have a value
+	// From has the key of the row from which the other columns get their values. It is usually nil.
+	From []Value
 	// Expect has the values that the row must have before the change.
 	Expect []Expected
 	// Err says why the change can't be made. Its key is known all the same, so that later
@@ -240,7 +243,7 @@ func (e *Evaluator) apply(v *View, r *Rule, changes []Change) ([]Change, error) 
 }
 
 func (e *Evaluator) change(v *View, r *Rule) (Change, error) {
-	c := Change{View: v, Rule: r, Cells: make([]Value, len(v.Columns))}
+	c := Change{View: v, Rule: r, Cells: make([]Value, len(v.Columns)), Has: r.has}
 	for _, cell := range r.cells { // those of the key come first
 		value, err := e.eval(v, r, cell)
 		if err != nil && cell.column < v.Keys {
@@ -253,10 +256,10 @@ func (e *Evaluator) change(v *View, r *Rule) (Change, error) {
 		if value.Null && v.Columns[cell.column].Role == RoleAdd { // as in SQL's sum
 			value = Value{}
 		}
-		c.Cells[cell.column], c.Has = value, c.Has|1<<cell.column
+		c.Cells[cell.column] = value
 	}
 	for _, column := range r.counts {
-		c.Cells[column], c.Has = v.Columns[column].one, c.Has|1<<column
+		c.Cells[column] = v.Columns[column].one
 	}
 	for _, cell := range r.expect {
 		value, err := e.eval(v, r, cell)
@@ -340,6 +343,9 @@ func (c *Column) Merge(old, change Value) (Value, error) {
 
 // Key returns the table and the key of the row that the change is for.
 func (c *Change) Key() string {
+	if c.Op() == Truncate {
+		return c.View.Table
+	}
 	var b strings.Builder
 	b.WriteString(c.View.Table)
 	for i := range c.View.Keys {

@@ -46,9 +46,11 @@ const (
 	Split
 	// Shared rows are written by all partitions.
 	Shared
+	// Single tables are written by only one partition.
+	Single
 )
 
-var spreads = []string{"exclusive", "split", "shared"}
+var spreads = []string{"exclusive", "split", "shared", "single"}
 
 // String returns the spread as it is in a sink file.
 func (s Spread) String() string { return spreads[s] }
@@ -76,6 +78,8 @@ type View struct {
 	Keys    int      // number of columns in the key
 	Indexes [][]string
 	Rules   []*Rule
+
+	mirror *Mirror // nil if it is none
 }
 
 // Rule says how a transaction changes rows of its view.
@@ -90,6 +94,7 @@ type Rule struct {
 	list    *expr.Program // nil: once
 	cells   []cell
 	counts  []int
+	has     ColumnSet // the columns of cells and counts
 	expect  []cell
 	op      Op
 	missing bool // a missing row is not an error
@@ -288,7 +293,7 @@ func (r *Rule) Describe() (when, does string) {
 		conditions = append(conditions, r.when.String())
 	}
 	when = cmp.Or(strings.Join(conditions, " and "), "always")
-	does = []string{"insert or change a row", "insert a row", "change a row", "delete a row"}[r.op]
+	does = []string{"insert or change a row", "insert a row", "change a row", "delete a row", "delete all rows"}[r.op]
 	if r.list != nil {
 		does += fmt.Sprintf(" for each %s in %s", r.each, r.list)
 	}

@@ -43,7 +43,7 @@ func (l Layout) blame(v *rules.View, changes []rules.Change, err error) error {
 		e.Code, e.Column = rules.CodeValue, strings.Join(columns, " or ")
 		e.Text = "the number is too large for the column: give it a wider type under columns, in a new version of the sink"
 		suspect = func(c *rules.Change) bool {
-			return slices.ContainsFunc(columns, func(name string) bool { return c.Has&(1<<v.Column(name)) != 0 })
+			return slices.ContainsFunc(columns, func(name string) bool { return c.Has.Contains(v.Column(name)) })
 		}
 	}
 	e.Rule = v.Table + "/" + strings.Join(ruleNames(v, changes, suspect), " or ")
@@ -69,7 +69,7 @@ func tooLarge(v *rules.View, changes []rules.Change, err error) (columns []strin
 	var changed Row
 	for i := range changes {
 		if changes[i].View == v {
-			changed.Has |= changes[i].Has
+			changed.Has = changed.Has.Union(changes[i].Has)
 		}
 	}
 	postgres, _ := errors.AsType[*pgconn.PgError](err)

@@ -27,11 +27,11 @@ type Folds struct{ Changes, Rows atomic.Int64 }
 // Row has the values of a row's columns.
 type Row struct {
 	Cells []rules.Value
-	Has   uint64 // bit i is set if Cells[i] has a value
+	Has   rules.ColumnSet // the cells that have a value
 }
 
 // has reports whether the row has a value for a column.
-func (r *Row) has(column int) bool { return r.Has&(1<<column) != 0 }
+func (r *Row) has(column int) bool { return r.Has.Contains(column) }
 
 // state says what is known about a row.
 type state uint8
@@ -47,7 +47,7 @@ const (
 // entry is a row that the batch changes.
 type entry struct {
 	Row
-	changed uint64 // columns of a stored row that rules have changed
+	changed rules.ColumnSet // columns of a stored row that rules have changed
 	state   state
 	read    bool // the row is read before it is changed
 	inserts bool // a rule needs the row to be new
@@ -60,7 +60,7 @@ func (e *entry) set(column int, v rules.Value) {
 	if !e.own {
 		e.Cells, e.own = slices.Clone(e.Cells), true
 	}
-	e.Cells[column], e.Has = v, e.Has|1<<column
+	e.Cells[column], e.Has = v, e.Has.With(column)
 }
 
 // loader calls found for each row with one of these keys. own is false if it belongs to another
@@ -118,7 +118,7 @@ func (f *folder) fold(changes []rules.Change, entries []*entry, load loader) (Fo
 
 // contended reports whether several partitions may write a row at the same time.
 func (l Layout) contended(v *rules.View) bool {
-	return l.Spread(v) == rules.Shared && l.Partitions > 1 && l.Dialect != SQLite
+	return l.Spread(v) == rules.Shared && v.Spread != rules.Single && l.Partitions > 1 && l.Dialect != SQLite
 }
 
 // collect finds the row of each change to the table, and decides which rows are read.
@@ -168,13 +168,14 @@ func (f *folder) load(load loader) error {
 		return nil
 	}
 	var key []byte
+	all := rules.FirstColumns(len(f.view.Columns))
 	return load(f.view, keys, func(cells []rules.Value, own bool) error {
 		key = appendKey(f.Dialect, key[:0], f.view, cells)
 		e := f.rows[string(key)]
 		if e == nil {
 			return fmt.Errorf("table %s: the database takes two different keys for equal", f.view.Table)
 		}
-		e.Row, e.state, e.own = Row{slices.Clone(cells), 1<<len(cells) - 1}, stored, true
+		e.Row, e.state, e.own = Row{slices.Clone(cells), all}, stored, true
 		if !own {
 			e.state = foreign
 		}
@@ -202,7 +203,7 @@ func (e *entry) add(c *rules.Change, d Dialect) error {
 	if err := e.check(c, d); err != nil {
 		return err
 	}
-	first := e.state == unknown && e.Has == 0
+	first := e.state == unknown && e.Has.Empty()
 	switch {
 	case c.Op() == rules.Delete:
 		e.state, e.delete = absent, e.delete || e.state == stored || !e.read
@@ -221,7 +222,7 @@ func (e *entry) check(c *rules.Change, d Dialect) error {
 	switch {
 	case e.state == foreign:
 		return failure(c, rules.CodePartition, "", errors.New(otherPartition))
-	case c.Op() == rules.Insert && e.Has != 0 && e.state != absent:
+	case c.Op() == rules.Insert && !e.Has.Empty() && e.state != absent:
 		return failure(c, rules.CodeExists, "", errors.New(existsAlready))
 	case e.state == absent && c.NeedsRow() && !c.MissingOK():
 		return failure(c, rules.CodeAbsent, "", errors.New("the row does not exist"))
@@ -259,10 +260,10 @@ func (e *entry) make(c *rules.Change) {
 func (e *entry) merge(c *rules.Change) error {
 	for i := c.View.Keys; i < len(c.View.Columns); i++ {
 		column := &c.View.Columns[i]
-		if c.Has&(1<<i) == 0 || column.Role == rules.RoleOnce {
+		if !c.Has.Contains(i) || column.Role == rules.RoleOnce {
 			continue
 		}
-		e.changed |= 1 << i
+		e.changed = e.changed.With(i)
 		if !e.has(i) {
 			e.set(i, c.Cells[i])
 			continue
@@ -291,7 +292,7 @@ func (f *folder) folded() Folded {
 		switch {
 		case e.state == made:
 			out.Inserts = append(out.Inserts, e.Row)
-		case e.state == stored && e.changed != 0:
+		case e.state == stored && !e.changed.Empty():
 			updates.add(Row{e.Cells, e.changed})
 		case e.state == unknown:
 			upserts.add(e.Row)
@@ -309,7 +310,7 @@ func (f *folder) folded() Folded {
 func (f *folder) neutral(upserts shapes) (fewer shapes) {
 	var some Row
 	for has := range upserts.index {
-		some.Has |= has
+		some.Has = some.Has.Union(has)
 	}
 	for _, e := range f.sorted {
 		if e.state != unknown {
@@ -332,14 +333,14 @@ func (f *folder) neutral(upserts shapes) (fewer shapes) {
 // shapes groups rows by the columns for which they have values.
 type shapes struct {
 	lists [][]Row
-	index map[uint64]int
+	index map[rules.ColumnSet]int
 }
 
 func (s *shapes) add(r Row) {
 	i, known := s.index[r.Has]
 	if !known {
 		if i = len(s.lists); i == 0 {
-			s.index = make(map[uint64]int)
+			s.index = make(map[rules.ColumnSet]int)
 		}
 		s.index[r.Has], s.lists = i, append(s.lists, nil)
 	}

@@ -43,7 +43,7 @@ func (l Layout) batch(c upkeep.Conn, p *upkeep.Program, changes []rules.Change, 
 	keys := &upkeep.Changes{Dialect: l.Dialect}
 	for _, v := range l.Sink.Views {
 		if columns, read := p.Reads[l.Table(v)]; read {
-			keys.Add(l.Table(v), l.changedRows(v, columnBits(v, columns), changes, known[v]))
+			keys.Add(l.Table(v), l.changedRows(v, columnSet(v, columns), changes, known[v]))
 		}
 	}
 	return &upkeep.Batch{Store: l.store(), Program: p, Conn: c, Keys: keys, Concurrent: l.Partitions > 1}
@@ -51,7 +51,7 @@ func (l Layout) batch(c upkeep.Conn, p *upkeep.Program, changes []rules.Change, 
 
 // changedRows returns the rows that a batch changes in a table. It skips writes that change none of
 // some columns.
-func (l Layout) changedRows(v *rules.View, read uint64, changes []rules.Change, upserts effects) upkeep.Rows {
+func (l Layout) changedRows(v *rules.View, read rules.ColumnSet, changes []rules.Change, upserts effects) upkeep.Rows {
 	var rows upkeep.Rows
 	for i := range v.Keys {
 		rows.Key = append(rows.Key, v.Columns[i].Type)
@@ -60,7 +60,7 @@ func (l Layout) changedRows(v *rules.View, read uint64, changes []rules.Change, 
 	var key []byte
 	for i := range changes {
 		c := &changes[i]
-		if c.View != v || c.Op() == rules.Update && c.Has&read == 0 {
+		if c.View != v || c.Op() == rules.Update && !c.Has.Overlaps(read) {
 			continue
 		}
 		key = appendKey(l.Dialect, key[:0], v, c.Cells)

@@ -57,7 +57,7 @@ type Layout struct {
 // Spread returns how a table is spread over the partitions. With only one partition, there is
 // nothing to spread.
 func (l Layout) Spread(v *rules.View) rules.Spread {
-	if l.Partitions == 1 || l.Dialect == SQLite && v.Spread == rules.Split { // SQLite has one writer at a time anyway
+	if l.Partitions == 1 || v.Spread == rules.Single || l.Dialect == SQLite && v.Spread == rules.Split { // SQLite has one writer at a time anyway
 		return rules.Shared
 	}
 	return v.Spread

@@ -24,6 +24,9 @@ type Replay struct {
 	bytesMax int
 	result   func(Compared)
 
+	rules     []*rules.Rule // those of the changes so far
+	truncates []int         // by table: how many there were so far
+
 	rows  map[string][]*history
 	bytes int
 	spill *spill // nil as long as the rows are in memory
@@ -50,16 +53,28 @@ type Origin struct {
 // a change that was applied has found either a row of its partition, or none.
 type history struct {
 	entry
-	view   int
-	since  Origin    // the transaction that has made the row
-	last   Origin    // the last one that was for the row
-	masses []float64 // for each sum of floats, the sum of the absolute values
+	view      int
+	truncates int       // of the table, before the last change of the row
+	since     Origin    // the transaction that has made the row
+	last      Origin    // the last one that was for the row
+	masses    []float64 // for each sum of floats, the sum of the absolute values
 }
 
 // NewReplay returns a replay that keeps about bytesMax bytes of rows in memory. It calls result for each
 // key that the tables have or should have.
 func NewReplay(l Layout, bytesMax int, result func(Compared)) *Replay {
-	return &Replay{layout: l, bytesMax: bytesMax, result: result, rows: make(map[string][]*history), seed: maphash.MakeSeed()}
+	return &Replay{
+		layout: l, bytesMax: bytesMax, result: result,
+		truncates: make([]int, len(l.Sink.Views)), rows: make(map[string][]*history), seed: maphash.MakeSeed(),
+	}
+}
+
+// part returns an empty replay for some of the records in files.
+func (r *Replay) part() *Replay {
+	part := NewReplay(r.layout, r.bytesMax, r.result)
+	part.rules = r.rules
+	part.truncates = r.truncates
+	return part
 }
 
 // Hash returns a hash of the key of a row.
@@ -73,10 +88,67 @@ func (r *Replay) Add(from Origin, c *rules.Change) error {
 	if c.Err != nil {
 		return from.Failed(c.Err)
 	}
+	view := slices.Index(r.layout.Sink.Views, c.View)
+	if c.Op() == rules.Truncate {
+		r.truncates[view]++
+		return nil
+	}
+	if c.From != nil {
+		old, err := r.current(view, c.From)
+		if err != nil {
+			return err
+		}
+		c = new(c.Completed(old))
+	}
+	rule := slices.Index(r.rules, c.Rule)
+	if rule < 0 {
+		rule = len(r.rules)
+		r.rules = append(r.rules, c.Rule)
+	}
 	return r.take(&record{
-		Kind: changeRecord, View: slices.Index(r.layout.Sink.Views, c.View), Rule: slices.Index(c.View.Rules, c.Rule),
+		Kind: changeRecord, View: view, Rule: rule, Truncates: r.truncates[view],
 		Row: Row{c.Cells, c.Has}, Expect: c.Expect, Last: from,
 	})
+}
+
+// current returns a row as the changes so far have left it, or nil. If the rows are in files, it
+// reads one of them.
+func (r *Replay) current(view int, cells []rules.Value) ([]rules.Value, error) {
+	key := string(r.keyOf(view, cells))
+	in := r
+	if r.spill != nil {
+		in = r.part()
+		in.bytesMax = math.MaxInt // it gets only one row
+		err := r.spill.scan(r.spill.fileOf([]byte(key)), func(rec *record) error {
+			if string(r.keyOf(rec.View, rec.Row.Cells)) != key {
+				return nil
+			}
+			return in.take(rec)
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	for _, h := range in.rows[key] {
+		if h.truncate(r.truncates[view]); h.exists() {
+			return h.Cells, nil
+		}
+	}
+	return nil, nil
+}
+
+// keyOf returns the key of a row among those of all tables. It is valid until the next call.
+func (r *Replay) keyOf(view int, cells []rules.Value) []byte {
+	r.key = appendKey(r.layout.Dialect, binary.AppendUvarint(r.key[:0], uint64(view)), r.layout.Sink.Views[view], cells)
+	return r.key
+}
+
+// truncate deletes the row if its table has had a truncate since its last change.
+func (h *history) truncate(truncates int) {
+	if h.truncates < truncates {
+		h.truncates = truncates
+		h.state = absent
+	}
 }
 
 // Failed returns the error for a transaction that the tables have, but that the replay can't apply.
@@ -91,7 +163,7 @@ func (r *Replay) Compare(v *rules.View, cells []rules.Value) error {
 
 func (r *Replay) take(rec *record) error {
 	v := r.layout.Sink.Views[rec.View]
-	r.key = appendKey(r.layout.Dialect, binary.AppendUvarint(r.key[:0], uint64(rec.View)), v, rec.Row.Cells)
+	r.keyOf(rec.View, rec.Row.Cells)
 	if r.spill != nil {
 		return r.spill.write(r.key, rec)
 	}
@@ -108,7 +180,7 @@ func (r *Replay) take(rec *record) error {
 	}
 	h := all[len(all)-1]
 	r.bytes -= h.size()
-	if err := h.take(v, rec, r.layout.Dialect); err != nil {
+	if err := h.take(v, r.rules[rec.Rule], rec, r.layout.Dialect); err != nil {
 		return rec.Last.Failed(err)
 	}
 	if r.bytes += h.size(); r.bytes > r.bytesMax && len(r.rows) > 1 {
@@ -117,7 +189,8 @@ func (r *Replay) take(rec *record) error {
 	return nil
 }
 
-func (h *history) take(v *rules.View, rec *record, d Dialect) error {
+func (h *history) take(v *rules.View, rule *rules.Rule, rec *record, d Dialect) error {
+	h.truncate(rec.Truncates)
 	if h.last = rec.Last; rec.Kind == historyRecord {
 		h.entry, h.since, h.masses = entry{Row: rec.Row, state: rec.State}, rec.Since, rec.Masses
 		return nil
@@ -133,12 +206,12 @@ func (h *history) take(v *rules.View, rec *record, d Dialect) error {
 			h.masses[i] += math.Abs(rec.Row.Cells[i].Float())
 		}
 	}
-	return h.add(&rules.Change{View: v, Rule: v.Rules[rec.Rule], Cells: rec.Row.Cells, Has: rec.Row.Has, Expect: rec.Expect}, d)
+	return h.add(&rules.Change{View: v, Rule: rule, Cells: rec.Row.Cells, Has: rec.Row.Has, Expect: rec.Expect}, d)
 }
 
 // size returns about how many bytes a history takes, with its place in the map.
 func (h *history) size() int {
-	n := 224 + 32*len(h.Cells) + 8*len(h.masses)
+	n := 264 + 32*len(h.Cells) + 8*len(h.masses)
 	for i := range h.Cells {
 		n += len(h.Cells[i].Text)
 	}
@@ -150,7 +223,7 @@ func (r *Replay) overflow() error {
 	r.spill = newSpill()
 	for key, all := range r.rows {
 		for _, h := range all {
-			rec := record{Kind: historyRecord, View: h.view, Row: h.Row, State: h.state, Since: h.since, Last: h.last, Masses: h.masses}
+			rec := record{Kind: historyRecord, View: h.view, Truncates: h.truncates, Row: h.Row, State: h.state, Since: h.since, Last: h.last, Masses: h.masses}
 			if err := r.spill.write([]byte(key), &rec); err != nil {
 				return err
 			}
@@ -166,6 +239,9 @@ const rounding = 1e-9
 
 // judge reports the result for a key. got is nil if the table has no such row.
 func (r *Replay) judge(v *rules.View, got []rules.Value, all []*history) {
+	for _, h := range all {
+		h.truncate(r.truncates[h.view])
+	}
 	out := Compared{View: v, Got: got}
 	if i := slices.IndexFunc(all, func(h *history) bool { return h.exists() }); i >= 0 {
 		h := all[i]
@@ -199,7 +275,7 @@ func (r *Replay) Finish(step func() error) error {
 		return nil
 	}
 	for i := range r.spill.files {
-		part := NewReplay(r.layout, r.bytesMax, r.result)
+		part := r.part()
 		err := r.spill.read(i, func(rec *record) error {
 			if err := step(); err != nil {
 				return err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"hash/maphash"
 	"io"
+	"math"
 	"os"
 
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -24,6 +25,7 @@ const (
 type record struct {
 	Kind        recordKind
 	View, Rule  int // indexes
+	Truncates   int // of the table, before this record
 	Row         Row
 	Expect      []rules.Expected
 	State       state
@@ -46,8 +48,12 @@ type spillFile struct {
 
 func newSpill() *spill { return &spill{seed: maphash.MakeSeed()} }
 
+func (s *spill) fileOf(key []byte) int {
+	return int(maphash.Bytes(s.seed, key) % uint64(len(s.files)))
+}
+
 func (s *spill) write(key []byte, rec *record) error {
-	i := maphash.Bytes(s.seed, key) % uint64(len(s.files))
+	i := s.fileOf(key)
 	if s.files[i] == nil {
 		file, err := os.CreateTemp("", "waltz-verify-")
 		if err != nil {
@@ -63,21 +69,27 @@ func (s *spill) write(key []byte, rec *record) error {
 // read calls do for each record of a file, and then removes the file.
 func (s *spill) read(i int, do func(*record) error) error {
 	f := s.files[i]
+	if err := s.scan(i, do); err != nil || f == nil {
+		return err
+	}
+	s.files[i] = nil
+	return f.close()
+}
+
+// scan calls do for each record that a file has so far.
+func (s *spill) scan(i int, do func(*record) error) error {
+	f := s.files[i]
 	if f == nil {
 		return nil
 	}
 	if err := f.buffer.Flush(); err != nil {
 		return spillError(err)
 	}
-	if _, err := f.file.Seek(0, io.SeekStart); err != nil {
-		return spillError(err)
-	}
-	for decoder := gob.NewDecoder(f.file); ; {
+	for decoder := gob.NewDecoder(io.NewSectionReader(f.file, 0, math.MaxInt64)); ; {
 		var rec record
 		switch err := decoder.Decode(&rec); {
 		case errors.Is(err, io.EOF):
-			s.files[i] = nil
-			return f.close()
+			return nil
 		case err != nil:
 			return spillError(err)
 		}

@@ -19,27 +19,41 @@ type Difference struct {
 
 // try applies changes and returns the rows that they change. The caller rolls them back.
 func (l Layout) try(ctx context.Context, w writer, changes []rules.Change) ([]Difference, error) {
-	before, err := l.touched(ctx, w, changes)
-	if err != nil {
+	seen := &watcher{rows: map[string]int{}}
+	if err := l.apply(ctx, w, changes, seen); err != nil {
 		return nil, err
 	}
-	views := &watcher{rows: map[string]int{}}
-	if err := l.apply(ctx, w, changes, views); err != nil {
-		return nil, err
-	}
-	after, err := l.touched(ctx, w, changes)
-	if err != nil {
-		return nil, err
-	}
-	for i := range before {
-		before[i].After = after[i].Before
-	}
-	return slices.DeleteFunc(append(before, views.all...), func(d Difference) bool { return slices.Equal(d.Before, d.After) }), nil
+	return slices.DeleteFunc(seen.all, func(d Difference) bool { return slices.Equal(d.Before, d.After) }), nil
 }
 
-// touched returns the rows that some changes are for, as they are now.
-func (l Layout) touched(ctx context.Context, w writer, changes []rules.Change) ([]Difference, error) {
-	var all []Difference
+// watcher collects the rows that change in tables and materialized views.
+type watcher struct {
+	all  []Difference
+	rows map[string]int // by table and key: the index in all
+}
+
+// note notes a row as it is before or after a piece of the batch. A row that does not exist is nil,
+// or is not noted.
+func (w *watcher) note(table string, columns []string, key string, row []string, after bool) {
+	key = table + " " + key
+	i, known := w.rows[key]
+	if !known {
+		i = len(w.all)
+		w.rows[key] = i
+		w.all = append(w.all, Difference{Table: table, Columns: columns})
+	}
+	switch d := &w.all[i]; {
+	case after:
+		d.After = row
+	case known: // an earlier piece has changed it, too
+		d.After = nil
+	default:
+		d.Before = row
+	}
+}
+
+// readTables notes the rows that some changes are for, as they are now.
+func (w *watcher) readTables(ctx context.Context, l Layout, from writer, changes []rules.Change, after bool) error {
 	entries := make([]*entry, len(changes))
 	for _, v := range l.Sink.Views {
 		f := &folder{Layout: l, view: v}
@@ -47,28 +61,24 @@ func (l Layout) touched(ctx context.Context, w writer, changes []rules.Change) (
 		for _, e := range f.sorted {
 			e.read = true
 		}
-		if err := f.load(loaderOf(ctx, w)); err != nil {
-			return nil, err
+		if err := f.load(loaderOf(ctx, from)); err != nil {
+			return err
 		}
+		names := v.Names()
 		for _, e := range f.sorted {
-			d := Difference{Table: v.Table, Columns: v.Names()}
+			var row []string
 			for i := 0; e.exists() && i < len(e.Cells); i++ {
-				if d.Before = append(d.Before, "null"); !e.Cells[i].Null {
-					d.Before[i] = e.Cells[i].Format(&v.Columns[i].Type)
+				if row = append(row, "null"); !e.Cells[i].Null {
+					row[i] = e.Cells[i].Format(&v.Columns[i].Type)
 				}
 			}
-			all = append(all, d)
+			w.note(v.Table, names, string(appendKey(l.Dialect, nil, v, e.Cells)), row, after)
 		}
 	}
-	return all, nil
+	return nil
 }
 
-// watcher collects the rows that change in materialized views.
-type watcher struct {
-	all  []Difference
-	rows map[string]int // by view and key: the index in all
-}
-
+// read notes rows of a materialized view.
 func (w *watcher) read(v *ivm.View, after bool, rows scanner) error {
 	cells, to := make([]sql.NullString, len(v.Columns)+v.Keys), make([]any, len(v.Columns)+v.Keys)
 	for i := range cells {
@@ -78,21 +88,13 @@ func (w *watcher) read(v *ivm.View, after bool, rows scanner) error {
 		if err := rows.Scan(to...); err != nil {
 			return err
 		}
-		key := fmt.Sprintf("%s %#v", v.Name, cells[len(v.Columns):])
-		if _, known := w.rows[key]; !known {
-			w.rows[key], w.all = len(w.all), append(w.all, Difference{Table: v.Name, Columns: v.Columns})
-		}
 		row := make([]string, len(v.Columns))
 		for i := range row {
 			if row[i] = "null"; cells[i].Valid {
 				row[i] = cells[i].String
 			}
 		}
-		if d := &w.all[w.rows[key]]; after {
-			d.After = row
-		} else {
-			d.Before = row
-		}
+		w.note(v.Name, v.Columns, fmt.Sprintf("%#v", cells[len(v.Columns):]), row, after)
 	}
 	return rows.Err()
 }

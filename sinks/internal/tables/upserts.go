@@ -43,7 +43,7 @@ func (l Layout) upsertEffects(ctx context.Context, w writer, p *upkeep.Program, 
 			continue
 		}
 		var err error
-		all[v], err = l.effectsIn(v, columnBits(v, p.Reads[l.Table(v)]), changes, load)
+		all[v], err = l.effectsIn(v, columnSet(v, p.Reads[l.Table(v)]), changes, load)
 		if err != nil {
 			return nil, fmt.Errorf("read the rows of table %s that the batch writes: %w", v.Table, err)
 		}
@@ -52,7 +52,7 @@ func (l Layout) upsertEffects(ctx context.Context, w writer, p *upkeep.Program, 
 }
 
 // effectsIn returns the effects on one table. read has the columns that views read.
-func (l Layout) effectsIn(v *rules.View, read uint64, changes []rules.Change, load loader) (effects, error) {
+func (l Layout) effectsIn(v *rules.View, read rules.ColumnSet, changes []rules.Change, load loader) (effects, error) {
 	byKey := map[string][]*rules.Change{}
 	for i := range changes {
 		if c := &changes[i]; c.View == v {
@@ -100,10 +100,10 @@ func onlyUpserted(changes []*rules.Change) bool {
 }
 
 // alters reports whether a change may give one of some columns of a stored row another value.
-func alters(c *rules.Change, stored []rules.Value, columns uint64) bool {
+func alters(c *rules.Change, stored []rules.Value, columns rules.ColumnSet) bool {
 	for i := range c.View.Columns {
 		role := c.View.Columns[i].Role
-		if c.Has&columns&(1<<i) == 0 || role == rules.RoleOnce {
+		if !c.Has.Contains(i) || !columns.Contains(i) || role == rules.RoleOnce {
 			continue
 		}
 		if role == rules.RoleAdd || c.Cells[i] != stored[i] {
@@ -113,12 +113,12 @@ func alters(c *rules.Change, stored []rules.Value, columns uint64) bool {
 	return false
 }
 
-// columnBits returns a bit for each of some columns that is not in the key.
-func columnBits(v *rules.View, names []string) (bits uint64) {
+// columnSet returns those of some columns that are not in the key.
+func columnSet(v *rules.View, names []string) (set rules.ColumnSet) {
 	for _, name := range names {
 		if i := v.Column(name); i >= v.Keys {
-			bits |= 1 << i
+			set = set.With(i)
 		}
 	}
-	return bits
+	return set
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
@@ -37,6 +38,31 @@ func (l Layout) apply(ctx context.Context, w writer, changes []rules.Change, dry
 	if err != nil {
 		return err
 	}
+	all := pieces{Layout: l, w: w}
+	all.watched = func(v *rules.View) bool {
+		if p == nil {
+			return dryRun != nil
+		}
+		_, read := p.Reads[l.Table(v)]
+		return read || l.External || dryRun != nil
+	}
+	all.write = func(piece []rules.Change) error {
+		if dryRun == nil {
+			return l.applyPiece(ctx, w, p, piece, nil)
+		}
+		if err := dryRun.readTables(ctx, l, w, piece, false); err != nil {
+			return err
+		}
+		if err := l.applyPiece(ctx, w, p, piece, dryRun); err != nil {
+			return err
+		}
+		return dryRun.readTables(ctx, l, w, piece, true)
+	}
+	return all.run(ctx, changes)
+}
+
+// applyPiece applies changes that concern one row each. p is nil without materialized views.
+func (l Layout) applyPiece(ctx context.Context, w writer, p *upkeep.Program, changes []rules.Change, dryRun *watcher) error {
 	write := func() error {
 		parts, err := l.parts(ctx, w, changes, p)
 		for _, part := range parts {

@@ -26,9 +26,10 @@ const (
 	Float64
 	List
 	Record
+	Native // a type of PostgreSQL: see [NativeType]
 )
 
-var kinds = []string{"", "int64", "int32", "bool", "text", "bytes", "decimal", "date", "timestamp", "uuid", "json", "float64", "list", "record"}
+var kinds = []string{"", "int64", "int32", "bool", "text", "bytes", "decimal", "date", "timestamp", "uuid", "json", "float64", "list", "record", "native"}
 
 // String returns the kind as it is written in a sink file.
 func (k Kind) String() string { return kinds[k] }
@@ -44,6 +45,8 @@ type Type struct {
 	Scale  int // digits of a decimal after the point
 	Null   bool
 	Values []string // all texts that may occur; nil means any
+
+	Native *NativeType `json:",omitempty"` // of the kind Native
 
 	// Of the fields of protobuf messages.
 	Enum     bool // a value that is not in Values is a number
@@ -103,6 +106,8 @@ func Parse(text string) (Type, error) {
 func (t Type) String() string {
 	s := t.Kind.String()
 	switch {
+	case t.Kind == Native:
+		s = t.Native.String()
 	case t.Kind == Decimal:
 		s = fmt.Sprintf("decimal(%d,%d)", t.Digits, t.Scale)
 	case t.Length > 0:

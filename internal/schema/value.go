@@ -11,7 +11,7 @@ import (
 
 // Value is the value of a column. What Int means depends on the column's type: a bool is 0 or
 // 1, a date is a number of days and a timestamp a number of microseconds since 1970, a decimal
-// has no point, and a float64 has its bits. Text, bytes, UUIDs and JSON are in Text.
+// has no point, and a float64 has its bits. Text, bytes, UUIDs, JSON and native values are in Text.
 type Value struct {
 	Int  int64
 	Text string

@@ -9,6 +9,9 @@ import (
 
 // TypeOf returns the name of a type in the database.
 func (d Dialect) TypeOf(t schema.Type) string {
+	if t.Kind == schema.Native && d == PostgreSQL {
+		return t.Native.SQL
+	}
 	names, has := typeNames[t.Kind]
 	if !has {
 		panic("sqldialect: no column can have type " + t.String())

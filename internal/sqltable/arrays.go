@@ -43,6 +43,8 @@ func ArrayType(t *schema.Type) (array, cast string) {
 		return "text", "::uuid"
 	case schema.JSON:
 		return "text", "::jsonb"
+	case schema.Native:
+		return "text", "::" + t.Native.SQL
 	}
 	return "text", ""
 }

@@ -63,6 +63,9 @@ func (t *Table) Define(column int) string {
 	if c.Type.Kind == schema.Text && d == PostgreSQL {
 		s += ` COLLATE "C"` // the same order as everywhere else
 	}
+	if c.Type.Kind == schema.Native && c.Type.Native.Collation != "" {
+		s += " COLLATE " + c.Type.Native.Collation
+	}
 	if !c.Type.Null {
 		s += " NOT NULL"
 	}

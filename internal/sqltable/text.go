@@ -13,6 +13,8 @@ import (
 func text(d Dialect, c *Column) string {
 	name := d.Quote(c.Name)
 	switch {
+	case c.Type.Kind == schema.Native: // a cast to text would change some values, as those of char(n) and inet
+		return fmt.Sprintf("CASE WHEN %s IS NOT NULL AND %s THEN format('%%s', %[1]s) END", name, nativeSettings)
 	case c.Type.Kind == schema.Bytes && d == PostgreSQL:
 		return "encode(" + name + ", 'hex')"
 	case c.Type.Kind == schema.Bytes:
@@ -36,6 +38,11 @@ func text(d Dialect, c *Column) string {
 	}
 	return "CAST(" + name + " AS text)"
 }
+
+// nativeSettings is a true condition that gives the rest of the transaction the settings of a
+// [schema.NativeType]. The server evaluates it once.
+const nativeSettings = `(SELECT set_config('TimeZone', 'UTC', true) || set_config('DateStyle', 'ISO', true) || set_config('IntervalStyle', 'postgres', true) ||
+	set_config('extra_float_digits', '1', true) || set_config('bytea_output', 'hex', true)) IS NOT NULL`
 
 // withYearZero formats a date or a time in PostgreSQL, which calls the year 0 the year 1 BC. format is
 // what follows the year.

@@ -1,0 +1,165 @@
+package sourcetypes
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sqldialect"
+)
+
+const (
+	postgres = sqldialect.PostgreSQL
+	builtIn  = "pg_catalog" // the schema of PostgreSQL's own types and collations
+
+	// modifierOffset is what PostgreSQL adds to the length of a string, and to the digits of a numeric.
+	modifierOffset = 4
+)
+
+// exactKinds has the built-in types that have the same values and the same SQL type as a portable one.
+var exactKinds = map[string]schema.Kind{
+	"int4": schema.Int32, "int8": schema.Int64, "bool": schema.Bool, "uuid": schema.UUID, "bytea": schema.Bytes,
+}
+
+// strictTypes are built-in types whose equal values have the same text.
+var strictTypes = strings.Fields(`int2 int4 int8 oid bool uuid bytea text varchar name char date time timetz timestamp timestamptz
+	inet cidr macaddr macaddr8 bit varbit pg_lsn int4range int8range daterange tsrange tstzrange json xml`)
+
+// native returns a column for PostgreSQL.
+func (t Target) native(source *capture.Type) (Column, error) {
+	out := Column{remedy: "copy the table again with waltz sink rebuild", parse: parseText}
+	own := source.Schema == builtIn
+	if kind, exact := exactKinds[source.Name]; exact && own && !source.Array {
+		out.Type.Kind = kind
+		out.parse = parserOf(kind)
+		return out, nil
+	}
+	n := &schema.NativeType{SQL: source.SQL, Base: source.Name, Array: source.Array}
+	switch {
+	case own && source.Name == "money":
+		return out, errors.New("its meaning depends on each database's lc_monetary: change it to numeric in the source, or leave it out of the views")
+	case own && (strings.HasPrefix(source.Name, "reg") || source.Name == "aclitem"):
+		return out, errors.New("its values name objects of the source: change it to text in the source, or leave it out of the views")
+	case own:
+		n.Length = lengthOf(source)
+		sized := source.Modifier >= 0 && (source.Name == "numeric" || source.Name == "bpchar")
+		n.Loose = !sized && !slices.Contains(strictTypes, source.Name)
+	case source.Labels != nil:
+		t.copyEnum(n, source)
+	case source.Extension != "":
+		n.SQL = postgres.Quote(source.Name) + modifierOf(source) + brackets(source)
+		n.Base = source.Extension + "." + source.Name
+		n.Loose = true
+	default:
+		return out, errors.New("the target can't have the source's own composite, range and base types: store its parts in columns of their own, or leave it out of the views")
+	}
+	if source.Collation != nil {
+		t.collate(n, source.Collation)
+	}
+	out.Type = schema.Type{Kind: schema.Native, Native: n}
+	return out, nil
+}
+
+// lengthOf returns the most characters of a varchar or a char, or 0.
+func lengthOf(source *capture.Type) int {
+	if source.Name != "varchar" && source.Name != "bpchar" {
+		return 0
+	}
+	return max(0, int(source.Modifier)-modifierOffset)
+}
+
+// modifierOf returns the end of a type such as vector(3).
+func modifierOf(source *capture.Type) string {
+	scalar := strings.TrimSuffix(source.SQL, "[]")
+	if i := strings.LastIndexByte(scalar, '('); i >= 0 && source.Modifier >= 0 {
+		return scalar[i:]
+	}
+	return ""
+}
+
+func brackets(source *capture.Type) string {
+	if source.Array {
+		return "[]"
+	}
+	return ""
+}
+
+// copyEnum gives a type the sink's copy of an enum. Other labels give another name.
+func (t Target) copyEnum(n *schema.NativeType, source *capture.Type) {
+	labels := make([]string, len(source.Labels))
+	for i, label := range source.Labels {
+		labels[i] = literal(label)
+	}
+	definition := "AS ENUM (" + strings.Join(labels, ", ") + ")"
+	n.SQL = t.define(n, "TYPE", definition, source.Schema, source.Name) + brackets(source)
+	n.Base = schema.EnumBase
+}
+
+// collate gives a type a built-in collation, or the sink's copy of another one.
+func (t Target) collate(n *schema.NativeType, c *capture.Collation) {
+	n.Nondeterministic = c.Nondeterministic
+	n.Loose = n.Loose || c.Nondeterministic
+	if c.Schema == builtIn {
+		n.Collation = builtIn + "." + postgres.Quote(c.Name)
+		return
+	}
+	options := []string{"provider = " + literal(c.Provider)}
+	if c.Provider == "libc" && c.CType != "" {
+		options = append(options, "lc_collate = "+literal(c.Locale), "lc_ctype = "+literal(c.CType))
+	} else {
+		options = append(options, "locale = "+literal(c.Locale))
+	}
+	if c.Rules != "" {
+		options = append(options, "rules = "+literal(c.Rules))
+	}
+	if c.Nondeterministic {
+		options = append(options, "deterministic = false")
+	}
+	n.Collation = t.define(n, "COLLATION", "("+strings.Join(options, ", ")+")", c.Schema, c.Name)
+}
+
+// define adds the statements for the sink's copy of an object, and returns its name.
+func (t Target) define(n *schema.NativeType, object, definition, sourceSchema, sourceName string) string {
+	hash := sha256.Sum256(fmt.Appendf(nil, "%q %q %q %s", t.Sink, sourceSchema, sourceName, definition))
+	name := fmt.Sprintf("%s%x", t.prefix(), hash[:6])
+	n.Create = append(n.Create, unless("duplicate_object", fmt.Sprintf("CREATE %s %s %s", object, name, definition)))
+	n.Drop = append(n.Drop, unless("dependent_objects_still_exist", fmt.Sprintf("DROP %s IF EXISTS %s", object, name)))
+	return name
+}
+
+// prefix begins the names of the sink's types and collations.
+func (t Target) prefix() string {
+	hash := sha256.Sum256([]byte(t.Sink))
+	return fmt.Sprintf("waltz_%x_type_", hash[:5])
+}
+
+// unless returns a statement that does nothing instead of failing with some condition.
+func unless(condition, statement string) string {
+	return "DO " + literal("BEGIN "+statement+"; EXCEPTION WHEN "+condition+" THEN NULL; END")
+}
+
+// literal quotes a string, whatever standard_conforming_strings is.
+func literal(s string) string {
+	if strings.Contains(s, `\`) {
+		return "E" + postgres.QuoteText(strings.ReplaceAll(s, `\`, `\\`))
+	}
+	return postgres.QuoteText(s)
+}
+
+// RemoveUnused returns a statement for PostgreSQL that drops those of the sink's types and collations that
+// nothing uses any more.
+func (t Target) RemoveUnused() string {
+	const body = `DECLARE object text; BEGIN
+FOR object IN
+  SELECT 'TYPE ' || oid::regtype FROM pg_type WHERE starts_with(typname, %[1]s) AND typnamespace::regnamespace::text = quote_ident(current_schema())
+  UNION ALL
+  SELECT 'COLLATION ' || oid::regcollation FROM pg_collation WHERE starts_with(collname, %[1]s) AND collnamespace::regnamespace::text = quote_ident(current_schema())
+LOOP
+  BEGIN EXECUTE 'DROP ' || object; EXCEPTION WHEN dependent_objects_still_exist THEN NULL; END;
+END LOOP; END`
+	return "DO " + literal(fmt.Sprintf(body, literal(t.prefix())))
+}

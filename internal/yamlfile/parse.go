@@ -26,7 +26,7 @@ func parse(text []byte, l *mistake.List) (ast.Node, bool) {
 	}
 	text = textfile.Plain(text)
 	tokens := lexer.Tokenize(string(text))
-	if !withinLimits(tokens, l) || !utf8.Valid(text) && !onlyProseIsLost(tokens, l) {
+	if !withinLimits(tokens, l) || !utf8.Valid(text) && !onlyProseIsLost(tokens, l) || oddSpaces(tokens, l) {
 		return nil, false
 	}
 	file, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())

@@ -155,3 +155,21 @@ func TestAShownLineHasNoControlCharacters(t *testing.T) {
 	_, l := asJSON(t, "a: !x \x1b[2J")
 	require.ErrorContains(t, l.Err(), "1 | a: !x  [2J")
 }
+
+func TestANoBreakSpaceIsNamed(t *testing.T) {
+	for text, place := range map[string]string{
+		"a:~1\nb: 2\n": "f:1:3: ", "a: 1\nb:~2\nc: 3\n": "f:2:3: ", "a: 1\nb~: 2\n": "f:2:2: ", "a:\n~~b: 2\n": "f:2:1: ",
+		"a:\n  -~b\n": "f:2:4: ", "a: { b:~1 }\n": "f:1:8: ", "a:~\n  b: 1\n": "f:1:3: ", "a:\n  - b:~1\n    c: 2\n": "f:2:7: ",
+	} {
+		_, l := asJSON(t, strings.ReplaceAll(text, "~", "\u00a0"))
+		require.ErrorContains(t, l.Err(), place, text)
+		require.ErrorContains(t, l.Err(), "U+00A0", text)
+	}
+	for text, warnings := range map[string]int{
+		"a: 1~km # b:~c\n": 0, "a: '~'\n": 0, "a: |\n  ~b:~c\n": 0, "a: b:~c\n": 0, "a: [b~c]\n": 0, "a: ~b\n": 1, "a: b~\n": 1,
+	} {
+		_, l := asJSON(t, strings.ReplaceAll(text, "~", "\u00a0"))
+		require.NoError(t, l.Err(), text)
+		require.Len(t, l.All(), warnings, text)
+	}
+}

@@ -23,6 +23,8 @@ import (
 type importFlags struct {
 	importer.Options
 	dryRun    bool
+	follow    bool
+	complete  bool
 	separator string
 	columns   []string
 }
@@ -41,13 +43,20 @@ The whole file is checked first. If a row is malformed, nothing is appended.
 If the command is killed, run it again. The log remembers which rows it has, so none is
 appended twice. The log knows an import by the file's content, so a file that has changed
 is a new import. For a file that grows, give it a name with --id: then only new rows are
-appended.
+appended. A last row of CSV without a line end then waits, unless you give --complete.
 
-A row of CSV becomes a JSON object. An empty cell is null. A column that begins with true
-or false has booleans. Other cells are strings, which a sink can read as numbers, too.
+With --follow, rows are appended as they come: from a pipe until it closes, or from a file
+until you interrupt the command. It never appends half a row, waits for a log that is
+down, and stops at a malformed row. A file needs --id. Give a pipe an --id only if it
+begins with the same rows at each start.
+
+A row of CSV becomes a JSON object. An empty cell is null, and "" is the empty string. A
+column that begins with true or false has booleans. Other cells are strings, which a sink
+can read as numbers, too.
 --columns gives columns another type. docs/operating/import.md has the details.`,
 		Example: `  waltz log import --log waltz://127.0.0.1:7171 --kind-field type events.jsonl
   waltz log import --log waltz://127.0.0.1:7171 --id orders --kind ordered --partition-by customer orders.csv.gz
+  waltz log import --log waltz://127.0.0.1:7171 --follow --id events events.jsonl
   waltz log import --log file:///var/tmp/waltz --columns amount:number --decimal-comma --dry-run - < sales.csv`,
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error { return runLogImport(cmd, args[0], &o) },
@@ -57,6 +66,8 @@ or false has booleans. Other cells are strings, which a sink can read as numbers
 	f := cmd.Flags()
 	f.StringVar(&o.ID, "id", "", "name by which the log knows this import (default: a hash of the file's content)")
 	f.BoolVar(&o.dryRun, "dry-run", false, "check the file and count the new rows, but append nothing")
+	f.BoolVar(&o.follow, "follow", false, "append rows as they come, from a pipe or a growing file")
+	f.BoolVar(&o.complete, "complete", false, "with --id or a followed pipe: the last row of CSV is whole, even without a line end")
 	f.StringVar(&o.Rows.Format, "format", "", "format of the file: jsonl, csv or export (default: detected)")
 	f.StringVar(&o.Rows.Kind, "kind", "", "kind of all rows: a name, or a header as a number (default: header 0)")
 	f.StringVar(&o.Rows.KindField, "kind-field", "", "field that has the row's kind; a.b is the field b inside a")
@@ -67,6 +78,12 @@ or false has booleans. Other cells are strings, which a sink can read as numbers
 	f.StringVar(&o.separator, "separator", "", "CSV: the character between cells, or tab (default: detected)")
 	f.StringSliceVar(&o.columns, "columns", nil, "CSV: columns that the header must have, in any order and case: NAME or NAME:text|number|boolean")
 	f.BoolVar(&o.Rows.DecimalComma, "decimal-comma", false, "CSV: columns of the type number are written as 1.234,5")
+	f.StringVar(&o.Rows.Quotes, "quotes", "", "CSV: csv if quotes enclose cells, none if they are data (default: csv, unless that is ambiguous)")
+	f.StringVar(&o.Rows.QuotedEmpty, "quoted-empty", "", `CSV: what "" is: text or null (default: text, unless all names of the header have quotes)`)
+	f.IntVar(&o.Rows.HeaderLine, "header-line", 0, "CSV: the line that has the header, from 1 (default: detected)")
+	f.IntVar(&o.Rows.SkipRows, "skip-rows", 0, "CSV: number of rows below the header that are no data, such as units")
+	completeWith(cmd, "quotes", rowfile.QuotesCSV, rowfile.QuotesNone)
+	completeWith(cmd, "quoted-empty", rowfile.Text, rowfile.Null)
 	completeWith(cmd, "format", importFormats...)
 	return cmd
 }
@@ -102,10 +119,22 @@ func (o *importFlags) read(cmd *cobra.Command) (err error) {
 	if o.Timeout, err = f.GetDuration("timeout"); err != nil {
 		return err
 	}
+	if o.follow && o.dryRun {
+		return usagef("--follow and --dry-run: give only one of them")
+	}
+	o.Rows.Growing = (o.ID != "" || o.follow) && !o.complete
 	return o.readCSV()
 }
 
 func (o *importFlags) readCSV() (err error) {
+	switch r := &o.Rows; {
+	case !slices.Contains([]string{"", rowfile.QuotesCSV, rowfile.QuotesNone}, r.Quotes):
+		return usagef("--quotes %q: want csv or none", r.Quotes)
+	case !slices.Contains([]string{"", rowfile.Text, rowfile.Null}, r.QuotedEmpty):
+		return usagef("--quoted-empty %q: want text or null", r.QuotedEmpty)
+	case r.HeaderLine < 0 || r.SkipRows < 0:
+		return usagef("--header-line and --skip-rows can't be negative")
+	}
 	switch r, size := utf8.DecodeRuneInString(o.separator); {
 	case o.separator == "":
 	case o.separator == "tab" || o.separator == `\t`:
@@ -150,7 +179,16 @@ func runLogImport(cmd *cobra.Command, name string, o *importFlags) error {
 	if name == "-" {
 		promptForStdin(cmd)
 	}
-	file, err := rowfile.Open(cmd.Context(), name, cmd.InOrStdin())
+	open := rowfile.Open
+	if o.follow {
+		if o.ID == "" && !rowfile.IsPipe(name) {
+			return usagef("--follow needs an --id for a file, so that the next run knows which rows the log has")
+		}
+		open = rowfile.Follow
+	}
+	ctx, stop := context.WithCancel(cmd.Context())
+	defer stop()
+	file, err := open(ctx, name, cmd.InOrStdin())
 	if err != nil {
 		return err
 	}
@@ -158,7 +196,12 @@ func runLogImport(cmd *cobra.Command, name string, o *importFlags) error {
 		if p := o.Rows.Partition; p != nil && int(*p) >= c.Partitions() {
 			return fmt.Errorf("--partition %d: the log has 0 to %d", *p, c.Partitions()-1)
 		}
-		result, err := importFile(cmd, c, file, o)
+		var result importResult
+		if o.follow {
+			result, err = followFile(ctx, stop, cmd, c, file, o)
+		} else {
+			result, err = importFile(cmd, c, file, o)
+		}
 		if err != nil {
 			return err
 		}
@@ -181,11 +224,7 @@ func importFile(cmd *cobra.Command, c *waltz.Client, file *rowfile.File, o *impo
 		o.Warn(file.Name() + " has no rows")
 	}
 	if !o.dryRun {
-		declaring, cancel := context.WithTimeout(ctx, notation.KindsWait)
-		defer cancel()
-		if err := c.DeclareKinds(declaring, im.Kinds()...); err != nil && ctx.Err() == nil {
-			o.Warn(fmt.Sprint("the log may show kinds as numbers: ", err))
-		}
+		o.declareKinds(ctx, c, im.Kinds())
 		if err := im.Append(ctx); err != nil {
 			if ctx.Err() != nil {
 				err = errors.New("interrupted")
@@ -197,4 +236,26 @@ func importFile(cmd *cobra.Command, c *waltz.Client, file *rowfile.File, o *impo
 	}
 	r.Skipped, r.Seconds = r.Rows-r.Appended, time.Since(began).Seconds()
 	return r, nil
+}
+
+// followFile appends rows as they come. ctx is the context of the file, and stop ends it.
+func followFile(ctx context.Context, stop func(), cmd *cobra.Command, c *waltz.Client, file *rowfile.File, o *importFlags) (importResult, error) {
+	began := time.Now()
+	im := importer.New(c, file, o.Options)
+	defer progress(cmd.Context(), cmd.ErrOrStderr(), im.Progress)()
+	err := im.Follow(ctx, stop, func(ctx context.Context, kinds ...string) { o.declareKinds(ctx, c, kinds) })
+	r := importResult{ID: im.ID(), Rows: im.Followed(), Appended: im.Appended(), Seconds: time.Since(began).Seconds()}
+	if err != nil {
+		return r, fmt.Errorf("%w\nthis run has appended %s", err, counted(int(r.Appended), "row"))
+	}
+	r.Skipped = r.Rows - r.Appended
+	return r, nil
+}
+
+func (o *importFlags) declareKinds(ctx context.Context, c *waltz.Client, kinds []string) {
+	declaring, cancel := context.WithTimeout(ctx, notation.KindsWait)
+	defer cancel()
+	if err := c.DeclareKinds(declaring, kinds...); err != nil && ctx.Err() == nil {
+		o.Warn(fmt.Sprint("the log may show kinds as numbers: ", err))
+	}
 }

@@ -8,6 +8,7 @@ package textfile
 import (
 	"bufio"
 	"bytes"
+	"errors"
 	"io"
 
 	"golang.org/x/text/encoding"
@@ -53,13 +54,14 @@ const BufferBytes = 256 << 10
 
 // NewReader returns a reader of r's text in UTF-8, without a byte order mark. Its lines end with \n
 // or \r\n. A single \r is a line end only if the first line ends so. Otherwise it may be data.
+// It waits for no more of r than the first line, so r may be a pipe.
 func NewReader(r io.Reader) *bufio.Reader {
 	text := bufio.NewReaderSize(sticky(r), BufferBytes)
 	head, _ := text.Peek(4) // the error comes again when the text is read
 	if e := wide(head); e != nil {
-		text = bufio.NewReaderSize(sticky(transform.NewReader(text, e.NewDecoder())), BufferBytes)
+		text = bufio.NewReaderSize(sticky(transform.NewReader(text, prompt{e.NewDecoder()})), BufferBytes)
 	}
-	head, _ = text.Peek(BufferBytes)
+	head, _ = PeekUntil(text, func(head []byte) bool { return bytes.ContainsAny(bytes.TrimRight(head, "\r"), "\r\n") })
 	_, _ = text.Discard(len(head) - len(bytes.TrimLeft(head, byteOrderMark))) // they are in the buffer
 	if end := bytes.IndexAny(head, "\r\n"); end < 0 || bytes.HasPrefix(bytes.TrimLeft(head[end:], "\r"), []byte("\n")) {
 		return text
@@ -73,6 +75,32 @@ func NewReader(r io.Reader) *bufio.Reader {
 		}
 		return n, err
 	}), BufferBytes)
+}
+
+// PeekUntil returns the beginning of a text, as soon as what has come is enough, or fills the
+// buffer. If the text ends before that, it also returns the error.
+func PeekUntil(text *bufio.Reader, enough func(head []byte) bool) ([]byte, error) {
+	for {
+		head, _ := text.Peek(text.Buffered()) // that never fails
+		if len(head) == text.Size() || enough(head) {
+			return head, nil
+		}
+		if head, err := text.Peek(len(head) + 1); err != nil {
+			return head, err
+		}
+	}
+}
+
+// prompt makes a transform.Reader return the characters that it has, before it waits for the rest
+// of half a character.
+type prompt struct{ transform.Transformer }
+
+func (p prompt) Transform(dst, src []byte, atEOF bool) (nDst, nSrc int, err error) {
+	nDst, nSrc, err = p.Transformer.Transform(dst, src, atEOF)
+	if nDst > 0 && errors.Is(err, transform.ErrShortSrc) {
+		err = transform.ErrShortDst
+	}
+	return nDst, nSrc, err
 }
 
 type readFunc func(p []byte) (int, error)

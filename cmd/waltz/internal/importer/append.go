@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -58,6 +59,9 @@ func (im *Import) Append(ctx context.Context) error {
 func (im *Import) readChunks(ctx context.Context, to chan<- chunk) error {
 	next, size, left := make(chunk, len(im.partitions)), 0, im.total.Load()
 	for r, err := range im.read(ctx, nil) {
+		if _, is := errors.AsType[*rowfile.UnfinishedError](err); is {
+			break
+		}
 		if err != nil {
 			return fmt.Errorf("read %s again: %w", im.file.Name(), err)
 		}

@@ -3,7 +3,7 @@
 //
 // It reads the file up to three times: to check all rows, to compare them with what the log has of
 // this import, and to append the rest. Partitions are independent of each other, and each counts its
-// rows from 0.
+// rows from 0. A follower reads the file once, and compares or appends each row when it comes.
 //
 // # What the log remembers
 //

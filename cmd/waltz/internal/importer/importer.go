@@ -34,7 +34,7 @@ type Options struct {
 	Warn    func(text string) // may be called concurrently
 }
 
-// Import is the import of one file. Call Check, and then Append.
+// Import is the import of one file. Call Check and then Append, or call Follow.
 type Import struct {
 	log        Log
 	file       *rowfile.File
@@ -46,6 +46,7 @@ type Import struct {
 	phase       atomic.Int32
 	done, total atomic.Int64 // of the phase
 	appended    atomic.Int64
+	followed    atomic.Int64
 }
 
 // The phases of an import.
@@ -54,6 +55,7 @@ const (
 	searching
 	comparing
 	appending
+	following
 )
 
 // New returns an import that has done nothing yet.
@@ -90,6 +92,9 @@ func (im *Import) Progress() string {
 		return fmt.Sprintf("checking the file: %d rows", done)
 	case searching:
 		return fmt.Sprintf("searching the log for this import: %d transactions", done)
+	case following:
+		followed := im.followed.Load()
+		return fmt.Sprintf("following: %d rows are in the log, %d of them new, and %d wait", followed, min(im.Appended(), followed), max(0, total-followed))
 	case comparing:
 		return fmt.Sprintf("comparing the file with the log: %d rows", done)
 	}
@@ -111,6 +116,11 @@ func (im *Import) Check(ctx context.Context) error {
 	im.begin(searching, 0)
 	if err := im.eachPartition(ctx, func(ctx context.Context, p *partition) error { return p.search(ctx) }); err != nil {
 		return err
+	}
+	for _, p := range im.partitions {
+		if r := p.ambiguous; r != nil && !p.has(r.number) {
+			return im.refused(r.Ambiguous)
+		}
 	}
 	return im.compare(ctx)
 }
@@ -136,6 +146,10 @@ func (im *Import) checkFile(ctx context.Context) error {
 	var bad []error
 	var b [8]byte
 	for r, err := range im.read(ctx, im.o.Warn) {
+		if last, is := errors.AsType[*rowfile.UnfinishedError](err); is {
+			im.o.Warn(last.Error())
+			break
+		}
 		if _, is := errors.AsType[*rowfile.BadRowError](err); is && len(bad) == badRowsMax {
 			bad = append(bad, errors.New("and more"))
 			break
@@ -146,6 +160,9 @@ func (im *Import) checkFile(ctx context.Context) error {
 		}
 		p := im.partitions[r.Partition]
 		p.rows, p.chain = r.number+1, r.chain
+		if r.Ambiguous != nil {
+			p.ambiguous = new(r)
+		}
 		if r.Kind != "" {
 			im.kinds[r.Kind] = true
 		}
@@ -153,12 +170,16 @@ func (im *Import) checkFile(ctx context.Context) error {
 		im.done.Add(1)
 	}
 	if bad != nil {
-		return fmt.Errorf("%s can't be imported, and nothing was appended:\n%w", im.file.Name(), errors.Join(bad...))
+		return im.refused(errors.Join(bad...))
 	}
 	if im.o.ID == "" {
 		im.o.ID = fmt.Sprintf("%x", content.Sum128().Bytes())
 	}
 	return nil
+}
+
+func (im *Import) refused(why error) error {
+	return fmt.Errorf("%s can't be imported, and nothing was appended:\n%w", im.file.Name(), why)
 }
 
 // compare returns an error unless the rows in the log are those of the file.
@@ -193,10 +214,12 @@ func (im *Import) compare(ctx context.Context) error {
 	return im.changed()
 }
 
+var errOtherImport = errors.New("the log has another import")
+
 // differs returns the error about a log that has other rows under the import's ID.
 func (im *Import) differs(how string) error {
-	return fmt.Errorf("the log has another import with the ID %q: %s. "+
-		"To go on with it, use the same flags, and a file that has only grown at its end. To append all rows as new ones, give another --id", im.o.ID, how)
+	return fmt.Errorf("%w with the ID %q: %s. "+
+		"To go on with it, use the same flags, and a file that has only grown at its end. To append all rows as new ones, give another --id", errOtherImport, im.o.ID, how)
 }
 
 func (im *Import) changed() error {
@@ -214,9 +237,9 @@ type row struct {
 func chain(before uint64, r *rowfile.Row) uint64 {
 	var b [28]byte
 	binary.LittleEndian.PutUint64(b[0:], before)
-	binary.LittleEndian.PutUint64(b[8:], xxh3.Hash(r.Data))
+	binary.LittleEndian.PutUint64(b[8:], r.Identity.Data)
 	binary.LittleEndian.PutUint64(b[16:], xxh3.HashString(r.Key))
-	binary.LittleEndian.PutUint32(b[24:], uint32(r.Header))
+	binary.LittleEndian.PutUint32(b[24:], uint32(r.Identity.Header))
 	return xxh3.Hash(b[:])
 }
 

@@ -25,6 +25,8 @@ type partition struct {
 	rows  int64  // how many the file has
 	chain uint64 // of the last one
 
+	ambiguous *row // the last row that can be read in two ways, or nil
+
 	mark  waltz.ID       // the log is known up to this transaction
 	next  int64          // the first row that the log lacks
 	ahead map[int64]bool // rows after next that it has, because next was refused for its key
@@ -34,6 +36,8 @@ type partition struct {
 	// they agree up to there.
 	witness    waltz.Committed
 	witnessRow int64 // -1 if there is nothing to compare
+	// first is row 0, if the log has it. It tells a follower at once that it reads other rows.
+	first *waltz.Committed
 }
 
 // missing returns how many rows of the file the log lacks.
@@ -111,16 +115,22 @@ func (p *partition) note(tx *waltz.Committed) error {
 			continue
 		}
 		p.add(row)
+		if row == 0 {
+			p.first = new(*tx)
+		}
 		if p.last = row; p.witnessRow < row && row < p.rows {
 			p.witness, p.witnessRow = *tx, row
 		}
 		return nil
 	}
-	return fmt.Errorf("transaction %d of partition %d has the lock of the import %q, but is none of its next rows", tx.ID, p.number, p.im.o.ID)
+	return fmt.Errorf("%w: transaction %d of partition %d has the lock of the import %q, but is none of its next rows", errOtherImport, tx.ID, p.number, p.im.o.ID)
 }
 
 // agrees reports whether the log is not known to have another chain for a row.
 func (p *partition) agrees(row int64, chain uint64) bool {
+	if row == 0 && p.first != nil {
+		return p.first.Took(p.im.locks.hash.ID(chain))
+	}
 	return row != p.witnessRow || p.witness.Took(p.im.locks.hash.ID(chain))
 }
 

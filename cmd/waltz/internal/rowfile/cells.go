@@ -18,6 +18,9 @@ const (
 	Boolean = "boolean"
 )
 
+// Null is a value of [Options.QuotedEmpty].
+const Null = "null"
+
 // Column is a column that a CSV file must have.
 type Column struct {
 	Name string // as it is in the data; the header may have it in another letter case
@@ -68,8 +71,11 @@ var booleans = map[string]string{
 	"false": "false", "f": "false", "no": "false", "n": "false", "0": "false",
 }
 
-// appendValue appends a cell as JSON.
-func (c *column) appendValue(b []byte, cell string, decimalComma bool) ([]byte, error) {
+// appendValue appends a cell as JSON. With emptyText, an empty cell is a string if the column may have those.
+func (c *column) appendValue(b []byte, cell string, emptyText, decimalComma bool) ([]byte, error) {
+	if cell == "" && emptyText && (c.Type == Text || c.Type == "") {
+		return append(b, `""`...), nil
+	}
 	value := strings.TrimSpace(cell)
 	if cell == "" || value == "" && c.Type != Text && !c.guessed {
 		return append(b, "null"...), nil

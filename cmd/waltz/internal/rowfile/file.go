@@ -14,17 +14,23 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"unicode"
 
 	"github.com/waltz-log/waltz/internal/textfile"
 )
 
 // File is a file that can be read several times. What is added to it after [Open] is not read.
+// A File from [Follow] is read only once, and waits for more.
 type File struct {
 	name      string
 	file      *os.File
 	size      int64
 	temporary string // the name of a copy that Close must remove
+
+	live io.ReadCloser // set if the file is followed
 }
+
+const bufferBytes = textfile.BufferBytes
 
 // Open opens a file. The name "-" stands for stdin. What can be read only once, such as a pipe, is
 // copied into a temporary file.
@@ -82,6 +88,9 @@ func (f *File) Name() string { return f.name }
 
 // Close closes the file.
 func (f *File) Close() error {
+	if f.live != nil {
+		return f.live.Close()
+	}
 	err := f.file.Close()
 	if f.temporary != "" {
 		err = errors.Join(err, os.Remove(f.temporary))
@@ -99,21 +108,30 @@ var foreign = map[string]string{
 	"PAR1":             "it is a Parquet file: convert it to JSON Lines or CSV",
 }
 
-// text returns the text of the file from its beginning.
-func (f *File) text() (*bufio.Reader, error) {
-	raw := bufio.NewReader(io.NewSectionReader(f.file, 0, f.size))
-	head, _ := raw.Peek(4) // a shorter file is neither of these
-	if advice := foreign[string(head)]; advice != "" {
-		return nil, errors.New(advice)
+// text returns the text of the file from its beginning, and whether it is compressed.
+func (f *File) text() (_ *bufio.Reader, compressed bool, _ error) {
+	var from io.Reader = f.live
+	if f.live == nil {
+		from = io.NewSectionReader(f.file, 0, f.size)
 	}
-	if !bytes.HasPrefix(head, []byte("\x1f\x8b")) {
-		return textfile.NewReader(raw), nil
+	raw := bufio.NewReader(from)
+	head, err := raw.Peek(4)
+	if err != nil && !errors.Is(err, io.EOF) { // a shorter file is neither of these
+		return nil, false, err
+	}
+	switch advice := foreign[string(head)]; {
+	case advice != "":
+		return nil, false, errors.New(advice)
+	case !bytes.HasPrefix(head, []byte("\x1f\x8b")):
+		return textfile.NewReader(raw), false, nil
+	case f.live != nil:
+		return nil, true, errors.New("it is compressed with gzip: leave out --follow, or pipe it through zcat")
 	}
 	unpacked, err := gzip.NewReader(raw)
 	if err != nil {
-		return nil, err
+		return nil, true, err
 	}
-	return textfile.NewReader(unpacked), nil
+	return textfile.NewReader(unpacked), true, nil
 }
 
 // The formats of files.
@@ -125,8 +143,9 @@ const (
 
 // format finds out the format of the file, from its name and from the beginning of its text.
 func (f *File) format(text *bufio.Reader) string {
-	head, _ := text.Peek(textfile.BufferBytes) // an error comes again when the rows are read
-	head = bytes.TrimSpace(head)
+	// An error comes again when the rows are read.
+	head, _ := textfile.PeekUntil(text, func(head []byte) bool { return bytes.ContainsRune(afterTombstones(head), '\n') })
+	head = afterTombstones(head)
 	switch ext := filepath.Ext(strings.TrimSuffix(strings.ToLower(f.name), ".gz")); {
 	case exportedRow.Match(head[:min(len(head), 200)]):
 		return Exported
@@ -136,4 +155,15 @@ func (f *File) format(text *bufio.Reader) string {
 		return JSONLines
 	}
 	return CSV
+}
+
+// afterTombstones returns a text without the empty lines and tombstones at its beginning.
+func afterTombstones(text []byte) []byte {
+	for line := range bytes.Lines(text) {
+		if value := bytes.TrimSpace(line); len(value) > 0 && !isTombstone(value) {
+			break
+		}
+		text = text[len(line):]
+	}
+	return bytes.TrimLeftFunc(text, unicode.IsSpace)
 }

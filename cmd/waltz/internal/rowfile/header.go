@@ -1,10 +1,9 @@
 package rowfile
 
 import (
-	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/csv"
-	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -20,26 +19,27 @@ type header struct {
 	names     []string // without the spaces around them
 	spaced    bool     // a space follows each separator
 	line      int
-	end       int // offset of what follows it
-	titles    int // rows above it that are not empty
-	rows      int // rows of the sample that have as many cells, with itself
+	end       int  // offset of what follows it
+	titles    int  // rows above it that are not empty
+	rows      int  // rows of the sample that have as many cells, with itself
+	quoted    bool // all names have quotes, so its writer may put them around every cell
+
+	below     [][]string // the first rows after it
+	belowLine int        // the line of the first one
 }
 
 const (
 	separators = ",;\t|"
 	sampleRows = 200 // the header is among them
+	belowRows  = 20  // so many tell whether the first is data
 )
 
 // namedSeparator matches a first line that tells Excel the separator.
 var namedSeparator = regexp.MustCompile(`^"?sep=(.)"?\r?\n`)
 
-// findHeader finds the separator and the header in the beginning of a text. It reads nothing. The
-// separator is the one that gives the most rows as many cells as the header has.
-func findHeader(text *bufio.Reader, o Options) (header, error) {
-	sample, err := text.Peek(textfile.BufferBytes)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return header{}, err
-	}
+// findHeader finds the separator and the header in the beginning of a text. The separator is the one
+// that gives the most rows as many cells as the header has.
+func findHeader(sample []byte, o Options) (header, error) {
 	if len(bytes.Trim(sample, separators+" \"\r\n")) == 0 {
 		return header{}, io.EOF
 	}
@@ -56,21 +56,23 @@ func findHeader(text *bufio.Reader, o Options) (header, error) {
 	}
 	var found []header
 	for _, separator := range candidates {
-		if h := headerFor(sample, separator, o.Columns, 2); h.rows > 0 {
+		if h := headerFor(sample, separator, o, 2); h.rows > 0 {
 			found = append(found, h)
 		}
 	}
 	slices.SortStableFunc(found, func(a, b header) int { return b.fit() - a.fit() })
-	single := headerFor(sample, []rune(candidates)[0], o.Columns, 1)
+	single := headerFor(sample, []rune(candidates)[0], o, 1)
 	switch {
 	case len(found) > 1 && found[0].fit() == found[1].fit():
 		return header{}, fmt.Errorf("the separator may be %q or %q: name it with --separator", found[0].separator, found[1].separator)
 	case len(found) > 0 && (found[0].titles == 0 || found[0].rows > 1 || single.endsWith(found[0].separator)):
 		return found[0], nil
+	case len(found) > 0 && o.Growing && found[0].titles == 1 && found[0].end >= len(wholeLines(sample)): // its rows are still to come
+		return found[0], nil
 	case single.rows > 0:
 		return single, nil
 	}
-	return header{}, noHeader(sample, candidates, o.Columns)
+	return header{}, noHeader(sample, candidates, o)
 }
 
 // endsWith reports whether the last name ends with a character, as a title does with the separator.
@@ -83,7 +85,10 @@ func (h header) fit() int { return h.rows*textfile.BufferBytes + len(h.names) }
 
 // headerFor returns the first row with the wanted columns and with some cells that are not empty. The
 // rows above it are titles. If there is no such row, the result is the zero value.
-func headerFor(sample []byte, separator rune, wanted []Column, filledMin int) (h header) {
+func headerFor(sample []byte, separator rune, o Options, filledMin int) (h header) {
+	if o.Quotes == QuotesNone { // encoding/csv can't ignore quotes, and the sample has no NUL
+		sample = bytes.ReplaceAll(sample, []byte(`"`), []byte{0})
+	}
 	r := csv.NewReader(bytes.NewReader(sample))
 	r.Comma, r.FieldsPerRecord, r.LazyQuotes = separator, -1, true
 	titles := 0
@@ -93,18 +98,25 @@ func headerFor(sample []byte, separator rune, wanted []Column, filledMin int) (h
 		if err != nil {
 			break
 		}
+		line, _ := r.FieldPos(0)
 		switch n := filled(cells); {
 		case n == 0:
+		case h.rows == 0 && o.HeaderLine != 0 && line != o.HeaderLine:
 		case h.rows > 0:
+			if len(h.below) < belowRows {
+				h.below = append(h.below, cells)
+				h.belowLine = cmp.Or(h.belowLine, line)
+			}
 			if len(cells) == len(h.names) || len(cells) >= width(h.names) && width(cells) <= width(h.names) {
 				h.rows++
 			}
 		default:
-			line, _ := r.FieldPos(0)
-			names, spaced := namesOf(sample[start:r.InputOffset()], cells, separator)
+			row := sample[start:r.InputOffset()]
+			names, spaced := namesOf(row, cells, separator)
 			numbered := len(cells) == 2 && names[0] == "" // the first column has row labels, and no name
-			if (n >= filledMin || numbered) && missing(names, wanted) == "" {
+			if (n >= filledMin || numbered) && missing(names, o.Columns) == "" {
 				h = header{separator: separator, names: names, spaced: spaced, line: line, end: int(r.InputOffset()), titles: titles, rows: 1}
+				h.quoted = bytes.Count(row, []byte(`"`)) >= 2*n
 			}
 			titles++
 		}
@@ -119,7 +131,7 @@ func namesOf(row []byte, cells []string, separator rune) (names []string, spaced
 		if cell = strings.TrimSpace(cell); spaced {
 			cell = strings.Trim(cell, `"`)
 		}
-		names = append(names, cell)
+		names = append(names, strings.ReplaceAll(cell, "\x00", `"`))
 	}
 	return names, spaced
 }
@@ -161,15 +173,20 @@ func missing(names []string, wanted []Column) string {
 }
 
 // noHeader says why no row can be the header.
-func noHeader(sample []byte, candidates string, wanted []Column) error {
+func noHeader(sample []byte, candidates string, o Options) error {
+	wanted := o.Columns
+	o.Columns = nil
 	var best header
 	for _, separator := range candidates {
-		if h := headerFor(sample, separator, nil, 2); h.fit() > best.fit() {
+		if h := headerFor(sample, separator, o, 2); h.fit() > best.fit() {
 			best = h
 		}
 	}
 	if name := missing(best.names, wanted); best.rows > 0 && name != "" {
 		return fmt.Errorf("--columns: there is no column %q: line %d has %.40q", name, best.line, best.names[:min(len(best.names), 30)])
+	}
+	if o.HeaderLine != 0 {
+		return fmt.Errorf("--header-line: line %d is not a header, or not among the first %d rows", o.HeaderLine, sampleRows)
 	}
 	if wanted != nil {
 		return fmt.Errorf("--columns: none of the first %d rows is a header with these names", sampleRows)

@@ -15,36 +15,67 @@ import (
 	"github.com/waltz-log/waltz/internal/textfile"
 )
 
+// lineReader reads lines of a limited length.
+type lineReader struct {
+	from    *bufio.Reader
+	lineMax int
+	line    int    // number of the last line
+	long    []byte // a line that does not fit into the buffer of from
+}
+
+var errLongLine = errors.New("the line is too long")
+
+// read returns the next line with its end, which only the last one may lack. With errLongLine, it
+// returns the beginning of the line.
+func (l *lineReader) read() ([]byte, error) {
+	line, err := l.from.ReadSlice('\n')
+	if errors.Is(err, bufio.ErrBufferFull) {
+		l.long = append(l.long[:0], line...)
+		for errors.Is(err, bufio.ErrBufferFull) && len(l.long) <= l.lineMax {
+			line, err = l.from.ReadSlice('\n')
+			l.long = append(l.long, line...)
+		}
+		line = l.long
+	}
+	l.line++
+	switch {
+	case errors.Is(err, bufio.ErrBufferFull):
+		return line, errLongLine
+	case errors.Is(err, io.EOF) && len(line) > 0:
+		return line, nil
+	}
+	return line, err
+}
+
 // lines reads JSON Lines. A row's data is its line, without the spaces around it.
 type lines struct {
-	text     *bufio.Reader
-	lineMax  int
-	exported bool
-	line     int    // number of the last line
-	long     []byte // a line that does not fit into the buffer of text
+	lineReader
+	exported   bool
+	warn       func(string)
+	tombstones bool // there was one
 
 	json  *jsontext.Decoder // reads input
 	input *bytes.Buffer
 }
 
-func newLines(text *bufio.Reader, lineMax int, exported bool) *lines {
+func newLines(text lineReader, exported bool, warn func(string)) *lines {
 	input := new(bytes.Buffer)
-	return &lines{text: text, lineMax: lineMax, exported: exported, json: jsontext.NewDecoder(input), input: input}
+	return &lines{lineReader: text, exported: exported, warn: warn, json: jsontext.NewDecoder(input), input: input}
 }
 
-func (l *lines) next(row *Row) error {
-	for len(row.Data) == 0 {
-		line, err := l.read()
-		if err != nil {
-			return err
-		}
-		// Files that were joined have a byte order mark in the middle.
-		row.Line, row.Data = l.line, bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff")))
+// isTombstone reports whether a line is what Kafka's console consumer or kcat prints for a message without a value.
+func isTombstone(line []byte) bool { return string(line) == "null" || string(line) == "NULL" }
+
+func (l *lines) next(row *Row) (err error) {
+	if row.Data, err = l.value(); err != nil {
+		return err
 	}
+	row.Line = l.line
 	row.Content = xxh3.Hash(row.Data)
-	var err error
+	row.Identity.Data = row.Content
 	if l.exported {
 		err = readExported(row)
+		row.Identity.Data = xxh3.Hash(row.Data)
 	} else {
 		err = l.check(row.Data)
 	}
@@ -57,27 +88,28 @@ func (l *lines) next(row *Row) error {
 	return nil
 }
 
-// read returns the next line.
-func (l *lines) read() ([]byte, error) {
-	line, err := l.text.ReadSlice('\n')
-	if errors.Is(err, bufio.ErrBufferFull) {
-		l.long = append(l.long[:0], line...)
-		for errors.Is(err, bufio.ErrBufferFull) && len(l.long) <= l.lineMax {
-			line, err = l.text.ReadSlice('\n')
-			l.long = append(l.long, line...)
+// value returns the next line that is neither empty nor a tombstone.
+func (l *lines) value() ([]byte, error) {
+	for {
+		line, err := l.read()
+		switch {
+		case errors.Is(err, errLongLine) && line[0] == '[':
+			return nil, fmt.Errorf("line %d: %w", l.line, errArray)
+		case errors.Is(err, errLongLine):
+			return nil, fmt.Errorf("line %d has more than %d bytes, which is more than the log takes", l.line, l.lineMax)
+		case err != nil:
+			return nil, err
 		}
-		line = l.long
+		// Files that were joined have a byte order mark in the middle.
+		line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte("\ufeff")))
+		if len(line) > 0 && !isTombstone(line) {
+			return line, nil
+		}
+		if len(line) > 0 && !l.tombstones {
+			l.tombstones = true
+			l.warn(fmt.Sprintf("line %d is null, like the tombstone after a delete: such lines are skipped", l.line))
+		}
 	}
-	l.line++
-	switch {
-	case errors.Is(err, bufio.ErrBufferFull) && line[0] == '[':
-		return nil, fmt.Errorf("line %d: %w", l.line, errArray)
-	case errors.Is(err, bufio.ErrBufferFull):
-		return nil, fmt.Errorf("line %d has more than %d bytes, which is more than the log takes", l.line, l.lineMax)
-	case errors.Is(err, io.EOF) && len(line) > 0:
-		return line, nil
-	}
-	return line, err
 }
 
 var errArray = errors.New("this is a JSON array: want one object in each line, as jq -c '.[]' writes them")

@@ -1,11 +1,13 @@
 package rowfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
 	"strconv"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/txn"
@@ -32,6 +34,20 @@ type Options struct {
 	Separator    rune // default: it is found out
 	Columns      []Column
 	DecimalComma bool // numbers are written as 1.234,5
+	// Quotes is QuotesCSV or QuotesNone. The default is QuotesCSV, but rows may then be ambiguous.
+	Quotes string
+	// QuotedEmpty is what "" is in a column of strings: Text or Null. The default is Text, unless all
+	// names of the header have quotes.
+	QuotedEmpty string
+	HeaderLine  int // from 1; default: it is found out
+	SkipRows    int // rows below the header that are no data, such as units
+	// Growing says that a writer may be within the last row. If that has no line end, the rows end
+	// with an [*UnfinishedError].
+	Growing bool
+}
+
+func (o *Options) forCSV() bool {
+	return o.Separator != 0 || o.Columns != nil || o.DecimalComma || o.Quotes != "" || o.QuotedEmpty != "" || o.HeaderLine != 0 || o.SkipRows != 0
 }
 
 // Log is what a reader must know of a log. *waltz.Client has these methods.
@@ -51,7 +67,25 @@ type Row struct {
 	Data      []byte // valid until the next row is read
 	// Content is a hash of what the file says. It does not depend on the options, or on how the file
 	// was saved. Logs have IDs that come from it, so it must never change.
-	Content uint64
+	Content  uint64
+	Identity Identity
+	// Ambiguous says why the row can be read in two ways, or is nil. It must not be appended, but
+	// an earlier release may have done so.
+	Ambiguous error
+}
+
+// Identity is what a log knows a row by, in addition to its key. It describes the row as the first
+// release has read it, so that every release can continue the imports of every other. It must never change.
+type Identity struct {
+	Data   uint64       // a hash of the data, with null for "" in CSV, and LF for CR LF in a cell
+	Header waltz.Header // of the kind with the spaces around it
+}
+
+// UnfinishedError is a last row of CSV that has no line end.
+type UnfinishedError struct{ Line int }
+
+func (e *UnfinishedError) Error() string {
+	return fmt.Sprintf("line %d is not appended, because its row has no line end and may be unfinished. If it is whole, give --complete", e.Line)
 }
 
 // BadRowError is a row that can't become a transaction. The rows after it can still be read.
@@ -112,7 +146,7 @@ type reader struct {
 }
 
 func (f *File) reader(o Options, log Log, warn func(string)) (*reader, error) {
-	text, err := f.text()
+	text, compressed, err := f.text()
 	if err != nil {
 		return nil, err
 	}
@@ -123,14 +157,17 @@ func (f *File) reader(o Options, log Log, warn func(string)) (*reader, error) {
 	if o.Format == "" {
 		o.Format = f.format(text)
 	}
-	lineMax := 2*r.dataMax + 4096 // it may be in base64, or have quotes that the data has not
+	o.Growing = o.Growing && !compressed // gzip marks its end
+	// A line may be in base64, or have quotes that the data has not.
+	from := lineReader{from: text, lineMax: 2*r.dataMax + 4096}
 	switch {
 	case o.Format == CSV:
-		r.source, err = newTable(text, o, lineMax, warn)
-	case o.Separator != 0 || o.Columns != nil || o.DecimalComma:
-		err = errors.New("--separator, --columns and --decimal-comma are for CSV, but this file is read as JSON Lines: see --format")
+		r.source, err = newTable(from, o, f.live != nil, warn)
+	case o.forCSV():
+		err = errors.New("--separator, --columns, --decimal-comma, --quotes, --quoted-empty, --header-line and --skip-rows are for CSV, " +
+			"but this file is read as JSON Lines: see --format")
 	default:
-		r.source = newLines(text, lineMax, o.Format == Exported)
+		r.source = newLines(from, o.Format == Exported, warn)
 	}
 	return r, err
 }
@@ -171,16 +208,30 @@ func (r *reader) needed(row *Row, flag, name string) (string, error) {
 // kindsMax limits the names of kinds in a file. A log keeps no more.
 const kindsMax = 1000
 
-func (r *reader) kind(row *Row) (err error) {
-	text := r.o.Kind
-	if r.o.KindField != "" {
-		if text, err = r.needed(row, "--kind-field", r.o.KindField); err != nil {
-			return err
-		}
+func (r *reader) kind(row *Row) error {
+	if r.o.KindField == "" {
+		err := r.setKind(row, cmp.Or(r.o.Kind, row.Kind))
+		row.Identity.Header = row.Header
+		return err
 	}
-	if text == "" {
-		text = row.Kind
+	text, err := r.needed(row, "--kind-field", r.o.KindField)
+	if err != nil {
+		return err
 	}
+	name := strings.TrimSpace(text)
+	if name == "" {
+		return fmt.Errorf("--kind-field: the field %q has only spaces", r.o.KindField)
+	}
+	err = r.setKind(row, name)
+	row.Identity.Header = row.Header
+	if name != text {
+		row.Identity.Header = txn.HeaderOf(text)
+	}
+	return err
+}
+
+// setKind gives a row the kind with a name or a number, if that is not "".
+func (r *reader) setKind(row *Row, text string) (err error) {
 	if text == "" {
 		return nil
 	}
@@ -246,7 +297,7 @@ func (r *reader) partition(row *Row) error {
 		if err != nil {
 			return err
 		}
-		n, err := strconv.ParseInt(text, 10, 32)
+		n, err := strconv.ParseInt(strings.TrimSpace(text), 10, 32)
 		if err != nil {
 			return fmt.Errorf("--partition-field: %.40q is not the number of a partition: --partition-by takes any value", text)
 		}

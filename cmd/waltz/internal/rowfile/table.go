@@ -1,12 +1,9 @@
 package rowfile
 
 import (
-	"bufio"
 	"bytes"
-	"encoding/csv"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -23,33 +20,35 @@ type table struct {
 	header  header
 	columns []column // in the order of the members
 	width   int      // a row has at least so many cells; those after them are empty
-	before  int      // lines before the first one of csv
+	split   splitter
 
-	csv     *csv.Reader
-	limit   *io.LimitedReader // ends a row that is too long, so that an open quote can't fill the memory
-	lineMax int
+	emptyText bool // "" is the empty string
+	skipped   int  // rows below the header so far
+	warned    struct{ emptyRow, quotes bool }
 
-	cells []string // of the last row
-	data  []byte
+	cells      []string // of the last row
+	data, past []byte   // its data, and the data of its Identity
 }
 
-func newTable(text *bufio.Reader, o Options, lineMax int, warn func(string)) (*table, error) {
-	h, err := findHeader(text, o)
+func newTable(text lineReader, o Options, followed bool, warn func(string)) (*table, error) {
+	h, err := readHeader(text.from, o, followed, warn)
 	if err != nil {
 		return nil, err
 	}
-	t := &table{o: o, warn: warn, header: h, lineMax: lineMax, limit: &io.LimitedReader{R: text}}
+	t := &table{o: o, warn: warn, header: h, emptyText: o.QuotedEmpty == Text || o.QuotedEmpty == "" && !h.quoted}
 	if err := t.chooseColumns(); err != nil {
 		return nil, fmt.Errorf("line %d: %w", h.line, err)
 	}
-	if h.titles > 0 {
+	if h.titles > 0 && o.HeaderLine == 0 {
 		warn(fmt.Sprintf("line %d is taken for the header, and what is above it is left out", h.line))
 	}
-	read, _ := text.Peek(h.end) // findHeader has seen these bytes
-	t.before = bytes.Count(read, []byte("\n"))
-	_, err = text.Discard(h.end)
-	t.csv = csv.NewReader(t.limit)
-	t.csv.Comma, t.csv.FieldsPerRecord, t.csv.ReuseRecord, t.csv.TrimLeadingSpace = h.separator, -1, true, h.spaced
+	if doubt := h.doubt(o); doubt != "" {
+		warn(doubt)
+	}
+	read, _ := text.from.Peek(h.end) // readHeader has seen these bytes
+	text.line = bytes.Count(read, []byte("\n"))
+	_, err = text.from.Discard(h.end)
+	t.split = splitter{lineReader: text, separator: []byte(string(h.separator)), spaced: h.spaced, quotes: o.Quotes != QuotesNone, growing: o.Growing}
 	return t, err
 }
 
@@ -71,7 +70,7 @@ func (t *table) chooseColumns() error {
 			return errors.New(textfile.NotUTF8)
 		case slices.Index(names, name) < i:
 			return fmt.Errorf("two columns have the name %.40q", name)
-		case t.o.Columns == nil && looksLikeValue.MatchString(name):
+		case t.o.Columns == nil && t.o.HeaderLine == 0 && looksLikeValue.MatchString(name):
 			return fmt.Errorf("%.40q is not the name of a column: add a header, or confirm this one by naming a column with --columns", name)
 		}
 		if t.width = i + 1; !slices.ContainsFunc(t.columns, func(c column) bool { return c.cell == i }) {
@@ -87,48 +86,63 @@ func (t *table) chooseColumns() error {
 }
 
 func (t *table) next(row *Row) (err error) {
-	for t.cells = nil; filled(t.cells) == 0; {
-		if t.cells, err = t.read(); err != nil {
-			return err
-		}
+	if err = t.read(); err != nil {
+		return err
 	}
-	line, _ := t.csv.FieldPos(0)
-	row.Line = t.before + line
+	row.Line = t.split.first
 	if err = t.check(); err == nil {
 		err = t.encode(row)
 	}
 	if err != nil {
 		return &BadRowError{row.Line, err}
 	}
+	t.checkQuotes(row)
 	return nil
 }
 
-func (t *table) read() ([]string, error) {
-	t.limit.N = int64(t.lineMax + textfile.BufferBytes)
-	cells, err := t.csv.Read()
-	wrong, malformed := errors.AsType[*csv.ParseError](err)
-	switch {
-	case t.limit.N == 0:
-		line := 1
-		if malformed {
-			line = wrong.StartLine
-		} else if err == nil {
-			line, _ = t.csv.FieldPos(0)
+// read reads the cells of the next row that has data.
+func (t *table) read() error {
+	for {
+		if err := t.split.next(); err != nil {
+			return err
 		}
-		return nil, fmt.Errorf("line %d: the row has more than %d bytes, which is more than the log takes: is a quote not closed?", t.before+line, t.lineMax)
-	case errors.Is(err, csv.ErrBareQuote):
-		return nil, &BadRowError{t.before + wrong.Line, errors.New(`a quote is inside a cell: put quotes around the cell, and write "" for the quote`)}
-	case malformed:
-		return nil, &BadRowError{t.before + wrong.StartLine, errors.New(`a quote is not closed, or more follows it: write "" for a quote inside a cell`)}
+		t.cells = t.split.cells
+		switch empty := filled(t.cells) == 0; {
+		case empty && t.emptyText && !t.warned.emptyRow && slices.Contains(t.split.quoted, true):
+			t.warned.emptyRow = true
+			t.warn(fmt.Sprintf("line %d has only empty strings: such rows are skipped", t.split.first))
+		case empty:
+		case t.skipped < t.o.SkipRows:
+			t.skipped++
+		default:
+			return nil
+		}
 	}
-	return cells, err
+}
+
+// checkQuotes looks for a quote that is data, and has swallowed the rows after it. Many programs
+// write files with tabs without quoting.
+func (t *table) checkQuotes(row *Row) {
+	s := &t.split
+	swallows := func(cell string) bool { return strings.Contains(cell, "\n") && strings.Contains(cell, "\t") }
+	if s.line == s.first || !s.tabs() || t.o.Quotes != "" || !slices.ContainsFunc(t.cells, swallows) {
+		return
+	}
+	doubt := fmt.Errorf("lines %d to %d are one row if their quotes enclose a cell, and several if the quotes are data: give --quotes %s or --quotes %s",
+		s.first, s.line, QuotesCSV, QuotesNone)
+	if s.aligned {
+		row.Ambiguous = doubt
+	} else if !t.warned.quotes {
+		t.warned.quotes = true
+		t.warn(doubt.Error())
+	}
 }
 
 // check returns an error if the cells don't fit the header.
 func (t *table) check() error {
 	h := &t.header
 	if len(t.cells) < t.width || filled(t.cells[t.width:]) > 0 {
-		return fmt.Errorf("want %d cells with %q between them, as in the header, not %d. If line %d is not the header, name a column with --columns",
+		return fmt.Errorf("want %d cells with %q between them, as in the header, not %d. If line %d is not the header, give --header-line",
 			t.width, h.separator, len(t.cells), h.line)
 	}
 	again := true
@@ -147,31 +161,63 @@ func (t *table) check() error {
 	return nil
 }
 
-// encode sets the data and the content of a row.
+// encode sets the data of a row, and its hashes.
 func (t *table) encode(row *Row) (err error) {
-	b := append(t.data[:0], '{')
+	if t.data, err = t.appendObject(t.data[:0], false); err != nil {
+		return err
+	}
+	row.Data = t.data
+	differs := false // from the data of its identity
 	for i := range t.columns {
 		c := &t.columns[i]
 		cell := t.cells[c.cell]
 		if c.unnamed && cell == "" {
 			continue
 		}
+		if t.split.quoted[c.cell] {
+			plain := withLF(cell)
+			differs = differs || cell == "" || plain != cell
+			cell = plain
+		}
 		row.Content += xxh3.HashStringSeed(cell, c.seed) // a sum, so that the order of columns does not count
-		if len(b) > 1 {
-			b = append(b, ',')
-		}
-		if b, err = c.appendValue(append(b, c.member...), cell, t.o.DecimalComma); err != nil {
-			return fmt.Errorf("column %.40q: %w", c.Name, err)
-		}
 		if doubt := c.doubt(cell); doubt != "" {
 			t.warn(fmt.Sprintf("line %d: %s", row.Line, doubt))
 		}
 	}
-	t.data = append(b, '}')
-	row.Data = t.data
-	return nil
+	if !differs {
+		row.Identity.Data = xxh3.Hash(t.data)
+		return nil
+	}
+	t.past, err = t.appendObject(t.past[:0], true)
+	row.Identity.Data = xxh3.Hash(t.past)
+	return err
+}
+
+func withLF(cell string) string { return strings.ReplaceAll(cell, "\r\n", "\n") }
+
+// appendObject appends the last row as JSON: its data, or that of its [Identity].
+func (t *table) appendObject(b []byte, identity bool) (_ []byte, err error) {
+	b = append(b, '{')
+	for i := range t.columns {
+		c := &t.columns[i]
+		cell := t.cells[c.cell]
+		if c.unnamed && cell == "" {
+			continue
+		}
+		if identity {
+			cell = withLF(cell)
+		}
+		if len(b) > 1 {
+			b = append(b, ',')
+		}
+		emptyText := t.emptyText && t.split.quoted[c.cell] && !identity
+		if b, err = c.appendValue(append(b, c.member...), cell, emptyText, t.o.DecimalComma); err != nil {
+			return nil, fmt.Errorf("column %.40q: %w", c.Name, err)
+		}
+	}
+	return append(b, '}'), nil
 }
 
 func (t *table) field(_ *Row, name string) (string, error) {
-	return strings.TrimSpace(t.cells[find(t.header.names, name)]), nil
+	return strings.TrimSpace(withLF(t.cells[find(t.header.names, name)])), nil
 }

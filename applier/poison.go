@@ -84,6 +84,7 @@ func (w *worker[Tx, S]) deadLetter(b *batch[Tx], p part, stop *TransactionError,
 	var keys []string
 	if keyed {
 		if b.items[p.from].err != nil { // it has no decoded data, so nobody knows which keys it changes
+			w.a.logger.Warn("transaction can't be quarantined, because its keys can't be read from its data", "transaction", stop)
 			return nil, stop
 		}
 		var err error

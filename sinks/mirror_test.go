@@ -46,7 +46,7 @@ func TestMirrorReadsChanges(t *testing.T) {
 			`{"table":"item","op":"c","after":{"id":1,"name":null}}`:                    "! field name is null: write the type of its column with a ?",
 			`{"table":"item","op":"c","after":{"id":true,"name":"a"}}`:                  "! field id is not int64",
 			`{"table":"item","op":"c","after":{"id":1,"name":"a","Name":"b"}}`:          "! two fields have a name like name",
-			`{"table":"item","op":"TRUNCATE"}`:                                          "! a truncate",
+			`{"table":"item","op":"TRUNCATE"}`:                                          "truncate",
 			`{"table":"item","op":"merge","after":{"id":1,"name":"a"}}`:                 "! field op is not insert, update or delete",
 			`{"table":"item","after":{"id":1,"name":"a"}}`:                              "! field op is missing",
 			`{"op":"c","after":{"id":1,"name":"a"}}`:                                    "! field table is missing",
@@ -58,8 +58,8 @@ func TestMirrorReadsChanges(t *testing.T) {
 		{"changes: debezium", named, map[string]string{
 			`{"before":null,"after":{"id":1,"name":"a"},"source":{"db":"x","table":"item"},"op":"r"}`:     "put 1 a",
 			`{"schema":{"op":1},"payload":{"before":{"id":1},"source":{"table":"item"},"op":"d"}}`:        "delete 1",
-			`{"source":{"table":"item"},"op":"t"}`:                                                        "! a truncate",
-			`{"source":{"table":"item"},"op":"u","after":{"id":1,"name":"__debezium_unavailable_value"}}`: "! REPLICA IDENTITY FULL",
+			`{"source":{"table":"item"},"op":"t"}`:                                                        "truncate",
+			`{"source":{"table":"item"},"op":"u","after":{"id":1,"name":"__debezium_unavailable_value"}}`: "patch 1",
 			`{"source":null,"op":"c"}`:       "! field source.table is missing",
 			`{"schema":null,"payload":null}`: "",
 			`null`:                           "",
@@ -85,6 +85,9 @@ func TestMirrorReadsChanges(t *testing.T) {
 		e := mirrorOf(t, c.source, c.view).rules.Evaluator()
 		for data, want := range c.want {
 			changes, err := e.Changes(rules.Transaction{Header: 1, Data: []byte(data)})
+			if len(changes) > 0 {
+				err = changes[0].Err
+			}
 			if text, fails := strings.CutPrefix(want, "! "); fails {
 				var failure *rules.Error
 				require.ErrorAs(t, err, &failure, data)
@@ -103,9 +106,14 @@ func TestMirrorReadsChanges(t *testing.T) {
 						cells[i] = c.Format(&change.View.Columns[i].Type)
 					}
 				}
-				if change.Op() == rules.Delete {
+				switch change.Op() {
+				case rules.Truncate:
+					got = append(got, "truncate")
+				case rules.Delete:
 					got = append(got, "delete "+cells[0])
-				} else {
+				case rules.Update:
+					got = append(got, "patch "+cells[0])
+				default:
 					got = append(got, "put "+strings.Join(cells, " "))
 				}
 			}
@@ -169,6 +177,8 @@ func TestMirrorFingerprint(t *testing.T) {
 		{"changes: true", view},
 		{"changes: true, headers: 1", view},
 		{"changes: debezium", view},
+		{"changes: { missing: keep }", view},
+		{"changes: true", "mirror: true, columns: { id: { type: date, replace: { infinity: 9999-12-31 } } }"},
 		{"changes: { table: none }", view},
 		{"changes: { op: type }", view},
 		{"changes: { before: old }", view},

@@ -98,6 +98,7 @@ func (s *Sink) open(ctx context.Context, log applier.Log, o applier.Options, pub
 // applierFor opens the applier of the tables. A new one begins at the marks in start.
 func (s *Sink) applierFor(ctx context.Context, log applier.Log, o applier.Options, l tables.Layout, start []int64) (View, error) {
 	names := s.kindNames(ctx, log)
+	s.rules.WarnTo(func(text string) { s.logger(o.Logger).Warn(text, "sink", s.Name()) })
 	switch l.Dialect {
 	case tables.SQLite:
 		v, err := sqlite.OpenLog(ctx, log, s.options.DB, o, handler(s.rules, s.options.Meter, l.ApplySQLite).NamedBy(names))

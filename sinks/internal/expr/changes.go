@@ -2,18 +2,13 @@ package expr
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 
-	"cel.dev/cel-go/common/types"
-	"cel.dev/cel-go/common/types/ref"
 	"github.com/go-json-experiment/json/jsontext"
 
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/sinks/internal/debezium"
 )
 
 // Changes of rows are decoded in two steps, because the types of a row's fields depend on its table,
@@ -26,30 +21,48 @@ type Envelope struct {
 	Debezium          bool // the parts may be inside payload, and there are tombstones
 }
 
+// Part is a part of a change.
+type Part int
+
 // The parts of a change. Those of the table's name follow.
 const (
-	partOp = iota
-	partBefore
-	partAfter
+	partOp Part = iota
+	Before
+	After
+	partSchema // Debezium's description of the change, or another program's name of a schema
+	partDatabase
+	partSourceSchema
 	partTable
 )
 
-// The operations, as expressions see them.
+// Op is what a change does.
+type Op string
+
+// The operations.
 const (
-	Inserted = types.String("insert")
-	Updated  = types.String("update")
-	Deleted  = types.String("delete")
+	Inserted  Op = "insert"
+	Updated   Op = "update"
+	Deleted   Op = "delete"
+	Truncated Op = "truncate"
+	Notice    Op = "notice" // the message changes no row
 )
 
-var operations = map[string]ref.Val{
-	"insert": Inserted, "i": Inserted, "create": Inserted, "c": Inserted, "read": Inserted, "r": Inserted,
-	"update": Updated, "u": Updated, "delete": Deleted, "d": Deleted,
-}
-
-// Operation returns what the name of an operation means, or nil.
-func Operation(name []byte) ref.Val {
-	var room [16]byte
-	return operations[string(AppendPlain(room[:0], name))]
+// Operation returns what the name of an operation means, or "".
+func Operation(name []byte) Op {
+	var room [24]byte
+	switch string(AppendPlain(room[:0], name)) {
+	case "insert", "i", "create", "c", "read", "r", "bootstrap-insert":
+		return Inserted
+	case "update", "u":
+		return Updated
+	case "delete", "d":
+		return Deleted
+	case "truncate", "t":
+		return Truncated
+	case "bootstrap-start", "bootstrap-complete", "table-create", "table-alter", "table-drop", "database-create", "database-alter", "database-drop": // of Maxwell
+		return Notice
+	}
+	return ""
 }
 
 // AppendPlain appends a name in small letters and without _, so that UnitPrice and unit_price are equal.
@@ -68,11 +81,11 @@ func AppendPlain(to, name []byte) []byte {
 // step is a field on the way to a part.
 type step struct {
 	name  string
-	part  int // if there are no inner steps
+	part  Part // if there are no inner steps
 	inner []*step
 }
 
-func (s *step) add(path []string, part int) {
+func (s *step) add(path []string, part Part) {
 	if len(path) == 0 {
 		s.part = part
 		return
@@ -92,23 +105,44 @@ type ChangeDecoder struct {
 	data     []byte
 	parts    [][]byte // as they are in data; nil for null
 	table    []byte
+	origin   []byte
 }
 
 // NewDecoder returns a decoder. No path of the envelope may be the beginning of another one.
 func (e *Envelope) NewDecoder() *ChangeDecoder {
 	buf := new(bytes.Buffer)
-	d := &ChangeDecoder{envelope: e, decoder: Decoder{buf: buf, json: jsontext.NewDecoder(buf)}, parts: make([][]byte, partTable+len(e.Table))}
-	for part, path := range append([]string{e.Op, e.Before, e.After}, e.Table...) {
+	d := &ChangeDecoder{envelope: e, decoder: Decoder{buf: buf, json: jsontext.NewDecoder(buf)}, parts: make([][]byte, int(partTable)+len(e.Table))}
+	paths := append([]string{e.Op, e.Before, e.After}, e.Table...)
+	for i, path := range paths {
+		part := Part(i)
+		if part > After {
+			part += partTable - After - 1
+		}
 		d.root.add(strings.Split(path, "."), part)
+	}
+	optional := func(path string, part Part) {
+		overlaps := func(other string) bool {
+			return strings.HasPrefix(path+".", other+".") || strings.HasPrefix(other, path+".")
+		}
+		if !slices.ContainsFunc(paths, overlaps) {
+			d.root.add(strings.Split(path, "."), part)
+		}
+	}
+	if slices.Contains(e.Table, "source.table") {
+		optional("source.db", partDatabase)
+		optional("source.schema", partSourceSchema)
+	} else {
+		optional("database", partDatabase)
 	}
 	if e.Debezium {
 		d.root.inner = append(d.root.inner, &step{name: "payload", inner: slices.Clone(d.root.inner)})
 	}
+	optional("schema", partSchema)
 	return d
 }
 
 // Open finds the parts of a change, and returns the name of its table, which is valid until the next
-// call. It returns false for a tombstone: that only repeats the delete before it.
+// call. It returns false for a message that changes no row, such as a tombstone or a heartbeat.
 func (d *ChangeDecoder) Open(data []byte) (table []byte, is bool, err error) {
 	clear(d.parts)
 	if d.envelope.Debezium && len(bytes.TrimSpace(data)) == 0 {
@@ -123,9 +157,12 @@ func (d *ChangeDecoder) Open(data []byte) (table []byte, is bool, err error) {
 	if err != nil || !is && d.envelope.Debezium {
 		return nil, false, err
 	}
+	if d.isNotice() {
+		return nil, false, nil
+	}
 	d.table = d.table[:0]
 	for i, path := range d.envelope.Table {
-		name, is := unquoted(d.parts[partTable+i])
+		name, is := Unquoted(d.parts[int(partTable)+i])
 		if !is {
 			return nil, false, fmt.Errorf("field %s is missing, or not text: write the field with the name of the table as table under source.changes, or none", path)
 		}
@@ -135,6 +172,18 @@ func (d *ChangeDecoder) Open(data []byte) (table []byte, is bool, err error) {
 		d.table = append(d.table, name...)
 	}
 	return d.table, true, nil
+}
+
+// isNotice reports whether the open message is one that a source sends between changes.
+func (d *ChangeDecoder) isNotice() bool {
+	op, has := Unquoted(d.parts[partOp])
+	switch {
+	case !d.envelope.Debezium:
+		return Operation(op) == Notice
+	case has:
+		return string(op) == "m" // of pg_logical_emit_message
+	}
+	return !d.Has(Before) && !d.Has(After) && debezium.IsNotice(d.data)
 }
 
 // find notes the parts in a record. It returns false if the record or its payload is null.
@@ -151,7 +200,7 @@ func (d *ChangeDecoder) find(s *step, field string) (is bool, err error) {
 		if raw, err = in.ReadValue(); err != nil {
 			return false, err
 		}
-		name, _ := unquoted(raw)
+		name, _ := Unquoted(raw)
 		i := slices.IndexFunc(s.inner, func(s *step) bool { return s.name == string(name) })
 		switch {
 		case i < 0:
@@ -173,8 +222,8 @@ func (d *ChangeDecoder) find(s *step, field string) (is bool, err error) {
 	return is, err
 }
 
-// unquoted returns the text of a valid JSON value, if it is one.
-func unquoted(raw []byte) ([]byte, bool) {
+// Unquoted returns the text of a valid JSON value, if it is one.
+func Unquoted(raw []byte) ([]byte, bool) {
 	if len(raw) == 0 || raw[0] != '"' {
 		return nil, false
 	}
@@ -185,204 +234,57 @@ func unquoted(raw []byte) ([]byte, bool) {
 	return text, err == nil
 }
 
-// RowField is a field of a table's rows.
-type RowField struct {
-	schema.Field
-	Exact bool          // else capitals and _ in its name don't count
-	Unit  time.Duration // of a date or time that is a number since 1970; 0 if it is always a text
-}
-
-// Row describes the rows of a table. Expressions see a change of one as the record d, with the fields op,
-// before, which has the old key, and after.
-type Row struct {
-	Env    *Env
-	Record schema.Type
-
-	fields        []RowField
-	plain         map[string]int // indexes of the fields that are not exact
-	before, after *record
-}
-
-// NewRow returns the description of rows whose first fields are their key.
-func NewRow(fields []RowField, keys int, kinds Kinds) (_ *Row, err error) {
-	r := &Row{fields: fields, plain: map[string]int{}}
-	all := make([]schema.Field, len(fields))
-	for i, f := range fields {
-		if all[i] = f.Field; !f.Exact {
-			r.plain[string(AppendPlain(nil, []byte(f.Name)))] = i
-		}
-	}
-	r.Record = schema.Type{Kind: schema.Record, Name: "record", Fields: []schema.Field{
-		partOp:     {Name: "op", Type: schema.Type{Kind: schema.Text}},
-		partBefore: {Name: "before", Type: schema.Type{Kind: schema.Record, Name: "record.before", Fields: all[:keys]}},
-		partAfter:  {Name: "after", Type: schema.Type{Kind: schema.Record, Name: "record.after", Fields: all}},
-	}}
-	if r.Env, err = New(r.Record, kinds); err != nil {
-		return nil, err
-	}
-	r.before, r.after = r.Env.provider.records["record.before"], r.Env.provider.records["record.after"]
-	return r, nil
-}
-
-// Decode returns the change that Open has found. It has no after for a delete, and no before for an insert.
-func (d *ChangeDecoder) Decode(r *Row) (*Object, error) {
-	op, err := d.operation()
-	if err != nil {
-		return nil, err
-	}
-	o := &Object{of: r.Env.root, values: []ref.Val{op, types.NullValue, types.NullValue}}
-	if op == Deleted {
-		part := partBefore
-		if d.parts[partBefore] == nil && d.parts[partAfter] != nil { // some programs have one field for the row
-			part = partAfter
-		}
-		o.values[partBefore], err = d.row(r, r.before, part, nil)
-		return o, err
-	}
-	after, err := d.row(r, r.after, partAfter, nil)
-	if o.values[partAfter] = after; err == nil && op == Updated {
-		o.values[partBefore], err = d.row(r, r.before, partBefore, after)
-	}
-	return o, err
-}
-
-func (d *ChangeDecoder) operation() (ref.Val, error) {
-	name, is := unquoted(d.parts[partOp])
+// Operation returns what the open change does.
+func (d *ChangeDecoder) Operation() (Op, error) {
+	name, is := Unquoted(d.parts[partOp])
 	if !is {
-		return nil, fmt.Errorf("field %s is missing, or not text: write the field with the operation as op under source.changes", d.envelope.Op)
+		return "", fmt.Errorf("field %s is missing, or not text: write the field with the operation as op under source.changes", d.envelope.Op)
 	}
-	if op := Operation(name); op != nil {
+	if op := Operation(name); op != "" {
 		return op, nil
 	}
-	if bytes.EqualFold(name, []byte("t")) || bytes.EqualFold(name, []byte("truncate")) {
-		return nil, errors.New("a truncate does not say which rows go: let the source send a delete for each row")
-	}
-	return nil, fmt.Errorf("field %s is not insert, update or delete, nor i, c, r, u or d", d.envelope.Op)
+	return "", fmt.Errorf("field %s is not insert, update or delete, nor truncate, i, c, r, u, d or t", d.envelope.Op)
 }
 
-// row decodes the fields of a record from a part. Those that it lacks are as in same, unless that is nil.
-func (d *ChangeDecoder) row(r *Row, of *record, part int, same *Object) (*Object, error) {
-	path := d.envelope.After
-	if part == partBefore {
-		path = d.envelope.Before
+// Has reports whether the open change has a part that is not null.
+func (d *ChangeDecoder) Has(part Part) bool { return d.parts[part] != nil }
+
+// Deleted returns the part with the row that a delete is for. Some programs have only one field for a row.
+func (d *ChangeDecoder) Deleted() Part {
+	if !d.Has(Before) && d.Has(After) {
+		return After
 	}
-	o := &Object{of: of, values: make([]ref.Val, len(of.needed))}
-	switch raw := d.parts[part]; {
-	case raw == nil && same == nil:
-		return nil, fmt.Errorf("field %s is missing or null, and this operation needs the row there", path)
-	case raw == nil:
-	case raw[0] != '{':
-		return nil, fmt.Errorf("field %s is not a record", path)
-	default:
-		if err := d.fields(r, o, raw, same != nil); err != nil {
-			return nil, fmt.Errorf("in %s, %w", path, err)
-		}
-	}
-	for i, v := range o.values {
-		switch f := &r.fields[i]; {
-		case v != nil:
-		case same != nil:
-			o.values[i] = same.values[i]
-		case f.Type.Null:
-			o.values[i] = types.NullValue
-		default:
-			return nil, fmt.Errorf("in %s, field %s is missing", path, f.Name)
-		}
-	}
-	return o, nil
+	return Before
 }
 
-// fields fills a row with the fields that it has. With partial, null is like a missing field.
-func (d *ChangeDecoder) fields(r *Row, o *Object, raw []byte, partial bool) error {
-	in := d.decoder.json
-	*d.decoder.buf = *bytes.NewBuffer(raw)
-	in.Reset(d.decoder.buf, jsontext.AllowDuplicateNames(true)) // Open has checked them
-	_, err := in.ReadToken()
-	for next := 0; err == nil && in.PeekKind() == '"'; {
-		var name []byte
-		if name, err = in.ReadValue(); err != nil {
-			return err
-		}
-		i := r.find(name, next)
-		switch {
-		case i < 0 || i >= len(o.values) || partial && in.PeekKind() == 'n':
-			_, err = in.ReadValue()
-		case o.values[i] != nil:
-			return fmt.Errorf("two fields have a name like %s: say which one is meant with from", r.fields[i].Name)
-		default:
-			o.values[i], err = d.value(&r.fields[i])
-		}
-		if i >= 0 {
-			next = i + 1
-		}
+// Path returns the field that has Before or After.
+func (d *ChangeDecoder) Path(part Part) string {
+	if part == Before {
+		return d.envelope.Before
 	}
-	return err
+	return d.envelope.After
 }
 
-// find is like that of a record, but also knows other spellings.
-func (r *Row) find(quoted []byte, next int) int {
-	if i := r.after.find(quoted, next); i >= 0 {
-		return i
+// Schema returns the JSON of the schema that Debezium has sent with the open change, or nil.
+func (d *ChangeDecoder) Schema() []byte {
+	if !d.envelope.Debezium {
+		return nil
 	}
-	var room [64]byte
-	name, _ := unquoted(quoted)
-	if i, has := r.plain[string(AppendPlain(room[:0], name))]; has {
-		return i
-	}
-	return -1
+	return d.parts[partSchema]
 }
 
-// unavailable is what Debezium writes for a large value that an update has not changed.
-const unavailable = "__debezium_unavailable_value"
-
-func (d *ChangeDecoder) value(f *RowField) (ref.Val, error) {
-	timed := f.Type.Kind == schema.Date || f.Type.Kind == schema.Timestamp
-	switch kind := d.decoder.json.PeekKind(); {
-	case kind == 'n' && !f.Type.Null:
-		return nil, fmt.Errorf("field %s is null: write the type of its column with a ?", f.Name)
-	case kind == '0' && timed:
-		raw, err := d.decoder.json.ReadValue()
-		if err != nil {
-			return nil, err
-		}
-		return f.since1970(raw)
+// Origin returns the table of the open change, with its database and schema as far as the change
+// has them in the usual fields. It is valid until the next call.
+func (d *ChangeDecoder) Origin() []byte {
+	d.origin = d.origin[:0]
+	if d.envelope.Table == nil {
+		return d.origin
 	}
-	v, err := d.decoder.value(&f.Type, f.Name)
-	if err != nil || !d.envelope.Debezium {
-		return v, err
-	}
-	text, isText := v.(types.String)
-	if isText && f.Type.Kind == schema.JSON { // Debezium writes it as a text
-		if inner, is := unquoted([]byte(text)); is {
-			if text = types.String(inner); text != unavailable && !jsontext.Value(inner).IsValid(jsontext.AllowDuplicateNames(true)) {
-				return nil, fmt.Errorf("field %s is not json", f.Name)
-			}
-			v = text
+	for _, part := range [...]Part{partDatabase, partSourceSchema, partSchema} {
+		if name, is := Unquoted(d.parts[part]); is {
+			d.origin = append(append(d.origin, name...), '.')
 		}
 	}
-	if b, _ := v.(types.Bytes); text == unavailable || string(b) == unavailable {
-		return nil, fmt.Errorf("field %s has a placeholder and not its value: give the source table REPLICA IDENTITY FULL", f.Name)
-	}
-	return v, nil
-}
-
-// since1970 reads a date or a time that is a number.
-func (f *RowField) since1970(raw []byte) (ref.Val, error) {
-	if f.Unit == 0 {
-		return nil, fmt.Errorf("field %s is a number: give its column the unit in which it counts from 1970", f.Name)
-	}
-	const secondsMax = 1 << 38 // after the year 9999
-	n, err := strconv.ParseInt(string(raw), 10, 64)
-	each, perSecond := max(1, int64(f.Unit/time.Second)), max(1, int64(time.Second/f.Unit))
-	if whole := n / perSecond; err != nil || whole > secondsMax/each || whole < -secondsMax/each {
-		return nil, fmt.Errorf("field %s is not a whole number that gives a year from 0 to 9999: check the unit of its column", f.Name)
-	}
-	at := time.Unix(n/perSecond*each, n%perSecond*int64(f.Unit)).UTC()
-	if f.Type.Kind == schema.Timestamp {
-		return types.Timestamp{Time: at}, nil
-	}
-	if !at.Equal(at.Truncate(24 * time.Hour)) {
-		return nil, fmt.Errorf("field %s is not a time at midnight: check the unit of its column, or make it a timestamp", f.Name)
-	}
-	return dateOf(at), nil
+	d.origin = append(d.origin, d.table...)
+	return d.origin
 }

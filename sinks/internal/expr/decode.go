@@ -161,8 +161,13 @@ func (d *Decoder) value(t *schema.Type, field string) (ref.Val, error) {
 	if err != nil {
 		return nil, err
 	}
-	text := []byte(raw)
-	if kind == '"' {
+	return stringOrNumber(t, field, raw)
+}
+
+// stringOrNumber decodes the value of a field from a valid JSON string or number.
+func stringOrNumber(t *schema.Type, field string, raw []byte) (ref.Val, error) {
+	text := raw
+	if raw[0] == '"' {
 		if text = raw[1 : len(raw)-1]; bytes.IndexByte(text, '\\') >= 0 {
 			text, _ = jsontext.AppendUnquote(nil, raw) // ReadValue has checked it
 		}

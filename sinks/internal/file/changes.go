@@ -12,11 +12,13 @@ type Changes struct {
 	_  struct{} `short:"format"`
 	At mistake.Place
 
-	Format text   `key:"format" values:"plain,debezium" default:"plain" doc:"who wrote the changes"`
+	Format text   `key:"format" values:"plain,debezium,maxwell" default:"plain" doc:"who wrote the changes"`
 	Table  []text `key:"table" default:"table; for debezium, source.table" doc:"field with the name of the table; several, whose values are joined with points; or none"`
-	Op     text   `key:"op" default:"op" doc:"field that says whether the row is inserted, updated or deleted"`
-	Before text   `key:"before" default:"before" doc:"field with the old row, of which only the key is read"`
-	After  text   `key:"after" default:"after" doc:"field with the whole new row"`
+	Op     text   `key:"op" default:"op; for maxwell, type" doc:"field that says whether the row is inserted, updated or deleted"`
+	Before text   `key:"before" default:"before; for maxwell, old" doc:"field with the old row, of which only the key is read"`
+	After  text   `key:"after" default:"after; for maxwell, data" doc:"field with the new row"`
+
+	Missing text `key:"missing" values:"erase,keep" default:"erase" doc:"what an update does with a column whose field it lacks: set it to null, or keep its value"`
 }
 
 // changesKeys is Changes without its methods.

@@ -42,7 +42,7 @@ type Source struct {
 	Record     Record                 `key:"record" doc:"schema of the data, if it is JSON: its fields, or a file with them"`
 	Kinds      yamlfile.Pairs[Record] `key:"kinds" doc:"instead of record: the name or the header of each kind of transaction, with its own fields"`
 	Protobuf   *Protobuf              `key:"protobuf" doc:"message of the data, if it is encoded with Protocol Buffers"`
-	Changes    *Changes               `key:"changes" doc:"says that the data is a change of a row, which mirrors copy: true, debezium, or where its parts are"`
+	Changes    *Changes               `key:"changes" doc:"says that the data is a change of a row, which mirrors copy: true, debezium, maxwell, or where its parts are"`
 	Partitions []text                 `key:"partitions" default:"all" doc:"the set of partitions that this database has, such as 0-3,8; another set needs a new version; --partition-set overrides it"`
 	Start      text                   `key:"start" default:"earliest" doc:"where a new version begins: earliest, latest, a transaction ID, or a time such as 2026-03-01T10:00:00Z"`
 }
@@ -108,6 +108,9 @@ type Column struct {
 	Comment text         `key:"comment" doc:"what the column means; it is stored in the database where it can be"`
 	From    text         `key:"from" default:"its name, ignoring case and _" doc:"in a mirror, the field that the column is read from"`
 	Unit    text         `key:"unit" values:"days,s,ms,us,ns" doc:"in a mirror, the unit of a date or time that is a number since 1970"`
+
+	Encoding text                         `key:"encoding" values:"base64" doc:"in a mirror, says that a decimal comes in Debezium's binary form without a schema; it has the scale of the column"`
+	Replace  yamlfile.Pairs[yamlfile.Raw] `key:"replace" doc:"in a mirror, what infinity, minus_infinity, nan, zero_date or unavailable (a placeholder in a new row) becomes"`
 }
 
 // Index is an index of a table.

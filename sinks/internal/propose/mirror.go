@@ -12,7 +12,7 @@ import (
 // Limits of proposed mirrors.
 const (
 	mirrorsMax = 40
-	columnsMax = 64 // that a table can have
+	columnsMax = 1000 // that a table can have
 )
 
 // mirror is a table of the source, as its changes in the sample show it.
@@ -27,7 +27,7 @@ type mirror struct {
 
 // change is an event that changes a row.
 type change struct {
-	op            any // one of expr's
+	op            expr.Op
 	before, after *value
 }
 
@@ -56,7 +56,7 @@ func streamOf(kinds []*kind) (s stream, is bool) {
 				return s, false
 			}
 			c := change{expr.Operation([]byte(op.text)), data.at("before"), data.at("after")}
-			if c.op == nil || !isObject(c.row()) {
+			if c.op != expr.Inserted && c.op != expr.Updated && c.op != expr.Deleted || !isObject(c.row()) {
 				return s, false
 			}
 			i := slices.IndexFunc(all, func(m *mirror) bool { return m.source == table.text })

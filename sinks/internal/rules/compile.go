@@ -71,6 +71,7 @@ func Compile(f *file.File, dir string, l *mistake.List) *Sink {
 		}
 		s.Derived = append(s.Derived, derived)
 	}
+	s.quarantines = f.Errors.Data.Value == "quarantine_key"
 	s.MarkBroken = f.Errors.Views.Value == "mark_broken"
 	s.Tick = c.tick(f.Clock)
 	for _, v := range f.Verify {

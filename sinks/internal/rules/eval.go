@@ -84,15 +84,15 @@ type Evaluator struct {
 	sink     *Sink
 	decoders map[*input]*expr.Decoder
 	mirrors  *mirrorDecoder // nil if the sink has none
-	decoded  []decoded      // of the current transaction
 	values   expr.Values
 	changes  int // of the last transaction; the next one probably has as many
 }
 
-// decoded is the data of a transaction, as the rules of one input see it.
+// decoded is the data of a transaction.
 type decoded struct {
-	input *input
-	data  *expr.Object
+	changes []Change // of the mirrors
+	input   *input   // nil if the sink has only mirrors
+	data    *expr.Object
 }
 
 // Evaluator returns an evaluator.
@@ -110,14 +110,14 @@ func (e *Evaluator) Measured(tx Transaction, m *Meter) ([]Change, error) {
 		return nil, nil
 	}
 	begin := time.Now()
-	err := e.decode(tx)
+	d, err := e.decode(tx)
 	decoded := time.Now()
 	m.Decode.Add(int64(decoded.Sub(begin)))
 	if err != nil {
-		return nil, &Error{Code: CodeData, Err: err}
+		return nil, dataError(err)
 	}
 	defer func() { m.Evaluate.Add(int64(time.Since(decoded))) }()
-	return e.evaluate(tx)
+	return e.evaluate(tx, d)
 }
 
 // Changes returns the changes of a transaction, in their order. The error is an [*Error].
@@ -125,10 +125,11 @@ func (e *Evaluator) Changes(tx Transaction) ([]Change, error) {
 	if e.leavesOut(tx) {
 		return nil, nil
 	}
-	if err := e.decode(tx); err != nil {
-		return nil, &Error{Code: CodeData, Err: err}
+	d, err := e.decode(tx)
+	if err != nil {
+		return nil, dataError(err)
 	}
-	return e.evaluate(tx)
+	return e.evaluate(tx, d)
 }
 
 // leavesOut reports whether a transaction is the bookkeeping of a service: a record of its reactions,
@@ -139,39 +140,45 @@ func (e *Evaluator) leavesOut(tx Transaction) bool {
 }
 
 // decode decodes the data of a transaction for each input that it belongs to.
-func (e *Evaluator) decode(tx Transaction) (err error) {
+func (e *Evaluator) decode(tx Transaction) (d decoded, err error) {
 	in := e.sink.inputOf(tx.Header)
 	if in == nil && len(e.sink.inputs) > 0 {
-		return fmt.Errorf("the file has no record for kind %s", e.sink.kinds.Name(tx.Header))
+		return d, fmt.Errorf("the file has no record for kind %s", e.sink.kinds.Name(tx.Header))
 	}
 	data := tx.Data
 	if e.sink.Decode != nil {
 		if data, err = e.sink.Decode(data); err != nil {
-			return err
+			return d, err
 		}
 	}
 	if e.sink.message != nil {
 		if data, err = e.sink.message.JSON(data, in.env.Reads); err != nil {
-			return err
+			return d, err
 		}
 	}
-	if e.decoded = e.decoded[:0]; e.mirrors != nil {
-		if e.decoded, err = e.mirrors.decode(e.decoded, tx.Header, data); err != nil {
-			return err
+	d = decoded{changes: make([]Change, 0, min(e.changes, 4)), input: in}
+	if e.mirrors != nil {
+		if d.changes, err = e.mirrors.decode(d.changes, tx.Header, data); err != nil {
+			return d, err
 		}
 	}
-	if in == nil {
-		return nil
+	if in != nil {
+		d.data, err = e.decoders[in].Decode(data)
 	}
-	o, err := e.decoders[in].Decode(data)
-	e.decoded = append(e.decoded, decoded{in, o})
-	return err
+	return d, err
 }
 
-// evaluate returns the changes of the transaction that was decoded last.
-func (e *Evaluator) evaluate(tx Transaction) (changes []Change, err error) {
-	changes = make([]Change, 0, min(e.changes, 4))
-	for _, d := range e.decoded {
+// dataError returns the error of data that can't be decoded.
+func dataError(err error) error {
+	if coded, is := errors.AsType[*Error](err); is {
+		return coded
+	}
+	return &Error{Code: CodeData, Err: err}
+}
+
+// evaluate returns the changes of a decoded transaction.
+func (e *Evaluator) evaluate(tx Transaction, d decoded) (changes []Change, err error) {
+	if changes = d.changes; d.input != nil {
 		if changes, err = e.evaluateInput(tx, d.input, d.data, changes); err != nil {
 			return nil, err
 		}

@@ -2,12 +2,15 @@ package rules
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/schema"
@@ -21,12 +24,23 @@ import (
 // that a field can have another type in each table.
 type mirror struct {
 	input
-	view   string
-	table  string // in the source; "" if all changes are for this view
-	exact  bool   // else capitals and _ in the table's name don't count
-	kinds  []int32
-	fields []expr.RowField
-	row    *expr.Row
+	view    string
+	table   string // in the source; "" if all changes are for this view
+	exact   bool   // else capitals and _ in the table's name don't count
+	kinds   []int32
+	fields  []expr.RowField
+	options []fieldOptions // for each field
+	row     *expr.Row
+	direct  *Mirror
+
+	doubts doubts
+	warn   atomic.Pointer[func(text string)]
+}
+
+// fieldOptions say how the field of a column is read, beyond its type.
+type fieldOptions struct {
+	base64  bool
+	replace map[special]Value
 }
 
 var units = map[string]time.Duration{"days": 24 * time.Hour, "s": time.Second, "ms": time.Millisecond, "us": time.Microsecond, "ns": time.Nanosecond}
@@ -62,7 +76,12 @@ func (c *compiler) envelope(source *file.Source) {
 			e.Table = append(e.Table, path(t, ""))
 		}
 	}
-	e.Op, e.Before, e.After = path(f.Op, "op"), path(f.Before, "before"), path(f.After, "after")
+	if f.Format.Value == "maxwell" {
+		e.Op, e.Before, e.After = path(f.Op, "type"), path(f.Before, "old"), path(f.After, "data")
+	} else {
+		e.Op, e.Before, e.After = path(f.Op, "op"), path(f.Before, "before"), path(f.After, "after")
+	}
+	c.sink.keeps = f.Missing.Value == "keep"
 	c.sink.envelope = e
 }
 
@@ -76,6 +95,9 @@ func (c *compiler) anyView(f *file.View, before []*View) *View {
 			if t.Value != "" {
 				c.list.Add(t.At, codeRule, "from and unit are for the columns of a mirror: here, a rule gives column %s its value", column.Key)
 			}
+		}
+		if column.Value.Encoding.Value != "" || column.Value.Replace != nil {
+			c.list.Add(column.At, codeRule, "encoding and replace are for the columns of a mirror: here, a rule gives column %s its value", column.Key)
 		}
 	}
 	if len(c.sink.inputs) == 0 {
@@ -92,7 +114,9 @@ func (c *compiler) mirror(f *file.View, before []*View) *View {
 	c.mirrored(f, m)
 	columns := c.mirrorColumns(f)
 	for _, column := range columns {
-		m.fields = append(m.fields, c.mirrorField(column, m.fields, len(m.fields) < len(f.Key.Names)))
+		field := c.mirrorField(column, m.fields, len(m.fields) < len(f.Key.Names))
+		m.fields = append(m.fields, field)
+		m.options = append(m.options, c.fieldOptions(column, &field.Type))
 	}
 	if len(c.list.All()) > mistakes || len(f.Key.Names) == 0 {
 		return &View{Table: m.view} // nobody could read the mistakes of rules that are not in the file
@@ -106,13 +130,16 @@ func (c *compiler) mirror(f *file.View, before []*View) *View {
 	written := *f
 	written.Rule, written.Rules = file.Rule{}, m.rules(columns, len(f.Key.Names), f.Mirror.Table.At)
 	defer func(corrected []string) { c.sink.Corrected = corrected }(c.sink.Corrected) // no release got a mirror wrong
-	return c.view(&written, before, func(f *file.Rule, _ int) []*Rule {
+	v := c.view(&written, before, func(f *file.Rule, _ int) []*Rule {
 		r := &Rule{Name: f.Name.Value, input: &m.input, table: m.table, headers: m.kinds, missing: f.Delete.Value, goesOn: f.Continue.Value}
 		for _, h := range m.kinds {
 			r.kinds = append(r.kinds, c.sink.kinds.Name(h))
 		}
 		return []*Rule{r}
 	})
+	m.direct = mirrorOf(v)
+	m.doubts.fields = make([]fieldDoubts, len(m.fields))
+	return v
 }
 
 // mirrored finds out which changes a mirror gets.
@@ -191,6 +218,44 @@ func (c *compiler) mirrorField(column yamlfile.Pair[file.Column], others []expr.
 	return f
 }
 
+// fieldOptions reads the options of a column of type t.
+func (c *compiler) fieldOptions(column yamlfile.Pair[file.Column], t *schema.Type) fieldOptions {
+	declared := column.Value
+	o := fieldOptions{base64: declared.Encoding.Value == "base64"}
+	if o.base64 && t.Kind != schema.Decimal {
+		c.list.Add(declared.Encoding.At, yamlfile.CodeType, "encoding is for a decimal, and column %s is %s", column.Key, t)
+	}
+	known := []string{string(infinity), string(minusInfinity), string(notANumber), string(zeroDate), string(unavailable)}
+	o.replace = map[special]Value{}
+	for _, r := range declared.Replace {
+		if !slices.Contains(known, r.Key) {
+			c.list.Add(r.At, yamlfile.CodeUnknown, "unknown key %q in replace: want one of %s", r.Key, strings.Join(known, ", "))
+		}
+		if t.Kind == 0 { // that was reported
+			continue
+		}
+		value, err := replacement(r.Value, t)
+		if err != nil {
+			c.list.Add(r.At, codeType, "the replacement does not fit column %s: %s", column.Key, err)
+		}
+		o.replace[special(r.Key)] = value
+	}
+	return o
+}
+
+func replacement(raw yamlfile.Raw, t *schema.Type) (Value, error) {
+	text, scalar := raw.Text()
+	switch {
+	case raw.Null() && t.Null:
+		return schema.Null, nil
+	case raw.Null():
+		return Value{}, errors.New("for null, write its type with a ?")
+	case !scalar:
+		return Value{}, errors.New("write one value, and JSON in quotes")
+	}
+	return Parse(text, t)
+}
+
 // rules returns the rules that a user would write.
 func (m *mirror) rules(columns yamlfile.Pairs[file.Column], keys int, at mistake.Place) []file.Rule {
 	var old, row yamlfile.Pairs[yamlfile.Expr]
@@ -223,55 +288,21 @@ func (s *Sink) hashMirrors(h io.Writer) {
 	}
 	e := s.envelope
 	fmt.Fprintf(h, "changes %v %q %q %q %q %t\n", s.Headers, e.Table, e.Op, e.Before, e.After, e.Debezium)
+	if s.keeps {
+		fmt.Fprintln(h, "missing keep")
+	}
 	for _, m := range s.mirrors {
 		fmt.Fprintf(h, "mirror %s %q %t\n", m.view, m.table, m.exact)
-		for _, f := range m.fields {
+		for i, f := range m.fields {
 			fmt.Fprintf(h, "field %q %t %d\n", f.Name, f.Exact, f.Unit)
+			o := m.options[i]
+			if o.base64 {
+				fmt.Fprintln(h, "base64")
+			}
+			for _, what := range slices.Sorted(maps.Keys(o.replace)) {
+				value := o.replace[what]
+				fmt.Fprintf(h, "replace %s %t %d %q\n", what, value.Null, value.Int, value.Text)
+			}
 		}
 	}
-}
-
-// mirrorDecoder decodes a transaction for the mirrors of its table.
-type mirrorDecoder struct {
-	*expr.ChangeDecoder
-	all     []*mirror
-	byTable map[string][]*mirror // by the plain form of its name
-	plain   []byte
-}
-
-// mirrorDecoder returns nil if the sink has no mirrors.
-func (s *Sink) mirrorDecoder() *mirrorDecoder {
-	if len(s.mirrors) == 0 {
-		return nil
-	}
-	d := &mirrorDecoder{ChangeDecoder: s.envelope.NewDecoder(), all: s.mirrors, byTable: map[string][]*mirror{}}
-	for _, m := range s.mirrors {
-		name := string(expr.AppendPlain(nil, []byte(m.table)))
-		d.byTable[name] = append(d.byTable[name], m)
-	}
-	return d
-}
-
-// decode appends the data as each mirror that it is for sees it.
-func (d *mirrorDecoder) decode(to []decoded, header int32, data []byte) ([]decoded, error) {
-	reads := func(m *mirror) bool { return m.kinds == nil || slices.Contains(m.kinds, header) }
-	if !slices.ContainsFunc(d.all, reads) {
-		return to, nil
-	}
-	table, is, err := d.Open(data)
-	if !is {
-		return to, err
-	}
-	d.plain = expr.AppendPlain(d.plain[:0], table)
-	for _, m := range d.byTable[string(d.plain)] {
-		if !reads(m) || m.exact && m.table != string(table) {
-			continue
-		}
-		o, err := d.Decode(m.row)
-		if err != nil {
-			return nil, fmt.Errorf("table %s: %w", m.view, err)
-		}
-		to = append(to, decoded{&m.input, o})
-	}
-	return to, nil
 }

@@ -130,8 +130,10 @@ type Sink struct {
 	kinds   expr.Kinds
 	message *protobuf.Message // nil if the data is JSON
 
-	envelope *expr.Envelope // nil if the data is no change of a row
-	mirrors  []*mirror
+	envelope    *expr.Envelope // nil if the data is no change of a row
+	mirrors     []*mirror
+	keeps       bool // an update of a mirror keeps the columns whose fields it lacks
+	quarantines bool // later changes of a row wait for one that has failed
 }
 
 // Encode turns data that is written as JSON into the form in which it is in the log.

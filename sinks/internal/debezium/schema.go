@@ -1,0 +1,108 @@
+// Package debezium knows the JSON that Debezium writes: the schema of an event, the forms of its
+// values, and the messages that are no changes. It knows nothing of sink files.
+package debezium
+
+import (
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"math/big"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Field is a part of the schema of an event.
+type Field struct {
+	Name       string            `json:"field"`
+	Type       string            `json:"type"` // such as int32 or struct
+	Logical    string            `json:"name"` // such as io.debezium.time.Date; may be empty
+	Optional   bool              `json:"optional"`
+	Parameters map[string]string `json:"parameters"`
+	Fields     []Field           `json:"fields"`
+}
+
+// Columns returns the columns that the schema of an event describes, or nil.
+func Columns(schema []byte) []Field {
+	var envelope Field
+	if json.Unmarshal(schema, &envelope) != nil {
+		return nil
+	}
+	for _, f := range envelope.Fields {
+		if f.Name == "after" {
+			return f.Fields
+		}
+	}
+	return nil
+}
+
+// Unit returns the unit of a date or time that is a number since 1970, and otherwise 0.
+func (f *Field) Unit() time.Duration {
+	switch f.Logical {
+	case "io.debezium.time.Date", "org.apache.kafka.connect.data.Date":
+		return 24 * time.Hour
+	case "io.debezium.time.Timestamp", "org.apache.kafka.connect.data.Timestamp":
+		return time.Millisecond
+	case "io.debezium.time.MicroTimestamp":
+		return time.Microsecond
+	case "io.debezium.time.NanoTimestamp":
+		return time.Nanosecond
+	}
+	return 0
+}
+
+// Scale returns the number of digits after the point, if the field is a decimal with a fixed scale.
+func (f *Field) Scale() (scale int, is bool) {
+	if f.Logical != "org.apache.kafka.connect.data.Decimal" {
+		return 0, false
+	}
+	scale, err := strconv.Atoi(f.Parameters["scale"])
+	return scale, err == nil
+}
+
+// Precision returns the number of digits of a decimal, or 0 if the schema does not have it.
+func (f *Field) Precision() int {
+	digits, _ := strconv.Atoi(f.Parameters["connect.decimal.precision"])
+	return digits
+}
+
+// Limits of an encoded decimal. No column holds a number that is anywhere near them.
+const (
+	decimalBytesMax = 1000
+	scaleMax        = 2000
+)
+
+var errDecimal = errors.New("is not an encoded decimal")
+
+// Decimal returns the text of a decimal that is encoded as base64 of a two's complement integer.
+func Decimal(encoded string, scale int) (string, error) {
+	b, err := base64.StdEncoding.DecodeString(encoded)
+	if err != nil || len(b) == 0 || len(b) > decimalBytesMax || scale > scaleMax || scale < -scaleMax {
+		return "", errDecimal
+	}
+	n := new(big.Int).SetBytes(b)
+	sign := ""
+	if b[0] >= 0x80 {
+		sign = "-"
+		n.Sub(new(big.Int).Lsh(big.NewInt(1), uint(8*len(b))), n)
+	}
+	digits := n.String()
+	if scale <= 0 {
+		return sign + digits + strings.Repeat("0", -scale), nil
+	}
+	digits = strings.Repeat("0", max(0, scale+1-len(digits))) + digits
+	point := len(digits) - scale
+	return sign + digits[:point] + "." + digits[point:], nil
+}
+
+// VariableDecimal returns the text of a decimal that is a record with its scale and its value.
+func VariableDecimal(raw []byte) (string, error) {
+	var d struct {
+		Scale *int   `json:"scale"`
+		Value string `json:"value"`
+	}
+	if json.Unmarshal(raw, &d) != nil || d.Scale == nil {
+		return "", errDecimal
+	}
+	return Decimal(d.Value, *d.Scale)
+}

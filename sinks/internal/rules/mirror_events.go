@@ -1,0 +1,196 @@
+package rules
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/sinks/internal/debezium"
+	"github.com/waltz-log/waltz/sinks/internal/expr"
+)
+
+// mirrorDecoder turns a transaction into the changes of the mirrors of its table. It does what the
+// rules of a mirror say, but without their expressions, which can't leave a column as it is.
+type mirrorDecoder struct {
+	*expr.ChangeDecoder
+	sink    *Sink
+	byTable map[string][]*rowReader // by the plain form of its name
+	plain   []byte
+}
+
+// mirrorDecoder returns nil if the sink has no mirrors.
+func (s *Sink) mirrorDecoder() *mirrorDecoder {
+	if len(s.mirrors) == 0 {
+		return nil
+	}
+	d := &mirrorDecoder{ChangeDecoder: s.envelope.NewDecoder(), sink: s, byTable: map[string][]*rowReader{}}
+	for _, m := range s.mirrors {
+		name := string(expr.AppendPlain(nil, []byte(m.table)))
+		d.byTable[name] = append(d.byTable[name], newRowReader(d, m))
+	}
+	return d
+}
+
+// decode appends the changes of each mirror that a transaction is for.
+func (d *mirrorDecoder) decode(to []Change, header int32, data []byte) ([]Change, error) {
+	reads := func(m *mirror) bool { return m.kinds == nil || slices.Contains(m.kinds, header) }
+	if !slices.ContainsFunc(d.sink.mirrors, reads) {
+		return to, nil
+	}
+	table, is, err := d.Open(data)
+	if !is {
+		return to, err
+	}
+	d.plain = expr.AppendPlain(d.plain[:0], table)
+	for _, r := range d.byTable[string(d.plain)] {
+		if !reads(r.mirror) || r.exact && r.table != string(table) {
+			continue
+		}
+		if to, err = r.appendChanges(to); err != nil {
+			return nil, fmt.Errorf("table %s: %w", r.view, err)
+		}
+	}
+	return to, nil
+}
+
+// rowReader reads the changes of one mirror.
+type rowReader struct {
+	*mirror
+	in *mirrorDecoder
+
+	before, after [][]byte // the JSON of each field; nil if it is missing
+	schema        []byte   // of the last event
+	described     []*debezium.Field
+	origin        []byte // of the last event
+}
+
+func newRowReader(in *mirrorDecoder, m *mirror) *rowReader {
+	n := len(m.fields)
+	return &rowReader{
+		mirror: m, in: in,
+		before: make([][]byte, m.direct.View.Keys), after: make([][]byte, n), described: make([]*debezium.Field, n),
+	}
+}
+
+var errTruncateQuarantine = errors.New("a truncate would overtake changes that wait in quarantine: resolve the dead letters, and run the sink past it with errors: stop")
+
+// appendChanges appends the changes that the open transaction makes.
+func (r *rowReader) appendChanges(to []Change) ([]Change, error) {
+	op, err := r.in.Operation()
+	if err != nil {
+		return nil, err
+	}
+	r.checkOrigin()
+	r.readSchema()
+	switch op {
+	case expr.Truncated:
+		if r.in.sink.quarantines {
+			return nil, errTruncateQuarantine
+		}
+		return append(to, r.direct.Truncate()), nil
+	case expr.Deleted:
+		part := r.in.Deleted()
+		if err := r.in.Split(r.row, part, r.before); err != nil {
+			return nil, err
+		}
+		cells, err := r.key(part, r.before)
+		return append(to, r.direct.Delete(cells)), err
+	}
+	if err := r.in.Split(r.row, expr.After, r.after); err != nil {
+		return nil, err
+	}
+	var old []Value
+	if op == expr.Updated {
+		if old, err = r.oldKey(); err != nil {
+			return nil, err
+		}
+	}
+	cells, err := r.key(expr.After, r.after)
+	if err != nil {
+		return nil, err
+	}
+	c := r.write(cells, op == expr.Updated)
+	keys := len(r.before)
+	switch {
+	case old == nil || slices.Equal(old[:keys], cells[:keys]):
+		return append(to, c), nil
+	case c.Has == r.direct.all:
+		return append(to, r.direct.Delete(old), c), nil
+	}
+	c.From = old
+	return append(to, c, r.direct.Delete(old)), nil
+}
+
+// oldKey returns the key of a row before an update, or nil if it is the same. What the old key lacks
+// is as in the new one, and the other way round for a value that was not sent.
+func (r *rowReader) oldKey() ([]Value, error) {
+	if !r.in.Has(expr.Before) {
+		return nil, nil
+	}
+	if err := r.in.Split(r.row, expr.Before, r.before); err != nil {
+		return nil, err
+	}
+	for i, raw := range r.before {
+		switch {
+		case raw == nil || raw[0] == 'n' || r.isPlaceholder(raw):
+			r.before[i] = r.after[i]
+		case r.isPlaceholder(r.after[i]), r.after[i] == nil && r.in.sink.keeps:
+			r.after[i] = raw
+		}
+	}
+	if slices.EqualFunc(r.before, r.after[:len(r.before)], slices.Equal) {
+		return nil, nil
+	}
+	return r.key(expr.Before, r.before)
+}
+
+func (r *rowReader) isPlaceholder(raw []byte) bool {
+	return r.in.sink.envelope.Debezium && debezium.IsPlaceholder(raw)
+}
+
+// key returns the cells of a row, of which only those of the key have values.
+func (r *rowReader) key(part expr.Part, fields [][]byte) ([]Value, error) {
+	cells := make([]Value, len(r.fields))
+	for i := range r.before {
+		var err error
+		if cells[i], err = r.cell(part, i, fields[i]); err != nil {
+			return nil, err
+		}
+	}
+	return cells, nil
+}
+
+// write returns the change that gives a row the values of after. The change has the error if a value
+// does not fit, so that only later changes of this row have to wait.
+func (r *rowReader) write(cells []Value, update bool) Change {
+	c := r.direct.Put(cells)
+	whole := true // it has enough for a new row
+	for i := len(r.before); i < len(cells); i++ {
+		raw := r.after[i]
+		switch {
+		case update && r.isPlaceholder(raw):
+			c.Has = c.Has.Without(i)
+			whole = false
+			continue
+		case update && raw == nil && r.in.sink.keeps:
+			c.Has = c.Has.Without(i)
+			cells[i] = schema.Null
+			whole = whole && r.fields[i].Type.Null
+			continue
+		}
+		r.noteField(i, update)
+		var err error
+		if cells[i], err = r.cell(expr.After, i, raw); err != nil {
+			c.Err = err
+			if _, coded := errors.AsType[*Error](err); !coded {
+				c.Err = &Error{Code: CodeData, Err: fmt.Errorf("table %s: %w", r.view, err)}
+			}
+			return c
+		}
+	}
+	if !whole {
+		return r.direct.Patch(cells, c.Has)
+	}
+	return c
+}

@@ -55,8 +55,8 @@ func TestChangesSurviveAnyCuts(t *testing.T) {
 
 func TestStoredBytes(t *testing.T) {
 	change := Change{Op: Put, Table: 3, Cells: []Cell{{1, []byte("42")}, {2, nil}, {4, []byte{}}}}
-	commit := Commit{LSN: 0x16_B374D848, Time: time.UnixMicro(1).UTC(), Manifest: 6, FirstPart: waltz.None, Tail: change.Append(nil)}
-	stored := "\x01" + "\x00\x00\x00\x16\xb3\x74\xd8\x48" + "\x00\x00\x00\x00\x00\x00\x00\x01" + "\x07\x00" +
+	commit := Commit{LSN: 0x16_B374D848, Time: time.UnixMicro(1).UTC(), Merged: true, Manifest: 6, FirstPart: waltz.None, Tail: change.Append(nil)}
+	stored := "\x01\x01" + "\x00\x00\x00\x16\xb3\x74\xd8\x48" + "\x00\x00\x00\x00\x00\x00\x00\x01" + "\x07\x00" +
 		"\x0bp\x03\x00" + "\x01\x0342" + "\x02\x00" + "\x04\x01"
 	require.Equal(t, stored, string(commit.Append(nil)))
 

@@ -11,6 +11,7 @@ import (
 // Commit is a step from one state of the source to the next. Its data, in big-endian order:
 //
 //	format  1 byte
+//	flags   1 byte: 1 is Merged
 //	LSN     8 bytes
 //	time    8 bytes, microseconds since 1970
 //	then, each plus 1 as a uvarint: Manifest, FirstPart
@@ -20,6 +21,8 @@ type Commit struct {
 	LSN LSN
 	// Time is when the source was at that position, by its own clock.
 	Time time.Time
+	// Merged says that the commit has several source transactions, so no reader can stop between them.
+	Merged bool
 	// Manifest is the ID of the last manifest before the commit.
 	Manifest waltz.ID
 	// FirstPart is the ID of the commit's first part, or None. All parts from there up to the commit are its own.
@@ -28,11 +31,18 @@ type Commit struct {
 	Tail []byte
 }
 
-const commitFixedBytes = 17
+const (
+	commitFixedBytes = 18
+	flagMerged       = 1
+)
 
 // Append appends the data of the commit's record.
 func (c *Commit) Append(to []byte) []byte {
-	to = append(to, Format)
+	var flags byte
+	if c.Merged {
+		flags = flagMerged
+	}
+	to = append(to, Format, flags)
 	to = binary.BigEndian.AppendUint64(to, uint64(c.LSN))
 	to = binary.BigEndian.AppendUint64(to, uint64(c.Time.UnixMicro()))
 	to = binary.AppendUvarint(to, uint64(c.Manifest+1))
@@ -47,8 +57,9 @@ func ParseCommit(record *waltz.Committed) (Commit, error) {
 		return Commit{}, fmt.Errorf("transaction %d: %w", record.ID, ErrFormat)
 	}
 	c := Commit{
-		LSN:  LSN(binary.BigEndian.Uint64(data[1:])),
-		Time: time.UnixMicro(int64(binary.BigEndian.Uint64(data[9:]))).UTC(),
+		LSN:    LSN(binary.BigEndian.Uint64(data[2:])),
+		Time:   time.UnixMicro(int64(binary.BigEndian.Uint64(data[10:]))).UTC(),
+		Merged: data[1]&flagMerged != 0,
 	}
 	rest := cursor{data: data[commitFixedBytes:]}
 	c.Manifest = waltz.ID(rest.number()) - 1

@@ -84,4 +84,7 @@ type Request struct {
 	Sink   string      `json:"sink"`
 	Reason string      `json:"reason"`
 	Tables []TableName `json:"tables"`
+	// Position asks for a commit at or above it as soon as the stream is there, even if the source is idle.
+	// A request that has only a position gets no manifest as its answer.
+	Position LSN `json:"position,omitzero"`
 }

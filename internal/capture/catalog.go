@@ -48,11 +48,6 @@ type Table struct {
 	Identity Identity `json:"identity,omitzero"`
 }
 
-// Identity tells a table from what DDL can make of it.
-type Identity struct {
-	OID uint32 `json:"oid"`
-}
-
 // Column is a column of the source.
 type Column struct {
 	Number  int    `json:"number"` // PostgreSQL's attnum, which names it in changes

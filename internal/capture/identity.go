@@ -1,0 +1,58 @@
+package capture
+
+// Identity tells a table from what DDL can make of it. Package pgsource reads and compares it. Only OIDs, types
+// and relations have a meaning for others.
+type Identity struct {
+	OID       uint32           `json:"oid"`
+	Name      RowVersion       `json:"name"`                // of the table's row type, which is renamed with it
+	Key       uint32           `json:"key"`                 // the OID of the constraint or index
+	Inherited bool             `json:"inherited,omitempty"` // it has or had children, and is not partitioned
+	Columns   []ColumnIdentity `json:"columns"`             // in the order of the table's columns
+	Relations []Relation       `json:"relations"`           // the table, then its partitions at all levels
+
+	Publication        uint32     `json:"publication"` // its OID, or 0 if there is none
+	PublicationVersion RowVersion `json:"publication_version"`
+	Membership         uint32     `json:"membership"` // the OID of the entry that publishes all changes, or 0
+}
+
+// RowVersion is the version of a row in PostgreSQL's catalog. It reveals a change that was undone.
+type RowVersion struct {
+	Xmin uint32 `json:"xmin"`
+	// Harmless is a digest of the row's fields that don't matter, such as rights. A change in them explains a new Xmin.
+	Harmless string `json:"harmless,omitempty"`
+}
+
+// ColumnIdentity tells a column from what DDL can make of it.
+type ColumnIdentity struct {
+	Number  int        `json:"number"`
+	Version RowVersion `json:"version"`
+	Type    uint32     `json:"type"`            // the OID, as logical replication sends it
+	Parts   string     `json:"parts,omitempty"` // a digest of the enums and composite types within the type
+}
+
+// Relation is a table or one of its partitions.
+type Relation struct {
+	OID uint32 `json:"oid"`
+	// Leaf says that it stores rows. Logical replication sends changes under the OIDs of leaves.
+	// Their columns have the table's names and types, but may have another order.
+	Leaf            bool   `json:"leaf,omitempty"`
+	ReplicaIdentity string `json:"replica_identity"` // as in pg_class: d, f, i or n
+	File            uint32 `json:"file,omitempty"`
+	Toast           uint32 `json:"toast,omitempty"`
+	Link            uint32 `json:"link,omitempty"` // the transaction that made it a partition
+	Born            bool   `json:"born,omitempty"` // it was created as a partition, and so was empty
+}
+
+// Partitioned reports whether the table's rows are stored in partitions.
+func (i *Identity) Partitioned() bool { return len(i.Relations) > 0 && !i.Relations[0].Leaf }
+
+// Leaves returns the OIDs under which logical replication sends the table's changes.
+func (i *Identity) Leaves() []uint32 {
+	var leaves []uint32
+	for _, r := range i.Relations {
+		if r.Leaf {
+			leaves = append(leaves, r.OID)
+		}
+	}
+	return leaves
+}

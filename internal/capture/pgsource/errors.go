@@ -1,0 +1,58 @@
+package pgsource
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+)
+
+// Errors of connecting.
+var (
+	ErrPooler = errors.New("the address is that of a connection pooler, which can't carry a capture: use the address of PostgreSQL itself")
+	// ErrStandby is transient, because a failover may promote the server.
+	ErrStandby = errors.New("the server is a standby: use the address of the primary, or list all servers, as in postgres://user@a:5432,b:5432/database")
+)
+
+// ErrSlotInUse means that a slot can't be removed, because a capturer reads from it.
+var ErrSlotInUse = errors.New("the replication slot is in use")
+
+// SQLSTATE codes.
+const (
+	codeNoPrivilege     = "42501"
+	codeUndefinedObject = "42704"
+	codeObjectInUse     = "55006"
+	codeNotAuthorized   = "28000"
+	codeTooManyClients  = "53300"
+)
+
+// Transient reports whether an error of the source may pass by itself, so that a new connection and
+// another attempt make sense.
+func Transient(err error) bool {
+	if err == nil || errors.Is(err, context.Canceled) {
+		return false
+	}
+	if e, is := errors.AsType[*pgconn.PgError](err); is {
+		// Classes: connection, rollback, resources, operator intervention. Codes: object in use, lock timeout.
+		passing := []string{"08", "40", "53", "57", codeObjectInUse, "55P03"}
+		lasting := []string{"08P01", "57P04"} // protocol violation, database dropped
+		has := func(prefix string) bool { return strings.HasPrefix(e.Code, prefix) }
+		return slices.ContainsFunc(passing, has) && !slices.ContainsFunc(lasting, has)
+	}
+	if _, is := errors.AsType[net.Error](err); is {
+		return true
+	}
+	passing := []error{ErrStandby, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, pgconn.ErrConnClosed}
+	return pgconn.Timeout(err) || slices.ContainsFunc(passing, func(e error) bool { return errors.Is(err, e) })
+}
+
+func codeOf(err error) string {
+	if e, is := errors.AsType[*pgconn.PgError](err); is {
+		return e.Code
+	}
+	return ""
+}

@@ -1,0 +1,209 @@
+package pgsource
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/safeurl"
+)
+
+const (
+	versionMin     = 150000
+	nameBytesMax   = 63 // of any name in PostgreSQL
+	connectTimeout = 10 * time.Second
+	closeTimeout   = 2 * time.Second
+	probeInterval  = 5 * time.Second // of TCP keep-alive
+)
+
+// Source is the database from which a capture reads. It holds no connection, and may be used concurrently.
+type Source struct {
+	config *pgx.ConnConfig
+	shown  string
+	object string
+}
+
+var objectPattern = regexp.MustCompile(`^[a-z0-9_]+$`)
+
+// ObjectName returns the name of a capture's slot and publication.
+func ObjectName(name capture.Name) string {
+	return "waltz_" + strings.ReplaceAll(string(name), "-", "_")
+}
+
+// New parses the address of a source. The address may list several hosts, of which the primary is used.
+func New(address string, name capture.Name) (*Source, error) {
+	object := ObjectName(name)
+	if !objectPattern.MatchString(object) || len(object) > nameBytesMax {
+		return nil, fmt.Errorf("%q can't name a replication slot: use at most %d lower-case letters, digits, - and _", name, nameBytesMax-len(ObjectName("")))
+	}
+	connString, err := postgres.ConnString(address)
+	if err != nil {
+		return nil, fmt.Errorf("the source: %w", err)
+	}
+	config, err := pgx.ParseConfig(connString)
+	if e, is := errors.AsType[*pgconn.ParseConfigError](err); is {
+		e.ConnString = "" // it has the password
+		err = errors.New(strings.TrimPrefix(e.Error(), "cannot parse ``: "))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("address of the source: %w", err)
+	}
+	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectTimeout)
+	config.DefaultQueryExecMode = pgx.QueryExecModeCacheStatement
+	dialer := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: probeInterval, Interval: probeInterval, Count: 3}}
+	config.DialFunc = dialer.DialContext
+	config.ValidateConnect = requirePrimary // whatever target_session_attrs says, no other server will do
+	maps.DeleteFunc(config.RuntimeParams, func(key, _ string) bool {
+		return key == "replication" || strings.HasPrefix(key, "pool_") // the address may be shared with a pool
+	})
+	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "waltz capture "+string(name))
+	return &Source{config: config, shown: safeurl.Show(address), object: object}, nil
+}
+
+// String returns the address without its secrets.
+func (s *Source) String() string { return s.shown }
+
+// ObjectName returns the name of the slot and of the publication. It needs no quotes.
+func (s *Source) ObjectName() string { return s.object }
+
+// Conn is an ordinary connection to a source, for one goroutine at a time. It prints values as
+// [capture.Cell] says, and has no timeouts. Its search path is pg_catalog, and a query that row security
+// would filter fails.
+type Conn struct {
+	*pgx.Conn
+	source *Source
+	look   string // the text of the prepared look
+}
+
+// Connect opens an ordinary connection. It refuses a pooler, a standby and a server that is too old.
+func (s *Source) Connect(ctx context.Context) (*Conn, error) {
+	config := s.configWith(limitSettings(), textSettings())
+	config.AfterConnect = prepareSession
+	conn, err := pgx.ConnectConfig(ctx, config)
+	if err != nil {
+		return nil, s.connectError(err)
+	}
+	return &Conn{Conn: conn, source: s}, nil
+}
+
+// ConnectReplication opens a connection for logical replication, with the settings of a [Conn].
+func (s *Source) ConnectReplication(ctx context.Context) (*pgconn.PgConn, error) {
+	config := s.configWith(limitSettings(), textSettings(), map[string]string{"replication": "database"})
+	config.AfterConnect = prepareSession
+	conn, err := pgconn.ConnectConfig(ctx, &config.Config)
+	if err != nil {
+		return nil, s.connectError(err)
+	}
+	return conn, nil
+}
+
+// With calls do with a new connection, and closes it.
+func (s *Source) With(ctx context.Context, do func(*Conn) error) error {
+	conn, err := s.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer hangUp(ctx, conn.PgConn())
+	return do(conn)
+}
+
+// hangUp closes a connection whose work is done, so that a failure to say goodbye loses nothing.
+func hangUp(ctx context.Context, conn *pgconn.PgConn) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
+	defer cancel()
+	_ = conn.Close(ctx)
+}
+
+// limitSettings override what a role or database may have set for other work.
+func limitSettings() map[string]string {
+	return map[string]string{
+		"client_encoding":                     "UTF8",
+		"statement_timeout":                   "0",
+		"lock_timeout":                        "0",
+		"idle_in_transaction_session_timeout": "0",
+		"idle_session_timeout":                "0",
+		"default_transaction_isolation":       "read committed",
+		"jit":                                 "off",
+	}
+}
+
+// textSettings make the copy and the stream print the same text for a value.
+func textSettings() map[string]string {
+	return map[string]string{
+		"datestyle":                   "ISO, MDY",
+		"intervalstyle":               "postgres",
+		"timezone":                    "UTC",
+		"bytea_output":                "hex",
+		"extra_float_digits":          "3",
+		"search_path":                 "pg_catalog",
+		"standard_conforming_strings": "on",
+		"quote_all_identifiers":       "off",
+		"row_security":                "off",
+	}
+}
+
+func (s *Source) configWith(settings ...map[string]string) *pgx.ConnConfig {
+	config := s.config.Copy()
+	for _, group := range settings {
+		maps.DeleteFunc(config.RuntimeParams, func(key, _ string) bool { return group[strings.ToLower(key)] != "" })
+		maps.Copy(config.RuntimeParams, group)
+	}
+	return config
+}
+
+// requirePrimary lets the driver try the next host, unless this one is a primary that can be captured.
+func requirePrimary(ctx context.Context, conn *pgconn.PgConn) error {
+	const query = `SELECT pg_catalog.pg_is_in_recovery(), pg_catalog.pg_backend_pid(), pg_catalog.current_setting('server_version_num')`
+	results, err := conn.Exec(ctx, query).ReadAll()
+	if err != nil {
+		return err
+	}
+	var standby string
+	var pid uint32
+	var version int
+	if len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) != 3 {
+		return errors.New("the server does not answer like PostgreSQL")
+	}
+	row := results[0].Rows[0]
+	if _, err := fmt.Sscan(fmt.Sprintf("%s %s %s", row[0], row[1], row[2]), &standby, &pid, &version); err != nil {
+		return fmt.Errorf("the server does not answer like PostgreSQL: %w", err)
+	}
+	switch {
+	case pid != conn.PID():
+		return ErrPooler
+	case version < versionMin:
+		return fmt.Errorf("the server is PostgreSQL %d: capture needs %d or later", version/10000, versionMin/10000)
+	case standby == "t":
+		return ErrStandby
+	}
+	return nil
+}
+
+// prepareSession turns off the timeout that only PostgreSQL 17 and later know.
+func prepareSession(ctx context.Context, conn *pgconn.PgConn) error {
+	return conn.Exec(ctx, `SELECT set_config('transaction_timeout', '0', false) WHERE current_setting('transaction_timeout', true) <> '0'`).Close()
+}
+
+func (s *Source) connectError(err error) error {
+	if e, is := errors.AsType[*pgconn.PgError](err); is {
+		switch {
+		case strings.Contains(e.Message, "unsupported startup parameter"):
+			err = ErrPooler
+		case e.Code == codeNoPrivilege && e.Routine == "CheckMyDatabase":
+			database := cmp.Or(s.config.Database, s.config.User)
+			err = fmt.Errorf("%w; an administrator must run: GRANT CONNECT ON DATABASE %s TO %s", err, quote(database), quote(s.config.User))
+		}
+	}
+	return fmt.Errorf("connect to the source %s: %w", s, err)
+}

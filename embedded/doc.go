@@ -28,5 +28,8 @@
 // process writes the archive, as waltz backup run --follow would, and reads older transactions from
 // it. The log also opens and takes appends while the archive is away. Then nothing is trimmed.
 //
+// [Options.Hold] keeps what the program has not processed yet. [CaptureOptions] uses it for the log of a
+// sink whose source is PostgreSQL.
+//
 // [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
 package embedded

@@ -27,6 +27,7 @@ type folder struct {
 	metadata  *local.Store
 	storage   *storage.Storage
 	cluster   metadata.Cluster
+	origin    origin
 	retention metadata.Retention
 }
 
@@ -45,6 +46,12 @@ func openFolder(ctx context.Context, o Options) (_ *folder, err error) {
 		return nil, err
 	}
 	if f.cluster, err = loadOrCreate(ctx, f.metadata, o); err != nil {
+		return nil, err
+	}
+	if f.origin, err = loadOrigin(ctx, f.metadata); err != nil {
+		return nil, err
+	}
+	if err := f.origin.protect(o); err != nil {
 		return nil, err
 	}
 	if f.storage, err = openStorage(ctx, o, f.cluster); err != nil {
@@ -127,7 +134,11 @@ func create(ctx context.Context, m metadata.Store, o Options) (metadata.Cluster,
 		return metadata.Cluster{}, &NoLogError{Dir: o.Dir}
 	}
 	c := metadata.NewCluster(o.ClusterName, max(o.Partitions, partitionsDefault))
-	if err := checkNewRetention(ctx, o, c); err != nil {
+	asked := originOf(o)
+	if err := checkNewRetention(ctx, asked.complete(o), c); err != nil {
+		return c, err
+	}
+	if err := asked.save(ctx, m); err != nil {
 		return c, err
 	}
 	if err := metadata.Create(ctx, m, c, []string{storageName}); err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/options"
+	"github.com/waltz-log/waltz/internal/retention"
 	"github.com/waltz-log/waltz/internal/vfs"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server"
@@ -42,12 +43,25 @@ type Options struct {
 	// ClusterName is the name of a new log, for people. Default: "embedded".
 	ClusterName string
 	// Retention limits how much of the log the folder keeps: a size such as "256MiB", with at least
-	// 1 MiB for each partition, an age such as "7d", "36h" or "90min", or "none". It is stored.
-	// Default: the stored one, and "none" for a new log.
+	// 1 MiB for each partition, an age such as "7d", "36h" or "90min", both as in "256MiB,7d", or
+	// "none". It is stored. Default: the stored one, and NewRetention for a new log.
 	//
 	// WITHOUT AN ARCHIVE, OLDER TRANSACTIONS ARE DELETED. That is only possible for a new log, and
 	// a service refuses such a log.
 	Retention string
+	// NewRetention is the Retention of a log that this call creates, if that field is empty. An
+	// existing log keeps its own. Default: "none".
+	NewRetention string
+	// Hold holds back trimming: it returns the lowest ID of a partition that the program still needs.
+	// Return 0 as long as that is not known. The log then grows beyond its retention. Hold is called
+	// about once a second, even before Open returns, and must not block.
+	//
+	// A log that is created with a Hold trims nothing while a program without one has it open.
+	// Default: only the retention decides.
+	Hold func(waltz.Partition) waltz.ID
+	// Private keeps other users from reading a log that this call creates. It applies to the file
+	// system of the operating system. Default: the umask decides.
+	Private bool
 	// Archive is where the whole log is kept: a folder outside Dir, s3://BUCKET/PREFIX, or "none".
 	// The log writes a backup there, and reads from it what Retention has trimmed. So it has the
 	// only copy of old transactions. S3 needs package embedded/s3archive. The address is stored.
@@ -80,7 +94,7 @@ type Options struct {
 	// count after about a second. It needs TLS. Clients in this process have all roles. Default:
 	// everybody who can connect may do everything.
 	Policy string
-	// Server has the limits of the server. Open sets its identity, metadata and replicas.
+	// Server has the limits of the server. Open sets its identity, metadata, replicas and hold.
 	Server server.Options
 	// Storage has the limits of the storage. Open sets its folder, file system and
 	// cluster key.
@@ -122,6 +136,8 @@ func (o Options) withDefaults() (Options, error) {
 	options.AtLeast(&m, "ReadyMax", &o.ReadyMax, readyDefault, 0)
 	_, err := o.retentionRequest().Resolve()
 	m.Want(err == nil, "%v", err)
+	_, err = retention.Request{Limit: o.NewRetention}.Resolve()
+	m.Want(err == nil, "NewRetention: %v", err)
 	o.PruneAfter = cmp.Or(o.PruneAfter, pruneDefault)
 	if o.Server.OpenArchive == nil {
 		o.Server.OpenArchive = openFolderArchive

@@ -43,6 +43,9 @@ func recoverRetention(ctx context.Context, o Options, m metadata.Store, s *stora
 // setRetention stores the retention that the options ask for, and returns the one that applies.
 func (f *folder) setRetention(ctx context.Context, o Options) (metadata.Retention, error) {
 	log := retention.Log{Metadata: f.metadata, Cluster: f.cluster, Open: o.Server.OpenArchive, Dir: o.Dir, New: f.unused()}
+	if log.New {
+		o = f.origin.complete(o)
+	}
 	changed, err := log.Change(ctx, o.retentionRequest())
 	if err != nil {
 		return metadata.Retention{}, err
@@ -50,7 +53,11 @@ func (f *folder) setRetention(ctx context.Context, o Options) (metadata.Retentio
 	for _, warning := range changed.Warnings {
 		o.Logger.Warn("archive is set, with a warning", "warning", warning)
 	}
-	if r := changed.Retention; r.Discard && r.Limited() {
+	switch r := changed.Retention; {
+	case !r.Limited():
+	case f.origin.Held && o.Hold == nil && o.Listen != "":
+		o.Logger.Warn("nothing is trimmed, since only the program that has created this log knows what it still needs", "dir", o.Dir)
+	case r.Discard && !f.origin.Held:
 		o.Logger.Warn(retention.DiscardWarning, "retention", retention.ShowLimit(r))
 	}
 	return changed.Retention, nil

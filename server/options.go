@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"log/slog"
+	"math"
 	"net"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/options"
 	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
+	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server/internal/partition"
 	"github.com/waltz-log/waltz/server/internal/replication"
@@ -124,6 +126,9 @@ type Options struct {
 	// OpenArchive returns the store at the address of an archive. The server only reads it. If it
 	// fails, the archive counts as unreachable. The default opens folders, but no buckets.
 	OpenArchive func(address string) (ArchiveStore, error)
+	// Hold returns the lowest ID of a partition that the retention must not trim. It is called about
+	// once a second, and must not block. By default, nothing is held.
+	Hold func(txn.Partition) txn.ID
 
 	Logger *slog.Logger     // default: no logs
 	Now    func() time.Time // default: time.Now
@@ -158,6 +163,9 @@ func (o Options) withDefaults() (Options, error) {
 	}
 	if o.OpenArchive == nil {
 		o.OpenArchive = objectstore.Open
+	}
+	if o.Hold == nil {
+		o.Hold = func(txn.Partition) txn.ID { return math.MaxInt64 }
 	}
 	if o.Now == nil {
 		o.Now = time.Now

@@ -37,6 +37,7 @@ func newRetainer(o Options, open func() []retention.Open) *retainer {
 		Nodes:      retention.Nodes{Names: slices.Collect(maps.Keys(o.Storages)), Protocol: o.storageProtocol},
 		Logger:     o.Logger,
 		Now:        o.Now,
+		Hold:       o.Hold,
 	})
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r

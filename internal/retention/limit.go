@@ -30,17 +30,34 @@ var ageUnits = []struct {
 	length time.Duration
 }{{"d", day}, {"h", time.Hour}, {"min", time.Minute}}
 
-// limit is a size or an age. The zero value means no limit.
+// limit is a size, an age, or both. The zero value means no limit.
 type limit struct {
 	bytes int64
 	age   time.Duration
 }
 
-// parseLimit reads a size, an age or [None]. It needs a unit.
+// parseLimit reads a size, an age, both with a comma between them, or [None].
 func parseLimit(text string) (limit, error) {
 	if text == None {
 		return limit{}, nil
 	}
+	var both limit
+	for part := range strings.SplitSeq(text, ",") {
+		one, err := parseSizeOrAge(strings.TrimSpace(part))
+		if err != nil {
+			return limit{}, err
+		}
+		if one.bytes > 0 && both.bytes > 0 || one.age > 0 && both.age > 0 {
+			return limit{}, invalidf("a retention has at most one size and one age, such as 256MiB,7d. A decimal number has a point")
+		}
+		both.bytes += one.bytes
+		both.age += one.age
+	}
+	return both, nil
+}
+
+// parseSizeOrAge reads a number with its unit.
+func parseSizeOrAge(text string) (limit, error) {
 	number := strings.TrimRightFunc(text, unicode.IsLetter)
 	unit := text[len(number):]
 	for _, u := range ageUnits {
@@ -59,7 +76,7 @@ func parseLimit(text string) (limit, error) {
 	}
 	bytes, err := bytesize.Parse(text)
 	if err != nil || unit == "" || bytes == 0 {
-		return limit{}, invalidf("a retention is a size such as 256MiB, an age such as 7d, 36h or 90min, or %s", None)
+		return limit{}, invalidf("a retention is a size such as 256MiB, an age such as 7d, 36h or 90min, both as in 256MiB,7d, or %s", None)
 	}
 	return limit{bytes: bytes}, nil
 }
@@ -74,9 +91,11 @@ func (l limit) check(partitions int) error {
 	return nil
 }
 
-// ShowLimit returns the limit of a retention for people, such as "256 MiB", "7d" or "none".
+// ShowLimit returns the limit of a retention for people, such as "256 MiB", "7d", "1 GiB, 1h" or "none".
 func ShowLimit(r metadata.Retention) string {
 	switch {
+	case r.Bytes > 0 && r.Age > 0:
+		return bytesize.Show(r.Bytes) + ", " + showAge(r.Age)
 	case r.Bytes > 0:
 		return bytesize.Show(r.Bytes)
 	case r.Age > 0:

@@ -11,7 +11,7 @@ const None = "none"
 
 // Request is a change of a retention, as a user writes it. An empty field changes nothing.
 type Request struct {
-	Limit   string // a size such as 256MiB, an age such as 7d, or None
+	Limit   string // a size such as 256MiB, an age such as 7d, both as in 256MiB,7d, or None
 	Archive string // a folder, s3://BUCKET/PREFIX, or None
 	Earlier string // the new address of an earlier archive
 	// DropEarlier removes the earlier archives. It is refused while the log needs one.

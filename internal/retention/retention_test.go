@@ -96,6 +96,7 @@ func TestLimits(t *testing.T) {
 	for text, want := range map[string]metadata.Retention{
 		"256MiB": {Bytes: 256 << 20}, "2MiB": {Bytes: 2 << 20}, "1.5 GB": {Bytes: 15e8}, "none": {},
 		"7d": {Age: 168 * time.Hour}, "36h": {Age: 36 * time.Hour}, "1.5h": {Age: 90 * time.Minute}, "1min": {Age: time.Minute},
+		"256MiB,1h": {Bytes: 256 << 20, Age: time.Hour}, "1h, 2MiB": {Bytes: 2 << 20, Age: time.Hour},
 	} {
 		got := l.change(retention.Request{Limit: text})
 		require.Equal(t, want, metadata.Retention{Bytes: got.Bytes, Age: got.Age}, text)
@@ -103,9 +104,10 @@ func TestLimits(t *testing.T) {
 			require.Equal(t, got, l.change(retention.Request{Limit: retention.ShowLimit(got)}), text)
 		}
 	}
-	for _, text := range []string{"256m", "256M", "9000000", "0", "0d", "0MiB", "-1d", "d", "NaNd", "Infd", "1e9d", "1h30min", "1w", "off"} {
+	for _, text := range []string{"256m", "256M", "9000000", "0", "0d", "0MiB", "-1d", "d", "NaNd", "Infd", "1e9d", "1h30min", "1w", "off", "1,5GiB", "1h,", "none,1h"} {
 		l.refuses(retention.Request{Limit: text}, retention.ErrInvalid, "a retention is a size such as")
 	}
+	l.refuses(retention.Request{Limit: "1h,2h"}, retention.ErrInvalid, "at most one size and one age")
 	l.refuses(retention.Request{Limit: "2047KiB"}, retention.ErrInvalid, "needs at least 2MiB")
 	l.refuses(retention.Request{Limit: "0.5min"}, retention.ErrInvalid, "at least 1min")
 }

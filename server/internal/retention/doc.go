@@ -15,6 +15,8 @@
 // backup's own check: that process may see another store under the same address. The comparison with
 // the storage nodes shows that the pack has this log's history.
 //
+// [Options.Hold] lowers the wanted start. When the hold rises, the partition is measured again.
+//
 // The last check reads the retention and the servers again. An operator may have changed the archive
 // while packs were fetched.
 //

@@ -20,11 +20,12 @@ const (
 	ArchiveDamaged     Reason = "archive_damaged"     // the next pack or its entry is damaged
 	ArchiveDiffers     Reason = "archive_differs"     // the next pack has another history
 	Cluster            Reason = "cluster"             // the metadata or the storage nodes fail
+	Held               Reason = "held"                // the program that embeds the log still needs the transactions
 )
 
 // Reasons returns all reasons.
 func Reasons() []Reason {
-	return []Reason{Upgrade, ArchiveBehind, ArchiveUnreachable, ArchiveDamaged, ArchiveDiffers, Cluster}
+	return []Reason{Upgrade, ArchiveBehind, ArchiveUnreachable, ArchiveDamaged, ArchiveDiffers, Cluster, Held}
 }
 
 // waitError is an error with its Reason.

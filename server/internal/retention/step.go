@@ -28,6 +28,7 @@ type state struct {
 	committed txn.ID    // at the last step
 	bytes     uint64    // at the last step
 	due       time.Time // of the next step if nothing is appended; zero: never
+	heldAt    txn.ID    // the hold at the last step
 
 	pause   time.Duration // after the last failure; 0 after a success
 	retryAt time.Time     // until then, steps only measure
@@ -70,6 +71,7 @@ type step struct {
 	Open
 	state
 	set  *setting
+	hold txn.ID // the local start must not pass it
 	now  time.Time
 	more bool // the next step should follow at once
 }
@@ -83,15 +85,20 @@ func (s *step) run(ctx context.Context) {
 	s.committed = s.Committed
 	s.bytes = s.Bytes
 	s.due = time.Time{}
+	s.heldAt = s.hold
 
 	start := s.Session.Start()
 	wanted, err := s.measure(ctx, start)
-	if wanted > start && s.now.Before(s.retryAt) {
+	rises := min(wanted, s.hold) > start
+	if rises && s.now.Before(s.retryAt) {
 		s.dueBy(s.retryAt)
 		return
 	}
-	if wanted > start {
+	if rises {
 		err = errors.Join(s.raise(ctx, start, wanted), err)
+	}
+	if err == nil && wanted > max(s.hold, start) {
+		err = &waitError{Held, fmt.Errorf("the program that embeds the log still needs transaction %d", max(s.hold, start))}
 	}
 	if ctx.Err() == nil {
 		s.conclude(err, appended)
@@ -102,7 +109,7 @@ func (s *step) run(ctx context.Context) {
 func (s *step) conclude(err error, appended bool) {
 	s.waitFor(err)
 	switch s.Reason {
-	case "":
+	case "", Held:
 		s.pause = 0
 		return
 	case ArchiveBehind: // that is normal for a while, and a busy partition soon has its next pack
@@ -218,12 +225,12 @@ func (s *step) timeOf(ctx context.Context, id txn.ID) (time.Time, error) {
 	return s.oldest.time, nil
 }
 
-// raise moves the local start towards wanted.
+// raise moves the local start towards wanted, as far as the hold allows.
 func (s *step) raise(ctx context.Context, start, wanted txn.ID) error {
 	var notArchived error
-	next := wanted
+	next := min(wanted, s.hold)
 	if !s.set.Discard {
-		next, notArchived = s.archived(ctx, start, wanted)
+		next, notArchived = s.archived(ctx, start, next)
 	}
 	if next == start {
 		return notArchived

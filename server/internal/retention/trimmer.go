@@ -49,6 +49,8 @@ type Options struct {
 	Nodes      Nodes
 	Logger     *slog.Logger
 	Now        func() time.Time // the clock that gives transactions their times
+	// Hold returns the lowest ID of a partition that must not be trimmed.
+	Hold func(txn.Partition) txn.ID
 }
 
 // Trimmer raises the local starts of a server's partitions. Its methods may be called concurrently.
@@ -111,7 +113,8 @@ func (t *Trimmer) round(ctx context.Context, set *setting) {
 	}
 	for _, p := range open {
 		one := all[p.Partition]
-		state, due := t.claim(one, p, set)
+		hold := t.o.Hold(p.Partition)
+		state, due := t.claim(one, p, set, hold)
 		if !due {
 			continue
 		}
@@ -122,7 +125,7 @@ func (t *Trimmer) round(ctx context.Context, set *setting) {
 		}
 		t.running.Go(func() {
 			defer func() { <-t.steps }()
-			s := step{Trimmer: t, Open: p, set: set, state: state}
+			s := step{Trimmer: t, Open: p, set: set, hold: hold, state: state}
 			s.run(ctx)
 			t.finish(one, &s)
 		})
@@ -167,11 +170,12 @@ func (t *Trimmer) upgrade(ctx context.Context, all map[txn.Partition]*tracked) b
 }
 
 // claim reports whether a partition needs a step. If so, finish must follow.
-func (t *Trimmer) claim(one *tracked, p Open, set *setting) (state, bool) {
+func (t *Trimmer) claim(one *tracked, p Open, set *setting, hold txn.ID) (state, bool) {
 	now := t.o.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if one.busy || !one.state.needsStep(set, p, t.segmentBytes(set), now) {
+	released := one.state.Reason == Held && hold > one.state.heldAt
+	if one.busy || !released && !one.state.needsStep(set, p, t.segmentBytes(set), now) {
 		return state{}, false
 	}
 	one.busy = true

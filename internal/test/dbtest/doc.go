@@ -10,5 +10,8 @@
 // process is killed, a watcher process stops the server and removes its folder. The
 // watcher notices the kill because it holds the other end of a pipe.
 //
+// A [Pair] is a primary and its standby behind an address that can move. [Faults] lists the ways
+// in which it fails over.
+//
 // If a program is not installed, the test fails. It is never skipped.
 package dbtest

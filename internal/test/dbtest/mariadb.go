@@ -39,6 +39,11 @@ func newMariaDB() (*Server, error) {
 	if mysqld := os.Getenv(mysqldVariable); mysqld != "" {
 		return newMySQL(mysqld)
 	}
+	return installMariaDB("--innodb-log-file-size=128M")
+}
+
+// installMariaDB starts a new MariaDB server with further options.
+func installMariaDB(options ...string) (*Server, error) {
 	install, err := program("mariadb-install-db", "/usr/bin")
 	if err != nil {
 		return nil, err
@@ -47,7 +52,7 @@ func newMariaDB() (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newInnoDB("MariaDB", mariadbd, []string{"--innodb-log-file-size=128M"}, func(h *home) error {
+	return newInnoDB("MariaDB", mariadbd, options, func(h *home) error {
 		return h.run(install, "--no-defaults", "--datadir="+h.path("data"), "--auth-root-authentication-method=normal", "--skip-test-db", "--skip-name-resolve",
 			"--extra-file="+h.path("account.sql"), "--innodb-flush-log-at-trx-commit=0", "--innodb-buffer-pool-size=32M")
 	})

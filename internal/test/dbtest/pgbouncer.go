@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os/exec"
 	"strconv"
 	"syscall"
@@ -16,11 +17,11 @@ import (
 // pooler's address instead of the server's.
 func PgBouncer(t testing.TB, server *Server, mode string) *Server {
 	t.Helper()
-	return own(t, func() (*Server, error) { return newPgBouncer(server, mode) })
+	return own(t, func() (*Server, error) { return newPgBouncer(server.Addr(), mode) })
 }
 
 const pgbouncerConfig = `[databases]
-* = host=127.0.0.1 port=%d user=%s
+* = host=%s port=%s user=%s
 [pgbouncer]
 listen_addr = 127.0.0.1
 listen_port = %s
@@ -34,7 +35,11 @@ max_client_conn = 200
 ignore_startup_parameters = extra_float_digits
 `
 
-func newPgBouncer(server *Server, mode string) (*Server, error) {
+func newPgBouncer(server, mode string) (*Server, error) {
+	serverHost, serverPort, err := net.SplitHostPort(server)
+	if err != nil {
+		return nil, err
+	}
 	pgbouncer, err := program("pgbouncer", "/usr/sbin")
 	if err != nil {
 		return nil, err
@@ -49,7 +54,7 @@ func newPgBouncer(server *Server, mode string) (*Server, error) {
 	return launch(kind{
 		name: "PgBouncer", scheme: "postgres", database: "postgres", query: "sslmode=disable", stop: syscall.SIGTERM, orphan: syscall.SIGKILL,
 		command: func(h *home, port int) (*exec.Cmd, error) {
-			config := fmt.Sprintf(pgbouncerConfig, server.port, User, strconv.Itoa(port), User, mode)
+			config := fmt.Sprintf(pgbouncerConfig, serverHost, serverPort, User, strconv.Itoa(port), User, mode)
 			if err := h.write("pgbouncer.ini", config); err != nil {
 				return nil, err
 			}

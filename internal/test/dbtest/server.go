@@ -43,6 +43,7 @@ type Server struct {
 	kind kind
 	home *home
 	port int
+	args []string // appended to the command line at each start
 
 	mu        sync.Mutex
 	run       *process.Child
@@ -58,14 +59,14 @@ type template struct {
 
 // launch starts a server for the first time. It tries several ports, because another
 // process may take a free port first.
-func launch(k kind, h *home) (*Server, error) {
+func launch(k kind, h *home, args ...string) (*Server, error) {
 	var errs []error
 	for range 3 {
 		ports, err := process.FreePorts(1)
 		if err != nil {
 			return nil, err
 		}
-		s := &Server{kind: k, home: h, port: ports[0]}
+		s := &Server{kind: k, home: h, port: ports[0], args: args}
 		if err = s.Start(); err == nil {
 			return s, nil
 		}
@@ -78,8 +79,11 @@ func launch(k kind, h *home) (*Server, error) {
 func (s *Server) Addr() string { return process.Address(s.port) }
 
 // URL returns the address of a database of this server.
-func (s *Server) URL(database string) string {
-	u := url.URL{Scheme: s.kind.scheme, User: url.UserPassword(User, Password), Host: s.Addr(), Path: "/" + database, RawQuery: s.kind.query}
+func (s *Server) URL(database string) string { return s.urlAt(s.Addr(), database) }
+
+// urlAt is like URL, for a client that reaches the server at another host:port.
+func (s *Server) urlAt(host, database string) string {
+	u := url.URL{Scheme: s.kind.scheme, User: url.UserPassword(User, Password), Host: host, Path: "/" + database, RawQuery: s.kind.query}
 	return u.String()
 }
 
@@ -171,6 +175,7 @@ func (s *Server) Start() error {
 	if err != nil {
 		return err
 	}
+	c.Args = append(c.Args, s.args...)
 	p, err := process.Start(c, process.Options{Log: s.home.path("log"), Orphan: s.kind.orphan})
 	if err != nil {
 		return fmt.Errorf("start %s: %w", s.kind.name, err)

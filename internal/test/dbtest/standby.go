@@ -18,25 +18,28 @@ import (
 // slot on the primary, whose name is [StandbySlot], so a primary can have only one.
 func (s *Server) Standby(t testing.TB) *Server {
 	t.Helper()
-	return own(t, func() (*Server, error) {
-		backup, err := postgresProgram("pg_basebackup")
-		if err != nil {
-			return nil, err
-		}
-		h, err := newHome("postgres", "postgres")
-		if err != nil {
-			return nil, err
-		}
-		err = h.run(backup, "-D", h.path("data"), "-d", s.URL(s.kind.database), "--write-recovery-conf",
-			"--create-slot", "--slot", StandbySlot, "--checkpoint=fast", "--no-sync", "--no-manifest")
-		if err == nil {
-			err = allowSlotSync(h)
-		}
-		if err != nil {
-			return nil, errors.Join(err, h.close())
-		}
-		return launch(s.kind, h)
-	})
+	return own(t, func() (*Server, error) { return s.newStandby(s.Addr(), "--create-slot", "--slot", StandbySlot) })
+}
+
+// newStandby starts a standby that reaches the server at host:port. options are for pg_basebackup.
+func (s *Server) newStandby(through string, options ...string) (*Server, error) {
+	backup, err := postgresProgram("pg_basebackup")
+	if err != nil {
+		return nil, err
+	}
+	h, err := newHome("postgres", "postgres")
+	if err != nil {
+		return nil, err
+	}
+	args := []string{"-D", h.path("data"), "-d", s.urlAt(through, s.kind.database), "--write-recovery-conf", "--checkpoint=fast", "--no-sync", "--no-manifest"}
+	err = h.run(backup, append(args, options...)...)
+	if err == nil {
+		err = allowSlotSync(h)
+	}
+	if err != nil {
+		return nil, errors.Join(err, h.close())
+	}
+	return launch(s.kind, h)
 }
 
 // StandbySlot is the name of a standby's slot, for the primary's synchronized_standby_slots.
@@ -109,7 +112,7 @@ func (s *Server) Major(t testing.TB) int {
 // FailoverURL returns the address of a database on whichever of a primary and its standby takes writes.
 func (s *Server) FailoverURL(standby *Server, database string) string {
 	both := s.Addr() + "," + standby.Addr()
-	return strings.Replace(s.URL(database), s.Addr(), both, 1) + "&target_session_attrs=read-write"
+	return s.urlAt(both, database) + "&target_session_attrs=read-write"
 }
 
 func (s *Server) until(ctx context.Context, condition string) error {

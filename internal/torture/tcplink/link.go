@@ -14,9 +14,9 @@ import (
 // concurrently.
 type Link struct {
 	listener net.Listener
-	to       string
 	running  sync.WaitGroup
 
+	to         atomic.Pointer[[]string]
 	trouble    atomic.Pointer[Trouble]
 	plan       atomic.Pointer[plan] // nil if there is none
 	sentMax    atomic.Int64
@@ -45,7 +45,8 @@ func Listen(address, to string) (*Link, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &Link{listener: l, to: to, pairs: map[*pair]bool{}}
+	k := &Link{listener: l, pairs: map[*pair]bool{}}
+	k.MoveTo(to)
 	k.trouble.Store(&Trouble{})
 	k.running.Go(k.accept)
 	return k, nil
@@ -53,6 +54,13 @@ func Listen(address, to string) (*Link, error) {
 
 // Address returns the address where the link listens.
 func (l *Link) Address() string { return l.listener.Addr().String() }
+
+// MoveTo passes new connections on to another server, or to several in turn. Open connections stay
+// where they are, as after a change in DNS.
+func (l *Link) MoveTo(server string, more ...string) {
+	to := append([]string{server}, more...)
+	l.to.Store(&to)
+}
 
 // LimitBytes makes the link cut each new connection after a random number of bytes: at most sent
 // from the client, or answers from the server. With 0, there is no limit.
@@ -123,7 +131,8 @@ func (l *Link) accept() {
 			_ = client.Close()
 			continue
 		}
-		if p.server, err = net.Dial("tcp", l.to); err != nil {
+		to := *l.to.Load()
+		if p.server, err = net.Dial("tcp", to[n%len(to)]); err != nil {
 			_ = client.Close() // the client sees a server that is down
 			continue
 		}

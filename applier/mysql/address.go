@@ -13,6 +13,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/waltz-log/waltz/applier/internal/primary"
 	"github.com/waltz-log/waltz/internal/safeurl"
 )
 
@@ -71,6 +72,8 @@ type address struct {
 	session session
 	text    string       // address without the password, for errors
 	log     *slog.Logger // nil: slog's default
+
+	checkPeriod time.Duration // see [primary.Options.Period]
 }
 
 // session has the settings that each connection makes.
@@ -97,7 +100,7 @@ func parse(addr string) (*address, error) {
 	if strings.Contains(u.Host, ",") {
 		return nil, errors.New("address of a database: it has several servers: want one")
 	}
-	a := &address{text: safeurl.Text(u), session: session{mode: strictMode, lockWait: 10}}
+	a := &address{text: safeurl.Text(u), session: session{mode: strictMode, lockWait: 10}, checkPeriod: primary.PeriodDefault}
 	q := u.Query()
 	name := strings.TrimPrefix(u.Path, "/")
 	wrong := a.parameters(q, hostPort(u))
@@ -147,6 +150,10 @@ func (a *address) parameters(q url.Values, hostPort string) (wrong []error) {
 		case is && !slices.Contains(pin.values, value):
 			wrong = append(wrong, fmt.Errorf("%s=%s: leave it out, or write %s=%s: %s", name, value, name, pin.values[0], pin.why))
 		case is || name == "socket" || slices.Contains(unneeded, name):
+		case name == primary.PeriodParameter:
+			period, err := primary.ParsePeriod(value)
+			a.checkPeriod = period
+			wrong = append(wrong, err)
 		case slices.Contains(passed, name):
 			dsn.Set(name, value)
 		default:

@@ -17,6 +17,7 @@ import (
 // transaction, or it is closed.
 type conn struct {
 	*sql.Conn
+	facts   facts
 	ctx     context.Context // context of the step or snapshot; when it ends, the connection is cut
 	endless context.Context // the same context without an end, for the driver
 	stop    func() bool     // stops watching ctx; false if the connection was cut already
@@ -28,11 +29,17 @@ func connect(ctx context.Context, pool *sql.DB) (*conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	stop, err := cutAfter(ctx, c)
+	taken := &conn{Conn: c, ctx: ctx, endless: context.WithoutCancel(ctx)}
+	err = c.Raw(func(dc any) error {
+		l := dc.(*link)
+		taken.facts = l.facts
+		taken.stop = context.AfterFunc(ctx, func() { _ = l.net.Close() }) // the waiting call gets the error
+		return nil
+	})
 	if err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
-	return &conn{Conn: c, ctx: ctx, endless: context.WithoutCancel(ctx), stop: stop}, nil
+	return taken, nil
 }
 
 // contextFor returns the context that the driver gets for a statement. When the

@@ -14,6 +14,7 @@ import (
 
 	mysql "github.com/go-sql-driver/mysql"
 
+	"github.com/waltz-log/waltz/applier/internal/primary"
 	"github.com/waltz-log/waltz/applier/internal/tables"
 )
 
@@ -41,16 +42,17 @@ type connector struct {
 	session session
 	address string // without the password
 	log     *slog.Logger
+	watcher *primary.Watcher
 }
 
-func (a *address) connector(r role) (*connector, error) {
+func (a *address) connector(r role, w *primary.Watcher) (*connector, error) {
 	config := a.config.Clone()
 	// A write in a snapshot is a mistake, and not a sign of a failover.
 	config.RejectReadOnly = r == writes
 	if _, err := mysql.NewConnector(config); err != nil {
 		return nil, fmt.Errorf("database %q: %w", a.text, err)
 	}
-	return &connector{config, r, a.session, a.text, a.log}, nil
+	return &connector{config, r, a.session, a.text, a.log, w}, nil
 }
 
 // Driver implements driver.Connector.
@@ -86,35 +88,29 @@ func (e *silentError) Timeout() bool   { return true }
 func (e *silentError) Temporary() bool { return true }
 
 func (c *connector) connect(ctx context.Context) (driver.Conn, error) {
-	var d dialing
-	config := c.config.Clone()
-	config.DialFunc = d.dial
-	one, err := mysql.NewConnector(config)
+	conn, err := dial(ctx, c.config)
 	if err != nil {
 		return nil, err
 	}
-	made, err := one.Connect(ctx)
-	if err != nil {
-		return nil, err
+	err = c.settle(ctx, conn, conn.facts.server)
+	if err == nil {
+		err = track(ctx, c.watcher, conn)
 	}
-	conn := &link{made.(driverConn), d.conn}
-	if err := c.settle(ctx, conn); err != nil {
-		_ = conn.Close() // the error that matters is the one of the settings
+	if err != nil {
+		_ = conn.Close() // the error that matters is err
 		return nil, err
 	}
 	return conn, nil
 }
 
+// Close is called when the pool is closed. Of pools that share a watcher, the first one stops it.
+func (c *connector) Close() error {
+	c.watcher.Close()
+	return nil
+}
+
 // settle sets the variables that this package relies on, and checks them.
-func (c *connector) settle(ctx context.Context, conn driver.Conn) error {
-	v, err := ask(ctx, conn, "SELECT VERSION()")
-	if err != nil {
-		return err
-	}
-	s, err := parseVersion(v[0])
-	if err != nil {
-		return err
-	}
+func (c *connector) settle(ctx context.Context, conn driver.Conn, s server) error {
 	if _, err := conn.(driver.ExecerContext).ExecContext(ctx, c.set(s), nil); err != nil {
 		return err
 	}
@@ -205,35 +201,39 @@ const (
 	idleMax = 5 * time.Minute
 )
 
-// pool opens a pool for a role. It does not connect yet.
-func (a *address) pool(r role, connections int) (*sql.DB, error) {
-	c, err := a.connector(r)
+// pool opens a pool for a role. It does not connect yet. The watcher ends with the pool, or with the error.
+func (a *address) pool(r role, connections int, w *primary.Watcher) (*sql.DB, error) {
+	c, err := a.connector(r, w)
 	if err != nil {
+		w.Close()
 		return nil, err
 	}
 	db := sql.OpenDB(c)
 	db.SetMaxOpenConns(connections)
 	db.SetMaxIdleConns(connections)
 	db.SetConnMaxIdleTime(idleMax)
+	db.SetConnMaxLifetime(primary.Lifetime)
 	return db, nil
 }
 
-// facts are properties of a server that other code needs.
+// facts are properties of a server that other code needs. Each connection has its own, because the
+// address may move to a server with another version or other settings.
 type facts struct {
 	server
 	packet int   // max_allowed_packet, in bytes
 	flush  int64 // innodb_flush_log_at_trx_commit
 }
 
-func askFacts(ctx context.Context, db *sql.DB) (facts, error) {
-	var f facts
-	var version string
-	var packet int64
-	if err := db.QueryRowContext(ctx, "SELECT VERSION(), @@max_allowed_packet, @@innodb_flush_log_at_trx_commit").Scan(&version, &packet, &f.flush); err != nil {
+func askFacts(ctx context.Context, conn driver.Conn) (f facts, err error) {
+	got, err := ask(ctx, conn, "SELECT VERSION(), @@max_allowed_packet, @@innodb_flush_log_at_trx_commit LIMIT 1")
+	if err != nil {
 		return f, err
 	}
+	var packet int64
+	if _, err := fmt.Sscan(got[1]+" "+got[2], &packet, &f.flush); err != nil {
+		return f, fmt.Errorf("read the server's settings: %w", err)
+	}
 	f.packet = int(min(packet, math.MaxInt32))
-	var err error
-	f.server, err = parseVersion(version)
+	f.server, err = parseVersion(got[0])
 	return f, err
 }

@@ -8,7 +8,6 @@ import (
 	"io"
 	"log/slog"
 	"net/url"
-	"strings"
 	"testing"
 	"time"
 
@@ -98,7 +97,7 @@ func TestSettingsThatCantBeHad(t *testing.T) {
 func TestSettingsAreAsked(t *testing.T) {
 	good := []string{"1", "+00:00", "READ-COMMITTED", "utf8mb4", "utf8mb4", strictMode, "16777216"}
 	settle := func(answers []string) error {
-		return (&connector{role: writes, session: session{mode: strictMode, lockWait: 1}}).settle(t.Context(), &liar{answers: answers})
+		return (&connector{role: writes, session: session{mode: strictMode, lockWait: 1}}).settle(t.Context(), &liar{answers: answers}, server{true, 10, 11, 1})
 	}
 	require.NoError(t, settle(good))
 	for i, setting := range []string{"autocommit", "time_zone", "tx_isolation", "character_set_client", "character_set_connection", "sql_mode", "max_allowed_packet"} {
@@ -121,10 +120,7 @@ func (*liar) ExecContext(context.Context, string, []sqldriver.NamedValue) (sqldr
 	return sqldriver.ResultNoRows, nil
 }
 
-func (l *liar) QueryContext(_ context.Context, query string, _ []sqldriver.NamedValue) (sqldriver.Rows, error) {
-	if strings.Contains(query, "VERSION") {
-		return &answer{values: []string{"10.11.1-MariaDB"}}, nil
-	}
+func (l *liar) QueryContext(context.Context, string, []sqldriver.NamedValue) (sqldriver.Rows, error) {
 	return &answer{values: l.answers}, nil
 }
 

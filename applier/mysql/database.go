@@ -15,7 +15,7 @@ type database struct {
 	*tables.Tables
 	address       string // without the password
 	writes, reads *sql.DB
-	facts
+	facts         // of the first server; statements use those of their connection
 }
 
 var _ driver.Database[*Tx, *Snapshot] = (*database)(nil)
@@ -67,5 +67,5 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 	}
 	h := c.handle(nil)
 	defer func() { _ = h.End(err) }() // if the reader goes on after an error, that does no harm
-	return read(ctx, &Snapshot{h, d.server}, at)
+	return read(ctx, &Snapshot{h, c.facts.server}, at)
 }

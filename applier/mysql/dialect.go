@@ -98,6 +98,14 @@ func (s server) idle() string {
 	return "wait_timeout"
 }
 
+// statusTable returns the table with the server's status variables. Every user may read it.
+func (s server) statusTable() string {
+	if s.mariaDB {
+		return "information_schema.global_status"
+	}
+	return "performance_schema.global_status"
+}
+
 // upsertAlias returns the text after the rows of an INSERT that gives them a name for the
 // next clause.
 func (s server) upsertAlias() string {

@@ -2,11 +2,14 @@ package mysql
 
 import (
 	"context"
-	"database/sql"
 	"database/sql/driver"
 	"net"
+	"sync"
+
+	mysql "github.com/go-sql-driver/mysql"
 
 	"github.com/waltz-log/waltz/applier/internal/guard"
+	"github.com/waltz-log/waltz/applier/internal/primary"
 )
 
 // driverConn has the methods of the driver's connections that database/sql uses.
@@ -29,28 +32,50 @@ type driverConn interface {
 // that never end, and when the real context ends, the network connection is closed.
 type link struct {
 	driverConn
-	net net.Conn
+	net     net.Conn
+	facts   facts
+	tracked *primary.Conn // nil if no watcher tracks it
+	closed  chan struct{}
+	closing sync.Once
 }
 
-// dialing stores the network connection that the driver makes.
-type dialing struct{ conn net.Conn }
-
-func (d *dialing) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	var dialer net.Dialer
-	c, err := dialer.DialContext(ctx, network, addr)
-	d.conn = c
-	return c, err
+// dial opens a connection, and reads the facts about its server.
+func dial(ctx context.Context, config *mysql.Config) (*link, error) {
+	l := &link{closed: make(chan struct{})}
+	config = config.Clone()
+	config.DialFunc = func(ctx context.Context, network, addr string) (_ net.Conn, err error) {
+		var dialer net.Dialer
+		l.net, err = dialer.DialContext(ctx, network, addr)
+		return l.net, err
+	}
+	one, err := mysql.NewConnector(config)
+	if err != nil {
+		return nil, err
+	}
+	made, err := one.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	l.driverConn = made.(driverConn)
+	if l.facts, err = askFacts(ctx, l); err != nil {
+		_ = l.Close() // the error that matters is err
+		return nil, err
+	}
+	return l, nil
 }
 
-// cutAfter closes the network connection when ctx ends. stop ends that, and returns
-// false if the connection was closed already.
-func cutAfter(ctx context.Context, c *sql.Conn) (stop func() bool, err error) {
-	err = c.Raw(func(dc any) error {
-		network := dc.(*link).net
-		stop = context.AfterFunc(ctx, func() { _ = network.Close() }) // the waiting call gets the error
-		return nil
-	})
-	return stop, err
+// Close implements driver.Conn.
+func (l *link) Close() error {
+	l.closing.Do(func() { close(l.closed) })
+	return l.driverConn.Close()
+}
+
+// ResetSession implements driver.SessionResetter. The pool calls it before it uses a connection again.
+func (l *link) ResetSession(ctx context.Context) error {
+	if l.tracked.Retired() {
+		return driver.ErrBadConn
+	}
+	return l.driverConn.ResetSession(ctx)
 }
 
 // ExecContext implements driver.ExecerContext.

@@ -61,7 +61,7 @@ func OpenDB(addr string) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	return a.pool(writes, readsMax)
+	return a.pool(writes, readsMax, a.watch(false))
 }
 
 // idleDefault is how long an SQL transaction may be idle if there is no lease. If a
@@ -88,15 +88,16 @@ func (a *address) database(ctx context.Context, o applier.Options) (*database, e
 	if a.session.idle == 0 {
 		a.session.idle = idleSeconds(o)
 	}
-	w, err := a.pool(writes, writesMax)
+	watcher := a.watch(true)
+	w, err := a.pool(writes, writesMax, watcher)
 	if err != nil {
 		return nil, err
 	}
-	r, err := a.pool(reads, readsMax)
+	r, err := a.pool(reads, readsMax, watcher)
 	if err != nil {
 		return nil, errors.Join(err, w.Close())
 	}
-	own, err := a.pool(writes, tables.ConnectionsMax)
+	own, err := a.pool(writes, tables.ConnectionsMax, watcher)
 	if err != nil {
 		return nil, errors.Join(err, w.Close(), r.Close())
 	}
@@ -115,20 +116,21 @@ func (a *address) database(ctx context.Context, o applier.Options) (*database, e
 // checkServer reads the facts about the server. It returns an error if the view can't
 // work with this server.
 func (d *database) checkServer(ctx context.Context, log *slog.Logger) error {
-	f, err := askFacts(ctx, d.writes)
+	c, err := connect(ctx, d.writes)
 	if err != nil {
 		return err
 	}
-	d.facts = f
-	if f.flush != 1 && log != nil {
+	d.facts = c.facts
+	c.release(ctx)
+	if d.flush != 1 && log != nil {
 		log.Warn("the server does not sync its log at each commit: after a loss of power, the last transactions are applied again",
-			"innodb_flush_log_at_trx_commit", f.flush)
+			"innodb_flush_log_at_trx_commit", d.flush)
 	}
 	return checkTables(ctx, d.writes, log)
 }
 
 func (a *address) migrate(ctx context.Context, o applier.Options) error {
-	db, err := a.pool(writes, 2)
+	db, err := a.pool(writes, 2, a.watch(true))
 	if err != nil {
 		return err
 	}

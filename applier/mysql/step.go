@@ -58,7 +58,7 @@ func (d *database) perform(ctx context.Context, c *conn, step *driver.Step[*Tx])
 		return err
 	}
 	reached(step, driver.StageMarked)
-	tx := &Tx{c.handle(func() { reached(step, driver.StageStatement) }), c, d.facts}
+	tx := &Tx{c.handle(func() { reached(step, driver.StageStatement) }), c, c.facts}
 	if err := tx.h.End(step.Work(ctx, tx)); err != nil {
 		return err
 	}
@@ -124,7 +124,7 @@ func (d *database) storeKeys(ctx context.Context, c *conn, step *driver.Step[*Tx
 	if len(step.Keys) == 0 || step.Retried != nil {
 		return nil
 	}
-	rows := keyRows.rows(d.server, d.statementMax())
+	rows := keyRows.rows(c.facts.server, c.facts.statementMax())
 	rows.binary = true // the column compares bytes, too
 	for _, k := range step.Keys {
 		rows.Add(step.Number, []byte(k.Key), int64(k.ID))

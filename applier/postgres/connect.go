@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 
+	"github.com/waltz-log/waltz/applier/internal/primary"
 	"github.com/waltz-log/waltz/applier/internal/tables"
 )
 
@@ -141,18 +142,41 @@ func connectOnce(ctx context.Context, c *pgxpool.Config) (*pgx.Conn, error) {
 	return conn, hooks{c}.after(ctx, conn)
 }
 
-// standard returns a pool of database/sql. log may be nil.
+// standard returns a pool of database/sql that follows the primary. log may be nil.
 func standard(c *pgxpool.Config, log *slog.Logger) *sql.DB {
+	c, watcher := follow(c, primary.Options{Logger: log})
+	return standardWith(c, watcher, log)
+}
+
+// standardWith returns a pool of database/sql for the results of [follow]. The pool closes the watcher.
+func standardWith(c *pgxpool.Config, watcher *primary.Watcher, log *slog.Logger) *sql.DB {
 	h := hooks{c}
-	made := stdlib.GetConnector(*c.ConnConfig, stdlib.OptionBeforeConnect(h.before), stdlib.OptionAfterConnect(h.after))
-	return sql.OpenDB(connector{made, place(c), log})
+	made := stdlib.GetConnector(*c.ConnConfig, stdlib.OptionBeforeConnect(h.before), stdlib.OptionAfterConnect(h.after), stdlib.OptionResetSession(refuseRetired))
+	db := sql.OpenDB(connector{made, watcher, place(c), log})
+	db.SetConnMaxLifetime(c.MaxConnLifetime)
+	return db
+}
+
+// refuseRetired makes database/sql take another connection instead of a retired one.
+func refuseRetired(_ context.Context, conn *pgx.Conn) error {
+	if retired(conn) {
+		return driver.ErrBadConn
+	}
+	return nil
 }
 
 // connector makes connections for database/sql. Their errors have one line.
 type connector struct {
 	driver.Connector
+	watcher *primary.Watcher
 	address string       // without the password
 	log     *slog.Logger // nil: slog's default
+}
+
+// Close is called when the pool is closed.
+func (c connector) Close() error {
+	c.watcher.Close()
+	return nil
 }
 
 // Connect implements driver.Connector.

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"fmt"
@@ -232,7 +233,7 @@ func Transient(err error) bool {
 		return true
 	}
 	passing := []error{
-		io.EOF, io.ErrUnexpectedEOF, pgconn.ErrConnClosed, driver.ErrBadConn,
+		io.EOF, io.ErrUnexpectedEOF, pgconn.ErrConnClosed, driver.ErrBadConn, sql.ErrConnDone,
 		pgconn.ErrReadOnlyConnection, pgconn.ErrStandbyConnection, // no host is the primary during a failover
 	}
 	return slices.ContainsFunc(passing, func(known error) bool { return errors.Is(err, known) })

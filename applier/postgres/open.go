@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/primary"
 	"github.com/waltz-log/waltz/applier/internal/tables"
 	"github.com/waltz-log/waltz/internal/sqldialect"
 	"github.com/waltz-log/waltz/migrations"
@@ -66,6 +68,8 @@ func OpenLog(ctx context.Context, log applier.Log, url string, o applier.Options
 //     means 8 and 16.
 //   - PrepareConn and BeforeAcquire must be nil, because the view does not return a
 //     connection to the pool after each use. Use AfterConnect.
+//   - BeforeConnect is also called every few seconds, for the connection that checks where the
+//     address leads.
 //   - A tracer does not see statements that are sent together, such as those of [Tx.Queue]
 //     and [Tx.Exec].
 //
@@ -85,7 +89,7 @@ func open(ctx context.Context, log applier.Log, c *pgxpool.Config, o applier.Opt
 	if err := migrate(ctx, c, o); err != nil {
 		return nil, fmt.Errorf("open %s: %w", place(c), err)
 	}
-	db, err := openPools(ctx, c, o.Name)
+	db, err := openPools(ctx, c, o.Name, o.Logger)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", place(c), err)
 	}
@@ -170,6 +174,9 @@ func adopt(config *pgxpool.Config) (*pgxpool.Config, error) {
 	if config.PrepareConn != nil || config.BeforeAcquire != nil { //nolint:staticcheck // it is deprecated, but still works
 		return nil, errors.New("the configuration of the database has PrepareConn or BeforeAcquire, which a view can't call before each use of a connection: use AfterConnect")
 	}
+	if _, err := primary.ParsePeriod(config.ConnConfig.RuntimeParams[primary.PeriodParameter]); err != nil {
+		return nil, fmt.Errorf("address of a database: %w", err)
+	}
 	c := config.Copy()
 	own := c.ConnConfig
 	own.DefaultQueryExecMode = unprepared
@@ -191,15 +198,21 @@ func openDatabase(ctx context.Context, url, name string) (*database, error) {
 	if err != nil {
 		return nil, err
 	}
-	return openPools(ctx, c, name)
+	return openPools(ctx, c, name, nil)
 }
 
-func openPools(ctx context.Context, c *pgxpool.Config, name string) (*database, error) {
+func openPools(ctx context.Context, c *pgxpool.Config, name string, log *slog.Logger) (_ *database, err error) {
 	c = c.Copy()
 	if c.ConnConfig.RuntimeParams["application_name"] == "" {
 		c.ConnConfig.RuntimeParams["application_name"] = "waltz " + name
 	}
 	bounds := takeLimits(c.ConnConfig.RuntimeParams)
+	c, watcher := follow(c, primary.Options{Writes: true, Logger: log})
+	defer func() {
+		if err != nil {
+			watcher.Close()
+		}
+	}()
 	d := &database{address: place(c), mode: pgx.QueryExecModeCacheStatement, id: strings.ToLower(rand.Text()[:8])}
 	server, err := probe(ctx, c)
 	if err != nil {
@@ -224,7 +237,7 @@ func openPools(ctx context.Context, c *pgxpool.Config, name string) (*database, 
 	}
 	d.readers = newReaders(readers)
 	c.ConnConfig.DefaultQueryExecMode = unprepared // the pools have copies
-	d.Tables = &tables.Tables{DB: standard(c, nil), Dialect: sqldialect.PostgreSQL, Phrases: phrases, Classify: fault, Mark: markOutside}
+	d.Tables = &tables.Tables{DB: standardWith(c, watcher, log), Dialect: sqldialect.PostgreSQL, Phrases: phrases, Classify: fault, Mark: markOutside}
 	d.DB.SetMaxOpenConns(tables.ConnectionsMax)
 	d.DB.SetMaxIdleConns(tables.ConnectionsMax)
 	return d, nil

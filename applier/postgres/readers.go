@@ -80,5 +80,8 @@ func (r *readers) give(ctx context.Context, used *reader) {
 // a pooler, statements must be closed first.
 func (r *reader) passable() bool {
 	c := r.session.conn
-	return !r.d.pooled && r.passes < passesMax && r.failed == nil && r.pipe == nil && !c.IsClosed() && !c.PgConn().IsBusy() && c.PgConn().TxStatus() == 'T'
+	if r.d.pooled || r.passes >= passesMax || retired(c) {
+		return false
+	}
+	return r.failed == nil && r.pipe == nil && !c.IsClosed() && !c.PgConn().IsBusy() && c.PgConn().TxStatus() == 'T'
 }

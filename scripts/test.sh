@@ -3,11 +3,20 @@
 # share the build cache of make build.
 set -euo pipefail
 
-# The tests create and drop many databases, which is faster in memory. A killed server finds the
-# same files there as on a disk. The soak uses the disk.
-free_kib=$(df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 {print $4}' || true)
-if [ -z "${WALTZ_SOAK:-}" ] && [ "${free_kib:-0}" -ge $((6 << 20)) ]; then
-	export WALTZ_TEST_SERVERS_DIR=${WALTZ_TEST_SERVERS_DIR:-/dev/shm}
+# The soak measures time and memory, so it runs as users do.
+if [ -z "${WALTZ_SOAK:-}" ]; then
+	# Tests and the compiler have small heaps, which the default would collect all the time.
+	export GOGC=${GOGC:-400}
+
+	# The tests create, sync and drop many databases and logs, which is faster in memory. A killed
+	# process finds the same files there as on a disk. The longer forms keep their logs on the disk.
+	free_kib=$(df -Pk /dev/shm 2>/dev/null | awk 'NR == 2 {print $4}' || true)
+	if [ "${free_kib:-0}" -ge $((6 << 20)) ]; then
+		export WALTZ_TEST_SERVERS_DIR=${WALTZ_TEST_SERVERS_DIR:-/dev/shm}
+		if [ -z "${WALTZ_CHECK:-}" ] && ! grep -qs ' /dev/shm .*noexec' /proc/mounts; then
+			export TMPDIR=${TMPDIR:-/dev/shm}
+		fi
+	fi
 fi
 
 # Go's own checks of the source (vet) are left to make lint, which has them all. Some packages wait

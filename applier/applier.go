@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 
@@ -28,6 +29,8 @@ type Applier[Tx, S any] struct {
 	partitions []*partition[Tx, S] // those of the set
 	byNumber   []*partition[Tx, S] // for each partition of the log; nil outside of the set
 
+	inconsistent atomic.Pointer[inconsistentError] // why no snapshot may be read any more, or nil
+
 	mu      sync.Mutex
 	closed  bool
 	running *run  // nil if Run is not running
@@ -45,7 +48,8 @@ type run struct {
 //
 // Open checks the options and that the view belongs to this log. It inserts the marks
 // of partitions that have none. The applier closes db, even if Open fails. Errors are
-// mistakes in options or handlers, [ErrOtherLog], [ErrOtherSet], and those of the database.
+// mistakes in options or handlers, [ErrOtherLog], [ErrOtherSet], [ErrInconsistent], and those of the
+// database.
 //
 // If the log was restored from the view's log, the view goes on with it: see [Descendant].
 // If the view has more than was restored, the error is [ErrDiverged].
@@ -72,6 +76,9 @@ func open[Tx, S any](ctx context.Context, log Log, db driver.Database[Tx, S], o 
 	a.set, err = partset.New(o.Partitions, log.Partitions())
 	if err != nil {
 		return nil, fmt.Errorf("view %s: %w", o.Name, err)
+	}
+	if err := a.refuseDump(ctx); err != nil {
+		return nil, err
 	}
 	rows, err := a.load(ctx)
 	if err != nil {
@@ -111,7 +118,12 @@ func checkHandlers[Tx any](policy Policy, handlers []Handler[Tx]) error {
 
 // fits returns an error if nothing may be applied to the view, because it belongs to
 // another log or is damaged.
-func (a *Applier[Tx, S]) fits(row driver.Row) error { return checkRow(row, a.identity.LogID) }
+func (a *Applier[Tx, S]) fits(row driver.Row) error {
+	if reason := a.inconsistent.Load(); reason != nil {
+		return reason
+	}
+	return checkRow(row, a.identity.LogID)
+}
 
 // Name returns the name of the view.
 func (a *Applier[Tx, S]) Name() string { return a.o.Name }
@@ -136,7 +148,7 @@ func (a *Applier[Tx, S]) partition(p waltz.Partition) (*partition[Tx, S], error)
 // Run applies the transactions of the view's partitions until ctx ends. Then it finishes the
 // current batches and returns nil. If one partition has to stop, all stop, and Run
 // returns the reason. That can be a [*TransactionError], [ErrGap], [ErrOtherLog],
-// [ErrDiverged], [ErrTooManyDead], [ErrQuarantineFull], [ErrImplicitCommit] or
+// [ErrDiverged], [ErrTooManyDead], [ErrQuarantineFull], [ErrImplicitCommit], [ErrInconsistent] or
 // [waltz.ErrTrimmed]. Trouble that passes does not end Run.
 func (a *Applier[Tx, S]) Run(ctx context.Context) (err error) {
 	ctx, r, err := a.begin(ctx)
@@ -148,6 +160,10 @@ func (a *Applier[Tx, S]) Run(ctx context.Context) (err error) {
 	for _, p := range a.partitions {
 		g.Go(func() error { return p.run(ctx) })
 	}
+	g.Go(func() error {
+		a.watchDumps(ctx)
+		return nil
+	})
 	return g.Wait()
 }
 

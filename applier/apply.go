@@ -45,7 +45,10 @@ func (w *worker[Tx, S]) apply(ctx context.Context, b *batch[Tx], p part, guesses
 // divisible reports whether one transaction has caused the error, so that dividing the
 // part helps.
 func (w *worker[Tx, S]) divisible(err error) bool {
-	for _, other := range []error{driver.ErrLost, errCutOff, errTooLarge, ErrImplicitCommit, ErrQuarantineFull} {
+	if _, is := errors.AsType[unresolved](err); is {
+		return false
+	}
+	for _, other := range []error{driver.ErrLost, errSkips, errCutOff, errTooLarge, ErrImplicitCommit, ErrQuarantineFull} {
 		if errors.Is(err, other) {
 			return false
 		}
@@ -150,25 +153,37 @@ func (w *worker[Tx, S]) persist(ctx context.Context, b *batch[Tx], p part, aside
 		}
 		if f.Class == ClassUnknown {
 			done, err := w.resolve(ctx, p)
-			if err != nil {
-				return at, err
-			}
 			if done {
 				w.moved(p, max(0, b.effects(p)-aside.items()), time.Since(began))
-				return at, w.reloadLetters(ctx)
+				err = w.reloadLetters(ctx)
+			}
+			if err != nil {
+				return at, unresolved{err}
+			}
+			if done {
+				return at, nil
 			}
 		}
 	}
 }
 
+// unresolved is an error that came while the outcome of a step was being read. No transaction of the
+// step is to blame for it.
+type unresolved struct{ error }
+
+func (u unresolved) Unwrap() error { return u.error }
+
 // try does one SQL transaction once. After the end of Run's context, it may still go
 // on within StopGrace.
 func (w *worker[Tx, S]) try(b *batch[Tx], p part, aside *setAside) (at int, err error) {
 	at, w.handlersRan = unknown, false
+	if err := b.checkStep(p); err != nil {
+		return at, err
+	}
 	s := &driver.Step[Tx]{
 		Ref: w.ref, Old: p.old, New: p.new, Stamp: b.stampOf(p.new), Epoch: w.epoch, Owner: w.a.o.Instance,
 		Transactions: max(0, b.effects(p)-aside.items()), Skipped: aside.skipped, Release: w.row.Release,
-		Keys: b.keysOf(p), Letters: aside.letters, Reached: w.reached(),
+		Keys: b.keysOf(p), Letters: aside.letters, Reached: w.reached(), Expected: w.expect(w.quarantine.digest, p.old),
 		Work: func(context.Context, Tx) error { return nil },
 	}
 	if w.a.o.Mode == ModeLease {

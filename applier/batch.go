@@ -19,7 +19,7 @@ import (
 // a batch. After reset it can be used again.
 //
 // Invariants: items, keys and calls are in ascending order. The calls of item i are
-// calls[items[i].calls:items[i+1].calls]. Everything up to mark was added.
+// calls[items[i].calls:items[i+1].calls]. Everything above after and up to mark was added.
 type batch[Tx any] struct {
 	handlers []Handler[Tx]
 	byHeader map[waltz.Header][]int32
@@ -31,6 +31,7 @@ type batch[Tx any] struct {
 	items   []item
 	calls   []call
 	keys    []driver.Key
+	after   waltz.ID
 	mark    waltz.ID
 	stamp   waltz.Stamp // stamp of the transaction at mark
 	bytes   int

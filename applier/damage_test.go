@@ -37,6 +37,9 @@ func TestImplicitCommitOfARetry(t *testing.T) {
 	log, db := script{}, newMemory()
 	a, err := Open(t.Context(), &log, escaping{db, func() {}}, Options{Name: "a"}, handlersOfWorld()...)
 	require.NoError(t, err)
+	row := db.rows[0]
+	row.HighWaterMark = 0
+	db.rows[0] = row
 	db.letters[0] = []Letter{{Committed: waltz.Committed{ID: 0, Header: single.Header, Data: []byte("good")}, State: LetterDead}}
 	_, err = a.Retry(t.Context(), 0, 0, 0)
 	require.ErrorIs(t, err, ErrImplicitCommit)

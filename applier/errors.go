@@ -37,6 +37,10 @@ var (
 	// ErrDiverged means that the view has transactions that the log has lost, for example
 	// because the log was restored from an older state. The view must be rebuilt.
 	ErrDiverged = errors.New("the view has transactions that the log has lost")
+	// ErrInconsistent means that the view's tables don't match its high-water mark: they lack a
+	// transaction, or a dump was loaded while the view was running. The database records that, so
+	// the view stays refused until it is rebuilt or restored.
+	ErrInconsistent = errors.New("the view's tables don't match its high-water mark")
 	// ErrGap means that the log has left out a transaction. The view has stopped before
 	// it, and can be started again.
 	ErrGap = errors.New("the log has left out a transaction")

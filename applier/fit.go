@@ -13,8 +13,8 @@ import (
 // needs only the view's row, and changes nothing. So it can judge a copy of a database against a
 // restored log. behind is the number of transactions that the partition lacks.
 //
-// The error is [ErrOtherLog], [ErrDiverged], [ErrImplicitCommit], [waltz.ErrTrimmed], or one of the
-// log.
+// The error is [ErrOtherLog], [ErrDiverged], [ErrImplicitCommit], [ErrInconsistent],
+// [waltz.ErrTrimmed], or one of the log.
 func Fits(ctx context.Context, log Log, row driver.Row) (behind int64, _ error) {
 	rows := []driver.Row{row}
 	from, restored, err := ancestorOf(ctx, log, rows)
@@ -108,6 +108,9 @@ func feedError(row driver.Row, err error) error {
 }
 
 func damagedError(row driver.Row) error {
+	if inconsistencies[row.Code] != "" {
+		return &inconsistentError{row.Ref, row.Code}
+	}
 	return fmt.Errorf("view %s: partition %d is damaged: %w", row.Name, row.Partition, ErrImplicitCommit)
 }
 

@@ -26,13 +26,13 @@ func (p *partition[Tx, S]) run(ctx context.Context) error {
 		case errors.Is(err, errAgain):
 			continue
 		}
-		return p.stop(ctx, err)
+		return p.stop(ctx, p.explainMissing(ctx, err))
 	}
 }
 
 // mustReturn reports whether Run must return this error even if the context has ended.
 func (p *partition[Tx, S]) mustReturn(err error) bool {
-	for _, finding := range []error{ErrTooManyDead, ErrGap, ErrImplicitCommit, waltz.ErrDiverged} {
+	for _, finding := range []error{ErrTooManyDead, ErrGap, ErrImplicitCommit, ErrInconsistent, waltz.ErrDiverged} {
 		if errors.Is(err, finding) {
 			return true
 		}
@@ -49,7 +49,10 @@ func (p *partition[Tx, S]) stop(ctx context.Context, err error) error {
 		}
 	}
 	f := fault(err, p.a.db.Fault)
-	if t, is := errors.AsType[*TransactionError](err); is {
+	if reason, is := errors.AsType[*inconsistentError](err); is {
+		p.a.inconsistent.Store(reason)
+		f = Fault{Class: ClassConfiguration, Code: reason.code, Text: inconsistencies[reason.code]}
+	} else if t, is := errors.AsType[*TransactionError](err); is {
 		f = t.Fault
 	} else if errors.Is(err, waltz.ErrTrimmed) {
 		f = Fault{Class: ClassConfiguration, Code: "trimmed", Text: "the log has discarded the next transaction"}
@@ -69,7 +72,8 @@ func (p *partition[Tx, S]) work(ctx context.Context) error {
 	p.setState(StateStarting, Fault{}, nil)
 	late, release := graceful(ctx, p.a.o.StopGrace)
 	defer release()
-	w := &worker[Tx, S]{partition: p, late: late}
+	w := &worker[Tx, S]{partition: p, late: late, row: p.lastRow}
+	defer func() { p.lastRow = w.row }()
 	if err := w.begin(ctx); err != nil {
 		return err
 	}
@@ -94,16 +98,16 @@ type worker[Tx, S any] struct {
 	*partition[Tx, S]
 	late        context.Context // context of SQL transactions; it ends later than Run's, by StopGrace
 	size        size
-	blocked     time.Time // since when this instance loses all SQL transactions although the mark does not move; otherwise zero
-	overtaken   bool      // another instance has moved the mark last
-	handlersRan bool      // the last SQL transaction has reached the handlers
-	row         driver.Row
-	inARow      int    // number of transactions in a row that could not be applied
-	code        string // their error code
-	proven      bool   // this release has applied something, so an error is not a sign of a wrong release
+	blocked     time.Time  // since when this instance loses all SQL transactions although the mark does not move; otherwise zero
+	overtaken   bool       // another instance has moved the mark last
+	handlersRan bool       // the last SQL transaction has reached the handlers
+	row         driver.Row // only accept and moved change its mark
+	inARow      int        // number of transactions in a row that could not be applied
+	code        string     // their error code
+	proven      bool       // this release has applied something, so an error is not a sign of a wrong release
 
-	// What the worker knows about the letters. Each step compares the epoch, so no
-	// step relies on an old list of the letters.
+	// What the worker knows about the letters. Each step compares the epoch and the
+	// digest, so no step relies on an old list of the letters.
 	quarantine  *quarantine // nil if the letters were not read yet
 	epoch       int64
 	lettersMark waltz.ID // the mark up to which letters are known
@@ -113,6 +117,9 @@ type worker[Tx, S any] struct {
 // lease if there is one. Nothing is written before these checks.
 func (w *worker[Tx, S]) begin(ctx context.Context) error {
 	if err := w.reload(ctx); err != nil {
+		return err
+	}
+	if err := w.reachStart(ctx); err != nil {
 		return err
 	}
 	end, err := w.compare(ctx, w.row)
@@ -126,19 +133,6 @@ func (w *worker[Tx, S]) begin(ctx context.Context) error {
 		}
 	}
 	return w.loadLetters(ctx)
-}
-
-// reload reads the row again. It waits as long as the database has trouble.
-func (w *worker[Tx, S]) reload(ctx context.Context) error {
-	began := time.Now()
-	row, err := w.read(ctx, w.retry)
-	if err != nil {
-		return err
-	}
-	w.row = row
-	w.setRow(row)
-	w.setMark(row.HighWaterMark, began)
-	return nil
 }
 
 // standBy waits until this instance has the lease.
@@ -156,21 +150,20 @@ func (w *worker[Tx, S]) standBy(ctx context.Context) error {
 }
 
 func (w *worker[Tx, S]) acquire(ctx context.Context) (mine bool, err error) {
-	err = w.retry(ctx, func() error {
-		began := time.Now()
-		row, got, err := w.a.db.Acquire(ctx, w.ref, w.a.o.Instance, w.a.o.LeaseDuration)
+	var row driver.Row
+	var began time.Time
+	err = w.retry(ctx, func() (err error) {
+		began = time.Now()
+		row, mine, err = w.a.db.Acquire(ctx, w.ref, w.a.o.Instance, w.a.o.LeaseDuration)
 		if err != nil {
 			return err
 		}
-		if err := w.a.fits(row); err != nil { // it may have gone on with a restored log
-			return err
-		}
-		w.row, mine = row, got
-		w.setRow(row)
-		w.setMark(row.HighWaterMark, began)
-		return nil
+		return w.a.fits(row) // it may have gone on with a restored log
 	})
-	return mine, err
+	if err != nil {
+		return false, err
+	}
+	return mine, w.accept(ctx, row, began)
 }
 
 // follow applies the transactions of the feed, batch by batch.
@@ -270,6 +263,11 @@ func (w *worker[Tx, S]) renewal() *time.Ticker {
 
 func (w *worker[Tx, S]) wait(ctx context.Context, q *queue[Tx], renew, letters *time.Ticker) error {
 	select {
+	case <-renew.C: // it comes first if both tickers are due, because the lease may run out
+		return w.renew(ctx)
+	default:
+	}
+	select {
 	case <-q.news:
 		return nil
 	case <-ctx.Done():
@@ -353,6 +351,8 @@ func (w *worker[Tx, S]) lost(ctx context.Context) error {
 		w.blocked = time.Time{}
 	} else if w.blocked.IsZero() {
 		w.blocked = time.Now()
+	} else if err := sleep(ctx, w.a.o.RetryMin); err != nil { // reads and steps may be reaching different servers
+		return err
 	}
 	if !w.blocked.IsZero() && time.Since(w.blocked) > blockedMax {
 		w.setState(StateRetrying, Fault{Class: ClassBackOff, Code: "locked", Text: "another instance or program keeps the row of the mark locked, or the database file, and the view does not move"}, driver.ErrLost)
@@ -369,16 +369,11 @@ const blockedMax = time.Minute
 // refresh reads the row and the letters again, and applies letters that no longer have
 // to wait.
 func (w *worker[Tx, S]) refresh(ctx context.Context) error {
-	was := w.row.HighWaterMark
 	if err := w.reload(ctx); err != nil {
 		return err
 	}
-	switch {
-	case w.a.o.Mode == ModeLease && w.row.Owner != w.a.o.Instance:
+	if w.a.o.Mode == ModeLease && w.row.Owner != w.a.o.Instance {
 		return w.fenced()
-	case w.row.HighWaterMark < was:
-		w.a.logger.Warn("the high-water mark in the database has gone back, applying these transactions again", "partition", w.ref.Partition, "from", was, "to", w.row.HighWaterMark)
-		return errAgain
 	}
 	return w.loadLetters(ctx)
 }

@@ -4,8 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/digest"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -22,7 +25,7 @@ const (
 // behind that letter are applied in order, and nothing else has to be remembered.
 //
 // Only one goroutine uses a letterRetry. Its result is valid as long as the row's epoch
-// is the same, because every change and removal of a letter raises the epoch.
+// and digest are the same. Every change and removal of a letter raises the epoch.
 type letterRetry[Tx, S any] struct {
 	*partition[Tx, S]
 	retry      retryFunc
@@ -32,6 +35,7 @@ type letterRetry[Tx, S any] struct {
 	batch      *batch[Tx]      // the decoded letters in toApply, one item for each
 	toApply    []Letter
 	keys       [][]string // keys of the letters in toApply
+	taken      waltz.ID   // the last letter that was taken
 }
 
 // retryFunc calls do again as long as the database has trouble that passes.
@@ -51,8 +55,12 @@ func (p *partition[Tx, S]) retryLetters(ctx, late context.Context, row driver.Ro
 		if !errors.Is(err, driver.ErrLost) {
 			return r, err
 		}
+		was := row
 		if row, err = p.read(ctx, retry); err != nil {
 			return nil, err
+		}
+		if row == was && sleep(ctx, p.a.o.RetryMin) != nil { // reads and steps may be reaching different servers
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -61,24 +69,14 @@ func (p *partition[Tx, S]) newLetterRetry(late context.Context, row driver.Row, 
 	return &letterRetry[Tx, S]{partition: p, late: late, retry: retry, row: row, quarantine: q, batch: newBatch(p.a.handlers, StopUnknown)}
 }
 
-// read reads the row. It waits as long as the database has trouble.
-func (p *partition[Tx, S]) read(ctx context.Context, retry retryFunc) (row driver.Row, err error) {
-	err = retry(ctx, func() error {
-		if row, err = p.a.db.Read(ctx, p.ref); err != nil {
-			return err
-		}
-		return p.a.fits(row)
-	})
-	return row, err
-}
-
-// run goes over the letters from an ID on.
+// run goes over the letters from an ID on, up to the row's mark.
 func (r *letterRetry[Tx, S]) run(ctx context.Context, from waltz.ID) error {
 	for {
 		page, err := r.list(ctx, LetterQuery{From: from, Limit: lettersListed})
 		if err != nil {
 			return err
 		}
+		page = slices.DeleteFunc(page, func(l Letter) bool { return l.ID > r.row.HighWaterMark })
 		for i := range page {
 			if err := r.take(ctx, page[i]); err != nil {
 				return err
@@ -101,6 +99,7 @@ func (r *letterRetry[Tx, S]) list(ctx context.Context, q LetterQuery) (page []Le
 
 // take decides whether a letter stays or is applied.
 func (r *letterRetry[Tx, S]) take(ctx context.Context, l Letter) error {
+	r.taken = l.ID
 	keys, err := decodeKeys(l.ViewKeys)
 	if err != nil {
 		return fmt.Errorf("view %s: letter %d of partition %d: %w", r.a.o.Name, l.ID, r.ref.Partition, err)
@@ -125,10 +124,7 @@ func (r *letterRetry[Tx, S]) take(ctx context.Context, l Letter) error {
 }
 
 func (r *letterRetry[Tx, S]) stays(l *Letter, keys []string) {
-	r.quarantine.add(keys)
-	if l.State == LetterHeld {
-		r.quarantine.held++
-	}
+	r.quarantine.addLetter(l, keys)
 	countOpen(&r.row, l)
 }
 
@@ -190,6 +186,11 @@ func (r *letterRetry[Tx, S]) apply(ctx context.Context, from, to int) error {
 	for _, l := range r.toApply[from:to] {
 		s.Retried = append(s.Retried, l.ID)
 	}
+	open := r.quarantine.digest
+	for _, l := range r.toApply[from:] {
+		open += digest.Of(l.ID)
+	}
+	s.Expected = r.expect(open, r.taken)
 	s.Work = func(ctx context.Context, tx Tx) error {
 		_, err := r.batch.run(ctx, tx, part{from: from, to: to})
 		return err
@@ -243,15 +244,14 @@ func (r *letterRetry[Tx, S]) failed(ctx context.Context, i int, cause error) err
 // If the epoch is still the same, only letters above lettersMark can be new. Other
 // instances have added them.
 func (w *worker[Tx, S]) loadLetters(ctx context.Context) error {
-	if w.quarantine != nil && w.row.Epoch == w.epoch && w.row.HighWaterMark >= w.lettersMark {
+	if w.quarantine != nil && w.row.Epoch == w.epoch {
 		return w.loadLettersAbove(ctx)
 	}
 	r, err := w.retryLetters(ctx, w.late, w.row, w.retry)
 	if err != nil {
 		return err
 	}
-	w.adopt(r.row, r.quarantine)
-	return nil
+	return w.adopt(ctx, r.row, r.quarantine)
 }
 
 // reloadLetters reads all letters again.
@@ -275,14 +275,16 @@ func (w *worker[Tx, S]) loadLettersAbove(ctx context.Context) error {
 			return err
 		}
 	}
-	w.adopt(w.row, w.quarantine)
-	return nil
+	if !w.quarantine.matches(w.row) { // the database has lost commits, and has reached the same epoch again
+		return w.reloadLetters(ctx)
+	}
+	return w.adopt(ctx, w.row, w.quarantine)
 }
 
 // adopt stores a row and the keys of its open letters.
-func (w *worker[Tx, S]) adopt(row driver.Row, q *quarantine) {
-	w.row, w.quarantine = row, q
-	w.quarantine.held = row.Held
-	w.epoch, w.lettersMark = row.Epoch, row.HighWaterMark
-	w.setRow(row)
+func (w *worker[Tx, S]) adopt(ctx context.Context, row driver.Row, q *quarantine) error {
+	w.quarantine = q
+	w.epoch = row.Epoch
+	w.lettersMark = row.HighWaterMark
+	return w.accept(ctx, row, time.Time{})
 }

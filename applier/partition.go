@@ -18,6 +18,9 @@ type partition[Tx, S any] struct {
 	a   *Applier[Tx, S]
 	ref driver.Ref
 
+	lastRow driver.Row // as the last worker has left it
+	start   waltz.ID   // see StartAfter
+
 	turn chan struct{} // has a token in it while a step of the partition is being executed
 
 	wanted chan struct{} // gets a token when somebody begins to wait for the tables
@@ -29,6 +32,7 @@ type partition[Tx, S any] struct {
 	mu       sync.Mutex
 	status   PartitionStatus
 	asOf     time.Time  // the database had the mark in status at this time, or later
+	highest  waltz.ID   // the highest mark that status has ever had
 	queue    *queue[Tx] // nil if there is no feed
 	waiters  []*waiter
 	wantedAt time.Time // when the last waiter was added
@@ -42,7 +46,7 @@ type waiter struct {
 }
 
 func newPartition[Tx, S any](a *Applier[Tx, S], row driver.Row) *partition[Tx, S] {
-	p := &partition[Tx, S]{a: a, ref: row.Ref, turn: make(chan struct{}, 1), wanted: make(chan struct{}, 1)}
+	p := &partition[Tx, S]{a: a, ref: row.Ref, lastRow: row, start: waltz.None, highest: waltz.None, turn: make(chan struct{}, 1), wanted: make(chan struct{}, 1)}
 	p.status = PartitionStatus{Partition: row.Partition, Since: time.Now(), HighWaterMark: waltz.None, LogMark: waltz.None, StartMark: waltz.None, IncompleteSince: waltz.None}
 	p.setRow(row)
 	p.verified.Store(row.HighWaterMark == waltz.None)
@@ -52,6 +56,9 @@ func newPartition[Tx, S any](a *Applier[Tx, S], row driver.Row) *partition[Tx, S
 // verify returns an [ErrDiverged] if the view has transactions that the log has lost. Locks can't
 // protect a decision on such a view. After it has succeeded once, it costs nothing.
 func (p *partition[Tx, S]) verify(ctx context.Context) error {
+	if reason := p.a.inconsistent.Load(); reason != nil {
+		return reason
+	}
 	if p.verified.Load() {
 		return nil
 	}
@@ -113,6 +120,7 @@ func (p *partition[Tx, S]) setMark(mark waltz.ID, asOf time.Time) {
 		return
 	}
 	p.status.HighWaterMark = mark
+	p.highest = max(p.highest, mark)
 	p.status.LogMark = max(p.status.LogMark, mark)
 	kept := p.waiters[:0]
 	for _, w := range p.waiters {
@@ -220,7 +228,7 @@ const (
 
 func (p *partition[Tx, S]) waitFor(ctx context.Context, id waltz.ID) error {
 	// Other errors are ignored, as in poll.
-	if err := p.verify(ctx); errors.Is(err, ErrDiverged) {
+	if err := p.verify(ctx); errors.Is(err, ErrDiverged) || errors.Is(err, ErrInconsistent) {
 		return p.waitError(id, err)
 	}
 	w, state := p.addWaiter(id)

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/digest"
 	"github.com/waltz-log/waltz/applier/internal/viewkey"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -16,9 +18,10 @@ import (
 // keys must wait. It holds only hashes of the keys. If two keys have the same hash, a
 // transaction may wait without need, but every transaction that must wait does.
 type quarantine struct {
-	seed maphash.Seed
-	keys map[uint64]struct{}
-	held int // number of letters that are held
+	seed   maphash.Seed
+	keys   map[uint64]struct{}
+	held   int   // number of letters that are held
+	digest int64 // of all letters
 }
 
 func newQuarantine() *quarantine {
@@ -134,11 +137,29 @@ func (b *batch[Tx]) hold(p part, q *quarantine, instance string) (aside setAside
 // noteSetAside adds letters that were stored in the database.
 func (q *quarantine) noteSetAside(aside *setAside) {
 	for i := range aside.letters {
-		q.add(aside.keys[i])
-		if aside.letters[i].State == LetterHeld {
-			q.held++
-		}
+		q.addLetter(&aside.letters[i], aside.keys[i])
 	}
+}
+
+// addLetter adds an open letter, which changes some keys.
+func (q *quarantine) addLetter(l *Letter, keys []string) {
+	q.add(keys)
+	q.digest += digest.Of(l.ID)
+	if l.State == LetterHeld {
+		q.held++
+	}
+}
+
+// matches reports whether these are the letters of a row.
+func (q *quarantine) matches(row driver.Row) bool {
+	return q.held == row.Held && (q.digest == row.Digest || !digest.Known(row.Open, row.Digest))
+}
+
+// expect returns the expectation of a step that knows the digest of the letters up to a transaction.
+// If no handler has keys, nothing ever waits behind a letter, and the step does not depend on them.
+func (p *partition[Tx, S]) expect(known int64, through waltz.ID) driver.Expectation {
+	keyed := slices.ContainsFunc(p.a.handlers, func(h Handler[Tx]) bool { return h.keys != nil })
+	return driver.Expectation{Compare: keyed, Digest: known, Through: through}
 }
 
 // exceeds returns an error if the quarantine would become too large.

@@ -22,7 +22,6 @@ type queue[Tx any] struct {
 
 	mu      sync.Mutex
 	filling *batch[Tx]
-	taken   waltz.ID      // mark of the batch that was taken last
 	err     error         // why the feed has ended, or nil
 	news    chan struct{} // gets a token when the batch has grown, or the feed has ended
 	space   chan struct{} // gets a token when the batch was taken
@@ -38,10 +37,11 @@ type queue[Tx any] struct {
 const chunk = 256
 
 func newQueue[Tx any](o Options, filling *batch[Tx], mark waltz.ID) *queue[Tx] {
+	filling.after = mark
 	filling.mark = mark
 	return &queue[Tx]{
 		transactionsMax: o.BatchTransactionsMax, bytesMax: o.BatchBytesMax, complete: o.UnknownHeaders == StopUnknown,
-		last: mark, filling: filling, taken: mark, end: mark,
+		last: mark, filling: filling, end: mark,
 		news: make(chan struct{}, 1), space: make(chan struct{}, 1),
 	}
 }
@@ -146,10 +146,10 @@ func (q *queue[Tx]) take(empty *batch[Tx]) (*batch[Tx], error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	b := q.filling
-	if b.mark == q.taken {
+	if b.mark == b.after {
 		return nil, q.err
 	}
-	q.taken = b.mark
+	empty.after = b.mark
 	empty.mark, empty.stamp = b.mark, b.stamp
 	q.filling = empty
 	q.report(waltz.None)

@@ -2,9 +2,11 @@ package applier
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -44,7 +46,8 @@ func (a *Applier[Tx, S]) errNoKeys() error {
 }
 
 // EachKey calls each with every business key that the view has of a partition. Keys that are stored
-// during the call may be missing.
+// during the call may be missing. If the database has lost commits, EachKey waits until it has all
+// transactions again that this applier has ever seen there.
 func (a *Applier[Tx, S]) EachKey(ctx context.Context, p waltz.Partition, each func(key string)) error {
 	part, err := a.partition(p)
 	if err != nil {
@@ -56,10 +59,31 @@ func (a *Applier[Tx, S]) EachKey(ctx context.Context, p waltz.Partition, each fu
 	if err := part.verify(ctx); err != nil {
 		return err
 	}
-	if err := a.db.EachKey(ctx, part.ref, each); err != nil {
+	if err := part.eachKey(ctx, each); err != nil {
 		return fmt.Errorf("view %s: read the business keys of partition %d: %w", a.o.Name, p, err)
 	}
 	return nil
+}
+
+func (p *partition[Tx, S]) eachKey(ctx context.Context, each func(key string)) error {
+	db, can := p.a.db.(driver.KeyScanner)
+	if !can {
+		return p.a.db.EachKey(ctx, p.ref, each)
+	}
+	p.mu.Lock()
+	mark := p.highest
+	p.mu.Unlock()
+	for {
+		if err := db.EachKeyAt(ctx, p.ref, mark, each); !errors.Is(err, driver.ErrLost) {
+			return err
+		}
+		if err := sleep(ctx, pollMax); err != nil {
+			return err
+		}
+		if err := p.waitFor(ctx, mark); err != nil {
+			return err
+		}
+	}
 }
 
 // HighWaterMark reads a partition's high-water mark from the database.

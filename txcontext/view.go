@@ -42,4 +42,7 @@ type State struct {
 	// Epoch is another number after one of these transactions was applied or discarded. It may also
 	// change for other reasons.
 	Epoch int64
+	// Digest identifies the Open transactions, also after the database has lost commits and has
+	// reached the same Epoch again. It is 0 if there are none, or if the view does not compute it.
+	Digest int64
 }

@@ -29,8 +29,8 @@ type Database[Tx, S any] interface {
 
 	// Apply does one step in one SQL transaction, in this order:
 	//
-	//   - If the row still has the mark Old and the epoch Epoch, set the mark to New. This
-	//     is the compare-and-set.
+	//   - If the row still has the mark Old and the epoch Epoch, and the open letters are the
+	//     Expected ones, set the mark to New. This is the compare-and-set.
 	//   - Call Work with a handle on the transaction.
 	//   - Store the keys.
 	//   - Store the letters, and add them to the row's number of open letters.
@@ -48,8 +48,8 @@ type Database[Tx, S any] interface {
 	//   - Any other error: nothing of the step is in the database.
 	//
 	// A step with Retried applies letters and does not move the mark. It compares only
-	// the epoch and raises it by one, and leaves mark, owner, lease and release as they
-	// are. Before it calls Work, it deletes these letters. If one of them is missing, or
+	// the epoch and the Expected letters, raises the epoch by one, and leaves mark, owner,
+	// lease and release as they are. Before it calls Work, it deletes these letters. If one of them is missing, or
 	// is neither held nor asked for, it returns [ErrLost]. So the step succeeds even while
 	// another instance moves the mark, and steps of instances with an old list of the
 	// letters fail.
@@ -123,7 +123,8 @@ type Identity struct {
 	LogID   string
 }
 
-// Ref identifies a row. Number is its primary key.
+// Ref identifies a row. Number is its primary key. A database that has lost the row may give its
+// number to another view, so statements compare the name, version and partition, too.
 type Ref struct {
 	Identity
 	Number    int64
@@ -136,7 +137,7 @@ type Row struct {
 	HighWaterMark waltz.ID    // the view has exactly the transactions up to it, except for open letters
 	Stamp         waltz.Stamp // stamp of the transaction at HighWaterMark, or 0 if it is not known
 	// Damaged means that a step was committed before its end (see
-	// [ErrImplicitCommit]). For such a row, Apply returns [ErrLost].
+	// [ErrImplicitCommit]), or that an [Invalidator] was called. For such a row, Apply returns [ErrLost].
 	Damaged   bool
 	Epoch     int64    // raised to stop instances with an old state
 	Owner     string   // instance that applied last or has the lease
@@ -145,6 +146,10 @@ type Row struct {
 	FirstOpen waltz.ID // the first open letter, or -1 if there is none
 	Skipped   int64    // number of transactions that applier.PolicySkip has ever left out
 	Release   string   // Options.Release of the instance that applied last
+	Code      string   // code of the error that has stopped the partition, or ""
+	// Digest identifies the open letters. It is 0 if there are none, or if the driver does not
+	// compute it. Such a driver also ignores [Step.Expected].
+	Digest int64
 }
 
 // Step is one SQL transaction that moves a mark and stores everything that belongs to it.
@@ -163,6 +168,7 @@ type Step[Tx any] struct {
 	Letters      []Letter    // letters to insert, in ascending order; all are open
 	Retried      []waltz.ID  // letters that Work applies, in ascending order; nil in a step that moves the mark
 	Reached      func(Stage) // called at each stage; may be nil
+	Expected     Expectation
 }
 
 // Key is a business key and the first transaction that has it.

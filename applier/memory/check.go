@@ -4,56 +4,96 @@ import (
 	"context"
 	"reflect"
 	"time"
+
+	"github.com/waltz-log/waltz/waltz"
 )
 
-// check compares values with the tables again and again, until ctx ends.
-func (v *View[S]) check(ctx context.Context) {
+// check compares values with the tables again and again, until ctx ends or the tables have a gap.
+func (v *View[S]) check(ctx context.Context) error {
 	every := time.NewTicker(v.o.CheckEvery)
 	defer every.Stop()
 	for n := 0; ; n = (n + 1) % len(v.partitions) {
 		select {
 		case <-ctx.Done():
-			return
+			return nil
 		case <-every.C:
-			v.partitions[n].check(ctx)
+		}
+		if err := v.partitions[n].check(ctx); err != nil {
+			return err
 		}
 	}
 }
 
-// check compares some values with the tables.
-func (p *partition[S]) check(ctx context.Context) {
+// check compares the letters and some values with the tables. It returns an error if these have a gap.
+func (p *partition[S]) check(ctx context.Context) error {
+	p.checkLetters(ctx)
 	p.mu.RLock()
-	sample := p.values.sample()
+	sample := p.values.sample(p.random)
 	p.mu.RUnlock()
 	for _, e := range sample {
-		if e.kind.bytes == nil {
-			p.compare(ctx, e)
+		if e.kind.bytes != nil {
+			continue
+		}
+		if err := p.compare(ctx, e); err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
-// compare logs an error if the value of an entity differs from the tables.
-func (p *partition[S]) compare(ctx context.Context, e entity) {
+// compare compares the value of an entity with the tables. If they differ because the tables have a
+// gap, it returns an error. After any other difference, it logs an error and forgets the value.
+func (p *partition[S]) compare(ctx context.Context, e entity) error {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
+	d := p.difference(ctx, e)
+	if d == nil {
+		return nil
+	}
+	skipped, err := p.findGap(ctx, e, min(d.changed, d.mark))
+	if skipped != waltz.None {
+		return p.reportGap(ctx, skipped)
+	}
+	log := p.v.o.Logger
+	if err != nil {
+		log = log.With("search_for_a_gap", err)
+	}
+	log.Error("a value in memory was wrong, or the tables are, and it is read from them again; no gap was found: somebody has changed the row by hand, "+
+		"or a transaction changes the entity and does not say so, or it computes another value than its handler; after a failover of the database, run waltz service verify",
+		"entity", e.String(), "in_memory", d.inMemory, "in_tables", d.inTables, "partition", p.number, "last_change", d.changed)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stats.wrong.Add(1)
+	if s := p.values.slots.find(e); s != nil {
+		p.values.remove(s)
+	}
+	return nil
+}
+
+// difference describes a value on which the memory and the tables disagree.
+type difference struct {
+	inMemory, inTables any
+	changed            waltz.ID // the last transaction that may have changed the value
+	mark               waltz.ID // of the tables
+}
+
+// difference returns nil if the value of an entity equals the tables, or can't be compared now.
+func (p *partition[S]) difference(ctx context.Context, e entity) *difference {
 	values, at, err := p.fromTables(ctx, []entity{e})
 	if err != nil {
-		return // the next check may have more luck
+		return nil // the next check may have more luck
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.values.slots.find(e)
 	if s == nil || at.Mark < p.recent.floor || p.letters.open > 0 || !p.letters.cover(at) {
-		return
+		return nil
 	}
 	want, _, ok := p.recent.since(at.Mark, e, values[e])
 	if !ok || equal(reflect.ValueOf(s.value), reflect.ValueOf(want)) {
-		return
+		return nil
 	}
-	p.v.o.Logger.Error("a value in memory was wrong, and is read again: either a transaction changes the entity and does not say so, or it computes another value than its handler",
-		"entity", e.String(), "in_memory", s.value, "in_tables", want, "partition", p.number, "last_change", s.changed)
-	p.stats.wrong.Add(1)
-	p.values.remove(s)
+	return &difference{inMemory: s.value, inTables: want, changed: s.changed, mark: at.Mark}
 }
 
 // equal compares values without pointers. Two times are equal if they are the same moment. Those in

@@ -35,6 +35,10 @@
 // the tables at random, and logs an error if they differ. It also logs an error if a transaction has
 // changed an entity without its lock.
 //
+// The tables can be the ones that are wrong. So after a difference, the view looks up the idempotency keys
+// of the last transactions that have changed the entity. A missing key proves that the tables have skipped a
+// transaction. The view then ends, and has the database record it, so that no instance decides on these tables.
+//
 // # Dead letters
 //
 // If the tables lack a transaction because it could not be applied, decisions on the entities that it

@@ -92,6 +92,7 @@ func (p *partition[S]) collectKeys(ctx context.Context) {
 		return
 	}
 	pauses := backoff.NewExponentialBackOff()
+	pauses.RandomizationFactor = 0 // so that a simulation replays
 	for limit := int64(firstKeys); ctx.Err() == nil; {
 		err := p.collectOnce(ctx, limit)
 		switch {

@@ -2,9 +2,11 @@ package memory
 
 import (
 	"context"
+	"sort"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/digest"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -17,6 +19,29 @@ type letters struct {
 	unreadable int            // of those, how many may change anything
 	entities   map[entity]int // how many letters change each entity
 	locks      map[uint64]int // how many have taken each lock, by its hash
+	digests    []digestUpTo   // one for each letter, in ascending order
+}
+
+// digestUpTo is the digest of a letter and all before it.
+type digestUpTo struct {
+	id     waltz.ID
+	digest int64
+}
+
+// digestAt returns the digest of the letters up to a mark.
+func (l *letters) digestAt(mark waltz.ID) int64 {
+	n := sort.Search(len(l.digests), func(i int) bool { return l.digests[i].id > mark })
+	if n == 0 {
+		return 0
+	}
+	return l.digests[n-1].digest
+}
+
+// add counts a letter that is above all others.
+func (l *letters) add(id waltz.ID) {
+	l.digests = append(l.digests, digestUpTo{id, l.digestAt(id) + digest.Of(id)})
+	l.next = id + 1
+	l.open++
 }
 
 // lettersSeen is what an applier's status says about letters. Every change of the letters changes it.
@@ -33,7 +58,12 @@ const lettersPage = 100
 func (l *letters) of(e entity) int { return l.entities[e] + l.unreadable }
 
 // cover reports whether these are all letters of a state of the tables. There may be later ones, too.
-func (l *letters) cover(at txcontext.State) bool { return l.epoch == at.Epoch && l.open >= at.Open }
+func (l *letters) cover(at txcontext.State) bool {
+	if l.epoch != at.Epoch || l.open < at.Open {
+		return false
+	}
+	return l.digestAt(at.Mark) == at.Digest || !digest.Known(at.Open, at.Digest)
+}
 
 // unreadable returns the number of letters that may change anything.
 func (p *partition[S]) unreadable() int {
@@ -70,9 +100,9 @@ func (v *View[S]) watchLetters(ctx context.Context) {
 				continue
 			}
 			if now.skipped != was.skipped || now.open < was.open { // the latter also if the tables have stepped back
-				p.mistrustLetters()
+				p.mistrustLetters(ctx)
 			}
-			if err := p.readLetters(ctx, txcontext.State{Epoch: s.Epoch, Open: s.Open}); err != nil {
+			if err := p.readLetters(ctx, txcontext.State{Mark: waltz.None, Epoch: s.Epoch, Open: s.Open}); err != nil {
 				v.o.Logger.Debug("could not read the dead letters, trying again", "partition", s.Partition, "error", err)
 				continue
 			}
@@ -81,10 +111,31 @@ func (v *View[S]) watchLetters(ctx context.Context) {
 	}
 }
 
+// checkLetters reads the letters again if the tables have others. No decision would notice that a
+// failover has taken a letter away, because the entities that it blocks are not read.
+func (p *partition[S]) checkLetters(ctx context.Context) {
+	p.mu.RLock()
+	open := p.letters.open
+	p.mu.RUnlock()
+	if open == 0 {
+		return
+	}
+	if at, err := p.ofTables(ctx, ""); err == nil {
+		_ = p.readLetters(ctx, at) // the next check tries again
+	}
+}
+
 // mistrustLetters makes the next readLetters read all letters, and then all values again.
-func (p *partition[S]) mistrustLetters() {
-	p.lettersTurn.Lock()
-	defer p.lettersTurn.Unlock()
+func (p *partition[S]) mistrustLetters(ctx context.Context) {
+	if p.lettersTurn.Acquire(ctx, 1) != nil {
+		return
+	}
+	defer p.lettersTurn.Release(1)
+	p.dropEpoch()
+}
+
+// dropEpoch is mistrustLetters for a caller that holds p.lettersTurn.
+func (p *partition[S]) dropEpoch() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.letters.epoch = -1
@@ -95,8 +146,10 @@ func (p *partition[S]) readLetters(ctx context.Context, at txcontext.State) erro
 	if p.knowsLetters(at) {
 		return nil
 	}
-	p.lettersTurn.Lock()
-	defer p.lettersTurn.Unlock()
+	if err := p.lettersTurn.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer p.lettersTurn.Release(1)
 	if p.knowsLetters(at) { // somebody else has just read them
 		return nil
 	}
@@ -108,7 +161,8 @@ func (p *partition[S]) readLetters(ctx context.Context, at txcontext.State) erro
 			return err
 		}
 		now := letters{epoch: before.Epoch, entities: map[entity]int{}, locks: map[uint64]int{}}
-		if p.knowsLetters(txcontext.State{Epoch: now.epoch}) {
+		onlyNew := p.knowsLetters(txcontext.State{Mark: waltz.None, Epoch: now.epoch})
+		if onlyNew {
 			now.next = p.letters.next // only this function changes it
 		}
 		if err := p.listLetters(ctx, &now); err != nil {
@@ -118,10 +172,14 @@ func (p *partition[S]) readLetters(ctx context.Context, at txcontext.State) erro
 		if err != nil {
 			return err
 		}
-		if after.Epoch == now.epoch { // so no letter has gone while they were read
-			p.adopt(&now)
+		if after.Epoch != now.epoch { // a letter may have gone while they were read
+			continue
+		}
+		p.adopt(&now)
+		if !onlyNew || p.knowsLetters(before) {
 			return nil
 		}
+		p.dropEpoch() // the tables have lost commits, and have reached the same epoch with other letters
 	}
 }
 
@@ -139,8 +197,7 @@ func (p *partition[S]) listLetters(ctx context.Context, now *letters) error {
 			return err
 		}
 		for i := range page {
-			now.next = page[i].ID + 1
-			now.open++
+			now.add(page[i].ID)
 			changes, err := p.changes(&page[i].Committed)
 			if err != nil {
 				now.unreadable++
@@ -184,8 +241,9 @@ func (p *partition[S]) adopt(now *letters) {
 		p.letters = *now
 		return
 	}
-	p.letters.next = now.next
-	p.letters.open += now.open
+	for _, l := range now.digests {
+		p.letters.add(l.id)
+	}
 	p.letters.unreadable += now.unreadable
 	for e, n := range now.entities {
 		p.letters.entities[e] += n

@@ -3,10 +3,13 @@ package memory
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/waltz"
@@ -17,6 +20,8 @@ type partition[S any] struct {
 	v      *View[S]
 	number waltz.Partition
 	begun  chan struct{} // closed when position is known
+	start  waltz.ID      // the first position
+	random *rand.Rand    // chooses the values to check
 	loads  loads
 	stats  stats
 
@@ -34,8 +39,8 @@ type partition[S any] struct {
 	letters    letters
 	waiters    map[*waiter]struct{}
 
-	told        time.Time  // when a missing lock was logged last; only the feed's goroutine uses it
-	lettersTurn sync.Mutex // locked while letters are being read
+	told        time.Time           // when a missing lock was logged last; only the feed's goroutine uses it
+	lettersTurn *semaphore.Weighted // held while letters are being read
 }
 
 // stats count what happened.
@@ -49,6 +54,8 @@ type waiter struct {
 func newPartition[S any](v *View[S], n waltz.Partition) *partition[S] {
 	p := &partition[S]{v: v, number: n, begun: make(chan struct{}), waiters: map[*waiter]struct{}{}}
 	p.lookedUp = make(chan struct{}, 1)
+	p.lettersTurn = semaphore.NewWeighted(1)
+	p.random = rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), uint64(n)))
 	share := v.o.BytesMax / v.o.Busy
 	if n > v.set[v.o.Busy-1] {
 		share /= 1000
@@ -75,6 +82,7 @@ func (p *partition[S]) follow(ctx context.Context) error {
 	defer func() { _ = feed.Close() }() // there is nothing to lose
 	p.mu.Lock()
 	p.recent = newWindow(4*p.v.o.BehindMax, p.values.bytesMax, end)
+	p.start = end
 	p.position.Store(int64(end))
 	p.mu.Unlock()
 	close(p.begun)

@@ -102,11 +102,11 @@ func (v *values) create(c *changed) {
 
 // sample returns a random entity whose value is in memory, and those that were read from the tables last.
 // So a developer who tries a new decision hears of a mistake at once.
-func (v *values) sample() []entity {
+func (v *values) sample(random *rand.Rand) []entity {
 	if v.slots.len() == 0 {
 		return nil
 	}
-	all := []entity{v.slots.at(rand.IntN(v.slots.len())).entity}
+	all := []entity{v.slots.at(random.IntN(v.slots.len())).entity}
 	for _, e := range v.latest {
 		if e.kind != nil && v.slots.find(e) != nil && !slices.Contains(all, e) {
 			all = append(all, e)

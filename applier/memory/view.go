@@ -55,6 +55,9 @@ type Options struct {
 	// CheckEvery is how often a few values of one partition are compared with the tables: a random one,
 	// and the newest ones. Default 1s.
 	CheckEvery time.Duration
+	// KeyExpired reports whether the idempotency key of a transaction may have been deleted from the
+	// tables. Otherwise, a missing key proves that they have a gap. Default: no key is ever deleted.
+	KeyExpired func(p waltz.Partition, id waltz.ID) bool
 	// Logger gets an error if a value is wrong, or if a transaction has changed an entity without its
 	// lock. Default: no logging.
 	Logger *slog.Logger
@@ -117,7 +120,7 @@ const lettersEvery = 100 * time.Millisecond
 
 // Run follows the log until ctx ends. Then it returns nil. Contexts wait until Run has begun, but if nobody
 // calls it, they fail with applier.ErrNotRunning after some seconds. They also fail when it has ended. Run
-// can be called once.
+// can be called once. It returns an applier.ErrInconsistent if it finds a gap in the tables.
 func (v *View[S]) Run(ctx context.Context) error {
 	err := ErrEnded
 	v.once.Do(func() { err = v.run(ctx) })
@@ -134,7 +137,7 @@ func (v *View[S]) run(ctx context.Context) error {
 		g.Go(func() error { p.collectKeys(life); return nil })
 	}
 	g.Go(func() error { v.watchLetters(life); return nil })
-	g.Go(func() error { v.check(life); return nil })
+	g.Go(func() error { return v.check(life) })
 	err := g.Wait()
 	close(v.ended)
 	for _, p := range v.partitions {

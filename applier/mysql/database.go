@@ -13,6 +13,7 @@ import (
 // database implements driver.Database on one database of a server.
 type database struct {
 	*tables.Tables
+	*dumpDetector
 	address       string // without the password
 	writes, reads *sql.DB
 	facts         // of the first server; statements use those of their connection
@@ -48,7 +49,9 @@ func (d *database) Fault(err error) (driver.Fault, bool) {
 // readState is the first query of a snapshot. It also looks up the business key.
 const readState = "SELECT high_water_mark, open_letters, epoch,\n" +
 	"	coalesce((SELECT k.transaction_id FROM waltz_keys k WHERE k.number = m.number AND k.business_key = ?), -1)\n" +
-	"FROM waltz_high_water_marks m WHERE m.number = ?"
+	"FROM waltz_high_water_marks m WHERE " + tables.IsRow
+
+const readDigest = "SELECT (" + tables.DigestUpTo + "m.high_water_mark) FROM waltz_high_water_marks m WHERE m.number = ?"
 
 // Snapshot implements driver.Database. At REPEATABLE READ, the first query decides
 // which state the others see. Here it reads the mark.
@@ -62,8 +65,13 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 		return err
 	}
 	var at txcontext.State
-	if err := c.queryRow(ctx, readState, []any{[]byte(key), r.Number}, &at.Mark, &at.Open, &at.Epoch, &at.Done); err != nil {
+	if err := c.queryRow(ctx, readState, tables.WithRow(r, []byte(key)), &at.Mark, &at.Open, &at.Epoch, &at.Done); err != nil {
 		return err
+	}
+	if at.Open > 0 {
+		if err := c.queryRow(ctx, readDigest, []any{r.Number}, &at.Digest); err != nil {
+			return err
+		}
 	}
 	h := c.handle(nil)
 	defer func() { _ = h.End(err) }() // if the reader goes on after an error, that does no harm

@@ -103,6 +103,7 @@ func (a *address) database(ctx context.Context, o applier.Options) (*database, e
 	}
 	d := &database{address: a.text, writes: w, reads: r}
 	d.Tables = &tables.Tables{DB: own, Dialect: sqldialect.MySQL, Phrases: phrases, Classify: d.Fault}
+	d.dumpDetector = &dumpDetector{pool: own}
 	if err := d.checkServer(ctx, o.Logger); err != nil {
 		return nil, errors.Join(err, d.Close())
 	}

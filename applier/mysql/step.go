@@ -13,15 +13,15 @@ import (
 
 // compareAndSet is the first statement of every step. If the mark or the epoch is not
 // the expected one, the step changes nothing.
-const compareAndSet = "UPDATE waltz_high_water_marks SET\n" +
+const compareAndSet = "UPDATE waltz_high_water_marks m SET\n" +
 	"	high_water_mark = ?, owner = ?, lease_until = " + never + ", stamp = -1 - ?,\n" +
 	"	applied = applied + ?, open_letters = open_letters + ?, skipped = skipped + ?, meaning_hash = ?,\n" +
 	"	state = 'applying', last_error_code = '', updated_at = " + now + "\n" +
-	"WHERE number = ? AND high_water_mark = ? AND epoch = ? AND stamp >= 0"
+	"WHERE high_water_mark = ? AND " + tables.Unchanged
 
 // raiseEpoch is the first statement of a step that changes letters and not the mark.
 // The new epoch stops instances that still have an old list of the letters.
-const raiseEpoch = "UPDATE waltz_high_water_marks SET epoch = epoch + 1, stamp = -1 - stamp, open_letters = open_letters - ?, updated_at = " + now + " WHERE number = ? AND epoch = ? AND stamp >= 0"
+const raiseEpoch = "UPDATE waltz_high_water_marks m SET epoch = epoch + 1, stamp = -1 - stamp, open_letters = open_letters - ?, updated_at = " + now + " WHERE " + tables.Unchanged
 
 // finish is the last statement of every step. It stores the real stamp, and begins a
 // new lease. Before that, the stamp is negative. So if something commits the step
@@ -87,14 +87,14 @@ func reached(step *driver.Step[*Tx], at driver.Stage) {
 // them.
 func begin(ctx context.Context, c *conn, step *driver.Step[*Tx]) error {
 	if step.Retried != nil {
-		if err := expectOne(ctx, c, raiseEpoch, len(step.Retried), step.Number, step.Epoch); err != nil {
+		if err := expectOne(ctx, c, raiseEpoch, tables.Expecting(step, len(step.Retried))...); err != nil {
 			return err
 		}
 		return deleteLetters(ctx, c, step)
 	}
-	return expectOne(ctx, c, compareAndSet,
+	return expectOne(ctx, c, compareAndSet, tables.Expecting(step,
 		int64(step.New), step.Owner, int64(step.Stamp), step.Transactions, len(step.Letters), step.Skipped, step.Release,
-		step.Number, int64(step.Old), step.Epoch)
+		int64(step.Old))...)
 }
 
 // lockTimeout is the error number for a row that somebody else has locked for too

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/tables"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -11,8 +12,10 @@ import (
 const (
 	// readState is the first query of a snapshot. It also looks up the business key.
 	readState = `
-SELECT m.high_water_mark, m.open_letters, m.epoch, (SELECT k.transaction_id FROM waltz_keys k WHERE k.number = m.number AND k.business_key = $2)
-FROM waltz_high_water_marks m WHERE m.number = $1`
+SELECT m.high_water_mark, m.open_letters, m.epoch, (SELECT k.transaction_id FROM waltz_keys k WHERE k.number = m.number AND k.business_key = $5)
+FROM waltz_high_water_marks m WHERE ` + isRow
+
+	readDigest = `SELECT (` + tables.DigestUpTo + `m.high_water_mark)::bigint FROM waltz_high_water_marks m WHERE m.number = $1`
 
 	// oneState is the isolation level of a snapshot: all its queries see the same state.
 	// The first query decides which state that is.
@@ -29,13 +32,20 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 		return err
 	}
 	defer d.readers.give(ctx, c)
-	if err := c.readMark(ctx, readState, []any{r.Number, []byte(key)}); err != nil {
+	if err := c.readMark(ctx, readState, []any{r.Number, r.Name, r.Version, int(r.Partition), []byte(key)}); err != nil {
 		d.afterError(ctx, c.session, err)
 		return err
 	}
 	h := &handle{s: c.session}
 	defer func() { _ = h.end(err) }() // if the reader goes on after an error, that does no harm
-	return read(ctx, &Snapshot{h}, txcontext.State{Mark: waltz.ID(c.row[0]), Open: int(c.row[1]), Epoch: c.row[2], Done: waltz.ID(c.row[3])})
+	s := &Snapshot{h}
+	at := txcontext.State{Mark: waltz.ID(c.row[0]), Open: int(c.row[1]), Epoch: c.row[2], Done: waltz.ID(c.row[3])}
+	if at.Open > 0 {
+		if err := s.QueryRow(ctx, readDigest, r.Number).Scan(&at.Digest); err != nil {
+			return err
+		}
+	}
+	return read(ctx, s, at)
 }
 
 // readMark begins an SQL transaction and reads the mark. If the connection comes from

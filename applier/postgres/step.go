@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/tables"
 )
 
 // compareAndSet is the first statement of every step. If the mark or the epoch is not
@@ -16,12 +17,24 @@ import (
 // reads the row again. If there is no row, that is not an error in SQL, so the number
 // of rows is checked.
 const compareAndSet = `
-UPDATE waltz_high_water_marks SET
-	high_water_mark = CASE WHEN high_water_mark = $1 AND epoch = $2 THEN $3::bigint ELSE 1 / (number - number) END,
-	owner = $4, lease_until = 'epoch', stamp = $5,
-	applied = applied + $6, open_letters = open_letters + $7, skipped = skipped + $8, meaning_hash = $9,
+UPDATE waltz_high_water_marks m SET
+	high_water_mark = CASE WHEN high_water_mark = $9 AND ` + unchanged + ` THEN $10::bigint ELSE 1 / (number - number) END,
+	owner = $11, lease_until = 'epoch', stamp = $12,
+	applied = applied + $13, open_letters = open_letters + $14, skipped = skipped + $15, meaning_hash = $16,
 	state = 'applying', last_error_code = '', updated_at = ` + now + `
-WHERE number = $10`
+WHERE ` + isRow
+
+// The conditions that all steps share. expecting returns their arguments.
+const (
+	isRow     = `m.number = $1 AND m.name = $2 AND m.version = $3 AND m.partition = $4`
+	unchanged = `epoch = $5 AND stamp >= 0 AND (NOT $6::boolean OR open_letters = 0 AND $7::bigint = 0 OR $7 = (` + tables.DigestUpTo + `$8))`
+)
+
+// expecting returns the arguments of isRow and unchanged, followed by others.
+func expecting(step *driver.Step[*Tx], others ...any) []any {
+	e := step.Expected
+	return append([]any{step.Number, step.Name, step.Version, int(step.Partition), step.Epoch, e.Compare, e.Digest, int64(e.Through)}, others...)
+}
 
 // extendLease is the last statement of a step with a lease.
 const extendLease = `UPDATE waltz_high_water_marks SET lease_until = ` + now + ` + $1::bigint * interval '1 millisecond' WHERE number = $2`
@@ -29,9 +42,9 @@ const extendLease = `UPDATE waltz_high_water_marks SET lease_until = ` + now + `
 // raiseEpoch is the first statement of a step that changes letters and not the mark.
 // The new epoch stops instances that still have an old list of the letters.
 const raiseEpoch = `
-UPDATE waltz_high_water_marks SET
-	epoch = CASE WHEN epoch = $1 THEN epoch + 1 ELSE 1 / (number - number) END, open_letters = open_letters - $2, updated_at = ` + now + `
-WHERE number = $3`
+UPDATE waltz_high_water_marks m SET
+	epoch = CASE WHEN ` + unchanged + ` THEN epoch + 1 ELSE 1 / (number - number) END, open_letters = open_letters - $9, updated_at = ` + now + `
+WHERE ` + isRow
 
 // readCommitted is the isolation level of a step. It is enough, because only one instance
 // at a time can lock the row of the mark.
@@ -134,12 +147,12 @@ func begin(ctx context.Context, s *session, step *driver.Step[*Tx]) error {
 func sendMark(ctx context.Context, s *session, step *driver.Step[*Tx]) error {
 	one := sent{wantMark, 1}
 	if step.Retried == nil {
-		return s.send(ctx, one, compareAndSet, []any{
-			int64(step.Old), step.Epoch, int64(step.New), step.Owner, int64(step.Stamp),
-			step.Transactions, len(step.Letters), step.Skipped, step.Release, step.Number,
-		})
+		return s.send(ctx, one, compareAndSet, expecting(step,
+			int64(step.Old), int64(step.New), step.Owner, int64(step.Stamp),
+			step.Transactions, len(step.Letters), step.Skipped, step.Release,
+		))
 	}
-	if err := s.send(ctx, one, raiseEpoch, []any{step.Epoch, len(step.Retried), step.Number}); err != nil {
+	if err := s.send(ctx, one, raiseEpoch, expecting(step, len(step.Retried))); err != nil {
 		return err
 	}
 	return s.send(ctx, sent{wantRows, int64(len(step.Retried))}, deleteLetters,

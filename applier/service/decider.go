@@ -69,7 +69,8 @@ func (d *decider) openMemory(o *Options) (err error) {
 	d.knowsLocks = make([]atomic.Bool, d.partitioner.Count)
 	d.omissions = deploy.Omissions{Metadata: d.tables.metadata, Tables: d.tables}
 	d.memory, err = memory.New(applier.FromClient(d.log), d.tables.Store, memory.Options{
-		Changes: d.memoryChanges, Locks: d.letterLocks, Kinds: d.program.Names(), BytesMax: bytes, Busy: d.usedPartitions(), Logger: d.logger.Logger,
+		Changes: d.memoryChanges, Locks: d.letterLocks, KeyExpired: d.keyExpired,
+		Kinds: d.program.Names(), BytesMax: bytes, Busy: d.usedPartitions(), Logger: d.logger.Logger,
 	})
 	if err != nil {
 		return err

@@ -211,3 +211,10 @@ func (c *call) checkFenceLock(tx *waltz.Transaction) error {
 	}
 	return fmt.Errorf("%w: it uses all %d, and keys that expire need one", waltz.ErrTooManyLocks, c.by.locksMax)
 }
+
+// keyExpired reports whether the idempotency key of a transaction may have expired. Only a later
+// record of the horizon deletes a key.
+func (d *decider) keyExpired(p waltz.Partition, id waltz.ID) bool {
+	last := d.horizon(p)
+	return last != nil && last.ID > id
+}

@@ -16,8 +16,7 @@ import (
 // CatchUp waits until the tables have the effects of everything that was committed before the call.
 // Use it before you read them with other tools.
 func (s *Service) CatchUp(ctx context.Context) error {
-	_, err := s.tables.CatchUp(ctx)
-	return err
+	return s.tables.CatchUpConfirmed(ctx)
 }
 
 // Read calls read with the tables as they are now. They have the effects of everything that was

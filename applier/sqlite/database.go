@@ -69,8 +69,9 @@ func (d *database) Fault(err error) (driver.Fault, bool) { return fault(err) }
 // readState is the first query of a snapshot. It also looks up the business key.
 const readState = `
 SELECT high_water_mark, open_letters, epoch,
-	coalesce((SELECT k.transaction_id FROM waltz_keys k WHERE k.number = m.number AND k.business_key = ?2), -1)
-FROM waltz_high_water_marks m WHERE m.number = ?1`
+	coalesce((SELECT k.transaction_id FROM waltz_keys k WHERE k.number = m.number AND k.business_key = ?), -1),
+	CASE WHEN open_letters = 0 THEN 0 ELSE (` + tables.DigestUpTo + `m.high_water_mark) END
+FROM waltz_high_water_marks m WHERE ` + tables.IsRow
 
 // Snapshot implements driver.Database. The first read of a deferred transaction
 // decides which state it sees until its end.
@@ -80,13 +81,13 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 		if _, err := s.exec("BEGIN"); err != nil {
 			return err
 		}
-		row, err := s.integers(readState, []any{r.Number, key}, 4)
+		row, err := s.integers(readState, tables.WithRow(r, key), 5)
 		if err != nil {
 			return errors.Join(err, rollBack(s))
 		}
 		h := s.handle(ctx, nil)
 		defer func() { _ = h.End(inner) }() // also if read panics
-		inner = read(ctx, Snapshot{h}, txcontext.State{Mark: waltz.ID(row[0]), Open: int(row[1]), Epoch: row[2], Done: waltz.ID(row[3])})
+		inner = read(ctx, Snapshot{h}, txcontext.State{Mark: waltz.ID(row[0]), Open: int(row[1]), Epoch: row[2], Done: waltz.ID(row[3]), Digest: row[4]})
 		_ = h.End(inner) // if the reader goes on after an error, that does no harm
 		return rollBack(s)
 	})

@@ -5,23 +5,24 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/tables"
 )
 
 // compareAndSet is the first statement of every step. If the mark or the epoch is not
 // the expected one, the step changes nothing.
 const compareAndSet = `
-UPDATE waltz_high_water_marks SET
-	high_water_mark = ?1, owner = ?2, lease_until = 0, stamp = ?3,
-	applied = applied + ?4, open_letters = open_letters + ?5, skipped = skipped + ?6, meaning_hash = ?7,
+UPDATE waltz_high_water_marks AS m SET
+	high_water_mark = ?, owner = ?, lease_until = 0, stamp = ?,
+	applied = applied + ?, open_letters = open_letters + ?, skipped = skipped + ?, meaning_hash = ?,
 	state = 'applying', last_error_code = '', updated_at = ` + now + `
-WHERE number = ?8 AND high_water_mark = ?9 AND epoch = ?10`
+WHERE high_water_mark = ? AND ` + tables.Unchanged
 
 // extendLease is the last statement of a step with a lease.
 const extendLease = `UPDATE waltz_high_water_marks SET lease_until = ` + now + ` + ? WHERE number = ?`
 
 // raiseEpoch is the first statement of a step that changes letters and not the mark.
 // The new epoch stops instances that still have an old list of the letters.
-const raiseEpoch = `UPDATE waltz_high_water_marks SET epoch = epoch + 1, open_letters = open_letters - ?, updated_at = ` + now + ` WHERE number = ? AND epoch = ?`
+const raiseEpoch = `UPDATE waltz_high_water_marks AS m SET epoch = epoch + 1, open_letters = open_letters - ?, updated_at = ` + now + ` WHERE ` + tables.Unchanged
 
 // perform does everything between BEGIN and COMMIT (I7).
 func perform(ctx context.Context, s *session, step *driver.Step[Tx]) error {
@@ -58,14 +59,14 @@ func reached(step *driver.Step[Tx], at driver.Stage) {
 // them.
 func begin(s *session, step *driver.Step[Tx]) error {
 	if step.Retried != nil {
-		if err := expectOne(s, raiseEpoch, len(step.Retried), step.Number, step.Epoch); err != nil {
+		if err := expectOne(s, raiseEpoch, tables.Expecting(step, len(step.Retried))...); err != nil {
 			return err
 		}
 		return deleteLetters(s, step)
 	}
-	return expectOne(s, compareAndSet,
+	return expectOne(s, compareAndSet, tables.Expecting(step,
 		int64(step.New), step.Owner, int64(step.Stamp), step.Transactions, len(step.Letters), step.Skipped, step.Release,
-		step.Number, int64(step.Old), step.Epoch)
+		int64(step.Old))...)
 }
 
 // expectOne executes a statement that must change one row. If it doesn't, another

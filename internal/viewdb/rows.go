@@ -57,7 +57,7 @@ func (db DB) rows(ctx context.Context, version int) (all []driver.Row, _ error) 
 		return nil, err
 	}
 	for _, m := range marks {
-		row := driver.Row{HighWaterMark: m.HighWaterMark, Stamp: txn.SessionID(max(0, stamps[m.Number])), Damaged: stamps[m.Number] < 0}
+		row := driver.Row{HighWaterMark: m.HighWaterMark, Stamp: txn.SessionID(max(0, stamps[m.Number])), Damaged: stamps[m.Number] < 0, Code: m.Code}
 		row.Identity = driver.Identity{Name: m.Name, Version: m.Version, LogID: m.LogID}
 		row.Partition = m.Partition
 		if own, is := services[m.Name]; is && m.View == viewstate.Service(m.Name) {

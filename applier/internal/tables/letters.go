@@ -71,7 +71,7 @@ func (t *Tables) Discard(ctx context.Context, r driver.Ref, id waltz.ID, reason,
 // locks on letters. If there was nothing to change, it rolls everything back.
 func (t *Tables) change(ctx context.Context, r driver.Ref, closed int, query string, args ...any) (changed int, err error) {
 	err = t.transaction(ctx, func(x *tx) error {
-		if _, err := x.exec(`UPDATE waltz_high_water_marks SET epoch = epoch + 1, open_letters = open_letters - ?, updated_at = {now} WHERE number = ?`, closed, r.Number); err != nil {
+		if _, err := x.exec(`UPDATE waltz_high_water_marks SET epoch = epoch + 1, open_letters = open_letters - ?, updated_at = {now} WHERE `+isRow, WithRow(r, closed)...); err != nil {
 			return err
 		}
 		n, err := x.exec(query, args...)
@@ -90,7 +90,7 @@ func (t *Tables) change(ctx context.Context, r driver.Ref, closed int, query str
 // Failed implements [driver.Database].
 func (t *Tables) Failed(ctx context.Context, r driver.Ref, epoch int64, l driver.Letter) error {
 	return t.transaction(ctx, func(x *tx) error {
-		n, err := x.exec(`UPDATE waltz_high_water_marks SET updated_at = {now} WHERE number = ? AND epoch = ?`, r.Number, epoch)
+		n, err := x.exec(`UPDATE waltz_high_water_marks SET updated_at = {now} WHERE epoch = ? AND `+isRow, WithRow(r, epoch)...)
 		if err == nil && n == 0 {
 			err = driver.ErrLost
 		}

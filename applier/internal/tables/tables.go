@@ -111,7 +111,8 @@ func (t *Tables) transaction(ctx context.Context, do func(*tx) error) (err error
 
 // selectRows reads rows, together with counts of their letters.
 const selectRows = `
-SELECT number, name, version, {partition}, high_water_mark, epoch, owner, log_id, skipped, meaning_hash, stamp,
+SELECT number, name, version, {partition}, high_water_mark, epoch, owner, log_id, skipped, meaning_hash, stamp, last_error_code,
+	(` + DigestUpTo + `m.high_water_mark),
 	(SELECT count(*) FROM waltz_dead_letters l WHERE l.name = m.name AND l.version = m.version AND l.{partition} = m.{partition} AND l.state <> 'discarded'),
 	(SELECT count(*) FROM waltz_dead_letters l WHERE l.name = m.name AND l.version = m.version AND l.{partition} = m.{partition} AND l.state = 'held'),
 	(SELECT coalesce(min(l.transaction_id), -1) FROM waltz_dead_letters l WHERE l.name = m.name AND l.version = m.version AND l.{partition} = m.{partition} AND l.state <> 'discarded')
@@ -121,7 +122,7 @@ func (t *Tables) rows(ctx context.Context, q querier, where string, args ...any)
 	err = t.each(ctx, q, selectRows+where, args, func(found *sql.Rows) error {
 		var r driver.Row
 		err := found.Scan(&r.Number, &r.Name, &r.Version, &r.Partition, &r.HighWaterMark, &r.Epoch, &r.Owner, &r.LogID, &r.Skipped, &r.Release,
-			&r.Stamp, &r.Open, &r.Held, &r.FirstOpen)
+			&r.Stamp, &r.Code, &r.Digest, &r.Open, &r.Held, &r.FirstOpen)
 		if r.Stamp < 0 {
 			r.Damaged, r.Stamp = true, 0
 		}
@@ -148,7 +149,6 @@ func (t *Tables) each(ctx context.Context, q querier, query string, args []any, 
 
 const (
 	ofView = ` WHERE name = ? AND version = ? ORDER BY {partition}`
-	ofRow  = ` WHERE number = ?`
 
 	seedRow = `
 INSERT INTO waltz_high_water_marks (name, version, {partition}, high_water_mark, epoch, owner, lease_until, log_id, meaning_hash, state, updated_at, applied, open_letters, skipped, last_error_code)
@@ -228,30 +228,51 @@ func (t *Tables) Move(ctx context.Context, rows []driver.Row, logID string) erro
 	})
 }
 
+// lostRow returns the error for a row of the marks that is missing.
+func lostRow(r driver.Ref) error {
+	return fmt.Errorf("table waltz_high_water_marks has lost the row of view %s version %d, partition %d: %w", r.Name, r.Version, r.Partition, sql.ErrNoRows)
+}
+
 // Read implements [driver.Database].
 func (t *Tables) Read(ctx context.Context, r driver.Ref) (driver.Row, error) {
 	return t.row(ctx, t.DB, r)
 }
 
 func (t *Tables) row(ctx context.Context, q querier, r driver.Ref) (driver.Row, error) {
-	rows, err := t.rows(ctx, q, ofRow, r.Number)
+	rows, err := t.rows(ctx, q, ` WHERE `+isRow, WithRow(r)...)
 	if err != nil {
 		return driver.Row{}, err
 	}
 	if len(rows) == 0 {
-		return driver.Row{}, fmt.Errorf("table waltz_high_water_marks has lost the row of view %s version %d, partition %d: %w", r.Name, r.Version, r.Partition, sql.ErrNoRows)
+		return driver.Row{}, lostRow(r)
 	}
 	return rows[0], nil
 }
 
 // EachKey implements [driver.Database].
 func (t *Tables) EachKey(ctx context.Context, r driver.Ref, each func(key string)) error {
-	return t.each(ctx, t.DB, `SELECT business_key FROM waltz_keys WHERE number = ?`, []any{r.Number}, func(found *sql.Rows) error {
-		var key string
+	return t.EachKeyAt(ctx, r, waltz.None, each)
+}
+
+var _ driver.KeyScanner = (*Tables)(nil)
+
+// EachKeyAt implements [driver.KeyScanner].
+func (t *Tables) EachKeyAt(ctx context.Context, r driver.Ref, mark waltz.ID, each func(key string)) error {
+	const query = `SELECT business_key FROM waltz_high_water_marks LEFT JOIN waltz_keys USING (number) WHERE high_water_mark >= ? AND ` + isRow
+	reached := false
+	err := t.each(ctx, t.DB, query, WithRow(r, int64(mark)), func(found *sql.Rows) error {
+		reached = true
+		var key sql.NullString
 		err := found.Scan(&key)
-		each(key)
+		if key.Valid {
+			each(key.String)
+		}
 		return err
 	})
+	if err == nil && !reached {
+		return driver.ErrLost
+	}
+	return err
 }
 
 // Rows implements [driver.Letters].
@@ -273,12 +294,12 @@ const leaseSlack = time.Minute
 const acquireLease = `
 UPDATE waltz_high_water_marks SET
 	epoch = CASE WHEN owner = ? THEN epoch ELSE epoch + 1 END, owner = ?, lease_until = {now} + {milliseconds}, updated_at = {now}
-WHERE number = ? AND (owner = ? OR lease_until <= {now} OR lease_until > {now} + {milliseconds})`
+WHERE (owner = ? OR lease_until <= {now} OR lease_until > {now} + {milliseconds}) AND ` + isRow
 
 // Acquire implements [driver.Database].
 func (t *Tables) Acquire(ctx context.Context, r driver.Ref, owner string, lease time.Duration) (row driver.Row, mine bool, err error) {
 	err = t.transaction(ctx, func(x *tx) error {
-		n, err := x.exec(acquireLease, owner, owner, lease.Milliseconds(), r.Number, owner, (lease + leaseSlack).Milliseconds())
+		n, err := x.exec(acquireLease, WithRow(r, owner, owner, lease.Milliseconds(), owner, (lease+leaseSlack).Milliseconds())...)
 		if err != nil {
 			return err
 		}
@@ -293,11 +314,25 @@ func (t *Tables) Acquire(ctx context.Context, r driver.Ref, owner string, lease 
 	return row, mine && err == nil, err
 }
 
-// Note implements [driver.Database].
+// Note implements [driver.Database]. A damaged row keeps its reason.
 func (t *Tables) Note(ctx context.Context, r driver.Ref, epoch int64, state, code string) error {
 	return t.transaction(ctx, func(x *tx) error {
-		_, err := x.exec(`UPDATE waltz_high_water_marks SET state = ?, last_error_code = ?, updated_at = {now} WHERE number = ? AND epoch = ?`,
-			state, Fit(code, 64), r.Number, epoch)
+		_, err := x.exec(`UPDATE waltz_high_water_marks SET state = ?, last_error_code = ?, updated_at = {now} WHERE epoch = ? AND (stamp >= 0 OR last_error_code = '') AND `+isRow,
+			WithRow(r, state, Fit(code, 64), epoch)...)
+		return err
+	})
+}
+
+var _ driver.Invalidator = (*Tables)(nil)
+
+// Invalidate implements [driver.Invalidator]. Earlier releases know the negative stamp, and stop, too.
+func (t *Tables) Invalidate(ctx context.Context, r driver.Ref, code string) error {
+	const update = `UPDATE waltz_high_water_marks SET stamp = -1, epoch = epoch + 1, state = 'stopped', last_error_code = ?, updated_at = {now} WHERE ` + isRow
+	return t.transaction(ctx, func(x *tx) error {
+		n, err := x.exec(update, WithRow(r, code)...)
+		if err == nil && n == 0 {
+			return lostRow(r)
+		}
 		return err
 	})
 }

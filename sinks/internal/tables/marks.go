@@ -2,11 +2,8 @@ package tables
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/internal/viewstate"
 )
@@ -30,21 +27,10 @@ func (r *Registry) Lacks(ctx context.Context, sink string, version int, other Ve
 
 // Begin moves the marks of a new version to those from which it begins. start has them by partition.
 func Begin[Tx, S any](ctx context.Context, v *applier.Applier[Tx, S], start []int64) error {
-	rows, err := v.Database().Rows(ctx, v.Name())
-	for _, r := range rows {
-		if err != nil || r.Version != v.Version() || r.HighWaterMark != txn.None || txn.ID(start[r.Partition]) == txn.None {
-			continue
+	for _, p := range v.Partitions() {
+		if err := v.StartAfter(ctx, p, txn.ID(start[p])); err != nil {
+			return err
 		}
-		err = v.Database().Apply(ctx, &driver.Step[Tx]{
-			Ref: r.Ref, Old: txn.None, New: txn.ID(start[r.Partition]), Epoch: r.Epoch, Owner: "start",
-			Work: func(context.Context, Tx) error { return nil },
-		})
-		if errors.Is(err, driver.ErrLost) { // another instance was faster
-			err = nil
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("sink %s: move the marks to the start: %w", v.Name(), err)
 	}
 	return nil
 }

@@ -29,6 +29,27 @@ func (s *Store) CatchUp(ctx context.Context) ([]waltz.ID, error) {
 	return ends, nil
 }
 
+// CatchUpConfirmed is like [Store.CatchUp], for a caller that takes no snapshot afterwards. It reads
+// the marks again, because the applier may not know yet that the database has lost commits.
+func (s *Store) CatchUpConfirmed(ctx context.Context) error {
+	ends, err := s.CatchUp(ctx)
+	if err != nil {
+		return err
+	}
+	return s.untilCurrent(ctx, func() error {
+		for _, p := range s.set {
+			mark, err := s.HighWaterMark(ctx, p)
+			if err != nil && !s.Transient(err) {
+				return err
+			}
+			if mark < ends[p] {
+				return &behindError{p, mark, ends[p]}
+			}
+		}
+		return nil
+	})
+}
+
 // CatchUpWith is like [Store.CatchUp], for one partition.
 func (s *Store) CatchUpWith(ctx context.Context, p waltz.Partition) error {
 	end, err := s.log.HighWaterMark(ctx, p)

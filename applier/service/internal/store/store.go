@@ -22,6 +22,7 @@ type Applier interface {
 	WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error
 	HighWaterMark(ctx context.Context, p waltz.Partition) (waltz.ID, error)
 	Letters(ctx context.Context, p waltz.Partition, q applier.LetterQuery) ([]applier.Letter, error)
+	ReportGap(ctx context.Context, p waltz.Partition) error
 }
 
 // Log is what a Store needs of the log.

@@ -1,0 +1,39 @@
+package driver
+
+import (
+	"context"
+
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// KeyScanner is a [Database] that reads idempotency keys together with the high-water mark.
+type KeyScanner interface {
+	// EachKeyAt is like EachKey, in one state whose mark is at least the given one. If the mark is
+	// lower, it does not call each, and returns [ErrLost].
+	EachKeyAt(ctx context.Context, r Ref, mark waltz.ID, each func(key string)) error
+}
+
+// DumpDetector is a [Database] that notices when a dump is loaded into it table by table. Meanwhile,
+// its tables and its high-water marks are of different times.
+type DumpDetector interface {
+	// LoadingDump reports whether a dump seems to be replacing the table of the marks, or to have
+	// just replaced it. It may compare with what earlier calls have seen, so the applier calls it at
+	// its start and every few seconds. A running applier believes it only if a mark has gone back, or
+	// a table or row is missing.
+	LoadingDump(ctx context.Context) (bool, error)
+}
+
+// Invalidator is a [Database] that can record that a view's tables don't match its marks.
+type Invalidator interface {
+	// Invalidate sets Damaged and Code in a row, and raises its epoch.
+	Invalidate(ctx context.Context, r Ref, code string) error
+}
+
+// Expectation says which letters a step expects to be open.
+type Expectation struct {
+	// Compare is false if the step does not depend on the letters.
+	Compare bool
+	// Digest identifies the open letters up to the transaction Through, as [Row.Digest] does for all.
+	Digest  int64
+	Through waltz.ID
+}

@@ -1,0 +1,134 @@
+package applier
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// The reasons for an [ErrInconsistent], as the database stores them.
+const (
+	codeGap  = "gap"
+	codeDump = "dump"
+)
+
+const dumpRemedy = "stop every process that writes to the database, load the dump again, and start them when it is loaded"
+
+// inconsistencies explains each reason, and names the remedy.
+var inconsistencies = map[string]string{
+	codeGap: "the tables lack a transaction below their high-water mark, as an earlier release can leave them after a failover of the database: " +
+		"upgrade all instances, rebuild the view with a higher Version, and look for wrong decisions with waltz service verify",
+	codeDump: "a dump was loaded while the view was running, so its tables may not match their high-water mark: " + dumpRemedy + "; or rebuild the view",
+}
+
+// inconsistentError is an [ErrInconsistent].
+type inconsistentError struct {
+	ref  driver.Ref
+	code string
+}
+
+func (e *inconsistentError) Error() string {
+	return fmt.Sprintf("view %s: partition %d: %s", e.ref.Name, e.ref.Partition, inconsistencies[e.code])
+}
+
+func (e *inconsistentError) Unwrap() error { return ErrInconsistent }
+
+// ReportGap records in the database that a partition's tables lack a transaction below their
+// high-water mark. All instances then stop, and the view must be rebuilt. Package memory calls it
+// when it has proof. The result is always an [ErrInconsistent], unless the view has no such partition.
+func (a *Applier[Tx, S]) ReportGap(ctx context.Context, p waltz.Partition) error {
+	part, err := a.partition(p)
+	if err != nil {
+		return err
+	}
+	return part.invalidate(ctx, codeGap)
+}
+
+// invalidate ends all snapshots of this instance, and stores the reason for the other instances and
+// for later starts. It returns the reason as an error.
+func (p *partition[Tx, S]) invalidate(ctx context.Context, code string) error {
+	reason := &inconsistentError{p.ref, code}
+	p.a.inconsistent.Store(reason)
+	db, can := p.a.db.(driver.Invalidator)
+	if !can {
+		return reason
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.a.o.StopGrace)
+	defer cancel()
+	for { // a dump may be about to bring the row back
+		err := db.Invalidate(ctx, p.ref, code)
+		if err == nil {
+			return reason
+		}
+		if sleep(ctx, p.a.o.RetryMin) != nil {
+			return fmt.Errorf("%w (the next start will not know of this: %w)", reason, err)
+		}
+	}
+}
+
+// loadingDump calls [driver.DumpDetector], if the database is one.
+func (a *Applier[Tx, S]) loadingDump(ctx context.Context) (bool, error) {
+	db, can := a.db.(driver.DumpDetector)
+	if !can {
+		return false, nil
+	}
+	return db.LoadingDump(ctx)
+}
+
+// refuseDump returns an error if a view can't be opened, because a dump is being loaded.
+func (a *Applier[Tx, S]) refuseDump(ctx context.Context) error {
+	if loading, _ := a.loadingDump(ctx); !loading { // a database that can't tell is still usable
+		return nil
+	}
+	text := fmt.Sprintf("view %s: the database has only a part of a dump: start again when it is loaded; if the load has failed, %s", a.o.Name, dumpRemedy)
+	return &worded{text, []error{ErrInconsistent}}
+}
+
+// dumpsEvery is how often a [driver.DumpDetector] looks at the database.
+const dumpsEvery = 5 * time.Second
+
+// watchDumps keeps a [driver.DumpDetector] up to date, until ctx ends.
+func (a *Applier[Tx, S]) watchDumps(ctx context.Context) {
+	for sleep(ctx, dumpsEvery) == nil {
+		_, _ = a.loadingDump(ctx) // the partitions report trouble
+	}
+}
+
+// checkDump invalidates the view if a dump is the reason why its mark has gone back or is missing.
+func (p *partition[Tx, S]) checkDump(ctx context.Context, retry retryFunc) error {
+	var loading bool
+	_ = retry(ctx, func() (err error) { // a database that can't tell is still usable
+		loading, err = p.a.loadingDump(ctx)
+		return err
+	})
+	if !loading {
+		return nil
+	}
+	return p.invalidate(ctx, codeDump)
+}
+
+// missingTableCodes are the codes of a missing table in PostgreSQL and MySQL.
+var missingTableCodes = []string{"42P01", "1146"}
+
+// explainMissing adds the likely cause to an error that stops the partition, if a table or the row of
+// the mark is missing.
+func (p *partition[Tx, S]) explainMissing(ctx context.Context, err error) error {
+	f, _ := p.a.db.Fault(err)
+	code, _, _ := strings.Cut(f.Code, " ")
+	_, ofHandler := errors.AsType[*TransactionError](err)
+	rowMissing := errors.Is(err, sql.ErrNoRows) && !ofHandler
+	if !rowMissing && !slices.Contains(missingTableCodes, code) {
+		return err
+	}
+	if dump := p.checkDump(ctx, p.retryQuietly); dump != nil {
+		return fmt.Errorf("%w\n%w", dump, err)
+	}
+	return fmt.Errorf("%w\nif a dump is being loaded: %s", err, dumpRemedy)
+}

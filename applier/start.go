@@ -1,0 +1,58 @@
+package applier
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// StartAfter makes a new view skip the transactions of a partition up to mark, on purpose. It changes
+// nothing if the partition has a high-water mark already. Call it after each Open, and before Run. If the
+// database loses the new mark, Run stores it again.
+func (a *Applier[Tx, S]) StartAfter(ctx context.Context, p waltz.Partition, mark waltz.ID) error {
+	part, err := a.partition(p)
+	if err != nil {
+		return err
+	}
+	part.start = mark
+	if !part.beforeStart(part.lastRow) {
+		return nil
+	}
+	if err := part.moveToStart(ctx, part.lastRow); err != nil {
+		return fmt.Errorf("view %s: move the high-water mark of partition %d to the start: %w", a.o.Name, p, err)
+	}
+	return nil
+}
+
+func (p *partition[Tx, S]) beforeStart(row driver.Row) bool {
+	return row.HighWaterMark == waltz.None && p.start != waltz.None
+}
+
+// moveToStart stores the first mark of a row, unless another instance has changed the row.
+func (p *partition[Tx, S]) moveToStart(ctx context.Context, row driver.Row) error {
+	err := p.step(ctx, &driver.Step[Tx]{
+		Ref: p.ref, Old: waltz.None, New: p.start, Epoch: row.Epoch, Owner: "start",
+		Work: func(context.Context, Tx) error { return nil },
+	})
+	if errors.Is(err, driver.ErrLost) {
+		return nil
+	}
+	return err
+}
+
+// reachStart stores the first mark again, if the database has lost it.
+func (w *worker[Tx, S]) reachStart(ctx context.Context) error {
+	if !w.beforeStart(w.row) {
+		return nil
+	}
+	if err := w.retry(ctx, func() error { return w.moveToStart(ctx, w.row) }); err != nil {
+		return err
+	}
+	if err := sleep(ctx, w.a.o.RetryMin); err != nil { // reads and steps may be reaching different servers
+		return err
+	}
+	return errAgain
+}

@@ -1,0 +1,245 @@
+package sim
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/txcontext"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// The pools of an instance. Each reaches the new primary at a time of its own.
+const (
+	writers = iota
+	readers
+	marks
+	pools
+)
+
+// database is one instance's driver.
+type database struct {
+	driver.Database[*state, *state] // nil: the applier calls only the methods below
+
+	*world
+	instance int
+	pools    [pools]*server
+}
+
+var (
+	errConnection = errors.New("the connection is lost")
+	errReadOnly   = errors.New("the server is read-only")
+	errUnknown    = errors.New("the connection was lost during COMMIT")
+	errTooMuch    = errors.New("the statement took too long")
+)
+
+func (d *database) Fault(err error) (driver.Fault, bool) {
+	switch {
+	case errors.Is(err, errUnknown):
+		return driver.Fault{Class: driver.ClassUnknown}, true
+	case errors.Is(err, errConnection), errors.Is(err, errReadOnly), errors.Is(err, errTooMuch):
+		return driver.Fault{Class: driver.ClassBackOff, ReadOnly: errors.Is(err, errReadOnly), TooMuch: errors.Is(err, errTooMuch)}, true
+	}
+	return driver.Fault{}, false
+}
+
+// travel is the way of a message to or from a server. A silent server keeps it until the pool leaves.
+func (d *database) travel(ctx context.Context, pool int, s *server) error {
+	if err := d.pause(ctx, d.instance, func() bool { return s.condition != silent || d.pools[pool] != s }); err != nil {
+		return err
+	}
+	if s.condition == dead || s.condition == replaced {
+		d.pools[pool] = d.primary
+	}
+	if d.pools[pool] != s || d.accident(40) {
+		return errConnection
+	}
+	return nil
+}
+
+// request returns the server that a call has reached.
+func (d *database) request(ctx context.Context, pool int) (*server, error) {
+	s := d.pools[pool]
+	err := d.travel(ctx, pool, s)
+	if errors.Is(err, errConnection) && s.condition == replaced {
+		return d.primary, nil
+	}
+	return s, err
+}
+
+// query returns a state, which may be old when the answer arrives.
+func (d *database) query(ctx context.Context, pool int, what string) (*state, error) {
+	s, err := d.request(ctx, pool)
+	if err != nil {
+		return nil, err
+	}
+	now := s.now()
+	d.note("instance %d reads %s on server %d: mark %d, epoch %d", d.instance, what, s.number, now.mark, now.epoch)
+	return now, d.pause(ctx, d.instance, nil)
+}
+
+// transaction commits a change, unless that returns an error.
+func (d *database) transaction(ctx context.Context, pool int, what string, change func(*state) error) error {
+	s, err := d.request(ctx, pool)
+	if err != nil {
+		return err
+	}
+	if s.condition == readOnly {
+		return errReadOnly
+	}
+	before, next := s.now(), s.begin()
+	if err := change(next); err != nil {
+		d.note("instance %d fails in %s on server %d: %v", d.instance, what, s.number, err)
+		return err
+	}
+	commit := func() {
+		if s.now() == before {
+			d.note("instance %d commits %s", d.instance, what)
+			d.commit(s, next)
+		}
+	}
+	if d.accident(20) { // the COMMIT arrives late, or never
+		d.lateCommit = commit
+		return errUnknown
+	}
+	commit()
+	if d.accident(d.failoverInCommit) {
+		d.failOver()
+	}
+	if d.travel(ctx, pool, s) != nil {
+		d.note("instance %d gets no answer to its COMMIT", d.instance)
+		return errUnknown
+	}
+	return nil
+}
+
+func (d *database) Load(_ context.Context, v driver.Identity, _ int) ([]driver.Row, error) {
+	return []driver.Row{d.primary.now().row(driver.Ref{Identity: v})}, nil
+}
+
+func (d *database) Read(ctx context.Context, r driver.Ref) (driver.Row, error) {
+	s, err := d.query(ctx, marks, "the row")
+	if err != nil {
+		return driver.Row{}, err
+	}
+	return s.row(r), nil
+}
+
+func (d *database) List(ctx context.Context, _ driver.Ref, q driver.LetterQuery) ([]driver.Letter, error) {
+	s, err := d.query(ctx, marks, "letters")
+	if err != nil {
+		return nil, err
+	}
+	found := slices.DeleteFunc(slices.Clone(s.letters), func(l driver.Letter) bool { return l.ID < q.From })
+	return found[:min(len(found), q.Limit)], nil
+}
+
+func (d *database) EachKeyAt(ctx context.Context, _ driver.Ref, mark waltz.ID, each func(string)) error {
+	s, err := d.query(ctx, marks, "all keys")
+	if err != nil {
+		return err
+	}
+	if s.mark < mark {
+		return driver.ErrLost
+	}
+	for _, id := range s.keys.ids() {
+		each(keyOf(id))
+	}
+	return nil
+}
+
+func (d *database) Snapshot(ctx context.Context, _ driver.Ref, key string, read func(context.Context, *state, txcontext.State) error) error {
+	s, err := d.query(ctx, readers, "a snapshot")
+	if err != nil {
+		return err
+	}
+	at := txcontext.State{Mark: s.mark, Done: waltz.None, Open: len(s.letters), Epoch: s.epoch, Digest: s.digest(s.mark)}
+	if key != "" && s.keys.has(idOf(key)) {
+		at.Done = idOf(key)
+	}
+	return read(ctx, s, at)
+}
+
+func (d *database) Apply(ctx context.Context, step *driver.Step[*state]) error {
+	return d.transaction(ctx, writers, "a step", func(s *state) error {
+		if err := compareAndSet(s, step); err != nil {
+			return err
+		}
+		if step.Transactions > 1 && d.accident(10) {
+			return errTooMuch
+		}
+		for _, k := range step.Keys {
+			s.keys |= only(k.ID)
+		}
+		s.letters = append(s.letters, step.Letters...)
+		return step.Work(ctx, s)
+	})
+}
+
+func compareAndSet(s *state, step *driver.Step[*state]) error {
+	if e := step.Expected; s.epoch != step.Epoch || e.Compare && s.digest(e.Through) != e.Digest {
+		return driver.ErrLost
+	}
+	if step.Retried == nil {
+		if s.mark != step.Old {
+			return driver.ErrLost
+		}
+		s.mark = step.New
+		s.owner = step.Owner
+		s.leaseUntil = time.Now().Add(step.Lease)
+		return nil
+	}
+	left := len(s.letters) - len(step.Retried)
+	s.letters = slices.DeleteFunc(s.letters, func(l driver.Letter) bool {
+		return l.State != driver.LetterDead && slices.Contains(step.Retried, l.ID)
+	})
+	if len(s.letters) != left {
+		return driver.ErrLost
+	}
+	s.epoch++
+	return nil
+}
+
+var errTaken = errors.New("another instance has the lease")
+
+func (d *database) Acquire(ctx context.Context, r driver.Ref, owner string, lease time.Duration) (row driver.Row, mine bool, _ error) {
+	err := d.transaction(ctx, marks, "a lease", func(s *state) error {
+		defer func() { row = s.row(r) }()
+		if s.owner != owner {
+			if time.Now().Before(s.leaseUntil) {
+				return errTaken
+			}
+			s.epoch++
+		}
+		s.owner = owner
+		s.leaseUntil = time.Now().Add(lease)
+		return nil
+	})
+	if errors.Is(err, errTaken) {
+		return row, false, nil
+	}
+	return row, err == nil, err
+}
+
+func (d *database) Failed(ctx context.Context, _ driver.Ref, epoch int64, failed driver.Letter) error {
+	return d.transaction(ctx, marks, "a failed retry", func(s *state) error {
+		if s.epoch != epoch {
+			return driver.ErrLost
+		}
+		for i := range s.letters {
+			if s.letters[i].ID == failed.ID {
+				s.letters[i].State = driver.LetterDead
+			}
+		}
+		return nil
+	})
+}
+
+func (d *database) DeadSince(context.Context, driver.Identity, time.Duration) (int, error) {
+	return 0, nil
+}
+
+func (d *database) Note(context.Context, driver.Ref, int64, string, string) error { return nil }
+func (d *database) Close() error                                                  { return nil }

@@ -13,7 +13,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/waltz-log/waltz/applier/internal/primary"
+	"github.com/waltz-log/waltz/internal/primary"
 	"github.com/waltz-log/waltz/internal/safeurl"
 )
 

@@ -33,7 +33,7 @@ func connect(ctx context.Context, pool *sql.DB) (*conn, error) {
 	err = c.Raw(func(dc any) error {
 		l := dc.(*link)
 		taken.facts = l.facts
-		taken.stop = context.AfterFunc(ctx, func() { _ = l.net.Close() }) // the waiting call gets the error
+		taken.stop = context.AfterFunc(ctx, l.interrupt)
 		return nil
 	})
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 
 	mysql "github.com/go-sql-driver/mysql"
 
-	"github.com/waltz-log/waltz/applier/internal/primary"
 	"github.com/waltz-log/waltz/applier/internal/tables"
+	"github.com/waltz-log/waltz/internal/primary"
 )
 
 // role says what a connection is used for.

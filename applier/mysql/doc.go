@@ -54,6 +54,8 @@
 //	ssl, sslaccept            its forms in Node.js and Prisma
 //	timeout                   for connecting, such as 10s, which is the default
 //	readTimeout, writeTimeout for a network operation; default: none
+//	pool_server_check_period  how often a new connection checks which server the address
+//	                          leads to; default 4s; 0: never
 //	socket                    a path, instead of host and port
 //	collation                 of the connection, one of utf8mb4's
 //	allowCleartextPasswords, allowNativePasswords, serverPubKey,
@@ -84,7 +86,8 @@
 // There are two pools with a limited size. One writes, at READ COMMITTED, and one
 // reads snapshots, at REPEATABLE READ. Each connection sets the variables that it
 // relies on, and checks them before it is used. If one of them has a wrong value, the
-// error is a [*SettingError] that says what to change.
+// error is a [*SettingError] that says what to change. When the address leads to another
+// primary, the connections to the old one are closed. This also applies to [OpenDB].
 //
 // The driver writes arguments into the statement's text (interpolateParams). So a
 // statement takes one round trip instead of three, which is twice as fast. That is

@@ -2,12 +2,9 @@ package mysql
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
-	mysql "github.com/go-sql-driver/mysql"
-
-	"github.com/waltz-log/waltz/applier/internal/primary"
+	"github.com/waltz-log/waltz/internal/primary"
 )
 
 // watch starts a watcher that makes the connections of pools follow the primary. The caller closes it.
@@ -34,14 +31,13 @@ func track(ctx context.Context, w *primary.Watcher, conn *link) error {
 		return nil
 	}
 	s, err := identify(ctx, conn)
-	if _, refused := errors.AsType[*mysql.MySQLError](err); refused {
-		return nil
-	}
-	if err != nil {
+	switch {
+	case err == nil:
+		conn.tracked = w.Track(conn.interrupt, conn.closed)
+		conn.tracked.Identify(s)
+	case !conn.IsValid():
 		return err
 	}
-	conn.tracked = w.Track(conn.net, conn.closed)
-	conn.tracked.Identify(s)
 	return nil
 }
 

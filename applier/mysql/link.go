@@ -9,7 +9,7 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 
 	"github.com/waltz-log/waltz/applier/internal/guard"
-	"github.com/waltz-log/waltz/applier/internal/primary"
+	"github.com/waltz-log/waltz/internal/primary"
 )
 
 // driverConn has the methods of the driver's connections that database/sql uses.
@@ -67,8 +67,15 @@ func dial(ctx context.Context, config *mysql.Config) (*link, error) {
 // Close implements driver.Conn.
 func (l *link) Close() error {
 	l.closing.Do(func() { close(l.closed) })
-	return l.driverConn.Close()
+	err := l.driverConn.Close()
+	if l.tracked.Retired() { // the watcher may have closed the network connection
+		return nil
+	}
+	return err
 }
+
+// interrupt closes the network connection. A call that is waiting gets an error.
+func (l *link) interrupt() { _ = l.net.Close() }
 
 // ResetSession implements driver.SessionResetter. The pool calls it before it uses a connection again.
 func (l *link) ResetSession(ctx context.Context) error {

@@ -87,6 +87,7 @@ func configured(t *testing.T) (c *pgxpool.Config, pids func() []uint32) {
 // Every connection of a view has the password and the types of its configuration.
 func TestOpenConfig(t *testing.T) {
 	c, pids := configured(t)
+	c.ConnConfig.RuntimeParams["pool_server_check_period"] = "1h" // a probe needs no AfterConnect
 	log := appliertest.NewLog("l", 1)
 	prices := waltz.Kind[price]{Header: 1, Name: "price", Codec: waltz.JSON[price]()}
 	view, err := OpenConfig(t.Context(), log, c, applier.Options{Name: "prices"}, applier.On(prices, func(ctx context.Context, tx *Tx, r waltz.Record[price]) error {

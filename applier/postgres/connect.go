@@ -16,8 +16,9 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/waltz-log/waltz/applier/internal/primary"
 	"github.com/waltz-log/waltz/applier/internal/tables"
+	"github.com/waltz-log/waltz/internal/primary"
+	"github.com/waltz-log/waltz/internal/primary/pgfollow"
 )
 
 // connectError says in one line why a connection failed. The driver's text has a line
@@ -144,15 +145,15 @@ func connectOnce(ctx context.Context, c *pgxpool.Config) (*pgx.Conn, error) {
 
 // standard returns a pool of database/sql that follows the primary. log may be nil.
 func standard(c *pgxpool.Config, log *slog.Logger) *sql.DB {
-	c, watcher := follow(c, primary.Options{Logger: log})
-	return standardWith(c, watcher, log)
+	c, follower := follow(c, primary.Options{Logger: log})
+	return standardWith(c, follower, log)
 }
 
-// standardWith returns a pool of database/sql for the results of [follow]. The pool closes the watcher.
-func standardWith(c *pgxpool.Config, watcher *primary.Watcher, log *slog.Logger) *sql.DB {
+// standardWith returns a pool of database/sql for the results of [follow]. The pool closes the follower.
+func standardWith(c *pgxpool.Config, follower *pgfollow.Follower, log *slog.Logger) *sql.DB {
 	h := hooks{c}
 	made := stdlib.GetConnector(*c.ConnConfig, stdlib.OptionBeforeConnect(h.before), stdlib.OptionAfterConnect(h.after), stdlib.OptionResetSession(refuseRetired))
-	db := sql.OpenDB(connector{made, watcher, place(c), log})
+	db := sql.OpenDB(connector{made, follower, place(c), log})
 	db.SetConnMaxLifetime(c.MaxConnLifetime)
 	return db
 }
@@ -168,14 +169,14 @@ func refuseRetired(_ context.Context, conn *pgx.Conn) error {
 // connector makes connections for database/sql. Their errors have one line.
 type connector struct {
 	driver.Connector
-	watcher *primary.Watcher
-	address string       // without the password
-	log     *slog.Logger // nil: slog's default
+	follower *pgfollow.Follower
+	address  string       // without the password
+	log      *slog.Logger // nil: slog's default
 }
 
 // Close is called when the pool is closed.
 func (c connector) Close() error {
-	c.watcher.Close()
+	c.follower.Close()
 	return nil
 }
 

@@ -43,7 +43,7 @@ var phrases = tables.Phrases{
 func (d *database) Close() error {
 	d.writers.Close()
 	d.readers.close()
-	return d.Tables.Close() // last, because it closes the watcher of all pools
+	return d.Tables.Close() // last, because it closes the follower of all pools
 }
 
 // Fault implements driver.Database.

@@ -11,11 +11,24 @@ import (
 
 // Times after which a connection to a dead machine ends. A step itself has no deadline,
 // because a batch may take long. If a step hangs in the server, the server's own limits
-// end it.
+// end it. If the whole server hangs, the step ends when the address moves: see [follow].
 const (
 	connectTimeout = 10 * time.Second // connect_timeout in an address replaces it
 	silence        = time.Minute      // longest time without a sign of life from the other machine
 )
+
+// listedTimeout is the connectTimeout for each of several hosts. While the first one hangs, the first
+// connection of each pool waits that long, and a read of the gateway has only 10 seconds.
+const listedTimeout = 3 * time.Second
+
+func connectTimeoutOf(c *pgconn.Config) time.Duration {
+	for _, other := range c.Fallbacks { // they also have the first host without TLS
+		if other.Host != c.Host || other.Port != c.Port {
+			return listedTimeout
+		}
+	}
+	return connectTimeout
+}
 
 // keepAlive returns how a silent connection is probed, unless the address says otherwise.
 func keepAlive() net.KeepAliveConfig {

@@ -36,6 +36,13 @@
 // change these limits, put the server's settings into the URL: statement_timeout,
 // lock_timeout, idle_in_transaction_session_timeout, transaction_timeout.
 //
+// # Failovers
+//
+// Every 4 seconds, a new connection checks which server the address leads to. If that is another
+// primary, the connections to the old one are closed. This also applies to [OpenDB]. The parameter
+// pool_server_check_period sets the time, such as 10s; 0 turns the checks off. connect_timeout is
+// 10 seconds by default, or 3 for each host of a list.
+//
 // # Poolers
 //
 // The view works behind PgBouncer and similar poolers in transaction mode. There,

@@ -17,8 +17,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/internal/primary"
 	"github.com/waltz-log/waltz/applier/internal/tables"
+	"github.com/waltz-log/waltz/internal/primary"
 	"github.com/waltz-log/waltz/internal/sqldialect"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
@@ -180,7 +180,7 @@ func adopt(config *pgxpool.Config) (*pgxpool.Config, error) {
 	c := config.Copy()
 	own := c.ConnConfig
 	own.DefaultQueryExecMode = unprepared
-	own.ConnectTimeout = cmp.Or(own.ConnectTimeout, connectTimeout)
+	own.ConnectTimeout = cmp.Or(own.ConnectTimeout, connectTimeoutOf(&own.Config))
 	own.DialFunc = watched(own.DialFunc, keepAlive())
 	// Without these caches, the driver refuses the queries of handlers.
 	own.StatementCacheCapacity = cmp.Or(own.StatementCacheCapacity, statementsMax)
@@ -207,10 +207,10 @@ func openPools(ctx context.Context, c *pgxpool.Config, name string, log *slog.Lo
 		c.ConnConfig.RuntimeParams["application_name"] = "waltz " + name
 	}
 	bounds := takeLimits(c.ConnConfig.RuntimeParams)
-	c, watcher := follow(c, primary.Options{Writes: true, Logger: log})
+	c, follower := follow(c, primary.Options{Writes: true, Logger: log})
 	defer func() {
 		if err != nil {
-			watcher.Close()
+			follower.Close()
 		}
 	}()
 	d := &database{address: place(c), mode: pgx.QueryExecModeCacheStatement, id: strings.ToLower(rand.Text()[:8])}
@@ -237,7 +237,7 @@ func openPools(ctx context.Context, c *pgxpool.Config, name string, log *slog.Lo
 	}
 	d.readers = newReaders(readers)
 	c.ConnConfig.DefaultQueryExecMode = unprepared // the pools have copies
-	d.Tables = &tables.Tables{DB: standardWith(c, watcher, log), Dialect: sqldialect.PostgreSQL, Phrases: phrases, Classify: fault, Mark: markOutside}
+	d.Tables = &tables.Tables{DB: standardWith(c, follower, log), Dialect: sqldialect.PostgreSQL, Phrases: phrases, Classify: fault, Mark: markOutside}
 	d.DB.SetMaxOpenConns(tables.ConnectionsMax)
 	d.DB.SetMaxIdleConns(tables.ConnectionsMax)
 	return d, nil

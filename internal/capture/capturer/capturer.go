@@ -41,13 +41,15 @@ func New(o Options) (*Capturer, error) {
 // changes the source. Later it retries whatever may pass, and [Capturer.Status] says why.
 func (c *Capturer) Run(ctx context.Context) error {
 	defer c.board.enter(Stopped, "")
-	observer := &observer{source: c.source, board: c.board}
+	source, unfollow := c.source.Follow(c.options.Logger)
+	defer unfollow()
+	observer := &observer{source: source, board: c.board}
 	observing, stop := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() { observer.run(observing) })
 	defer running.Wait()
 	defer stop()
-	start := opener{Options: &c.options, source: c.source, board: c.board, observer: observer}
+	start := opener{Options: &c.options, source: source, board: c.board, observer: observer}
 	for pause := pauseMin; ; pause *= 2 {
 		began := time.Now()
 		err := start.attempt(ctx)

@@ -91,6 +91,19 @@ func TestAFailoverThatLosesCommitsCopiesAgain(t *testing.T) {
 	require.Contains(t, p.reason(journal), "lost changes")
 }
 
+// The old primary still answers, so no timeout ends the session.
+func TestTheCapturerLeavesAPrimaryThatStaysWritable(t *testing.T) {
+	testrun.Long(t)
+	both := dbtest.PostgreSQLPair(t)
+	r := rigAt(t, both.URL("postgres"), two, map[string][]string{"t": {"v"}})
+	r.start()
+	r.catchUp()
+	both.LeaveWritable(t, func() {})
+	r.conn = r.connect()
+	r.until("the capturer has the new primary", func() bool { return r.manifest.Position.Timeline == 2 })
+	r.agree()
+}
+
 // With a synchronized slot, only an unfinished copy begins again. Without one, all do.
 func TestAFailoverDuringACopy(t *testing.T) {
 	testrun.Long(t)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"net"
 	"regexp"
@@ -16,6 +17,8 @@ import (
 
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/primary"
+	"github.com/waltz-log/waltz/internal/primary/pgfollow"
 	"github.com/waltz-log/waltz/internal/safeurl"
 )
 
@@ -32,6 +35,9 @@ type Source struct {
 	config *pgx.ConnConfig
 	shown  string
 	object string
+
+	checkPeriod time.Duration
+	follower    *pgfollow.Follower // nil except after Follow
 }
 
 var objectPattern = regexp.MustCompile(`^[a-z0-9_]+$`)
@@ -59,6 +65,10 @@ func New(address string, name capture.Name) (*Source, error) {
 	if err != nil {
 		return nil, fmt.Errorf("address of the source: %w", err)
 	}
+	period, err := primary.ParsePeriod(config.RuntimeParams[primary.PeriodParameter])
+	if err != nil {
+		return nil, fmt.Errorf("address of the source: %w", err)
+	}
 	config.ConnectTimeout = cmp.Or(config.ConnectTimeout, connectTimeout)
 	config.DefaultQueryExecMode = pgx.QueryExecModeCacheStatement
 	dialer := net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: probeInterval, Interval: probeInterval, Count: 3}}
@@ -68,7 +78,18 @@ func New(address string, name capture.Name) (*Source, error) {
 		return key == "replication" || strings.HasPrefix(key, "pool_") // the address may be shared with a pool
 	})
 	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "waltz capture "+string(name))
-	return &Source{config: config, shown: safeurl.Show(address), object: object}, nil
+	return &Source{config: config, shown: safeurl.Show(address), object: object, checkPeriod: period}, nil
+}
+
+// Follow returns a copy of the source whose connections break when the address leads to another
+// primary, until stop is called. That does not apply to [Source.Pool].
+func (s *Source) Follow(log *slog.Logger) (following *Source, stop func()) {
+	o := primary.Options{Period: s.checkPeriod, Address: s.shown, Logger: log}
+	following = new(*s)
+	following.follower = pgfollow.New(o, func(context.Context) (*pgconn.Config, error) {
+		return &s.configWith(limitSettings()).Config, nil
+	})
+	return following, following.follower.Close
 }
 
 // String returns the address without its secrets.
@@ -91,6 +112,7 @@ func (s *Source) Connect(ctx context.Context) (*Conn, error) {
 	// Settings that are sent at the start would hide the role's own search path and time zone from Inspect.
 	config := s.configWith(limitSettings())
 	config.AfterConnect = prepareSession
+	s.follower.Track(&config.Config)
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
 		return nil, s.connectError(err)
@@ -102,6 +124,7 @@ func (s *Source) Connect(ctx context.Context) (*Conn, error) {
 func (s *Source) ConnectReplication(ctx context.Context) (*pgconn.PgConn, error) {
 	config := s.configWith(limitSettings(), map[string]string{"replication": "database"})
 	config.AfterConnect = prepareSession
+	s.follower.Track(&config.Config)
 	conn, err := pgconn.ConnectConfig(ctx, &config.Config)
 	if err != nil {
 		return nil, s.connectError(err)

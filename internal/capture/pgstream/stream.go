@@ -6,6 +6,7 @@ package pgstream
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -193,7 +194,7 @@ func (s *Stream) fill(ctx context.Context, data []byte) ([]byte, error) {
 	for err == nil && len(data) < cap(data) {
 		before := len(data)
 		data, err = s.read(data, time.Now().Add(drainTime))
-		if _, plain := s.conn.(*net.TCPConn); plain && len(data) > before {
+		if _, secure := s.conn.(*tls.Conn); !secure && s.conn.LocalAddr().Network() == "tcp" && len(data) > before {
 			break
 		}
 	}

@@ -1,7 +1,6 @@
 package primary
 
 import (
-	"io"
 	"sync/atomic"
 	"time"
 )
@@ -20,11 +19,11 @@ type Server struct {
 
 // Conn is a connection that a [Watcher] tracks.
 type Conn struct {
-	watcher *Watcher
-	socket  io.Closer
-	closed  <-chan struct{}
-	added   time.Time
-	retired atomic.Bool
+	watcher   *Watcher
+	interrupt func()
+	closed    <-chan struct{}
+	added     time.Time
+	retired   atomic.Bool
 
 	// server is guarded by the watcher's lock. Its ID is empty until Identify, and Primary stays true.
 	server Server

@@ -3,8 +3,6 @@ package primary
 import (
 	"cmp"
 	"context"
-	"io"
-	"log/slog"
 	"sync"
 	"time"
 )
@@ -29,7 +27,7 @@ type Watcher struct {
 	current string // ID of the server that the address is known to lead to
 }
 
-// Watch starts a watcher. Close it after its pools, which may wait for a connection that hangs.
+// Watch starts a watcher. The caller closes it.
 func Watch(o Options) *Watcher {
 	ctx, stop := context.WithCancel(context.Background())
 	w := &Watcher{options: o, wake: make(chan struct{}, 1), stop: stop, conns: map[*Conn]struct{}{}}
@@ -48,10 +46,10 @@ func (w *Watcher) Close() {
 // Enabled reports whether the watcher probes. If not, connections need not be tracked.
 func (w *Watcher) Enabled() bool { return w.options.Period > 0 }
 
-// Track tracks a connection until the channel is closed. Closing socket must not block, and must end
+// Track tracks a connection until the channel is closed. interrupt must not block, and must end
 // all calls on the connection. Call [Conn.Identify] or [Conn.Forget] next.
-func (w *Watcher) Track(socket io.Closer, closed <-chan struct{}) *Conn {
-	c := &Conn{watcher: w, socket: socket, closed: closed, added: time.Now()}
+func (w *Watcher) Track(interrupt func(), closed <-chan struct{}) *Conn {
+	c := &Conn{watcher: w, interrupt: interrupt, closed: closed, added: time.Now()}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.pruneLocked()
@@ -158,7 +156,7 @@ func (w *Watcher) observe(s Server, at time.Time) (moved bool) {
 
 // moveTo retires or closes the connections that are not on s.
 func (w *Watcher) moveTo(s Server, at time.Time) {
-	var sockets []io.Closer
+	var interrupted []*Conn
 	w.mu.Lock()
 	w.pruneLocked()
 	for c := range w.conns {
@@ -167,7 +165,7 @@ func (w *Watcher) moveTo(s Server, at time.Time) {
 			c.retired.Store(true)
 		}
 		if action == interrupt {
-			sockets = append(sockets, c.socket)
+			interrupted = append(interrupted, c)
 			delete(w.conns, c)
 		}
 	}
@@ -175,12 +173,11 @@ func (w *Watcher) moveTo(s Server, at time.Time) {
 	w.current = s.ID
 	w.mu.Unlock()
 
-	if s.Primary && before != s.ID {
-		log := cmp.Or(w.options.Logger, slog.Default())
+	if log := w.options.Logger; log != nil && s.Primary && before != s.ID {
 		log.Info("the database server has changed: connections move to the new one",
-			"database", w.options.Address, "from", before, "to", s.ID, "closed", len(sockets))
+			"database", w.options.Address, "from", before, "to", s.ID, "closed", len(interrupted))
 	}
-	for _, socket := range sockets {
-		_ = socket.Close() // its user gets the error
+	for _, c := range interrupted {
+		c.interrupt()
 	}
 }

@@ -18,7 +18,7 @@ type Options struct {
 	Writes bool
 	// Address is for log output. It has no password.
 	Address string
-	// Logger gets a line when the primary changes. Default: slog's default.
+	// Logger gets a line when the primary changes. Default: none.
 	Logger *slog.Logger
 }
 

@@ -1,0 +1,110 @@
+package service_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/horizon"
+	"github.com/waltz-log/waltz/internal/test/testrun"
+)
+
+// sellSeat sells a seat with a request, and waits until the tables have it.
+func (r *running) sellSeat(seat string) {
+	r.t.Helper()
+	request := service.Request{Method: "sell", Key: seat, Body: seat}
+	_, _, err := service.Do(r.t.Context(), r.Service, request, func(d *service.Decision) (sale, error) {
+		return service.PutOnce(d, func(*service.Decision, string) (sale, error) { return sale{seat, 1}, nil }, seat)
+	})
+	require.NoError(r.t, err)
+	require.NoError(r.t, r.CatchUp(r.t.Context()))
+}
+
+func (r *running) requireNoGapFound() {
+	r.t.Helper()
+	soon(r.t, "a difference", func() bool { return strings.Contains(r.logged(), "no gap was found") })
+	r.sellSeat("B1")
+}
+
+func TestGapStopsAllInstancesUntilARebuild(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	one, other := s.start(onSale), s.withoutMemory().start(onSale)
+	one.sellSeat("A1")
+	s.sql("DELETE FROM waltz_keys")
+	s.sql("DELETE FROM sales")
+	require.ErrorIs(t, one.ends(), applier.ErrInconsistent)
+	require.ErrorIs(t, other.ends(), applier.ErrInconsistent)
+	s.refuses("rebuild the view with a higher Version", onSale)
+	require.ErrorContains(t, s.version(2).start(onSale).tryPut(sale{"A1", 2}), "exists already")
+}
+
+func TestChangeByHandIsNoGap(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	r := s.start(onSale)
+	r.sellSeat("A1")
+	s.sql("DELETE FROM sales")
+	r.requireNoGapFound()
+}
+
+func TestExpiredKeyIsNoGap(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1).clocked().expiring()
+	r := s.start(onSale)
+	s.horizonAt(1)
+	require.NoError(t, r.CatchUp(t.Context()))
+	r.sellSeat("A1")
+	s.awaitKeyRows(horizon.GenerationPrefix(s.Name, 1), 1)
+	s.pass(2, 5)
+	s.awaitKeyRows(horizon.GenerationPrefix(s.Name, 1), 0)
+	s.sql("DELETE FROM sales")
+	r.requireNoGapFound()
+}
+
+func TestCatchUpWaitsForLostCommits(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1).withoutMemory()
+	r := s.start(onSale)
+	r.sellSeat("A1")
+	s.sql("DELETE FROM sales")
+	s.sql("UPDATE waltz_high_water_marks SET high_water_mark = -1")
+	require.NoError(t, r.CatchUp(t.Context()))
+	require.Equal(t, []string{"A1"}, s.sql("SELECT seat FROM sales"))
+}
+
+func TestDumpUnderARunningServiceStopsIt(t *testing.T) {
+	t.Parallel()
+	testrun.Also(testrun.OnMySQL)
+	testrun.Also(testrun.OnPostgreSQL)
+	// What each database's dump does to the table of the marks.
+	loads := map[string]func(s site){
+		"postgresql": func(s site) {
+			s.sql("DROP TABLE waltz_high_water_marks")
+			s.sql("CREATE TABLE waltz_high_water_marks AS SELECT * FROM dumped")
+		},
+		"mariadb": func(s site) {
+			const isNew = "SELECT 1 FROM information_schema.tables WHERE table_schema = database() AND create_time >= now() - INTERVAL 1 SECOND"
+			soon(s.t, "a later creation time", func() bool { return len(s.sql(isNew)) == 0 })
+			s.sql("CREATE TABLE loaded AS SELECT * FROM dumped")
+			s.sql("RENAME TABLE waltz_high_water_marks TO dropped, loaded TO waltz_high_water_marks")
+		},
+	}
+	for system, load := range loads {
+		t.Run(system, func(t *testing.T) {
+			t.Parallel()
+			s := newSite(t, system, 1)
+			r := s.start(onSale)
+			r.sellSeat("A1")
+			s.sql("CREATE TABLE dumped AS SELECT * FROM waltz_high_water_marks")
+			r.sellSeat("A2")
+			load(s)
+			require.ErrorIs(t, r.ends(), applier.ErrInconsistent)
+			require.Equal(t, []string{"dump"}, s.sql("SELECT last_error_code FROM waltz_high_water_marks"))
+			s.refuses("load the dump again", onSale)
+		})
+	}
+}

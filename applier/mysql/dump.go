@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/primary"
 )
 
 // dumpDetector implements driver.DumpDetector. A dump drops, creates and fills one table after the
@@ -25,9 +26,8 @@ var _ driver.DumpDetector = (*database)(nil)
 
 // origin identifies the table of the marks.
 type origin struct {
-	server  string
-	started int64  // when the server did, in seconds by its own clock
-	created string // when the table was; "" if it is missing
+	server  primary.Server
+	created string // when the table was created; "" if it is missing
 }
 
 // suspectFor is how long a replaced table counts as the sign of a dump. ALTER TABLE and OPTIMIZE
@@ -43,7 +43,7 @@ func (d *dumpDetector) LoadingDump(ctx context.Context) (bool, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
-	case !now.sameServer(d.last):
+	case now.server != d.last.server:
 		d.replaced = time.Time{}
 	case now.created != d.last.created:
 		d.replaced = time.Now()
@@ -52,13 +52,8 @@ func (d *dumpDetector) LoadingDump(ctx context.Context) (bool, error) {
 	return time.Since(d.replaced) < suspectFor, nil
 }
 
-// sameServer allows for a second between the two queries from which started is computed.
-func (o origin) sameServer(earlier origin) bool {
-	return o.server == earlier.server && o.started <= earlier.started+1
-}
-
-const readOrigin = `SELECT concat_ws(' ', @@hostname, @@port, @@server_id, hex(database())), unix_timestamp(),
-	coalesce((SELECT CAST(create_time AS CHAR) FROM information_schema.tables WHERE table_schema = database() AND table_name = 'waltz_high_water_marks'), '')`
+const readCreated = `SELECT coalesce(CAST(max(create_time) AS CHAR), '') FROM information_schema.tables
+WHERE table_schema = database() AND table_name = 'waltz_high_water_marks'`
 
 func (d *dumpDetector) origin(ctx context.Context) (o origin, _ error) {
 	c, err := connect(ctx, d.pool)
@@ -66,12 +61,13 @@ func (d *dumpDetector) origin(ctx context.Context) (o origin, _ error) {
 		return o, err
 	}
 	defer c.release(ctx)
-	var name string
-	var uptime, now int64
-	if err := c.queryRow(ctx, "SHOW GLOBAL STATUS LIKE 'Uptime'", nil, &name, &uptime); err != nil {
+	err = c.Raw(func(conn any) (err error) {
+		o.server, err = identify(ctx, conn.(*link))
+		return err
+	})
+	if err != nil {
 		return o, err
 	}
-	err = c.queryRow(ctx, readOrigin, nil, &o.server, &now, &o.created)
-	o.started = now - uptime
+	err = c.queryRow(ctx, readCreated, nil, &o.created)
 	return o, err
 }

@@ -16,8 +16,8 @@ import (
 func (r *running) sellSeat(seat string) {
 	r.t.Helper()
 	request := service.Request{Method: "sell", Key: seat, Body: seat}
-	_, _, err := service.Do(r.t.Context(), r.Service, request, func(d *service.Decision) (sale, error) {
-		return service.PutOnce(d, func(*service.Decision, string) (sale, error) { return sale{seat, 1}, nil }, seat)
+	_, _, err := service.Do(r.t.Context(), r.Service, request, func(*service.Decision) (sale, error) {
+		return sale{seat, 1}, nil
 	})
 	require.NoError(r.t, err)
 	require.NoError(r.t, r.CatchUp(r.t.Context()))

@@ -100,6 +100,10 @@
 // many instances there are. Even a process that was stopped for an hour does no harm
 // when it wakes up. A lease only decides which instance tries.
 //
+// The database may lose its last commits at any moment, as in a failover. The applier then
+// finds a lower mark, and reads the log again from there. A batch never moves the mark over a
+// range that its feed has not covered.
+//
 // # How a partition is applied
 //
 // One goroutine receives and decodes transactions, while another one writes a batch to
@@ -138,6 +142,7 @@
 // An instance with an old list of the letters is stopped by the epoch, like one with an
 // old mark. That keeps quarantine exact with several instances: letters are added only
 // when the mark moves, and removed only when the epoch rises, and each step checks both.
+// It also checks a digest of the letters, because a failover can repeat a mark and an epoch.
 // In memory, the quarantine has one hash for each key. Options.QuarantineMax limits it
 // (I9).
 //

@@ -202,7 +202,7 @@ type WaitError struct {
 func (e *WaitError) Error() string {
 	at := "it is still empty"
 	if e.HighWaterMark != waltz.None {
-		at = fmt.Sprintf("it is at %d, %d behind", e.HighWaterMark, e.ID-e.HighWaterMark)
+		at = fmt.Sprintf("it is at %d, %d behind", e.HighWaterMark, max(0, e.ID-e.HighWaterMark))
 	}
 	return fmt.Sprintf("wait until view %s shows transaction %d of partition %d: %s: %v", e.View, e.ID, e.Partition, at, e.Err)
 }

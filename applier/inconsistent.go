@@ -25,7 +25,8 @@ const dumpRemedy = "stop every process that writes to the database, load the dum
 var inconsistencies = map[string]string{
 	codeGap: "the tables lack a transaction below their high-water mark, as an earlier release can leave them after a failover of the database: " +
 		"upgrade all instances, rebuild the view with a higher Version, and look for wrong decisions with waltz service verify",
-	codeDump: "a dump was loaded while the view was running, so its tables may not match their high-water mark: " + dumpRemedy + "; or rebuild the view",
+	codeDump: "a dump was loaded while the view was running, so its tables may not match their high-water mark, and decisions during the load may be wrong: " +
+		dumpRemedy + "; or rebuild the view",
 }
 
 // inconsistentError is an [ErrInconsistent].

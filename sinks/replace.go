@@ -7,9 +7,10 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/partset"
-	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -82,13 +83,14 @@ func (s *Sink) planReplacement(ctx context.Context, log *waltz.Client, incomplet
 		if i := slices.IndexFunc(states, func(v Version) bool { return v.Shown }); i >= 0 {
 			plan.shown = states[i].Version
 			err := s.CheckFit(ctx, log, &states[i])
-			plan.diverged = errors.Is(err, applier.ErrDiverged)
+			verdict := viewfit.Of(err)
+			plan.diverged = verdict == viewfit.Ahead
 			switch {
 			case plan.diverged && !incomplete: // the text of err has another remedy
 				return fmt.Errorf("%w: %w, as after a restore", ErrIncomplete, applier.ErrDiverged)
-			case foreign(err) && !incomplete:
+			case verdict.Foreign() && !incomplete:
 				return fmt.Errorf("%w: %w", ErrIncomplete, err)
-			case err != nil && !unfit(err):
+			case verdict == viewfit.Unknown:
 				return err
 			}
 		}
@@ -127,42 +129,24 @@ func (s *Sink) CheckFit(ctx context.Context, log *waltz.Client, v *Version) erro
 	if err := v.Check(ctx, log); err != nil {
 		return err
 	}
-	letters, err := sqldb.OpenLetters(ctx, s.options.DB)
-	if err != nil {
-		return err
-	}
-	rows, err := letters.Rows(ctx, s.Name())
-	if err := errors.Join(err, letters.Close()); err != nil {
-		return err
-	}
-	var misfit error
-	for _, row := range rows {
-		if row.Version != v.Version {
-			continue
-		}
-		_, err := applier.Fits(ctx, applier.FromClient(log), row)
-		switch {
-		case err == nil:
-		case unfit(err) && !foreign(err): // a later partition may have diverged, which matters more
-			misfit = err
-		case errors.Is(err, applier.ErrDiverged): // the text of err has a remedy for Go programs
-			return withRemedy(fmt.Errorf("%w: version %d of sink %s is ahead of the log in partition %d, or has other transactions there",
-				applier.ErrDiverged, v.Version, v.Sink, row.Partition))
-		default:
+	return s.inRegistry(func(r *tables.Registry) error {
+		rows, err := r.Rows(ctx, s.Name(), v.Version)
+		if err != nil {
 			return err
 		}
+		return fitError(ctx, log, rows)
+	})
+}
+
+// fitError returns why the rows of a version don't fit a log, or nil.
+func fitError(ctx context.Context, log *waltz.Client, rows []driver.Row) error {
+	worst := viewfit.Worst(viewfit.Check(ctx, log, rows))
+	if worst.Verdict != viewfit.Ahead {
+		return worst.Err
 	}
-	return misfit
-}
-
-// foreign reports whether an error means that a version has transactions that are not in the log.
-func foreign(err error) bool {
-	return errors.Is(err, applier.ErrOtherLog) || errors.Is(err, applier.ErrDiverged)
-}
-
-// unfit reports whether an error means that a version can never continue with the log.
-func unfit(err error) bool {
-	return foreign(err) || errors.Is(err, applier.ErrImplicitCommit) || errors.Is(err, waltz.ErrTrimmed)
+	// The applier's text has a remedy for Go programs.
+	return withRemedy(fmt.Errorf("%w: version %d of sink %s is ahead of the log in partition %d, or has other transactions there",
+		applier.ErrDiverged, rows[0].Version, rows[0].Name, worst.Partition))
 }
 
 // withRemedy adds the command that helps to the error of a version that has diverged.
@@ -198,7 +182,7 @@ func (s *Sink) chooseVersion(ctx context.Context, r *tables.Registry, log *waltz
 
 // canContinue reports whether a version with the file's rules has what a new one would have.
 func (s *Sink) canContinue(ctx context.Context, r *tables.Registry, log *waltz.Client, v tables.Version, state *Version) (bool, error) {
-	if err := s.CheckFit(ctx, log, state); unfit(err) {
+	if err := s.CheckFit(ctx, log, state); viewfit.Of(err).Unfit() {
 		return false, nil
 	} else if err != nil {
 		return false, err

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/partset"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/internal/viewstate"
 	"github.com/waltz-log/waltz/sinks/internal/crosscheck"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -200,6 +201,16 @@ func (v *verifier) complete(ctx context.Context) (Verified, error) {
 	out := Verified{Check: "all transactions", Wrong: []string{}}
 	if len(v.set) < len(v.marks) {
 		out.Note = "the tables have only " + v.set.String()
+	}
+	state := viewstate.On(sqltable.Standard(v.tx), v.layout.Dialect)
+	rows, err := viewfit.Rows(ctx, state, viewstate.View{Name: v.sink.Name(), Version: v.sink.Version()})
+	if err != nil {
+		return out, err
+	}
+	if err := fitError(ctx, v.client, rows); viewfit.Of(err).Unfit() {
+		out.Wrong = strings.Split(err.Error(), "\n")
+	} else if err != nil {
+		return out, err
 	}
 	for _, p := range v.set {
 		end, err := v.client.HighWaterMark(ctx, p)

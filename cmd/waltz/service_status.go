@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/servicedb"
+	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -19,7 +21,8 @@ func newServiceStatus() *cobra.Command {
 		Use:   "status [NAME]",
 		Short: "Print the services of a database, and how far their versions are",
 		Long: `Print the versions of a service, or of all services of a database. The command changes
-nothing. With --log, it also prints how many transactions each version lacks.
+nothing. With --log, it also prints how many transactions each version lacks, or why
+the version can't continue with that log.
 
   ACTIVE   the version has the fixed names for SQL readers. Without such names, it is
            the highest version that has served and that the fence has admitted last
@@ -52,12 +55,14 @@ type serviceVersionJSON struct {
 	Tables     []string          `json:"tables"`
 	LogID      string            `json:"log_id"`
 	Partitions []serviceMarkJSON `json:"partitions"`
+	Verdict    viewfit.Verdict   `json:"verdict,omitempty"` // as in waltz view check
+	Unfit      string            `json:"unfit,omitempty"`   // why it can't continue with the log
 }
 
 type serviceMarkJSON struct {
 	Partition     waltz.Partition `json:"partition"`
 	HighWaterMark waltz.ID        `json:"high_water_mark"`
-	Behind        *int64          `json:"behind"` // null without --log, and for another log
+	Behind        *int64          `json:"behind"` // null without --log, and unless it fits the log
 	Dead          int             `json:"dead"`
 	Skipped       int64           `json:"skipped"`
 	Stopped       bool            `json:"stopped"`
@@ -80,10 +85,18 @@ func runServiceStatus(cmd *cobra.Command, args []string) error {
 	for i := range versions {
 		out.Versions = append(out.Versions, toServiceVersionJSON(&versions[i]))
 	}
-	if cmd.Flag("log").Value.String() != "" {
-		if err := onLog(cmd, func(c *waltz.Client) error { return out.askLog(cmd, c) }); err != nil {
-			return err
-		}
+	if cmd.Flag("log").Value.String() == "" {
+		err = out.addFits(cmd, nil, versions)
+	} else {
+		err = onLog(cmd, func(c *waltz.Client) error {
+			if err := out.addEnds(cmd, c); err != nil {
+				return err
+			}
+			return out.addFits(cmd, c, versions)
+		})
+	}
+	if err != nil {
+		return err
 	}
 	if f, err := format(cmd); err != nil || f == "json" {
 		return errors.Join(err, printObject(cmd, out))
@@ -105,8 +118,8 @@ func toServiceVersionJSON(v *servicedb.Version) serviceVersionJSON {
 	return out
 }
 
-// askLog fills in where the partitions end, and how far the versions that follow this log are behind.
-func (out *serviceStatus) askLog(cmd *cobra.Command, c *waltz.Client) error {
+// addEnds fills in where the partitions end.
+func (out *serviceStatus) addEnds(cmd *cobra.Command, c *waltz.Client) error {
 	ctx, cancel := withTimeout(cmd)
 	defer cancel()
 	for p := range waltz.Partition(c.Partitions()) {
@@ -116,14 +129,39 @@ func (out *serviceStatus) askLog(cmd *cobra.Command, c *waltz.Client) error {
 		}
 		out.LogEnds = append(out.LogEnds, end)
 	}
-	for _, v := range out.Versions {
-		for i, m := range v.Partitions {
-			if v.LogID == c.LogID() && int(m.Partition) < len(out.LogEnds) {
-				v.Partitions[i].Behind = new(int64(max(0, out.LogEnds[m.Partition]-m.HighWaterMark)))
-			}
+	return nil
+}
+
+// addFits fills in whether the versions fit the log, and how far they are behind. c may be nil.
+func (out *serviceStatus) addFits(cmd *cobra.Command, c *waltz.Client, versions []servicedb.Version) error {
+	for i := range versions {
+		ctx, cancel := withTimeout(cmd)
+		results, err := versions[i].Fit(ctx, c)
+		cancel()
+		if err != nil {
+			return err
 		}
+		if worst := viewfit.Worst(results); c != nil && worst.Verdict == viewfit.Unknown {
+			fmt.Fprintf(cmd.ErrOrStderr(), "the log did not answer: %s\n", worst.Err)
+		}
+		out.Versions[i].setFit(results)
 	}
 	return nil
+}
+
+func (v *serviceVersionJSON) setFit(results []viewfit.Result) {
+	if misfit, found := viewfit.Misfit(results); found {
+		v.Verdict = misfit.Verdict
+		v.Unfit = misfit.Err.Error()
+	} else if len(results) > 0 {
+		v.Verdict = viewfit.Worst(results).Verdict
+	}
+	for _, r := range results {
+		i := slices.IndexFunc(v.Partitions, func(m serviceMarkJSON) bool { return m.Partition == r.Partition })
+		if i >= 0 && r.Verdict == viewfit.Fits {
+			v.Partitions[i].Behind = &r.Behind
+		}
+	}
 }
 
 func (out *serviceStatus) print(to io.Writer) error {
@@ -154,8 +192,10 @@ func (out *serviceStatus) print(to io.Writer) error {
 		if !known {
 			lag = "?"
 		}
-		if !known && out.LogEnds != nil {
+		if v.Verdict == viewfit.OtherLog {
 			notes = append(notes, fmt.Sprintf("%s follows another log, %s", about, v.LogID))
+		} else if v.Verdict.Unfit() {
+			notes = append(notes, fmt.Sprintf("%s can't continue (%s): %s", about, v.Verdict, oneLine(v.Unfit)))
 		}
 		if len(v.FixedNames) > 0 {
 			notes = append(notes, fmt.Sprintf("%s has the fixed names %s", about, strings.Join(v.FixedNames, ", ")))

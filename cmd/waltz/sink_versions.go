@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -92,7 +92,7 @@ func (out *sinkStatus) askLog(cmd *cobra.Command, s *sinks.Sink) (err error) {
 	out.LogEnds, out.Unfit = ends, map[int]string{}
 	for _, v := range out.Versions {
 		switch err := s.CheckFit(ctx, c, &v); {
-		case errors.Is(err, applier.ErrOtherLog), errors.Is(err, applier.ErrDiverged), errors.Is(err, applier.ErrImplicitCommit), errors.Is(err, waltz.ErrTrimmed):
+		case viewfit.Of(err).Unfit():
 			out.Unfit[v.Version] = err.Error()
 		case err != nil:
 			return err

@@ -9,9 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/viewdb"
+	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -25,11 +25,12 @@ the start of a view does. It also checks the later versions of services (_v2 and
 
 Each partition of each view gets a verdict. The exit code is 0 only if all of them fit.
 
-  fits       it can continue, and BEHIND is the number of transactions that it lacks
-  ahead      it has transactions that the log lacks: try an older copy
-  other_log  it was made from neither this log nor one from which this log was restored
-  trimmed    the log has discarded transactions that it lacks: try a newer copy
-  damaged    it has only a part of a batch
+  fits          it can continue, and BEHIND is the number of transactions that it lacks
+  ahead         it has transactions that the log lacks: try an older copy
+  other_log     it was made from neither this log nor one from which this log was restored
+  trimmed       the log has discarded transactions that it lacks: try a newer copy
+  damaged       it has only a part of a batch
+  inconsistent  its process has found that the tables don't match their high-water mark
 
 The command compares high-water marks and stamps, and does not read the view's rows.`,
 		Example: `  waltz view check --db sqlite:///var/backups/seats.db --log waltz://127.0.0.1:7171
@@ -127,24 +128,16 @@ func checkRow(cmd *cobra.Command, c *waltz.Client, row driver.Row) (partitionChe
 	ctx, cancel := withTimeout(cmd)
 	defer cancel()
 	out := partitionCheck{View: row.Name, Version: row.Version, Partition: row.Partition, HighWaterMark: row.HighWaterMark}
-	behind, err := applier.Fits(ctx, applier.FromClient(c), row)
-	switch {
-	case err == nil:
-		out.Verdict = "fits"
-		out.Behind = &behind
-		return out, nil
-	case errors.Is(err, applier.ErrDiverged):
-		out.Verdict = "ahead"
-	case errors.Is(err, applier.ErrOtherLog):
-		out.Verdict = "other_log"
-	case errors.Is(err, waltz.ErrTrimmed):
-		out.Verdict = "trimmed"
-	case errors.Is(err, applier.ErrImplicitCommit):
-		out.Verdict = "damaged"
+	result := viewfit.Check(ctx, c, []driver.Row{row})[0]
+	out.Verdict = string(result.Verdict)
+	switch result.Verdict {
+	case viewfit.Unknown:
+		return out, result.Err
+	case viewfit.Fits:
+		out.Behind = &result.Behind
 	default:
-		return out, err
+		out.Reason = result.Err.Error()
 	}
-	out.Reason = err.Error()
 	return out, nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/safeurl"
@@ -38,6 +39,7 @@ type inspector struct {
 	source  Source
 	history *history
 	ends    []*waltz.ID
+	fitTime time.Duration // spent on comparing views with the log
 }
 
 func (m *Monitor) inspect(ctx context.Context, s Source, h *history) (*Inspection, error) {
@@ -147,13 +149,13 @@ func (in *inspector) addViews(ctx context.Context, p viewdb.Place, db viewdb.DB,
 			v.flags += fmt.Sprint(" --version ", version)
 		}
 		v.details = "waltz dead list " + v.flags
-		in.sumUp(ctx, &v, stopped)
 		if version == 1 { // it may be a service
 			v.Version = cmp.Or(services[name], p.Version, 1)
 			if err := v.addReports(ctx, db); err != nil {
 				v.add(Unknown, fmt.Sprintf("Its reports can't be checked: %v.", err), "waltz migrate status "+dbFlag(p))
 			}
 		}
+		in.sumUp(ctx, &v, stopped)
 		if err := in.addLetters(ctx, letters, &v); err != nil {
 			return err
 		}

@@ -2,14 +2,13 @@ package health
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/reaction/backlog"
+	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -29,6 +28,18 @@ const (
 type history struct {
 	samples  map[viewKey]sample
 	counters map[viewKey]*backlog.Counter
+	fits     map[viewKey]*viewfit.Watch
+}
+
+// fitOf returns what the log has confirmed of a view.
+func (h *history) fitOf(v *View) *viewfit.Watch {
+	if h.fits == nil {
+		h.fits = map[viewKey]*viewfit.Watch{}
+	}
+	if h.fits[v.key()] == nil {
+		h.fits[v.key()] = new(viewfit.Watch)
+	}
+	return h.fits[v.key()]
 }
 
 type viewKey struct {
@@ -53,6 +64,7 @@ func (h *history) keep(views []View) {
 		return !slices.ContainsFunc(views, func(v View) bool { return v.key() == key })
 	}
 	maps.DeleteFunc(h.samples, func(key viewKey, _ sample) bool { return gone(key) })
+	maps.DeleteFunc(h.fits, func(key viewKey, _ *viewfit.Watch) bool { return gone(key) })
 	maps.DeleteFunc(h.counters, func(key viewKey, _ *backlog.Counter) bool { return gone(key) })
 }
 
@@ -80,14 +92,20 @@ func (h *history) observe(v *View, now time.Time) (s, before sample) {
 func (in *inspector) judgeLag(ctx context.Context, v *View) {
 	switch {
 	case v.selfJudged:
-	case errors.Is(v.fit, applier.ErrDiverged):
+	case v.fit.Verdict == viewfit.Ahead:
 		v.addUnfit("It has transactions that this log lacks, as after a restore or a forced repair.", " --allow-incomplete")
 	case v.Foreign:
 		v.add(Unknown, "It was made from another log than this one, so its lag is not known.", "")
+	case v.fit.Verdict == viewfit.Trimmed:
+		v.add(Bad, fmt.Sprintf("It can't continue: %v.", v.fit.Err), "")
+	case v.fit.Verdict.Unfit(): // judgeErrors has reported it
 	case in.o.Client == nil && in.o.LogError == nil:
 		v.add(Unknown, "Its lag is not known, because no log was given: add --log.", "")
 	case v.Behind == nil:
 		v.add(Unknown, "Its lag is not known, because the log does not answer.", "")
+	case v.fit.Verdict == viewfit.Unknown:
+		v.add(Unknown, fmt.Sprintf("It can't be compared with the log: %v.", v.fit.Err), "")
+		in.judgeProgress(ctx, v)
 	default:
 		in.judgeProgress(ctx, v)
 	}

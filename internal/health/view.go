@@ -3,14 +3,13 @@ package health
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
+	"time"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/viewdb"
-	"github.com/waltz-log/waltz/sinks"
+	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -43,7 +42,7 @@ type View struct {
 	place viewdb.Place
 	rows  []driver.Row
 	codes map[waltz.Partition]string // of the errors that have stopped partitions
-	fit   error                      // why it could not be compared with the log
+	fit   viewfit.Result             // of its worst partition
 
 	flags   string // name it for waltz dead
 	details string // the command that tells more
@@ -74,10 +73,8 @@ func (v *View) add(level Level, text, command string) {
 
 // sumUp adds the rows of a version to its view. stopped has the error codes of rows, by their numbers.
 func (in *inspector) sumUp(ctx context.Context, v *View, stopped map[int64]string) {
-	made := sinks.Version{LogID: v.rows[0].LogID}
 	v.codes = map[waltz.Partition]string{}
 	for _, r := range v.rows {
-		made.Partitions = append(made.Partitions, sinks.Partition{Partition: r.Partition, HighWaterMark: r.HighWaterMark})
 		v.Applied += int64(r.HighWaterMark) + 1
 		v.Dead += r.Open
 		v.Skipped += r.Skipped
@@ -86,38 +83,25 @@ func (in *inspector) sumUp(ctx context.Context, v *View, stopped map[int64]strin
 			v.codes[r.Partition] = cmp.Or(code, "no error code")
 		}
 	}
-	if in.o.Client == nil {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, in.o.Timeout/4) // a log that is away must not use up the database's time
-	defer cancel()
-	v.fit = made.Check(ctx, in.o.Client)
-	if v.fit == nil {
-		v.fit = in.checkLead(ctx, v.rows)
-	}
-	v.Foreign = errors.Is(v.fit, applier.ErrOtherLog) || errors.Is(v.fit, applier.ErrDiverged)
-	if v.fit == nil {
+	v.fit = in.checkFit(ctx, v)
+	v.Foreign = v.fit.Verdict.Foreign()
+	if !v.Foreign {
 		v.measure(in.ends)
 	}
 }
 
-// checkLead returns an [applier.ErrDiverged] if the log has lost transactions that a view has. It asks again
-// for a few partitions that are past the known ends, because those are older than the rows.
-func (in *inspector) checkLead(ctx context.Context, rows []driver.Row) error {
-	ahead := slices.DeleteFunc(slices.Clone(rows), func(r driver.Row) bool {
-		end := endOf(in.ends, r.Partition)
-		return end == nil || r.HighWaterMark <= *end
-	})
-	for _, r := range ahead[:min(len(ahead), partitionsAsked)] {
-		end, err := in.o.Client.HighWaterMark(ctx, r.Partition)
-		if err != nil {
-			return err
-		}
-		if r.HighWaterMark > end {
-			return applier.ErrDiverged
-		}
+// checkFit compares a view with the log. All views of a source share one time limit, because a log that is
+// away must not use up the database's time.
+func (in *inspector) checkFit(ctx context.Context, v *View) viewfit.Result {
+	ctx, cancel := context.WithTimeout(ctx, in.o.Timeout/2-in.fitTime)
+	defer cancel()
+	began := time.Now()
+	results := in.history.fitOf(v).Check(ctx, in.o.Client, v.rows, in.ends)
+	in.fitTime += time.Since(began)
+	if misfit, found := viewfit.Misfit(results); found {
+		return misfit
 	}
-	return nil
+	return viewfit.Worst(results)
 }
 
 // endOf returns the end of a partition, or nil if it is not known.
@@ -151,7 +135,7 @@ func (v *View) measure(ends []*waltz.ID) {
 func (in *inspector) judge(ctx context.Context, v *View) {
 	own := v.Findings
 	v.Findings = nil
-	v.judgeErrors()
+	v.judgeErrors(ctx)
 	in.judgeLag(ctx, v)
 	v.Findings = append(v.Findings, own...)
 	v.Lagging = v.Lagging[:min(len(v.Lagging), partitionsShown)]
@@ -169,7 +153,7 @@ func (in *inspector) judge(ctx context.Context, v *View) {
 	}
 }
 
-func (v *View) judgeErrors() {
+func (v *View) judgeErrors(ctx context.Context) {
 	for _, r := range v.rows {
 		if code, is := v.codes[r.Partition]; is && len(v.Findings) < partitionsShown {
 			text := fmt.Sprintf("It has stopped before transaction %d (%s). The log output of its process has the whole error. Remove the cause, and start it again.", r.HighWaterMark+1, code)
@@ -179,8 +163,12 @@ func (v *View) judgeErrors() {
 			v.Findings = append(v.Findings, Finding{Bad, fmt.Sprint("partition ", r.Partition), text, v.repair})
 		}
 	}
-	if slices.ContainsFunc(v.rows, func(r driver.Row) bool { return r.Damaged }) {
+	// The rows themselves show these two, whichever log was given.
+	switch misfit, _ := viewfit.Misfit(viewfit.Check(ctx, nil, v.rows)); misfit.Verdict {
+	case viewfit.Damaged:
 		v.addUnfit("A batch was committed before its end, so its tables may be wrong.", "")
+	case viewfit.Inconsistent:
+		v.add(Bad, fmt.Sprintf("It can't continue: %v.", misfit.Err), v.replace)
 	}
 	if v.Dead > 0 {
 		v.add(Bad, fmt.Sprintf("It is incomplete: it has %s. To see why:", counted(v.Dead, "dead letter")), "waltz dead list "+v.flags)

@@ -12,7 +12,9 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/viewdb"
+	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/internal/viewstate"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // Version is a version of a service.
@@ -26,6 +28,19 @@ type Version struct {
 	// served among those that the fence has admitted last, or else the lowest one. Of versions that
 	// follow different logs, the higher one counts as admitted later.
 	Active bool
+}
+
+// Fit compares each partition of the version with a log, which may be nil.
+func (v *Version) Fit(ctx context.Context, log *waltz.Client) (results []viewfit.Result, _ error) {
+	if len(v.Marks) == 0 {
+		return nil, nil
+	}
+	err := viewdb.With(v.Place.Address, func(db viewdb.DB) error {
+		rows, err := viewfit.Rows(ctx, db.State(), viewstate.Service(v.Service))
+		results = viewfit.Check(ctx, log, rows)
+		return err
+	})
+	return results, err
 }
 
 // Survey is what a database has of services.

@@ -9,12 +9,12 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/sqldialect"
-	"github.com/waltz-log/waltz/internal/sqltable"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/internal/viewstate"
 )
 
@@ -52,42 +52,26 @@ func (db DB) rows(ctx context.Context, version int) (all []driver.Row, _ error) 
 	if err != nil {
 		return nil, err
 	}
-	marks, stamps, err := db.stampedMarks(ctx)
+	marks, err := db.State().AllMarks(ctx)
 	if err != nil {
 		return nil, err
 	}
-	for _, m := range marks {
-		row := driver.Row{HighWaterMark: m.HighWaterMark, Stamp: txn.SessionID(max(0, stamps[m.Number])), Damaged: stamps[m.Number] < 0, Code: m.Code}
-		row.Identity = driver.Identity{Name: m.Name, Version: m.Version, LogID: m.LogID}
-		row.Partition = m.Partition
-		if own, is := services[m.Name]; is && m.View == viewstate.Service(m.Name) {
-			row.Version = own
+	for _, m := range slices.CompactFunc(marks, func(a, b viewstate.Mark) bool { return a.View == b.View }) {
+		if version != 0 && services[m.Name] != version {
+			continue
 		}
-		if version == 0 || services[m.Name] == version {
+		rows, err := viewfit.Rows(ctx, db.State(), m.View)
+		if err != nil {
+			return nil, err
+		}
+		for _, row := range rows {
+			if own, is := services[m.Name]; is && m.View == viewstate.Service(m.Name) {
+				row.Version = own
+			}
 			all = append(all, row)
 		}
 	}
 	return all, nil
-}
-
-// stampedMarks reads the marks and their stamps in one snapshot, because the view may be running.
-func (db DB) stampedMarks(ctx context.Context) ([]viewstate.Mark, map[viewstate.Number]int64, error) {
-	o := &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true}
-	if db.Dialect == sqldialect.SQLite {
-		o.Isolation = sql.LevelDefault // every read transaction sees one state there
-	}
-	tx, err := db.Pool.BeginTx(ctx, o)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer tx.Rollback()
-	state := viewstate.On(sqltable.Standard(tx), db.Dialect)
-	marks, err := state.AllMarks(ctx)
-	if err != nil {
-		return nil, nil, err
-	}
-	stamps, err := state.Stamps(ctx)
-	return marks, stamps, err
 }
 
 // untouched is like [With], but leaves every byte of an SQLite file as it is, and works in a read-only

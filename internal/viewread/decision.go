@@ -2,15 +2,13 @@ package viewread
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/waltz"
+	"github.com/waltz-log/waltz/internal/viewfit"
 )
 
 // unfit returns why no decision can depend on a read, as far as the database tells, or "".
@@ -68,18 +66,16 @@ func (f *fit) check(ctx context.Context, h *head, kind error) error {
 		if last.logID == m.LogID && last.stamp == m.Stamp && (grows || last.mark == m.HighWaterMark) && time.Since(last.at) < fitFor {
 			continue
 		}
-		row := driver.Row{HighWaterMark: m.HighWaterMark, Stamp: waltz.Stamp(max(m.Stamp, 0))}
-		row.Identity = driver.Identity{Name: m.Name, Version: m.Version, LogID: m.LogID}
-		row.Partition = m.Partition
 		asked := time.Now()
-		switch _, err := applier.Fits(ctx, f.log, row); {
-		case errors.Is(err, applier.ErrOtherLog):
+		switch _, err := applier.Fits(ctx, f.log, viewfit.Row(m)); viewfit.Of(err) {
+		case viewfit.Fits:
+		case viewfit.OtherLog:
 			return refuse(kind, "%s was made from the log %s, and this is the log %s", h.source.title(), m.LogID, f.log.LogID())
-		case errors.Is(err, applier.ErrDiverged):
+		case viewfit.Ahead:
 			return refuse(kind, "%s has transactions in partition %d that the log has lost, as after a restore: build a new version", h.source.title(), m.Partition)
-		case errors.Is(err, waltz.ErrTrimmed):
+		case viewfit.Trimmed:
 			return refuse(kind, "the log has discarded transactions in partition %d that %s still lacks", m.Partition, h.source.title())
-		case err != nil:
+		default:
 			return fmt.Errorf("compare the marks of %s with the log: %w", h.source.title(), err)
 		}
 		f.mu.Lock()

@@ -68,17 +68,6 @@ func (s Store) marks(ctx context.Context, where string, args ...any) ([]Mark, er
 	return all, err
 }
 
-// Stamps returns the stamp of the transaction at each high-water mark. It is 0 if it is not known, and
-// below 0 if the view is damaged.
-func (s Store) Stamps(ctx context.Context) (map[Number]int64, error) {
-	all := map[Number]int64{}
-	var number, stamp int64
-	err := s.each(ctx, MarksTable, `SELECT number, stamp FROM waltz_high_water_marks`, nil, []any{&number, &stamp}, func() {
-		all[Number(number)] = stamp
-	})
-	return all, err
-}
-
 // LockMarks locks all marks of a view until the connection's transaction ends. It waits for the
 // batches that are being applied, and no other batch begins.
 func (s Store) LockMarks(ctx context.Context, v View) error { return s.lockMarks(ctx, v, "") }

@@ -5,21 +5,21 @@ import (
 	"fmt"
 )
 
-// StampedMark is a mark with the stamp of its transaction: see [Store.Stamps].
+// StampedMark is a mark with the stamp of its transaction.
 type StampedMark struct {
 	Mark
-	Stamp int64
+	Stamp int64 // 0 if it is not known, and below 0 if the view is damaged
 }
 
 // StampedMarks is like [Store.Marks], and has an entry for each partition of the log. It is nil for those
 // outside of the view's set.
 func (s Store) StampedMarks(ctx context.Context, v View) ([]*StampedMark, error) {
-	const query = `SELECT {partition}, high_water_mark, stamp, epoch, open_letters, applied, skipped, state, last_error_code, log_id
+	const query = `SELECT number, {partition}, high_water_mark, stamp, epoch, open_letters, applied, skipped, state, last_error_code, log_id
 		FROM waltz_high_water_marks WHERE name = ? AND version = ? ORDER BY {partition}`
 	var all []*StampedMark
 	m := StampedMark{Mark: Mark{View: v}}
 	var state string
-	into := []any{&m.Partition, (*int64)(&m.HighWaterMark), &m.Stamp, &m.Epoch, &m.Open, &m.Applied, &m.Skipped, &state, &m.Code, &m.LogID}
+	into := []any{(*int64)(&m.Number), &m.Partition, (*int64)(&m.HighWaterMark), &m.Stamp, &m.Epoch, &m.Open, &m.Applied, &m.Skipped, &state, &m.Code, &m.LogID}
 	err := s.each(ctx, MarksTable, query, []any{v.Name, v.Version}, into, func() {
 		for len(all) <= int(m.Partition) {
 			all = append(all, nil)

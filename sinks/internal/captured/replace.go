@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -211,13 +212,15 @@ func (r *Runner) parent(ctx context.Context, st *state, head *capture.Head) (*ve
 
 // whyUnfit returns a reason if an error means that a version can't continue with the log.
 func whyUnfit(err error) string {
-	switch {
-	case errors.Is(err, waltz.ErrTrimmed):
+	switch verdict := viewfit.Of(err); {
+	case verdict == viewfit.Trimmed:
 		return "the log has discarded changes that the sink lacks"
-	case errors.Is(err, applier.ErrOtherLog), errors.Is(err, applier.ErrOtherSet):
+	case verdict == viewfit.OtherLog, errors.Is(err, applier.ErrOtherSet):
 		return reasonOtherLog
-	case errors.Is(err, applier.ErrDiverged):
+	case verdict == viewfit.Ahead:
 		return "the log has lost changes that the sink has"
+	case verdict.Unfit():
+		return "the tables don't match their high-water mark"
 	}
 	return ""
 }

@@ -10,9 +10,9 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/internal/viewstate"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // This file has what a sink needs that makes and drops its versions by itself: see [Layout.Automatic].
@@ -37,22 +37,17 @@ func (r *Registry) Presences(ctx context.Context, sink string) (all []Presence, 
 
 // Row returns the mark of a version in a partition, as applier.Fits needs it.
 func (r *Registry) Row(ctx context.Context, sink string, version int, p txn.Partition) (_ driver.Row, found bool, _ error) {
-	marks, err := r.state().Marks(ctx, viewstate.View{Name: sink, Version: version})
-	i := slices.IndexFunc(marks, func(m viewstate.Mark) bool { return m.Partition == p })
+	rows, err := r.Rows(ctx, sink, version)
+	i := slices.IndexFunc(rows, func(row driver.Row) bool { return row.Partition == p })
 	if err != nil || i < 0 {
 		return driver.Row{}, false, err
 	}
-	m := &marks[i]
-	stamps, err := r.state().Stamps(ctx)
-	if err != nil {
-		return driver.Row{}, false, err
-	}
-	again, err := r.state().Marks(ctx, m.View)
-	if err != nil || !slices.Contains(again, *m) { // the stamp may be that of a later transaction
-		stamps = nil
-	}
-	ref := driver.Ref{Identity: driver.Identity{Name: sink, Version: version, LogID: m.LogID}, Number: int64(m.Number), Partition: p}
-	return driver.Row{Ref: ref, HighWaterMark: m.HighWaterMark, Stamp: waltz.Stamp(max(stamps[m.Number], 0))}, true, err
+	return rows[i], true, nil
+}
+
+// Rows is like [Registry.Row], for all partitions of the version.
+func (r *Registry) Rows(ctx context.Context, sink string, version int) ([]driver.Row, error) {
+	return viewfit.Rows(ctx, r.state(), viewstate.View{Name: sink, Version: version})
 }
 
 // HasTable reports whether the database has a table.

@@ -19,6 +19,10 @@ type BuildOptions struct {
 	// new version has that number plus a multiple of 10,000. Versions of a file with another number stay.
 	Replace bool
 
+	// Force is like Replace, but builds new tables even if the old ones have the file's rules and fit the log.
+	// That repairs wrong rows. The new tables then have the set of partitions and the start of the old ones.
+	Force bool
+
 	// AllowIncomplete lets Replace do what [Sink.PromoteIncomplete] does. Without it, the error is
 	// [ErrIncomplete], also if readers see tables that were made from another log, or that have transactions
 	// that the log has lost. Those tables may be their only trace.
@@ -38,6 +42,7 @@ type Built struct {
 	Replaced int   // the version that readers saw before, if they now see this one instead; otherwise 0
 	Applied  int64 // transactions that the tables have gained
 	Total    int64 // transactions that they have
+	Kept     bool  // Replace has found no reason for new tables
 }
 
 // Build brings the tables of the file's version to the present end of the log, and fills its materialized views.
@@ -49,8 +54,8 @@ func (s *Sink) Build(ctx context.Context, client *waltz.Client, o BuildOptions) 
 	}
 	var plan replacement
 	var err error
-	if o.Replace {
-		plan, err = s.planReplacement(ctx, client, o.AllowIncomplete)
+	if o.Replace || o.Force {
+		plan, err = s.planReplacement(ctx, client, o)
 	} else {
 		plan.next, err = s.Current(ctx)
 	}
@@ -63,6 +68,7 @@ func (s *Sink) Build(ctx context.Context, client *waltz.Client, o BuildOptions) 
 	}
 	b := &builder{sink: plan.next, view: v, log: client, options: o, begin: applied(v), diverged: plan.diverged}
 	out := Built{Version: plan.next.Version()}
+	out.Kept = plan.shown == out.Version && len(plan.old) == 0
 	err = b.build(ctx)
 	if err == nil && plan.shown != 0 && plan.shown != out.Version {
 		out.Replaced = plan.shown

@@ -69,7 +69,7 @@ type replacement struct {
 }
 
 // planReplacement chooses the version to build, and drops what earlier attempts have left.
-func (s *Sink) planReplacement(ctx context.Context, log *waltz.Client, incomplete bool) (plan replacement, err error) {
+func (s *Sink) planReplacement(ctx context.Context, log *waltz.Client, o BuildOptions) (plan replacement, err error) {
 	var abandoned []int
 	err = s.inRegistry(func(r *tables.Registry) error {
 		l := s.layout(r.Dialect, log.Partitions())
@@ -86,9 +86,9 @@ func (s *Sink) planReplacement(ctx context.Context, log *waltz.Client, incomplet
 			verdict := viewfit.Of(err)
 			plan.diverged = verdict == viewfit.Ahead
 			switch {
-			case plan.diverged && !incomplete: // the text of err has another remedy
+			case plan.diverged && !o.AllowIncomplete: // the text of err has another remedy
 				return fmt.Errorf("%w: %w, as after a restore", ErrIncomplete, applier.ErrDiverged)
-			case verdict.Foreign() && !incomplete:
+			case verdict.Foreign() && !o.AllowIncomplete:
 				return fmt.Errorf("%w: %w", ErrIncomplete, err)
 			case verdict == viewfit.Unknown:
 				return err
@@ -98,8 +98,15 @@ func (s *Sink) planReplacement(ctx context.Context, log *waltz.Client, incomplet
 		if err != nil {
 			return err
 		}
-		number, err := s.chooseVersion(ctx, r, log, lineage, states)
-		plan.next = s.at(number)
+		next := s
+		if o.Force {
+			next, states, err = s.forced(ctx, log, l, lineage, states)
+			if err != nil {
+				return err
+			}
+		}
+		number, err := next.chooseVersion(ctx, r, log, lineage, states)
+		plan.next = next.at(number)
 		if number != plan.shown {
 			plan.next.file.HA.Value = "" // a lease of the build would keep the running sink waiting afterwards
 		}
@@ -121,6 +128,41 @@ func (s *Sink) planReplacement(ctx context.Context, log *waltz.Client, incomplet
 		return plan, fmt.Errorf("sink %s has tables: external, so it can't replace them: raise version in the file, and run the migration of waltz sink plan --format goose", s.Name())
 	}
 	return plan, s.discard(ctx, abandoned)
+}
+
+// forced returns the sink for [BuildOptions.Force], and the versions that it may continue: those that an
+// interrupted build has left.
+func (s *Sink) forced(ctx context.Context, log *waltz.Client, l tables.Layout, lineage tables.Lineage, states []Version) (_ *Sink, unfinished []Version, _ error) {
+	next := *s
+	for _, v := range lineage {
+		i := slices.IndexFunc(states, func(state Version) bool { return state.Version == v.Version })
+		current := v.Version == lineage.Current(l)
+		switch {
+		case i < 0:
+		case !current && v.ShownAt.IsZero():
+			unfinished = append(unfinished, states[i])
+		case current && v.Fits(l) == nil:
+			if err := next.keepRange(ctx, log, &states[i], v.Start); err != nil {
+				return nil, nil, err
+			}
+		}
+	}
+	return &next, unfinished, nil
+}
+
+// keepRange makes a new version apply the same part of the log as an old one, where the file leaves that open.
+func (s *Sink) keepRange(ctx context.Context, log *waltz.Client, old *Version, start []int64) error {
+	switch err := s.CheckFit(ctx, log, old); viewfit.Of(err) {
+	case viewfit.Unknown:
+		return err
+	case viewfit.OtherLog, viewfit.Trimmed:
+		return nil
+	}
+	if s.options.Partitions == nil && len(old.Partitions) < log.Partitions() {
+		s.options.Partitions = old.set()
+	}
+	s.latestMarks = start
+	return nil
 }
 
 // CheckFit returns the error with which an applier would refuse a version. Unlike [Version.Check], it also notices
@@ -203,7 +245,7 @@ func (s *Sink) canContinue(ctx context.Context, r *tables.Registry, log *waltz.C
 	if whole, err := r.Whole(ctx, v); err != nil || !whole {
 		return false, err
 	}
-	if id, _, _ := parseStart(s.file.Source.Start.Value); id == latest { // the file was checked
+	if id, _, _ := parseStart(s.file.Source.Start.Value); id == latest && s.latestMarks == nil { // the file was checked
 		return true, nil
 	}
 	start, err := s.start(ctx, applier.FromClient(log), set)

@@ -84,6 +84,8 @@ type Sink struct {
 	pinned     bool // the version is that of the database: see [Sink.Current]
 	foreignSQL bool // the SQL views may be for another kind of database than the one in the options
 
+	latestMarks []int64 // what start: latest has meant for the tables that are built again; nil: the end of the log
+
 	// These are for tests.
 	frozen  time.Time          // the clock of the materialized views stands at this time, unless it is zero
 	reached func(stage string) // see [tables.Layout.Reached]

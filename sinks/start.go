@@ -63,6 +63,8 @@ func (s *Sink) first(ctx context.Context, log applier.Log, p waltz.Partition, en
 	switch {
 	case err != nil:
 		return 0, err
+	case id == latest && int(p) < len(s.latestMarks):
+		return waltz.ID(s.latestMarks[p]) + 1, nil
 	case id == latest:
 		return end + 1, nil
 	case at.IsZero():

@@ -25,6 +25,10 @@ type Verified struct {
 	Rows  int      `json:"rows"`  // number of rows that were compared
 	Wrong []string `json:"wrong"` // what is wrong; at most 20 rows
 
+	// Differs means that the check is that of a table, whose rows are not those of the log or the source.
+	// [BuildOptions.Force] repairs that, or for a captured source [Sink.Rebuild].
+	Differs bool `json:"differs,omitempty"`
+
 	// Behind is the number of transactions in the log that the tables don't have yet. Only the first
 	// check has it.
 	Behind int64 `json:"behind,omitempty"`
@@ -249,6 +253,9 @@ func (v *verifier) all(ctx context.Context) ([]Verified, error) {
 	compared, err := v.compare(ctx)
 	if err != nil {
 		return nil, err
+	}
+	for i := range compared {
+		compared[i].Differs = len(compared[i].Wrong) > 0
 	}
 	out := append([]Verified{first}, compared...)
 	for i, c := range v.sink.rules.Verify {

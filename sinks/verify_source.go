@@ -158,7 +158,7 @@ func (v *sourceVerifier) compareAll(ctx context.Context) (all []Verified, err er
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		mirrored = mirrored && len(found.Wrong) == 0
-		all = append(all, Verified{Check: name, Rows: found.Rows, Wrong: append([]string{}, found.Wrong...), Note: found.Note})
+		all = append(all, Verified{Check: name, Rows: found.Rows, Wrong: append([]string{}, found.Wrong...), Differs: len(found.Wrong) > 0, Note: found.Note})
 	}
 	v.broken, err = v.layout.Broken(ctx, v.tx)
 	if err != nil {

@@ -27,13 +27,16 @@ continues with the new tables. To keep the old ones, raise version in the file i
 --replace also builds new tables if the old ones can't continue with the log. If they have
 transactions that the log has lost, as after a restore, it needs --allow-incomplete.
 
+--force is like --replace, but builds new tables even if nothing has changed. That repairs
+the wrong rows that waltz sink verify finds.
+
 If the command is stopped, the next one continues from there. It also fills materialized
 views that were added or changed, and fails if one of them is broken.
 
 If the source is PostgreSQL, it copies all tables again, and exits when readers see the
 result. A running sink does that work, and finishes it even if the command is stopped.
 It does not read the file again: after an edit, start waltz sink run again instead.`,
-		Example: "  waltz sink rebuild balances.yaml\n  waltz sink rebuild balances.yaml --replace",
+		Example: "  waltz sink rebuild balances.yaml\n  waltz sink rebuild balances.yaml --replace\n  waltz sink rebuild balances.yaml --force",
 		Args:    cobra.ExactArgs(1),
 		RunE:    runSinkRebuild,
 	}
@@ -42,7 +45,8 @@ It does not read the file again: after an edit, start waltz sink run again inste
 	partitionSetFlag(cmd)
 	cmd.Flags().Bool("refill", false, "compute all materialized views again from the tables, after a change by hand")
 	cmd.Flags().Bool("replace", false, "if the rules have changed or the tables don't fit the log, build new tables, promote them, and drop the old ones")
-	cmd.Flags().Bool("allow-incomplete", false, "with --replace, accept new tables that lack transactions that readers can see")
+	cmd.Flags().Bool("force", false, "like --replace, even if the rules are unchanged and the tables fit the log")
+	cmd.Flags().Bool("allow-incomplete", false, "with --replace or --force, accept new tables that lack transactions that readers can see")
 	return cmd
 }
 
@@ -50,9 +54,10 @@ func runSinkRebuild(cmd *cobra.Command, args []string) error {
 	var o sinks.BuildOptions
 	o.Replace, _ = cmd.Flags().GetBool("replace")
 	o.AllowIncomplete, _ = cmd.Flags().GetBool("allow-incomplete")
+	o.Force, _ = cmd.Flags().GetBool("force")
 	o.Refill, _ = cmd.Flags().GetBool("refill")
-	if o.AllowIncomplete && !o.Replace {
-		return usagef("--allow-incomplete needs --replace")
+	if o.AllowIncomplete && !o.Replace && !o.Force {
+		return usagef("--allow-incomplete needs --replace or --force")
 	}
 	s, err := loadSink(cmd, args[0])
 	if err != nil {
@@ -95,6 +100,9 @@ func rebuild(cmd *cobra.Command, s *sinks.Sink, c *waltz.Client, o sinks.BuildOp
 	}
 	if err != nil {
 		return out, err
+	}
+	if built.Kept {
+		fmt.Fprintf(cmd.ErrOrStderr(), "sink %s keeps its tables, because they have the file's rules and fit the log: --force builds them again\n", s.Name())
 	}
 	if built.Replaced != 0 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "readers see the new tables of sink %s\n", s.Name())

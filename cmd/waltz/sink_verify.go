@@ -3,10 +3,12 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/shell"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -18,7 +20,8 @@ func newSinkVerify() *cobra.Command {
 		Long: `Compare the tables of a sink with the log: all rows are computed again from the whole
 log, and the checks of the file are run. Both read the file's version, even if readers
 see another one. The sink can keep running meanwhile. Large tables need temporary files,
-in $TMPDIR. The exit code is 1 if something is wrong.
+in $TMPDIR. The exit code is 1 if something is wrong. If a table has wrong rows, the output
+ends with the command that builds the tables again.
 
 Each materialized view is compared with its SELECT. If they differ, and ties or rounding
 may allow that, the view is NOT CHECKED. That alone does not change the exit code.
@@ -82,10 +85,19 @@ func runSinkVerify(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	return printVerified(cmd, checks)
+	return printVerified(cmd, checks, repairCommand(cmd, args[0], checks))
 }
 
-func printVerified(cmd *cobra.Command, checks []sinks.Verified) error {
+// repairCommand returns the command that builds the tables of a file again, or "" if their rows are right.
+func repairCommand(cmd *cobra.Command, file string, checks []sinks.Verified) string {
+	if !slices.ContainsFunc(checks, func(c sinks.Verified) bool { return c.Differs }) {
+		return ""
+	}
+	addresses := sameFlag(cmd, "db") + sameFlag(cmd, "log") + sameFlag(cmd, "postgres") + sameTLS(cmd)
+	return "waltz sink rebuild " + shell.Quote(file) + " --force" + addresses
+}
+
+func printVerified(cmd *cobra.Command, checks []sinks.Verified, repair string) error {
 	wrong := 0
 	for _, c := range checks {
 		if len(c.Wrong) > 0 {
@@ -99,7 +111,8 @@ func printVerified(cmd *cobra.Command, checks []sinks.Verified) error {
 	if f == "json" {
 		err = printObject(cmd, struct {
 			Checks []sinks.Verified `json:"checks"`
-		}{checks})
+			Repair string           `json:"repair,omitempty"`
+		}{checks, repair})
 	} else {
 		for _, c := range checks {
 			state, rows := "ok    ", ""
@@ -128,6 +141,9 @@ func printVerified(cmd *cobra.Command, checks []sinks.Verified) error {
 			for _, w := range c.Wrong {
 				fmt.Fprintf(cmd.OutOrStdout(), "        %s\n", oneLine(w))
 			}
+		}
+		if repair != "" {
+			fmt.Fprintf(cmd.OutOrStdout(), "To build the tables again, and show them to readers when they are complete:\n  %s\n", repair)
 		}
 	}
 	if wrong > 0 && err == nil {

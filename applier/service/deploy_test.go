@@ -146,6 +146,17 @@ func TestRenamesAreNoticedAtTheStart(t *testing.T) {
 	require.ErrorContains(t, rebuilt.ends(), `does not know the field "Amount"`)
 }
 
+func TestARenameIsNoticedIfTheTableNeedsQuotes(t *testing.T) {
+	for _, table := range []string{"order", "order lines"} {
+		s := onSQLite(t, 1).tables(`CREATE TABLE IF NOT EXISTS "` + table + `" (n INTEGER)`)
+		insert := service.On("funded", func(ctx context.Context, tx service.Tx, _ funded) error {
+			return tx.Exec(ctx, `INSERT INTO "`+table+`" VALUES (1)`)
+		}, service.ChangesNothing[funded]())
+		s.after([]service.Event{insert}, funded{"a", 1})
+		s.named("test-v2").refuses(`the table `+table+` belongs to the service "test"`, insert)
+	}
+}
+
 func TestAKindThatComesTooLate(t *testing.T) {
 	s := onSQLite(t, 1).tables(createPurses)
 	s.emptied().named("other").after([]service.Event{fundedOn(purses), sentInSQL}, funded{"a", 100}, sent{"a", "b", 100})

@@ -98,7 +98,8 @@ func (d *deployment) execute(ctx context.Context, p progress) error {
 func (d *deployment) checkRenamed(ctx context.Context) error {
 	statements, err1 := d.state().Statements(ctx)
 	kinds, err2 := d.state().Kinds(ctx)
-	if err := errors.Join(err1, err2); err != nil {
+	own, err3 := d.catalog().Created(ctx, d.Statements)
+	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}
 	for _, other := range slices.Sorted(maps.Keys(statements)) {
@@ -106,19 +107,35 @@ func (d *deployment) checkRenamed(ctx context.Context) error {
 		if other == d.Service || !shared {
 			continue
 		}
-		for table := range createdBy(statements[other]) {
-			if d.declared.Own[table] && d.hasRows(ctx, table) {
-				return renamed(table, other)
+		created, err := d.catalog().Created(ctx, statements[other])
+		if err != nil {
+			return err
+		}
+		for _, table := range created {
+			// Own also has the tables that a later statement renames.
+			declared := slices.Contains(own, table) || d.declared.Own[strings.ToLower(table.Name)]
+			if table.View || !declared {
+				continue
+			}
+			filled, err := d.hasRows(ctx, table.Name)
+			if err != nil {
+				return err
+			}
+			if filled {
+				return renamed(table.Name, other)
 			}
 		}
 	}
 	return nil
 }
 
-// hasRows reports whether a table exists and has rows.
-func (d *deployment) hasRows(ctx context.Context, table string) bool {
-	rows, _ := sqltable.Strings(ctx, sqltable.Standard(d.DB), 1, "SELECT 'x' FROM "+table+" LIMIT 1")
-	return len(rows) > 0
+// hasRows reports whether a table has rows.
+func (d *deployment) hasRows(ctx context.Context, table string) (bool, error) {
+	rows, err := sqltable.Strings(ctx, sqltable.Standard(d.DB), 1, "SELECT 'x' FROM "+d.Dialect.Quote(table)+" LIMIT 1")
+	if err != nil {
+		return false, fmt.Errorf("look for another service's rows in the table %s: %w", table, err)
+	}
+	return len(rows) > 0, nil
 }
 
 func renamed(table, owner string) error {

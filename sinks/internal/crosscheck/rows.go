@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/extsort"
 	"github.com/waltz-log/waltz/internal/matview/verify"
 	"github.com/waltz-log/waltz/internal/sqldialect"
 )
@@ -211,17 +212,17 @@ const (
 // unequal calls do for each row that the target has more often (times is above 0) or less often than the source.
 // It reports whether both have the same rows if only the exact columns count.
 func (c *comparison) unequal(ctx context.Context, source, target side, do func(times int, cells []sql.NullString)) (alike bool, err error) {
-	all := &sorter{bytesMax: c.o.BytesMax}
-	defer func() { err = errors.Join(err, all.close()) }()
-	if err := c.records(ctx, source, func(r []byte) error { return all.add(string(append(r, fromSource))) }); err != nil {
+	all := &extsort.Sorter{BytesMax: c.o.BytesMax}
+	defer func() { err = errors.Join(err, all.Close()) }()
+	if err := c.records(ctx, source, func(r []byte) error { return all.Add(string(append(r, fromSource))) }); err != nil {
 		return false, err
 	}
-	if err := c.records(ctx, target, func(r []byte) error { return all.add(string(append(r, fromTarget))) }); err != nil {
+	if err := c.records(ctx, target, func(r []byte) error { return all.Add(string(append(r, fromTarget))) }); err != nil {
 		return false, err
 	}
 	c.o.Progress(c.subject + ": looking for the rows that differ")
 	t := &tally{comparison: c, do: do}
-	err = all.each(func(record string) error {
+	err = all.Each(func(record string) error {
 		t.add(record)
 		return ctx.Err()
 	})

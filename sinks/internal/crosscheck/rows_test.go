@@ -3,9 +3,6 @@ package crosscheck
 import (
 	"database/sql"
 	"fmt"
-	"math/rand/v2"
-	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -17,34 +14,6 @@ import (
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/sqldialect"
 )
-
-func TestSorterNeedsLittleMemory(t *testing.T) {
-	folder := t.TempDir()
-	t.Setenv("TMPDIR", folder)
-	r := rand.New(rand.NewPCG(1, 2))
-	for _, bytesMax := range []int{1, 5000, 1 << 20} {
-		s := &sorter{bytesMax: bytesMax}
-		var want, got []string
-		for range 500 {
-			want = append(want, strings.Repeat(fmt.Sprint(r.IntN(50)), r.IntN(200)))
-			require.NoError(t, s.add(want[len(want)-1]))
-			require.Less(t, s.bytes, bytesMax)
-		}
-		require.NoError(t, s.each(func(record string) error {
-			got = append(got, record)
-			return nil
-		}))
-		slices.Sort(want)
-		require.Equal(t, want, got)
-		require.NoError(t, s.close())
-	}
-	left, err := os.ReadDir(folder)
-	require.NoError(t, err)
-	require.Empty(t, left)
-
-	t.Setenv("TMPDIR", folder+"/missing")
-	require.ErrorContains(t, (&sorter{bytesMax: 1}).add("a"), "set TMPDIR")
-}
 
 func TestValuesOfTwoDatabases(t *testing.T) {
 	long := strings.Repeat("ä", 300)

@@ -1,4 +1,5 @@
-package crosscheck
+// Package extsort sorts more strings than fit into memory.
+package extsort
 
 import (
 	"bufio"
@@ -11,10 +12,10 @@ import (
 	"slices"
 )
 
-// sorter sorts strings. Those that don't fit into its memory go to a temporary file, in sorted runs. In the
+// Sorter sorts strings. Those that don't fit into its memory go to a temporary file, in sorted runs. In the
 // file, each string follows its length as a uvarint.
-type sorter struct {
-	bytesMax int
+type Sorter struct {
+	BytesMax int // of memory
 
 	held  []string
 	bytes int
@@ -26,16 +27,17 @@ type sorter struct {
 
 const stringOverhead = 32 // bytes of memory for a string, besides its content
 
-func (s *sorter) add(record string) error {
+// Add adds a string.
+func (s *Sorter) Add(record string) error {
 	s.held = append(s.held, record)
 	s.bytes += len(record) + stringOverhead
-	if s.bytes < s.bytesMax {
+	if s.bytes < s.BytesMax {
 		return nil
 	}
 	return fileError(s.spill())
 }
 
-func (s *sorter) spill() (err error) {
+func (s *Sorter) spill() (err error) {
 	if s.file == nil {
 		s.file, err = os.CreateTemp("", "waltz-verify-")
 		if err != nil {
@@ -61,8 +63,8 @@ func (s *sorter) spill() (err error) {
 	return err
 }
 
-// each calls do for all strings, in ascending order. Call it once.
-func (s *sorter) each(do func(string) error) error {
+// Each calls do for all strings, in ascending order. Call it once.
+func (s *Sorter) Each(do func(string) error) error {
 	if s.file != nil {
 		return s.merge(do)
 	}
@@ -75,7 +77,7 @@ func (s *sorter) each(do func(string) error) error {
 	return nil
 }
 
-func (s *sorter) merge(do func(string) error) error {
+func (s *Sorter) merge(do func(string) error) error {
 	if err := s.spill(); err != nil {
 		return fileError(err)
 	}
@@ -100,7 +102,8 @@ func (s *sorter) merge(do func(string) error) error {
 	return nil
 }
 
-func (s *sorter) close() error {
+// Close removes the temporary file.
+func (s *Sorter) Close() error {
 	if s.file == nil {
 		return nil
 	}
@@ -115,7 +118,7 @@ func fileError(err error) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("sort rows in a temporary file: %w: set TMPDIR to a folder with room", err)
+	return fmt.Errorf("sort in a temporary file: %w: set TMPDIR to a folder with room", err)
 }
 
 // run is what is left of a sorted part of the file.

@@ -57,6 +57,7 @@ func TestEveryStatusCommandSeesEveryMisfit(t *testing.T) {
 			commandSays(t, code, c.status, "status", "--sink", file, at)
 			commandSays(t, 0, c.sinkStatus, "sink", "status", file, at)
 			commandSays(t, 0, verdict, "service", "status", "--db", serviceDB, at, "-o", "json")
+			commandSays(t, code, verdict, "service", "verify", "--db", serviceDB, at, "-o", "json")
 			if code != 0 {
 				commandSays(t, 0, "?       0\nshop version 1 ", "service", "status", "--db", serviceDB, at)
 			}

@@ -84,6 +84,20 @@ func (db DB) Catalog() sqlcatalog.Catalog {
 // State returns Waltz's tables in the database.
 func (db DB) State() viewstate.Store { return viewstate.On(sqltable.Standard(db.Pool), db.Dialect) }
 
+// Snapshot calls read with one state of Waltz's tables.
+func (db DB) Snapshot(ctx context.Context, read func(viewstate.Store) error) error {
+	o := &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true}
+	if db.Dialect == sqldialect.SQLite {
+		o.Isolation = sql.LevelDefault // every read transaction sees one state there
+	}
+	tx, err := db.Pool.BeginTx(ctx, o)
+	if err != nil {
+		return err
+	}
+	defer tx.Rollback()
+	return read(viewstate.On(sqltable.Standard(tx), db.Dialect))
+}
+
 // Stopped returns the error codes of the partitions that an error has stopped, by the numbers of their rows.
 // A code may be "".
 func (db DB) Stopped(ctx context.Context) (map[int64]string, error) {

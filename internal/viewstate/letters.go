@@ -23,6 +23,13 @@ func (s Store) EachLetter(ctx context.Context, v View, found func(Letter)) error
 	})
 }
 
+// CountLetters returns the number of letters of a partition, in any state.
+func (s Store) CountLetters(ctx context.Context, v View, p txn.Partition) (n int64, _ error) {
+	const query = `SELECT count(*) FROM waltz_dead_letters WHERE name = ? AND version = ? AND {partition} = ?`
+	err := s.each(ctx, LettersTable, query, []any{v.Name, v.Version, int64(p)}, []any{&n}, nil)
+	return n, err
+}
+
 // NextLetter returns the first letter of a partition from an ID on, in any state, or txn.None.
 func (s Store) NextLetter(ctx context.Context, v View, p txn.Partition, from txn.ID) (id txn.ID, _ error) {
 	const query = `SELECT coalesce(min(transaction_id), -1) FROM waltz_dead_letters

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // Summary is what operators need of a service's deploy metadata. The service itself owns the format.
@@ -19,6 +21,9 @@ type Summary struct {
 	Indexes  []string // that may have entries, such as users.email
 	// Columns has the columns of each table with their types, such as "key (id int64), paid bool".
 	Columns map[string]string
+	// Kinds has the kinds that the service has ever declared. Those that it still applies are true.
+	Kinds   map[txn.Header]bool
+	Partial bool // the tables are older than the metadata, or there were too many kinds to record
 }
 
 // Summarize reads deploy metadata.
@@ -29,14 +34,22 @@ func Summarize(metadata string) (Summary, error) {
 		Admitted int
 		Tables   map[string]struct{ Columns string }
 		Indexes  map[string]struct{}
-		Kinds    map[string]struct{ Changes map[string]struct{} }
+		Partial  bool
+		Kinds    map[txn.Header]struct {
+			Name, State string
+			Changes     map[string]struct{}
+		}
 	}
 	if err := json.Unmarshal([]byte(metadata), &stored); err != nil {
 		return Summary{}, fmt.Errorf("the deploy metadata is damaged: %w", err)
 	}
 	entities := map[string]bool{}
 	indexes := slices.Collect(maps.Keys(stored.Indexes))
-	for _, k := range stored.Kinds {
+	kinds := map[txn.Header]bool{}
+	for header, k := range stored.Kinds {
+		if k.Name != "" {
+			kinds[header] = k.State != "skipped" && k.State != "withdrawn"
+		}
 		for id := range k.Changes {
 			if name, is := strings.CutPrefix(id, "entity "); is {
 				entities[name] = true
@@ -52,7 +65,7 @@ func Summarize(metadata string) (Summary, error) {
 		columns[name] = table.Columns
 	}
 	return Summary{
-		Version: stored.Version, Served: !stored.Building, Admitted: stored.Admitted, Columns: columns,
+		Version: stored.Version, Served: !stored.Building, Admitted: stored.Admitted, Columns: columns, Kinds: kinds, Partial: stored.Partial,
 		Tables: slices.Sorted(maps.Keys(stored.Tables)), Entities: slices.Sorted(maps.Keys(entities)), Indexes: slices.Compact(indexes),
 	}, nil
 }

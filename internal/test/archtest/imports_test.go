@@ -179,7 +179,7 @@ var arrows = []arrow{
 		why: "the metadata knows no clients; only zk has an address scheme for them",
 	},
 	{
-		from: []string{"internal/..."}, except: []string{"internal/test/...", "internal/torture/...", "internal/bench/...", "internal/sqldb", "internal/viewdb", "internal/viewfit", "internal/viewread", "internal/servicedb", "internal/fixednames", "internal/fence", "internal/horizon", "internal/health", "internal/reaction/backlog", "internal/capture/...", "internal/backup/...", "internal/restore", "internal/notation", "internal/gateway/...", "internal/matview/upkeep", "internal/matview/fill"},
+		from: []string{"internal/..."}, except: []string{"internal/test/...", "internal/torture/...", "internal/bench/...", "internal/sqldb", "internal/viewdb", "internal/viewfit", "internal/viewread", "internal/servicedb", "internal/servicecheck", "internal/fixednames", "internal/fence", "internal/horizon", "internal/health", "internal/reaction/backlog", "internal/capture/...", "internal/backup/...", "internal/restore", "internal/notation", "internal/gateway/...", "internal/matview/upkeep", "internal/matview/fill"},
 		to:  []string{"server/...", "storage/...", "waltz/...", "embedded/...", "txcontext/...", "applier/...", "migrations/...", "cmd/..."},
 		why: "the public packages use internal/, not the other way round",
 	},

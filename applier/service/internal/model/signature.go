@@ -1,6 +1,9 @@
 package model
 
-import "github.com/waltz-log/waltz/waltz"
+import (
+	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/waltz"
+)
 
 // Signature is how a transaction tells who has written it. It takes some more locks for append.
 // Nobody reads them, so they cause no conflicts, and programs that don't know them notice nothing.
@@ -11,7 +14,7 @@ type Signature struct {
 
 // The names of these locks. They are in the log forever.
 const (
-	serviceLock waltz.LockName = "waltz.service" // with the name of the service
+	serviceLock waltz.LockName = txn.ServiceLock // with the name of the service
 	versionLock waltz.LockName = "waltz.version" // with Options.Version
 	changesLock waltz.LockName = "waltz.changes" // with the name of each subject that it changes
 	countLock   waltz.LockName = "waltz.count"   // with the number of those

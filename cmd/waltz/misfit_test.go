@@ -22,7 +22,9 @@ func TestEveryStatusCommandSeesEveryMisfit(t *testing.T) {
 	stamp, err := applier.FromClient(log).Stamp(t.Context(), 0, trimmedlog.Last)
 	require.NoError(t, err)
 	dir := t.TempDir()
-	require.NoError(t, dialFolder(t, dir+"/log").Close())
+	first, err := waltz.Dial(t.Context(), "file://"+dir+"/log?partitions=1", waltz.Options{Schemes: []waltz.Scheme{embedded.Scheme}})
+	require.NoError(t, err)
+	require.NoError(t, first.Close())
 	file := stockFile(t, dir, 1, "")
 	sinkDB := "sqlite://" + dir + "/stock.db"
 	serviceDB := sqliteFile(t)

@@ -171,13 +171,13 @@ func TestServiceVerifyAcceptsLettersAndSkippedTransactions(t *testing.T) {
 		last = b.write("noted", fmt.Sprint("key ", policy), "{}")
 		b.sell()
 	}
-	b.waltz(0, "dead", "discard", "--view=booth", fmt.Sprint(last), "--reason=test")
+	b.waltz(0, "dead", "discard", "--view=booth", "--partition=0", fmt.Sprint("--id=", last), "--reason=test")
 	out := b.verify(0)
 	require.Contains(t, out, noGap)
 	require.Contains(t, out, "1 dead or held, 1 discarded, 1 skipped")
 
 	require.NoError(t, sqldb.Exec(t.Context(), b.db, "DELETE FROM notes"))
-	b.during(func(*service.Service) { b.waltz(0, "dead", "retry", "--view=booth") })
+	b.during(func(*service.Service) { b.waltz(0, "dead", "retry", "--view=booth", "--wait=1m") })
 	require.Regexp(t, "UNSURE .* applied later", b.verify(0))
 }
 

@@ -155,7 +155,7 @@ func (in *inspector) judge(ctx context.Context, v *View) {
 
 func (v *View) judgeErrors(ctx context.Context) {
 	for _, r := range v.rows {
-		if code, is := v.codes[r.Partition]; is && len(v.Findings) < partitionsShown {
+		if code, is := v.codes[r.Partition]; is && !r.Damaged && len(v.Findings) < partitionsShown {
 			text := fmt.Sprintf("It has stopped before transaction %d (%s). The log output of its process has the whole error. Remove the cause, and start it again.", r.HighWaterMark+1, code)
 			if v.repair != "" {
 				text += " This tries again, and says why it fails:"

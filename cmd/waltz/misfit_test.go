@@ -34,7 +34,7 @@ func TestEveryStatusCommandSeesEveryMisfit(t *testing.T) {
 	}, service.Apply("nothing", func(*service.Writes, struct{}) {})))
 
 	const update = "UPDATE waltz_high_water_marks SET "
-	fitting := fmt.Sprintf("log_id = '%s', high_water_mark = %d, stamp = %d", log.LogID(), trimmedlog.Last, stamp)
+	fitting := fmt.Sprintf("log_id = '%s', high_water_mark = %d, stamp = %d, last_error_code = ''", log.LogID(), trimmedlog.Last, stamp)
 	for _, c := range []struct{ name, change, verdict, status, sinkStatus string }{
 		{"it fits", fitting, "fits", "all is well", "10            0"},
 		{"the log is shorter", "high_water_mark = 99", "ahead", "that this log lacks", "ahead of the log"},
@@ -42,6 +42,8 @@ func TestEveryStatusCommandSeesEveryMisfit(t *testing.T) {
 		{"another log", "log_id = 'other'", "other_log", "another log", "another log"},
 		{"the log is trimmed", "high_water_mark = 1", "trimmed", "can't skip it", "can't skip it"},
 		{"a part of a batch", "stamp = -1", "damaged", "before its end", "is damaged"},
+		{"a gap", "stamp = -1, last_error_code = 'gap'", "inconsistent", "lack a transaction below", "lack a transaction below"},
+		{"a dump", "stamp = -1, last_error_code = 'dump'", "inconsistent", "a dump was loaded", "a dump was loaded"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			code := 1

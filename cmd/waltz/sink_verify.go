@@ -20,8 +20,8 @@ func newSinkVerify() *cobra.Command {
 		Long: `Compare the tables of a sink with the log: all rows are computed again from the whole
 log, and the checks of the file are run. Both read the file's version, even if readers
 see another one. The sink can keep running meanwhile. Large tables need temporary files,
-in $TMPDIR. The exit code is 1 if something is wrong. If a table has wrong rows, the output
-ends with the command that builds the tables again.
+in $TMPDIR. The exit code is 1 if something is wrong. If a table has wrong rows, the
+output ends with the command that builds the tables again.
 
 Each materialized view is compared with its SELECT. If they differ, and ties or rounding
 may allow that, the view is NOT CHECKED. That alone does not change the exit code.

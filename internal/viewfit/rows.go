@@ -10,7 +10,7 @@ import (
 
 // Row returns as much of an applier's row as [applier.Fits] needs.
 func Row(m *viewstate.StampedMark) driver.Row {
-	row := driver.Row{HighWaterMark: m.HighWaterMark, Stamp: waltz.Stamp(max(m.Stamp, 0)), Damaged: m.Stamp < 0}
+	row := driver.Row{HighWaterMark: m.HighWaterMark, Stamp: waltz.Stamp(max(m.Stamp, 0)), Damaged: m.Stamp < 0, Code: m.Code}
 	row.Identity = driver.Identity{Name: m.Name, Version: m.Version, LogID: m.LogID}
 	row.Number = int64(m.Number)
 	row.Partition = m.Partition

@@ -36,6 +36,8 @@ func Of(err error) Verdict {
 		return OtherLog
 	case errors.Is(err, waltz.ErrTrimmed):
 		return Trimmed
+	case errors.Is(err, applier.ErrInconsistent):
+		return Inconsistent
 	case errors.Is(err, applier.ErrImplicitCommit):
 		return Damaged
 	}

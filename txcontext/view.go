@@ -43,6 +43,7 @@ type State struct {
 	// change for other reasons.
 	Epoch int64
 	// Digest identifies the Open transactions, also after the database has lost commits and has
-	// reached the same Epoch again. It is 0 if there are none, or if the view does not compute it.
+	// reached the same Epoch again. An applier computes it only for package applier/memory. Otherwise,
+	// and if nothing is open, it is 0.
 	Digest int64
 }

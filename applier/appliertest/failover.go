@@ -90,7 +90,7 @@ func (s *suite[Tx, S]) otherLetters() {
 	row := s.firstRow(db)
 	require.Equal(s, digest.Of(10), row.Digest)
 	s.exec("UPDATE waltz_dead_letters SET transaction_id = 11, state = 'retry'")
-	require.NoError(s, i.Snapshot(s.Context(), 0, "", func(_ context.Context, _ S, at txcontext.State) error {
+	require.NoError(s, i.Snapshot(digest.Want(s.Context()), 0, "", func(_ context.Context, _ S, at txcontext.State) error {
 		require.Equal(s, digest.Of(11), at.Digest)
 		return nil
 	}))

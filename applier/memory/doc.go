@@ -35,9 +35,9 @@
 // the tables at random, and logs an error if they differ. It also logs an error if a transaction has
 // changed an entity without its lock.
 //
-// The tables can be the ones that are wrong. So after a difference, the view looks up the idempotency keys
-// of the last transactions that have changed the entity. A missing key proves that the tables have skipped a
-// transaction. The view then ends, and has the database record it, so that no instance decides on these tables.
+// The tables can be the ones that are wrong. With Options.KeyExpired, a difference makes the view look up the
+// idempotency keys of the last transactions that have changed the entity. A missing key proves that the tables
+// have skipped a transaction. The view then ends, and has the database record it, so that all instances stop.
 //
 // # Dead letters
 //

@@ -26,6 +26,9 @@ type keyed struct {
 // waltz.None if it finds none. The proof is the transaction's idempotency key. An applier stores it in
 // the SQL transaction that moves the mark, whatever the handlers do, and even for a dead letter.
 func (p *partition[S]) findGap(ctx context.Context, e entity, last waltz.ID) (waltz.ID, error) {
+	if p.v.o.KeyExpired == nil {
+		return waltz.None, nil
+	}
 	candidates, err := p.keyedChanges(ctx, e, max(p.start, last-gapSpan), last)
 	if err != nil {
 		return waltz.None, err
@@ -77,9 +80,6 @@ func (p *partition[S]) keyedChanges(ctx context.Context, e entity, after, last w
 
 // mayHaveExpired calls Options.KeyExpired, once Options.Changes has seen the whole log.
 func (p *partition[S]) mayHaveExpired(ctx context.Context, id waltz.ID) (bool, error) {
-	if p.v.o.KeyExpired == nil {
-		return false, nil
-	}
 	end, err := p.v.log.HighWaterMark(ctx, p.number)
 	if err != nil {
 		return false, err

@@ -120,7 +120,7 @@ func (p *partition[S]) checkLetters(ctx context.Context) {
 	if open == 0 {
 		return
 	}
-	if at, err := p.ofTables(ctx, ""); err == nil {
+	if at, err := p.ofTables(digest.Want(ctx), ""); err == nil {
 		_ = p.readLetters(ctx, at) // the next check tries again
 	}
 }
@@ -156,7 +156,7 @@ func (p *partition[S]) readLetters(ctx context.Context, at txcontext.State) erro
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	for {
-		before, err := p.ofTables(ctx, "")
+		before, err := p.ofTables(digest.Want(ctx), "")
 		if err != nil {
 			return err
 		}

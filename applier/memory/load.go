@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/internal/digest"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -228,7 +229,7 @@ func (p *partition[S]) ofTables(ctx context.Context, key string) (at txcontext.S
 // fromTables reads values from the tables, and waits until the view has come to their mark. It can be
 // behind if another instance has written them.
 func (p *partition[S]) fromTables(ctx context.Context, all []entity) (values map[entity]any, at txcontext.State, err error) {
-	err = p.v.tables.Snapshot(ctx, p.number, "", func(ctx context.Context, s S, state txcontext.State) error {
+	err = p.v.tables.Snapshot(digest.Want(ctx), p.number, "", func(ctx context.Context, s S, state txcontext.State) error {
 		at = state
 		ctx = context.WithValue(ctx, markKey{}, at.Mark)
 		if values, err = try(func() (map[entity]any, error) { return readKinds(ctx, s, all) }); err != nil {

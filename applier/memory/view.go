@@ -56,7 +56,8 @@ type Options struct {
 	// and the newest ones. Default 1s.
 	CheckEvery time.Duration
 	// KeyExpired reports whether the idempotency key of a transaction may have been deleted from the
-	// tables. Otherwise, a missing key proves that they have a gap. Default: no key is ever deleted.
+	// tables. Otherwise, a missing key proves that they have a gap. Default: any key may have been
+	// deleted, so the view finds no gaps.
 	KeyExpired func(p waltz.Partition, id waltz.ID) bool
 	// Logger gets an error if a value is wrong, or if a transaction has changed an entity without its
 	// lock. Default: no logging.

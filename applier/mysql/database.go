@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/digest"
 	"github.com/waltz-log/waltz/applier/internal/tables"
 	"github.com/waltz-log/waltz/txcontext"
 )
@@ -68,7 +69,7 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 	if err := c.queryRow(ctx, readState, tables.WithRow(r, []byte(key)), &at.Mark, &at.Open, &at.Epoch, &at.Done); err != nil {
 		return err
 	}
-	if at.Open > 0 {
+	if at.Open > 0 && digest.Wanted(ctx) {
 		if err := c.queryRow(ctx, readDigest, []any{r.Number}, &at.Digest); err != nil {
 			return err
 		}

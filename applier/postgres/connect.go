@@ -152,7 +152,8 @@ func standard(c *pgxpool.Config, log *slog.Logger) *sql.DB {
 // standardWith returns a pool of database/sql for the results of [follow]. The pool closes the follower.
 func standardWith(c *pgxpool.Config, follower *pgfollow.Follower, log *slog.Logger) *sql.DB {
 	h := hooks{c}
-	made := stdlib.GetConnector(*c.ConnConfig, stdlib.OptionBeforeConnect(h.before), stdlib.OptionAfterConnect(h.after), stdlib.OptionResetSession(refuseRetired))
+	made := stdlib.GetConnector(*c.ConnConfig, stdlib.OptionBeforeConnect(h.before), stdlib.OptionAfterConnect(h.after),
+		stdlib.OptionShouldPing(shouldPing), stdlib.OptionResetSession(refuseRetired))
 	db := sql.OpenDB(connector{made, follower, place(c), log})
 	db.SetConnMaxLifetime(c.MaxConnLifetime)
 	return db

@@ -2,10 +2,12 @@ package postgres
 
 import (
 	"context"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/waltz-log/waltz/internal/primary"
 	"github.com/waltz-log/waltz/internal/primary/pgfollow"
@@ -31,7 +33,18 @@ func follow(c *pgxpool.Config, o primary.Options) (*pgxpool.Config, *pgfollow.Fo
 		return nil
 	}
 	c.PrepareConn = func(_ context.Context, conn *pgx.Conn) (bool, error) { return !retired(conn), nil }
+	c.ShouldPing = func(ctx context.Context, p pgxpool.ShouldPingParams) bool {
+		if own := given.c.ShouldPing; own != nil {
+			return !retired(p.Conn) && own(ctx, p)
+		}
+		return shouldPing(ctx, stdlib.ShouldPingParams{Conn: p.Conn, IdleDuration: p.IdleDuration})
+	}
 	return c, follower
 }
 
 func retired(conn *pgx.Conn) bool { return pgfollow.Retired(conn.PgConn()) }
+
+// shouldPing is the driver's rule, except for a retired connection, whose server may hang.
+func shouldPing(_ context.Context, p stdlib.ShouldPingParams) bool {
+	return p.IdleDuration > time.Second && !retired(p.Conn)
+}

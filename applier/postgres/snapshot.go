@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/digest"
 	"github.com/waltz-log/waltz/applier/internal/tables"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -40,7 +41,7 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 	defer func() { _ = h.end(err) }() // if the reader goes on after an error, that does no harm
 	s := &Snapshot{h}
 	at := txcontext.State{Mark: waltz.ID(c.row[0]), Open: int(c.row[1]), Epoch: c.row[2], Done: waltz.ID(c.row[3])}
-	if at.Open > 0 {
+	if at.Open > 0 && digest.Wanted(ctx) {
 		if err := s.QueryRow(ctx, readDigest, r.Number).Scan(&at.Digest); err != nil {
 			return err
 		}

@@ -83,8 +83,7 @@ func TestDumpUnderARunningServiceStopsIt(t *testing.T) {
 	// What each database's dump does to the table of the marks.
 	loads := map[string]func(s site){
 		"postgresql": func(s site) {
-			s.sql("DROP TABLE waltz_high_water_marks")
-			s.sql("CREATE TABLE waltz_high_water_marks AS SELECT * FROM dumped")
+			s.sql("DO $$ BEGIN DROP TABLE waltz_high_water_marks; CREATE TABLE waltz_high_water_marks AS TABLE dumped; END $$")
 		},
 		"mariadb": func(s site) {
 			const isNew = "SELECT 1 FROM information_schema.tables WHERE table_schema = database() AND create_time >= now() - INTERVAL 1 SECOND"
@@ -107,4 +106,16 @@ func TestDumpUnderARunningServiceStopsIt(t *testing.T) {
 			s.refuses("load the dump again", onSale)
 		})
 	}
+}
+
+// A failover can lose the tables, too. Another instance may create them again, and must not be stopped.
+func TestMissingMarksAreNoProofOfADump(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "postgresql", 1)
+	r := s.start(onSale)
+	r.sellSeat("A1")
+	s.sql("DROP TABLE waltz_high_water_marks")
+	err := r.ends()
+	require.ErrorContains(t, err, "if a dump is being loaded: stop every process")
+	require.NotErrorIs(t, err, applier.ErrInconsistent)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/digest"
 	"github.com/waltz-log/waltz/applier/internal/tables"
 	"github.com/waltz-log/waltz/internal/sqldialect"
 	"github.com/waltz-log/waltz/txcontext"
@@ -70,7 +71,7 @@ func (d *database) Fault(err error) (driver.Fault, bool) { return fault(err) }
 const readState = `
 SELECT high_water_mark, open_letters, epoch,
 	coalesce((SELECT k.transaction_id FROM waltz_keys k WHERE k.number = m.number AND k.business_key = ?), -1),
-	CASE WHEN open_letters = 0 THEN 0 ELSE (` + tables.DigestUpTo + `m.high_water_mark) END
+	CASE WHEN open_letters = 0 OR NOT ? THEN 0 ELSE (` + tables.DigestUpTo + `m.high_water_mark) END
 FROM waltz_high_water_marks m WHERE ` + tables.IsRow
 
 // Snapshot implements driver.Database. The first read of a deferred transaction
@@ -81,7 +82,7 @@ func (d *database) Snapshot(ctx context.Context, r driver.Ref, key string, read 
 		if _, err := s.exec("BEGIN"); err != nil {
 			return err
 		}
-		row, err := s.integers(readState, tables.WithRow(r, key), 5)
+		row, err := s.integers(readState, tables.WithRow(r, key, digest.Wanted(ctx)), 5)
 		if err != nil {
 			return errors.Join(err, rollBack(s))
 		}

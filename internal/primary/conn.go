@@ -41,7 +41,8 @@ func (c *Conn) Identify(s Server) {
 	if w.current == "" {
 		w.current = s.ID
 	}
-	if s.Primary && s.ID != w.current {
+	w.returns.connected(s)
+	if s.Primary && s.ID != w.current && !w.returns.frequent() {
 		select {
 		case w.wake <- struct{}{}:
 		default:
@@ -75,6 +76,8 @@ func (c *Conn) actionLocked(s Server, at time.Time) action {
 		return interrupt
 	case c.server.ID == "" || c.server.ID == s.ID || c.added.After(at):
 		return keep
+	case s.Primary && c.watcher.returns.frequent():
+		return retire
 	case s.Primary && (c.server.Primary || c.watcher.options.Writes):
 		return interrupt
 	case c.server.Primary || c.Retired():

@@ -14,6 +14,8 @@
 //	a replica              any server             retired: its pool closes it before its next use
 //	a primary              a replica              kept, because it may be the only one that can write
 //
+// If the address keeps returning to primaries that it has left, connections are only retired.
+//
 // A probe that fails changes nothing. To its user, a closed connection looks like a network failure,
 // so a COMMIT has an unknown outcome.
 package primary

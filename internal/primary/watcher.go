@@ -25,6 +25,7 @@ type Watcher struct {
 	mu      sync.Mutex
 	conns   map[*Conn]struct{}
 	current string // ID of the server that the address is known to lead to
+	returns returns
 }
 
 // Watch starts a watcher. The caller closes it.
@@ -128,8 +129,7 @@ func (w *Watcher) check(ctx context.Context) outcome {
 			return balanced
 		}
 	}
-	w.moveTo(found, at)
-	return settled
+	return w.moveTo(found, at)
 }
 
 func (w *Watcher) idle() bool {
@@ -155,7 +155,7 @@ func (w *Watcher) observe(s Server, at time.Time) (moved bool) {
 }
 
 // moveTo retires or closes the connections that are not on s.
-func (w *Watcher) moveTo(s Server, at time.Time) {
+func (w *Watcher) moveTo(s Server, at time.Time) outcome {
 	var interrupted []*Conn
 	w.mu.Lock()
 	w.pruneLocked()
@@ -163,6 +163,7 @@ func (w *Watcher) moveTo(s Server, at time.Time) {
 		action := c.actionLocked(s, at)
 		if action != keep {
 			c.retired.Store(true)
+			w.returns.leave(c.server)
 		}
 		if action == interrupt {
 			interrupted = append(interrupted, c)
@@ -171,13 +172,18 @@ func (w *Watcher) moveTo(s Server, at time.Time) {
 	}
 	before := cmp.Or(w.current, s.ID)
 	w.current = s.ID
+	balancing := w.returns.frequent()
 	w.mu.Unlock()
 
-	if log := w.options.Logger; log != nil && s.Primary && before != s.ID {
+	if log := w.options.Logger; log != nil && s.Primary && before != s.ID && !balancing {
 		log.Info("the database server has changed: connections move to the new one",
 			"database", w.options.Address, "from", before, "to", s.ID, "closed", len(interrupted))
 	}
 	for _, c := range interrupted {
 		c.interrupt()
 	}
+	if balancing {
+		return balanced
+	}
+	return settled
 }

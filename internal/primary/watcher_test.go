@@ -139,3 +139,20 @@ func TestNoProbesWithoutConnections(t *testing.T) {
 		require.Zero(t, a.probes.Load())
 	})
 }
+
+// Such a balancer sends all probes to the server that the pools have just left.
+func TestBalancerByFewestConnectionsInterruptsOnlyAtFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := watch(t, Options{Writes: true})
+		busy, free := primary("a"), primary("b")
+		for round := range 200 {
+			want := retire
+			if round < 3 {
+				want = interrupt
+			}
+			a.lead(free)
+			require.Equal(t, want, a.connect(busy)(backoffMax*PeriodDefault), "round %d", round)
+			busy, free = free, busy
+		}
+	})
+}

@@ -6,7 +6,11 @@
 // remembers letters compares their digest, too. A digest is never stored.
 package digest
 
-import "github.com/waltz-log/waltz/waltz"
+import (
+	"context"
+
+	"github.com/waltz-log/waltz/waltz"
+)
 
 // Of returns what one letter adds to a digest. It is above 0. The three primes keep each product
 // within 63 bits, and make sets with the same sum of IDs differ.
@@ -22,3 +26,12 @@ const SQL = `coalesce(sum((l.transaction_id % 2147483647 * 1103515245 % 21474836
 // Known reports whether a driver has given the digest of some open letters. An application's own
 // driver may leave it at 0.
 func Known(open int, digest int64) bool { return open == 0 || digest != 0 }
+
+type wantedKey struct{}
+
+// Want returns a context whose snapshots have a digest. Others have none, because it costs a scan of
+// the letters.
+func Want(ctx context.Context) context.Context { return context.WithValue(ctx, wantedKey{}, true) }
+
+// Wanted reports whether a context comes from [Want].
+func Wanted(ctx context.Context) bool { return ctx.Value(wantedKey{}) != nil }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/internal/digest"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -155,7 +156,10 @@ func (d *database) Snapshot(ctx context.Context, _ driver.Ref, key string, read 
 	if err != nil {
 		return err
 	}
-	at := txcontext.State{Mark: s.mark, Done: waltz.None, Open: len(s.letters), Epoch: s.epoch, Digest: s.digest(s.mark)}
+	at := txcontext.State{Mark: s.mark, Done: waltz.None, Open: len(s.letters), Epoch: s.epoch}
+	if digest.Wanted(ctx) {
+		at.Digest = s.digest(s.mark)
+	}
 	if key != "" && s.keys.has(idOf(key)) {
 		at.Done = idOf(key)
 	}

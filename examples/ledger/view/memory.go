@@ -21,6 +21,7 @@ func Remember(log applier.Log, v View, o memory.Options) (*memory.View[Snapshot]
 		o.Headers = append(o.Headers, k.Header)
 		o.Kinds[k.Header] = k.Name
 	}
+	o.KeyExpired = func(waltz.Partition, waltz.ID) bool { return false } // so a missing key shows a gap in the tables
 	return memory.New(log, v, o)
 }
 

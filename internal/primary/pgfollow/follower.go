@@ -3,6 +3,7 @@ package pgfollow
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"net"
 	"sync/atomic"
@@ -49,7 +50,7 @@ func (f *Follower) Track(config *pgconn.Config) {
 	config.DialFunc = d.dial
 	next := config.AfterConnect
 	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
-		socket := d.last.Load()
+		socket := d.socketOf(conn)
 		tracked := f.watcher.Track(func() { d.abandon(socket) }, socket.closed)
 		conn.CustomData()[trackedKey] = tracked
 		switch server, err := identify(ctx, conn); {
@@ -90,6 +91,19 @@ func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, e
 	return s, nil
 }
 
+// socketOf returns the socket of a new connection. The last one that was dialed may instead be that
+// of a cancel request to an earlier host, so it is used only if the application wraps its sockets.
+func (d *dialer) socketOf(conn *pgconn.PgConn) *socket {
+	inner := conn.Conn()
+	if secured, is := inner.(*tls.Conn); is {
+		inner = secured.NetConn()
+	}
+	if s, is := inner.(*socket); is {
+		return s
+	}
+	return d.last.Load()
+}
+
 func (d *dialer) abandon(s *socket) {
 	d.noCancel.Store(true)
 	s.interrupt()
@@ -108,7 +122,7 @@ func (f *Follower) probe(ctx context.Context) (primary.Server, error) {
 		return primary.Server{}, err
 	}
 	d.noCancel.Store(true)
-	defer d.last.Load().interrupt() // after a timeout, the driver would wait for the server in the background
+	defer d.socketOf(conn).interrupt() // after a timeout, the driver would wait for the server in the background
 	ctx, cancel := context.WithTimeout(ctx, config.ConnectTimeout)
 	defer cancel()
 	server, err := identify(ctx, conn)

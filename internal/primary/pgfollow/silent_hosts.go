@@ -17,10 +17,11 @@ type silentHosts struct {
 	since map[string]time.Time // of the last timeout, by host:port
 }
 
-// How long a silent host is skipped. Probes try it again sooner, so that pools never wait for it.
+// How long a silent host is skipped. Probes try it again sooner, so that pools don't wait for it.
+// A pool without connections has no probes, and must still find the host when it is back.
 const (
 	skippedByProbes = 10 * time.Second
-	skippedByPools  = time.Minute
+	skippedByPools  = 20 * time.Second
 )
 
 // check returns an error if a host has timed out within some time.
@@ -53,7 +54,9 @@ func (h *silentHosts) connect(ctx context.Context, config *pgconn.Config) (*pgco
 			return nil, err
 		}
 		h.mu.Lock()
-		attempts[address] = ctx
+		if attempts[address] == nil { // a later dial may be for a cancel request
+			attempts[address] = ctx
+		}
 		h.mu.Unlock()
 		return dial(ctx, network, address)
 	}

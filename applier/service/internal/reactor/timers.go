@@ -100,13 +100,12 @@ func (s *timerSearch) step(ctx context.Context, now time.Time) error {
 			return err
 		}
 	}
-	began := time.Now()
 	page, err := s.read(ctx, now, limit)
 	if err != nil {
 		return err
 	}
 	if s.sweeping {
-		s.reading += time.Since(began)
+		s.reading += page.took
 	}
 	for p, all := range page.unrecorded {
 		if err := s.record(ctx, s.laneIn(p), all); err != nil {
@@ -168,10 +167,12 @@ type timerPage struct {
 	last       Timer                              // the last due one, or the cursor
 	upcoming   time.Time                          // the first that is not due
 	more       bool
+	took       time.Duration // without the wait for the snapshot, which is long after a failover
 }
 
 func (s *timerSearch) read(ctx context.Context, now time.Time, limit int) (page timerPage, _ error) {
 	err := s.r.index(ctx, func(ctx context.Context, x *reaction.Index) error {
+		began := time.Now()
 		all, err := s.Timers.Read(ctx, x, s.cursor, limit)
 		if err != nil {
 			return err
@@ -193,6 +194,7 @@ func (s *timerSearch) read(ctx context.Context, now time.Time, limit int) (page 
 				return err
 			}
 		}
+		page.took = time.Since(began)
 		return nil
 	})
 	return page, err

@@ -61,3 +61,48 @@ func TestTimersAreFoundOnTimeWithoutPolling(t *testing.T) {
 		require.InDelta(t, 10, busy(causeHeader), 1)
 	})
 }
+
+// stalling is a host whose next snapshot can be delayed, as in a failover.
+type stalling struct {
+	Host
+	delays chan time.Duration
+}
+
+func (s stalling) Index(ctx context.Context, read func(context.Context, *reaction.Index) error) error {
+	select {
+	case delay := <-s.delays:
+		time.Sleep(delay)
+	default:
+	}
+	return s.Host.Index(ctx, read)
+}
+
+func TestWaitForTheDatabaseDoesNotDelayTheNextSweep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log := waltztest.New(t, 1).Client()
+		var sweeps atomic.Int64
+		read := func(context.Context, *reaction.Index, Timer, int) ([]Timer, error) {
+			sweeps.Add(1)
+			return nil, nil
+		}
+		delays := make(chan time.Duration, 1)
+		newInstance(t, log, nil, func(o *Options) {
+			o.Host = stalling{o.Host, delays}
+			o.LookEvery = time.Second
+			o.Reactions[0].Header = reaction.NoHeader
+			o.Reactions[0].Anywhere = true
+			o.Reactions[0].Source = "a column"
+			o.Reactions[0].Timers = &Timers{Writers: []waltz.Header{causeHeader}, Read: read}
+		}).start()
+		time.Sleep(time.Second)
+		before := sweeps.Load()
+
+		delays <- 20 * time.Second
+		cause(t, log)
+		time.Sleep(21 * time.Second)
+		require.Equal(t, before+1, sweeps.Load())
+		cause(t, log)
+		time.Sleep(time.Second)
+		require.Equal(t, before+2, sweeps.Load())
+	})
+}

@@ -148,6 +148,9 @@ func (w *worker[Tx, S]) persist(ctx context.Context, b *batch[Tx], p part, aside
 			w.shrink(n, f, time.Since(first))
 			return at, errTooLarge
 		}
+		if unavailable := f.Class == ClassBackOff && !w.handlersRan && !f.TooMuch; unavailable || f.ReadOnly {
+			w.size.expire()
+		}
 		if err := w.trouble(ctx, wait, f, err); err != nil {
 			return at, errCutOff
 		}

@@ -33,6 +33,10 @@ func (w *worker[Tx, S]) shrink(n int, f Fault, took time.Duration) {
 		"partition", w.ref.Partition, "transactions", n, "next", w.size.most, "took", took, "class", f.Class, "code", f.Code, "text", f.Text)
 }
 
+// expire lets the size grow from the next step on. It is for a database that refuses steps of any
+// size. The start of that outage may have made a step look too large.
+func (s *size) expire() { s.until = time.Time{} }
+
 // grow doubles the size, if it is time to try that.
 func (w *worker[Tx, S]) grow() {
 	if w.size.most == 0 || time.Now().Before(w.size.until) {

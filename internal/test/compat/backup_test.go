@@ -3,6 +3,8 @@
 package compat
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,7 +15,7 @@ import (
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 )
 
-// backupReport has fields of the results of backup run, backup verify and restore.
+// backupReport has fields of the results of backup run, verify and prune, and of restore.
 type backupReport struct {
 	ClusterKey     string `json:"cluster_key"`
 	RestoredFrom   string `json:"restored_from"`
@@ -21,6 +23,7 @@ type backupReport struct {
 	Added          int    `json:"added_transactions"`
 	HighWaterMarks []int  `json:"high_water_marks"`
 	CompleteUntil  string `json:"complete_until"`
+	Deleted        int    `json:"deleted_objects"`
 	Cuts           []int
 }
 
@@ -81,6 +84,34 @@ func TestBackup(t *testing.T) {
 		require.Equal(t, []int{2, 2}, report(t, old, "backup", "verify", "--from", backup).HighWaterMarks)
 		result, _ = restore("--until", "complete")
 		require.Equal(t, []int{2, 2}, result.Cuts)
+	})
+}
+
+// The same holds for a backup of which the release has left only packs and a checkpoint.
+func TestPacks(t *testing.T) {
+	eachBaseline(t, checkPacks, func(t *testing.T, old, now *release) {
+		backup := filepath.Join(t.TempDir(), "backup")
+		server, log := startLog(t, old, t.TempDir())
+		for round, r := range []*release{old, now} {
+			for n := range partitions {
+				pay(t, r, log, round*partitions+n)
+			}
+			require.Equal(t, partitions, report(t, r, "backup", "run", "--log", log, "--to", backup).Added)
+			server.until(t, func(context.Context) error {
+				report(t, r, "backup", "run", "--log", log, "--to", backup, "--packs", "--pack-age", "1s")
+				if report(t, r, "backup", "prune", "--from", backup, "--keep", "0").Deleted == 0 {
+					return errors.New("nothing is packed yet")
+				}
+				return nil
+			})
+
+			for _, reader := range []*release{old, now} {
+				require.Equal(t, []int{round, round}, report(t, reader, "backup", "verify", "--from", backup).HighWaterMarks)
+			}
+			restored := filepath.Join(t.TempDir(), "log")
+			report(t, now, "restore", "--from", backup, "--dir", restored)
+			require.Equal(t, records(t, old, log), records(t, now, "file://"+restored))
+		}
 	})
 }
 

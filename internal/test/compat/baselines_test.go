@@ -16,9 +16,10 @@ const (
 	firstRelease  = "0461767"
 	secondRelease = "ae7903f"
 	thirdRelease  = "2c3e5af"
+	fourthRelease = "8086dafd"
 
 	// newest runs every check.
-	newest = thirdRelease
+	newest = fourthRelease
 )
 
 // older lists the checks that each earlier release still runs.
@@ -45,6 +46,16 @@ var older = map[string][]check{
 		// It is the last release that knows none of these features, and must tolerate them.
 		checkKindNames, checkRestoredLog, checkRoles, checkTraceContexts,
 	},
+	thirdRelease: {
+		// Its help shows flags that later releases accept, but hide.
+		checkFlags,
+		// Its deploy metadata, reactions and backups lack members, and its views have earlier steps.
+		checkServiceTables, checkReactions, checkBackup, checkMaterializedViews,
+		// Its links to the next page have no cursor.
+		checkGatewayUpgrade,
+		// It is the last release with protocol version 3.
+		checkOldClient, checkRollingUpgrade,
+	},
 }
 
 // check names a test that can run against several releases. A test of something that only one
@@ -66,11 +77,16 @@ const (
 	checkDeadLetter
 	checkOwnSQL
 	checkServiceTables
+	checkServiceFeatures
 	checkReactions
 	checkSinkValues
 	checkSinkVersions
 	checkMaterializedViews
+	checkBrokenViews
+	checkCapture
 	checkBackup
+	checkPacks
+	checkTrimmedLog
 	checkGatewayUpgrade
 
 	// Processes of two releases together.

@@ -130,6 +130,9 @@ func (c *caller) note(where string, a answer) {
 	for i, e := range a.events {
 		at := fmt.Sprintf("%s event %d ", where, i)
 		id, _, _ := strings.Cut(strings.TrimPrefix(e["id"], "-"), "-") // without the stamp
+		if _, err := strconv.Atoi(id); err != nil && id != "" {
+			id = "a cursor"
+		}
 		c.shown = append(c.shown, fmt.Sprintf("%shas name %q, id %s, retry %q", at, e["event"], id, e["retry"]))
 		c.noteJSON(at, e["data"])
 	}
@@ -147,7 +150,7 @@ func (c *caller) noteJSON(where, text string) {
 // times, random identities and messages for people.
 func varies(field string) bool {
 	return slices.Contains([]string{
-		"time", "stamp", "log_id", "cluster_key", "release", "title", "detail", "error", "type",
+		"time", "stamp", "log_id", "cluster_key", "release", "title", "detail", "error", "type", "cursor",
 	}, field)
 }
 
@@ -164,7 +167,8 @@ func (c *caller) noteValue(path, field string, value any) {
 			c.noteValue(fmt.Sprintf("%s[%d]", path, i), field, element)
 		}
 	default:
-		if varies(field) {
+		text, isText := value.(string)
+		if varies(field) || isText && field == "ticket" || strings.Contains(text, "cursor=") {
 			c.shown = append(c.shown, fmt.Sprintf("%s as %T", path, value))
 		} else {
 			c.shown = append(c.shown, fmt.Sprintf("%s = %T(%v)", path, value, value))

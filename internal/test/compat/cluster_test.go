@@ -42,6 +42,17 @@ func awaitHealth(t *testing.T, r *release, c *localcluster.Cluster) (s admin.Sta
 	return s
 }
 
+// killAndStart kills all servers and storages, and starts those of a release.
+func killAndStart(t *testing.T, c *localcluster.Cluster, r *release) {
+	t.Helper()
+	for _, p := range slices.Concat(c.Servers, c.Storages) {
+		_, err := p.Kill(patient(t))
+		require.NoError(t, err)
+		p.Program = r.waltz(t)
+	}
+	require.NoError(t, c.Start(patient(t)))
+}
+
 // All servers and storages are killed, and the checkout starts on their folders and metadata.
 func TestClusterData(t *testing.T) {
 	eachLayout(t, checkClusterData, func(t *testing.T, old, now *release, layout localcluster.Layout) {
@@ -49,12 +60,7 @@ func TestClusterData(t *testing.T) {
 		require.NoError(t, c.Start(patient(t)))
 		b := newBank(t, old, c.Address, newSQLite(t))
 		stored, before := records(t, old, c.Address), awaitHealth(t, old, c)
-		for _, p := range slices.Concat(c.Servers, c.Storages) {
-			_, err := p.Kill(patient(t))
-			require.NoError(t, err)
-			p.Program = now.waltz(t)
-		}
-		require.NoError(t, c.Start(patient(t)))
+		killAndStart(t, c, now)
 		require.Equal(t, before.ClusterKey, awaitHealth(t, now, c).ClusterKey)
 		b.goesOn(now, stored)
 		awaitAgreement(t, now, c)

@@ -3,7 +3,6 @@
 package compat
 
 import (
-	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -28,12 +27,7 @@ func TestNamesOfKinds(t *testing.T) {
 		require.Regexp(t, `0 +ordered .* cup\n$`, order())
 		require.Regexp(t, `0 +`+shown+` .* cup\n$`, run(t, old.waltz(t), "log", "read", "--log", c.Address))
 
-		for _, p := range slices.Concat(c.Servers, c.Storages) {
-			_, err := p.Kill(patient(t))
-			require.NoError(t, err)
-			p.Program = old.waltz(t)
-		}
-		require.NoError(t, c.Start(patient(t)))
+		killAndStart(t, c, old)
 		awaitHealth(t, old, c)
 		require.Regexp(t, `1 +`+shown+` .* cup\n$`, order())
 	})

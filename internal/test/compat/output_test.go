@@ -146,6 +146,13 @@ func (s *session) command(how string, words []string) {
 	}
 }
 
+// show runs a command of waltz that must succeed, and notes the fields of its result.
+func (s *session) show(command string, args ...string) {
+	s.t.Helper()
+	out := run(s.t, s.r.waltz(s.t), slices.Concat(strings.Fields(command), args, []string{"--output", "json"})...)
+	s.note("waltz "+command+" prints ", decode[any](s.t, out))
+}
+
 // firstObject notes the fields of the line with which a process says that it is ready.
 func (s *session) firstObject(name, log string) {
 	text, err := os.ReadFile(log)

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -87,8 +88,12 @@ views:
 
 // appendBatch appends one of teaBatches to partition 0.
 func (s *teaShop) appendBatch(r *release, batch int) {
+	s.appendChanges(r, teaBatches[batch]...)
+}
+
+func (s *teaShop) appendChanges(r *release, changes ...string) {
 	file := filepath.Join(s.t.TempDir(), "changes.jsonl")
-	require.NoError(s.t, os.WriteFile(file, []byte(strings.Join(teaBatches[batch], "\n")), 0o600))
+	require.NoError(s.t, os.WriteFile(file, []byte(strings.Join(changes, "\n")), 0o600))
 	run(s.t, r.waltz(s.t), "log", "import", "--log", s.log, "--partition", "0", file)
 }
 
@@ -154,6 +159,49 @@ func laterViews(db string) map[string]string {
 	return views
 }
 
+const markBroken = "errors: { views: mark_broken }\n"
+
+// laterFile returns a sink file with teaViews and laterViews, which ends with some more lines.
+func (s *teaShop) laterFile(more string) string {
+	file, err := os.ReadFile(s.kept)
+	require.NoError(s.t, err)
+	views := laterViews(s.db)
+	for _, name := range slices.Sorted(maps.Keys(views)) {
+		file = fmt.Appendf(file, "  - { view: %s, materialized: true, sql: %q }\n", name, views[name])
+	}
+	path := filepath.Join(s.t.TempDir(), "later.yaml")
+	require.NoError(s.t, os.WriteFile(path, append(file, more...), 0o600))
+	return path
+}
+
+func (s *teaShop) requireRightLaterViews() {
+	s.t.Helper()
+	for name, query := range laterViews(s.db) {
+		require.Equal(s.t, selectRows(s.t, s.db, query), selectRows(s.t, s.db, "SELECT * FROM "+name), name)
+	}
+}
+
+// A release stores a plan of format 2, with a clock and a broken view. The checkout keeps the other
+// views, and repairs that one when its data is corrected.
+func TestBrokenView(t *testing.T) {
+	eachDatabase(t, checkBrokenViews, func(t *testing.T, old, now *release, newDB func() string) {
+		s := newTeaShop(t, old, newDB())
+		file := s.laterFile("  - { view: magnitudes, materialized: true, sql: SELECT sum(abs(id)) AS n FROM product }\n" + markBroken)
+		s.appendChanges(old, putProduct(math.MinInt64, "green")) // its magnitude overflows
+		for batch, r := range []*release{old, now} {
+			s.appendBatch(r, batch)
+			_, err := try(patient(t), r.waltz(t), "sink", "rebuild", file)
+			require.ErrorContains(t, err, "magnitudes")
+			s.requireRightViews()
+			s.requireRightLaterViews()
+		}
+		s.appendChanges(now, fmt.Sprintf(`{"table":"product","op":"delete","before":{"id":%d}}`, math.MinInt64))
+		run(t, now.waltz(t), "sink", "rebuild", file)
+		require.Equal(t, []string{"10"}, selectRows(t, s.db, "SELECT n FROM magnitudes"))
+		run(t, now.waltz(t), "sink", "verify", file)
+	})
+}
+
 // sellDuring appends sales until do has returned, and returns the ID of the last one.
 func (s *teaShop) sellDuring(do func()) (last int) {
 	client, err := waltz.Dial(patient(s.t), s.log, waltz.Options{})
@@ -194,27 +242,18 @@ func TestReleaseKeepsLaterViewsOrStops(t *testing.T) {
 		sink := start(t, old.waltz(t), "sink", "run", s.kept)
 		sink.says(t, "state=applying", partitions)
 
-		file, err := os.ReadFile(s.kept)
-		require.NoError(t, err)
-		for name, query := range laterViews(s.db) {
-			file = fmt.Appendf(file, "  - { view: %s, materialized: true, sql: %q }\n", name, query)
-		}
-		later := filepath.Join(t.TempDir(), "later.yaml")
-		require.NoError(t, os.WriteFile(later, file, 0o600))
+		later := s.laterFile("")
 		program := now.waltz(t)
 		last := s.sellDuring(func() { run(t, program, "sink", "rebuild", later) })
 		s.appendBatch(old, 1)
 		awaitRows(t, sink, s.db, fmt.Sprint("SELECT count(*) FROM sale WHERE id = 7 OR id = ", last), "2")
 		s.requireRightViews()
-		for name, query := range laterViews(s.db) {
-			require.Equal(t, selectRows(t, s.db, query), selectRows(t, s.db, "SELECT * FROM "+name), name)
-		}
+		s.requireRightLaterViews()
 
-		require.NoError(t, os.WriteFile(later, append(file, "errors: { views: mark_broken }\n"...), 0o600))
-		run(t, program, "sink", "rebuild", later)
+		run(t, program, "sink", "rebuild", s.laterFile(markBroken))
 		s.appendBatch(old, 2)
 		require.Eventually(t, func() bool { return sink.said("SINK062") > 0 }, time.Minute, 20*time.Millisecond)
-		_, err = try(patient(t), old.waltz(t), "sink", "rebuild", s.kept)
+		_, err := try(patient(t), old.waltz(t), "sink", "rebuild", s.kept)
 		require.ErrorContains(t, err, "SINK062")
 		require.Empty(t, selectRows(t, s.db, "SELECT id FROM sale WHERE id = 8"))
 	})

@@ -51,6 +51,43 @@ func TestGatewayRoutes(t *testing.T) {
 	})
 }
 
+// The same holds for the reports of a sink that the release has built. A cursor of the release stays valid.
+func TestReportRoutes(t *testing.T) {
+	eachBaseline(t, checkGatewayRoutes, func(t *testing.T, old, now *release) {
+		_, log := startLog(t, old, t.TempDir())
+		file := filepath.Join(t.TempDir(), "payments.yaml")
+		require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, `
+sink: payments
+source: { log: %q, record: { n: int64 } }
+target: %q
+views: [{ table: paid, key: { n: d.n }, count: times }]
+derived: [{ view: total, materialized: true, sql: SELECT sum(n) AS n FROM paid }]
+`, log, newSQLite(t)), 0o600))
+		for n := range 3 {
+			pay(t, old, log, n)
+		}
+		run(t, old.waltz(t), "sink", "rebuild", file)
+		call := func(r *release) *caller {
+			address, _ := startGateway(t, r, log, "--sink", file, "--report", "all")
+			c := newCaller(t, "http://"+address)
+			c.play("gateway_reports.txt")
+			return c
+		}
+		before, after := call(old), call(now)
+		requireNoBreaks(t, old, "reports", without(before.shown, after.shown))
+
+		type page struct {
+			Next string
+			Rows json.RawMessage
+		}
+		next := decode[page](t, before.send("200 GET /v1/reports/payments/paid?limit=2").body).Next
+		require.JSONEq(t, `[{"n":2,"times":1}]`, string(decode[page](t, after.send("200 GET "+next).body).Rows))
+		seen := before.send("200 GET /v1/feed?from=start&partition=0 events=2").events[1]
+		resumed := after.send("200 GET /v1/feed Last-Event-ID:" + seen["id"] + " events=2").events[1]
+		require.Contains(t, resumed["data"], `"payment-2"`)
+	})
+}
+
 // startGateway returns the host:port of a new gateway, and that of its metrics.
 func startGateway(t *testing.T, r *release, log string, flags ...string) (address, metrics string) {
 	address = dbtest.FreeAddress(t)

@@ -45,6 +45,16 @@ func selectRows(t *testing.T, address, query string) []string {
 	return all
 }
 
+// execute executes statements.
+func execute(t *testing.T, address, statements string) {
+	t.Helper()
+	db, err := sqldb.Open(address)
+	require.NoError(t, err)
+	defer db.Close()
+	_, err = db.ExecContext(patient(t), statements)
+	require.NoError(t, err, statements)
+}
+
 var decimalFraction = regexp.MustCompile(`^-?\d+\.\d+$`)
 
 // sqlText returns a value as a string. A decimal loses its trailing zeros, since databases differ

@@ -1,5 +1,6 @@
 // Command members is a service with a table of members. Its arguments are a log, a database and
-// host:port. This file compiles with every release that has tables. indexes.go adds two indexes.
+// host:port. This file compiles with every release that has tables. features.go adds two indexes,
+// and flags for a fence, expiring keys and a report.
 package main
 
 import (
@@ -28,11 +29,17 @@ type saved struct{ Members []member }
 
 var members = service.NewTable[int64, member]("members")
 
-// program has the methods of withIndexes if indexes.go is compiled, too.
+func save(w *service.Writes, s saved) {
+	for _, m := range s.Members {
+		members.Put(w, m.ID, m)
+	}
+}
+
+// program has the methods of withFeatures if features.go is compiled, too.
 type program struct{}
 
-type withIndexes interface {
-	configure(*service.Options)
+type withFeatures interface {
+	configure(*service.Options, []service.Event) []service.Event
 	addRoutes(*service.Service)
 }
 
@@ -56,22 +63,19 @@ func run(log, db, listen string) error {
 	default:
 		o.Database = sqlite.At(db)
 	}
-	indexes, hasIndexes := any(program{}).(withIndexes)
-	if hasIndexes {
-		indexes.configure(&o)
+	events := []service.Event{service.Apply("saved", save, members)}
+	features, hasFeatures := any(program{}).(withFeatures)
+	if hasFeatures {
+		events = features.configure(&o, events)
 	}
-	s, err := service.Open(ctx, o, service.Apply("saved", func(w *service.Writes, s saved) {
-		for _, m := range s.Members {
-			members.Put(w, m.ID, m)
-		}
-	}, members))
+	s, err := service.Open(ctx, o, events...)
 	if err != nil {
 		return err
 	}
 	http.Handle("POST /members", service.Handle(s, func(d *service.Decision, s saved) error { return d.Put(s) }))
 	http.HandleFunc("GET /readyz", s.Ready)
-	if hasIndexes {
-		indexes.addRoutes(s)
+	if hasFeatures {
+		features.addRoutes(s)
 	}
 	return s.Serve(ctx, listen, nil)
 }

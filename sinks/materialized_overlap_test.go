@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sqlviews"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -179,7 +180,9 @@ type bareHost struct {
 
 func (h bareHost) Lock(_ context.Context, tx *sql.Tx) (*ivm.Plan, error) { return nil, h.onLock(tx) }
 
-func (h bareHost) Briefly(_ context.Context, _ string, statements []string) error {
+func (bareHost) SamePlan(context.Context, *sql.Tx) (sqlviews.Guard, error) { return "1 = 1", nil }
+
+func (h bareHost) Briefly(_ context.Context, _ string, statements []string, _ ...sqlviews.Guard) error {
 	h.exec(statements...)
 	return nil
 }
@@ -206,7 +209,8 @@ func TestAPlanWhoseFillIsLostIsNotStored(t *testing.T) {
 	r := newReport(t, "sqlite://"+t.TempDir()+"/view.db")
 	f := r.bareFiller(func(*sql.Tx) error { return nil })
 	f.Plan = &ivm.Plan{Steps: []*ivm.Step{{Name: "totals"}}}
-	require.ErrorIs(t, f.Prune(r.Context()), fill.ErrOvertaken)
+	_, err := f.Prune(r.Context())
+	require.ErrorIs(t, err, fill.ErrOvertaken)
 }
 
 // A process that vanishes while it has locked the marks must not keep the other instances waiting.

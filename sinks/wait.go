@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/sqlviews"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
@@ -37,10 +38,14 @@ func (s *Sink) waiter(log *slog.Logger) *waiter {
 	return &waiter{log: s.logger(log).With("sink", s.Name())}
 }
 
-// waits reports whether an error means that readers or another process's fill were in the way.
+// waits reports whether an error means that readers, another process's fill or a failover were in the way.
 func (w *waiter) waits(err error) bool {
 	if otherFill(err) {
 		w.remind(slog.LevelInfo, "waiting for another process's fill of materialized views")
+		return true
+	}
+	if errors.Is(err, sqlviews.ErrChanged) {
+		w.remind(slog.LevelWarn, "a change is tried again", "reason", err)
 		return true
 	}
 	e, is := errors.AsType[*tables.InUseError](err)

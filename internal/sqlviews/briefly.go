@@ -28,21 +28,27 @@ const limitLocks = "SELECT set_config('lock_timeout', least(%d, setting::int / 2
 
 // Briefly executes statements that lock readers out. If it has to wait for more than [LockWait], the
 // error is an [ErrInUse]. The statements use one connection, and are one transaction where the database
-// can do that.
-func Briefly(ctx context.Context, db *sql.DB, d sqldialect.Dialect, statements []string) error {
+// can do that. If a guard is false, the error is [ErrChanged].
+func Briefly(ctx context.Context, db *sql.DB, d sqldialect.Dialect, statements []string, guards ...Guard) error {
 	switch {
-	case len(statements) == 0:
+	case len(statements)+len(guards) == 0:
 		return nil
 	case d == sqldialect.MySQL:
-		return brieflyMySQL(ctx, db, statements)
+		return brieflyMySQL(ctx, db, statements, guards...)
 	case d == sqldialect.PostgreSQL: // statements that are sent together are one transaction
-		_, err := db.ExecContext(ctx, fmt.Sprintf(limitLocks, LockWait.Milliseconds())+strings.Join(statements, ";\n"))
+		_, err := db.ExecContext(ctx, fmt.Sprintf(limitLocks, LockWait.Milliseconds())+requirePostgreSQL(guards)+strings.Join(statements, ";\n"))
+		if SQLState(err) == codeChanged {
+			return ErrChanged
+		}
 		if state := SQLState(err); state == "55P03" || state == "40P01" {
 			return fmt.Errorf("%w: %w", ErrInUse, err)
 		}
 		return err
 	}
 	return sqltable.InTransaction(ctx, db, func(tx sqltable.Conn) error { // readers don't wait on SQLite
+		if err := Require(ctx, tx, guards...); err != nil {
+			return err
+		}
 		for _, s := range statements {
 			if err := tx.Exec(ctx, s); err != nil {
 				return fmt.Errorf("%w, in the statement:\n%s", err, s)
@@ -64,7 +70,7 @@ func SQLState(err error) string {
 	return ""
 }
 
-func brieflyMySQL(ctx context.Context, db *sql.DB, statements []string) error {
+func brieflyMySQL(ctx context.Context, db *sql.DB, statements []string, guards ...Guard) error {
 	conn, err := db.Conn(ctx)
 	if err != nil {
 		return err
@@ -81,16 +87,25 @@ func brieflyMySQL(ctx context.Context, db *sql.DB, statements []string) error {
 	defer func() { // the connection returns to its pool; if this fails, it is broken anyway
 		_, _ = conn.ExecContext(ctx, "SET SESSION lock_wait_timeout = DEFAULT")
 	}()
+	// DDL ends this transaction. Until then, it keeps a proxy from changing the server.
+	tx, err := conn.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = tx.Rollback() }() // it does nothing after the commit
+	if err := Require(ctx, sqltable.Standard(tx), guards...); err != nil {
+		return err
+	}
 	for _, s := range statements {
 		done, watched := make(chan struct{}), make(chan error, 1)
 		go func() { watched <- watch(ctx, db, id, done) }()
-		_, err := conn.ExecContext(ctx, s)
+		_, err := tx.ExecContext(ctx, s)
 		close(done)
 		if failed := <-watched; err != nil {
 			return errors.Join(err, failed)
 		}
 	}
-	return nil
+	return tx.Commit()
 }
 
 // watch ends the statement of a connection to MySQL, if it has waited for a lock for [LockWait]. Then

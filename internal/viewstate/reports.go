@@ -145,16 +145,17 @@ func (r Reports) SetStamp(ctx context.Context, stamp string) error {
 	return r.exec(ctx, r.MarksTable, "UPDATE "+r.MarksTable+" SET stamp = ?", stamp)
 }
 
+// HasStamp returns an SQL condition that is true while the stored plan has a stamp.
+func (r Reports) HasStamp(stamp string) string {
+	return fmt.Sprintf("(SELECT coalesce(max(stamp), '') FROM %s) = %s", r.MarksTable, r.dialect.QuoteText(stamp))
+}
+
 // ReportsLease is the time after which an instance that has not renewed its lease is taken for dead.
 const ReportsLease = 20 * time.Second
 
 // Renew takes or renews the lease of an instance. program identifies its reports.
 func (r Reports) Renew(ctx context.Context, instance, program string) error {
-	conflict := "ON CONFLICT (id) DO UPDATE SET"
-	if r.dialect == sqldialect.MySQL {
-		conflict = "ON DUPLICATE KEY UPDATE"
-	}
-	upsert := fmt.Sprintf("INSERT INTO %s (id, program, started, seen) VALUES (?, ?, %s, %[2]s) %s seen = %[2]s", r.InstancesTable, r.dialect.Now(), conflict)
+	upsert := fmt.Sprintf("INSERT INTO %s (id, program, started, seen) VALUES (?, ?, %s, %[2]s) %s seen = %[2]s", r.InstancesTable, r.dialect.Now(), r.orUpdate("id"))
 	return r.exec(ctx, r.InstancesTable, upsert, instance, program)
 }
 
@@ -186,15 +187,21 @@ func (r Reports) Views(ctx context.Context) (map[string]string, error) {
 	return all, err
 }
 
-// SetViews replaces the result of [Reports.Views]. Call it in a transaction.
-func (r Reports) SetViews(ctx context.Context, all map[string]string) error {
-	if err := r.exec(ctx, r.NamesTable, "DELETE FROM "+r.NamesTable); err != nil {
-		return err
+// SetView returns the statement that stores an entry of [Reports.Views].
+func (r Reports) SetView(name, digest string) string {
+	const upsert = "INSERT INTO %s (name, digest) VALUES (%s, %s) %s digest = %[3]s"
+	return fmt.Sprintf(upsert, r.NamesTable, r.dialect.QuoteText(name), r.dialect.QuoteText(digest), r.orUpdate("name"))
+}
+
+// ForgetView returns the statement that deletes an entry of [Reports.Views].
+func (r Reports) ForgetView(name string) string {
+	return "DELETE FROM " + r.NamesTable + " WHERE name = " + r.dialect.QuoteText(name)
+}
+
+// orUpdate returns the words before the assignments of an upsert.
+func (r Reports) orUpdate(key string) string {
+	if r.dialect == sqldialect.MySQL {
+		return "ON DUPLICATE KEY UPDATE"
 	}
-	for name, digest := range all {
-		if err := r.exec(ctx, r.NamesTable, "INSERT INTO "+r.NamesTable+" (name, digest) VALUES (?, ?)", name, digest); err != nil {
-			return err
-		}
-	}
-	return nil
+	return "ON CONFLICT (" + key + ") DO UPDATE SET"
 }

@@ -2,6 +2,8 @@ package fill
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,14 +14,26 @@ import (
 	"github.com/waltz-log/waltz/internal/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sqlviews"
 )
 
 // Objects has the names of tables and indexes, each with its table.
 type Objects map[string]string
 
 // Objects returns what the database has for the views.
-func (f *Filler) Objects(ctx context.Context) (Objects, error) {
-	return sqlcatalog.On(sqltable.Standard(f.DB), f.Dialect).Prefixed(ctx, f.Prefix, jobPrefix(f.Prefix))
+func (f *Filler) Objects(ctx context.Context) (Objects, error) { return f.objectsIn(ctx, f.DB) }
+
+func (f *Filler) objectsIn(ctx context.Context, h sqltable.Handle) (Objects, error) {
+	return sqlcatalog.On(sqltable.Standard(h), f.Dialect).Prefixed(ctx, f.Prefix, jobPrefix(f.Prefix))
+}
+
+// requireObjects returns [ErrOvertaken] if one of some tables and indexes was lost after its creation.
+func (f *Filler) requireObjects(ctx context.Context, h sqltable.Handle, names []string) error {
+	found, err := f.objectsIn(ctx, h)
+	if err == nil && slices.ContainsFunc(names, func(name string) bool { return found[name] == "" }) {
+		return ErrOvertaken
+	}
+	return err
 }
 
 // gone reports whether a table is known not to exist. Any process may drop those of a job that has ended.
@@ -94,6 +108,16 @@ func (f *Filler) Lacks(ctx context.Context, stored *ivm.Plan, broken upkeep.Brok
 // Create creates the tables and indexes that the plan lacks. With online, an index does not lock out
 // the writers of its table while it is built, except on SQLite.
 func (f *Filler) Create(ctx context.Context, online bool) error {
+	var made []string
+	err := f.create(ctx, online, &made)
+	if err != nil && errors.Is(f.requireObjects(ctx, f.DB, made), ErrOvertaken) {
+		return ErrOvertaken // a step is created from those before it
+	}
+	return err
+}
+
+// create appends the tables of steps to made, as it creates them.
+func (f *Filler) create(ctx context.Context, online bool, made *[]string) error {
 	found, err := f.Objects(ctx)
 	if err != nil {
 		return err
@@ -113,6 +137,7 @@ func (f *Filler) Create(ctx context.Context, online bool) error {
 		if err := f.createFor(s.Views, func() error { return f.long(ctx, s.Name, s.Create) }); err != nil {
 			return err
 		}
+		*made = append(*made, s.Tables...)
 	}
 	if err := f.Host.Check(ctx); err != nil {
 		return err
@@ -200,8 +225,8 @@ func (f *Filler) ReadsLarge(ctx context.Context) (bool, error) {
 	return f.Large(ctx, slices.Sorted(maps.Keys(f.Plan.Reads))...)
 }
 
-// Sweep drops the tables and indexes that the plan does not need. The database must keep no others.
-func (f *Filler) Sweep(ctx context.Context) error {
+// Sweep drops the tables and indexes that the plan does not need. pruned comes from [Filler.Prune].
+func (f *Filler) Sweep(ctx context.Context, pruned sqlviews.Guard) error {
 	found, err := f.Objects(ctx)
 	if err != nil {
 		return err
@@ -212,11 +237,11 @@ func (f *Filler) Sweep(ctx context.Context) error {
 		switch {
 		case slices.Contains(wanted, name):
 		case table == name:
-			err = f.dropTable(ctx, name)
+			err = f.dropTable(ctx, name, pruned)
 		case strings.HasPrefix(name, table+"_"), found[table] != "" && !slices.Contains(wanted, table):
 			// It comes and goes with its table.
 		default:
-			err = f.dropIndex(ctx, table, name)
+			err = f.dropIndex(ctx, table, name, pruned)
 		}
 		if err != nil {
 			return err
@@ -225,20 +250,20 @@ func (f *Filler) Sweep(ctx context.Context) error {
 	return nil
 }
 
-func (f *Filler) dropTable(ctx context.Context, name string) error {
+func (f *Filler) dropTable(ctx context.Context, name string, guard sqlviews.Guard) error {
 	if f.Dialect == sqldialect.SQLite { // it would free all pages while it holds the lock of the file
-		err := f.empty(ctx, name, f.pooled)
+		err := f.empty(ctx, name, func(ctx context.Context, do func(*sql.Tx) error) error { return f.pooled(ctx, guard, do) })
 		if err != nil && !f.gone(ctx, name) {
 			return err
 		}
 	}
-	return f.Host.Briefly(ctx, name, []string{"DROP TABLE IF EXISTS " + f.Dialect.Quote(name)})
+	return f.Host.Briefly(ctx, name, []string{"DROP TABLE IF EXISTS " + f.Dialect.Quote(name)}, guard)
 }
 
-func (f *Filler) dropIndex(ctx context.Context, table, name string) error {
+func (f *Filler) dropIndex(ctx context.Context, table, name string, guard sqlviews.Guard) error {
 	drop := "DROP INDEX " + f.Dialect.Quote(name)
 	if f.Dialect == sqldialect.MySQL {
 		drop += " ON " + f.Dialect.Quote(table)
 	}
-	return f.Host.Briefly(ctx, table, []string{drop})
+	return f.Host.Briefly(ctx, table, []string{drop}, guard)
 }

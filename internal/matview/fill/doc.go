@@ -28,4 +28,10 @@
 // Nobody reads or keeps the new steps before the last transaction, so a job can end at any point.
 // The next one starts over. A job has a lease, and all its tables have a random token in their
 // names. Whoever takes over drops them, which fails each later transaction of the old job.
+//
+// # Failovers
+//
+// The database may lose its last commits between two transactions, and a proxy may hide that. So a
+// job counts its commits in its own table, and ends if one is missing. A plan is stored only if its
+// tables exist, and a table is dropped only while the stored plan is one that does not need it.
 package fill

@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sqlviews"
 )
 
 // Host owns the tables that views read, and knows which plan is in force.
@@ -25,8 +26,12 @@ type Host interface {
 	Hold(ctx context.Context, tx *sql.Tx) (*ivm.Plan, error)
 	// Save makes a plan the stored one, within a transaction that has called Lock. plan may be nil.
 	Save(ctx context.Context, tx *sql.Tx, plan *ivm.Plan) error
+	// SamePlan returns a guard that is true while the stored plan is that of a transaction.
+	SamePlan(ctx context.Context, tx *sql.Tx) (sqlviews.Guard, error)
+	// Published reports whether the SQL views of readers are those of the wanted plan.
+	Published(ctx context.Context, tx *sql.Tx) (bool, error)
 	// Briefly executes DDL that has to lock a table, and gives way to transactions that use it.
-	Briefly(ctx context.Context, table string, statements []string) error
+	Briefly(ctx context.Context, table string, statements []string, guards ...sqlviews.Guard) error
 	// Check returns an error if the tables of the steps lack the types that the plan assumes.
 	Check(ctx context.Context) error
 	// BuildIndex builds an index on PostgreSQL without locking writers out.
@@ -85,14 +90,35 @@ func (f *Filler) Exclusive(ctx context.Context, do func(tx *sql.Tx, stored *ivm.
 }
 
 // Prune stores the plan without the other views that the database has kept beside it. It returns
-// [ErrOvertaken] if the database lacks a step of the plan, as it does when a failover has lost the fill.
-func (f *Filler) Prune(ctx context.Context) error {
-	return f.Exclusive(ctx, func(tx *sql.Tx, stored *ivm.Plan) error {
+// [ErrOvertaken] if a failover has lost the fill, or the publication of the SQL views. The guard is
+// for [Filler.Sweep].
+func (f *Filler) Prune(ctx context.Context) (sqlviews.Guard, error) {
+	return f.ChangePlan(ctx, func(tx *sql.Tx, stored *ivm.Plan) error {
 		if f.Plan != nil && len(f.Stale(stored, nil)) > 0 {
+			return ErrOvertaken
+		}
+		published, err := f.Host.Published(ctx, tx)
+		if err != nil {
+			return err
+		}
+		unwanted := func(s *ivm.Step) bool { return f.Plan.Step(s.Name) == nil && !logging(f.Prefix, s) }
+		if !published && stored != nil && slices.ContainsFunc(stored.Steps, unwanted) {
 			return ErrOvertaken
 		}
 		return f.Host.Save(ctx, tx, f.Plan)
 	})
+}
+
+// ChangePlan is like [Filler.Exclusive]. The guard is true while the stored plan is as change has left it.
+func (f *Filler) ChangePlan(ctx context.Context, change func(tx *sql.Tx, stored *ivm.Plan) error) (guard sqlviews.Guard, err error) {
+	err = f.Exclusive(ctx, func(tx *sql.Tx, stored *ivm.Plan) error {
+		if err := change(tx, stored); err != nil {
+			return err
+		}
+		guard, err = f.Host.SamePlan(ctx, tx)
+		return err
+	})
+	return guard, err
 }
 
 // beginner is a pool or a connection.
@@ -147,6 +173,9 @@ func (f *Filler) Locked(ctx context.Context, again bool) error {
 }
 
 func (f *Filler) fillLocked(ctx context.Context, tx *sql.Tx, stored *ivm.Plan, again bool, failed upkeep.Broken) error {
+	if err := f.requireObjects(ctx, tx, f.wanted()); err != nil {
+		return err
+	}
 	c := upkeep.Standard(tx)
 	broken, err := f.BrokenIn(ctx, c, stored)
 	if err != nil {

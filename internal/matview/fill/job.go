@@ -22,8 +22,9 @@ type Job struct {
 	// Reached is called between the parts of the work, for tests. It may be nil.
 	Reached func(stage string)
 
-	name string    // of its own table; those of its copies and logs begin with it
-	conn *sql.Conn // on SQLite, it has the copies
+	name    string    // of its own table; those of its copies and logs begin with it
+	conn    *sql.Conn // on SQLite, it has the copies
+	commits int64     // of its transactions on conn
 
 	stale  []*ivm.Step          // those that it fills
 	steps  []*ivm.Step          // all that their views need, redirected to the copies
@@ -132,6 +133,7 @@ func (j *Job) write(ctx context.Context, do func(*sql.Tx) error) error {
 			return do(tx)
 		})
 		if err == nil {
+			j.commits++
 			return j.yield(ctx, time.Since(began))
 		}
 		if fault, _ := j.Fault(err); !fault.Locked || !began.IsZero() || ctx.Err() != nil {
@@ -183,6 +185,9 @@ func (j *Job) exclusive(ctx context.Context, do func(tx *sql.Tx, stored *ivm.Pla
 // choose finds the steps to fill, and creates the copies and logs that they need.
 func (j *Job) choose(ctx context.Context) error {
 	err := j.exclusive(ctx, func(tx *sql.Tx, stored *ivm.Plan) error {
+		if err := j.requireObjects(ctx, tx, j.wanted()); err != nil {
+			return err
+		}
 		broken, err := j.BrokenIn(ctx, upkeep.Standard(tx), stored)
 		if err != nil {
 			return err
@@ -245,11 +250,16 @@ func (j *Job) startLogging(ctx context.Context) error {
 	step := &ivm.Step{Name: j.name, Views: viewsOf(j.stale)}
 	added := &ivm.Plan{Format: ivm.Format, Compiler: ivm.Compiler, Reads: map[string][]string{}, Steps: []*ivm.Step{step}}
 	added.KeyTypes = j.Plan.KeyTypes
+	var logs []string
 	for table, l := range j.logs {
+		logs = append(logs, l.name)
 		step.Feeds = append(step.Feeds, l.feeds(j.name)...)
 		added.Reads[table] = j.Plan.Reads[table]
 	}
 	err := j.exclusive(ctx, func(tx *sql.Tx, stored *ivm.Plan) error {
+		if err := j.requireObjects(ctx, tx, logs); err != nil {
+			return err
+		}
 		if stored == nil {
 			return j.Host.Save(ctx, tx, added)
 		}
@@ -290,7 +300,7 @@ func (j *Job) align(ctx context.Context) error {
 }
 
 func (j *Job) markDone(ctx context.Context, c upkeep.Conn, s *span) error {
-	return upkeep.ExecAll(ctx, c, fmt.Sprintf("UPDATE %s SET n = %d WHERE id = %d", j.Dialect.Quote(j.name), s.to, rowDone))
+	return j.setNumber(ctx, c, rowDone, s.to)
 }
 
 // compute fills the steps from the copies.

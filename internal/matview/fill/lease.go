@@ -13,20 +13,22 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sqlviews"
 )
 
 var (
 	// ErrBusy means that another process is filling views of the same set.
 	ErrBusy = errors.New("another process is filling materialized views")
-	// ErrOvertaken means that a job has lost its work to another process. A new one may succeed.
+	// ErrOvertaken means that a job has lost its work to another process or to a failover. A new one may succeed.
 	ErrOvertaken = errors.New("the materialized views were changed while they were being filled")
 )
 
 // The rows of a job's own table. Each has a number n.
 const (
-	rowCount = 1 // the batches count it up
-	rowBeat  = 2 // when the job has last renewed its lease, in milliseconds since 1970
-	rowDone  = 3 // the count up to which the copies have the log
+	rowCount   = 1 // the batches count it up
+	rowBeat    = 2 // when the job has last renewed its lease, in milliseconds since 1970
+	rowDone    = 3 // the count up to which the copies have the log
+	rowCommits = 4 // how many transactions the job has committed
 )
 
 const (
@@ -95,7 +97,15 @@ func (f *Filler) remove(ctx context.Context, prefix string, tables []string) err
 	if len(tables) == 0 {
 		return nil
 	}
-	err := f.Exclusive(ctx, func(tx *sql.Tx, stored *ivm.Plan) error {
+	for {
+		if err := f.tryToRemove(ctx, prefix, tables); !errors.Is(err, sqlviews.ErrChanged) {
+			return err
+		}
+	}
+}
+
+func (f *Filler) tryToRemove(ctx context.Context, prefix string, tables []string) error {
+	unlogged, err := f.ChangePlan(ctx, func(tx *sql.Tx, stored *ivm.Plan) error {
 		step := Logging(f.Prefix, stored)
 		if step == nil || !strings.HasPrefix(step.Name, prefix) {
 			return nil
@@ -106,7 +116,7 @@ func (f *Filler) remove(ctx context.Context, prefix string, tables []string) err
 		return err
 	}
 	for _, name := range tables {
-		if err := f.dropTable(ctx, name); err != nil {
+		if err := f.dropTable(ctx, name, unlogged); err != nil {
 			return err
 		}
 	}
@@ -120,7 +130,8 @@ func (f *Filler) Claim(ctx context.Context) (*Job, error) {
 	if f.Dialect == sqldialect.PostgreSQL { // after a crash it is as empty as the copies, which ends the job
 		create = strings.Replace(create, "TABLE", "UNLOGGED TABLE", 1)
 	}
-	insert := fmt.Sprintf("INSERT INTO %s (id, n) VALUES (%d, 0), (%d, %s), (%d, 0)", f.Dialect.Quote(j.name), rowCount, rowBeat, f.Dialect.Now(), rowDone)
+	insert := fmt.Sprintf("INSERT INTO %s (id, n) VALUES (%d, 0), (%d, %s), (%d, 0), (%d, 0)",
+		f.Dialect.Quote(j.name), rowCount, rowBeat, f.Dialect.Now(), rowDone, rowCommits)
 	if err := f.Host.Briefly(ctx, j.name, []string{create}); err != nil {
 		return nil, err
 	}
@@ -139,10 +150,21 @@ func (j *Job) beat(ctx context.Context) {
 	}
 }
 
-// fence makes whoever takes over wait for the end of a transaction, and fails if somebody has.
+// fence makes whoever takes over wait for the end of a transaction, and fails if somebody has. It
+// also fails if the database has lost a commit of the job.
 func (j *Job) fence(ctx context.Context, c upkeep.Conn) error {
-	_, err := j.number(ctx, c, rowDone)
-	return err
+	commits, err := j.number(ctx, c, rowCommits)
+	if err != nil {
+		return err
+	}
+	if commits < j.commits {
+		return ErrOvertaken
+	}
+	return j.setNumber(ctx, c, rowCommits, j.commits+1)
+}
+
+func (j *Job) setNumber(ctx context.Context, c upkeep.Conn, row int, n int64) error {
+	return upkeep.ExecAll(ctx, c, fmt.Sprintf("UPDATE %s SET n = %d WHERE id = %d", j.Dialect.Quote(j.name), n, row))
 }
 
 // number returns the number in a row of the job's table.

@@ -8,6 +8,8 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sqlviews"
 )
 
 // A transaction that batches have to wait for should take about sliceTime.
@@ -56,11 +58,14 @@ func sleep(ctx context.Context, d time.Duration) error {
 // writer calls do in a transaction.
 type writer func(ctx context.Context, do func(*sql.Tx) error) error
 
-// pooled is a [writer] on any connection of the pool.
-func (f *Filler) pooled(ctx context.Context, do func(*sql.Tx) error) error {
+// pooled is like a [writer] on any connection of the pool, with a guard.
+func (f *Filler) pooled(ctx context.Context, guard sqlviews.Guard, do func(*sql.Tx) error) error {
 	var began time.Time
 	err := f.Transaction(ctx, func(tx *sql.Tx) error {
 		began = time.Now()
+		if err := sqlviews.Require(ctx, sqltable.Standard(tx), guard); err != nil {
+			return err
+		}
 		return do(tx)
 	})
 	if err != nil {

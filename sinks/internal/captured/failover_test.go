@@ -4,11 +4,14 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"errors"
 	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/waltz-log/waltz/internal/sqlviews"
+	"github.com/waltz-log/waltz/internal/test/lossydb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
@@ -17,11 +20,11 @@ import (
 func TestFailoverLosesThePromotion(t *testing.T) {
 	r := newRig(t, "sqlite", 10)
 	r.applyPartialCopy()
-	back := r.save()
+	back := lossydb.Open(t, r.address).Save()
 	sink := r.start()
 	r.settle()
 	r.await("the end of the promotion", func() bool { return sink.Status().State == Following })
-	r.must(back())
+	back()
 	r.settle()
 }
 
@@ -30,7 +33,7 @@ func TestFailoverDuringThePromotion(t *testing.T) {
 	testrun.Long(t)
 	r := newRig(t, "sqlite", 10)
 	r.applyPartialCopy()
-	back := r.save()
+	back := lossydb.Open(t, r.address).Save()
 	r.source.finishCopies()
 	for at := int64(1); ; at++ {
 		t.Log("failover before transaction", at)
@@ -39,11 +42,8 @@ func TestFailoverDuringThePromotion(t *testing.T) {
 		runner := r.runner()
 		runner.store = r.storeThatCalls(func() {
 			_, _ = r.read() // readers may get an error, but no partial copy
-			if runner.Monitor.Status().State != Publishing || begun.Add(1) != at {
-				return
-			}
-			if err := back(); err != nil {
-				t.Error(err)
+			if runner.Monitor.Status().State == Publishing && begun.Add(1) == at {
+				back()
 			}
 		})
 		sink := r.run(runner)
@@ -53,7 +53,7 @@ func TestFailoverDuringThePromotion(t *testing.T) {
 		if begun.Load() < at {
 			return
 		}
-		r.must(back())
+		back()
 	}
 }
 
@@ -65,8 +65,8 @@ func TestGuardRefusesAVersionThatHasGoneBack(t *testing.T) {
 		b, err := r.runner().Bind(&v.catalog.Catalog, v.Version)
 		r.must(err)
 		v.Record++
-		b.Layout.Guards = []string{r.store.guard(&v.position)}
-		if err := r.store.registry.Promote(r.ctx, b.Layout, true); !tables.IsDuplicate(err) {
+		b.Layout.Guards = []sqlviews.Guard{r.store.reached(&v.position)}
+		if err := r.store.registry.Promote(r.ctx, b.Layout, true); !errors.Is(err, errChanged) {
 			r.Fatalf("got %v", err)
 		}
 		r.wantNothing()
@@ -106,31 +106,4 @@ func (r *rig) applyPartialCopy() {
 	sink := r.start()
 	r.await("the first rows", func() bool { return r.status().NewVersion == 1 && r.newest().Record == r.source.manifest.ID })
 	sink.stop()
-}
-
-// save returns a function that takes all of an SQLite database back to its present state, in one transaction.
-func (r *rig) save() (back func() error) {
-	script := func(each, where string) (text string) {
-		r.must(r.db.QueryRow(scriptQuery(each, where)).Scan(&text))
-		return text
-	}
-	create := script("sql", "true")
-	fill := script("format('INSERT INTO %s SELECT * FROM saved_%s', name, name)", "type = 'table'")
-	r.exec(script("format('CREATE TABLE saved_%s AS SELECT * FROM %s', name, name)", "type = 'table'"))
-	return func() error {
-		return r.store.registry.Transaction(r.ctx, func(tx *sql.Tx) error {
-			var drop string
-			query := scriptQuery("format('DROP %s %s', type, name)", "type IN ('table', 'view') AND name NOT LIKE 'saved%'")
-			if err := tx.QueryRow(query).Scan(&drop); err != nil {
-				return err
-			}
-			_, err := tx.Exec(drop + create + fill)
-			return err
-		})
-	}
-}
-
-// scriptQuery returns the query for a script with a statement for some objects of an SQLite database.
-func scriptQuery(each, where string) string {
-	return "SELECT group_concat(" + each + ", ';') || ';' FROM sqlite_schema WHERE name NOT LIKE 'sqlite%' AND " + where
 }

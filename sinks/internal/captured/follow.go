@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sqlviews"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -61,6 +62,7 @@ func (f *follower) open(ctx context.Context) error {
 		f.tell(Copying, "")
 	}
 	if !v.Seeded {
+		l.Guards = []sqlviews.Guard{f.store.reached(&v.position)}
 		err := f.store.registry.Install(ctx, l, func(context.Context) ([]int64, error) { return []int64{int64(v.start())}, nil })
 		if err != nil {
 			return err
@@ -186,7 +188,7 @@ func (f *follower) promote(ctx context.Context, p *position) error {
 	if err == nil {
 		f.checked = f.version.ID
 		l := f.bound.Layout
-		l.Guards = []string{f.store.guard(p)}
+		l.Guards = []sqlviews.Guard{f.store.reached(p)}
 		err = f.store.registry.Promote(ctx, l, true)
 	}
 	f.blocked = nil

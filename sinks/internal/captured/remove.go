@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
@@ -59,7 +58,7 @@ func (s *Store) forget(ctx context.Context, number int) error {
 	for _, table := range []string{s.versions, s.positions} {
 		statements = append(statements, fmt.Sprintf("DELETE FROM %s WHERE version = %d", table, number))
 	}
-	return upkeep.ExecAll(ctx, s.pool(), statements...)
+	return s.registry.AfterDrop(ctx, s.sink, number, statements)
 }
 
 // removeTypes drops the copies of the source's types that no mirror uses.

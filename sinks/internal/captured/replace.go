@@ -66,7 +66,7 @@ func (r *Runner) replace(ctx context.Context, st *state, reason string) error {
 	v.Reason = reason
 	v.Rebuilds = st.rebuilds
 	r.needed.Store(min(r.needed.Load(), int64(max(v.Record, 0))))
-	if err := r.store.add(ctx, v); err != nil {
+	if err := r.store.add(ctx, v, st.positions); err != nil {
 		return err
 	}
 	r.own = v.ID

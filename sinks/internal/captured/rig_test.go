@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/sqldialect"
@@ -139,7 +140,7 @@ func (r *rig) runner() *Runner {
 	log := slog.New(slog.NewTextHandler(r.Output(), nil))
 	waits := func(err error) bool {
 		_, is := errors.AsType[*tables.InUseError](err)
-		return is
+		return is || errors.Is(err, fill.ErrOvertaken) || errors.Is(err, errChanged)
 	}
 	transient := func(err error) bool { return sqldb.Transient(r.address, err) }
 	source := r.source.log

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sqlviews"
 	"github.com/waltz-log/waltz/internal/viewstate"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
@@ -64,7 +65,7 @@ func (s *Store) create(ctx context.Context) error {
 	return s.registry.Prepare(ctx, []string{
 		create(s.control, `id int PRIMARY KEY, rebuilds bigint NOT NULL, report `+text+`, reported_at bigint NOT NULL,
 			stopped int NOT NULL DEFAULT 0, capturer_fails int NOT NULL DEFAULT 0`),
-		s.insertControlUnless(s.control),
+		fmt.Sprintf("INSERT INTO %s (id, rebuilds, report, reported_at) SELECT 1, 0, '{}', 0 FROM (SELECT count(*) AS n FROM %[1]s) AS found WHERE n = 0", s.control),
 		create(s.versions, "version int PRIMARY KEY, definition "+text+", manifest "+text),
 		create(s.positions, `version int PRIMARY KEY, id varchar(32) NOT NULL, rebuilds bigint NOT NULL,
 			seeded int NOT NULL DEFAULT 0, ended int NOT NULL DEFAULT 0,
@@ -72,12 +73,6 @@ func (s *Store) create(ctx context.Context) error {
 			holder varchar(32) NOT NULL DEFAULT '', hold_lsn bigint NOT NULL DEFAULT 0,
 			hold_until bigint NOT NULL DEFAULT 0, hold_answer int NOT NULL DEFAULT 0`),
 	})
-}
-
-// insertControlUnless returns a statement that inserts the row of the control table, unless a FROM clause has rows.
-func (s *Store) insertControlUnless(from string) string {
-	return fmt.Sprintf("INSERT INTO %s (id, rebuilds, report, reported_at) SELECT 1, 0, '{}', 0 FROM (SELECT count(*) AS n FROM %s) AS found WHERE n = 0",
-		s.control, from)
 }
 
 // state is what a running sink reads regularly.
@@ -202,7 +197,7 @@ func encode(value any) string {
 }
 
 // errChanged means that another process or a failover has changed the state since it was read.
-var errChanged = errors.New("the state of the sink has changed")
+var errChanged = sqlviews.ErrChanged
 
 // unlessChanged returns errChanged instead of an error, if the versions are no longer those of a state. A check
 // has many queries, so it may take the work of another instance for a mistake.
@@ -234,9 +229,15 @@ func (s *Store) load(ctx context.Context, p *position) (*version, error) {
 	return v, nil
 }
 
-// add stores a new version. If another instance was faster, the error is errChanged.
-func (s *Store) add(ctx context.Context, v *version) error {
+// add stores a new version, which was planned after others had ended. If another instance was faster, or
+// a failover has lost one of those ends, the error is errChanged.
+func (s *Store) add(ctx context.Context, v *version, ended []position) error {
 	err := s.registry.Transaction(ctx, func(tx *sql.Tx) error {
+		for _, p := range ended {
+			if err := sqlviews.Require(ctx, sqltable.Standard(tx), s.hasPosition(&p, fmt.Sprintf("ended = 1 AND record_id = %d", p.Record))); err != nil {
+				return err
+			}
+		}
 		c := upkeep.Standard(tx)
 		_, err := s.exec(ctx, c, "INSERT INTO "+s.versions+" (version, definition, manifest) VALUES (?, ?, ?)",
 			v.Version, encode(v.definition), encode(v.catalog))
@@ -266,12 +267,21 @@ func (s *Store) endBelow(ctx context.Context, version int) error {
 	return err
 }
 
-// seed executes statements, unless that was done before for the version.
+// seed executes statements, unless that was done before for the version. If its mark is beyond its start,
+// it ends the version instead. Such a mark is that of one with the same number, which a failover has lost.
 func (s *Store) seed(ctx context.Context, p *position, statements []string) error {
 	return s.registry.Transaction(ctx, func(tx *sql.Tx) error {
 		c := upkeep.Standard(tx)
 		first, err := s.exec(ctx, c, "UPDATE "+s.positions+" SET seeded = 1 WHERE version = ? AND id = ? AND seeded = 0 AND ended = 0", p.Version, p.ID)
 		if err != nil || !first {
+			return err
+		}
+		marks, err := viewstate.On(sqltable.Standard(tx), s.dialect).Marks(ctx, viewstate.View{Name: s.sink, Version: p.Version})
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(marks, func(m viewstate.Mark) bool { return m.HighWaterMark > p.Record }) {
+			_, err := s.exec(ctx, c, "UPDATE "+s.positions+" SET seeded = 0, ended = 1 WHERE version = ?", p.Version)
 			return err
 		}
 		return upkeep.ExecAll(ctx, c, statements...)
@@ -293,11 +303,15 @@ func (s *Store) advance(ctx context.Context, c upkeep.Conn, p *position, records
 	return s.exec(ctx, c, statement, int64(last.id), int64(last.lsn()), at, p.Version, p.ID, int64(records[0].id), int64(last.lsn()))
 }
 
-// guard returns a statement that fails if a failover has taken a version back behind a position. SQL has no
-// portable way to raise an error, so it then inserts a key that exists.
-func (s *Store) guard(p *position) string {
-	reached := fmt.Sprintf("%s WHERE version = %d AND id = %s AND record_id >= %d", s.positions, p.Version, s.dialect.QuoteText(p.ID), p.Record)
-	return s.insertControlUnless(reached)
+// reached is true unless a failover has taken a version back behind a position.
+func (s *Store) reached(p *position) sqlviews.Guard {
+	return s.hasPosition(p, fmt.Sprintf("record_id >= %d", p.Record))
+}
+
+// hasPosition is true if the stored position of a version meets a condition.
+func (s *Store) hasPosition(p *position, condition string) sqlviews.Guard {
+	const exists = "EXISTS (SELECT 1 FROM %s WHERE version = %d AND id = %s AND %s)"
+	return sqlviews.Guard(fmt.Sprintf(exists, s.positions, p.Version, s.dialect.QuoteText(p.ID), condition))
 }
 
 // pending reads the tables of a version whose copies have not ended.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"time"
 
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -37,12 +38,14 @@ func (m *Maintainer) Publish(ctx context.Context, r *tables.Registry) error {
 }
 
 func (m *Maintainer) publish(ctx context.Context, r *tables.Registry, l tables.Layout) error {
+	var made baseline // a failover may lose the publication before it is read
+	l.Published = func(at time.Time) { made = baseline{version: tables.Version{ShownAt: at}, published: true} }
 	if err := r.Refresh(ctx, l); err != nil {
 		return err
 	}
 	awaited := m.pending
 	m.pending = false
-	m.known = baseline{}
+	m.known = made
 	if err := m.compare(ctx, r); err != nil {
 		return err
 	}

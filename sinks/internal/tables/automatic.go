@@ -88,7 +88,12 @@ func (r *Registry) Discard(ctx context.Context, sink string, version int) error 
 	if failed != nil || slices.ContainsFunc(all, func(p Presence) bool { return p.Version == version }) {
 		return err
 	}
-	return r.execute(ctx, forget(r.Dialect, sink, version)) // a slow instance may have added marks
+	return r.AfterDrop(ctx, sink, version, forget(r.Dialect, sink, version)) // a slow instance may have added marks
+}
+
+// AfterDrop executes statements, unless the registry has a version. Then the error is sqlviews.ErrChanged.
+func (r *Registry) AfterDrop(ctx context.Context, sink string, version int, statements []string) error {
+	return r.execute(ctx, statements, dropped(sink, version))
 }
 
 // DropTables drops all of some tables, or none.

@@ -18,7 +18,8 @@ func (r *Registry) Drop(ctx context.Context, sink string, version int) error {
 		if err != nil {
 			return err
 		}
-		return r.inUse(ctx, r.briefly(ctx, removal), v.tables())
+		hidden := "NOT " + hasVersion(sink, version, "shown <> 0") // a failover may lose the promotion of its successor
+		return r.inUse(ctx, r.briefly(ctx, removal, hidden), v.tables())
 	})
 }
 

@@ -179,11 +179,12 @@ func (r *Registry) prune(ctx context.Context, l Layout, v Version) error {
 	if v.stamp == upkeep.Stamp(f.Plan) && (f.Plan == nil || !l.Refill && !l.Repair) {
 		return nil
 	}
-	if err := f.Prune(ctx); err != nil {
+	pruned, err := f.Prune(ctx)
+	if err != nil {
 		return err
 	}
 	if !l.External {
-		err := f.Sweep(ctx)
+		err := f.Sweep(ctx, pruned)
 		if refused(err) { // the stamp stays unswept, so each start tries again
 			r.log.Warn("tables or indexes that no materialized view needs could not be dropped", "sink", v.Sink, "error", err)
 			return nil

@@ -95,7 +95,7 @@ func (r *Registry) create(ctx context.Context, l Layout, start func(context.Cont
 	if v.Start, err = start(ctx); err != nil {
 		return err
 	}
-	err = r.execute(ctx, slices.Concat(l.Drop(), l.Create(), []string{r.insertion(v)}))
+	err = r.execute(ctx, slices.Concat(l.Drop(), l.Create(), []string{r.insertion(v)}), l.Guards...)
 	if err != nil && r.Dialect == MySQL { // it has committed each statement, and the next start may have other columns
 		if _, exists, failed := r.installed(ctx, l); exists == nil && failed == nil && !refused(err) {
 			err = errors.Join(err, r.execute(ctx, l.Drop()))

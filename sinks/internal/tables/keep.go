@@ -27,15 +27,20 @@ func (l Layout) program(ctx context.Context, c upkeep.Conn) (*upkeep.Program, er
 // readStamp returns a function that reads the stamp of a version's plan, or "" if it has no plan.
 func readStamp(ctx context.Context, c upkeep.Conn, sink string, version int) func() (string, error) {
 	return func() (string, error) {
-		var fingerprint string
-		query := fmt.Sprintf("SELECT fingerprint FROM waltz_sinks WHERE name = '%s' AND version = %d", sink, version)
-		err := upkeep.First(ctx, c, query, &fingerprint)
+		fingerprint, err := readFingerprint(ctx, c, sink, version)
 		_, stamp, _ := strings.Cut(fingerprint, stampSeparator)
 		if !hasPlan(stamp) {
 			return "", err
 		}
 		return stamp, err
 	}
+}
+
+// readFingerprint reads the fingerprint of a version as it is stored, with the stamp.
+func readFingerprint(ctx context.Context, c upkeep.Conn, sink string, version int) (fingerprint string, err error) {
+	query := fmt.Sprintf("SELECT fingerprint FROM waltz_sinks WHERE name = '%s' AND version = %d", sink, version)
+	err = upkeep.First(ctx, c, query, &fingerprint)
+	return fingerprint, err
 }
 
 // batch returns the work that some changes mean for the materialized views.

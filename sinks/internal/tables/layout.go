@@ -11,10 +11,12 @@ package tables
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/schema"
 	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sqlviews"
 	"github.com/waltz-log/waltz/internal/viewstate"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
@@ -46,9 +48,10 @@ type Layout struct {
 	// Automatic says that the sink promotes its versions by itself, when they are complete. [Registry.Refresh]
 	// then leaves a version alone that readers don't see.
 	Automatic bool
-	// Guards are statements that fail unless the version may be promoted. No failover can come between them and
-	// the publication.
-	Guards []string
+	// Guards must be true for the version to be created or promoted.
+	Guards []sqlviews.Guard
+	// Published is called after a publication, with its [Version.ShownAt]. It may be nil.
+	Published func(at time.Time)
 
 	Plans  *Plans // nil: materialized views are ordinary ones
 	Keeper *upkeep.Keeper

@@ -40,8 +40,8 @@ func isAny(err error, codes ...code) bool {
 }
 
 // briefly is [sqlviews.Briefly] for the database of the registry.
-func (r *Registry) briefly(ctx context.Context, statements []string) error {
-	err := sqlviews.Briefly(ctx, r.DB, r.Dialect, statements)
+func (r *Registry) briefly(ctx context.Context, statements []string, guards ...sqlviews.Guard) error {
+	err := sqlviews.Briefly(ctx, r.DB, r.Dialect, statements, guards...)
 	if e, is := errors.AsType[*pgconn.PgError](err); is && e.Code == "2BP01" {
 		return needed("another object", strings.ReplaceAll(e.Detail, "\n", ", "))
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/plain"
+	"github.com/waltz-log/waltz/internal/sqlviews"
 )
 
 // sqlView is an SQL view through which readers see a sink.
@@ -43,7 +44,7 @@ type publication struct {
 	found   map[string]object // what the database has under all these names
 	locks   []string          // the stale and gone views that exist, for whose readers the change must wait
 	tables  []string          // those that then drops
-	guards  []string          // see [Layout.Guards]
+	guards  []sqlviews.Guard  // what it relies on
 	then    []string          // statements that follow, in the same transaction where the database can do that
 	upkeep  bool              // the file has not changed, and no view is missing
 	untried bool              // see [Layout.Untried]
@@ -87,6 +88,9 @@ func (r *Registry) plan(ctx context.Context, all []Version, to Version) (*public
 	p := &publication{to: to, at: time.Now().UnixMilli(), old: viewsOf(shown.show), views: viewsOf(to.show), upkeep: shown.Version == to.Version}
 	for _, v := range all { // later than all others, even if a clock is wrong: Before depends on the order
 		p.at = max(p.at, v.ShownAt.UnixMilli()+1)
+	}
+	if shown.Version != 0 {
+		p.guards = append(p.guards, shown.samePublication())
 	}
 	err := unclaimed(all, to.Sink, p.views)
 	if err != nil {

@@ -49,13 +49,13 @@ func (r *Registry) publishMySQL(ctx context.Context, p *publication) error {
 	s := swap{Sink: p.to.Sink, Version: p.to.Version, Show: p.to.show, At: p.at}
 	err := r.stage(ctx, p, &s)
 	if err == nil { // a failover that loses what the guards have seen also loses the views of step 1
-		err = r.briefly(ctx, p.guards)
+		err = r.briefly(ctx, nil, p.guards...)
 	}
 	if err == nil {
 		err = r.rename(ctx, p)
 	}
 	if err != nil {
-		return errors.Join(err, r.sweep(ctx))
+		return errors.Join(err, r.sweep(ctx, nil))
 	}
 	if err := r.finish(ctx, s); err != nil {
 		return err
@@ -69,7 +69,7 @@ func (r *Registry) stage(ctx context.Context, p *publication, s *swap) error {
 	if err != nil {
 		return err
 	}
-	if err := r.sweep(ctx); err != nil {
+	if err := r.sweep(ctx, nil); err != nil {
 		return err
 	}
 	for i, v := range p.stale {
@@ -160,8 +160,12 @@ func (r *Registry) finish(ctx context.Context, s swap) error {
 	if err != nil {
 		return err
 	}
+	var recorded []sqlviews.Guard
 	if s.correct(all) {
-		if err := r.execute(ctx, r.record(s.Sink, s.Version, s.Show, s.At)); err != nil {
+		const hasView = "EXISTS (SELECT 1 FROM information_schema.views WHERE table_schema = database() AND table_name = '%s')"
+		swapped := sqlviews.Guard(fmt.Sprintf(hasView, swapPrefix+s.Sink))
+		recorded = append(recorded, "NOT "+hasVersion(s.Sink, s.Version, fmt.Sprint("shown_at < ", s.At)))
+		if err := r.execute(ctx, r.record(s.Sink, s.Version, s.Show, s.At), swapped); err != nil {
 			return err
 		}
 		found, err := r.objects(ctx, s.Bound)
@@ -174,20 +178,20 @@ func (r *Registry) finish(ctx context.Context, s swap) error {
 				statements = append(statements, replaceView(v.Name, found[v.Name], v.SQL))
 			}
 		}
-		if err := r.briefly(ctx, statements); err != nil {
+		if err := r.briefly(ctx, statements, recorded...); err != nil {
 			return r.inUse(ctx, err, s.Bound)
 		}
 	}
-	return r.sweep(ctx, swapPrefix+s.Sink)
+	return r.sweep(ctx, recorded, swapPrefix+s.Sink)
 }
 
 // sweep drops the views that no reader uses, from before and after a swap, and some more.
-func (r *Registry) sweep(ctx context.Context, more ...string) error {
+func (r *Registry) sweep(ctx context.Context, guards []sqlviews.Guard, more ...string) error {
 	names, err := r.viewsNamed(ctx, newPrefix, oldPrefix, nextSwap)
 	if names = append(names, more...); err != nil || len(names) == 0 {
 		return err
 	}
-	return r.briefly(ctx, []string{"DROP VIEW IF EXISTS " + MySQL.List(names...)})
+	return r.briefly(ctx, []string{"DROP VIEW IF EXISTS " + MySQL.List(names...)}, guards...)
 }
 
 // viewsNamed returns the views whose names have one of these prefixes.

@@ -16,7 +16,7 @@ func (r *Registry) publishPostgreSQL(ctx context.Context, p *publication) error 
 	for _, v := range p.stale {
 		change.Stale = append(change.Stale, sqlviews.View(v))
 	}
-	err := r.briefly(ctx, slices.Concat(p.guards, r.record(p.to.Sink, p.to.Version, p.to.show, p.at), change.Statements(), p.then))
+	err := r.briefly(ctx, slices.Concat(r.record(p.to.Sink, p.to.Version, p.to.show, p.at), change.Statements(), p.then), p.guards...)
 	if e, is := errors.AsType[*pgconn.PgError](err); is {
 		switch e.Code {
 		case sqlviews.CodeWrongSQL:

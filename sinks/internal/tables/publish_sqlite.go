@@ -7,6 +7,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+
+	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sqlviews"
 )
 
 // publishSQLite changes the views in one transaction. Readers never wait for it. SQLite looks at the SQL
@@ -17,6 +20,9 @@ func (r *Registry) publishSQLite(ctx context.Context, p *publication) error {
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // it does nothing after the commit
+	if err := sqlviews.Require(ctx, sqltable.Standard(tx), p.guards...); err != nil {
+		return err
+	}
 	before, err := brokenViews(ctx, tx)
 	if err != nil {
 		return err
@@ -54,7 +60,7 @@ func (r *Registry) publishSQLite(ctx context.Context, p *publication) error {
 			return needed(fmt.Sprintf("the view %q", name), after[name])
 		}
 	}
-	for _, s := range slices.Concat(p.guards, r.record(p.to.Sink, p.to.Version, p.to.show, p.at), p.then) {
+	for _, s := range slices.Concat(r.record(p.to.Sink, p.to.Version, p.to.show, p.at), p.then) {
 		if _, err := tx.ExecContext(ctx, s); err != nil {
 			return err
 		}

@@ -11,6 +11,7 @@ import (
 // Refresh brings the SQL views of an installed version up to date with its file, and fills the materialized
 // ones. They are not a part of its meaning. If readers see no version of the sink yet, they see this one
 // afterwards. If another process is filling views, the error is a [fill.ErrBusy] or a [fill.ErrOvertaken].
+// After a failover, it may also be sqlviews.ErrChanged.
 func (r *Registry) Refresh(ctx context.Context, l Layout) error {
 	err := withFills(ctx, l, func(l Layout) error { return r.refreshOrClaim(ctx, l) })
 	return r.unlessUpgrade(ctx, l, err)
@@ -92,7 +93,7 @@ func (r *Registry) refresh(ctx context.Context, l Layout) (unasked bool, err err
 	case shown.Version != 0 && shown.Version != l.Sink.Version:
 		err = r.execute(ctx, []string{r.storeShow(p.to.Sink, p.to.Version, p.to.show)})
 	default:
-		err = r.publish(ctx, p)
+		err = r.publishFilled(ctx, l, p)
 	}
 	if err == nil && outdated {
 		err = r.prune(ctx, l, v)
@@ -144,8 +145,8 @@ func (r *Registry) promoteOrClaim(ctx context.Context, l Layout, acceptBroken bo
 			err = l.unbroken(ctx, upkeep.Standard(r.DB))
 		}
 		if err == nil {
-			p.guards = l.Guards
-			err = r.publish(ctx, p)
+			p.guards = append(p.guards, l.Guards...)
+			err = r.publishFilled(ctx, l, p)
 		}
 		if err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sqlviews"
 	"github.com/waltz-log/waltz/internal/viewstate"
 	"github.com/waltz-log/waltz/migrations"
 )
@@ -241,10 +242,13 @@ func asInt(b bool) int {
 }
 
 // execute executes statements, in one transaction where the database can do that.
-func (r *Registry) execute(ctx context.Context, statements []string) error {
+func (r *Registry) execute(ctx context.Context, statements []string, guards ...sqlviews.Guard) error {
 	tx, err := r.DB.BeginTx(ctx, nil)
 	if err != nil {
 		return err
+	}
+	if err := sqlviews.Require(ctx, sqltable.Standard(tx), guards...); err != nil {
+		return errors.Join(err, tx.Rollback())
 	}
 	for _, s := range statements {
 		if _, err := tx.ExecContext(ctx, s); err != nil {

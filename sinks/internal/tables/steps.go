@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"database/sql/driver"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -16,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sqlindex"
 	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sqlviews"
 	"github.com/waltz-log/waltz/internal/viewstate"
 )
 
@@ -76,9 +78,26 @@ func (h *host) Save(ctx context.Context, tx *sql.Tx, plan *ivm.Plan) error {
 	return upkeep.ExecAll(ctx, c, h.setStamp(h.version, unsweptStamp(plan)))
 }
 
+// SamePlan compares the stamp in the registry.
+func (h *host) SamePlan(ctx context.Context, tx *sql.Tx) (sqlviews.Guard, error) {
+	return h.layout.samePlan(ctx, upkeep.Standard(tx))
+}
+
+// Published compares the SQL views in the registry.
+func (h *host) Published(ctx context.Context, tx *sql.Tx) (bool, error) {
+	v := Version{}
+	show := "[]"
+	query := fmt.Sprintf("SELECT show_sql FROM waltz_sinks WHERE name = '%s' AND version = %d", h.version.Sink, h.version.Version)
+	if err := upkeep.First(ctx, upkeep.Standard(tx), query, &show); err != nil {
+		return false, err
+	}
+	err := json.Unmarshal([]byte(show), &v.show)
+	return v.Publishes(h.layout), err
+}
+
 // Briefly returns an [*InUseError] if it gives way.
-func (h *host) Briefly(ctx context.Context, table string, statements []string) error {
-	return h.inUse(ctx, h.briefly(ctx, statements), []string{table})
+func (h *host) Briefly(ctx context.Context, table string, statements []string, guards ...sqlviews.Guard) error {
+	return h.inUse(ctx, h.briefly(ctx, statements, guards...), []string{table})
 }
 
 // Check asks the database for the types of the steps.

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/viewstate"
 )
 
 // Fill implements [report.Keeper].
@@ -148,8 +149,13 @@ func inString(sql, quoted string) bool {
 
 // published reports whether the SQL views are known to be those of the program.
 func (k *keeper) published(ctx context.Context) bool {
-	digests, err := k.state().Views(ctx)
-	return err == nil && maps.Equal(digests, report.Digests(k.views))
+	published, err := k.publishedIn(ctx, k.state())
+	return err == nil && published
+}
+
+func (k *keeper) publishedIn(ctx context.Context, state viewstate.Reports) (bool, error) {
+	digests, err := state.Views(ctx)
+	return maps.Equal(digests, report.Digests(k.views)), err
 }
 
 // settle gives SQL readers the reports of the program, if it has started last. If it runs alone, settle
@@ -188,7 +194,7 @@ func (k *keeper) unsettled(ctx context.Context) (due, alone bool, _ error) {
 
 // publish makes the reports of the program those of the stored plan, and those of the SQL views.
 func (k *keeper) publish(ctx context.Context) error {
-	err := k.filler.Exclusive(ctx, func(tx *sql.Tx, stored *ivm.Plan) error {
+	kept, err := k.filler.ChangePlan(ctx, func(tx *sql.Tx, stored *ivm.Plan) error {
 		if seen := (&look{stored: stored}); !seen.keepsAll(k.plan) {
 			return fill.ErrOvertaken
 		}
@@ -197,7 +203,7 @@ func (k *keeper) publish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return k.Publish(ctx, k.db, k.views)
+	return k.Publish(ctx, k.db, k.views, kept)
 }
 
 // prune makes the database keep only the reports of the program. The SQL views must be its own.
@@ -205,10 +211,11 @@ func (k *keeper) prune(ctx context.Context) error {
 	if err := k.filler.Vacate(ctx); err != nil {
 		return err
 	}
-	if err := k.filler.Prune(ctx); err != nil {
+	pruned, err := k.filler.Prune(ctx)
+	if err != nil {
 		return err
 	}
-	if err := k.filler.Sweep(ctx); err != nil {
+	if err := k.filler.Sweep(ctx, pruned); err != nil {
 		return err
 	}
 	return k.filler.Exclusive(ctx, func(tx *sql.Tx, stored *ivm.Plan) error {

@@ -77,9 +77,24 @@ func (h host) Save(ctx context.Context, tx *sql.Tx, plan *ivm.Plan) error {
 	return h.State(sqltable.Standard(tx)).SetStamp(ctx, upkeep.Stamp(plan)+unswept)
 }
 
+// SamePlan compares the stamp in the marks of the reports.
+func (h host) SamePlan(ctx context.Context, tx *sql.Tx) (sqlviews.Guard, error) {
+	state := h.State(sqltable.Standard(tx))
+	seen, err := h.look(ctx, upkeep.Standard(tx), state)
+	if err != nil {
+		return "", err
+	}
+	return sqlviews.Guard(state.HasStamp(seen.stamp)), nil
+}
+
+// Published compares the digests of the SQL views.
+func (h host) Published(ctx context.Context, tx *sql.Tx) (bool, error) {
+	return h.publishedIn(ctx, h.State(sqltable.Standard(tx)))
+}
+
 // Briefly returns an [sqlviews.ErrInUse] if it gives way.
-func (h host) Briefly(ctx context.Context, _ string, statements []string) error {
-	return sqlviews.Briefly(ctx, h.db, h.Dialect, statements)
+func (h host) Briefly(ctx context.Context, _ string, statements []string, guards ...sqlviews.Guard) error {
+	return sqlviews.Briefly(ctx, h.db, h.Dialect, statements, guards...)
 }
 
 // Check asks the database for the types of the steps.

@@ -143,7 +143,7 @@ func (k *keeper) catalog() sqlcatalog.Catalog {
 
 // passes reports whether work has only given way to others, or has met trouble that passes.
 func (k *keeper) passes(err error) bool {
-	if errors.Is(err, fill.ErrBusy) || errors.Is(err, fill.ErrOvertaken) || errors.Is(err, sqlviews.ErrInUse) {
+	if errors.Is(err, fill.ErrBusy) || errors.Is(err, fill.ErrOvertaken) || errors.Is(err, sqlviews.ErrInUse) || errors.Is(err, sqlviews.ErrChanged) {
 		return true
 	}
 	fault, known := k.Tables.Fault(err)

@@ -75,7 +75,8 @@ func (s *Site) inspect(ctx context.Context, db *sql.DB) (has, used bool, _ error
 }
 
 // drop drops the SQL views first, so that nobody reads a part. The marks are next, and take the stamp of
-// the plan with them. The table that [Site.HasReports] looks for is the last.
+// the plan with them. Each later statement drops them again, because a failover may have brought them back.
+// The table that [Site.HasReports] looks for is the last.
 func (s *Site) drop(ctx context.Context, db *sql.DB) error {
 	conn := sqltable.Standard(db)
 	state := s.State(conn)
@@ -90,7 +91,7 @@ func (s *Site) drop(ctx context.Context, db *sql.DB) error {
 		}
 	}
 	dropTable := func(name string) string { return "DROP TABLE IF EXISTS " + s.Dialect.Quote(name) }
-	statements := []string{dropTable(state.MarksTable)}
+	var statements []string
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		switch table := found[name]; {
 		case name == state.InstancesTable:
@@ -104,7 +105,7 @@ func (s *Site) drop(ctx context.Context, db *sql.DB) error {
 		}
 	}
 	for _, statement := range append(statements, dropTable(state.InstancesTable)) {
-		if err := sqlviews.Briefly(ctx, db, s.Dialect, []string{statement}); err != nil {
+		if err := sqlviews.Briefly(ctx, db, s.Dialect, []string{dropTable(state.MarksTable), statement}); err != nil {
 			return err
 		}
 	}

@@ -55,7 +55,7 @@ func (s *Site) CheckName(ctx context.Context, db *sql.DB, name string) error {
 
 // Publish replaces the SQL views of the reports. Call it within [Site.Locked]. After a crash, the next
 // call finishes the work.
-func (s *Site) Publish(ctx context.Context, db *sql.DB, views []sqlviews.View) error {
+func (s *Site) Publish(ctx context.Context, db *sql.DB, views []sqlviews.View, guards ...sqlviews.Guard) error {
 	conn := sqltable.Standard(db)
 	was, err := s.State(conn).Views(ctx)
 	if err != nil {
@@ -89,17 +89,23 @@ func (s *Site) Publish(ctx context.Context, db *sql.DB, views []sqlviews.View) e
 	}
 	change.Own = slices.Sorted(maps.Keys(pending))
 	change.Locks = slices.DeleteFunc(slices.Clone(change.Own), func(name string) bool { return pending[name] != "" || !exists(name) })
-	if err := s.setViews(ctx, db, pending); err != nil {
-		return err
+	// The digests change together with the views, so that no failover comes between them.
+	state := s.State(conn)
+	var before, after []string
+	for _, name := range change.Own {
+		if pending[name] == "" {
+			before = append(before, state.SetView(name, ""))
+		}
+		if wanted[name] == "" {
+			after = append(after, state.ForgetView(name))
+		} else if pending[name] == "" {
+			after = append(after, state.SetView(name, wanted[name]))
+		}
 	}
-	if err := sqlviews.Briefly(ctx, db, s.Dialect, statementsOf(s.Dialect, &change)); err != nil {
+	if err := sqlviews.Briefly(ctx, db, s.Dialect, slices.Concat(before, statementsOf(s.Dialect, &change), after), guards...); err != nil {
 		return fmt.Errorf("change the SQL views of the reports: %w", err)
 	}
-	return s.setViews(ctx, db, wanted)
-}
-
-func (s *Site) setViews(ctx context.Context, db *sql.DB, digests map[string]string) error {
-	return sqltable.InTransaction(ctx, db, func(tx sqltable.Conn) error { return s.State(tx).SetViews(ctx, digests) })
+	return nil
 }
 
 func statementsOf(d sqldialect.Dialect, c *sqlviews.Change) (all []string) {

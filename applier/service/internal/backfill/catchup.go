@@ -104,7 +104,7 @@ func (k *Keeper) catchUpStep(ctx context.Context, tx model.View, r *registry.Rec
 		return 0, err
 	}
 	if !f.Scanned {
-		k.Logger.Info("a fill begins again, because an instance of an earlier release has erased its progress", "index", ix.String())
+		k.Logger.Info("a fill begins again, because a failover or an instance of an earlier release has erased its progress", "index", ix.String())
 		return 0, errLater
 	}
 	marks, err := k.marks(ctx, tx)

@@ -8,6 +8,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // Limits of a search for duplicates.
@@ -30,7 +31,7 @@ func (k *Keeper) requireNoDuplicates(ctx context.Context, ix *lookup) error {
 	if err := k.mayWork(); err != nil {
 		return err
 	}
-	found, err := k.confirm(ctx, ix, ix.duplicates)
+	found, err := k.confirm(ctx, k.read, ix, ix.duplicates)
 	if err == nil && len(found) == 0 {
 		found, err = k.search(ctx, ix)
 	}
@@ -52,14 +53,52 @@ func (k *Keeper) requireNoDuplicates(ctx context.Context, ix *lookup) error {
 // search names the duplicates of a new index, and notes from where the seal must look for more.
 func (k *Keeper) search(ctx context.Context, ix *lookup) ([]duplicate, error) {
 	k.state.work(fmt.Errorf("the index %s is being searched for duplicates", ix))
-	marks, err := k.currentMarks(ctx)
+	var marks []waltz.ID
+	err := k.read(ctx, func(ctx context.Context, v model.View) (err error) {
+		marks, err = k.covered(ctx, v, ix)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
 	ix.searched = &registry.Fill{Scanned: true, From: marks}
-	found, err := k.findDuplicates(ctx, ix)
+	found, err := k.findDuplicates(ctx, k.covering(ix, marks), ix)
 	k.name(ix, found, "rows share a value of a new unique index, so this instance does not take over: change or delete all but one with the release that serves")
 	return found, err
+}
+
+// covered returns, for each partition, up to which transaction a snapshot has the entries of an index.
+func (k *Keeper) covered(ctx context.Context, v model.View, ix *lookup) ([]waltz.ID, error) {
+	r, err := k.Metadata.Read(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+	if r.Complete(ix.recorded) {
+		return k.marks(ctx, v)
+	}
+	if f := r.Progress(ix.recorded.Name).Fill; f != nil && f.Scanned {
+		return f.From, nil
+	}
+	return nil, errLater
+}
+
+// covering returns a reader that fails with errLater if a snapshot lacks entries up to some marks, as
+// after a failover.
+func (k *Keeper) covering(ix *lookup, marks []waltz.ID) reader {
+	return func(ctx context.Context, do func(context.Context, model.View) error) error {
+		return k.read(ctx, func(ctx context.Context, v model.View) error {
+			covered, err := k.covered(ctx, v, ix)
+			if err != nil {
+				return err
+			}
+			for p, mark := range marks {
+				if covered[p] < mark {
+					return errLater
+				}
+			}
+			return do(ctx, v)
+		})
+	}
 }
 
 // name logs the keys of duplicates. They may be personal data, so they are in no error.
@@ -70,10 +109,10 @@ func (k *Keeper) name(ix *lookup, all []duplicate, message string) {
 }
 
 // findDuplicates searches all entries of an index. Those of one value are neighbours.
-func (k *Keeper) findDuplicates(ctx context.Context, ix *lookup) (found []duplicate, _ error) {
+func (k *Keeper) findDuplicates(ctx context.Context, read reader, ix *lookup) (found []duplicate, _ error) {
 	var last uint64
 	run := 0 // entries with that hash
-	err := k.walk(ctx, "still searching an index for duplicates", func(page []index.Stored) (bool, error) {
+	err := k.walk(ctx, read, "still searching an index for duplicates", func(page []index.Stored) (bool, error) {
 		var suspects []uint64
 		for _, e := range page {
 			if e.Index != ix.ID {
@@ -87,7 +126,7 @@ func (k *Keeper) findDuplicates(ctx context.Context, ix *lookup) (found []duplic
 				suspects = append(suspects, e.Hash)
 			}
 		}
-		some, err := k.confirm(ctx, ix, suspects)
+		some, err := k.confirm(ctx, read, ix, suspects)
 		found = append(found, some...)
 		return len(found) < duplicatesMax, err
 	})
@@ -95,11 +134,11 @@ func (k *Keeper) findDuplicates(ctx context.Context, ix *lookup) (found []duplic
 }
 
 // confirm returns the duplicates that some hashes have now.
-func (k *Keeper) confirm(ctx context.Context, ix *lookup, hashes []uint64) (found []duplicate, err error) {
+func (k *Keeper) confirm(ctx context.Context, read reader, ix *lookup, hashes []uint64) (found []duplicate, err error) {
 	if len(hashes) == 0 {
 		return nil, nil
 	}
-	err = k.read(ctx, func(ctx context.Context, v model.View) error {
+	err = read(ctx, func(ctx context.Context, v model.View) error {
 		found, err = ix.duplicatesAt(ctx, v, hashes)
 		return err
 	})

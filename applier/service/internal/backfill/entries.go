@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
 	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sqltable"
 )
 
@@ -48,6 +49,16 @@ func eachRowOf(ctx context.Context, v model.View, t *model.Table, keys []string,
 		return fmt.Errorf("read the table %s: %w", t.Name, err)
 	}
 	return nil
+}
+
+// lostEntries reports whether the table of the entries is known not to exist. Only a start creates it.
+func (k *Keeper) lostEntries(ctx context.Context) bool {
+	var exists bool
+	err := k.read(ctx, func(ctx context.Context, v model.View) (err error) {
+		exists, err = sqlcatalog.On(v.Conn(), v.Dialect).Exists(ctx, index.TableName)
+		return err
+	})
+	return err == nil && !exists
 }
 
 // loadEntries returns the entries of all indexes that follow one, or the first ones.
@@ -168,12 +179,12 @@ func (ix *lookup) verify(ctx context.Context, v model.View, entries []index.Stor
 const walkPage = 2000
 
 // walk calls visit with the entries of all indexes, page by page.
-func (k *Keeper) walk(ctx context.Context, doing string, visit func(page []index.Stored) (more bool, _ error)) error {
+func (k *Keeper) walk(ctx context.Context, read reader, doing string, visit func(page []index.Stored) (more bool, _ error)) error {
 	progress := k.newProgress()
 	var after *index.Stored
 	for {
 		var page []index.Stored
-		err := k.read(ctx, func(ctx context.Context, v model.View) (err error) {
+		err := read(ctx, func(ctx context.Context, v model.View) (err error) {
 			page, err = loadEntries(ctx, v, after, walkPage)
 			return err
 		})

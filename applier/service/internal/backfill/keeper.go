@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/store"
@@ -157,6 +158,9 @@ func (k *Keeper) repeat(ctx context.Context, work func(context.Context) error) e
 		if _, stops := errors.AsType[*model.Stop](err); stops {
 			return err
 		}
+		if fault, _ := k.Tables.Fault(err); fault.Class == driver.ClassConfiguration && k.lostEntries(ctx) {
+			return &model.Stop{Text: "the database has lost the table for the entries of indexes, as after a failover: start the instance again", Outdated: true}
+		}
 		if blocked, is := errors.AsType[*blockedError](err); is {
 			k.state.block(blocked.error)
 		} else if !errors.Is(err, errLater) && err.Error() != logged {
@@ -292,7 +296,10 @@ func (k *Keeper) edit(ctx context.Context, change func(ctx context.Context, tx m
 	})
 }
 
-// read calls do with a snapshot.
+// reader calls do with a snapshot.
+type reader func(ctx context.Context, do func(ctx context.Context, v model.View) error) error
+
+// read is a [reader] of any snapshot.
 func (k *Keeper) read(ctx context.Context, do func(ctx context.Context, v model.View) error) error {
 	return k.Tables.AnySnapshot(ctx, do)
 }

@@ -35,14 +35,14 @@ func (k *Keeper) tidy(ctx context.Context) error {
 	if !k.Fence.Admitted() {
 		return errLater
 	}
-	if err := k.walk(ctx, "still deleting superfluous entries of indexes", func(page []index.Stored) (bool, error) { return true, s.visit(ctx, page) }); err != nil {
+	if err := k.walk(ctx, k.read, "still deleting superfluous entries of indexes", func(page []index.Stored) (bool, error) { return true, s.visit(ctx, page) }); err != nil {
 		return err
 	}
 	for _, ix := range s.unswept {
 		if !ix.Unique {
 			continue
 		}
-		found, err := k.findDuplicates(ctx, ix)
+		found, err := k.findDuplicates(ctx, k.read, ix)
 		if err != nil {
 			return err
 		}
@@ -56,6 +56,7 @@ type sweep struct {
 	*Keeper
 	unswept []*lookup
 	gone    map[int32]string // the names of removed indexes, by their IDs
+	deleted []index.Stored   // the last ones that it has found superfluous
 }
 
 // visit looks for entries to delete in a snapshot. Only if there are some does it hold up batches.
@@ -68,9 +69,9 @@ func (s *sweep) visit(ctx context.Context, page []index.Stored) error {
 	if err != nil || len(suspects) == 0 {
 		return err
 	}
-	return s.edit(ctx, func(ctx context.Context, tx model.View, r *registry.Record) error {
-		if !s.unchanged(r) {
-			return errLater
+	err = s.edit(ctx, func(ctx context.Context, tx model.View, r *registry.Record) error {
+		if err := s.check(ctx, tx, r); err != nil {
+			return err
 		}
 		wrong, err := s.superfluous(ctx, tx, suspects) // a row may have its old value again
 		if err != nil {
@@ -78,6 +79,29 @@ func (s *sweep) visit(ctx context.Context, page []index.Stored) error {
 		}
 		return deleteEntries(ctx, tx, wrong)
 	})
+	s.deleted = suspects
+	return err
+}
+
+// check returns errLater if the sweep must begin again. A failover that has lost any of its steps has
+// also lost the last one.
+func (s *sweep) check(ctx context.Context, tx model.View, r *registry.Record) error {
+	if !s.unchanged(r) {
+		return errLater
+	}
+	wrong, err := s.superfluous(ctx, tx, s.deleted)
+	if err != nil {
+		return err
+	}
+	gone := map[index.Stored]bool{}
+	for _, e := range wrong {
+		gone[e] = true
+	}
+	missing, err := missingEntries(ctx, tx, gone)
+	if err == nil && len(missing) < len(wrong) {
+		return errLater
+	}
+	return err
 }
 
 func (s *sweep) superfluous(ctx context.Context, v model.View, entries []index.Stored) ([]index.Stored, error) {
@@ -104,9 +128,9 @@ func (s *sweep) unchanged(r *registry.Record) bool {
 	})
 }
 
-func (s *sweep) finish(_ context.Context, _ model.View, r *registry.Record) error {
-	if !s.unchanged(r) {
-		return errLater
+func (s *sweep) finish(ctx context.Context, tx model.View, r *registry.Record) error {
+	if err := s.check(ctx, tx, r); err != nil {
+		return err
 	}
 	for _, name := range s.gone {
 		r.SetProgress(name, registry.Progress{})

@@ -75,6 +75,13 @@ func (d *deployment) execute(ctx context.Context, p progress) error {
 		// On MySQL and MariaDB, a statement that creates a table is committed alone. If the process is killed right after it,
 		// the next start executes it again.
 		err := sqltable.InTransaction(ctx, d.DB, func(tx sqltable.Conn) error {
+			executed, err := viewstate.On(tx, d.Dialect).Statements(ctx)
+			if err != nil {
+				return err
+			}
+			if len(executed[d.Service]) != n {
+				return errors.New("the executed statements have changed meanwhile, as after a failover of the database: start the service again")
+			}
 			if err := tx.Exec(ctx, d.Statements[n]); err != nil {
 				return err
 			}

@@ -141,6 +141,10 @@ func (w *typeWalk) compare(old, now types.Type, where string) {
 	}
 }
 
+// reportSite is a parameter that package service passes to package reports. The API hands out none, and
+// a program can't name the type.
+const reportSite = module + "/applier/service/internal/report.Site"
+
 func (w *typeWalk) named(old, now *types.Named, where string) {
 	name := old.Obj()
 	if name.Pkg() == nil || !strings.HasPrefix(name.Pkg().Path(), module) {
@@ -155,7 +159,7 @@ func (w *typeWalk) named(old, now *types.Named, where string) {
 			return
 		}
 	}
-	if w.seen[[2]types.Type{old, now}] {
+	if w.seen[[2]types.Type{old, now}] || old.String() == reportSite {
 		return
 	}
 	w.seen[[2]types.Type{old, now}] = true

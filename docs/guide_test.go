@@ -16,6 +16,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -353,11 +354,18 @@ func (r *reader) bash(ctx context.Context, text string) *exec.Cmd {
 	return c
 }
 
+// goFlags returns the user's flags for the go command. With other flags, it would compile every
+// package again.
+var goFlags = sync.OnceValues(exec.Command("go", "env", "GOFLAGS").Output)
+
 func (r *reader) environment() []string {
+	usual, err := goFlags()
+	require.NoError(r, err)
+	flags := slices.Concat(strings.Fields(string(usual)), testrun.ProgramFlags(), []string{"-buildvcs=false"})
 	return slices.Concat(os.Environ(), []string{
 		"WHERE=" + r.where, "BIN=" + r.tools, "GOBIN=" + r.tools,
 		"PATH=" + r.tools + string(filepath.ListSeparator) + os.Getenv("PATH"),
-		"GOFLAGS=" + strings.Join(append(testrun.ProgramFlags(), "-buildvcs=false"), " "),
+		"GOFLAGS=" + strings.Join(flags, " "),
 		// Sums of modules are those of this module's go.sum, checked when they were loaded.
 		"GONOSUMDB=*", "GOWORK=off",
 	}, r.env)

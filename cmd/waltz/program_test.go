@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/rogpeppe/go-internal/testscript"
 
@@ -17,35 +16,15 @@ import (
 )
 
 // program is the command waltz as a file, for tests that need it in a process of its own.
-// The first of them builds it.
-type program struct {
-	once sync.Once
-	dir  string
-	err  error
-}
+type program struct{ testrun.Programs }
 
 var built program
 
-func (p *program) build() {
-	if p.dir, p.err = os.MkdirTemp("", "waltz-bin-"); p.err != nil {
-		return
-	}
-	args := slices.Concat([]string{"build", "-buildvcs=false", "-o", p.file()}, testrun.ProgramFlags(), []string{"."})
-	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
-		p.err = fmt.Errorf("build waltz: %w\n%s", err, out)
-	}
-}
-
-func (p *program) file() string { return filepath.Join(p.dir, "waltz") }
-
 // command returns a command that runs waltz in a process of its own.
 func (p *program) command(args ...string) (*exec.Cmd, error) {
-	p.once.Do(p.build)
-	return exec.Command(p.file(), args...), p.err
+	file, err := p.Path("./cmd/waltz", testrun.ProgramFlags()...)
+	return exec.Command(file, args...), err
 }
-
-// remove removes the file, at the end of the test run.
-func (p *program) remove() { _ = os.RemoveAll(p.dir) }
 
 // setUp prepares a script that runs waltz.
 func setUp(env *testscript.Env) error {

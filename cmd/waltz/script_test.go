@@ -22,7 +22,7 @@ func TestMain(m *testing.M) {
 	_ = os.Unsetenv("WALTZ_LOG") // no test may act on a developer's own log or database
 	_ = os.Unsetenv("WALTZ_DB")
 	code := servers.Run(m)
-	built.remove()
+	built.Remove()
 	os.Exit(code)
 }
 

@@ -25,7 +25,7 @@ import (
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	built.remove()
+	built.Remove()
 	os.Exit(code)
 }
 

@@ -15,25 +15,20 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/process"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/internal/torture/localcluster"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// TestMain puts the command waltz into PATH, unless WALTZ_TEST_BIN has it.
+// TestMain puts the command waltz into PATH.
 func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "waltz-console-")
+	var programs testrun.Programs
+	defer programs.Remove()
+	file, err := programs.Path("./cmd/waltz", testrun.ProgramFlags()...)
 	if err != nil {
 		panic(err)
 	}
-	defer os.RemoveAll(dir)
-	bin := os.Getenv("WALTZ_TEST_BIN")
-	if bin == "" {
-		bin = dir
-		if out, err := exec.Command("go", "build", "-o", bin, "../../../cmd/waltz").CombinedOutput(); err != nil {
-			panic(fmt.Sprintf("build waltz: %v\n%s", err, out))
-		}
-	}
-	os.Setenv("PATH", bin+string(os.PathListSeparator)+os.Getenv("PATH"))
+	os.Setenv("PATH", filepath.Dir(file)+string(os.PathListSeparator)+os.Getenv("PATH"))
 	m.Run()
 }
 

@@ -35,7 +35,7 @@ func TestServersEndWithAKilledProcess(t *testing.T) {
 	require.NoError(t, os.Chmod(dir, 0o777)) // the servers may run as another user
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	c := exec.Command(os.Args[0], "-test.run=^TestOrphan$")
-	c.Env = append(os.Environ(), orphanEnv+"=1", "TMPDIR="+dir)
+	c.Env = append(os.Environ(), orphanEnv+"=1", "TMPDIR="+dir, "WALTZ_TEST_SERVERS_DIR="+dir)
 	out, err := c.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, c.Start())

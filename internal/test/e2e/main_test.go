@@ -20,7 +20,7 @@ func TestMain(m *testing.M) {
 		os.Exit(0)
 	}
 	code := servers.Run(m)
-	commands.remove()
+	commands.Remove()
 	os.Exit(code)
 }
 

@@ -28,12 +28,21 @@ func TestMain(m *testing.M) { os.Exit(servers.Run(m)) }
 
 // onDatabases runs a test on an empty database of each kind.
 func onDatabases(t *testing.T, test func(t *testing.T, db string)) {
+	onSystems(t, dbtest.Systems(), test)
+}
+
+// onAnyDatabase is like onDatabases, but its short form has only one kind.
+func onAnyDatabase(t *testing.T, test func(t *testing.T, db string)) {
+	onSystems(t, dbtest.AnySystem(t), test)
+}
+
+func onSystems(t *testing.T, systems []string, test func(t *testing.T, db string)) {
 	newDatabase := map[string]func(t *testing.T) string{
 		"sqlite":     func(t *testing.T) string { return "sqlite://" + t.TempDir() + "/view.db" },
 		"postgresql": func(t *testing.T) string { return servers.PostgreSQL(t).NewDatabase(t) },
 		"mariadb":    func(t *testing.T) string { return servers.MariaDB(t).NewDatabase(t) },
 	}
-	for _, system := range dbtest.Systems() {
+	for _, system := range systems {
 		t.Run(system, func(t *testing.T) {
 			t.Parallel()
 			test(t, newDatabase[system](t))

@@ -281,7 +281,7 @@ func execute(t *testing.T, db, script string) {
 
 // A name that readers use belongs to one sink, and never to a table or a view of somebody else.
 func TestNamesBelongToOneSink(t *testing.T) {
-	onDatabases(t, func(t *testing.T, db string) {
+	onAnyDatabase(t, func(t *testing.T, db string) {
 		c := waltztest.New(t, 1).Client()
 		execute(t, db, "CREATE TABLE mine (id int);\nCREATE VIEW other AS SELECT id FROM mine")
 		catchUp(t, counter(t, db, "earliest", 1, ""), c)
@@ -390,7 +390,7 @@ func TestRights(t *testing.T) {
 // Back returns to the version that readers saw last, also if an earlier one was promoted from a machine
 // whose clock is an hour ahead.
 func TestBackWithAWrongClock(t *testing.T) {
-	onDatabases(t, func(t *testing.T, db string) {
+	onAnyDatabase(t, func(t *testing.T, db string) {
 		c := waltztest.New(t, 1).Client()
 		first := counter(t, db, "earliest", 1, "")
 		catchUp(t, first, c)

@@ -36,7 +36,7 @@ func (s stockLog) unreadable(queries ...string) {
 
 // A view that fails takes only itself and the views over it out, and recovers with its data.
 func TestABrokenViewRecovers(t *testing.T) {
-	onStock(t, func(s stockLog) {
+	onAnyStock(t, func(s stockLog) {
 		sink := s.file(markBroken, byGroup, sizes, "largest: SELECT max(size) AS size FROM sizes", "none: SELECT name AS name FROM sizes WHERE size = 99")
 		wait := s.running(sink)
 		wait()

@@ -43,7 +43,7 @@ func holdsOn(r report) *Sink {
 
 // A row leaves a view although the log is idle, and readers see the time at which it is right.
 func TestTheClockAdvancesOnAnIdleLog(t *testing.T) {
-	onReports(t, func(r report) {
+	onAnyReport(t, func(r report) {
 		sink := holdsOn(r)
 		log := memlog.New("holds", 1)
 		v, err := sink.OpenLog(r.Context(), log, applier.Options{})

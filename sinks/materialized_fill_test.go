@@ -127,7 +127,7 @@ func TestAFillIsKilled(t *testing.T) {
 
 // A fill that has lost its lease writes nothing more, and its caller gets the other one's result.
 func TestAFillIsOvertaken(t *testing.T) {
-	onReports(t, func(r report) {
+	onAnyReport(t, func(r report) {
 		s := startFilling(r.T, r.db)
 		slow := s.edited()
 		overtaken := false
@@ -179,7 +179,7 @@ func (s stockLog) soon(want, query string) {
 
 // A sink that starts with a new view over a large table applies the log during the fill.
 func TestALongFillRunsInTheBackground(t *testing.T) {
-	onStock(t, func(s stockLog) {
+	onAnyStock(t, func(s stockLog) {
 		s.caughtUp(s.file("", byGroup))
 		hundred := "(SELECT 0 AS n"
 		for n := range 101 {

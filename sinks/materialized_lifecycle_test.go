@@ -37,6 +37,10 @@ func onStock(t *testing.T, test func(s stockLog)) {
 	onReports(t, func(r report) { test(newStockLog(r)) })
 }
 
+func onAnyStock(t *testing.T, test func(s stockLog)) {
+	onAnyReport(t, func(r report) { test(newStockLog(r)) })
+}
+
 func (s stockLog) add(c stockChange) {
 	_, err := s.client.Append(s.Context(), 0, c.transaction())
 	require.NoError(s, err)
@@ -259,7 +263,7 @@ func TestMaterializedViewsInTablesOfYourOwn(t *testing.T) {
 
 // Verify finds what a change by hand has done to a view, and takes ties and rounding for right.
 func TestMaterializedViewsAreVerified(t *testing.T) {
-	onStock(t, func(s stockLog) {
+	onAnyStock(t, func(s stockLog) {
 		var tied []stockRow
 		for id := range 20 {
 			tied = append(tied, stockRow{"id": 30 - id, "n": 100, "ratio": 0.1 * float64(id*id), "price": "0.10"})
@@ -288,7 +292,7 @@ func TestMaterializedViewsAreVerified(t *testing.T) {
 }
 
 func TestMaterializedViewsInADryRun(t *testing.T) {
-	onStock(t, func(s stockLog) {
+	onAnyStock(t, func(s stockLog) {
 		sink := s.caughtUp(s.file("", byGroup))
 		s.add(stockChange{"items": {{"id": 3, "g": 1, "n": 10}}, "drop_tags": {{"name": "b"}}})
 		rows, err := sink.DryRun(s.Context(), s.client, 0, 1, 1)

@@ -32,7 +32,7 @@ func (r report) onStage(sink *Sink, stage string, do func()) {
 
 // The last view that keeps a shared step breaks, while another view over that step is being repaired.
 func TestASharedStepIsSkippedDuringARepair(t *testing.T) {
-	onStock(t, func(s stockLog) {
+	onAnyStock(t, func(s stockLog) {
 		const highs = "(SELECT g, max(n) AS high FROM items GROUP BY g) s"
 		wait := s.running(s.file(markBroken, byGroup)) // its file lacks the views, so it repairs none
 		apply := func(c stockChange) {
@@ -59,7 +59,7 @@ func TestASharedStepIsSkippedDuringARepair(t *testing.T) {
 // An earlier release knows no leases. If it starts with the edited file, it fills the same steps as
 // a running job, and the batches keep them from then on.
 func TestAnEarlierReleaseFillsTheStepsOfAJob(t *testing.T) {
-	onReports(t, func(r report) {
+	onAnyReport(t, func(r report) {
 		s := startFilling(r.T, r.db)
 		edited := s.edited()
 		s.onStage(edited, "computed", func() {

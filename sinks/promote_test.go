@@ -19,7 +19,7 @@ func TestPromoteRefusesOtherRules(t *testing.T) {
 }
 
 func TestPromoteRefusesMissingTransactions(t *testing.T) {
-	onReports(t, func(r report) {
+	onAnyReport(t, func(r report) {
 		log := given(`{"shop":"north","n":1}`, `{"shop":"north"}`, `{"shop":"north","n":100}`, `{"shop":"north"}`)
 		build := func(version int, effects, policy string, log []waltz.Committed) *Sink {
 			s := r.sink(version, effects)
@@ -56,7 +56,7 @@ func TestPromoteRefusesMissingTransactions(t *testing.T) {
 }
 
 func TestVersionsShowAStoppedPartition(t *testing.T) {
-	onReports(t, func(r report) {
+	onAnyReport(t, func(r report) {
 		s, log := r.sink(1, plainSum), given(`{"shop":"north","n":1}`, `{"shop":"north"}`)
 		partition := func() Partition {
 			versions, err := s.Versions(r.Context())

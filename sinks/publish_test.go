@@ -44,6 +44,12 @@ func onReports(t *testing.T, test func(r report)) {
 	onDatabases(t, func(t *testing.T, db string) { test(newReport(t, db)) })
 }
 
+func onAnyReport(t *testing.T, test func(r report)) {
+	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
+	t.Parallel()
+	onAnyDatabase(t, func(t *testing.T, db string) { test(newReport(t, db)) })
+}
+
 func onServers(t *testing.T, test func(r report)) {
 	testrun.Also(testrun.OnMySQL)
 	onCountingServers(t, test)

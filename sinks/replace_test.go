@@ -240,7 +240,7 @@ func TestKilledReplace(t *testing.T) {
 }
 
 func TestNewVersionsKeepDiscards(t *testing.T) {
-	onReports(t, func(r report) {
+	onAnyReport(t, func(r report) {
 		log := waltztest.New(r.T, 1)
 		c := log.Client()
 		for _, n := range []string{"1", "100", "2", "100", "4"} {

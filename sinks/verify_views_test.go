@@ -174,7 +174,7 @@ func TestSelectAtAClock(t *testing.T) {
 
 // A broken view is wrong. What reads it is not checked, and everything else is.
 func TestVerifyReportsABrokenView(t *testing.T) {
-	onStock(t, func(s stockLog) {
+	onAnyStock(t, func(s stockLog) {
 		const checks = "\nverify: [{ name: no negative size, sql: SELECT * FROM sizes WHERE size < 0 }]"
 		s.add(stockChange{"tags": {{"name": "c", "g": lowest}}})
 		all, err := s.caughtUp(s.file(markBroken+checks, byGroup, sizes)).VerifyWith(s.Context(), s.client, VerifyOptions{})
@@ -189,7 +189,7 @@ func TestVerifyReportsABrokenView(t *testing.T) {
 
 // The present is the time of the clock, also in a plain view that a materialized one reads.
 func TestVerifyUsesTheClock(t *testing.T) {
-	onStock(t, func(s stockLog) {
+	onAnyStock(t, func(s stockLog) {
 		s.add(stockChange{"items": {{"id": 1, "born": "2001-01-01"}, {"id": 2, "born": "2002-01-01"}}})
 		file := stockFile + derivedView{View: "future", SQL: "SELECT id FROM items WHERE born > current_date"}.entry() +
 			derivedView{View: "unborn", SQL: "SELECT id FROM future", Materialized: true}.entry()

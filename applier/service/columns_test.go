@@ -273,7 +273,7 @@ func TestAColumnFromOldDataIsRefused(t *testing.T) {
 
 // The check at the start finds nothing. Then an old instance applies what the new one would not.
 func TestAnOldInstanceMissesAValue(t *testing.T) {
-	onEachSystem(t, 1, func(t *testing.T, s site) {
+	onAnySystem(t, 1, func(t *testing.T, s site) {
 		old := s.start(onPlainCards)
 		old.put(addA)
 		next, err := service.Open(t.Context(), s.Options, notingTheThird)
@@ -294,7 +294,7 @@ func TestAnOldInstanceMissesAValue(t *testing.T) {
 // The old release knows the whole transaction, so only the metadata can stop it.
 func TestADecisionAnnouncesTheFirstValue(t *testing.T) {
 	testrun.Long(t)
-	onEachSystem(t, 1, func(t *testing.T, s site) {
+	onAnySystem(t, 1, func(t *testing.T, s site) {
 		s.Tune = func(o *applier.Options) { // so the old instance is the first to apply it
 			o.Mode = applier.ModeLease
 			o.LeaseDuration = time.Second

@@ -206,7 +206,7 @@ func TestATableThatComesTooLate(t *testing.T) {
 	}, wallets, deposits)
 	type wider struct{ Balance, Limit int32 }
 	widened := service.Apply("funded", func(*service.Writes, funded) {}, service.NewTable[string, wider]("wallets"))
-	onEachSystem(t, 4, func(t *testing.T, s site) {
+	onAnySystem(t, 4, func(t *testing.T, s site) {
 		s.after([]service.Event{widened}) // it has written nothing, so its table is made again
 		live := s.start(onFunded)
 		live.put(funded{"a", 1}, funded{"a", 1})

@@ -74,7 +74,7 @@ func (s site) retry(id waltz.ID) {
 }
 
 func TestWhatCannotBeReadBlocksTheRowsOfItsLocks(t *testing.T) {
-	onEachSystem(t, 1, func(t *testing.T, s site) {
+	onAnySystem(t, 1, func(t *testing.T, s site) {
 		live := s.start(onSale)
 		require.NoError(t, live.do(func(d *service.Decision) error { // the memory then knows that the seats are free
 			return putIf(d, !sales.Has(d, "A1") && !sales.Has(d, "A2"), sale{"B1", 1})

@@ -66,7 +66,7 @@ func (r *running) requireFenced(value any) {
 }
 
 func TestACorrectedFunctionTakesOverAndIsRolledBack(t *testing.T) {
-	onEachSystem(t, 2, func(t *testing.T, s site) {
+	onAnySystem(t, 2, func(t *testing.T, s site) {
 		mails := make(chan string, 16)
 		mailing := func(by string) service.Event {
 			return service.Effect("mail", func(_ context.Context, _ string, u signedUp) (any, error) {

@@ -49,9 +49,17 @@ func newSite(t *testing.T, system string, partitions int) site {
 
 // onEachSystem runs a test on a site for each kind of database.
 func onEachSystem(t *testing.T, partitions int, test func(t *testing.T, s site)) {
-	testrun.Also(testrun.OnMySQL)
-	testrun.Also(testrun.OnPostgreSQL)
-	for _, system := range dbtest.Systems() {
+	onSystems(t, dbtest.Systems(), partitions, test)
+}
+
+// onAnySystem is like onEachSystem, but its short form has only one kind of database.
+func onAnySystem(t *testing.T, partitions int, test func(t *testing.T, s site)) {
+	onSystems(t, dbtest.AnySystem(t), partitions, test)
+}
+
+func onSystems(t *testing.T, systems []string, partitions int, test func(t *testing.T, s site)) {
+	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
+	for _, system := range systems {
 		t.Run(system, func(t *testing.T) {
 			t.Parallel()
 			test(t, newSite(t, system, partitions))

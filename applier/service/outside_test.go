@@ -25,7 +25,7 @@ func TestProblemsOfOthers(t *testing.T) {
 	testrun.Long(t)
 	for _, partitions := range []int{1, 16} {
 		t.Run(fmt.Sprint(partitions, " partitions"), func(t *testing.T) {
-			onEachSystem(t, partitions, func(t *testing.T, s site) {
+			onAnySystem(t, partitions, func(t *testing.T, s site) {
 				var late atomic.Int64
 				s.Now = func() time.Time { return time.Now().Add(time.Duration(late.Load())) }
 				problems := map[string]problem{

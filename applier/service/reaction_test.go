@@ -129,7 +129,7 @@ func books(from, to int) (all []any, once map[string]int) {
 }
 
 func TestEffectRunsOnceThroughInstancesDeploysAndRebuilds(t *testing.T) {
-	onEachSystem(t, 3, func(t *testing.T, s site) {
+	onAnySystem(t, 3, func(t *testing.T, s site) {
 		s = s.clocked()
 		past, _ := books(100, 105)
 		s.after(library, past...)
@@ -162,7 +162,7 @@ func TestEffectRunsOnceThroughInstancesDeploysAndRebuilds(t *testing.T) {
 }
 
 func TestTimerSurvivesTheDatabase(t *testing.T) {
-	onEachSystem(t, 3, func(t *testing.T, s site) {
+	onAnySystem(t, 3, func(t *testing.T, s site) {
 		s = s.clocked()
 		events := withLibrary(fine)
 		s.after(events, lent{"kept"}, lent{"back"}, returned{"back"})
@@ -188,7 +188,7 @@ func TestTimerSurvivesTheDatabase(t *testing.T) {
 
 // An owner is killed before it has recorded how far it is, and the next program would place its follow-ups elsewhere.
 func TestOutcomeIsFoundInAnotherPartition(t *testing.T) {
-	onEachSystem(t, 4, func(t *testing.T, s site) {
+	onAnySystem(t, 4, func(t *testing.T, s site) {
 		s = s.clocked().leased(100 * time.Millisecond)
 		sequel := func(suffix string) []service.Event {
 			return withLibrary(service.Then("sequel", 0, func(d *service.Decision, r returned) error { return d.Put(lent{r.Book + suffix}) }))
@@ -286,7 +286,7 @@ func (s site) ask(step reaction.Step, name string) {
 }
 
 func TestFailuresAreSetAsideAndRetried(t *testing.T) {
-	onEachSystem(t, 2, func(t *testing.T, s site) {
+	onAnySystem(t, 2, func(t *testing.T, s site) {
 		s = s.clocked().leased(time.Hour)
 		var mended atomic.Bool
 		post := postOffice{reply: func(ctx context.Context, l lent) (any, error) {

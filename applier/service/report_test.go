@@ -340,7 +340,7 @@ func aBill(number, cents int64) billSet {
 func (s site) asStranger(values ...any) { s.after(shopWith(), values...) }
 
 func TestAReportIsNeverOutdatedUnnoticed(t *testing.T) {
-	onEachSystem(t, 2, func(t *testing.T, s site) {
+	onAnySystem(t, 2, func(t *testing.T, s site) {
 		s.after(shopWith(inBills), aBill(1, 10))
 		s.Logger = slog.New(slog.DiscardHandler)
 		opened, err := service.Open(t.Context(), s.Options, shopWith(inBills)...) // its lease keeps the report
@@ -369,7 +369,7 @@ func TestAReportIsNeverOutdatedUnnoticed(t *testing.T) {
 
 func TestReportsRecoverFromARollingDeploy(t *testing.T) {
 	testrun.Long(t)
-	onEachSystem(t, 2, func(t *testing.T, s site) {
+	onAnySystem(t, 2, func(t *testing.T, s site) {
 		s = s.quick()
 		old := s.start(shopWith()...)
 		changeShop(t, 1, 40, old)
@@ -519,7 +519,7 @@ func TestReportsInDeploysAndVersions(t *testing.T) {
 
 func TestAReportOfLargeTablesIsFilledInTheBackground(t *testing.T) {
 	testrun.Long(t)
-	onEachSystem(t, 1, func(t *testing.T, s site) {
+	onAnySystem(t, 1, func(t *testing.T, s site) {
 		s = s.quick()
 		type visited struct{ From int64 }
 		many := service.Apply("visited", func(w *service.Writes, v visited) {

@@ -59,7 +59,7 @@ func releases() []release {
 func TestDeploysUnderLoad(t *testing.T) {
 	for seed := range uint64(testrun.Size(1, 2, 100)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			onEachSystem(t, 1+int(seed%2)*3, func(t *testing.T, s site) { playDeploys(t, s, seed) })
+			onAnySystem(t, 1+int(seed%2)*3, func(t *testing.T, s site) { playDeploys(t, s, seed) })
 		})
 	}
 }

@@ -38,7 +38,7 @@ func (s site) struck(n int) (all []string) {
 }
 
 func TestScheduleRunsOnceForEachInstant(t *testing.T) {
-	onEachSystem(t, 1, func(t *testing.T, s site) {
+	onAnySystem(t, 1, func(t *testing.T, s site) {
 		s = s.clocked()
 		s.advanceTo(time.March, 25, 12)
 		events := striking("30 2 * * *")

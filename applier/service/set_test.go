@@ -40,7 +40,7 @@ func requireMisdirected(t *testing.T, err error, p waltz.Partition) {
 }
 
 func TestTwoDatabasesShareALog(t *testing.T) {
-	onEachSystem(t, 4, func(t *testing.T, s site) {
+	onAnySystem(t, 4, func(t *testing.T, s site) {
 		s = s.clocked().fenced(1)
 		var post postOffice
 		events := withLibrary(fine, post.effect())
@@ -161,7 +161,7 @@ func TestTimersAndSchedulesInSets(t *testing.T) {
 // A deploy adds a column, an index and a report to a database without partition 0.
 func TestADeployInASet(t *testing.T) {
 	testrun.Long(t)
-	onEachSystem(t, 3, func(t *testing.T, s site) {
+	onAnySystem(t, 3, func(t *testing.T, s site) {
 		_, first := cardsWith(func(_ drawn, c *card) { c.N++ })
 		all := s.emptied().start(first)
 		all.put(drawn{Card: all.keyIn(0)}, drawn{Card: all.keyIn(1)}, drawn{Card: all.keyIn(2)}, drawn{Card: all.keyIn(2)})

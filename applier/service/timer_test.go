@@ -271,7 +271,7 @@ func TestTimersInASandbox(t *testing.T) {
 	require.ErrorContains(t, err, `reaction bill: the row "3": the function has left the timer due`)
 
 	// The same column of dates in a database.
-	onEachSystem(t, 1, func(t *testing.T, s site) {
+	onAnySystem(t, 1, func(t *testing.T, s site) {
 		today := s.log.Now().UTC().Truncate(24 * time.Hour)
 		s.clocked().start(onBilled, monthly).put(billed{ID: 0}, billed{1, today.AddDate(0, 0, 2)}, billed{2, today.AddDate(0, 0, -45)})
 		s.outcomes("bill", 2)

@@ -27,6 +27,15 @@ func setting(t *testing.T, address, name string) (value string) {
 	return value
 }
 
+func TestOnlyTheShortFormSkipsSystems(t *testing.T) {
+	for _, name := range []string{"WALTZ_CHECK", "WALTZ_SOAK", "WALTZ_TEST_MYSQLD", "WALTZ_TEST_POSTGRES_BIN"} {
+		t.Setenv(name, "")
+	}
+	require.Len(t, dbtest.AnySystem(t), 1)
+	t.Setenv("WALTZ_CHECK", "1")
+	require.Equal(t, []string{"sqlite", "postgresql", "mariadb"}, dbtest.AnySystem(t))
+}
+
 func TestPostgreSQLIsDurable(t *testing.T) {
 	address := servers.PostgreSQL(t).NewDatabase(t)
 	for _, name := range []string{"fsync", "synchronous_commit", "full_page_writes"} {

@@ -3,11 +3,14 @@ package dbtest
 import (
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"sync"
 	"testing"
 
 	"go.uber.org/goleak"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // Servers are the servers that all tests of a package share. Each server starts when a
@@ -91,6 +94,18 @@ func Systems() []string {
 		return []string{"sqlite", "postgresql", "mariadb"}
 	}
 	return named
+}
+
+// AnySystem is like Systems, for a test whose subject is the same on every database. In the short
+// form it returns one kind. The test's name selects it, so that such tests are spread over all kinds.
+func AnySystem(t testing.TB) []string {
+	systems := Systems()
+	named := IsMySQL() || os.Getenv(postgresVariable) != ""
+	if named || !testrun.Short() {
+		return systems
+	}
+	i := crc32.ChecksumIEEE([]byte(t.Name())) % uint32(len(systems))
+	return systems[i : i+1]
 }
 
 // own starts a server that ends with the test.

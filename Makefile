@@ -2,7 +2,10 @@
 
 SHELL := /bin/bash
 MAKEFLAGS += --no-print-directory
-TOOL := go tool -modfile=tools/go.mod
+# Unlike go tool, go run obeys the build flags in GOFLAGS, so the tools share compiled packages with the tests.
+TOOL := go run -modfile=tools/go.mod
+BUF := $(TOOL) github.com/bufbuild/buf/cmd/buf
+LINTER := github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 PKGS ?= ./...
 BIN ?= bin
 TEST_TIMEOUT ?= 40m
@@ -50,28 +53,42 @@ install-deps: ## install what the tests need, or tell what to install
 LONGEST := ./cmd/waltz ./sinks ./applier/service ./internal/test/e2e ./applier/mysql ./applier/postgres
 
 .PHONY: test
-test: install-deps ## test every package, or PKGS; RACE=1 turns on the race detector
-	WALTZ_SKIP_LONG=1 scripts/test.sh -timeout $(TEST_TIMEOUT) $(TESTFLAGS) $(if $(filter ./...,$(PKGS)),$(LONGEST)) $(PKGS)
-	$(if $(filter ./...,$(PKGS)),cd applier/sqltools && ../../scripts/test.sh $(TESTFLAGS) .)
+test: install-deps ## test every package, or PKGS; LONG=1 adds the long tests, RACE=1 the race detector
+	@scripts/timed.sh "make test" $(MAKE) $(if $(filter ./...,$(PKGS)),test-all,test-some)
+
+GO_TEST = WALTZ_SKIP_LONG=$(if $(filter 1,$(LONG)),,1) "$(CURDIR)/scripts/test.sh" -timeout $(TEST_TIMEOUT) $(TESTFLAGS)
+
+# All packages start the same waltz and ledger.
+.PHONY: test-all
+test-all:
+	@go build -buildvcs=false -ldflags=-w -o bin/test/ $(MAINS)
+	@WALTZ_TEST_BIN="$${WALTZ_TEST_BIN:-$(CURDIR)/bin/test}" $(GO_TEST) $(LONGEST) ./...
+	@cd applier/sqltools && $(GO_TEST) .
+
+.PHONY: test-some
+test-some:
+	@$(GO_TEST) $(PKGS)
 
 .PHONY: check
-check: install-deps ## what takes longer than make test: long tests, larger samples, the torture, the browser, S3 and MySQL; PART=long runs one
-	@scripts/check.sh $(or $(PART),alerts s3 browser long mysql)
+check: install-deps ## what takes longer than make test: long tests, larger samples, the race detector, the browser, S3 and MySQL; PART=long runs one
+	@scripts/check.sh $(or $(PART),alerts s3 browser race long mysql)
 
 .PHONY: nightly
-nightly: install-deps ## what repeats tests of CI: on the newest dependencies, other databases and platforms, and the long ones with the race detector
-	@scripts/check.sh newest versions
+nightly: install-deps ## every test with the race detector, in its longer form and on every database; the newest dependencies; all platforms
+	@scripts/check.sh newest mysql versions
 	@$(MAKE) check-dist
-	@RACE=1 scripts/check.sh s3 long
+	@RACE=1 scripts/check.sh s3
+	@TMPDIR="$${TMPDIR:-/tmp}" $(MAKE) test RACE=1
+	@RACE=1 scripts/check.sh long
 
 .PHONY: compat
 compat: install-deps ## programs and data of earlier releases still work
-	go test -tags compat -count 1 -timeout $(TEST_TIMEOUT) $(TESTFLAGS) ./internal/test/compat
+	scripts/test.sh -tags compat -count 1 -timeout $(TEST_TIMEOUT) $(TESTFLAGS) ./internal/test/compat
 
 .PHONY: check-dist
 check-dist: dist ## compile the examples for PLATFORMS, too, and run a log and a sink from the Debian package
 	@scripts/dist.sh -examples $(PLATFORMS)
-	go test -tags dist -count 1 ./packaging
+	go test -vet=off -tags dist -count 1 ./packaging
 
 .PHONY: fuzz
 fuzz: ## run every fuzz target for FUZZTIME; PART=storage runs those in one folder
@@ -95,24 +112,24 @@ sim-mutants: ## which seed of the simulator shows each planted protocol bug, as 
 
 .PHONY: lint
 lint: ## formatting, static checks, protobuf lint, generated code up to date
-	$(TOOL) golangci-lint run
-	cd applier/sqltools && go tool -modfile=../../tools/go.mod golangci-lint run
-	$(TOOL) buf lint
+	GOMEMLIMIT=6GiB $(TOOL) $(LINTER) run
+	cd applier/sqltools && GOMEMLIMIT=6GiB go run -modfile=../../tools/go.mod $(LINTER) run
+	$(BUF) lint
 	@$(MAKE) --no-print-directory check-generated
 
 .PHONY: fmt
 fmt: ## rewrite Go files with gofumpt, proto files with buf
-	git ls-files '*.go' | grep -v '\.pb\.go$$' | xargs $(TOOL) gofumpt -w
-	$(TOOL) buf format -w
+	git ls-files '*.go' | grep -v '\.pb\.go$$' | xargs $(TOOL) mvdan.cc/gofumpt -w
+	$(BUF) format -w
 
 .PHONY: generate
 generate: ## regenerate the protobuf code
-	$(TOOL) buf generate
+	$(BUF) generate
 
 # Generates into a scratch folder, so that a check never changes the work tree.
 .PHONY: check-generated
 check-generated:
-	@out=$$(mktemp -d) && trap 'rm -rf "$$out"' EXIT && $(TOOL) buf generate -o "$$out" && \
+	@out=$$(mktemp -d) && trap 'rm -rf "$$out"' EXIT && $(BUF) generate -o "$$out" && \
 	for f in $$(cd "$$out" && find . -name '*.pb.go'); do \
 		cmp "$$out/$$f" "$$f" || { echo "$$f is out of date: run make generate and commit it" >&2; exit 1; }; \
 	done

@@ -10,8 +10,9 @@
 #   s3          backups on SeaweedFS
 #   browser     the console and the page of examples/node, in headless Chromium; the types of that example;
 #               the OpenAPI document, with Redocly and a generated client
+#   race        the race detector, where our own goroutines meet
 #   long        long tests and longer forms
-#   mysql       MySQL 8.4 instead of MariaDB
+#   mysql       MySQL 8.4 instead of MariaDB; mysql-short skips the long tests
 # make nightly runs these:
 #   versions    PostgreSQL 18, and the MySQL of scripts/get-mysql.sh
 #   newest      the README's service, with the newest versions of all dependencies
@@ -28,6 +29,31 @@ tests() {
 	xargs scripts/test.sh -timeout 45m <<<"$found"
 }
 
+# share_programs builds waltz and ledger once for all packages, like make test.
+share_programs() {
+	[ -z "${WALTZ_TEST_BIN:-}" ] || return 0
+	go build -buildvcs=false -ldflags=-w -o bin/test/ ./cmd/waltz ./examples/ledger
+	export WALTZ_TEST_BIN=$PWD/bin/test
+}
+
+# concurrent prints the product's packages that start goroutines. It skips those whose tests are
+# mostly about SQL or run other processes. There, single tests ask for testrun.WithRace.
+concurrent() {
+	git grep --untracked -lE '^[[:space:]]+go [[:alpha:]]|\.Go\(|AfterFunc\(' -- '*.go' ':!*_test.go' ':!*/testdata/*' \
+		':!examples' ':!scripts' ':!internal/bench' ':!internal/test' ':!internal/torture' |
+		sed 's|/[^/]*$||; s|^|./|' | sort -u |
+		grep -vxE './(cmd/waltz|sinks|applier/(service|mysql|postgres)|migrations|internal/(fixednames|viewread))'
+}
+
+# race keeps its files on the disk, so that CI also tests direct writes on a real file system.
+race() (
+	step "the race detector"
+	share_programs
+	export RACE=1 WALTZ_SKIP_LONG=1
+	concurrent | TMPDIR=${TMPDIR:-/tmp} xargs scripts/test.sh -timeout 30m ./internal/test/e2e/cluster ./applier/sqlite ./internal/vfs
+	tests WithRace
+)
+
 long() {
 	step "long tests and longer forms"
 	echo "bank rows: ${WALTZ_TEST_BANK_DIR:-generated, because WALTZ_TEST_BANK_DIR is not set}"
@@ -35,10 +61,10 @@ long() {
 }
 
 # on runs tests on a mysqld, and on a folder with the programs of PostgreSQL. Each may be "".
-# The race detector sees the same tests on the installed servers.
 on() (
 	[ -n "$1$2" ] || return 0
 	export WALTZ_TEST_MYSQLD=$1 WALTZ_TEST_POSTGRES_BIN=$2 RACE=0
+	share_programs
 	[ -z "$1" ] || step "$("$1" --no-defaults --version)"
 	[ -z "$2" ] || step "$("$2/postgres" --version)"
 	tests ${1:+OnMySQL} ${2:+OnPostgreSQL}
@@ -51,6 +77,8 @@ mysql() {
 	mysqld=$(scripts/get-conda.sh mysql-server=8.4)/mysqld || mysqld='' untested+=", MySQL 8.4"
 	on "$mysqld" ""
 }
+
+mysql-short() { WALTZ_SKIP_LONG=1 mysql; }
 
 versions() {
 	local mysqld postgres
@@ -82,7 +110,7 @@ s3() {
 	local bin
 	step "backups on S3"
 	if bin=$(scripts/get-conda.sh seaweedfs=4.18); then
-		PATH=$bin:$PATH scripts/test.sh -tags s3 -run SeaweedFS ./internal/objectstore/s3 ./embedded/s3archive ./internal/test/e2e
+		PATH=$bin:$PATH TMPDIR=${TMPDIR:-/tmp} scripts/test.sh -tags s3 -run SeaweedFS ./internal/objectstore/s3 ./embedded/s3archive ./internal/test/e2e
 	else
 		untested+=", backups on S3"
 	fi
@@ -105,17 +133,14 @@ types() {
 	fi
 }
 
-# pages builds waltz once for both packages.
 pages() (
-	bin=$(mktemp -d)
-	trap 'rm -rf "$bin"' EXIT
-	[ -n "${WALTZ_TEST_BIN:-}" ] || go build -ldflags=-w -o "$bin" ./cmd/waltz
+	share_programs
 	WALTZ_TEST_AXE=$(scripts/get-axe.sh)
 	export WALTZ_TEST_AXE
-	WALTZ_TEST_BIN=${WALTZ_TEST_BIN:-$bin} RACE=0 scripts/test.sh -tags browser -count 1 -run Browser ./internal/gateway/console ./internal/test/e2e
+	TMPDIR=${TMPDIR:-/tmp} RACE=0 scripts/test.sh -tags browser -count 1 -run Browser ./internal/gateway/console ./internal/test/e2e
 )
 
-parts='alerts|s3|browser|long|mysql|versions|newest'
+parts='alerts|s3|browser|race|long|mysql|mysql-short|versions|newest'
 for part in "${@:-}"; do
 	[[ $part =~ ^($parts)$ ]] || { echo "usage: $0 $parts..." >&2; exit 2; }
 done

@@ -8,7 +8,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# docs/install_test.go compiles with the same flags, so the two share the build cache.
+# .ci/run and docs/install_test.go compile with the same flags, so all share the build cache.
 build() { CGO_ENABLED=0 GOOS=${platform%/*} GOARCH=${platform#*/} go build -buildvcs=true -trimpath -gcflags=all=-dwarf=false -ldflags='-s -w' "$@"; }
 
 if [ "${1:-}" = -examples ]; then
@@ -36,7 +36,8 @@ for platform in "$@"; do
 	git archive --prefix="$name/" "${files[@]/#/--add-file=}" -o "dist/$name.$format" HEAD LICENSE README.md CHANGELOG.md
 	if [ "${platform%/*}" = linux ]; then
 		SOURCE_DATE_EPOCH=$(git log -1 --format=%ct) ARCH=${platform#*/} VERSION=$version \
-			go tool -modfile=tools/nfpm/go.mod nfpm package --config packaging/nfpm.yaml --packager deb --target "dist/$name.deb" >/dev/null
+			go run -modfile=tools/nfpm/go.mod github.com/goreleaser/nfpm/v2/cmd/nfpm \
+			package --config packaging/nfpm.yaml --packager deb --target "dist/$name.deb" >/dev/null
 	fi
 done
 

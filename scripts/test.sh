@@ -19,13 +19,18 @@ if [ -z "${WALTZ_SOAK:-}" ]; then
 	fi
 fi
 
-# Go's own checks of the source (vet) are left to make lint, which has them all. Some packages wait
-# for servers and processes, so two more than there are cores run at once.
-flags=(-vet=off -p $(($(getconf _NPROCESSORS_ONLN) + 2)))
+# Go's own checks of the source (vet) are left to make lint, which has them all. Many tests wait
+# for servers and processes, so more packages and tests run at once than there are cores. The race
+# detector makes them several times slower, which leaves less room.
+cores=$(getconf _NPROCESSORS_ONLN)
+flags=(-vet=off)
 
 case ${RACE:-0} in
-0) ;;
+0) flags+=(-p $((cores + 3)) -parallel $((cores + 1))) ;;
 1)
+	flags+=(-p $((cores + 2)))
+	export CGO_ENABLED=1
+
 	# With the race detector, each process sleeps for a second before it ends, to see races of
 	# goroutines that are still running. The tests start a thousand processes.
 	export GORACE="atexit_sleep_ms=10 ${GORACE:-}"

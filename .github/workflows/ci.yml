@@ -23,12 +23,12 @@ jobs:
     # The scripts install Debian's packages, and some tests mount file systems.
     container: &debian
       image: golang:1.26-bookworm
-      options: --init --privileged --shm-size=8g
+      options: --init --privileged --tmpfs /dev/shm:rw,exec,size=8g
     timeout-minutes: 30
     strategy:
       fail-fast: false
       matrix:
-        part: [test, lint, compat, dist, long, servers]
+        part: [test, race, compat, lint, dist, servers]
     steps:
       - &checkout
         uses: actions/checkout@v4
@@ -54,7 +54,7 @@ jobs:
     name: ${{ matrix.target }}
     runs-on: ubuntu-latest
     container: *debian
-    timeout-minutes: 120
+    timeout-minutes: 150
     strategy:
       fail-fast: false
       matrix:

@@ -15,6 +15,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -66,6 +67,7 @@ func (r *running) requireFenced(value any) {
 }
 
 func TestACorrectedFunctionTakesOverAndIsRolledBack(t *testing.T) {
+	testrun.Also(testrun.WithRace)
 	onAnySystem(t, 2, func(t *testing.T, s site) {
 		mails := make(chan string, 16)
 		mailing := func(by string) service.Event {
@@ -152,6 +154,7 @@ func TestTheFenceHoldsForAnInstanceThatHasNotSeenIt(t *testing.T) {
 }
 
 func TestNothingOfAChainCommitsAfterTheFence(t *testing.T) {
+	testrun.Also(testrun.WithRace)
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1)
 		old := s.start(bank...)

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -71,6 +72,7 @@ func TestAListHasNoPhantoms(t *testing.T) {
 }
 
 func TestAListWaitsForAMemberInFlight(t *testing.T) {
+	testrun.Also(testrun.WithRace)
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1)
 		r := s.start(onShelved, onFunded)
@@ -201,6 +203,7 @@ func testLongListOfOneMoment(t *testing.T, foreign bool) {
 }
 
 func TestAValueThatIsGivenUpInFlightFindsNoRow(t *testing.T) {
+	testrun.Also(testrun.WithRace)
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1)
 		r := s.start(onShelved, onFunded)

@@ -133,6 +133,7 @@ func databases(t *testing.T) map[string]func() service.Database {
 
 // Two instances sell the last three pieces to twenty customers, on each database.
 func TestNothingIsSoldTwice(t *testing.T) {
+	testrun.Also(testrun.WithRace)
 	for name, d := range databases(t) {
 		t.Run(name, func(t *testing.T) {
 			log, d := waltztest.New(t, 4), d()
@@ -170,6 +171,7 @@ func TestNothingIsSoldTwice(t *testing.T) {
 // Two instances move money between few accounts, with and without memory, and with and without a rule
 // for the new values. No account goes below zero, and no money is lost.
 func TestDecisionsOnHotEntities(t *testing.T) {
+	testrun.Also(testrun.WithRace)
 	type transfer struct {
 		From, To int
 		Amount   int64
@@ -522,6 +524,7 @@ func TestTablesChange(t *testing.T) {
 // An old instance passes over the transactions of other services. But it ends before it would leave a kind
 // of its own next version out of the tables (I7).
 func TestOldInstanceEnds(t *testing.T) {
+	testrun.Also(testrun.WithRace)
 	for name, d := range databases(t) {
 		for _, key := range []string{"", "key"} { // the log omits the first, and sends the second without its data
 			t.Run(name+"/"+key, func(t *testing.T) {
@@ -607,6 +610,7 @@ func TestMistakes(t *testing.T) {
 
 // Close ends Run, which returns nil.
 func TestCloseWhileRunning(t *testing.T) {
+	testrun.Also(testrun.WithRace)
 	log := waltztest.New(t, 4)
 	for range testrun.Size(20, 200, 1000) {
 		s, err := service.Open(t.Context(), options(log, file(t)), nothing[order]("ordered"))
@@ -622,6 +626,7 @@ func TestCloseWhileRunning(t *testing.T) {
 
 // A request ends after RequestMax, also if the log does not answer.
 func TestRequestsAreLimited(t *testing.T) {
+	testrun.Also(testrun.WithRace)
 	log := waltztest.New(t, 1)
 	o := options(log, file(t), createItems)
 	o.RequestMax = 50 * time.Millisecond

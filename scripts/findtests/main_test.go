@@ -56,6 +56,6 @@ func TestALongFormThatWouldNotRunIsAnError(t *testing.T) {
 
 func TestEveryLongFormOfTheProjectHasATest(t *testing.T) {
 	var out strings.Builder
-	require.NoError(t, run(os.DirFS("../.."), []string{"InCheck", "OnMySQL", "OnPostgreSQL"}, true, &out))
+	require.NoError(t, run(os.DirFS("../.."), []string{"InCheck", "OnMySQL", "OnPostgreSQL", "WithRace"}, true, &out))
 	require.Contains(t, out.String(), " TestTorture")
 }

@@ -7,8 +7,8 @@ import (
 )
 
 // BankDir returns the folder that WALTZ_TEST_BANK_DIR names. It has a real bank's rows in trans.asc,
-// and expected-balances.csv. Without the variable, and in make test, BankDir returns "": the test
-// then generates its rows.
+// and expected-balances.csv. Without the variable, and when long tests are skipped, BankDir returns
+// "": the test then generates its rows.
 func BankDir(t testing.TB) string {
 	t.Helper()
 	dir := os.Getenv("WALTZ_TEST_BANK_DIR")

@@ -5,12 +5,12 @@ import (
 	"testing"
 )
 
-// Long says that a test takes too long for make test and go test -short, which skip it. make check
-// runs it, and so does a plain go test.
+// Long says that a test takes too long for make test and go test -short, which skip it. CI and
+// make check run it, and so does a plain go test.
 func Long(t testing.TB) {
 	t.Helper()
 	if skipLong() {
-		t.Skip("it is long: make check runs it")
+		t.Skip("it is long: make test LONG=1 runs it")
 	}
 }
 
@@ -26,6 +26,7 @@ const (
 	InCheck      Step = iota // with WALTZ_CHECK=1; a test that uses Long, Size or Short need not say it
 	OnMySQL                  // with MySQL servers instead of MariaDB
 	OnPostgreSQL             // with a newer PostgreSQL than the installed one
+	WithRace                 // with the race detector, in a package that scripts/check.sh does not give it as a whole
 )
 
 // Also says in which steps a test runs again. In TestMain, it speaks for all tests of

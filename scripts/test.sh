@@ -44,4 +44,10 @@ case ${RACE:-0} in
 *) echo "RACE is $RACE: want 1 or 0" >&2; exit 2 ;;
 esac
 
-exec go test "${flags[@]}" "$@"
+# What the packages of this run share. Database servers read it as other users.
+WALTZ_TEST_RUN_DIR=$(mktemp -d "${WALTZ_TEST_SERVERS_DIR:-${TMPDIR:-/tmp}}/waltz-run-XXXXXX")
+export WALTZ_TEST_RUN_DIR
+trap 'rm -rf "$WALTZ_TEST_RUN_DIR"' EXIT
+chmod 755 "$WALTZ_TEST_RUN_DIR"
+
+go test "${flags[@]}" "$@"

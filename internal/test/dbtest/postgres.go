@@ -41,7 +41,42 @@ func Pgbench(t testing.TB) string {
 	return path
 }
 
-func newPostgreSQL() (*Server, error) {
+func newPostgreSQL() (*Server, error) { return postgreSQLFrom("") }
+
+// runVariable is an environment variable. It names a folder that all packages of one run share,
+// on the same file system as the servers. scripts/test.sh sets it.
+const runVariable = "WALTZ_TEST_RUN_DIR"
+
+// sharedPostgreSQL runs initdb only in the first packages of a run. The others copy its result. Copies
+// have the same system identifier, so a package may have only one such server.
+func sharedPostgreSQL() (*Server, error) {
+	dir := os.Getenv(runVariable)
+	if dir == "" {
+		return newPostgreSQL()
+	}
+	return postgreSQLFrom(filepath.Join(dir, "postgres"))
+}
+
+// initialize creates the data folder, as a copy of original if that exists. Otherwise it runs initdb,
+// and saves the result as original, unless that is "".
+func initialize(h *home, initdb, original string) error {
+	if _, err := os.Stat(original); err == nil {
+		return h.run("cp", "-Rp", original, h.path("data"))
+	}
+	err := h.run(initdb, "-D", h.path("data"), "-U", User, "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync", "--no-instructions")
+	if err != nil || original == "" {
+		return err
+	}
+	if err := h.run("cp", "-Rp", h.path("data"), h.path("copy")); err != nil {
+		return err
+	}
+	if err := os.Rename(h.path("copy"), original); !errors.Is(err, os.ErrExist) {
+		return err
+	}
+	return nil // another package was first
+}
+
+func postgreSQLFrom(original string) (*Server, error) {
 	initdb, err := postgresProgram("initdb")
 	if err != nil {
 		return nil, err
@@ -54,7 +89,7 @@ func newPostgreSQL() (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := h.run(initdb, "-D", h.path("data"), "-U", User, "-A", "trust", "-E", "UTF8", "--locale=C", "--no-sync", "--no-instructions"); err != nil {
+	if err := initialize(h, initdb, original); err != nil {
 		return nil, errors.Join(err, h.close())
 	}
 	// These are not on the command line, so that a test can change them with ALTER SYSTEM.

@@ -31,7 +31,7 @@ type shared struct {
 // again, and must not run in parallel with others.
 func (s *Servers) PostgreSQL(t testing.TB) *Server {
 	t.Helper()
-	return s.postgres.get(t, newPostgreSQL)
+	return s.postgres.get(t, sharedPostgreSQL)
 }
 
 // MariaDB returns the shared MariaDB server. A test that stops it must start it again,

@@ -19,6 +19,7 @@ import (
 // Records, expressions and rules are drawn at random. On each database, the sink's tables have the rows
 // that PostgreSQL computes from the same JSON in plain SQL. PostgreSQL compares them, too.
 func TestTablesAreWhatPostgreSQLComputes(t *testing.T) {
+	testrun.Long(t)
 	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
 	for seed := range uint64(testrun.Size(1, 4, 100)) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

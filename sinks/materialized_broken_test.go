@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
@@ -68,6 +69,7 @@ func TestABrokenViewRecovers(t *testing.T) {
 
 // A view that fails from its first moment doesn't stop the sink, isn't promoted, and recovers with its SQL.
 func TestAViewIsBrokenByItsFill(t *testing.T) {
+	testrun.Long(t)
 	onStock(t, func(s stockLog) {
 		s.add(stockChange{"tags": {{"name": "c", "g": lowest}}})
 		s.caughtUp(s.file(markBroken, byGroup))

@@ -1,8 +1,13 @@
 package sinks
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
+)
 
 func TestMaterializedSubqueriesReducedToExtremes(t *testing.T) {
+	testrun.Long(t)
 	exists := func(rest string) string { return "EXISTS (SELECT 1 FROM " + rest + ")" }
 	judgeSubqueries(t, map[string][]string{
 		everyDatabase: {

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -105,6 +106,7 @@ func (s stockLog) wrong(sink *Sink) []string { return findings(s.T, sink, s.clie
 
 // Views come, change and go without the log, while an instance with the first file applies it.
 func TestMaterializedViewsAreEdited(t *testing.T) {
+	testrun.Long(t)
 	onStock(t, func(s stockLog) {
 		wait := s.running(s.file(""))
 		wait()

@@ -183,6 +183,7 @@ func TestMaterializedExtremesOfALargeGroup(t *testing.T) {
 // A transaction sets a divisor to 0 and takes its row out of the result. Another one undoes both. So the SELECT
 // never divides by 0, but it would between the writes of two tables, whichever is first.
 func TestMaterializedDivisorOfARowThatLeaves(t *testing.T) {
+	testrun.Long(t)
 	item, tag := func(n int) []stockRow { return []stockRow{{"id": 1, "g": 1, "n": n}} }, func(n int) []stockRow { return []stockRow{{"name": "a", "g": 1, "n": n}} }
 	noItem, noTag := []stockRow{{"id": 1}}, []stockRow{{"name": "a"}}
 	for _, c := range []struct {
@@ -347,6 +348,7 @@ func TestMaterializedViewsBehindPgBouncer(t *testing.T) {
 }
 
 func TestMaterializedViewsWithoutSuperuser(t *testing.T) {
+	testrun.Long(t)
 	onServers(t, func(r report) {
 		_, owner := r.owner()
 		keepsMixedViews(r.T, owner.db)

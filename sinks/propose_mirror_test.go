@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/propose"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -24,6 +25,7 @@ func proposedWithWarnings(t *testing.T, real bool, lines ...string) (text, warni
 }
 
 func TestProposedMirrors(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	insert := func(row string) string { return debeziumEvent("c", "null", row) }
 	described := func(row string) string {

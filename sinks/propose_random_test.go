@@ -17,6 +17,7 @@ import (
 // Whatever JSON is in a log, the proposed file has no mistakes and no warnings, its test passes, and
 // it applies the whole sample, with the same result on each database.
 func TestProposedFilesWork(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	for seed := range testrun.Size(18, 60, 5000) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

@@ -248,6 +248,7 @@ func (l librarian) work(t *testing.T, seed uint64, steps int) bookModel {
 }
 
 func TestIndexesAgreeWithAModel(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	t.Run("sandbox", func(t *testing.T) {
 		t.Parallel()

@@ -210,6 +210,7 @@ var (
 )
 
 func TestReportsEqualTheirSelects(t *testing.T) {
+	testrun.Long(t)
 	onEachSystem(t, 3, func(t *testing.T, s site) {
 		s = s.quick()
 		n := testrun.Size(60, 400, 5000)
@@ -395,6 +396,7 @@ func TestReportsRecoverFromARollingDeploy(t *testing.T) {
 }
 
 func TestAFailingReportBlocksNoRowAndIsRepaired(t *testing.T) {
+	testrun.Long(t)
 	onEachSystem(t, 1, func(t *testing.T, s site) {
 		s = s.quick()
 		number := map[string]string{"sqlite": "json_extract(plan, '$')", "postgresql": "CAST(plan AS integer)"}[s.system]

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/fence"
 	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // A hotel with wake-up calls.
@@ -74,6 +75,7 @@ func (s site) awaitKeys(prefix string, n int) {
 const rungAlarms = `SELECT hotel, room, rung FROM alarms WHERE rung > 0 AND hotel <> 'full' ORDER BY hotel, room`
 
 func TestTimersInAColumnFireOnce(t *testing.T) {
+	testrun.Long(t)
 	onEachSystem(t, 3, func(t *testing.T, s site) {
 		s = s.clocked()
 		s.after(alarmEvents, s.alarmIn(-week, "overdue", 1), alarmSet{alarmKey{"zero", 1}, &time.Time{}})

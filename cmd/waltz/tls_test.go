@@ -224,6 +224,7 @@ func forge(t *testing.T, dir, data string) {
 
 // An address with zks:// reaches ZooKeeper with TLS, with the same files as everything else.
 func TestZooKeeperWithTLS(t *testing.T) {
+	testrun.Long(t)
 	ca := securetest.New(t, "Waltz")
 	f, server := ca.Issue(t, "operator"), ca.Issue(t, "zookeeper")
 	zk := "zks://" + dbtest.SecureZooKeeper(t, ca.File, server.Cert, server.Key) + "/prod"

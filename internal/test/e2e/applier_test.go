@@ -20,6 +20,7 @@ import (
 // exactly what its mark says (I7). In the end it is equal to the view of an applier that
 // was never killed.
 func TestApplierKilledAtEveryStep(t *testing.T) {
+	testrun.Long(t)
 	s := newServer(t, 2)
 	logs := fillBank(t, s, testrun.Size(60, 150, 150))
 	view, calm := filepath.Join(t.TempDir(), "view.db"), filepath.Join(t.TempDir(), "calm.db")

@@ -151,6 +151,7 @@ func (th *nodeTheatre) readsAllPages() {
 
 // The Node example and the Go service sell the same seats, while both, the sink, the gateway and the log are killed.
 func TestNodeSellsTheSeatsOfTheGoService(t *testing.T) {
+	testrun.Long(t)
 	races, seed := testrun.Size(10, 40, 3000), testrun.Size[uint64](1, 2, 3)
 	th := newNodeTheatre(t)
 	th.startGo()

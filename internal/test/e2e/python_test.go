@@ -98,6 +98,7 @@ func (th *pythonTheatre) noteLastWords(seat string) {
 
 // The Python example and the Go service sell the same seats, while both and the gateway are killed.
 func TestPythonSellsTheSeatsOfTheGoService(t *testing.T) {
+	testrun.Long(t)
 	const samples = 5
 	races, seed := testrun.Size(30, 120, 3000), testrun.Size[uint64](1, 2, 3)
 	th := &pythonTheatre{theatre: newTheatre(t)}

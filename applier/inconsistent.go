@@ -19,13 +19,13 @@ const (
 	codeDump = "dump"
 )
 
-const dumpRemedy = "stop every process that writes to the database, load the dump again, and start them when it is loaded"
+const dumpRemedy = "stop every process that writes to the database, load the dump again into an empty database, and start them when it is loaded"
 
 // inconsistencies explains each reason, and names the remedy.
 var inconsistencies = map[string]string{
 	codeGap: "the tables lack a transaction below their high-water mark, as an earlier release can leave them after a failover of the database: " +
-		"upgrade all instances, rebuild the view with a higher Version, and look for wrong decisions with waltz service verify",
-	codeDump: "a dump was loaded while the view was running, so its tables may not match their high-water mark, and decisions during the load may be wrong: " +
+		"upgrade all instances, rebuild the view with a higher Version, and check the decisions since that failover",
+	codeDump: "a dump was loaded under running processes, so the tables may not match their high-water mark, and decisions during the load may be wrong: " +
 		dumpRemedy + "; or rebuild the view",
 }
 
@@ -64,11 +64,11 @@ func (p *partition[Tx, S]) invalidate(ctx context.Context, code string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.a.o.StopGrace)
 	defer cancel()
 	for { // a dump may be about to bring the row back
-		err := db.Invalidate(ctx, p.ref, code)
+		err := db.Invalidate(ctx, p.ref, code, code == codeDump) // a dump hits every view, and some may not have seen it
 		if err == nil {
 			return reason
 		}
-		if sleep(ctx, p.a.o.RetryMin) != nil {
+		if sleep(ctx, p.a.dumpPause()) != nil {
 			return fmt.Errorf("%w (the next start will not know of this: %w)", reason, err)
 		}
 	}
@@ -128,8 +128,19 @@ func (p *partition[Tx, S]) explainMissing(ctx context.Context, err error) error 
 	if !rowMissing && !slices.Contains(missingTableCodes, code) {
 		return err
 	}
-	if dump := p.checkDump(ctx, p.retryQuietly); dump != nil {
-		return fmt.Errorf("%w\n%w", dump, err)
+	for range dumpLooks {
+		if dump := p.checkDump(ctx, p.retryQuietly); dump != nil {
+			return fmt.Errorf("%w\n%w", dump, err)
+		}
+		if _, can := p.a.db.(driver.DumpDetector); !can || sleep(ctx, p.a.dumpPause()) != nil {
+			break
+		}
 	}
-	return fmt.Errorf("%w\nif a dump is being loaded: %s", err, dumpRemedy)
+	return fmt.Errorf("%w\nif a failover has lost it, start again; if a dump is being loaded: %s", err, dumpRemedy)
 }
+
+// dumpLooks is how often explainMissing looks for a dump, which may be about to reach the table of the marks.
+const dumpLooks = 20
+
+// dumpPause is the time between two attempts to catch up with a dump.
+func (a *Applier[Tx, S]) dumpPause() time.Duration { return min(a.o.RetryMin, 50*time.Millisecond) }

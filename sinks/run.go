@@ -45,7 +45,24 @@ func (s *Sink) Run(ctx context.Context, log applier.Log, o applier.Options, open
 	if err != nil {
 		return err
 	}
-	return withRemedy(current.run(ctx, log, o, opened))
+	err = current.run(ctx, log, o, opened)
+	if errors.Is(err, ErrReplaced) {
+		current.warnIfUndone(ctx, o.Logger)
+	}
+	return withRemedy(err)
+}
+
+// warnIfUndone logs a warning if only earlier tables have replaced those of this version.
+func (s *Sink) warnIfUndone(ctx context.Context, log *slog.Logger) {
+	var all []tables.Presence
+	err := s.inRegistry(func(r *tables.Registry) (err error) {
+		all, err = r.Presences(ctx, s.Name())
+		return err
+	})
+	if err == nil && !slices.ContainsFunc(all, func(p tables.Presence) bool { return p.Version > s.Version() }) {
+		s.logger(log).Warn("the database has lost a rebuild, as in a failover, and has the earlier tables again: repeat waltz sink rebuild --replace or --force",
+			"sink", s.Name(), "lost_version", s.Version())
+	}
 }
 
 // run is [Sink.Run] for one version.

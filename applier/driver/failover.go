@@ -25,8 +25,9 @@ type DumpDetector interface {
 
 // Invalidator is a [Database] that can record that a view's tables don't match its marks.
 type Invalidator interface {
-	// Invalidate sets Damaged and Code in a row, and raises its epoch.
-	Invalidate(ctx context.Context, r Ref, code string) error
+	// Invalidate sets Damaged and Code in a row, and raises its epoch. With all, it does so
+	// in the rows of all other views, too. It fails if the row is missing.
+	Invalidate(ctx context.Context, r Ref, code string, all bool) error
 }
 
 // Expectation says which letters a step expects to be open.

@@ -96,13 +96,14 @@ func TestDumpUnderARunningServiceStopsIt(t *testing.T) {
 		t.Run(system, func(t *testing.T) {
 			t.Parallel()
 			s := newSite(t, system, 1)
+			require.NoError(t, s.named("idle").start(onParcelSent).Close())
 			r := s.start(onSale)
 			r.sellSeat("A1")
 			s.sql("CREATE TABLE dumped AS SELECT * FROM waltz_high_water_marks")
 			r.sellSeat("A2")
 			load(s)
 			require.ErrorIs(t, r.ends(), applier.ErrInconsistent)
-			require.Equal(t, []string{"dump"}, s.sql("SELECT last_error_code FROM waltz_high_water_marks"))
+			require.Equal(t, []string{"dump", "dump"}, s.sql("SELECT last_error_code FROM waltz_high_water_marks"))
 			s.refuses("load the dump again", onSale)
 		})
 	}

@@ -130,6 +130,7 @@ func TestServiceVerifyFindsAGapAndADoubledKey(t *testing.T) {
 		require.Contains(b, out, doubled)
 		require.NotContains(b, out, "never applied")
 		require.Contains(b, b.verify(1, "booth", "--version=1", "-o", "json"), `"missing":3`)
+		require.Contains(b, b.verify(1, "--version=1"), "A later version may already be the repair")
 		require.Contains(b, b.verify(1, "other"), "no such service")
 	})
 }

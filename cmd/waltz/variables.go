@@ -94,7 +94,7 @@ func loadAddress(cmd *cobra.Command, name string) error {
 // announceVariable says where a command acts that deletes something, or gives something up for good.
 func announceVariable(cmd *cobra.Command, name, address string) {
 	destructive := []string{"drop", "discard", "dead-letter", "fence", "force-recover", "retention", "remove", "forget-server", "rebuild-metadata"}
-	if slices.Contains(destructive, cmd.Name()) || cmd.Flags().Changed("replace") {
+	if slices.Contains(destructive, cmd.Name()) || cmd.Flags().Changed("replace") || cmd.Flags().Changed("force") {
 		fmt.Fprintf(cmd.ErrOrStderr(), "using %s, from %s\n", safeurl.Show(address), config.Variable(name))
 	}
 }

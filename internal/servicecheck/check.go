@@ -55,6 +55,10 @@ func Run(ctx context.Context, log *waltz.Client, survey *servicedb.Survey, o Opt
 				return nil, fmt.Errorf("the check of %s did not finish, so run it again: %w", title, err)
 			}
 			result.addRepair(all[len(all)-1].Version + 1)
+			mayBeRepaired := v.Version < all[len(all)-1].Version || len(survey.Skipped) > 0
+			if mayBeRepaired && len(result.Repair) > 0 {
+				result.Repair = slices.Insert(result.Repair, 0, "A later version may already be the repair: look at waltz service status before you deploy another one.")
+			}
 			report.Versions = append(report.Versions, result)
 			if others := log.Partitions() - len(v.Marks); others > 0 {
 				text := fmt.Sprintf("%s: %d of the log's %d partitions, which this database does not have", title, others, log.Partitions())

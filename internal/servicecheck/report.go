@@ -86,13 +86,15 @@ func (v *Version) addRepair(next int) {
 		v.Repair = append(v.Repair, "Check the addresses of the log and the database. If they are right, "+rebuild)
 	case slices.ContainsFunc(v.Partitions, func(p Partition) bool { return p.Missing > 0 || p.Verdict.Unfit() }):
 		v.Repair = append(v.Repair, "To repair the tables, "+rebuild,
+			"Stop all instances of this version, which keep deciding on wrong tables. When the new version is active, remove this one with waltz service drop.",
+			"If the new version gets dead letters, such as an insert that committed twice, it waits until you discard them: see waltz dead list.",
 			"Decisions that were made on wrong tables stay in the log. Check your rules in the new tables, and append corrections.")
 	case v.Has(Unsure):
 		v.Repair = append(v.Repair, "If you know of no such cause, "+rebuild)
 	}
 	if slices.ContainsFunc(v.Partitions, func(p Partition) bool { return p.Repeated > 0 }) {
-		v.Repair = append(v.Repair, "A key that committed twice stays in the log, and in this report. "+
-			"Look at both transactions with waltz log read, and append a correction for the second one.")
+		v.Repair = append(v.Repair, "A key that committed twice stays in the log, and in this report, also after a repair. "+
+			"Look at both transactions with waltz log read. Append a correction for the second one, unless somebody has done so or has discarded it.")
 	}
 }
 

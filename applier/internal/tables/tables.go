@@ -326,11 +326,18 @@ func (t *Tables) Note(ctx context.Context, r driver.Ref, epoch int64, state, cod
 var _ driver.Invalidator = (*Tables)(nil)
 
 // Invalidate implements [driver.Invalidator]. Earlier releases know the negative stamp, and stop, too.
-func (t *Tables) Invalidate(ctx context.Context, r driver.Ref, code string) error {
-	const update = `UPDATE waltz_high_water_marks SET stamp = -1, epoch = epoch + 1, state = 'stopped', last_error_code = ?, updated_at = {now} WHERE ` + isRow
+func (t *Tables) Invalidate(ctx context.Context, r driver.Ref, code string, all bool) error {
+	const update = `UPDATE waltz_high_water_marks SET stamp = -1, epoch = epoch + 1, state = 'stopped', last_error_code = ?, updated_at = {now}
+WHERE stamp >= 0 AND log_id <> ? AND (? OR ` + isRow + `)`
 	return t.transaction(ctx, func(x *tx) error {
-		n, err := x.exec(update, WithRow(r, code)...)
-		if err == nil && n == 0 {
+		if _, err := x.exec(update, WithRow(r, code, viewstate.Placeholder, all)...); err != nil {
+			return err
+		}
+		var damaged bool
+		err := t.each(ctx, x, `SELECT stamp < 0 FROM waltz_high_water_marks WHERE `+isRow, WithRow(r), func(found *sql.Rows) error {
+			return found.Scan(&damaged)
+		})
+		if err == nil && !damaged {
 			return lostRow(r)
 		}
 		return err

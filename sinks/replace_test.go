@@ -2,7 +2,9 @@ package sinks
 
 import (
 	"context"
+	"log/slog"
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -285,4 +287,17 @@ func (r report) discard(ids ...waltz.ID) {
 		require.NoError(r, err)
 		require.True(r, found)
 	}
+}
+
+func TestRunWarnsOfARebuildThatTheDatabaseHasLost(t *testing.T) {
+	t.Parallel()
+	r := newReport(t, "sqlite://"+t.TempDir()+"/view.db")
+	c := waltztest.New(t, 1).Client()
+	require.NoError(t, r.replace(c, r.sink(1, plainSum)))
+	require.NoError(t, r.replace(c, r.sink(1, tenfold)))
+	var output strings.Builder
+	o := applier.Options{Logger: slog.New(slog.NewTextHandler(&output, nil))}
+	goBack := func(View) { r.exec("UPDATE waltz_sinks SET version = 1") }
+	require.ErrorIs(t, r.sink(1, tenfold).Run(t.Context(), applier.FromClient(c), o, goBack), ErrReplaced)
+	require.Contains(t, output.String(), "the database has lost a rebuild")
 }

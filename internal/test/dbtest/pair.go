@@ -107,6 +107,13 @@ func (p *Pair) Proxy() *Proxy { return p.address }
 func (p *Pair) UsePgBouncer(t testing.TB, mode string) {
 	t.Helper()
 	p.pooler = own(t, func() (*Server, error) { return newPgBouncer(p.address.Address(), mode) })
+	p.tellPooler(t, "SET default_pool_size = 80") // in session mode, each client needs a connection to the server
+	p.tellPooler(t, "SET server_login_retry = 1") // by default, it waits for 15 s after a failed connection
+}
+
+func (p *Pair) tellPooler(t testing.TB, command string) {
+	t.Helper()
+	require.NoError(t, onPostgres(t.Context(), p.pooler.URL("pgbouncer"), command))
 }
 
 // CreateDatabase creates an empty database on both servers, and returns its name.
@@ -184,6 +191,6 @@ func (p *Pair) MoveAddress(t testing.TB) {
 	t.Helper()
 	p.address.MoveTo(p.primary.Addr())
 	if p.pooler != nil {
-		require.NoError(t, onPostgres(t.Context(), p.pooler.URL("pgbouncer"), "RECONNECT"))
+		p.tellPooler(t, "RECONNECT")
 	}
 }

@@ -233,6 +233,9 @@ func (w *worker[Tx, S]) committed(b *batch[Tx], p part, aside *setAside, took ti
 func (w *worker[Tx, S]) moved(p part, n int, took time.Duration) {
 	w.blocked = time.Time{}
 	w.overtaken = false
+	if w.size.doubtful {
+		w.size.expire()
+	}
 	w.row.HighWaterMark, w.row.Stamp, w.lettersMark = p.new, 0, p.new // the stamp is read again before it is used
 	if n > 0 {
 		w.inARow, w.row.Release, w.proven = 0, w.a.o.Release, true

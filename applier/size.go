@@ -17,6 +17,11 @@ var errTooLarge = errors.New("too much for one SQL transaction")
 type size struct {
 	most  int       // largest number of items and keys together; 0 if only the options limit it
 	until time.Time // after this time, twice as many are tried
+
+	since time.Time // when it was last halved
+	// doubtful means that the only sign was lost connections, for the first time in a while. A failover
+	// looks the same, so the size is kept for only one step.
+	doubtful bool
 }
 
 // sizePause says how long a smaller size is kept: ten times as long as the SQL
@@ -27,14 +32,17 @@ const sizePause = 10
 // shrink halves the size, after an SQL transaction with n items and keys was too
 // large.
 func (w *worker[Tx, S]) shrink(n int, f Fault, took time.Duration) {
-	w.size = size{n / 2, time.Now().Add(sizePause * took)}
+	now := time.Now()
+	pause := sizePause * took
+	repeated := now.Sub(w.size.since) < 2*pause
+	w.size = size{most: n / 2, until: now.Add(pause), since: now, doubtful: !f.TooMuch && !repeated}
 	w.update(func(s *PartitionStatus) { s.SizeMax, s.SizeFault = w.size.most, f })
 	w.a.logger.Warn("an SQL transaction was too much for the database, going on with smaller ones",
 		"partition", w.ref.Partition, "transactions", n, "next", w.size.most, "took", took, "class", f.Class, "code", f.Code, "text", f.Text)
 }
 
-// expire lets the size grow from the next step on. It is for a database that refuses steps of any
-// size. The start of that outage may have made a step look too large.
+// expire lets the size grow from the next step on. It is for an outage, which may have made a step
+// look too large.
 func (s *size) expire() { s.until = time.Time{} }
 
 // grow doubles the size, if it is time to try that.

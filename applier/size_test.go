@@ -12,51 +12,93 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 )
 
-// demoted is a database in a switchover. The first large step waits for a lock until it times out,
-// and the next step is refused.
-type demoted struct {
+// failingSteps is a database whose steps fail if fail returns an error.
+type failingSteps struct {
 	*memory
-	failed int
+	fail func(context.Context, *driver.Step[*memoryTx]) error
 }
 
 var errLockTimeout = errors.New("lock wait timeout")
 
-func (d *demoted) Apply(ctx context.Context, s *driver.Step[*memoryTx]) error {
-	switch {
-	case d.failed == 0 && s.Transactions > 1:
-		d.failed++
-		time.Sleep(10 * time.Second)
-		return errLockTimeout
-	case d.failed == 1:
-		d.failed++
-		return WithClass(ClassBackOff, errMemory)
-	}
+func (d failingSteps) Apply(ctx context.Context, s *driver.Step[*memoryTx]) error {
 	time.Sleep(time.Millisecond) // so that the feed is ahead
+	if err := d.fail(ctx, s); err != nil {
+		return err
+	}
 	return d.memory.Apply(ctx, s)
 }
 
-func (d *demoted) Fault(err error) (Fault, bool) {
+func (d failingSteps) Fault(err error) (Fault, bool) {
 	if errors.Is(err, errLockTimeout) {
 		return Fault{Class: ClassRetry, TooMuch: true}, true
 	}
 	return d.memory.Fault(err)
 }
 
-func TestStepsGrowAgainAtOnceAfterAnOutage(t *testing.T) {
+// cutInHandlers loses the connection of a step while its handlers run.
+func cutInHandlers(ctx context.Context, s *driver.Step[*memoryTx]) error {
+	s.Work(ctx, new(memoryTx))
+	time.Sleep(5 * time.Second)
+	return WithClass(ClassBackOff, errMemory)
+}
+
+// sizeAfter applies 64 transactions in batches of 8, and returns the limit of a step at the end.
+func sizeAfter(t *testing.T, fail func(context.Context, *driver.Step[*memoryTx]) error) (size int) {
 	synctest.Test(t, func(t *testing.T) {
-		db := &demoted{memory: newMemory()}
 		o := Options{Name: "a", BatchTransactionsMax: 8, Policy: PolicyDeadLetter}
-		a, err := Open(t.Context(), severalWithPoison(64), db, o, handlersOfWorld()...)
+		a, err := Open(t.Context(), severalWithPoison(64), failingSteps{newMemory(), fail}, o, handlersOfWorld()...)
 		require.NoError(t, err)
-		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error, 1)
-		go func() { ended <- a.Run(ctx) }()
-		time.Sleep(15 * time.Second)
-		status := a.Status()[0]
-		cancel()
-		require.NoError(t, <-ended)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		require.NoError(t, a.Run(ctx))
+		require.EqualValues(t, 63, a.Status()[0].HighWaterMark)
+		size = a.Status()[0].SizeMax
 		require.NoError(t, a.Close())
-		require.Equal(t, 2, db.failed)
-		require.Zero(t, status.SizeMax)
 	})
+	return size
+}
+
+// In a switchover, a step waits for a lock until it times out, and the next one is refused.
+func TestStepsGrowAgainAtOnceAfterAnOutage(t *testing.T) {
+	failed := 0
+	size := sizeAfter(t, func(_ context.Context, s *driver.Step[*memoryTx]) error {
+		switch {
+		case failed == 0 && s.Transactions > 1:
+			failed++
+			time.Sleep(10 * time.Second)
+			return errLockTimeout
+		case failed == 1:
+			failed++
+			return WithClass(ClassBackOff, errMemory)
+		}
+		return nil
+	})
+	require.Equal(t, 2, failed)
+	require.Zero(t, size)
+}
+
+func TestStepsGrowAgainAtOnceAfterTwoLostConnections(t *testing.T) {
+	failed := 0
+	size := sizeAfter(t, func(ctx context.Context, s *driver.Step[*memoryTx]) error {
+		if failed == 2 || s.Transactions <= 1 {
+			return nil
+		}
+		failed++
+		return cutInHandlers(ctx, s)
+	})
+	require.Equal(t, 2, failed)
+	require.Zero(t, size)
+}
+
+func TestStepsStaySmallIfLargeOnesAlwaysLoseTheirConnection(t *testing.T) {
+	failed := 0
+	size := sizeAfter(t, func(ctx context.Context, s *driver.Step[*memoryTx]) error {
+		if s.Transactions <= 4 {
+			return nil
+		}
+		failed++
+		return cutInHandlers(ctx, s)
+	})
+	require.LessOrEqual(t, failed, 4)
+	require.Positive(t, size)
 }

@@ -115,8 +115,9 @@ func (p *partition[Tx, S]) checkDump(ctx context.Context, retry retryFunc) error
 	return p.invalidate(ctx, codeDump)
 }
 
-// missingTableCodes are the codes of a missing table in PostgreSQL and MySQL.
-var missingTableCodes = []string{"42P01", "1146"}
+// missingTableCodes are the codes of a missing table in PostgreSQL and MySQL, and of an upsert into a
+// table without its key, because pg_restore drops the keys first.
+var missingTableCodes = []string{"42P01", "1146", "42P10"}
 
 // explainMissing adds the likely cause to an error that stops the partition, if a table or the row of
 // the mark is missing.

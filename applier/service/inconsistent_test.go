@@ -120,3 +120,18 @@ func TestMissingMarksAreNoProofOfADump(t *testing.T) {
 	require.ErrorContains(t, err, "if a dump is being loaded: stop every process")
 	require.NotErrorIs(t, err, applier.ErrInconsistent)
 }
+
+// pg_restore --clean drops the keys of all tables before it drops a table.
+func TestMissingPrimaryKeyNamesTheRemedyForADump(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, "postgresql", 1)
+	r := s.start(alarmEvents...)
+	r.put(s.alarmIn(2*week, "a", 1))
+	require.Len(t, r.rows(1, "SELECT hotel FROM alarms"), 1)
+	key := s.sql("SELECT conname FROM pg_constraint WHERE conrelid = 'alarms'::regclass AND contype = 'p'")[0]
+	s.sql("ALTER TABLE alarms DROP CONSTRAINT " + key)
+	s.emptied().after(alarmEvents, s.alarmIn(week, "a", 1))
+	err := r.ends()
+	require.ErrorContains(t, err, "42P10")
+	require.ErrorContains(t, err, "if a dump is being loaded: stop every process")
+}

@@ -34,6 +34,13 @@ func (p *Pair) Load(database string, dump []byte) error {
 	return runPatiently(c)
 }
 
+// Empty drops a database of the primary, and creates it again.
+func (p *Pair) Empty(t testing.TB, database string) {
+	t.Helper()
+	require.NoError(t, p.primary.execute(fmt.Sprintf(p.primary.kind.drop, database)))
+	require.NoError(t, p.primary.execute("CREATE DATABASE "+database))
+}
+
 // runPatiently runs a client that may wait for a lock forever.
 func runPatiently(c *exec.Cmd) error {
 	var stderr bytes.Buffer

@@ -100,6 +100,9 @@ func loadedDump() fault {
 		for _, p := range d.fleet.all() {
 			p.stop(t)
 		}
+		for _, database := range d.databases {
+			d.pair.Empty(t, database)
+		}
 		require.NoError(t, loadAll())
 
 		// A service can't notice a dump before it reaches Waltz's tables, and the manual says so.

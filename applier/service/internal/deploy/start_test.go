@@ -195,5 +195,7 @@ func TestOperatorsReadTheStoredFormat(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, map[string]string{"seats": "key (seat text)"}, summary.Columns)
 	summary.Columns = nil
+	require.Equal(t, map[waltz.Header]bool{sold.Header: true}, summary.Kinds)
+	summary.Kinds = nil
 	require.Equal(t, viewstate.Summary{Version: 1, Served: true, Tables: []string{"seats"}, Entities: []string{"hall"}}, summary)
 }

@@ -267,6 +267,7 @@ func TestMaterializedDivisionThatGivesNull(t *testing.T) {
 
 // In the longer forms, one row has more partners than a statement can have parameters.
 func TestMaterializedRowWithManyPartners(t *testing.T) {
+	testrun.Long(t)
 	onViews(t, 1, []string{
 		"pairs: SELECT i.id AS id, t.n AS n FROM items i LEFT JOIN tags t USING (g)",
 		"whole: SELECT count(n) AS known, sum(n) AS total FROM pairs",

@@ -152,6 +152,7 @@ func TestMirrorNamesTheRemedy(t *testing.T) {
 
 // A wide mirror, a materialized view and a replay follow updates that lack values, changed keys and truncates.
 func TestMirrorKeepsValuesThatWereNotSent(t *testing.T) {
+	testrun.Long(t)
 	testrun.Also(testrun.OnMySQL, testrun.OnPostgreSQL)
 	var columns, fields string
 	for i := range 298 {

@@ -200,6 +200,7 @@ func (c *cardDeploys) modelLines() (all []string) {
 }
 
 func TestColumnsAreAddedAmongDeploysAndRollbacks(t *testing.T) {
+	testrun.Long(t)
 	onEachSystem(t, 2, func(t *testing.T, first site) {
 		for seed := range uint64(testrun.Size(1, 4, 40)) {
 			c := &cardDeploys{site: newSite(t, first.system, 2), random: rand.New(rand.NewPCG(seed, uint64(len(first.system)))), instances: map[*running]int{}, model: map[string]taggedCard{}}

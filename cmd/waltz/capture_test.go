@@ -106,6 +106,7 @@ func commandSoonSays(t *testing.T, code int, want string, args ...string) {
 }
 
 func TestTheLifeOfASinkThatCapturesItsSource(t *testing.T) {
+	testrun.Long(t)
 	testrun.Also(testrun.OnPostgreSQL)
 	t.Parallel()
 	s := newShop(t)

@@ -8,10 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // The procedure of the manual, with a provider that has forgotten its keys.
 func TestChainIsFinishedByHandAfterARestore(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	p := &payouts{t: t, done: map[string]string{}}
 	log := p.serveLog(t.TempDir())

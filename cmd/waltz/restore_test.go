@@ -238,6 +238,7 @@ func hasMadeUpRecords(t *testing.T, c *waltz.Client) {
 }
 
 func TestRestoreOfAFolderIsKilled(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	from, dir := madeUpBackup(t, killedObjects, killedRecordBytes), t.TempDir()
 	killRestore(t, from, func() bool { // segments are written after the journal

@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -91,6 +92,7 @@ func TestRestoreAndAService(t *testing.T) {
 }
 
 func TestRestoreAndASink(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	file := func(version int) string {

@@ -154,6 +154,7 @@ func (th theatre) contents() map[string]string {
 }
 
 func TestVersionsOfAServiceAreListedAndDropped(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	onEachTheatre(t, func(th theatre) {
 		const shared = "CREATE TABLE IF NOT EXISTS halls (id INTEGER PRIMARY KEY)"
@@ -299,6 +300,7 @@ func (th theatre) showNames(version int) error {
 }
 
 func TestThePrintedGrantsRunAService(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	onEachTheatre(t, func(owner theatre) {
 		if sqlite.IsURL(owner.db) {

@@ -92,6 +92,7 @@ func TestPlainCSVIsExactAndASpreadsheetGetsText(t *testing.T) {
 }
 
 func TestAnSQLViewIsExportedLikeATable(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	testrun.Also(testrun.OnMySQL)
 	for name, db := range map[string]string{

@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -32,6 +33,7 @@ func logBehindProxy(t *testing.T) *dbtest.Proxy {
 
 // A sink that waits for its log or its database, or has ended, holds up no other, and is not up.
 func TestSinksThatAreDownAreReported(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	log := logBehindProxy(t)

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -37,6 +38,7 @@ derived: [{ view: total, materialized: true, sql: "SELECT sum(delta) AS pieces F
 }
 
 func TestViewCheckChangesNothing(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	dir := t.TempDir()
 	at := "--log=file://" + dir

@@ -9,9 +9,12 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 func TestPartsCoverEveryPackage(t *testing.T) {
+	testrun.Long(t)
 	t.Chdir("../..")
 	var out bytes.Buffer
 	require.NoError(t, run(context.Background(), []string{"-list"}, &out))

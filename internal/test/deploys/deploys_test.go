@@ -55,6 +55,7 @@ var (
 )
 
 func TestEventsUnderLoad(t *testing.T) {
+	testrun.Long(t)
 	testrun.Also(testrun.OnMySQL)
 	testrun.Also(testrun.OnPostgreSQL)
 	count := cmp.Or(*seedCount, testrun.Size[uint64](1, 1, 30))

@@ -8,8 +8,6 @@ import (
 	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
-
-	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 func source(text string) *fstest.MapFile {
@@ -57,7 +55,6 @@ func TestALongFormThatWouldNotRunIsAnError(t *testing.T) {
 }
 
 func TestEveryLongFormOfTheProjectHasATest(t *testing.T) {
-	testrun.Long(t)
 	var out strings.Builder
 	require.NoError(t, run(os.DirFS("../.."), []string{"InCheck", "OnMySQL", "OnPostgreSQL", "WithRace"}, true, &out))
 	require.Contains(t, out.String(), " TestTorture")

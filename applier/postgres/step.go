@@ -24,10 +24,11 @@ UPDATE waltz_high_water_marks m SET
 	state = 'applying', last_error_code = '', updated_at = ` + now + `
 WHERE ` + isRow
 
-// The conditions that all steps share. expecting returns their arguments.
+// The conditions that all steps share. expecting returns their arguments. The SELECT hides $6 from the
+// planner, which would otherwise find a cheaper plan for its value, and so plan each step again.
 const (
 	isRow     = `m.number = $1 AND m.name = $2 AND m.version = $3 AND m.partition = $4`
-	unchanged = `epoch = $5 AND stamp >= 0 AND (NOT $6::boolean OR open_letters = 0 AND $7::bigint = 0 OR $7 = (` + tables.DigestUpTo + `$8))`
+	unchanged = `epoch = $5 AND stamp >= 0 AND (NOT (SELECT $6::boolean) OR open_letters = 0 AND $7::bigint = 0 OR $7 = (` + tables.DigestUpTo + `$8))`
 )
 
 // expecting returns the arguments of isRow and unchanged, followed by others.

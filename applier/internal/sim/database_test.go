@@ -62,7 +62,9 @@ func (d *database) travel(ctx context.Context, pool int, s *server) error {
 
 // request returns the server that a call has reached.
 func (d *database) request(ctx context.Context, pool int) (*server, error) {
+	d.mu.Lock() // a timer may have woken the caller: see advance
 	s := d.pools[pool]
+	d.mu.Unlock()
 	err := d.travel(ctx, pool, s)
 	if errors.Is(err, errConnection) && s.condition == replaced {
 		return d.primary, nil

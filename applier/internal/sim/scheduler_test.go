@@ -100,7 +100,10 @@ func (s *scheduler) release(frozen int) bool {
 // advance moves the virtual clock by a random time, so that no two timers are due together. The least
 // time covers the applier's random pauses.
 func (s *scheduler) advance(most time.Duration) {
-	<-time.After(time.Microsecond + time.Duration(s.random.Int64N(int64(most))))
+	s.mu.Lock() // this orders all changes so far before the goroutines that timers wake
+	by := time.Microsecond + time.Duration(s.random.Int64N(int64(most)))
+	s.mu.Unlock()
+	<-time.After(by)
 	synctest.Wait()
 }
 

@@ -132,12 +132,18 @@ func (s *suite[Tx, S]) naturalBatches() {
 		})
 		return apply()
 	})
-	i := s.openOn(db, s.options()).start()
+	var decoded atomic.Int64 // LogMark alone is known with the first transactions that arrive
+	note := func(c waltz.Committed) (struct{}, error) {
+		decoded.Store(int64(c.ID))
+		return struct{}{}, nil
+	}
+	watcher := applier.OnHeaders([]waltz.Header{posted.Header}, note, func(context.Context, Tx, []struct{}) error { return nil }, nil)
+	i := s.openOn(db, s.options(), append(s.handlers(), watcher)...).start()
 	s.post(0, 1)
 	<-entered
 	end := s.post(0, 1500)
 	s.eventually("the next batch is decoded while the first one is in the database", func() bool {
-		return i.Status()[0].LogMark == end
+		return i.Status()[0].LogMark == end && decoded.Load() == int64(end)
 	})
 	close(release)
 	i.reach()

@@ -22,7 +22,9 @@ import (
 func TestApplierKilledAtEveryStep(t *testing.T) {
 	testrun.Long(t)
 	s := newServer(t, 2)
-	logs := fillBank(t, s, testrun.Size(60, 150, 150))
+	// An applier that dies in round n has committed at most n+1 batches of three transactions. So
+	// three rounds of four appliers take at most 108 transactions, however they are scheduled.
+	logs := fillBank(t, s, 150)
 	view, calm := filepath.Join(t.TempDir(), "view.db"), filepath.Join(t.TempDir(), "calm.db")
 	viewer := func(name, path string, stage driver.Stage, nth int) *child {
 		return startWorker(t, job{Kind: "view", Name: name, Log: s.url(), View: path, CrashStage: stage, CrashAt: nth, ToEnd: true})

@@ -7,7 +7,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/options"
+	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/partset"
+	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -7,9 +7,9 @@ import (
 	"io"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/bench"
+	"github.com/waltz-log/waltz/internal/lab/bench"
+	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
-	"github.com/waltz-log/waltz/internal/torture/localcluster"
 	"github.com/waltz-log/waltz/waltz"
 )
 

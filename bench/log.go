@@ -13,9 +13,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/bench"
-	"github.com/waltz-log/waltz/internal/bench/logbench"
-	"github.com/waltz-log/waltz/internal/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/lab/bench"
+	"github.com/waltz-log/waltz/internal/lab/bench/logbench"
+	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 )
 
 // load is one case: the number of concurrent appends, and of locks in each of them.

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 )
 
 func main() {

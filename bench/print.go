@@ -10,7 +10,7 @@ import (
 	"strings"
 	"text/tabwriter"
 
-	"github.com/waltz-log/waltz/internal/bench/logbench"
+	"github.com/waltz-log/waltz/internal/lab/bench/logbench"
 )
 
 // printer prints the results, either each one at once or all as one table at the end.

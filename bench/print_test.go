@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/bench/logbench"
+	"github.com/waltz-log/waltz/internal/lab/bench/logbench"
 )
 
 func printed(t *testing.T, p printer) string {

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/waltz-log/waltz/internal/bench"
-	"github.com/waltz-log/waltz/internal/bench/transferbench"
+	"github.com/waltz-log/waltz/internal/lab/bench"
+	"github.com/waltz-log/waltz/internal/lab/bench/transferbench"
 )
 
 // compareTransfers compares SQL with both ways to write a service with own SQL, and prints the medians. "waltz bench service" does more.

@@ -3,9 +3,9 @@ package embedded
 import (
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/internal/vfs"
 )
 
 // LockedError means that the folder is in use, by another process or by another

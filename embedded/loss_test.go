@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -6,9 +6,9 @@ import (
 	"path"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/options"
-	"github.com/waltz-log/waltz/internal/retention"
-	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/base/options"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server"
 	"github.com/waltz-log/waltz/storage"

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/objectstore"
-	"github.com/waltz-log/waltz/internal/retention"
+	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/backup/retention"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/storage"
 )

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Ancestor is a log from whose backup this log was restored, directly or through other restores.

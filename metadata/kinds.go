@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // kindsMax is the number of names that a log keeps.

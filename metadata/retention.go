@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // RetentionKey is the key of the [Retention].

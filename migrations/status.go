@@ -7,10 +7,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/sqlcatalog"
-	"github.com/waltz-log/waltz/internal/sqldialect"
-	"github.com/waltz-log/waltz/internal/sqltable"
-	"github.com/waltz-log/waltz/internal/viewstate"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // Status returns all migrations of this module, and which of them the database has.

@@ -40,9 +40,9 @@ share_programs() {
 # mostly about SQL or run other processes. There, single tests ask for testrun.WithRace.
 concurrent() {
 	git grep --untracked -lE '^[[:space:]]+go [[:alpha:]]|\.Go\(|AfterFunc\(' -- '*.go' ':!*_test.go' ':!*/testdata/*' \
-		':!examples' ':!scripts' ':!internal/bench' ':!internal/test' ':!internal/torture' |
+		':!examples' ':!scripts' ':!internal/lab/bench' ':!internal/test' ':!internal/lab/torture' |
 		sed 's|/[^/]*$||; s|^|./|' | sort -u |
-		grep -vxE './(cmd/waltz|sinks|applier/(service|mysql|postgres)|migrations|internal/(fixednames|viewread))'
+		grep -vxE './(cmd/waltz|sinks|applier/(service|mysql|postgres)|migrations|internal/(servicestate/fixednames|ops/viewread))'
 }
 
 # race keeps its files on the disk, so that CI also tests direct writes on a real file system.
@@ -50,7 +50,7 @@ race() (
 	step "the race detector"
 	share_programs
 	export RACE=1 WALTZ_SKIP_LONG=1
-	concurrent | TMPDIR=${TMPDIR:-/tmp} xargs scripts/test.sh -timeout 30m ./internal/test/e2e/cluster ./applier/sqlite ./internal/vfs
+	concurrent | TMPDIR=${TMPDIR:-/tmp} xargs scripts/test.sh -timeout 30m ./internal/test/e2e/cluster ./applier/sqlite ./internal/base/vfs
 	tests WithRace
 )
 
@@ -110,7 +110,7 @@ s3() {
 	local bin
 	step "backups on S3"
 	if bin=$(scripts/get-conda.sh seaweedfs=4.18); then
-		PATH=$bin:$PATH TMPDIR=${TMPDIR:-/tmp} scripts/test.sh -tags s3 -run SeaweedFS ./internal/objectstore/s3 ./embedded/s3archive ./internal/test/e2e
+		PATH=$bin:$PATH TMPDIR=${TMPDIR:-/tmp} scripts/test.sh -tags s3 -run SeaweedFS ./internal/archive/objectstore/s3 ./embedded/s3archive ./internal/test/e2e
 	else
 		untested+=", backups on S3"
 	fi

@@ -3,7 +3,7 @@ package server
 import (
 	"fmt"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // DamagedError says that some partitions stay closed, because the storages that could

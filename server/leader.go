@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/waltz-log/waltz/internal/admin/status"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/rpc/status"
 )
 
 // Leaders describes the partitions that this server owns, for a server that is alone.

@@ -9,11 +9,11 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"github.com/waltz-log/waltz/internal/objectstore"
-	"github.com/waltz-log/waltz/internal/options"
-	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/base/options"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
-	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/server/internal/partition"
 	"github.com/waltz-log/waltz/server/internal/replication"

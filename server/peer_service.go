@@ -6,11 +6,11 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/admin/status"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/rpc/status"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
-	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/proto/serverpb"
 	"github.com/waltz-log/waltz/server/internal/partition"
 )

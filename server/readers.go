@@ -9,11 +9,11 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/peer"
 
-	"github.com/waltz-log/waltz/internal/options"
-	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/base/options"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
-	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/server/internal/budget"
 )
 

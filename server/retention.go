@@ -7,9 +7,9 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/rpc/version"
-	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/proto/clientpb"
 	"github.com/waltz-log/waltz/server/internal/replication"

@@ -3,7 +3,7 @@ package server
 import (
 	"time"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/server/internal/budget"
 	"github.com/waltz-log/waltz/server/internal/partition"
 	"github.com/waltz-log/waltz/server/internal/replication"

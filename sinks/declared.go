@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/sinks/internal/share"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -3,7 +3,7 @@ package sinks
 import (
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/file"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )

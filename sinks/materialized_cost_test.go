@@ -14,7 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/memlog"
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
-	"github.com/waltz-log/waltz/internal/bench"
+	"github.com/waltz-log/waltz/internal/lab/bench"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/testrun"

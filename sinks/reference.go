@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/schema"
-	"github.com/waltz-log/waltz/internal/yamlfile"
+	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/sinks/internal/file"

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/partset"
-	"github.com/waltz-log/waltz/internal/yamlfile"
-	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/text/yamlfile"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
-	"github.com/waltz-log/waltz/internal/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 

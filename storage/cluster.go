@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/vfs"
 )
 
 // ClusterKey returns the key of the cluster that the storage in a folder belongs to, or ""

@@ -1,7 +1,7 @@
 package storage
 
 import (
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/storage/internal/journal"
 	"github.com/waltz-log/waltz/storage/internal/segment"
 )

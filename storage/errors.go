@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/vfs"
 	"github.com/waltz-log/waltz/storage/internal/damage"
 	"github.com/waltz-log/waltz/storage/internal/header"
 	"github.com/waltz-log/waltz/storage/internal/journal"

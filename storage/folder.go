@@ -10,8 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/storage/internal/damage"
 	"github.com/waltz-log/waltz/storage/internal/header"
 	"github.com/waltz-log/waltz/storage/internal/journal"

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"runtime"
 
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/storage/internal/replicas"
 	"github.com/waltz-log/waltz/storage/internal/segment"
 )

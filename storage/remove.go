@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"path"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/storage/internal/damage"
 	"github.com/waltz-log/waltz/storage/internal/journal"
 	"github.com/waltz-log/waltz/storage/internal/replicas"

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"syscall"
 
-	"github.com/waltz-log/waltz/internal/bytesize"
-	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/internal/base/vfs"
+	"github.com/waltz-log/waltz/internal/text/bytesize"
 )
 
 // A storage refuses new records before its disk is full. The rest of the disk is the reserve.

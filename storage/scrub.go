@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/storage/internal/segment"
 )
 

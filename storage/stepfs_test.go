@@ -3,7 +3,7 @@ package storage_test
 import (
 	"sync"
 
-	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 )
 
 // stepFS is a Mem that calls a function before each call that changes the disk. A crash

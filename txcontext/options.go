@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/options"
+	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -3,7 +3,7 @@ package waltz
 import (
 	"fmt"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Hash returns the number that stands for the lock in the log.

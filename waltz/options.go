@@ -6,7 +6,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/waltz-log/waltz/internal/options"
+	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/waltz/internal/monitor"
 )
 

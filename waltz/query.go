@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // HighWaterMark returns the ID of the last committed transaction, or [None] if there

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"sync"
 
-	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/waltz/internal/codec"
 )
 

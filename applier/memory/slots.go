@@ -4,7 +4,7 @@ import (
 	"hash/maphash"
 	"sync/atomic"
 
-	"github.com/waltz-log/waltz/internal/probe"
+	"github.com/waltz-log/waltz/internal/base/probe"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/internal/options"
-	"github.com/waltz-log/waltz/internal/partset"
+	"github.com/waltz-log/waltz/internal/base/options"
+	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )

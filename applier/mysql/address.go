@@ -13,8 +13,8 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/waltz-log/waltz/internal/primary"
-	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/internal/sql/primary"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
 // scheme is the scheme of addresses.

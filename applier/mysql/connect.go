@@ -15,7 +15,7 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 
 	"github.com/waltz-log/waltz/applier/internal/tables"
-	"github.com/waltz-log/waltz/internal/primary"
+	"github.com/waltz-log/waltz/internal/sql/primary"
 )
 
 // role says what a connection is used for.

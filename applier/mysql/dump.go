@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/primary"
+	"github.com/waltz-log/waltz/internal/sql/primary"
 )
 
 // dumpDetector implements driver.DumpDetector. A dump drops, creates and fills one table after the

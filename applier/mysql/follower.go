@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/waltz-log/waltz/internal/primary"
+	"github.com/waltz-log/waltz/internal/sql/primary"
 )
 
 // watch starts a watcher that makes the connections of pools follow the primary. The caller closes it.

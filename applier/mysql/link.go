@@ -9,7 +9,7 @@ import (
 	mysql "github.com/go-sql-driver/mysql"
 
 	"github.com/waltz-log/waltz/applier/internal/guard"
-	"github.com/waltz-log/waltz/internal/primary"
+	"github.com/waltz-log/waltz/internal/sql/primary"
 )
 
 // driverConn has the methods of the driver's connections that database/sql uses.

@@ -7,7 +7,7 @@ import (
 	"net/url"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
 // ConnString returns a connection string for pgx that has the meaning that [Open] gives to an

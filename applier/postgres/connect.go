@@ -17,8 +17,8 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/waltz-log/waltz/applier/internal/tables"
-	"github.com/waltz-log/waltz/internal/primary"
-	"github.com/waltz-log/waltz/internal/primary/pgfollow"
+	"github.com/waltz-log/waltz/internal/sql/primary"
+	"github.com/waltz-log/waltz/internal/sql/primary/pgfollow"
 )
 
 // connectError says in one line why a connection failed. The driver's text has a line

@@ -9,8 +9,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"github.com/waltz-log/waltz/internal/primary"
-	"github.com/waltz-log/waltz/internal/primary/pgfollow"
+	"github.com/waltz-log/waltz/internal/sql/primary"
+	"github.com/waltz-log/waltz/internal/sql/primary/pgfollow"
 )
 
 // follow returns a copy of a configuration whose connections follow the primary. It sets Period and

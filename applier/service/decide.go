@@ -11,9 +11,9 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/inflight"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/internal/fence"
-	"github.com/waltz-log/waltz/internal/horizon"
-	records "github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/servicestate/horizon"
+	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -18,8 +18,8 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/project"
 	"github.com/waltz-log/waltz/applier/service/internal/store"
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
-	"github.com/waltz-log/waltz/internal/fixednames"
-	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -9,7 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reactor"
-	records "github.com/waltz-log/waltz/internal/reaction"
+	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
 // ForEach declares a fan-out: after each committed transaction with the Go type T, its cause, one

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
 )
 
 // The instance does not learn of the fence before it appends, so only the log can refuse the outcome.

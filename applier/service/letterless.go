@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
-	records "github.com/waltz-log/waltz/internal/reaction"
-	"github.com/waltz-log/waltz/internal/viewstate"
+	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/internal/fixednames"
-	"github.com/waltz-log/waltz/internal/options"
+	"github.com/waltz-log/waltz/internal/base/options"
+	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
 	"github.com/waltz-log/waltz/waltz"
 )
 

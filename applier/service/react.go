@@ -12,7 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/expiry"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reactor"
-	records "github.com/waltz-log/waltz/internal/reaction"
+	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/calendar"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reactor"
-	"github.com/waltz-log/waltz/internal/options"
-	records "github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/internal/base/options"
+	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
 // Then declares a follow-up: a decision that is made for each committed transaction with the Go type T, its cause. It is

@@ -19,7 +19,7 @@ import (
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/internal/bench"
+	"github.com/waltz-log/waltz/internal/lab/bench"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/internal/test/testrun"
-	"github.com/waltz-log/waltz/internal/vfs"
 	"github.com/waltz-log/waltz/server"
 	"github.com/waltz-log/waltz/storage"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/report"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
-	"github.com/waltz-log/waltz/internal/schema"
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Report is a materialized view of a service's tables. R is the type of its rows. A Report keeps no rows

@@ -19,11 +19,11 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/service/reports"
-	"github.com/waltz-log/waltz/internal/servicedb"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
-	"github.com/waltz-log/waltz/internal/viewdb"
-	"github.com/waltz-log/waltz/internal/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 )
 

@@ -10,8 +10,8 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reactor"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
-	records "github.com/waltz-log/waltz/internal/reaction"
-	"github.com/waltz-log/waltz/internal/schema"
+	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
 // At declares timers in a column: a decision is made for each row of a table when the time in that

@@ -10,7 +10,7 @@ import (
 	sqlite3 "modernc.org/sqlite"
 
 	"github.com/waltz-log/waltz/applier/internal/sqltext"
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
 // SQLite has neither decimals nor times, so tables have them as text. A service rewrites its

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
 // scheme is the scheme of addresses.

@@ -12,8 +12,8 @@ import (
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/backup"
-	"github.com/waltz-log/waltz/internal/bytesize"
-	"github.com/waltz-log/waltz/internal/retention"
+	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/text/bytesize"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/backup"
-	"github.com/waltz-log/waltz/internal/retention"
+	"github.com/waltz-log/waltz/internal/backup/retention"
 )
 
 func newBackupVerify() *cobra.Command {

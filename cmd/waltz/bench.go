@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/internal/bench"
-	"github.com/waltz-log/waltz/internal/bench/logbench"
+	"github.com/waltz-log/waltz/internal/lab/bench"
+	"github.com/waltz-log/waltz/internal/lab/bench/logbench"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/bench"
-	"github.com/waltz-log/waltz/internal/bench/applybench"
+	"github.com/waltz-log/waltz/internal/lab/bench"
+	"github.com/waltz-log/waltz/internal/lab/bench/applybench"
 	"github.com/waltz-log/waltz/waltz"
 )
 

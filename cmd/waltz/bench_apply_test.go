@@ -8,8 +8,8 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/bench"
-	"github.com/waltz-log/waltz/internal/bench/applybench"
+	"github.com/waltz-log/waltz/internal/lab/bench"
+	"github.com/waltz-log/waltz/internal/lab/bench/applybench"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 

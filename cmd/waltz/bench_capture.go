@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/applier/postgres"
-	"github.com/waltz-log/waltz/internal/bench/capturebench"
-	"github.com/waltz-log/waltz/internal/bytesize"
+	"github.com/waltz-log/waltz/internal/lab/bench/capturebench"
+	"github.com/waltz-log/waltz/internal/text/bytesize"
 )
 
 // Limits of bench capture. It keeps two times in memory for each transaction whose delay it measures.

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/internal/bench"
-	"github.com/waltz-log/waltz/internal/bench/transferbench"
+	"github.com/waltz-log/waltz/internal/lab/bench"
+	"github.com/waltz-log/waltz/internal/lab/bench/transferbench"
 	"github.com/waltz-log/waltz/metadata/zk"
 	"github.com/waltz-log/waltz/waltz"
 )

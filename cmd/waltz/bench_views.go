@@ -12,7 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/bench/viewsbench"
+	"github.com/waltz-log/waltz/internal/lab/bench/viewsbench"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
 func newClusterForget() *cobra.Command {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
 func newClusterRebuild() *cobra.Command {

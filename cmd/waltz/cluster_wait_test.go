@@ -9,10 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc"
 
-	"github.com/waltz-log/waltz/internal/admin"
-	"github.com/waltz-log/waltz/internal/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/ops/admin"
+	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/test/testrun"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // waiting is an operator that never finishes a rebalance.

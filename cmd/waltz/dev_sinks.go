@@ -17,8 +17,8 @@ import (
 	"github.com/waltz-log/waltz/cmd/waltz/internal/sinkfolder"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/gateway/reports"
-	"github.com/waltz-log/waltz/internal/health"
-	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/internal/ops/health"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -10,13 +10,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/gateway/console"
-	"github.com/waltz-log/waltz/internal/health"
-	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
-	"github.com/waltz-log/waltz/internal/safeurl"
-	"github.com/waltz-log/waltz/internal/shell"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
+	"github.com/waltz-log/waltz/internal/text/shell"
 )
 
 // consoleFlags are the flags of the console, for waltz gateway and waltz dev.

@@ -11,7 +11,7 @@ import (
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/gateway/access"
 	"github.com/waltz-log/waltz/internal/gateway/ticket"
-	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
 // proxyFlags are the flags for proxies and browsers, for waltz gateway and waltz dev.

@@ -9,7 +9,7 @@ import (
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/gateway"
 	"github.com/waltz-log/waltz/internal/gateway/reports"
-	"github.com/waltz-log/waltz/internal/health"
+	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )

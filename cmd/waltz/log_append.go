@@ -10,7 +10,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
-	"github.com/waltz-log/waltz/internal/notation"
+	"github.com/waltz-log/waltz/internal/ops/notation"
 	"github.com/waltz-log/waltz/waltz"
 )
 

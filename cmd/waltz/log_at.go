@@ -5,7 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/notation"
+	"github.com/waltz-log/waltz/internal/ops/notation"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -15,9 +15,9 @@ import (
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/importer"
 	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
-	"github.com/waltz-log/waltz/internal/notation"
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/ops/notation"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/waltz"
 )
 

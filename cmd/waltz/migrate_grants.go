@@ -6,8 +6,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/servicedb"
-	"github.com/waltz-log/waltz/internal/viewdb"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
 )
 
 func newMigrateGrants() *cobra.Command {

@@ -18,9 +18,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
-	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/waltz"
 )
 

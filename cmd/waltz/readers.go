@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
-	"github.com/waltz-log/waltz/internal/bytesize"
+	"github.com/waltz-log/waltz/internal/text/bytesize"
 	"github.com/waltz-log/waltz/server"
 )
 

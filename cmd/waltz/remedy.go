@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/admin"
+	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
-	"github.com/waltz-log/waltz/internal/safeurl"
-	"github.com/waltz-log/waltz/internal/shell"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
+	"github.com/waltz-log/waltz/internal/text/shell"
 )
 
 // sameFlag repeats a flag of cmd for a command in a message, after a space. It returns "" if the

@@ -13,8 +13,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/backup"
-	"github.com/waltz-log/waltz/internal/restore"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/backup/restore"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // The values of --until that are not times.

@@ -4,9 +4,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
-	"github.com/waltz-log/waltz/internal/objectstore"
-	"github.com/waltz-log/waltz/internal/objectstore/s3"
-	"github.com/waltz-log/waltz/internal/retention"
+	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
+	"github.com/waltz-log/waltz/internal/backup/retention"
 )
 
 // archiveHelp explains the addresses of archives.

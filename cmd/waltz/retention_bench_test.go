@@ -17,9 +17,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/waltz-log/waltz/internal/admin"
-	"github.com/waltz-log/waltz/internal/process"
-	"github.com/waltz-log/waltz/internal/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/lab/process"
+	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/waltz"
 )
 

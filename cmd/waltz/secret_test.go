@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/safeurl/safeurltest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/text/safeurl/safeurltest"
 )
 
 // No command ever prints a part of a password, whatever the user types instead of a

@@ -4,7 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
-	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/server"
 )
 

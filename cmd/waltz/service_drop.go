@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/servicedb"
-	"github.com/waltz-log/waltz/internal/sqlviews"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 func newServiceDrop() *cobra.Command {

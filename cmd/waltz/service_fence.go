@@ -12,11 +12,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/fence"
-	"github.com/waltz-log/waltz/internal/horizon"
-	"github.com/waltz-log/waltz/internal/safeurl"
-	"github.com/waltz-log/waltz/internal/servicedb"
-	"github.com/waltz-log/waltz/internal/viewdb"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/servicestate/horizon"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/waltz"
 )
 

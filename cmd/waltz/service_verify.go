@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/servicecheck"
+	"github.com/waltz-log/waltz/internal/ops/servicecheck"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/bytesize"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
-	"github.com/waltz-log/waltz/internal/health"
+	"github.com/waltz-log/waltz/internal/ops/health"
+	"github.com/waltz-log/waltz/internal/text/bytesize"
 )
 
 func newSourceStatus() *cobra.Command {

@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 func newStorageList() *cobra.Command {

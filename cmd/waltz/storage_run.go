@@ -10,8 +10,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/bytesize"
-	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/internal/base/vfs"
+	"github.com/waltz-log/waltz/internal/text/bytesize"
 	"github.com/waltz-log/waltz/storage"
 	"github.com/waltz-log/waltz/storage/host"
 )

@@ -11,8 +11,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/rpc/policy"
-	"github.com/waltz-log/waltz/internal/safeurl"
-	"github.com/waltz-log/waltz/internal/yamlfile"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
+	"github.com/waltz-log/waltz/internal/text/yamlfile"
 )
 
 func newToken() *cobra.Command {

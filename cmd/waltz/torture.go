@@ -17,8 +17,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/safeurl"
-	"github.com/waltz-log/waltz/internal/torture"
+	"github.com/waltz-log/waltz/internal/lab/torture"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
 func newTorture() *cobra.Command {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
-	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/sinks"
 )
 

@@ -9,8 +9,8 @@
 package s3archive
 
 import (
-	"github.com/waltz-log/waltz/internal/objectstore"
-	"github.com/waltz-log/waltz/internal/objectstore/s3"
+	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
 )
 
 // Open opens the archive in a folder, or at s3://BUCKET/PREFIX. It sends no request.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/embedded/s3archive"
-	"github.com/waltz-log/waltz/internal/process"
+	"github.com/waltz-log/waltz/internal/lab/process"
 	"github.com/waltz-log/waltz/internal/test/seaweed"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/safeurl/safeurltest"
+	"github.com/waltz-log/waltz/internal/text/safeurl/safeurltest"
 )
 
 // No command prints a part of a password, whatever is wrong with the address that contains it.

@@ -9,8 +9,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/objectstore"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Archive has the packs of one log in one store. It caches nothing. Its methods may be called

@@ -4,8 +4,8 @@ import (
 	"container/list"
 	"sync"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // extent is a verified part of a pack in memory. It never changes.

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // pageNames is how many names one listing asks for.

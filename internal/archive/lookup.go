@@ -5,8 +5,8 @@ import (
 	"errors"
 	"sort"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // locate returns the entry for an ID, and its archive.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"iter"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Reach returns the first ID from from on that lacks a pack or an entry. It compares names only, so

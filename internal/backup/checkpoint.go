@@ -3,7 +3,7 @@ package backup
 import (
 	"context"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // checkpoint is a position of the chain up to which all records are in packs. It never changes.

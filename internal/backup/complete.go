@@ -5,9 +5,9 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/reaction"
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
 // CompleteCut returns the last ID of each partition in the latest state that is consistent across

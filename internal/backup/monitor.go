@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // warnEvery is the time after which lasting trouble is logged again.

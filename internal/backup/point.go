@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // RecoveryPoint says where all partitions ended at about one moment. It has the high-water marks

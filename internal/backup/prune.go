@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/internal/archive"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // deletesMax is how many objects are deleted at a time.

@@ -5,8 +5,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Reader reads a backup as it was when it was opened. Its methods may be called concurrently, except

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // salvage returns a reader of each partition up to its first lost record. It reads the backup again

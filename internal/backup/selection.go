@@ -1,8 +1,8 @@
 package backup
 
 import (
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // selection picks the wanted records of one read from frames, wherever those come from.

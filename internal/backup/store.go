@@ -1,6 +1,6 @@
 package backup
 
-import "github.com/waltz-log/waltz/internal/objectstore"
+import "github.com/waltz-log/waltz/internal/archive/objectstore"
 
 // Store keeps the objects of one backup.
 type Store = objectstore.Store

@@ -8,7 +8,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/metadata"
 )
 

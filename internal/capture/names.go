@@ -3,7 +3,7 @@ package capture
 import (
 	"fmt"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/waltz"
 )
 

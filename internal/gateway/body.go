@@ -11,7 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/gateway/share"
-	"github.com/waltz-log/waltz/internal/textfile"
+	"github.com/waltz-log/waltz/internal/text/textfile"
 )
 
 // The memory for a body begins with at most bodyFirstBytes, and grows by bodyGrowth whenever it is full.

@@ -32,7 +32,7 @@ import (
 	"github.com/waltz-log/waltz/internal/gateway/share"
 	"github.com/waltz-log/waltz/internal/gateway/sse"
 	"github.com/waltz-log/waltz/internal/gateway/tail"
-	"github.com/waltz-log/waltz/internal/notation"
+	"github.com/waltz-log/waltz/internal/ops/notation"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/notation"
+	"github.com/waltz-log/waltz/internal/ops/notation"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -25,7 +25,7 @@ import (
 	"io"
 	"path"
 
-	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/metadata"
 )
 

@@ -12,8 +12,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/options"
-	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/internal/base/options"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/metadata"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/safeurl/safeurltest"
+	"github.com/waltz-log/waltz/internal/text/safeurl/safeurltest"
 	"github.com/waltz-log/waltz/metadata/zk"
 )
 

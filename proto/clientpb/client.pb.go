@@ -1000,7 +1000,7 @@ func (x *SubscribeRequest) GetStamp() int64 {
 
 type SubscribeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Frame         []byte                 `protobuf:"bytes,1,opt,name=frame,proto3" json:"frame,omitempty"`                                           // records, see internal/record; may be empty
+	Frame         []byte                 `protobuf:"bytes,1,opt,name=frame,proto3" json:"frame,omitempty"`                                           // records, see internal/base/record; may be empty
 	HighWaterMark int64                  `protobuf:"zigzag64,2,opt,name=high_water_mark,json=highWaterMark,proto3" json:"high_water_mark,omitempty"` // every transaction up to this one was sent or omitted
 	Committed     int64                  `protobuf:"zigzag64,3,opt,name=committed,proto3" json:"committed,omitempty"`                                // the log's high-water mark when this message was sent
 	// Number of transactions that are not in the frame, because the subscriber did not ask
@@ -1167,7 +1167,7 @@ func (x *ReadRequest) GetHeadersOnly() bool {
 
 type ReadResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Frame         []byte                 `protobuf:"bytes,1,opt,name=frame,proto3" json:"frame,omitempty"` // records, see internal/record; for ids, they may have gaps
+	Frame         []byte                 `protobuf:"bytes,1,opt,name=frame,proto3" json:"frame,omitempty"` // records, see internal/base/record; for ids, they may have gaps
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

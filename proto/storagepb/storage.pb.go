@@ -426,7 +426,7 @@ type Append struct {
 	PrevId        int64                  `protobuf:"zigzag64,5,opt,name=prev_id,json=prevId,proto3" json:"prev_id,omitempty"`
 	PrevStamp     int64                  `protobuf:"varint,6,opt,name=prev_stamp,json=prevStamp,proto3" json:"prev_stamp,omitempty"`
 	Committed     int64                  `protobuf:"zigzag64,7,opt,name=committed,proto3" json:"committed,omitempty"` // everything up to here is committed, perhaps more
-	Frame         []byte                 `protobuf:"bytes,8,opt,name=frame,proto3" json:"frame,omitempty"`            // records, see internal/record
+	Frame         []byte                 `protobuf:"bytes,8,opt,name=frame,proto3" json:"frame,omitempty"`            // records, see internal/base/record
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

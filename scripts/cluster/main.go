@@ -20,7 +20,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 	"github.com/waltz-log/waltz/metadata/zk"
 	"github.com/waltz-log/waltz/waltz"
 )

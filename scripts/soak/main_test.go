@@ -19,7 +19,7 @@ func TestPartsCoverEveryPackage(t *testing.T) {
 	var out bytes.Buffer
 	require.NoError(t, run(context.Background(), []string{"-list"}, &out))
 	names := strings.Fields(out.String())
-	require.Contains(t, names, "internal/ring", "a package without a long form is one part")
+	require.Contains(t, names, "internal/base/ring", "a package without a long form is one part")
 	require.Contains(t, names, "internal/test/sim.TestSchedules", "a package with a long form is split")
 	require.NotContains(t, names, "internal/test/sim")
 	require.NotContains(t, names, "internal/test/sim.TestMain")

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
+	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/storage"
 )

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
-	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/storage"
 )
 

@@ -12,9 +12,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 )
 
 // The file "peers" in the folder of the storage has a JSON object, and then its CRC-32C in four bytes,

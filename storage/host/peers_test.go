@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 )
 
 // The bytes of format 1 never change. A damaged file is not believed.

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/internal/rpc/memnet"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
-	"github.com/waltz-log/waltz/internal/vfs"
 	"github.com/waltz-log/waltz/server"
 	"github.com/waltz-log/waltz/storage"
 	"github.com/waltz-log/waltz/waltz"

@@ -4,8 +4,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/capture"
-	"github.com/waltz-log/waltz/internal/options"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -17,9 +17,9 @@ import (
 
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/internal/capture"
-	"github.com/waltz-log/waltz/internal/primary"
-	"github.com/waltz-log/waltz/internal/primary/pgfollow"
-	"github.com/waltz-log/waltz/internal/safeurl"
+	"github.com/waltz-log/waltz/internal/sql/primary"
+	"github.com/waltz-log/waltz/internal/sql/primary/pgfollow"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
 const (

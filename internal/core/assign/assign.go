@@ -5,7 +5,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/metadata"
 )
 

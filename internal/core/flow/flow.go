@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // Flow says what the replicas of one session get. It is not safe for concurrent use.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/flow"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // TestTranscripts runs testdata/*.txt. Each file shows what the replicas of a session get.

@@ -1,6 +1,6 @@
 package flow
 
-import "github.com/waltz-log/waltz/internal/txn"
+import "github.com/waltz-log/waltz/internal/base/txn"
 
 // Progress is what a [Flow] knows about one replica that takes appends.
 type Progress struct {

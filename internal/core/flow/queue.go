@@ -3,9 +3,9 @@ package flow
 import (
 	"math"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/ring"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/ring"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Group is a frame of records on its way to the replicas. Its records follow the record

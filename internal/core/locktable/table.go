@@ -16,8 +16,8 @@
 package locktable
 
 import (
-	"github.com/waltz-log/waltz/internal/probe"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/probe"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Verdict is the outcome of Check.

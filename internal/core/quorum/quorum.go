@@ -5,7 +5,7 @@ package quorum
 import (
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Majority returns how many of n members make a majority: more than half. Any

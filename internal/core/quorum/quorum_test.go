@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/quorum"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // naive is a simple version of Committed. For each acknowledged ID, it counts the members

@@ -13,8 +13,8 @@ package requests
 import (
 	"encoding/binary"
 
-	"github.com/waltz-log/waltz/internal/probe"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/probe"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Window holds the recent request IDs of one partition. Use New to make one. It is

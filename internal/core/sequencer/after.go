@@ -3,8 +3,8 @@ package sequencer
 import (
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/locktable"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // takeAfter handles an attempt that rests on other requests. locks are those of withKeyLock.

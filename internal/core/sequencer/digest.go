@@ -1,8 +1,8 @@
 package sequencer
 
 import (
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Digest is what the sequencer remembers of a run of transactions.

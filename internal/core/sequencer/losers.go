@@ -1,6 +1,6 @@
 package sequencer
 
-import "github.com/waltz-log/waltz/internal/txn"
+import "github.com/waltz-log/waltz/internal/base/txn"
 
 const (
 	losersMax = 1024 // locks; if more are lost, all are forgotten

@@ -3,10 +3,10 @@ package sequencer
 import (
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/locktable"
 	"github.com/waltz-log/waltz/internal/core/requests"
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // Options are the limits of a partition. All are required.

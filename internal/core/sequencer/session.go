@@ -1,9 +1,9 @@
 package sequencer
 
 import (
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/locktable"
 	"github.com/waltz-log/waltz/internal/core/requests"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // Last returns the last transaction that the sequencer remembers, and its stamp. If the log

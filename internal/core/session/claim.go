@@ -3,7 +3,7 @@ package session
 import (
 	"fmt"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // M decides which sessions there are. But M can be an old copy: it was restored from a

@@ -3,7 +3,7 @@ package session
 import (
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Round is one question to the members: is this session still the latest? If a majority

@@ -1,6 +1,6 @@
 package session
 
-import "github.com/waltz-log/waltz/internal/txn"
+import "github.com/waltz-log/waltz/internal/base/txn"
 
 // Event is something that a [Leader] must know. Its caller passes it to [Leader.Step].
 type Event interface{ isEvent() }

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/quorum"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // replica is what the leader knows about one replica.

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/quorum"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // judge rejects a replica that can't take part. If a member has no vote, it reports why,

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/quorum"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // Leader opens one session of a partition and then counts what is committed in it. It

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Map says which session wrote which part of a log. It has one entry for each stamp, in the

@@ -4,8 +4,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Incarnation identifies a replica. It is a random number that is drawn when the replica is

@@ -3,7 +3,7 @@ package session
 import (
 	"bytes"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // retention is what a Leader knows about the local start. It raises the start in two steps: first

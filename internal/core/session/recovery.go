@@ -1,7 +1,7 @@
 package session
 
 import (
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Recovery records that an operator gave up a majority of the members for good. One replica

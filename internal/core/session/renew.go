@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/quorum"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // Compare compares M with what storages have promised and installed. M must have been read

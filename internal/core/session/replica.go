@@ -3,8 +3,8 @@ package session
 import (
 	"fmt"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // ReplicaState is the state of one replica, with the rules by which the replica accepts or

@@ -3,7 +3,7 @@ package session
 import (
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Sources returns the storages from which the records of a SendCopy can be read. The first

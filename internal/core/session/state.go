@@ -3,7 +3,7 @@ package session
 import (
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // PartitionState is the entry of one partition in the cluster's metadata. Comments call it

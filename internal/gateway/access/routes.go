@@ -4,9 +4,9 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/rpc/policy"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // pages are the paths of the console's pages. They are the same for everybody, and fetch their data.

@@ -20,9 +20,9 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/webdriver"
-	"github.com/waltz-log/waltz/internal/torture/localcluster"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/admin"
 	"github.com/waltz-log/waltz/internal/gateway/caller"
-	"github.com/waltz-log/waltz/internal/health"
+	"github.com/waltz-log/waltz/internal/ops/admin"
+	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/rpc/policy"
 	"github.com/waltz-log/waltz/waltz"
 )

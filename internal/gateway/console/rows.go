@@ -5,9 +5,9 @@ import (
 	"net/http"
 
 	"github.com/waltz-log/waltz/internal/gateway/problem"
-	"github.com/waltz-log/waltz/internal/health"
-	"github.com/waltz-log/waltz/internal/shell"
-	"github.com/waltz-log/waltz/internal/viewdb"
+	"github.com/waltz-log/waltz/internal/ops/health"
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/text/shell"
 )
 
 // report has the first rows of a sink's table or SQL view.

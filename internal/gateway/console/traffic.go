@@ -6,8 +6,8 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/admin/adminrpc"
-	"github.com/waltz-log/waltz/internal/health"
+	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strconv"
 
 	"github.com/waltz-log/waltz/internal/gateway/problem"
-	"github.com/waltz-log/waltz/internal/health"
+	"github.com/waltz-log/waltz/internal/ops/health"
 )
 
 type sourceJSON struct {

@@ -3,7 +3,7 @@ package problem
 import (
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
 // Choices returns the end of a message about an unknown name.

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/viewread"
+	"github.com/waltz-log/waltz/internal/ops/viewread"
 	"github.com/waltz-log/waltz/waltz"
 )
 

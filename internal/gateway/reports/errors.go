@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/waltz-log/waltz/internal/gateway/problem"
-	"github.com/waltz-log/waltz/internal/viewread"
+	"github.com/waltz-log/waltz/internal/ops/viewread"
 )
 
 func invalid(format string, args ...any) *problem.Problem {

@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"github.com/waltz-log/waltz/internal/gateway/caller"
+	"github.com/waltz-log/waltz/internal/ops/viewread"
 	"github.com/waltz-log/waltz/internal/rpc/policy"
-	"github.com/waltz-log/waltz/internal/viewread"
 )
 
 // listing is the answer of the list, or the part of one source.

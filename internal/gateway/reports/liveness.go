@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"github.com/waltz-log/waltz/internal/gateway/problem"
-	"github.com/waltz-log/waltz/internal/viewread"
+	"github.com/waltz-log/waltz/internal/ops/viewread"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -14,8 +14,8 @@ import (
 
 	"github.com/waltz-log/waltz/internal/gateway/caller"
 	"github.com/waltz-log/waltz/internal/gateway/problem"
+	"github.com/waltz-log/waltz/internal/ops/viewread"
 	"github.com/waltz-log/waltz/internal/rpc/policy"
-	"github.com/waltz-log/waltz/internal/viewread"
 	"github.com/waltz-log/waltz/waltz"
 )
 

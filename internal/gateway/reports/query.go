@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/gateway/problem"
-	"github.com/waltz-log/waltz/internal/viewread"
-	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/ops/viewread"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
 var (

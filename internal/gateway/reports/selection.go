@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/gateway/problem"
+	"github.com/waltz-log/waltz/internal/ops/viewread"
 	"github.com/waltz-log/waltz/internal/rpc/policy"
-	"github.com/waltz-log/waltz/internal/safeurl"
-	"github.com/waltz-log/waltz/internal/viewread"
-	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
 // Sink is what a server needs of a sinks.Sink.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
-	"github.com/waltz-log/waltz/internal/sqlcatalog"
-	"github.com/waltz-log/waltz/internal/sqldialect"
-	"github.com/waltz-log/waltz/internal/sqltable"
-	"github.com/waltz-log/waltz/internal/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // Objects has the names of tables and indexes, each with its table.

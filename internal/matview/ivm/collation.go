@@ -6,7 +6,7 @@ import (
 	"unicode"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // The sink's tables compare texts byte by byte. On MySQL, a text that comes from an expression can have

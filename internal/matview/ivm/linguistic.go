@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
 // On PostgreSQL, the portable texts of the sink's tables have the collation C. Native ones have any

@@ -4,7 +4,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Clauses are the outermost clauses of a query, as they are written, without comments.

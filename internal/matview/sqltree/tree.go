@@ -7,7 +7,7 @@ package sqltree
 import (
 	"fmt"
 
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Dialect is a kind of database.

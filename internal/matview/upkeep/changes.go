@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/schema"
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Changes has the keys of the rows that a batch changes. It implements [Keys].

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 func (s Store) clockTable(name string) Table {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Keeper has what a process remembers of one set of views from batch to batch. Its zero value is

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // PrepareReads gives a transaction the settings of a batch, for reads that come before [Batch.Run].

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Querier is a connection or a transaction.

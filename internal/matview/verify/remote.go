@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Remote is a view that another database keeps than the one that runs its SELECT.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // token is a word, a string, a sign, or a pair of parentheses or brackets with their content.

@@ -18,7 +18,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // View is a materialized view.

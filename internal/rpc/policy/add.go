@@ -9,9 +9,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/textfile"
-	"github.com/waltz-log/waltz/internal/yamlfile"
-	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/text/textfile"
+	"github.com/waltz-log/waltz/internal/text/yamlfile"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
 // Token is a new entry of a policy file.

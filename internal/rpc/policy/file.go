@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/yamlfile"
+	"github.com/waltz-log/waltz/internal/text/yamlfile"
 )
 
 // lookEvery is how often Follow reads the file. A watch on its folder would miss changes on some

@@ -8,9 +8,9 @@ import (
 	"fmt"
 	"regexp"
 
-	"github.com/waltz-log/waltz/internal/textfile"
-	"github.com/waltz-log/waltz/internal/yamlfile"
-	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/text/textfile"
+	"github.com/waltz-log/waltz/internal/text/yamlfile"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
 // digest is the SHA-256 of a token's text. A token is random and long, so the hash needs neither

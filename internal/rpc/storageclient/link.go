@@ -5,10 +5,10 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/base/ring"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/ring"
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // link is the state of the append stream: what waits to be sent and what waits for an

@@ -3,8 +3,8 @@ package storageclient
 import (
 	"context"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/proto/storagepb"
 )
 

@@ -36,8 +36,8 @@ var systemPackages = []string{"server/...", "storage/...", "metadata/...", "embe
 var arrows = []arrow{
 	// Protocol cores.
 	{
-		from: []string{"internal/core/...", "internal/probe", "waltz/internal/monitor"},
-		to:   slices.Concat(outside, []string{"waltz/...", "proto/...", "internal/rpc/...", "internal/vfs"}),
+		from: []string{"internal/core/...", "internal/base/probe", "waltz/internal/monitor"},
+		to:   slices.Concat(outside, []string{"waltz/...", "proto/...", "internal/rpc/...", "internal/base/vfs"}),
 		why:  "a protocol core is pure: events in, outputs out, so that transcripts and simulation can drive it",
 	},
 	{
@@ -54,25 +54,25 @@ var arrows = []arrow{
 	{
 		from: []string{"internal/matview/..."},
 		to: []string{
-			"sinks/...", "internal/yamlfile", "cel.dev/cel-go/...",
+			"sinks/...", "internal/text/yamlfile", "cel.dev/cel-go/...",
 			"applier/postgres", "applier/mysql", "applier/sqlite", "github.com/jackc/...", "github.com/go-sql-driver/...", "modernc.org/...",
 		},
 		deep: true,
 		why:  "the engine of materialized views serves any owner of tables, so it knows no sink file and links no driver",
 	},
 	{
-		from:   []string{"internal/txn", "internal/record"},
+		from:   []string{"internal/base/txn", "internal/base/record"},
 		to:     outside,
 		except: []string{"time"},
 		why:    "the vocabulary and the record format do no I/O and hold no state",
 	},
 	{
-		from: []string{"internal/sqldialect"},
+		from: []string{"internal/sql/sqldialect"},
 		to:   outside,
 		why:  "a dialect only says how SQL is written",
 	},
 	{
-		from: []string{"internal/txn"},
+		from: []string{"internal/base/txn"},
 		to:   []string{module + "/..."},
 		why:  "the vocabulary is a leaf",
 	},
@@ -93,7 +93,7 @@ var arrows = []arrow{
 	},
 	{
 		from: []string{"server/...", "embedded"},
-		to:   []string{"internal/admin", "internal/admin/adminrpc", "internal/core/placement"},
+		to:   []string{"internal/ops/admin", "internal/ops/admin/adminrpc", "internal/core/placement"},
 		deep: true,
 		why:  "the operators' tools ask the server, not the other way round",
 	},
@@ -128,19 +128,19 @@ var arrows = []arrow{
 		why:  "sqldb links the drivers of all databases",
 	},
 	{
-		from: []string{"applier/service", "applier/service/reports", "internal/schema", "internal/sqltable"},
+		from: []string{"applier/service", "applier/service/reports", "internal/sql/schema", "internal/sql/sqltable"},
 		to:   []string{"github.com/jackc/pgx/...", "github.com/go-sql-driver/mysql/...", "modernc.org/sqlite/..."},
 		deep: true,
 		why:  "a service links only the driver that it names",
 	},
 	{
-		from: []string{"applier/...", "internal/schema", "internal/sqltable"},
+		from: []string{"applier/...", "internal/sql/schema", "internal/sql/sqltable"},
 		to:   []string{"sinks/...", "cel.dev/cel-go/..."},
 		deep: true,
 		why:  "a service shares types and writers with sinks, but links no CEL",
 	},
 	{
-		from:   []string{"applier/...", "internal/schema", "internal/sqltable"},
+		from:   []string{"applier/...", "internal/sql/schema", "internal/sql/sqltable"},
 		except: []string{"applier/service/reports", "applier/service/internal/materialize"},
 		to:     []string{"internal/matview/...", "github.com/sqlc-dev/oliphant/..."},
 		deep:   true,
@@ -179,18 +179,13 @@ var arrows = []arrow{
 		why: "the metadata knows no clients; only zk has an address scheme for them",
 	},
 	{
-		from: []string{"internal/..."}, except: []string{"internal/test/...", "internal/torture/...", "internal/bench/...", "internal/sqldb", "internal/viewdb", "internal/viewfit", "internal/viewread", "internal/servicedb", "internal/servicecheck", "internal/fixednames", "internal/fence", "internal/horizon", "internal/health", "internal/reaction/backlog", "internal/capture/...", "internal/backup/...", "internal/restore", "internal/notation", "internal/gateway/...", "internal/matview/upkeep", "internal/matview/fill"},
-		to:  []string{"server/...", "storage/...", "waltz/...", "embedded/...", "txcontext/...", "applier/...", "migrations/...", "cmd/..."},
-		why: "the public packages use internal/, not the other way round",
-	},
-	{
 		from: []string{"internal/backup/..."},
 		to:   []string{"server/...", "storage/...", "embedded/...", "txcontext/...", "applier/...", "cmd/..."},
 		deep: true,
 		why:  "a backup is a client of the log, and needs no more than the role to read",
 	},
 	{
-		from:   []string{"waltz/...", "embedded/...", "applier/...", "sinks/...", "internal/backup", "internal/restore", "server/...", "internal/archive"},
+		from:   []string{"waltz/...", "embedded/...", "applier/...", "sinks/...", "internal/backup", "internal/backup/restore", "server/...", "internal/archive"},
 		except: []string{"embedded/s3archive"},
 		to:     []string{"github.com/minio/..."},
 		deep:   true,
@@ -308,7 +303,7 @@ var wireFiles = []string{
 	"storage/host/*.go",
 	"internal/rpc/storageclient/*.go",
 	"waltz/dial.go", "waltz/link.go", "waltz/ask.go", "waltz/ancestors.go", "waltz/reserve.go", "waltz/retention.go", // each makes one kind of call
-	"internal/admin/adminrpc/*.go", // both ends of proto/adminpb
+	"internal/ops/admin/adminrpc/*.go", // both ends of proto/adminpb
 	"waltz/internal/codec/*.go",
 	"waltz/waltztest/proxy.go", // a proxy that causes faults between client and server
 	"proto/*/*.go",

@@ -41,8 +41,8 @@ func TestPartsOfAServiceStayApart(t *testing.T) {
 			forbid(p.shortPath(), p.Deps, []string{facade}, "no part knows the facade")
 		}
 	}
-	const rules = "internal/fence/fence.go"
-	forbid(rules, fileImports(t, filepath.Join(root, rules)), append([]string{"internal/viewstate"}, outside...),
+	const rules = "internal/servicestate/fence/fence.go"
+	forbid(rules, fileImports(t, filepath.Join(root, rules)), append([]string{"internal/sql/viewstate"}, outside...),
 		"the rules of the fence depend on its records alone")
 }
 

@@ -18,7 +18,7 @@ var fixedTableInSQL = regexp.MustCompile(`\b(FROM|JOIN|INTO|UPDATE|TABLE|EXISTS)
 // tableOwners are the packages that may write SQL on those tables.
 var tableOwners = []string{
 	"applier/sqlite", "applier/postgres", "applier/mysql", "applier/internal/tables", // the drivers
-	"migrations", "internal/viewstate",
+	"migrations", "internal/sql/viewstate",
 	"applier/appliertest", "internal/test/...", "examples/...",
 }
 
@@ -37,7 +37,7 @@ func TestOnlyOwnersQueryTheFixedTables(t *testing.T) {
 			for n := range ast.Preorder(f) {
 				literal, is := n.(*ast.BasicLit)
 				if is && fixedTableInSQL.MatchString(literal.Value) {
-					t.Errorf("%s has %q: SQL on Waltz's tables belongs in internal/viewstate", rel, fixedTableInSQL.FindString(literal.Value))
+					t.Errorf("%s has %q: SQL on Waltz's tables belongs in internal/sql/viewstate", rel, fixedTableInSQL.FindString(literal.Value))
 				}
 			}
 		}

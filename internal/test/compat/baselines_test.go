@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/waltz-log/waltz/internal/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 )
 
 // The releases, by their commits. To add one, name it here and make it the newest. Then add its

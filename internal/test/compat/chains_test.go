@@ -13,10 +13,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/process"
-	"github.com/waltz-log/waltz/internal/torture/callers"
-	"github.com/waltz-log/waltz/internal/torture/history"
-	"github.com/waltz-log/waltz/internal/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/lab/process"
+	"github.com/waltz-log/waltz/internal/lab/torture/callers"
+	"github.com/waltz-log/waltz/internal/lab/torture/history"
+	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -13,10 +13,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/admin"
-	"github.com/waltz-log/waltz/internal/process"
+	"github.com/waltz-log/waltz/internal/lab/process"
+	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/internal/rpc/version"
-	"github.com/waltz-log/waltz/internal/torture/localcluster"
 )
 
 // awaitHealth waits until a release's cluster status says that all is well, and returns that status.

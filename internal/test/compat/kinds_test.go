@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 )
 
 // A release's servers start on metadata with names of kinds. A release that knows no names shows the

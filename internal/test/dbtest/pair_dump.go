@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/process"
+	"github.com/waltz-log/waltz/internal/lab/process"
 )
 
 // Dump returns a consistent dump of a database of the primary, by pg_dump or mariadb-dump.

@@ -3,7 +3,7 @@ package dbtest
 import (
 	"testing"
 
-	"github.com/waltz-log/waltz/internal/process"
+	"github.com/waltz-log/waltz/internal/lab/process"
 )
 
 // FreePort returns a port of 127.0.0.1 that nobody uses at the moment.

@@ -4,7 +4,7 @@ import (
 	"net/url"
 	"testing"
 
-	"github.com/waltz-log/waltz/internal/torture/tcplink"
+	"github.com/waltz-log/waltz/internal/lab/torture/tcplink"
 )
 
 // Proxy is a link to a server that has a URL.

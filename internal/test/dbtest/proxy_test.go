@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/lab/torture/tcplink"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
-	"github.com/waltz-log/waltz/internal/torture/tcplink"
 )
 
 // The client gets an error in all three cases. Whether the server has committed depends

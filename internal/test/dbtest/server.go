@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/process"
+	"github.com/waltz-log/waltz/internal/lab/process"
 )
 
 // The tests' account. It has all rights.

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/waltz-log/waltz/internal/process/zookeeper"
+	"github.com/waltz-log/waltz/internal/lab/process/zookeeper"
 )
 
 // ZooKeeper starts a server for this test only. settings are further lines of its

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/waltz-log/waltz/internal/torture/callers"
-	"github.com/waltz-log/waltz/internal/torture/history"
+	"github.com/waltz-log/waltz/internal/lab/torture/callers"
+	"github.com/waltz-log/waltz/internal/lab/torture/history"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/process"
-	"github.com/waltz-log/waltz/internal/process/zookeeper"
+	"github.com/waltz-log/waltz/internal/lab/process"
+	"github.com/waltz-log/waltz/internal/lab/process/zookeeper"
+	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
-	"github.com/waltz-log/waltz/internal/torture/localcluster"
 )
 
 // BenchmarkFrozenMachine freezes ZooKeeper's leader together with a server and a storage, as if they

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/waltz-log/waltz/internal/lab/torture/callers"
+	"github.com/waltz-log/waltz/internal/lab/torture/history"
 	"github.com/waltz-log/waltz/internal/test/testrun"
-	"github.com/waltz-log/waltz/internal/torture/callers"
-	"github.com/waltz-log/waltz/internal/torture/history"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/torture/localcluster"
-	"github.com/waltz-log/waltz/internal/torture/tcplink"
+	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/lab/torture/tcplink"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -5,8 +5,8 @@ import (
 	"errors"
 	"sync"
 
-	"github.com/waltz-log/waltz/internal/torture/callers"
-	"github.com/waltz-log/waltz/internal/torture/history"
+	"github.com/waltz-log/waltz/internal/lab/torture/callers"
+	"github.com/waltz-log/waltz/internal/lab/torture/history"
 	"github.com/waltz-log/waltz/waltz"
 )
 

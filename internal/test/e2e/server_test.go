@@ -11,9 +11,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/lab/torture/callers"
+	"github.com/waltz-log/waltz/internal/lab/torture/history"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
-	"github.com/waltz-log/waltz/internal/torture/callers"
-	"github.com/waltz-log/waltz/internal/torture/history"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/torture/callers"
+	"github.com/waltz-log/waltz/internal/lab/torture/callers"
 	"github.com/waltz-log/waltz/waltz"
 )
 

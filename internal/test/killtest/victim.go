@@ -17,7 +17,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
-	"github.com/waltz-log/waltz/internal/process"
+	"github.com/waltz-log/waltz/internal/lab/process"
 	"github.com/waltz-log/waltz/waltz"
 )
 

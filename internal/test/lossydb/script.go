@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/migrations"
 )
 

@@ -1,8 +1,8 @@
 package sim
 
 import (
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // Each fault in this file is a sequence of several faults that does much harm. By chance

@@ -4,10 +4,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/quorum"
 	"github.com/waltz-log/waltz/internal/core/sequencer"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // violation says which rule was broken, and how. The simulator panics with it, and play

@@ -3,8 +3,8 @@ package sim
 import (
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // heal repairs everything, leaves one server, and checks that the partition works (P5). A

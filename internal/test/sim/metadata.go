@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // setBack makes the mistakes that operators can make with backups of the metadata. It
@@ -81,7 +81,7 @@ func (r *register) old(w *world) error {
 	return err
 }
 
-// renew brings a register up to date, like internal/admin. All storages answer and
+// renew brings a register up to date, like internal/ops/admin. All storages answer and
 // promise one session that is above all others. Nothing that was committed may be missing
 // afterwards.
 func (w *world) renew(r *register) {

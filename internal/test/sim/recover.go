@@ -4,12 +4,12 @@ import (
 	"fmt"
 	"math"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/quorum"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
-// forceRecover gives up a majority of the members, like internal/admin. The operator says
+// forceRecover gives up a majority of the members, like internal/ops/admin. The operator says
 // that the members which don't answer are lost. In half of the cases this is true. In the
 // others they come back later, with records that were given up. The fullest log is kept,
 // or the one that the operator names.
@@ -63,7 +63,7 @@ func (w *world) forceRecover(a action) bool {
 
 // keepOne chooses the replica to keep: the one with the fullest log, or the named one. Then
 // it claims a session, and the replica promises it. If it refuses, or has other records than
-// before, everything begins again, as in internal/admin.
+// before, everything begins again, as in internal/ops/admin.
 func (w *world) keepOne(able []*storage, named int) (*storage, session.Promise) {
 	for {
 		kept := able[max(0, named)]

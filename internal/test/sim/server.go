@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/flow"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // server is a server process that wants the partition.

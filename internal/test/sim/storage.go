@@ -5,9 +5,9 @@ import (
 	"math"
 	"strconv"
 
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // storage is a storage as the cluster knows it: a name that leads to a process. By

@@ -5,8 +5,8 @@ import (
 	"math/bits"
 	"math/rand/v2"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // world is one partition with its metadata, storages, servers and clients.

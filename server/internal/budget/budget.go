@@ -28,7 +28,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/bytesize"
+	"github.com/waltz-log/waltz/internal/text/bytesize"
 )
 
 // Kind says whether a reader is a feed or a read. Each kind has its own slots.

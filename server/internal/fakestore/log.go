@@ -11,8 +11,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // ErrEnded is the error of a session that a test has ended without giving an error.

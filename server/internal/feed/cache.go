@@ -15,9 +15,9 @@ package feed
 import (
 	"sync"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/ring"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/ring"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // frameOverhead is the memory that a cached frame takes in addition to its bytes.

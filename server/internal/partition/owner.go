@@ -4,10 +4,10 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/sequencer"
-	"github.com/waltz-log/waltz/internal/record"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
-	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/server/internal/reservations"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // remember lets the sequencer remember the end of the session's log. So after a failover, a

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
-	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/server/internal/reservations"
 )
 

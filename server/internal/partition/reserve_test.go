@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // When a session ends, so do its reservations. An attempt that was held is told that nothing was done.

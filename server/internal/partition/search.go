@@ -6,9 +6,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // searchChunkBytes is about how much one read brings.

@@ -3,8 +3,8 @@ package partition
 import (
 	"context"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Session is a store session: the time during which this server owns the partition. All

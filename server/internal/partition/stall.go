@@ -5,9 +5,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // stall notes whether full storages keep the session from committing. If they do, cause

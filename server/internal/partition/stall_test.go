@@ -8,9 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 var errFull = fmt.Errorf("storage s1: %w", session.ErrFull)

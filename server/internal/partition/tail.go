@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/sequencer"
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // A partition that opens reads the end of its log in steps, newest transactions first.

@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/flow"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // Append sends a frame of records to the members. The records must have the stamp of this

@@ -7,9 +7,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // storage is a replication.Storage in memory that follows the rules of the protocol. Tests can

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/flow"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 var errNobodyToReadFrom = errors.New("no other storage has the records")

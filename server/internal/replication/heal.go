@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Healer is an optional interface of a Storage. It replaces records that the replica's

@@ -8,9 +8,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // Read returns committed records: at least the first, at most up to last, and as many as

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // ReplicaStats describes one replica that takes the session's appends.

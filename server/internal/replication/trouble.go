@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/base/record"
 )
 
 // trouble describes a replica that does not take part.

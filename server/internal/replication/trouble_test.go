@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/server/internal/replication"
 )
 

@@ -5,8 +5,8 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // ReadWithoutData is like Read, but the records come without their data. bytesMax limits

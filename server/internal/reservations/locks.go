@@ -1,6 +1,6 @@
 package reservations
 
-import "github.com/waltz-log/waltz/internal/txn"
+import "github.com/waltz-log/waltz/internal/base/txn"
 
 // use says how a lock is taken.
 type use uint8

@@ -3,7 +3,7 @@ package reservations
 import (
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Reservation is a request for locks. Only its [Queue] may use it after [Queue.Add].

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 func read(h txn.LockHash) txn.Lock     { return txn.Lock{Hash: h, Mode: txn.LockRead} }

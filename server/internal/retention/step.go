@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 const (

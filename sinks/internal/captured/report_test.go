@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/viewread"
+	"github.com/waltz-log/waltz/internal/ops/viewread"
 )
 
 func TestReadersLearnThatTheSinkHasStopped(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/extsort"
+	"github.com/waltz-log/waltz/internal/base/extsort"
 	"github.com/waltz-log/waltz/internal/matview/verify"
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // progressRows is the number of rows between two lines of progress.

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/matview/verify"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
-	"github.com/waltz-log/waltz/internal/sqldialect"
 )
 
 func TestValuesOfTwoDatabases(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
 // Field is a part of the schema of an event.

@@ -6,7 +6,7 @@ import (
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/types"
 
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
 // Stated returns the type that CEL's own checker gives the expression, for which a decimal field is a

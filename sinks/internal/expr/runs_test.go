@@ -12,7 +12,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 

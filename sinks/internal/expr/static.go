@@ -3,7 +3,7 @@ package expr
 import (
 	"cel.dev/cel-go/common/types"
 
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
 // static is what is known of a value before the sink runs.

@@ -3,8 +3,8 @@ package file
 import (
 	"github.com/goccy/go-yaml/ast"
 
-	"github.com/waltz-log/waltz/internal/yamlfile"
-	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/text/yamlfile"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
 // Changes says where a transaction has the parts of a row's change.

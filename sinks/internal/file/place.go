@@ -5,8 +5,8 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/waltz-log/waltz/internal/yamlfile"
-	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/text/yamlfile"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
 // PlaceInSQL returns where the word at an offset of some SQL is in the content of the file. YAML changes spaces,

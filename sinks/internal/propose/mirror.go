@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/sinks/internal/debezium"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/sinks/internal/rules"

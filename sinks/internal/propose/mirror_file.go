@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/capture"
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Mirror is what stands for a table of the source. Its names need no quotes, unless they are keywords.

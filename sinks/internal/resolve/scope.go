@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/capture"
-	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
 // origin is a column of the source at one place in FROM. The zero value means a computed column.

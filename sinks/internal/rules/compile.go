@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/schema"
-	"github.com/waltz-log/waltz/internal/yamlfile"
-	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/text/yamlfile"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/sinks/internal/file"
 )

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
 // doubts is what a mirror has noticed about its stream while the sink runs. All evaluators share

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/sinks/internal/protobuf"
 )

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
 var (

@@ -7,11 +7,11 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/viewfit"
-	"github.com/waltz-log/waltz/internal/viewstate"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 

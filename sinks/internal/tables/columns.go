@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/plain"
-	"github.com/waltz-log/waltz/internal/schema"
-	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync/atomic"
 
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 

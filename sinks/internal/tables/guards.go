@@ -7,7 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
-	"github.com/waltz-log/waltz/internal/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // This file has the guards with which a change checks that no failover has lost the ones before it.

@@ -3,8 +3,8 @@ package tables
 import (
 	"fmt"
 
-	"github.com/waltz-log/waltz/internal/schema"
-	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/waltz-log/waltz/internal/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // InUseError means that a change gave way to the transactions of others. It can be tried again.

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/internal/txn"
-	"github.com/waltz-log/waltz/internal/viewstate"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // Marks returns the marks of all versions of a sink, by version and partition.

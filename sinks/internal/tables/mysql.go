@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/waltz-log/waltz/applier/mysql"
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/plain"
-	"github.com/waltz-log/waltz/internal/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // sqlView is an SQL view through which readers see a sink.

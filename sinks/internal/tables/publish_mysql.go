@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/plain"
-	"github.com/waltz-log/waltz/internal/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // On MySQL, each DDL statement commits by itself, but one RENAME TABLE can rename many views. So:

@@ -7,7 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/waltz-log/waltz/internal/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // publishPostgreSQL changes the views and the registry in one transaction.

@@ -8,8 +8,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/sqltable"
-	"github.com/waltz-log/waltz/internal/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // publishSQLite changes the views in one transaction. Readers never wait for it. SQLite looks at the SQL

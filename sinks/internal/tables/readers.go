@@ -3,7 +3,7 @@ package tables
 import (
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/viewstate"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // A gateway does not read through the SQL views. It reads the tables behind them, whose names change with each version

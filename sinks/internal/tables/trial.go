@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/plain"
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 

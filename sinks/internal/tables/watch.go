@@ -12,7 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
-	"github.com/waltz-log/waltz/internal/viewstate"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // ViewStates says how the materialized views of a version are doing.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
-	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 

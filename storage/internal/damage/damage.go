@@ -8,8 +8,8 @@ import (
 	"math"
 	"syscall"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Unknown is the Last of a range with an unknown end.

@@ -18,7 +18,7 @@
 //
 // Journal files are written past the page cache ([vfs.Direct]), because only a start reads
 // them. Most of the cost of a cached write is the new page in the cache.
-// BenchmarkWriteAndSync in internal/vfs compares both ways. Without the cache, a group of
+// BenchmarkWriteAndSync in internal/base/vfs compares both ways. Without the cache, a group of
 // 4 KiB and its sync need 0.8 to 0.9 of the time, and a group of 256 KiB needs 0.2 to 0.8 of
 // it. Both need half of the CPU time.
 //

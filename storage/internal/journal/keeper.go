@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/storage/internal/damage"
 )
 

@@ -7,8 +7,8 @@ import (
 	"io/fs"
 	"path"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 )
 
 // The mark, little endian:

@@ -3,7 +3,7 @@ package journal
 import (
 	"encoding/binary"
 
-	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/base/record"
 )
 
 // The body of a State, Damaged or Trim entry begins with the CRC-32C of the rest of the body.

@@ -3,7 +3,7 @@ package journal
 import (
 	"errors"
 
-	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 )
 
 const windowSize = 1 << 20

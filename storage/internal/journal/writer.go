@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/storage/internal/damage"
 )
 

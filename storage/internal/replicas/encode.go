@@ -5,8 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
-	"github.com/waltz-log/waltz/internal/txn"
 	"github.com/waltz-log/waltz/storage/internal/damage"
 	"github.com/waltz-log/waltz/storage/internal/journal"
 )

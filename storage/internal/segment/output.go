@@ -1,6 +1,6 @@
 package segment
 
-import "github.com/waltz-log/waltz/internal/vfs"
+import "github.com/waltz-log/waltz/internal/base/vfs"
 
 // output collects what will be written to a segment. A byte has the same place in its block of
 // memory as in its block of the file. So whole blocks can be written past the page cache (see

@@ -3,7 +3,7 @@ package segment
 import (
 	"sort"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/storage/internal/header"
 )
 

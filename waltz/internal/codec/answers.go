@@ -3,7 +3,7 @@ package codec
 import (
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/waltz/internal/monitor"
 )
 

@@ -3,8 +3,8 @@ package codec
 import (
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/waltz-log/waltz/internal/record"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Chunk is a received SubscribeResponse or ReadResponse. The memory of its frame is

@@ -3,7 +3,7 @@ package monitor
 import (
 	"cmp"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // State says where an attempt is.

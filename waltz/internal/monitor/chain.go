@@ -3,7 +3,7 @@ package monitor
 import (
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Chain ties an attempt to the attempts that it rests on, its bases, and to those that rest on

@@ -3,7 +3,7 @@ package monitor
 import (
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Limits bound the number of attempts without an answer, and the bytes of their

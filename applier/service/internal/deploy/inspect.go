@@ -9,9 +9,9 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
-	"github.com/waltz-log/waltz/internal/sqlcatalog"
-	"github.com/waltz-log/waltz/internal/sqlindex"
-	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqlindex"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // lack is what a table of the database lacks for the program. The catalog tells that, and not the

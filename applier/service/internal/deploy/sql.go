@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
-	"github.com/waltz-log/waltz/internal/sqlcatalog"
-	"github.com/waltz-log/waltz/internal/sqltable"
-	"github.com/waltz-log/waltz/internal/viewstate"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // edit changes the stored metadata.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
-	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // checkTables returns an error if a table that Waltz keeps is somebody else's, or has lost its rows.

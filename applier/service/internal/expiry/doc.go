@@ -1,6 +1,6 @@
 // Package expiry lets the idempotency keys of a service expire. A [Keeper] moves the horizon,
 // deletes the rows of expired keys, and guards the commits that relied on them. Package
-// internal/horizon has the format of its records.
+// internal/servicestate/horizon has the format of its records.
 //
 // The log is the authority. What has expired follows from the last record of a partition, and never
 // from a clock or from which rows a database still has. So all instances and rebuilds agree. An

@@ -9,9 +9,9 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/store"
 	"github.com/waltz-log/waltz/applier/service/internal/warnings"
-	"github.com/waltz-log/waltz/internal/horizon"
-	"github.com/waltz-log/waltz/internal/reaction"
-	"github.com/waltz-log/waltz/internal/viewstate"
+	"github.com/waltz-log/waltz/internal/servicestate/horizon"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/horizon"
+	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/waltz"
 )
 

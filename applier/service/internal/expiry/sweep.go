@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/internal/horizon"
-	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/horizon"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
 

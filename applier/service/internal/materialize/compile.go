@@ -11,9 +11,9 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/plain"
 	"github.com/waltz-log/waltz/internal/matview/verify"
-	"github.com/waltz-log/waltz/internal/sqldialect"
-	"github.com/waltz-log/waltz/internal/sqltable"
-	"github.com/waltz-log/waltz/internal/viewstate"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // Query is the SELECT of a report. It implements report.Query.

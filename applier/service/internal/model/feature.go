@@ -2,7 +2,7 @@ package model
 
 import (
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
-	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
 )
 

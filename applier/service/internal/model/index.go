@@ -7,7 +7,7 @@ import (
 	"reflect"
 
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
-	"github.com/waltz-log/waltz/internal/viewstate"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 

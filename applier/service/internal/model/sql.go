@@ -5,7 +5,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Row is one row.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
-	"github.com/waltz-log/waltz/internal/schema"
-	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
 )
 

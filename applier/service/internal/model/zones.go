@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/shape"
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/waltz"
 )
 

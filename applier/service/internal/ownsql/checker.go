@@ -15,8 +15,8 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/envelope"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/warnings"
-	"github.com/waltz-log/waltz/internal/sqlcatalog"
-	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
 )
 

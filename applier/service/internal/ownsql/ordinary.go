@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier/service/internal/envelope"
-	"github.com/waltz-log/waltz/internal/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 )
 
 // ordinaryTextMax is short enough for any index, and for a text that SQL puts together from a few.

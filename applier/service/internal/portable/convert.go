@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 func (a *analysis) isMySQL() bool { return a.dialect == sqldialect.MySQL }

@@ -12,7 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/internal/sqltext"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/internal/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Over returns a handle whose queries are translated.

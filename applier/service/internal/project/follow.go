@@ -9,7 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier/internal/viewkey"
 	"github.com/waltz-log/waltz/applier/service/internal/commute"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/internal/viewstate"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // follows reports whether a transaction is of a followed kind.

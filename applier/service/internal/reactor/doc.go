@@ -15,7 +15,7 @@
 //	         operator's request
 //
 // An outcome has an idempotency key that follows from the cause, so it commits once, whoever runs the task and however often. That alone
-// makes outcomes exact. Package internal/reaction has the keys.
+// makes outcomes exact. Package internal/servicestate/reaction has the keys.
 //
 // # Timers in columns, schedules and fan-outs
 //

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
 // refreshEvery is how often a reaction stores the error of a task that has failed before. So its last

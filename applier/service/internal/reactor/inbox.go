@@ -3,7 +3,7 @@ package reactor
 import (
 	"sync"
 
-	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
 

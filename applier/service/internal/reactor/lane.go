@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/timeline"
-	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
 

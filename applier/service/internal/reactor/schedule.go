@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/calendar"
-	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
 // Stats describes a reaction in one instance.

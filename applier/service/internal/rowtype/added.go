@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
 // separator is between two columns in the result of [Type.String]. No type contains it.

@@ -15,8 +15,8 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/waltz-log/waltz/applier/service/internal/shape"
-	"github.com/waltz-log/waltz/internal/schema"
-	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // codec converts between a Go value and the value of a column. The values that it gets are addressable.

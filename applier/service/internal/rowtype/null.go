@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
 // nullType describes a struct with a value and the field Valid, such as sql.NullTime, sql.Null[T],

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/schema"
-	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Type describes the key and the rows of a table.

@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
 // Tuple describes the values of an index, or what it sorts by: one scalar, or a struct of them.

@@ -4,7 +4,7 @@ import (
 	"reflect"
 
 	"github.com/waltz-log/waltz/applier/service/internal/shape"
-	"github.com/waltz-log/waltz/internal/schema"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
 // withoutLocalZone returns a codec for text or JSON that does not depend on the process's time zone.

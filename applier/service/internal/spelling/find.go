@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/sqlcatalog"
-	"github.com/waltz-log/waltz/internal/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Column is a column that a query compares with a key. Its type and collation are those of the comparison.

@@ -12,8 +12,8 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/waltz-log/waltz/internal/sqltable"
-	"github.com/waltz-log/waltz/internal/viewstate"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // Why a key is refused.

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
 )
 
 // retryEvery is how often a step that has failed is tried again.

@@ -7,7 +7,7 @@
 //	                                                                 another's record ▼   │ rollback
 //	                                                                                 fenced
 //
-// The log is the authority: package internal/fence says why no transaction of a fenced instance can
+// The log is the authority: package internal/servicestate/fence says why no transaction of a fenced instance can
 // commit. What this package knows only spares attempts, and moves requests and reactions away.
 package takeover
 
@@ -24,7 +24,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/internal/fence"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )

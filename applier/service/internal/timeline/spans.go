@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/reaction"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
 // span says when some consecutive causes were committed at the latest.

@@ -1,8 +1,8 @@
 package timeline
 
 import (
-	"github.com/waltz-log/waltz/internal/reaction"
-	"github.com/waltz-log/waltz/internal/txn"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
 // Micros is a time or a duration in microseconds.

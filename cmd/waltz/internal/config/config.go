@@ -21,8 +21,8 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/waltz-log/waltz/internal/safeurl"
-	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/spf13/pflag"
 
-	"github.com/waltz-log/waltz/internal/yamlfile"
-	"github.com/waltz-log/waltz/internal/yamlfile/mistake"
+	"github.com/waltz-log/waltz/internal/text/yamlfile"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
 // value is what a file says about one flag: a text, or a list of them.

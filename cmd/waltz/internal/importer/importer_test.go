@@ -17,7 +17,7 @@ import (
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/internal/vfs"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/storage"
 	"github.com/waltz-log/waltz/waltz"
 )

@@ -16,7 +16,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/waltz-log/waltz/internal/textfile"
+	"github.com/waltz-log/waltz/internal/text/textfile"
 )
 
 // File is a file that can be read several times. What is added to it after [Open] is not read.

@@ -12,7 +12,7 @@ import (
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/zeebo/xxh3"
 
-	"github.com/waltz-log/waltz/internal/textfile"
+	"github.com/waltz-log/waltz/internal/text/textfile"
 )
 
 // lineReader reads lines of a limited length.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/textfile"
+	"github.com/waltz-log/waltz/internal/text/textfile"
 )
 
 // readHeader finds the header of a text, and consumes nothing. In a followed text it waits until a

@@ -10,7 +10,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/waltz-log/waltz/internal/textfile"
+	"github.com/waltz-log/waltz/internal/text/textfile"
 )
 
 // table reads CSV. A row's data is a JSON object with a member for each column.

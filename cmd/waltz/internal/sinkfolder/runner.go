@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/internal/shell"
+	"github.com/waltz-log/waltz/internal/text/shell"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )

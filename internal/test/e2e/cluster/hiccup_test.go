@@ -5,8 +5,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/test/e2e/cluster"
-	"github.com/waltz-log/waltz/internal/txn"
 )
 
 // All connections between the server and its storages break under load, again and again.

@@ -18,8 +18,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	"github.com/waltz-log/waltz/internal/archive"
-	"github.com/waltz-log/waltz/internal/objectstore"
-	"github.com/waltz-log/waltz/internal/record"
+	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/internal/test/e2e/cluster"
 	"github.com/waltz-log/waltz/metadata"

@@ -1,0 +1,104 @@
+package restore
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+)
+
+// Excess describes what a cut has beyond a consistent one. The slices are by partition.
+type Excess struct {
+	// Transactions may lack others that were acknowledged before they were sent.
+	Transactions []int64
+	// Orphans are those of them that are outcomes of follow-ups whose cause the cut lacks.
+	Orphans []int64
+
+	crossed bool // one of them is an outcome in another partition than its cause
+}
+
+// FindExcess compares a cut with a consistent one. It reads the records between them.
+func FindExcess(ctx context.Context, b *backup.Reader, consistent, cut []txn.ID) (Excess, error) {
+	e := Excess{Transactions: make([]int64, len(cut)), Orphans: make([]int64, len(cut))}
+	for p := range cut {
+		e.Transactions[p] = int64(max(0, cut[p]-consistent[p]))
+	}
+	o := backup.ReadOptions{From: backup.Next(consistent), To: cut}
+	err := eachCrossing(ctx, b, o, func(p txn.Partition, cause reaction.Position) error {
+		e.crossed = true
+		if cause.ID > cut[cause.Partition] {
+			e.Orphans[p]++
+		}
+		return nil
+	})
+	return e, err
+}
+
+// ErrSearchTooLong: a backup has reactions, and is too large to find out if any is a follow-up.
+var ErrSearchTooLong = errors.New("the backup is too large to search it for follow-ups")
+
+// searchBytesMax is how much of a backup with packs is searched for follow-ups.
+const searchBytesMax = 256 << 20
+
+// HasFollowUps reports whether a backup has the claim of a follow-up. The claims of older releases don't
+// tell follow-ups from effects, so an outcome in another partition than its cause counts, too.
+//
+// It reads the backup up to the first such record, but only if the log has reactions at all. If
+// the backup lacks the names of kinds, e still shows every outcome that the cut can harm. For a backup
+// with packs, the error can be [ErrSearchTooLong].
+func HasFollowUps(ctx context.Context, b *backup.Reader, e Excess) (bool, error) {
+	if e.crossed || !slices.Contains(b.Kinds, reaction.Kind) {
+		return e.crossed, nil
+	}
+	found := errors.New("found")
+	searched := 0
+	err := b.Read(ctx, backup.ReadOptions{}, func(f record.Frame, s record.Span) error {
+		if searched += len(f); b.Packs && searched > searchBytesMax {
+			return ErrSearchTooLong
+		}
+		for r := range f.Trusted() {
+			if _, crosses := crossing(b, s.Partition, r.Key); crosses || claimsFollowUp(r.Header, r.Data) {
+				return found
+			}
+		}
+		return nil
+	})
+	if errors.Is(err, found) {
+		return true, nil
+	}
+	return false, err
+}
+
+func claimsFollowUp(h txn.Header, data []byte) bool {
+	if h != reaction.Header {
+		return false
+	}
+	r, err := reaction.Parse(data)
+	return err == nil && r.Claim != nil && r.Claim.FollowUp
+}
+
+// crossing returns the cause of a transaction, if that is an outcome in another partition.
+func crossing(b *backup.Reader, p txn.Partition, key []byte) (reaction.Position, bool) {
+	cause, ok := reaction.CauseOf(string(key))
+	return cause, ok && cause.Partition != p && int(cause.Partition) < b.Partitions
+}
+
+// eachCrossing calls visit for each outcome that is in another partition than its cause.
+func eachCrossing(ctx context.Context, b *backup.Reader, o backup.ReadOptions, visit func(txn.Partition, reaction.Position) error) error {
+	return b.Read(ctx, o, func(f record.Frame, s record.Span) error {
+		for r := range f.Trusted() {
+			cause, crosses := crossing(b, s.Partition, r.Key)
+			if !crosses {
+				continue
+			}
+			if err := visit(s.Partition, cause); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

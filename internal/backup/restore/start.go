@@ -1,0 +1,223 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/metadata"
+)
+
+// ErrNothingToAdopt: the backup can't serve as an archive. Nothing was changed.
+var ErrNothingToAdopt = errors.New("the backup can't be adopted")
+
+// Adoption says which packs a restore leaves where they are.
+type Adoption struct {
+	// Archives are those of the backup and of the backups that it depends on, the oldest first.
+	Archives []Archive
+	// Verify fetches all packs, and adopts none from a damaged one on. Otherwise, only their names
+	// are checked.
+	Verify bool
+}
+
+// Archive is the archive in one backup. Its cuts say how much of it belongs to the restored history.
+type Archive struct {
+	metadata.EarlierArchive
+	Packs *archive.Archive
+}
+
+// start is where the replicas of a partition begin. They get no record below it.
+type start struct {
+	id    txn.ID
+	below session.Map // of the records below id
+}
+
+func (s start) stamp() txn.SessionID { return s.below.StampAt(s.id - 1) }
+
+// planStarts decides the local starts and the retention of the new log. It only reads.
+func (a *attempt) planStarts(ctx context.Context) error {
+	old := a.Backup.Retention
+	discards := old != nil && old.Discard
+	lost := !discards && slices.Max(a.Backup.First()) > 0
+	switch {
+	case a.Adopt != nil && discards:
+		return fmt.Errorf("%w: its log discards old transactions, so it has no archive", ErrNothingToAdopt)
+	case a.Adopt != nil && lost:
+		return fmt.Errorf("%w: its log has lost its first transactions", ErrNothingToAdopt)
+	case a.Adopt != nil && !a.Backup.Packs:
+		return fmt.Errorf("%w: it has no packs", ErrNothingToAdopt)
+	case a.Adopt != nil:
+		return a.planAdoption(ctx)
+	case lost:
+		a.retention = metadata.Retention{First: a.Backup.First(), Revision: 1}
+		return a.planAfterDiscarded(ctx)
+	case !discards:
+		return nil
+	}
+	a.retention = metadata.Retention{Discard: true, Revision: 1}
+	a.retention.Bytes = old.Bytes
+	a.retention.Age = old.Age
+	return a.planAfterDiscarded(ctx)
+}
+
+// planAfterDiscarded lets each partition start at the backup's first record. The stamps below it
+// are lost, so all get the lowest one that is known. A view that ends there may then be refused, but
+// none is accepted by mistake.
+func (a *attempt) planAfterDiscarded(ctx context.Context) error {
+	first := a.Backup.First()
+	stamps := make([]txn.SessionID, len(first))
+	for p, end := range a.Backup.Ends {
+		stamps[p] = max(end.Stamp, 1) // for a partition without records
+	}
+	err := a.Backup.Read(ctx, backup.ReadOptions{From: first, To: first}, func(_ record.Frame, s record.Span) error {
+		stamps[s.Partition] = s.LastStamp
+		return nil
+	})
+	for p, id := range first {
+		if id > 0 {
+			stamp := cmp.Or(a.Backup.Begin[p].Stamp, stamps[p])
+			a.partitions[p].start = start{id, session.Map{{Stamp: stamp}}}
+		}
+	}
+	return err
+}
+
+// planAdoption lets each partition start at its last packed record before any gap. That record is
+// copied, so a cut at the gap still leaves the next session one from which to read the time.
+func (a *attempt) planAdoption(ctx context.Context) error {
+	var o archive.ReaderOptions
+	for _, s := range a.Adopt.Archives {
+		o.Earlier = append(o.Earlier, archive.Source{Archive: s.Packs, Cuts: s.Cuts})
+	}
+	reader := archive.NewReader(o)
+	needed := make([][]txn.ID, len(a.Adopt.Archives)) // the cuts of each archive in the new log
+	for i := range needed {
+		needed[i] = slices.Repeat([]txn.ID{txn.None}, len(a.partitions))
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(lookupsInFlightMax)
+	for _, p := range a.partitions {
+		g.Go(func() error {
+			reach, err := a.Adopt.reach(ctx, p.number, a.Cut[p.number]+1, needed)
+			if err != nil {
+				return err
+			}
+			p.start.id = max(reach-1, 0)
+			for _, cuts := range needed {
+				cuts[p.number] = min(cuts[p.number], p.start.id-1)
+			}
+			p.start.below, err = reader.Stamps(ctx, p.number, p.start.id-1)
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	for i, s := range a.Adopt.Archives {
+		if s.Cuts = needed[i]; slices.Max(s.Cuts) != txn.None {
+			a.retention.Earlier = append(a.retention.Earlier, s.EarlierArchive)
+			a.retention.Revision = 1
+		}
+	}
+	return nil
+}
+
+// lookupsInFlightMax is how many partitions look at their packs at the same time.
+const lookupsInFlightMax = 16
+
+// reach returns the first ID of a partition that no archive has, or limit if that is lower. It
+// prefers newer archives, and notes in needed up to which ID it has used each.
+func (o *Adoption) reach(ctx context.Context, p txn.Partition, limit txn.ID, needed [][]txn.ID) (txn.ID, error) {
+	next := txn.ID(0)
+	for i := len(o.Archives) - 1; i >= 0 && next < limit; i-- {
+		s := o.Archives[i]
+		if s.Cuts[p] < next {
+			continue
+		}
+		reach := s.Packs.Reach
+		if o.Verify {
+			reach = s.Packs.VerifiedReach
+		}
+		end, err := reach(ctx, p, next)
+		if err != nil {
+			return 0, err
+		}
+		if end = min(end, s.Cuts[p]+1, limit); end > next {
+			next = end
+			needed[i][p] = end - 1
+			i = len(o.Archives) // begin again with the newest
+		}
+	}
+	return next, nil
+}
+
+// hasRetention reports whether the new log needs a release that knows retention.
+func (a *attempt) hasRetention() bool { return a.retention.Revision > 0 }
+
+// setting returns the retention as storages keep it, or nil if the new log has none.
+func (a *attempt) setting() ([]byte, error) {
+	if !a.hasRetention() {
+		return nil, nil
+	}
+	return json.Marshal(a.retention)
+}
+
+// saveRetention writes the retention, and replaces what an earlier attempt has left.
+func (a *attempt) saveRetention(ctx context.Context) error {
+	_, version, err := metadata.LoadRetention(ctx, a.Metadata)
+	if err != nil || !a.hasRetention() && version == metadata.Absent {
+		return err
+	}
+	if err := metadata.RaiseFormat(ctx, a.Metadata); err != nil {
+		return err
+	}
+	_, err = metadata.SaveRetention(ctx, a.Metadata, a.retention, version)
+	return overtaken(err)
+}
+
+// checkStart refuses replicas that an earlier attempt has started above the partition's start, or
+// in another history. A start never falls.
+func (p *partition) checkStart() error {
+	for _, r := range p.replicas {
+		if p.agreement(r) < r.promise.Start-1 {
+			return fmt.Errorf("%w: an earlier attempt has let partition %d begin at transaction %d, which this one can't use: "+
+				"repeat that attempt with its options, or empty the storage nodes and the metadata", ErrOccupied, p.number, r.promise.Start)
+		}
+	}
+	return nil
+}
+
+// agreement returns the last ID below the start up to which a replica has the restored history.
+func (p *partition) agreement(r *replica) txn.ID {
+	return session.Agreement(r.promise.Map, r.promise.Last, p.start.below, p.start.id-1)
+}
+
+// trim lets all replicas begin at the partition's start, and asks them for their new state.
+func (p *partition) trim(ctx context.Context, setting []byte) error {
+	return p.send(ctx, func(ctx context.Context, r *replica) error {
+		self := r.promise.Replica
+		if common := p.agreement(r); common < min(r.promise.Last, p.start.id-1) {
+			if err := r.Truncate(ctx, session.Truncate{Partition: p.number, Session: p.session, Replica: self, Last: common}); err != nil {
+				return err
+			}
+		}
+		err := r.Trim(ctx, session.Trim{
+			Partition: p.number, Session: p.session, Replica: self,
+			Start: p.start.id, Stamp: p.start.stamp(), Map: p.start.below, Setting: setting,
+		})
+		if err != nil {
+			return err
+		}
+		return p.askAgain(ctx, r)
+	})
+}

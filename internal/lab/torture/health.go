@@ -1,0 +1,164 @@
+package torture
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os/exec"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/core/assign"
+	"github.com/waltz-log/waltz/internal/ops/admin"
+	"github.com/waltz-log/waltz/metadata"
+	"github.com/waltz-log/waltz/metadata/zk"
+)
+
+const (
+	statusEvery = 200 * time.Millisecond
+	// selfMax is how long the cluster may take to heal by itself, before the commands are run that its
+	// status prints.
+	selfMax = 5 * time.Second
+	// healthyMax is how long it may take with these commands. If a whole disk must be copied, it is not
+	// short.
+	healthyMax = 3 * time.Minute
+)
+
+// command runs waltz, and returns its stdout.
+func (r *run) command(ctx context.Context, args ...string) (string, error) {
+	var out, errs strings.Builder
+	cmd := exec.CommandContext(ctx, r.Waltz, args...)
+	cmd.Stdout, cmd.Stderr = &out, &errs
+	err := cmd.Run()
+	if err != nil {
+		err = fmt.Errorf("waltz %s: %w: %s", strings.Join(args, " "), err, strings.TrimSpace(errs.String()))
+	}
+	return out.String(), err
+}
+
+// status returns what waltz cluster status says. The error is not nil if there is no answer.
+func (r *run) status(ctx context.Context) (s admin.Status, err error) {
+	out, err := r.command(ctx, "cluster", "status", "--zk", r.cluster.ZooKeeper.Address, "--timeout", "10s", "--output", "json")
+	if out == "" {
+		return s, errors.Join(err, errors.New("waltz cluster status prints nothing"))
+	}
+	return s, json.Unmarshal([]byte(out), &s) // exit code 1 only says that something is unavailable
+}
+
+// sick returns what is wrong, or "".
+func (r *run) sick(s admin.Status) string {
+	for _, one := range s.Storages {
+		if one.Problem != "" {
+			return "storage " + one.Name + ": " + one.Problem
+		}
+	}
+	if len(s.Servers) < len(r.cluster.Servers) {
+		return fmt.Sprintf("only %d servers of %d", len(s.Servers), len(r.cluster.Servers))
+	}
+	for _, p := range s.States {
+		if p.Health != admin.OK || p.Old != "" || p.Leader == nil || !p.Leader.Open {
+			return fmt.Sprintf("partition %d is %s %s", p.Partition, p.Health, p.Old)
+		}
+	}
+	return ""
+}
+
+// printed finds the commands that waltz cluster status prints: alone in a line, or after a colon.
+var printed = regexp.MustCompile(`(?m)(?:^ +|: )waltz ((?:cluster|storage) .+)$`)
+
+// healthy waits until the whole cluster is healthy. If that takes long, it runs the commands that
+// waltz cluster status prints, as an operator would.
+func (r *run) healthy(ctx context.Context) error {
+	ctx, cancel := context.WithTimeoutCause(ctx, healthyMax, fmt.Errorf("the cluster is not healthy after %s", healthyMax))
+	defer cancel()
+	why, patience := "", time.Now().Add(selfMax)
+	for ctx.Err() == nil {
+		s, err := r.status(ctx)
+		if err == nil {
+			if why = r.sick(s); why == "" {
+				return nil
+			}
+			if slices.ContainsFunc(s.States, func(p admin.PartitionState) bool { return p.Old != "" }) {
+				patience = time.Time{} // this does not heal by itself
+			}
+		} else if ctx.Err() == nil {
+			why = err.Error()
+		}
+		if time.Now().After(patience) {
+			r.followStatus(ctx)
+			patience = time.Now().Add(selfMax)
+		}
+		_ = pause(ctx, statusEvery) // the loop looks at ctx
+	}
+	return fmt.Errorf("%w: %s", context.Cause(ctx), why)
+}
+
+// settledOwners returns the owners of all partitions, when none of them has to move, and all of them have
+// what they were given.
+func (r *run) settledOwners(ctx context.Context) (owners []metadata.Owner, err error) {
+	o, err := zk.Parse(r.cluster.Address)
+	if err != nil {
+		return nil, err
+	}
+	store, err := zk.Open(o)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, store.Close()) }()
+	ctx, cancel := context.WithTimeoutCause(ctx, healthyMax, fmt.Errorf("partitions still have to move after %s", healthyMax))
+	defer cancel()
+	for {
+		servers, err := metadata.ListServers(ctx, store)
+		if err != nil {
+			return nil, err
+		}
+		a, _, err := metadata.LoadAssignment(ctx, store)
+		if err != nil {
+			return nil, err
+		}
+		var living []assign.Server
+		for _, s := range servers {
+			living = append(living, assign.Server{Server: s})
+		}
+		if _, due := assign.Next(a, r.Partitions, living); !due && len(living) == len(r.cluster.Servers) && r.served(ctx, a) {
+			return a.Partitions, nil
+		}
+		if err := pause(ctx, statusEvery); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// served reports whether each partition is open on the server that it is assigned to.
+func (r *run) served(ctx context.Context, a metadata.Assignment) bool {
+	s, err := r.status(ctx)
+	if err != nil || len(s.States) != len(a.Partitions) {
+		return false
+	}
+	return !slices.ContainsFunc(s.States, func(p admin.PartitionState) bool {
+		return p.Leader == nil || !p.Leader.Open || p.Leader.Server != a.Partitions[p.Partition].Server
+	})
+}
+
+// followStatus runs the commands that waltz cluster status prints.
+func (r *run) followStatus(ctx context.Context) {
+	out, err := r.command(ctx, "cluster", "status", "--zk", r.cluster.ZooKeeper.Address)
+	r.say("waltz cluster status: %v\n%s", err, out)
+	done := map[string]bool{}
+	for _, found := range printed.FindAllStringSubmatch(out, -1) {
+		line := strings.TrimSpace(found[1])
+		if done[line] {
+			continue
+		}
+		done[line] = true
+		args := strings.Fields(line)
+		out, err := r.command(ctx, args...)
+		r.say("waltz %s: %v\n%s", line, err, out)
+		if err == nil {
+			r.ran[args[1]]++
+		}
+	}
+}

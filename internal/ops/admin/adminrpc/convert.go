@@ -1,0 +1,272 @@
+package adminrpc
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/core/session"
+	"github.com/waltz-log/waltz/internal/ops/admin"
+	"github.com/waltz-log/waltz/internal/rpc/version"
+	"github.com/waltz-log/waltz/internal/rpc/wire"
+	"github.com/waltz-log/waltz/metadata"
+	"github.com/waltz-log/waltz/proto/adminpb"
+)
+
+// toStatus converts an error of an operator to a gRPC error. fromStatus converts it back.
+func toStatus(err error) error {
+	code := codes.Unknown
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, admin.ErrRefused):
+		code = codes.FailedPrecondition
+	case errors.Is(err, admin.ErrInvalid):
+		code = codes.InvalidArgument
+	case errors.Is(err, context.Canceled):
+		code = codes.Canceled
+	case errors.Is(err, context.DeadlineExceeded):
+		code = codes.DeadlineExceeded
+	}
+	return status.Error(code, err.Error())
+}
+
+// remoteError is an error of a server, with the server's message.
+type remoteError struct {
+	message string
+	cause   error
+}
+
+func (e *remoteError) Error() string { return e.message }
+func (e *remoteError) Unwrap() error { return e.cause }
+
+func fromStatus(err error) error {
+	s, ok := status.FromError(err)
+	if err == nil || !ok {
+		return err
+	}
+	switch s.Code() {
+	case codes.FailedPrecondition:
+		return &remoteError{s.Message(), admin.ErrRefused}
+	case codes.InvalidArgument:
+		return &remoteError{s.Message(), admin.ErrInvalid}
+	case codes.Unknown:
+		return &remoteError{s.Message(), err}
+	case codes.DeadlineExceeded:
+		return &remoteError{s.Message(), context.DeadlineExceeded}
+	case codes.Canceled:
+		return &remoteError{s.Message(), context.Canceled}
+	}
+	return wire.Plain(err)
+}
+
+func partitionsTo(all []txn.Partition) (out []int32) {
+	for _, p := range all {
+		out = append(out, int32(p))
+	}
+	return out
+}
+
+func partitionsFrom(all []int32) (out []txn.Partition) {
+	for _, p := range all {
+		out = append(out, txn.Partition(p))
+	}
+	return out
+}
+
+// each converts every element of a list. If there are none, the result is an empty list
+// and not nil, as it is without gRPC.
+func each[A, B any](all []A, convert func(A) B) []B {
+	out := make([]B, 0, len(all))
+	for _, one := range all {
+		out = append(out, convert(one))
+	}
+	return out
+}
+
+func statusTo(s admin.Status) *adminpb.StatusResponse {
+	return &adminpb.StatusResponse{
+		Protocol: int32(s.Server.Protocol), Release: s.Server.Release,
+		ClusterKey: s.ClusterKey, ClusterName: s.ClusterName, Partitions: int32(s.Partitions), Replicas: int32(s.Replicas),
+		Storages: each(s.Storages, storageTo), States: each(s.States, stateTo), Servers: each(s.Servers, serverTo),
+		StoppedServers: each(s.Stopped, serverTo), MetadataProblem: s.MetadataProblem, MetadataLost: s.MetadataLost,
+		Retention: retentionTo(s.Retention),
+	}
+}
+
+func statusFrom(s *adminpb.StatusResponse) admin.Status {
+	return admin.Status{
+		Server:     version.OfSender(s),
+		ClusterKey: s.GetClusterKey(), ClusterName: s.GetClusterName(), Partitions: int(s.GetPartitions()), Replicas: int(s.GetReplicas()),
+		Storages: each(s.GetStorages(), storageFrom), States: each(s.GetStates(), stateFrom), Servers: each(s.GetServers(), serverFrom),
+		Stopped: each(s.GetStoppedServers(), serverFrom), MetadataProblem: s.GetMetadataProblem(), MetadataLost: s.GetMetadataLost(),
+		Retention: retentionFrom(s.GetRetention()),
+	}
+}
+
+func retentionTo(r *admin.Retention) *adminpb.Retention {
+	if r == nil {
+		return nil
+	}
+	return &adminpb.Retention{Bytes: r.Bytes, AgeSeconds: r.AgeSeconds, Discard: r.Discard, Archive: r.Archive, EarlierArchives: r.Earlier, First: r.First}
+}
+
+func retentionFrom(r *adminpb.Retention) *admin.Retention {
+	if r == nil {
+		return nil
+	}
+	return &admin.Retention{
+		Bytes: r.GetBytes(), AgeSeconds: r.GetAgeSeconds(), Discard: r.GetDiscard(), Archive: r.GetArchive(),
+		Earlier: append([]string{}, r.GetEarlierArchives()...), First: r.GetFirst(),
+	}
+}
+
+func storageTo(s admin.StorageStatus) *adminpb.Storage {
+	return &adminpb.Storage{
+		Name: s.Name, Address: s.Address, Group: s.Group, State: string(s.State), Replicas: int32(s.Replicas), Problem: s.Problem,
+		Protocol: int32(s.Protocol), Release: s.Release, Access: accessTo(s.Access),
+		DiskSizeBytes: s.Disk.SizeBytes, DiskFreeBytes: s.Disk.FreeBytes, DiskReserveBytes: s.Disk.ReserveBytes, DiskLow: s.Disk.Low,
+	}
+}
+
+func storageFrom(s *adminpb.Storage) admin.StorageStatus {
+	return admin.StorageStatus{
+		Storage:  metadata.Storage{Name: s.GetName(), Address: s.GetAddress(), Group: s.GetGroup(), State: metadata.StorageState(s.GetState())},
+		Replicas: int(s.GetReplicas()), Problem: s.GetProblem(), Version: version.In(s), Access: accessFrom(s.GetAccess()),
+		Disk: admin.Disk{SizeBytes: s.GetDiskSizeBytes(), FreeBytes: s.GetDiskFreeBytes(), ReserveBytes: s.GetDiskReserveBytes(), Low: s.GetDiskLow()},
+	}
+}
+
+func serverTo(s admin.ServerStatus) *adminpb.Server {
+	return &adminpb.Server{
+		Name: s.Name, Address: s.Address, Leaving: s.Leaving, Partitions: int32(s.Partitions), Problem: s.Problem,
+		Protocol: int32(s.Protocol), Release: s.Release, Access: accessTo(s.Access), Unable: s.Unable, Probation: s.Probation,
+	}
+}
+
+func serverFrom(s *adminpb.Server) admin.ServerStatus {
+	return admin.ServerStatus{
+		Server:     metadata.Server{Name: s.GetName(), Address: s.GetAddress(), Leaving: s.GetLeaving()},
+		Partitions: int(s.GetPartitions()), Problem: s.GetProblem(), Version: version.In(s), Access: accessFrom(s.GetAccess()), Unable: s.GetUnable(), Probation: s.GetProbation(),
+	}
+}
+
+func accessTo(a admin.Access) *adminpb.Access {
+	to := &adminpb.Access{NoPolicy: a.NoPolicy}
+	if !a.CertificateExpires.IsZero() {
+		to.CertificateExpiresUs = a.CertificateExpires.UnixMicro()
+	}
+	return to
+}
+
+func accessFrom(a *adminpb.Access) admin.Access {
+	from := admin.Access{NoPolicy: a.GetNoPolicy()}
+	if us := a.GetCertificateExpiresUs(); us != 0 {
+		from.CertificateExpires = time.UnixMicro(us).UTC()
+	}
+	return from
+}
+
+func stateTo(s admin.PartitionState) *adminpb.Partition {
+	p := &adminpb.Partition{
+		Partition: int32(s.Partition), Generation: s.Generation, Session: int64(s.Session), Opened: int64(s.Opened), Target: s.Target,
+		Replicas: each(s.Replicas, replicaTo), Health: s.Health, LocalStart: int64(s.Start),
+	}
+	p.Old, p.Owner, p.Prefer = s.Old, s.Owner, s.Prefer
+	for _, r := range s.Recoveries {
+		p.Recoveries = append(p.Recoveries, recoveryTo(r))
+	}
+	if l := s.Leader; l != nil {
+		p.Leader = &adminpb.Leader{Open: l.Open, Session: int64(l.Session), HighWaterMark: int64(l.HighWaterMark), Problem: l.Problem, Server: l.Server}
+		p.Leader.TrimWaitsFor = l.TrimWaitsFor
+		p.Leader.TrimTrouble = l.TrimTrouble
+	}
+	return p
+}
+
+func stateFrom(p *adminpb.Partition) admin.PartitionState {
+	s := admin.PartitionState{
+		Partition: txn.Partition(p.GetPartition()), Generation: p.GetGeneration(), Session: txn.SessionID(p.GetSession()),
+		Opened: txn.SessionID(p.GetOpened()), Target: p.GetTarget(), Replicas: each(p.GetReplicas(), replicaFrom), Health: p.GetHealth(),
+		Start: txn.ID(p.GetLocalStart()),
+	}
+	s.Old, s.Owner, s.Prefer = p.GetOld(), p.GetOwner(), p.GetPrefer()
+	for _, r := range p.GetRecoveries() {
+		s.Recoveries = append(s.Recoveries, recoveryFrom(r))
+	}
+	if l := p.GetLeader(); l != nil {
+		s.Leader = &admin.Leader{Open: l.GetOpen(), Session: txn.SessionID(l.GetSession()), HighWaterMark: txn.ID(l.GetHighWaterMark()), Problem: l.GetProblem(), Server: l.GetServer()}
+		s.Leader.TrimWaitsFor = l.GetTrimWaitsFor()
+		s.Leader.TrimTrouble = l.GetTrimTrouble()
+	}
+	return s
+}
+
+func replicaTo(r admin.Replica) *adminpb.Replica {
+	return &adminpb.Replica{
+		Storage: r.Storage, Role: r.Role, Recorded: int64(r.Recorded), Problem: r.Problem, Known: r.Known, Incarnation: uint64(r.Incarnation),
+		Promised: int64(r.Promised), Installed: int64(r.Installed), Last: int64(r.Last), LastStamp: int64(r.LastStamp), Committed: int64(r.Committed), Lag: r.Lag,
+		Unfit: r.Unfit, LocalStart: int64(r.Start), Bytes: r.Bytes,
+	}
+}
+
+func replicaFrom(r *adminpb.Replica) admin.Replica {
+	return admin.Replica{
+		Storage: r.GetStorage(), Role: r.GetRole(), Recorded: txn.SessionID(r.GetRecorded()), Problem: r.GetProblem(), Known: r.GetKnown(),
+		Incarnation: session.Incarnation(r.GetIncarnation()), Promised: txn.SessionID(r.GetPromised()), Installed: txn.SessionID(r.GetInstalled()),
+		Last: txn.ID(r.GetLast()), LastStamp: txn.SessionID(r.GetLastStamp()), Committed: txn.ID(r.GetCommitted()), Lag: r.GetLag(),
+		Unfit: r.GetUnfit(), Start: txn.ID(r.GetLocalStart()), Bytes: r.GetBytes(),
+	}
+}
+
+func recoveryTo(r session.Recovery) *adminpb.Recovery {
+	return &adminpb.Recovery{
+		AtUs: int64(r.At), Session: int64(r.Session), Kept: r.Kept, Last: int64(r.Last), LastStamp: int64(r.LastStamp),
+		Installed: int64(r.Installed), Opened: int64(r.Opened), Gone: r.Gone,
+	}
+}
+
+func recoveryFrom(r *adminpb.Recovery) session.Recovery {
+	return session.Recovery{
+		At: txn.Timestamp(r.GetAtUs()), Session: txn.SessionID(r.GetSession()), Kept: r.GetKept(), Last: txn.ID(r.GetLast()),
+		LastStamp: txn.SessionID(r.GetLastStamp()), Installed: txn.SessionID(r.GetInstalled()), Opened: txn.SessionID(r.GetOpened()), Gone: r.GetGone(),
+	}
+}
+
+func changeTo(c admin.Change) *adminpb.Change {
+	return &adminpb.Change{Partition: int32(c.Partition), From: c.From, To: c.To, Next: c.Next, State: c.State}
+}
+
+func changeFrom(c *adminpb.Change) admin.Change {
+	return admin.Change{Partition: txn.Partition(c.GetPartition()), From: c.GetFrom(), To: c.GetTo(), Next: c.GetNext(), State: c.GetState()}
+}
+
+func reportTo(r admin.Report) *adminpb.ForceRecoverResponse {
+	return &adminpb.ForceRecoverResponse{
+		Partition: int32(r.Partition), Done: r.Done, Recovery: recoveryTo(r.Recovery), Replicas: each(r.Replicas, replicaTo), Losses: r.Losses,
+	}
+}
+
+func reportFrom(r *adminpb.ForceRecoverResponse) admin.Report {
+	return admin.Report{
+		Partition: txn.Partition(r.GetPartition()), Done: r.GetDone(), Recovery: recoveryFrom(r.GetRecovery()),
+		Replicas: each(r.GetReplicas(), replicaFrom), Losses: r.GetLosses(),
+	}
+}
+
+func updatedTo(u admin.Updated) *adminpb.UpdatedPartition {
+	return &adminpb.UpdatedPartition{
+		Partition: int32(u.Partition), Done: u.Done, Session: int64(u.Session), Members: u.Members, Last: int64(u.Last), Losses: u.Losses,
+	}
+}
+
+func updatedFrom(u *adminpb.UpdatedPartition) admin.Updated {
+	return admin.Updated{
+		Partition: txn.Partition(u.GetPartition()), Done: u.GetDone(), Session: txn.SessionID(u.GetSession()), Members: u.GetMembers(),
+		Last: txn.ID(u.GetLast()), Losses: u.GetLosses(),
+	}
+}

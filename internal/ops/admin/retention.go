@@ -1,0 +1,178 @@
+package admin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/rpc/storageclient"
+	"github.com/waltz-log/waltz/internal/rpc/version"
+	"github.com/waltz-log/waltz/metadata"
+)
+
+// Retention describes how much of a log the storages keep, and where the rest is.
+type Retention struct {
+	Bytes      int64    `json:"bytes"`       // for all partitions together; 0: no limit by size
+	AgeSeconds int64    `json:"age_seconds"` // 0: no limit by age
+	Discard    bool     `json:"discard"`     // there is no archive, and what is trimmed is gone
+	Archive    string   `json:"archive"`
+	Earlier    []string `json:"earlier_archives"` // the oldest first
+	// First has each partition's first readable transaction, if archived ones are lost.
+	First []int64 `json:"first,omitempty"`
+}
+
+// DescribeRetention returns the description of a retention, or nil if it keeps everything and has
+// no archive.
+func DescribeRetention(r metadata.Retention) *Retention {
+	if !r.Limited() && !r.Discard && r.Archive == "" && len(r.Earlier) == 0 && r.First == nil {
+		return nil
+	}
+	d := &Retention{Bytes: r.Bytes, AgeSeconds: int64(r.Age / time.Second), Discard: r.Discard, Archive: r.Archive, Earlier: []string{}}
+	for _, e := range r.Earlier {
+		d.Earlier = append(d.Earlier, e.Address)
+	}
+	for _, first := range r.First {
+		d.First = append(d.First, int64(first))
+	}
+	return d
+}
+
+// Limit returns the size or the age for people, or "none".
+func (r Retention) Limit() string {
+	return retention.ShowLimit(metadata.Retention{Bytes: r.Bytes, Age: time.Duration(r.AgeSeconds) * time.Second})
+}
+
+// String returns the limit and the archive in one line.
+func (r Retention) String() string {
+	text := "retention " + r.Limit()
+	switch {
+	case r.Discard && (r.Bytes > 0 || r.AgeSeconds > 0):
+		text += ", without an archive: trimmed transactions are deleted"
+	case r.Discard:
+		text += ", without an archive: what was trimmed is gone, and nothing more is trimmed"
+	case r.Archive == "":
+		text += ", without an archive: nothing is trimmed"
+	default:
+		text += ", archive " + r.Archive
+	}
+	if len(r.Earlier) > 0 {
+		text += "; older transactions are read from " + strings.Join(r.Earlier, ", ")
+	}
+	if len(r.First) > 0 {
+		text += "; archived transactions are lost"
+	}
+	return text
+}
+
+// SetRetention implements [Operator].
+func (c *Cluster) SetRetention(ctx context.Context, r retention.Request) (warnings []string, err error) {
+	cluster, err := Find(ctx, c.Metadata)
+	if err != nil {
+		return nil, err
+	}
+	storages, err := metadata.ListStorages(ctx, c.Metadata)
+	if err != nil {
+		return nil, err
+	}
+	if err := c.recoverRetention(ctx, storages); err != nil { // the change would hide a later one
+		return nil, err
+	}
+	log := retention.Log{Metadata: c.Metadata, Cluster: cluster, Open: c.OpenArchive}
+	if log.Open == nil {
+		log.Open = objectstore.Open
+	}
+	changed, err := log.Change(ctx, r)
+	if err != nil {
+		return nil, retentionError(err)
+	}
+	c.logger().Info("retention set", "retention", retention.ShowLimit(changed.Retention), "archive", changed.Retention.Archive)
+	return changed.Warnings, nil
+}
+
+// retentionError converts an error of package retention to one of this package.
+func retentionError(err error) error {
+	switch {
+	case errors.Is(err, retention.ErrInvalid):
+		return invalidf("%w", err)
+	case errors.Is(err, retention.ErrRefused):
+		return refusef("%w", err)
+	}
+	return err
+}
+
+// settingsOf returns the copies of the retention that replicas keep.
+func settingsOf[K comparable](replicas map[K]storageclient.ReplicaReport) (all [][]byte) {
+	for _, r := range replicas {
+		all = append(all, r.Setting)
+	}
+	return all
+}
+
+// recoverRetention stores the retention that the storages keep, if the metadata has an older one.
+// It asks for all partitions, because not each replica has a copy.
+func (c *Cluster) recoverRetention(ctx context.Context, storages []metadata.Storage) error {
+	var settings [][]byte
+	for _, a := range c.ask(ctx, storages, nil) {
+		settings = append(settings, settingsOf(a.replicas)...)
+	}
+	recovered, err := retention.Recover(ctx, c.Metadata, settings)
+	if recovered {
+		c.logger().Warn("retention brought up to date with the storages")
+	}
+	return err
+}
+
+// tooOld is the problem of a storage that can't have a replica of a trimmed partition.
+const tooOld = "its release can't keep a partition that is trimmed: upgrade it"
+
+// cannotTrim reports whether a process has told its version, and that has no retention.
+func cannotTrim(v version.Version) bool { return v.Protocol > 0 && v.Protocol < version.Trims }
+
+// checkReleases refuses to move a trimmed partition to a storage that could never be filled.
+func (c *Cluster) checkReleases(ctx context.Context, p txn.Partition, m metadata.PartitionState, set []string) error {
+	if m.Start == 0 {
+		return nil
+	}
+	var newcomers []metadata.Storage
+	for _, name := range set {
+		if _, member := m.Member(name); !member {
+			newcomers = append(newcomers, metadata.Storage{Name: name})
+		}
+	}
+	found := c.ask(ctx, newcomers, []txn.Partition{p})
+	for _, s := range newcomers {
+		if cannotTrim(found[s.Name].version) {
+			return refusef("storage %s: %s", s.Name, tooOld)
+		}
+	}
+	return nil
+}
+
+// archiveAhead says what a loss at the end of a partition means for the archive, if there is one.
+func archiveAhead(r metadata.Retention, last txn.ID) []string {
+	if r.Archive == "" {
+		return nil
+	}
+	return []string{fmt.Sprintf("the archive %s may have transactions above %d: waltz backup verify shows its end, and waltz restore brings them back. "+
+		"If the log continues without them, its backup and its trimming stop until it gets a new archive: waltz cluster retention --archive DEST", r.Archive, last)}
+}
+
+// TooOldToTrim names a process whose release has no retention, such as "storage s1", or returns "".
+func (s Status) TooOldToTrim() string {
+	for _, one := range s.Servers {
+		if cannotTrim(one.Version) {
+			return "server " + one.Name
+		}
+	}
+	for _, one := range s.Storages {
+		if cannotTrim(one.Version) {
+			return "storage " + one.Name
+		}
+	}
+	return ""
+}

@@ -1,0 +1,212 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/capture/pgsource"
+	"github.com/waltz-log/waltz/internal/text/bytesize"
+	"github.com/waltz-log/waltz/internal/text/shell"
+	"github.com/waltz-log/waltz/sinks"
+)
+
+const (
+	// heldMax is the WAL that a slot may hold, as in the alert WaltzSlotHoldsWAL.
+	heldMax = 4 << 30
+	// slotLagMax is the WAL that a capturer may be behind.
+	slotLagMax = 256 << 20
+)
+
+// captured adds the versions of a sink that makes, promotes and drops them by itself.
+func (in *inspector) captured(ctx context.Context, sink *sinks.Sink, versions []sinks.Version) error {
+	source := in.source
+	var status sinks.CaptureStatus
+	if len(in.Views) > 0 {
+		var err error
+		if status, _, err = sink.StoredCaptureStatus(ctx); err != nil {
+			return err
+		}
+	}
+	if slices.ContainsFunc(versions, func(v sinks.Version) bool { return v.Same }) {
+		in.Reports = sink.Derived()
+	}
+	// Another instance may have published the views of its own file, and ended.
+	otherViews := false
+	if slices.ContainsFunc(versions, isSettled) {
+		var err error
+		if otherViews, err = sink.HasOtherViews(ctx); err != nil {
+			return err
+		}
+	}
+	switch {
+	case status.State == "":
+		text := fmt.Sprintf("Readers don't see the views of sink %s yet. This copies their tables, and keeps them up to date:", sink.Name())
+		in.add(Warn, text, source.Command("run"))
+	case status.State == sinks.CaptureNotRunning:
+		in.add(Bad, strings.TrimSpace("The sink is not running, so its views don't follow their source. "+status.Problem), source.Command("run"))
+	case status.OtherViews && status.Problem != "":
+		in.add(Bad, "The sink can't follow its source, and still has the views of an earlier file. Stop it, and start it again:", source.Command("run"))
+	case status.OtherViews && !source.Building:
+		in.add(Warn, "The running sink has other views than the file. Stop it, and start it again:", source.Command("run"))
+	case status.Problem != "" || status.State == sinks.CaptureStopped:
+		in.add(Bad, "The sink can't follow its source: "+cmp.Or(status.Problem, "it has stopped"), source.Command("status"))
+	case status.State == sinks.CaptureWaiting:
+		in.add(Warn, "The sink is waiting: "+status.Detail, source.Command("status"))
+	case status.Version == 0:
+		in.add(Warn, "Readers don't see its views yet, because its first copy is under way.", source.Command("status"))
+	case status.NewVersion != 0:
+		in.add(Warn, fmt.Sprintf("Version %d is being made (%s). Readers may see an old state until then.", status.NewVersion, status.Reason), source.Command("status"))
+	case otherViews && !source.Building:
+		in.add(Warn, "Readers see other views than the file has. Stop the sink, and start it again:", source.Command("run"))
+	}
+	if text := status.CapturerProblem; text != "" {
+		if strings.Contains(status.Problem, text) { // the views have that text
+			text = fmt.Sprintf("It can't capture all that sink %s needs.", sink.Name())
+		}
+		in.captureFindings = []Finding{{Bad, "capture " + sink.Capture(), text, source.sourceCommand("check")}}
+	}
+	for i := range in.Views {
+		v := &in.Views[i]
+		v.ofSink(source, versions)
+		v.repair = ""
+		v.replace = ""
+		v.Findings = slices.DeleteFunc(v.Findings, func(Finding) bool { return v.Role == Retired }) // the sink drops it
+		// The sink may have a log of its own, which no other process can open.
+		v.selfJudged = v.Behind == nil || v.Role != Active || status.State != sinks.CaptureFollowing || status.NewVersion != 0
+	}
+	return nil
+}
+
+// isSettled reports whether readers see a version with the file's tables, and none of its views is being filled.
+func isSettled(v sinks.Version) bool {
+	return v.Shown && v.Same && !slices.ContainsFunc(v.Materialized, isFilling)
+}
+
+func (s Source) sourceCommand(name string) string {
+	return "waltz source " + name + " " + shell.Quote(s.Sink)
+}
+
+// slot is the replication slot of a sink. It is zero if the sink's source is not captured.
+type slot struct {
+	pgsource.Slot
+	capture, source string
+	start           string // the command that creates and reads it, if that is known
+	err             error  // why it can't be read
+}
+
+func (s Source) checkSlot(ctx context.Context, logFlags string) (slot, error) {
+	sink, err := s.Load()
+	if err != nil || !sink.Captured() {
+		return slot{}, err
+	}
+	found := slot{capture: sink.Capture()}
+	if sink.OwnsCapture() {
+		found.start = s.withAddresses(sink, logFlags).Command("run")
+	}
+	if sink.Postgres() == "" {
+		return found, nil
+	}
+	source, err := pgsource.New(sink.Postgres(), capture.Name(sink.Capture()))
+	if err != nil {
+		return found, err
+	}
+	found.source = source.String()
+	found.err = source.With(ctx, func(conn *pgsource.Conn) (err error) {
+		found.Slot, err = conn.Slot(ctx)
+		return err
+	})
+	if found.err != nil && ctx.Err() != nil {
+		found.err = context.Cause(ctx)
+	}
+	return found, nil
+}
+
+// JudgeSlot returns the state of a slot, and what is wrong with it.
+func JudgeSlot(s pgsource.Slot) (state, problem string) {
+	switch {
+	case !s.Exists:
+		return "missing", "does not exist: waltz sink run or waltz log capture creates it, and copies the tables"
+	case s.Foreign:
+		return "foreign", "belongs to another database or program: check the database in the source's address, or give the sink or its capture another name"
+	case s.Lost:
+		return "lost", "was invalidated by PostgreSQL: the capturer replaces it, and copies the tables again"
+	case !s.Active:
+		return "inactive", "is not being read, and holds more and more WAL: start the capturer, or run waltz source remove"
+	}
+	return "active", ""
+}
+
+// problem returns what is wrong with a slot. The level is OK if nothing is.
+func (s slot) problem() (Level, string) {
+	held := bytesize.Show(s.HeldBytes)
+	switch _, problem := JudgeSlot(s.Slot); {
+	case s.source == "":
+		return Unknown, "Its slot can't be checked, because the file does not say where the source is: write source.postgres in it."
+	case s.err != nil:
+		return Bad, fmt.Sprintf("Its source %s can't be asked: %v.", s.source, s.err)
+	case problem != "":
+		return Bad, fmt.Sprintf("The slot %s %s.", s.Name, problem)
+	case s.SafeBytes != nil && *s.SafeBytes < s.HeldBytes/4:
+		return Warn, fmt.Sprintf("Its slot holds %s of WAL, and is lost after another %s.", held, bytesize.Show(max(0, *s.SafeBytes)))
+	case s.LagBytes > slotLagMax:
+		return Warn, fmt.Sprintf("It is %s of WAL behind its source. The capturer logs its failures. Without any, look for a very large transaction.", bytesize.Show(s.LagBytes))
+	case s.HeldBytes > heldMax:
+		return Warn, fmt.Sprintf("Its slot holds %s of WAL. End the source's oldest open transaction.", held)
+	}
+	return OK, ""
+}
+
+// explains reports whether a finding only repeats why the slot can't be read.
+func (s slot) explains(f Finding) bool {
+	return s.err != nil && strings.Contains(f.String(), Finding{Text: s.err.Error()}.String())
+}
+
+func capturePart(seen []sourceResult) Part {
+	var findings []Finding
+	var lag, held int64
+	measured := 0
+	slots := map[[2]string]bool{} // sinks may share one
+	for _, r := range seen {
+		s := r.slot.value
+		if r.inspection.err == nil {
+			findings = append(findings, slices.DeleteFunc(slices.Clone(r.inspection.value.captureFindings), s.explains)...)
+		}
+		if r.slot.err != nil && (r.slot.pending() || s.capture != "") { // a file that can't be read is a problem of the views
+			findings = append(findings, Finding{Unknown, "sink " + r.Title(), fmt.Sprintf("Its slot is not checked: %v.", r.slot.err), r.sourceCommand("status")})
+		}
+		if r.slot.err != nil || s.capture == "" || slots[[2]string{s.capture, s.source}] {
+			continue
+		}
+		slots[[2]string{s.capture, s.source}] = true
+		if s.Exists && !s.Lost {
+			measured++
+			lag += s.LagBytes
+			held += s.HeldBytes
+		}
+		command := r.sourceCommand("status")
+		if s.err == nil && !s.Active && !s.Foreign {
+			command = cmp.Or(s.start, command)
+		}
+		if level, text := s.problem(); level != OK {
+			findings = append(findings, Finding{level, "capture " + s.capture, text, command})
+		}
+	}
+	switch {
+	case len(slots) > 0:
+		summary := counted(len(slots), "slot")
+		if measured > 0 {
+			summary += fmt.Sprintf(", %s behind, %s of WAL held", bytesize.Show(lag), bytesize.Show(held))
+		}
+		if measured < len(slots) {
+			summary += fmt.Sprintf(", %d not measured", len(slots)-measured)
+		}
+		return newPart(PartCapture, summary, findings)
+	case len(findings) > 0:
+		return newPart(PartCapture, "not checked", findings)
+	}
+	return absentPart(PartCapture, "not given (--sink with source.postgres)")
+}

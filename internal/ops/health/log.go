@@ -1,0 +1,247 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/ops/admin"
+	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/text/shell"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Sight says how much of a log can be seen.
+type Sight string
+
+// The sights.
+const (
+	WholeCluster Sight = "cluster"
+	OneProcess   Sight = "embedded"
+	OnlyMarks    Sight = "marks" // what any client sees
+)
+
+// healthUnknown is the health of a log that answers, but does not tell its status.
+const healthUnknown = "unknown"
+
+// Log is the state of a log's processes and partitions.
+type Log struct {
+	// Diagnosis has a state for each partition, in their order. Unless the sight is WholeCluster,
+	// it has little else, and a health may also be "unknown".
+	admin.Diagnosis
+	Sight   Sight
+	Address string // of the server that has answered
+
+	flags    string // name the cluster in a command
+	findings []Finding
+}
+
+// partitionFindingsMax keeps a verdict short when a thousand partitions have the same problem.
+const partitionFindingsMax = 3
+
+// marksMax is how long a check waits for the marks of a server. The others must not wait long for
+// one that is frozen.
+const marksMax = 2 * time.Second
+
+// Marks returns the high-water mark of each partition, or nil for one whose server does not answer.
+func Marks(ctx context.Context, c *waltz.Client) []*waltz.ID {
+	ctx, cancel := context.WithTimeout(ctx, marksMax)
+	defer cancel()
+	all := make([]*waltz.ID, c.Partitions())
+	for p, mark := range c.ReportedHighWaterMarks(ctx) {
+		all[p] = &mark
+	}
+	return all
+}
+
+func (m *Monitor) checkLog(ctx context.Context) (*Log, error) {
+	c := m.o.Client
+	var marks []*waltz.ID
+	s, err := m.o.Observer.Survey(ctx, c.LogID())
+	if err != nil {
+		marks = Marks(m.runner.ctx, c) // this also makes an idle client connect
+		s, err = m.o.Observer.Survey(ctx, c.LogID())
+	}
+	switch {
+	case err != nil && m.replaced():
+		l := m.fromMarks(marks, err)
+		l.findings = []Finding{{Bad, "log", "Another log answers at its address, as after a restore. Restart this process, and all applications.", m.askLog()}}
+		return l, nil
+	case err != nil:
+		return m.fromMarks(marks, err), nil
+	case s.Embedded:
+		return m.fromEmbedded(s), nil
+	}
+	return m.fromCluster(s), nil
+}
+
+// replaced reports whether only servers of another log answer.
+func (m *Monitor) replaced() bool {
+	ctx, cancel := context.WithTimeout(m.runner.ctx, marksMax)
+	defer cancel()
+	return errors.Is(m.o.Client.Ping(ctx), waltz.ErrOtherCluster)
+}
+
+func (m *Monitor) fromCluster(s adminrpc.Survey) *Log {
+	l := &Log{Sight: WholeCluster, Address: s.Address, flags: cmp.Or(m.o.ClusterFlags, "--server "+shell.Quote(s.Address))}
+	l.Diagnosis = admin.Diagnose(s.Status, l.flags, m.o.now())
+	level := Warn
+	if l.Health == admin.Unavailable || l.MetadataProblem != "" {
+		level = Bad
+	}
+	details := m.o.WithTLS("waltz cluster status " + l.flags)
+	if i := slices.IndexFunc(l.States, func(p admin.PartitionState) bool { return p.Old != "" }); i >= 0 {
+		text := fmt.Sprintf("It is older than the storage nodes (partition %d: %s). If another server works on a copy of it, stop that one. Then:", i, l.States[i].Old)
+		l.findings = append(l.findings, Finding{Bad, "metadata", text, m.o.WithTLS("waltz cluster update-metadata " + l.flags)})
+	}
+	for _, problem := range l.Problems {
+		f := m.findingOf(level, problem)
+		if name, is := strings.CutPrefix(f.About, "storage "); is && strings.Contains(problem.Problem, "replace it") && l.Health != admin.Unavailable { // that needs a majority
+			f.Text += ". To replace it, add another one with waltz cluster storage add, and then run:"
+			f.Command = m.o.WithTLS(fmt.Sprintf("waltz cluster storage drain %s %s && waltz cluster rebalance %[1]s --wait", l.flags, shell.Quote(name)))
+		}
+		l.findings = append(l.findings, f)
+	}
+	if unwell := l.Health == admin.Degraded || l.Health == admin.Unavailable; unwell && len(l.findings) == 0 {
+		l.findings = append(l.findings, Finding{Level: level, About: "cluster", Text: "It is " + l.Health + "."})
+	}
+	for _, warning := range l.Warnings {
+		f := m.findingOf(Note, warning)
+		if slices.ContainsFunc(l.Storages, func(s admin.StorageStatus) bool { return s.Disk.Low && f.About == "storage "+s.Name }) {
+			f.Level = Warn
+		}
+		l.findings = append(l.findings, f)
+	}
+	for _, p := range l.States {
+		for i := range p.Replicas {
+			p.Replicas[i].Problem = m.o.WithTLS(p.Replicas[i].Problem)
+		}
+	}
+	l.finish(details)
+	return l
+}
+
+// finish shortens the findings, and gives each problem a command. details prints more.
+func (l *Log) finish(details string) {
+	seen := 0
+	l.findings = slices.DeleteFunc(l.findings, func(f Finding) bool {
+		if !strings.HasPrefix(f.About, "partition ") {
+			return false
+		}
+		seen++
+		return seen > partitionFindingsMax
+	})
+	for i, f := range l.findings {
+		if f.Command == "" && f.Level.Problem() {
+			l.findings[i].Command = details
+		}
+	}
+	if more := seen - partitionFindingsMax; more > 0 {
+		l.findings = append(l.findings, Finding{Level: Note, Text: counted(more, "more finding") + " about partitions.", Command: details})
+	}
+}
+
+// lastCommand matches a command that ends a finding.
+var lastCommand = regexp.MustCompile(`(?s)^(.*?)(waltz (?:cluster|storage|server) (?:[^;.]|\.\S)*)$`)
+
+func (m *Monitor) findingOf(level Level, problem admin.Finding) Finding {
+	f := Finding{Level: level, About: problem.About, Text: m.o.WithTLS(problem.Problem)}
+	if parts := lastCommand.FindStringSubmatch(f.Text); parts != nil {
+		f.Text = strings.TrimRight(parts[1], ": ") + ":"
+		f.Command = parts[2]
+	}
+	return f
+}
+
+func (m *Monitor) fromEmbedded(s adminrpc.Survey) *Log {
+	l := &Log{Sight: OneProcess, Address: s.Address}
+	l.Server = s.Server
+	l.Health = admin.OK
+	leaders := map[waltz.Partition]*admin.Leader{}
+	for _, state := range s.States {
+		leaders[state.Partition] = state.Leader
+	}
+	for p := range waltz.Partition(m.o.Client.Partitions()) {
+		state := admin.PartitionState{Partition: p, Health: admin.OK, Leader: leaders[p]}
+		problem := "it is not open; the log output of the process says why"
+		if state.Leader != nil {
+			problem = state.Leader.Problem
+		}
+		if problem != "" {
+			state.Health = admin.Unavailable
+			l.Health = admin.Unavailable
+			l.findings = append(l.findings, m.findingOf(Bad, admin.Finding{About: fmt.Sprint("partition ", p), Problem: problem}))
+		}
+		l.States = append(l.States, state)
+	}
+	l.finish(m.askLog())
+	return l
+}
+
+// askLog returns a command that asks each partition for its end.
+func (m *Monitor) askLog() string { return "waltz log hwm " + m.o.LogFlags }
+
+// fromMarks tells what a client can see without the status. why is the reason for that.
+func (m *Monitor) fromMarks(marks []*waltz.ID, why error) *Log {
+	l := &Log{Sight: OnlyMarks, flags: m.o.ClusterFlags}
+	l.Health = healthUnknown
+	silent := 0
+	for p, mark := range marks {
+		state := admin.PartitionState{Partition: waltz.Partition(p), Health: admin.Unavailable}
+		if mark == nil {
+			silent++
+			l.Health = admin.Unavailable
+		} else {
+			state.Health = healthUnknown
+			state.Leader = &admin.Leader{Open: true, HighWaterMark: *mark}
+		}
+		l.States = append(l.States, state)
+	}
+	details := m.askLog()
+	if l.flags != "" {
+		details = m.o.WithTLS("waltz cluster status " + l.flags)
+	}
+	if silent > 0 {
+		text := fmt.Sprintf("No server answers for %s. Look at the servers' processes and the network.", counted(silent, "partition"))
+		l.findings = append(l.findings, Finding{Bad, "log", text, details})
+	}
+	if errors.Is(why, adminrpc.ErrNoRole) {
+		text := "The certificate lacks the role admin, so it sees only where each partition ends. Give it that role in the log's policy file."
+		l.findings = append(l.findings, Finding{Level: Unknown, About: "log", Text: text})
+	} else if silent < len(marks) {
+		l.findings = append(l.findings, Finding{Unknown, "log", fmt.Sprintf("Its status can't be read (%v).", why), details})
+	}
+	return l
+}
+
+func (m *Monitor) logPart(r result[*Log]) Part {
+	switch {
+	case m.o.LogInUse:
+		return newPart(PartLog, "not checked", []Finding{{Level: Unknown, About: "log", Text: fmt.Sprintf("It can't be checked: %v.", m.o.LogError)}})
+	case m.o.LogError != nil:
+		text := fmt.Sprintf("It can't be reached (%v). Check the address, and start its servers.", m.o.LogError)
+		return newPart(PartLog, "unreachable", []Finding{{Bad, "log", text, m.askLog()}})
+	case m.o.Client == nil:
+		return absentPart(PartLog, "not given (--log)")
+	case r.err != nil:
+		return newPart(PartLog, "not checked", []Finding{{Unknown, "log", fmt.Sprintf("Its status is not known: %v.", r.err), m.askLog()}})
+	}
+	l := r.value
+	summary := counted(len(l.States), "partition")
+	switch l.Sight {
+	case WholeCluster:
+		summary += fmt.Sprintf(", %s, %s", counted(max(1, len(l.Servers)+len(l.Stopped)), "server"), counted(len(l.Storages), "storage node"))
+	case OneProcess:
+		summary += " in one process, with one copy of the data"
+	case OnlyMarks:
+	}
+	if l.Health != admin.OK && l.Health != healthUnknown {
+		summary = l.Health + ": " + summary
+	}
+	return newPart(PartLog, summary, l.findings)
+}

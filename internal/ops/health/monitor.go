@@ -1,0 +1,176 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Options say what a [Monitor] judges.
+type Options struct {
+	Client   *waltz.Client      // nil if no log was given, or if it can't be reached
+	Observer *adminrpc.Observer // required with Client, which was dialled with its option
+	LogError error              // why a log that was given can't be reached
+	LogInUse bool               // that reason is only that another process has its folder open
+	// Sources returns the databases and sink files. It is called for each verdict. Default: none.
+	Sources func() []Source
+	// Dropped names the reactions that their services no longer have, as SERVICE/REACTION.
+	Dropped []string
+	// Timeout limits one check of the log, a database or a capture. Default: 10 s.
+	Timeout time.Duration
+
+	// ClusterFlags name the cluster in commands, such as "--zk host:2181". They are quoted for a
+	// shell. Default: --server with the server that has answered.
+	ClusterFlags string
+	// LogFlags name the log in commands, in the same way. Default: --log "$LOG".
+	LogFlags string
+	// WithTLS adds the flags of TLS to the commands of operators in a text. Default: it adds none.
+	WithTLS func(text string) string
+
+	now func() time.Time // the clock that ages are measured with
+}
+
+// Monitor checks a log and its followers while somebody asks. Its methods may be called concurrently.
+// Callers must not change what they return.
+type Monitor struct {
+	o       Options
+	runner  *runner
+	log     probe[*Log]
+	archive probe[archive]
+
+	mu      sync.Mutex
+	watches map[sourceKey]*watch
+}
+
+// watch is what a monitor keeps for a source.
+type watch struct {
+	inspection probe[*Inspection]
+	slot       probe[slot]
+	history    history // belongs to the check that is under way
+}
+
+// NewMonitor returns a monitor. Call Close at the end.
+func NewMonitor(o Options) *Monitor {
+	if o.WithTLS == nil {
+		o.WithTLS = func(text string) string { return text }
+	}
+	if o.Sources == nil {
+		o.Sources = func() []Source { return nil }
+	}
+	if o.now == nil {
+		o.now = time.Now
+	}
+	o.LogFlags = cmp.Or(o.LogFlags, `--log "$LOG"`)
+	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
+	m := &Monitor{o: o, runner: newRunner(o.Timeout), watches: map[sourceKey]*watch{}}
+	m.archive.rest = archiveRest
+	return m
+}
+
+// Close ends the checks that are under way, and waits for them.
+func (m *Monitor) Close() { m.runner.close() }
+
+// Sources returns the databases and sink files.
+func (m *Monitor) Sources() []Source {
+	all := m.o.Sources()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.watches, func(key sourceKey, _ *watch) bool {
+		return !slices.ContainsFunc(all, func(s Source) bool { return s.key() == key })
+	})
+	return all
+}
+
+func (m *Monitor) watch(s Source) *watch {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.watches[s.key()] == nil {
+		m.watches[s.key()] = &watch{}
+	}
+	return m.watches[s.key()]
+}
+
+// Log returns the state of the log, which must have been given. It waits for a check until that has run
+// for patience. Then it returns a result of a few seconds ago, or [ErrPending].
+func (m *Monitor) Log(ctx context.Context, patience time.Duration) (*Log, error) {
+	return m.log.get(ctx, m.runner, patience, m.checkLog)
+}
+
+// Inspect returns the state of a source. It waits as [Monitor.Log] does.
+func (m *Monitor) Inspect(ctx context.Context, s Source, patience time.Duration) (*Inspection, error) {
+	w := m.watch(s)
+	return w.inspection.get(ctx, m.runner, patience, func(ctx context.Context) (*Inspection, error) {
+		return m.inspect(ctx, s, &w.history)
+	})
+}
+
+// Verdict judges everything. It waits as [Monitor.Log] does, for all checks at once.
+func (m *Monitor) Verdict(ctx context.Context, patience time.Duration) Verdict {
+	var asking sync.WaitGroup
+	var log result[*Log]
+	var archived result[archive]
+	if m.o.Client != nil {
+		asking.Go(func() { log.value, log.err = m.Log(ctx, patience) })
+		asking.Go(func() { archived.value, archived.err = m.archive.get(ctx, m.runner, patience, m.checkArchive) })
+	}
+	sources := m.Sources()
+	seen := make([]sourceResult, len(sources))
+	for i, s := range sources {
+		r := &seen[i]
+		r.Source = s
+		asking.Go(func() { r.inspection.value, r.inspection.err = m.Inspect(ctx, s, patience) })
+		if s.Sink != "" {
+			check := func(ctx context.Context) (slot, error) { return s.checkSlot(ctx, m.o.LogFlags) }
+			asking.Go(func() { r.slot.value, r.slot.err = m.watch(s).slot.get(ctx, m.runner, patience, check) })
+		}
+	}
+	asking.Wait()
+	v := newVerdict(m.logPart(log), viewsPart(seen), reactionsPart(seen), capturePart(seen), m.archivePart(log, archived))
+	v.Provisional = log.pending() || archived.pending() || slices.ContainsFunc(seen, sourceResult.provisional)
+	return v
+}
+
+// Final is [Monitor.Verdict] for a caller that asks only once. It waits for all checks, and watches
+// the views that are behind until it can tell whether they move.
+func (m *Monitor) Final(ctx context.Context) (Verdict, error) {
+	patience := m.o.Timeout + 2*marksMax + time.Second
+	for end := time.Now().Add(patience + stillMax); ; {
+		v := m.Verdict(ctx, patience)
+		if !v.Provisional || time.Now().After(end) {
+			return v, context.Cause(ctx)
+		}
+		select {
+		case <-time.After(restMin):
+		case <-ctx.Done():
+			return v, context.Cause(ctx)
+		}
+	}
+}
+
+// result is what a probe has returned.
+type result[T any] struct {
+	value T
+	err   error
+}
+
+func (r result[T]) pending() bool { return errors.Is(r.err, ErrPending) }
+
+type sourceResult struct {
+	Source
+	inspection result[*Inspection]
+	slot       result[slot]
+}
+
+func (r sourceResult) provisional() bool {
+	if r.inspection.pending() || r.slot.pending() {
+		return true
+	}
+	return r.inspection.err == nil && slices.ContainsFunc(r.inspection.value.Views, func(v View) bool { return v.watching })
+}

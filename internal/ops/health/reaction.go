@@ -1,0 +1,86 @@
+package health
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/text/shell"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Reaction is one reaction of a service, summed over its lanes.
+type Reaction struct {
+	Service    string    `json:"service"`
+	Name       string    `json:"name"`
+	Open       *int      `json:"open"`       // with the failing ones; null if it is not known
+	More       bool      `json:"more"`       // there may be more open ones
+	Failing    int       `json:"failing"`    // they will be tried again
+	Dead       int       `json:"dead"`       // they wait for an operator
+	Unattended int       `json:"unattended"` // lanes that nobody runs
+	Dropped    bool      `json:"dropped"`    // the operator says that the service no longer has it
+	Last       *Task     `json:"last"`       // with the last error, or null
+	Tasks      []Task    `json:"tasks"`      // the first dead ones
+	Findings   []Finding `json:"advice"`
+
+	db      string // the flag that names its database
+	overdue time.Duration
+	undated bool // a lane has old tasks that may not be due
+}
+
+// Task is a task that has failed.
+type Task struct {
+	Partition waltz.Partition `json:"partition"`
+	ID        waltz.ID        `json:"id"`    // of the transaction that has caused it
+	Error     string          `json:"error"` // "" if no database knows it
+	FailedAt  time.Time       `json:"failed_at,omitzero"`
+	Retry     string          `json:"retry,omitempty"` // the commands for a dead one
+	Discard   string          `json:"discard,omitempty"`
+}
+
+// failed notes a failure if it is the latest.
+func (r *Reaction) failed(t reaction.Task, f reaction.Failure) {
+	if f.Error != "" && (r.Last == nil || f.At.After(r.Last.FailedAt)) {
+		r.Last = &Task{Partition: t.Partition, ID: t.ID, Error: Shortened(f.Error), FailedAt: f.At}
+	}
+}
+
+// selection returns the flags that select the reaction.
+func (r *Reaction) selection() string {
+	return fmt.Sprintf("--service %s --reaction %s", shell.Quote(r.Service), shell.Quote(r.Name))
+}
+
+func (r *Reaction) addTask(t reaction.Task, f reaction.Failure, logFlags string) {
+	one := fmt.Sprintf("%s %s %s --partition %d --id %d", r.db, logFlags, r.selection(), t.Partition, t.ID)
+	r.Tasks = append(r.Tasks, Task{t.Partition, t.ID, Shortened(f.Error), f.At, "waltz reaction retry " + one, "waltz reaction discard " + one})
+}
+
+func (r *Reaction) judge(o *Options) {
+	if r.Dropped = slices.Contains(o.Dropped, r.Service+"/"+r.Name); r.Dropped {
+		return
+	}
+	add := func(level Level, text, command string) {
+		r.Findings = append(r.Findings, Finding{Level: level, Text: text, Command: command})
+	}
+	lastError := ""
+	if r.Last != nil {
+		lastError = fmt.Sprintf(" The last error: %.300q.", r.Last.Error)
+	}
+	withLog := r.db + " " + o.LogFlags + " " + r.selection()
+	if r.Unattended > 0 {
+		text := fmt.Sprintf("No instance runs it in %s, where a task has been due for %s. Start an instance without HoldReactions. "+
+			"If the service no longer has this reaction, add --dropped-reactions %s/%s. To see the tasks:", counted(r.Unattended, "partition"), roughly(r.overdue), r.Service, r.Name)
+		add(Bad, text, "waltz reaction list --open "+withLog)
+	}
+	if r.Dead > 0 {
+		add(Bad, fmt.Sprintf("It has %s.%s When the cause is removed, retry all:", counted(r.Dead, "dead-lettered task"), lastError), "waltz reaction retry "+withLog+" --all")
+		lastError = ""
+	}
+	if r.Failing > 0 {
+		add(Warn, fmt.Sprintf("It has %s, which the service tries again.%s", counted(r.Failing, "failing task"), lastError), "waltz reaction list "+r.db+" "+r.selection())
+	}
+	if r.undated {
+		add(Note, "An earlier release has run it last, which does not tell whether its open tasks are due.", "waltz reaction list --open "+withLog)
+	}
+}

@@ -1,0 +1,229 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// addReactions adds the reactions of a view that may be a service's. It reads the version that has the
+// most transactions. Those of another log don't count: their commands would hit the tasks of this one.
+func (in *inspector) addReactions(ctx context.Context, name string) error {
+	views := slices.DeleteFunc(in.named(name), func(v *View) bool { return v.Foreign || v.rows[0].Version != 1 })
+	slices.SortStableFunc(views, func(a, b *View) int { return cmp.Or(cmp.Compare(b.Applied, a.Applied), b.Version-a.Version) })
+	ctx, cancel := context.WithTimeout(ctx, in.o.Timeout/2) // the views are worth showing without them
+	defer cancel()
+	return withIndexes(ctx, views, nil, func(versions []*reaction.Index) error {
+		if len(versions) == 0 {
+			return nil
+		}
+		t := tally{inspector: in, view: views[0], versions: versions, byName: map[string]*Reaction{}}
+		err := t.count(ctx)
+		for _, name := range slices.Sorted(maps.Keys(t.byName)) {
+			t.byName[name].judge(in.o)
+			in.Reactions = append(in.Reactions, *t.byName[name])
+		}
+		return err
+	})
+}
+
+// withIndexes opens the index of each view, and calls do with them after those that are open.
+func withIndexes(ctx context.Context, views []*View, open []*reaction.Index, do func([]*reaction.Index) error) error {
+	if len(views) == 0 {
+		return do(open)
+	}
+	return viewdb.With(views[0].place.Address, func(db viewdb.DB) error {
+		x, err := reaction.OpenIndex(ctx, sqltable.Standard(db.Pool), db.Dialect, views[0].Name)
+		if err != nil {
+			return err
+		}
+		return withIndexes(ctx, views[1:], append(open, x), do)
+	})
+}
+
+// tally counts the tasks of one service.
+type tally struct {
+	*inspector
+	view     *View // that of versions[0]
+	versions []*reaction.Index
+	byName   map[string]*Reaction
+	settled  map[reaction.Lane]waltz.ID
+}
+
+func (t *tally) reaction(name string) *Reaction {
+	if t.byName[name] == nil {
+		t.byName[name] = &Reaction{Service: t.view.Name, Name: name, db: dbFlag(viewdb.Place{Address: t.source.DB})}
+	}
+	return t.byName[name]
+}
+
+// count counts what it can, and returns the first error.
+func (t *tally) count(ctx context.Context) error {
+	x := t.versions[0]
+	names, err := x.Names(ctx, x.Set().First())
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	for _, name := range names {
+		if name != reaction.StableMarker {
+			t.reaction(name)
+		}
+	}
+	deadErr := t.countDead(ctx)
+	openErr := t.countOpen(ctx)
+	return cmp.Or(deadErr, t.countFailing(ctx), openErr)
+}
+
+// tasksShown limits the dead-lettered tasks that a reaction names.
+const tasksShown = 5
+
+func (t *tally) countDead(ctx context.Context) error {
+	return t.versions[0].EachAside(ctx, func(page []reaction.Aside) bool {
+		failures := map[reaction.Task]reaction.Failure{}
+		for _, x := range t.versions {
+			found, _ := x.Failures(ctx, page) // countFailing reports a table that can't be read
+			for task, f := range found {
+				if f.At.After(failures[task].At) {
+					failures[task] = f
+				}
+			}
+		}
+		for _, a := range page {
+			r := t.reaction(a.Reaction)
+			r.Dead++
+			r.failed(a.Task, failures[a.Task])
+			if len(r.Tasks) < tasksShown {
+				r.addTask(a.Task, failures[a.Task], t.o.LogFlags)
+			}
+		}
+		return true
+	})
+}
+
+func (t *tally) countFailing(ctx context.Context) error {
+	all, err := backlog.FindFailing(ctx, t.versions, func(task reaction.Task) bool {
+		settled, known := t.settled[task.Lane]
+		return !known || task.ID > settled
+	})
+	for _, f := range all {
+		r := t.reaction(f.Last.Reaction)
+		r.Failing = f.Tasks
+		r.failed(f.Last, f.Failure)
+	}
+	return err
+}
+
+// countOpen does nothing without the log. The service's view says so.
+func (t *tally) countOpen(ctx context.Context) error {
+	if t.view.Behind == nil {
+		return nil
+	}
+	h := t.history
+	if h.counters == nil {
+		h.counters = map[viewKey]*backlog.Counter{}
+	}
+	if h.counters[t.view.key()] == nil {
+		h.counters[t.view.key()] = &backlog.Counter{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.o.Timeout/3) // so that the failing ones are still counted
+	defer cancel()
+	lanes, err := h.counters[t.view.key()].Count(ctx, t.o.Client, t.versions[0], t.view.Name)
+	t.settled = map[reaction.Lane]waltz.ID{}
+	for i := range lanes {
+		l := &lanes[i]
+		t.settled[l.Lane] = l.Settled
+		r := t.reaction(l.Reaction)
+		r.Open = new(l.Open + *cmp.Or(r.Open, new(0)))
+		r.More = r.More || l.More
+		t.judgeLane(r, l)
+	}
+	return err
+}
+
+const (
+	// leasesMax and unattendedMin say for how long a task may be due without a claim. An owner claims
+	// twice in a lease, and a standby takes over after one.
+	leasesMax, unattendedMin = 3, 15 * time.Second
+	// behindMax is how many transactions a view may lack before its claims say nothing about the present.
+	behindMax = 1000
+)
+
+// judgeLane notes if a task of a lane is due, and no instance runs the lane.
+func (t *tally) judgeLane(r *Reaction, l *backlog.State) {
+	// A follow-up's outcome may be in a partition that the database lacks.
+	blind := l.Claim.FollowUp && len(t.versions[0].Set()) < t.o.Client.Partitions()
+	if l.Open == 0 || blind || *t.view.Behind > behindMax {
+		return
+	}
+	now := t.o.now()
+	pace := l.Claim.Pace
+	overdue := now.Sub(l.OldestAt) - time.Duration(pace.DelayMS)*time.Millisecond
+	if min(overdue, now.Sub(l.ClaimedAt)) < max(unattendedMin, leasesMax*time.Duration(pace.LeaseMS)*time.Millisecond) {
+		return
+	}
+	if pace.LeaseMS == 0 && l.Claim.FollowUp { // an earlier release, which does not tell the delay of a timer
+		r.undated = true
+		return
+	}
+	r.Unattended++
+	r.overdue = max(r.overdue, overdue)
+}
+
+func reactionsPart(seen []sourceResult) Part {
+	var findings []Finding
+	var databases, unread, reactions, open, failing, dead int
+	openKnown, more := true, ""
+	for _, r := range seen {
+		if r.DB == "" {
+			continue
+		}
+		databases++
+		if r.inspection.err != nil {
+			unread++
+			continue
+		}
+		findings = append(findings, r.inspection.value.ReactionFindings...)
+		for _, one := range r.inspection.value.Reactions {
+			findings = append(findings, within("reaction "+one.Service+"/"+one.Name, one.Findings)...)
+			reactions++
+			open += *cmp.Or(one.Open, new(0))
+			failing += one.Failing
+			dead += one.Dead
+			openKnown = openKnown && one.Open != nil
+			if one.More {
+				more = "at least "
+			}
+		}
+	}
+	switch {
+	case databases == 0:
+		return absentPart(PartReactions, "not given (--db)")
+	case reactions+unread+len(findings) == 0:
+		return absentPart(PartReactions, "none: the given services have no reactions")
+	}
+	summary := counted(reactions, "reaction") + ": "
+	if openKnown {
+		summary += fmt.Sprintf("%s%d open, ", more, open)
+	}
+	summary += fmt.Sprintf("%d failing, %d dead", failing, dead)
+	if reactions == 0 {
+		summary = "not checked"
+	}
+	p := newPart(PartReactions, summary, findings)
+	if unread > 0 {
+		p.Summary += "; " + counted(unread, "database") + " not read"
+	}
+	if (unread > 0 || !openKnown) && p.Level == OK { // the views have the finding
+		p.Level = Unknown
+	}
+	return p
+}

@@ -1,0 +1,90 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/shell"
+)
+
+// services adds the roles of the services' versions, and their reactions.
+func (in *inspector) services(ctx context.Context) error {
+	if len(in.Views) == 0 {
+		return nil
+	}
+	found, err := servicedb.Find(ctx, in.source.DB)
+	if err != nil {
+		return err
+	}
+	db := dbFlag(viewdb.Place{Address: in.source.DB})
+	for _, skipped := range found.Skipped {
+		text := fmt.Sprintf("Its services can't be checked: %v.", skipped.Err)
+		in.Findings = append(in.Findings, Finding{Unknown, skipped.Place.Name, text, "waltz service status " + db})
+	}
+	for _, name := range in.names() {
+		versions := found.Of(name)
+		if active := slices.IndexFunc(versions, func(v servicedb.Version) bool { return v.Active }); active >= 0 {
+			for _, v := range in.named(name) {
+				v.ofService(versions[active].Version, db)
+				v.details = fmt.Sprintf("waltz service status %s %s %s", shell.Quote(name), db, in.o.LogFlags)
+			}
+		}
+		if err := in.addReactions(ctx, name); err != nil {
+			f := Finding{Unknown, "service " + name, fmt.Sprintf("Its reactions can't be checked: %v.", err), "waltz reaction list " + db}
+			in.ReactionFindings = append(in.ReactionFindings, f)
+		}
+	}
+	return nil
+}
+
+// ofService sets the role of a service's version. db is the flag that names the service's database.
+func (v *View) ofService(active int, db string) {
+	v.kind = "service"
+	switch {
+	case v.Version == active:
+		v.Role = Active
+	case v.Version > active:
+		v.Role = Building
+	default:
+		v.Role = Retired
+		drop := fmt.Sprintf("waltz service drop %s --version %d %s", shell.Quote(v.Name), v.Version, db)
+		v.add(Note, "A later version serves. When no instance of this one is left, remove it:", drop)
+	}
+}
+
+// addReports adds the reports of a service that are not ready. Other views have none.
+func (v *View) addReports(ctx context.Context, db viewdb.DB) error {
+	state := db.State().Reports(v.Name)
+	if exists, err := db.Catalog().Exists(ctx, state.MarksTable); err != nil || !exists {
+		return err
+	}
+	marks, err := state.Marks(ctx)
+	if err != nil || len(marks) == 0 || marks[0].Stamp == "" {
+		return err
+	}
+	if slices.ContainsFunc(marks, func(m viewstate.ReportsMark) bool { return !m.Reports.SameRows(m.Tables) }) {
+		v.Broken = true
+		v.add(Bad, "Its reports are broken, because its tables were written without them. Stop the instances that have no reports.", "")
+	}
+	store := upkeep.Store{Dialect: db.Dialect, Prefix: viewstate.ReportsPrefix(v.Name)}
+	conn := upkeep.Standard(db.Pool)
+	plan, err := store.Load(ctx, conn)
+	if err != nil {
+		return err
+	}
+	states, err := fill.StatesOf(ctx, store, conn, plan)
+	for _, name := range slices.Sorted(maps.Keys(states.Broken)) {
+		v.addBroken(name, states.Broken[name].Reason)
+	}
+	for _, name := range states.Filling {
+		v.addFilling(name)
+	}
+	return err
+}

@@ -1,0 +1,115 @@
+package health
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
+	"github.com/waltz-log/waltz/internal/text/shell"
+	"github.com/waltz-log/waltz/sinks"
+)
+
+// Source is a database or a sink file whose views are judged.
+type Source struct {
+	DB   string // the address of a database; it may have a password
+	Sink string // or the absolute path of a sink file, which is read again for each check
+
+	Options  sinks.Options // with which the file is read
+	Loaded   *sinks.Sink   // if this process runs the sink, it is used instead of the file
+	Problem  string        // why this process can't run the file as it is saved
+	Building bool          // this process is building the file as it is saved; Loaded may be older
+
+	logFlags, dbFlags string // give commands the addresses that the file lacks; each begins with a space
+}
+
+type sourceKey struct{ db, sink string }
+
+func (s Source) key() sourceKey { return sourceKey{s.DB, s.Sink} }
+
+// Kind returns "sink" or "database".
+func (s Source) Kind() string {
+	if s.Sink != "" {
+		return "sink"
+	}
+	return "database"
+}
+
+// Title names the source, without secrets.
+func (s Source) Title() string {
+	if s.Sink != "" {
+		return filepath.Base(s.Sink)
+	}
+	return safeurl.Show(s.DB)
+}
+
+// errMistakes means that a sink file can't be used.
+var errMistakes = errors.New("the file has mistakes")
+
+// Load returns the sink. Its error does not quote the file, which may have a password.
+func (s Source) Load() (*sinks.Sink, error) {
+	if s.Loaded != nil {
+		return s.Loaded, nil
+	}
+	sink, err := sinks.Load(s.Sink, s.Options)
+	if _, is := errors.AsType[sinks.Mistakes](err); is {
+		return nil, fmt.Errorf("%w; to see them: %s", errMistakes, s.Command("lint"))
+	}
+	return sink, err
+}
+
+// Command returns a command of waltz sink for the file.
+func (s Source) Command(name string) string {
+	if s.Sink == "" {
+		return "waltz sink " + name + ` "$FILE"`
+	}
+	command := "waltz sink " + name + " " + shell.Quote(s.Sink)
+	switch name {
+	case "lint":
+		return command
+	case "run", "rebuild", "status":
+		return command + s.logFlags + s.dbFlags
+	}
+	return command + s.dbFlags
+}
+
+// withAddresses returns a source whose commands name the log and the database if the sink's file does not.
+// A database with a secret is left to WALTZ_DB.
+func (s Source) withAddresses(sink *sinks.Sink, logFlags string) Source {
+	log, db := sink.Written()
+	if log == "" {
+		s.logFlags = " " + logFlags
+	}
+	if db == "" && isPlain(sink.DB()) {
+		s.dbFlags = " --db " + shell.Quote(sink.DB())
+	}
+	return s
+}
+
+// isPlain reports whether an address has no place for a secret.
+func isPlain(address string) bool {
+	u, err := safeurl.Parse(address)
+	return err == nil && u.User == nil && u.RawQuery == ""
+}
+
+// details returns a command that reads the source, and says why it can't.
+func (s Source) details() string {
+	if s.Sink != "" {
+		return s.Command("status")
+	}
+	return "waltz migrate status " + dbFlag(viewdb.Place{Address: s.DB})
+}
+
+// dbFlag returns --db for a command. A variable stands for an address that may have a secret: without its user and
+// parameters, the address would look right and connect in another way. Each version has another variable, so that
+// nobody discards a dead letter in the wrong one.
+func dbFlag(p viewdb.Place) string {
+	switch {
+	case isPlain(p.Address):
+		return "--db " + shell.Quote(p.Address)
+	case p.Version > 0:
+		return fmt.Sprintf(`--db "$DB_V%d"`, p.Version)
+	}
+	return `--db "$DB"`
+}

@@ -1,0 +1,206 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/viewfit"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// The roles of a version.
+const (
+	Active   = "active"   // readers see it
+	Building = "building" // it is to replace the active one
+	Retired  = "retired"  // it was replaced, so nothing about it is a problem
+)
+
+// View is one version of a view, summed over its partitions.
+type View struct {
+	Name     string    `json:"name"`
+	Version  int       `json:"version"`
+	Place    string    `json:"place,omitempty"` // if it is beside the database
+	Role     string    `json:"role,omitempty"`  // "" if it is not known
+	Applied  int64     `json:"applied"`
+	Behind   *int64    `json:"behind"` // null if it is not known
+	Dead     int       `json:"dead"`   // open letters, also those that are held
+	Skipped  int64     `json:"skipped"`
+	Stopped  bool      `json:"stopped"`
+	Paused   bool      `json:"paused"`
+	Still    bool      `json:"still"`            // it is behind, and applies nothing
+	Broken   bool      `json:"broken,omitempty"` // one of its materialized views is
+	Foreign  bool      `json:"foreign"`          // it does not fit the log
+	Lagging  []Lagging `json:"lagging"`          // the partitions that are furthest behind
+	Findings []Finding `json:"advice"`
+
+	kind  string // for people: "view", "sink" or "service"
+	place viewdb.Place
+	rows  []driver.Row
+	codes map[waltz.Partition]string // of the errors that have stopped partitions
+	fit   viewfit.Result             // of its worst partition
+
+	flags   string // name it for waltz dead
+	details string // the command that tells more
+	start   string // the command that runs it, if that is known
+	repair  string // the command that helps if it has stopped, if that is known
+	replace string // the command that builds its tables again, if that is known
+
+	replacing bool  // it is being built to take the place of the active version
+	successor *View // of the active version: the one that is replacing it, or nil
+
+	selfJudged bool // its sink reports whether it follows its source
+	watching   bool // it is too early to tell whether it moves
+}
+
+// Lagging is a partition in which a view is behind.
+type Lagging struct {
+	Partition waltz.Partition `json:"partition"`
+	Next      waltz.ID        `json:"next"`
+	Behind    int64           `json:"behind"`
+}
+
+// partitionsShown limits the partitions that a view names as lagging, and as stopped.
+const partitionsShown = 4
+
+func (v *View) add(level Level, text, command string) {
+	v.Findings = append(v.Findings, Finding{Level: level, Text: text, Command: command})
+}
+
+// sumUp adds the rows of a version to its view. stopped has the error codes of rows, by their numbers.
+func (in *inspector) sumUp(ctx context.Context, v *View, stopped map[int64]string) {
+	v.codes = map[waltz.Partition]string{}
+	for _, r := range v.rows {
+		v.Applied += int64(r.HighWaterMark) + 1
+		v.Dead += r.Open
+		v.Skipped += r.Skipped
+		if code, is := stopped[r.Number]; is {
+			v.Stopped = true
+			v.codes[r.Partition] = cmp.Or(code, "no error code")
+		}
+	}
+	v.fit = in.checkFit(ctx, v)
+	v.Foreign = v.fit.Verdict.Foreign()
+	if !v.Foreign {
+		v.measure(in.ends)
+	}
+}
+
+// checkFit compares a view with the log. All views of a source share one time limit, because a log that is
+// away must not use up the database's time.
+func (in *inspector) checkFit(ctx context.Context, v *View) viewfit.Result {
+	ctx, cancel := context.WithTimeout(ctx, in.o.Timeout/2-in.fitTime)
+	defer cancel()
+	began := time.Now()
+	results := in.history.fitOf(v).Check(ctx, in.o.Client, v.rows, in.ends)
+	in.fitTime += time.Since(began)
+	if misfit, found := viewfit.Misfit(results); found {
+		return misfit
+	}
+	return viewfit.Worst(results)
+}
+
+// endOf returns the end of a partition, or nil if it is not known.
+func endOf(ends []*waltz.ID, p waltz.Partition) *waltz.ID {
+	if p < 0 || int(p) >= len(ends) {
+		return nil
+	}
+	return ends[p]
+}
+
+// measure finds the lag, unless the end of a partition is not known.
+func (v *View) measure(ends []*waltz.ID) {
+	var sum int64
+	var all []Lagging
+	for _, r := range v.rows {
+		end := endOf(ends, r.Partition)
+		if end == nil {
+			return
+		}
+		if behind := int64(*end - r.HighWaterMark); behind > 0 {
+			sum += behind
+			all = append(all, Lagging{r.Partition, r.HighWaterMark + 1, behind})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b Lagging) int { return cmp.Compare(b.Behind, a.Behind) })
+	v.Behind = &sum
+	v.Lagging = all
+}
+
+// judge adds the findings that all kinds of views share. It comes last.
+func (in *inspector) judge(ctx context.Context, v *View) {
+	own := v.Findings
+	v.Findings = nil
+	v.judgeErrors(ctx)
+	in.judgeLag(ctx, v)
+	v.Findings = append(v.Findings, own...)
+	v.Lagging = v.Lagging[:min(len(v.Lagging), partitionsShown)]
+	for i := range v.Findings {
+		f := &v.Findings[i]
+		switch {
+		case v.Role == Retired:
+			f.Level = Note
+		case v.replacing && !v.Stopped && f.Level == Bad: // readers don't see it, and its build is not over
+			f.Level = Warn
+		}
+		if f.Command == "" && f.Level.Problem() {
+			f.Command = v.details
+		}
+	}
+}
+
+func (v *View) judgeErrors(ctx context.Context) {
+	for _, r := range v.rows {
+		if code, is := v.codes[r.Partition]; is && !r.Damaged && len(v.Findings) < partitionsShown {
+			text := fmt.Sprintf("It has stopped before transaction %d (%s). The log output of its process has the whole error. Remove the cause, and start it again.", r.HighWaterMark+1, code)
+			if v.repair != "" {
+				text += " This tries again, and says why it fails:"
+			}
+			v.Findings = append(v.Findings, Finding{Bad, fmt.Sprint("partition ", r.Partition), text, v.repair})
+		}
+	}
+	// The rows themselves show these two, whichever log was given.
+	switch misfit, _ := viewfit.Misfit(viewfit.Check(ctx, nil, v.rows)); misfit.Verdict {
+	case viewfit.Damaged:
+		v.addUnfit("A batch was committed before its end, so its tables may be wrong.", "")
+	case viewfit.Inconsistent:
+		v.add(Bad, fmt.Sprintf("It can't continue: %v.", misfit.Err), v.replace)
+	}
+	if v.Dead > 0 {
+		v.add(Bad, fmt.Sprintf("It is incomplete: it has %s. To see why:", counted(v.Dead, "dead letter")), "waltz dead list "+v.flags)
+	}
+	if v.Dead > 1 {
+		v.add(Note, "When the cause of its dead letters is removed, retry them all:", "waltz dead retry "+v.flags)
+	}
+}
+
+// addUnfit adds a reason why the view can't continue. flags are those that its replacement needs, after a space.
+func (v *View) addUnfit(why, flags string) {
+	if v.replace == "" {
+		v.add(Bad, why+" Build a higher version.", "")
+		return
+	}
+	v.add(Bad, why+" This builds new tables from the log, and drops the old ones:", v.replace+flags)
+}
+
+// awaitsSuccessor reports whether a replacement of the view is making progress.
+func (v *View) awaitsSuccessor() bool {
+	next := v.successor
+	return next != nil && !next.Still && !next.Stopped && !next.Paused
+}
+
+// addBroken adds a materialized view that is broken.
+func (v *View) addBroken(name, reason string) {
+	v.Broken = true
+	text := fmt.Sprintf("This materialized view is broken (%s). Its readers get an error. It recovers when its data or its SQL is corrected.", reason)
+	v.Findings = append(v.Findings, Finding{Level: Bad, About: name, Text: text})
+}
+
+// addFilling adds a materialized view that is being filled.
+func (v *View) addFilling(name string) {
+	v.Findings = append(v.Findings, Finding{Level: Note, About: name, Text: "This materialized view is being filled."})
+}

@@ -1,0 +1,109 @@
+package viewdb
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
+)
+
+// Place is a file, a schema or a database in which a service keeps a Version above 1.
+type Place struct {
+	Version int
+	Name    string // such as "the schema public_v2"
+	Address string // it has the password of the database beside which it is
+}
+
+// Beside returns the places beside a database that have the name of a version, in ascending order.
+// They may be empty, or belong to somebody else.
+func Beside(ctx context.Context, address string) (all []Place, err error) {
+	if sqlite.IsURL(address) {
+		all, err = filesBeside(address)
+	} else {
+		err = With(address, func(db DB) (err error) {
+			all, err = db.schemasBeside(ctx, address)
+			return err
+		})
+	}
+	slices.SortFunc(all, func(a, b Place) int { return cmp.Compare(a.Version, b.Version) })
+	return all, err
+}
+
+// versionOf returns 2 for a name such as seats_v2.
+func versionOf(name, base string) (version int, is bool) {
+	digits, is := strings.CutPrefix(name, base+"_v")
+	version, err := strconv.Atoi(digits)
+	return version, is && err == nil && version > 1 && strconv.Itoa(version) == digits
+}
+
+func filesBeside(address string) (all []Place, _ error) {
+	path, err := sqlite.Path(address)
+	if err != nil {
+		return nil, err
+	}
+	dir, extension := filepath.Dir(path), filepath.Ext(path)
+	files, _ := os.ReadDir(dir) // a folder that can't be listed may still have the database itself
+	for _, f := range files {
+		name, fits := strings.CutSuffix(f.Name(), extension)
+		if version, is := versionOf(name, strings.TrimSuffix(filepath.Base(path), extension)); fits && is {
+			u := url.URL{Scheme: "sqlite", Path: "/" + strings.TrimPrefix(filepath.ToSlash(filepath.Join(dir, f.Name())), "/")}
+			all = append(all, Place{version, "the file " + f.Name(), u.String()})
+		}
+	}
+	return all, nil
+}
+
+func (db DB) schemasBeside(ctx context.Context, address string) (all []Place, _ error) {
+	base, err := safeurl.Parse(address)
+	if err != nil {
+		return nil, err
+	}
+	own, err := db.Catalog().Schema(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if db.Dialect == sqltable.PostgreSQL {
+		own = fmt.Sprintf("%.50s", own)
+	}
+	names, err := db.Catalog().Schemas(ctx)
+	for _, name := range names {
+		u := *base
+		switch version, is := versionOf(name, own); {
+		case is && db.Dialect == sqltable.PostgreSQL:
+			q := u.Query()
+			q.Del("schema")
+			q.Del("currentSchema")
+			q.Set("search_path", pgx.Identifier{name}.Sanitize())
+			u.RawQuery = strings.ReplaceAll(q.Encode(), "+", "%20")
+			all = append(all, Place{version, "the schema " + name, u.String()})
+		case is:
+			u.Path, u.RawPath = "/"+name, ""
+			all = append(all, Place{version, "the database " + name, u.String()})
+		}
+	}
+	return all, err
+}
+
+// Place returns the database itself as a place, whose Version is 0. address is its address.
+func (db DB) Place(ctx context.Context, address string) (Place, error) {
+	if db.Dialect == sqltable.SQLite {
+		path, err := sqlite.Path(address)
+		return Place{Name: "the file " + filepath.Base(path), Address: address}, err
+	}
+	name, err := db.Catalog().Schema(ctx)
+	if db.Dialect == sqltable.PostgreSQL {
+		return Place{Name: "the schema " + name, Address: address}, err
+	}
+	return Place{Name: "the database " + name, Address: address}, err
+}

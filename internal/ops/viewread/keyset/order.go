@@ -1,0 +1,209 @@
+package keyset
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+)
+
+// Orders returns the lists of columns along which a request may sort.
+func (r *Relation) Orders() [][]string {
+	var all [][]string
+	for _, fields := range r.orders() {
+		var names []string
+		for _, i := range fields {
+			names = append(names, r.Fields[i].Name)
+		}
+		begins := func(other []string) bool { return len(other) >= len(names) && slices.Equal(other[:len(names)], names) }
+		if len(names) > 0 && !slices.ContainsFunc(all, begins) {
+			all = append(all, names)
+		}
+	}
+	return all
+}
+
+func (r *Relation) orders() [][]int {
+	var own []int
+	for _, k := range r.Order {
+		if r.Fields[k.Field].Name == "" {
+			break
+		}
+		own = append(own, k.Field)
+	}
+	all := slices.Concat([][]int{own, r.Unique}, r.Indexes)
+	for i := range r.Fields {
+		if r.freely(i) {
+			all = append(all, []int{i})
+		}
+	}
+	return all
+}
+
+// freely reports whether a request may sort by a field without an index.
+func (r *Relation) freely(i int) bool {
+	f := &r.Fields[i]
+	return r.Computed && f.Name != "" && f.Type != Other && f.Type != JSON
+}
+
+// keys returns the order that a request asks for. It continues with the rest of the index, so that the
+// database need not sort. fixed has the columns that it filters by.
+func (r *Relation) keys(order []Sort, fixed []int) ([]Key, error) {
+	if len(order) == 0 {
+		return r.Order, nil
+	}
+	var keys []Key
+	var asked []int
+	for i, s := range order {
+		field, err := r.column(s.Column)
+		if err != nil {
+			return nil, err
+		}
+		if slices.ContainsFunc(order[:i], func(other Sort) bool { return other.Column == s.Column }) {
+			return nil, fmt.Errorf("%w: the order has the column %s twice", ErrQuery, s.Column)
+		}
+		keys = append(keys, Key{Field: field, Descending: s.Descending})
+		if !slices.Contains(fixed, field) {
+			asked = append(asked, field)
+		}
+	}
+	if !slices.ContainsFunc(asked, func(i int) bool { return !r.freely(i) }) {
+		return keys, nil
+	}
+	for _, index := range r.orders() {
+		index = slices.DeleteFunc(slices.Clone(index), func(i int) bool { return slices.Contains(fixed, i) })
+		if len(index) < len(asked) || !slices.Equal(index[:len(asked)], asked) {
+			continue
+		}
+		for _, field := range index[len(asked):] {
+			keys = append(keys, Key{Field: field, Descending: keys[len(keys)-1].Descending})
+		}
+		return keys, nil
+	}
+	offered := "none"
+	for i, names := range r.Orders() {
+		if i == 0 {
+			offered = ""
+		}
+		offered += " (" + strings.Join(names, ", ") + ")"
+	}
+	return nil, fmt.Errorf("%w: %s has no key or index for this order: add an index, or sort by the first columns of one that it has: %s",
+		ErrQuery, r.Name, strings.TrimSpace(offered))
+}
+
+// term is an element of the ORDER BY of a page.
+type term struct {
+	Field
+	descending, nullsFirst bool
+	// exact says that values are equal here if and only if they are equal for the database. Only the terms
+	// that stand in for a unique key have it.
+	exact bool
+}
+
+// terms returns a total order that begins with some keys.
+func (r *Relation) terms(keys []Key, fixed []int) []term {
+	var all []term
+	last := Key{}
+	add := func(k Key, fields []Field, exact bool) {
+		for n, f := range fields {
+			t := term{Field: f, descending: k.Descending != (n == 2), exact: exact} // see comparable for the third
+			t.nullsFirst = k.Nulls == "FIRST" || k.Nulls == "" && t.descending == (r.Dialect == sqldialect.PostgreSQL)
+			if i := slices.IndexFunc(all, func(other term) bool { return other.SQL == f.SQL }); i >= 0 {
+				all[i].exact = all[i].exact || exact
+			} else {
+				all = append(all, t)
+			}
+		}
+	}
+	for _, last = range keys {
+		if !slices.Contains(fixed, last.Field) {
+			add(last, r.comparable(r.Fields[last.Field]), false)
+		}
+	}
+	rest := Key{Descending: last.Descending}
+	for _, i := range r.Unique {
+		if !slices.Contains(fixed, i) {
+			add(rest, r.comparable(r.Fields[i]), false)
+		}
+	}
+	if r.Unique != nil {
+		return all
+	}
+	for _, f := range r.Fields {
+		loose := r.Dialect == sqldialect.PostgreSQL && (f.class == Decimal || f.class == Float) // 1.0 and 1.00
+		switch {
+		case f.textDecimal():
+			add(rest, r.comparable(f), true)
+		case r.Dialect == sqldialect.SQLite, f.class == Text, f.class == JSON, f.class == Other:
+			add(rest, []Field{r.bytewise(f)}, true)
+		case loose:
+			add(rest, r.comparable(f), false)
+			add(rest, []Field{r.bytewise(f)}, true)
+		default:
+			add(rest, r.comparable(f), true)
+		}
+	}
+	return all
+}
+
+// comparable returns what sorts a field as ORDER BY does, and compares with a value of a cursor in the same way.
+func (r *Relation) comparable(f Field) []Field {
+	as := func(class Type, format string, args ...any) Field {
+		return Field{SQL: fmt.Sprintf(format, append([]any{f.SQL}, args...)...), NotNull: f.NotNull, class: class, scale: f.scale}
+	}
+	switch mysql := r.Dialect == sqldialect.MySQL; {
+	case f.textDecimal(): // by sign and length, then positive numbers by their digits, and negative ones in reverse
+		return []Field{
+			as(Integer, "(CASE WHEN %[1]s < '0' THEN -length(%[1]s) ELSE length(%[1]s) END)"),
+			as(Text, "(CASE WHEN %[1]s < '0' THEN '' ELSE %[1]s END)"),
+			as(Text, "%s"),
+		}
+	case r.Dialect == sqldialect.SQLite && !f.Stored: // an affinity could convert the cursor's value
+		return []Field{as(f.class, "(+%s)")}
+	case mysql && f.class == Decimal && !f.Stored: // a quotient has more digits than it shows
+		return []Field{as(Decimal, "CAST(%s AS DECIMAL(65, %d))", f.scale)}
+	case mysql && f.declared == "FLOAT":
+		return []Field{as(Float, "(%s + 0e0)")}
+	case mysql && slices.Contains([]string{"ENUM", "SET", "BIT", "YEAR"}, f.declared):
+		return []Field{as(Integer, "CAST(%s AS UNSIGNED)")}
+	case mysql && f.class == JSON:
+		return []Field{r.bytewise(f)}
+	}
+	return []Field{f}
+}
+
+// bytewise returns what sorts a field by the bytes of its string.
+func (r *Relation) bytewise(f Field) Field {
+	sorted := Field{NotNull: f.NotNull, class: f.class}
+	switch r.Dialect {
+	case sqldialect.SQLite:
+		sorted.SQL = "(+" + f.SQL + " COLLATE BINARY)"
+	case sqldialect.PostgreSQL:
+		sorted.SQL, sorted.class = "(CAST("+f.SQL+` AS text) COLLATE "C")`, Text
+	case sqldialect.MySQL:
+		sorted.SQL, sorted.class = "CAST("+f.SQL+" AS BINARY)", Bytes
+	}
+	return sorted
+}
+
+func orderBy(d sqldialect.Dialect, terms []term) string {
+	if len(terms) == 0 {
+		return ""
+	}
+	all := make([]string, len(terms))
+	for i, t := range terms {
+		all[i] = t.SQL
+		if t.descending {
+			all[i] += " DESC"
+		}
+		switch usual := t.descending == (d == sqldialect.PostgreSQL); {
+		case t.nullsFirst == usual:
+		case t.nullsFirst:
+			all[i] += " NULLS FIRST"
+		default:
+			all[i] += " NULLS LAST"
+		}
+	}
+	return " ORDER BY " + strings.Join(all, ", ")
+}

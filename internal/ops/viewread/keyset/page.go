@@ -1,0 +1,251 @@
+package keyset
+
+import (
+	"context"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+)
+
+// Request asks for a page.
+type Request struct {
+	Where    []Filter
+	Order    []Sort // nil: the relation's own
+	Cursor   string
+	Limit    int           // of the rows; at least 1
+	BytesMax int           // of their JSON
+	Timeout  time.Duration // after it, the server gives up a statement, even if its client is gone
+}
+
+// Page has some rows of a relation.
+type Page struct {
+	Rows   []json.RawMessage
+	Cursor string // "" if there are no more
+	Merged bool   // a row is made of several stored ones: see [Relation.Merged]
+}
+
+// Read reads a page. The transaction must have one snapshot for all its statements.
+func (r *Relation) Read(ctx context.Context, tx *sql.Tx, q Request) (Page, error) {
+	p, err := r.pager(q)
+	if err != nil {
+		return Page{}, err
+	}
+	if r.Dialect == sqldialect.PostgreSQL {
+		const settings = `SELECT set_config('DateStyle', 'ISO', true), set_config('extra_float_digits', '1', true),
+			set_config('bytea_output', 'hex', true), set_config('statement_timeout', $1, true)`
+		if _, err := tx.ExecContext(ctx, settings, strconv.FormatInt(q.Timeout.Milliseconds(), 10)); err != nil {
+			return Page{}, err
+		}
+	}
+	for _, condition := range p.ranges() {
+		if err := p.query(ctx, tx, condition); err != nil {
+			return Page{}, err
+		}
+		if p.full {
+			return p.cut()
+		}
+	}
+	return p.page, nil
+}
+
+// pager reads one page.
+type pager struct {
+	*Relation
+	request Request
+	filters statement // has the arguments of where
+	where   []string
+	terms   []term
+	onePage bool // no cursor can continue the order
+	scope   []byte
+	from    cursor
+
+	outputs []Field // the columns, and then the terms that are none, and Merged
+	columns int
+	termAt  []int    // the index of each term in outputs
+	names   [][]byte // of the columns, as they begin a member in JSON
+
+	page    Page
+	bytes   int
+	full    bool    // there is a further row
+	last    []value // the terms of the last row
+	copies  int     // how many rows in a row have had those
+	end     cursor  // after the last row for which a cursor fits
+	endRows int
+}
+
+func (r *Relation) pager(q Request) (*pager, error) {
+	p := &pager{Relation: r, request: q, filters: statement{dialect: r.Dialect}}
+	var fixed []int
+	for _, filter := range q.Where {
+		i, err := r.column(filter.Column)
+		if err != nil {
+			return nil, err
+		}
+		if slices.Contains(fixed, i) {
+			return nil, fmt.Errorf("%w: the column %s has two filters, and can have only one value", ErrQuery, filter.Column)
+		}
+		condition, err := p.filters.equals(&r.Fields[i], filter)
+		if err != nil {
+			return nil, fmt.Errorf("%w: the filter of the column %s must be %w", ErrQuery, filter.Column, err)
+		}
+		fixed = append(fixed, i)
+		p.where = append(p.where, condition)
+	}
+	keys, err := r.keys(q.Order, fixed)
+	if err != nil {
+		return nil, err
+	}
+	if p.onePage = r.Presorted && len(q.Order) == 0; !p.onePage {
+		p.terms = r.terms(keys, fixed)
+	}
+	p.scope = scope(r.Name, q.Where, p.terms)
+	if q.Cursor != "" {
+		if p.from, err = parseCursor(q.Cursor, p.scope, len(p.terms)); err != nil {
+			return nil, err
+		}
+	}
+	p.chooseOutputs()
+	return p, nil
+}
+
+func (p *pager) chooseOutputs() {
+	p.columns = len(p.Columns())
+	p.outputs = slices.Clone(p.Fields[:p.columns])
+	for _, f := range p.outputs {
+		p.names = append(p.names, append(appendString(nil, f.Name), ':'))
+	}
+	for _, t := range p.terms {
+		i := slices.IndexFunc(p.outputs, func(f Field) bool { return f.SQL == t.SQL })
+		if i < 0 {
+			i = len(p.outputs)
+			p.outputs = append(p.outputs, t.Field)
+		}
+		p.termAt = append(p.termAt, i)
+	}
+	if p.Merged != "" {
+		p.outputs = append(p.outputs, Field{SQL: p.Merged, class: Integer})
+	}
+}
+
+// ranges returns the conditions for the rows after the cursor, in their order.
+func (p *pager) ranges() []func(*statement) string {
+	values, copies := p.from.values, p.from.copies > 0
+	if len(values) == 0 {
+		return []func(*statement) string{func(*statement) string { return "1 = 1" }}
+	}
+	others := rest(&p.terms[0], values[0])
+	partly := others != "" && !p.Computed
+	all := []func(*statement) string{func(s *statement) string { return s.after(p.terms, values, copies, partly) }}
+	if partly {
+		all = append(all, func(*statement) string { return others })
+	}
+	return all
+}
+
+// query adds the rows of a range to the page, until it is full.
+func (p *pager) query(ctx context.Context, tx *sql.Tx, condition func(*statement) string) error {
+	s := &statement{dialect: p.Dialect, args: slices.Clone(p.filters.args)}
+	list := make([]string, len(p.outputs))
+	for i := range p.outputs {
+		list[i] = fmt.Sprintf("%s AS waltz_%d", selected(p.Dialect, &p.outputs[i]), i) // ORDER BY must not find a column's name here
+	}
+	where := strings.Join(append(slices.Clone(p.where), condition(s)), " AND ")
+	limit := p.request.Limit - len(p.page.Rows) + p.from.copies + 1
+	query := fmt.Sprintf("%s %s FROM %s WHERE %s%s LIMIT %d", p.selectWord(), strings.Join(list, ", "), p.From, where, orderBy(p.Dialect, p.terms), limit)
+	rows, err := tx.QueryContext(ctx, query, s.args...)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	scanned, into, row := make([]any, len(list)), make([]any, len(list)), make([]value, len(list))
+	for i := range into {
+		into[i] = &scanned[i]
+	}
+	for !p.full && rows.Next() {
+		if err := rows.Scan(into...); err != nil {
+			return err
+		}
+		for i := range row {
+			row[i] = valueOf(p.Dialect, &p.outputs[i], scanned[i])
+		}
+		p.add(row)
+	}
+	return rows.Err()
+}
+
+// selectWord returns the beginning of the query. MariaDB and MySQL sort by the first bytes of long strings, so
+// those must be more than any cursor has. Each of them reads only one of the comments.
+func (p *pager) selectWord() string {
+	if p.Dialect != sqldialect.MySQL {
+		return "SELECT"
+	}
+	const length = 16 << 10
+	buffer := 2 << 20
+	for _, t := range p.terms {
+		if t.class == Text || t.class == Bytes {
+			buffer += 16 * length // it must hold 15 rows
+		}
+	}
+	return fmt.Sprintf("/*M! SET STATEMENT max_statement_time = %.3f, max_sort_length = %d, sort_buffer_size = %d FOR */ "+
+		"SELECT /*+ MAX_EXECUTION_TIME(%d) SET_VAR(max_sort_length = %[2]d) SET_VAR(sort_buffer_size = %[3]d) */",
+		p.request.Timeout.Seconds(), length, buffer, p.request.Timeout.Milliseconds())
+}
+
+// add adds a row to the page, or finds that it is full.
+func (p *pager) add(row []value) {
+	sorted := make([]value, len(p.terms))
+	for i, at := range p.termAt {
+		sorted[i] = row[at]
+	}
+	if len(p.page.Rows) == 0 && p.copies < p.from.copies && firstDifference(p.terms, p.from.values, sorted) == 0 {
+		p.last = sorted
+		p.copies++
+		return
+	}
+	if p.last != nil {
+		c := cursor{values: p.last, copies: p.copies}
+		if n := firstDifference(p.terms, p.last, sorted); n > 0 {
+			c = cursor{values: p.last[:n]}
+			p.copies = 0
+		}
+		if c.fits() {
+			p.end, p.endRows = c, len(p.page.Rows)
+		}
+	}
+	p.last = sorted
+	p.copies++
+	object := []byte{'{'}
+	for i := range p.columns {
+		object = append(row[i].appendJSON(append(object, p.names[i]...), p.outputs[i].Type), ',')
+	}
+	object[len(object)-1] = '}'
+	p.bytes += len(object) + 1
+	if p.full = len(p.page.Rows) == p.request.Limit || p.bytes > p.request.BytesMax; p.full {
+		return
+	}
+	p.page.Rows = append(p.page.Rows, object)
+	p.page.Merged = p.page.Merged || p.Merged != "" && row[len(row)-1].text != "1"
+}
+
+// cut ends a full page at its last row that can have a cursor.
+func (p *pager) cut() (Page, error) {
+	switch {
+	case len(p.page.Rows) == 0:
+		return Page{}, fmt.Errorf("%w: a row of %s has more than the %d bytes of a page: read a view without its large columns", ErrTooLarge, p.Name, p.request.BytesMax)
+	case p.onePage:
+		return Page{}, fmt.Errorf("%w: %s has more rows than this page, and its ORDER BY is not made of its columns, so no page can follow: "+
+			"raise the limit, ask for an order, or let the view select what it sorts by", ErrTooLarge, p.Name)
+	case p.endRows == 0 || len(p.end.values) == 0:
+		return Page{}, fmt.Errorf("%w: the rows of %s are sorted by more than %d bytes, which no cursor can hold: raise the limit, or sort by shorter columns",
+			ErrTooLarge, p.Name, cursorMax)
+	}
+	p.page.Rows = p.page.Rows[:p.endRows]
+	p.page.Cursor = p.end.encode(p.scope)
+	return p.page, nil
+}

@@ -1,0 +1,198 @@
+package viewread
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/matview/plain"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+)
+
+// surveyEvery is how often a reader that is in use looks for the active version of a service. Each version has
+// a place of its own, so no snapshot can tell. Meanwhile, the one before has old rows, but exact marks.
+const surveyEvery = 2 * time.Second
+
+// service finds the active version of a service. It implements [owner].
+type service struct {
+	Source
+	turn   chan struct{} // has a value while somebody surveys
+	active atomic.Pointer[serviceVersion]
+	known  atomic.Pointer[catalog]
+}
+
+func (v *service) forget() {
+	v.active.Store(nil)
+	v.known.Store(nil)
+}
+
+func (v *service) find(ctx context.Context) (site, error) {
+	last := v.active.Load()
+	if last != nil && (time.Since(last.found) < surveyEvery || len(v.turn) > 0) {
+		return last, nil
+	}
+	select {
+	case v.turn <- struct{}{}:
+		defer func() { <-v.turn }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	if now := v.active.Load(); now != nil && now != last {
+		return now, nil
+	}
+	survey, err := servicedb.Find(ctx, v.DB)
+	if errors.Is(err, viewdb.ErrMissing) {
+		return nil, v.noVersion()
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, version := range survey.Of(v.Name) {
+		if version.Active && version.Place.Address != "" {
+			found := &serviceVersion{v, version, time.Now()}
+			v.active.Store(found)
+			return found, nil
+		}
+	}
+	v.forget()
+	if len(survey.Skipped) > 0 {
+		return nil, fmt.Errorf("look for the service %s: %s", v.Name, survey.Skipped[0])
+	}
+	return nil, v.noVersion()
+}
+
+// serviceVersion implements [site].
+type serviceVersion struct {
+	service *service
+	servicedb.Version
+	found time.Time
+}
+
+func (v *serviceVersion) address() string { return v.Place.Address }
+
+func (v *serviceVersion) pulse(ctx context.Context, state viewstate.Store) (string, error) {
+	pulse, err := state.ServicePulse(ctx, v.Service)
+	return fmt.Sprint(v.Summary.Version, " ", pulse), err
+}
+
+func (v *serviceVersion) look(ctx context.Context, s snapshot) (*head, error) {
+	var marks []viewstate.ReportsMark
+	var reports map[string]string
+	var err error
+	if state := s.state().Reports(v.Service); slices.Contains(v.Steps, sqlcatalog.Relation{Name: state.MarksTable}) {
+		if marks, err = state.Marks(ctx); err != nil {
+			return nil, err
+		}
+		if reports, err = state.Views(ctx); err != nil {
+			return nil, err
+		}
+	}
+	stamp := ""
+	if len(marks) > 0 {
+		stamp = marks[0].Stamp
+	}
+	c := v.service.known.Load()
+	if identity := fmt.Sprintln(v.Summary.Version, v.Relations, v.Columns, stamp, reports); c == nil || c.identity != identity {
+		c = &catalog{identity: identity, version: v.Summary.Version, entries: map[string]*entry{}}
+		if err := v.load(ctx, s, c, stamp, reports); err != nil {
+			return nil, err
+		}
+		v.service.known.Store(c)
+	}
+	h, err := readHead(ctx, s, v.service.Source, c, viewstate.Service(v.Service))
+	if errors.Is(err, ErrNoVersion) { // it was dropped, and another one may be active
+		return nil, errReplaced
+	}
+	if err != nil {
+		return nil, err
+	}
+	h.outdated = slices.ContainsFunc(marks, func(m viewstate.ReportsMark) bool { return !m.Reports.SameRows(m.Tables) })
+	return h, nil
+}
+
+// load fills the catalog of a version.
+func (v *serviceVersion) load(ctx context.Context, s snapshot, c *catalog, stamp string, reports map[string]string) error {
+	if err := c.loadPlan(ctx, s, viewstate.ReportsPrefix(v.Service), stamp); err != nil {
+		return err
+	}
+	for _, r := range v.Relations {
+		if _, is := reports[r.Name]; !is {
+			c.entries[r.Name] = v.relation(r)
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(reports)) {
+		definition, err := s.schema().Definition(ctx, name)
+		if err != nil {
+			return err
+		}
+		query := plain.Split(s.dialect, definition)
+		step := c.stepOf(query)
+		if step == "" {
+			why := "its SQL view is being replaced"
+			if reports[name] != "" {
+				why = "its SQL view is missing, or the user of the database lacks the privilege SHOW VIEW"
+			}
+			c.entries[name] = &entry{name: name, kind: Materialized, missing: why}
+			continue
+		}
+		kept := c.plan.Step(step)
+		if kept != nil { // the plan has the columns as the compiler has written them
+			if list := changesOf(s.dialect, c.plan.View(name), step); list != nil {
+				query.Outputs = list[:len(c.plan.View(name).Columns)]
+			}
+		}
+		e := c.materialized(name, step, query)
+		if kept != nil && !slices.Contains(kept.Results, step) { // no batch would mark it as broken
+			e.missing = cmp.Or(e.missing, "it is being filled")
+		}
+		c.entries[name] = e
+	}
+	return nil
+}
+
+// relation returns the entry for a table of the service, or for an SQL view of its own statements.
+func (v *serviceVersion) relation(relation sqlcatalog.Relation) *entry {
+	e := &entry{name: relation.Name, kind: Table, private: true, tables: []string{relation.Name}}
+	if relation.View {
+		e.kind, e.outside = Derived, "is a view of the service's own SQL"
+	}
+	types := columnTypes(v.Columns[relation.Name])
+	e.describe = func(ctx context.Context, s snapshot) (_ *keyset.Relation, err error) {
+		r := &keyset.Relation{From: s.dialect.Quote(relation.Name) + " AS " + alias, Computed: relation.View}
+		if r.Fields, err = probeAll(ctx, s, r.From); err != nil || relation.View {
+			return r, err
+		}
+		refine(r.Fields, types)
+		return r, addTable(ctx, s, r, relation.Name, "")
+	}
+	return e
+}
+
+var (
+	braces     = regexp.MustCompile(`\{[^{}]*\}`)
+	columnType = regexp.MustCompile(`(?:^key \(|, )(\w+) (\w+)\??( as JSON)?`)
+)
+
+// columnTypes reads the columns of a table in deploy metadata, such as "key (id int64), paid bool".
+func columnTypes(columns string) map[string]string {
+	for braces.MatchString(columns) { // the fields of a column with JSON
+		columns = braces.ReplaceAllString(columns, "")
+	}
+	types := map[string]string{}
+	for _, found := range columnType.FindAllStringSubmatch(columns, -1) {
+		if types[found[1]] = found[2]; found[3] != "" {
+			types[found[1]] = string(keyset.JSON)
+		}
+	}
+	return types
+}

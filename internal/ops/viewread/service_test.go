@@ -1,0 +1,108 @@
+package viewread_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/mysql"
+	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/service/reports"
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/ops/viewread"
+	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/waltz"
+	"github.com/waltz-log/waltz/waltz/waltztest"
+)
+
+type sale struct {
+	ID    int64 `waltz:"key"`
+	Item  string
+	Price string `waltz:"type=decimal(10,2)"`
+	Paid  bool
+	Tags  []string
+	At    time.Time
+}
+
+type bestSeller struct {
+	Item string
+	Sold int64
+}
+
+// runShop runs a version of a service until stop is called, or the test ends.
+func runShop(t *testing.T, log *waltztest.Log, system, db string, version int) (s *service.Service, stop func()) {
+	sales := service.NewTable[int64, sale]("sales").Index("price")
+	sold := service.Apply("sold", func(w *service.Writes, s sale) { sales.Insert(w, s.ID, s) }, sales)
+	best := service.NewReport[bestSeller]("best_sellers", reports.Select(`SELECT item, count(*) AS sold FROM sales GROUP BY item ORDER BY sold DESC`))
+	newest := service.NewReport[struct{ Item string }]("newest", reports.Select(`SELECT upper(item) AS item FROM sales ORDER BY id DESC LIMIT 3`))
+	at := map[string]func(string) service.Database{"sqlite": sqlite.At, "postgresql": postgres.At, "mariadb": mysql.At}[system]
+	s, err := service.Open(t.Context(), service.Options{
+		Name: "shop", Version: version, Log: waltztest.Address, Schemes: []waltz.Scheme{log.Scheme()}, Database: at(db), Logger: slog.New(slog.DiscardHandler),
+	}, sold, best.Event(), newest.Event())
+	require.NoError(t, err)
+	ctx, cancel := context.WithCancel(context.Background())
+	ended := make(chan error)
+	go func() { ended <- s.Run(ctx) }()
+	stop = sync.OnceFunc(func() {
+		cancel()
+		require.NoError(t, <-ended)
+	})
+	t.Cleanup(stop)
+	return s, stop
+}
+
+func TestService(t *testing.T) {
+	onFirst(t, func(t *testing.T, system, db string) {
+		log := waltztest.New(t, 1)
+		client := log.Client()
+		r := openReader(t, viewread.OfService("shop", db), viewread.Options{Log: applier.FromClient(client)})
+		_, err := r.Views(t.Context())
+		require.ErrorIs(t, err, viewread.ErrNoVersion)
+		s, stop := runShop(t, log, system, db, 1)
+		sell := func(id int64, item string) []viewread.Position {
+			_, err := s.Decide(t.Context(), "", func(d *service.Decision) error {
+				return d.Put(sale{id, item, fmt.Sprint(12-id, ".50"), true, []string{"new"}, time.Unix(0, 0)})
+			})
+			require.NoError(t, err)
+			end, err := client.HighWaterMark(t.Context(), 0)
+			require.NoError(t, err)
+			return []viewread.Position{{ID: end}}
+		}
+		var end []viewread.Position
+		for id, item := range strings.Fields("b c a c b c") {
+			end = sell(int64(id), item)
+		}
+
+		best := viewread.Query{View: "best_sellers", After: end, Limit: 1, Decision: true}
+		require.Equal(t, []string{`{"item":"c","sold":3}`, `{"item":"b","sold":2}`, `{"item":"a","sold":1}`}, readAll(t, r, best))
+		require.Equal(t, []string{`{"item":"C"}`, `{"item":"B"}`, `{"item":"C"}`}, readAll(t, r, viewread.Query{View: "newest", Limit: 1}))
+		cheapest := read(t, r, viewread.Query{View: "sales", Order: []viewread.Sort{{Column: "price"}}, Where: where("paid", "true"), Limit: 1})
+		require.JSONEq(t, `{"id":5,"item":"c","price":"7.50","paid":true,"tags":["new"],"at":"1970-01-01T00:00:00.000000Z"}`, string(cheapest.Rows[0]))
+		views, err := r.Views(t.Context())
+		require.NoError(t, err)
+		require.Len(t, views, 3)
+		for _, v := range views {
+			require.Equal(t, v.Name == "sales", v.Private)
+		}
+
+		// An instance without reports moves only the marks of the tables.
+		stop()
+		require.NoError(t, sqldb.Exec(t.Context(), db, "UPDATE waltz_high_water_marks SET applied = applied + 1"))
+		require.Equal(t, viewread.Broken, read(t, r, viewread.Query{View: "best_sellers"}).State)
+		require.Equal(t, viewread.Complete, read(t, r, viewread.Query{View: "sales"}).State)
+
+		s, _ = runShop(t, log, system, db, 2)
+		best.After = sell(6, "c")
+		page := read(t, r, best)
+		require.Equal(t, 2, page.Version)
+		require.Equal(t, []string{`{"item":"c","sold":4}`}, texts(page.Rows))
+	})
+}

@@ -1,0 +1,315 @@
+package fixednames
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/migrations"
+)
+
+// Names are the fixed names of one service.
+type Names struct {
+	DB      *sql.DB // the database that the service's options name
+	Dialect sqldialect.Dialect
+	Service string
+}
+
+// Source is a version whose tables get the names.
+type Source struct {
+	DB      *sql.DB // its schema, database or file
+	Version int
+	Prefix  string
+	// Fenced means that a fence in the log names this version. Only then does it take the names from
+	// a higher one.
+	Fenced bool
+	// Keep means that the names are only brought up to date, if the version has them already.
+	Keep bool
+}
+
+// nameBytesMax is the longest name that PostgreSQL keeps.
+const nameBytesMax = 63
+
+// change is the difference between the names that readers see and those of a version.
+type change struct {
+	version int // 0: the names are removed
+	was     []viewstate.Name
+	names   []string        // all that the service will have
+	views   []sqlviews.View // the same without a link
+	found   map[string]bool // true for the views of the first database
+	link    link            // only on SQLite
+}
+
+// existing returns the old and new views that exist.
+func (c *change) existing() []string {
+	return slices.DeleteFunc(namesOf(c.pending()), func(name string) bool { return !c.found[name] })
+}
+
+// gone returns the views that exist, and that the version does not have.
+func (c *change) gone() []string {
+	return slices.DeleteFunc(c.existing(), func(name string) bool { return slices.Contains(c.names, name) })
+}
+
+func namesOf(rows []viewstate.Name) []string {
+	var all []string
+	for _, r := range rows {
+		all = append(all, r.Name)
+	}
+	return all
+}
+
+// Show gives the names to a version, and reports whether that has changed anything. It does nothing if
+// a higher version keeps them. If readers are in the way, the error is a [sqlviews.ErrInUse].
+func (n Names) Show(ctx context.Context, from Source) (changed bool, _ error) {
+	c, err := n.plan(ctx, from)
+	if err != nil || c == nil {
+		return false, err
+	}
+	err = n.locked(ctx, func(ctx context.Context) error {
+		c, err := n.plan(ctx, from) // another instance may have been faster
+		if err != nil || c == nil {
+			return err
+		}
+		changed = true
+		return n.apply(ctx, c)
+	})
+	return changed && err == nil, err
+}
+
+// Remove removes the names, if they show a version or are being switched to it.
+func (n Names) Remove(ctx context.Context, version int) error {
+	if has, err := n.Has(ctx, version); err != nil || !has {
+		return err
+	}
+	return n.locked(ctx, func(ctx context.Context) error {
+		own, _, err := n.rows(ctx)
+		if err != nil || !shows(own, version) {
+			return err
+		}
+		c := &change{was: own}
+		if c.found, err = n.views(ctx); err != nil {
+			return err
+		}
+		return n.apply(ctx, c)
+	})
+}
+
+// Has reports whether the names show a version, or are being switched to it.
+func (n Names) Has(ctx context.Context, version int) (bool, error) {
+	own, _, err := n.rows(ctx)
+	return shows(own, version), err
+}
+
+func shows(rows []viewstate.Name, version int) bool {
+	return slices.ContainsFunc(rows, func(r viewstate.Name) bool { return r.Shown == version || r.Pending == version })
+}
+
+func (n Names) catalog(db *sql.DB) sqlcatalog.Catalog {
+	return sqlcatalog.On(sqltable.Standard(db), n.Dialect)
+}
+
+// locked calls do while no other process changes names or migrates the database.
+func (n Names) locked(ctx context.Context, do func(context.Context) error) error {
+	m, err := migrations.New(n.DB, migrations.Dialect(n.Dialect.ID()), migrations.Options{Services: true})
+	if err != nil {
+		return err
+	}
+	exists, err := n.catalog(n.DB).Exists(ctx, viewstate.NamesTable)
+	if err == nil && !exists {
+		_, err = m.Up(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return m.While(ctx, do)
+}
+
+// rows returns the names of this service, and those of the others.
+func (n Names) rows(ctx context.Context) (own, others []viewstate.Name, _ error) {
+	if exists, err := n.catalog(n.DB).Exists(ctx, viewstate.NamesTable); err != nil || !exists {
+		return nil, nil, err
+	}
+	all, err := viewstate.On(sqltable.Standard(n.DB), n.Dialect).Names(ctx)
+	for _, r := range all {
+		if r.Service == n.Service {
+			own = append(own, r)
+		} else {
+			others = append(others, r)
+		}
+	}
+	return own, others, err
+}
+
+// views returns the names of the views that the first database has.
+func (n Names) views(ctx context.Context) (map[string]bool, error) {
+	all, err := n.catalog(n.DB).Relations(ctx)
+	found := map[string]bool{}
+	for _, r := range all {
+		found[r.Name] = r.View
+	}
+	return found, err
+}
+
+// plan returns what must change, or nil.
+func (n Names) plan(ctx context.Context, from Source) (*change, error) {
+	own, others, err := n.rows(ctx)
+	higher := slices.ContainsFunc(own, func(r viewstate.Name) bool { return max(r.Shown, r.Pending) > from.Version })
+	if err != nil || higher && !from.Fenced || from.Keep && !shows(own, from.Version) {
+		return nil, err
+	}
+	c := &change{version: from.Version, was: own}
+	current, err := n.planViews(ctx, from, c)
+	if err != nil {
+		return nil, err
+	}
+	if n.Dialect == sqldialect.SQLite {
+		if c.link, err = n.linkTo(ctx, from); err != nil {
+			return nil, err
+		}
+		current = current && c.link.current()
+		c.names = append(c.names, c.link.name())
+	}
+	for _, r := range others {
+		if slices.Contains(c.names, r.Name) {
+			return nil, fmt.Errorf("the name %s belongs to the service %q: choose another ReaderPrefix", r.Name, r.Service)
+		}
+	}
+	if current && sameRows(own, c.rows(c.version, 0)) {
+		return nil, nil
+	}
+	c.found, err = n.views(ctx)
+	return c, err
+}
+
+// planViews adds a view for each table to a change, and reports whether all exist with the right columns.
+func (n Names) planViews(ctx context.Context, from Source, c *change) (current bool, _ error) {
+	// The tables are those that the database has recorded, so all programs of a version agree on them.
+	services, err1 := viewstate.On(sqltable.Standard(from.DB), n.Dialect).Services(ctx)
+	schema, err2 := n.catalog(from.DB).Schema(ctx)
+	if err := errors.Join(err1, err2); err != nil {
+		return false, err
+	}
+	selectFrom := "SELECT * FROM " + n.Dialect.Quote(schema) + "."
+	if n.Dialect == sqldialect.SQLite { // a reader may attach the file under any name
+		selectFrom = "SELECT * FROM "
+	}
+	current = true
+	for _, table := range services[n.Service].Relations {
+		v := sqlviews.View{Name: from.Prefix + table.Name, SQL: selectFrom + n.Dialect.Quote(table.Name)}
+		same, err := n.inspect(ctx, from, c, v.Name, table.Name)
+		if err != nil {
+			return false, err
+		}
+		current = current && same
+		c.views = append(c.views, v)
+		c.names = append(c.names, v.Name)
+	}
+	return current, nil
+}
+
+// inspect reports whether a view has the columns of its table. It returns an error if the view can't
+// have its name.
+func (n Names) inspect(ctx context.Context, from Source, c *change, view, table string) (same bool, _ error) {
+	if len(view) > nameBytesMax {
+		return false, fmt.Errorf("the name %s has more than %d bytes: choose a shorter ReaderPrefix", view, nameBytesMax)
+	}
+	home := n.catalog(n.DB)
+	if n.Dialect == sqldialect.SQLite {
+		home = n.catalog(from.DB)
+	}
+	exists, err := home.Exists(ctx, view)
+	if err != nil || !exists {
+		return false, err
+	}
+	if !slices.ContainsFunc(c.was, func(r viewstate.Name) bool { return r.Name == view }) {
+		return false, foreign("a table or view " + view)
+	}
+	has, err1 := home.Columns(ctx, "", view)
+	want, err2 := n.catalog(from.DB).Columns(ctx, "", table)
+	return slices.Equal(n.shape(has), n.shape(want)), errors.Join(err1, err2)
+}
+
+func foreign(what string) error {
+	return fmt.Errorf("there is already %s that this service has not made: choose another ReaderPrefix, or remove it", what)
+}
+
+// shape returns what a view must have in common with its table. Only on PostgreSQL has a view types of
+// its own. There, its columns may have another order, so that readers' views need no change.
+func (n Names) shape(columns []sqlcatalog.Column) []string {
+	var all []string
+	for _, c := range columns {
+		if n.Dialect == sqldialect.PostgreSQL {
+			c.Name += " " + c.Declared
+		}
+		all = append(all, c.Name)
+	}
+	slices.Sort(all)
+	return all
+}
+
+// rows returns the rows for the new names.
+func (c *change) rows(shown, pending int) []viewstate.Name {
+	var all []viewstate.Name
+	for _, name := range c.names {
+		all = append(all, viewstate.Name{Name: name, Shown: shown, Pending: pending})
+	}
+	return all
+}
+
+func sameRows(a, b []viewstate.Name) bool {
+	return len(a) == len(b) && !slices.ContainsFunc(a, func(r viewstate.Name) bool {
+		r.Service = ""
+		return !slices.Contains(b, r)
+	})
+}
+
+// pending returns the rows for the time of the switch: the old names and the new ones.
+func (c *change) pending() []viewstate.Name {
+	all := slices.Clone(c.was)
+	for _, r := range c.rows(0, 0) {
+		if !slices.ContainsFunc(all, func(was viewstate.Name) bool { return was.Name == r.Name }) {
+			all = append(all, r)
+		}
+	}
+	for i := range all {
+		all[i].Pending = cmp.Or(c.version, all[i].Pending, all[i].Shown)
+	}
+	return all
+}
+
+// apply makes a change. The caller holds the lock.
+func (n Names) apply(ctx context.Context, c *change) error {
+	if n.Dialect == sqldialect.PostgreSQL {
+		return n.switchPostgreSQL(ctx, c)
+	}
+	if err := n.store(ctx, c.pending()); err != nil {
+		return err
+	}
+	switchViews := n.switchSQLite
+	if n.Dialect == sqldialect.MySQL {
+		switchViews = n.switchMySQL
+	}
+	if err := switchViews(ctx, c); err != nil {
+		return err
+	}
+	return n.store(ctx, c.rows(c.version, 0))
+}
+
+func (n Names) store(ctx context.Context, rows []viewstate.Name) error {
+	return sqltable.InTransaction(ctx, n.DB, func(tx sqltable.Conn) error {
+		for _, s := range viewstate.SetNames(n.Dialect, n.Service, rows) {
+			if err := tx.Exec(ctx, s); err != nil {
+				return fmt.Errorf("write %s: %w", viewstate.NamesTable, err)
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,160 @@
+package fixednames
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"log/slog"
+	"regexp"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+)
+
+// Publisher keeps the fixed names for one instance of a service. It connects only while it works. If
+// Prefix is "", it does nothing.
+type Publisher struct {
+	Service string
+	Version int
+	Prefix  string
+	Dialect sqldialect.Dialect
+	// OpenFirst opens the database that the service's options name, and OpenOwn that of the version.
+	OpenFirst, OpenOwn func() (*sql.DB, error)
+	Logger             *slog.Logger
+
+	mu   sync.Mutex
+	stop func() // ends the retries, and waits for that; nil if there are none
+}
+
+// The pauses between attempts. Each attempt may keep readers waiting for [sqlviews.LockWait].
+const (
+	pauseMin = time.Second
+	pauseMax = time.Minute
+)
+
+// attemptMax limits one attempt, which may wait for the lock of the migrations. That of a process that
+// has died is free after ten seconds.
+const attemptMax = 15 * time.Second
+
+// Publish gives the names to the version, as [Names.Show] does. If that fails, it logs why and returns.
+// It then tries again in the background until ctx ends, or until Publish or Close is called. So ctx
+// must end when the version is no longer active.
+func (p *Publisher) Publish(ctx context.Context, fenced bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stopLocked()
+	if p.Prefix == "" || p.attempt(ctx, fenced) {
+		return
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var retrying sync.WaitGroup
+	retrying.Go(func() {
+		for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(pause):
+			}
+			if p.attempt(ctx, fenced) {
+				return
+			}
+		}
+	})
+	p.stop = func() {
+		cancel()
+		retrying.Wait()
+	}
+}
+
+// Close ends the attempts in the background. It may be called twice.
+func (p *Publisher) Close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.stopLocked()
+}
+
+func (p *Publisher) stopLocked() {
+	if p.stop != nil {
+		p.stop()
+		p.stop = nil
+	}
+}
+
+// attempt reports whether no further attempt is needed.
+func (p *Publisher) attempt(ctx context.Context, fenced bool) bool {
+	err := p.with(func(n Names, from Source) error {
+		ctx, cancel := context.WithTimeout(ctx, attemptMax)
+		defer cancel()
+		from.Fenced = fenced
+		changed, err := n.Show(ctx, from)
+		if changed {
+			p.Logger.Info("the fixed names for SQL readers show this version", "prefix", p.Prefix, "version", p.Version)
+		}
+		return err
+	})
+	switch {
+	case err == nil || ctx.Err() != nil:
+		return true
+	case errors.Is(err, sqlviews.ErrInUse):
+		p.Logger.Warn("the fixed names for SQL readers wait for a reader's transaction to end", "prefix", p.Prefix, "version", p.Version)
+	default:
+		p.Logger.Error("the fixed names for SQL readers can't show this version; the service keeps trying", "prefix", p.Prefix, "version", p.Version, "error", err)
+	}
+	return false
+}
+
+// detachesMax limits how often [Publisher.Around] frees the tables. Another instance that starts may
+// attach the views again.
+const detachesMax = 3
+
+// Around calls deploy, which may change the version's tables and can be repeated. If the version has the
+// names, their views don't keep it from that, and have the new columns afterwards.
+func (p *Publisher) Around(ctx context.Context, deploy func() error) error {
+	err := deploy()
+	if p.Prefix == "" || err != nil && !inTheWay(err) {
+		return err
+	}
+	refreshed := p.with(func(n Names, from Source) error {
+		for tries := 0; inTheWay(err) && tries < detachesMax; tries++ {
+			detached, failed := n.detach(ctx, from)
+			if failed != nil || !detached {
+				err = errors.Join(err, failed)
+				break
+			}
+			err = deploy()
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), attemptMax) // detached views fail until then
+		defer cancel()
+		from.Keep = true
+		_, failed := n.Show(ctx, from)
+		return failed
+	})
+	if refreshed != nil {
+		p.Logger.Warn("the fixed names for SQL readers may lack changes of the tables until this instance is active", "prefix", p.Prefix, "error", refreshed)
+	}
+	return err
+}
+
+func (p *Publisher) with(use func(Names, Source) error) error {
+	first, err := p.OpenFirst()
+	if err != nil {
+		return err
+	}
+	defer first.Close()
+	own, err := p.OpenOwn()
+	if err != nil {
+		return err
+	}
+	defer own.Close()
+	return use(Names{DB: first, Dialect: p.Dialect, Service: p.Service}, Source{DB: own, Version: p.Version, Prefix: p.Prefix})
+}
+
+var prefixes = regexp.MustCompile(`^([a-z][a-z0-9_]{0,29})?$`)
+
+// ValidPrefix reports whether every database takes the names that begin with a prefix.
+func ValidPrefix(prefix string) bool {
+	return prefixes.MatchString(prefix) && !strings.HasPrefix(prefix, "waltz_") && !strings.HasPrefix(prefix, "sqlite_")
+}

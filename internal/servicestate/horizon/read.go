@@ -1,0 +1,112 @@
+package horizon
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Fetcher reads transactions by their IDs, as a *waltz.Client does.
+type Fetcher interface {
+	Fetch(ctx context.Context, p waltz.Partition, ids []waltz.ID) ([]waltz.Committed, error)
+}
+
+// Reader finds the records of a service by the keys that a view of it has.
+type Reader struct {
+	Service string
+	View    viewstate.Store
+	Log     Fetcher
+}
+
+// numberMax is above the number of every record.
+const numberMax = 1<<32 - 1
+
+// Last returns the last record of a partition, or nil.
+func (r Reader) Last(ctx context.Context, p waltz.Partition) (*Record, error) {
+	return r.Newer(ctx, p, nil)
+}
+
+// Newer returns the last record of a partition if it follows a known one, and otherwise nil.
+func (r Reader) Newer(ctx context.Context, p waltz.Partition, known *Record) (*Record, error) {
+	if known == nil {
+		return r.last(ctx, p, 0, numberMax)
+	}
+	return r.last(ctx, p, known.Number+1, numberMax)
+}
+
+// UpTo returns the last record of a partition that has at most some number. It returns nil if the
+// view has none. A view keeps the record by which it has last deleted keys, and all later ones.
+func (r Reader) UpTo(ctx context.Context, p waltz.Partition, number int64) (*Record, error) {
+	return r.last(ctx, p, 0, number)
+}
+
+func (r Reader) last(ctx context.Context, p waltz.Partition, from, to int64) (*Record, error) {
+	if to < from {
+		return nil, nil
+	}
+	id, err := r.View.LastKey(ctx, viewstate.Service(r.Service), p, Key(r.Service, from), Key(r.Service, to))
+	if err != nil || id == waltz.None {
+		return nil, err
+	}
+	all, err := r.Log.Fetch(ctx, p, []waltz.ID{id})
+	if err != nil {
+		return nil, fmt.Errorf("read the horizon of partition %d: %w", p, err)
+	}
+	return Parse(r.Service, &all[0])
+}
+
+// Lineage tells from which logs one was restored, as a *waltz.Client does.
+type Lineage interface {
+	LogID() string
+	Ancestors(ctx context.Context) ([]waltz.Ancestor, error)
+}
+
+// EndsIn returns as much of the record's Ends as a log has. A restore may have cut below them.
+func (r *Record) EndsIn(ctx context.Context, log Lineage) ([]waltz.ID, error) {
+	if r.Log == log.LogID() || len(r.Ends) == 0 {
+		return r.Ends, nil
+	}
+	ancestors, err := log.Ancestors(ctx)
+	if err != nil {
+		return nil, err
+	}
+	first := slices.IndexFunc(ancestors, func(a waltz.Ancestor) bool { return a.LogID == r.Log })
+	if first < 0 {
+		return nil, fmt.Errorf("idempotency keys have expired in the log %s, and the log %s does not say where it was cut from that one: "+
+			"upgrade its servers", r.Log, log.LogID())
+	}
+	ends := slices.Clone(r.Ends)
+	for _, a := range ancestors[first:] {
+		for p := range min(len(ends), len(a.Cuts)) {
+			ends[p] = min(ends[p], a.Cuts[p])
+		}
+	}
+	return ends, nil
+}
+
+// Intact returns the last intact record of a partition, from a given one backwards. A record is
+// intact if the log has all outcomes that it counts. from may be nil, and so may the result.
+func (r Reader) Intact(ctx context.Context, log Lineage, p waltz.Partition, from *Record) (*Record, error) {
+	for from != nil {
+		ends, err := from.EndsIn(ctx, log)
+		if err != nil || slices.Equal(ends, from.Ends) {
+			return from, err
+		}
+		if from, err = r.UpTo(ctx, p, from.Number-1); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// LastIntact returns the last intact record of a partition, or nil.
+func (r Reader) LastIntact(ctx context.Context, log Lineage, p waltz.Partition) (*Record, error) {
+	last, err := r.Last(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	return r.Intact(ctx, log, p, last)
+}

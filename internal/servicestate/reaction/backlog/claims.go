@@ -1,0 +1,49 @@
+// Package backlog finds the unfinished tasks of a service's reactions, for operators. It reads their
+// causes from the log, and their outcomes and errors from the service's database. It only reads.
+package backlog
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/waltz-log/waltz/internal/servicestate/horizon"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// CompleteClaim returns the last claim of a lane that is not partial.
+func CompleteClaim(ctx context.Context, c *waltz.Client, x *reaction.Index, l reaction.Lane) (reaction.Claim, error) {
+	id, err := x.LastClaim(ctx, l)
+	for err == nil && id != waltz.None {
+		var claim reaction.Claim
+		claim, err = FetchClaim(ctx, c, l, id)
+		if err != nil || !claim.Partial() {
+			return claim, err
+		}
+		if claim.Number <= 0 {
+			break
+		}
+		id, err = x.Claim(ctx, l, claim.Number-1)
+	}
+	if err == nil {
+		err = fmt.Errorf("the database lacks a record of the reaction %s in partition %d: let an instance catch up", l.Reaction, l.Partition)
+	}
+	return reaction.Claim{}, err
+}
+
+// FetchClaim reads the claim of a lane that is in a transaction.
+func FetchClaim(ctx context.Context, c *waltz.Client, l reaction.Lane, id waltz.ID) (reaction.Claim, error) {
+	all, err := c.Fetch(ctx, l.Partition, []waltz.ID{id})
+	if err != nil {
+		return reaction.Claim{}, err
+	}
+	return l.ParseClaim(id, all[0].Key, all[0].Data)
+}
+
+// Expired returns up to which cause the settled tasks of a lane may have lost their keys, or None.
+func Expired(ctx context.Context, c *waltz.Client, x *reaction.Index, l reaction.Lane) (waltz.ID, error) {
+	records := horizon.Reader{Service: l.Service, View: viewstate.On(x.Conn, x.Dialect), Log: c}
+	r, err := records.LastIntact(ctx, c, l.Partition)
+	return r.Settled(l.Reaction), err
+}

@@ -1,0 +1,172 @@
+package backlog
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// State is the state of a lane, as far as the service's database has applied the log.
+type State struct {
+	reaction.Lane
+	Claim     reaction.Claim
+	ClaimedAt time.Time // of the last claim
+	Settled   waltz.ID  // no task up to here is open
+
+	Open     int       // tasks that have no outcome, and are not dead-lettered
+	More     bool      // there may be more, because the count has reached its limit
+	OldestAt time.Time // of the cause of the oldest open task
+}
+
+// The lanes of a reaction together count about openMax tasks, and each at least openMin.
+const openMax, openMin = 10_000, 100
+
+// Counter counts the open tasks of one service in one database. It remembers what it has read, so a
+// further count reads only the new transactions. The zero value is ready. It is for one goroutine.
+type Counter struct {
+	partitions map[waltz.Partition]*partition
+}
+
+type partition struct {
+	mark  waltz.ID // at which its lanes and their claims were looked up
+	lanes []*lane
+}
+
+type lane struct {
+	State
+	claimID waltz.ID
+	read    waltz.ID         // each open task up to here is in tasks
+	tasks   []reaction.Timed // in the order of the log, with the times of their causes
+}
+
+// Count returns all lanes of a service. After an error, the next call continues where this one was.
+func (c *Counter) Count(ctx context.Context, log *waltz.Client, x *reaction.Index, service string) ([]State, error) {
+	if c.partitions == nil {
+		c.partitions = map[waltz.Partition]*partition{}
+	}
+	var all []State
+	for _, number := range x.Set() {
+		p := c.partitions[number]
+		if p == nil || p.mark > x.Mark(number) { // the database was rebuilt
+			p = &partition{mark: waltz.None}
+			c.partitions[number] = p
+		}
+		if err := p.findLanes(ctx, log, x, reaction.Lane{Service: service, Partition: number}); err != nil {
+			return nil, err
+		}
+		for _, l := range p.lanes {
+			if err := l.count(ctx, log, x, max(openMin, openMax/len(x.Set()))); err != nil {
+				return nil, err
+			}
+			all = append(all, l.State)
+		}
+	}
+	return all, nil
+}
+
+// findLanes looks up the lanes and their claims. place has the service and the partition.
+func (p *partition) findLanes(ctx context.Context, log *waltz.Client, x *reaction.Index, place reaction.Lane) error {
+	if p.mark == x.Mark(place.Partition) {
+		return nil
+	}
+	names, err := x.Names(ctx, place.Partition)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		known := slices.ContainsFunc(p.lanes, func(l *lane) bool { return l.Reaction == name })
+		if !known && name != reaction.StableMarker {
+			place.Reaction = name
+			p.lanes = append(p.lanes, &lane{State: State{Lane: place}, claimID: waltz.None, read: waltz.None})
+		}
+	}
+	for _, l := range p.lanes {
+		if err := l.readClaim(ctx, log, x); err != nil {
+			return err
+		}
+	}
+	p.mark = x.Mark(place.Partition)
+	return nil
+}
+
+func (l *lane) readClaim(ctx context.Context, log *waltz.Client, x *reaction.Index) error {
+	id, err := x.LastClaim(ctx, l.Lane)
+	if err != nil || id == l.claimID || id == waltz.None {
+		return err
+	}
+	last, err := log.Fetch(ctx, l.Partition, []waltz.ID{id})
+	if err != nil {
+		return err
+	}
+	claim, err := l.ParseClaim(id, last[0].Key, last[0].Data)
+	if err == nil && claim.Partial() {
+		claim, err = CompleteClaim(ctx, log, x, l.Lane)
+	}
+	expired := waltz.None
+	if err == nil && claim.Log != log.LogID() {
+		expired, err = Expired(ctx, log, x, l.Lane)
+	}
+	if err != nil {
+		return err
+	}
+	l.claimID = id
+	l.Claim = claim
+	l.ClaimedAt = last[0].Time
+	l.Settled = max(claim.SettledIn(log.LogID()), expired)
+	l.read = max(l.read, l.Settled)
+	l.tasks = slices.DeleteFunc(l.tasks, func(t reaction.Timed) bool { return t.ID <= l.Settled })
+	return nil
+}
+
+func (l *lane) count(ctx context.Context, log *waltz.Client, x *reaction.Index, limit int) error {
+	open, err := x.StillOpen(ctx, l.tasks)
+	if err != nil {
+		return err
+	}
+	l.tasks = open
+	if err := l.readCauses(ctx, log, x, limit); err != nil {
+		return err
+	}
+	l.Open = len(l.tasks)
+	l.More = l.read < x.Mark(l.Partition)
+	l.OldestAt = time.Time{}
+	if l.Open > 0 {
+		l.OldestAt = l.tasks[0].At
+	}
+	return nil
+}
+
+// readCauses adds the open tasks up to the mark of the index, until the lane has limit.
+func (l *lane) readCauses(ctx context.Context, log *waltz.Client, x *reaction.Index, limit int) error {
+	end := x.Mark(l.Partition)
+	if l.read >= end || len(l.tasks) >= limit {
+		return nil
+	}
+	feed, err := log.Subscribe(ctx, waltz.SubscribeOptions{Partition: l.Partition, From: l.read + 1, HeadersOnly: true, BufferBytes: 256 << 10})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = feed.Close() }()
+	causes := l.Causes(l.Claim.Header, l.Claim.Source)
+	for l.read < end && len(l.tasks) < limit {
+		batch, err := feed.Next(ctx, 1000)
+		if err != nil {
+			return err
+		}
+		var found []reaction.Timed
+		for _, c := range batch.Transactions {
+			if c.ID <= end && causes.Has(c.Header, c.Key) {
+				found = append(found, reaction.Timed{Task: reaction.Task{Lane: l.Lane, ID: c.ID, Stamp: c.Stamp}, At: c.Time})
+			}
+		}
+		if found, err = x.StillOpen(ctx, found); err != nil {
+			return err
+		}
+		l.tasks = append(l.tasks, found...)
+		l.read = min(batch.HighWaterMark, end)
+	}
+	return nil
+}

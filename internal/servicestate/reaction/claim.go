@@ -1,0 +1,23 @@
+package reaction
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+)
+
+// ParseClaim returns the claim of a lane that is in a transaction. It may be [Claim.Partial].
+func (l Lane) ParseClaim(id txn.ID, key string, data []byte) (Claim, error) {
+	r, err := Parse(data)
+	if err != nil || r.Claim == nil || key != l.ClaimKey(max(0, r.Claim.Number)) {
+		return Claim{}, fmt.Errorf("transaction %d of partition %d has an idempotency key of the reaction %s, and is not its record: give the reaction a new name", id, l.Partition, l.Reaction)
+	}
+	return r.Claim.Placed(id), nil
+}
+
+// Claim returns the transaction with one claim of a lane, or None.
+func (x *Index) Claim(ctx context.Context, l Lane, number int64) (txn.ID, error) {
+	return x.store.Key(ctx, viewstate.Service(x.service), l.Partition, l.ClaimKey(max(0, number)))
+}

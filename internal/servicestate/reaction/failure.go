@@ -1,0 +1,73 @@
+package reaction
+
+import (
+	"context"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+)
+
+// Failure says why a task has last failed.
+type Failure = viewstate.Failure
+
+// StoreFailure replaces the failure of a task. With nil, it only deletes it.
+func StoreFailure(ctx context.Context, c sqltable.Conn, d sqltable.Dialect, t Task, f *Failure) error {
+	return viewstate.On(c, d).SetFailure(ctx, t.DoneKey(), f)
+}
+
+// Failures returns the failures of a page of tasks, as far as the database has them.
+func (x *Index) Failures(ctx context.Context, page []Aside) (map[Task]Failure, error) {
+	byKey, err := x.store.Failures(ctx, doneKeys(page))
+	all := map[Task]Failure{}
+	for key, f := range byKey {
+		t, _, _ := parseKey(key)
+		all[t] = f
+	}
+	return all, err
+}
+
+// Failed is a task that has failed, and was never dead-lettered.
+type Failed struct {
+	Timed      // with the time of the stored failure
+	Done  bool // it has an outcome by now
+}
+
+// Failed returns the tasks of the service for which this database has a failure, except for the
+// dead-lettered ones. Instances of earlier releases store a failure only for those.
+func (x *Index) Failed(ctx context.Context) ([]Failed, error) {
+	var all []Failed
+	for after, rows := "", pageRows/2; rows == pageRows/2; {
+		var page []Failed
+		var keys []string
+		rows = 0
+		err := x.store.FailureTimes(ctx, TaskPrefix(x.service), after, pageRows/2, func(key string, at time.Time) {
+			rows++
+			after = key
+			if t, ok := TaskOf(key); ok {
+				page = append(page, Failed{Timed: Timed{t, at}})
+				keys = append(keys, key, t.AsideKey(0))
+			}
+		})
+		if err != nil {
+			return nil, err
+		}
+		has, err := x.store.HasKeys(ctx, x.all, keys)
+		if err != nil {
+			return nil, err
+		}
+		for _, f := range page {
+			if !has[f.AsideKey(0)] {
+				f.Done = has[f.DoneKey()]
+				all = append(all, f)
+			}
+		}
+	}
+	return all, nil
+}
+
+// FailureOf returns the stored failure of a task, or the zero value.
+func (x *Index) FailureOf(ctx context.Context, t Task) (Failure, error) {
+	found, err := x.store.Failures(ctx, []string{t.DoneKey()})
+	return found[t.DoneKey()], err
+}

@@ -1,0 +1,122 @@
+package reaction
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+)
+
+// Index finds the records of one service by the business keys that its view has stored. It knows as much of the log as the view does.
+type Index struct {
+	// Conn and Dialect are those with which it was opened. They show the service's rows, too.
+	Conn    sqltable.Conn
+	Dialect sqltable.Dialect
+
+	store   viewstate.Store
+	service string
+	numbers map[txn.Partition][]viewstate.Number // under which the keys of each partition are stored: one each
+	all     []viewstate.Number
+	set     partset.Set
+	marks   map[txn.Partition]txn.ID
+}
+
+// OpenIndex returns the index of a service.
+func OpenIndex(ctx context.Context, c sqltable.Conn, d sqltable.Dialect, service string) (*Index, error) {
+	x := &Index{Conn: c, Dialect: d, store: viewstate.On(c, d), service: service, numbers: map[txn.Partition][]viewstate.Number{}}
+	marks, err := x.store.Marks(ctx, viewstate.Service(service))
+	if err == nil && len(marks) == 0 {
+		err = fmt.Errorf("the database has no service %q", service)
+	}
+	x.marks = make(map[txn.Partition]txn.ID, len(marks))
+	for _, m := range marks {
+		x.marks[m.Partition] = m.HighWaterMark
+		x.numbers[m.Partition] = []viewstate.Number{m.Number}
+		x.all = append(x.all, m.Number)
+		x.set = append(x.set, m.Partition)
+	}
+	return x, err
+}
+
+// Set returns the partitions that the view has.
+func (x *Index) Set() partset.Set { return x.set }
+
+// Mark returns the high-water mark that a partition had when the index was opened. It holds for all
+// later answers if the connection reads one snapshot.
+func (x *Index) Mark(p txn.Partition) txn.ID {
+	if mark, ok := x.marks[p]; ok {
+		return mark
+	}
+	return txn.None
+}
+
+// last calls found for the last keys of a partition that have a prefix, the greatest first.
+func (x *Index) last(ctx context.Context, p txn.Partition, prefix string, limit int, found func(key string, id txn.ID)) error {
+	r := viewstate.KeyRange{Numbers: x.numbers[p], From: prefix, To: prefix + beyond, Limit: limit, Descending: true}
+	return x.store.Keys(ctx, r, found)
+}
+
+// LastClaim returns the transaction with the last claim of a lane, or None.
+func (x *Index) LastClaim(ctx context.Context, l Lane) (txn.ID, error) {
+	last := txn.None
+	err := x.last(ctx, l.Partition, l.prefix(claimPrefix), 1, func(_ string, id txn.ID) { last = id })
+	return last, err
+}
+
+// LastRequests returns the transactions with the last requests of operators for a lane, in their order.
+func (x *Index) LastRequests(ctx context.Context, l Lane, limit int) (all []txn.ID, _ error) {
+	err := x.last(ctx, l.Partition, l.prefix(askPrefix), limit, func(_ string, id txn.ID) {
+		all = append(all, id)
+	})
+	slices.Sort(all)
+	return all, err
+}
+
+// Names returns the reactions that have ever begun in a partition.
+func (x *Index) Names(ctx context.Context, p txn.Partition) (all []string, err error) {
+	prefix := claimPrefix + x.service + ":"
+	for from := prefix; from != "" && err == nil; {
+		at := from
+		from = ""
+		err = x.store.Keys(ctx, viewstate.KeyRange{Numbers: x.numbers[p], From: at, To: prefix + beyond, Limit: 1}, func(key string, _ txn.ID) {
+			name, _, _ := strings.Cut(key[len(prefix):], ":")
+			all, from = append(all, name), max(key+" ", prefix+name+":"+beyond)
+		})
+	}
+	return all, err
+}
+
+// Rounds says how many rounds of attempts have ended for some tasks: one for each time that it was set aside. With an outcome,
+// it is [Ended].
+type Rounds map[Task]int
+
+// Ended stands for all rounds.
+const Ended = math.MaxInt
+
+// Rounds returns the rounds of a lane's causes in a range. With anywhere, their outcomes may be in other partitions.
+func (x *Index) Rounds(ctx context.Context, l Lane, r Range, anywhere bool) (Rounds, error) {
+	rounds, here := Rounds{}, x.numbers[l.Partition]
+	scan := func(of string, numbers []viewstate.Number) error {
+		keys := viewstate.KeyRange{Numbers: numbers, From: l.key(of, int64(r.First)), To: l.key(of, int64(r.Last)) + beyond}
+		return x.store.Keys(ctx, keys, func(key string, _ txn.ID) {
+			if t, round, ok := parseKey(key); ok && of == donePrefix {
+				rounds[t] = Ended
+			} else if ok {
+				rounds[t] = max(rounds[t], round+1)
+			}
+		})
+	}
+	if err := scan(asidePrefix, here); err != nil {
+		return nil, err
+	}
+	if anywhere {
+		here = x.all
+	}
+	return rounds, scan(donePrefix, here)
+}

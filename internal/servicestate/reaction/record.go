@@ -1,0 +1,248 @@
+// Package reaction has the records with which the reactions of a service keep their state in the log, and finds them again.
+// Services and the operator's tools share it. Package applier/service/internal/reactor says how they work together.
+//
+// All records are transactions of one kind, whose data is a [Record] as JSON. Their business keys make each of them commit
+// once. Every view of the service stores these keys in order, so it is an index of the records:
+//
+//	waltz.claim:SERVICE:REACTION:PARTITION:NUMBER            who runs a lane, and up to where all is settled
+//	waltz.done:SERVICE:REACTION:PARTITION:ID:STAMP           the outcome for a cause; mostly a transaction of the service's own
+//	waltz.aside:SERVICE:REACTION:PARTITION:ID:STAMP:ROUND    the cause is set aside
+//	waltz.ask:SERVICE:REACTION:PARTITION:TIME                an operator's request, with its time in microseconds
+//	waltz.clock:SERVICE:STEP:NEXT:UNIQUE                     a reading of the clocks, before the transaction NEXT
+//	waltz.due:SERVICE:REACTION:PARTITION:WHAT                a timer, an instant or a row of a fan-out is due; this is a cause
+//	waltz.schedule:SERVICE:REACTION:PARTITION:NUMBER         the expression of a schedule, and since when it applies
+//
+// PARTITION, ID and STAMP are those of the cause. ID, NUMBER, ROUND, TIME and NEXT have 16 hexadecimal digits. The outcome of a follow-up can
+// be in any partition. All else is in the partition of the cause.
+//
+// The log forgets nothing, so no record has the text of an error or of a decline. These may name people.
+package reaction
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/txn"
+)
+
+// Kind is the name of the records' kind.
+const Kind = "waltz.reaction"
+
+// Header is the header of that kind.
+const Header txn.Header = 1346089535
+
+// Step says what a record stands for. The texts are stored.
+type Step string
+
+// The steps.
+const (
+	Claimed   Step = "claimed"
+	Done      Step = "done" // an effect without a result
+	Declined  Step = "declined"
+	Discarded Step = "discarded"
+	SetAside  Step = "set_aside"
+	Retry     Step = "retry"   // an operator asks for one more attempt
+	Discard   Step = "discard" // an operator gives up
+	Probed    Step = "probed"  // only its timestamp matters
+	Clocked   Step = "clocked"
+	BecameDue Step = "due"
+	Scheduled Step = "scheduled"
+)
+
+// Record is the data of a record. Readers leave out steps and fields that they don't know.
+type Record struct {
+	Step     Step   `json:"step"`
+	Service  string `json:"service"`
+	Reaction string `json:"reaction"`
+	// Cause is there if the record is about one task.
+	Cause *Position `json:"cause,omitempty"`
+	Claim *Claim    `json:"claim,omitempty"`
+	// Range has the causes that a Retry or a Discard is for, if they were set aside before it.
+	Range *Range `json:"range,omitempty"`
+	// Stable must be set with Range if the lane has stable keys. See [Stable].
+	Stable bool `json:"-"`
+	// ByOperator says that no instance has dead-lettered the task, so the lane's owner does not know.
+	ByOperator bool   `json:"by_operator,omitempty"`
+	Clock      *Clock `json:"clock,omitempty"`
+
+	Due      *Due      `json:"due,omitempty"`
+	Schedule *Schedule `json:"schedule,omitempty"`
+
+	// By is the task whose attempt commits the record, or nil.
+	By *Task `json:"-"`
+}
+
+// Position is the place of a transaction.
+type Position struct {
+	Partition txn.Partition `json:"partition"`
+	ID        txn.ID        `json:"id"`
+}
+
+// Range is a range of transactions in a partition, with both ends.
+type Range struct {
+	First txn.ID `json:"first"`
+	Last  txn.ID `json:"last"`
+}
+
+// Claim is the state of a lane. The one with the highest number counts.
+type Claim struct {
+	Number  int64      `json:"number"`
+	Owner   string     `json:"owner,omitempty"` // the instance that runs the lane; "": any may take it
+	Header  txn.Header `json:"header"`          // of the causes
+	Start   txn.ID     `json:"start"`           // the last transaction before the reaction existed
+	Settled txn.ID     `json:"settled"`         // each cause up to here is done or set aside
+	Log     string     `json:"log"`             // the ID of the log for which that is true
+
+	FollowUp bool    `json:"follow_up,omitempty"` // its outcomes may be in any partition; older releases don't say
+	Stable   *Stable `json:"stable,omitempty"`
+	Crashes  Crashes `json:"crashes,omitzero"`
+	// Source names what makes the lane's records with a [Due], such as a column of timers. It is ""
+	// if the lane has none.
+	Source string `json:"source,omitempty"`
+	// Pace lets operators see that nobody runs the lane. No instance reads it, and those of earlier
+	// releases drop it.
+	Pace Pace `json:"pace,omitzero"`
+
+	ID txn.ID `json:"-"` // of its transaction; [Claim.Placed] sets it
+}
+
+// Pace has the options of the instance that has made a claim.
+type Pace struct {
+	DelayMS int64 `json:"delay_ms,omitempty"` // from a cause until its task is due
+	LeaseMS int64 `json:"lease_ms"`           // while a task is due, the owner claims twice in this time
+}
+
+// Crashes is what a lane remembers of owners that have died, to find a task that ends the process.
+type Crashes struct {
+	// Takeovers counts the owners that have died while Oldest was the oldest open task.
+	Takeovers int    `json:"takeovers,omitempty"`
+	Oldest    txn.ID `json:"oldest,omitempty"`
+	// Running says that Task is the only one that the lane runs until its next claim.
+	Running bool   `json:"running,omitempty"`
+	Task    txn.ID `json:"task,omitempty"`
+	// Strikes counts the owners that have died while Suspect was that task.
+	Strikes int    `json:"strikes,omitempty"`
+	Suspect txn.ID `json:"suspect,omitempty"`
+}
+
+// Data returns the data of the record's transaction.
+func (r *Record) Data() []byte {
+	data, _ := json.Marshal(hide(*r)) // its types can't fail
+	return data
+}
+
+// Parse reads the data of a transaction.
+func Parse(data []byte) (Record, error) {
+	var s stored
+	if err := json.Unmarshal(data, &s); err != nil {
+		return Record{}, fmt.Errorf("read a record of a reaction: %w", err)
+	}
+	return s.reveal(), nil
+}
+
+// Lane is one reaction to the transactions of one partition.
+type Lane struct {
+	Service, Reaction string
+	Partition         txn.Partition
+}
+
+// Task is what a reaction has to do for one cause.
+type Task struct {
+	Lane
+	ID txn.ID
+	// Stamp tells the cause from a transaction that has had its ID before the log was restored.
+	Stamp txn.SessionID
+}
+
+const (
+	claimPrefix    = "waltz.claim:"
+	donePrefix     = "waltz.done:"
+	asidePrefix    = "waltz.aside:"
+	askPrefix      = "waltz.ask:"
+	clockPrefix    = "waltz.clock:"
+	duePrefix      = "waltz.due:"
+	schedulePrefix = "waltz.schedule:"
+	// beyond sorts after every character of a key.
+	beyond = "~"
+)
+
+// Reserved reports whether a business key is one of a reaction.
+func Reserved(key string) bool {
+	switch key[:strings.IndexByte(key, ':')+1] {
+	case claimPrefix, donePrefix, asidePrefix, askPrefix, clockPrefix, duePrefix, schedulePrefix:
+		return true
+	}
+	return false
+}
+
+// IsOutcome reports whether a business key is that of an outcome.
+func IsOutcome(key string) bool { return strings.HasPrefix(key, donePrefix) }
+
+// TaskOf returns the task whose outcome has an idempotency key.
+func TaskOf(key string) (_ Task, isOutcome bool) {
+	if !IsOutcome(key) {
+		return Task{}, false
+	}
+	t, _, ok := parseKey(key)
+	return t, ok
+}
+
+// CauseOf returns the cause of an outcome, from the outcome's idempotency key. It returns false for
+// any other key.
+func CauseOf(key string) (Position, bool) {
+	t, isOutcome := TaskOf(key)
+	return Position{Partition: t.Partition, ID: t.ID}, isOutcome
+}
+
+var names = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
+
+// ValidName reports whether a text can be the name of a reaction.
+func ValidName(name string) bool { return names.MatchString(name) }
+
+func (l Lane) prefix(of string) string {
+	return of + l.Service + ":" + l.Reaction + ":" + strconv.Itoa(int(l.Partition)) + ":"
+}
+
+func (l Lane) key(of string, n int64) string {
+	digits := strconv.FormatInt(n, 16)
+	return l.prefix(of) + "0000000000000000"[len(digits):] + digits
+}
+
+// ClaimKey returns the business key of a claim.
+func (l Lane) ClaimKey(number int64) string { return l.key(claimPrefix, number) }
+
+// AskKey returns the business key of an operator's request.
+func (l Lane) AskKey(at time.Time) string { return l.key(askPrefix, max(0, at.UnixMicro())) }
+
+// DoneKey returns the business key of the outcome.
+func (t Task) DoneKey() string {
+	return t.key(donePrefix, int64(t.ID)) + ":" + strconv.FormatUint(uint64(t.Stamp), 16)
+}
+
+// AsideKey returns the business key of the record that sets the task aside. round counts the retries before it.
+func (t Task) AsideKey(round int) string {
+	return fmt.Sprintf("%s:%x:%016x", t.key(asidePrefix, int64(t.ID)), uint64(t.Stamp), round)
+}
+
+// parseKey reads a key of DoneKey or AsideKey.
+func parseKey(key string) (t Task, round int, ok bool) {
+	parts := strings.Split(key, ":")
+	if len(parts) != 6 && len(parts) != 7 {
+		return t, 0, false
+	}
+	ok = true
+	number := func(part, base, bits int) uint64 {
+		n, err := strconv.ParseUint(parts[part], base, bits)
+		ok = ok && err == nil
+		return n
+	}
+	t = Task{Lane{parts[1], parts[2], txn.Partition(number(3, 10, 31))}, txn.ID(number(4, 16, 63)), txn.SessionID(number(5, 16, 64))}
+	if len(parts) == 7 {
+		round = int(number(6, 16, 31))
+	}
+	return t, round, ok && ValidName(t.Reaction)
+}

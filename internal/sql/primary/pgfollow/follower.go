@@ -1,0 +1,149 @@
+// Package pgfollow makes connections of pgx follow the primary. Package primary explains how.
+package pgfollow
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"sync/atomic"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/waltz-log/waltz/internal/sql/primary"
+)
+
+// Follower tracks the connections to one address. Its methods may be called concurrently.
+type Follower struct {
+	watcher   *primary.Watcher
+	configure func(context.Context) (*pgconn.Config, error)
+	hosts     silentHosts
+}
+
+// New starts a follower, which supplies the Probe of the options. configure returns a new
+// configuration for each probe, with a ConnectTimeout. The caller closes the follower.
+func New(o primary.Options, configure func(context.Context) (*pgconn.Config, error)) *Follower {
+	f := &Follower{configure: configure}
+	o.Probe = f.probe
+	f.watcher = primary.Watch(o)
+	return f
+}
+
+// Close stops the follower. It closes no connection, and may be called twice.
+func (f *Follower) Close() { f.watcher.Close() }
+
+// trackedKey is the key of the [primary.Conn] in a connection's custom data.
+const trackedKey = "waltz.primary"
+
+// Retired reports whether a connection is on a server that the address no longer leads to.
+func Retired(conn *pgconn.PgConn) bool {
+	tracked, _ := conn.CustomData()[trackedKey].(*primary.Conn)
+	return tracked.Retired()
+}
+
+// Track changes the configuration of one connection, so that the follower tracks it. f may be nil.
+func (f *Follower) Track(config *pgconn.Config) {
+	if f == nil || !f.watcher.Enabled() {
+		return
+	}
+	d := &dialer{next: f.hosts.skip(config.DialFunc)}
+	config.DialFunc = d.dial
+	next := config.AfterConnect
+	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+		socket := d.socketOf(conn)
+		tracked := f.watcher.Track(func() { d.abandon(socket) }, socket.closed)
+		conn.CustomData()[trackedKey] = tracked
+		switch server, err := identify(ctx, conn); {
+		case err == nil:
+			tracked.Identify(server)
+		case conn.IsClosed():
+			return err
+		default:
+			tracked.Forget()
+		}
+		if next == nil {
+			return nil
+		}
+		return next(ctx, conn)
+	}
+}
+
+// dialer dials for one connection: each of its hosts, and later its cancel requests.
+type dialer struct {
+	next pgconn.DialFunc
+	last atomic.Pointer[socket]
+	// The driver sends a cancel request when a connection breaks. With a server that hangs, the
+	// connection would then keep its place in the pool for 15 seconds. And PgBouncer 1.18 can crash
+	// when it gets several of these requests at once.
+	noCancel atomic.Bool
+}
+
+func (d *dialer) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if d.noCancel.Load() {
+		return nil, net.ErrClosed
+	}
+	conn, err := d.next(ctx, network, address)
+	if err != nil {
+		return nil, err
+	}
+	s := &socket{Conn: conn, closed: make(chan struct{})}
+	d.last.Store(s)
+	return s, nil
+}
+
+// socketOf returns the socket of a new connection. The last one that was dialed may instead be that
+// of a cancel request to an earlier host, so it is used only if the application wraps its sockets.
+func (d *dialer) socketOf(conn *pgconn.PgConn) *socket {
+	inner := conn.Conn()
+	if secured, is := inner.(*tls.Conn); is {
+		inner = secured.NetConn()
+	}
+	if s, is := inner.(*socket); is {
+		return s
+	}
+	return d.last.Load()
+}
+
+func (d *dialer) abandon(s *socket) {
+	d.noCancel.Store(true)
+	s.interrupt()
+}
+
+// probe implements [primary.Options.Probe].
+func (f *Follower) probe(ctx context.Context) (primary.Server, error) {
+	config, err := f.configure(ctx)
+	if err != nil {
+		return primary.Server{}, err
+	}
+	d := &dialer{next: config.DialFunc}
+	config.DialFunc = d.dial
+	conn, err := f.hosts.connect(ctx, config)
+	if err != nil {
+		return primary.Server{}, err
+	}
+	d.noCancel.Store(true)
+	defer d.socketOf(conn).interrupt() // after a timeout, the driver would wait for the server in the background
+	ctx, cancel := context.WithTimeout(ctx, config.ConnectTimeout)
+	defer cancel()
+	server, err := identify(ctx, conn)
+	_ = conn.Close(ctx) // the answer is valid anyway
+	return server, err
+}
+
+// identity needs no privilege. A physical copy has the same system identifier, but not the same
+// microsecond of its start. A role whose transactions are read-only still follows the primary.
+const identity = `SELECT pg_catalog.to_char(pg_catalog.pg_postmaster_start_time() AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US'),
+	pg_catalog.pg_is_in_recovery()`
+
+// identify asks a server who it is.
+func identify(ctx context.Context, conn *pgconn.PgConn) (primary.Server, error) {
+	results, err := conn.Exec(ctx, identity).ReadAll()
+	if err != nil {
+		return primary.Server{}, err
+	}
+	if len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) != 2 {
+		return primary.Server{}, errors.New("the server does not answer like PostgreSQL")
+	}
+	row := results[0].Rows[0]
+	return primary.Server{ID: "started " + string(row[0]) + " UTC", Primary: string(row[1]) == "f"}, nil
+}

@@ -1,0 +1,82 @@
+package sqltable
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/sql/schema"
+)
+
+// Limits of a statement for MySQL. They keep it far below the default of max_allowed_packet, even if each
+// byte of its texts must be escaped.
+const (
+	namedRowsMax  = 100       // that it names by their keys
+	mysqlCellsMax = 8192      // that it inserts
+	mysqlBytesMax = 256 << 10 // of the texts that it writes
+)
+
+// anyOf returns a condition for the keys of n rows.
+func (t *Table) anyOf(n int) string {
+	one := t.Where()
+	return "(" + one + strings.Repeat(" OR "+one, n-1) + ")"
+}
+
+// SelectMySQL selects something of the rows that have these keys. end follows the condition.
+func (t *Table) SelectMySQL(ctx context.Context, c Conn, selected, end string, keys [][]schema.Value, read func(Scanner) error) error {
+	for some := range slices.Chunk(keys, namedRowsMax) {
+		query := fmt.Sprintf("SELECT %s FROM %s WHERE %s%s", selected, t.Dialect.Quote(t.Name), t.anyOf(len(some)), end)
+		if err := c.Query(ctx, query, t.AppendKeys(nil, some...), read); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// DeleteMySQL deletes the rows that have these keys. end follows the condition.
+func (t *Table) DeleteMySQL(ctx context.Context, c Conn, end string, keys [][]schema.Value) error {
+	for some := range slices.Chunk(keys, namedRowsMax) {
+		query := fmt.Sprintf("DELETE FROM %s WHERE %s%s", t.Dialect.Quote(t.Name), t.anyOf(len(some)), end)
+		if err := c.Exec(ctx, query, t.AppendKeys(nil, some...)...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// UpdateMySQL sets some columns of rows. end follows the condition. It chooses the value of each row with
+// CASE. A join with a table of values would compare texts in the collation of the connection.
+func (t *Table) UpdateMySQL(ctx context.Context, c Conn, columns []int, end string, rows [][]schema.Value) error {
+	when := " WHEN " + t.Where() + " THEN ?"
+	for some := range chunks(rows, columns, namedRowsMax, mysqlBytesMax) {
+		var args []any
+		set := make([]string, len(columns))
+		for i, column := range columns {
+			set[i] = t.Dialect.Quote(t.Columns[column].Name) + " = CASE" + strings.Repeat(when, len(some)) + " END"
+			for _, r := range some {
+				args = t.appendCells(t.AppendKeys(args, r), columns[i:i+1], r)
+			}
+		}
+		query := fmt.Sprintf("UPDATE %s SET %s WHERE %s%s", t.Dialect.Quote(t.Name), strings.Join(set, ", "), t.anyOf(len(some)), end)
+		if err := c.Exec(ctx, query, t.AppendKeys(args, some...)...); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (t *Table) insertMySQL(ctx context.Context, c Conn, head, conflict string, rows [][]schema.Value) error {
+	columns, one := first(len(t.Columns)), places(len(t.Columns))
+	var args []any
+	for some := range chunks(rows, columns, mysqlCellsMax/len(columns), mysqlBytesMax) {
+		args = args[:0]
+		for _, r := range some {
+			args = t.appendCells(args, columns, r)
+		}
+		if err := c.Exec(ctx, head+"VALUES "+one+strings.Repeat(", "+one, len(some)-1)+conflict, args...); err != nil {
+			return err
+		}
+	}
+	return nil
+}

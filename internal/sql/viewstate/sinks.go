@@ -1,0 +1,121 @@
+package viewstate
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+)
+
+// SinksTable has a row for each version of each sink. Package sinks writes it. This file has what
+// readers need of it, who have no sink file.
+const SinksTable = "waltz_sinks"
+
+// The format of the columns of [SinksTable].
+const (
+	// StampSeparator stands between the fingerprint of the rules and the stamp of the stored plan.
+	StampSeparator = "+"
+	// NoPlan is the stamp of a version that keeps no materialized view yet, or no longer.
+	NoPlan = "none"
+	// PausedBit is set in the column paused by an operator.
+	PausedBit = 1
+)
+
+// SinkPrefix begins the names of the tables and indexes for the materialized views of a sink's version. It is
+// also the name of the table with their plan.
+func SinkPrefix(v View) string {
+	return fmt.Sprintf("waltz_%x", sha256.Sum256(fmt.Appendln(nil, v.Name, v.Version)))[:16]
+}
+
+// PartitionColumn has the partition that has written a row, in those tables of a sink that need it.
+const PartitionColumn = "waltz_partition"
+
+// SinkTable returns the name that a table of a sink's version has in the database.
+func SinkTable(table string, version int) string { return fmt.Sprintf("%s__v%d", table, version) }
+
+// ShownVersion is the version of a sink that readers see.
+type ShownVersion struct {
+	Version    int    // 0 if there is none
+	Stamp      string // of the plan of its materialized views; "" if it has none
+	Created    int64  // Unix time in milliseconds
+	ShownAt    int64  // it grows with each change of the SQL views
+	Paused     bool
+	Superseded bool // the sink has a higher version
+}
+
+// Shown returns the version of a sink that readers see.
+func (s Store) Shown(ctx context.Context, sink string) (ShownVersion, error) {
+	const query = `SELECT version, fingerprint, created_at, shown_at, paused, shown FROM waltz_sinks WHERE name = ? ORDER BY version`
+	var found, row ShownVersion
+	var fingerprint string
+	var paused, shown int64
+	err := s.each(ctx, SinksTable, query, []any{sink}, []any{&row.Version, &fingerprint, &row.Created, &row.ShownAt, &paused, &shown}, func() {
+		if shown == 0 {
+			found.Superseded = true
+			return
+		}
+		found = row
+		found.Paused = paused&PausedBit != 0
+		if _, stamp, _ := strings.Cut(fingerprint, StampSeparator); stamp != NoPlan {
+			found.Stamp = stamp
+		}
+	})
+	return found, err
+}
+
+// Publication is what a version of a sink shows to readers.
+type Publication struct {
+	Tables []string // without the version
+	Show   []string // the statements that create its SQL views
+	Start  []int64  // the high-water marks from which it began, by partition
+}
+
+// Publication returns what a version of a sink shows to readers.
+func (s Store) Publication(ctx context.Context, v View) (Publication, error) {
+	const query = `SELECT tables, show_sql, start_marks FROM waltz_sinks WHERE name = ? AND version = ?`
+	var tables, show, start string
+	if err := s.each(ctx, SinksTable, query, []any{v.Name, v.Version}, []any{&tables, &show, &start}, nil); err != nil {
+		return Publication{}, err
+	}
+	p := Publication{Tables: strings.Fields(tables)}
+	if err := errors.Join(json.Unmarshal([]byte(show), &p.Show), json.Unmarshal([]byte(start), &p.Start)); err != nil {
+		return p, fmt.Errorf("read %s: sink %s version %d: %w", SinksTable, v.Name, v.Version, err)
+	}
+	return p, nil
+}
+
+// SinkPulse returns a string that changes with the marks of the version of a sink that readers see, and with
+// that version. It takes one small query.
+func (s Store) SinkPulse(ctx context.Context, sink string) (string, error) {
+	return s.pulse(ctx, `SELECT m.number, m.high_water_mark, m.epoch + s.shown_at + s.paused, m.open_letters, m.state, s.fingerprint
+		FROM waltz_sinks s JOIN waltz_high_water_marks m ON m.name = s.name AND m.version = s.version WHERE s.name = ? AND s.shown = 1`, sink)
+}
+
+// ProgressQuery returns the SELECT with which SQL readers see how far a version of a sink is. at is the
+// shown_at of its publication. start has the marks from which it began, or is nil if it lacks nothing before them.
+// captured says that the sink has a [CaptureTable].
+//
+// The version is a constant, so the view changes in the same step as those with the rows. A release that
+// does not know the view may promote another version. It has no rows then, instead of wrong ones.
+func ProgressQuery(d sqldialect.Dialect, v View, at int64, start []int64, captured bool) string {
+	partition := d.Quote("partition")
+	stopped := "m.state = 'stopped'"
+	if captured {
+		stopped += " OR EXISTS (SELECT 1 FROM " + CaptureTable(v.Name) + " c WHERE c.stopped = 1)"
+	}
+	whole := "m.open_letters = 0 AND m.skipped = 0 AND NOT (" + stopped + ")"
+	for p, mark := range start {
+		if mark >= 0 {
+			whole += fmt.Sprintf(" AND m.%s <> %d", partition, p)
+		}
+	}
+	return fmt.Sprintf(`SELECT m.version, m.%[1]s, m.high_water_mark, m.log_id, m.open_letters AS dead_letters, m.skipped, `+
+		`(%[7]s) AS stopped, %[2]s AS complete `+
+		`FROM waltz_high_water_marks m WHERE m.name = %[3]s AND m.version = %[4]d AND m.log_id <> %[5]s `+
+		`AND NOT EXISTS (SELECT 1 FROM waltz_sinks s WHERE s.name = %[3]s AND s.version <> %[4]d AND s.shown = 1 AND s.shown_at > %[6]d)`,
+		partition, "("+whole+")", d.QuoteText(v.Name), v.Version, d.QuoteText(Placeholder), at, stopped)
+}

@@ -1,0 +1,88 @@
+package viewstate
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/txn"
+)
+
+// Summary is what operators need of a service's deploy metadata. The service itself owns the format.
+type Summary struct {
+	Version  int
+	Admitted int      // how many records the fence had when it last admitted the version
+	Served   bool     // it has once caught up without dead letters
+	Tables   []string // that Waltz keeps
+	Entities []string // that its own SQL changes
+	Indexes  []string // that may have entries, such as users.email
+	// Columns has the columns of each table with their types, such as "key (id int64), paid bool".
+	Columns map[string]string
+	// Kinds has the kinds that the service has ever declared. Those that it still applies are true.
+	Kinds   map[txn.Header]bool
+	Partial bool // the tables are older than the metadata, or there were too many kinds to record
+}
+
+// Summarize reads deploy metadata.
+func Summarize(metadata string) (Summary, error) {
+	var stored struct {
+		Version  int
+		Building bool
+		Admitted int
+		Tables   map[string]struct{ Columns string }
+		Indexes  map[string]struct{}
+		Partial  bool
+		Kinds    map[txn.Header]struct {
+			Name, State string
+			Changes     map[string]struct{}
+		}
+	}
+	if err := json.Unmarshal([]byte(metadata), &stored); err != nil {
+		return Summary{}, fmt.Errorf("the deploy metadata is damaged: %w", err)
+	}
+	entities := map[string]bool{}
+	indexes := slices.Collect(maps.Keys(stored.Indexes))
+	kinds := map[txn.Header]bool{}
+	for header, k := range stored.Kinds {
+		if k.Name != "" {
+			kinds[header] = k.State != "skipped" && k.State != "withdrawn"
+		}
+		for id := range k.Changes {
+			if name, is := strings.CutPrefix(id, "entity "); is {
+				entities[name] = true
+			}
+			if name, is := strings.CutPrefix(id, indexPart); is {
+				indexes = append(indexes, name)
+			}
+		}
+	}
+	slices.Sort(indexes)
+	columns := map[string]string{}
+	for name, table := range stored.Tables {
+		columns[name] = table.Columns
+	}
+	return Summary{
+		Version: stored.Version, Served: !stored.Building, Admitted: stored.Admitted, Columns: columns, Kinds: kinds, Partial: stored.Partial,
+		Tables: slices.Sorted(maps.Keys(stored.Tables)), Entities: slices.Sorted(maps.Keys(entities)), Indexes: slices.Compact(indexes),
+	}, nil
+}
+
+// SpellingsPrefix begins the names of the tables that have the accepted keys of an entity, if the
+// database takes different keys for equal. A service creates them when it starts.
+const SpellingsPrefix = "waltz_spellings_"
+
+var notInName = regexp.MustCompile(`[^a-z0-9]+`)
+
+// SpellingsTable returns the name of such a table. comparison is a hash of 24 bits.
+func SpellingsTable(entity string, comparison uint64) string {
+	return fmt.Sprintf("%s%.30s_%06x", SpellingsPrefix, notInName.ReplaceAllString(strings.ToLower(entity), "_"), comparison)
+}
+
+// IsSpellingsTable reports whether a table is one of those of an entity.
+func IsSpellingsTable(table, entity string) bool {
+	like := SpellingsTable(entity, 0)
+	return len(table) == len(like) && strings.HasPrefix(table, strings.TrimSuffix(like, "000000"))
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -143,8 +144,8 @@ func (w *worker[Tx, S]) standBy(ctx context.Context) error {
 			return err
 		}
 		w.setState(StateStandingBy, Fault{}, nil)
-		if err := sleep(ctx, w.a.o.LeaseDuration/3); err != nil {
-			return err
+		if retry.Sleep(ctx, w.a.o.LeaseDuration/3) != nil {
+			return ctx.Err()
 		}
 	}
 }
@@ -351,8 +352,8 @@ func (w *worker[Tx, S]) lost(ctx context.Context) error {
 		w.blocked = time.Time{}
 	} else if w.blocked.IsZero() {
 		w.blocked = time.Now()
-	} else if err := sleep(ctx, w.a.o.RetryMin); err != nil { // reads and steps may be reaching different servers
-		return err
+	} else if retry.Sleep(ctx, w.a.o.RetryMin) != nil { // reads and steps may be reaching different servers
+		return ctx.Err()
 	}
 	if !w.blocked.IsZero() && time.Since(w.blocked) > blockedMax {
 		w.setState(StateRetrying, Fault{Class: ClassBackOff, Code: "locked", Text: "another instance or program keeps the row of the mark locked, or the database file, and the view does not move"}, driver.ErrLost)

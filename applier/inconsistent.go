@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -68,7 +69,7 @@ func (p *partition[Tx, S]) invalidate(ctx context.Context, code string) error {
 		if err == nil {
 			return reason
 		}
-		if sleep(ctx, p.a.dumpPause()) != nil {
+		if retry.Sleep(ctx, p.a.dumpPause()) != nil {
 			return fmt.Errorf("%w (the next start will not know of this: %w)", reason, err)
 		}
 	}
@@ -97,7 +98,7 @@ const dumpsEvery = 5 * time.Second
 
 // watchDumps keeps a [driver.DumpDetector] up to date, until ctx ends.
 func (a *Applier[Tx, S]) watchDumps(ctx context.Context) {
-	for sleep(ctx, dumpsEvery) == nil {
+	for retry.Sleep(ctx, dumpsEvery) == nil {
 		_, _ = a.loadingDump(ctx) // the partitions report trouble
 	}
 }
@@ -133,7 +134,7 @@ func (p *partition[Tx, S]) explainMissing(ctx context.Context, err error) error 
 		if dump := p.checkDump(ctx, p.retryQuietly); dump != nil {
 			return fmt.Errorf("%w\n%w", dump, err)
 		}
-		if _, can := p.a.db.(driver.DumpDetector); !can || sleep(ctx, p.a.dumpPause()) != nil {
+		if _, can := p.a.db.(driver.DumpDetector); !can || retry.Sleep(ctx, p.a.dumpPause()) != nil {
 			break
 		}
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/digest"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -44,9 +45,9 @@ type retryFunc func(ctx context.Context, do func() error) error
 // retryLetters applies the letters that may be applied, and returns those that stay. If
 // somebody else changes something in the meantime, it begins again. row must just
 // have been read. late is the context of SQL transactions.
-func (p *partition[Tx, S]) retryLetters(ctx, late context.Context, row driver.Row, retry retryFunc) (*letterRetry[Tx, S], error) {
+func (p *partition[Tx, S]) retryLetters(ctx, late context.Context, row driver.Row, repeat retryFunc) (*letterRetry[Tx, S], error) {
 	for {
-		r := p.newLetterRetry(late, row, newQuarantine(), retry)
+		r := p.newLetterRetry(late, row, newQuarantine(), repeat)
 		r.row.Open, r.row.Held, r.row.FirstOpen = 0, 0, waltz.None
 		var err error
 		if row.Open > 0 {
@@ -56,10 +57,10 @@ func (p *partition[Tx, S]) retryLetters(ctx, late context.Context, row driver.Ro
 			return r, err
 		}
 		was := row
-		if row, err = p.read(ctx, retry); err != nil {
+		if row, err = p.read(ctx, repeat); err != nil {
 			return nil, err
 		}
-		if row == was && sleep(ctx, p.a.o.RetryMin) != nil { // reads and steps may be reaching different servers
+		if row == was && retry.Sleep(ctx, p.a.o.RetryMin) != nil { // reads and steps may be reaching different servers
 			return nil, ctx.Err()
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -239,12 +240,12 @@ func (p *partition[Tx, S]) waitFor(ctx context.Context, id waltz.ID) error {
 	if id <= p.snapshotStatus().HighWaterMark {
 		p.poll(ctx) // the view has shown the transaction, but that was some time ago
 	}
-	pause := pollMin
+	pauses := retry.Backoff{Min: pollMin, Max: pollMax}
 	if state == StateApplying {
-		pause = pollApplying
+		pauses.Min = pollApplying
 	}
 	began, from := time.Now(), p.snapshotStatus().HighWaterMark
-	timer := time.NewTimer(pause)
+	timer := time.NewTimer(pauses.Next())
 	defer timer.Stop()
 	for {
 		select {
@@ -257,8 +258,7 @@ func (p *partition[Tx, S]) waitFor(ctx context.Context, id waltz.ID) error {
 			if err := p.giveUp(id, from, began); err != nil {
 				return p.waitError(id, err)
 			}
-			pause = min(2*pause, pollMax)
-			timer.Reset(pause)
+			timer.Reset(pauses.Next())
 		}
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 // retry calls do again as long as the database has trouble that passes. The partition's
@@ -46,7 +46,7 @@ func (p *partition[Tx, S]) retryQuietly(ctx context.Context, do func() error) er
 		if err == nil || !f.Class.Transient() {
 			return err
 		}
-		if sleep(ctx, b.next(f.Class, p.a.o.RetryMin)) != nil {
+		if retry.Sleep(ctx, b.next(f.Class, p.a.o.RetryMin)) != nil {
 			return err
 		}
 	}
@@ -54,15 +54,12 @@ func (p *partition[Tx, S]) retryQuietly(ctx context.Context, do func() error) er
 
 // pauses computes the pauses between the attempts of one action.
 type pauses struct {
-	backOff *backoff.ExponentialBackOff
+	backOff retry.Backoff
 	tries   int
 }
 
 func (p *partition[Tx, S]) backOff() *pauses {
-	b := backoff.NewExponentialBackOff()
-	b.InitialInterval, b.MaxInterval = p.a.o.RetryMin, p.a.o.RetryMax
-	b.Reset()
-	return &pauses{backOff: b}
+	return &pauses{backOff: retry.Backoff{Min: p.a.o.RetryMin, Max: p.a.o.RetryMax, Factor: 1.5, Jitter: 0.5}}
 }
 
 // quickMax limits how often the pause after a deadlock doubles.
@@ -72,7 +69,7 @@ const quickMax = 10
 // random, so that the two sides don't meet again.
 func (p *pauses) next(c Class, most time.Duration) time.Duration {
 	if c != ClassRetry {
-		return p.backOff.NextBackOff()
+		return p.backOff.Next()
 	}
 	most = min(most, time.Millisecond<<min(p.tries, quickMax))
 	p.tries++
@@ -87,16 +84,6 @@ func (p *partition[Tx, S]) trouble(ctx context.Context, b *pauses, f Fault, err 
 	if hook := p.a.o.Hooks.Retrying; hook != nil {
 		hook(p.ref.Partition, f, pause)
 	}
-	return sleep(ctx, pause)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	_ = retry.Sleep(ctx, pause)
+	return ctx.Err()
 }

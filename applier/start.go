@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -51,8 +52,8 @@ func (w *worker[Tx, S]) reachStart(ctx context.Context) error {
 	if err := w.retry(ctx, func() error { return w.moveToStart(ctx, w.row) }); err != nil {
 		return err
 	}
-	if err := sleep(ctx, w.a.o.RetryMin); err != nil { // reads and steps may be reaching different servers
-		return err
+	if retry.Sleep(ctx, w.a.o.RetryMin) != nil { // reads and steps may be reaching different servers
+		return ctx.Err()
 	}
 	return errAgain
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -77,8 +78,8 @@ func (p *partition[Tx, S]) eachKey(ctx context.Context, each func(key string)) e
 		if err := db.EachKeyAt(ctx, p.ref, mark, each); !errors.Is(err, driver.ErrLost) {
 			return err
 		}
-		if err := sleep(ctx, pollMax); err != nil {
-			return err
+		if retry.Sleep(ctx, pollMax) != nil {
+			return ctx.Err()
 		}
 		if err := p.waitFor(ctx, mark); err != nil {
 			return err

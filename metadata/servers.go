@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 // Server is one running server of the cluster. Clients and the other servers find it by
@@ -91,9 +93,7 @@ func AnnounceServerEntry(ctx context.Context, s Store, server ServerEntry) (lost
 		if !errors.Is(err, ErrVersion) && !errors.Is(err, ErrUnknown) || tries == announceTries {
 			return lost, err
 		}
-		select {
-		case <-time.After(time.Duration(tries) * announcePause):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, time.Duration(tries)*announcePause) != nil {
 			return nil, err
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 const (
@@ -92,9 +94,7 @@ func (l *rowLock) lock(ctx context.Context) error {
 		default:
 			last = err
 		}
-		select {
-		case <-time.After(lockRetry):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, lockRetry) != nil {
 			return errors.Join(ctx.Err(), last, l.ownerError(ctx))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/core/assign"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/metadata"
@@ -87,10 +88,7 @@ func (c *contacts) ask(ctx context.Context, target metadata.Server, one *contact
 		c.note(one, process, err)
 		cancel()
 		asked()
-		select {
-		case <-ctx.Done():
-		case <-time.After(probeEvery):
-		}
+		_ = retry.Sleep(ctx, probeEvery)
 	}
 }
 

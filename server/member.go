@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/assign"
 	"github.com/waltz-log/waltz/internal/rpc/version"
@@ -99,7 +100,8 @@ const retryFirst = 20 * time.Millisecond
 func (m *member) run() {
 	tick := time.NewTicker(refreshEvery)
 	defer tick.Stop()
-	for pause := retryFirst; ; {
+	pauses := retry.Backoff{Min: retryFirst, Max: refreshEvery}
+	for {
 		select {
 		case <-m.ctx.Done():
 			return
@@ -109,14 +111,10 @@ func (m *member) run() {
 		err := m.refresh()
 		m.note(err)
 		if err == nil {
-			pause = retryFirst
+			pauses.Reset()
 			continue
 		}
-		select {
-		case <-m.ctx.Done():
-		case <-time.After(pause):
-		}
-		pause = min(2*pause, refreshEvery)
+		_ = pauses.Wait(m.ctx)
 		m.kick()
 	}
 }
@@ -131,10 +129,7 @@ func (m *member) watch(key string) {
 				m.kick()
 			}
 		}
-		select {
-		case <-m.ctx.Done():
-		case <-time.After(refreshEvery):
-		}
+		_ = retry.Sleep(m.ctx, refreshEvery)
 	}
 }
 

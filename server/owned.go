@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/server/internal/feed"
 	"github.com/waltz-log/waltz/server/internal/partition"
@@ -84,10 +85,7 @@ func (s *Server) awaitReplies(ctx context.Context) {
 		s.mu.RLock()
 		done = s.mu.replies == 0
 		s.mu.RUnlock()
-		select {
-		case <-ctx.Done():
-		case <-time.After(5 * readyPoll):
-		}
+		_ = retry.Sleep(ctx, 5*readyPoll)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
@@ -53,7 +54,7 @@ func NeedsOf(sinks ...*Sink) SourceNeeds {
 		if s.Captured() {
 			n.files = append(n.files, s.source)
 			d, err := dialectOf(s.options.DB)
-			n.temporary = n.temporary || err == nil && d != tables.PostgreSQL
+			n.temporary = n.temporary || err == nil && d != sqldialect.PostgreSQL
 		}
 	}
 	return n

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/capturer"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
@@ -151,10 +152,8 @@ func (v capturedView) WaitFor(ctx context.Context, p waltz.Partition, id waltz.I
 		return fmt.Errorf("%w, so it applies only partition %d", ErrCaptured, capture.Partition)
 	}
 	for !v.monitor.Shows(id) {
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := retry.Sleep(ctx, 10*time.Millisecond); err != nil {
+			return err
 		}
 	}
 	return nil

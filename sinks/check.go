@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
@@ -27,7 +28,7 @@ func (s *Sink) Check(ctx context.Context, partitions int) error {
 	if err != nil {
 		return err
 	}
-	if d == tables.SQLite {
+	if d == sqldialect.SQLite {
 		path, err := sqlite.Path(s.options.DB)
 		if err != nil {
 			return err

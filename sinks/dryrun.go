@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -67,10 +68,10 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 	l.Meter, l.Folds, l.Keeper = nil, nil, new(upkeep.Keeper) // nothing of it counts
 	var rows []tables.Difference
 	switch d {
-	case tables.SQLite:
+	case sqldialect.SQLite:
 		v, openErr := sqlite.OpenLog(ctx, log, s.options.DB, o)
 		rows, err = try(ctx, v, openErr, p, changes, l.TrySQLite)
-	case tables.PostgreSQL:
+	case sqldialect.PostgreSQL:
 		v, openErr := postgres.OpenLog(ctx, log, s.options.DB, o)
 		rows, err = try(ctx, v, openErr, p, changes, l.TryPostgreSQL)
 	default:

@@ -11,10 +11,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -420,7 +420,7 @@ func TestVerifyNeedsTheMarksOfItsLog(t *testing.T) {
 	require.NoError(t, err)
 
 	s = counter(t, s.DB(), "earliest", 2, "")
-	_, err = s.install(t.Context(), s.layout(tables.SQLite, 2), applier.FromClient(c), nil) // then the process dies
+	_, err = s.install(t.Context(), s.layout(sqldialect.SQLite, 2), applier.FromClient(c), nil) // then the process dies
 	require.NoError(t, err)
 	_, err = s.Verify(t.Context(), c, 1)
 	require.ErrorContains(t, err, "waltz sink run creates it")

@@ -3,19 +3,19 @@ package sinks
 import (
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/file"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 // checkMaterialized reports what can't be kept, and what is slow. If the file names no database, it is enough
 // that one kind can keep the views.
 func (s *Sink) checkMaterialized(l *mistake.List) {
-	dialects := []tables.Dialect{tables.MySQL, tables.SQLite, tables.PostgreSQL}
+	dialects := []sqldialect.Dialect{sqldialect.MySQL, sqldialect.SQLite, sqldialect.PostgreSQL}
 	if d, err := dialectOf(s.options.DB); err == nil {
-		dialects = []tables.Dialect{d}
+		dialects = []sqldialect.Dialect{d}
 	}
-	i := slices.IndexFunc(dialects, func(d tables.Dialect) bool { return s.layout(d, 1).Refusal() == nil })
+	i := slices.IndexFunc(dialects, func(d sqldialect.Dialect) bool { return s.layout(d, 1).Refusal() == nil })
 	layout := s.layout(dialects[(i+len(dialects))%len(dialects)], 1)
 	plan, problems := layout.Plan()
 	if plan.Clock() != "" && slices.Contains(s.names(), layout.ClockView()) {

@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/internal/lab/bench"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -293,7 +294,7 @@ func rowsReadByTick(r report, sink *Sink, to time.Time) (n int) {
 		require.NoError(r, err)
 		b := &upkeep.Batch{
 			Store: upkeep.Store{Dialect: r.dialect()}, Program: upkeep.NewProgram(plan),
-			Conn: upkeep.Standard(tx), Keys: upkeep.Tick(r.dialect(), plan),
+			Conn: sqltable.Standard(tx), Keys: upkeep.Tick(r.dialect(), plan),
 		}
 		n = countDuring(r, func(n *int) error { return tx.QueryRowContext(ctx, query).Scan(n) }, func() error {
 			return b.Run(ctx, func() error { return b.Store.SetClock(ctx, b.Conn, plan.Clock(), to) })

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -66,14 +67,14 @@ func TestAnEarlierReleaseFillsTheStepsOfAJob(t *testing.T) {
 			plan, _ := edited.layout(s.dialect(), 2).Plan()
 			prefix, _, _ := strings.Cut(s.leftByFills()[0], "_fill")
 			store := upkeep.Store{Dialect: s.dialect(), Prefix: prefix}
-			stored, err := store.Load(s.Context(), upkeep.Standard(s.pool))
+			stored, err := store.Load(s.Context(), sqltable.Standard(s.pool))
 			require.NoError(s, err)
 			for _, step := range (&fill.Filler{Plan: plan}).Stale(stored, nil) {
 				if step.Fill != "" {
 					s.exec("DELETE FROM "+step.Name, step.Fill)
 				}
 			}
-			require.NoError(s, store.Save(s.Context(), upkeep.Standard(s.pool), plan.With(stored)))
+			require.NoError(s, store.Save(s.Context(), sqltable.Standard(s.pool), plan.With(stored)))
 			s.exec("UPDATE waltz_sinks SET fingerprint = '" + edited.rules.Fingerprint() + "+earlier'")
 			s.change()
 		})

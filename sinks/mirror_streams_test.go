@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -208,7 +209,7 @@ derived: [{ view: bodies, materialized: true, sql: "SELECT id, body FROM item" }
 		}
 		for _, bytesMax := range []int{1 << 30, 25_000} {
 			replayed := map[int]string{}
-			replay := tables.NewReplay(s.layout(tables.SQLite, 1), bytesMax, func(c tables.Compared) {
+			replay := tables.NewReplay(s.layout(sqldialect.SQLite, 1), bytesMax, func(c tables.Compared) {
 				replayed[int(c.Want[0].Int)] = c.Want[len(c.Want)-1].Text
 			})
 			e := s.rules.Evaluator()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
@@ -114,7 +115,7 @@ func (s *Sink) checkRunning(ctx context.Context, r *tables.Registry) error {
 
 // checkSelects returns [Mistakes] if a SELECT would give another result in the target than on the source, or if
 // nobody can tell. source may be nil. target is needed only if it is PostgreSQL.
-func (s *Sink) checkSelects(ctx context.Context, d tables.Dialect, target *sql.DB, source *pgx.Conn) error {
+func (s *Sink) checkSelects(ctx context.Context, d sqldialect.Dialect, target *sql.DB, source *pgx.Conn) error {
 	problems, err := sourcetypes.Target{Dialect: d, Sink: s.Name()}.Check(ctx, target, source, s.compiled.Selects)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -104,10 +105,8 @@ func (s *Sink) caughtUp(ctx context.Context, r *tables.Registry) error {
 			return behind
 		}
 		before := next.transactions()
-		select {
-		case <-time.After(50 * time.Millisecond):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := retry.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return err
 		}
 		_, next, err = s.compared(ctx, r) // the old version may go on meanwhile
 		if next != nil && next.transactions() > before {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -137,7 +138,7 @@ func (s *Sink) eachOf(ctx context.Context, r *tables.Registry, table, query stri
 		columns[i], kinds[i] = c.Name(), resultKinds[c.DatabaseTypeName()]
 	}
 	text := derivedText
-	if r.Dialect == tables.SQLite && s.hasDecimals() {
+	if r.Dialect == sqldialect.SQLite && s.hasDecimals() {
 		text = withoutNoise
 	}
 	if v, is := s.rules.View(table); is {

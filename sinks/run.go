@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
@@ -90,16 +92,13 @@ func (s *Sink) run(ctx context.Context, log applier.Log, o applier.Options, open
 				err = s.blameReplacement(ctx, r, s.runUntilPaused(ctx, r, v, m))
 				continue
 			}
-			select {
-			case <-time.After(pauseEvery):
-			case <-ctx.Done():
-			}
+			_ = retry.Sleep(ctx, pauseEvery)
 		}
 		return errors.Join(err, v.Close())
 	})
 }
 
-func (s *Sink) maintainer(d tables.Dialect, log applier.Log, w *waiter) *maintain.Maintainer {
+func (s *Sink) maintainer(d sqldialect.Dialect, log applier.Log, w *waiter) *maintain.Maintainer {
 	return &maintain.Maintainer{
 		Layout: s.layout(d, log.Partitions()), Source: log, Log: w.log,
 		Waits: w.waits, Transient: s.transient, Frozen: s.frozen, Seen: s.seen,
@@ -108,18 +107,18 @@ func (s *Sink) maintainer(d tables.Dialect, log applier.Log, w *waiter) *maintai
 
 // whileDown calls do again after the errors that a running view would retry.
 func (s *Sink) whileDown(ctx context.Context, log *slog.Logger, do func() error) error {
-	for pause := 100 * time.Millisecond; ; pause = min(2*pause, 5*time.Second) {
+	pauses := retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
+	for {
 		err := do()
 		if err == nil || !s.transient(err) {
 			return err
 		}
+		pause := pauses.Next()
 		if ctx.Err() == nil {
 			s.logger(log).Warn("the database does not answer, trying again", "sink", s.Name(), "pause", pause, "error", err)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := retry.Sleep(ctx, pause); err != nil {
+			return err
 		}
 	}
 }

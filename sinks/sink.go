@@ -123,7 +123,7 @@ func Parse(path string, text []byte, o Options) (*Sink, error) {
 	}
 	s.chooseAddresses()
 	if d, err := dialectOf(s.options.DB); err == nil && l.Err() == nil {
-		s.rules.NaN = d == tables.PostgreSQL
+		s.rules.NaN = d == sqldialect.PostgreSQL
 		s.checkLimits(l, d)
 	}
 	if l.Err() == nil && !s.Captured() {
@@ -172,7 +172,7 @@ func (s *Sink) checkAddresses(l *mistake.List) {
 	db, log := s.file.Target.DB, s.file.Source.Log
 	if db.Value != "" {
 		d, err := dialectOf(db.Value)
-		if err == nil && d == tables.SQLite {
+		if err == nil && d == sqldialect.SQLite {
 			_, err = sqlite.Path(db.Value)
 		}
 		if err != nil {
@@ -180,7 +180,7 @@ func (s *Sink) checkAddresses(l *mistake.List) {
 		}
 	}
 	if source := s.file.Source.Postgres; source.Value != "" {
-		if d, err := dialectOf(source.Value); err != nil || d != tables.PostgreSQL {
+		if d, err := dialectOf(source.Value); err != nil || d != sqldialect.PostgreSQL {
 			l.Add(source.At, yamlfile.CodeType, "the address of the captured database must begin with postgres://")
 		}
 	}
@@ -190,7 +190,7 @@ func (s *Sink) checkAddresses(l *mistake.List) {
 }
 
 // checkLimits reports what the database can't do.
-func (s *Sink) checkLimits(l *mistake.List, d tables.Dialect) {
+func (s *Sink) checkLimits(l *mistake.List, d sqldialect.Dialect) {
 	for i, v := range s.rules.Views {
 		var at mistake.Place
 		if s.compiled != nil {
@@ -312,7 +312,7 @@ func (s *Sink) names() []string { return append(s.Tables(), s.Derived()...) }
 var ErrNoDatabase = errors.New("no database: write target: sqlite://reports.db in the file, give --db, or set WALTZ_DB")
 
 // dialectOf returns the kind of a database.
-func dialectOf(db string) (tables.Dialect, error) {
+func dialectOf(db string) (sqldialect.Dialect, error) {
 	if db == "" {
 		return 0, ErrNoDatabase
 	}

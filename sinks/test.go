@@ -16,6 +16,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
@@ -153,7 +154,7 @@ func (t *tester) prepare(ctx context.Context) error {
 	}
 	t.empty = filepath.Join(t.dir, fmt.Sprintf("%d.db", t.test.Name.At.Line))
 	v, err := t.on(t.empty).OpenLog(ctx, givenlog.New(t.partitions, nil), applier.Options{})
-	if d, _ := dialectOf(t.sink.options.DB); err != nil && d != tables.SQLite && t.sink.materializes() { // their SQL is for another database
+	if d, _ := dialectOf(t.sink.options.DB); err != nil && d != sqldialect.SQLite && t.sink.materializes() { // their SQL is for another database
 		t.empty, t.unkept = t.empty+".plain", err
 		v, err = t.on(t.empty).OpenLog(ctx, givenlog.New(t.partitions, nil), applier.Options{})
 	}

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 // oneView is a file with a record and the rest of a view t.
@@ -174,7 +174,7 @@ func TestMergedSumNeverSaturates(t *testing.T) {
 		log := append(given(`{"n":6000000000000000000}`), given(`{"n":6000000000000000000}`)...)
 		log[1][0].Partition = 1
 		_, err := runAll(t, s, log, applier.Options{})
-		if w.dialect == tables.SQLite { // its partitions change the same row
+		if w.dialect == sqldialect.SQLite { // its partitions change the same row
 			require.Error(t, err)
 			return
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/sqldb"
@@ -121,9 +122,9 @@ func (s *Sink) verify(ctx context.Context, client *waltz.Client, o VerifyOptions
 }
 
 // beginReading begins a transaction that sees one state of a database. The pool must be new.
-func beginReading(ctx context.Context, db *sql.DB, d tables.Dialect) (*sql.Tx, error) {
+func beginReading(ctx context.Context, db *sql.DB, d sqldialect.Dialect) (*sql.Tx, error) {
 	level := sql.LevelRepeatableRead
-	if d == tables.SQLite {
+	if d == sqldialect.SQLite {
 		level = sql.LevelDefault // every read transaction sees one state there
 		// A check may sort a large table. The pool has only this connection, and uses it again.
 		if _, err := db.ExecContext(ctx, "PRAGMA temp_store = FILE"); err != nil {

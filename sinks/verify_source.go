@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/matview/plain"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
 	"github.com/waltz-log/waltz/sinks/internal/crosscheck"
@@ -188,7 +189,7 @@ func (v *sourceVerifier) views() (all []crosscheck.View) {
 	for _, d := range v.file.rules.Derived {
 		written = append(written, plain.View{Name: d.Name, SQL: d.SQL})
 	}
-	selects := plain.Selects(tables.PostgreSQL, "", written)
+	selects := plain.Selects(sqldialect.PostgreSQL, "", written)
 	plan, _ := v.layout.Plan()
 	for i, d := range v.file.rules.Derived {
 		view := crosscheck.View{Name: d.Name, Materialized: d.Materialized, Select: selects[d.Name]}

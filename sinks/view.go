@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -117,10 +118,10 @@ func (s *Sink) applierFor(ctx context.Context, log applier.Log, o applier.Option
 	names := s.kindNames(ctx, log)
 	s.rules.WarnTo(func(text string) { s.logger(o.Logger).Warn(text, "sink", s.Name()) })
 	switch l.Dialect {
-	case tables.SQLite:
+	case sqldialect.SQLite:
 		v, err := sqlite.OpenLog(ctx, log, s.options.DB, o, handler(s.rules, s.options.Meter, l.ApplySQLite).NamedBy(names))
 		return began(ctx, v, err, start)
-	case tables.PostgreSQL:
+	case sqldialect.PostgreSQL:
 		v, err := postgres.OpenLog(ctx, log, s.options.DB, o, handler(s.rules, s.options.Meter, l.ApplyPostgreSQL).NamedBy(names))
 		return began(ctx, v, err, start)
 	}
@@ -131,7 +132,7 @@ func (s *Sink) applierFor(ctx context.Context, log applier.Log, o applier.Option
 // external reports whether the user creates the tables.
 func (s *Sink) external() bool { return s.file.Target.Tables.Value == "external" }
 
-func (s *Sink) layout(d tables.Dialect, partitions int) tables.Layout {
+func (s *Sink) layout(d sqldialect.Dialect, partitions int) tables.Layout {
 	return tables.Layout{
 		Sink: s.rules, Dialect: d, Partitions: partitions, External: s.external(), Untried: s.foreignSQL, Meter: s.options.Meter, Folds: s.folds,
 		Plans: s.plans, Keeper: s.keeper, Reached: s.reached, Automatic: s.Captured(),

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -69,7 +70,8 @@ func (w *waiter) remind(level slog.Level, message string, args ...any) {
 // retry calls change until nobody is in its way. It waits for readers for at most [readersWait].
 func (w *waiter) retry(ctx context.Context, change func() error) error {
 	var blocked time.Time // since when readers are in the way
-	for pause := readersPause / 8; ; pause = min(2*pause, readersPause) {
+	pauses := retry.Backoff{Min: readersPause / 8, Max: readersPause}
+	for {
 		err := change()
 		if !w.waits(err) {
 			return err
@@ -80,9 +82,7 @@ func (w *waiter) retry(ctx context.Context, change func() error) error {
 		if time.Since(blocked) > readersWait {
 			return fmt.Errorf("%w: try again when those transactions have ended", err)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if pauses.Wait(ctx) != nil {
 			return errors.Join(err, context.Cause(ctx))
 		}
 	}

@@ -12,10 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -24,7 +24,7 @@ type workbench struct {
 	*testing.T
 	address string
 	pool    *sql.DB
-	dialect tables.Dialect
+	dialect sqldialect.Dialect
 }
 
 func newWorkbench(t *testing.T, db string) *workbench {
@@ -97,12 +97,12 @@ func (w *workbench) watch(table, when, word string) {
 	head := fmt.Sprintf("CREATE TRIGGER on_%s %s ON %s FOR EACH ROW ", word, when, table)
 	w.exec("CREATE TABLE IF NOT EXISTS events (word varchar(20))")
 	w.exec([][]string{
-		tables.SQLite: {head + "BEGIN " + insert + "; END"},
-		tables.PostgreSQL: {
+		sqldialect.SQLite: {head + "BEGIN " + insert + "; END"},
+		sqldialect.PostgreSQL: {
 			fmt.Sprintf("CREATE FUNCTION on_%s() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN %s; RETURN coalesce(NEW, OLD); END$$", word, insert),
 			head + "EXECUTE FUNCTION on_" + word + "()",
 		},
-		tables.MySQL: {head + insert},
+		sqldialect.MySQL: {head + insert},
 	}[w.dialect]...)
 }
 
@@ -146,7 +146,7 @@ func TestUpdateChangesOnlyItsColumns(t *testing.T) {
 		w.watch("orders__v1", "BEFORE INSERT", "insert")
 		w.watch("orders__v1", "AFTER DELETE", "delete")
 		w.watch("orders__v1", "AFTER UPDATE", "update")
-		if w.dialect != tables.MySQL {
+		if w.dialect != sqldialect.MySQL {
 			w.watch("orders__v1", "AFTER UPDATE OF city, id", "other")
 		}
 		for _, data := range []string{`{"op":"pay","id":1}`, `{"op":"ship","id":1}`, `{"op":"charge","id":1,"amount":-3.25}`} {
@@ -278,7 +278,7 @@ func TestSumTooLargeIsNamed(t *testing.T) {
 	onDatabases(t, func(t *testing.T, db string) {
 		w := newWorkbench(t, db)
 		for kind, n := range map[string]string{"int64": "6000000000000000000", "decimal(5,2)": "600"} {
-			if kind != "int64" && w.dialect == tables.SQLite { // it keeps any number of digits
+			if kind != "int64" && w.dialect == sqldialect.SQLite { // it keeps any number of digits
 				continue
 			}
 			s := w.sink(fmt.Sprintf(`

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/storage/internal/journal"
 	"github.com/waltz-log/waltz/storage/internal/replicas"
@@ -181,7 +182,7 @@ func (s *Storage) commit(b *batch) error {
 		}
 		waited = true
 		s.setJournalFull(&s.mu.full.writing, err)
-		if !s.pause(s.ctx, s.o.RetryInterval) {
+		if retry.Sleep(s.ctx, s.o.RetryInterval) != nil {
 			return err
 		}
 	}
@@ -197,18 +198,6 @@ func (s *Storage) rollFor(b *batch) error {
 	}
 	s.requestCheckpoint()
 	return nil
-}
-
-// pause waits for the duration d. It returns false if the context ended first.
-func (s *Storage) pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // publish updates Now of the replicas, since the batch is on the disk, and answers the

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/storage/internal/journal"
 	"github.com/waltz-log/waltz/storage/internal/segment"
@@ -20,7 +21,7 @@ type eraser struct {
 
 // run erases until the storage ends.
 func (e *eraser) run() {
-	for e.s.pause(e.s.ctx, e.s.o.EraseInterval) {
+	for retry.Sleep(e.s.ctx, e.s.o.EraseInterval) == nil {
 		e.segments()
 		e.journal()
 	}
@@ -82,7 +83,7 @@ func (e *eraser) journal() {
 	}
 	e.trims = trims
 	for clean := s.journal.Erase(); s.journal.Current() < clean; {
-		if !e.roll() || !s.pause(s.ctx, s.o.RetryInterval) {
+		if !e.roll() || retry.Sleep(s.ctx, s.o.RetryInterval) != nil {
 			return
 		}
 	}

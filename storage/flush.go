@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/storage/internal/damage"
@@ -44,7 +45,7 @@ func (s *Storage) flushLoop() {
 			return
 		}
 		for !s.flushOnce() {
-			if !s.pause(s.ctx, s.o.RetryInterval) {
+			if retry.Sleep(s.ctx, s.o.RetryInterval) != nil {
 				return
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"syscall"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/internal/text/bytesize"
 )
@@ -144,7 +145,7 @@ func (s *Storage) startMeasuring(said *spaceSaid) {
 		return
 	}
 	s.measuring.Go(func() {
-		for s.pause(s.ctx, s.o.RetryInterval) {
+		for retry.Sleep(s.ctx, s.o.RetryInterval) == nil {
 			_ = s.measure(said) // without a measurement there is no reserve, and writes report a failing disk
 		}
 	})

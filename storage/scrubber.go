@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/storage/internal/replicas"
 	"github.com/waltz-log/waltz/storage/internal/segment"
@@ -72,7 +73,7 @@ func (c *scrubber) run() {
 			c.s.mu.Lock()
 			due := time.Until(c.since.Add(c.s.o.ScrubInterval))
 			c.s.mu.Unlock()
-			if !c.s.pause(c.s.ctx, max(due, 0)) {
+			if retry.Sleep(c.s.ctx, max(due, 0)) != nil {
 				return
 			}
 			c.begin()
@@ -82,7 +83,7 @@ func (c *scrubber) run() {
 				return
 			}
 			c.s.o.Logger.Warn("scrub interrupted, it goes on later", "error", err)
-			if !c.s.pause(c.s.ctx, scrubRetry) {
+			if retry.Sleep(c.s.ctx, scrubRetry) != nil {
 				return
 			}
 			continue
@@ -171,7 +172,7 @@ func (c *scrubber) pace(bytes int) error {
 	took := time.Duration(float64(bytes) / float64(c.s.o.ScrubBytesPerSecond) * float64(time.Second))
 	wait := time.Until(c.next)
 	for waited := time.Duration(0); ; waited += wait {
-		if wait > 0 && !c.s.pause(c.s.ctx, wait) {
+		if wait > 0 && retry.Sleep(c.s.ctx, wait) != nil {
 			return ErrClosed
 		}
 		if waited >= scrubPatience*took || !c.s.busy() {

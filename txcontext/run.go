@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -170,7 +171,8 @@ func (w *run[S]) append(ctx context.Context) (err error) {
 // resolve asks until the outcome is known. If ctx ends or asking can't help, it
 // returns the original error, because the outcome is still unknown.
 func (w *run[S]) resolve(ctx context.Context, unknown *waltz.UnknownError) (waltz.ID, error) {
-	for pause := w.o.BackoffMin; w.sleep(ctx, pause) == nil; pause = min(2*pause, w.o.BackoffMax) {
+	pauses := retry.Backoff{Min: w.o.BackoffMin, Max: w.o.BackoffMax}
+	for pauses.Wait(ctx) == nil {
 		id, err := w.log.Resolve(ctx, unknown)
 		switch {
 		case err == nil || answered(err):
@@ -217,7 +219,7 @@ func (w *run[S]) awaitRetry(ctx context.Context, refusal error) error {
 	if err := w.waitFor(ctx, id); err != nil {
 		return err
 	}
-	if err := w.sleep(ctx, pause); err != nil {
+	if err := retry.Sleep(ctx, pause); err != nil {
 		return err
 	}
 	w.o.Hooks.Retried(w.work.Partition, w.refusal, time.Since(began))
@@ -242,20 +244,6 @@ func (w *run[S]) backoff() time.Duration {
 		bound = w.o.BackoffMax
 	}
 	return rand.N(bound)
-}
-
-func (w *run[S]) sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
 
 // runError returns the error with which the run ends. Its type says how: declined, outcome

@@ -29,7 +29,7 @@ func (s *Subscription) run() {
 			s.fail(s.describe(err))
 			return
 		}
-		if s.mark > before || time.Since(began) > b.MaxInterval {
+		if s.mark > before || time.Since(began) > b.Max {
 			s.c.router.hurry()
 			b.Reset()
 		}

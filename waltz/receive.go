@@ -36,7 +36,7 @@ func (l *link) receive() {
 		if trouble.shouldLog(answered) {
 			l.c.log.Warn("append stream broken", "server", l.addr, "error", err)
 		}
-		if pause(l.ctx, b) != nil {
+		if b.Wait(l.ctx) != nil {
 			return
 		}
 		l.c.mu.Lock()

@@ -8,8 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
 	"google.golang.org/grpc"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 // router finds out which server owns which partition. It asks again whenever somebody
@@ -52,15 +53,8 @@ func notify(c chan struct{}) {
 	}
 }
 
-func newBackOff() *backoff.ExponentialBackOff {
-	return &backoff.ExponentialBackOff{
-		InitialInterval: 10 * time.Millisecond, RandomizationFactor: 0.3, Multiplier: 1.7, MaxInterval: time.Second,
-	}
-}
-
-// pause waits for the back-off's next interval, or until ctx ends.
-func pause(ctx context.Context, b *backoff.ExponentialBackOff) error {
-	return pauseUnless(ctx, b, nil)
+func newBackOff() *retry.Backoff {
+	return &retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second, Factor: 1.7, Jitter: 0.3}
 }
 
 // start asks for the log's properties and the partitions' owners, and starts the
@@ -95,7 +89,7 @@ func (r *router) start(ctx context.Context) error {
 		if why == nil || ctx.Err() == nil { // a try that was cut short says less than the one before
 			why = err
 		}
-		if pause(ctx, b) != nil {
+		if b.Wait(ctx) != nil {
 			return withTrouble(ctx.Err(), why)
 		}
 	}
@@ -118,7 +112,7 @@ const doubtful = time.Second
 
 func (r *router) run() {
 	b := newBackOff()
-	b.Multiplier = 1.3 // so the client hears of a new owner a quarter of its waiting time later, at most
+	b.Factor = 1.3 // so the client hears of a new owner a quarter of its waiting time later, at most
 	b.Reset()
 	var look <-chan time.Time
 	if r.several {

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cenkalti/backoff/v5"
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 // A server that is frozen or cut off breaks no connection, and sends nobody away. So the router
@@ -56,9 +56,9 @@ func (c *Client) atOwner(ctx context.Context, p Partition, step func(context.Con
 	return tenure.Done(), err
 }
 
-// pauseUnless is pause, but it ends early when wake is readable. Then the back-off starts again.
-func pauseUnless(ctx context.Context, b *backoff.ExponentialBackOff, wake <-chan struct{}) error {
-	t := time.NewTimer(b.NextBackOff())
+// pauseUnless waits for the next pause of b, but ends early when wake is readable. Then the back-off starts again.
+func pauseUnless(ctx context.Context, b *retry.Backoff, wake <-chan struct{}) error {
+	t := time.NewTimer(b.Next())
 	defer t.Stop()
 	select {
 	case <-t.C:

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/bits-and-blooms/bloom/v3"
-	"github.com/cenkalti/backoff/v5"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -91,8 +91,7 @@ func (p *partition[S]) collectKeys(ctx context.Context) {
 	if p.begin(ctx) != nil {
 		return
 	}
-	pauses := backoff.NewExponentialBackOff()
-	pauses.RandomizationFactor = 0 // so that a simulation replays
+	pauses := retry.Backoff{Min: 500 * time.Millisecond, Max: time.Minute, Factor: 1.5} // no jitter, so that a simulation replays
 	for limit := int64(firstKeys); ctx.Err() == nil; {
 		err := p.collectOnce(ctx, limit)
 		switch {
@@ -102,10 +101,7 @@ func (p *partition[S]) collectKeys(ctx context.Context) {
 			p.awaitKeys(ctx, func() bool { return p.lookups.Load()*keysPerLookup >= limit })
 		case err != nil:
 			p.v.o.Logger.Debug("could not read all business keys, trying again", "partition", p.number, "error", err)
-			select {
-			case <-time.After(pauses.NextBackOff()):
-			case <-ctx.Done():
-			}
+			_ = pauses.Wait(ctx)
 		case p.keysExceed(1):
 			return
 		default: // when the filter is overfull, many of its keys may have expired

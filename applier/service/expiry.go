@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/expiry"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -115,10 +116,8 @@ func (d *decider) stateAfter(ctx context.Context, p waltz.Partition, key string,
 		if err := d.sources.WaitFor(ctx, p, h.ID); err != nil {
 			return at, err
 		}
-		select {
-		case <-time.After(behindPause):
-		case <-ctx.Done():
-			return at, context.Cause(ctx)
+		if err := retry.Sleep(ctx, behindPause); err != nil {
+			return at, err
 		}
 	}
 }

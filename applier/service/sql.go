@@ -5,7 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -13,7 +13,7 @@ import (
 // function that got it returns.
 type View struct {
 	sql     SQL
-	dialect sqltable.Dialect
+	dialect sqldialect.Dialect
 }
 
 func viewOf(v model.View) View { return View{v.SQL, v.Dialect} }

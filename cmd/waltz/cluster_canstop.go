@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
@@ -68,10 +69,8 @@ func awaitCanStop(ctx context.Context, cmd *cobra.Command, o admin.Operator, v a
 	reasons.Store(int64(len(v.Reasons)))
 	defer progress(ctx, cmd.ErrOrStderr(), func() string { return "waiting: " + counted(int(reasons.Load()), "reason") + " not to stop" })()
 	for !v.CanStop {
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, canStopPoll) != nil {
 			return v, nil
-		case <-time.After(canStopPoll):
 		}
 		next, err := admin.CanStop(ctx, o, v.Names)
 		if end, _ := ctx.Deadline(); !next.CanStop && time.Until(end) < time.Second {

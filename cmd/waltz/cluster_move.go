@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
@@ -101,10 +101,8 @@ func arrive(ctx context.Context, o admin.Operator, p txn.Partition, args string)
 		if err := stuck(s); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, rebalancePoll) != nil {
 			return underWay(ctx, is, args)
-		case <-time.After(rebalancePoll):
 		}
 	}
 }

@@ -3,10 +3,10 @@ package main
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
@@ -68,10 +68,8 @@ func runClusterPrefer(cmd *cobra.Command, _ []string) error {
 		}
 		server, err := serverOf(ctx, o, p)
 		for ; err == nil && wait && !undo && server != to; server, err = serverOf(ctx, o, p) {
-			select {
-			case <-ctx.Done():
+			if retry.Sleep(ctx, rebalancePoll) != nil {
 				return fmt.Errorf("%w: partition %d is still on server %s; it moves by itself", context.Cause(ctx), p, orDash(server))
-			case <-time.After(rebalancePoll):
 			}
 		}
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
@@ -119,10 +120,8 @@ func goOn(ctx context.Context, o admin.Operator, r admin.Rebalance, args string)
 		case err != nil:
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, rebalancePoll) != nil {
 			return left(ctx, plan, seen, args)
-		case <-time.After(rebalancePoll):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/internal/text/bytesize"
@@ -108,9 +109,7 @@ func statusAfter(ctx context.Context, o admin.Operator, r retention.Request) (ad
 		if err != nil || open || r == (retention.Request{}) || time.Now().After(end) {
 			return s, err
 		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, 100*time.Millisecond) != nil {
 			return s, nil
 		}
 	}

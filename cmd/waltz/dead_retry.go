@@ -67,7 +67,7 @@ func runDeadRetry(cmd *cobra.Command, _ []string) error {
 			}
 			first, last, rows = waltz.ID(id), waltz.ID(id), []driver.Row{r}
 		}
-		t := retry{cmd: cmd, db: db, rows: rows, first: first, last: last}
+		t := letterRetry{cmd: cmd, db: db, rows: rows, first: first, last: last}
 		if err := t.ask(); err != nil {
 			return err
 		}
@@ -81,8 +81,8 @@ func runDeadRetry(cmd *cobra.Command, _ []string) error {
 	})
 }
 
-// retry is one run of the command.
-type retry struct {
+// letterRetry is one run of the command.
+type letterRetry struct {
 	cmd         *cobra.Command
 	db          driver.Letters
 	rows        []driver.Row
@@ -90,7 +90,7 @@ type retry struct {
 	result      retryResult
 }
 
-func (t *retry) ask() error {
+func (t *letterRetry) ask() error {
 	for _, r := range t.rows {
 		if r.Open == 0 {
 			continue
@@ -108,7 +108,7 @@ func (t *retry) ask() error {
 const waitEvery = 100 * time.Millisecond
 
 // wait returns when no letter is waiting any more, or after the longest time.
-func (t *retry) wait(most time.Duration) error {
+func (t *letterRetry) wait(most time.Duration) error {
 	t.result.Waited = true
 	over := time.After(most)
 	tick := time.NewTicker(waitEvery)
@@ -130,7 +130,7 @@ func (t *retry) wait(most time.Duration) error {
 	}
 }
 
-func (t *retry) countOutcomes() error {
+func (t *letterRetry) countOutcomes() error {
 	t.result.Failed, t.result.Waiting = 0, 0
 	for _, r := range t.rows {
 		err := eachLetter(t.cmd.Context(), t.db, r.Ref, applier.LetterQuery{From: t.first, Limit: lettersPage}, func(l applier.Letter) bool {
@@ -152,7 +152,7 @@ func (t *retry) countOutcomes() error {
 	return nil
 }
 
-func (t *retry) end() error {
+func (t *letterRetry) end() error {
 	if err := printObject(t.cmd, t.result); err != nil {
 		return err
 	}

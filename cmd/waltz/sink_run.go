@@ -21,6 +21,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
@@ -279,9 +280,7 @@ const logProbeEvery = 10 * time.Second
 // no lag, because it does not hear of new transactions.
 func watchLog(ctx context.Context, c *waltz.Client, together []*runningSink, every time.Duration, log *slog.Logger) {
 	for {
-		select {
-		case <-time.After(every):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, every) != nil {
 			return
 		}
 		probed := map[waltz.Partition]error{}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
@@ -151,8 +152,8 @@ func (s *checkState) fits(partitions int) bool {
 func (c *checker) save(ctx context.Context) error {
 	// Some stores take only one write a second to a name.
 	if wait := time.Until(c.savedAt.Add(min(c.Interval, time.Second))); wait > 0 {
-		if err := sleep(ctx, wait); err != nil {
-			return err
+		if retry.Sleep(ctx, wait) != nil {
+			return ctx.Err()
 		}
 	}
 	data, err := json.Marshal(c.state)
@@ -266,7 +267,8 @@ func (c *checker) passed(ctx context.Context, bytes int64, err error) error {
 		return nil
 	}
 	seconds := float64(max(bytes, requestBytes)) / float64(c.CheckBytesPerSecond)
-	return sleep(ctx, time.Duration(seconds*float64(time.Second)))
+	_ = retry.Sleep(ctx, time.Duration(seconds*float64(time.Second)))
+	return ctx.Err()
 }
 
 // repairAll tries to repair all damage, unless that has failed a short time ago. It stores what is left.

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
@@ -174,9 +175,7 @@ func (r *run) repeat(ctx context.Context) error {
 		default:
 			return err
 		}
-		select {
-		case <-time.After(min(r.Interval, time.Second)):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, min(r.Interval, time.Second)) != nil {
 			return ctx.Err()
 		}
 	}

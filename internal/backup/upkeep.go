@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 // retryMax is the longest pause of a job after a failure.
@@ -67,7 +68,9 @@ func (u *upkeep) follow(ctx context.Context) error {
 
 // repeat calls a job again and again, and less often while it fails.
 func (u *upkeep) repeat(ctx context.Context, job string, every time.Duration, step func(context.Context) error) error {
-	for pause := every; ; {
+	afterFailure := retry.Backoff{Min: 2 * every, Max: max(every, retryMax)}
+	for {
+		pause := every
 		err := step(ctx)
 		switch {
 		case ctx.Err() != nil:
@@ -75,17 +78,17 @@ func (u *upkeep) repeat(ctx context.Context, job string, every time.Duration, st
 		case final(err) && asDamage(err) == nil:
 			return err
 		case err == nil:
-			pause = every
+			afterFailure.Reset()
 		default:
-			pause = max(every, min(2*pause, retryMax))
+			pause = afterFailure.Next()
 		}
 		if news := u.Monitor.jobEnded(job, err); news && err != nil {
 			u.Logger.Warn("a job of the backup has failed, trying again", "job", job, "error", err)
 		} else if news {
 			u.Logger.Info("a job of the backup works again", "job", job)
 		}
-		if err := sleep(ctx, pause); err != nil {
-			return err
+		if retry.Sleep(ctx, pause) != nil {
+			return ctx.Err()
 		}
 	}
 }
@@ -93,15 +96,6 @@ func (u *upkeep) repeat(ctx context.Context, job string, every time.Duration, st
 // stopsAll reports whether the error for one range would also hit all others.
 func stopsAll(err error) bool {
 	return errors.Is(err, archive.ErrUnreachable) || final(err) && asDamage(err) == nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // once does all that is due, after a single copy.

@@ -10,6 +10,7 @@ import (
 	zookeeper "github.com/go-zookeeper/zk"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/metadata"
 )
 
@@ -140,10 +141,7 @@ func (s *Store) renew() {
 		}
 		if err := g.Wait(); err != nil && s.ctx.Err() == nil {
 			s.o.Logger.Warn("can't watch the metadata in ZooKeeper, trying again", "error", err)
-			select {
-			case <-time.After(renewAgain):
-			case <-s.ctx.Done():
-			}
+			_ = retry.Sleep(s.ctx, renewAgain)
 		}
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -102,7 +103,8 @@ func (a *Archiver) Close() error {
 }
 
 func (a *Archiver) run(ctx context.Context) {
-	for pause := pauseMin; ctx.Err() == nil; pause = min(2*pause, pauseMax) {
+	pauses := retry.Backoff{Min: pauseMin, Max: pauseMax}
+	for ctx.Err() == nil {
 		result, err := a.copy(ctx, true)
 		if err == nil && result.ClusterKey != "" {
 			return // it was stopped, and has copied the rest
@@ -110,10 +112,7 @@ func (a *Archiver) run(ctx context.Context) {
 		if ctx.Err() == nil && a.monitor.Failed(err) {
 			a.o.Logger.Error("the archive can't be written, so nothing is trimmed; trying again", "archive", a.o.Address, "error", err)
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		_ = pauses.Wait(ctx)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishMax)
 	defer cancel()
@@ -125,10 +124,9 @@ func (a *Archiver) run(ctx context.Context) {
 // watchEarlier logs once that the earlier archives are no longer needed.
 func (a *Archiver) watchEarlier(ctx context.Context) {
 	log := retention.Log{Metadata: a.o.Metadata, Cluster: a.o.Cluster, Open: a.o.Open}
-	for pause := pauseMin; log.NeedsEarlier(ctx) != nil; pause = min(2*pause, earlierPauseMax) {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+	pauses := retry.Backoff{Min: pauseMin, Max: earlierPauseMax}
+	for log.NeedsEarlier(ctx) != nil {
+		if pauses.Wait(ctx) != nil {
 			return
 		}
 	}

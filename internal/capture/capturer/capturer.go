@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/waltz"
@@ -50,7 +51,8 @@ func (c *Capturer) Run(ctx context.Context) error {
 	defer running.Wait()
 	defer stop()
 	start := opener{Options: &c.options, source: source, board: c.board, observer: observer}
-	for pause := pauseMin; ; pause *= 2 {
+	pauses := retry.Backoff{Min: pauseMin, Max: c.options.Poll}
+	for {
 		began := time.Now()
 		err := start.attempt(ctx)
 		if ctx.Err() != nil {
@@ -64,10 +66,9 @@ func (c *Capturer) Run(ctx context.Context) error {
 		}
 		c.board.retry(err)
 		if time.Since(began) > 10*c.options.Poll {
-			pause = pauseMin
+			pauses.Reset()
 		}
-		pause = min(pause, c.options.Poll)
-		if !sleep(ctx, pause) {
+		if pauses.Wait(ctx) != nil {
 			return nil
 		}
 	}
@@ -112,13 +113,3 @@ func (c *Capturer) Status() Status { return c.board.read() }
 // Needed returns the lowest ID in [capture.Partition] that the capture still needs: that of the newest
 // manifest, or the beginning of an unfinished transaction or copy. It is 0 until the capturer has read the log.
 func (c *Capturer) Needed() waltz.ID { return waltz.ID(c.board.needed.Load()) }
-
-// sleep reports whether the time has passed before ctx has ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}

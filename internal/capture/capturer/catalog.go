@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 )
@@ -55,7 +56,8 @@ func (c *catalog) read(ctx context.Context) error {
 
 // look waits until some committed transactions are visible, and reports whether the catalog may have changed by then.
 func (c *catalog) look(ctx context.Context, xids []uint32) (changed bool, err error) {
-	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
+	pauses := retry.Backoff{Min: time.Millisecond, Max: 50 * time.Millisecond}
+	for {
 		if c.last, err = c.lookOnce(ctx); err != nil {
 			return false, err
 		}
@@ -66,7 +68,7 @@ func (c *catalog) look(ctx context.Context, xids []uint32) (changed bool, err er
 			c.lookedAt = time.Now()
 			return c.last.Digest != c.state.Look.Digest, nil
 		}
-		if !sleep(ctx, pause) {
+		if pauses.Wait(ctx) != nil {
 			return false, ctx.Err()
 		}
 	}

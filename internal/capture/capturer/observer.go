@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 )
 
@@ -18,7 +19,7 @@ type observer struct {
 
 // run keeps the board's figures of the slot up to date, until ctx ends. They matter most while the log is down.
 func (o *observer) run(ctx context.Context) {
-	for sleep(ctx, o.board.poll) {
+	for retry.Sleep(ctx, o.board.poll) == nil {
 		if !o.board.stale() {
 			continue
 		}

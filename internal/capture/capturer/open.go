@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/capture/pgstream"
@@ -183,7 +184,8 @@ func (o *opener) claim(ctx context.Context) (pgsource.Slot, error) {
 	if o.created && o.empty { // the source may still serve this capturer's last connection
 		patience = retractTimeMax
 	}
-	for pause := pauseMin; ; pause = min(2*pause, o.Poll) {
+	pauses := retry.Backoff{Min: pauseMin, Max: o.Poll}
+	for {
 		claimed, err := pgstream.Claim(ctx, o.replication, o.source.ObjectName())
 		if err != nil {
 			return pgsource.Slot{}, err
@@ -216,7 +218,7 @@ func (o *opener) claim(ctx context.Context) (pgsource.Slot, error) {
 		case slot.Confirmed <= head.LSN && time.Since(began) > o.Poll/4: // the source needs a moment to notice that a capturer has ended
 			o.board.enter(Standby, "")
 		}
-		if !sleep(ctx, pause) {
+		if pauses.Wait(ctx) != nil {
 			return slot, ctx.Err()
 		}
 	}

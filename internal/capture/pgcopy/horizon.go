@@ -8,6 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 )
 
@@ -32,11 +33,10 @@ func Horizon(ctx context.Context, conn *pgx.Conn) (capture.LSN, error) {
 // undo what was read. Asynchronous commits are visible earlier.
 func FlushedHorizon(ctx context.Context, conn *pgx.Conn) (capture.LSN, error) {
 	horizon, flushed, err := horizon(ctx, conn)
-	for pause := time.Millisecond; err == nil && !flushed; pause = min(2*pause, 20*time.Millisecond) {
-		select {
-		case <-ctx.Done():
+	pauses := retry.Backoff{Min: time.Millisecond, Max: 20 * time.Millisecond}
+	for err == nil && !flushed {
+		if pauses.Wait(ctx) != nil {
 			return 0, ctx.Err()
-		case <-time.After(pause):
 		}
 		err = conn.QueryRow(ctx, "SELECT pg_current_wal_flush_lsn() >= $1::text::pg_lsn", horizon.String()).Scan(&flushed)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 )
 
@@ -85,10 +86,8 @@ func (c *Conn) releasedSlot(ctx context.Context) (Slot, error) {
 		if err != nil || !slot.Active || slot.Foreign || time.Now().After(end) {
 			return slot, err
 		}
-		select {
-		case <-time.After(releaseMax / 30):
-		case <-ctx.Done():
-			return slot, context.Cause(ctx)
+		if err := retry.Sleep(ctx, releaseMax/30); err != nil {
+			return slot, err
 		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -164,10 +165,8 @@ func (t *tail) run(ctx context.Context) {
 		if !aboutTransactions(err) {
 			t.publish(func() { t.state.Trouble = err })
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, min(t.all.probeEvery, restartPauseMax)) != nil {
 			return
-		case <-time.After(min(t.all.probeEvery, restartPauseMax)):
 		}
 	}
 }

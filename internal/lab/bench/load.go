@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 // ErrRefused is returned by a call that had no effect, but does not end the load.
@@ -75,10 +77,7 @@ func (l *Load) Reset() { l.tally.Store(&Tally{Latencies: NewLatencies(l.workers)
 // the load has failed.
 func (l *Load) Run(d time.Duration) float64 {
 	began, before := time.Now(), l.Tally().Done.Load()
-	select {
-	case <-time.After(d):
-	case <-l.ctx.Done():
-	}
+	_ = retry.Sleep(l.ctx, d)
 	return float64(l.Tally().Done.Load()-before) / time.Since(began).Seconds()
 }
 

@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 const poll = 5 * time.Millisecond
@@ -21,10 +23,8 @@ func Until(ctx context.Context, alive func() bool, try func(context.Context) err
 		if alive != nil && !alive() {
 			return fmt.Errorf("it has ended: %w", err)
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, poll) != nil {
 			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
-		case <-time.After(poll):
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/lab/torture/history"
 	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 )
@@ -39,7 +40,7 @@ func (r *run) killBackup(ctx context.Context, rng *rand.Rand) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	return hit, errors.Join(pause(ctx, away), p.Start())
+	return hit, errors.Join(retry.Sleep(ctx, away), p.Start())
 }
 
 // reviveBackup starts the backup again if it has given up at its start, as its systemd unit would.
@@ -78,7 +79,7 @@ func (r *run) takeArchiveAway(ctx context.Context, rng *rand.Rand) (bool, error)
 	if err := exchange(r.archive(), other); err != nil {
 		return false, err
 	}
-	return true, errors.Join(pause(ctx, long), exchange(r.archive(), other), r.reviveBackup())
+	return true, errors.Join(retry.Sleep(ctx, long), exchange(r.archive(), other), r.reviveBackup())
 }
 
 // trimmedMax is how long a healthy cluster may take to get within its retention.
@@ -129,7 +130,7 @@ func (r *run) checkTrimmed(ctx context.Context, s *Summary) error {
 			s.Broken = append(s.Broken, fmt.Sprintf("bounded disks: %s\n%s", excess, out))
 			return nil
 		}
-		if err := pause(ctx, statusEvery); err != nil {
+		if err := retry.Sleep(ctx, statusEvery); err != nil {
 			return err
 		}
 	}

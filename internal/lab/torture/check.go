@@ -15,8 +15,10 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/lab/torture/callers"
 	"github.com/waltz-log/waltz/internal/lab/torture/history"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
@@ -228,7 +230,7 @@ func (r *run) checkViews(ctx context.Context, s *Summary, h *history.History) er
 
 // compareView returns the first difference between a view and the log.
 func compareView(ctx context.Context, db *sql.DB, p waltz.Partition, log []history.Entry) (string, error) {
-	marks, err := viewstate.On(sqltable.Standard(db), sqltable.SQLite).AllMarks(ctx)
+	marks, err := viewstate.On(sqltable.Standard(db), sqldialect.SQLite).AllMarks(ctx)
 	mark := int64(waltz.None)
 	for _, m := range marks {
 		if m.Partition == p {
@@ -276,7 +278,7 @@ func (r *run) checkReplicas(ctx context.Context, s *Summary) error {
 			s.Broken = append(s.Broken, fmt.Sprintf("%s: %v\n%s", history.Dense, err, out))
 			return nil
 		}
-		if err := pause(ctx, statusEvery); err != nil {
+		if err := retry.Sleep(ctx, statusEvery); err != nil {
 			return err
 		}
 	}

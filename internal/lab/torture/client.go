@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/lab/torture/callers"
 	"github.com/waltz-log/waltz/metadata/zk"
 	"github.com/waltz-log/waltz/waltz"
@@ -72,7 +73,7 @@ func dial(ctx context.Context, address string, log *slog.Logger) (*waltz.Client,
 			return client, err
 		}
 		log.Info("dial again", "error", err)
-		if err := pause(ctx, 100*time.Millisecond); err != nil {
+		if err := retry.Sleep(ctx, 100*time.Millisecond); err != nil {
 			return nil, err
 		}
 	}
@@ -138,18 +139,6 @@ func applyToEnd(ctx context.Context, client *waltz.Client, j Job, log *slog.Logg
 		return nil
 	})
 	return errors.Join(g.Wait(), view.Close())
-}
-
-// pause waits for d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }
 
 // removeAll removes what is in a folder, and keeps the folder.

@@ -12,6 +12,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/lab/process"
 	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 	"github.com/waltz-log/waltz/internal/lab/torture/tcplink"
@@ -91,7 +92,7 @@ func (r *run) restart(ctx context.Context, rng *rand.Rand) (bool, error) {
 	began := time.Now()
 	err := p.Stop()
 	r.say("%s has stopped after %s", p.Name, time.Since(began).Round(time.Millisecond))
-	return err == nil, errors.Join(err, pause(ctx, away), p.Start())
+	return err == nil, errors.Join(err, retry.Sleep(ctx, away), p.Start())
 }
 
 // kill kills a process after its last answers were lost. So much has happened that nobody knows of. For
@@ -105,7 +106,7 @@ func (r *run) kill(ctx context.Context, rng *rand.Rand, all []*localcluster.Proc
 	}
 	r.say("%s is killed for %s, after its answers were lost for %s", p.Name, away, silent)
 	speak := r.silence(rng, p.Name)
-	err := pause(ctx, silent)
+	err := retry.Sleep(ctx, silent)
 	hit, killed := p.Kill(ctx)
 	speak()
 	if err = errors.Join(err, killed); err != nil {
@@ -114,7 +115,7 @@ func (r *run) kill(ctx context.Context, rng *rand.Rand, all []*localcluster.Proc
 	if !hit {
 		return false, fmt.Errorf("%s had ended by itself; see %s", p.Name, p.Log())
 	}
-	return true, errors.Join(pause(ctx, away), p.Start())
+	return true, errors.Join(retry.Sleep(ctx, away), p.Start())
 }
 
 // silence makes a link lose what the process behind it answers, until the function is called that it
@@ -136,7 +137,7 @@ func (r *run) silence(rng *rand.Rand, link string) (speak func()) {
 // still has that. The storages die first and at the same moment, so that what they have just answered
 // still reaches the clients.
 func (r *run) killAll(ctx context.Context, rng *rand.Rand) (bool, error) {
-	if err := errors.Join(r.awaitAppends(ctx), pause(ctx, between(rng, 0, time.Second))); err != nil {
+	if err := errors.Join(r.awaitAppends(ctx), retry.Sleep(ctx, between(rng, 0, time.Second))); err != nil {
 		return false, err
 	}
 	r.say("all processes of the cluster are killed")
@@ -152,7 +153,7 @@ func (r *run) killAll(ctx context.Context, rng *rand.Rand) (bool, error) {
 	for _, pid := range storages {
 		err = errors.Join(err, process.Signal(pid, syscall.SIGKILL))
 	}
-	err = errors.Join(err, pause(ctx, between(rng, 0, 200*time.Millisecond)))
+	err = errors.Join(err, retry.Sleep(ctx, between(rng, 0, 200*time.Millisecond)))
 	for _, p := range r.cluster.All() {
 		_, killed := p.Kill(ctx)
 		err = errors.Join(err, killed)
@@ -188,7 +189,7 @@ func (r *run) stopFor(ctx context.Context, rng *rand.Rand, all []*localcluster.P
 	if err := p.Signal(process.Pause); err != nil {
 		return false, err
 	}
-	err := pause(ctx, long)
+	err := retry.Sleep(ctx, long)
 	hit := process.Paused(pid)
 	return hit, errors.Join(err, p.Signal(process.Resume))
 }
@@ -201,7 +202,7 @@ func (r *run) killClient(ctx context.Context, rng *rand.Rand) (bool, error) {
 	if err := c.kill(); err != nil {
 		return false, err
 	}
-	return true, errors.Join(pause(ctx, away), c.start(false))
+	return true, errors.Join(retry.Sleep(ctx, away), c.start(false))
 }
 
 func (r *run) cut(ctx context.Context, rng *rand.Rand) (bool, error) {
@@ -243,7 +244,7 @@ func (r *run) trouble(ctx context.Context, rng *rand.Rand, t tcplink.Trouble, lo
 	if at != nil {
 		at(l)
 	}
-	err := pause(ctx, long)
+	err := retry.Sleep(ctx, long)
 	hit := l.Harmed() > before
 	l.Set(tcplink.Trouble{})
 	return hit, err
@@ -269,7 +270,7 @@ func (r *run) withoutZooKeeper(ctx context.Context, long time.Duration, meanwhil
 	r.say("zookeeper is killed for %s", long)
 	hit, err := zk.Kill(ctx)
 	if err == nil {
-		err = pause(ctx, long)
+		err = retry.Sleep(ctx, long)
 	}
 	if meanwhile != nil {
 		err = errors.Join(err, meanwhile())
@@ -296,10 +297,10 @@ func (r *run) pauseZooKeeper(ctx context.Context, rng *rand.Rand) (bool, error) 
 	if err := zk.Signal(process.Pause); err != nil {
 		return false, err
 	}
-	err = errors.Join(pause(ctx, long), r.awaitAppends(ctx))
+	err = errors.Join(retry.Sleep(ctx, long), r.awaitAppends(ctx))
 	hit := process.Paused(pid)
 	r.onlyZooKeeperOf(one)
-	err = errors.Join(err, zk.Signal(process.Resume), pause(ctx, alone), r.awaitAppends(ctx))
+	err = errors.Join(err, zk.Signal(process.Resume), retry.Sleep(ctx, alone), r.awaitAppends(ctx))
 	r.onlyZooKeeperOf("")
 	if err = errors.Join(err, r.healthy(ctx)); err != nil {
 		return hit, err
@@ -333,7 +334,7 @@ func (r *run) awaitAppends(ctx context.Context) error {
 		if time.Now().After(end) {
 			return fmt.Errorf("nothing was committed for %s", appendsMax)
 		}
-		if err := pause(ctx, statusEvery); err != nil {
+		if err := retry.Sleep(ctx, statusEvery); err != nil {
 			return err
 		}
 	}
@@ -380,11 +381,11 @@ func (r *run) leaveOneStorage(ctx context.Context, rng *rand.Rand) (bool, error)
 	r.say("only %s can be reached for %s, and then the others for %s", one, alone, rest)
 	before := r.harmed()
 	r.storageLinks(func(name string) tcplink.Trouble { return tcplink.Trouble{Mute: name != one} })
-	err := pause(ctx, alone)
+	err := retry.Sleep(ctx, alone)
 	hit := r.harmed() > before
 	err = errors.Join(err, r.killServers(ctx))
 	r.storageLinks(func(name string) tcplink.Trouble { return tcplink.Trouble{Mute: name == one} })
-	err = errors.Join(err, r.startServers(), pause(ctx, rest))
+	err = errors.Join(err, r.startServers(), retry.Sleep(ctx, rest))
 	r.storageLinks(func(string) tcplink.Trouble { return tcplink.Trouble{} })
 	return hit, errors.Join(err, r.healthy(ctx))
 }
@@ -434,10 +435,10 @@ func (r *run) wipeStorage(ctx context.Context, rng *rand.Rand) (bool, error) {
 	missed, away := between(rng, 200*time.Millisecond, 2*time.Second), between(rng, time.Second, 4*time.Second)
 	r.say("%s gets nothing for %s. Then %s loses its disk, and %s can't be reached for %s", late, missed, p.Name, last, away)
 	r.storageLinks(func(name string) tcplink.Trouble { return tcplink.Trouble{Mute: name == late} })
-	err := errors.Join(pause(ctx, missed), r.awaitAppends(ctx), r.killServers(ctx))
+	err := errors.Join(retry.Sleep(ctx, missed), r.awaitAppends(ctx), r.killServers(ctx))
 	hit, wiped := r.wipe(ctx, p)
 	r.storageLinks(func(name string) tcplink.Trouble { return tcplink.Trouble{Mute: name == last} })
-	err = errors.Join(err, wiped, r.startServers(), pause(ctx, away))
+	err = errors.Join(err, wiped, r.startServers(), retry.Sleep(ctx, away))
 	r.storageLinks(func(string) tcplink.Trouble { return tcplink.Trouble{} })
 	return hit, errors.Join(err, r.healthy(ctx))
 }
@@ -480,12 +481,12 @@ func (r *run) fillDisk(ctx context.Context, rng *rand.Rand) (hit bool, err error
 			}
 		}
 		if hit || ctx.Err() != nil {
-			return hit, errors.Join(ctx.Err(), pause(ctx, long))
+			return hit, errors.Join(ctx.Err(), retry.Sleep(ctx, long))
 		}
 		if err != nil { // for example, because ZooKeeper is away
 			r.say("waltz cluster status: %v", err)
 		}
-		if err := pause(ctx, statusEvery); err != nil {
+		if err := retry.Sleep(ctx, statusEvery); err != nil {
 			return false, err
 		}
 	}

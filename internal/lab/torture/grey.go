@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/lab/process"
 	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 	"github.com/waltz-log/waltz/internal/lab/torture/tcplink"
@@ -37,7 +38,7 @@ func (r *run) despite(ctx context.Context, begin, end func() error) error {
 	}
 	if err = r.progress(patient, c); err == nil {
 		began := time.Now()
-		if err = errors.Join(begin(), pause(ctx, greyMin)); err == nil {
+		if err = errors.Join(begin(), retry.Sleep(ctx, greyMin)); err == nil {
 			err = r.progress(ctx, c)
 		}
 		if err != nil {
@@ -60,7 +61,7 @@ func (r *run) progress(ctx context.Context, c *waltz.Client) error {
 	for p := range waltz.Partition(r.Partitions) {
 		first, err := c.HighWaterMark(ctx, p)
 		for now := first; err == nil && now == first; {
-			if err = pause(ctx, statusEvery/10); err == nil {
+			if err = retry.Sleep(ctx, statusEvery/10); err == nil {
 				now, err = c.HighWaterMark(ctx, p)
 			}
 		}
@@ -158,10 +159,10 @@ func (r *run) slowStorage(ctx context.Context, rng *rand.Rand) (hit bool, err er
 	stutter := func() (err error) {
 		for err == nil && lasts.Err() == nil {
 			err = process.Signal(pid, process.Pause)
-			_ = pause(lasts, slow) // the loop looks at it
+			_ = retry.Sleep(lasts, slow) // the loop looks at it
 			hit = hit || process.Paused(pid)
 			err = errors.Join(err, process.Signal(pid, process.Resume))
-			_ = pause(lasts, slow/20)
+			_ = retry.Sleep(lasts, slow/20)
 		}
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/core/assign"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/metadata"
@@ -91,7 +92,7 @@ func (r *run) healthy(ctx context.Context) error {
 			r.followStatus(ctx)
 			patience = time.Now().Add(selfMax)
 		}
-		_ = pause(ctx, statusEvery) // the loop looks at ctx
+		_ = retry.Sleep(ctx, statusEvery) // the loop looks at ctx
 	}
 	return fmt.Errorf("%w: %s", context.Cause(ctx), why)
 }
@@ -126,7 +127,7 @@ func (r *run) settledOwners(ctx context.Context) (owners []metadata.Owner, err e
 		if _, due := assign.Next(a, r.Partitions, living); !due && len(living) == len(r.cluster.Servers) && r.served(ctx, a) {
 			return a.Partitions, nil
 		}
-		if err := pause(ctx, statusEvery); err != nil {
+		if err := retry.Sleep(ctx, statusEvery); err != nil {
 			return nil, err
 		}
 	}

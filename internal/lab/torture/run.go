@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/lab/process"
 	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
 	"github.com/waltz-log/waltz/internal/lab/torture/tcplink"
@@ -262,11 +263,11 @@ func (r *run) enough() bool {
 func (r *run) next(ctx context.Context) error {
 	k, rng := r.draw()
 	if k.do == nil {
-		return pause(ctx, statusEvery) // no faults are wanted
+		return retry.Sleep(ctx, statusEvery) // no faults are wanted
 	}
 	hit, err := r.make(ctx, k, rng)
 	if errors.Is(err, errBusy) {
-		return pause(ctx, statusEvery)
+		return retry.Sleep(ctx, statusEvery)
 	}
 	r.mu.Lock()
 	if hit {
@@ -284,7 +285,7 @@ func (r *run) next(ctx context.Context) error {
 			c.change.Unlock()
 		}
 	}
-	return errors.Join(err, pause(ctx, between(rng, 0, 500*time.Millisecond)))
+	return errors.Join(err, retry.Sleep(ctx, between(rng, 0, 500*time.Millisecond)))
 }
 
 func (r *run) make(ctx context.Context, k kind, rng *rand.Rand) (bool, error) {

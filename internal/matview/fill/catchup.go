@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 const (
@@ -39,7 +40,7 @@ func (j *Job) catchUp(ctx context.Context) error {
 			near = false
 		} else {
 			err = j.writeSteps(ctx, func(tx *sql.Tx) (err error) {
-				near, err = j.round(ctx, upkeep.Standard(tx), program)
+				near, err = j.round(ctx, sqltable.Standard(tx), program)
 				return err
 			})
 			if j.behind < nearest {
@@ -70,7 +71,7 @@ func (j *Job) catchUp(ctx context.Context) error {
 }
 
 // round applies a part of the logs, and reports whether that was all.
-func (j *Job) round(ctx context.Context, c upkeep.Conn, program *upkeep.Program) (all bool, err error) {
+func (j *Job) round(ctx context.Context, c sqltable.Conn, program *upkeep.Program) (all bool, err error) {
 	began := time.Now()
 	s, err := j.nextSpan(ctx, c, j.pace.size())
 	if err != nil {
@@ -93,7 +94,7 @@ func (j *Job) round(ctx context.Context, c upkeep.Conn, program *upkeep.Program)
 }
 
 // tick moves the copy of the clock to the time of its original.
-func (j *Job) tick(ctx context.Context, c upkeep.Conn, program *upkeep.Program) error {
+func (j *Job) tick(ctx context.Context, c sqltable.Conn, program *upkeep.Program) error {
 	clock := j.Plan.Clock()
 	if j.copies[clock] == "" {
 		return nil
@@ -114,7 +115,7 @@ func (j *Job) tick(ctx context.Context, c upkeep.Conn, program *upkeep.Program) 
 // the steps over to the batches.
 func (j *Job) tryToFinish(ctx context.Context, program *upkeep.Program) (finished bool, err error) {
 	err = j.exclusive(ctx, func(tx *sql.Tx, stored *ivm.Plan) error {
-		c := upkeep.Standard(tx)
+		c := sqltable.Standard(tx)
 		if err := j.checkStored(ctx, c, stored); err != nil {
 			return err
 		}
@@ -134,7 +135,7 @@ func (j *Job) tryToFinish(ctx context.Context, program *upkeep.Program) (finishe
 
 // checkStored returns [ErrOvertaken] unless the batches have written the logs all the time, have kept
 // each step that the job relies on, and keep none of those that it fills.
-func (j *Job) checkStored(ctx context.Context, c upkeep.Conn, stored *ivm.Plan) error {
+func (j *Job) checkStored(ctx context.Context, c sqltable.Conn, stored *ivm.Plan) error {
 	if stored.Step(j.name) == nil {
 		return ErrOvertaken
 	}

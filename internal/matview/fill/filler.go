@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
@@ -149,7 +150,7 @@ func (f *Filler) transaction(ctx context.Context, db beginner, do func(*sql.Tx) 
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // it does nothing after the commit
-	if err := upkeep.ExecAll(ctx, upkeep.Standard(tx), append(upkeep.Unlimited(f.Dialect), limitIdle(f.Dialect)...)...); err != nil {
+	if err := upkeep.ExecAll(ctx, sqltable.Standard(tx), append(upkeep.Unlimited(f.Dialect), limitIdle(f.Dialect)...)...); err != nil {
 		return err
 	}
 	if err := do(tx); err != nil {
@@ -176,7 +177,7 @@ func (f *Filler) fillLocked(ctx context.Context, tx *sql.Tx, stored *ivm.Plan, a
 	if err := f.requireObjects(ctx, tx, f.wanted()); err != nil {
 		return err
 	}
-	c := upkeep.Standard(tx)
+	c := sqltable.Standard(tx)
 	broken, err := f.BrokenIn(ctx, c, stored)
 	if err != nil {
 		return err
@@ -199,7 +200,7 @@ func (f *Filler) fillLocked(ctx context.Context, tx *sql.Tx, stored *ivm.Plan, a
 }
 
 // startClock sets the clock, unless a view that is kept reads it.
-func (f *Filler) startClock(ctx context.Context, c upkeep.Conn, stored *ivm.Plan) error {
+func (f *Filler) startClock(ctx context.Context, c sqltable.Conn, stored *ivm.Plan) error {
 	if f.Plan.Clock() == "" || stored.Clock() != "" {
 		return nil
 	}
@@ -211,7 +212,7 @@ func (f *Filler) startClock(ctx context.Context, c upkeep.Conn, stored *ivm.Plan
 }
 
 // compute replaces the rows of some steps.
-func (f *Filler) compute(ctx context.Context, c upkeep.Conn, steps []*ivm.Step) error {
+func (f *Filler) compute(ctx context.Context, c sqltable.Conn, steps []*ivm.Step) error {
 	if len(steps) == 0 {
 		return nil
 	}
@@ -238,7 +239,7 @@ func (f *Filler) compute(ctx context.Context, c upkeep.Conn, steps []*ivm.Step) 
 }
 
 // analyze gives PostgreSQL statistics of rows that were just written.
-func (f *Filler) analyze(ctx context.Context, c upkeep.Conn, table string) error {
+func (f *Filler) analyze(ctx context.Context, c sqltable.Conn, table string) error {
 	if f.Dialect != sqldialect.PostgreSQL {
 		return nil
 	}
@@ -252,7 +253,7 @@ func (f *Filler) analyze(ctx context.Context, c upkeep.Conn, table string) error
 
 // try runs all statements of some steps without changes. What the database refuses must show now,
 // and not in a batch.
-func (f *Filler) try(ctx context.Context, c upkeep.Conn, steps []*ivm.Step) error {
+func (f *Filler) try(ctx context.Context, c sqltable.Conn, steps []*ivm.Step) error {
 	none := &upkeep.Changes{Dialect: f.Dialect, Trial: true}
 	for _, t := range f.Tables {
 		none.Add(t.Name, upkeep.Rows{Key: t.KeyTypes()})
@@ -275,7 +276,7 @@ func (f *Filler) adopt(ctx context.Context, tx *sql.Tx, stored *ivm.Plan, filled
 				repaired = append(repaired, s.Name)
 			}
 		}
-		c := upkeep.Standard(tx)
+		c := sqltable.Standard(tx)
 		if err := f.Unmark(ctx, c, repaired); err != nil {
 			return err
 		}

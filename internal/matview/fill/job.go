@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Job fills views while the batches continue. The package comment has its steps.
@@ -127,7 +128,7 @@ func (j *Job) write(ctx context.Context, do func(*sql.Tx) error) error {
 		var began time.Time
 		err := j.transaction(ctx, j.conn, func(tx *sql.Tx) error {
 			began = time.Now()
-			if err := j.fence(ctx, upkeep.Standard(tx)); err != nil {
+			if err := j.fence(ctx, sqltable.Standard(tx)); err != nil {
 				return err
 			}
 			return do(tx)
@@ -159,16 +160,16 @@ func (j *Job) hold(ctx context.Context, tx *sql.Tx) error {
 	if err != nil {
 		return err
 	}
-	return j.checkStored(ctx, upkeep.Standard(tx), stored)
+	return j.checkStored(ctx, sqltable.Standard(tx), stored)
 }
 
 // private executes long statements for which no batch has to wait. On SQLite, they may write only
 // temporary tables.
 func (j *Job) private(ctx context.Context, statements ...string) error {
 	if j.Dialect == sqldialect.SQLite {
-		return upkeep.ExecAll(ctx, upkeep.Standard(j.conn), statements...)
+		return upkeep.ExecAll(ctx, sqltable.Standard(j.conn), statements...)
 	}
-	return j.write(ctx, func(tx *sql.Tx) error { return upkeep.ExecAll(ctx, upkeep.Standard(tx), statements...) })
+	return j.write(ctx, func(tx *sql.Tx) error { return upkeep.ExecAll(ctx, sqltable.Standard(tx), statements...) })
 }
 
 // exclusive is like [Filler.Exclusive], on the job's connection.
@@ -188,12 +189,12 @@ func (j *Job) choose(ctx context.Context) error {
 		if err := j.requireObjects(ctx, tx, j.wanted()); err != nil {
 			return err
 		}
-		broken, err := j.BrokenIn(ctx, upkeep.Standard(tx), stored)
+		broken, err := j.BrokenIn(ctx, sqltable.Standard(tx), stored)
 		if err != nil {
 			return err
 		}
 		j.stale = j.Stale(stored, broken)
-		return j.startClock(ctx, upkeep.Standard(tx), stored)
+		return j.startClock(ctx, sqltable.Standard(tx), stored)
 	})
 	if err != nil {
 		return err
@@ -273,7 +274,7 @@ func (j *Job) startLogging(ctx context.Context) error {
 func (j *Job) align(ctx context.Context) error {
 	defer j.report("copying tables for a materialized view", "view", j.views())()
 	var s *span
-	align := func(c upkeep.Conn) (err error) {
+	align := func(c sqltable.Conn) (err error) {
 		s, err = j.nextSpan(ctx, c, 0)
 		if err != nil {
 			return err
@@ -282,24 +283,24 @@ func (j *Job) align(ctx context.Context) error {
 	}
 	var err error
 	if j.Dialect == sqldialect.SQLite {
-		err = align(upkeep.Standard(j.conn))
+		err = align(sqltable.Standard(j.conn))
 	} else {
-		err = j.write(ctx, func(tx *sql.Tx) error { return align(upkeep.Standard(tx)) })
+		err = j.write(ctx, func(tx *sql.Tx) error { return align(sqltable.Standard(tx)) })
 	}
 	if err != nil {
 		return err
 	}
 	return j.write(ctx, func(tx *sql.Tx) error {
 		for table := range j.logs {
-			if err := j.analyze(ctx, upkeep.Standard(tx), j.copies[table]); err != nil {
+			if err := j.analyze(ctx, sqltable.Standard(tx), j.copies[table]); err != nil {
 				return err
 			}
 		}
-		return j.markDone(ctx, upkeep.Standard(tx), s)
+		return j.markDone(ctx, sqltable.Standard(tx), s)
 	})
 }
 
-func (j *Job) markDone(ctx context.Context, c upkeep.Conn, s *span) error {
+func (j *Job) markDone(ctx context.Context, c sqltable.Conn, s *span) error {
 	return j.setNumber(ctx, c, rowDone, s.to)
 }
 
@@ -312,7 +313,7 @@ func (j *Job) compute(ctx context.Context) error {
 		stop := j.reportStep(j.steps, i)
 		err := j.computeStep(ctx, s)
 		if err == nil && j.Dialect == sqldialect.PostgreSQL {
-			err = j.write(ctx, func(tx *sql.Tx) error { return j.analyze(ctx, upkeep.Standard(tx), j.copies.of(s.Name)) })
+			err = j.write(ctx, func(tx *sql.Tx) error { return j.analyze(ctx, sqltable.Standard(tx), j.copies.of(s.Name)) })
 		}
 		stop()
 		if err == nil {
@@ -325,7 +326,7 @@ func (j *Job) compute(ctx context.Context) error {
 	}
 	working := slices.DeleteFunc(slices.Clone(j.steps), j.failed.Skips)
 	return j.writeSteps(ctx, func(tx *sql.Tx) error {
-		if err := j.try(ctx, upkeep.Standard(tx), working); err != nil {
+		if err := j.try(ctx, sqltable.Standard(tx), working); err != nil {
 			return fmt.Errorf("fill the %w", err)
 		}
 		return nil

@@ -10,9 +10,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
@@ -80,7 +82,7 @@ func (f *Filler) Vacate(ctx context.Context) error {
 		}
 		age := Lease.Milliseconds() // if it has died before it wrote the row
 		query := fmt.Sprintf("SELECT %s - n FROM %s WHERE id = %d", f.Dialect.Now(), f.Dialect.Quote(name), rowBeat)
-		err := upkeep.First(ctx, upkeep.Standard(f.DB), query, &age)
+		err := upkeep.First(ctx, sqltable.Standard(f.DB), query, &age)
 		if err != nil && !f.gone(ctx, name) {
 			return err
 		}
@@ -145,14 +147,14 @@ func (f *Filler) Claim(ctx context.Context) (*Job, error) {
 // beat renews the lease until ctx ends. If it fails for too long, another process takes over.
 func (j *Job) beat(ctx context.Context) {
 	renew := fmt.Sprintf("UPDATE %s SET n = %s WHERE id = %d", j.Dialect.Quote(j.name), j.Dialect.Now(), rowBeat)
-	for sleep(ctx, beatEvery) == nil {
+	for retry.Sleep(ctx, beatEvery) == nil {
 		_, _ = j.DB.ExecContext(ctx, renew)
 	}
 }
 
 // fence makes whoever takes over wait for the end of a transaction, and fails if somebody has. It
 // also fails if the database has lost a commit of the job.
-func (j *Job) fence(ctx context.Context, c upkeep.Conn) error {
+func (j *Job) fence(ctx context.Context, c sqltable.Conn) error {
 	commits, err := j.number(ctx, c, rowCommits)
 	if err != nil {
 		return err
@@ -163,12 +165,12 @@ func (j *Job) fence(ctx context.Context, c upkeep.Conn) error {
 	return j.setNumber(ctx, c, rowCommits, j.commits+1)
 }
 
-func (j *Job) setNumber(ctx context.Context, c upkeep.Conn, row int, n int64) error {
+func (j *Job) setNumber(ctx context.Context, c sqltable.Conn, row int, n int64) error {
 	return upkeep.ExecAll(ctx, c, fmt.Sprintf("UPDATE %s SET n = %d WHERE id = %d", j.Dialect.Quote(j.name), n, row))
 }
 
 // number returns the number in a row of the job's table.
-func (j *Job) number(ctx context.Context, c upkeep.Conn, row int) (int64, error) {
+func (j *Job) number(ctx context.Context, c sqltable.Conn, row int) (int64, error) {
 	n := int64(-1)
 	err := upkeep.First(ctx, c, fmt.Sprintf("SELECT n FROM %s WHERE id = %d", j.Dialect.Quote(j.name), row), &n)
 	if err == nil && n < 0 {

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // changeLog is a table that gets the rows of another one before and after each batch has changed them.
@@ -83,7 +84,7 @@ type span struct {
 
 // nextSpan returns the part of the logs that the copies lack, cut after the batch that has the row
 // with some number in one of them. With 0 rows, it is not cut.
-func (j *Job) nextSpan(ctx context.Context, c upkeep.Conn, rows int) (s *span, err error) {
+func (j *Job) nextSpan(ctx context.Context, c sqltable.Conn, rows int) (s *span, err error) {
 	s = &span{logs: j.logs}
 	s.from, err = j.number(ctx, c, rowDone)
 	if err != nil {
@@ -178,7 +179,7 @@ func (s *span) numbered(l changeLog) string {
 }
 
 // apply writes the last state of each changed row to the copies.
-func (s *span) apply(ctx context.Context, c upkeep.Conn, to copies) error {
+func (s *span) apply(ctx context.Context, c sqltable.Conn, to copies) error {
 	for _, table := range s.tables {
 		l := s.logs[table]
 		target := l.dialect.Quote(to[table])

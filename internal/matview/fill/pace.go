@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -43,16 +44,7 @@ func (f *Filler) yield(ctx context.Context, held time.Duration) error {
 	if f.Dialect != sqldialect.SQLite {
 		return nil
 	}
-	return sleep(ctx, min(held, yieldMax))
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return retry.Sleep(ctx, min(held, yieldMax))
 }
 
 // writer calls do in a transaction.
@@ -83,7 +75,7 @@ func inSlices(ctx context.Context, write writer, statement func(done int64, rows
 		var written int64
 		err := write(ctx, func(tx *sql.Tx) (err error) {
 			began := time.Now()
-			written, err = upkeep.Standard(tx).Exec(ctx, statement(done, rows), nil)
+			written, err = sqltable.Standard(tx).Affected(ctx, statement(done, rows))
 			p.took(time.Since(began))
 			return err
 		})
@@ -98,7 +90,7 @@ func inSlices(ctx context.Context, write writer, statement func(done int64, rows
 func (f *Filler) empty(ctx context.Context, table string, write writer) error {
 	name := f.Dialect.Quote(table)
 	if f.Dialect != sqldialect.SQLite {
-		return write(ctx, func(tx *sql.Tx) error { return upkeep.ExecAll(ctx, upkeep.Standard(tx), "DELETE FROM "+name) })
+		return write(ctx, func(tx *sql.Tx) error { return upkeep.ExecAll(ctx, sqltable.Standard(tx), "DELETE FROM "+name) })
 	}
 	return inSlices(ctx, write, func(_ int64, rows int) string {
 		return fmt.Sprintf("DELETE FROM %s WHERE _rowid_ IN (SELECT _rowid_ FROM %[1]s LIMIT %d)", name, rows)

@@ -21,7 +21,7 @@ func (f *Filler) Evaluates(ctx context.Context, query string) (bool, error) {
 		return false, err
 	}
 	defer func() { _ = tx.Rollback() }() // it has only read
-	c := upkeep.Standard(tx)
+	c := sqltable.Standard(tx)
 	if err := upkeep.ExecAll(ctx, c, upkeep.Unlimited(f.Dialect)...); err != nil {
 		return false, err
 	}
@@ -40,7 +40,7 @@ func (f *Filler) Evaluates(ctx context.Context, query string) (bool, error) {
 // whose tables were written without them. The transaction has called [Host.Lock]. BreakAll returns the
 // plan that is stored afterwards.
 func (f *Filler) BreakAll(ctx context.Context, tx *sql.Tx, stored *ivm.Plan, reason string) (*ivm.Plan, error) {
-	c := upkeep.Standard(tx)
+	c := sqltable.Standard(tx)
 	broken, err := f.BrokenIn(ctx, c, stored)
 	if err != nil {
 		return nil, err
@@ -57,7 +57,7 @@ func (f *Filler) BreakAll(ctx context.Context, tx *sql.Tx, stored *ivm.Plan, rea
 // Postpone is like [Filler.Locked], but marks the views as broken that it would have to fill.
 func (f *Filler) Postpone(ctx context.Context, reason string) error {
 	return f.Exclusive(ctx, func(tx *sql.Tx, stored *ivm.Plan) error {
-		broken, err := f.BrokenIn(ctx, upkeep.Standard(tx), stored)
+		broken, err := f.BrokenIn(ctx, sqltable.Standard(tx), stored)
 		if err != nil {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // States says how a set of views is doing.
@@ -19,7 +20,7 @@ type States struct {
 }
 
 // StatesOf returns the states of the views of a stored plan. It needs no declarations.
-func StatesOf(ctx context.Context, s upkeep.Store, c upkeep.Conn, stored *ivm.Plan) (states States, err error) {
+func StatesOf(ctx context.Context, s upkeep.Store, c sqltable.Conn, stored *ivm.Plan) (states States, err error) {
 	broken, err := s.BrokenIn(ctx, c, stored)
 	if err != nil {
 		return states, err

@@ -8,6 +8,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Ticker has what a tick needs to be like a batch of the first partition.
@@ -21,7 +22,7 @@ type Ticker struct {
 // Due returns the time that the clock of a stored plan should have, and how long it is until its next
 // tick. That time is the last multiple of its interval, or to if that is not zero. due is zero if the
 // clock has that time. Both results are zero if no view reads the clock.
-func (f *Filler) Due(ctx context.Context, c upkeep.Conn, stored *ivm.Plan, to time.Time) (due time.Time, next time.Duration, _ error) {
+func (f *Filler) Due(ctx context.Context, c sqltable.Conn, stored *ivm.Plan, to time.Time) (due time.Time, next time.Duration, _ error) {
 	if stored.Clock() == "" {
 		return time.Time{}, 0, nil
 	}
@@ -49,7 +50,7 @@ func (f *Filler) Tick(ctx context.Context, t Ticker, to time.Time) (next time.Du
 			if err != nil {
 				return err
 			}
-			c := upkeep.Standard(tx)
+			c := sqltable.Standard(tx)
 			var due time.Time
 			due, next, err = f.Due(ctx, c, stored, to) // another instance may have been faster
 			if err != nil || due.IsZero() {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // SQLite converts one side of a comparison if the other side is a column or a CAST. That is called
@@ -82,7 +83,7 @@ var comparisons = []string{"=", "==", "<>", "!=", "<", "<=", ">", ">=", "is", "b
 // withConversions is like withAffinities, but changes only a condition that joins. That can be done
 // before the planning, which can then group a subquery by the converted value.
 func (c *compiler) withConversions(e *expr) *expr {
-	if c.Dialect != SQLite || !e.joins() {
+	if c.Dialect != sqldialect.SQLite || !e.joins() {
 		return e
 	}
 	out := *e

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // again says how a step is computed from the stored rows of its input. Its part reads that input, and has
@@ -70,7 +71,7 @@ func (c *compiler) windows(q *query) *query {
 			n := e.call.arguments + e.call.filters
 			call.args = slices.Concat(mapped(e.args[:n], func(e *expr) *expr { return c.lift(from, c.attach(q.block, e, false)) }),
 				mapped(e.args[n:], func(e *expr) *expr { return from.col(c.add(from.table, e)) }))
-			if c.Dialect == MySQL && slices.ContainsFunc(a.partition, func(col *column) bool { return col.typ.long }) { // it compares only their beginnings
+			if c.Dialect == sqldialect.MySQL && slices.ContainsFunc(a.partition, func(col *column) bool { return col.typ.long }) { // it compares only their beginnings
 				hashed := *e.call
 				hashed.partition++
 				call.call, call.args = &hashed, slices.Insert(call.args, n, from.col(a.find[0]))
@@ -145,7 +146,7 @@ func (c *compiler) limit(q *query, limit, offset int64) *query {
 	}
 	order := q.order
 	for _, k := range order {
-		if prefix := c.prefix(k.expr); prefix != nil && c.Dialect == PostgreSQL {
+		if prefix := c.prefix(k.expr); prefix != nil && c.Dialect == sqldialect.PostgreSQL {
 			a.order = append(a.order, sortKey{c.read(from, prefix), k.direction})
 		} else if prefix != nil {
 			c.warn(k.place, "MySQL can't sort a long text by an index, so each batch sorts all rows: give the column the type text(N), with N up to %d", shortMax)

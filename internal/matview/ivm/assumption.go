@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Assumption is what the statements of a step need of one of its columns. The database chooses the type
@@ -91,12 +92,12 @@ func ClassOf(typeName string) Class {
 // assumptions returns what a wrong guess about the columns of a step would make wrong. SQLite has no
 // types to ask for.
 func (w *writer) assumptions(t *table) (all []Assumption) {
-	if w.Dialect == SQLite {
+	if w.Dialect == sqldialect.SQLite {
 		return nil
 	}
 	var hashed []*expr
 	for _, e := range t.exprsOf(t.parts[0]) {
-		if e.name == "hash" && w.Dialect == PostgreSQL {
+		if e.name == "hash" && w.Dialect == sqldialect.PostgreSQL {
 			hashed = append(hashed, e.args...)
 		}
 	}
@@ -110,7 +111,7 @@ func (w *writer) assumptions(t *table) (all []Assumption) {
 		assume(c.role == value && t.parts[0].exprs[c].name == unquoted, indexing)
 		assume(c.sum, exactness) // floating-point numbers would drift
 		assume(c.typ.kind == text && c.typ.long && slices.Contains(t.key, c), textOrder)
-		assume(w.Dialect == PostgreSQL && c.typ.small() && slices.Contains(t.find, c), shortness)
+		assume(w.Dialect == sqldialect.PostgreSQL && c.typ.small() && slices.Contains(t.find, c), shortness)
 		assume(c.typ.collation == ofTables && c.typ.kind == text, bytewise)
 		assume(c.typ.collation == ofJSON && t.form == groups && slices.Contains(t.key, c), letterwise)
 	}

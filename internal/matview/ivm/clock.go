@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // The present time is the one row of [Catalog.ClockTable]. A view may only compare it with values of
@@ -54,9 +55,9 @@ func (c *compiler) clockAt(at place, k kind, template string) *expr {
 	now := (&writer{compiler: c}).quote
 	read := fmt.Sprintf("(SELECT c.%s FROM %s AS c WHERE c.id = 1)", now("now"), now(c.ClockTable()))
 	example := [3]string{
-		SQLite:     "date('now', '-30 days')",
-		PostgreSQL: "now() - interval '30 days'",
-		MySQL:      "now() - INTERVAL 30 DAY",
+		sqldialect.SQLite:     "date('now', '-30 days')",
+		sqldialect.PostgreSQL: "now() - interval '30 days'",
+		sqldialect.MySQL:      "now() - INTERVAL 30 DAY",
 	}[c.Dialect]
 	text := []string{strings.ReplaceAll(template, "?", read)}
 	return &expr{place: at, kind: clock, name: example, typ: typ{kind: k}, text: text, braced: true}
@@ -66,9 +67,9 @@ func (c *compiler) clockAt(at place, k kind, template string) *expr {
 // for any other function.
 func (c *compiler) present(e *expr) *expr {
 	switch c.Dialect {
-	case PostgreSQL:
+	case sqldialect.PostgreSQL:
 		return c.presentOfPostgreSQL(e)
-	case MySQL:
+	case sqldialect.MySQL:
 		return c.presentOfMySQL(e)
 	}
 	return c.presentOfSQLite(e)
@@ -225,7 +226,7 @@ func (c *compiler) compare(at place, value *expr, operator string, bound *expr) 
 
 // sortable returns a value in the form in which an index finds it by a bound of some type.
 func (c *compiler) sortable(value *expr, bound typ) *expr {
-	if c.Dialect == PostgreSQL && bound.kind == unknown { // as that of extract
+	if c.Dialect == sqldialect.PostgreSQL && bound.kind == unknown { // as that of extract
 		bound.kind = decimal
 	}
 	mayBeTime := bound.kind == moment || bound.kind == unknown
@@ -233,13 +234,13 @@ func (c *compiler) sortable(value *expr, bound typ) *expr {
 	case value.constant():
 	case t.kind == quotient:
 		refuse(value.place, "MySQL rounds this quotient when it is stored: write DIV, or multiply the other side of the comparison")
-	case c.Dialect == PostgreSQL && t.kind == text && t.long:
+	case c.Dialect == sqldialect.PostgreSQL && t.kind == text && t.long:
 		refuse(value.place, "this value may be too long for the index that a comparison with the present time needs: cast it to a date, a time or a number")
-	case c.Dialect == PostgreSQL && c.converted(t, bound):
+	case c.Dialect == sqldialect.PostgreSQL && c.converted(t, bound):
 		return castTo(map[kind]string{decimal: "numeric", float: "float8"}[bound.kind], "", value)
-	case c.Dialect == MySQL && t.dated && mayBeTime:
+	case c.Dialect == sqldialect.MySQL && t.dated && mayBeTime:
 		return castTo("datetime", "(6)", value)
-	case c.converted(t, bound), c.Dialect == MySQL && t.kind == text && mayBeTime:
+	case c.converted(t, bound), c.Dialect == sqldialect.MySQL && t.kind == text && mayBeTime:
 		c.warn(value.place, "the two sides have different types, so each tick of the clock reads all rows: cast this one to the type of the other")
 	}
 	return value
@@ -252,7 +253,7 @@ func (c *compiler) guardedCase(e *expr) *expr {
 	out.args = slices.Clone(e.args)
 	for i, arg := range e.args {
 		out.args[i] = arg.rewrite(func(part *expr) *expr {
-			if part.kind != timed || c.Dialect == SQLite || !c.risky(part) {
+			if part.kind != timed || c.Dialect == sqldialect.SQLite || !c.risky(part) {
 				return nil
 			}
 			guarded := *part

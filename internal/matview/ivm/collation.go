@@ -144,7 +144,7 @@ func (c *compiler) asInTables(e *expr) *expr {
 // spelling returns a value that differs if the bytes of some texts do.
 func (c *compiler) spelling(texts ...*expr) *expr {
 	template := "UNHEX(SHA2(CONCAT_WS(','" + strings.Repeat(", CAST(? AS BINARY)", len(texts)) + "), 224))"
-	if c.Dialect == PostgreSQL {
+	if c.Dialect == sqldialect.PostgreSQL {
 		template = "sha224(textsend(CAST(ROW(" + commas(slices.Repeat([]string{"?"}, len(texts))) + ") AS text)))"
 	}
 	e := compose(typ{kind: blob, short: true}, template, texts...)

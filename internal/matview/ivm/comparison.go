@@ -1,6 +1,9 @@
 package ivm
 
-import "github.com/waltz-log/waltz/internal/matview/sqltree"
+import (
+	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+)
 
 // The result of a comparison can depend on whether an operand is a column or an expression. Steps make
 // columns of expressions, so their comparisons must say what the SELECT leaves to the database.
@@ -30,9 +33,9 @@ func (c *compiler) keepComparisons(t *table) {
 // compared returns an expression over steps that compares its values as the SELECT does.
 func (c *compiler) compared(e *expr) *expr {
 	switch c.Dialect {
-	case SQLite:
+	case sqldialect.SQLite:
 		return c.withAffinities(e)
-	case MySQL:
+	case sqldialect.MySQL:
 		return c.collated(e)
 	}
 	return c.padded(e)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
@@ -33,7 +34,7 @@ func Compile(catalog *Catalog) (plan *Plan, problems []Problem) {
 			problems = union(problems, c.problems...)
 		}
 	}
-	if catalog.Dialect == PostgreSQL {
+	if catalog.Dialect == sqldialect.PostgreSQL {
 		plan.dropCoveredIndexes()
 	}
 	return plan, problems
@@ -87,7 +88,7 @@ func (c *compiler) compile(plan *Plan, views []Definition) {
 		})
 	})
 	// On MySQL, a reader only gets a warning, as from the plain SELECT.
-	eager := c.Eager && c.Dialect != MySQL && slices.ContainsFunc(q.outs, c.risky)
+	eager := c.Eager && c.Dialect != sqldialect.MySQL && slices.ContainsFunc(q.outs, c.risky)
 	if eager || !c.readable(q) || slices.ContainsFunc(slices.Concat(indexed...), func(i int) bool { return q.outs[i].kind != sqltree.Column }) {
 		q = c.stored(q)
 	}

@@ -1,6 +1,10 @@
 package ivm
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+)
 
 // The clauses after WHERE in a SELECT that has parameters. See [correlation].
 
@@ -151,9 +155,9 @@ func (g *grouping) allowMissing() {
 // withoutRows has the values of the aggregates that are not null in an empty group, apart from
 // count.
 var withoutRows = [3]map[string]string{
-	SQLite:     {"total": "0.0"},
-	PostgreSQL: {"regr_count": "0"},
-	MySQL:      {"bit_or": "0", "bit_xor": "0", "bit_and": "18446744073709551615"},
+	sqldialect.SQLite:     {"total": "0.0"},
+	sqldialect.PostgreSQL: {"regr_count": "0"},
+	sqldialect.MySQL:      {"bit_or": "0", "bit_xor": "0", "bit_and": "18446744073709551615"},
 }
 
 // orEmpty returns the value of an aggregate in a left-joined group, which is missing if it has no

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // correlation links a subquery, or the right side of LATERAL, with the query around it.
@@ -144,11 +145,11 @@ func (c *compiler) groupable(inner, outer *expr) bool {
 	switch {
 	case alike(a, b), inner.constant(), b.kind == none, inner.name == conversion, outer.name == conversion:
 		return true
-	case c.Dialect == SQLite: // it compares numbers exactly
+	case c.Dialect == sqldialect.SQLite: // it compares numbers exactly
 		return a.number() && b.number() || a.kind == integer
 	case a.number(): // they may be rounded to floats
-		return a.kind == float || c.Dialect == PostgreSQL && b.kind == text
-	case c.Dialect == MySQL:
+		return a.kind == float || c.Dialect == sqldialect.PostgreSQL && b.kind == text
+	case c.Dialect == sqldialect.MySQL:
 		return a.kind == moment && b.kind == text
 	}
 	return b.kind != float && (a.kind != text || b.kind != text)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // create adds the statements that create the tables of a step. The database finds the types of their columns.
@@ -16,18 +18,18 @@ func (w *writer) create(s *Step, t *table, definition string) {
 	if t.form != stream {
 		options := ""
 		switch {
-		case w.Dialect == PostgreSQL && t.form == groups: // leaves room for updates that change no index
+		case w.Dialect == sqldialect.PostgreSQL && t.form == groups: // leaves room for updates that change no index
 			options = " WITH (fillfactor = 80)"
 		case w.primary(t):
 			options = " (PRIMARY KEY (" + commas(w.cols("", t.find)) + ")) ENGINE=InnoDB"
-		case w.Dialect == MySQL:
+		case w.Dialect == sqldialect.MySQL:
 			options = " (`waltz_id` bigint NOT NULL AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB"
 		}
 		add(t.name, "", options, commas(mapped(t.columns, func(c *column) string { return w.declared(t, c) })), from)
-		if from = w.quote(t.name); w.Dialect == PostgreSQL { // a publication FOR ALL TABLES would refuse its updates
+		if from = w.quote(t.name); w.Dialect == sqldialect.PostgreSQL { // a publication FOR ALL TABLES would refuse its updates
 			s.Create = append(s.Create, "ALTER TABLE "+from+" REPLICA IDENTITY FULL")
 		}
-		if w.index(t, ordered(t.find)); w.Dialect == SQLite && t.form == groups && !t.global && !t.constant() { // it finds the groups that have become empty
+		if w.index(t, ordered(t.find)); w.Dialect == sqldialect.SQLite && t.form == groups && !t.global && !t.constant() { // it finds the groups that have become empty
 			s.Create = append(s.Create, fmt.Sprintf("CREATE INDEX IF NOT EXISTS %s ON %s (%s) WHERE %[3]s = 0", w.quote(t.name+"_empty"), from, w.col("", t.count)))
 		}
 	}
@@ -36,12 +38,12 @@ func (w *writer) create(s *Step, t *table, definition string) {
 	}
 	columns := commas(w.cols("x", t.with(value, counter)))
 	switch w.Dialect {
-	case SQLite:
+	case sqldialect.SQLite:
 		add(t.changes(), "", "", columns, from)
-	case PostgreSQL: // it is empty at every commit, so a crash loses nothing
+	case sqldialect.PostgreSQL: // it is empty at every commit, so a crash loses nothing
 		add(t.changes(), "UNLOGGED ", "", `CAST(0 AS bigint) AS "waltz_batch", `+columns, from)
 		w.changesIndex(t, nil)
-	case MySQL:
+	case sqldialect.MySQL:
 		add(t.changes(), "", " (`waltz_batch` bigint NOT NULL, `waltz_id` bigint unsigned NOT NULL, PRIMARY KEY (`waltz_batch`, `waltz_id`)) ENGINE=InnoDB",
 			"0 AS `waltz_batch`, 0 AS `waltz_id`, "+columns, from)
 	}
@@ -50,7 +52,7 @@ func (w *writer) create(s *Step, t *table, definition string) {
 // lenient returns what lets MariaDB create a wide step. It would refuse one whose longest possible row
 // exceeds half a page, which takes about 32 short texts that are full of four-byte characters.
 func (w *writer) lenient(t *table) string {
-	if w.Dialect != MySQL || len(t.columns) < 30 {
+	if w.Dialect != sqldialect.MySQL || len(t.columns) < 30 {
 		return ""
 	}
 	return "/*M! SET STATEMENT innodb_strict_mode = 0 FOR */ "
@@ -58,13 +60,13 @@ func (w *writer) lenient(t *table) string {
 
 // primary reports whether the key of a step is the primary key of its table.
 func (w *writer) primary(t *table) bool {
-	return w.Dialect == MySQL && len(t.key) > 0 && slices.Equal(t.find, t.key) && w.plain(t.key) &&
+	return w.Dialect == sqldialect.MySQL && len(t.key) > 0 && slices.Equal(t.find, t.key) && w.plain(t.key) &&
 		every(t.key, func(c *column) bool { return w.declared(t, c) == w.col("x", c) })
 }
 
 // uniqueKey reports whether an upsert can find a group by itself.
 func (w *writer) uniqueKey(t *table) bool {
-	return w.primary(t) || w.Dialect == SQLite && t.form == groups && len(t.key) > 0 && every(t.key, func(c *column) bool { return !c.typ.null })
+	return w.primary(t) || w.Dialect == sqldialect.SQLite && t.form == groups && len(t.key) > 0 && every(t.key, func(c *column) bool { return !c.typ.null })
 }
 
 // indexed is a column of an index.
@@ -101,7 +103,7 @@ func (w *writer) index(t *table, columns []indexed) string {
 
 // changesIndex adds an index to the changes of a step.
 func (w *writer) changesIndex(t *table, columns []*column) string {
-	if w.Dialect != SQLite {
+	if w.Dialect != sqldialect.SQLite {
 		columns = append([]*column{batchColumn()}, columns...)
 	}
 	if len(columns) == 0 {
@@ -112,7 +114,7 @@ func (w *writer) changesIndex(t *table, columns []*column) string {
 
 // hint returns what makes MySQL use an index. It would rather read a table that it believes to be small.
 func (w *writer) hint(index string) string {
-	if w.Dialect != MySQL || index == "" {
+	if w.Dialect != sqldialect.MySQL || index == "" {
 		return ""
 	}
 	return " FORCE INDEX (" + w.quote(index) + ")"
@@ -129,7 +131,7 @@ func (w *writer) addIndex(table string, columns []indexed, unique bool) string {
 			return fmt.Sprintf(w.indexedHash(c.typ), w.col("", c.column))
 		case c.cast != "":
 			return "(CAST(" + w.col("", c.column) + " AS " + c.cast + "))"
-		case w.Dialect == SQLite: // its indexes have null first
+		case w.Dialect == sqldialect.SQLite: // its indexes have null first
 			return w.col("", c.column) + strings.TrimSuffix(strings.TrimSuffix(c.direction, " NULLS FIRST"), " NULLS LAST")
 		}
 		return w.col("", c.column) + c.direction
@@ -139,7 +141,7 @@ func (w *writer) addIndex(table string, columns []indexed, unique bool) string {
 		return index.Name
 	}
 	index.Create = []string{fmt.Sprintf("CREATE %s IF NOT EXISTS %s ON %s (%s)", kind, w.quote(index.Name), w.quote(table), commas(texts))}
-	if w.Dialect == MySQL {
+	if w.Dialect == sqldialect.MySQL {
 		index.Create = w.mysqlIndex(index, columns)
 	}
 	w.indexes = append(w.indexes, index)

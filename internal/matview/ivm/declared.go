@@ -1,11 +1,13 @@
 package ivm
 
+import "github.com/waltz-log/waltz/internal/sql/sqldialect"
+
 // declared returns what is selected to give a column its type.
 func (w *writer) declared(t *table, c *column) string {
 	switch name, k := w.col("x", c), c.typ.kind; {
-	case w.Dialect == SQLite && len(t.parts) > 1 && (k == decimal || k == float): // the affinity of a UNION would make 3 of 3.0
+	case w.Dialect == sqldialect.SQLite && len(t.parts) > 1 && (k == decimal || k == float): // the affinity of a UNION would make 3 of 3.0
 		return "CAST(" + name + " AS REAL) AS " + w.col("", c)
-	case w.Dialect == SQLite && len(t.parts) > 1 && k == unknown:
+	case w.Dialect == sqldialect.SQLite && len(t.parts) > 1 && k == unknown:
 		return "+" + name + " AS " + w.col("", c)
 	case w.mayBeTime(c): // without null, the default would be a date of zeros; NULLIF would make a text of it
 		return "CASE WHEN " + name + " IS NOT NULL THEN " + name + " END AS " + w.col("", c)
@@ -16,5 +18,5 @@ func (w *writer) declared(t *table, c *column) string {
 
 // mayBeTime reports whether MySQL may choose a date or a time as the type of a computed column.
 func (w *writer) mayBeTime(c *column) bool {
-	return w.Dialect == MySQL && c.computed && (c.typ.kind == moment || c.typ.kind == unknown)
+	return w.Dialect == sqldialect.MySQL && c.computed && (c.typ.kind == moment || c.typ.kind == unknown)
 }

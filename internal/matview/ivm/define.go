@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // A step's definition is the SELECT for all its rows. It fills the step, gives its columns their types, and
@@ -147,7 +149,7 @@ func (w *writer) lookUp(t *table, l *lookup, hinted bool) string {
 	}
 	first := func(alias string, c *column, more ...string) string {
 		order := []*column{c}
-		if w.Dialect == MySQL { // it does not see that the group's columns are constant, and would sort
+		if w.Dialect == sqldialect.MySQL { // it does not see that the group's columns are constant, and would sort
 			order = union(slices.Clone(l.find), c)
 		}
 		direction := map[string]string{"max": " DESC"}[l.extreme]
@@ -156,7 +158,7 @@ func (w *writer) lookUp(t *table, l *lookup, hinted bool) string {
 	if l.prefix == nil {
 		return first("v", l.value.column)
 	}
-	if l.single && w.Dialect == PostgreSQL { // not all its types have a min
+	if l.single && w.Dialect == sqldialect.PostgreSQL { // not all its types have a min
 		return fmt.Sprintf("(SELECT %s%s ORDER BY %s LIMIT 1)", w.col("v", l.value.column), rows("v"), w.col("v", l.prefix))
 	}
 	among := func(conditions ...string) string {

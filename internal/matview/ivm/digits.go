@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // On PostgreSQL, a sum has as many digits after the point as the longest of its values. A counter
@@ -13,7 +14,7 @@ import (
 
 // pads reports whether the counter of an aggregate can get zeros that its values don't have.
 func (c *compiler) pads(call *expr) bool {
-	return c.Dialect == PostgreSQL && call.name != "count" && !c.fixedScale(call.args[0], map[*column]bool{})
+	return c.Dialect == sqldialect.PostgreSQL && call.name != "count" && !c.fixedScale(call.args[0], map[*column]bool{})
 }
 
 // keepsScale reports whether a sum also keeps the largest scale of its values. That of a numeric without a

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // feeds returns the statements that note the changes of a step.
@@ -20,7 +22,7 @@ func (w *writer) feeds(t *table) (all []Feed) {
 				for _, band := range w.bands(t, p, it) {
 					x := w.term(p, it, after, false, band)
 					from := x.from()
-					if w.Dialect == MySQL && x.ranges && t.form == groups { // for GROUP BY, it would rather read a whole index
+					if w.Dialect == sqldialect.MySQL && x.ranges && t.form == groups { // for GROUP BY, it would rather read a whole index
 						from += unlimited
 					}
 					all = append(all, Feed{it.table.name, after, w.note(t, w.weighted(t, p, from, x.name, after))})
@@ -38,8 +40,8 @@ func (w *writer) feeds(t *table) (all []Feed) {
 
 // note returns the statement that adds the result of a query to the changes of a step.
 func (w *writer) note(t *table, query string) SQL {
-	own := [3][]string{PostgreSQL: {"waltz_batch"}, MySQL: {"waltz_batch", "waltz_id"}}[w.Dialect]
-	values := [3]string{PostgreSQL: hole(Batch, "") + ", ", MySQL: hole(Batch, "") + ", UUID_SHORT(), "}[w.Dialect]
+	own := [3][]string{sqldialect.PostgreSQL: {"waltz_batch"}, sqldialect.MySQL: {"waltz_batch", "waltz_id"}}[w.Dialect]
+	values := [3]string{sqldialect.PostgreSQL: hole(Batch, "") + ", ", sqldialect.MySQL: hole(Batch, "") + ", UUID_SHORT(), "}[w.Dialect]
 	return SQL(fmt.Sprintf("INSERT INTO %s (%s) SELECT %s%s", w.quote(t.changes()),
 		commas(mapped(own, w.quote), w.cols("", t.with(value, counter))), values, strings.TrimPrefix(query, "SELECT ")))
 }
@@ -74,9 +76,9 @@ func (w *writer) weighted(t *table, p *part, from string, name func(*expr) strin
 			x = sign + "COALESCE(sum(" + x + "), 0)"
 		case weight == "":
 			x = sign + "count(" + x + ")"
-		case c.sum && w.Dialect == PostgreSQL:
+		case c.sum && w.Dialect == sqldialect.PostgreSQL:
 			x = "COALESCE(sum(CAST(x.waltz_weight AS numeric) * " + x + "), 0)"
-		case c.sum && w.Dialect == MySQL: // a negative weight times an unsigned value is out of range
+		case c.sum && w.Dialect == sqldialect.MySQL: // a negative weight times an unsigned value is out of range
 			x = "COALESCE(sum(CAST(x.waltz_weight AS decimal(20)) * " + x + "), 0)"
 		case c.sum:
 			x = "COALESCE(sum(x.waltz_weight * " + x + "), 0)"
@@ -116,7 +118,7 @@ func (w *writer) netted(t *table, from string) string {
 		switch name := w.col("c", c); {
 		case c.role == value:
 			return name
-		case w.Dialect == PostgreSQL && !c.sum: // numeric is slower
+		case w.Dialect == sqldialect.PostgreSQL && !c.sum: // numeric is slower
 			return "CAST(sum(" + name + ") AS bigint) AS " + w.col("", c)
 		default:
 			return "sum(" + name + ") AS " + w.col("", c)

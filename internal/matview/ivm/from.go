@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
@@ -59,7 +60,7 @@ func renamed(at place, names, first []string) []string {
 
 // checkNames refuses new names for only some columns of a query. Only PostgreSQL takes those.
 func (c *compiler) checkNames(at place, names, given []string) {
-	if c.Dialect != PostgreSQL && !c.Foreign && len(given) > 0 && len(given) < len(names) {
+	if c.Dialect != sqldialect.PostgreSQL && !c.Foreign && len(given) > 0 && len(given) < len(names) {
 		refuse(at, "the list names %d of %d columns: name all of them", len(given), len(names))
 	}
 }
@@ -252,14 +253,14 @@ func (c *compiler) using(at place, f *sqltree.From, left, right []field) (fields
 			pair[i], side[slices.Index(side, found[0])].merged = found[0].expr, true
 		}
 		merged := field{name: name, expr: c.mergedColumn(f.Join, pair[0], pair[1])}
-		if conditions = append(conditions, equal(pair[0], pair[1])); c.Dialect == SQLite { // it leaves the column in its place
+		if conditions = append(conditions, equal(pair[0], pair[1])); c.Dialect == sqldialect.SQLite { // it leaves the column in its place
 			i := slices.IndexFunc(left, func(l field) bool { return l.merged && l.expr == pair[0] })
 			left = slices.Insert(left, i, merged)
 		} else {
 			fields = append(fields, merged)
 		}
 	}
-	if f.Join == sqltree.Right && c.Dialect == MySQL && len(names) > 0 {
+	if f.Join == sqltree.Right && c.Dialect == sqldialect.MySQL && len(names) > 0 {
 		left, right = right, left
 	}
 	return slices.Concat(fields, left, right), conditions
@@ -274,7 +275,7 @@ func (c *compiler) mergedColumn(join sqltree.Join, left, right *expr) *expr {
 		own = right
 		other = left
 	}
-	if c.Dialect != PostgreSQL || !c.narrower(own, other) {
+	if c.Dialect != sqldialect.PostgreSQL || !c.narrower(own, other) {
 		return own
 	}
 	if join == sqltree.Inner {
@@ -304,5 +305,5 @@ func (c *compiler) narrower(a, b *expr) bool {
 
 // sameName reports whether the database takes two names for the same.
 func (c *compiler) sameName(a, b string) bool {
-	return a == b || c.Dialect != PostgreSQL && strings.EqualFold(a, b)
+	return a == b || c.Dialect != sqldialect.PostgreSQL && strings.EqualFold(a, b)
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // side is one side of a join.
@@ -106,7 +107,7 @@ func (u unionStep) shared(exprs ...*expr) *column {
 
 // checkFullJoin refuses a condition for which PostgreSQL can't run the SELECT itself.
 func (c *compiler) checkFullJoin(f *sqltree.From, env *environment, left, right side) {
-	if c.Dialect != PostgreSQL || f.On == nil {
+	if c.Dialect != sqldialect.PostgreSQL || f.On == nil {
 		return
 	}
 	on := c.scalar(f.On, &scope{environment: env, fields: slices.Concat(left.fields, right.fields)}, "ON")

@@ -6,6 +6,7 @@ import (
 	"unicode"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // functions has the built-in functions of all databases whose result depends only on their arguments, with
@@ -101,13 +102,13 @@ func (c *compiler) checkFunction(e *expr) {
 // checkClock refuses a text such as 'now' that an expression may take as a time.
 func (c *compiler) checkClock(e *expr) {
 	times := timeArguments[e.name]
-	if c.Dialect == MySQL || c.Dialect == SQLite && (e.kind != sqltree.Function || times == nil) {
+	if c.Dialect == sqldialect.MySQL || c.Dialect == sqldialect.SQLite && (e.kind != sqltree.Function || times == nil) {
 		return
 	}
 	for i, arg := range e.args {
 		for _, literal := range c.literals(arg) {
 			switch written := literal.text[0]; {
-			case c.Dialect == PostgreSQL:
+			case c.Dialect == sqldialect.PostgreSQL:
 				if says(written, "now", "today", "tomorrow", "yesterday") && c.takesTime(e, i) {
 					refuse(literal.place, "PostgreSQL reads %s only once, when it prepares a statement: compare with now() or current_date", written)
 				}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // grouping plans a GROUP BY. Its block reads the step.
@@ -84,9 +85,9 @@ func (g *grouping) addDependents(exprs []*expr) {
 		case e.kind == aggregate, slices.ContainsFunc(g.keys, e.same):
 		case e.kind != sqltree.Column:
 			return nil
-		case len(g.keys) > 0 && slices.Contains(known, e.item) && g.Dialect == PostgreSQL && g.Service:
+		case len(g.keys) > 0 && slices.Contains(known, e.item) && g.Dialect == sqldialect.PostgreSQL && g.Service:
 			refuse(e.place, "put %s into GROUP BY, too", e.column.name)
-		case len(g.keys) > 0 && slices.Contains(known, e.item) && g.Dialect == PostgreSQL:
+		case len(g.keys) > 0 && slices.Contains(known, e.item) && g.Dialect == sqldialect.PostgreSQL:
 			refuse(e.place, "PostgreSQL does not see the key of a sink's table, which is a view: put %s into GROUP BY, too", e.column.name)
 		case len(g.keys) > 0 && slices.Contains(known, e.item):
 			g.keys = append(g.keys, e)
@@ -153,7 +154,7 @@ func (g *grouping) result(call *expr) *expr {
 		return g.counter(arg, nil, call.call.distinct)
 	case g.counted(call):
 		return g.sum(call, arg, t)
-	case extreme && simple(call) && !arg.constant() && (narrow(t) || t.kind == text || g.Dialect == SQLite):
+	case extreme && simple(call) && !arg.constant() && (narrow(t) || t.kind == text || g.Dialect == sqldialect.SQLite):
 		l := g.valuesOf(arg, t.loose()).lookup
 		l.extreme, t.null = call.name, t.null || g.step.global
 		return g.items[0].col(g.step.newColumn(call.name, nil, column{typ: t, role: lookedUp, lookup: &l}))
@@ -203,7 +204,7 @@ func (g *grouping) sum(call, arg *expr, t typ) *expr {
 	}
 	var sum *expr
 	switch result := (typ{kind: t.kind, scale: t.scale, wild: t.wild, divided: t.divided, varied: t.varied}); {
-	case g.Dialect == SQLite && t.kind == decimal: // only whole numbers are exact there; in two parts, they have 85 bits
+	case g.Dialect == sqldialect.SQLite && t.kind == decimal: // only whole numbers are exact there; in two parts, they have 85 bits
 		unit := "1" + strings.Repeat("0", t.scale) + ".0"
 		high := "round(? * " + unit + " / 4294967296.0)"
 		sum = compose(result, "(? * 4294967296.0 + ?) / "+unit,
@@ -234,8 +235,8 @@ func (g *grouping) sum(call, arg *expr, t typ) *expr {
 	if t.null = true; call.name == "sum" {
 		return compose(t, "CASE WHEN ? > 0 THEN ? END", count, sum)
 	}
-	t.kind, t.divided = [3]kind{SQLite: float, PostgreSQL: decimal, MySQL: quotient}[g.Dialect], g.Dialect == PostgreSQL
-	return compose(t, [3]string{SQLite: "CAST(? AS REAL)", PostgreSQL: "CAST(? AS numeric)", MySQL: "?"}[g.Dialect]+" / NULLIF(?, 0)", sum, count)
+	t.kind, t.divided = [3]kind{sqldialect.SQLite: float, sqldialect.PostgreSQL: decimal, sqldialect.MySQL: quotient}[g.Dialect], g.Dialect == sqldialect.PostgreSQL
+	return compose(t, [3]string{sqldialect.SQLite: "CAST(? AS REAL)", sqldialect.PostgreSQL: "CAST(? AS numeric)", sqldialect.MySQL: "?"}[g.Dialect]+" / NULLIF(?, 0)", sum, count)
 }
 
 // helper returns a lookup in a new step that reads the stream and has the columns of the groups.
@@ -316,7 +317,7 @@ func (g *grouping) recomputed(call *expr) *expr {
 		remedy = ": cast its argument to a number or a text"
 	}
 	if call.name == "sum" || call.name == "avg" {
-		remedy = [3]string{SQLite: ": write round(…, digits) around its argument", PostgreSQL: ": if it adds numbers, cast them to numeric", MySQL: ": cast its argument to decimal(P, S)"}[g.Dialect]
+		remedy = [3]string{sqldialect.SQLite: ": write round(…, digits) around its argument", sqldialect.PostgreSQL: ": if it adds numbers, cast them to numeric", sqldialect.MySQL: ": cast its argument to decimal(P, S)"}[g.Dialect]
 		if g.typeOf(call.args[0]).number() {
 			t.kind = float
 		}

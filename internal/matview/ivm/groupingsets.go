@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Grouping sets are one GROUP BY. Its input is joined with a constant table that has the number of
@@ -81,14 +82,14 @@ func (c *compiler) groupingSets(s *clauses) {
 	}
 	g.join(s)
 	empty := g.where(func(set []int) bool { return len(set) == 0 })
-	if c.Dialect == MySQL { // its ROLLUP has no row without input
+	if c.Dialect == sqldialect.MySQL { // its ROLLUP has no row without input
 		g.checkRepeated(s.outs)
 	} else if len(empty) > 0 {
 		s.totals = &totals{g.number, empty}
 	}
 	s.groupBy = append([]*expr{g.number}, g.masked...)
 	s.change(func(e *expr) *expr { return e.rewrite(g.mask) })
-	if c.Dialect == MySQL && len(s.tree.OrderBy) == 0 { // it gives the rows by their keys, and each total after its groups
+	if c.Dialect == sqldialect.MySQL && len(s.tree.OrderBy) == 0 { // it gives the rows by their keys, and each total after its groups
 		for i := range g.keys {
 			s.sortBy(ascending([]*expr{g.bits([]int{i}), g.masked[i]}))
 		}

@@ -4,6 +4,8 @@ import (
 	_ "embed" // for the list of functions
 	"strconv"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // immutableList has the built-in functions that PostgreSQL's catalog marks as immutable. A line has a
@@ -22,7 +24,7 @@ var immutableResults = map[string]typ{
 // arguments of a variadic function is "any".
 func (c *compiler) immutable(e *expr) (typ, bool) {
 	for _, arguments := range []string{strconv.Itoa(len(e.args)), "any"} {
-		if result := immutableResult(e.name + " " + arguments + " "); result != "" && c.Dialect == PostgreSQL {
+		if result := immutableResult(e.name + " " + arguments + " "); result != "" && c.Dialect == sqldialect.PostgreSQL {
 			t := immutableResults[result]
 			t.null = true
 			t.long = t.kind == text

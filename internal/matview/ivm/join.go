@@ -4,15 +4,17 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // probe returns a join that looks up the rows of a table by some conditions, for each row so far.
 func (w *writer) probe(t *table, alias, index string, left bool, lookups, also []string) string {
 	table := w.quote(t.name) + " AS " + alias + w.hint(index)
-	if w.Dialect == PostgreSQL && len(lookups) > 0 { // it does not look into a subquery with OFFSET
+	if w.Dialect == sqldialect.PostgreSQL && len(lookups) > 0 { // it does not look into a subquery with OFFSET
 		table, lookups = fmt.Sprintf("LATERAL (SELECT * FROM %s%s OFFSET 0) AS %s", table, where(lookups...), alias), nil
 	}
-	join := [3]string{SQLite: " CROSS JOIN ", PostgreSQL: " JOIN ", MySQL: " STRAIGHT_JOIN "}[w.Dialect]
+	join := [3]string{sqldialect.SQLite: " CROSS JOIN ", sqldialect.PostgreSQL: " JOIN ", sqldialect.MySQL: " STRAIGHT_JOIN "}[w.Dialect]
 	if left {
 		join = " LEFT JOIN "
 	}
@@ -70,7 +72,7 @@ func (x *term) found(it *item, a access, name func(*expr) string) (conditions []
 	for i, c := range a.columns {
 		own, other := name(it.col(c)), "("+a.values[i].sql(name)+")"
 		switch {
-		case x.Dialect == SQLite && c.computed: // its index is of no use for a comparison with affinity
+		case x.Dialect == sqldialect.SQLite && c.computed: // its index is of no use for a comparison with affinity
 			other = "+" + other
 		case x.indexedHash(c.typ) != "" && !keyed:
 			hash := x.indexedHash(c.typ)
@@ -80,7 +82,7 @@ func (x *term) found(it *item, a access, name func(*expr) string) (conditions []
 			}
 			conditions = append(conditions, x.hidden(own+" = "+other))
 			continue
-		case x.Dialect == MySQL && a.bounds != nil: // with =, it would not use the range
+		case x.Dialect == sqldialect.MySQL && a.bounds != nil: // with =, it would not use the range
 			conditions = append(conditions, own+" >= "+other, own+" <= "+other)
 			continue
 		}

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // plainMax is the largest number of columns in an index that Waltz adds.
@@ -22,7 +24,7 @@ func (c *compiler) findBy(t *table, columns []*column) []*column {
 }
 
 func (c *compiler) plain(columns []*column) bool {
-	return c.Dialect == SQLite || len(columns) <= plainMax && every(columns, func(col *column) bool { return col.typ.small() && !col.typ.null })
+	return c.Dialect == sqldialect.SQLite || len(columns) <= plainMax && every(columns, func(col *column) bool { return col.typ.small() && !col.typ.null })
 }
 
 // hash returns a number that is the same for values that GROUP BY takes as equal.
@@ -37,7 +39,7 @@ func (c *compiler) hash(all []*expr) *expr {
 		}
 		return e
 	})
-	if c.Dialect == MySQL { // a text from JSON is compared without trailing spaces
+	if c.Dialect == sqldialect.MySQL { // a text from JSON is compared without trailing spaces
 		template = "CRC32(CONCAT_WS(','" + strings.Repeat(", COALESCE(CRC32(?), '')", len(all)) + "))"
 		all = mapped(all, func(e *expr) *expr {
 			switch t := c.typeOf(e); {
@@ -60,7 +62,7 @@ const prefixLength = 190
 // prefix returns the beginning of a text that may not fit into an index, and nil for other values.
 func (c *compiler) prefix(e *expr) *expr {
 	t := c.typeOf(e)
-	if !t.long || t.kind != text || c.Dialect == SQLite {
+	if !t.long || t.kind != text || c.Dialect == sqldialect.SQLite {
 		return nil
 	}
 	t.long = false
@@ -73,7 +75,7 @@ func (c *compiler) prefix(e *expr) *expr {
 // %s for that value. It is "" for other types, whose hash could differ from that of an equal value.
 func (c *compiler) indexedHash(t typ) string {
 	switch {
-	case c.Dialect != PostgreSQL || !t.wide():
+	case c.Dialect != sqldialect.PostgreSQL || !t.wide():
 	case t.kind == text:
 		return "hashtext(%s)"
 	case t.kind == blob:

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // On PostgreSQL, the portable texts of the sink's tables have the collation C. Native ones have any
@@ -20,7 +21,7 @@ import (
 func (c *compiler) overlong(texts ...*expr) *expr {
 	seen := map[*column]bool{}
 	texts = only(texts, func(e *expr) bool {
-		return c.Dialect == PostgreSQL && c.prefix(e) != nil && !e.constant() && !c.sortsBytewise(e, seen)
+		return c.Dialect == sqldialect.PostgreSQL && c.prefix(e) != nil && !e.constant() && !c.sortsBytewise(e, seen)
 	})
 	if len(texts) == 0 {
 		return nil

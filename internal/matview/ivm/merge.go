@@ -3,6 +3,8 @@ package ivm
 import (
 	"fmt"
 	"slices"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // merge returns the statements that write the changes of a step into its table.
@@ -15,7 +17,7 @@ func (w *writer) merge(t *table) []SQL {
 			w.remove(t, d, w.col("d", t.count)+" < 0"),
 			w.insert(t, nil) + fmt.Sprintf("SELECT %s FROM %s WHERE %s > 0", commas(w.cols("d", t.columns)), d, w.col("d", t.count)),
 		}
-	case w.Dialect == PostgreSQL:
+	case w.Dialect == sqldialect.PostgreSQL:
 		inIndexOrder := clause("ORDER BY", ", ", w.cols("", t.find)) // neighbors share pages
 		all = []string{w.mergePostgreSQL(t, "("+w.changed(t)+inIndexOrder+") AS d")}
 	default:
@@ -24,7 +26,7 @@ func (w *writer) merge(t *table) []SQL {
 		}
 		switch all = append(all, w.upsert(t, d)); {
 		case t.global:
-		case w.Dialect == SQLite:
+		case w.Dialect == sqldialect.SQLite:
 			all = append(all, fmt.Sprintf("DELETE FROM %s WHERE %s = 0", w.quote(t.name), w.col("", t.count)))
 		default:
 			all = append(all, w.remove(t, d, w.col("d", t.count)+" <= 0", w.col("s", t.count)+" = 0"))
@@ -41,7 +43,7 @@ func (w *writer) insert(t *table, before []string) string {
 // storedRow returns the join of the changes d with their rows s.
 func (w *writer) storedRow(t *table, left bool) string {
 	match := w.matchBy(t.find, "s", "d", t.identity())
-	if w.Dialect != PostgreSQL {
+	if w.Dialect != sqldialect.PostgreSQL {
 		return w.probe(t, "s", w.index(t, ordered(t.find)), left, match, nil)
 	}
 	if w.singleRows(t) { // a row that comes is not there yet
@@ -65,9 +67,9 @@ func (w *writer) singleRows(t *table) bool {
 // remove returns the statement that deletes the rows of some changes.
 func (w *writer) remove(t *table, d string, conditions ...string) string {
 	return fmt.Sprintf([3]string{
-		SQLite:     "DELETE FROM %s WHERE _rowid_ IN (SELECT s._rowid_ FROM %s)",
-		PostgreSQL: "DELETE FROM %s WHERE ctid = ANY (ARRAY(SELECT s.waltz_row FROM %s))",
-		MySQL:      "DELETE s FROM %[2]s",
+		sqldialect.SQLite:     "DELETE FROM %s WHERE _rowid_ IN (SELECT s._rowid_ FROM %s)",
+		sqldialect.PostgreSQL: "DELETE FROM %s WHERE ctid = ANY (ARRAY(SELECT s.waltz_row FROM %s))",
+		sqldialect.MySQL:      "DELETE s FROM %[2]s",
 	}[w.Dialect], w.quote(t.name), d+w.storedRow(t, false)+where(conditions...))
 }
 
@@ -81,13 +83,13 @@ func (w *writer) noteFlips(t *table, change, before, from string) string {
 func (w *writer) assignments(t *table, old, change string) []string {
 	return mapped(t.with(counter, lookedUp), func(c *column) string {
 		to, value := w.col("", c), w.col(change, c)
-		if w.Dialect == MySQL {
+		if w.Dialect == sqldialect.MySQL {
 			to = w.col(old, c)
 		}
 		if c.role == counter {
 			value = w.col(old, c) + " + " + value
 		}
-		if w.Dialect == SQLite && c.sum && c.typ.kind == integer { // + would go on with a floating-point number, where sum fails
+		if w.Dialect == sqldialect.SQLite && c.sum && c.typ.kind == integer { // + would go on with a floating-point number, where sum fails
 			value = fmt.Sprintf("CASE typeof(%s) WHEN 'real' THEN abs(-9223372036854775807 - (%s IS NOT NULL)) ELSE %[1]s END", value, w.col(old, c))
 		}
 		return to + " = " + value
@@ -115,11 +117,11 @@ func (w *writer) mergePostgreSQL(t *table, d string) string {
 func (w *writer) upsert(t *table, d string) string {
 	var id, found []string
 	if !w.uniqueKey(t) {
-		id = []string{[3]string{SQLite: "_rowid_", MySQL: "waltz_id"}[w.Dialect]}
+		id = []string{[3]string{sqldialect.SQLite: "_rowid_", sqldialect.MySQL: "waltz_id"}[w.Dialect]}
 		found, d = []string{"s." + id[0]}, d+w.storedRow(t, true)
 	}
 	query := fmt.Sprintf("SELECT %s FROM %s", commas(slices.Concat(found, w.completed(t, true))), d)
-	if w.Dialect == SQLite {
+	if w.Dialect == sqldialect.SQLite {
 		return w.insert(t, id) + query + " WHERE true ON CONFLICT DO UPDATE SET " + commas(w.assignments(t, w.quote(t.name), "excluded"))
 	}
 	if !w.primary(t) || len(t.with(lookedUp)) > 0 { // without it, MariaDB runs a lookup again for the UPDATE, with another row

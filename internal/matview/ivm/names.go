@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
@@ -113,7 +114,7 @@ func (c *compiler) output(q *query, e *sqltree.Expr) *expr {
 		return nil
 	}
 	i := slices.IndexFunc(q.names, func(name string) bool {
-		return name == e.Name || c.Dialect != PostgreSQL && strings.EqualFold(name, e.Name)
+		return name == e.Name || c.Dialect != sqldialect.PostgreSQL && strings.EqualFold(name, e.Name)
 	})
 	if i < 0 {
 		return nil
@@ -124,7 +125,7 @@ func (c *compiler) output(q *query, e *sqltree.Expr) *expr {
 // resolve returns what a column means, or nil.
 func (c *compiler) resolve(e *sqltree.Expr, s *scope) *expr {
 	switch found, alias := s.named(e), c.output(s.aliases, e); {
-	case alias != nil && (s.aliasesFirst || len(found) == 0 && c.Dialect != PostgreSQL):
+	case alias != nil && (s.aliasesFirst || len(found) == 0 && c.Dialect != sqldialect.PostgreSQL):
 		return alias
 	case len(found) > 1:
 		refuse(place{s.view, e.At}, "several tables have a column %s: write its table before it", e.Name)
@@ -133,7 +134,7 @@ func (c *compiler) resolve(e *sqltree.Expr, s *scope) *expr {
 	case s.around != nil:
 		s.around.reads++
 		outer := c.resolveOuter(e, s.around)
-		if outer != nil && s.derived && c.Dialect == MySQL {
+		if outer != nil && s.derived && c.Dialect == sqldialect.MySQL {
 			refuse(place{s.view, e.At}, "MariaDB does not let a subquery in FROM or WITH read the query around it: select the column, and compare it outside")
 		}
 		return outer
@@ -171,12 +172,12 @@ func (c *compiler) bind(e *sqltree.Expr, s *scope) *expr {
 		}
 	case e.Kind == sqltree.Function:
 		c.checkFunction(out)
-	case e.Kind == sqltree.Cast && c.Dialect == PostgreSQL && slices.Contains([]string{"json", "money", "bit", "varbit", "xml", "point"}, e.Name):
+	case e.Kind == sqltree.Cast && c.Dialect == sqldialect.PostgreSQL && slices.Contains([]string{"json", "money", "bit", "varbit", "xml", "point"}, e.Name):
 		refuse(out.place, "PostgreSQL can't hash values of the type %s: use jsonb, numeric or text", e.Name)
 	case e.Kind == sqltree.Cast && strings.HasPrefix(e.Name, "reg"):
 		refuse(out.place, "the type %s reads the database's catalog: leave the view unmaterialized", e.Name)
 	}
-	if c.Dialect == MySQL && out.divides() { // a division by zero gives null in a SELECT, but an error in an INSERT
+	if c.Dialect == sqldialect.MySQL && out.divides() { // a division by zero gives null in a SELECT, but an error in an INSERT
 		t := c.typeOf(out.args[1])
 		t.null = true
 		out.args[1] = compose(t, "NULLIF(?, 0)", out.args[1])
@@ -221,7 +222,7 @@ func (c *compiler) bindCall(out *expr, e *sqltree.Expr, s *scope, isAggregate bo
 			switch {
 			case arg == nil:
 				continue
-			case arg.Kind == sqltree.Star && e.Name == "count" && !clauses.Distinct && c.Dialect == PostgreSQL:
+			case arg.Kind == sqltree.Star && e.Name == "count" && !clauses.Distinct && c.Dialect == sqldialect.PostgreSQL:
 				out.args = append(out.args, s.marker(arg))
 			default:
 				out.args = append(out.args, c.bind(arg, s))

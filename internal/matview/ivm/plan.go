@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/matview/sqltree"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Format is the version of stored plans. It is a part of each step's name, so raising it fills all
@@ -22,19 +22,9 @@ const FormatMax = 2
 // the first compiler have no such number.
 const Compiler = 2
 
-// Dialect is a kind of database.
-type Dialect = sqltree.Dialect
-
-// The dialects.
-const (
-	SQLite     = sqltree.SQLite
-	PostgreSQL = sqltree.PostgreSQL
-	MySQL      = sqltree.MySQL
-)
-
 // Catalog has everything that a view can read.
 type Catalog struct {
-	Dialect Dialect
+	Dialect sqldialect.Dialect
 	Prefix  string // of the names of steps and indexes
 	Schema  string // may stand before the name of a table; "" if it is not known
 	Foreign bool   // the SQL may be for another kind of database, so syntax that this one lacks is accepted

@@ -11,10 +11,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // shop returns a catalog with a view v. A text before its SELECT, up to a semicolon, is the view earlier.
-func shop(d Dialect, query string) *Catalog {
+func shop(d sqldialect.Dialect, query string) *Catalog {
 	c := &Catalog{Dialect: d, Prefix: "waltz"}
 	for _, text := range []string{
 		"customers 1 id:int64 name:text region:text(20)? score:float64?",
@@ -49,7 +50,7 @@ var hashed = regexp.MustCompile(`waltz_[0-9a-f]{12}`)
 func TestTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
-			dialect, known := map[string]Dialect{"sqlite": SQLite, "postgres": PostgreSQL, "mysql": MySQL}[d.CmdArgs[0].Key]
+			dialect, known := map[string]sqldialect.Dialect{"sqlite": sqldialect.SQLite, "postgres": sqldialect.PostgreSQL, "mysql": sqldialect.MySQL}[d.CmdArgs[0].Key]
 			require.True(t, known)
 			catalog := shop(dialect, d.Input)
 			plan, problems := Compile(catalog)
@@ -133,7 +134,7 @@ func FuzzCompile(f *testing.F) {
 		f.Add(query)
 	}
 	f.Fuzz(func(t *testing.T, query string) {
-		for _, d := range []Dialect{SQLite, PostgreSQL, MySQL} {
+		for _, d := range []sqldialect.Dialect{sqldialect.SQLite, sqldialect.PostgreSQL, sqldialect.MySQL} {
 			plan, problems := Compile(shop(d, query))
 			for _, p := range problems {
 				require.LessOrEqual(t, p.At, len(query))

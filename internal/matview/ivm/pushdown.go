@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // reader is an occurrence of a table in a part of a step.
@@ -150,7 +151,7 @@ func (c *compiler) transparent(t *table, col *column, computes bool) bool {
 	all := mapped(t.parts, func(p *part) *expr { return p.exprs[col] })
 	if len(all) == 1 {
 		k := c.typeOf(all[0]).kind
-		return all[0].kind == sqltree.Column || c.Dialect == PostgreSQL || k == integer || c.Dialect == MySQL && (k == decimal || k == moment)
+		return all[0].kind == sqltree.Column || c.Dialect == sqldialect.PostgreSQL || k == integer || c.Dialect == sqldialect.MySQL && (k == decimal || k == moment)
 	}
 	all = only(all, func(e *expr) bool { return c.typeOf(e).kind != none })
 	if len(all) == 0 {
@@ -161,9 +162,9 @@ func (c *compiler) transparent(t *table, col *column, computes bool) bool {
 		o := origin(e)
 		return o != nil && first != nil && sameType(o, first) && o.typ.scale == first.typ.scale && o.typ.kind == col.typ.kind
 	}
-	whole := func(e *expr) bool { return c.Dialect != SQLite && !computes && c.typeOf(e).kind == integer }
+	whole := func(e *expr) bool { return c.Dialect != sqldialect.SQLite && !computes && c.typeOf(e).kind == integer }
 	word := func(e *expr) bool {
-		return c.Dialect == PostgreSQL && col.typ.kind == text && (origin(e) != nil && origin(e).usualText() || e.kind == sqltree.Constant)
+		return c.Dialect == sqldialect.PostgreSQL && col.typ.kind == text && (origin(e) != nil && origin(e).usualText() || e.kind == sqltree.Constant)
 	}
 	return every(all, copied) || every(all, whole) || every(all, word)
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // nullCasesMax is the largest number of joins that look for nulls in the rows of one IN.
@@ -82,7 +83,7 @@ func (c *compiler) quantified(b *block, e *expr, lenient bool) *expr {
 func (c *compiler) ordered(x, y *expr) bool {
 	a := c.typeOf(x)
 	b := c.typeOf(y)
-	return b.number() && (a.number() || c.Dialect == PostgreSQL) || b.kind == moment && c.Dialect == PostgreSQL ||
+	return b.number() && (a.number() || c.Dialect == sqldialect.PostgreSQL) || b.kind == moment && c.Dialect == sqldialect.PostgreSQL ||
 		alike(a, b) && alike(b, a) && (b.kind == text || b.kind == moment)
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // inequality is a comparison with <, <=, > or >=.
@@ -116,16 +117,16 @@ func (c *compiler) isolated(q inequality) inequality {
 	inverse := map[string]string{"+": "-", "-": "+"}[sum.name]
 	column := c.typeOf(sum.args[0])
 	bound := c.typeOf(q.right)
-	exact := func(t typ) bool { return t.kind == integer || t.kind == decimal && c.Dialect != SQLite }
+	exact := func(t typ) bool { return t.kind == integer || t.kind == decimal && c.Dialect != sqldialect.SQLite }
 	switch {
 	case exact(column) && exact(bound) && exact(c.typeOf(step)):
 		template := "? + 0.0 " + inverse + " ?" // as a decimal
 		bound.kind = decimal
-		if c.Dialect == SQLite {
+		if c.Dialect == sqldialect.SQLite {
 			template = "? " + inverse + " ?"
 		}
 		return inequality{sum.args[0], q.operator, compose(bound, template, q.right, step)}
-	case c.Dialect == PostgreSQL && column.kind == moment && bound.kind == moment && fixedInterval.MatchString(bare(step.sql(nil))):
+	case c.Dialect == sqldialect.PostgreSQL && column.kind == moment && bound.kind == moment && fixedInterval.MatchString(bare(step.sql(nil))):
 		return inequality{sum.args[0], q.operator, compose(bound, "? "+inverse+" ?", q.right, step)}
 	}
 	return q
@@ -135,7 +136,7 @@ func (c *compiler) isolated(q inequality) inequality {
 // compare it with a fraction, so the index has the converted value.
 func (c *compiler) rangeColumn(bounds []inequality) indexed {
 	col := indexed{column: bounds[0].left.column}
-	if bound := c.typeOf(bounds[0].right); c.Dialect == PostgreSQL && c.converted(col.typ, bound) {
+	if bound := c.typeOf(bounds[0].right); c.Dialect == sqldialect.PostgreSQL && c.converted(col.typ, bound) {
 		col.cast = map[kind]string{decimal: "numeric", float: "float8"}[bound.kind]
 	}
 	return col
@@ -171,7 +172,7 @@ func (w *writer) movingBound(t *table, p *part, it *item) *inequality {
 // reversible reports whether the value of a column before its change can be had afterwards, digit for
 // digit. PostgreSQL's sum keeps the largest number of digits that it ever had.
 func (c *compiler) reversible(t *table, col *column) bool {
-	if col.role != counter || col.typ.kind == integer || c.Dialect != PostgreSQL {
+	if col.role != counter || col.typ.kind == integer || c.Dialect != sqldialect.PostgreSQL {
 		return col.role != lookedUp
 	}
 	return !t.parts[0].exprs[col].has(func(e *expr) bool {
@@ -206,7 +207,7 @@ func (x *term) beginBand() {
 		others[col] = &column{name: fmt.Sprint("waltz_other_", i), typ: col.typ}
 		selected = append(selected, x.counterpart(col)+" AS "+x.col("", others[col]))
 	}
-	fence := [3]string{PostgreSQL: " OFFSET 0", MySQL: unlimited}[x.Dialect]
+	fence := [3]string{sqldialect.PostgreSQL: " OFFSET 0", sqldialect.MySQL: unlimited}[x.Dialect]
 	fmt.Fprintf(&x.joins, "(SELECT %s FROM %s%s) AS %s", commas(selected), x.changedRows(), fence, name)
 	other := substitute(x.band.right, func(col *column) *expr { return r.col(others[col]) })
 	template := "? IS NULL OR ? IS NULL"

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // A function that returns rows depends on one row of its input, so differences work for it. Its
@@ -42,9 +43,9 @@ var (
 	// rowFunctions has the functions that return rows and depend only on their arguments. Where it has
 	// no columns, they depend on the call.
 	rowFunctions = [3]map[string][]result{
-		SQLite: {"json_each": jsonMembers, "json_tree": jsonMembers},
-		MySQL:  {"json_table": nil},
-		PostgreSQL: {
+		sqldialect.SQLite: {"json_each": jsonMembers, "json_tree": jsonMembers},
+		sqldialect.MySQL:  {"json_table": nil},
+		sqldialect.PostgreSQL: {
 			"generate_series":           nil,
 			"generate_subscripts":       {{"", typ{kind: integer}}},
 			"jsonb_array_elements":      {{"value", jsonb}},
@@ -77,7 +78,7 @@ func (c *compiler) rowFunction(f *sqltree.From, env *environment) *query {
 		}
 		return c.scalar(e, &scope{environment: env}, "FROM")
 	})
-	if c.Dialect == SQLite && (len(calls) > 1 || f.Ordinality || f.Columns != nil) {
+	if c.Dialect == sqldialect.SQLite && (len(calls) > 1 || f.Ordinality || f.Columns != nil) {
 		refuse(at, "SQLite has no ROWS FROM, WITH ORDINALITY or list of columns: read the columns key and value")
 	}
 	var results []result
@@ -183,13 +184,13 @@ func (c *compiler) expanded(at place, calls []*expr, results []result, f *sqltre
 	}
 	t := &table{place: at, form: series, label: calls[0].name}
 	for i, r := range results {
-		if c.Dialect == MySQL { // the call names them
+		if c.Dialect == sqldialect.MySQL { // the call names them
 			r.name = f.Columns[i]
 		}
 		r.typ.null = r.typ.null || len(calls) > 1 // the shorter ones are filled up
 		t.newColumn(r.name, nil, column{typ: r.typ})
 	}
-	if c.Dialect == SQLite {
+	if c.Dialect == sqldialect.SQLite {
 		t.key = only(t.columns, func(c *column) bool { return c.name == "id" })
 	} else {
 		t.key = []*column{t.newColumn(ordinal, nil, column{typ: typ{kind: integer}})}
@@ -211,9 +212,9 @@ func (c *compiler) callInFrom(calls []*expr, f *sqltree.From) *expr {
 		return &call
 	})
 	switch call := calls[0]; c.Dialect {
-	case SQLite:
+	case sqldialect.SQLite:
 		return call
-	case MySQL:
+	case sqldialect.MySQL:
 		open := strings.TrimSuffix(strings.TrimRight(strings.TrimSuffix(call.text[1], ")"), " "), ")")
 		call.text = []string{call.text[0], open + ", " + ordinal + " FOR ORDINALITY))"}
 		return call
@@ -290,7 +291,7 @@ func (it *item) expands() bool { return it.table.form == series && len(it.on) > 
 
 // expansion returns the join with a function that returns rows. name gives the text of a column.
 func (w *writer) expansion(it *item, alias string, name func(*expr) string) string {
-	if w.Dialect == PostgreSQL {
+	if w.Dialect == sqldialect.PostgreSQL {
 		alias += " (" + commas(w.cols("", it.table.columns)) + ")"
 	}
 	return fmt.Sprintf(" CROSS JOIN %s AS %s", it.on[0].sql(name), alias)

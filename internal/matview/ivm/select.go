@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // query is a SELECT that needs no further step: expressions over a block. A query that reads it takes
@@ -75,7 +76,7 @@ func (c *compiler) clauses(tree *sqltree.Select, env *environment, outer *correl
 	for _, by := range tree.OrderBy {
 		s.order = append(s.order, sortKey{c.listed(by.Expr, s.query, names, true), by.Direction})
 	}
-	names.aliasesFirst = c.Dialect == MySQL
+	names.aliasesFirst = c.Dialect == sqldialect.MySQL
 	s.having = conjuncts(c.bind(tree.Having, names))
 	c.restoreSubtypes(s)
 	c.groupingSets(s)

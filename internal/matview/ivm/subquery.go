@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // subquery is a SELECT in an expression. The args of that expression are the left side of IN, ANY
@@ -21,7 +22,7 @@ type subquery struct {
 }
 
 func (c *compiler) bindSubquery(e *expr, tree *sqltree.Select, s *scope) {
-	if c.Dialect == MySQL && len(e.args) > 0 && (tree.Limit >= 0 || tree.Offset > 0) {
+	if c.Dialect == sqldialect.MySQL && len(e.args) > 0 && (tree.Limit >= 0 || tree.Offset > 0) {
 		refuse(e.place, "MySQL and MariaDB take no LIMIT in the subquery of IN, ANY or ALL: move it into a subquery in its FROM")
 	}
 	around := *s
@@ -113,7 +114,7 @@ func (c *compiler) require(b *block, e *expr) {
 // checkJoins refuses a block whose subqueries make more joins than the database takes. The changed
 // keys are one more table.
 func (c *compiler) checkJoins(at place, b *block) {
-	most, limited := map[Dialect]int{SQLite: 63, MySQL: 60}[c.Dialect]
+	most, limited := map[sqldialect.Dialect]int{sqldialect.SQLite: 63, sqldialect.MySQL: 60}[c.Dialect]
 	if limited && len(b.items) > most {
 		refuse(at, "with its subqueries, this SELECT joins more than %d tables: compute some of them in a subquery with DISTINCT or GROUP BY", most)
 	}
@@ -214,12 +215,12 @@ func (c *compiler) scalarValue(b *block, e *expr) *expr {
 	if single || len(c.determined(q.block, nil)) == len(q.items) {
 		return c.joinRow(o, q)[0]
 	}
-	if c.Dialect != SQLite {
+	if c.Dialect != sqldialect.SQLite {
 		q.order = nil
 		q.block.order = nil
 	}
 	first := c.joinRow(o, c.finish(&clauses{query: q, tree: &sqltree.Select{Limit: 1}}))[0]
-	if c.Dialect == SQLite {
+	if c.Dialect == sqldialect.SQLite {
 		return first
 	}
 	count := c.summary(b, e, func(*query) []*expr { return []*expr{aggregateOf(e.place, "count")} })[0]

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Each way in which nulls can occur would need a copy of the subquery's steps.
@@ -14,7 +16,7 @@ func TestComparesRowsWithLargeSubquery(t *testing.T) {
 	for range 30 {
 		large = "SELECT DISTINCT region, score FROM (" + large + ") x"
 	}
-	plan, problems := Compile(shop(PostgreSQL, "SELECT (region, score) IN ("+large+") AS found FROM customers"))
+	plan, problems := Compile(shop(sqldialect.PostgreSQL, "SELECT (region, score) IN ("+large+") AS found FROM customers"))
 	require.Len(t, plan.Views, 1, "%v", problems)
 }
 
@@ -32,7 +34,7 @@ func TestRefusesSubqueriesPastTheLimits(t *testing.T) {
 		"SELECT id FROM orders WHERE " + strings.Join(conditions, " AND "): "joins more than 60 tables",
 		"SELECT id FROM orders WHERE " + strings.Join(conditions, " OR "):  "joins more than 60 tables",
 	} {
-		_, problems := Compile(shop(MySQL, query))
+		_, problems := Compile(shop(sqldialect.MySQL, query))
 		require.Len(t, problems, 1)
 		require.Contains(t, problems[0].Text, want)
 	}

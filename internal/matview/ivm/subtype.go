@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // SQLite marks the result of a JSON function with a subtype, so that json_object and its kin embed
@@ -17,7 +18,7 @@ var embedding = strings.Fields("json_array json_object json_quote")
 // withoutSubtypes returns the arguments of a bound expression. If that is a function that embeds JSON,
 // those that are columns in the tree give no subtype.
 func (c *compiler) withoutSubtypes(tree *sqltree.Expr, args []*expr) []*expr {
-	if c.Dialect != SQLite || tree.Kind != sqltree.Function || !slices.Contains(embedding, tree.Name) {
+	if c.Dialect != sqldialect.SQLite || tree.Kind != sqltree.Function || !slices.Contains(embedding, tree.Name) {
 		return args
 	}
 	return c.plainColumns(tree, args)
@@ -46,7 +47,7 @@ func givesJSON(e *expr) bool { return e.name == "->" || strings.HasPrefix(e.name
 // stored key has none, so an aggregate tells whether it was JSON.
 func (c *compiler) restoreSubtypes(s *clauses) {
 	keys := only(s.groupBy, func(key *expr) bool { return key.has(givesJSON) })
-	if c.Dialect != SQLite || len(keys) == 0 {
+	if c.Dialect != sqldialect.SQLite || len(keys) == 0 {
 		return
 	}
 	var restore func(e *expr, embedded bool) *expr

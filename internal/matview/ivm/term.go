@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // term is the FROM and WHERE for those rows of a block that come from the changed rows of one item.
@@ -134,10 +135,10 @@ func (x *term) from() string {
 // MySQL would prefer a range of constants to one that it has to work out for each row.
 func (x *term) unindexed(conditions []*expr) []string {
 	all := conditionsSQL(conditions, x.name)
-	if x.Dialect == SQLite && len(x.items) > 1 {
+	if x.Dialect == sqldialect.SQLite && len(x.items) > 1 {
 		all = mapped(all, func(s string) string { return "+" + s })
 	}
-	if x.Dialect == MySQL && x.ranges {
+	if x.Dialect == sqldialect.MySQL && x.ranges {
 		all = mapped(all, func(s string) string { return "COALESCE(" + s + ", 0)" })
 	}
 	return all
@@ -198,8 +199,8 @@ func (x *term) changedRows() string {
 		return "(" + x.changed(t) + ") AS k" + x.probe(t, own, x.index(t, ordered(t.find)), false, x.matchBy(t.find, own, "k", t.with(value)), also)
 	}
 	x.reads[t.name] = union(x.reads[t.name], t.key[0].name)
-	isArray := t.key[0].native != nil && t.key[0].native.Array // there are no arrays of arrays
-	if x.Dialect == PostgreSQL && t.named == 1 && !isArray {   // one scan of the index is quicker than one for each key
+	isArray := t.key[0].native != nil && t.key[0].native.Array          // there are no arrays of arrays
+	if x.Dialect == sqldialect.PostgreSQL && t.named == 1 && !isArray { // one scan of the index is quicker than one for each key
 		return fmt.Sprintf("(SELECT * FROM %s WHERE %s = ANY (ARRAY(SELECT k1 FROM %s AS k)) OFFSET 0) AS %s", x.quote(t.name), x.col("", t.key[0]), hole(Keys, t.name), own)
 	}
 	var keys []string
@@ -295,7 +296,7 @@ func (x *term) noPartner(r *item, on []*expr, known []*item, name func(*expr) st
 		return name(e)
 	}
 	a := x.lookups(r, on, known)
-	if x.Dialect == MySQL { // a subquery gets no range from the query around it
+	if x.Dialect == sqldialect.MySQL { // a subquery gets no range from the query around it
 		a.bounds = nil
 	}
 	conditions, index := x.found(r, a, partner)

@@ -4,13 +4,14 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // checkTimes refuses a calculation with a time in the report of a service, unless the database is
 // PostgreSQL. SQLite would take the year, and MySQL the digits. Sinks accept it, because their
 // released files must keep working.
 func (c *compiler) checkTimes(e *expr) {
-	if !c.Service || c.Dialect == PostgreSQL {
+	if !c.Service || c.Dialect == sqldialect.PostgreSQL {
 		return
 	}
 	operands := e.args
@@ -24,7 +25,7 @@ func (c *compiler) checkTimes(e *expr) {
 	if !slices.ContainsFunc(operands, c.isTime) {
 		return
 	}
-	if c.Dialect == SQLite {
+	if c.Dialect == sqldialect.SQLite {
 		refuse(e.place, "SQLite keeps a time as text, and would calculate with its year: write unixepoch(a) - unixepoch(b), or store the duration in a column")
 	}
 	// Any other operand may be an INTERVAL.

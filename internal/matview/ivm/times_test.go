@@ -30,14 +30,14 @@ func TestAReportDoesNotCalculateWithTheTextOfATime(t *testing.T) {
 		"SELECT latest - 1 AS n FROM (SELECT max(b) AS latest FROM stays) AS x",
 		"SELECT id FROM stays WHERE a > current_date - 1",
 	} {
-		require.False(t, refuses(PostgreSQL, true, sql), sql)
-		for _, d := range []sqldialect.Dialect{SQLite, MySQL} {
+		require.False(t, refuses(sqldialect.PostgreSQL, true, sql), sql)
+		for _, d := range []sqldialect.Dialect{sqldialect.SQLite, sqldialect.MySQL} {
 			require.True(t, refuses(d, true, sql), sql)
 			require.False(t, refuses(d, false, sql), sql)
 		}
 	}
-	require.True(t, refuses(SQLite, true, "SELECT avg(a) AS n FROM stays"))
-	require.False(t, refuses(SQLite, true, "SELECT sum(unixepoch(b) - unixepoch(a)) AS n FROM stays WHERE unixepoch(a) > unixepoch('now') - 60"))
-	require.False(t, refuses(SQLite, true, "SELECT sum(id) OVER (ORDER BY a) - count(a) OVER (ORDER BY a) AS n FROM stays"))
-	require.False(t, refuses(MySQL, true, "SELECT TIMESTAMPDIFF(SECOND, a, b + INTERVAL id DAY) / 60 AS n FROM stays WHERE a > now() - INTERVAL 1 DAY"))
+	require.True(t, refuses(sqldialect.SQLite, true, "SELECT avg(a) AS n FROM stays"))
+	require.False(t, refuses(sqldialect.SQLite, true, "SELECT sum(unixepoch(b) - unixepoch(a)) AS n FROM stays WHERE unixepoch(a) > unixepoch('now') - 60"))
+	require.False(t, refuses(sqldialect.SQLite, true, "SELECT sum(id) OVER (ORDER BY a) - count(a) OVER (ORDER BY a) AS n FROM stays"))
+	require.False(t, refuses(sqldialect.MySQL, true, "SELECT TIMESTAMPDIFF(SECOND, a, b + INTERVAL id DAY) / 60 AS n FROM stays WHERE a > now() - INTERVAL 1 DAY"))
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // mysqlTopMax is the largest number of first rows that MySQL reads from an index. MariaDB has no
@@ -57,7 +58,7 @@ func (a *again) withinPartition() []sortKey {
 // sortByPrefix lets PostgreSQL find the first rows of a partition whose order begins with a long text.
 func (c *compiler) sortByPrefix(t *table) {
 	a := t.again
-	if a == nil || c.Dialect != PostgreSQL || a.top() == 0 || len(a.withinPartition()) == 0 {
+	if a == nil || c.Dialect != sqldialect.PostgreSQL || a.top() == 0 || len(a.withinPartition()) == 0 {
 		return
 	}
 	first := a.withinPartition()[0]
@@ -72,7 +73,7 @@ func (c *compiler) sortByPrefix(t *table) {
 func (w *writer) indexedOrder(a *again) []sortKey {
 	order := a.withinPartition()
 	long := slices.IndexFunc(order, func(k sortKey) bool { return k.column.typ.wide() })
-	if w.Dialect != PostgreSQL || long < 0 {
+	if w.Dialect != sqldialect.PostgreSQL || long < 0 {
 		return order
 	}
 	return order[:long]
@@ -126,11 +127,11 @@ func (w *writer) wholePartitions(t *table) string {
 	switch top := a.top(); {
 	case top == 0:
 		return "choose a PARTITION BY with few rows in each, or keep only the first rows with row_number() <= N"
-	case a.ties && (w.Dialect != PostgreSQL || len(order) == 0):
+	case a.ties && (w.Dialect != sqldialect.PostgreSQL || len(order) == 0):
 		return "write row_number, whose first rows are read from an index"
-	case w.Dialect == MySQL && top > mysqlTopMax:
+	case w.Dialect == sqldialect.MySQL && top > mysqlTopMax:
 		return fmt.Sprintf("MySQL reads only up to %d first rows from an index", mysqlTopMax)
-	case w.Dialect == MySQL && slices.ContainsFunc(order, func(k sortKey) bool { return k.column.typ.long }):
+	case w.Dialect == sqldialect.MySQL && slices.ContainsFunc(order, func(k sortKey) bool { return k.column.typ.long }):
 		return fmt.Sprintf("MySQL can't sort a long text by an index, so give the column the type text(N), with N up to %d", shortMax)
 	}
 	return w.unsortable(a)
@@ -139,7 +140,7 @@ func (w *writer) wholePartitions(t *table) string {
 // unsortable returns why no index has the beginning of an order, as the end of a warning, or "".
 func (w *writer) unsortable(a *again) string {
 	switch order := a.withinPartition(); {
-	case w.Dialect == SQLite || len(order) == 0:
+	case w.Dialect == sqldialect.SQLite || len(order) == 0:
 	case order[0].column.typ.kind == blob && order[0].column.typ.wide():
 		return "no index sorts bytes or JSON, so sort by a number, a time or a text"
 	case len(w.indexedOrder(a)) == 0:
@@ -155,15 +156,15 @@ func (w *writer) firstRows(t *table, changed string, partition []*column) string
 	input := t.parts[0].items[0].table
 	match := w.matchBy(a.find, "f", "k", partition)
 	all := fmt.Sprintf(" FROM %s AS f%s%s", w.quote(input.name), w.hint(w.sortedIndex(t)), where(match...))
-	if w.Dialect == PostgreSQL {
+	if w.Dialect == sqldialect.PostgreSQL {
 		return fmt.Sprintf("%s JOIN LATERAL (%s) AS t1 ON 1 = 1", changed, w.candidates(a, input, a.top(), match...))
 	}
 	order := a.withinPartition()
-	if w.Dialect == MySQL { // it does not see that the partition's columns are constant, and would sort
+	if w.Dialect == sqldialect.MySQL { // it does not see that the partition's columns are constant, and would sort
 		order = slices.Concat(ascending(t.parts[0].items[0].cols(a.find)), order)
 	}
 	inOrder := all + orderBy(order, func(e *expr) string { return w.col("f", e.column) })
-	if w.Dialect == SQLite {
+	if w.Dialect == sqldialect.SQLite {
 		return changed + w.probe(input, "t1", "", false, []string{fmt.Sprintf("t1._rowid_ IN (SELECT f._rowid_%s LIMIT %d)", inOrder, a.top())}, nil)
 	}
 	key := []*column{{name: "waltz_id"}}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // The database gives each stored column its type. The compiler needs to know only which sums are exact, and
@@ -83,16 +84,16 @@ func (c *compiler) columnType(t schema.Type) typ {
 		schema.Int64: integer, schema.Int32: integer, schema.Bool: c.truth(), schema.Text: text, schema.Bytes: blob, schema.JSON: blob,
 		schema.Decimal: decimal, schema.Date: moment, schema.Timestamp: moment, schema.UUID: uuid, schema.Float64: float,
 	}[t.Kind]}
-	if c.Dialect == SQLite && t.Kind == schema.Decimal && t.Scale == 0 {
+	if c.Dialect == sqldialect.SQLite && t.Kind == schema.Decimal && t.Scale == 0 {
 		if out.kind = integer; t.Digits > 18 {
 			out.kind = float
 		}
 	}
 	out.short = t.Kind == schema.Bytes && t.Length > 0 && t.Length <= shortMax
-	if c.Dialect == PostgreSQL && t.Kind == schema.Text && t.Length > 0 {
+	if c.Dialect == sqldialect.PostgreSQL && t.Kind == schema.Text && t.Length > 0 {
 		out.textType = "varchar"
 	}
-	if c.Dialect == MySQL && (t.Kind == schema.Text || t.Kind == schema.UUID) {
+	if c.Dialect == sqldialect.MySQL && (t.Kind == schema.Text || t.Kind == schema.UUID) {
 		out.collation = ofTables
 	}
 	return out
@@ -100,7 +101,7 @@ func (c *compiler) columnType(t schema.Type) typ {
 
 // truth returns the kind of a condition.
 func (c *compiler) truth() kind {
-	if c.Dialect == PostgreSQL {
+	if c.Dialect == sqldialect.PostgreSQL {
 		return boolean
 	}
 	return integer
@@ -108,17 +109,17 @@ func (c *compiler) truth() kind {
 
 // summable reports whether a value can be added to a sum and taken away again without an error.
 func (c *compiler) summable(t typ) bool {
-	return t.kind == integer || t.kind == decimal && (c.Dialect != SQLite || t.scale <= scaleMax)
+	return t.kind == integer || t.kind == decimal && (c.Dialect != sqldialect.SQLite || t.scale <= scaleMax)
 }
 
 // exact reports whether the database always computes the same value, whatever the order of rows is.
 func (c *compiler) exact(t typ) bool {
-	return t.kind != unknown && t.kind != float && t.kind != quotient && !t.divided && (t.kind != decimal || c.Dialect != SQLite)
+	return t.kind != unknown && t.kind != float && t.kind != quotient && !t.divided && (t.kind != decimal || c.Dialect != sqldialect.SQLite)
 }
 
 // converted reports whether the database converts a column to compare it with a value, and so has no use for its index.
 func (c *compiler) converted(column, value typ) bool {
-	if c.Dialect == PostgreSQL {
+	if c.Dialect == sqldialect.PostgreSQL {
 		return column.number() && value.number() && column.kind < value.kind
 	}
 	return column.kind == text && value.number()
@@ -173,12 +174,12 @@ func (c *compiler) constantType(e *expr) typ {
 		return typ{kind: integer, zero: e.text[0] == "0"}
 	case "string":
 		t := typ{kind: text, long: len(e.text[0]) > shortMax}
-		if c.Dialect == MySQL {
+		if c.Dialect == sqldialect.MySQL {
 			t.literals = e.text[0]
 		}
 		return t
 	}
-	if _, digits, _ := strings.Cut(e.text[0], "."); e.name == "decimal" || c.Dialect == PostgreSQL {
+	if _, digits, _ := strings.Cut(e.text[0], "."); e.name == "decimal" || c.Dialect == sqldialect.PostgreSQL {
 		return typ{kind: decimal, scale: len(digits)}
 	}
 	return typ{kind: float}
@@ -233,9 +234,9 @@ func (c *compiler) operatorType(e *expr, args []typ) typ {
 		return typ{kind: c.truth(), null: true}
 	case e.name == "||" && every(args, func(t typ) bool { return t.kind != unknown && t.kind != blob }):
 		return typ{kind: text, null: true, long: true}
-	case (e.name == "->>" || e.name == "#>>") && c.Dialect != SQLite:
+	case (e.name == "->>" || e.name == "#>>") && c.Dialect != sqldialect.SQLite:
 		return c.textFromJSON()
-	case (e.name == "->" || e.name == "#>") && c.Dialect == PostgreSQL && args[0].kind == blob:
+	case (e.name == "->" || e.name == "#>") && c.Dialect == sqldialect.PostgreSQL && args[0].kind == blob:
 		return typ{kind: blob, null: true}
 	case !e.arithmetic() || !t.number():
 		return typ{null: true, short: t.short && e.name != "||" || slices.Contains(matches, e.name)}
@@ -243,10 +244,10 @@ func (c *compiler) operatorType(e *expr, args []typ) typ {
 		t.scale = args[0].scale + args[len(args)-1].scale
 	case e.name == "div":
 		t = typ{kind: integer, null: true}
-	case e.name == "/" && c.Dialect == MySQL:
+	case e.name == "/" && c.Dialect == sqldialect.MySQL:
 		t.kind, t.null = max(t.kind, quotient), true
 	case e.name != "+" && e.name != "-":
-		if t.null, t.divided = true, t.divided || t.kind == decimal; c.Dialect == SQLite && t.kind != integer {
+		if t.null, t.divided = true, t.divided || t.kind == decimal; c.Dialect == sqldialect.SQLite && t.kind != integer {
 			t.kind = float
 		}
 	}
@@ -257,7 +258,7 @@ func (c *compiler) operatorType(e *expr, args []typ) typ {
 // textFromJSON returns the type of a text that is taken out of JSON.
 func (c *compiler) textFromJSON() typ {
 	t := typ{kind: text, null: true, long: true}
-	if c.Dialect == MySQL {
+	if c.Dialect == sqldialect.MySQL {
 		t.collation = ofJSON
 	}
 	return t
@@ -267,38 +268,38 @@ func (c *compiler) textFromJSON() typ {
 var fixedTypes = strings.Fields("bool cidr inet interval macaddr time timetz uuid year")
 
 func (c *compiler) castType(e *expr, from typ) typ {
-	t := typ{null: from.null || c.Dialect == MySQL || from.kind == blob || from.kind == unknown} // JSON has a null of its own
+	t := typ{null: from.null || c.Dialect == sqldialect.MySQL || from.kind == blob || from.kind == unknown} // JSON has a null of its own
 	t.short = narrow(from) || slices.Contains(fixedTypes, e.name)
 	name := e.name
-	if c.Dialect == SQLite && (name == "signed" || name == "unsigned") { // only a name with INT makes a whole number
+	if c.Dialect == sqldialect.SQLite && (name == "signed" || name == "unsigned") { // only a name with INT makes a whole number
 		name = "numeric"
 	}
 	switch name {
 	case "int2", "int4", "int8", "signed", "unsigned":
 		t.kind = integer
 	case "numeric":
-		t.kind, t.wild = decimal, c.Dialect == PostgreSQL && (from.wild || from.kind != integer && from.kind != decimal)
-		if c.Dialect == SQLite { // it changes no number
+		t.kind, t.wild = decimal, c.Dialect == sqldialect.PostgreSQL && (from.wild || from.kind != integer && from.kind != decimal)
+		if c.Dialect == sqldialect.SQLite { // it changes no number
 			t.kind, t.scale = from.kind, from.scale
 			if !from.number() {
 				t.kind = float
 			}
 		}
 	case "float4", "float8", "double":
-		if t.kind = float; c.Dialect == SQLite && c.summable(from) {
+		if t.kind = float; c.Dialect == sqldialect.SQLite && c.summable(from) {
 			t.kind, t.scale = decimal, from.scale
 		}
 	case "text", "varchar", "bpchar":
 		t.kind, t.long = text, !from.small()
-		if c.Dialect == PostgreSQL && name != "text" {
+		if c.Dialect == sqldialect.PostgreSQL && name != "text" {
 			t.textType = name
 		}
 		t.literals = from.literals
-		if c.Dialect == MySQL && !from.small() && (from.collation != irrelevant || from.wide() && from.kind != text) {
+		if c.Dialect == sqldialect.MySQL && !from.small() && (from.collation != irrelevant || from.wide() && from.kind != text) {
 			t.collation = ofConnection
 		}
 	case "date", "timestamp", "timestamptz", "datetime":
-		if c.Dialect != SQLite {
+		if c.Dialect != sqldialect.SQLite {
 			t.kind = moment
 		}
 	}
@@ -318,7 +319,7 @@ func (c *compiler) functionType(e *expr, args []typ) typ {
 		t.collation, t.literals = commonCollation(args[:1])
 	case is("greatest", "least", "min", "max"):
 		t = orNull(args)
-	case is("abs"), is("mod") && c.Dialect != SQLite:
+	case is("abs"), is("mod") && c.Dialect != sqldialect.SQLite:
 		if common(args).number() {
 			t = orNull(args)
 		}
@@ -330,14 +331,14 @@ func (c *compiler) functionType(e *expr, args []typ) typ {
 	case is("round", "trunc", "truncate", "floor", "ceil", "ceiling"):
 		t = c.roundedType(e, args)
 		t.short = true
-	case is("json_unquote", "json_value") && c.Dialect == MySQL, is("jsonb_extract_path_text"):
+	case is("json_unquote", "json_value") && c.Dialect == sqldialect.MySQL, is("jsonb_extract_path_text"):
 		t = c.textFromJSON()
 		if is("json_value") && args[0].kind != blob { // on MariaDB, it has the collation of its argument
 			t.collation = ofConnection
 		}
-	case c.Dialect == SQLite && is("date", "time", "datetime"):
+	case c.Dialect == sqldialect.SQLite && is("date", "time", "datetime"):
 		t = typ{kind: text, null: true}
-	case t.kind == moment && (c.Dialect == SQLite || args[len(args)-1].kind == unknown):
+	case t.kind == moment && (c.Dialect == sqldialect.SQLite || args[len(args)-1].kind == unknown):
 		t = typ{null: true, short: true}
 	case t.kind == text:
 		t = c.textType(e.name, args)
@@ -356,7 +357,7 @@ func (c *compiler) textType(name string, args []typ) typ {
 	case first.kind == blob, first.kind == unknown && first.wide() && is("substr", "substring", "btrim", "trim"): // it may give bytes
 		return typ{null: true, short: first.short && !t.long}
 	}
-	if c.Dialect == MySQL {
+	if c.Dialect == sqldialect.MySQL {
 		t.collation, t.literals = functionCollation(name, args)
 	}
 	return t
@@ -384,12 +385,12 @@ func (c *compiler) roundedType(e *expr, args []typ) typ {
 	switch {
 	case !t.number():
 		t.kind = unknown
-	case c.Dialect == SQLite && (e.name == "round" || t.kind != integer):
+	case c.Dialect == sqldialect.SQLite && (e.name == "round" || t.kind != integer):
 		t.kind, t.scale = decimal, max(digits, 0)
 		t.mixed = t.mixed && e.name != "round"
-	case c.Dialect == PostgreSQL && t.kind == integer && len(args) == 1: // it is converted to double precision
+	case c.Dialect == sqldialect.PostgreSQL && t.kind == integer && len(args) == 1: // it is converted to double precision
 		t.kind = float
-	case t.kind == quotient, c.Dialect == PostgreSQL && t.kind == integer:
+	case t.kind == quotient, c.Dialect == sqldialect.PostgreSQL && t.kind == integer:
 		t.kind = decimal
 	}
 	return t
@@ -402,10 +403,10 @@ func (c *compiler) risky(e *expr) bool {
 		case sqltree.Function:
 			return !slices.Contains(harmless, e.name) && !e.constant()
 		case sqltree.Operator:
-			return !slices.Contains(conditions, e.name) && e.name != "||" && (c.Dialect != SQLite || !e.arithmetic()) && !e.constant() &&
+			return !slices.Contains(conditions, e.name) && e.name != "||" && (c.Dialect != sqldialect.SQLite || !e.arithmetic()) && !e.constant() &&
 				!c.extractsFromJSON(e)
 		case sqltree.Cast, sqltree.Other:
-			return c.Dialect != SQLite && !e.constant()
+			return c.Dialect != sqldialect.SQLite && !e.constant()
 		}
 		return false
 	})

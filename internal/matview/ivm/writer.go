@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // writer writes the statements of a view's steps.
@@ -22,10 +23,10 @@ type writer struct {
 // unlimited makes MySQL compute a subquery before the query around it.
 const unlimited = " LIMIT 9223372036854775807"
 
-var nullSafe = [3]string{SQLite: "IS", PostgreSQL: "IS NOT DISTINCT FROM", MySQL: "<=>"}
+var nullSafe = [3]string{sqldialect.SQLite: "IS", sqldialect.PostgreSQL: "IS NOT DISTINCT FROM", sqldialect.MySQL: "<=>"}
 
 func (w *writer) quote(name string) string {
-	if w.Dialect == MySQL {
+	if w.Dialect == sqldialect.MySQL {
 		return "`" + name + "`"
 	}
 	return `"` + name + `"`
@@ -94,7 +95,7 @@ func (w *writer) offerOnly(indexed, columns []*column, conditions []string) []st
 
 // hidden returns a condition for which the planner takes no index. MySQL gets a hint instead.
 func (w *writer) hidden(condition string) string {
-	return fmt.Sprintf([3]string{SQLite: "+(%s)", PostgreSQL: "(%s) IS TRUE", MySQL: "%s"}[w.Dialect], condition)
+	return fmt.Sprintf([3]string{sqldialect.SQLite: "+(%s)", sqldialect.PostgreSQL: "(%s) IS TRUE", sqldialect.MySQL: "%s"}[w.Dialect], condition)
 }
 
 // identity returns the columns that tell the rows of a step apart.
@@ -195,7 +196,7 @@ func (t *table) weighted() bool { return t.form == stream || t.flips }
 
 // ofBatch returns the condition for the changes of this batch. SQLite keeps no others.
 func (w *writer) ofBatch(alias string, more ...string) string {
-	if w.Dialect != SQLite {
+	if w.Dialect != sqldialect.SQLite {
 		more = append([]string{w.col(alias, batchColumn()) + " = " + hole(Batch, "")}, more...)
 	}
 	return where(more...)
@@ -246,7 +247,7 @@ func (w *writer) checkDivisions(t *table) {
 			if e.kind == sqltree.Case { // that is how a division is guarded
 				return e
 			}
-			if w.Dialect == PostgreSQL && e.divides() && (e.args[1].column == nil || e.args[1].column != e.args[1].item.table.count) {
+			if w.Dialect == sqldialect.PostgreSQL && e.divides() && (e.args[1].column == nil || e.args[1].column != e.args[1].item.table.count) {
 				w.warn(e.args[1].place, "if this is 0 at the end of a batch, the transaction that made it so can't be applied: write nullif(…, 0)")
 			}
 			return nil

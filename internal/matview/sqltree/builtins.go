@@ -6,6 +6,8 @@ import (
 
 	"github.com/sqlc-dev/oliphant/ast"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // sqliteFunctions are the functions of SQLite, and sqlitePrefixes begin the names of its others.
@@ -48,6 +50,6 @@ func (r *reader) checkBuiltin(n proto.Message) {
 	default:
 		return
 	}
-	lacking := r.dialect == SQLite && !inSQLite(name) || r.dialect == MySQL && slices.Contains(notInMySQL, name)
+	lacking := r.dialect == sqldialect.SQLite && !inSQLite(name) || r.dialect == sqldialect.MySQL && slices.Contains(notInMySQL, name)
 	r.lacksIf(lacking, n, "function "+name, "write the expression with the database's own functions")
 }

@@ -8,6 +8,8 @@ import (
 	"github.com/sqlc-dev/oliphant/ast"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 func (r *reader) exprs(nodes []*ast.Node) (all []*Expr) {
@@ -101,7 +103,7 @@ func (r *reader) operands(parent *ast.Node) (all []operand) {
 // function returns the name of a function, with its schema unless that is the built-in one.
 func (r *reader) function(call *ast.FuncCall) string {
 	name := strings.TrimPrefix(strings.Join(r.names(call.GetFuncname()), "."), "pg_catalog.")
-	if strings.HasPrefix(name, "_") && r.dialect != PostgreSQL { // see mask
+	if strings.HasPrefix(name, "_") && r.dialect != sqldialect.PostgreSQL { // see mask
 		return r.word(r.index(call.Location))
 	}
 	return name
@@ -125,7 +127,7 @@ func (r *reader) describe(e *Expr, n *ast.Node) {
 		if n.AExpr.Kind == ast.A_Expr_Kind_AEXPR_NULLIF {
 			e.Kind = Function
 		}
-		if e.Name == "operator" || r.dialect != PostgreSQL && strings.ContainsAny(e.Name, "?@") {
+		if e.Name == "operator" || r.dialect != sqldialect.PostgreSQL && strings.ContainsAny(e.Name, "?@") {
 			refuse(int(n.AExpr.Location), "only the database's own operators can be kept, and no parameters")
 		}
 	case *ast.Node_BoolExpr:
@@ -194,7 +196,7 @@ func (r *reader) subquery(e *Expr, link *ast.SubLink) {
 	case link.SubLinkType == ast.SubLinkType_EXPR_SUBLINK:
 		e.Name = "scalar"
 	case link.SubLinkType == ast.SubLinkType_ARRAY_SUBLINK:
-		r.lacksIf(r.dialect != PostgreSQL, link, "ARRAY", "write a subquery with group_concat")
+		r.lacksIf(r.dialect != sqldialect.PostgreSQL, link, "ARRAY", "write a subquery with group_concat")
 		e.Name = "array"
 	case link.Testexpr.GetRowExpr() != nil:
 		e.Args = r.exprs(link.Testexpr.GetRowExpr().Args)
@@ -225,9 +227,9 @@ func (r *reader) quantifier(link *ast.SubLink, values int) string {
 	switch {
 	case name == "= any":
 		return "in"
-	case r.dialect == MySQL && !slices.Contains([]string{"=", "<>", "<", "<=", ">", ">="}, operator[0]):
+	case r.dialect == sqldialect.MySQL && !slices.Contains([]string{"=", "<>", "<", "<=", ">", ">="}, operator[0]):
 		r.lack(at, "MySQL and MariaDB take only =, <>, <, <=, > and >= before ANY and ALL: write EXISTS")
-	case r.dialect == MySQL && values > 1 && name != "<> all":
+	case r.dialect == sqldialect.MySQL && values > 1 && name != "<> all":
 		r.lack(at, "MySQL and MariaDB compare a row with a subquery only by IN and NOT IN: write EXISTS")
 	}
 	return name

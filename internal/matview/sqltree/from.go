@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/sqlc-dev/oliphant/ast"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 var joins = map[ast.JoinType]Join{
@@ -27,7 +29,7 @@ func (r *reader) from(n *ast.Node) *From {
 	case function != nil:
 		r.functions(f, function)
 		return f
-	case n.GetJsonTable() != nil && r.dialect == MySQL:
+	case n.GetJsonTable() != nil && r.dialect == sqldialect.MySQL:
 		r.jsonTable(f, n.GetJsonTable())
 		return f
 	case join != nil && join.JoinUsingAlias == nil:

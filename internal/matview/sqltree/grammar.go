@@ -8,6 +8,8 @@ import (
 	"github.com/sqlc-dev/oliphant/ast"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // lack notes syntax that the database does not have, unless something else was noted before.
@@ -20,7 +22,7 @@ func (r *reader) lack(at int, format string, args ...any) {
 // lacksIf notes a construct that the database does not have, if it is used.
 func (r *reader) lacksIf(used bool, n proto.Message, construct, remedy string) {
 	if used {
-		r.lack(at(n), "%s no %s: %s", [3]string{SQLite: "SQLite has", MySQL: "MySQL and MariaDB have"}[r.dialect], construct, remedy)
+		r.lack(at(n), "%s no %s: %s", [3]string{sqldialect.SQLite: "SQLite has", sqldialect.MySQL: "MySQL and MariaDB have"}[r.dialect], construct, remedy)
 	}
 }
 
@@ -34,12 +36,12 @@ func (r *reader) doubt(at int, format string, args ...any) {
 // An address does not say whether a server is MySQL or MariaDB. So a few things pass that only one
 // of them has, and are refused when the sink starts.
 func (r *reader) checkGrammar(tree proto.Message) {
-	if r.dialect == PostgreSQL {
+	if r.dialect == sqldialect.PostgreSQL {
 		return
 	}
 	walk(tree.ProtoReflect(), func(m protoreflect.Message) bool {
 		r.checkStandard(m.Interface())
-		if r.dialect == MySQL {
+		if r.dialect == sqldialect.MySQL {
 			r.checkMySQL(m.Interface())
 		} else {
 			r.checkSQLite(m.Interface())
@@ -47,7 +49,7 @@ func (r *reader) checkGrammar(tree proto.Message) {
 		r.checkBuiltin(m.Interface())
 		return r.lacks == nil
 	})
-	if r.dialect == SQLite {
+	if r.dialect == sqldialect.SQLite {
 		r.checkOperands()
 	}
 }
@@ -65,7 +67,7 @@ func (r *reader) checkStandard(m proto.Message) {
 		}
 		r.lacksIf(n.LimitCount.GetAConst().GetIsnull(), n.LimitCount, "LIMIT without a number", "write one, or remove LIMIT")
 	case *ast.GroupingSet:
-		remedy := [3]string{SQLite: "write a SELECT for each set, with UNION ALL", MySQL: "write GROUP BY … WITH ROLLUP, or a SELECT for each set with UNION ALL"}
+		remedy := [3]string{sqldialect.SQLite: "write a SELECT for each set, with UNION ALL", sqldialect.MySQL: "write GROUP BY … WITH ROLLUP, or a SELECT for each set with UNION ALL"}
 		r.lacksIf(true, n, "grouping sets in this form", remedy[r.dialect])
 	case *ast.RangeVar:
 		r.lacksIf(!n.Inh, n, "ONLY", "remove it")

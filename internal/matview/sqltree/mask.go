@@ -5,6 +5,8 @@ import (
 	"strings"
 
 	"github.com/sqlc-dev/oliphant/ast"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 const (
@@ -19,8 +21,8 @@ const (
 // foreign matches texts, quoted names and comments, and what PostgreSQL spells otherwise.
 var (
 	foreign = [3]*regexp.Regexp{
-		SQLite: regexp.MustCompile(`(?is)'[^']*'|"[^"]*"|` + "`[^`]*`" + `|--[^\n]*|/\*.*?\*/|` + keywordCalls),
-		MySQL: regexp.MustCompile(`(?is)'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|` + "`[^`]*`" + `|(?:--\s|#)[^\n]*|/\*.*?\*/|--|\|\||&&|@|` +
+		sqldialect.SQLite: regexp.MustCompile(`(?is)'[^']*'|"[^"]*"|` + "`[^`]*`" + `|--[^\n]*|/\*.*?\*/|` + keywordCalls),
+		sqldialect.MySQL: regexp.MustCompile(`(?is)'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|` + "`[^`]*`" + `|(?:--\s|#)[^\n]*|/\*.*?\*/|--|\|\||&&|@|` +
 			separator + `|\bwith\s+rollup\b|\b(?:div|mod|regexp|rlike|interval)\s|` + units + `|` + keywordCalls),
 	}
 	afterAs = regexp.MustCompile(`(?i)\bas\s*$`)
@@ -32,8 +34,8 @@ var (
 
 // mask returns SQL in PostgreSQL's spelling, with everything at the same offset. The result need not mean the same.
 // It only has to have the same operands.
-func mask(d Dialect, sql string) string {
-	if d == PostgreSQL {
+func mask(d sqldialect.Dialect, sql string) string {
+	if d == sqldialect.PostgreSQL {
 		return sql
 	}
 	out, intervals := []byte(sql), 0
@@ -50,7 +52,7 @@ func mask(d Dialect, sql string) string {
 			to[0], to[len(to)-1] = '"', '"'
 		case isLetter(part[0]) && strings.HasSuffix(part, "("):
 			to[0] = '_'
-		case d == SQLite, part[0] == '"' && afterAs.MatchString(sql[max(0, m[0]-20):m[0]]):
+		case d == sqldialect.SQLite, part[0] == '"' && afterAs.MatchString(sql[max(0, m[0]-20):m[0]]):
 		case part[0] == '"', part[0] == '\'' && strings.Contains(part, `\`):
 			fill('\'', '_')
 		case part[0] == '\'':
@@ -83,14 +85,14 @@ func mask(d Dialect, sql string) string {
 
 // separator returns the SEPARATOR clause of a call, or "". It has no tokens, because [mask] hides it.
 func (s *source) separator(call *ast.FuncCall) string {
-	if s.dialect != MySQL || call == nil || s.word(s.index(call.Location)) != "group_concat" {
+	if s.dialect != sqldialect.MySQL || call == nil || s.word(s.index(call.Location)) != "group_concat" {
 		return ""
 	}
 	end := s.index(call.Location) + 1
 	for depth := 1; depth > 0 && end < len(s.tokens)-1; depth += nesting[s.word(end)] {
 		end++
 	}
-	for _, part := range foreign[MySQL].FindAllString(s.sql[s.tokens[end-1].End:s.tokens[end].Start], -1) {
+	for _, part := range foreign[sqldialect.MySQL].FindAllString(s.sql[s.tokens[end-1].End:s.tokens[end].Start], -1) {
 		if isLetter(part[0]) {
 			return " " + part
 		}

@@ -4,6 +4,8 @@ import (
 	"strings"
 
 	"github.com/sqlc-dev/oliphant/ast"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // outputName returns the name of an element of the select list. It returns "" for a plain column,
@@ -14,7 +16,7 @@ func (r *reader) outputName(target *ast.ResTarget) string {
 		return r.alias(target)
 	case target.Val.GetColumnRef() != nil:
 		return ""
-	case r.dialect == PostgreSQL:
+	case r.dialect == sqldialect.PostgreSQL:
 		return DerivedName(target.Val)
 	}
 	return r.writtenName(target)
@@ -23,7 +25,7 @@ func (r *reader) outputName(target *ast.ResTarget) string {
 // alias returns the name after AS. Only PostgreSQL turns it into lowercase.
 func (r *reader) alias(target *ast.ResTarget) string {
 	found, is := r.find(target.Val)
-	if r.dialect == PostgreSQL || !is {
+	if r.dialect == sqldialect.PostgreSQL || !is {
 		return target.Name
 	}
 	for _, t := range r.tokens[found.end:] {
@@ -137,7 +139,7 @@ func (r *reader) writtenName(target *ast.ResTarget) string {
 	}
 	name := strings.TrimSpace(r.sql[r.tokens[first].Start:after])
 	unusual := func(c rune) bool { return c < ' ' || c > '~' || c == '#' || c == '\\' }
-	if strings.ContainsFunc(name, unusual) || strings.Contains(name, "--") || strings.Contains(name, "/*") || r.dialect == MySQL && len(name) > nameMax {
+	if strings.ContainsFunc(name, unusual) || strings.Contains(name, "--") || strings.Contains(name, "/*") || r.dialect == sqldialect.MySQL && len(name) > nameMax {
 		return ""
 	}
 	return name

@@ -3,13 +3,15 @@ package sqltree
 import (
 	"slices"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 var (
 	comparisons = strings.Fields("= <> != < <= > >=")
 	// looser are the operators that bind more tightly than a comparison in PostgreSQL's grammar, but
 	// not in the database.
-	looser = [3][]string{SQLite: {"==", "between", "in", "like"}, MySQL: {"<=>"}}
+	looser = [3][]string{sqldialect.SQLite: {"==", "between", "in", "like"}, sqldialect.MySQL: {"<=>"}}
 )
 
 // checkPrecedence looks at a comparison such as a = b IN (1, 2), which SQLite reads as (a = b) IN

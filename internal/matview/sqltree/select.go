@@ -12,6 +12,8 @@ import (
 	"github.com/sqlc-dev/oliphant/ast"
 	"github.com/sqlc-dev/oliphant/parser"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Limits of a query. The time to read an expression grows with the square of its depth.
@@ -21,7 +23,7 @@ const (
 )
 
 // Parse reads one SELECT. The error is an [*Error].
-func Parse(d Dialect, sql string) (query *Select, err error) {
+func Parse(d sqldialect.Dialect, sql string) (query *Select, err error) {
 	defer func() {
 		switch r := recover().(type) {
 		case nil:
@@ -64,8 +66,8 @@ func Parse(d Dialect, sql string) (query *Select, err error) {
 }
 
 var grammar = [3]string{
-	SQLite: ": a materialized view is read with PostgreSQL's grammar, so write standard SQL, such as IS NOT DISTINCT FROM for IS, LIKE for GLOB, or CROSS JOIN for JOIN without ON",
-	MySQL:  ": a materialized view is read with PostgreSQL's grammar, so write standard SQL, such as CAST for CONVERT, or CROSS JOIN for JOIN without ON",
+	sqldialect.SQLite: ": a materialized view is read with PostgreSQL's grammar, so write standard SQL, such as IS NOT DISTINCT FROM for IS, LIKE for GLOB, or CROSS JOIN for JOIN without ON",
+	sqldialect.MySQL:  ": a materialized view is read with PostgreSQL's grammar, so write standard SQL, such as CAST for CONVERT, or CROSS JOIN for JOIN without ON",
 }
 
 // reader turns the parser's tree into a [Select].
@@ -113,7 +115,7 @@ func (r *reader) query(s *ast.SelectStmt) *Select {
 			one := &Select{At: at(row), Limit: -1}
 			for i, e := range r.exprs(row.GetList().Items) {
 				out := Output{Expr: e}
-				if r.dialect != MySQL { // MariaDB names the columns after the first values
+				if r.dialect != sqldialect.MySQL { // MariaDB names the columns after the first values
 					out.Name = fmt.Sprint("column", i+1)
 				}
 				one.Columns = append(one.Columns, out)
@@ -134,7 +136,7 @@ var setOperations = map[ast.SetOperation]SetOperation{
 
 // leftToRight reports whether all set operations have the same precedence, and a comma has that of
 // a join. That is so in SQLite, unless the SQL is obviously for another database.
-func (r *reader) leftToRight() bool { return r.dialect == SQLite && r.lacks == nil }
+func (r *reader) leftToRight() bool { return r.dialect == sqldialect.SQLite && r.lacks == nil }
 
 // rotate turns a UNION (b INTERSECT c) into (a UNION b) INTERSECT c.
 func rotate(q *Select) {
@@ -196,7 +198,7 @@ func (r *reader) clauses(q *Select, s *ast.SelectStmt) {
 
 // name returns a name in the form in which it is compared.
 func (r *reader) name(name string) string {
-	if r.dialect == PostgreSQL {
+	if r.dialect == sqldialect.PostgreSQL {
 		return name
 	}
 	return strings.ToLower(name)

@@ -9,11 +9,13 @@ import (
 	"github.com/sqlc-dev/oliphant/ast"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // source is the text of a query.
 type source struct {
-	dialect Dialect
+	dialect sqldialect.Dialect
 	sql     string
 	masked  string           // the same in PostgreSQL's spelling; everything is at the same offset
 	tokens  []*ast.ScanToken // without comments

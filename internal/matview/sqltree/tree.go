@@ -4,21 +4,7 @@
 // with other columns, and still means what it meant in its own database.
 package sqltree
 
-import (
-	"fmt"
-
-	"github.com/waltz-log/waltz/internal/sql/sqldialect"
-)
-
-// Dialect is a kind of database.
-type Dialect = sqldialect.Dialect
-
-// The dialects. MySQL is for MariaDB, too.
-const (
-	SQLite     = sqldialect.SQLite
-	PostgreSQL = sqldialect.PostgreSQL
-	MySQL      = sqldialect.MySQL
-)
+import "fmt"
 
 // Error says what can't be read, and what to write instead.
 type Error struct {

@@ -54,7 +54,7 @@ type Keys interface {
 type Batch struct {
 	Store   Store
 	Program *Program
-	Conn    Conn
+	Conn    sqltable.Conn
 	Keys    Keys
 
 	// Concurrent says that batches of other partitions may be running.
@@ -194,7 +194,7 @@ func (b *Batch) run(ctx context.Context, s *ivm.Step, statement ivm.SQL) (int64,
 	if query == "" {
 		return 0, nil
 	}
-	n, err := b.Conn.Exec(ctx, query+b.suffix, args)
+	n, err := b.Conn.Affected(ctx, query+b.suffix, args...)
 	if b.keeper != nil {
 		b.keeper.add(s.Views, time.Since(began), n)
 	}

@@ -66,7 +66,7 @@ func (s Store) brokenTable() Table {
 }
 
 // Broken returns the broken views. The stored plan must isolate failures.
-func (s Store) Broken(ctx context.Context, c Conn) (Broken, error) {
+func (s Store) Broken(ctx context.Context, c sqltable.Conn) (Broken, error) {
 	all := Broken{}
 	err := c.Query(ctx, "SELECT result, reason, since FROM "+s.Dialect.Quote(s.brokenName()), nil, func(rows sqltable.Scanner) error {
 		for rows.Next() {
@@ -83,7 +83,7 @@ func (s Store) Broken(ctx context.Context, c Conn) (Broken, error) {
 }
 
 // BrokenIn is like [Store.Broken], for any stored plan, which may be nil.
-func (s Store) BrokenIn(ctx context.Context, c Conn, stored *ivm.Plan) (Broken, error) {
+func (s Store) BrokenIn(ctx context.Context, c sqltable.Conn, stored *ivm.Plan) (Broken, error) {
 	if !stored.Isolates() {
 		return Broken{}, nil
 	}
@@ -91,7 +91,7 @@ func (s Store) BrokenIn(ctx context.Context, c Conn, stored *ivm.Plan) (Broken, 
 }
 
 // Mark stores views as broken. One that is broken already keeps its time.
-func (s Store) Mark(ctx context.Context, c Conn, broken Broken) error {
+func (s Store) Mark(ctx context.Context, c sqltable.Conn, broken Broken) error {
 	conflict := "ON CONFLICT (result) DO UPDATE SET reason = excluded.reason"
 	if s.Dialect == sqldialect.MySQL {
 		conflict = "ON DUPLICATE KEY UPDATE reason = VALUES(reason)"
@@ -108,12 +108,12 @@ func (s Store) Mark(ctx context.Context, c Conn, broken Broken) error {
 }
 
 // Unmark stores that the views with some results are not broken.
-func (s Store) Unmark(ctx context.Context, c Conn, results []string) error {
+func (s Store) Unmark(ctx context.Context, c sqltable.Conn, results []string) error {
 	return ExecAll(ctx, c, fmt.Sprintf("DELETE FROM %s WHERE result IN ('%s')", s.Dialect.Quote(s.brokenName()), strings.Join(results, "', '")))
 }
 
 // forgetRemoved removes the failures of views that a plan no longer has.
-func (s Store) forgetRemoved(ctx context.Context, c Conn, plan *ivm.Plan) error {
+func (s Store) forgetRemoved(ctx context.Context, c sqltable.Conn, plan *ivm.Plan) error {
 	broken, err := s.BrokenIn(ctx, c, plan)
 	if err != nil {
 		return err

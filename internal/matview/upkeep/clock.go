@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 func (s Store) clockTable(name string) Table {
@@ -23,21 +24,21 @@ func (s Store) SelectClock(plan *ivm.Plan) string {
 }
 
 // Now returns the database's time.
-func (s Store) Now(ctx context.Context, c Conn) (time.Time, error) {
+func (s Store) Now(ctx context.Context, c sqltable.Conn) (time.Time, error) {
 	var now int64
 	err := First(ctx, c, "SELECT "+s.Dialect.Now(), &now)
 	return time.UnixMilli(now).UTC(), err
 }
 
 // Clock returns the time in the table of a clock.
-func (s Store) Clock(ctx context.Context, c Conn, table string) (time.Time, error) {
+func (s Store) Clock(ctx context.Context, c sqltable.Conn, table string) (time.Time, error) {
 	var now int64
 	err := First(ctx, c, "SELECT "+s.Dialect.Milliseconds(s.Dialect.Quote("now"))+" FROM "+s.Dialect.Quote(table), &now)
 	return time.UnixMilli(now).UTC(), err
 }
 
 // SetClock writes the table of a clock. If views read it, that must be the write of a [Tick].
-func (s Store) SetClock(ctx context.Context, c Conn, table string, at time.Time) error {
+func (s Store) SetClock(ctx context.Context, c sqltable.Conn, table string, at time.Time) error {
 	text := at.UTC().Format("2006-01-02 15:04:05.000")
 	if s.Dialect == sqldialect.PostgreSQL {
 		text += "Z"

@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Keeper has what a process remembers of one set of views from batch to batch. Its zero value is
@@ -32,7 +33,7 @@ type stamped struct {
 
 // Program returns the stored plan, or nil if stamp returns "". It reads the plan only if its stamp
 // differs from that of the last call.
-func (k *Keeper) Program(ctx context.Context, s Store, c Conn, stamp func() (string, error)) (*Program, error) {
+func (k *Keeper) Program(ctx context.Context, s Store, c sqltable.Conn, stamp func() (string, error)) (*Program, error) {
 	var loaded *stamped
 	for {
 		now, err := stamp()

@@ -7,10 +7,11 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // PrepareReads gives a transaction the settings of a batch, for reads that come before [Batch.Run].
-func (s Store) PrepareReads(ctx context.Context, c Conn) error {
+func (s Store) PrepareReads(ctx context.Context, c sqltable.Conn) error {
 	if s.Dialect != sqldialect.PostgreSQL {
 		return nil
 	}
@@ -22,7 +23,7 @@ var settingName = regexp.MustCompile(`set_config\('(\w+)'`)
 // KeepSettings reads the settings that [Batch.Run] changes for the rest of a transaction. It returns a
 // function that sets them back, for SQL that must not depend on whether there are views.
 // [Store.PrepareReads] changes them again.
-func (s Store) KeepSettings(ctx context.Context, c Conn) (restore func() error, _ error) {
+func (s Store) KeepSettings(ctx context.Context, c sqltable.Conn) (restore func() error, _ error) {
 	if s.Dialect != sqldialect.PostgreSQL {
 		return func() error { return nil }, nil
 	}
@@ -36,7 +37,7 @@ func (s Store) KeepSettings(ctx context.Context, c Conn) (restore func() error, 
 		values[i] = new(string)
 	}
 	restore = func() error {
-		_, err := c.Exec(ctx, "SELECT "+strings.Join(writes, ", "), values)
+		_, err := c.Affected(ctx, "SELECT "+strings.Join(writes, ", "), values...)
 		return err
 	}
 	return restore, First(ctx, c, "SELECT "+strings.Join(reads, ", "), values...)

@@ -14,35 +14,10 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
-// Conn runs statements within one SQL transaction.
-type Conn interface {
-	// Exec returns the number of rows that a statement has written.
-	Exec(ctx context.Context, query string, args []any) (int64, error)
-	// Query calls read with the rows of a query, and closes them.
-	Query(ctx context.Context, query string, args []any, read func(sqltable.Scanner) error) error
-}
-
-// Standard makes a [Conn] of a handle of database/sql.
-func Standard(h sqltable.Handle) Conn { return standard{h} }
-
-type standard struct{ h sqltable.Handle }
-
-func (s standard) Exec(ctx context.Context, query string, args []any) (int64, error) {
-	result, err := s.h.ExecContext(ctx, query, args...)
-	if err != nil {
-		return 0, err
-	}
-	return result.RowsAffected()
-}
-
-func (s standard) Query(ctx context.Context, query string, args []any, read func(sqltable.Scanner) error) error {
-	return sqltable.Standard(s.h).Query(ctx, query, args, read)
-}
-
 // ExecAll executes statements, and stops at the first error.
-func ExecAll(ctx context.Context, c Conn, statements ...string) error {
+func ExecAll(ctx context.Context, c sqltable.Conn, statements ...string) error {
 	for _, s := range statements {
-		if _, err := c.Exec(ctx, s, nil); err != nil {
+		if _, err := c.Affected(ctx, s); err != nil {
 			return err
 		}
 	}
@@ -50,7 +25,7 @@ func ExecAll(ctx context.Context, c Conn, statements ...string) error {
 }
 
 // First scans the first row of a query. It leaves the variables alone if there is none.
-func First(ctx context.Context, c Conn, query string, into ...any) error {
+func First(ctx context.Context, c sqltable.Conn, query string, into ...any) error {
 	return c.Query(ctx, query, nil, func(rows sqltable.Scanner) error {
 		if rows.Next() {
 			return rows.Scan(into...)
@@ -121,7 +96,7 @@ func Stamp(plan *ivm.Plan) string {
 }
 
 // Load returns the stored plan.
-func (s Store) Load(ctx context.Context, c Conn) (*ivm.Plan, error) {
+func (s Store) Load(ctx context.Context, c sqltable.Conn) (*ivm.Plan, error) {
 	var text string
 	if err := First(ctx, c, "SELECT plan FROM "+s.Dialect.Quote(s.Prefix)+" WHERE id = 1", &text); err != nil {
 		return nil, err
@@ -134,7 +109,7 @@ func (s Store) Load(ctx context.Context, c Conn) (*ivm.Plan, error) {
 }
 
 // Save replaces the stored plan. No batch may be running.
-func (s Store) Save(ctx context.Context, c Conn, plan *ivm.Plan) error {
+func (s Store) Save(ctx context.Context, c sqltable.Conn, plan *ivm.Plan) error {
 	text, err := json.Marshal(plan)
 	if err != nil {
 		return err

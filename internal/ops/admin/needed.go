@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/quorum"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
@@ -89,10 +90,8 @@ func (r OneReplica) check(ctx context.Context, own storageclient.Holdings) error
 		if err == nil || look == lagLooks || spare(r.Partition, own.Name, found, txn.None) != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if retry.Sleep(ctx, lagPause) != nil {
 			return err
-		case <-time.After(lagPause):
 		}
 		maps.Copy(found, r.ask(ctx, addresses))
 	}

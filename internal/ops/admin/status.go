@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/quorum"
 	"github.com/waltz-log/waltz/internal/core/session"
@@ -250,12 +251,7 @@ func pause(ctx context.Context, end time.Time) bool {
 	if time.Now().After(end) {
 		return false
 	}
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(settleEvery):
-		return true
-	}
+	return retry.Sleep(ctx, settleEvery) == nil
 }
 
 // settling reports whether a server that answers has not opened one of its partitions yet, or does not

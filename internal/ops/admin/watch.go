@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -78,10 +79,7 @@ func (w *Watch) follow(ctx context.Context, wake chan<- struct{}) {
 			default:
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(watchEvery):
-		}
+		_ = retry.Sleep(ctx, watchEvery)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -146,10 +147,8 @@ func (m *Monitor) Final(ctx context.Context) (Verdict, error) {
 		if !v.Provisional || time.Now().After(end) {
 			return v, context.Cause(ctx)
 		}
-		select {
-		case <-time.After(restMin):
-		case <-ctx.Done():
-			return v, context.Cause(ctx)
+		if err := retry.Sleep(ctx, restMin); err != nil {
+			return v, err
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/text/shell"
 )
@@ -74,7 +75,7 @@ func (v *View) addReports(ctx context.Context, db viewdb.DB) error {
 		v.add(Bad, "Its reports are broken, because its tables were written without them. Stop the instances that have no reports.", "")
 	}
 	store := upkeep.Store{Dialect: db.Dialect, Prefix: viewstate.ReportsPrefix(v.Name)}
-	conn := upkeep.Standard(db.Pool)
+	conn := sqltable.Standard(db.Pool)
 	plan, err := store.Load(ctx, conn)
 	if err != nil {
 		return err

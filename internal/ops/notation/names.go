@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
@@ -87,7 +88,9 @@ func (n *Names) Of(ctx context.Context, tx *waltz.Committed) (string, error) {
 	if !txn.CanHaveName(h) {
 		return "", nil
 	}
-	for pause := declarePause; ; pause *= 2 {
+	pauses := retry.Backoff{Min: declarePause, Max: declareWait}
+	for {
+		pause := pauses.Next()
 		name, ask := n.look(h)
 		if !ask {
 			return name, nil
@@ -99,9 +102,7 @@ func (n *Names) Of(ctx context.Context, tx *waltz.Committed) (string, error) {
 		if !n.expects(h, time.Since(tx.Time).Abs() < declareWait && pause < declareWait) {
 			return "", nil
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, pause) != nil {
 			return "", ctx.Err()
 		}
 	}

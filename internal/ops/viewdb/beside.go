@@ -14,7 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
@@ -73,14 +73,14 @@ func (db DB) schemasBeside(ctx context.Context, address string) (all []Place, _ 
 	if err != nil {
 		return nil, err
 	}
-	if db.Dialect == sqltable.PostgreSQL {
+	if db.Dialect == sqldialect.PostgreSQL {
 		own = fmt.Sprintf("%.50s", own)
 	}
 	names, err := db.Catalog().Schemas(ctx)
 	for _, name := range names {
 		u := *base
 		switch version, is := versionOf(name, own); {
-		case is && db.Dialect == sqltable.PostgreSQL:
+		case is && db.Dialect == sqldialect.PostgreSQL:
 			q := u.Query()
 			q.Del("schema")
 			q.Del("currentSchema")
@@ -97,12 +97,12 @@ func (db DB) schemasBeside(ctx context.Context, address string) (all []Place, _ 
 
 // Place returns the database itself as a place, whose Version is 0. address is its address.
 func (db DB) Place(ctx context.Context, address string) (Place, error) {
-	if db.Dialect == sqltable.SQLite {
+	if db.Dialect == sqldialect.SQLite {
 		path, err := sqlite.Path(address)
 		return Place{Name: "the file " + filepath.Base(path), Address: address}, err
 	}
 	name, err := db.Catalog().Schema(ctx)
-	if db.Dialect == sqltable.PostgreSQL {
+	if db.Dialect == sqldialect.PostgreSQL {
 		return Place{Name: "the schema " + name, Address: address}, err
 	}
 	return Place{Name: "the database " + name, Address: address}, err

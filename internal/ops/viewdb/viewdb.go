@@ -51,7 +51,7 @@ func MigrateUp(address string) string {
 // DB is a database that exists.
 type DB struct {
 	Pool    *sql.DB
-	Dialect sqltable.Dialect
+	Dialect sqldialect.Dialect
 }
 
 // With calls do with a database, and closes it.

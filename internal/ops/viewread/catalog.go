@@ -101,7 +101,7 @@ func (c *catalog) entry(name string) (*entry, error) {
 func (c *catalog) loadPlan(ctx context.Context, s snapshot, prefix, stamp string) (err error) {
 	c.store = upkeep.Store{Dialect: s.dialect, Prefix: prefix}
 	if stamp != "" {
-		c.plan, err = c.store.Load(ctx, upkeep.Standard(s.tx))
+		c.plan, err = c.store.Load(ctx, sqltable.Standard(s.tx))
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -49,7 +50,7 @@ func readHead(ctx context.Context, s snapshot, source Source, c *catalog, view v
 	}
 	h.written = sha256.Sum256(written)
 	h.whole.State, h.whole.Reason = h.judge()
-	conn := upkeep.Standard(s.tx)
+	conn := sqltable.Standard(s.tx)
 	if h.broken, err = c.store.BrokenIn(ctx, conn, c.plan); err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/metadata"
 )
 
@@ -79,10 +80,7 @@ func closeAll(clients []*Client) error {
 func (d *Directory) watch(ctx context.Context) {
 	for ctx.Err() == nil {
 		d.follow(ctx)
-		select {
-		case <-ctx.Done():
-		case <-time.After(watchBackoff):
-		}
+		_ = retry.Sleep(ctx, watchBackoff)
 	}
 }
 

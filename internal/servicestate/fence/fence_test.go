@@ -10,6 +10,7 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
@@ -87,7 +88,7 @@ func TestLoadAgreesWithTheLog(t *testing.T) {
 	}
 	exec(`CREATE TABLE waltz_high_water_marks AS SELECT 'shop' name, 1 version, 0 "partition", 1 number`)
 	exec(`CREATE TABLE waltz_keys (number, business_key, transaction_id)`)
-	view := viewstate.On(sqltable.Standard(db), sqltable.SQLite)
+	view := viewstate.On(sqltable.Standard(db), sqldialect.SQLite)
 	for seed := range uint64(50) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		exec(`DELETE FROM waltz_keys`)

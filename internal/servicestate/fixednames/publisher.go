@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
@@ -52,11 +53,10 @@ func (p *Publisher) Publish(ctx context.Context, fenced bool) {
 	ctx, cancel := context.WithCancel(ctx)
 	var retrying sync.WaitGroup
 	retrying.Go(func() {
-		for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
-			select {
-			case <-ctx.Done():
+		pauses := retry.Backoff{Min: pauseMin, Max: pauseMax}
+		for {
+			if pauses.Wait(ctx) != nil {
 				return
-			case <-time.After(pause):
 			}
 			if p.attempt(ctx, fenced) {
 				return

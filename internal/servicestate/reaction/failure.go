@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
@@ -12,7 +13,7 @@ import (
 type Failure = viewstate.Failure
 
 // StoreFailure replaces the failure of a task. With nil, it only deletes it.
-func StoreFailure(ctx context.Context, c sqltable.Conn, d sqltable.Dialect, t Task, f *Failure) error {
+func StoreFailure(ctx context.Context, c sqltable.Conn, d sqldialect.Dialect, t Task, f *Failure) error {
 	return viewstate.On(c, d).SetFailure(ctx, t.DoneKey(), f)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
@@ -17,7 +18,7 @@ import (
 type Index struct {
 	// Conn and Dialect are those with which it was opened. They show the service's rows, too.
 	Conn    sqltable.Conn
-	Dialect sqltable.Dialect
+	Dialect sqldialect.Dialect
 
 	store   viewstate.Store
 	service string
@@ -28,7 +29,7 @@ type Index struct {
 }
 
 // OpenIndex returns the index of a service.
-func OpenIndex(ctx context.Context, c sqltable.Conn, d sqltable.Dialect, service string) (*Index, error) {
+func OpenIndex(ctx context.Context, c sqltable.Conn, d sqldialect.Dialect, service string) (*Index, error) {
 	x := &Index{Conn: c, Dialect: d, store: viewstate.On(c, d), service: service, numbers: map[txn.Partition][]viewstate.Number{}}
 	marks, err := x.store.Marks(ctx, viewstate.Service(service))
 	if err == nil && len(marks) == 0 {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 )
 
@@ -89,7 +89,7 @@ func TestListIsWhatWasSetAsideAndHasNoOutcome(t *testing.T) {
 }
 
 func list(t *testing.T, db *sql.DB) (all []reaction.Aside) {
-	require.NoError(t, reaction.List(t.Context(), db, sqltable.SQLite, "shop", func(l reaction.Listed) bool {
+	require.NoError(t, reaction.List(t.Context(), db, sqldialect.SQLite, "shop", func(l reaction.Listed) bool {
 		all = append(all, l.Aside)
 		return true
 	}))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
@@ -16,7 +17,7 @@ type Listed struct {
 
 // List calls each for the tasks of a service that are set aside, until it returns false. It only reads. A view that
 // is no service's has none.
-func List(ctx context.Context, db *sql.DB, d sqltable.Dialect, service string, each func(Listed) bool) error {
+func List(ctx context.Context, db *sql.DB, d sqldialect.Dialect, service string, each func(Listed) bool) error {
 	x, err := OpenIndex(ctx, sqltable.Standard(db), d, service)
 	if err != nil {
 		return err

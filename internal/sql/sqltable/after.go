@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // LoadAfter calls each with up to limit rows, sorted by the table's columns in their order. It
@@ -19,7 +20,7 @@ func (t *Table) LoadAfter(ctx context.Context, c Conn, after []schema.Value, lim
 	}
 	where := fmt.Sprintf("(%s) > %s", strings.Join(names[:len(after)], ", "), places(len(after)))
 	args := t.appendCells(nil, first(len(after)), after)
-	if t.Dialect == MySQL { // it makes no range of a comparison of rows
+	if t.Dialect == sqldialect.MySQL { // it makes no range of a comparison of rows
 		args = nil
 		alternatives := make([]string, len(after))
 		for i := range after {

@@ -18,6 +18,8 @@ type Scanner interface {
 type Conn interface {
 	// Exec need not wait for the answer. Then a later call returns the error.
 	Exec(ctx context.Context, query string, args ...any) error
+	// Affected runs a statement, waits for the answer, and returns the number of rows written.
+	Affected(ctx context.Context, query string, args ...any) (int64, error)
 	// Query calls read with the rows of a query, and closes them.
 	Query(ctx context.Context, query string, args []any, read func(Scanner) error) error
 }
@@ -36,6 +38,14 @@ type standard struct{ h Handle }
 func (s standard) Exec(ctx context.Context, query string, args ...any) error {
 	_, err := s.h.ExecContext(ctx, query, args...)
 	return err
+}
+
+func (s standard) Affected(ctx context.Context, query string, args ...any) (int64, error) {
+	result, err := s.h.ExecContext(ctx, query, args...)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
 }
 
 func (s standard) Query(ctx context.Context, query string, args []any, read func(Scanner) error) error {

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Limit is something in a table that its database refuses, or does not do exactly.
@@ -36,7 +37,7 @@ func (t *Table) SizeLimits(partition bool) []Limit {
 	for i, columns := range t.Indexes {
 		l.index(fmt.Sprint("index ", i+1), columns, false)
 	}
-	if t.Dialect == MySQL {
+	if t.Dialect == sqldialect.MySQL {
 		l.row()
 	}
 	return l.all
@@ -67,9 +68,9 @@ func (t *Table) ColumnLimits(column int) []Limit {
 
 func (l *limits) column(c *Column, t schema.Type) {
 	switch {
-	case l.Dialect == PostgreSQL && slices.Contains([]string{"tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"}, c.Name):
+	case l.Dialect == sqldialect.PostgreSQL && slices.Contains([]string{"tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"}, c.Name):
 		l.refuse("PostgreSQL has a column %s in every table: choose another name", c.Name)
-	case l.Dialect != MySQL:
+	case l.Dialect != sqldialect.MySQL:
 	case t.Kind == schema.Decimal && t.Scale > 30:
 		l.warn("MySQL refuses column %s, because it has more than 30 digits after the point; MariaDB takes it", c.Name)
 	case t.Kind == schema.JSON:
@@ -77,7 +78,7 @@ func (l *limits) column(c *Column, t schema.Type) {
 	case t.Length != c.Type.Length:
 		l.warn("column %s takes at most %d characters on MySQL, as it has a key, an index or a default: write %s(N) to choose the limit", c.Name, KeyLength, t.Kind)
 	}
-	if l.Dialect == MySQL && len([]rune(c.Comment)) > 1024 {
+	if l.Dialect == sqldialect.MySQL && len([]rune(c.Comment)) > 1024 {
 		l.refuse("MySQL takes at most 1024 characters as the comment of column %s", c.Name)
 	}
 }
@@ -99,21 +100,21 @@ func (l *limits) index(what string, columns []string, partition bool) {
 		}
 		t := l.Limited(i)
 		size += mysqlBytes(t)
-		if l.Dialect == MySQL && t.Kind == schema.JSON {
+		if l.Dialect == sqldialect.MySQL && t.Kind == schema.JSON {
 			l.refuse("MySQL can't have the json column %s in %s: make it a text(N)", name, what)
 		}
-		if l.Dialect == MySQL && slices.Contains(columns[:n], name) {
+		if l.Dialect == sqldialect.MySQL && slices.Contains(columns[:n], name) {
 			l.refuse("%s has column %s twice", what, name)
 		}
 	}
 	switch {
-	case l.Dialect == MySQL && size > keyBytesMax && what == "the key":
+	case l.Dialect == sqldialect.MySQL && size > keyBytesMax && what == "the key":
 		l.refuse("%s needs %d bytes, and MySQL allows %d: a text takes 4 for each character, so write text(N) with a smaller N", what, size, keyBytesMax)
-	case l.Dialect == MySQL && size > keyBytesMax: // MariaDB shortens an index of one column
+	case l.Dialect == sqldialect.MySQL && size > keyBytesMax: // MariaDB shortens an index of one column
 		l.all = append(l.all, Limit{fmt.Sprintf("%s needs %d bytes, and MySQL allows %d: write text(N) with a smaller N", what, size, keyBytesMax), count > 1})
-	case l.Dialect != SQLite && count > 32:
+	case l.Dialect != sqldialect.SQLite && count > 32:
 		l.refuse("%s has %d columns, and %s allows fewer", what, count, l.Dialect)
-	case l.Dialect == MySQL && count > 16:
+	case l.Dialect == sqldialect.MySQL && count > 16:
 		l.warn("MySQL refuses %s, because it has more than 16 columns; MariaDB takes 32", what)
 	}
 }

@@ -3,6 +3,7 @@ package sqltable_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -21,6 +22,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
@@ -39,29 +41,29 @@ func TestMain(m *testing.M) {
 
 // database has the handles that an applier gives to handlers and to snapshots.
 type database struct {
-	dialect     sqltable.Dialect
+	dialect     sqldialect.Dialect
 	pool        *sql.DB
 	write, read func(do func(sqltable.Conn) error) error
 }
 
-func open(t *testing.T, d sqltable.Dialect) *database {
+func open(t *testing.T, d sqldialect.Dialect) *database {
 	switch d {
-	case sqltable.PostgreSQL:
+	case sqldialect.PostgreSQL:
 		return openWith(t, d, servers.PostgreSQL(t).NewDatabase(t), postgres.OpenLog,
-			func(tx *postgres.Tx) sqltable.Conn { return pgxConn{tx.Queue, tx} },
+			func(tx *postgres.Tx) sqltable.Conn { return pgxConn{uncounted{}, tx.Queue, tx} },
 			func(s *postgres.Snapshot) sqltable.Conn {
-				return pgxConn{func(ctx context.Context, query string, args ...any) error {
+				return pgxConn{uncounted{}, func(ctx context.Context, query string, args ...any) error {
 					_, err := s.Exec(ctx, query, args...)
 					return err
 				}, s}
 			})
-	case sqltable.MySQL:
+	case sqldialect.MySQL:
 		return openWith(t, d, servers.MariaDB(t).NewDatabase(t), mysql.OpenLog, standard[*mysql.Tx], standard[*mysql.Snapshot])
 	}
 	return openWith(t, d, "sqlite://"+filepath.Join(t.TempDir(), "test.db"), sqlite.OpenLog, standard[sqlite.Tx], standard[sqlite.Snapshot])
 }
 
-func openWith[W, R any](t *testing.T, d sqltable.Dialect, address string,
+func openWith[W, R any](t *testing.T, d sqldialect.Dialect, address string,
 	openLog func(context.Context, applier.Log, string, applier.Options, ...applier.Handler[W]) (*applier.Applier[W, R], error),
 	write func(W) sqltable.Conn, read func(R) sqltable.Conn,
 ) *database {
@@ -105,7 +107,7 @@ func (db *database) create(t *testing.T, name string, keys int, columns []string
 	return table
 }
 
-func describe(t *testing.T, d sqltable.Dialect, name string, keys int, columns []string, indexes ...[]string) *sqltable.Table {
+func describe(t *testing.T, d sqldialect.Dialect, name string, keys int, columns []string, indexes ...[]string) *sqltable.Table {
 	table := &sqltable.Table{Dialect: d, Name: name, Keys: keys, Indexes: indexes}
 	for _, c := range columns {
 		name, text, _ := strings.Cut(c, " ")
@@ -121,9 +123,21 @@ func (db *database) exec(t *testing.T, query string) {
 	require.NoError(t, err, query)
 }
 
-type standardConn struct{ service.SQL }
+// uncounted completes a Conn. Tables never wait for a count, which would cost a round trip.
+type uncounted struct{}
 
-func standard[H service.StandardHandle](h H) sqltable.Conn { return standardConn{service.Standard(h)} }
+func (uncounted) Affected(context.Context, string, ...any) (int64, error) {
+	return 0, errors.ErrUnsupported
+}
+
+type standardConn struct {
+	uncounted
+	service.SQL
+}
+
+func standard[H service.StandardHandle](h H) sqltable.Conn {
+	return standardConn{SQL: service.Standard(h)}
+}
 
 func (c standardConn) Query(ctx context.Context, query string, args []any, read func(sqltable.Scanner) error) error {
 	rows, err := c.SQL.Query(ctx, query, args...)
@@ -135,6 +149,7 @@ func (c standardConn) Query(ctx context.Context, query string, args []any, read 
 }
 
 type pgxConn struct {
+	uncounted
 	exec   func(ctx context.Context, query string, args ...any) error
 	handle interface {
 		Query(ctx context.Context, query string, args ...any) (pgx.Rows, error)

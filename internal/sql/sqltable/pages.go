@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Page is a run of rows in the order of the primary index. That order may differ between databases.
@@ -35,16 +36,16 @@ func (t *Table) LoadPage(ctx context.Context, c Conn, p Page, each func(cells []
 	}
 	from := t.Dialect.Quote(t.Name) + " AS t"
 	switch t.Dialect {
-	case MySQL:
+	case sqldialect.MySQL:
 		from += " FORCE INDEX (PRIMARY)"
-	case PostgreSQL:
+	case sqldialect.PostgreSQL:
 		if err := c.Exec(ctx, byIndex); err != nil {
 			return err
 		}
 		conditions = append(conditions, asUsual)
 	}
 	limit := "?"
-	if t.Dialect == PostgreSQL {
+	if t.Dialect == sqldialect.PostgreSQL {
 		limit = fmt.Sprint("$", len(args)+1)
 	}
 	query := fmt.Sprintf("SELECT %s FROM %s WHERE %s ORDER BY %s LIMIT %s",
@@ -58,7 +59,7 @@ func (t *Table) beyond(key []string, operator string, after []schema.Value) (con
 	rows := [][]schema.Value{after}
 	own := "(" + strings.Join(key, ", ") + ") " + operator
 	switch t.Dialect {
-	case PostgreSQL:
+	case sqldialect.PostgreSQL:
 		values := make([]string, t.Keys)
 		for i := range values {
 			array, cast := ArrayType(&t.Columns[i].Type)
@@ -66,7 +67,7 @@ func (t *Table) beyond(key []string, operator string, after []schema.Value) (con
 			args = append(args, Array(&t.Columns[i].Type, rows, i))
 		}
 		return own + " (" + strings.Join(values, ", ") + ")", args
-	case MySQL:
+	case sqldialect.MySQL:
 		alternatives := make([]string, t.Keys)
 		for i := range alternatives {
 			alternatives[i] = strings.Join(key[:i+1], " = ? AND ") + " " + operator + " ?"

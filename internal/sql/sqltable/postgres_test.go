@@ -8,13 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // Statements are prepared while the statistics say that a table is empty or tiny. Then it grows.
 func TestPostgreSQLUsesThePrimaryKey(t *testing.T) {
-	db := open(t, sqltable.PostgreSQL)
+	db := open(t, sqldialect.PostgreSQL)
 	columns := []string{"tenant int64", "id int64", "n int64"}
 	for _, atFirst := range []int{0, 3} {
 		for _, table := range []*sqltable.Table{

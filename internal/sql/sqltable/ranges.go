@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Range is a range of keys, in a table whose key has one column. It includes From, and not Before.
@@ -28,7 +29,7 @@ func (t *Table) LoadRanges(ctx context.Context, c Conn, ranges []Range, descendi
 	within := func(from, before, limit string) string {
 		return fmt.Sprintf("FROM %s AS t WHERE t.%s >= %s AND t.%[2]s < %[4]s ORDER BY %s LIMIT %s", t.Dialect.Quote(t.Name), key, from, before, order, limit)
 	}
-	if t.Dialect == PostgreSQL {
+	if t.Dialect == sqldialect.PostgreSQL {
 		return t.loadRangesPostgreSQL(ctx, c, within("u.low", "u.high", "$3"), ranges, limit, read)
 	}
 	one := "SELECT " + t.Texts() + " " + within("?", "?", "?")
@@ -36,7 +37,7 @@ func (t *Table) LoadRanges(ctx context.Context, c Conn, ranges []Range, descendi
 		query := one
 		some := ranges[:1]
 		padding := 0
-		if t.Dialect == MySQL && len(ranges) > 1 { // padded, so that there are only two texts to prepare
+		if t.Dialect == sqldialect.MySQL && len(ranges) > 1 { // padded, so that there are only two texts to prepare
 			query = strings.Join(slices.Repeat([]string{"(" + one + ")"}, unionMax), " UNION ALL ")
 			some = ranges[:min(len(ranges), unionMax)]
 			padding = unionMax - len(some)

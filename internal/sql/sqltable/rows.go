@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Load calls each with the rows that have these keys, in any order. It writes nothing. The slice is used
@@ -17,9 +18,9 @@ import (
 func (t *Table) Load(ctx context.Context, c Conn, keys [][]schema.Value, each func(cells []schema.Value) error) error {
 	read := func(s Scanner) error { return t.EachRow(s, schema.ParseValue, each) }
 	switch t.Dialect {
-	case PostgreSQL:
+	case sqldialect.PostgreSQL:
 		return t.loadPostgreSQL(ctx, c, keys, read)
-	case MySQL:
+	case sqldialect.MySQL:
 		return t.SelectMySQL(ctx, c, t.Texts(), "", keys, read)
 	}
 	return t.SelectSQLite(ctx, c, t.Texts(), "", keys, read)
@@ -47,9 +48,9 @@ func (t *Table) Put(ctx context.Context, c Conn, rows [][]schema.Value) error {
 // Delete deletes the rows that have these keys, if they exist.
 func (t *Table) Delete(ctx context.Context, c Conn, keys [][]schema.Value) error {
 	switch t.Dialect {
-	case PostgreSQL:
+	case sqldialect.PostgreSQL:
 		return t.deletePostgreSQL(ctx, c, keys)
-	case MySQL:
+	case sqldialect.MySQL:
 		return t.DeleteMySQL(ctx, c, "", keys)
 	}
 	return t.ExecSQLite(ctx, c, "DELETE FROM "+t.Dialect.Quote(t.Name), nil, "", keys)
@@ -59,9 +60,9 @@ func (t *Table) Delete(ctx context.Context, c Conn, keys [][]schema.Value) error
 func (t *Table) insert(ctx context.Context, c Conn, rows [][]schema.Value, conflict string) error {
 	head := fmt.Sprintf("INSERT INTO %s (%s) ", t.Dialect.Quote(t.Name), t.Dialect.List(t.names()...))
 	switch t.Dialect {
-	case PostgreSQL:
+	case sqldialect.PostgreSQL:
 		return t.insertPostgreSQL(ctx, c, head, conflict, rows)
-	case MySQL:
+	case sqldialect.MySQL:
 		return t.insertMySQL(ctx, c, head, conflict, rows)
 	}
 	return t.execEach(ctx, c, head+"VALUES "+places(len(t.Columns))+conflict, first(len(t.Columns)), rows)
@@ -71,7 +72,7 @@ func (t *Table) insert(ctx context.Context, c Conn, rows [][]schema.Value, confl
 func (t *Table) overwrite() string {
 	names := t.Dialect.QuoteAll(t.names())
 	key, others := names[:t.Keys], names[t.Keys:]
-	if t.Dialect == MySQL {
+	if t.Dialect == sqldialect.MySQL {
 		if len(others) == 0 {
 			others = key[:1]
 		}

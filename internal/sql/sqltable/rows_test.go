@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
@@ -36,7 +37,7 @@ var odd = map[string][]string{
 type rows = [][]schema.Value
 
 func TestRows(t *testing.T) {
-	for _, d := range []sqltable.Dialect{sqltable.SQLite, sqltable.PostgreSQL, sqltable.MySQL} {
+	for _, d := range []sqldialect.Dialect{sqldialect.SQLite, sqldialect.PostgreSQL, sqldialect.MySQL} {
 		t.Run(d.String(), func(t *testing.T) {
 			db := open(t, d)
 			kinds := slices.Sorted(maps.Keys(odd))
@@ -54,7 +55,7 @@ func TestRows(t *testing.T) {
 			key := []string{"a text", "b uuid", "c int64"}
 			t.Run("composite key", func(t *testing.T) { play(t, db, db.create(t, "composite", 3, append(key, values...))) })
 			t.Run("only a key, with an index", func(t *testing.T) { play(t, db, db.create(t, "keys", 3, key, []string{"b", "a"})) })
-			if d != sqltable.SQLite || !testrun.Short() { // it has a statement for each row anyway
+			if d != sqldialect.SQLite || !testrun.Short() { // it has a statement for each row anyway
 				t.Run("many rows", func(t *testing.T) { bulk(t, db, "many", testrun.Size(5000, 100_000, 100_000), 1) })
 				t.Run("large rows", func(t *testing.T) { bulk(t, db, "large", testrun.Size(9, 40, 40), 1<<20) })
 			}
@@ -137,8 +138,8 @@ func bulk(t *testing.T, db *database, name string, n, size int) {
 
 func TestRefusals(t *testing.T) {
 	columns := []string{"a text(800)", "ctid int64"}
-	require.Empty(t, describe(t, sqltable.SQLite, "t", 1, columns).Refusals())
-	require.Regexp(t, "column ctid", describe(t, sqltable.PostgreSQL, "t", 1, columns).Refusals())
-	require.Regexp(t, "the key needs 3200 bytes", describe(t, sqltable.MySQL, "t", 1, columns).Refusals())
-	require.Regexp(t, "column b", describe(t, sqltable.SQLite, "t", 1, columns, []string{"b"}).Refusals())
+	require.Empty(t, describe(t, sqldialect.SQLite, "t", 1, columns).Refusals())
+	require.Regexp(t, "column ctid", describe(t, sqldialect.PostgreSQL, "t", 1, columns).Refusals())
+	require.Regexp(t, "the key needs 3200 bytes", describe(t, sqldialect.MySQL, "t", 1, columns).Refusals())
+	require.Regexp(t, "column b", describe(t, sqldialect.SQLite, "t", 1, columns, []string{"b"}).Refusals())
 }

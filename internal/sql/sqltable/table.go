@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Column is a column of a table.
@@ -23,7 +24,7 @@ type Column struct {
 
 // Table describes a table. It has no state, so several goroutines may use it.
 type Table struct {
-	Dialect Dialect
+	Dialect sqldialect.Dialect
 	Name    string
 	Columns []Column // those of the key come first
 	Keys    int      // number of columns in the key
@@ -60,7 +61,7 @@ func (t *Table) CreateIndex(name string, columns []string) string {
 func (t *Table) Define(column int) string {
 	d, c := t.Dialect, &t.Columns[column]
 	s := d.Quote(c.Name) + " " + d.TypeOf(t.Limited(column))
-	if c.Type.Kind == schema.Text && d == PostgreSQL {
+	if c.Type.Kind == schema.Text && d == sqldialect.PostgreSQL {
 		s += ` COLLATE "C"` // the same order as everywhere else
 	}
 	if c.Type.Kind == schema.Native && c.Type.Native.Collation != "" {
@@ -72,10 +73,10 @@ func (t *Table) Define(column int) string {
 	if c.Default != nil {
 		s += " DEFAULT " + d.Literal(*c.Default, &c.Type)
 	}
-	if d == SQLite && c.Type.Length > 0 { // so that a value that is too long is an error here, too
+	if d == sqldialect.SQLite && c.Type.Length > 0 { // so that a value that is too long is an error here, too
 		s += fmt.Sprintf(" CHECK (length(%s) <= %d)", d.Quote(c.Name), c.Type.Length)
 	}
-	if d == MySQL && c.Comment != "" {
+	if d == sqldialect.MySQL && c.Comment != "" {
 		s += " COMMENT " + d.QuoteText(c.Comment)
 	}
 	return s
@@ -89,7 +90,7 @@ func (t *Table) Limited(column int) schema.Type {
 	c := &t.Columns[column]
 	limited := c.Type
 	unlimited := (c.Type.Kind == schema.Text || c.Type.Kind == schema.Bytes) && c.Type.Length == 0
-	if unlimited && t.Dialect == MySQL && (column < t.Keys || c.Default != nil || t.indexed(c.Name)) {
+	if unlimited && t.Dialect == sqldialect.MySQL && (column < t.Keys || c.Default != nil || t.indexed(c.Name)) {
 		limited.Length = KeyLength
 	}
 	return limited

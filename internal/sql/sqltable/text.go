@@ -6,34 +6,35 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // text returns the expression that gives a column in the form of [schema.Value.Format], whatever
 // the settings of the database are.
-func text(d Dialect, c *Column) string {
+func text(d sqldialect.Dialect, c *Column) string {
 	name := d.Quote(c.Name)
 	switch {
 	case c.Type.Kind == schema.Native: // a cast to text would change some values, as those of char(n) and inet
 		return fmt.Sprintf("CASE WHEN %s IS NOT NULL AND %s THEN format('%%s', %[1]s) END", name, nativeSettings)
-	case c.Type.Kind == schema.Bytes && d == PostgreSQL:
+	case c.Type.Kind == schema.Bytes && d == sqldialect.PostgreSQL:
 		return "encode(" + name + ", 'hex')"
 	case c.Type.Kind == schema.Bytes:
 		return "CASE WHEN " + name + " IS NOT NULL THEN lower(hex(" + name + ")) END" // the hex of null is empty in SQLite
-	case c.Type.Kind == schema.Timestamp && d == PostgreSQL:
+	case c.Type.Kind == schema.Timestamp && d == sqldialect.PostgreSQL:
 		return withYearZero(name+" AT TIME ZONE 'UTC'", `-MM-DD"T"HH24:MI:SS.US"Z"`)
-	case c.Type.Kind == schema.Timestamp && d == MySQL:
+	case c.Type.Kind == schema.Timestamp && d == sqldialect.MySQL:
 		return "DATE_FORMAT(" + name + ", '%Y-%m-%dT%H:%i:%s.%fZ')"
-	case c.Type.Kind == schema.Date && d == PostgreSQL:
+	case c.Type.Kind == schema.Date && d == sqldialect.PostgreSQL:
 		return withYearZero(name, "-MM-DD")
-	case c.Type.Kind == schema.Date && d == MySQL:
+	case c.Type.Kind == schema.Date && d == sqldialect.MySQL:
 		return "DATE_FORMAT(" + name + ", '%Y-%m-%d')"
-	case c.Type.Kind == schema.Bool && d != PostgreSQL:
+	case c.Type.Kind == schema.Bool && d != sqldialect.PostgreSQL:
 		return "CASE " + name + " WHEN 0 THEN 'false' WHEN 1 THEN 'true' END"
-	case c.Type.Kind == schema.Float64 && d == PostgreSQL: // its own text has fewer digits with extra_float_digits = 0
+	case c.Type.Kind == schema.Float64 && d == sqldialect.PostgreSQL: // its own text has fewer digits with extra_float_digits = 0
 		return fmt.Sprintf("CASE WHEN abs(%s) < 'Infinity' THEN ltrim(to_char(%[1]s, '9.9999999999999999EEEE')) ELSE CAST(%[1]s AS text) END", name)
-	case c.Type.Kind == schema.Float64 && d == SQLite: // database/sql writes all digits
+	case c.Type.Kind == schema.Float64 && d == sqldialect.SQLite: // database/sql writes all digits
 		return name
-	case d == MySQL:
+	case d == sqldialect.MySQL:
 		return "CAST(" + name + " AS CHAR)"
 	}
 	return "CAST(" + name + " AS text)"

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 )
@@ -334,13 +335,14 @@ func (s *Subscription) wait(ctx context.Context) error {
 // wire.Unavailable. The log is unavailable during a failover. Afterwards, everything that
 // was committed is there again.
 func patiently(ctx context.Context, f func() error) error {
-	for wait := retryFirst; ; wait = min(2*wait, retryMax) {
+	pauses := retry.Backoff{Min: retryFirst, Max: retryMax}
+	for {
 		err := f()
 		if reason, _ := wire.ReasonOf(err); reason != wire.Unavailable {
 			return err
 		}
-		if err := sleep(ctx, wait); err != nil {
-			return err
+		if pauses.Wait(ctx) != nil {
+			return ctx.Err()
 		}
 	}
 }
@@ -360,15 +362,4 @@ func lastOf(f record.Frame, first txn.ID) (_ txn.ID, stamp txn.SessionID, _ erro
 		return txn.None, 0, wire.Refuse(wire.Corrupt, "transaction %d is committed but could not be read", first)
 	}
 	return next - 1, stamp, nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 )
@@ -252,7 +253,8 @@ func (p *Partition) own() {
 	if p.o.Ahead != nil {
 		o.rememberAhead(p.openCtx)
 	}
-	wait, said, openMax := p.o.ReopenFirst, saying{}, time.Duration(0)
+	pauses := retry.Backoff{Min: p.o.ReopenFirst, Max: p.o.ReopenMax}
+	said, openMax := saying{}, time.Duration(0)
 	for !p.isClosing() {
 		opened := p.o.Now()
 		err := o.openWithin(p.openCtx, openMax)
@@ -271,17 +273,16 @@ func (p *Partition) own() {
 		why.err = err
 		p.shut(why)
 		if p.o.Now().Sub(opened) > p.o.ReopenMax { // the session lasted for a while
-			wait = p.o.ReopenFirst
+			pauses.Reset()
 		}
 		said = p.report(why, said)
-		pause := wait
+		pause := pauses.Next()
 		if why.damaged {
 			pause = p.o.ReopenDamaged
 		}
 		if !p.pause(pause) {
 			return
 		}
-		wait = min(2*wait, p.o.ReopenMax)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/metadata"
@@ -101,7 +102,8 @@ func (s *Session) openedLocked(o session.Opened) {
 // loadM reads M. If that fails while the session opens, the attempt ends. An open session
 // can go on without M, so it tries again, even if the metadata has lost M.
 func (s *Session) loadM() {
-	for pause := s.c.Backoff; ; pause = min(2*pause, s.c.BackoffMax) {
+	pauses := retry.Backoff{Min: s.c.Backoff, Max: s.c.BackoffMax}
+	for {
 		m, version, err := metadata.LoadPartition(s.ctx, s.c.Metadata, s.c.Partition)
 		if err == nil {
 			s.mu.Lock()
@@ -114,7 +116,7 @@ func (s *Session) loadM() {
 			s.finish(fmt.Errorf("read the state of partition %d: %w", s.c.Partition, err))
 			return
 		}
-		if !s.sleep(pause) {
+		if pauses.Wait(s.ctx) != nil {
 			return
 		}
 	}
@@ -133,7 +135,7 @@ func (s *Session) changeM(m session.PartitionState, version metadata.Version) {
 	case errors.Is(err, metadata.ErrVersion), errors.Is(err, metadata.ErrUnknown), s.isOpen():
 		s.c.Logger.Warn("metadata of the partition was not changed", "error", err)
 		// Wait, so that a change that fails at once is not tried again at full speed.
-		if s.isOpen() && !errors.Is(err, metadata.ErrVersion) && !s.sleep(s.c.Backoff) {
+		if s.isOpen() && !errors.Is(err, metadata.ErrVersion) && retry.Sleep(s.ctx, s.c.Backoff) != nil {
 			return
 		}
 		s.step(session.NotChanged{})
@@ -216,22 +218,8 @@ func (s *Session) replicaFailedLocked(storage string, err error) {
 // stepLater is step after a wait.
 func (s *Session) stepLater(wait time.Duration, e session.Event) {
 	s.goDo(func() {
-		if s.sleep(wait) {
+		if retry.Sleep(s.ctx, wait) == nil {
 			s.step(e)
 		}
 	})
-}
-
-// sleep waits for d. It returns false if the session ends first.
-func (s *Session) sleep(d time.Duration) bool { return sleep(s.ctx, d) }
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

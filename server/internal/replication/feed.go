@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/flow"
 	"github.com/waltz-log/waltz/internal/core/session"
@@ -29,9 +30,9 @@ func (s *Session) feed(l *link) {
 			case <-l.ctx.Done():
 			}
 		case flow.PauseBusy:
-			sleep(l.ctx, busyWait)
+			_ = retry.Sleep(l.ctx, busyWait)
 		case flow.PauseFull:
-			sleep(l.ctx, s.c.RetryFull)
+			_ = retry.Sleep(l.ctx, s.c.RetryFull)
 		case flow.Read:
 			s.readFor(l, step.Group)
 		case flow.Send:
@@ -81,7 +82,7 @@ func (s *Session) readFor(l *link, g flow.Group) {
 	if err != nil {
 		wait := s.troubleLocked(l.name, "replica can't be caught up", err)
 		s.mu.Unlock()
-		sleep(l.ctx, wait)
+		_ = retry.Sleep(l.ctx, wait)
 		return
 	}
 	defer s.mu.Unlock()

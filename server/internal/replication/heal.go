@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
@@ -34,7 +35,7 @@ const healBytes = 1 << 20
 // its damaged segments again.
 func (s *Session) heal() {
 	wait := map[string]int{} // rounds, by storage
-	for s.sleep(s.c.HealEvery) {
+	for retry.Sleep(s.ctx, s.c.HealEvery) == nil {
 		for _, l := range s.links() {
 			if wait[l.name] > 0 {
 				wait[l.name]--

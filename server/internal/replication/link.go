@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/core/flow"
 	"github.com/waltz-log/waltz/internal/core/session"
 )
@@ -154,7 +155,7 @@ func (s *Session) watchLocked() {
 // watch looks every Config.RetryFull for replicas that owe an answer and are silent, until
 // nothing is unanswered.
 func (s *Session) watch() {
-	for s.sleep(s.c.RetryFull) {
+	for retry.Sleep(s.ctx, s.c.RetryFull) == nil {
 		s.mu.Lock()
 		s.mu.watching = s.mu.flow.Tick()
 		goOn := s.mu.watching

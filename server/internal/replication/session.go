@@ -39,6 +39,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/flow"
 	"github.com/waltz-log/waltz/internal/core/session"
@@ -120,7 +121,7 @@ func Open(ctx context.Context, c Config) (*Session, error) {
 		}
 		s.finish(err)
 		s.wg.Wait()
-		if !session.ClaimAnew(err) || !sleep(ctx, c.Backoff) {
+		if !session.ClaimAnew(err) || retry.Sleep(ctx, c.Backoff) != nil {
 			break
 		}
 	}

@@ -3,6 +3,7 @@ package replication
 import (
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -58,7 +59,7 @@ func (s *Session) watchM() {
 				s.step(session.Touched{})
 			}
 		}
-		if !s.sleep(s.c.Backoff) {
+		if retry.Sleep(s.ctx, s.c.Backoff) != nil {
 			return
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
 )
@@ -86,7 +87,7 @@ func (s *Session) sendTrim(o session.SendTrim) {
 		s.replicaFailed(o.Storage, err)
 	case s.ctx.Err() == nil:
 		s.c.Logger.Warn("replica was not trimmed", "storage", o.Storage, "start", int64(o.Message.Start), "error", err)
-		if s.sleep(s.c.AnswerMax) {
+		if retry.Sleep(s.ctx, s.c.AnswerMax) == nil {
 			s.step(session.NotTrimmed{Storage: o.Storage, Replica: o.Message.Replica})
 		}
 	}

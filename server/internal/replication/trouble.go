@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 // trouble describes a replica that does not take part.
@@ -94,7 +95,7 @@ func (s *Session) watchMajorityLocked() {
 }
 
 func (s *Session) endIfLostSince(from time.Time) {
-	if !s.sleep(s.c.LostMax) {
+	if retry.Sleep(s.ctx, s.c.LostMax) != nil {
 		return
 	}
 	s.mu.Lock()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -59,10 +60,7 @@ func NewSettings(store metadata.Store, clusterKey string, open OpenFunc) *Settin
 func (s *Settings) Watch(ctx context.Context) {
 	for s.store != nil && ctx.Err() == nil {
 		s.follow(ctx)
-		select {
-		case <-ctx.Done():
-		case <-time.After(rewatchPause):
-		}
+		_ = retry.Sleep(ctx, rewatchPause)
 	}
 }
 

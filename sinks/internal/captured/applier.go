@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -41,10 +42,10 @@ func (f *follower) openApplier(ctx context.Context, w *writer) (view, error) {
 	}
 	l, start := f.bound.Layout, f.version.start()
 	switch l.Dialect {
-	case tables.SQLite:
+	case sqldialect.SQLite:
 		a, err := sqlite.OpenLog(ctx, f.gate, f.DB, o, handler(w, l.InSQLite))
 		return begin(ctx, a, err, start)
-	case tables.PostgreSQL:
+	case sqldialect.PostgreSQL:
 		a, err := postgres.OpenLog(ctx, f.gate, f.DB, o, handler(w, l.InPostgreSQL))
 		return begin(ctx, a, err, start)
 	}

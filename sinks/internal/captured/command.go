@@ -6,9 +6,10 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 // This file has what commands do beside a running sink, through the target.
@@ -31,7 +32,7 @@ var (
 // it is in a long transaction. Then the lock of the database shows that it is alive.
 func (s *Store) look(ctx context.Context) (*state, error) {
 	st, err := s.readIfAny(ctx)
-	if err == nil && !st.running && st.reportedAt != 0 && s.dialect == tables.SQLite {
+	if err == nil && !st.running && st.reportedAt != 0 && s.dialect == sqldialect.SQLite {
 		st.busy = s.locked(ctx)
 		st.running = st.busy
 	}
@@ -132,7 +133,7 @@ func (s *Store) AwaitStopped(ctx context.Context) error {
 		case st.reportedAt != first:
 			return ErrRunning
 		}
-		if !sleep(ctx, pollEvery/5) {
+		if retry.Sleep(ctx, pollEvery/5) != nil {
 			return context.Cause(ctx)
 		}
 	}

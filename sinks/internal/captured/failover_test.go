@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/test/lossydb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -81,7 +82,7 @@ func (r *rig) storeThatCalls(before func()) *Store {
 	db := sql.OpenDB(connector{r.db.Driver(), file + "?_pragma=busy_timeout(60000)&_txlock=immediate", before})
 	db.SetMaxIdleConns(0)
 	r.Cleanup(func() { r.must(db.Close()) })
-	registry, err := tables.OpenRegistry(db, tables.SQLite, slog.New(slog.DiscardHandler))
+	registry, err := tables.OpenRegistry(db, sqldialect.SQLite, slog.New(slog.DiscardHandler))
 	r.must(err)
 	return NewStore(registry, r.store.sink)
 }

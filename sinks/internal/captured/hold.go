@@ -7,8 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
-	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
@@ -119,7 +119,7 @@ func (s *state) following() error {
 // renew extends the hold until ctx ends. If that fails, the hold expires, and [Hold.Check] notices the effect.
 func (h *Hold) renew(ctx context.Context) {
 	defer close(h.renewer)
-	for sleep(ctx, holdFor/6) {
+	for retry.Sleep(ctx, holdFor/6) == nil {
 		_, _ = h.update(ctx, fmt.Sprintf("hold_until = %s + %d", h.store.dialect.Now(), holdFor.Milliseconds()))
 	}
 }
@@ -149,7 +149,7 @@ func (h *Hold) Reach(ctx context.Context, position capture.LSN) error {
 		if err := st.following(); err != nil {
 			return err
 		}
-		if !sleep(ctx, pollEvery/10) {
+		if retry.Sleep(ctx, pollEvery/10) != nil {
 			return context.Cause(ctx)
 		}
 	}
@@ -172,7 +172,7 @@ func (h *Hold) reachedIn(positions []position) (bool, error) {
 // Check returns [ErrHoldLost] unless a transaction of the target sees the state at the position of [Hold.Reach].
 // The transaction must read from one snapshot. Afterwards the hold can be released.
 func (h *Hold) Check(ctx context.Context, tx sqltable.Handle) error {
-	positions, err := h.store.readPositions(ctx, upkeep.Standard(tx))
+	positions, err := h.store.readPositions(ctx, sqltable.Standard(tx))
 	if err != nil {
 		return err
 	}

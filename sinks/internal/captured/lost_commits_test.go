@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/test/lossydb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
@@ -21,7 +22,7 @@ func (r *rig) lossy() (*lossydb.DB, *Store) {
 	target := lossydb.Open(r.T, r.address)
 	pool := target.Pool()
 	r.Cleanup(func() { r.must(pool.Close()) })
-	registry, err := tables.OpenRegistry(pool, tables.SQLite, slog.New(slog.DiscardHandler))
+	registry, err := tables.OpenRegistry(pool, sqldialect.SQLite, slog.New(slog.DiscardHandler))
 	r.must(err)
 	return target, NewStore(registry, r.store.sink)
 }

@@ -7,14 +7,16 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Prepare comes before the sink's own capturer starts. It calls tryOut, which checks the file against the source
 // and the target, unless the target already has the file's mirrors and views. So a mistake leaves no slot behind, and does
 // not change what is captured. It waits while a database does not answer. passes is for errors of the source.
 func (r *Runner) Prepare(ctx context.Context, tryOut func() error, passes func(error) bool) error {
-	for pause := waitMin; ; pause = min(2*pause, waitMax) {
+	pauses := retry.Backoff{Min: waitMin, Max: waitMax}
+	for {
 		var known bool
 		st, err := r.store.readIfAny(ctx)
 		if err == nil {
@@ -37,7 +39,7 @@ func (r *Runner) Prepare(ctx context.Context, tryOut func() error, passes func(e
 		if ctx.Err() == nil {
 			r.tell(Waiting, err.Error())
 		}
-		if !sleep(ctx, pause) {
+		if pauses.Wait(ctx) != nil {
 			return context.Cause(ctx)
 		}
 	}
@@ -73,7 +75,7 @@ func (r *Runner) captures(ctx context.Context) bool {
 // checkSchema returns an error with the SQL for an administrator, if PostgreSQL has no schema in which the sink
 // can create tables.
 func (s *Store) checkSchema(ctx context.Context) error {
-	if s.dialect != tables.PostgreSQL {
+	if s.dialect != sqldialect.PostgreSQL {
 		return nil
 	}
 	const query = `SELECT coalesce(quote_ident(current_schema()), current_setting('search_path')), quote_ident(current_user),

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 )
 
@@ -70,7 +71,7 @@ func (s *Store) AwaitRebuild(ctx context.Context, r *Rebuild, log *slog.Logger) 
 			}
 			logged = time.Now()
 		}
-		if !sleep(ctx, pollEvery/5) {
+		if retry.Sleep(ctx, pollEvery/5) != nil {
 			return context.Cause(ctx)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
@@ -44,7 +45,7 @@ func (s *Store) sweep(ctx context.Context, st *state) error {
 // forget removes a version that the registry does not have.
 func (s *Store) forget(ctx context.Context, number int) error {
 	var statements []string
-	if s.dialect == tables.MySQL { // it keeps the tables if a process dies while it creates them
+	if s.dialect == sqldialect.MySQL { // it keeps the tables if a process dies while it creates them
 		v, err := s.load(ctx, &position{Version: number})
 		switch {
 		case err == nil:
@@ -63,7 +64,7 @@ func (s *Store) forget(ctx context.Context, number int) error {
 
 // removeTypes drops the copies of the source's types that no mirror uses.
 func (s *Store) removeTypes(ctx context.Context) error {
-	if s.dialect != tables.PostgreSQL {
+	if s.dialect != sqldialect.PostgreSQL {
 		return nil
 	}
 	return s.registry.Prepare(ctx, []string{sourcetypes.Target{Dialect: s.dialect, Sink: s.sink}.RemoveUnused()})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
@@ -106,7 +107,7 @@ func (r *rig) exec(statement string) {
 	r.must(err)
 }
 
-func (f file) bind(d tables.Dialect, keeper *upkeep.Keeper) func(*capture.Catalog, int) (*Bound, error) {
+func (f file) bind(d sqldialect.Dialect, keeper *upkeep.Keeper) func(*capture.Catalog, int) (*Bound, error) {
 	return func(catalog *capture.Catalog, version int) (*Bound, error) {
 		sink := &rules.Sink{Name: "reports", Version: version, Derived: f.views, MarkBroken: true}
 		b := &Bound{Database: catalog.Database}
@@ -191,7 +192,7 @@ func (r *rig) await(what string, is func() bool) {
 			r.FailNow()
 		}
 		r.source.do(r.source.answer)
-		if !sleep(r.ctx, 15*time.Millisecond) {
+		if retry.Sleep(r.ctx, 15*time.Millisecond) != nil {
 			r.Fatalf("never happened: %s; status: %+v", what, r.status())
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -118,7 +119,8 @@ func (r *Runner) runUntil(ctx context.Context, done func(*position) bool) error 
 	reporter.Go(func() { r.keepReporting(reporting) })
 	defer reporter.Wait()
 	defer stop()
-	for pause := waitMin; ; {
+	pauses := retry.Backoff{Min: waitMin, Max: waitMax}
+	for {
 		err := r.step(ctx)
 		_, wrong := errors.AsType[mistakeError](err)
 		wait, waits := errors.AsType[waitError](err)
@@ -126,7 +128,7 @@ func (r *Runner) runUntil(ctx context.Context, done func(*position) bool) error 
 		case ctx.Err() != nil, errors.Is(err, errDone):
 			return nil
 		case err == nil, errors.Is(err, errChanged):
-			pause = waitMin
+			pauses.Reset()
 		case waits:
 			r.tell(Waiting, wait.what)
 		case r.Transient(err):
@@ -139,8 +141,7 @@ func (r *Runner) runUntil(ctx context.Context, done func(*position) bool) error 
 		if r.stuck != waltz.None {
 			r.awaitChange(ctx, stuckWait)
 		} else if err != nil {
-			sleep(ctx, pause)
-			pause = min(2*pause, waitMax)
+			_ = pauses.Wait(ctx)
 		}
 	}
 }
@@ -159,7 +160,7 @@ func (r *Runner) step(ctx context.Context) error {
 		if r.done != nil {
 			return errPaused
 		}
-		sleep(ctx, r.poll)
+		_ = retry.Sleep(ctx, r.poll)
 		return nil
 	}
 	newest := st.newest()
@@ -235,19 +236,9 @@ func (r *Runner) read(ctx context.Context) (*state, error) {
 
 // awaitChange waits while the sink is stuck, for at most some time.
 func (r *Runner) awaitChange(ctx context.Context, most time.Duration) {
-	for end := time.Now().Add(most); r.stuck != waltz.None && time.Now().Before(end) && sleep(ctx, r.poll); {
+	for end := time.Now().Add(most); r.stuck != waltz.None && time.Now().Before(end) && retry.Sleep(ctx, r.poll) == nil; {
 		if _, err := r.read(ctx); err != nil {
 			return
 		}
-	}
-}
-
-// sleep reports whether some time has passed before ctx has ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

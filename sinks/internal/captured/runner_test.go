@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -92,7 +93,7 @@ func TestReadersSeeOnlyCommittedStates(t *testing.T) {
 		defer reader.Wait()
 		defer stop()
 		reader.Go(func() {
-			for last := 0; sleep(reading, waitMin/4); {
+			for last := 0; retry.Sleep(reading, waitMin/4) == nil; {
 				total, err := r.read()
 				if err == nil && total < last {
 					r.Errorf("readers have gone back from %d to %d", last, total)
@@ -118,7 +119,7 @@ func TestReadersSeeOnlyCommittedStates(t *testing.T) {
 				s.copyChunk(8)
 			}
 			s.answer()
-			sleep(r.ctx, waitMin)
+			_ = retry.Sleep(r.ctx, waitMin)
 		}
 		r.settle()
 	})

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -25,7 +26,7 @@ type Store struct {
 
 	registry *tables.Registry
 	sink     string
-	dialect  tables.Dialect
+	dialect  sqldialect.Dialect
 
 	control, versions, positions string // names of tables, which need no quotes
 }
@@ -39,11 +40,11 @@ func NewStore(r *tables.Registry, sink string) *Store {
 	}
 }
 
-func (s *Store) pool() upkeep.Conn { return upkeep.Standard(s.registry.DB) }
+func (s *Store) pool() sqltable.Conn { return sqltable.Standard(s.registry.DB) }
 
 // exec executes a statement with question marks, and reports whether it has changed a row.
-func (s *Store) exec(ctx context.Context, c upkeep.Conn, statement string, args ...any) (changed bool, err error) {
-	n, err := c.Exec(ctx, s.dialect.Placeholders(statement), args)
+func (s *Store) exec(ctx context.Context, c sqltable.Conn, statement string, args ...any) (changed bool, err error) {
+	n, err := c.Affected(ctx, s.dialect.Placeholders(statement), args...)
 	return n > 0, err
 }
 
@@ -150,7 +151,7 @@ func (s *Store) readIfAny(ctx context.Context) (*state, error) {
 	return s.read(ctx)
 }
 
-func (s *Store) readPositions(ctx context.Context, c upkeep.Conn) (all []position, err error) {
+func (s *Store) readPositions(ctx context.Context, c sqltable.Conn) (all []position, err error) {
 	query := fmt.Sprintf(`SELECT version, id, rebuilds, seeded, ended, record_id, lsn, committed_at, pending,
 		holder, hold_lsn, hold_until - %s, hold_answer FROM %s ORDER BY version`, s.dialect.Now(), s.positions)
 	err = c.Query(ctx, query, nil, func(rows sqltable.Scanner) error {
@@ -238,7 +239,7 @@ func (s *Store) add(ctx context.Context, v *version, ended []position) error {
 				return err
 			}
 		}
-		c := upkeep.Standard(tx)
+		c := sqltable.Standard(tx)
 		_, err := s.exec(ctx, c, "INSERT INTO "+s.versions+" (version, definition, manifest) VALUES (?, ?, ?)",
 			v.Version, encode(v.definition), encode(v.catalog))
 		if err != nil {
@@ -271,7 +272,7 @@ func (s *Store) endBelow(ctx context.Context, version int) error {
 // it ends the version instead. Such a mark is that of one with the same number, which a failover has lost.
 func (s *Store) seed(ctx context.Context, p *position, statements []string) error {
 	return s.registry.Transaction(ctx, func(tx *sql.Tx) error {
-		c := upkeep.Standard(tx)
+		c := sqltable.Standard(tx)
 		first, err := s.exec(ctx, c, "UPDATE "+s.positions+" SET seeded = 1 WHERE version = ? AND id = ? AND seeded = 0 AND ended = 0", p.Version, p.ID)
 		if err != nil || !first {
 			return err
@@ -290,7 +291,7 @@ func (s *Store) seed(ctx context.Context, p *position, statements []string) erro
 
 // advance moves the position of a version over some records, within their batch. It reports false if the batch
 // must not be applied.
-func (s *Store) advance(ctx context.Context, c upkeep.Conn, p *position, records []record) (bool, error) {
+func (s *Store) advance(ctx context.Context, c sqltable.Conn, p *position, records []record) (bool, error) {
 	last := &records[len(records)-1]
 	var at any // of the last commit, or null
 	for i := len(records) - 1; i >= 0 && at == nil; i-- {
@@ -315,7 +316,7 @@ func (s *Store) hasPosition(p *position, condition string) sqlviews.Guard {
 }
 
 // pending reads the tables of a version whose copies have not ended.
-func (s *Store) pending(ctx context.Context, c upkeep.Conn, version int) (ids []int64, err error) {
+func (s *Store) pending(ctx context.Context, c sqltable.Conn, version int) (ids []int64, err error) {
 	var text string
 	if err := upkeep.First(ctx, c, fmt.Sprintf("SELECT pending FROM %s WHERE version = %d", s.positions, version), &text); err != nil {
 		return nil, err
@@ -324,12 +325,12 @@ func (s *Store) pending(ctx context.Context, c upkeep.Conn, version int) (ids []
 	return ids, err
 }
 
-func (s *Store) setPending(ctx context.Context, c upkeep.Conn, version int, ids []int64) error {
+func (s *Store) setPending(ctx context.Context, c sqltable.Conn, version int, ids []int64) error {
 	_, err := s.exec(ctx, c, "UPDATE "+s.positions+" SET pending = ? WHERE version = ?", encode(ids), version)
 	return err
 }
 
-func (s *Store) setManifest(ctx context.Context, c upkeep.Conn, version int, m *capture.Manifest) error {
+func (s *Store) setManifest(ctx context.Context, c sqltable.Conn, version int, m *capture.Manifest) error {
 	_, err := s.exec(ctx, c, "UPDATE "+s.versions+" SET manifest = ? WHERE version = ?", encode(m), version)
 	return err
 }

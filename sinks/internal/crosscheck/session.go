@@ -28,6 +28,7 @@ import (
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
 )
 
@@ -201,7 +202,7 @@ func (s *Session) configure(ctx context.Context) error {
 	case sqldialect.MySQL:
 		statements = append(statements, "SET SESSION wait_timeout = 2000000 /*M! , idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0 */")
 	}
-	return upkeep.ExecAll(ctx, upkeep.Standard(s.Target), statements...)
+	return upkeep.ExecAll(ctx, sqltable.Standard(s.Target), statements...)
 }
 
 // shapeQuery describes some tables and their partitions, by what the catalog has in the query's snapshot.

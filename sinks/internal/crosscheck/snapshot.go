@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 )
 
@@ -116,10 +117,8 @@ func (s *Session) awaitWriters(ctx context.Context) error {
 			return errWriters(open)
 		}
 		s.o.Progress("waiting for open transactions on the source: " + describeWriters(open))
-		select {
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		case <-time.After(pollEvery):
+		if err := retry.Sleep(ctx, pollEvery); err != nil {
+			return err
 		}
 		still, err := s.writers(ctx)
 		if err != nil {

@@ -108,13 +108,3 @@ func (m *Maintainer) warn(ctx context.Context, message string, err error) {
 		m.Log.Warn(message, "error", err)
 	}
 }
-
-// sleep reports whether some time has passed before ctx has ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

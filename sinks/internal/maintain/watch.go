@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
@@ -25,7 +26,7 @@ const (
 func (m *Maintainer) watch(ctx context.Context, r *tables.Registry, looks chan<- look) {
 	var before tables.ViewStates
 	var reminded time.Time
-	for pause := firstLook; sleep(ctx, pause); {
+	for pause := firstLook; retry.Sleep(ctx, pause) == nil; {
 		pause = lookEvery
 		seen, err := m.look(ctx, r)
 		if err != nil {

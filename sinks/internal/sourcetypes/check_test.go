@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 // pair is a source with the table t, and a target.
@@ -41,7 +41,7 @@ func newPair(t *testing.T, inSource, inTarget string) *pair {
 func (p *pair) check(selects ...sourcetypes.Select) []sourcetypes.Problem {
 	p.t.Helper()
 	p.views.Selects = selects
-	problems, err := sourcetypes.Target{Dialect: tables.PostgreSQL, Sink: "reports"}.Check(p.t.Context(), p.target, p.Conn, p.views)
+	problems, err := sourcetypes.Target{Dialect: sqldialect.PostgreSQL, Sink: "reports"}.Check(p.t.Context(), p.target, p.Conn, p.views)
 	require.NoError(p.t, err)
 	return problems
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 func TestWhatSQLiteOrMySQLWouldMisreadIsRefused(t *testing.T) {
@@ -18,7 +18,7 @@ func TestWhatSQLiteOrMySQLWouldMisreadIsRefused(t *testing.T) {
 	s.exec(`CREATE TYPE state AS ENUM ('new', 'paid', 'done');
 		CREATE TABLE t (id int PRIMARY KEY, status state, qty int, big bigint, price numeric(8,2), at timestamptz, local timestamp, day date, span interval)`)
 	// A query with » must be refused at that place with the text, and the others must pass.
-	judge := func(d tables.Dialect, zone, text string, queries ...string) {
+	judge := func(d sqldialect.Dialect, zone, text string, queries ...string) {
 		t.Helper()
 		views := sourcetypes.Views{Database: capture.Database{SearchPath: []string{"public"}, TimeZone: zone}}
 		views.Selects = []sourcetypes.Select{view("earlier", "SELECT status AS s, sum(big) AS total FROM t GROUP BY 1", true)}
@@ -42,7 +42,7 @@ func TestWhatSQLiteOrMySQLWouldMisreadIsRefused(t *testing.T) {
 			}
 		}
 	}
-	for _, d := range []tables.Dialect{tables.SQLite, tables.MySQL} {
+	for _, d := range []sqldialect.Dialect{sqldialect.SQLite, sqldialect.MySQL} {
 		judge(d, "UTC", "compares as text",
 			"SELECT id FROM t WHERE status »>= 'paid'",
 			"SELECT id FROM t WHERE »status BETWEEN 'new' AND 'paid'",
@@ -59,15 +59,15 @@ func TestWhatSQLiteOrMySQLWouldMisreadIsRefused(t *testing.T) {
 			"SELECT id FROM t WHERE day < »current_date",
 			"SELECT max(at) FROM t WHERE local >= '2026-12-01' AND day > '2026-12-01'")
 	}
-	judge(tables.MySQL, "UTC", "divides integers", "SELECT sum(qty »/ 2) FROM t", "SELECT sum(big) / count(*) FROM t")
-	judge(tables.SQLite, "UTC", "SQLite",
+	judge(sqldialect.MySQL, "UTC", "divides integers", "SELECT sum(qty »/ 2) FROM t", "SELECT sum(big) / count(*) FROM t")
+	judge(sqldialect.SQLite, "UTC", "SQLite",
 		"SELECT sum(big) »/ count(*) FROM t",
 		"SELECT total »/ 2 FROM earlier",
 		"SELECT CAST(qty AS numeric) »/ 2 FROM t",
 		"SELECT price »% 2 FROM t",
 		"SELECT sum(qty / 2) AS a, sum(price * qty) / count(*) AS b, avg(qty) / 2 AS c, sum(big) / 2.0 AS d FROM t")
-	judge(tables.MySQL, "UTC", "in UTC", "SELECT id FROM t WHERE at > »'2026-12-01 10:00+01'", "SELECT id FROM t WHERE at > '2026-12-01 10:00'")
-	judge(tables.SQLite, "Europe/Lisbon", "in full",
+	judge(sqldialect.MySQL, "UTC", "in UTC", "SELECT id FROM t WHERE at > »'2026-12-01 10:00+01'", "SELECT id FROM t WHERE at > '2026-12-01 10:00'")
+	judge(sqldialect.SQLite, "Europe/Lisbon", "in full",
 		"SELECT id FROM t WHERE local > »'2026-12-01 10:00'",
 		"SELECT id FROM t WHERE local <= »'2026-12-01'",
 		"SELECT id FROM t WHERE local IN (»'2026-12-01', '2026-12-02')",

@@ -10,10 +10,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 // typeCase is a type with awkward values.
@@ -120,11 +120,11 @@ func TestViewsEqualTheSourcesSelectForEachType(t *testing.T) {
 			from, to := fmt.Sprint("source", i), fmt.Sprint("target", i)
 			s := connect(t, inSchemas(address, from, "public"))
 			s.exec(fmt.Sprintf("CREATE SCHEMA %s; CREATE SCHEMA %s; CREATE TABLE k (v %s PRIMARY KEY, n int); CREATE TABLE t (id int PRIMARY KEY, v %[3]s, n int)", from, to, c.sql))
-			keyed := newMirror(t, tables.PostgreSQL, s.table("k"))
-			other := newMirror(t, tables.PostgreSQL, s.table("t"))
+			keyed := newMirror(t, sqldialect.PostgreSQL, s.table("k"))
+			other := newMirror(t, sqldialect.PostgreSQL, s.table("t"))
 			// The target's sessions print values in another way than the source's.
 			const settings = "&timezone=Asia/Tokyo&datestyle=German&intervalstyle=sql_standard&extra_float_digits=-3"
-			target := newTarget(t, tables.PostgreSQL, inSchemas(address, to, "public")+settings, c.views(), keyed, other)
+			target := newTarget(t, sqldialect.PostgreSQL, inSchemas(address, to, "public")+settings, c.views(), keyed, other)
 			r := rand.New(rand.NewPCG(1, uint64(i)))
 			for round := range testrun.Size(12, 12, 40) {
 				var statements strings.Builder
@@ -150,12 +150,12 @@ func TestAnEnumWithOtherLabelsIsAnotherTypeAndOldOnesAreRemoved(t *testing.T) {
 	address := servers.PostgreSQL(t).NewDatabase(t)
 	s := connect(t, address)
 	s.exec("CREATE SCHEMA reports; CREATE TYPE level AS ENUM ('low', 'high'); CREATE TABLE t (id int PRIMARY KEY, v level)")
-	old := newMirror(t, tables.PostgreSQL, s.table("t"))
+	old := newMirror(t, sqldialect.PostgreSQL, s.table("t"))
 	s.exec("ALTER TYPE level ADD VALUE 'medium' BEFORE 'high'")
 	s.exec("INSERT INTO t VALUES (1, 'medium'), (2, 'high')")
-	m := newMirror(t, tables.PostgreSQL, s.table("t"))
+	m := newMirror(t, sqldialect.PostgreSQL, s.table("t"))
 	views := []rules.Derived{{Name: "top", SQL: "SELECT max(v) AS v FROM t WHERE v > 'low'", Materialized: true}}
-	target := newTarget(t, tables.PostgreSQL, inSchemas(address, "reports"), views, m)
+	target := newTarget(t, sqldialect.PostgreSQL, inSchemas(address, "reports"), views, m)
 	require.NoError(t, target.apply(m.changes(s)))
 	s.exec("DROP TYPE level CASCADE") // the application's migrations don't wait for the sink
 	assert.Equal(t, []string{"(high)"}, s.lines("TABLE reports.top"))
@@ -163,7 +163,7 @@ func TestAnEnumWithOtherLabelsIsAnotherTypeAndOldOnesAreRemoved(t *testing.T) {
 	const count = "SELECT count(*) FROM pg_type WHERE typtype = 'e'"
 	s.exec("SET search_path = reports;" + old.columns[1].Type.Native.Create[0])
 	assert.Equal(t, []string{"(2)"}, s.lines(count))
-	s.exec(sourcetypes.Target{Dialect: tables.PostgreSQL, Sink: "reports"}.RemoveUnused())
+	s.exec(sourcetypes.Target{Dialect: sqldialect.PostgreSQL, Sink: "reports"}.RemoveUnused())
 	assert.Equal(t, []string{"(1)"}, s.lines(count))
 }
 
@@ -172,9 +172,9 @@ func TestJSONKeepsItsTextAndItsNull(t *testing.T) {
 	address := servers.PostgreSQL(t).NewDatabase(t)
 	s := connect(t, address)
 	s.exec("CREATE SCHEMA reports; CREATE TABLE t (id int PRIMARY KEY, doc json, c char(5))")
-	m := newMirror(t, tables.PostgreSQL, s.table("t"))
+	m := newMirror(t, sqldialect.PostgreSQL, s.table("t"))
 	const query = "SELECT doc->>'a' AS a, doc::text AS written, doc IS NULL AS missing, count(*) AS n FROM t WHERE c = 'ab' GROUP BY 1, 2, 3"
-	target := newTarget(t, tables.PostgreSQL, inSchemas(address, "reports"), []rules.Derived{{Name: "v", SQL: query, Materialized: true}}, m)
+	target := newTarget(t, sqldialect.PostgreSQL, inSchemas(address, "reports"), []rules.Derived{{Name: "v", SQL: query, Materialized: true}}, m)
 	for _, statement := range []string{
 		`INSERT INTO t VALUES (1, 'null', 'ab'), (2, NULL, 'ab '), (3, '{"a":  1, "a": 2.0}', 'ab'), (4, '1', 'abc')`,
 		`UPDATE t SET doc = '{"a": null}' WHERE id IN (2, 3)`,
@@ -190,9 +190,9 @@ func TestAJoinComparesAPlainTextByTheCollationOfTheOther(t *testing.T) {
 	address := servers.PostgreSQL(t).NewDatabase(t)
 	s := connect(t, address)
 	s.exec(ownTypes + "; CREATE SCHEMA reports; CREATE TABLE t (id int PRIMARY KEY, loose text COLLATE caseless, plain text)")
-	m := newMirror(t, tables.PostgreSQL, s.table("t"))
+	m := newMirror(t, sqldialect.PostgreSQL, s.table("t"))
 	const query = "SELECT a.id, b.id AS other FROM t a JOIN t b ON a.loose = b.plain"
-	target := newTarget(t, tables.PostgreSQL, inSchemas(address, "reports"), []rules.Derived{{Name: "v", SQL: query, Materialized: true}}, m)
+	target := newTarget(t, sqldialect.PostgreSQL, inSchemas(address, "reports"), []rules.Derived{{Name: "v", SQL: query, Materialized: true}}, m)
 	for _, statement := range []string{
 		"INSERT INTO t VALUES (1, 'x', 'ann')", "INSERT INTO t VALUES (2, 'ANN', 'y')", "INSERT INTO t VALUES (3, 'z', 'Ann')", "DELETE FROM t WHERE id = 2",
 	} {
@@ -208,9 +208,9 @@ func TestChangesMeetACopiedRowWhoseKeyHasALaterText(t *testing.T) {
 	address := servers.PostgreSQL(t).NewDatabase(t)
 	s := connect(t, address)
 	s.exec("CREATE SCHEMA reports; CREATE TABLE k (v numeric PRIMARY KEY, n int)")
-	m := newMirror(t, tables.PostgreSQL, s.table("k"))
+	m := newMirror(t, sqldialect.PostgreSQL, s.table("k"))
 	views := []rules.Derived{{Name: "total", SQL: "SELECT sum(v * n) AS total FROM k", Materialized: true}}
-	target := newTarget(t, tables.PostgreSQL, inSchemas(address, "reports"), views, m)
+	target := newTarget(t, sqldialect.PostgreSQL, inSchemas(address, "reports"), views, m)
 	row := func(v, n string) []rules.Value { return m.parse(t, []byte(v), []byte(n)) }
 	for _, batch := range [][]rules.Change{
 		{m.Put(row("1.00", "5")), m.Put(row("1.0", "1"))},

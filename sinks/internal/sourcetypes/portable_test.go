@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -44,12 +45,12 @@ func TestOtherDatabasesStoreAValueExactlyOrRefuseIt(t *testing.T) {
 	}
 	s.exec(ownTypes + "; CREATE TABLE t (" + strings.Join(definitions, ", ") + ")")
 	split := func(values string) []string { return strings.FieldsFunc(values, func(r rune) bool { return r == '|' }) }
-	for d, address := range map[tables.Dialect]string{tables.SQLite: "sqlite://" + t.TempDir() + "/target.db", tables.MySQL: servers.MariaDB(t).NewDatabase(t)} {
+	for d, address := range map[sqldialect.Dialect]string{sqldialect.SQLite: "sqlite://" + t.TempDir() + "/target.db", sqldialect.MySQL: servers.MariaDB(t).NewDatabase(t)} {
 		s.exec("TRUNCATE t")
 		m := newMirror(t, d, s.table("t"))
 		for i, c := range cases {
 			stored, refused := strings.Split(c.stored, "|"), split(c.refused)
-			if d == tables.MySQL {
+			if d == sqldialect.MySQL {
 				refused = append(refused, split(c.refusedByMySQL)...)
 			} else {
 				stored = append(stored, split(c.refusedByMySQL)...)
@@ -84,7 +85,7 @@ func TestOtherDatabasesStoreAValueExactlyOrRefuseIt(t *testing.T) {
 		}))
 		require.NoError(t, rows.Close())
 		assert.Len(t, m.rows, read)
-		if d == tables.MySQL {
+		if d == sqldialect.MySQL {
 			_, err := m.columns[0].Parse([]byte("a" + strings.Repeat(" ", 720))) // the server would cut the spaces off
 			assert.ErrorContains(t, err, "more than 720 characters")
 		}
@@ -97,7 +98,7 @@ func TestTypesWhoseMeaningStaysInTheSourceAreRefused(t *testing.T) {
 	s.exec("CREATE TYPE pair AS (a int, b int); CREATE TABLE t (id int PRIMARY KEY, a money, b regclass, c pair)")
 	table := s.table("t")
 	for _, name := range []string{"a", "b", "c"} {
-		_, err := sourcetypes.Target{Dialect: tables.PostgreSQL, Sink: "reports"}.Column(table, table.Column(name))
+		_, err := sourcetypes.Target{Dialect: sqldialect.PostgreSQL, Sink: "reports"}.Column(table, table.Column(name))
 		assert.ErrorContains(t, err, fmt.Sprintf(`column %q of table "public.t"`, name))
 		assert.ErrorContains(t, err, "leave it out of the views")
 	}

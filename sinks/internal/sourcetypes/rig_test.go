@@ -21,6 +21,7 @@ import (
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -108,7 +109,7 @@ type mirror struct {
 	rows    map[string][][]byte // by key
 }
 
-func newMirror(t *testing.T, d tables.Dialect, table *capture.Table) *mirror {
+func newMirror(t *testing.T, d sqldialect.Dialect, table *capture.Table) *mirror {
 	m := new(mirror)
 	var columns []rules.Column
 	for i := range table.Columns {
@@ -166,7 +167,7 @@ func openDB(t *testing.T, address string) *sql.DB {
 	return db
 }
 
-func newTarget(t *testing.T, d tables.Dialect, address string, views []rules.Derived, mirrors ...*mirror) *target {
+func newTarget(t *testing.T, d sqldialect.Dialect, address string, views []rules.Derived, mirrors ...*mirror) *target {
 	sink := &rules.Sink{Name: "reports", Version: 1, Derived: views}
 	for _, m := range mirrors {
 		sink.Views = append(sink.Views, m.View)
@@ -178,9 +179,9 @@ func newTarget(t *testing.T, d tables.Dialect, address string, views []rules.Der
 	require.NoError(t, err)
 	require.NoError(t, out.registry.Install(t.Context(), l, func(context.Context) ([]int64, error) { return []int64{-1}, nil }))
 	switch d {
-	case tables.PostgreSQL:
+	case sqldialect.PostgreSQL:
 		out.apply = applying(t, address, postgres.OpenLog, l.InPostgreSQL)
-	case tables.MySQL:
+	case sqldialect.MySQL:
 		out.apply = applying(t, address, mysql.OpenLog, l.InMySQL)
 	default:
 		out.apply = applying(t, address, sqlite.OpenLog, l.InSQLite)

@@ -10,6 +10,8 @@ import (
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -107,7 +109,7 @@ func (r *Registry) beforePromotion(ctx context.Context, l Layout, all []Version)
 	if shown := shownOf(all, l.Sink.Name); shown.Version > l.Sink.Version {
 		return fmt.Errorf("readers already see version %d of sink %s", shown.Version, l.Sink.Name)
 	}
-	if r.Dialect != PostgreSQL {
+	if r.Dialect != sqldialect.PostgreSQL {
 		return nil
 	}
 	var statements []string
@@ -119,5 +121,5 @@ func (r *Registry) beforePromotion(ctx context.Context, l Layout, all []Version)
 		}
 		statements = append(statements, "ANALYZE (SKIP_LOCKED) "+r.Dialect.Quote(l.Table(v)))
 	}
-	return r.Transaction(ctx, func(tx *sql.Tx) error { return upkeep.ExecAll(ctx, upkeep.Standard(tx), statements...) })
+	return r.Transaction(ctx, func(tx *sql.Tx) error { return upkeep.ExecAll(ctx, sqltable.Standard(tx), statements...) })
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -39,11 +41,11 @@ func (b Batch) Load(ctx context.Context, changes []rules.Change) error {
 }
 
 // Conn returns the transaction, for other statements.
-func (b Batch) Conn() upkeep.Conn { return upkeepConn{b.w} }
+func (b Batch) Conn() sqltable.Conn { return conn{b.w} }
 
 // Unlimit lifts PostgreSQL's limits on the time of the transaction and of its statements.
 func (b Batch) Unlimit(ctx context.Context) error {
-	if b.layout.Dialect != PostgreSQL {
+	if b.layout.Dialect != sqldialect.PostgreSQL {
 		return nil
 	}
 	return upkeep.ExecAll(ctx, b.Conn(), "SELECT set_config(name, '0', true) FROM pg_settings WHERE name IN ('statement_timeout', 'transaction_timeout')")

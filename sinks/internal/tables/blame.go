@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -112,7 +113,7 @@ func rangeOf(t *schema.Type) string {
 	case schema.Float64:
 		return "out of range: overflow"
 	}
-	return PostgreSQL.TypeOf(*t) + " out of range"
+	return sqldialect.PostgreSQL.TypeOf(*t) + " out of range"
 }
 
 // code is the code of an error in each kind of database.

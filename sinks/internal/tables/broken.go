@@ -8,14 +8,15 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Broken returns why materialized views of a layout are broken, by their names.
 func (l Layout) Broken(ctx context.Context, tx *sql.Tx) (map[string]upkeep.Failure, error) {
-	return l.broken(ctx, upkeep.Standard(tx))
+	return l.broken(ctx, sqltable.Standard(tx))
 }
 
-func (l Layout) broken(ctx context.Context, c upkeep.Conn) (map[string]upkeep.Failure, error) {
+func (l Layout) broken(ctx context.Context, c sqltable.Conn) (map[string]upkeep.Failure, error) {
 	plan := l.plan()
 	if plan == nil {
 		return nil, nil
@@ -40,7 +41,7 @@ func (e *BrokenError) Error() string {
 }
 
 // unbroken returns a [*BrokenError] if a materialized view of a layout is broken.
-func (l Layout) unbroken(ctx context.Context, c upkeep.Conn) error {
+func (l Layout) unbroken(ctx context.Context, c sqltable.Conn) error {
 	broken, err := l.broken(ctx, c)
 	if err != nil || len(broken) == 0 {
 		return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -86,15 +87,15 @@ func (r *Registry) check(ctx context.Context, l Layout) error {
 
 // unsafeTable returns a row if a table is not crash-safe: what it is, and what changes that.
 var unsafeTable = [3]string{
-	PostgreSQL: `SELECT 'UNLOGGED', 'SET LOGGED' FROM pg_class WHERE oid = to_regclass('%s') AND relpersistence = 'u'`,
-	MySQL: `SELECT engine, 'ENGINE=InnoDB' FROM information_schema.tables
+	sqldialect.PostgreSQL: `SELECT 'UNLOGGED', 'SET LOGGED' FROM pg_class WHERE oid = to_regclass('%s') AND relpersistence = 'u'`,
+	sqldialect.MySQL: `SELECT engine, 'ENGINE=InnoDB' FROM information_schema.tables
 	 WHERE table_schema = database() AND table_name = '%s' AND engine <> 'InnoDB'`,
 }
 
 // crashSafe returns an error if a table would no longer fit its mark after a crash (I7). PostgreSQL
 // empties an unlogged table then, and MyISAM keeps what should be rolled back.
 func (r *Registry) crashSafe(ctx context.Context, l Layout) error {
-	if r.Dialect == SQLite {
+	if r.Dialect == sqldialect.SQLite {
 		return nil
 	}
 	var wrong []error
@@ -156,17 +157,17 @@ var bytewise = [3][]string{{""}, {"C", "POSIX"}, {"utf8mb4_nopad_bin", "utf8mb4_
 var displayWidth = regexp.MustCompile(`^((?:big|tiny)?int)\(\d+\)$`)
 
 // plainType returns a type in one of the forms in which databases write it.
-func plainType(d Dialect, kind string) string {
+func plainType(d sqldialect.Dialect, kind string) string {
 	kind = displayWidth.ReplaceAllString(strings.ToLower(kind), "$1")
 	kind = strings.ReplaceAll(kind, `"`, "") // of the type of an extension
 	switch {
-	case d == PostgreSQL && strings.HasPrefix(kind, "varchar"):
+	case d == sqldialect.PostgreSQL && strings.HasPrefix(kind, "varchar"):
 		return "character varying" + strings.TrimPrefix(kind, "varchar")
-	case d == PostgreSQL && kind == "timestamptz":
+	case d == sqldialect.PostgreSQL && kind == "timestamptz":
 		return "timestamp with time zone"
-	case d == MySQL && kind == "boolean":
+	case d == sqldialect.MySQL && kind == "boolean":
 		return "tinyint"
-	case d == MySQL && kind == "json": // MariaDB has no such type
+	case d == sqldialect.MySQL && kind == "json": // MariaDB has no such type
 		return "longtext"
 	}
 	return kind
@@ -182,7 +183,7 @@ func (l Layout) wrongKeys(v *rules.View, keys [][]string) []string {
 	switch {
 	case len(others) == len(keys):
 		return []string{fmt.Sprintf("SINK042 its primary key must be (%s)", strings.Join(want, ", "))}
-	case len(others) > 0 && l.Dialect == MySQL: // ON DUPLICATE KEY UPDATE would change the wrong row
+	case len(others) > 0 && l.Dialect == sqldialect.MySQL: // ON DUPLICATE KEY UPDATE would change the wrong row
 		return []string{fmt.Sprintf("SINK042 it has another unique key (%s): MySQL would add a change to the row with the same values there", strings.Join(others[0], ", "))}
 	}
 	return nil

@@ -7,12 +7,13 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/plain"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
 // asNumber returns the expression by which a column is compared and sorted.
-func asNumber(d Dialect, c *rules.Column, prefix string) string {
+func asNumber(d sqldialect.Dialect, c *rules.Column, prefix string) string {
 	return plain.AsNumber(d, prefix+d.Quote(c.Name), &c.Type)
 }
 
@@ -45,7 +46,7 @@ func looseKey(v *rules.View) bool {
 // described returns a table as package sqltable knows it, without the column of the partition.
 func (l Layout) described(v *rules.View) *sqltable.Table { return describe(l.Dialect, l.Table(v), v) }
 
-func describe(d Dialect, name string, v *rules.View) *sqltable.Table {
+func describe(d sqldialect.Dialect, name string, v *rules.View) *sqltable.Table {
 	t := &sqltable.Table{Dialect: d, Name: name, Columns: make([]sqltable.Column, len(v.Columns)), Keys: v.Keys, Indexes: v.Indexes}
 	for i := range v.Columns {
 		c := &v.Columns[i]
@@ -62,7 +63,7 @@ func (l Layout) accepts(v *rules.View, column int, found string) bool {
 		stated.Columns[column].Type = c.Stated
 	}
 	wanted := []string{l.columnType(v, column), l.Dialect.TypeOf(stated.Limited(column))}
-	if l.Dialect == SQLite && c.Type.Kind == schema.Decimal && c.Type.Scale == 0 {
+	if l.Dialect == sqldialect.SQLite && c.Type.Kind == schema.Decimal && c.Type.Scale == 0 {
 		wanted = append(wanted, "INTEGER")
 	}
 	return slices.ContainsFunc(wanted, func(want string) bool { return plainType(l.Dialect, want) == plainType(l.Dialect, found) })
@@ -70,7 +71,7 @@ func (l Layout) accepts(v *rules.View, column int, found string) bool {
 
 // read returns the SELECT that gives the rows of a table as readers see them.
 func (l Layout) read(v *rules.View) string {
-	if l.Dialect != SQLite {
+	if l.Dialect != sqldialect.SQLite {
 		return l.exact(v)
 	}
 	columns := l.Dialect.QuoteAll(v.Names())
@@ -96,7 +97,7 @@ func (l Layout) exact(v *rules.View) string {
 }
 
 // merged returns the expression that merges the values of all partitions.
-func merged(d Dialect, c rules.Column) string {
+func merged(d sqldialect.Dialect, c rules.Column) string {
 	name := d.Quote(c.Name)
 	switch c.Role {
 	case rules.RoleMin:
@@ -107,9 +108,9 @@ func merged(d Dialect, c rules.Column) string {
 	sum := "SUM(" + name + ")"
 	whole := c.Type.Kind == schema.Int64 || c.Type.Kind == schema.Int32
 	switch {
-	case whole && d == PostgreSQL: // the sum of bigint is numeric
+	case whole && d == sqldialect.PostgreSQL: // the sum of bigint is numeric
 		return sum + "::bigint"
-	case whole && d == MySQL: // it is decimal here; CAST would hide an overflow
+	case whole && d == sqldialect.MySQL: // it is decimal here; CAST would hide an overflow
 		return sum + " DIV 1"
 	}
 	return sum

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -69,8 +70,8 @@ func (r *Registry) removal(ctx context.Context, v Version) ([]string, error) {
 	return append(dropTables(r.Dialect, names), forget(r.Dialect, v.Sink, v.Version)...), err
 }
 
-func dropTables(d Dialect, names []string) (statements []string) {
-	if d != SQLite { // one statement drops all tables or none
+func dropTables(d sqldialect.Dialect, names []string) (statements []string) {
+	if d != sqldialect.SQLite { // one statement drops all tables or none
 		return []string{"DROP TABLE IF EXISTS " + d.List(names...)}
 	}
 	for _, name := range names {
@@ -80,7 +81,7 @@ func dropTables(d Dialect, names []string) (statements []string) {
 }
 
 // forget returns the statements that remove everything that is known of a version.
-func forget(d Dialect, sink string, version int) []string {
+func forget(d sqldialect.Dialect, sink string, version int) []string {
 	row := fmt.Sprintf("DELETE FROM waltz_sinks WHERE name = '%s' AND version = %d", sink, version)
 	return append(viewstate.Forget(d, viewstate.View{Name: sink, Version: version}), row)
 }

@@ -11,16 +11,17 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
 // appendKey appends the key of a row. Keys that are the same to the database have the same bytes.
-func appendKey(d Dialect, key []byte, v *rules.View, cells []rules.Value) []byte {
+func appendKey(d sqldialect.Dialect, key []byte, v *rules.View, cells []rules.Value) []byte {
 	for i, c := range cells[:v.Keys] {
 		switch kind := v.Columns[i].Type.Kind; {
 		case kind == schema.Float64 && c.Float() == 0: // also -0
 			c.Int = 0
-		case kind == schema.JSON && d == PostgreSQL:
+		case kind == schema.JSON && d == sqldialect.PostgreSQL:
 			if value, ok := decodeJSON(c.Text); ok {
 				c.Text = string(appendJSON(nil, value))
 			}
@@ -59,7 +60,7 @@ func appendJSON(b []byte, value any) []byte {
 
 // equal reports whether two values are the same. Databases write JSON in their own form, so it is
 // compared by value.
-func equal(d Dialect, t *schema.Type, a, b rules.Value) bool {
+func equal(d sqldialect.Dialect, t *schema.Type, a, b rules.Value) bool {
 	if schema.Compare(t, a, b) == 0 {
 		return true
 	}
@@ -78,7 +79,7 @@ func decodeJSON(text string) (value any, ok bool) {
 	return value, err == nil && strings.TrimSpace(text[d.InputOffset():]) == ""
 }
 
-func equalJSON(d Dialect, a, b any) bool {
+func equalJSON(d sqldialect.Dialect, a, b any) bool {
 	same := func(x, y any) bool { return equalJSON(d, x, y) }
 	switch a := a.(type) {
 	case map[string]any:
@@ -89,7 +90,7 @@ func equalJSON(d Dialect, a, b any) bool {
 		return is && slices.EqualFunc(a, b, same)
 	case json.Number:
 		b, is := b.(json.Number)
-		return is && (canonical(string(a)) == canonical(string(b)) || d == MySQL && sameDouble(a, b))
+		return is && (canonical(string(a)) == canonical(string(b)) || d == sqldialect.MySQL && sameDouble(a, b))
 	}
 	return a == b
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -138,7 +139,7 @@ func (r *Registry) fill(ctx context.Context, l Layout, v Version) error {
 // work reports whether steps must be filled or indexes built. Views that a job has just found to be
 // broken are left as they are.
 func (r *Registry) work(ctx context.Context, l Layout, f *fill.Filler) (bool, error) {
-	stored, broken, err := l.storedState(ctx, upkeep.Standard(r.DB))
+	stored, broken, err := l.storedState(ctx, sqltable.Standard(r.DB))
 	if err != nil {
 		return false, err
 	}
@@ -199,7 +200,7 @@ func (r *Registry) prune(ctx context.Context, l Layout, v Version) error {
 }
 
 // stored returns the plan that the database has, or nil.
-func (l Layout) stored(ctx context.Context, c upkeep.Conn) (*ivm.Plan, error) {
+func (l Layout) stored(ctx context.Context, c sqltable.Conn) (*ivm.Plan, error) {
 	p, err := l.program(ctx, c)
 	if p == nil {
 		return nil, err
@@ -208,7 +209,7 @@ func (l Layout) stored(ctx context.Context, c upkeep.Conn) (*ivm.Plan, error) {
 }
 
 // storedState returns the plan that the database has, or nil, and its broken views.
-func (l Layout) storedState(ctx context.Context, c upkeep.Conn) (*ivm.Plan, upkeep.Broken, error) {
+func (l Layout) storedState(ctx context.Context, c sqltable.Conn) (*ivm.Plan, upkeep.Broken, error) {
 	stored, err := l.stored(ctx, c)
 	if err != nil {
 		return nil, nil, err
@@ -223,7 +224,7 @@ func (l Layout) Filled(ctx context.Context, tx *sql.Tx) (views []*ivm.View, err 
 	if plan == nil {
 		return nil, nil
 	}
-	stored, err := l.stored(ctx, upkeep.Standard(tx))
+	stored, err := l.stored(ctx, sqltable.Standard(tx))
 	return slices.DeleteFunc(slices.Clone(plan.Views), func(v *ivm.View) bool {
 		return slices.ContainsFunc(plan.Steps, func(s *ivm.Step) bool { return slices.Contains(s.Views, v.Name) && stored.Step(s.Name) == nil })
 	}), err

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -119,7 +120,7 @@ func (f *folder) fold(changes []rules.Change, entries []*entry, load loader) (Fo
 
 // contended reports whether several partitions may write a row at the same time.
 func (l Layout) contended(v *rules.View) bool {
-	return l.Spread(v) == rules.Shared && v.Spread != rules.Single && l.Partitions > 1 && l.Dialect != SQLite
+	return l.Spread(v) == rules.Shared && v.Spread != rules.Single && l.Partitions > 1 && l.Dialect != sqldialect.SQLite
 }
 
 // collect finds the row of each change to the table, and decides which rows are read.
@@ -207,7 +208,7 @@ func compareKeys(v *rules.View, a, b []rules.Value) int {
 func (e *entry) exists() bool { return e.state == made || e.state == stored }
 
 // add applies a change to the row as far as it is known.
-func (e *entry) add(c *rules.Change, d Dialect) error {
+func (e *entry) add(c *rules.Change, d sqldialect.Dialect) error {
 	if c.Err != nil {
 		return c.Err
 	}
@@ -229,7 +230,7 @@ func (e *entry) add(c *rules.Change, d Dialect) error {
 }
 
 // check returns an error if the row is not what the change needs.
-func (e *entry) check(c *rules.Change, d Dialect) error {
+func (e *entry) check(c *rules.Change, d sqldialect.Dialect) error {
 	switch {
 	case e.state == foreign:
 		return failure(c, rules.CodePartition, "", errors.New(otherPartition))

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
-	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
@@ -28,7 +28,7 @@ func (v *Version) samePublication() sqlviews.Guard {
 }
 
 // samePlan returns a guard that is true while a version has the plan that it has now.
-func (l Layout) samePlan(ctx context.Context, c upkeep.Conn) (sqlviews.Guard, error) {
+func (l Layout) samePlan(ctx context.Context, c sqltable.Conn) (sqlviews.Guard, error) {
 	fingerprint, err := readFingerprint(ctx, c, l.Sink.Name, l.Sink.Version)
 	return hasVersion(l.Sink.Name, l.Sink.Version, "fingerprint = "+l.Dialect.QuoteText(fingerprint)), err
 }
@@ -36,11 +36,11 @@ func (l Layout) samePlan(ctx context.Context, c upkeep.Conn) (sqlviews.Guard, er
 // publishFilled is like [Registry.publish], but only while the batches keep all steps of a layout.
 func (r *Registry) publishFilled(ctx context.Context, l Layout, p *publication) error {
 	if l.plan() != nil {
-		guard, err := l.samePlan(ctx, upkeep.Standard(r.DB))
+		guard, err := l.samePlan(ctx, sqltable.Standard(r.DB))
 		if err != nil {
 			return err
 		}
-		stored, err := l.stored(ctx, upkeep.Standard(r.DB))
+		stored, err := l.stored(ctx, sqltable.Standard(r.DB))
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Install creates the tables of a sink, unless they exist. Then start returns the high-water marks
@@ -96,7 +98,7 @@ func (r *Registry) create(ctx context.Context, l Layout, start func(context.Cont
 		return err
 	}
 	err = r.execute(ctx, slices.Concat(l.Drop(), l.Create(), []string{r.insertion(v)}), l.Guards...)
-	if err != nil && r.Dialect == MySQL { // it has committed each statement, and the next start may have other columns
+	if err != nil && r.Dialect == sqldialect.MySQL { // it has committed each statement, and the next start may have other columns
 		if _, exists, failed := r.installed(ctx, l); exists == nil && failed == nil && !refused(err) {
 			err = errors.Join(err, r.execute(ctx, l.Drop()))
 		}

@@ -10,12 +10,13 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
 // program returns the plan that the database has, or nil. It changes only while all marks of the
 // version are locked, so it holds until the caller, who has locked one, commits.
-func (l Layout) program(ctx context.Context, c upkeep.Conn) (*upkeep.Program, error) {
+func (l Layout) program(ctx context.Context, c sqltable.Conn) (*upkeep.Program, error) {
 	p, err := l.Keeper.Program(ctx, l.store(), c, readStamp(ctx, c, l.Sink.Name, l.Sink.Version))
 	if errors.Is(err, upkeep.ErrPlan) {
 		text := "the plan of the materialized views in table " + l.prefix() + " is damaged, or comes from a later release: upgrade waltz, or build a new version"
@@ -25,7 +26,7 @@ func (l Layout) program(ctx context.Context, c upkeep.Conn) (*upkeep.Program, er
 }
 
 // readStamp returns a function that reads the stamp of a version's plan, or "" if it has no plan.
-func readStamp(ctx context.Context, c upkeep.Conn, sink string, version int) func() (string, error) {
+func readStamp(ctx context.Context, c sqltable.Conn, sink string, version int) func() (string, error) {
 	return func() (string, error) {
 		fingerprint, err := readFingerprint(ctx, c, sink, version)
 		_, stamp, _ := strings.Cut(fingerprint, stampSeparator)
@@ -37,14 +38,14 @@ func readStamp(ctx context.Context, c upkeep.Conn, sink string, version int) fun
 }
 
 // readFingerprint reads the fingerprint of a version as it is stored, with the stamp.
-func readFingerprint(ctx context.Context, c upkeep.Conn, sink string, version int) (fingerprint string, err error) {
+func readFingerprint(ctx context.Context, c sqltable.Conn, sink string, version int) (fingerprint string, err error) {
 	query := fmt.Sprintf("SELECT fingerprint FROM waltz_sinks WHERE name = '%s' AND version = %d", sink, version)
 	err = upkeep.First(ctx, c, query, &fingerprint)
 	return fingerprint, err
 }
 
 // batch returns the work that some changes mean for the materialized views.
-func (l Layout) batch(c upkeep.Conn, p *upkeep.Program, changes []rules.Change, known map[*rules.View]effects) *upkeep.Batch {
+func (l Layout) batch(c sqltable.Conn, p *upkeep.Program, changes []rules.Change, known map[*rules.View]effects) *upkeep.Batch {
 	keys := &upkeep.Changes{Dialect: l.Dialect}
 	for _, v := range l.Sink.Views {
 		if columns, read := p.Reads[l.Table(v)]; read {
@@ -88,19 +89,6 @@ func (l Layout) changedRows(v *rules.View, read rules.ColumnSet, changes []rules
 		return has
 	}
 	return rows
-}
-
-// upkeepConn makes an [upkeep.Conn] of an executor.
-type upkeepConn struct{ executor }
-
-// Exec implements upkeep.Conn.
-func (c upkeepConn) Exec(ctx context.Context, query string, args []any) (int64, error) {
-	return c.exec(ctx, query, args)
-}
-
-// Query implements upkeep.Conn.
-func (c upkeepConn) Query(ctx context.Context, query string, args []any, read func(scanner) error) error {
-	return c.query(ctx, query, args, read)
 }
 
 // codedError is an error with a code of the manual. Its text has no values of rows.

@@ -15,20 +15,11 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-)
-
-// Dialect is a kind of database.
-type Dialect = sqltable.Dialect
-
-// The dialects. MySQL is for MariaDB, too.
-const (
-	SQLite     = sqltable.SQLite
-	PostgreSQL = sqltable.PostgreSQL
-	MySQL      = sqltable.MySQL
 )
 
 // partitionColumn is the column with the partition that has written a row. Tables have it if
@@ -38,7 +29,7 @@ const partitionColumn = viewstate.PartitionColumn
 // Layout says how the tables of a sink look in a database.
 type Layout struct {
 	Sink       *rules.Sink
-	Dialect    Dialect
+	Dialect    sqldialect.Dialect
 	Partitions int          // of the log
 	External   bool         // the user creates the tables
 	Untried    bool         // the SQL views need not be readable, because they may be for another kind of database
@@ -68,7 +59,7 @@ type Layout struct {
 // Spread returns how a table is spread over the partitions. With only one partition, there is
 // nothing to spread.
 func (l Layout) Spread(v *rules.View) rules.Spread {
-	if l.Partitions == 1 || v.Spread == rules.Single || l.Dialect == SQLite && v.Spread == rules.Split { // SQLite has one writer at a time anyway
+	if l.Partitions == 1 || v.Spread == rules.Single || l.Dialect == sqldialect.SQLite && v.Spread == rules.Split { // SQLite has one writer at a time anyway
 		return rules.Shared
 	}
 	return v.Spread
@@ -90,7 +81,7 @@ func (l Layout) Create() []string {
 			all = append(all, l.described(v).CreateIndex(name, columns))
 		}
 		for _, c := range v.Columns {
-			if c.Comment != "" && l.Dialect == PostgreSQL { // MySQL has it in the definition of the column
+			if c.Comment != "" && l.Dialect == sqldialect.PostgreSQL { // MySQL has it in the definition of the column
 				all = append(all, fmt.Sprintf("COMMENT ON COLUMN %s.%s IS %s", l.Dialect.Quote(l.Table(v)), l.Dialect.Quote(c.Name), l.Dialect.QuoteText(c.Comment)))
 			}
 		}
@@ -152,9 +143,9 @@ func (l Layout) Explain() string {
 		return "the rows of a batch are read, and then written with UPDATE and INSERT"
 	}
 	switch l.Dialect {
-	case PostgreSQL:
+	case sqldialect.PostgreSQL:
 		return "one INSERT ... SELECT FROM unnest(...) ON CONFLICT for all rows of a batch"
-	case MySQL:
+	case sqldialect.MySQL:
 		return "few INSERT ... ON DUPLICATE KEY UPDATE with many rows each, as large as the server accepts"
 	}
 	return "one prepared INSERT ... ON CONFLICT for each row of a batch"

@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
@@ -24,7 +25,7 @@ func (l Layout) Limits(v *rules.View) []sqltable.Limit {
 // inexact returns a warning if SQL does not read a column exactly, and otherwise "".
 func (l Layout) inexact(c *rules.Column) string {
 	switch t := &c.Type; {
-	case l.Dialect != SQLite || t.Kind != schema.Decimal || t.Scale == 0:
+	case l.Dialect != sqldialect.SQLite || t.Kind != schema.Decimal || t.Scale == 0:
 	case len(l.Sink.Derived)+len(l.Sink.Verify) > 0:
 		return fmt.Sprintf("SQL on SQLite reads the decimal %s as a floating-point number of %d digits, so its sums and products may be off in the last ones: round them there", c.Name, sqltable.FloatDigits)
 	case t.Digits > sqltable.FloatDigits && c.Role != rules.RoleAdd:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
@@ -51,10 +52,10 @@ func (r *Registry) briefly(ctx context.Context, statements []string, guards ...s
 // holders lists the sessions that use some tables or views, the oldest first: their ID, user and client.
 // MySQL shows locks only to some users, and MariaDB only with a plugin. So the later queries guess.
 var holders = [3][]string{
-	PostgreSQL: {`SELECT 'process ' || a.pid, coalesce(a.usename, ''), concat_ws(' ', nullif(a.application_name, ''), host(a.client_addr))
+	sqldialect.PostgreSQL: {`SELECT 'process ' || a.pid, coalesce(a.usename, ''), concat_ws(' ', nullif(a.application_name, ''), host(a.client_addr))
 	 FROM pg_stat_activity AS a WHERE a.datname = current_database() AND a.pid IN (SELECT pid FROM pg_locks WHERE granted
 	 AND relation IN (SELECT to_regclass(quote_ident(name)) FROM unnest(ARRAY[{names}]) AS name)) ORDER BY a.xact_start LIMIT 3`},
-	MySQL: {
+	sqldialect.MySQL: {
 		`SELECT concat('connection ', t.processlist_id), t.processlist_user, t.processlist_host FROM performance_schema.threads AS t
 		 WHERE t.thread_id IN (SELECT owner_thread_id FROM performance_schema.metadata_locks WHERE lock_status = 'GRANTED'
 		 AND object_schema = database() AND object_name IN ({names})) ORDER BY t.processlist_time DESC LIMIT 3`,
@@ -83,7 +84,7 @@ func (r *Registry) inUse(ctx context.Context, err error, names []string) error {
 			return &InUseError{names, strings.Join(all, ", ")}
 		}
 	}
-	if r.Dialect == MySQL {
+	if r.Dialect == sqldialect.MySQL {
 		return &InUseError{names, "another transaction (with the privilege PROCESS, this user could see whose)"}
 	}
 	return &InUseError{names, "another transaction"}

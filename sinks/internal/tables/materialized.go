@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -23,7 +24,7 @@ type Plans struct {
 }
 
 type planKey struct {
-	dialect Dialect
+	dialect sqldialect.Dialect
 	spread  bool // the log has several partitions
 	foreign bool
 }
@@ -92,7 +93,7 @@ func prefix(sink string, version int) string {
 
 func (l Layout) prefix() string { return prefix(l.Sink.Name, l.Sink.Version) }
 
-func storeOf(d Dialect, sink string, version int) upkeep.Store {
+func storeOf(d sqldialect.Dialect, sink string, version int) upkeep.Store {
 	fault := func(err error) (driver.Fault, bool) { return sqldb.Fault(d, err) }
 	return upkeep.Store{Dialect: d, Prefix: prefix(sink, version), Fault: fault}
 }

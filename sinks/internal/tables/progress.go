@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -57,7 +58,7 @@ func (r *Registry) planProgress(ctx context.Context, p *publication, all []Versi
 	}
 	if exists {
 		p.locks = append(p.locks, name) // the last is locked first, and readers usually begin with it
-	} else if r.Dialect == PostgreSQL && len(p.old) > 0 {
+	} else if r.Dialect == sqldialect.PostgreSQL && len(p.old) > 0 {
 		p.then = append(p.then, inheritReaders(name, namesOf(p.old)))
 	}
 	return nil
@@ -87,7 +88,7 @@ func (r *Registry) showsProgress(ctx context.Context, name string, version int) 
 // inheritReaders returns the statement that lets all who may read some views of PostgreSQL read a new one.
 // It also gives it their owner if that can be done, so that the same users can promote.
 func inheritReaders(name string, views []string) string {
-	return strings.NewReplacer("{new}", PostgreSQL.Quote(name), "{old}", textList(views)).Replace(`DO $$
+	return strings.NewReplacer("{new}", sqldialect.PostgreSQL.Quote(name), "{old}", textList(views)).Replace(`DO $$
 DECLARE
   old oid[] := ARRAY(SELECT to_regclass(quote_ident(n)) FROM unnest(ARRAY[{old}]) AS n);
   who oid;

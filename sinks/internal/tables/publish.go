@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/plain"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
@@ -153,11 +154,11 @@ func needed(what string, cause any) error {
 func (r *Registry) publish(ctx context.Context, p *publication) error {
 	var err error
 	switch r.Dialect {
-	case SQLite:
+	case sqldialect.SQLite:
 		err = r.publishSQLite(ctx, p)
-	case PostgreSQL:
+	case sqldialect.PostgreSQL:
 		err = r.publishPostgreSQL(ctx, p)
-	case MySQL:
+	case sqldialect.MySQL:
 		err = r.publishMySQL(ctx, p)
 	}
 	return r.inUse(ctx, err, slices.Concat(p.locks, p.tables))

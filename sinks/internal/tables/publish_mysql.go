@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/plain"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
@@ -75,7 +76,7 @@ func (r *Registry) stage(ctx context.Context, p *publication, s *swap) error {
 	for i, v := range p.stale {
 		query := v.SQL
 		if with := v.Reads(p.stale[:i]); len(with) > 0 {
-			query, s.Bound = plain.Bind(MySQL, schema, with, v), append(s.Bound, v.Name)
+			query, s.Bound = plain.Bind(sqldialect.MySQL, schema, with, v), append(s.Bound, v.Name)
 		}
 		if _, err := r.DB.ExecContext(ctx, replaceView(newPrefix+v.Name, p.found[v.Name], query)); err != nil {
 			return wrongSQL(v.Name, err)
@@ -95,7 +96,7 @@ func replaceView(name string, like object, query string) string {
 	if like.security != "" {
 		security = "SQL SECURITY " + like.security + " "
 	}
-	return "CREATE OR REPLACE " + security + "VIEW " + MySQL.Quote(name) + " AS " + query
+	return "CREATE OR REPLACE " + security + "VIEW " + sqldialect.MySQL.Quote(name) + " AS " + query
 }
 
 // checkDependents returns an error if a view would no longer work after the swap. It sees the views for
@@ -117,9 +118,11 @@ func (r *Registry) checkDependents(ctx context.Context, schema string, p *public
 		return err
 	}
 	// MySQL 9 writes the schema even before an alias, and a WITH clause has none.
-	qualifiedColumn := regexp.MustCompile(regexp.QuoteMeta(MySQL.Quote(schema)) + "\\.(`[^`]+`\\.`)")
+	qualifiedColumn := regexp.MustCompile(regexp.QuoteMeta(sqldialect.MySQL.Quote(schema)) + "\\.(`[^`]+`\\.`)")
 	for _, d := range all {
-		reads := func(name string) bool { return strings.Contains(d.SQL, MySQL.Quote(schema)+"."+MySQL.Quote(name)) }
+		reads := func(name string) bool {
+			return strings.Contains(d.SQL, sqldialect.MySQL.Quote(schema)+"."+sqldialect.MySQL.Quote(name))
+		}
 		i := slices.IndexFunc(p.locks, reads)
 		if i < 0 || d.schema == schema && slices.Contains(namesOf(p.old), d.Name) {
 			continue
@@ -135,7 +138,7 @@ func (r *Registry) checkDependents(ctx context.Context, schema string, p *public
 			return needed(what, "it reads "+p.gone[i])
 		}
 		d.SQL = qualifiedColumn.ReplaceAllString(d.SQL, "$1")
-		if _, err := plain.Probe(ctx, r.DB, plain.Bind(MySQL, schema, d.Reads(p.stale), d.sqlView)); is(err, noColumn) {
+		if _, err := plain.Probe(ctx, r.DB, plain.Bind(sqldialect.MySQL, schema, d.Reads(p.stale), d.sqlView)); is(err, noColumn) {
 			return needed(what, err)
 		}
 	}
@@ -191,7 +194,7 @@ func (r *Registry) sweep(ctx context.Context, guards []sqlviews.Guard, more ...s
 	if names = append(names, more...); err != nil || len(names) == 0 {
 		return err
 	}
-	return r.briefly(ctx, []string{"DROP VIEW IF EXISTS " + MySQL.List(names...)}, guards...)
+	return r.briefly(ctx, []string{"DROP VIEW IF EXISTS " + sqldialect.MySQL.List(names...)}, guards...)
 }
 
 // viewsNamed returns the views whose names have one of these prefixes.
@@ -209,7 +212,7 @@ func (r *Registry) viewsNamed(ctx context.Context, prefixes ...string) (names []
 
 // swaps returns the swaps that are not finished.
 func (r *Registry) swaps(ctx context.Context) ([]swap, error) {
-	if r.Dialect != MySQL {
+	if r.Dialect != sqldialect.MySQL {
 		return nil, nil
 	}
 	names, err := r.viewsNamed(ctx, swapPrefix)
@@ -220,7 +223,7 @@ func (r *Registry) swaps(ctx context.Context) ([]swap, error) {
 	for _, name := range names {
 		var text []byte
 		var s swap
-		err := r.DB.QueryRowContext(ctx, "SELECT swap FROM "+MySQL.Quote(name)).Scan(&text)
+		err := r.DB.QueryRowContext(ctx, "SELECT swap FROM "+sqldialect.MySQL.Quote(name)).Scan(&text)
 		if is(err, noTable) { // it was finished a moment ago
 			continue
 		}

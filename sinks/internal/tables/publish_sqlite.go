@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
@@ -33,12 +34,12 @@ func (r *Registry) publishSQLite(ctx context.Context, p *publication) error {
 		return err
 	}
 	for _, name := range slices.Concat(p.gone, namesOf(p.stale)) {
-		if _, err := tx.ExecContext(ctx, "DROP VIEW IF EXISTS "+SQLite.Quote(name)); err != nil {
+		if _, err := tx.ExecContext(ctx, "DROP VIEW IF EXISTS "+sqldialect.SQLite.Quote(name)); err != nil {
 			return fmt.Errorf("drop the SQL view %s: %w", name, err)
 		}
 	}
 	for _, v := range p.stale {
-		if _, err := tx.ExecContext(ctx, "CREATE VIEW "+SQLite.Quote(v.Name)+" AS "+v.SQL); err != nil {
+		if _, err := tx.ExecContext(ctx, "CREATE VIEW "+sqldialect.SQLite.Quote(v.Name)+" AS "+v.SQL); err != nil {
 			return wrongSQL(v.Name, err)
 		}
 	}

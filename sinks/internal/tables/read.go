@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
@@ -29,5 +30,5 @@ func (l Layout) SelectUnsorted(v *rules.View) string {
 // EachRow calls do for each row of a query from Select. The slice is used again for the
 // next row.
 func EachRow(v *rules.View, s scanner, do func(cells []rules.Value) error) error {
-	return describe(SQLite, v.Table, v).EachRow(s, rules.Parse, do) // all dialects give the same texts
+	return describe(sqldialect.SQLite, v.Table, v).EachRow(s, rules.Parse, do) // all dialects give the same texts
 }

@@ -3,6 +3,7 @@ package tables
 import (
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -11,7 +12,7 @@ import (
 
 // planReaders lets the users who read the tables of the shown version read their successors.
 func (r *Registry) planReaders(p *publication, shown Version) {
-	if r.Dialect != PostgreSQL || len(p.stale) == 0 || len(shown.Tables) == 0 {
+	if r.Dialect != sqldialect.PostgreSQL || len(p.stale) == 0 || len(shown.Tables) == 0 {
 		return
 	}
 	old := append(shown.tables(), viewstate.SinksTable)

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Refresh brings the SQL views of an installed version up to date with its file, and fills the materialized
@@ -142,7 +142,7 @@ func (r *Registry) promoteOrClaim(ctx context.Context, l Layout, acceptBroken bo
 			err = r.fill(ctx, l, v)
 		}
 		if err == nil && !v.Shown && !acceptBroken {
-			err = l.unbroken(ctx, upkeep.Standard(r.DB))
+			err = l.unbroken(ctx, sqltable.Standard(r.DB))
 		}
 		if err == nil {
 			p.guards = append(p.guards, l.Guards...)

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -22,20 +23,20 @@ import (
 // fingerprint of its rules, its tables, and whether readers see it.
 type Registry struct {
 	DB      *sql.DB
-	Dialect Dialect
+	Dialect sqldialect.Dialect
 	log     *slog.Logger
 	marks   *migrations.Migrator // of the tables that every applier needs
 	own     *migrations.Migrator // of waltz_sinks
 }
 
 // OpenRegistry returns the registry of a database. It does not connect.
-func OpenRegistry(db *sql.DB, d Dialect, log *slog.Logger) (*Registry, error) {
+func OpenRegistry(db *sql.DB, d sqldialect.Dialect, log *slog.Logger) (*Registry, error) {
 	marks, err1 := migrator(d, db, migrations.Options{})
 	own, err2 := migrator(d, db, migrations.Options{Sinks: true})
 	return &Registry{DB: db, Dialect: d, log: log, marks: marks, own: own}, errors.Join(err1, err2)
 }
 
-func migrator(d Dialect, db *sql.DB, o migrations.Options) (*migrations.Migrator, error) {
+func migrator(d sqldialect.Dialect, db *sql.DB, o migrations.Options) (*migrations.Migrator, error) {
 	return migrations.New(db, migrations.Dialect(d.ID()), o)
 }
 

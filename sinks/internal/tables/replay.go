@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -189,7 +190,7 @@ func (r *Replay) take(rec *record) error {
 	return nil
 }
 
-func (h *history) take(v *rules.View, rule *rules.Rule, rec *record, d Dialect) error {
+func (h *history) take(v *rules.View, rule *rules.Rule, rec *record, d sqldialect.Dialect) error {
 	h.truncate(rec.Truncates)
 	if h.last = rec.Last; rec.Kind == historyRecord {
 		h.entry, h.since, h.masses = entry{Row: rec.Row, state: rec.State}, rec.Since, rec.Masses

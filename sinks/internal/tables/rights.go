@@ -6,12 +6,14 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Rights returns a warning for each table on which the sink has too few rights or too many. It changes
 // nothing.
 func (r *Registry) Rights(ctx context.Context, l Layout) ([]string, error) {
-	if r.Dialect == SQLite { // it has no users
+	if r.Dialect == sqldialect.SQLite { // it has no users
 		return nil, nil
 	}
 	var warnings []string
@@ -58,9 +60,9 @@ func (r *Registry) Rights(ctx context.Context, l Layout) ([]string, error) {
 
 // mayDrop asks whether the user may drop a table. MySQL does not list rights that come from a role.
 var mayDrop = [3]string{
-	PostgreSQL: `SELECT pg_has_role(c.relowner, 'USAGE') OR pg_has_role(n.nspowner, 'USAGE')
+	sqldialect.PostgreSQL: `SELECT pg_has_role(c.relowner, 'USAGE') OR pg_has_role(n.nspowner, 'USAGE')
 	 FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = c.relnamespace WHERE c.oid = to_regclass('%s')`,
-	MySQL: `SELECT count(*) > 0 FROM (
+	sqldialect.MySQL: `SELECT count(*) > 0 FROM (
 	 SELECT grantee, privilege_type FROM information_schema.user_privileges
 	 UNION ALL SELECT grantee, privilege_type FROM information_schema.schema_privileges WHERE database() LIKE table_schema
 	 UNION ALL SELECT grantee, privilege_type FROM information_schema.table_privileges WHERE table_schema = database() AND table_name = '%s'

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -31,14 +32,14 @@ func textChange(c *rules.Column, old, added string) (value, short string) {
 }
 
 // mergesText reports whether an upsert has to calculate with a column that has numbers as texts.
-func mergesText(d Dialect, c *rules.Column) bool {
+func mergesText(d sqldialect.Dialect, c *rules.Column) bool {
 	return d.KeepsText(&c.Type) && (c.Role == rules.RoleAdd || c.Role == rules.RoleMin || c.Role == rules.RoleMax)
 }
 
 // long reports whether a row has a decimal with which SQLite can't calculate exactly.
 func long(v *rules.View, r Row) bool {
 	for i := range v.Columns {
-		if c, n := &v.Columns[i], r.Cells[i]; r.has(i) && mergesText(SQLite, c) &&
+		if c, n := &v.Columns[i], r.Cells[i]; r.has(i) && mergesText(sqldialect.SQLite, c) &&
 			(n.Text != "" || n.Int >= shortLimit || n.Int <= -shortLimit || c.Type.Scale > shortDigits) {
 			return true
 		}

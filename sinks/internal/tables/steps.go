@@ -64,12 +64,12 @@ func (h *host) lock(ctx context.Context, tx *sql.Tx, marks func(viewstate.Store,
 	if locked, err := state.Marks(ctx, view); err != nil || len(locked) == 0 {
 		return nil, errors.Join(err, fmt.Errorf("version %d of sink %s has not run yet: waltz sink rebuild starts it", v.Version, v.Sink))
 	}
-	return h.layout.stored(ctx, upkeep.Standard(tx))
+	return h.layout.stored(ctx, sqltable.Standard(tx))
 }
 
 // Save stores a plan, and its stamp in the registry.
 func (h *host) Save(ctx context.Context, tx *sql.Tx, plan *ivm.Plan) error {
-	c := upkeep.Standard(tx)
+	c := sqltable.Standard(tx)
 	if plan != nil {
 		if err := h.layout.store().Save(ctx, c, plan); err != nil {
 			return err
@@ -80,7 +80,7 @@ func (h *host) Save(ctx context.Context, tx *sql.Tx, plan *ivm.Plan) error {
 
 // SamePlan compares the stamp in the registry.
 func (h *host) SamePlan(ctx context.Context, tx *sql.Tx) (sqlviews.Guard, error) {
-	return h.layout.samePlan(ctx, upkeep.Standard(tx))
+	return h.layout.samePlan(ctx, sqltable.Standard(tx))
 }
 
 // Published compares the SQL views in the registry.
@@ -88,7 +88,7 @@ func (h *host) Published(ctx context.Context, tx *sql.Tx) (bool, error) {
 	v := Version{}
 	show := "[]"
 	query := fmt.Sprintf("SELECT show_sql FROM waltz_sinks WHERE name = '%s' AND version = %d", h.version.Sink, h.version.Version)
-	if err := upkeep.First(ctx, upkeep.Standard(tx), query, &show); err != nil {
+	if err := upkeep.First(ctx, sqltable.Standard(tx), query, &show); err != nil {
 		return false, err
 	}
 	err := json.Unmarshal([]byte(show), &v.show)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/plain"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -28,10 +29,10 @@ func (r *Registry) tryChanges(ctx context.Context, l Layout, p *publication) err
 // can run, with functions of their own. It is left alone as long as its SQL is the same.
 func (r *Registry) toTry(ctx context.Context, p *publication) []sqlView {
 	return slices.DeleteFunc(slices.Clone(p.stale), func(v sqlView) bool {
-		if r.Dialect != SQLite || !p.found[v.Name].view || !slices.Contains(p.old, v) {
+		if r.Dialect != sqldialect.SQLite || !p.found[v.Name].view || !slices.Contains(p.old, v) {
 			return false
 		}
-		_, err := plain.Probe(ctx, r.DB, "SELECT * FROM "+SQLite.Quote(v.Name))
+		_, err := plain.Probe(ctx, r.DB, "SELECT * FROM "+sqldialect.SQLite.Quote(v.Name))
 		return err != nil
 	})
 }
@@ -73,7 +74,7 @@ func (l Layout) standIn(v *rules.View) sqlView {
 	for i := range v.Columns {
 		c := &v.Columns[i]
 		null := "CAST(NULL AS " + l.columnType(v, i) + ")"
-		if l.Dialect == MySQL { // its CAST knows other types than its tables
+		if l.Dialect == sqldialect.MySQL { // its CAST knows other types than its tables
 			switch c.Type.Kind {
 			case schema.Int64, schema.Int32, schema.Bool:
 				null = "CAST(NULL AS SIGNED)"
@@ -102,7 +103,7 @@ func (r *Registry) try(ctx context.Context, tables []sqlView, p *publication, wh
 	for _, v := range which {
 		i := slices.Index(p.views, v)
 		before, hidden := p.views[:i], slices.Concat(p.gone, namesOf(p.views[i:]))
-		if r.Dialect == SQLite { // there a view may read a later one
+		if r.Dialect == sqldialect.SQLite { // there a view may read a later one
 			before, hidden = slices.Delete(slices.Clone(p.views), i, i+1), append(slices.Clone(p.gone), v.Name)
 		}
 		known := slices.Concat(tables, before)

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
-	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // errStepsMissing means that the user has yet to create what the materialized views need.
@@ -45,7 +45,7 @@ func (r *Registry) Upgraded(ctx context.Context, l Layout) (bool, error) {
 	}
 	l.Partitions = len(v.Start)
 	plan := l.plan()
-	stored, err := l.stored(ctx, upkeep.Standard(r.DB))
+	stored, err := l.stored(ctx, sqltable.Standard(r.DB))
 	if stored == nil || stored.Compiler >= ivm.Compiler || plan == nil || plan.Isolates() || plan.Clock() != "" {
 		return false, err
 	}

@@ -29,7 +29,7 @@ func (l Layout) upsertEffects(ctx context.Context, w writer, p *upkeep.Program, 
 	if len(p.Parents) == 0 || l.External { // a trigger may change columns that no rule changes
 		return nil, nil
 	}
-	prepare := sync.OnceValue(func() error { return l.store().PrepareReads(ctx, upkeepConn{w}) })
+	prepare := sync.OnceValue(func() error { return l.store().PrepareReads(ctx, conn{w}) })
 	load := func(v *rules.View, keys []Row, found func([]rules.Value, bool) error) error {
 		if err := prepare(); err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -24,7 +25,7 @@ func (r *Registry) ViewStates(ctx context.Context, v Version, keeper *upkeep.Kee
 	if !hasPlan(v.stamp) {
 		return states, nil
 	}
-	c := upkeep.Standard(r.DB)
+	c := sqltable.Standard(r.DB)
 	store := storeOf(r.Dialect, v.Sink, v.Version)
 	program, err := keeper.Program(ctx, store, c, readStamp(ctx, c, v.Sink, v.Version))
 	if program == nil {
@@ -86,7 +87,7 @@ func (v *Version) HasViews(l Layout) bool {
 
 // Keeps reports whether the materialized views that the database keeps are those of a layout.
 func (r *Registry) Keeps(ctx context.Context, l Layout) (bool, error) {
-	stored, err := l.stored(ctx, upkeep.Standard(r.DB))
+	stored, err := l.stored(ctx, sqltable.Standard(r.DB))
 	return r.filler(l, Version{}).Keeps(stored), err
 }
 
@@ -137,11 +138,11 @@ func (r *Registry) Vacate(ctx context.Context, l Layout, v Version) error {
 
 // Tick is [fill.Filler.Tick] for the materialized views of a layout.
 func (r *Registry) Tick(ctx context.Context, l Layout, to time.Time) (next time.Duration, err error) {
-	stored, err := l.stored(ctx, upkeep.Standard(r.DB))
+	stored, err := l.stored(ctx, sqltable.Standard(r.DB))
 	if err != nil {
 		return 0, err
 	}
-	due, next, err := r.filler(l, Version{}).Due(ctx, upkeep.Standard(r.DB), stored, to)
+	due, next, err := r.filler(l, Version{}).Due(ctx, sqltable.Standard(r.DB), stored, to)
 	if err != nil || due.IsZero() {
 		return next, err
 	}

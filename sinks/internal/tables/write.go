@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
@@ -34,7 +35,7 @@ func (l Layout) apply(ctx context.Context, w writer, changes []rules.Change, dry
 	if len(changes) == 0 {
 		return nil
 	}
-	p, err := l.program(ctx, upkeepConn{w})
+	p, err := l.program(ctx, conn{w})
 	if err != nil {
 		return err
 	}
@@ -79,7 +80,7 @@ func (l Layout) applyPiece(ctx context.Context, w writer, p *upkeep.Program, cha
 	if err != nil {
 		return err
 	}
-	b := l.batch(upkeepConn{w}, p, changes, known)
+	b := l.batch(conn{w}, p, changes, known)
 	if dryRun == nil {
 		return l.Keeper.Apply(ctx, b, write)
 	}
@@ -189,6 +190,11 @@ func (c conn) Exec(ctx context.Context, query string, args ...any) error {
 	return err
 }
 
+// Affected implements sqltable.Conn.
+func (c conn) Affected(ctx context.Context, query string, args ...any) (int64, error) {
+	return c.exec(ctx, query, args)
+}
+
 // Query implements sqltable.Conn.
 func (c conn) Query(ctx context.Context, query string, args []any, read func(scanner) error) error {
 	return c.query(ctx, query, args, read)
@@ -220,7 +226,7 @@ func columnsOf(v *rules.View, row Row) []int {
 func (l Layout) changes(v *rules.View, columns []int) string {
 	table := l.Dialect.Quote(l.Table(v))
 	least, greatest := "least", "greatest"
-	if l.Dialect == SQLite { // min and max of two values are null there if one of them is
+	if l.Dialect == sqldialect.SQLite { // min and max of two values are null there if one of them is
 		least, greatest = "min", "max"
 	}
 	var all, conditions []string

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -92,7 +93,7 @@ func (f Fetcher) Fetch(ctx context.Context, p waltz.Partition, ids []waltz.ID) (
 	reading, stop := context.WithCancel(ctx)
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		for sleep(reading, stalledAfter) {
+		for retry.Sleep(reading, stalledAfter) == nil {
 			w.look(reading, n, ids[0])
 		}
 	})
@@ -110,7 +111,7 @@ func (f Fetcher) Fetch(ctx context.Context, p waltz.Partition, ids []waltz.ID) (
 // Watch notices tables that stay below a local start, until ctx ends.
 func (w *Waits) Watch(ctx context.Context, status func() []applier.PartitionStatus) {
 	marks := map[waltz.Partition]waltz.ID{}
-	for sleep(ctx, lookEvery) {
+	for retry.Sleep(ctx, lookEvery) == nil {
 		asking, cancel := context.WithTimeout(ctx, lookEvery)
 		for _, s := range status() {
 			n := need{"catch up", s.Partition}
@@ -158,14 +159,5 @@ func (w *Waits) end(n need, read waltz.ID) {
 	defer w.mu.Unlock()
 	if read <= w.open[n].id {
 		delete(w.open, n)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
@@ -111,7 +112,7 @@ func (k *Keeper) scan(ctx context.Context, ix *lookup) error {
 		case took < stepTime/2:
 			limit = min(2*limit, stepRowsMax)
 		}
-		if err := sleep(ctx, took); err != nil {
+		if err := retry.Sleep(ctx, took); err != nil {
 			return err
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/store"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -167,7 +168,7 @@ func (k *Keeper) repeat(ctx context.Context, work func(context.Context) error) e
 			logged = err.Error()
 			k.Logger.Warn("work on the entries of indexes has failed, and is tried again", "error", err)
 		}
-		if sleep(ctx, retryEvery) != nil {
+		if retry.Sleep(ctx, retryEvery) != nil {
 			return nil //nolint:nilerr // as above
 		}
 	}
@@ -314,13 +315,4 @@ func (k *Keeper) record(ctx context.Context) (r *registry.Record, err error) {
 		return nil, fmt.Errorf("read the state of the indexes: %w", err)
 	}
 	return r, nil
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

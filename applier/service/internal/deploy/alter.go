@@ -8,9 +8,10 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlindex"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
@@ -27,11 +28,11 @@ func (d *deployment) addColumnSQL(t *model.Table, column int) string {
 
 func (d *deployment) addIndexSQL(t *model.Table, columns []string) string {
 	name := indexName(t, columns)
-	if d.Dialect == sqltable.MySQL {
+	if d.Dialect == sqldialect.MySQL {
 		return fmt.Sprintf("ALTER TABLE %s ADD INDEX %s (%s)", d.Dialect.Quote(t.Name), d.Dialect.Quote(name), d.Dialect.List(columns...)) + mysqlOnline
 	}
 	statement := t.In(d.Dialect).CreateIndex(name, columns)
-	if d.Dialect == sqltable.PostgreSQL {
+	if d.Dialect == sqldialect.PostgreSQL {
 		return sqlindex.Concurrently(statement)
 	}
 	return statement
@@ -41,7 +42,7 @@ func (d *deployment) addIndexSQL(t *model.Table, columns []string) string {
 func (d *deployment) addColumn(ctx context.Context, t *model.Table, column int) error {
 	statement := d.addColumnSQL(t, column)
 	return d.patiently(ctx, t, "column "+t.Rows.Columns[column].Name, func() error {
-		if d.Dialect != sqltable.MySQL {
+		if d.Dialect != sqldialect.MySQL {
 			return sqlviews.Briefly(ctx, d.DB, d.Dialect, []string{statement})
 		}
 		err := sqlviews.Briefly(ctx, d.DB, d.Dialect, []string{statement + mysqlInstant})
@@ -57,14 +58,14 @@ func (d *deployment) addColumn(ctx context.Context, t *model.Table, column int) 
 func (d *deployment) addIndex(ctx context.Context, t *model.Table, columns []string) error {
 	name := indexName(t, columns)
 	return d.patiently(ctx, t, "index "+name, func() error {
-		if d.Dialect == sqltable.PostgreSQL {
+		if d.Dialect == sqldialect.PostgreSQL {
 			return sqlindex.Build(ctx, d.DB, t.Name, name, t.In(d.Dialect).CreateIndex(name, columns))
 		}
 		state, err := d.catalog().Index(ctx, t.Name, name)
 		if err != nil || state == sqlcatalog.IndexValid {
 			return err
 		}
-		if d.Dialect == sqltable.MySQL {
+		if d.Dialect == sqldialect.MySQL {
 			err = d.alterMySQL(ctx, d.addIndexSQL(t, columns))
 		} else {
 			_, err = d.DB.ExecContext(ctx, d.addIndexSQL(t, columns))
@@ -115,12 +116,13 @@ func (d *deployment) patiently(ctx context.Context, t *model.Table, what string,
 	reporting, stop := context.WithCancel(ctx)
 	defer stop()
 	reporter.Go(func() {
-		for sleep(reporting, progressEvery) == nil {
+		for retry.Sleep(reporting, progressEvery) == nil {
 			phase, _ := d.catalog().IndexBuild(reporting, t.Name) // the line is useful without it
 			logger.Info("still changing a table", "for", time.Since(began).Round(time.Second), "phase", phase)
 		}
 	})
-	for pause := alterPauseMin; ; pause = min(2*pause, alterPauseMax) {
+	pauses := retry.Backoff{Min: alterPauseMin, Max: alterPauseMax}
+	for {
 		err := attempt()
 		if err == nil {
 			return nil
@@ -129,17 +131,8 @@ func (d *deployment) patiently(ctx context.Context, t *model.Table, what string,
 			return fmt.Errorf("add the %s: %w", what, err)
 		}
 		logger.Warn("a change of a table gives way to another transaction, and is tried again", "error", err)
-		if stopped := sleep(ctx, pause); stopped != nil {
+		if stopped := pauses.Wait(ctx); stopped != nil {
 			return fmt.Errorf("add the %s: %w: %w", what, stopped, err)
 		}
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
 }

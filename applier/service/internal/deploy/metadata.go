@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/warnings"
 	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
@@ -24,7 +25,7 @@ type Options struct {
 	Program    *model.Program
 	Statements []string // that create the tables of its own SQL
 	Reactions  bool     // it has some
-	Dialect    sqltable.Dialect
+	Dialect    sqldialect.Dialect
 	Logger     *slog.Logger
 }
 

@@ -122,17 +122,6 @@ func (k *Keeper) reader(v model.View) horizon.Reader {
 // retryLooks is after how many times LookEvery failed work is tried again.
 const retryLooks = 30
 
-func sleep(ctx context.Context, d time.Duration) error {
-	over := time.NewTimer(d)
-	defer over.Stop()
-	select {
-	case <-over.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
 // readAt calls read with a snapshot that has a transaction.
 func (k *Keeper) readAt(ctx context.Context, p waltz.Partition, id waltz.ID, read store.Work) error {
 	if id != waltz.None { // waiting needs no connection

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
@@ -34,7 +35,7 @@ const moveMax = time.Minute
 
 func (m *mover) run(ctx context.Context) {
 	for m.Fence.Await(ctx) != nil { // the instance tells why it can't become active
-		if sleep(ctx, m.LookEvery) != nil {
+		if retry.Sleep(ctx, m.LookEvery) != nil {
 			return
 		}
 	}
@@ -42,7 +43,7 @@ func (m *mover) run(ctx context.Context) {
 		for _, p := range m.Tables.Partitions() {
 			m.look(ctx, p)
 		}
-		if sleep(ctx, m.LookEvery) != nil {
+		if retry.Sleep(ctx, m.LookEvery) != nil {
 			return
 		}
 	}

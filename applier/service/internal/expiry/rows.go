@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
@@ -122,6 +123,6 @@ func (s *sweep) delete(ctx context.Context, p waltz.Partition, keys reaction.Key
 			s.told = time.Now()
 			s.Logger.Info("deleting expired idempotency keys", "partition", s.partition, "deleted", s.deleted)
 		}
-		return sleep(ctx, time.Since(began))
+		return retry.Sleep(ctx, time.Since(began))
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
@@ -19,7 +20,7 @@ func (k *Keeper) sweepAll(ctx context.Context) {
 	swept := map[waltz.Partition]int64{} // the oldest generation of each partition's last whole sweep
 	unfinished := map[waltz.Partition]bool{}
 	for ctx.Err() == nil {
-		var retry <-chan time.Time
+		var again <-chan time.Time
 		for _, p := range k.Tables.Partitions() {
 			h := k.Horizons.Horizon(p)
 			if h.Oldest() == swept[p] {
@@ -32,7 +33,7 @@ func (k *Keeper) sweepAll(ctx context.Context) {
 				swept[p] = h.First
 			case errors.Is(err, errOthersFirst), ctx.Err() != nil:
 			default:
-				retry = time.After(retryLooks * k.LookEvery)
+				again = time.After(retryLooks * k.LookEvery)
 				if !errors.Is(err, errBehind) {
 					k.Logger.Warn("expired idempotency keys could not be deleted, and this is tried again", "partition", p, "error", err)
 				}
@@ -40,10 +41,10 @@ func (k *Keeper) sweepAll(ctx context.Context) {
 		}
 		select {
 		case <-k.Horizons.Moved():
-		case <-retry:
+		case <-again:
 		case <-ctx.Done():
 		}
-		_ = sleep(ctx, k.LookEvery) // the other partitions are about to move, too
+		_ = retry.Sleep(ctx, k.LookEvery) // the other partitions are about to move, too
 	}
 }
 

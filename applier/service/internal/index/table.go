@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
@@ -27,7 +28,7 @@ var columns = []sqltable.Column{
 }
 
 // Table returns the table with the entries, as a database has it.
-func Table(d sqltable.Dialect) *sqltable.Table {
+func Table(d sqldialect.Dialect) *sqltable.Table {
 	return &sqltable.Table{Dialect: d, Name: TableName, Columns: columns, Keys: 1}
 }
 

@@ -25,7 +25,7 @@ func (k *keeper) Around(ctx context.Context, tx model.View, batch []*model.Trans
 	if k.skips.take(first) {
 		return write(tx)
 	}
-	b := &batchRun{keeper: k, tx: tx, conn: connOf(tx), batch: batch, write: write}
+	b := &batchRun{keeper: k, tx: tx, conn: tx.Conn(), batch: batch, write: write}
 	err := b.run(ctx)
 	if _, classified := driver.ClassOf(err); err == nil || b.failed || classified || ctx.Err() != nil {
 		return err
@@ -62,7 +62,7 @@ func (s *skips) take(c *waltz.Committed) bool { return s.all.CompareAndDelete(c.
 type batchRun struct {
 	*keeper
 	tx    model.View
-	conn  upkeep.Conn
+	conn  sqltable.Conn
 	batch []*model.Transaction
 	write func(own model.View) error
 
@@ -243,27 +243,4 @@ func advanced(m viewstate.ReportsMark, e extent) (next viewstate.Progress, curre
 		return next, false
 	}
 	return m.Tables, m.Reports.SameRows(before)
-}
-
-// counter is the handle of a driver whose Exec does not wait for the answer.
-type counter interface {
-	Affected(ctx context.Context, query string, args ...any) (int64, error)
-}
-
-// conn is an [upkeep.Conn] on a handle of the applier.
-type conn struct {
-	sqltable.Conn
-	handle model.SQL
-}
-
-func connOf(v model.View) upkeep.Conn { return conn{v.Conn(), v.SQL} }
-
-func (c conn) Exec(ctx context.Context, query string, args []any) (int64, error) {
-	if h, is := c.handle.(counter); is {
-		return h.Affected(ctx, query, args...)
-	}
-	if h, is := c.handle.Native().(sqltable.Handle); is {
-		return upkeep.Standard(h).Exec(ctx, query, args)
-	}
-	return 1, c.handle.Exec(ctx, query, args...) // the steps that read the result then run in any case
 }

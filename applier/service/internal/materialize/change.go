@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/report"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
@@ -26,7 +27,7 @@ func (k *keeper) Fill(ctx context.Context) error {
 			if errors.Is(err, fill.ErrOvertaken) { // that lasts while an instance without reports is running
 				err = k.postpone(ctx)
 			}
-			if err == nil || !k.passes(err) || !sleep(ctx, k.LookEvery) {
+			if err == nil || !k.passes(err) || retry.Sleep(ctx, k.LookEvery) != nil {
 				return err
 			}
 		}
@@ -49,7 +50,7 @@ func (k *keeper) postpone(ctx context.Context) error {
 
 // complete fills the reports that the database lacks or that are outdated, and settles them.
 func (k *keeper) complete(ctx context.Context) error {
-	seen, err := k.look(ctx, upkeep.Standard(k.db), k.state())
+	seen, err := k.look(ctx, sqltable.Standard(k.db), k.state())
 	if err != nil {
 		return err
 	}
@@ -126,7 +127,7 @@ func (k *keeper) needsJob(ctx context.Context) (needs bool, _ error) {
 			return false, nil
 		}
 		var some int
-		if err := upkeep.First(ctx, upkeep.Standard(k.db), "SELECT 1 FROM "+quoted+" LIMIT 1", &some); err != nil {
+		if err := upkeep.First(ctx, sqltable.Standard(k.db), "SELECT 1 FROM "+quoted+" LIMIT 1", &some); err != nil {
 			return false, err
 		}
 		needs = needs || some > 0
@@ -180,7 +181,7 @@ func (k *keeper) settle(ctx context.Context) error {
 
 // unsettled reports whether settle has something to do, and whether no other program is running.
 func (k *keeper) unsettled(ctx context.Context) (due, alone bool, _ error) {
-	seen, err := k.look(ctx, upkeep.Standard(k.db), k.state())
+	seen, err := k.look(ctx, sqltable.Standard(k.db), k.state())
 	if err != nil || seen.stamp == k.stamp || !seen.keepsAll(k.plan) {
 		return false, false, err
 	}

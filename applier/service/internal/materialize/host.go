@@ -28,7 +28,7 @@ func (h host) lock(ctx context.Context, tx *sql.Tx, marks func(viewstate.Store, 
 	if err := marks(state.Store, ctx, viewstate.Service(h.Service)); err != nil {
 		return nil, err
 	}
-	return h.look(ctx, upkeep.Standard(tx), state)
+	return h.look(ctx, sqltable.Standard(tx), state)
 }
 
 // Lock locks all marks, and aligns those of the reports. Outdated reports become broken ones.
@@ -71,7 +71,7 @@ func (h host) lockForTick(ctx context.Context, tx *sql.Tx) (*ivm.Plan, error) {
 
 // Save stores a plan and its stamp.
 func (h host) Save(ctx context.Context, tx *sql.Tx, plan *ivm.Plan) error {
-	if err := h.filler.Save(ctx, upkeep.Standard(tx), plan); err != nil {
+	if err := h.filler.Save(ctx, sqltable.Standard(tx), plan); err != nil {
 		return err
 	}
 	return h.State(sqltable.Standard(tx)).SetStamp(ctx, upkeep.Stamp(plan)+unswept)
@@ -80,7 +80,7 @@ func (h host) Save(ctx context.Context, tx *sql.Tx, plan *ivm.Plan) error {
 // SamePlan compares the stamp in the marks of the reports.
 func (h host) SamePlan(ctx context.Context, tx *sql.Tx) (sqlviews.Guard, error) {
 	state := h.State(sqltable.Standard(tx))
-	seen, err := h.look(ctx, upkeep.Standard(tx), state)
+	seen, err := h.look(ctx, sqltable.Standard(tx), state)
 	if err != nil {
 		return "", err
 	}

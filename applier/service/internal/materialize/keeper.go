@@ -102,7 +102,7 @@ func (k *keeper) start(ctx context.Context) error {
 	if err != nil && (ctx.Err() != nil || !k.passes(err)) {
 		return err
 	}
-	seen, err := k.look(ctx, upkeep.Standard(k.db), k.state())
+	seen, err := k.look(ctx, sqltable.Standard(k.db), k.state())
 	if err != nil {
 		return err
 	}

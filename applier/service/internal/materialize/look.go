@@ -33,7 +33,7 @@ type look struct {
 }
 
 // look reads the state of the reports. c and state use the same handle.
-func (k *keeper) look(ctx context.Context, c upkeep.Conn, state viewstate.Reports) (*look, error) {
+func (k *keeper) look(ctx context.Context, c sqltable.Conn, state viewstate.Reports) (*look, error) {
 	var seen look
 	program, err := k.batches.Program(ctx, k.filler.Store, c, func() (string, error) {
 		marks, err := state.Marks(ctx)
@@ -98,7 +98,7 @@ func (k *keeper) Stats() []report.Stats {
 }
 
 // readable returns a [report.ErrUnavailable] unless a report has the rows of its SELECT in a snapshot.
-func (k *keeper) readable(ctx context.Context, c upkeep.Conn, state viewstate.Reports, name string) error {
+func (k *keeper) readable(ctx context.Context, c sqltable.Conn, state viewstate.Reports, name string) error {
 	seen, err := k.look(ctx, c, state)
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func (k *keeper) readable(ctx context.Context, c upkeep.Conn, state viewstate.Re
 
 // Source implements [report.Keeper].
 func (k *keeper) Source(ctx context.Context, v model.View, r *model.Report) (string, error) {
-	return k.plan.View(r.Name).Select, k.readable(ctx, connOf(v), k.State(v.Conn()), r.Name)
+	return k.plan.View(r.Name).Select, k.readable(ctx, v.Conn(), k.State(v.Conn()), r.Name)
 }
 
 // Verify implements [report.Keeper].
@@ -137,7 +137,7 @@ func (k *keeper) Verify(ctx context.Context, r *model.Report) error {
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // it has only read
-	c := upkeep.Standard(tx)
+	c := sqltable.Standard(tx)
 	if err := upkeep.ExecAll(ctx, c, upkeep.Unlimited(k.Dialect)...); err != nil {
 		return err
 	}

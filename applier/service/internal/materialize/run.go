@@ -9,9 +9,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -44,7 +46,7 @@ func (k *keeper) leased(ctx context.Context, work func(context.Context) error) e
 	renewer.Go(func() {
 		for {
 			_ = k.renew(ctx) // if the lease runs out, others may remove the reports, and they are filled again
-			if !sleep(ctx, viewstate.ReportsLease/4) {
+			if retry.Sleep(ctx, viewstate.ReportsLease/4) != nil {
 				return
 			}
 		}
@@ -56,8 +58,8 @@ func (k *keeper) leased(ctx context.Context, work func(context.Context) error) e
 // that does not answer.
 func (k *keeper) watch(ctx context.Context, looks chan<- *look) {
 	before := &fill.States{Broken: map[string]upkeep.Failure{}}
-	for sleep(ctx, k.LookEvery) {
-		seen, err := k.look(ctx, upkeep.Standard(k.db), k.state())
+	for retry.Sleep(ctx, k.LookEvery) == nil {
+		seen, err := k.look(ctx, sqltable.Standard(k.db), k.state())
 		if k.refused(err) { // a program without reports may have removed them
 			err = errors.Join(err, k.install(ctx))
 		}
@@ -90,7 +92,7 @@ func (k *keeper) logChanges(now, before *fill.States) {
 }
 
 func (k *keeper) tick(ctx context.Context, seen *look) error {
-	due, _, err := k.filler.Due(ctx, upkeep.Standard(k.db), seen.stored, time.Time{})
+	due, _, err := k.filler.Due(ctx, sqltable.Standard(k.db), seen.stored, time.Time{})
 	if err != nil || due.IsZero() {
 		return err
 	}
@@ -169,7 +171,7 @@ func (w *worker) fillOrRepair(ctx context.Context, seen *look) error {
 	}
 	if clock := w.plan.Clock(); clock != "" {
 		var err error
-		if states.Clock, err = w.filler.Clock(ctx, upkeep.Standard(w.db), clock); err != nil {
+		if states.Clock, err = w.filler.Clock(ctx, sqltable.Standard(w.db), clock); err != nil {
 			return err
 		}
 	}
@@ -199,14 +201,4 @@ func (b *backOff) try(first time.Duration, attempt func() error) {
 	}
 	b.pause = min(max(2*b.pause, first), pauseMax)
 	b.next = time.Now().Add(b.pause)
-}
-
-// sleep reports whether some time has passed before ctx has ended.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

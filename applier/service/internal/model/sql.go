@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
@@ -30,13 +31,29 @@ type SQL interface {
 // View is an SQL transaction or a snapshot of the service's database.
 type View struct {
 	SQL     SQL
-	Dialect sqltable.Dialect
+	Dialect sqldialect.Dialect
 }
 
 // Conn returns the handle that Waltz's own SQL uses.
 func (v View) Conn() sqltable.Conn { return conn{v.SQL} }
 
 type conn struct{ SQL }
+
+// counter is a handle that can count the rows of a statement, although its Exec only queues it.
+type counter interface {
+	Affected(ctx context.Context, query string, args ...any) (int64, error)
+}
+
+// Affected returns 1 if the handle can't count, so that no caller skips work that depends on the rows.
+func (c conn) Affected(ctx context.Context, query string, args ...any) (int64, error) {
+	if h, is := c.SQL.(counter); is {
+		return h.Affected(ctx, query, args...)
+	}
+	if h, is := c.Native().(sqltable.Handle); is {
+		return sqltable.Standard(h).Affected(ctx, query, args...)
+	}
+	return 1, c.Exec(ctx, query, args...)
+}
 
 func (c conn) Query(ctx context.Context, query string, args []any, read func(sqltable.Scanner) error) error {
 	rows, err := c.SQL.Query(ctx, query, args...)

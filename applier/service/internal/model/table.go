@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/memory"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
@@ -46,7 +47,7 @@ func (t *Table) resolve() (err error) {
 	if err != nil {
 		return fmt.Errorf("table %s: %w", t.Name, err)
 	}
-	for _, d := range []sqltable.Dialect{sqltable.MySQL, sqltable.PostgreSQL, sqltable.SQLite} {
+	for _, d := range []sqldialect.Dialect{sqldialect.MySQL, sqldialect.PostgreSQL, sqldialect.SQLite} {
 		if refusals := t.In(d).Refusals(); len(refusals) > 0 {
 			return fmt.Errorf("table %s: %s", t.Name, refusals[0])
 		}
@@ -68,6 +69,6 @@ func (t *Table) NeedsOldRows() bool {
 }
 
 // In returns the table as a database has it.
-func (t *Table) In(d sqltable.Dialect) *sqltable.Table {
+func (t *Table) In(d sqldialect.Dialect) *sqltable.Table {
 	return &sqltable.Table{Dialect: d, Name: t.Name, Columns: t.Rows.Columns, Keys: t.Rows.Keys, Indexes: t.Rows.Indexes}
 }

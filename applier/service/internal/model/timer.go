@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -31,10 +32,10 @@ func (p *Program) AddTimerColumn(t *Table, name string) (*TimerColumn, error) {
 		return nil, fmt.Errorf("the column %s has the type %s: want a time.Time or a *time.Time", c, kind)
 	}
 	var columns []string
-	for _, column := range c.Sorted(sqltable.MySQL).Columns {
+	for _, column := range c.Sorted(sqldialect.MySQL).Columns {
 		columns = append(columns, column.Name)
 	}
-	widest := t.In(sqltable.MySQL)
+	widest := t.In(sqldialect.MySQL)
 	widest.Indexes = [][]string{columns}
 	if len(widest.Refusals()) > 0 { // the key leaves no room
 		columns = columns[:1]
@@ -66,7 +67,7 @@ func (c *TimerColumn) String() string {
 func (c *TimerColumn) kind() schema.Kind { return c.Table.Rows.Columns[c.column].Type.Kind }
 
 // Sorted describes the timers in their order: this column, and then those of the key.
-func (c *TimerColumn) Sorted(d sqltable.Dialect) *sqltable.Table {
+func (c *TimerColumn) Sorted(d sqldialect.Dialect) *sqltable.Table {
 	rows := c.Table.Rows
 	columns := slices.Concat(rows.Columns[c.column:c.column+1], rows.Columns[:rows.Keys])
 	return &sqltable.Table{Dialect: d, Name: c.Table.Name, Columns: columns}

@@ -17,7 +17,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
 	"github.com/waltz-log/waltz/internal/base/txn"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -82,7 +82,7 @@ func SQLite(t testing.TB, statements ...string) model.View {
 	require.NoError(t, err)
 	db.SetMaxOpenConns(1)
 	t.Cleanup(func() { require.NoError(t, db.Close()) })
-	v := model.View{SQL: database{db}, Dialect: sqltable.SQLite}
+	v := model.View{SQL: database{db}, Dialect: sqldialect.SQLite}
 	for _, s := range statements {
 		require.NoError(t, v.SQL.Exec(t.Context(), s))
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/warnings"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -39,7 +40,7 @@ type Log interface {
 type Options struct {
 	Program   *model.Program
 	OwnTables map[string]bool // that its own statements create
-	Dialect   sqltable.Dialect
+	Dialect   sqldialect.Dialect
 	Tables    Tables
 	Log       Log
 	Logger    *warnings.Log
@@ -87,7 +88,7 @@ func (c *Checker) NeedsInspection() bool {
 
 // Inspect inspects the schema, whose tables exist now. What it may not do there only costs a warning.
 func (c *Checker) Inspect(ctx context.Context, conn sqltable.Conn) error {
-	if c.Dialect != sqltable.SQLite { // its columns take everything
+	if c.Dialect != sqldialect.SQLite { // its columns take everything
 		if err := c.inspectColumns(ctx, conn); err != nil {
 			return err
 		}
@@ -115,7 +116,7 @@ func (c *Checker) inspectColumns(ctx context.Context, conn sqltable.Conn) error 
 	for i := range all {
 		column := &all[i]
 		own := len(c.OwnTables) == 0 || c.OwnTables[strings.ToLower(column.Table)]
-		if own && c.Dialect == sqltable.MySQL && !column.Unicode() {
+		if own && c.Dialect == sqldialect.MySQL && !column.Unicode() {
 			narrow = append(narrow, fmt.Sprintf("%s.%s (%s)", column.Table, column.Name, column.Charset))
 		}
 		if column.Permanent && c.dryRuns != nil {

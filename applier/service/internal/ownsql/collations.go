@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/spelling"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -63,7 +64,7 @@ func (c *Checker) openJudge(ctx context.Context, conn sqltable.Conn, name waltz.
 
 func (c *Checker) exactRemedy(ctx context.Context, conn sqltable.Conn) string {
 	column := "TEXT without a collation"
-	if c.Dialect == sqltable.MySQL {
+	if c.Dialect == sqldialect.MySQL {
 		column = "VARCHAR with COLLATE utf8mb4_nopad_bin"
 		if v, _ := sqltable.Strings(ctx, conn, 1, "SELECT VERSION()"); len(v) > 0 && !strings.Contains(v[0][0], "MariaDB") { // it is only for a message
 			column = "VARCHAR with COLLATE utf8mb4_0900_bin"
@@ -97,7 +98,7 @@ func (c *Checker) keyColumns(ctx context.Context, conn sqltable.Conn, of *model.
 			return all, nil
 		}
 	}
-	if asks && c.Dialect == sqltable.MySQL { // the others are exact unless somebody asks for something else
+	if asks && c.Dialect == sqldialect.MySQL { // the others are exact unless somebody asks for something else
 		c.Logger.Warn(unknown, "entity", of.LockName, "remedy", c.exactRemedy(ctx, conn))
 	}
 	return nil, nil

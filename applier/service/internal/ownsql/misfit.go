@@ -7,7 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/spelling"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // What is wrong with a value, in words for the caller.
@@ -41,7 +41,7 @@ func (c *Checker) misfit(err error) string {
 	switch {
 	case misfits[code] != "":
 		return misfits[code]
-	case c.Dialect != sqltable.PostgreSQL:
+	case c.Dialect != sqldialect.PostgreSQL:
 	case strings.HasPrefix(code, "22"):
 		return badForm
 	case !is && (strings.Contains(err.Error(), " than maximum value for ") || strings.Contains(err.Error(), " than minimum value for ")):
@@ -59,7 +59,7 @@ func (c *Checker) BlameKey(u *model.Use, err error) error {
 	case why == "":
 		return err
 	case why == badCharacter && strings.ContainsFunc(u.Key, func(r rune) bool { return r == 0 || r >= utf8.RuneSelf }),
-		c.Dialect == sqltable.PostgreSQL && (strings.Contains(err.Error(), `"`+u.Key+`"`) || strings.Contains(err.Error(), u.Key+" is ")):
+		c.Dialect == sqldialect.PostgreSQL && (strings.Contains(err.Error(), `"`+u.Key+`"`) || strings.Contains(err.Error(), u.Key+" is ")):
 		return refusedKey(u, spelling.ErrUnfit)
 	}
 	return err

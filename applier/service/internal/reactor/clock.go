@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/timeline"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -142,7 +143,7 @@ func (c *clock) run(ctx, cut context.Context, probed func()) {
 	defer cancel()
 	limiting.Go(func() {
 		<-ctx.Done()
-		sleep(writing, releaseMax)
+		_ = retry.Sleep(writing, releaseMax)
 		cancel()
 	})
 

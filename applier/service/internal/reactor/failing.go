@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
@@ -35,7 +36,7 @@ func (r *Reactor) tidyFailures(ctx context.Context) {
 		if r.deleteEnded(ctx) {
 			signal(r.tidy)
 		}
-		if !sleep(ctx, max(r.Lease, 20*time.Since(began))) {
+		if retry.Sleep(ctx, max(r.Lease, 20*time.Since(began))) != nil {
 			return
 		}
 	}

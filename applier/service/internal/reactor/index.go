@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -64,7 +65,7 @@ func (r *Reactor) index(ctx context.Context, read func(context.Context, *reactio
 		if err := r.Host.Confirm(ctx, r.partitions[behind].number, want[behind]); err != nil {
 			return err
 		}
-		if !sleep(ctx, pauseMin) {
+		if retry.Sleep(ctx, pauseMin) != nil {
 			return ctx.Err()
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -23,7 +24,7 @@ func (l lagging) Confirm(ctx context.Context, p waltz.Partition, id waltz.ID) er
 }
 
 func (l lagging) Index(ctx context.Context, read func(context.Context, *reaction.Index) error) error {
-	x, err := reaction.OpenIndex(ctx, sqltable.Standard(l.replica.db), sqltable.SQLite, l.replica.Service)
+	x, err := reaction.OpenIndex(ctx, sqltable.Standard(l.replica.db), sqldialect.SQLite, l.replica.Service)
 	if err != nil {
 		return err
 	}

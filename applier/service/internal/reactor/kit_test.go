@@ -16,6 +16,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -158,7 +159,7 @@ func (in *instance) Index(ctx context.Context, read func(context.Context, *react
 	if err != nil {
 		return err
 	}
-	x, err := reaction.OpenIndex(ctx, sqltable.Standard(in.db), sqltable.SQLite, in.Service)
+	x, err := reaction.OpenIndex(ctx, sqltable.Standard(in.db), sqldialect.SQLite, in.Service)
 	if err != nil {
 		return err
 	}

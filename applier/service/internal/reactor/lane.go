@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/timeline"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -88,7 +89,7 @@ func (l *lane) run(ctx, cut context.Context, drain time.Duration) {
 			return
 		}
 		if l.stalled() {
-			sleep(ctx, l.r.LookEvery)
+			_ = retry.Sleep(ctx, l.r.LookEvery)
 			continue
 		}
 		l.serve(ctx, resumed, cut, drain)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -13,7 +14,7 @@ import (
 type distant struct{ Host }
 
 func (d distant) Commit(ctx context.Context, p waltz.Partition, key string, r *reaction.Record) (waltz.ID, bool, error) {
-	sleep(ctx, shortLease)
+	_ = retry.Sleep(ctx, shortLease)
 	return d.Host.Commit(ctx, p, key, r)
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/calendar"
 	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
@@ -188,9 +189,9 @@ func (r *Reactor) Run(ctx, life context.Context, drain time.Duration) error {
 	cutting.Go(func() {
 		defer cancel()
 		<-ctx.Done()
-		for began := time.Now(); r.calling(time.Since(began)) && sleep(cut, drain/100); {
+		for began := time.Now(); r.calling(time.Since(began)) && retry.Sleep(cut, drain/100) == nil; {
 		}
-		sleep(cut, drain)
+		_ = retry.Sleep(cut, drain)
 	})
 	for _, p := range r.partitions {
 		g.Go(func() error { return p.run(ctx, cut, drain) })
@@ -214,20 +215,22 @@ const stepMax = time.Minute
 // Persist calls step until it succeeds, ctx ends, or its error is [Final] or [ErrPaused]. It logs
 // the first of the failures.
 func (r *Reactor) Persist(ctx context.Context, what string, step func(context.Context) error) error {
-	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
+	pauses := retry.Backoff{Min: pauseMin, Max: pauseMax}
+	for {
 		limited, cancel := context.WithTimeout(ctx, stepMax)
 		began := time.Now()
 		err := step(limited)
 		if cancel(); time.Since(began) >= stepMax { // after so long, the failure counts as a new one, and is logged
-			pause = pauseMin
+			pauses.Reset()
 		}
 		if _, is := errors.AsType[final](err); err == nil || is || errors.Is(err, ErrPaused) || ctx.Err() != nil {
 			return err
 		}
+		pause := pauses.Next()
 		if pause == pauseMin {
 			r.Logger.Warn("reactions wait for the log or the database", "to", what, "error", err)
 		}
-		if !sleep(ctx, pause) {
+		if retry.Sleep(ctx, pause) != nil {
 			return err
 		}
 	}
@@ -235,17 +238,6 @@ func (r *Reactor) Persist(ctx context.Context, what string, step func(context.Co
 
 // The pauses after trouble with the log or the database.
 const pauseMin, pauseMax = 20 * time.Millisecond, 2 * time.Second
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	over := time.NewTimer(d)
-	defer over.Stop()
-	select {
-	case <-over.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
 
 // throttle lets a recurring warning through once in a while.
 type throttle struct{ last atomic.Int64 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
@@ -63,7 +64,7 @@ func (r *Reactor) countAside(ctx context.Context) {
 				signal(r.recount)
 			}
 		}
-		if !sleep(ctx, max(r.Lease/4, 20*took)) {
+		if retry.Sleep(ctx, max(r.Lease/4, 20*took)) != nil {
 			return
 		}
 		select {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
@@ -38,7 +39,7 @@ func TestOnlyTheTaskThatEndsTheProcessIsDeadLettered(t *testing.T) {
 						in.frozen.Store(true)
 						<-ctx.Done()
 					}
-					sleep(ctx, 30*time.Millisecond)
+					_ = retry.Sleep(ctx, 30*time.Millisecond)
 					return ctx.Err()
 				}, func(o *Options) {
 					o.Lease = shortLease

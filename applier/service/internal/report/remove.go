@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -29,6 +30,7 @@ func (s *Site) Remove(ctx context.Context) {
 		return
 	}
 	defer db.Close()
+	afterFailure := retry.Backoff{Min: 2 * s.LookEvery, Max: time.Minute}
 	for pause := s.LookEvery; ; {
 		removed, err := s.tryToRemove(ctx, db)
 		if removed && err == nil || ctx.Err() != nil {
@@ -36,11 +38,9 @@ func (s *Site) Remove(ctx context.Context) {
 		}
 		if err != nil {
 			s.Logger.Once("remove reports", err.Error(), "the reports of an earlier program could not be removed yet", "error", err)
-			pause = min(2*pause, time.Minute)
+			pause = afterFailure.Next()
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, pause) != nil {
 			return
 		}
 	}

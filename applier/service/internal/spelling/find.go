@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
@@ -17,7 +18,7 @@ type Column struct {
 	sqlcatalog.Column
 	Loose bool // two spellings of a key can find the same rows
 
-	dialect sqltable.Dialect
+	dialect sqldialect.Dialect
 	folds   []string // functions that are applied to the key
 	numbers bool     // only keys that look like numbers have other spellings
 	holders string   // the query for the spellings that the column has; "" if it does not keep them
@@ -25,7 +26,7 @@ type Column struct {
 
 // Find returns the columns that a query compares with a key. places are the placeholders that get the key, by
 // their number or name, each with the function of SQL that does what the program has done to the key, or "".
-func Find(ctx context.Context, c sqltable.Conn, d sqltable.Dialect, query string, places map[string]string) (all []*Column, _ error) {
+func Find(ctx context.Context, c sqltable.Conn, d sqldialect.Dialect, query string, places map[string]string) (all []*Column, _ error) {
 	for _, found := range comparisons(tokens(d, query)) {
 		fold, isKey := places[found.key.place]
 		if !isKey {
@@ -46,7 +47,7 @@ func Find(ctx context.Context, c sqltable.Conn, d sqltable.Dialect, query string
 }
 
 // resolve returns nil if no table has the column.
-func (f *comparison) resolve(ctx context.Context, c sqltable.Conn, d sqltable.Dialect) (*Column, error) {
+func (f *comparison) resolve(ctx context.Context, c sqltable.Conn, d sqldialect.Dialect) (*Column, error) {
 	name := f.column.path[len(f.column.path)-1]
 	for _, s := range f.tables {
 		all, err := sqlcatalog.On(c, d).Columns(ctx, s.schema, s.table)
@@ -54,7 +55,7 @@ func (f *comparison) resolve(ctx context.Context, c sqltable.Conn, d sqltable.Di
 			return nil, err
 		}
 		i := slices.IndexFunc(all, func(c sqlcatalog.Column) bool {
-			return c.Name == name || d != sqltable.PostgreSQL && strings.EqualFold(c.Name, name)
+			return c.Name == name || d != sqldialect.PostgreSQL && strings.EqualFold(c.Name, name)
 		})
 		if i < 0 {
 			continue
@@ -82,16 +83,16 @@ func (c *Column) compare(ctx context.Context, conn sqltable.Conn, f *comparison,
 		compared += " COLLATE " + c.Collation
 	}
 	switch c.dialect {
-	case sqltable.SQLite:
+	case sqldialect.SQLite:
 		err = c.onSQLite(ctx, conn, compared, table, f.column.cast)
 		keeps = true
-	case sqltable.PostgreSQL:
+	case sqldialect.PostgreSQL:
 		err = c.onPostgreSQL(ctx, conn, cast, len(collation) > 0)
 		keeps = keeps && c.text()
 		if f.column.cast != "" {
 			compared = "CAST(" + compared + " AS " + c.Base + ")"
 		}
-	case sqltable.MySQL:
+	case sqldialect.MySQL:
 		c.onMySQL(f.key.cast == "binary" || f.column.cast == "binary")
 	}
 	if c.numbers = c.numbers && !c.Loose && len(c.folds) == 0; c.numbers || len(c.folds) > 0 {
@@ -99,7 +100,7 @@ func (c *Column) compare(ctx context.Context, conn sqltable.Conn, f *comparison,
 	}
 	if keeps {
 		c.holders = fmt.Sprintf("SELECT %s FROM %s WHERE %s = %s", name, table, compared, c.key(c.dialect.Placeholders("?")))
-		if c.dialect == sqltable.SQLite {
+		if c.dialect == sqldialect.SQLite {
 			c.holders += " AND typeof(" + name + ") = 'text'"
 		}
 		c.holders += " LIMIT " + strconv.Itoa(holdersMax)
@@ -187,7 +188,7 @@ func folded(folds []string, s string) string {
 
 // key returns the expression that makes a value for the column of a text.
 func (c *Column) key(text string) string {
-	if c.dialect == sqltable.PostgreSQL {
+	if c.dialect == sqldialect.PostgreSQL {
 		return "CAST(" + folded(c.folds, text+"::text") + " AS " + c.Base + ")"
 	}
 	return folded(c.folds, text)

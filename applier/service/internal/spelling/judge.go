@@ -12,6 +12,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
@@ -52,14 +53,14 @@ func (j *Judge) Column() *Column { return j.columns[0] }
 // Create returns the statement that creates the table.
 func (j *Judge) Create() string {
 	c := j.Column()
-	end := [...]string{sqltable.SQLite: "BLOB NOT NULL) WITHOUT ROWID", sqltable.PostgreSQL: "BYTEA NOT NULL)", sqltable.MySQL: "BLOB NOT NULL) ENGINE=InnoDB"}
+	end := [...]string{sqldialect.SQLite: "BLOB NOT NULL) WITHOUT ROWID", sqldialect.PostgreSQL: "BYTEA NOT NULL)", sqldialect.MySQL: "BLOB NOT NULL) ENGINE=InnoDB"}
 	return "CREATE TABLE IF NOT EXISTS " + j.Table + " (entity_key " + c.definition() + " NOT NULL PRIMARY KEY, spelling " + end[c.dialect]
 }
 
 // insert returns a statement that leaves out rows whose key is there.
 func (j *Judge) insert(rows string) string {
 	keep := " ON CONFLICT DO NOTHING"
-	if j.Column().dialect == sqltable.MySQL {
+	if j.Column().dialect == sqldialect.MySQL {
 		keep = " ON DUPLICATE KEY UPDATE entity_key = " + j.Table + ".entity_key"
 	}
 	return "INSERT INTO " + j.Table + " (entity_key, spelling) " + rows + keep
@@ -133,7 +134,7 @@ func (j *Judge) claimed(ctx context.Context, c sqltable.Conn, key string) (owns 
 func (j *Judge) Claim(ctx context.Context, c sqltable.Conn, key string) error {
 	column := j.Column()
 	first, second := "?", "?"
-	if column.dialect == sqltable.PostgreSQL {
+	if column.dialect == sqldialect.PostgreSQL {
 		first, second = "$1", "$2"
 	}
 	if err := c.Exec(ctx, j.insert("VALUES ("+column.key(first)+", "+second+")"), key, append([]byte{}, key...)); err != nil {
@@ -150,7 +151,7 @@ func (j *Judge) Claim(ctx context.Context, c sqltable.Conn, key string) error {
 func (j *Judge) Record(ctx context.Context, c sqltable.Conn, keys []string) error {
 	column := j.Column()
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !j.Concerns(key) || !column.surelyHolds(key) })
-	size := [...]int{sqltable.SQLite: 1, sqltable.PostgreSQL: 4096, sqltable.MySQL: 64}[column.dialect]
+	size := [...]int{sqldialect.SQLite: 1, sqldialect.PostgreSQL: 4096, sqldialect.MySQL: 64}[column.dialect]
 	for part := range slices.Chunk(keys, size) {
 		args, spellings := make([]any, 0, 2*len(part)), make([][]byte, len(part))
 		for i, key := range part {
@@ -159,9 +160,9 @@ func (j *Judge) Record(ctx context.Context, c sqltable.Conn, keys []string) erro
 		}
 		statement := j.insert("VALUES " + strings.Repeat(", ("+column.key("?")+", ?)", len(part))[2:])
 		switch column.dialect {
-		case sqltable.PostgreSQL:
+		case sqldialect.PostgreSQL:
 			statement, args = j.insert("SELECT "+column.key("k")+", s FROM unnest($1::text[], $2::bytea[]) AS u (k, s)"), []any{part, spellings}
-		case sqltable.MySQL:
+		case sqldialect.MySQL:
 			statement = strings.Replace(statement, "INSERT", "INSERT IGNORE", 1)
 		default:
 		}
@@ -183,7 +184,7 @@ func (c *Column) surelyHolds(key string) bool {
 	}
 	switch runes := utf8.RuneCountInString(key); {
 	case c.text():
-		return (c.Length == 0 || runes <= c.Length) && (runes == len(key) || c.Unicode() || c.dialect == sqltable.MySQL)
+		return (c.Length == 0 || runes <= c.Length) && (runes == len(key) || c.Unicode() || c.dialect == sqldialect.MySQL)
 	case c.Base == "uuid":
 		return uuidText.MatchString(key)
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 func TestComparisons(t *testing.T) {
@@ -22,12 +22,12 @@ func TestComparisons(t *testing.T) {
 		`SELECT 1 FROM t WHERE md5(k) = ? OR k = ? || 'x' OR k > ? OR k = f(?)`:   "",
 	} {
 		var got []string
-		for _, c := range comparisons(tokens(sqltable.SQLite, query)) {
+		for _, c := range comparisons(tokens(sqldialect.SQLite, query)) {
 			got = append(got, strings.TrimSuffix(fmt.Sprintf("%s.%s = %s::%s", c.tables[0].table, c.column.path[len(c.column.path)-1], folded(c.key.folds, c.key.place), c.key.cast), "::"))
 		}
 		require.Equal(t, want, strings.Join(got, "; "), query)
 		for end := range query {
-			comparisons(tokens(sqltable.PostgreSQL, query[:end])) // must end, and not panic
+			comparisons(tokens(sqldialect.PostgreSQL, query[:end])) // must end, and not panic
 		}
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // token is a word, a name in quotes, a placeholder or a sign. A text in quotes is the sign '.
@@ -20,7 +20,7 @@ var lexeme = regexp.MustCompile(`(?s)--[^\n]*|/\*.*?\*/|'(?:[^']|'')*'|"[^"]*"|`
 
 var word = regexp.MustCompile(`^[\pL_]`)
 
-func tokens(d sqltable.Dialect, query string) (all []token) {
+func tokens(d sqldialect.Dialect, query string) (all []token) {
 	places := 0
 	for _, s := range lexeme.FindAllString(query, -1) {
 		t := token{text: s, word: strings.ToLower(s)}
@@ -31,7 +31,7 @@ func tokens(d sqltable.Dialect, query string) (all []token) {
 			t.word = "'"
 		case len(s) > 1 && (c == '"' || c == '`'):
 			t = token{text: s[1 : len(s)-1], name: true}
-		case s == "?" && d != sqltable.PostgreSQL:
+		case s == "?" && d != sqldialect.PostgreSQL:
 			places++
 			t.place = strconv.Itoa(places)
 		case len(s) > 1 && s != "::" && strings.ContainsRune("?$:@", rune(c)):
@@ -39,7 +39,7 @@ func tokens(d sqltable.Dialect, query string) (all []token) {
 			n, _ := strconv.Atoi(t.place) // 0 for a name
 			places = max(places, n)
 		case word.MatchString(s):
-			if t.name = true; d == sqltable.PostgreSQL {
+			if t.name = true; d == sqldialect.PostgreSQL {
 				t.text = t.word
 			}
 		}
@@ -49,7 +49,7 @@ func tokens(d sqltable.Dialect, query string) (all []token) {
 }
 
 // quote returns a name for a statement.
-func quote(d sqltable.Dialect, name string) string {
+func quote(d sqldialect.Dialect, name string) string {
 	mark := d.Quote("")[:1]
 	return d.Quote(strings.ReplaceAll(name, mark, mark+mark))
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -85,15 +86,14 @@ const (
 
 // untilCurrent calls snapshot until its error is no *behindError.
 func (s *Store) untilCurrent(ctx context.Context, snapshot func() error) error {
-	for pause := pauseMin; ; pause = min(2*pause, pauseMax) {
+	pauses := retry.Backoff{Min: pauseMin, Max: pauseMax}
+	for {
 		err := snapshot()
 		behind, is := err.(*behindError) //nolint:errorlint // only the application's errors are wrapped
 		if !is {
 			return err
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if pauses.Wait(ctx) != nil {
 			return errors.Join(behind, context.Cause(ctx))
 		}
 		if err := s.WaitFor(ctx, behind.partition, behind.want); err != nil {

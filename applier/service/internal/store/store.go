@@ -9,7 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -40,7 +40,7 @@ type Work = func(ctx context.Context, tx model.View) error
 // Store is the database of one service. All methods may be called concurrently.
 type Store struct {
 	Applier
-	Dialect sqltable.Dialect
+	Dialect sqldialect.Dialect
 	// Check returns an error if nobody may read a partition in a snapshot, which is not older
 	// than began. It may be nil. Set it before the store is shared.
 	Check func(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State, began time.Time) error
@@ -59,7 +59,7 @@ const borrowedMax = 4
 
 // Handles converts the handles of a driver. Handlers write with a W, and snapshots are read with an R.
 type Handles[W, R any] struct {
-	Dialect sqltable.Dialect
+	Dialect sqldialect.Dialect
 	Write   func(W) model.SQL
 	Read    func(R) model.SQL
 }

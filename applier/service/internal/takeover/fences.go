@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -141,16 +142,7 @@ func (f *Fences) loadOnce(ctx context.Context, n waltz.Partition, id waltz.ID) e
 }
 
 // pause waits before the tables are asked again.
-func pause(ctx context.Context) error { return sleep(ctx, 50*time.Millisecond) }
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
+func pause(ctx context.Context) error { return retry.Sleep(ctx, 50*time.Millisecond) }
 
 // Load reads the records of a partition from a snapshot, whose mark is given.
 func (f *Fences) Load(ctx context.Context, v model.View, n waltz.Partition, mark waltz.ID) error {

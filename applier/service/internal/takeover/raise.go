@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -81,7 +82,7 @@ func (f *Fences) GiveNotice(ctx context.Context, log Log) error {
 		if t := f.History(p).Current(); t.Number > 0 || len(t.Features) > 0 {
 			return nil
 		}
-		return sleep(ctx, noticeTime)
+		return retry.Sleep(ctx, noticeTime)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -94,7 +95,8 @@ func (im *Import) readChunks(ctx context.Context, to chan<- chunk) error {
 // append returns when the log has the rows. It has all that are before them.
 func (p *partition) append(ctx context.Context, rows []row) error {
 	var trouble error
-	for moved, pause := time.Now(), time.Duration(0); ; pause = min(max(2*pause, pauseFirst), pauseMax) {
+	pauses := retry.Backoff{Min: pauseFirst, Max: pauseMax}
+	for moved, pause := time.Now(), time.Duration(0); ; pause = pauses.Next() {
 		left := len(rows)
 		for ; len(rows) > 0 && rows[0].number < p.next; rows = rows[1:] {
 			if err := p.compare(&rows[0]); err != nil {
@@ -107,10 +109,11 @@ func (p *partition) append(ctx context.Context, rows []row) error {
 			return nil
 		case len(rows) < left:
 			moved, pause = time.Now(), 0
+			pauses.Reset()
 		case time.Since(moved) > p.im.o.Timeout:
 			return fmt.Errorf("line %d: gave up after --timeout %s: %w", rows[0].Line, p.im.o.Timeout, trouble)
 		}
-		if err := sleep(ctx, pause); err != nil {
+		if err := retry.Sleep(ctx, pause); err != nil {
 			return err
 		}
 		var err error
@@ -118,16 +121,6 @@ func (p *partition) append(ctx context.Context, rows []row) error {
 			return fmt.Errorf("line %d: %w", rows[0].Line, err)
 		}
 	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	if d > 0 {
-		select {
-		case <-time.After(d):
-		case <-ctx.Done():
-		}
-	}
-	return context.Cause(ctx)
 }
 
 // message returns the rows of the next message. It ends before a key comes again, because the log would

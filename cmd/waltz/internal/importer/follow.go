@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -61,7 +62,7 @@ func (im *Import) Follow(ctx context.Context, stop func(), declare func(ctx cont
 	working, abort := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer abort(nil)
 	defer context.AfterFunc(ctx, func() {
-		if sleep(working, im.o.Timeout) == nil {
+		if retry.Sleep(working, im.o.Timeout) == nil {
 			abort(fmt.Errorf("interrupted, and the log has not taken the last rows within --timeout %s", im.o.Timeout))
 		}
 	})()
@@ -215,7 +216,7 @@ func (f *follower) insist(ctx context.Context, c chunk) error {
 		case !failed && ctx.Err() == nil:
 			f.o.Warn(fmt.Sprint("waiting for the log, which takes no rows: ", err))
 		}
-		if err := sleep(ctx, pauseMax); err != nil {
+		if err := retry.Sleep(ctx, pauseMax); err != nil {
 			return err
 		}
 	}

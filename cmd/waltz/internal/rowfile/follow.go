@@ -8,6 +8,8 @@ import (
 	"io"
 	"os"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 // ErrStopped ends the rows of a followed file when its context has ended.
@@ -94,10 +96,7 @@ func (t *tail) Read(p []byte) (int, error) {
 		if t.waits != nil {
 			t.waits(next != nil)
 		}
-		select {
-		case <-time.After(pollInterval):
-		case <-t.ctx.Done():
-		}
+		_ = retry.Sleep(t.ctx, pollInterval)
 	}
 	return 0, ErrStopped
 }

@@ -21,6 +21,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -123,9 +124,7 @@ func (f *Folder) Start(ctx context.Context, changed func([]*sinks.Sink)) (stop f
 
 func (f *Folder) follow(ctx context.Context, known []*sinks.Sink, changed func([]*sinks.Sink)) {
 	for {
-		select {
-		case <-time.After(f.o.ScanEvery):
-		case <-ctx.Done():
+		if retry.Sleep(ctx, f.o.ScanEvery) != nil {
 			for _, r := range f.runners {
 				r.stop()
 			}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/text/shell"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
@@ -84,7 +85,7 @@ func (r *runner) accept(ctx context.Context, s *sinks.Sink) {
 	r.said = ""
 	r.mu.Unlock()
 	r.build = start(ctx, func(building context.Context) {
-		retry(building, func() bool {
+		repeat(building, func() bool {
 			ready, err := r.prepare(building, s)
 			if ready {
 				r.switchTo(ctx, s)
@@ -157,7 +158,7 @@ func (r *runner) switchTo(ctx context.Context, s *sinks.Sink) {
 	r.runErr = nil
 	r.mu.Unlock()
 	r.run = start(ctx, func(ctx context.Context) {
-		retry(ctx, func() bool {
+		repeat(ctx, func() bool {
 			err := r.onLog(ctx, s, func(c *waltz.Client) error {
 				return s.Run(ctx, applier.FromClient(c), r.applierOptions(), func(sinks.View) { r.runFailed(nil) })
 			})
@@ -224,19 +225,18 @@ func (r *runner) complain(err error) {
 	r.speaker.say("%s can't be run%s:\n%v", r.path, note, err)
 }
 
-// retry calls attempt with growing pauses, until it is done or ctx ends.
-func retry(ctx context.Context, attempt func() (done bool)) {
-	for pause := retryMin; ; pause = min(2*pause, retryMax) {
+// repeat calls attempt with growing pauses, until it is done or ctx ends.
+func repeat(ctx context.Context, attempt func() (done bool)) {
+	pauses := retry.Backoff{Min: retryMin, Max: retryMax}
+	for {
 		began := time.Now()
 		if attempt() {
 			return
 		}
 		if time.Since(began) > retryMax { // it has worked for a while
-			pause = retryMin
+			pauses.Reset()
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if pauses.Wait(ctx) != nil {
 			return
 		}
 	}

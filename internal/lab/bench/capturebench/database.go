@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/waltz-log/waltz/applier/postgres"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/lab/bench/measure"
 	"github.com/waltz-log/waltz/internal/lab/process"
 	"github.com/waltz-log/waltz/internal/sqldb"
@@ -116,10 +117,8 @@ func (d *database) await(ctx context.Context, query string, failed func() error)
 				return err
 			}
 		}
-		select {
-		case <-time.After(awaitEvery):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := retry.Sleep(ctx, awaitEvery); err != nil {
+			return err
 		}
 	}
 }

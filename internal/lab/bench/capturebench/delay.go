@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/lab/bench"
 )
 
@@ -78,10 +79,8 @@ func (r *rig) pay(ctx context.Context, began time.Time, next *atomic.Int64, comm
 	defer func() { err = errors.Join(err, conn.Close(ctx)) }()
 	for n := next.Add(1); n <= int64(len(committed)); n = next.Add(1) {
 		due := began.Add(time.Duration(n) * time.Second / time.Duration(r.Rate))
-		select {
-		case <-time.After(time.Until(due)):
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := retry.Sleep(ctx, time.Until(due)); err != nil {
+			return err
 		}
 		if _, err := conn.Exec(ctx, "SELECT payment()"); err != nil {
 			return err

@@ -6,8 +6,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/matview/plain"
 	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 

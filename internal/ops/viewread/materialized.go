@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
-	"github.com/waltz-log/waltz/internal/matview/plain"
 	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/waltz-log/waltz/internal/capture"
-	"github.com/waltz-log/waltz/internal/matview/plain"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 )
 
 // Views are the SELECTs of a sink, with what they read.

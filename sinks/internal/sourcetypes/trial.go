@@ -12,7 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/waltz-log/waltz/internal/matview/plain"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/sinks/internal/pgtree"
 )
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/matview/plain"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/sinks/internal/pgtree"
 )
 

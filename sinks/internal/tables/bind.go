@@ -3,7 +3,7 @@ package tables
 import (
 	"context"
 
-	"github.com/waltz-log/waltz/internal/matview/plain"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 )
 
 // Bind returns a query in which the names of the sink's tables mean this version, and those of its

@@ -13,8 +13,8 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/report"
 	"github.com/waltz-log/waltz/internal/matview/fill"
-	"github.com/waltz-log/waltz/internal/matview/plain"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"

@@ -73,7 +73,7 @@ func (j *Job) catchUp(ctx context.Context) error {
 // round applies a part of the logs, and reports whether that was all.
 func (j *Job) round(ctx context.Context, c sqltable.Conn, program *upkeep.Program) (all bool, err error) {
 	began := time.Now()
-	s, err := j.nextSpan(ctx, c, j.pace.size())
+	s, err := j.nextSpan(ctx, c, j.pace.Rows())
 	if err != nil {
 		return false, err
 	}
@@ -84,8 +84,8 @@ func (j *Job) round(ctx context.Context, c sqltable.Conn, program *upkeep.Progra
 	if err := b.Run(ctx, func() error { return s.apply(ctx, c, j.copies) }); err != nil {
 		return false, err
 	}
-	if took := time.Since(began); s.full || took > sliceTime {
-		j.pace.took(took)
+	if took := time.Since(began); s.full || took > j.pace.Target {
+		j.pace.Took(took)
 	}
 	if err := j.markDone(ctx, c, s); err != nil {
 		return false, err

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/pace"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -34,7 +35,7 @@ type Job struct {
 	logged bool                 // the stored plan has got the step that writes them
 	failed upkeep.Broken
 
-	pace   pace
+	pace   pace.Pace
 	behind int64 // how many batches the copies lacked when it last looked
 }
 

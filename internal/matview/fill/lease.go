@@ -127,7 +127,7 @@ func (f *Filler) tryToRemove(ctx context.Context, prefix string, tables []string
 
 // Claim returns a job that has the lease. Call it after [Filler.Vacate], and then call [Job.Run].
 func (f *Filler) Claim(ctx context.Context) (*Job, error) {
-	j := &Job{Filler: f, name: jobPrefix(f.Prefix) + strings.ToLower(rand.Text()[:tokenLength]), failed: upkeep.Broken{}}
+	j := &Job{Filler: f, name: jobPrefix(f.Prefix) + strings.ToLower(rand.Text()[:tokenLength]), failed: upkeep.Broken{}, pace: slicePace()}
 	create := f.Store.Create(j.name, "id int PRIMARY KEY, n bigint NOT NULL")
 	if f.Dialect == sqldialect.PostgreSQL { // after a crash it is as empty as the copies, which ends the job
 		create = strings.Replace(create, "TABLE", "UNLOGGED TABLE", 1)

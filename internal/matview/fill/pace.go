@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/pace"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -13,27 +14,8 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
-// A transaction that batches have to wait for should take about sliceTime.
-const (
-	sliceTime    = 100 * time.Millisecond
-	sliceRowsMin = 200
-	sliceRowsMax = 50_000
-)
-
-// pace chooses how many rows a transaction takes. Its zero value is ready.
-type pace struct{ rows int }
-
-func (p *pace) size() int { return max(p.rows, sliceRowsMin) }
-
-// took adapts the size to the time that a full slice has taken.
-func (p *pace) took(d time.Duration) {
-	switch {
-	case d < sliceTime/2:
-		p.rows = min(2*p.size(), sliceRowsMax)
-	case d > sliceTime:
-		p.rows = int(int64(p.size()) * int64(sliceTime) / int64(d))
-	}
-}
+// slicePace sizes the transactions that batches have to wait for.
+func slicePace() pace.Pace { return pace.Pace{Target: 100 * time.Millisecond, Min: 200, Max: 50_000} }
 
 // yieldMax is a little more than the longest pause between two attempts of a writer that waits for
 // SQLite.
@@ -69,14 +51,14 @@ func (f *Filler) pooled(ctx context.Context, guard sqlviews.Guard, do func(*sql.
 // inSlices executes a statement again and again, each time in its own transaction, until it writes
 // fewer rows than it may. statement gets how many rows are done, and how many it may write.
 func inSlices(ctx context.Context, write writer, statement func(done int64, rows int) string) error {
-	var p pace
+	p := slicePace()
 	for done := int64(0); ; {
-		rows := p.size()
+		rows := p.Rows()
 		var written int64
 		err := write(ctx, func(tx *sql.Tx) (err error) {
 			began := time.Now()
 			written, err = sqltable.Standard(tx).Affected(ctx, statement(done, rows))
-			p.took(time.Since(began))
+			p.Took(time.Since(began))
 			return err
 		})
 		if err != nil || written < int64(rows) {

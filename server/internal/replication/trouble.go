@@ -14,10 +14,11 @@ import (
 
 // trouble describes a replica that does not take part.
 type trouble struct {
-	since time.Time // of the first failure
-	said  time.Time // when it was last logged as a warning
-	tries int
-	err   error // the last failure; nil if it has answered since
+	since  time.Time // of the first failure
+	said   time.Time // when it was last logged as a warning
+	tries  int
+	pauses retry.Backoff
+	err    error // the last failure; nil if it has answered since
 }
 
 // sayEvery is how often the log repeats that a replica is in trouble. While a session
@@ -31,7 +32,7 @@ const sayEvery = time.Minute
 func (s *Session) troubleLocked(storage, what string, err error) time.Duration {
 	t, now := s.mu.troubles[storage], time.Now()
 	if t == nil {
-		t = &trouble{since: now}
+		t = &trouble{since: now, pauses: retry.Backoff{Min: s.c.Backoff, Max: s.c.BackoffMax}}
 		s.mu.troubles[storage] = t
 	}
 	level := slog.LevelDebug
@@ -39,9 +40,8 @@ func (s *Session) troubleLocked(storage, what string, err error) time.Duration {
 		level, t.said = slog.LevelWarn, now
 	}
 	s.c.Logger.Log(s.ctx, level, what, "storage", storage, "session", int64(s.mu.leader.Session()), "error", err, "since", t.since, "tries", t.tries)
-	wait := min(s.c.Backoff<<min(t.tries, 20), s.c.BackoffMax)
 	t.tries++
-	return wait
+	return t.pauses.Next()
 }
 
 // failureLocked adds the failures of replicas to an error, each with its storage's name.

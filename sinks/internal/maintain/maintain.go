@@ -1,8 +1,6 @@
 // Package maintain does what a running sink needs beside its batches. It finishes an edit of the SQL
 // views, fills and repairs materialized views, advances their clock, and publishes again what a
-// failover of the database has lost.
-//
-// Several instances may do all of that at once. The database decides which of them does the work.
+// failover of the database has lost. A [fill.Loop] drives this work.
 package maintain
 
 import (
@@ -19,8 +17,12 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// lookEvery is how often a running sink reads the state of its views.
-const lookEvery = time.Second
+const (
+	// pollEvery is how often a running sink reads the state of its views.
+	pollEvery = time.Second
+	// firstPoll is the delay before the first poll. A sink that ends sooner, as in a test, makes none.
+	firstPoll = 50 * time.Millisecond
+)
 
 // Applier applies the log to the tables of a version.
 type Applier interface {
@@ -40,46 +42,33 @@ type Maintainer struct {
 	Transient func(error) bool
 	// Frozen is the time at which the clock stands. If it is zero, the clock follows the database's.
 	Frozen time.Time
-	// Seen gets the states of the materialized views after each look.
+	// Seen gets the states of the materialized views after each poll.
 	Seen *atomic.Pointer[tables.ViewStates]
 
 	pending  bool     // the file's SQL views are yet to be published
 	known    baseline // what the registry had after the last change
 	repairer fill.Repairer
+	cleanUp  *fill.Chore // repairs, and removals of interrupted fills
 }
 
 // Run runs an applier, and maintains its version meanwhile. If one of the two fails, both end.
 func (m *Maintainer) Run(ctx context.Context, r *tables.Registry, a Applier) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
-	looks := make(chan look) // without a buffer, so that the worker never gets an old one
+	m.cleanUp = fill.NewChore(pollEvery)
+	w := &watcher{Maintainer: m, registry: r}
+	work := func(ctx context.Context, seen look) error { return m.lasting(ctx, m.step(ctx, r, a, seen)) }
+	loop := fill.Loop[look]{First: firstPoll, Every: pollEvery, Poll: w.poll, Tick: w.tick, Work: work}
 	var failed error
-	var helpers sync.WaitGroup
-	helpers.Go(func() { m.watch(running, r, looks) })
-	helpers.Go(func() {
-		failed = m.work(running, r, a, looks)
+	var maintenance sync.WaitGroup
+	maintenance.Go(func() {
+		failed = loop.Run(running)
 		stop()
 	})
 	err := a.Run(running)
 	stop()
-	helpers.Wait()
+	maintenance.Wait()
 	return errors.Join(err, failed)
-}
-
-// work does what may take long, until ctx ends or an edit fails for good.
-func (m *Maintainer) work(ctx context.Context, r *tables.Registry, a Applier, looks <-chan look) error {
-	for {
-		var seen look
-		select {
-		case seen = <-looks:
-		case <-ctx.Done():
-			return nil
-		}
-		err := m.step(ctx, r, a, seen)
-		if err != nil && ctx.Err() == nil && !m.Waits(err) && !m.Transient(err) {
-			return err
-		}
-	}
 }
 
 func (m *Maintainer) step(ctx context.Context, r *tables.Registry, a Applier, seen look) error {
@@ -95,16 +84,28 @@ func (m *Maintainer) step(ctx context.Context, r *tables.Registry, a Applier, se
 	case m.known.unfilled:
 		return m.fillWhenCaughtUp(ctx, r, a)
 	case len(seen.states.Filling) > 0:
-		m.warn(ctx, "the remains of an interrupted fill could not be removed", r.Vacate(ctx, m.Layout, m.known.version))
+		m.try(ctx, "the remains of an interrupted fill could not be removed", func() error { return r.Vacate(ctx, m.Layout, m.known.version) })
 	case len(seen.states.Broken) > 0:
-		m.warn(ctx, "a broken materialized view could not be repaired", m.repair(ctx, r, a, seen))
+		m.try(ctx, "a broken materialized view could not be repaired", func() error { return m.repair(ctx, r, a, seen) })
 	}
 	return nil
 }
 
-// warn logs the error of work that is tried again, and that the batches don't depend on.
-func (m *Maintainer) warn(ctx context.Context, message string, err error) {
-	if err != nil && ctx.Err() == nil && !m.Waits(err) && !m.Transient(err) {
-		m.Log.Warn(message, "error", err)
+// try does work that the batches don't depend on. So a failure is only logged, and delays the next attempt.
+func (m *Maintainer) try(ctx context.Context, message string, attempt func() error) {
+	m.cleanUp.Try(func() error {
+		err := m.lasting(ctx, attempt())
+		if err != nil {
+			m.Log.Warn(message, "error", err)
+		}
+		return err
+	})
+}
+
+// lasting returns err, or nil if the error passes by itself.
+func (m *Maintainer) lasting(ctx context.Context, err error) error {
+	if err == nil || ctx.Err() != nil || m.Waits(err) || m.Transient(err) {
+		return nil
 	}
+	return err
 }

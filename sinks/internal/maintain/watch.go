@@ -4,60 +4,53 @@ import (
 	"context"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
-// look is what the database had at some moment.
+// look is the state of a version and its views that one poll has read.
 type look struct {
 	version tables.Version // see [tables.Registry.Glance]
 	states  tables.ViewStates
 }
 
-const (
-	// firstLook is the delay before the first look. A sink that ends sooner, as in a test, makes none.
-	firstLook = 50 * time.Millisecond
-	// remindEvery is how often the log says that the clock stands still.
-	remindEvery = time.Minute
-)
+// remindEvery is how often a sink logs that its clock stands still.
+const remindEvery = time.Minute
 
-// watch advances the clock and looks at the views, until ctx ends. The applier reports a database
-// that does not answer.
-func (m *Maintainer) watch(ctx context.Context, r *tables.Registry, looks chan<- look) {
-	var before tables.ViewStates
-	var reminded time.Time
-	for pause := firstLook; retry.Sleep(ctx, pause) == nil; {
-		pause = lookEvery
-		seen, err := m.look(ctx, r)
-		if err != nil {
-			continue
-		}
-		m.Seen.Store(&seen.states)
-		seen.states.LogChanges(m.Log, &before)
-		before = seen.states
-		select {
-		case looks <- seen:
-		default:
-		}
-		if seen.states.Clock.IsZero() || !m.Frozen.IsZero() {
-			continue
-		}
-		next, err := r.Tick(ctx, m.Layout, time.Time{})
-		switch {
-		case err == nil && next > 0:
-			pause = min(pause, next)
-		case err != nil && ctx.Err() == nil && !m.Transient(err) && time.Since(reminded) >= remindEvery:
-			m.Log.Error("the clock of the materialized views can't advance", "clock", seen.states.Clock, "error", err)
-			reminded = time.Now()
-		}
-	}
+// watcher polls the state of a version, and advances its clock.
+type watcher struct {
+	*Maintainer
+	registry *tables.Registry
+	before   tables.ViewStates // of the last poll
+	reminded time.Time
 }
 
-func (m *Maintainer) look(ctx context.Context, r *tables.Registry) (seen look, err error) {
-	seen.version, err = r.Glance(ctx, m.Layout.Sink.Name, m.Layout.Sink.Version)
+// poll logs no error, because the applier reports a database that does not answer.
+func (w *watcher) poll(ctx context.Context) (seen look, err error) {
+	seen.version, err = w.registry.Glance(ctx, w.Layout.Sink.Name, w.Layout.Sink.Version)
 	if err != nil {
 		return seen, err
 	}
-	seen.states, err = r.ViewStates(ctx, seen.version, m.Layout.Keeper)
-	return seen, err
+	seen.states, err = w.registry.ViewStates(ctx, seen.version, w.Layout.Keeper)
+	if err != nil {
+		return seen, err
+	}
+	w.Seen.Store(new(seen.states))
+	seen.states.LogChanges(w.Log, &w.before)
+	w.before = seen.states
+	return seen, nil
+}
+
+func (w *watcher) tick(ctx context.Context, seen look) time.Duration {
+	if seen.states.Clock.IsZero() || !w.Frozen.IsZero() {
+		return 0
+	}
+	next, err := w.registry.Tick(ctx, w.Layout, time.Time{})
+	if err == nil {
+		return next
+	}
+	if ctx.Err() == nil && !w.Transient(err) && time.Since(w.reminded) >= remindEvery {
+		w.Log.Error("the clock of the materialized views can't advance", "clock", seen.states.Clock, "error", err)
+		w.reminded = time.Now()
+	}
+	return 0
 }

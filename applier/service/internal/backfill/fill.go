@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
+	"github.com/waltz-log/waltz/internal/base/pace"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
@@ -87,7 +88,8 @@ func (k *Keeper) fillOf(ctx context.Context, tx model.View, r *registry.Record, 
 // scan writes the entries of all rows. Batches get at least half of the time.
 func (k *Keeper) scan(ctx context.Context, ix *lookup) error {
 	progress := k.newProgress()
-	for limit := stepRowsMin; ; {
+	size := pace.Pace{Target: stepTime, Min: stepRowsMin, Max: stepRowsMax}
+	for {
 		if err := k.mayWork(); err != nil {
 			return err
 		}
@@ -98,7 +100,7 @@ func (k *Keeper) scan(ctx context.Context, ix *lookup) error {
 			if f, err = k.fillOf(ctx, tx, r, ix); err != nil || f == nil || f.Scanned {
 				return err
 			}
-			return k.scanStep(ctx, tx, ix, f, limit)
+			return k.scanStep(ctx, tx, ix, f, size.Rows())
 		})
 		if err != nil || f == nil || f.Scanned {
 			return err
@@ -106,12 +108,7 @@ func (k *Keeper) scan(ctx context.Context, ix *lookup) error {
 		took := time.Since(began)
 		k.state.work(fmt.Errorf("the index %s is being filled: %d rows are done", ix, f.Rows))
 		progress.log("still filling an index", "index", ix.String(), "rows_done", f.Rows)
-		switch {
-		case took > stepTime:
-			limit = max(limit/2, stepRowsMin)
-		case took < stepTime/2:
-			limit = min(2*limit, stepRowsMax)
-		}
+		size.Took(took)
 		if err := retry.Sleep(ctx, took); err != nil {
 			return err
 		}

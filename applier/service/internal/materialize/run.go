@@ -17,24 +17,16 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
-// Run implements [report.Keeper]. Several instances may do all of it at once. The database decides
-// which of them does the work.
+// Run implements [report.Keeper].
 func (k *keeper) Run(ctx context.Context) {
-	_ = k.leased(ctx, func(ctx context.Context) error {
-		looks := make(chan *look) // without a buffer, so that the worker never gets an old one
-		var watcher sync.WaitGroup
-		defer watcher.Wait()
-		watcher.Go(func() { k.watch(ctx, looks) })
-		w := &worker{keeper: k}
-		for {
-			select {
-			case seen := <-looks:
-				w.step(ctx, seen)
-			case <-ctx.Done():
-				return nil
-			}
-		}
-	})
+	watch := &watcher{keeper: k, before: &fill.States{Broken: map[string]upkeep.Failure{}}}
+	work := &worker{keeper: k, fills: fill.NewChore(k.LookEvery), settling: fill.NewChore(k.LookEvery)}
+	loop := fill.Loop[*look]{First: k.LookEvery, Every: k.LookEvery, Poll: watch.poll, Tick: k.tick}
+	loop.Work = func(ctx context.Context, seen *look) error {
+		work.step(ctx, seen)
+		return nil // no failure of a report stops a service
+	}
+	_ = k.leased(ctx, loop.Run)
 }
 
 // leased renews the lease of the instance while work runs.
@@ -54,51 +46,47 @@ func (k *keeper) leased(ctx context.Context, work func(context.Context) error) e
 	return work(ctx)
 }
 
-// watch looks at the reports and advances their clock, until ctx ends. The applier reports a database
-// that does not answer.
-func (k *keeper) watch(ctx context.Context, looks chan<- *look) {
-	before := &fill.States{Broken: map[string]upkeep.Failure{}}
-	for retry.Sleep(ctx, k.LookEvery) == nil {
-		seen, err := k.look(ctx, sqltable.Standard(k.db), k.state())
-		if k.refused(err) { // a program without reports may have removed them
-			err = errors.Join(err, k.install(ctx))
-		}
-		if err != nil {
-			k.warn(ctx, "the state of the reports could not be read", err)
-			continue
-		}
-		k.seen.Store(seen)
-		states := seen.states(k.plan)
-		k.logChanges(states, before)
-		before = states
-		select {
-		case looks <- seen:
-		default:
-		}
-		k.warn(ctx, "the clock of the reports can't advance", k.tick(ctx, seen))
-	}
+// watcher polls the state of the reports.
+type watcher struct {
+	*keeper
+	before *fill.States // of the last poll
 }
 
-// logChanges logs the reports that have broken or recovered. It changes before. An outdated report is
-// no error: that is the course of a deploy.
-func (k *keeper) logChanges(now, before *fill.States) {
+func (w *watcher) poll(ctx context.Context) (*look, error) {
+	seen, err := w.look(ctx, sqltable.Standard(w.db), w.state())
+	if w.refused(err) { // a program without reports may have removed their tables
+		err = errors.Join(err, w.install(ctx))
+	}
+	if err != nil {
+		w.warn(ctx, "the state of the reports could not be read", err)
+		return nil, err
+	}
+	w.seen.Store(seen)
+	w.logChanges(seen.states(w.plan))
+	return seen, nil
+}
+
+// logChanges logs the reports that have broken or recovered. An outdated report gets only a warning,
+// because it is normal during a deploy.
+func (w *watcher) logChanges(now *fill.States) {
 	for name, failure := range now.Broken {
-		if _, was := before.Broken[name]; !was && isOutdated(failure) {
-			k.Logger.Warn("a report is broken because its tables were written without it: it is filled again, once no instance without reports is running", "report", name)
-			before.Broken[name] = failure
+		if _, was := w.before.Broken[name]; !was && isOutdated(failure) {
+			w.Logger.Warn("a report is broken because its tables were written without it: it is filled again, once no instance without reports is running", "report", name)
+			w.before.Broken[name] = failure
 		}
 	}
-	now.LogChanges(k.Logger.Logger, before)
+	now.LogChanges(w.Logger.Logger, w.before)
+	w.before = now
 }
 
-func (k *keeper) tick(ctx context.Context, seen *look) error {
-	due, _, err := k.filler.Due(ctx, sqltable.Standard(k.db), seen.stored, time.Time{})
-	if err != nil || due.IsZero() {
-		return err
+func (k *keeper) tick(ctx context.Context, seen *look) time.Duration {
+	due, next, err := k.filler.Due(ctx, sqltable.Standard(k.db), seen.stored, time.Time{})
+	if err == nil && !due.IsZero() {
+		ticker := fill.Ticker{Keeper: &k.batches, Lock: host{k}.lockForTick, Concurrent: k.Partitions > 1}
+		next, err = k.filler.Tick(ctx, ticker, time.Time{})
 	}
-	ticker := fill.Ticker{Keeper: &k.batches, Lock: host{k}.lockForTick, Concurrent: k.Partitions > 1}
-	_, err = k.filler.Tick(ctx, ticker, time.Time{})
-	return err
+	k.warn(ctx, "the clock of the reports can't advance", err)
+	return next
 }
 
 // warn logs the error of work that is tried again, once for each reason.
@@ -109,12 +97,12 @@ func (k *keeper) warn(ctx context.Context, message string, err error) {
 	}
 }
 
-// worker does what may take long.
+// worker fills, repairs and publishes the reports.
 type worker struct {
 	*keeper
 	repairer        fill.Repairer
-	filled          bool // it has found that no table or index is missing
-	fills, settling backOff
+	filled          bool // no table or index is missing
+	fills, settling *fill.Chore
 }
 
 func (w *worker) step(ctx context.Context, seen *look) {
@@ -130,7 +118,7 @@ func (w *worker) step(ctx context.Context, seen *look) {
 		w.warn(ctx, "the remains of an interrupted fill could not be removed", w.filler.Vacate(ctx))
 		return
 	}
-	w.fills.try(w.LookEvery, func() error {
+	w.fills.Try(func() error {
 		err := w.fillOrRepair(ctx, seen)
 		w.warn(ctx, "a report could not be filled", err)
 		w.failure.Store(nil)
@@ -143,7 +131,7 @@ func (w *worker) step(ctx context.Context, seen *look) {
 	if seen.stamp == w.stamp {
 		return
 	}
-	w.settling.try(w.LookEvery, func() error {
+	w.settling.Try(func() error {
 		err := w.settle(ctx)
 		w.warn(ctx, "the SQL views of the reports could not be changed, or old reports not removed", err)
 		return err
@@ -180,25 +168,4 @@ func (w *worker) fillOrRepair(ctx context.Context, seen *look) error {
 	}
 	works := func(name string) (bool, error) { return w.filler.Evaluates(ctx, w.selects[name]) }
 	return w.repairer.Attempt(partitions, states, works, func() error { return w.fill(ctx) })
-}
-
-// backOff doubles the pause after each attempt that fails. Its zero value is ready.
-type backOff struct {
-	pause time.Duration
-	next  time.Time
-}
-
-const pauseMax = time.Minute
-
-// try calls attempt, unless the pause after the last one has not ended.
-func (b *backOff) try(first time.Duration, attempt func() error) {
-	if time.Now().Before(b.next) {
-		return
-	}
-	if attempt() == nil {
-		b.pause = 0
-		return
-	}
-	b.pause = min(max(2*b.pause, first), pauseMax)
-	b.next = time.Now().Add(b.pause)
 }

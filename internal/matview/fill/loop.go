@@ -1,0 +1,85 @@
+package fill
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
+)
+
+// Loop maintains the materialized views of a sink or a service beside its batches. One goroutine polls
+// the database's state, of type S, and advances the clock. Another does the work that the state calls
+// for, so a long fill does not stop the clock.
+//
+// Several instances may run their loops at once. The database decides which of them does the work.
+type Loop[S any] struct {
+	First time.Duration // the delay before the first poll
+	Every time.Duration // the longest pause between two polls
+
+	// Poll reads the state. After an error, the loop only polls again.
+	Poll func(context.Context) (S, error)
+	// Tick advances the clock if that is due. It returns the time until the next tick, or 0.
+	Tick func(context.Context, S) time.Duration
+	// Work fills, repairs or publishes views. It runs concurrently with Poll and Tick, and its error ends the loop.
+	Work func(context.Context, S) error
+}
+
+// Run returns the error of Work, or nil when ctx has ended.
+func (l Loop[S]) Run(ctx context.Context) error {
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	states := make(chan S) // without a buffer, so that no state waits while Work runs
+	watcher.Go(func() { l.watch(ctx, states) })
+	for {
+		select {
+		case <-ctx.Done():
+			return nil
+		case state := <-states:
+			if err := l.Work(ctx, state); err != nil && ctx.Err() == nil {
+				return err
+			}
+		}
+	}
+}
+
+func (l Loop[S]) watch(ctx context.Context, states chan<- S) {
+	for pause := l.First; retry.Sleep(ctx, pause) == nil; {
+		pause = l.Every
+		state, err := l.Poll(ctx)
+		if err != nil {
+			continue
+		}
+		select {
+		case states <- state:
+		default:
+		}
+		if next := l.Tick(ctx, state); next > 0 {
+			pause = min(pause, next)
+		}
+	}
+}
+
+// Chore is a part of a loop's work that is tried less often while it fails.
+type Chore struct {
+	pauses retry.Backoff
+	next   time.Time
+}
+
+// NewChore returns a chore whose pause after a failure grows from first to a minute.
+func NewChore(first time.Duration) *Chore {
+	return &Chore{pauses: retry.Backoff{Min: first, Max: time.Minute}}
+}
+
+// Try calls attempt, unless the pause after the last failure has not ended.
+func (c *Chore) Try(attempt func() error) {
+	switch {
+	case time.Now().Before(c.next):
+	case attempt() == nil:
+		c.pauses.Reset()
+	default:
+		c.next = time.Now().Add(c.pauses.Next())
+	}
+}

@@ -1,0 +1,64 @@
+package fill_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/matview/fill"
+)
+
+func TestClockAdvancesDuringLongWork(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		failure := errors.New("failure")
+		var ticked, worked []int // seconds at which the states were read
+		loop := fill.Loop[int]{
+			First: time.Second, Every: 10 * time.Second,
+			Poll: func(context.Context) (int, error) {
+				second := int(time.Since(began).Seconds())
+				if second == 1 {
+					return 0, errors.New("the database is down")
+				}
+				return second, nil
+			},
+			Tick: func(_ context.Context, second int) time.Duration {
+				ticked = append(ticked, second)
+				return 2 * time.Second
+			},
+			Work: func(ctx context.Context, second int) error {
+				worked = append(worked, second)
+				if len(worked) == 2 {
+					return failure
+				}
+				return retry.Sleep(ctx, 5*time.Second)
+			},
+		}
+		require.ErrorIs(t, loop.Run(t.Context()), failure)
+		require.Equal(t, []int{11, 13, 15, 17}, ticked)
+		require.Equal(t, []int{11, 17}, worked, "no state from during the first work")
+	})
+}
+
+func TestFailingChoreIsTriedLessOften(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		chore := fill.NewChore(time.Second)
+		var tried []int
+		for second := range 12 {
+			chore.Try(func() error {
+				tried = append(tried, second)
+				if second == 7 {
+					return nil
+				}
+				return errors.New("failure")
+			})
+			require.NoError(t, retry.Sleep(t.Context(), time.Second))
+		}
+		require.Equal(t, []int{0, 1, 3, 7, 8, 9, 11}, tried)
+	})
+}

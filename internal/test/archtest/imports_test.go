@@ -67,9 +67,9 @@ var arrows = []arrow{
 		why:    "the vocabulary and the record format do no I/O and hold no state",
 	},
 	{
-		from: []string{"internal/sql/sqldialect"},
+		from: []string{"internal/sql/sqldialect", "internal/sql/sqllex"},
 		to:   outside,
-		why:  "a dialect only says how SQL is written",
+		why:  "dialects and the lexer only know how SQL is written",
 	},
 	{
 		from: []string{"internal/base/txn"},

@@ -1,112 +1,197 @@
 package sinks
 
 import (
-	"cmp"
-	"errors"
+	"context"
+	"database/sql"
 	"fmt"
-	"sync/atomic"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/waltz-log/waltz/internal/capture"
-	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/binding"
+	"github.com/waltz-log/waltz/sinks/internal/captured"
+	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/waltz"
 )
 
-// ErrCaptured means that a method is not for a sink whose source is captured.
-var ErrCaptured = errors.New("the sink reads a captured database")
-
-var errNoMigration = fmt.Errorf("%w, so it creates its tables itself, again for each new copy: let its user create tables, and print them without --format goose", ErrCaptured)
-
-// Captured reports whether the views read the tables of a PostgreSQL database: the file has source.postgres
-// or source.capture.
-func (s *Sink) Captured() bool { return s.source != nil }
-
-// Postgres returns the address of the captured database, or "". It may have a secret.
-func (s *Sink) Postgres() string {
-	if !s.Captured() {
-		return ""
+func (src *captureSource) preview(ctx context.Context, log *waltz.Client) (*Sink, error) {
+	b, err := src.bindNow(ctx, log)
+	if err != nil {
+		return nil, err
 	}
-	return cmp.Or(s.options.Postgres, s.file.Source.Postgres.Value)
+	return &Sink{spec: b.spec, source: &captureSource{src.spec, src.captureConfig, &b}}, nil
 }
 
-// Capture returns the name of the capture that the sink reads, or "".
-func (s *Sink) Capture() string {
-	if !s.Captured() {
-		return ""
+// bindNow compiles the file for the source's present catalog.
+func (src *captureSource) bindNow(ctx context.Context, log *waltz.Client) (boundVersion, error) {
+	catalog, err := src.sourceCatalog(ctx, log)
+	if err != nil {
+		return boundVersion{}, err
 	}
-	return cmp.Or(s.file.Source.Capture.Value, s.Name())
+	b, err := src.selects.Bind(catalog)
+	if err == nil && src.postgres == "" {
+		err = src.selects.CheckCaptured(catalog)
+	}
+	if err != nil {
+		return boundVersion{}, err
+	}
+	return src.bound(b, 1)
 }
 
-// OwnsCapture reports whether the sink captures its source itself. If not, waltz log capture does.
-func (s *Sink) OwnsCapture() bool { return s.Captured() && s.file.Source.Capture.Value == "" }
-
-// SourceNeeds says what some sinks need of a captured database.
-type SourceNeeds struct {
-	files     binding.Files
-	temporary bool
+// boundTo resolves the file against a catalog, and compiles it for a version.
+func (src *captureSource) boundTo(c *capture.Catalog, version int) (boundVersion, error) {
+	b, err := src.selects.Bind(c)
+	if err != nil {
+		return boundVersion{}, err
+	}
+	return src.bound(b, version)
 }
 
-// NeedsOf returns what those of some sinks need whose source is captured.
-func NeedsOf(sinks ...*Sink) SourceNeeds {
-	var n SourceNeeds
-	for _, s := range sinks {
-		if s.Captured() {
-			n.files = append(n.files, s.source)
-			d, err := dialectOf(s.options.DB)
-			n.temporary = n.temporary || err == nil && d != sqldialect.PostgreSQL
+// bound compiles the file for a binding. The error is [Mistakes], or wraps [binding.ErrOutdated] or [ErrNoDatabase].
+func (src *captureSource) bound(b *binding.Binding, version int) (boundVersion, error) {
+	d, err := src.db.dialect()
+	if err != nil {
+		return boundVersion{}, err
+	}
+	compiled, err := src.selects.Compile(src.rules, b, version, d)
+	if err != nil {
+		return boundVersion{}, err
+	}
+	l := linter{src.withRules(compiled.Rules), src.selects.Mistakes(), compiled}
+	l.checkLimits(d)
+	if l.list.Err() == nil {
+		l.checkMaterialized()
+	}
+	l.warnings = l.list.All()
+	return boundVersion{l.spec, src.captureConfig, d, b, compiled}, l.list.Err()
+}
+
+// bind is boundTo for package captured.
+func (src *captureSource) bind(c *capture.Catalog, version int) (*captured.Bound, error) {
+	bound, err := src.boundTo(c, version)
+	if err != nil {
+		return nil, err
+	}
+	b := &captured.Bound{Database: bound.binding.Database, Layout: bound.layout(bound.dialect, 1)}
+	b.Check = bound.checkRunning
+	for _, m := range bound.binding.Mirrors {
+		b.Mirrors = append(b.Mirrors, captured.Source{Table: m.Table, Columns: m.Columns})
+	}
+	return b, nil
+}
+
+// sourceCatalog returns the description of the tables that the SELECTs name.
+func (src *captureSource) sourceCatalog(ctx context.Context, log *waltz.Client) (*capture.Catalog, error) {
+	if src.postgres != "" {
+		source, err := pgsource.New(src.postgres, src.name)
+		if err != nil {
+			return nil, err
 		}
+		var state *pgsource.State
+		err = source.With(ctx, func(conn *pgsource.Conn) (err error) {
+			state, err = conn.Inspect(ctx, src.selects.Tables())
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		return &state.Catalog, src.selects.CheckMissing(state.Missing)
 	}
-	return n
-}
-
-// Tables returns the names of the tables, as the SELECTs write them.
-func (n SourceNeeds) Tables() []capture.TableName { return n.files.Tables() }
-
-// Temporary reports whether the source must compile SELECTs as temporary views, because a target is not PostgreSQL.
-func (n SourceNeeds) Temporary() bool { return n.temporary }
-
-// Of returns the tables and columns of a catalog that the sinks use. If some are missing or can't be
-// captured, it returns the others, and an error with the [Mistakes] of each file.
-func (n SourceNeeds) Of(c *capture.Catalog) ([]capture.Need, error) { return n.files.Needs(c) }
-
-// unbound reports whether the source is captured, and the sink does not know its mirrors.
-func (s *Sink) unbound() bool { return s.Captured() && s.binding == nil }
-
-// needsBinding returns an error with a remedy if the sink is unbound.
-func (s *Sink) needsBinding(remedy string) error {
-	if s.unbound() {
-		return fmt.Errorf("%w, %s", ErrCaptured, remedy)
+	if log == nil || src.owned {
+		return nil, ErrNoSource
 	}
-	return nil
-}
-
-// bound returns a version of a captured sink as an ordinary sink, whose tables are the mirrors of a binding.
-// The error is [Mistakes], or wraps [binding.ErrOutdated] or [ErrNoDatabase].
-func (s *Sink) bound(b *binding.Binding, version int) (*Sink, error) {
-	d, err := dialectOf(s.options.DB)
+	head, err := capture.Reader{Log: log, Name: src.name}.Head(ctx)
 	if err != nil {
 		return nil, err
 	}
-	compiled, err := s.source.Compile(s.written, b, version, d)
+	if head.Manifest == nil {
+		return nil, fmt.Errorf("the log has no capture %s: start waltz log capture with this file, or give --postgres", src.name)
+	}
+	return &head.Manifest.Catalog, nil
+}
+
+func (src *captureSource) check(ctx context.Context, _ int) error {
+	if err := src.requireTables(askSource); err != nil {
+		return err
+	}
+	missing, err := src.db.missingFile()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	bound := *s
-	bound.binding = b
-	bound.compiled = compiled
-	bound.rules = compiled.Rules
-	bound.plans = new(tables.Plans)
-	bound.keeper = new(upkeep.Keeper)
-	bound.seen = new(atomic.Pointer[tables.ViewStates])
-	l := s.source.Mistakes()
-	bound.checkLimits(l, d)
-	if l.Err() == nil {
-		bound.checkMaterialized(l)
+	b := src.previewed
+	if missing != "" {
+		return b.withSource(ctx, func(source *pgx.Conn) error { return b.checkSelects(ctx, nil, source) })
 	}
-	if err := l.Err(); err != nil {
-		return nil, err
+	return src.db.withRegistry(func(r *tables.Registry) error { return src.checkNextVersion(ctx, r, b.binding) })
+}
+
+// checkNextVersion returns an error if the target would refuse a new version with a binding.
+func (src *captureSource) checkNextVersion(ctx context.Context, r *tables.Registry, b *binding.Binding) error {
+	version, err := captured.NewStore(r, src.rules.Name).NextVersion(ctx)
+	if err != nil {
+		return err
 	}
-	bound.warnings = l.All()
-	return &bound, nil
+	next, err := src.bound(b, version)
+	if err != nil {
+		return err
+	}
+	return next.checkTarget(ctx, r)
+}
+
+// boundVersion is a version of a captured sink. Its tables are the mirrors of a binding.
+type boundVersion struct {
+	*spec
+	captureConfig
+	dialect  sqldialect.Dialect
+	binding  *binding.Binding
+	compiled *binding.Sink
+}
+
+// withSource calls do with a connection to the source, or with nil if that has no address.
+func (b boundVersion) withSource(ctx context.Context, do func(*pgx.Conn) error) error {
+	if b.postgres == "" {
+		return do(nil)
+	}
+	source, err := pgsource.New(b.postgres, b.name)
+	if err != nil {
+		return err
+	}
+	return source.With(ctx, func(conn *pgsource.Conn) error { return do(conn.Conn) })
+}
+
+// checkRunning is checkTarget for a running sink, which waits while source or target does not answer.
+func (b boundVersion) checkRunning(ctx context.Context, r *tables.Registry) error {
+	err := b.checkTarget(ctx, r)
+	if pgsource.Transient(err) {
+		return captured.WaitFor("the views can't be checked yet: " + err.Error())
+	}
+	return err
+}
+
+// checkSelects returns [Mistakes] if a SELECT would give another result in the target than on the source, or if
+// nobody can tell. source may be nil. target is needed only if it is PostgreSQL.
+func (b boundVersion) checkSelects(ctx context.Context, target *sql.DB, source *pgx.Conn) error {
+	problems, err := sourcetypes.Target{Dialect: b.dialect, Sink: b.rules.Name}.Check(ctx, target, source, b.compiled.Selects)
+	if err != nil {
+		return err
+	}
+	l := b.selects.Mistakes()
+	for _, p := range problems {
+		l.Add(b.selects.Place(p.View, p.Offset), binding.CodeDiffers, "%s", p.Text)
+	}
+	return l.Err()
+}
+
+// checkTarget returns an error if the target can't have the mirrors and views of the version. That is [Mistakes]
+// if a SELECT would give another result there than on the source. Nothing is changed.
+func (b boundVersion) checkTarget(ctx context.Context, r *tables.Registry) error {
+	return b.withSource(ctx, func(source *pgx.Conn) error {
+		if err := b.checkSelects(ctx, r.DB, source); err != nil {
+			return err
+		}
+		return r.Check(ctx, b.layout(r.Dialect, 1))
+	})
 }

@@ -49,25 +49,25 @@ type Built struct {
 // If it fails or the process dies, readers see a whole version, and the next call continues. Other processes may
 // run the sink meanwhile. For a captured sink, see [Sink.Rebuild].
 func (s *Sink) Build(ctx context.Context, client *waltz.Client, o BuildOptions) (Built, error) {
-	if err := s.needsBinding(automatic); err != nil {
+	if err := s.source.requireTables(automatic); err != nil {
 		return Built{}, err
 	}
 	var plan replacement
 	var err error
 	if o.Replace || o.Force {
-		plan, err = s.planReplacement(ctx, client, o)
+		plan, err = planReplacement(ctx, s.spec, client, o)
 	} else {
-		plan.next, err = s.Current(ctx)
+		plan.next, err = s.spec.current(ctx)
 	}
 	if err != nil {
 		return Built{}, err
 	}
-	v, err := plan.next.openLog(ctx, applier.FromClient(client), o.Applier)
+	v, err := opener{plan.next, applier.FromClient(client), o.Applier}.openPublished(ctx)
 	if err != nil {
 		return Built{}, withRemedy(err)
 	}
 	b := &builder{sink: plan.next, view: v, log: client, options: o, begin: applied(v), diverged: plan.diverged}
-	out := Built{Version: plan.next.Version()}
+	out := Built{Version: plan.next.rules.Version}
 	out.Kept = plan.shown == out.Version && len(plan.old) == 0
 	err = b.build(ctx)
 	if err == nil && plan.shown != 0 && plan.shown != out.Version {
@@ -79,12 +79,12 @@ func (s *Sink) Build(ctx context.Context, client *waltz.Client, o BuildOptions) 
 	if err := errors.Join(err, v.Close()); err != nil {
 		return Built{}, withRemedy(err)
 	}
-	return out, s.discard(ctx, plan.old)
+	return out, s.spec.db.discard(ctx, plan.old)
 }
 
 // builder has the state of one [Sink.Build].
 type builder struct {
-	sink    *Sink
+	sink    *spec
 	view    retryView
 	log     *waltz.Client
 	options BuildOptions
@@ -97,7 +97,7 @@ func (b *builder) build(ctx context.Context) error {
 	if err := b.running(ctx, b.catchUp); err != nil {
 		return err
 	}
-	if err := b.inheritDiscards(ctx); err != nil {
+	if err := b.inheritDiscards(ctx); err != nil || !b.sink.rules.Materializes() {
 		return err
 	}
 	return b.sink.materialize(ctx, b.options.Refill)
@@ -177,7 +177,7 @@ func (b *builder) promote(ctx context.Context) error {
 			err = b.catchUp(ctx)
 		}
 		if err == nil {
-			err = b.sink.promote(ctx, promotion{incomplete: b.options.AllowIncomplete, diverged: b.diverged})
+			err = promoter{spec: b.sink, incomplete: b.options.AllowIncomplete, diverged: b.diverged}.run(ctx)
 		}
 		if !errors.Is(err, ErrBehind) || total == before { // the old version has what the log lacks
 			return err

@@ -2,16 +2,13 @@ package sinks
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
-	"fmt"
-	"math"
-	"sync/atomic"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/capturer"
-	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -46,137 +43,99 @@ var ErrNotCopied = captured.ErrNotShown
 // ErrOtherViews means that the file of a captured sink was edited after the start of the process that runs it.
 var ErrOtherViews = captured.ErrOtherViews
 
-// live is what a process knows of its running captured sink.
-type live struct {
-	monitor  captured.Monitor
-	capturer atomic.Pointer[capturer.Capturer] // nil until it is made
-	keeper   atomic.Pointer[upkeep.Keeper]     // of the version that readers see
+// ErrNoSource means that neither the file nor the options have the address of the captured database.
+var ErrNoSource = errors.New("no source: write source: { postgres: postgres://host/database } in the file, or give --postgres")
+
+// ErrCaptured means that a method is not for a sink whose source is captured.
+var ErrCaptured = errors.New("the sink reads a captured database")
+
+// Captured reports whether the views read the tables of a PostgreSQL database: the file has source.postgres
+// or source.capture.
+func (s *Sink) Captured() bool { return s.source.capture().selects != nil }
+
+// Postgres returns the address of the captured database, or "". It may have a secret.
+func (s *Sink) Postgres() string { return s.source.capture().postgres }
+
+// Capture returns the name of the capture that the sink reads, or "".
+func (s *Sink) Capture() string { return string(s.source.capture().name) }
+
+// OwnsCapture reports whether the sink captures its source itself. If not, waltz log capture does.
+func (s *Sink) OwnsCapture() bool { return s.source.capture().owned }
+
+// SourceNeeds says what some sinks need of a captured database.
+type SourceNeeds struct {
+	files     binding.Files
+	temporary bool
+}
+
+// NeedsOf returns what those of some sinks need whose source is captured.
+func NeedsOf(sinks ...*Sink) SourceNeeds {
+	var n SourceNeeds
+	for _, s := range sinks {
+		if selects := s.source.capture().selects; selects != nil {
+			n.files = append(n.files, selects)
+			d, err := s.spec.db.dialect()
+			n.temporary = n.temporary || err == nil && d != sqldialect.PostgreSQL
+		}
+	}
+	return n
+}
+
+// Tables returns the names of the tables, as the SELECTs write them.
+func (n SourceNeeds) Tables() []capture.TableName { return n.files.Tables() }
+
+// Temporary reports whether the source must compile SELECTs as temporary views, because a target is not PostgreSQL.
+func (n SourceNeeds) Temporary() bool { return n.temporary }
+
+// Of returns the tables and columns of a catalog that the sinks use. If some are missing or can't be
+// captured, it returns the others, and an error with the [Mistakes] of each file.
+func (n SourceNeeds) Of(c *capture.Catalog) ([]capture.Need, error) { return n.files.Needs(c) }
+
+// Preview returns a captured sink with the mirrors that its source needs at present. The result is for
+// [Sink.Check], [Sink.Explain], [Sink.Plan] and their siblings, not to be run. Any other sink is returned as
+// it is. Nothing is changed.
+//
+// It asks the source. If that has no address, it reads the capture's description of the source from the log.
+// Otherwise log may be nil. What is wrong in the file is returned as [Mistakes]. [ErrNoDatabase] means that
+// nothing is wrong that can be told without a target.
+func (s *Sink) Preview(ctx context.Context, log *waltz.Client) (*Sink, error) {
+	if preview, err := s.source.preview(ctx, log); preview != nil || err != nil {
+		return preview, err
+	}
+	return s, nil
+}
+
+// Rebuild copies all tables of a captured sink again, and returns when readers see the result. Until then they
+// keep what they have. It returns the new version.
+//
+// If a process runs the sink, that does the work, and it must have the views of the file. Otherwise Rebuild
+// calls connect, runs the sink itself, and closes the client.
+func (s *Sink) Rebuild(ctx context.Context, connect func() (*waltz.Client, error), o applier.Options) (version int, err error) {
+	return s.source.rebuild(ctx, connect, o)
 }
 
 // Hold returns the lowest ID of a partition that a captured sink and its own capturer still need. That is 0
 // until [Sink.Run] knows, and always for other sinks. It does no I/O.
-func (s *Sink) Hold(p waltz.Partition) waltz.ID {
-	switch {
-	case !s.Captured():
-		return 0
-	case p != capture.Partition:
-		return math.MaxInt64
-	}
-	needed := s.live.monitor.Needed()
-	if c := s.live.capturer.Load(); c != nil {
-		return min(needed, c.Needed())
-	}
-	return needed
-}
+func (s *Sink) Hold(p waltz.Partition) waltz.ID { return s.source.hold(p) }
 
 // CaptureStatus returns what the captured sink has done in this process in the last second. It does no I/O.
 func (s *Sink) CaptureStatus() CaptureStatus {
-	status := s.live.monitor.Status()
-	status.CapturerProblem = s.capturerProblem()
+	status := s.spec.live.monitor.Status()
+	status.CapturerProblem = s.spec.live.capturerProblem()
 	return status
 }
 
 // CapturerStatus returns the status of the sink's own capturer, if [Sink.Run] has made one. It does no I/O.
 func (s *Sink) CapturerStatus() (_ CapturerStatus, found bool) {
-	if c := s.live.capturer.Load(); c != nil {
-		return c.Status(), true
-	}
-	return CapturerStatus{}, false
-}
-
-func (s *Sink) capturerProblem() string {
-	status, _ := s.CapturerStatus()
-	return status.Problem
+	return s.spec.live.capturerStatus()
 }
 
 // StoredCaptureStatus reads the status of a captured sink from its database, so the sink may run in another
 // process. found is false if it has never run.
 func (s *Sink) StoredCaptureStatus(ctx context.Context) (status CaptureStatus, found bool, err error) {
-	err = s.inStore(func(store *captured.Store, _ *tables.Registry) error {
-		status, found, err = store.Status(ctx)
+	err = s.spec.db.withRegistry(func(r *tables.Registry) error {
+		status, found, err = s.source.capture().store(r, s.Name()).Status(ctx)
 		return err
 	})
 	return status, found, err
-}
-
-// inStore calls do with what the sink's database has about its capture.
-func (s *Sink) inStore(do func(*captured.Store, *tables.Registry) error) error {
-	return s.inRegistry(func(r *tables.Registry) error {
-		store := captured.NewStore(r, s.Name())
-		store.Views = s.viewsDigest()
-		return do(store, r)
-	})
-}
-
-// viewsDigest identifies the views of a captured sink, as its file has them.
-func (s *Sink) viewsDigest() string {
-	if !s.Captured() {
-		return ""
-	}
-	h := sha256.New()
-	for _, d := range s.written.Derived {
-		fmt.Fprintf(h, "%q %q %t %q\n", d.Name, d.SQL, d.Materialized, d.Indexes)
-	}
-	return hex.EncodeToString(h.Sum(nil)[:16])
-}
-
-// boundTo resolves the file against a catalog, and compiles it for a version.
-func (s *Sink) boundTo(c *capture.Catalog, version int) (*Sink, error) {
-	b, err := s.source.Bind(c)
-	if err != nil {
-		return nil, err
-	}
-	return s.bound(b, version)
-}
-
-// bind is [Sink.boundTo] for package captured.
-func (s *Sink) bind(c *capture.Catalog, version int) (*captured.Bound, error) {
-	bound, err := s.boundTo(c, version)
-	if err != nil {
-		return nil, err
-	}
-	d, err := dialectOf(s.options.DB)
-	if err != nil {
-		return nil, err
-	}
-	b := &captured.Bound{Database: bound.binding.Database, Layout: bound.layout(d, 1)}
-	b.Check = bound.checkRunning
-	for _, m := range bound.binding.Mirrors {
-		b.Mirrors = append(b.Mirrors, captured.Source{Table: m.Table, Columns: m.Columns})
-	}
-	return b, nil
-}
-
-// shown returns the sink whose tables can be read: see [Sink.Current]. For a captured sink, that is the version
-// that readers see.
-func (s *Sink) shown(ctx context.Context) (shown *Sink, err error) {
-	if !s.unbound() {
-		return s.Current(ctx)
-	}
-	err = s.inStore(func(store *captured.Store, _ *tables.Registry) error {
-		catalog, version, err := store.Shown(ctx, s.bind)
-		if err != nil {
-			return err
-		}
-		shown, err = s.boundTo(catalog, version)
-		return err
-	})
-	return shown, err
-}
-
-// automatic is the remedy for methods that manage versions.
-const automatic = "so it makes, promotes and drops its versions by itself: waltz sink rebuild copies the tables again"
-
-// dropCaptured is [Sink.DropAll] for a captured sink.
-func (s *Sink) dropCaptured(ctx context.Context) error {
-	return s.inStore(func(store *captured.Store, _ *tables.Registry) error {
-		err := store.AwaitStopped(ctx)
-		if errors.Is(err, captured.ErrRunning) {
-			return fmt.Errorf("%w, and would copy everything again: stop waltz sink run first", err)
-		}
-		if err != nil {
-			return err
-		}
-		return s.waiter(nil).retry(ctx, func() error { return store.DropAll(ctx) })
-	})
 }

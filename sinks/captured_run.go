@@ -14,24 +14,24 @@ import (
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/capturer"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
+	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Rebuild copies all tables of a captured sink again, and returns when readers see the result. Until then they
-// keep what they have. It returns the new version.
-//
-// If a process runs the sink, that does the work, and it must have the views of the file. Otherwise Rebuild
-// calls connect, runs the sink itself, and closes the client.
-func (s *Sink) Rebuild(ctx context.Context, connect func() (*waltz.Client, error), o applier.Options) (version int, err error) {
-	if !s.Captured() {
-		return 0, errors.New("the sink's source is not captured: give the file a higher version, and run that")
+func (src *captureSource) run(ctx context.Context, log applier.Log, o applier.Options, opened func(View)) error {
+	if opened != nil {
+		opened(capturedView{&src.live.monitor})
 	}
+	return src.withRunner(ctx, log, o, (*captured.Runner).Run)
+}
+
+func (src *captureSource) rebuild(ctx context.Context, connect func() (*waltz.Client, error), o applier.Options) (version int, err error) {
 	var request captured.Rebuild
-	err = s.inStore(func(store *captured.Store, _ *tables.Registry) error {
-		return store.AwaitRebuild(ctx, &request, s.waiter(o.Logger).log)
+	err = src.inStore(func(store *captured.Store, _ *tables.Registry) error {
+		return store.AwaitRebuild(ctx, &request, src.db.waiter(o.Logger).log)
 	})
 	if errors.Is(err, captured.ErrNotRunning) {
 		var client *waltz.Client
@@ -40,16 +40,16 @@ func (s *Sink) Rebuild(ctx context.Context, connect func() (*waltz.Client, error
 			return 0, err
 		}
 		rebuild := func(r *captured.Runner, ctx context.Context) error { return r.Rebuild(ctx, &request) }
-		err = errors.Join(s.runCaptured(ctx, applier.FromClient(client), o, rebuild), client.Close())
+		err = errors.Join(src.withRunner(ctx, applier.FromClient(client), o, rebuild), client.Close())
 	}
 	if err != nil {
 		return 0, err
 	}
-	shown, err := s.shown(ctx)
+	shown, err := src.shown(ctx)
 	if err != nil {
 		return 0, err
 	}
-	return shown.Version(), nil
+	return shown.rules.Version, nil
 }
 
 // clientLog is the log of [applier.FromClient].
@@ -58,67 +58,63 @@ type clientLog interface {
 	Unwrap() *waltz.Client
 }
 
-// runCaptured calls run with the sink's runner. Meanwhile the sink's own capturer runs, if it has one.
-func (s *Sink) runCaptured(ctx context.Context, log applier.Log, o applier.Options, run func(*captured.Runner, context.Context) error) error {
+// withRunner calls run with the sink's runner. Meanwhile the sink's own capturer runs, if it has one.
+func (src *captureSource) withRunner(ctx context.Context, log applier.Log, o applier.Options, run func(*captured.Runner, context.Context) error) error {
 	source, is := unshared(log).(clientLog)
 	if !is {
 		return fmt.Errorf("%w, so it needs the log of applier.FromClient or sinks.Share", ErrCaptured)
 	}
-	if err := s.fill(&o); err != nil {
+	if err := src.setOptions(&o); err != nil {
 		return err
 	}
-	w := s.waiter(o.Logger)
-	return s.inStore(func(store *captured.Store, r *tables.Registry) error {
+	w := src.db.waiter(o.Logger)
+	return src.inStore(func(store *captured.Store, r *tables.Registry) error {
 		runner := captured.NewRunner(store, captured.Options{
-			Host: s.host(source, w.log), Log: source, DB: s.options.DB, Applier: o,
-			Capture: capture.Name(s.Capture()), Shared: !s.OwnsCapture(), Logger: w.log, Monitor: &s.live.monitor,
+			Host: src.host(source, w.log), Log: source, DB: src.db.address, Applier: o,
+			Capture: src.name, Shared: !src.owned, Logger: w.log, Monitor: &src.live.monitor,
 		})
-		if !s.OwnsCapture() {
+		if !src.owned {
 			return run(runner, ctx)
 		}
-		if err := runner.Prepare(ctx, func() error { return s.tryOut(ctx, r) }, pgsource.Transient); err != nil {
+		if err := runner.Prepare(ctx, func() error { return src.tryOut(ctx, r) }, pgsource.Transient); err != nil {
 			return err
 		}
-		return s.withCapturer(ctx, source.Unwrap(), s.logger(o.Logger), func(ctx context.Context) error { return run(runner, ctx) })
+		return src.withCapturer(ctx, source.Unwrap(), src.db.logger(o.Logger), func(ctx context.Context) error { return run(runner, ctx) })
 	})
 }
 
-func (s *Sink) host(source applier.Log, log *slog.Logger) captured.Host {
+func (src *captureSource) host(source applier.Log, log *slog.Logger) captured.Host {
 	return captured.Host{
-		Bind: s.bind, Waits: (&waiter{log: log}).waits, Transient: s.transient, CapturerProblem: s.capturerProblem,
+		Bind: src.bind, Waits: (&waiter{log: log}).waits, Transient: src.db.transient, CapturerProblem: src.live.capturerProblem,
 		CapturerStandsBy: func() bool {
-			status, found := s.CapturerStatus()
+			status, found := src.live.capturerStatus()
 			return found && status.State == capturer.Standby
 		},
 		Maintainer: func(l tables.Layout) *maintain.Maintainer {
-			s.live.keeper.Store(l.Keeper)
-			return &maintain.Maintainer{
-				Layout: l, Source: source, Log: log,
-				Waits: (&waiter{log: log}).waits, Transient: s.transient, Frozen: s.frozen, Seen: s.seen,
-			}
+			return src.maintainer(l, source, &waiter{log: log})
 		},
 	}
 }
 
 // tryOut checks the file against the source's catalog and the target. It changes neither.
-func (s *Sink) tryOut(ctx context.Context, r *tables.Registry) error {
-	preview, err := s.Preview(ctx, nil)
+func (src *captureSource) tryOut(ctx context.Context, r *tables.Registry) error {
+	preview, err := src.bindNow(ctx, nil)
 	if err != nil {
 		return err
 	}
-	return preview.checkNextVersion(ctx, r)
+	return src.checkNextVersion(ctx, r, preview.binding)
 }
 
 // withCapturer runs the sink's capturer, and calls do when that has started. If one of them ends, both do.
-func (s *Sink) withCapturer(ctx context.Context, client *waltz.Client, log *slog.Logger, do func(context.Context) error) error {
-	needs := NeedsOf(s)
+func (src *captureSource) withCapturer(ctx context.Context, client *waltz.Client, log *slog.Logger, do func(context.Context) error) error {
+	needs := binding.Files{src.selects}
 	c, err := capturer.New(capturer.Options{
-		Name: capture.Name(s.Capture()), Source: s.Postgres(), Log: client, Tables: needs.Tables(), Needs: needs.Of, Logger: log,
+		Name: src.name, Source: src.postgres, Log: client, Tables: needs.Tables(), Needs: needs.Needs, Logger: log,
 	})
 	if err != nil {
 		return err
 	}
-	s.live.capturer.Store(c)
+	src.live.capturer.Store(c)
 	both, running := errgroup.WithContext(ctx)
 	capturing, stop := context.WithCancel(running)
 	both.Go(func() error { return c.Run(capturing) })

@@ -6,9 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/txn"
-	"github.com/waltz-log/waltz/sinks/internal/share"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -35,18 +33,15 @@ func declaredKinds(ctx context.Context, log namedLog) map[waltz.Header]string {
 
 // kindNames returns names for the kinds in errors and dead letters: those of the file, and those that
 // the log knows now. It asks the log only if the file lacks some.
-func (s *Sink) kindNames(ctx context.Context, log applier.Log) map[waltz.Header]string {
+func (op opener) kindNames(ctx context.Context) map[waltz.Header]string {
 	names := map[waltz.Header]string{}
-	for header, name := range s.rules.KindNames() {
+	for header, name := range op.rules.KindNames() {
 		names[waltz.Header(header)] = name
 	}
-	lacks := s.rules.Headers == nil || slices.ContainsFunc(s.rules.Headers, func(h int32) bool {
+	lacks := op.rules.Headers == nil || slices.ContainsFunc(op.rules.Headers, func(h int32) bool {
 		return names[waltz.Header(h)] == "" && txn.CanHaveName(waltz.Header(h))
 	})
-	if shared, is := log.(*share.Log); is {
-		log = shared.Log
-	}
-	if named, is := log.(namedLog); is && lacks {
+	if named, is := unshared(op.log).(namedLog); is && lacks {
 		maps.Copy(names, declaredKinds(ctx, named))
 	}
 	return names

@@ -13,20 +13,20 @@ import (
 
 // inheritDiscards discards the dead letters of the file's version that were discarded in the version that readers see. A
 // discard is not in the log, so a new version would otherwise be incomplete again. It returns the last one of each partition.
-func (s *Sink) inheritDiscards(ctx context.Context, r *tables.Registry) (last map[waltz.Partition]waltz.ID, err error) {
-	shown, next, err := s.compared(ctx, r)
+func (p promoter) inheritDiscards(ctx context.Context) (last map[waltz.Partition]waltz.ID, err error) {
+	shown, next, err := compared(ctx, p.registry, p.rules)
 	if err != nil || shown == nil || next == nil || shown.Version == next.Version || shown.LogID != next.LogID {
 		return nil, err
 	}
-	if !slices.ContainsFunc(next.Partitions, func(p Partition) bool { return p.Dead > 0 }) {
+	if !slices.ContainsFunc(next.Partitions, func(own Partition) bool { return own.Dead > 0 }) {
 		return nil, nil
 	}
-	letters, err := sqldb.OpenLetters(ctx, s.options.DB)
+	letters, err := sqldb.OpenLetters(ctx, p.db.address)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, letters.Close()) }()
-	rows, err := letters.Rows(ctx, s.Name())
+	rows, err := letters.Rows(ctx, p.rules.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -76,8 +76,8 @@ func (b *builder) inheritDiscards(ctx context.Context) error {
 	if b.diverged {
 		return nil
 	}
-	return b.sink.inRegistry(func(r *tables.Registry) error {
-		discarded, err := b.sink.inheritDiscards(ctx, r)
+	return b.sink.db.withRegistry(func(r *tables.Registry) error {
+		discarded, err := promoter{spec: b.sink, registry: r}.inheritDiscards(ctx)
 		if err != nil {
 			return err
 		}

@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -32,18 +34,18 @@ var errDryRun = errors.New("dry run")
 // are now, whether they were applied before or not. It returns the rows that change, and rolls
 // everything back. The tables must exist. Other instances wait until it is done.
 func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partition, from, to waltz.ID) ([]Difference, error) {
-	if s.Captured() {
-		return nil, fmt.Errorf("%w, so it has no rules to try: run the SELECTs on the source, or the file with another target", ErrCaptured)
+	if err := s.source.requireLog("so it has no rules to try: run the SELECTs on the source, or the file with another target"); err != nil {
+		return nil, err
 	}
-	d, err := dialectOf(s.options.DB)
+	d, err := s.spec.db.dialect()
 	if err != nil {
 		return nil, err
 	}
-	s, err = s.Current(ctx)
+	current, err := s.spec.current(ctx)
 	if err != nil {
 		return nil, err
 	}
-	set, err := s.storedSet(ctx)
+	set, err := current.storedSet(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -54,28 +56,28 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 	if err != nil {
 		return nil, err
 	}
-	changes, err := s.changes(all)
+	changes, err := current.changes(all)
 	if err != nil {
 		return nil, err
 	}
 	var o applier.Options
-	if err := s.fill(&o); err != nil {
+	if err := current.setOptions(&o); err != nil {
 		return nil, err
 	}
 	o.Partitions = set
 	log := struct{ applier.Log }{applier.FromClient(client)} // no Descendant: a dry run must not move the view to a restored log
-	l := s.layout(d, client.Partitions())
+	l := current.layout(d, client.Partitions())
 	l.Meter, l.Folds, l.Keeper = nil, nil, new(upkeep.Keeper) // nothing of it counts
 	var rows []tables.Difference
 	switch d {
 	case sqldialect.SQLite:
-		v, openErr := sqlite.OpenLog(ctx, log, s.options.DB, o)
+		v, openErr := sqlite.OpenLog(ctx, log, current.db.address, o)
 		rows, err = try(ctx, v, openErr, p, changes, l.TrySQLite)
 	case sqldialect.PostgreSQL:
-		v, openErr := postgres.OpenLog(ctx, log, s.options.DB, o)
+		v, openErr := postgres.OpenLog(ctx, log, current.db.address, o)
 		rows, err = try(ctx, v, openErr, p, changes, l.TryPostgreSQL)
 	default:
-		v, openErr := mysql.OpenLog(ctx, log, s.options.DB, o)
+		v, openErr := mysql.OpenLog(ctx, log, current.db.address, o)
 		rows, err = try(ctx, v, openErr, p, changes, l.TryMySQL)
 	}
 	out := make([]Difference, len(rows))
@@ -86,7 +88,7 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 }
 
 // changes returns the changes of transactions.
-func (s *Sink) changes(all []waltz.Committed) ([]rules.Change, error) {
+func (s *spec) changes(all []waltz.Committed) ([]rules.Change, error) {
 	e, headers := s.rules.Evaluator(), map[int32]bool{}
 	for _, h := range s.rules.Headers {
 		headers[h] = true
@@ -140,4 +142,23 @@ func try[Tx, S any](ctx context.Context, v *applier.Applier[Tx, S], openErr erro
 		return rows, nil
 	}
 	return nil, fmt.Errorf("the tables have no partition %d", p)
+}
+
+// storedSet returns the partitions that the database has of the file's version. If that has not run
+// yet, they are those of the file.
+func (s *spec) storedSet(ctx context.Context) (set partset.Set, err error) {
+	err = s.db.withRegistry(func(r *tables.Registry) error {
+		if _, err := r.Find(ctx, s.rules.Name, s.rules.Version); err != nil {
+			return err
+		}
+		_, own, err := compared(ctx, r, s.rules)
+		if own != nil {
+			set = own.set()
+		}
+		return err
+	})
+	if set == nil {
+		set = slices.Sorted(slices.Values(s.options.Partitions))
+	}
+	return set, err
 }

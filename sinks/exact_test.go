@@ -58,13 +58,13 @@ func TestTablesAreExact(t *testing.T) {
 		for _, partitions := range []int{1, 3} {
 			sink, err := Load("testdata/everything.yaml", Options{DB: db})
 			require.NoError(t, err)
-			sink.rules.Version = partitions // tables of their own
+			sink.spec.rules.Version = partitions // tables of their own
 			seed := rand.Uint64()
 			t.Logf("%d partitions, seed %d", partitions, seed)
 			random := rand.New(rand.NewPCG(seed, 0))
 			log, want := randomLog(t, sink, random, partitions, testrun.Size(400, 5000, 50000))
 			applyAll(t, sink, log, random)
-			for _, v := range sink.rules.Views {
+			for _, v := range sink.spec.rules.Views {
 				got, err := sink.Rows(t.Context(), v.Table)
 				require.NoError(t, err)
 				rows := make([]string, len(got.Rows))
@@ -150,10 +150,10 @@ func (m model) apply(c *rules.Change) bool {
 // randomLog returns a log with random transactions, and the tables that they give.
 func randomLog(t *testing.T, s *Sink, random *rand.Rand, partitions, n int) ([][]waltz.Committed, map[string]model) {
 	log, want := make([][]waltz.Committed, partitions), map[string]model{}
-	for _, v := range s.rules.Views {
+	for _, v := range s.spec.rules.Views {
 		want[v.Table] = model{}
 	}
-	e := s.rules.Evaluator()
+	e := s.spec.rules.Evaluator()
 	for i := range n {
 		p := random.IntN(partitions)
 		c := waltz.Committed{

@@ -37,16 +37,13 @@ type ExplainedRule struct {
 // Explain says how the tables are kept up to date in the sink's database. partitions is the number
 // of partitions of the log.
 func (s *Sink) Explain(partitions int) ([]Explanation, error) {
-	l, err := s.planned(partitions)
+	l, err := s.source.planned(partitions)
 	if err != nil {
 		return nil, err
 	}
 	var all []Explanation
-	for _, v := range s.rules.Views {
-		e := Explanation{Table: v.Table, Partitions: spread(l, v), Write: l.Explain()}
-		if s.Captured() {
-			e.Mirrors = s.binding.Mirror(v.Table).Table.TableName.String()
-		}
+	for _, v := range s.spec.rules.Views {
+		e := Explanation{Table: v.Table, Partitions: spread(l, v), Write: l.Explain(), Mirrors: s.source.mirrored(v.Table)}
 		for i, c := range v.Columns {
 			column := ExplainedColumn{Name: c.Name, Type: c.Type.String(), Change: c.Role.String()}
 			if c.Default != nil && i >= v.Keys {
@@ -58,7 +55,7 @@ func (s *Sink) Explain(partitions int) ([]Explanation, error) {
 			when, does := r.Describe()
 			e.Rules = append(e.Rules, ExplainedRule{r.Name, when, does, r.ReadsRow()})
 		}
-		for _, step := range s.rules.MirrorSteps(v) {
+		for _, step := range s.spec.rules.MirrorSteps(v) {
 			e.Rules = append(e.Rules, ExplainedRule(step))
 		}
 		all = append(all, e)

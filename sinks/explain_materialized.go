@@ -38,8 +38,8 @@ type ExplainedIndex struct {
 
 // ExplainMaterialized is like [Sink.Explain], for the materialized views.
 func (s *Sink) ExplainMaterialized(partitions int) ([]ExplainedView, error) {
-	l, err := s.planned(partitions)
-	if err != nil || !s.materializes() {
+	l, err := s.source.planned(partitions)
+	if err != nil || !s.spec.rules.Materializes() {
 		return nil, err
 	}
 	plan, _ := l.Plan()

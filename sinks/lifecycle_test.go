@@ -175,7 +175,7 @@ func TestExternalTables(t *testing.T) {
 		c := waltztest.New(t, 2).Client()
 		appendNumbers(t, c, 1, 2)
 		s := counter(t, db, "earliest", 1, "")
-		s.file.Target.Tables.Value = "external"
+		s.spec.file.Target.Tables.Value = "external"
 		_, err := s.Open(t.Context(), c, applier.Options{})
 		require.ErrorContains(t, err, "waltz sink plan --format goose")
 		require.ErrorContains(t, s.Check(t.Context(), 2), "SINK040")
@@ -258,8 +258,8 @@ func TestMigrationFits(t *testing.T) {
 		for _, partitions := range []int{1, 4} {
 			s, err := Load("testdata/everything.yaml", Options{DB: db})
 			require.NoError(t, err)
-			s.file.Target.Tables.Value = "external"
-			s.rules.Version = partitions
+			s.spec.file.Target.Tables.Value = "external"
+			s.spec.rules.Version = partitions
 			execute(t, db, migrationOf(t, s, partitions))
 			require.NoError(t, s.Check(t.Context(), partitions))
 		}
@@ -307,7 +307,7 @@ func TestDerivedViewsChange(t *testing.T) {
 		appendNumbers(t, c, 1, 2)
 		s := counter(t, db, "earliest", 1, "")
 		catchUp(t, s, c)
-		s.rules.Derived = append(s.rules.Derived, rules.Derived{Name: "twice", SQL: "SELECT 2 * total AS total FROM totals"})
+		s.spec.rules.Derived = append(s.spec.rules.Derived, rules.Derived{Name: "twice", SQL: "SELECT 2 * total AS total FROM totals"})
 		catchUp(t, s, c)
 		rows, err := s.Rows(t.Context(), "twice")
 		require.NoError(t, err)
@@ -357,7 +357,7 @@ func TestRights(t *testing.T) {
 	} {
 		external := func(db string) *Sink {
 			s := counter(t, db, "earliest", 1, "")
-			s.file.Target.Tables.Value = "external"
+			s.spec.file.Target.Tables.Value = "external"
 			return s
 		}
 		warnings := func(s *Sink) string {
@@ -420,7 +420,7 @@ func TestVerifyNeedsTheMarksOfItsLog(t *testing.T) {
 	require.NoError(t, err)
 
 	s = counter(t, s.DB(), "earliest", 2, "")
-	_, err = s.install(t.Context(), s.layout(sqldialect.SQLite, 2), applier.FromClient(c), nil) // then the process dies
+	_, err = opener{spec: s.spec, log: applier.FromClient(c)}.install(t.Context(), s.spec.layout(sqldialect.SQLite, 2), nil) // then the process dies
 	require.NoError(t, err)
 	_, err = s.Verify(t.Context(), c, 1)
 	require.ErrorContains(t, err, "waltz sink run creates it")

@@ -181,7 +181,7 @@ func requireFlat(r report, views ...string) {
 		s.commit(stockRows(from, to, 0))
 		change := stockRows(to-2, to+1, 1)
 		change["drop_items"] = []stockRow{{"id": 0}}
-		changes, err := sink.changes([]waltz.Committed{{Header: 1, Data: change.transaction().Data}})
+		changes, err := sink.spec.changes([]waltz.Committed{{Header: 1, Data: change.transaction().Data}})
 		require.NoError(r, err)
 		return rowsRead(r, sink, s.log, changes)
 	}
@@ -215,7 +215,7 @@ func TestUpsertOfParentReadsFewRows(t *testing.T) {
 		grow := func(from, to int) int {
 			s.commit(stockRows(from, to, 0))
 			change := stockChange{"items": stockRows(0, 2, 7)["items"]}
-			changes, err := s.sink.changes([]waltz.Committed{{Header: 1, Data: change.transaction().Data}})
+			changes, err := s.sink.spec.changes([]waltz.Committed{{Header: 1, Data: change.transaction().Data}})
 			require.NoError(r, err)
 			return rowsRead(r, s.sink, s.log, changes)
 		}
@@ -239,7 +239,7 @@ func TestTickReadsFewRows(t *testing.T) {
 		)), Options{DB: r.db})
 		require.NoError(r, err)
 		require.NotContains(r, Mistakes(sink.Warnings()).Error(), "SINK061")
-		sink.frozen = first.AddDate(0, 0, n/2)
+		sink.spec.frozen = first.AddDate(0, 0, n/2)
 		log := memlog.New("stock", 1)
 		grow := func(from, to int) int {
 			rows := stockRows(from, to, 0)
@@ -252,7 +252,7 @@ func TestTickReadsFewRows(t *testing.T) {
 			defer view.Close()
 			keepStatistics(r)
 			require.NoError(r, bench.While(r.Context(), view.Run, func(ctx context.Context) error { return view.WaitFor(ctx, 0, mark) }))
-			return rowsReadByTick(r, sink, sink.frozen.AddDate(0, 0, 1))
+			return rowsReadByTick(r, sink, sink.spec.frozen.AddDate(0, 0, 1))
 		}
 		small := grow(0, n)
 		large := grow(n, 10*n)
@@ -288,7 +288,7 @@ func countDuring(r report, counter func(*int) error, work func() error) int {
 func rowsReadByTick(r report, sink *Sink, to time.Time) (n int) {
 	ctx := r.Context()
 	query := rowsReadQuery(r)
-	plan, _ := sink.layout(r.dialect(), 1).Plan()
+	plan, _ := sink.spec.layout(r.dialect(), 1).Plan()
 	require.NoError(r, sqldb.With(r.db, func(pool *sql.DB) error {
 		tx, err := pool.BeginTx(ctx, nil)
 		require.NoError(r, err)
@@ -307,9 +307,9 @@ func rowsReadByTick(r report, sink *Sink, to time.Time) (n int) {
 // rowsRead returns how many rows the database reads for some changes. It rolls them back.
 func rowsRead(r report, sink *Sink, log applier.Log, changes []rules.Change) (n int) {
 	var o applier.Options
-	require.NoError(r, sink.fill(&o))
+	require.NoError(r, sink.spec.setOptions(&o))
 	query := rowsReadQuery(r)
-	layout := sink.layout(r.dialect(), 1)
+	layout := sink.spec.layout(r.dialect(), 1)
 	if r.on("postgres") {
 		v, err := postgres.OpenLog(r.Context(), log, r.db, o)
 		_, err = try(r.Context(), v, err, 0, changes, func(ctx context.Context, tx *postgres.Tx, p int32, changes []rules.Change) ([]tables.Difference, error) {

@@ -67,7 +67,7 @@ func TestViewsAreFilledWhileBatchesRun(t *testing.T) {
 		s := startFilling(r.T, r.db)
 		edited := s.edited()
 		var stages []string
-		edited.reached = func(stage string) {
+		edited.spec.reached = func(stage string) {
 			if len(stages) > len(fillStages)+1 {
 				return
 			}
@@ -96,7 +96,7 @@ func TestAFillIsKilled(t *testing.T) {
 	testrun.Long(t)
 	if stage, db, is := strings.Cut(os.Getenv(fillerVariable), " "); is {
 		sink := filling{judgedSink: &judgedSink{viewJudge: &viewJudge{report: newReport(t, db)}}}.edited()
-		sink.reached = func(reached string) {
+		sink.spec.reached = func(reached string) {
 			if reached == stage {
 				self, _ := os.FindProcess(os.Getpid())
 				require.NoError(t, self.Kill())
@@ -132,7 +132,7 @@ func TestAFillIsOvertaken(t *testing.T) {
 		s := startFilling(r.T, r.db)
 		slow := s.edited()
 		overtaken := false
-		slow.reached = func(stage string) {
+		slow.spec.reached = func(stage string) {
 			if stage != "aligned" || overtaken {
 				return
 			}
@@ -192,7 +192,7 @@ func TestALongFillRunsInTheBackground(t *testing.T) {
 		edited := s.file("", byGroup, highest)
 		copied := make(chan struct{})
 		goOn := make(chan struct{})
-		edited.reached = func(stage string) {
+		edited.spec.reached = func(stage string) {
 			if stage == "copied" {
 				close(copied)
 				select {

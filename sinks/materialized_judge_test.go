@@ -316,7 +316,7 @@ func startJudged(t *testing.T, db, file string, partitions int) *judgedSink {
 	s := &judgedSink{viewJudge: newViewJudge(t, db, file), log: memlog.New("judged", partitions)}
 	sink, err := Parse("judged.yaml", []byte(file), Options{DB: db})
 	s.must(err)
-	sink.frozen = judgedStart
+	sink.spec.frozen = judgedStart
 	s.follow(sink)
 	s.view, err = sink.OpenLog(t.Context(), s.log, applier.Options{})
 	s.must(err)
@@ -333,7 +333,7 @@ func startJudged(t *testing.T, db, file string, partitions int) *judgedSink {
 
 // follow sets the sink whose views the database has.
 func (s *judgedSink) follow(sink *Sink) {
-	plan, _ := sink.layout(s.dialect(), s.log.Partitions()).Plan()
+	plan, _ := sink.spec.layout(s.dialect(), s.log.Partitions()).Plan()
 	s.sink = sink
 	s.clock = plan.Clock()
 }
@@ -342,8 +342,8 @@ func (s *judgedSink) follow(sink *Sink) {
 func (s *judgedSink) tickTo(now time.Time) {
 	s.Helper()
 	s.about = fmt.Sprint("after the tick to ", now)
-	other := *s.sink
-	other.frozen = now
+	other := newLogSink(new(*s.sink.spec))
+	other.spec.frozen = now
 	s.must(other.Materialize(s.Context()))
 	s.compare()
 }
@@ -356,8 +356,8 @@ func (s *judgedSink) edit(file string, meanwhile func()) {
 	judge.about = "at the fill"
 	sink, err := Parse("judged.yaml", []byte(file), Options{DB: s.db})
 	judge.must(err)
-	sink.frozen = judgedStart
-	sink.reached = func(string) { meanwhile() }
+	sink.spec.frozen = judgedStart
+	sink.spec.reached = func(string) { meanwhile() }
 	judge.must(sink.Materialize(s.Context()))
 	s.viewJudge = judge
 	s.follow(sink)
@@ -399,9 +399,9 @@ func (s *judgedSink) apply(partitions ...[]waltz.Transaction) {
 // verified returns what verify says about the materialized views.
 func (s *judgedSink) verified() []Verified {
 	s.Helper()
-	v := &verifier{sink: s.sink, shown: true, options: VerifyOptions{Progress: func(string) {}}}
-	v.layout = s.sink.layout(s.dialect(), s.log.Partitions())
-	s.must(s.sink.inRegistry(func(r *tables.Registry) (err error) {
+	v := &verifier{sink: s.sink.spec, shown: true, options: VerifyOptions{Progress: func(string) {}}}
+	v.layout = s.sink.spec.layout(s.dialect(), s.log.Partitions())
+	s.must(s.sink.spec.db.withRegistry(func(r *tables.Registry) (err error) {
 		v.selects, err = r.Definitions(s.Context(), v.layout)
 		return err
 	}))

@@ -126,7 +126,7 @@ func TestMaterializedViewsAreEdited(t *testing.T) {
 		require.Empty(s, s.wrong(first))
 
 		// An earlier release would write the tables alone. It takes the one for other rules, and the other for a pause.
-		require.NotEqual(s, first.rules.Fingerprint(), s.ask("SELECT fingerprint FROM waltz_sinks"))
+		require.NotEqual(s, first.spec.rules.Fingerprint(), s.ask("SELECT fingerprint FROM waltz_sinks"))
 		require.NotEqual(s, "0", s.ask("SELECT paused FROM waltz_sinks"))
 		require.NoError(s, first.Pause(s.Context(), false))
 		require.NotEqual(s, "0", s.ask("SELECT paused FROM waltz_sinks"))
@@ -147,7 +147,7 @@ func TestMaterializedViewsAreEdited(t *testing.T) {
 
 		open()
 		require.Empty(s, s.steps())
-		require.Equal(s, first.rules.Fingerprint()+" 0", s.ask("SELECT fingerprint, paused FROM waltz_sinks"))
+		require.Equal(s, first.spec.rules.Fingerprint()+" 0", s.ask("SELECT fingerprint, paused FROM waltz_sinks"))
 		s.add(stockChange{"drop_items": {{"id": 2}}})
 		wait()
 		require.Equal(s, "1", s.ask("SELECT id FROM items"))

@@ -22,7 +22,7 @@ import (
 // onStage makes a sink call do when its first fill reaches a stage. The fill must reach it.
 func (r report) onStage(sink *Sink, stage string, do func()) {
 	done := false
-	sink.reached = func(reached string) {
+	sink.spec.reached = func(reached string) {
 		if reached == stage && !done {
 			done = true
 			do()
@@ -64,7 +64,7 @@ func TestAnEarlierReleaseFillsTheStepsOfAJob(t *testing.T) {
 		s := startFilling(r.T, r.db)
 		edited := s.edited()
 		s.onStage(edited, "computed", func() {
-			plan, _ := edited.layout(s.dialect(), 2).Plan()
+			plan, _ := edited.spec.layout(s.dialect(), 2).Plan()
 			prefix, _, _ := strings.Cut(s.leftByFills()[0], "_fill")
 			store := upkeep.Store{Dialect: s.dialect(), Prefix: prefix}
 			stored, err := store.Load(s.Context(), sqltable.Standard(s.pool))
@@ -75,7 +75,7 @@ func TestAnEarlierReleaseFillsTheStepsOfAJob(t *testing.T) {
 				}
 			}
 			require.NoError(s, store.Save(s.Context(), sqltable.Standard(s.pool), plan.With(stored)))
-			s.exec("UPDATE waltz_sinks SET fingerprint = '" + edited.rules.Fingerprint() + "+earlier'")
+			s.exec("UPDATE waltz_sinks SET fingerprint = '" + edited.spec.rules.Fingerprint() + "+earlier'")
 			s.change()
 		})
 		require.NoError(s, edited.Materialize(s.Context()))
@@ -113,12 +113,12 @@ func TestARepairAfterEditsOfOthers(t *testing.T) {
 func TestALookDoesNotMisleadTheBatches(t *testing.T) {
 	s := newStockLog(newReport(t, "sqlite://"+t.TempDir()+"/view.db"))
 	sink := s.caughtUp(s.file("", byGroup))
-	require.NoError(s, sink.inRegistry(func(r *tables.Registry) error {
+	require.NoError(s, sink.spec.db.withRegistry(func(r *tables.Registry) error {
 		seen, err := r.Glance(s.Context(), "stock", 1)
 		require.NoError(s, err)
 		require.NoError(s, s.file("", highest).Materialize(s.Context()))
 		sink = s.file("", byGroup)
-		_, err = r.ViewStates(s.Context(), seen, sink.keeper)
+		_, err = r.ViewStates(s.Context(), seen, sink.spec.keeper)
 		return err
 	}))
 	require.NoError(s, s.file("", byGroup).Materialize(s.Context()))
@@ -165,8 +165,8 @@ func TestATickLocksOneMark(t *testing.T) {
 		require.NoError(s, other.QueryRow(fmt.Sprint(mark, "number = ", last, " FOR UPDATE")).Scan(&last))
 		ctx, cancel := context.WithTimeout(s.Context(), 20*time.Second)
 		defer cancel()
-		require.NoError(s, sink.inRegistry(func(r *tables.Registry) error {
-			_, err := r.Tick(ctx, sink.layout(r.Dialect, 2), time.Date(2001, 1, 1, 0, 0, 0, 0, time.UTC))
+		require.NoError(s, sink.spec.db.withRegistry(func(r *tables.Registry) error {
+			_, err := r.Tick(ctx, sink.spec.layout(r.Dialect, 2), time.Date(2001, 1, 1, 0, 0, 0, 0, time.UTC))
 			return err
 		}))
 	})

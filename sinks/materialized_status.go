@@ -32,7 +32,7 @@ type MaterializedStatus struct {
 
 // MaterializedStatus returns what the running sink has seen in the last second. It does not connect.
 func (s *Sink) MaterializedStatus() MaterializedStatus {
-	states := s.seen.Load()
+	states := s.spec.live.seen.Load()
 	if states == nil {
 		return MaterializedStatus{}
 	}

@@ -25,7 +25,7 @@ func (s stockLog) continues(head, view string) {
 	var said bytes.Buffer
 	for range 2 {
 		sink := s.file(head, view)
-		sink.options.Logger = slog.New(slog.NewTextHandler(&said, nil))
+		sink.spec.db.log = slog.New(slog.NewTextHandler(&said, nil))
 		s.add(stockChange{"items": {{"id": 3, "g": 1, "n": 10}}})
 		s.caughtUp(sink)
 	}

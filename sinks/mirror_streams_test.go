@@ -92,7 +92,7 @@ func TestMirrorReadsValuesOfSources(t *testing.T) {
 		if c.schema != "" {
 			data = fmt.Sprintf(`{"schema":{"fields":[{"field":"after","fields":[{"field":"v",%s}]}]},"payload":%s}`, c.schema, data)
 		}
-		if got := changesOf(s.rules.Evaluator(), data); strings.HasPrefix(got, "! ") {
+		if got := changesOf(s.spec.rules.Evaluator(), data); strings.HasPrefix(got, "! ") {
 			require.Contains(t, got, c.want, data)
 		} else {
 			require.Equal(t, c.want, got, data)
@@ -102,7 +102,7 @@ func TestMirrorReadsValuesOfSources(t *testing.T) {
 
 func TestMirrorSkipsNotices(t *testing.T) {
 	const view = "mirror: true, columns: { id: int64 }"
-	e := mirrorOf(t, "changes: debezium", view).rules.Evaluator()
+	e := mirrorOf(t, "changes: debezium", view).spec.rules.Evaluator()
 	for _, data := range []string{
 		`{"ts_ms":1}`, `{"schema":{},"payload":{"ts_ms":1}}`, `{"status":"BEGIN","id":"5:7","event_count":null}`,
 		`{"op":"m","source":{"table":""},"message":{}}`, `{"source":{"table":"item"},"ddl":"ALTER TABLE item"}`,
@@ -111,7 +111,7 @@ func TestMirrorSkipsNotices(t *testing.T) {
 	}
 	require.Contains(t, changesOf(e, `{"id":1,"ts_ms":1}`), "source.table is missing", "a bare row is no heartbeat")
 
-	e = mirrorOf(t, "changes: maxwell", view).rules.Evaluator()
+	e = mirrorOf(t, "changes: maxwell", view).spec.rules.Evaluator()
 	require.Empty(t, changesOf(e, `{"table":"item","type":"bootstrap-start","data":{}}`))
 	require.Equal(t, "copy 1", changesOf(e, `{"table":"item","type":"bootstrap-insert","data":{"id":1}}`))
 }
@@ -119,9 +119,9 @@ func TestMirrorSkipsNotices(t *testing.T) {
 func TestMirrorWarnsOnce(t *testing.T) {
 	s := mirrorOf(t, "changes: debezium", "mirror: true, columns: { id: int64, titel: 'text?' }")
 	var warnings []string
-	s.rules.WarnTo(func(text string) { warnings = append(warnings, text) })
+	s.spec.rules.WarnTo(func(text string) { warnings = append(warnings, text) })
 	for range 2 {
-		e := s.rules.Evaluator()
+		e := s.spec.rules.Evaluator()
 		changesOf(e, debeziumEvent("c", "null", `{"id":1,"title":"a"}`))
 		changesOf(e, debeziumEvent("u", "null", `{"id":1}`)) // it erases nothing
 		changesOf(e, strings.Replace(debeziumEvent("c", "null", `{"id":1,"titel":"a"}`), "public", "archive", 1))
@@ -135,18 +135,18 @@ func TestMirrorWarnsOnce(t *testing.T) {
 
 func TestMirrorNamesTheRemedy(t *testing.T) {
 	const view = "mirror: true, columns: { id: int64, tier: text }"
-	e := mirrorOf(t, "changes: debezium", view).rules.Evaluator()
+	e := mirrorOf(t, "changes: debezium", view).spec.rules.Evaluator()
 	require.Regexp(t, `tier is missing.*with a \?.*new snapshot`, changesOf(e, debeziumEvent("c", "null", `{"id":1}`)))
 	require.Contains(t, changesOf(e, `{"Customer":"1"}`), "kind 1 are not changes of rows, give each mirror kind:")
-	e = mirrorOf(t, "changes: { table: none }", view).rules.Evaluator()
+	e = mirrorOf(t, "changes: { table: none }", view).spec.rules.Evaluator()
 	require.Contains(t, changesOf(e, `{"Customer":"1"}`), "give each mirror kind:")
 
 	s := mirrorOf(t, "changes: debezium", view+", kind: 2")
 	var warnings []string
-	s.rules.WarnTo(func(text string) { warnings = append(warnings, text) })
-	require.Empty(t, changesOf(s.rules.Evaluator(), `{"Customer":"1"}`))
+	s.spec.rules.WarnTo(func(text string) { warnings = append(warnings, text) })
+	require.Empty(t, changesOf(s.spec.rules.Evaluator(), `{"Customer":"1"}`))
 	require.Empty(t, warnings)
-	require.Empty(t, changesOf(s.rules.Evaluator(), debeziumEvent("d", `{"id":1}`, "null")))
+	require.Empty(t, changesOf(s.spec.rules.Evaluator(), debeziumEvent("d", `{"id":1}`, "null")))
 	require.Len(t, warnings, 1)
 	require.Contains(t, warnings[0], "skips changes of its table that have kind 1")
 }
@@ -209,10 +209,10 @@ derived: [{ view: bodies, materialized: true, sql: "SELECT id, body FROM item" }
 		}
 		for _, bytesMax := range []int{1 << 30, 25_000} {
 			replayed := map[int]string{}
-			replay := tables.NewReplay(s.layout(sqldialect.SQLite, 1), bytesMax, func(c tables.Compared) {
+			replay := tables.NewReplay(s.spec.layout(sqldialect.SQLite, 1), bytesMax, func(c tables.Compared) {
 				replayed[int(c.Want[0].Int)] = c.Want[len(c.Want)-1].Text
 			})
-			e := s.rules.Evaluator()
+			e := s.spec.rules.Evaluator()
 			for _, data := range log {
 				changes, err := e.Changes(rules.Transaction{Data: []byte(data)})
 				require.NoError(t, err)
@@ -230,7 +230,7 @@ derived: [{ view: bodies, materialized: true, sql: "SELECT id, body FROM item" }
 // A sink that has stopped at a placeholder in an insert continues without a new version.
 func TestReplacingAPlaceholderWithNullKeepsTheFingerprint(t *testing.T) {
 	fingerprint := func(replace string) string {
-		return mirrorOf(t, "changes: debezium", "mirror: true, columns: { id: int64, body: { type: 'text?'"+replace+" } }").rules.Fingerprint()
+		return mirrorOf(t, "changes: debezium", "mirror: true, columns: { id: int64, body: { type: 'text?'"+replace+" } }").spec.rules.Fingerprint()
 	}
 	require.Equal(t, fingerprint(""), fingerprint(", replace: { unavailable: null }"))
 	require.NotEqual(t, fingerprint(""), fingerprint(", replace: { unavailable: lost }"))

@@ -82,7 +82,7 @@ func TestMirrorReadsChanges(t *testing.T) {
 		{"changes: true", named + ", kind: 2", map[string]string{`not a change`: ""}},
 		{"changes: true, kinds: { 1: {}, 2: { n: int64 } }", named + ", kind: 1", map[string]string{`{"table":"item","op":"d","before":{"id":1}}`: "delete 1"}},
 	} {
-		e := mirrorOf(t, c.source, c.view).rules.Evaluator()
+		e := mirrorOf(t, c.source, c.view).spec.rules.Evaluator()
 		for data, want := range c.want {
 			changes, err := e.Changes(rules.Transaction{Header: 1, Data: []byte(data)})
 			if len(changes) > 0 {
@@ -189,9 +189,9 @@ func TestMirrorFingerprint(t *testing.T) {
 		{"changes: true", "mirror: true, columns: { id: { type: date, from: id } }"},
 		{"changes: true", "mirror: true, columns: { id: { type: date, unit: ms } }"},
 	} {
-		hash := mirrorOf(t, c[0], c[1]).rules.Fingerprint()
+		hash := mirrorOf(t, c[0], c[1]).spec.rules.Fingerprint()
 		require.False(t, seen[hash], c)
 		seen[hash] = true
 	}
-	require.True(t, seen[mirrorOf(t, "changes: { format: plain, op: op }", view).rules.Fingerprint()], "defaults may be written out")
+	require.True(t, seen[mirrorOf(t, "changes: { format: plain, op: op }", view).spec.rules.Fingerprint()], "defaults may be written out")
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -33,72 +34,108 @@ const promoteWait = time.Second
 // applied, unless they were discarded, if it has skipped more transactions, if it starts later, if its set lacks
 // a partition, or if one of its materialized views is broken. A dead letter that was discarded in the old version is
 // discarded in the new one, too.
-func (s *Sink) Promote(ctx context.Context) error { return s.promote(ctx, promotion{}) }
+func (s *Sink) Promote(ctx context.Context) error { return s.promote(ctx, false) }
 
 // PromoteIncomplete is like [Sink.Promote], but accepts dead letters, skipped transactions, a later start, another
 // set of partitions and broken views. It also accepts that the old version has more transactions, if that was made from another log, such as
 // the one from which this log was restored.
 func (s *Sink) PromoteIncomplete(ctx context.Context) error {
-	return s.promote(ctx, promotion{incomplete: true})
+	return s.promote(ctx, true)
 }
 
-// promotion says what a promotion accepts.
-type promotion struct {
+func (s *Sink) promote(ctx context.Context, incomplete bool) error {
+	if err := s.source.requireTables(automatic); err != nil {
+		return err
+	}
+	current, err := s.spec.current(ctx)
+	if err != nil {
+		return err
+	}
+	return promoter{spec: current, incomplete: incomplete}.run(ctx)
+}
+
+// Back makes readers see the version that they saw before the current one, and returns it. Unlike
+// [Sink.Promote], it only warns if that version is behind.
+func (s *Sink) Back(ctx context.Context) (version int, err error) {
+	if err := s.source.requireTables(automatic); err != nil {
+		return 0, err
+	}
+	err = s.spec.db.withRegistry(func(r *tables.Registry) error {
+		if version, err = r.Before(ctx, s.Name()); err != nil {
+			return err
+		}
+		all, err := versionsOf(ctx, r, s.Name(), nil)
+		if err != nil {
+			return err
+		}
+		shown := slices.IndexFunc(all, func(v Version) bool { return v.Shown })
+		for _, v := range all {
+			if v.Version == version && shown >= 0 && v.behind(&all[shown]) != nil {
+				s.spec.db.logger(nil).Warn("readers go back in time, because the previous version is behind: run its file to let it catch up", "sink", s.Name(), "version", version)
+			}
+		}
+		return s.spec.db.waiter(nil).retry(ctx, func() error { return r.Show(ctx, s.Name(), version) })
+	})
+	return version, err
+}
+
+// promoter compares a version with the one that readers see, and switches the readers.
+type promoter struct {
+	*spec
+	registry   *tables.Registry
 	incomplete bool // see [Sink.PromoteIncomplete]
 	diverged   bool // see [replacement]
 }
 
-func (s *Sink) promote(ctx context.Context, p promotion) error {
-	if err := s.needsBinding(automatic); err != nil {
-		return err
-	}
-	s, err := s.Current(ctx)
-	if err != nil {
-		return err
-	}
-	return s.patiently(ctx, func(r *tables.Registry) error {
-		v, err := r.Find(ctx, s.Name(), s.Version())
-		if err != nil {
-			return err
-		}
-		l := s.layout(r.Dialect, len(v.Start))
-		if err := v.Fits(l); err != nil {
-			return err
-		}
-		shown, next, err := s.compared(ctx, r)
-		otherLog := shown != nil && next != nil && next.LogID != "" && shown.LogID != next.LogID
-		unrelated := otherLog || p.diverged
-		if err == nil && (!unrelated || !p.incomplete) {
-			err = s.caughtUp(ctx, r)
-		}
-		if otherLog && errors.Is(err, ErrBehind) {
-			return fmt.Errorf("%w (%w): version %d was made from another log, %q, so version %d may never get them, as after a restore: let waltz sink rebuild finish first",
-				ErrIncomplete, err, shown.Version, shown.LogID, s.Version())
-		}
-		if err != nil {
-			return err
-		}
-		if !unrelated {
-			if _, err := s.inheritDiscards(ctx, r); err != nil {
-				return err
-			}
-		}
-		if !p.incomplete {
-			if err := s.complete(ctx, r, v.Start); err != nil {
-				return err
-			}
-		}
-		err = r.Promote(ctx, l, p.incomplete)
-		if broken, is := errors.AsType[*tables.BrokenError](err); is {
-			return fmt.Errorf("%w: %w", ErrIncomplete, broken)
-		}
-		return err
+func (p promoter) run(ctx context.Context) error {
+	return p.db.patiently(ctx, func(r *tables.Registry) error {
+		p.registry = r
+		return p.attempt(ctx)
 	})
 }
 
+func (p promoter) attempt(ctx context.Context) error {
+	v, err := p.registry.Find(ctx, p.rules.Name, p.rules.Version)
+	if err != nil {
+		return err
+	}
+	l := p.layout(p.registry.Dialect, len(v.Start))
+	if err := v.Fits(l); err != nil {
+		return err
+	}
+	shown, next, err := compared(ctx, p.registry, p.rules)
+	otherLog := shown != nil && next != nil && next.LogID != "" && shown.LogID != next.LogID
+	unrelated := otherLog || p.diverged
+	if err == nil && (!unrelated || !p.incomplete) {
+		err = p.caughtUp(ctx)
+	}
+	if otherLog && errors.Is(err, ErrBehind) {
+		return fmt.Errorf("%w (%w): version %d was made from another log, %q, so version %d may never get them, as after a restore: let waltz sink rebuild finish first",
+			ErrIncomplete, err, shown.Version, shown.LogID, p.rules.Version)
+	}
+	if err != nil {
+		return err
+	}
+	if !unrelated {
+		if _, err := p.inheritDiscards(ctx); err != nil {
+			return err
+		}
+	}
+	if !p.incomplete {
+		if err := p.complete(ctx, v.Start); err != nil {
+			return err
+		}
+	}
+	err = p.registry.Promote(ctx, l, p.incomplete)
+	if broken, is := errors.AsType[*tables.BrokenError](err); is {
+		return fmt.Errorf("%w: %w", ErrIncomplete, broken)
+	}
+	return err
+}
+
 // caughtUp waits until the file's version is as far as the one that readers see is now.
-func (s *Sink) caughtUp(ctx context.Context, r *tables.Registry) error {
-	shown, next, err := s.compared(ctx, r)
+func (p promoter) caughtUp(ctx context.Context) error {
+	shown, next, err := compared(ctx, p.registry, p.rules)
 	for moved := time.Now(); err == nil && shown != nil && next != nil; {
 		behind := next.behind(shown)
 		if behind == nil || time.Since(moved) > promoteWait || next.Paused {
@@ -108,7 +145,7 @@ func (s *Sink) caughtUp(ctx context.Context, r *tables.Registry) error {
 		if err := retry.Sleep(ctx, 50*time.Millisecond); err != nil {
 			return err
 		}
-		_, next, err = s.compared(ctx, r) // the old version may go on meanwhile
+		_, next, err = compared(ctx, p.registry, p.rules) // the old version may go on meanwhile
 		if next != nil && next.transactions() > before {
 			moved = time.Now()
 		}
@@ -118,18 +155,18 @@ func (s *Sink) caughtUp(ctx context.Context, r *tables.Registry) error {
 
 // complete returns an error if the file's version has left out transactions that readers can see. It
 // began after the marks in start.
-func (s *Sink) complete(ctx context.Context, r *tables.Registry, start []int64) error {
-	shown, next, err := s.compared(ctx, r)
+func (p promoter) complete(ctx context.Context, start []int64) error {
+	shown, next, err := compared(ctx, p.registry, p.rules)
 	if err != nil || shown == nil || next == nil {
 		return err
 	}
-	old, err := r.Find(ctx, s.Name(), shown.Version)
+	old, err := p.registry.Find(ctx, p.rules.Name, shown.Version)
 	if err != nil {
 		return err
 	}
 	for _, was := range shown.Partitions {
 		i := was.Partition
-		p, has := next.partition(i)
+		own, has := next.partition(i)
 		if !has && len(next.Partitions) > 0 {
 			return fmt.Errorf("%w: version %d has %s, and version %d has %s", ErrIncomplete, next.Version, next.set(), shown.Version, shown.set())
 		}
@@ -138,35 +175,35 @@ func (s *Sink) complete(ctx context.Context, r *tables.Registry, start []int64) 
 		}
 		if start[i] > old.Start[i] {
 			return fmt.Errorf("%w: in partition %d, version %d starts at transaction %d, and version %d at %d",
-				ErrIncomplete, p.Partition, next.Version, start[i]+1, shown.Version, old.Start[i]+1)
+				ErrIncomplete, own.Partition, next.Version, start[i]+1, shown.Version, old.Start[i]+1)
 		}
-		if skipped := was.Skipped; p.Skipped > skipped { // which ones is not stored
+		if skipped := was.Skipped; own.Skipped > skipped { // which ones is not stored
 			return fmt.Errorf("%w: in partition %d, version %d has skipped %d transactions, and version %d has skipped %d: correct the rules in a new version",
-				ErrIncomplete, p.Partition, next.Version, p.Skipped, shown.Version, skipped)
+				ErrIncomplete, own.Partition, next.Version, own.Skipped, shown.Version, skipped)
 		}
-		if p.Dead == 0 {
+		if own.Dead == 0 {
 			continue
 		}
-		n, first, err := r.Lacks(ctx, s.Name(), next.Version, old, p.Partition)
+		n, first, err := p.registry.Lacks(ctx, p.rules.Name, next.Version, old, own.Partition)
 		if err != nil {
 			return err
 		}
 		if n > 0 {
 			return fmt.Errorf("%w: in partition %d, version %d has dead letters that are none in version %d (%d, from transaction %d on): waltz dead list shows them; retry or discard them, or correct the rules in a new version",
-				ErrIncomplete, p.Partition, next.Version, shown.Version, n, first)
+				ErrIncomplete, own.Partition, next.Version, shown.Version, n, first)
 		}
 	}
 	return nil
 }
 
 // compared returns the version that readers see, and that of the file. Either may be nil.
-func (s *Sink) compared(ctx context.Context, r *tables.Registry) (shown, next *Version, err error) {
-	versions, err := s.versions(ctx, r)
+func compared(ctx context.Context, r *tables.Registry, sink *rules.Sink) (shown, next *Version, err error) {
+	versions, err := versionsOf(ctx, r, sink.Name, nil)
 	for i, v := range versions {
 		if v.Shown {
 			shown = &versions[i]
 		}
-		if v.Version == s.Version() {
+		if v.Version == sink.Version {
 			next = &versions[i]
 		}
 	}
@@ -196,29 +233,4 @@ func (v *Version) behind(other *Version) error {
 		}
 	}
 	return nil
-}
-
-// Back makes readers see the version that they saw before the current one, and returns it. Unlike
-// [Sink.Promote], it only warns if that version is behind.
-func (s *Sink) Back(ctx context.Context) (version int, err error) {
-	if err := s.needsBinding(automatic); err != nil {
-		return 0, err
-	}
-	err = s.inRegistry(func(r *tables.Registry) error {
-		if version, err = r.Before(ctx, s.Name()); err != nil {
-			return err
-		}
-		all, err := s.versions(ctx, r)
-		if err != nil {
-			return err
-		}
-		shown := slices.IndexFunc(all, func(v Version) bool { return v.Shown })
-		for _, v := range all {
-			if v.Version == version && shown >= 0 && v.behind(&all[shown]) != nil {
-				s.logger(nil).Warn("readers go back in time, because the previous version is behind: run its file to let it catch up", "sink", s.Name(), "version", version)
-			}
-		}
-		return s.waiter(nil).retry(ctx, func() error { return r.Show(ctx, s.Name(), version) })
-	})
-	return version, err
 }

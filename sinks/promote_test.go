@@ -23,7 +23,7 @@ func TestPromoteRefusesMissingTransactions(t *testing.T) {
 		log := given(`{"shop":"north","n":1}`, `{"shop":"north"}`, `{"shop":"north","n":100}`, `{"shop":"north"}`)
 		build := func(version int, effects, policy string, log []waltz.Committed) *Sink {
 			s := r.sink(version, effects)
-			s.file.Errors.Data.Value, s.file.Errors.Loss.Value = policy, policy == "skip"
+			s.spec.file.Errors.Data.Value, s.spec.file.Errors.Loss.Value = policy, policy == "skip"
 			_, err := runAll(r.T, s, [][]waltz.Committed{log}, applier.Options{})
 			require.NoError(r, err)
 			return s
@@ -67,7 +67,7 @@ func TestVersionsShowAStoppedPartition(t *testing.T) {
 		require.Error(r, err)
 		require.Equal(r, Partition{Stopped: true, ErrorCode: "SINK_DATA"}, partition())
 
-		s.file.Errors.Data.Value = "dead_letter"
+		s.spec.file.Errors.Data.Value = "dead_letter"
 		_, err = runAll(r.T, s, log, applier.Options{})
 		require.NoError(r, err)
 		require.Equal(r, Partition{HighWaterMark: 1, Dead: 1}, partition())

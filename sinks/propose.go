@@ -92,7 +92,7 @@ func trySample(text []byte, sample []waltz.Committed) error {
 	if err != nil {
 		return err
 	}
-	e := s.rules.Evaluator()
+	e := s.spec.rules.Evaluator()
 	for _, c := range sample {
 		changes, err := e.Changes(rules.Transaction{Header: int32(c.Header), Data: c.Data})
 		for _, change := range changes {
@@ -198,7 +198,7 @@ func firstResult(ctx context.Context, text []byte, table string) (all []propose.
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	t := &tester{sink: s, test: &s.file.Tests[0], dir: dir}
+	t := &tester{sink: s.spec, test: &s.spec.file.Tests[0], dir: dir}
 	if err := t.prepare(ctx); err != nil {
 		return nil, err
 	}

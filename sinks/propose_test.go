@@ -74,7 +74,7 @@ func (p proposal) rebuild(all []waltz.Committed) []string {
 // passesItsTest applies the transactions of the file's test once.
 func (p proposal) passesItsTest() {
 	p.t.Helper()
-	t := &tester{sink: p.Sink, test: &p.file.Tests[0], dir: p.t.TempDir()}
+	t := &tester{sink: p.spec, test: &p.spec.file.Tests[0], dir: p.t.TempDir()}
 	require.NoError(p.t, t.prepare(p.t.Context()), p.text)
 	require.NoError(p.t, t.run(p.t.Context(), func() int { return 2 }), p.text)
 }

@@ -229,7 +229,7 @@ func TestDerivedSQLOnEveryType(t *testing.T) {
 		s, err := Load("testdata/everything.yaml", Options{DB: r.db})
 		require.NoError(r, err)
 		for _, table := range s.Tables() {
-			s.rules.Derived = append(s.rules.Derived, rules.Derived{Name: "all_" + table, SQL: "SELECT * FROM " + table})
+			s.spec.rules.Derived = append(s.spec.rules.Derived, rules.Derived{Name: "all_" + table, SQL: "SELECT * FROM " + table})
 		}
 		require.NoError(r, s.Check(r.Context(), 1))
 		require.NoError(r, s.Check(r.Context(), 4))
@@ -494,7 +494,7 @@ func TestExternalTablesNeedNoDDL(t *testing.T) {
 		execute(r.T, r.db, migrationOf(r.T, r.sink(1, plainSum, summed), 1))
 		_, limited := r.user("SELECT, INSERT, UPDATE, DELETE")
 		s := limited.sink(1, plainSum, summed)
-		s.file.Target.Tables.Value = "external"
+		s.spec.file.Target.Tables.Value = "external"
 		require.NoError(r, s.Check(r.Context(), 1))
 		require.NoError(r, r.build(s).Pause(r.Context(), true))
 		require.Equal(r, "5", r.ask("SELECT * FROM summed"))
@@ -533,7 +533,7 @@ func TestLongReaderDoesNotStopOthers(t *testing.T) {
 	onServers(t, func(r report) {
 		r.build(r.sink(1, plainSum, summed))
 		second, said := r.build(r.sink(2, widened, summed)), make(warnings, 1)
-		second.options.Logger = said.logger()
+		second.spec.db.log = said.logger()
 		who, end := r.longReader("sales")
 		r.build(r.sink(1, plainSum, summed, "more: SELECT shop FROM sales")) // it changes no view that is in use
 

@@ -39,7 +39,7 @@ func TestReplace(t *testing.T) {
 		require.Equal(r, "1 1", r.versions())
 
 		changed := r.sink(1, tenfold, summed)
-		changed.rules.Derived[0].Materialized = true
+		changed.spec.rules.Derived[0].Materialized = true
 		_, err := changed.Build(r.Context(), c, BuildOptions{})
 		require.ErrorContains(r, err, "waltz sink rebuild --replace")
 		for range 2 {
@@ -93,7 +93,7 @@ func TestAReplacementThatFailsLeavesTheOldTables(t *testing.T) {
 	require.ErrorContains(t, picky.Check(t.Context(), 1), "SINK050", "nobody runs the unfinished tables by mistake")
 
 	late := r.sink(1, tenfold)
-	late.file.Source.Start.Value = "latest"
+	late.spec.start.text = "latest"
 	require.ErrorIs(t, r.replace(c, late), ErrIncomplete)
 	require.Equal(t, "1 1, 20001 0", r.versions(), "the first attempt is gone")
 
@@ -101,7 +101,7 @@ func TestAReplacementThatFailsLeavesTheOldTables(t *testing.T) {
 	require.ErrorIs(t, r.replace(other, r.sink(1, tenfold)), applier.ErrOtherLog)
 
 	external := r.sink(1, tenfold)
-	external.file.Target.Tables.Value = "external"
+	external.spec.file.Target.Tables.Value = "external"
 	require.ErrorContains(t, r.replace(c, external), "tables: external")
 	require.Equal(t, "north 100", r.ask("SELECT * FROM sales"))
 
@@ -158,7 +158,7 @@ func TestTheDiscardsOfADivergedVersionAreNotInherited(t *testing.T) {
 	c := log.Client()
 	sell(log, `{"shop":"north","n":100}`)
 	s := r.sink(1, "add: { amount: 'd.n / (100 - d.n)' }")
-	s.file.Errors.Data.Value = "dead_letter"
+	s.spec.file.Errors.Data.Value = "dead_letter"
 	require.NoError(t, r.replace(c, s))
 	r.discard(0)
 	r.exec("UPDATE waltz_high_water_marks SET high_water_mark = 5")
@@ -251,7 +251,7 @@ func TestNewVersionsKeepDiscards(t *testing.T) {
 		}
 		picky := func(version int, factor, policy string) *Sink { // it fails for 100
 			s := r.sink(version, "add: { amount: 'd.n * "+factor+" + 0 * (1 / (100 - d.n))' }")
-			s.file.Errors.Data.Value = policy
+			s.spec.file.Errors.Data.Value = policy
 			return s
 		}
 		require.NoError(r, r.replace(c, picky(1, "1", "dead_letter")))
@@ -265,9 +265,9 @@ func TestNewVersionsKeepDiscards(t *testing.T) {
 		// This version runs beside the active one, and has a further dead letter.
 		last := sell(log, `{"shop":"north","n":100}`)
 		next := picky(2, "100", "dead_letter")
-		v, err := next.openLog(r.Context(), applier.FromClient(c), applier.Options{})
+		v, err := next.OpenLog(r.Context(), applier.FromClient(c), applier.Options{})
 		require.NoError(r, err)
-		b := &builder{view: v}
+		b := &builder{view: v.(retryView)}
 		require.NoError(r, b.running(r.Context(), func(ctx context.Context) error { return v.WaitFor(ctx, 0, last) }))
 		require.NoError(r, v.Close())
 		require.NoError(r, next.Promote(r.Context()))

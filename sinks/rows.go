@@ -2,6 +2,7 @@ package sinks
 
 import (
 	"context"
+	"database/sql"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
@@ -22,6 +24,16 @@ type Rows struct {
 	Columns []string
 	Rows    [][]Cell
 	types   []schema.Type // nil for an SQL view that the file defines
+}
+
+func (r *Rows) setColumns(columns []string) error {
+	r.Columns = columns
+	return nil
+}
+
+func (r *Rows) add(row []Cell) error {
+	r.Rows = append(r.Rows, slices.Clone(row))
+	return nil
 }
 
 // Cell is a value as text. Dates are written as 2026-03-01, times in UTC as
@@ -53,78 +65,84 @@ func normal(text string, t schema.Type) string {
 // sink, they are those that readers see.
 func (s *Sink) Rows(ctx context.Context, table string) (*Rows, error) {
 	all := &Rows{}
-	s, err := s.shown(ctx)
-	if err != nil {
-		return all, err
-	}
-	header := func(columns []string) error { all.Columns = columns; return nil }
-	err = s.Each(ctx, table, header, func(row []Cell) error {
-		all.Rows = append(all.Rows, slices.Clone(row))
-		return nil
-	})
-	if v, is := s.rules.View(table); is {
-		for _, c := range v.Columns {
-			all.types = append(all.types, c.Type)
+	return all, s.read(ctx, func(r reader) error {
+		if v, is := r.rules.View(table); is {
+			for _, c := range v.Columns {
+				all.types = append(all.types, c.Type)
+			}
 		}
-	}
-	return all, err
+		return r.each(ctx, table, "", all.setColumns, all.add)
+	})
 }
 
 // Head is like [Sink.Rows], but reads no more than the first n rows.
 func (s *Sink) Head(ctx context.Context, table string, n int) (*Rows, error) {
-	s, err := s.shown(ctx)
-	if err != nil {
-		return &Rows{}, err
-	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	head, enough := &Rows{}, errors.New("enough rows")
-	header := func(columns []string) error { head.Columns = columns; return nil }
-	err = s.inRegistry(func(r *tables.Registry) error {
-		query, err := s.query(ctx, r, table)
-		if err != nil {
-			return err
-		}
-		if !slices.Contains(s.Materialized(), table) { // that query may have a LIMIT of its own
-			query += " LIMIT " + strconv.Itoa(max(n, 0))
-		}
-		err = s.eachOf(ctx, r, table, query, header, func(row []Cell) error {
+	return head, s.read(ctx, func(r reader) error {
+		err := r.each(ctx, table, " LIMIT "+strconv.Itoa(max(n, 0)), head.setColumns, func(row []Cell) error {
 			if len(head.Rows) >= n {
 				cancel() // or the driver reads all the rest
 				return enough
 			}
-			head.Rows = append(head.Rows, slices.Clone(row))
-			return nil
+			return head.add(row)
 		})
 		if errors.Is(err, enough) {
 			return nil
 		}
 		return err
 	})
-	return head, err
 }
 
 // Each reads a table or an SQL view of the file. It calls header once with the names of the
 // columns, and then do for each row. The slice row is used again for the next one.
 func (s *Sink) Each(ctx context.Context, table string, header func(columns []string) error, do func(row []Cell) error) error {
-	s, err := s.shown(ctx)
+	return s.read(ctx, func(r reader) error { return r.each(ctx, table, "", header, do) })
+}
+
+// Empty reports whether the tables of the file's version have no rows.
+func (s *Sink) Empty(ctx context.Context) (bool, error) {
+	found := 0
+	err := s.read(ctx, func(r reader) error {
+		l := r.layout(r.registry.Dialect, 1)
+		for _, v := range r.rules.Views {
+			var n int
+			if err := r.registry.DB.QueryRowContext(ctx, "SELECT count(*) FROM (SELECT 1 AS one FROM "+r.registry.Dialect.Quote(l.Table(v))+" LIMIT 1) AS first").Scan(&n); err != nil {
+				return err
+			}
+			found += n
+		}
+		return nil
+	})
+	return err == nil && found == 0, err
+}
+
+// read calls do with a reader of the version whose tables can be read.
+func (s *Sink) read(ctx context.Context, do func(reader) error) error {
+	shown, err := s.source.shown(ctx)
 	if err != nil {
 		return err
 	}
-	return s.inRegistry(func(r *tables.Registry) error { return s.each(ctx, r, table, header, do) })
+	return shown.db.withRegistry(func(r *tables.Registry) error { return do(reader{shown, r}) })
 }
 
-func (s *Sink) each(ctx context.Context, r *tables.Registry, table string, header func(columns []string) error, do func(row []Cell) error) error {
-	query, err := s.query(ctx, r, table)
+// reader reads the tables and SQL views of one version.
+type reader struct {
+	*spec
+	registry *tables.Registry
+}
+
+// each implements [Sink.Each]. limit is a LIMIT clause, or "".
+func (r reader) each(ctx context.Context, table, limit string, header func(columns []string) error, do func(row []Cell) error) error {
+	query, err := r.query(ctx, table)
 	if err != nil {
 		return err
 	}
-	return s.eachOf(ctx, r, table, query, header, do)
-}
-
-// eachOf reads a table with a query for it.
-func (s *Sink) eachOf(ctx context.Context, r *tables.Registry, table, query string, header func(columns []string) error, do func(row []Cell) error) error {
-	rows, err := r.DB.QueryContext(ctx, query)
+	if !slices.Contains(r.rules.MaterializedNames(), table) { // that query may have a LIMIT of its own
+		query += limit
+	}
+	rows, err := r.registry.DB.QueryContext(ctx, query)
 	if err != nil {
 		return fmt.Errorf("read table %s: %w", table, err)
 	}
@@ -138,10 +156,10 @@ func (s *Sink) eachOf(ctx context.Context, r *tables.Registry, table, query stri
 		columns[i], kinds[i] = c.Name(), resultKinds[c.DatabaseTypeName()]
 	}
 	text := derivedText
-	if r.Dialect == sqldialect.SQLite && s.hasDecimals() {
+	if r.registry.Dialect == sqldialect.SQLite && r.hasDecimals() {
 		text = withoutNoise
 	}
-	if v, is := s.rules.View(table); is {
+	if v, is := r.rules.View(table); is {
 		columns, text = v.Names(), tableText
 		for i, c := range v.Columns {
 			kinds[i] = c.Type.Kind
@@ -206,8 +224,8 @@ func derivedText(v any, kind schema.Kind) string {
 	return fmt.Sprint(v)
 }
 
-func (s *Sink) hasDecimals() bool {
-	return slices.ContainsFunc(s.rules.Views, func(v *rules.View) bool {
+func (r reader) hasDecimals() bool {
+	return slices.ContainsFunc(r.rules.Views, func(v *rules.View) bool {
 		return slices.ContainsFunc(v.Columns, func(c rules.Column) bool { return c.Type.Scale > 0 })
 	})
 }
@@ -223,44 +241,44 @@ func withoutNoise(v any, kind schema.Kind) string {
 	return derivedText(v, kind)
 }
 
-// Empty reports whether the tables of the file's version have no rows.
-func (s *Sink) Empty(ctx context.Context) (bool, error) {
-	s, err := s.shown(ctx)
-	if err != nil {
-		return false, err
-	}
-	found := 0
-	err = s.inRegistry(func(r *tables.Registry) error {
-		l := s.layout(r.Dialect, 1)
-		for _, v := range s.rules.Views {
-			var n int
-			if err := r.DB.QueryRowContext(ctx, "SELECT count(*) FROM (SELECT 1 AS one FROM "+r.Dialect.Quote(l.Table(v))+" LIMIT 1) AS first").Scan(&n); err != nil {
-				return err
-			}
-			found += n
-		}
-		return nil
-	})
-	return found == 0, err
-}
-
 // query returns the SELECT for a table or an SQL view of the file.
-func (s *Sink) query(ctx context.Context, r *tables.Registry, table string) (string, error) {
-	if names := s.names(); !slices.Contains(names, table) {
+func (r reader) query(ctx context.Context, table string) (string, error) {
+	if names := r.rules.Names(); !slices.Contains(names, table) {
 		return "", fmt.Errorf("the file has no table %q%s", table, mistake.Suggestion(table, names))
 	}
-	version, err := r.Find(ctx, s.Name(), s.Version())
+	version, err := r.registry.Find(ctx, r.rules.Name, r.rules.Version)
 	if err != nil {
 		return "", err
 	}
-	if v, is := s.rules.View(table); is {
-		return s.layout(r.Dialect, len(version.Start)).Select(v), nil
+	if v, is := r.rules.View(table); is {
+		return r.layout(r.registry.Dialect, len(version.Start)).Select(v), nil
 	}
-	if s.plans != nil && slices.Contains(s.Materialized(), table) {
-		return s.selectMaterialized(ctx, r, version, table)
+	if r.plans != nil && slices.Contains(r.rules.MaterializedNames(), table) {
+		return r.selectMaterialized(ctx, version, table)
 	}
 	if !version.Shown {
-		return "", fmt.Errorf("the SQL view %s shows another version of sink %s: promote version %d first", table, s.Name(), s.Version())
+		return "", fmt.Errorf("the SQL view %s shows another version of sink %s: promote version %d first", table, r.rules.Name, r.rules.Version)
 	}
-	return "SELECT * FROM " + r.Dialect.Quote(table), nil
+	return "SELECT * FROM " + r.registry.Dialect.Quote(table), nil
+}
+
+// selectMaterialized returns the SELECT for a materialized view of the file's version.
+func (r reader) selectMaterialized(ctx context.Context, version tables.Version, name string) (string, error) {
+	tx, err := r.registry.DB.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = tx.Rollback() }() // it has only read
+	l := r.layout(r.registry.Dialect, len(version.Start))
+	filled, err := l.Filled(ctx, tx)
+	if err != nil {
+		return "", err
+	}
+	if i := slices.IndexFunc(filled, func(v *ivm.View) bool { return v.Name == name }); i >= 0 {
+		return l.ReadMaterialized(filled[i]), nil
+	}
+	if upgraded, _ := r.registry.Upgraded(ctx, l); upgraded && version.Shown { // if that fails, the error below is true, too
+		return "SELECT * FROM " + r.registry.Dialect.Quote(name), nil
+	}
+	return "", fmt.Errorf("the materialized view %s of version %d is not filled yet: waltz sink rebuild fills it", name, r.rules.Version)
 }

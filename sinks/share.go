@@ -20,14 +20,12 @@ type SharedLog interface {
 func Share(client *waltz.Client, all ...*Sink) SharedLog {
 	headers := []waltz.Header{}
 	for _, s := range all {
-		if s.Captured() { // it has its own subscription
-			continue
-		}
-		if s.rules.Headers == nil {
+		wanted := s.source.sharedHeaders()
+		if wanted == nil {
 			headers = nil
 			break
 		}
-		for _, h := range s.rules.Headers {
+		for _, h := range wanted {
 			if !slices.Contains(headers, waltz.Header(h)) {
 				headers = append(headers, waltz.Header(h))
 			}

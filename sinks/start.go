@@ -16,9 +16,16 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// start returns the high-water marks from which a new version begins, as the file says. Those of
+// startPosition says where in the log a new version begins.
+type startPosition struct {
+	sink        string
+	text        string  // source.start in the file
+	latestMarks []int64 // what "latest" has meant for the tables that are built again; nil: the end of the log
+}
+
+// marks returns the high-water marks from which a new version begins, as the file says. Those of
 // partitions outside of the set are None.
-func (s *Sink) start(ctx context.Context, log applier.Log, set partset.Set) ([]int64, error) {
+func (s startPosition) marks(ctx context.Context, log applier.Log, set partset.Set) ([]int64, error) {
 	marks := slices.Repeat([]int64{int64(waltz.None)}, log.Partitions())
 	for _, p := range set.In(log.Partitions()) {
 		end, err := log.HighWaterMark(ctx, p)
@@ -58,8 +65,8 @@ func parseStart(text string) (id waltz.ID, at time.Time, err error) {
 }
 
 // first returns the first transaction of a partition that a new version applies.
-func (s *Sink) first(ctx context.Context, log applier.Log, p waltz.Partition, end waltz.ID) (waltz.ID, error) {
-	id, at, err := parseStart(s.file.Source.Start.Value)
+func (s startPosition) first(ctx context.Context, log applier.Log, p waltz.Partition, end waltz.ID) (waltz.ID, error) {
+	id, at, err := parseStart(s.text)
 	switch {
 	case err != nil:
 		return 0, err
@@ -80,7 +87,7 @@ func (s *Sink) first(ctx context.Context, log applier.Log, p waltz.Partition, en
 }
 
 // checkReadable refuses a new version whose first transaction the log has discarded.
-func (s *Sink) checkReadable(ctx context.Context, log applier.Log, p waltz.Partition, first waltz.ID) error {
+func (s startPosition) checkReadable(ctx context.Context, log applier.Log, p waltz.Partition, first waltz.ID) error {
 	l, can := unshared(log).(interface {
 		Bounds(context.Context, waltz.Partition) (waltz.Bounds, error)
 	})
@@ -92,7 +99,7 @@ func (s *Sink) checkReadable(ctx context.Context, log applier.Log, p waltz.Parti
 		return err
 	}
 	return fmt.Errorf("sink %s would begin at transaction %d of partition %d: %w, and begins at %d; nothing was created: "+
-		"write start: latest or a later time in the file's source, if the tables may lack what came before", s.Name(), first, p, waltz.ErrTrimmed, b.First)
+		"write start: latest or a later time in the file's source, if the tables may lack what came before", s.sink, first, p, waltz.ErrTrimmed, b.First)
 }
 
 // unshared returns the log behind that of [Share], which has more methods.

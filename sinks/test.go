@@ -51,8 +51,8 @@ type TestOptions struct {
 // once, in random batches, and on SQLite also with a crash before and after each commit. All runs
 // must give the expected rows.
 func (s *Sink) Test(ctx context.Context, o TestOptions) (results []TestResult, err error) {
-	if s.Captured() {
-		return nil, fmt.Errorf("%w, so it has no tests: waltz sink lint checks its SELECTs, and waltz sink verify compares its views with the source", ErrCaptured)
+	if err := s.source.requireLog("so it has no tests: waltz sink lint checks its SELECTs, and waltz sink verify compares its views with the source"); err != nil {
+		return nil, err
 	}
 	dir, err := os.MkdirTemp("", "waltz-sink-test-")
 	if err != nil {
@@ -60,8 +60,8 @@ func (s *Sink) Test(ctx context.Context, o TestOptions) (results []TestResult, e
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	plans := new(tables.Plans) // not those of the sink, whose views may be marked as broken instead of failing
-	for i := range s.file.Tests {
-		t := &tester{sink: s, test: &s.file.Tests[i], dir: dir, server: o.DB, plans: plans}
+	for i := range s.spec.file.Tests {
+		t := &tester{sink: s.spec, test: &s.spec.file.Tests[i], dir: dir, server: o.DB, plans: plans}
 		r := TestResult{Name: t.test.Name.Value, Line: t.test.Name.At.Line}
 		err := t.prepare(ctx)
 		for _, run := range t.runs(o.Seed) {
@@ -86,7 +86,7 @@ func (s *Sink) Test(ctx context.Context, o TestOptions) (results []TestResult, e
 
 // tester runs one test.
 type tester struct {
-	sink       *Sink
+	sink       *spec
 	test       *file.Test
 	dir        string
 	server     string // database to run on; "" means SQLite
@@ -154,7 +154,7 @@ func (t *tester) prepare(ctx context.Context) error {
 	}
 	t.empty = filepath.Join(t.dir, fmt.Sprintf("%d.db", t.test.Name.At.Line))
 	v, err := t.on(t.empty).OpenLog(ctx, givenlog.New(t.partitions, nil), applier.Options{})
-	if d, _ := dialectOf(t.sink.options.DB); err != nil && d != sqldialect.SQLite && t.sink.materializes() { // their SQL is for another database
+	if d, _ := t.sink.db.dialect(); err != nil && d != sqldialect.SQLite && t.sink.rules.Materializes() { // their SQL is for another database
 		t.empty, t.unkept = t.empty+".plain", err
 		v, err = t.on(t.empty).OpenLog(ctx, givenlog.New(t.partitions, nil), applier.Options{})
 	}
@@ -196,7 +196,7 @@ func (t *tester) committed(g *file.Given, at *time.Time) (waltz.Committed, error
 
 // headerOf returns the header of a transaction of a test. With header, a test can give one that the sink
 // does not read.
-func (s *Sink) headerOf(g *file.Given) (waltz.Header, error) {
+func (s *spec) headerOf(g *file.Given) (waltz.Header, error) {
 	var header int32
 	var err error
 	switch {
@@ -223,14 +223,14 @@ func (t *tester) on(db string) *Sink {
 	other.options.Partitions = nil
 	other.frozen = cmp.Or(t.last, firstTime)
 	other.rules, other.foreignSQL = &plain, !strings.Contains(db, "://")
-	if other.options.DB = db; !strings.Contains(db, "://") {
-		if other.options.DB = "sqlite://" + db; t.unkept != nil {
+	if other.db.address = db; !strings.Contains(db, "://") {
+		if other.db.address = "sqlite://" + db; t.unkept != nil {
 			other.plans = nil
 		}
 	}
 	other.file.Errors, other.file.HA.Value = file.Errors{}, ""
-	other.file.Source.Start.Value, other.file.Target.Tables.Value = "", ""
-	return &other
+	other.start.text, other.file.Target.Tables.Value = "", ""
+	return newLogSink(&other)
 }
 
 // copy returns a copy of a database, as a crash at this moment would leave it.

@@ -259,7 +259,7 @@ views: [{ table: t, key: { n: d.n }, count: x }]
 	require.NoError(t, err)
 	require.Equal(t, "sqlite:///x.db: { }: [", s.DB())
 	require.Equal(t, []string{"t"}, s.Tables())
-	require.NotContains(t, fmt.Sprintf("%v %+v", s.file, s.file.Target), "x.db")
+	require.NotContains(t, fmt.Sprintf("%v %+v", s.spec.file, s.spec.file.Target), "x.db")
 }
 
 // A row of an exclusive table belongs to one partition. Another one can't change, delete or replace

@@ -38,7 +38,7 @@ func said(db, file string) (text string) {
 
 // cellOf returns what a transaction puts into the second column of the first table, or the error.
 func cellOf(s *Sink, data []byte) string {
-	changes, err := s.rules.Evaluator().Changes(rules.Transaction{Data: data})
+	changes, err := s.spec.rules.Evaluator().Changes(rules.Transaction{Data: data})
 	switch {
 	case err != nil:
 		return err.Error()
@@ -188,7 +188,7 @@ func TestTheOrderOfKindsDoesNotCount(t *testing.T) {
 	fingerprint := func(kinds string) string {
 		s, err := parseFor("sqlite:///unused", "\nsink: s\nsource: { kinds: { "+kinds+" } }\nviews: [{ table: t, key: { n: d.n } }]")
 		require.NoError(t, err)
-		return s.rules.Fingerprint()
+		return s.spec.rules.Fingerprint()
 	}
 	first := fingerprint("paid: { n: int64 }, sold: { n: int64 }")
 	require.Equal(t, first, fingerprint("sold: { n: int64 }, paid: { n: int64 }"))

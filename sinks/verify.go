@@ -14,7 +14,6 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/viewfit"
-	"github.com/waltz-log/waltz/sinks/internal/crosscheck"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -71,26 +70,20 @@ func (s *Sink) Verify(ctx context.Context, client *waltz.Client, keys int) ([]Ve
 // If the source is captured, client may be nil. Then the mirrors and all views are compared with the source, at one
 // position of it. The sink must be running, in any process, and stands still for a moment.
 func (s *Sink) VerifyWith(ctx context.Context, client *waltz.Client, o VerifyOptions) ([]Verified, error) {
-	return s.verify(ctx, client, o, replayBytesMax)
-}
-
-func (s *Sink) verify(ctx context.Context, client *waltz.Client, o VerifyOptions, bytesMax int) ([]Verified, error) {
 	if o.Progress == nil {
 		o.Progress = func(string) {}
 	}
-	if s.Captured() {
-		if o.Sample > 0 {
-			return nil, fmt.Errorf("%w, so all rows are compared with the source: ask for no sample", ErrCaptured)
-		}
-		return s.verifySource(ctx, crosscheck.Options{Progress: o.Progress, BytesMax: bytesMax})
-	}
-	s, err := s.Current(ctx)
+	return s.source.verify(ctx, client, o, replayBytesMax)
+}
+
+func (src logSource) verify(ctx context.Context, client *waltz.Client, o VerifyOptions, bytesMax int) ([]Verified, error) {
+	s, err := src.current(ctx)
 	if err != nil {
 		return nil, err
 	}
 	v := &verifier{sink: s, client: client, options: o, bytesMax: bytesMax}
-	err = s.inRegistry(func(r *tables.Registry) error {
-		version, err := r.Find(ctx, s.Name(), s.Version())
+	err = s.db.withRegistry(func(r *tables.Registry) error {
+		version, err := r.Find(ctx, s.rules.Name, s.rules.Version)
 		v.layout, v.start, v.shown = s.layout(r.Dialect, client.Partitions()), version.Start, version.Shown
 		if err != nil {
 			return err
@@ -105,7 +98,7 @@ func (s *Sink) verify(ctx context.Context, client *waltz.Client, o VerifyOptions
 	if err != nil {
 		return nil, err
 	}
-	db, err := sqldb.Open(s.options.DB)
+	db, err := sqldb.Open(s.db.address)
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +128,7 @@ func beginReading(ctx context.Context, db *sql.DB, d sqldialect.Dialect) (*sql.T
 }
 
 type verifier struct {
-	sink     *Sink
+	sink     *spec
 	layout   tables.Layout
 	options  VerifyOptions
 	bytesMax int
@@ -154,7 +147,7 @@ type verifier struct {
 
 // checkLog calls [Version.Check] for the state that is verified.
 func (v *verifier) checkLog(ctx context.Context, logID string) error {
-	version := Version{Sink: v.sink.Name(), Version: v.sink.Version(), LogID: logID}
+	version := Version{Sink: v.sink.rules.Name, Version: v.sink.rules.Version, LogID: logID}
 	for _, p := range v.set {
 		version.Partitions = append(version.Partitions, Partition{Partition: p, HighWaterMark: v.marks[p]})
 	}
@@ -166,7 +159,7 @@ func (v *verifier) readMarks(ctx context.Context) error {
 	v.marks = slices.Repeat([]waltz.ID{waltz.None}, v.client.Partitions())
 	v.missing, v.open = map[waltz.Partition]map[waltz.ID]bool{}, map[waltz.Partition]int{}
 	state := viewstate.On(sqltable.Standard(v.tx), v.layout.Dialect)
-	view := viewstate.View{Name: v.sink.Name(), Version: v.sink.Version()}
+	view := viewstate.View{Name: v.sink.rules.Name, Version: v.sink.rules.Version}
 	marks, err := state.Marks(ctx, view)
 	if err != nil {
 		return err
@@ -182,10 +175,10 @@ func (v *verifier) readMarks(ctx context.Context) error {
 	}
 	if len(v.start) != len(v.marks) {
 		return fmt.Errorf("version %d of sink %s was made from a log with another number of partitions, %d and not %d: verify it with that log",
-			v.sink.Version(), v.sink.Name(), len(v.start), len(v.marks))
+			v.sink.rules.Version, v.sink.rules.Name, len(v.start), len(v.marks))
 	}
 	if len(marks) == 0 {
-		return fmt.Errorf("the database has no version %d of sink %s for this log: waltz sink run creates it", v.sink.Version(), v.sink.Name())
+		return fmt.Errorf("the database has no version %d of sink %s for this log: waltz sink run creates it", v.sink.rules.Version, v.sink.rules.Name)
 	}
 	if err := v.checkLog(ctx, marks[0].LogID); err != nil {
 		return err
@@ -208,7 +201,7 @@ func (v *verifier) complete(ctx context.Context) (Verified, error) {
 		out.Note = "the tables have only " + v.set.String()
 	}
 	state := viewstate.On(sqltable.Standard(v.tx), v.layout.Dialect)
-	rows, err := viewfit.Rows(ctx, state, viewstate.View{Name: v.sink.Name(), Version: v.sink.Version()})
+	rows, err := viewfit.Rows(ctx, state, viewstate.View{Name: v.sink.rules.Name, Version: v.sink.rules.Version})
 	if err != nil {
 		return out, err
 	}
@@ -258,7 +251,16 @@ func (v *verifier) all(ctx context.Context) ([]Verified, error) {
 	for i := range compared {
 		compared[i].Differs = len(compared[i].Wrong) > 0
 	}
-	out := append([]Verified{first}, compared...)
+	out, err := v.appendChecks(ctx, append([]Verified{first}, compared...))
+	if err != nil {
+		return nil, err
+	}
+	views, err := v.compareViews(ctx, plan, filled)
+	return append(out, views...), err
+}
+
+// appendChecks runs the checks of the file, and appends their results.
+func (v *verifier) appendChecks(ctx context.Context, out []Verified) ([]Verified, error) {
 	for i, c := range v.sink.rules.Verify {
 		v.options.Progress(fmt.Sprintf("running check %d of %d", i+1, len(v.sink.rules.Verify)))
 		r, err := v.check(ctx, c)
@@ -267,8 +269,7 @@ func (v *verifier) all(ctx context.Context) ([]Verified, error) {
 		}
 		out = append(out, r)
 	}
-	views, err := v.compareViews(ctx, plan, filled)
-	return append(out, views...), err
+	return out, nil
 }
 
 // check runs a check of the file. It must find no rows.

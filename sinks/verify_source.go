@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -24,20 +23,27 @@ const attemptsMax = 3
 
 var errDisturbed = errors.New("a table was truncated, altered or replaced during the comparison")
 
-// verifySource compares a captured sink with its source. o needs only Progress, and may have limits.
-func (s *Sink) verifySource(ctx context.Context, o crosscheck.Options) (all []Verified, err error) {
-	if s.Postgres() == "" {
+func (src *captureSource) verify(ctx context.Context, _ *waltz.Client, o VerifyOptions, bytesMax int) ([]Verified, error) {
+	if o.Sample > 0 {
+		return nil, src.requireLog("so all rows are compared with the source: ask for no sample")
+	}
+	return src.compare(ctx, crosscheck.Options{Progress: o.Progress, BytesMax: bytesMax})
+}
+
+// compare compares a captured sink with its source. o needs only Progress, and may have limits.
+func (src *captureSource) compare(ctx context.Context, o crosscheck.Options) (all []Verified, err error) {
+	if src.postgres == "" {
 		return nil, errors.New("the views are compared with the source, but the file does not have its address: give --postgres")
 	}
-	o.Source, err = pgsource.New(s.Postgres(), capture.Name(s.Capture()))
+	o.Source, err = pgsource.New(src.postgres, src.name)
 	if err != nil {
 		return nil, err
 	}
-	err = s.inStore(func(store *captured.Store, r *tables.Registry) (err error) {
+	err = src.inStore(func(store *captured.Store, r *tables.Registry) (err error) {
 		o.Store = store
 		o.Dialect = r.Dialect
 		for range attemptsMax {
-			all, err = (&sourceVerifier{file: s, registry: r, o: o}).run(ctx)
+			all, err = (&sourceVerifier{source: src, registry: r, o: o}).run(ctx)
 			if !errors.Is(err, captured.ErrHoldLost) && !errors.Is(err, errDisturbed) {
 				return err
 			}
@@ -54,7 +60,7 @@ func (s *Sink) verifySource(ctx context.Context, o crosscheck.Options) (all []Ve
 type sourceVerifier struct {
 	verifier // for the version that readers see
 
-	file     *Sink // unbound
+	source   *captureSource
 	registry *tables.Registry
 	o        crosscheck.Options
 	session  *crosscheck.Session
@@ -64,7 +70,7 @@ func (v *sourceVerifier) run(ctx context.Context) ([]Verified, error) {
 	if err := v.prepare(ctx); err != nil {
 		return nil, err
 	}
-	db, err := sqldb.Open(v.file.options.DB)
+	db, err := sqldb.Open(v.source.db.address)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +81,7 @@ func (v *sourceVerifier) run(ctx context.Context) ([]Verified, error) {
 		return nil, err
 	}
 	defer v.session.Close()
-	if v.session.Version != v.sink.Version() {
+	if v.session.Version != v.sink.rules.Version {
 		return nil, errDisturbed
 	}
 	v.tx = v.session.Target
@@ -101,11 +107,11 @@ func (v *sourceVerifier) prepare(ctx context.Context) error {
 		return fmt.Errorf("the sink is copying tables for version %d (%s): verify when readers see that; waltz sink status shows how far it is",
 			status.NewVersion, status.Reason)
 	}
-	shown, err := v.file.shown(ctx)
+	shown, err := v.source.shownVersion(ctx)
 	if err != nil {
 		return err
 	}
-	v.verifier = verifier{sink: shown, layout: shown.layout(v.o.Dialect, 1), shown: true, marks: []waltz.ID{waltz.None}}
+	v.verifier = verifier{sink: shown.spec, layout: shown.layout(v.o.Dialect, 1), shown: true, options: VerifyOptions{Progress: v.o.Progress}, marks: []waltz.ID{waltz.None}}
 	published, err := v.published(ctx)
 	if err != nil {
 		return err
@@ -131,7 +137,7 @@ func (v *sourceVerifier) prepare(ctx context.Context) error {
 func (v *sourceVerifier) published(ctx context.Context) (bool, error) {
 	all, err := v.registry.Versions(ctx)
 	return slices.ContainsFunc(all, func(found tables.Version) bool {
-		return found.Sink == v.sink.Name() && found.Version == v.sink.Version() && found.Shown && found.Publishes(v.layout)
+		return found.Sink == v.sink.rules.Name && found.Version == v.sink.rules.Version && found.Shown && found.Publishes(v.layout)
 	}), err
 }
 
@@ -165,13 +171,9 @@ func (v *sourceVerifier) compareAll(ctx context.Context) (all []Verified, err er
 	if err != nil {
 		return nil, err
 	}
-	for i, c := range v.sink.rules.Verify {
-		v.o.Progress(fmt.Sprintf("running check %d of %d", i+1, len(v.sink.rules.Verify)))
-		r, err := v.check(ctx, c)
-		if err != nil {
-			return nil, fmt.Errorf("check %s: %w", c.Name, err)
-		}
-		all = append(all, r)
+	all, err = v.appendChecks(ctx, all)
+	if err != nil {
+		return nil, err
 	}
 	for _, view := range v.views() {
 		out := Verified{Check: "view " + view.Name, Wrong: []string{}}
@@ -186,12 +188,12 @@ func (v *sourceVerifier) compareAll(ctx context.Context) (all []Verified, err er
 // views returns the views of the file, with their SELECTs for the source.
 func (v *sourceVerifier) views() (all []crosscheck.View) {
 	var written []plain.View
-	for _, d := range v.file.rules.Derived {
+	for _, d := range v.source.rules.Derived {
 		written = append(written, plain.View{Name: d.Name, SQL: d.SQL})
 	}
 	selects := plain.Selects(sqldialect.PostgreSQL, "", written)
 	plan, _ := v.layout.Plan()
-	for i, d := range v.file.rules.Derived {
+	for i, d := range v.source.rules.Derived {
 		view := crosscheck.View{Name: d.Name, Materialized: d.Materialized, Select: selects[d.Name]}
 		for _, read := range append(written[i].Reads(written[:i]), written[i]) {
 			if plan.View(read.Name) != nil {

@@ -83,7 +83,10 @@ func (a *audited) start() (stop func()) {
 // verify returns the results by their names. The rows that differ don't fit into memory.
 func (a *audited) verify(progress func(string)) map[string]Verified {
 	a.Helper()
-	all, err := a.sink.verify(a.Context(), nil, VerifyOptions{Progress: progress}, 2000)
+	if progress == nil {
+		progress = func(string) {}
+	}
+	all, err := a.sink.source.verify(a.Context(), nil, VerifyOptions{Progress: progress}, 2000)
 	require.NoError(a, err)
 	require.Empty(a, a.source.column("SELECT slot_name FROM pg_replication_slots WHERE temporary AND database = current_database() AND slot_name LIKE '%verify%'"))
 	results := map[string]Verified{}
@@ -103,7 +106,7 @@ func (a *audited) wantRight(results map[string]Verified) {
 
 // stored returns the target's tables for the first mirror whose name has a word, and for a view's result.
 func (a *audited) stored(word, view string) (mirror, result string) {
-	shown, err := a.sink.shown(a.Context())
+	shown, err := a.sink.source.shown(a.Context())
 	require.NoError(a, err)
 	l := shown.layout(a.target.dialect, 1)
 	for _, v := range shown.rules.Views {
@@ -194,7 +197,7 @@ func TestVerifySaysWhyItHasNoSnapshot(t *testing.T) {
 	a := newAudited(t, "sqlite://"+t.TempDir()+"/view.db", "\n  - { view: notes, sql: SELECT note FROM kinds }")
 	fails := func(s *Sink, want string, patience time.Duration, progress func(string)) {
 		t.Helper()
-		_, err := s.verifySource(t.Context(), crosscheck.Options{Patience: patience, Progress: progress})
+		_, err := s.source.(*captureSource).compare(t.Context(), crosscheck.Options{Patience: patience, Progress: progress})
 		require.ErrorContains(t, err, want)
 	}
 	quiet := func(string) {}

@@ -25,7 +25,7 @@ func appendData(t *testing.T, c *waltz.Client, p waltz.Partition, all ...string)
 // findings returns all that verify finds wrong.
 func findings(t *testing.T, s *Sink, c *waltz.Client, bytesMax int) (wrong []string) {
 	t.Helper()
-	checks, err := s.verify(t.Context(), c, VerifyOptions{}, bytesMax)
+	checks, err := s.source.verify(t.Context(), c, VerifyOptions{Progress: func(string) {}}, bytesMax)
 	require.NoError(t, err)
 	for _, check := range checks {
 		require.Zero(t, check.SampleOf)
@@ -70,7 +70,7 @@ views: [{ table: many, each: { id: d.ids }, key: { id: id }, count: n }]
 	require.InDelta(t, 500, checks[1].Rows, 250)
 
 	t.Setenv("TMPDIR", folder+"/missing")
-	_, err = s.verify(t.Context(), c, VerifyOptions{}, 100_000)
+	_, err = s.source.verify(t.Context(), c, VerifyOptions{Progress: func(string) {}}, 100_000)
 	require.ErrorContains(t, err, "set TMPDIR")
 }
 

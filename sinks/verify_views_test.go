@@ -195,11 +195,11 @@ func TestVerifyUsesTheClock(t *testing.T) {
 			derivedView{View: "unborn", SQL: "SELECT id FROM future", Materialized: true}.entry()
 		sink, err := Parse("stock.yaml", []byte(file), Options{DB: s.db})
 		require.NoError(s, err)
-		sink.frozen = time.Date(2001, 6, 1, 0, 0, 0, 0, time.UTC)
+		sink.spec.frozen = time.Date(2001, 6, 1, 0, 0, 0, 0, time.UTC)
 		require.Empty(s, s.wrong(s.caughtUp(sink)))
 		require.Equal(s, "2", s.ask("SELECT * FROM unborn"))
 
-		plan, _ := sink.layout(s.dialect(), 2).Plan()
+		plan, _ := sink.spec.layout(s.dialect(), 2).Plan()
 		s.exec("UPDATE " + plan.Clock() + " SET now = '2000-06-01 00:00:00'")
 		require.Contains(s, strings.Join(s.wrong(sink), "\n"), "row id 1 is missing")
 	})

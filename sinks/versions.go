@@ -3,14 +3,13 @@ package sinks
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/internal/sqldb"
-	"github.com/waltz-log/waltz/sinks/internal/captured"
+	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -60,6 +59,23 @@ func (v *Version) Check(ctx context.Context, log *waltz.Client) error {
 	return nil
 }
 
+// set returns the partitions that the version has. It is nil if the version has not run yet.
+func (v *Version) set() (set partset.Set) {
+	for _, p := range v.Partitions {
+		set = append(set, p.Partition)
+	}
+	return set
+}
+
+// partition returns how far the version is in a partition, if it has that one.
+func (v *Version) partition(p waltz.Partition) (_ Partition, has bool) {
+	i := slices.IndexFunc(v.Partitions, func(own Partition) bool { return own.Partition == p })
+	if i < 0 {
+		return Partition{}, false
+	}
+	return v.Partitions[i], true
+}
+
 // Partition says how far a version is in one partition of the log.
 type Partition struct {
 	Partition     waltz.Partition `json:"partition"`
@@ -70,59 +86,42 @@ type Partition struct {
 	ErrorCode     string          `json:"error_code"` // of that error, such as SINK_DATA or the database's own; it may be ""
 }
 
-// inRegistry calls do with the registry of the sink's database.
-func (s *Sink) inRegistry(do func(r *tables.Registry) error) error {
-	d, err := dialectOf(s.options.DB)
-	if err != nil {
-		return err
-	}
-	db, err := sqldb.Open(s.options.DB)
-	if err != nil {
-		return err
-	}
-	r, err := tables.OpenRegistry(db, d, s.logger(nil))
-	if err == nil {
-		err = do(r)
-	}
-	return errors.Join(err, db.Close())
-}
-
 // Versions returns all versions of the sink in its database, in ascending order.
 func (s *Sink) Versions(ctx context.Context) (all []Version, err error) {
-	if shown, err := s.shown(ctx); err == nil { // otherwise no version is known to be the file's
-		s = shown
+	shown, err := s.source.shown(ctx)
+	if err != nil { // then the versions are compared with the file as it is written
+		shown = s.spec
 	}
-	err = s.inRegistry(func(r *tables.Registry) error {
-		all, err = s.versions(ctx, r)
-		if err != nil {
-			return err
-		}
+	err = s.spec.db.withRegistry(func(r *tables.Registry) error {
+		all, err = versionsOf(ctx, r, s.Name(), shown.rules)
 		for i := range all {
-			states, err := r.ViewStatesOf(ctx, s.Name(), all[i].Version)
-			if err != nil { // the user may lack a privilege, or a later release has stored them
-				s.logger(nil).Warn("the states of the materialized views can't be read", "sink", s.Name(), "version", all[i].Version, "error", err)
-				continue
+			if err := all[i].readViews(ctx, r); err != nil { // the user may lack a privilege, or a later release has stored them
+				s.spec.db.logger(nil).Warn("the states of the materialized views can't be read", "sink", s.Name(), "version", all[i].Version, "error", err)
 			}
-			all[i].Materialized = viewsIn(&states)
-			all[i].Clock = states.Clock
 		}
-		return nil
+		return err
 	})
 	return all, err
+}
+
+// readViews reads the states of the version's materialized views.
+func (v *Version) readViews(ctx context.Context, r *tables.Registry) error {
+	states, err := r.ViewStatesOf(ctx, v.Sink, v.Version)
+	if err == nil {
+		v.Materialized = viewsIn(&states)
+		v.Clock = states.Clock
+	}
+	return err
 }
 
 // HasOtherViews reports whether readers see the file's tables with other SQL views than the file and this release
 // give. An edit of derived takes effect at the sink's next start.
 func (s *Sink) HasOtherViews(ctx context.Context) (other bool, err error) {
-	s, err = s.shown(ctx)
-	if err != nil {
-		return false, err
-	}
-	err = s.inRegistry(func(r *tables.Registry) error {
-		all, err := r.Versions(ctx)
+	err = s.read(ctx, func(r reader) error {
+		all, err := r.registry.Versions(ctx)
 		for _, v := range all {
-			if v.Sink == s.Name() && v.Version == s.Version() && v.Shown {
-				l := s.layout(r.Dialect, len(v.Start))
+			if v.Sink == s.Name() && v.Version == r.rules.Version && v.Shown {
+				l := r.layout(r.registry.Dialect, len(v.Start))
 				other = v.Fits(l) == nil && !v.HasViews(l)
 			}
 		}
@@ -134,32 +133,20 @@ func (s *Sink) HasOtherViews(ctx context.Context) (other bool, err error) {
 // VersionsIn is like [Sink.Versions], for a sink whose file is not at hand. db is the address of its
 // database. Same is false for all versions.
 func VersionsIn(ctx context.Context, db, sink string) (all []Version, err error) {
-	err = (&Sink{options: Options{DB: db}}).inRegistry(func(r *tables.Registry) error {
-		all, err = versionsOf(ctx, r, sink, func(tables.Version) bool { return false })
-		if err != nil {
-			return err
-		}
+	err = database{address: db}.withRegistry(func(r *tables.Registry) error {
+		all, err = versionsOf(ctx, r, sink, nil)
 		for i := range all {
-			states, err := r.ViewStatesOf(ctx, sink, all[i].Version)
-			if err != nil {
+			if err := all[i].readViews(ctx, r); err != nil {
 				return err
 			}
-			all[i].Materialized = viewsIn(&states)
-			all[i].Clock = states.Clock
 		}
-		return nil
+		return err
 	})
 	return all, err
 }
 
-func (s *Sink) versions(ctx context.Context, r *tables.Registry) ([]Version, error) {
-	return versionsOf(ctx, r, s.Name(), func(v tables.Version) bool {
-		ofFile := tables.Written(v.Version) == tables.Written(s.Version())
-		return !s.unbound() && ofFile && v.Fits(s.layout(r.Dialect, len(v.Start))) == nil
-	})
-}
-
-func versionsOf(ctx context.Context, r *tables.Registry, sink string, same func(tables.Version) bool) ([]Version, error) {
+// versionsOf returns the versions of a sink. If ofFile is nil, Same is false for all.
+func versionsOf(ctx context.Context, r *tables.Registry, sink string, ofFile *rules.Sink) ([]Version, error) {
 	stored, err := r.Versions(ctx)
 	if stored = slices.DeleteFunc(stored, func(v tables.Version) bool { return v.Sink != sink }); err != nil || len(stored) == 0 {
 		return nil, err
@@ -172,7 +159,7 @@ func versionsOf(ctx context.Context, r *tables.Registry, sink string, same func(
 	for i, v := range stored {
 		all[i] = Version{
 			Sink: v.Sink, Version: v.Version, Shown: v.Shown, Paused: v.Paused, Created: v.Created,
-			Same: same(v),
+			Same: ofFile != nil && tables.Written(v.Version) == tables.Written(ofFile.Version) && v.Fingerprint == ofFile.Fingerprint(),
 		}
 		for _, m := range marks {
 			if m.Version == v.Version {
@@ -186,30 +173,16 @@ func versionsOf(ctx context.Context, r *tables.Registry, sink string, same func(
 
 // Drop removes the tables of a version that readers don't see.
 func (s *Sink) Drop(ctx context.Context, version int) error {
-	if err := s.needsBinding("so it drops old versions by itself: only waltz sink drop --all applies"); err != nil {
+	if err := s.source.requireTables("so it drops old versions by itself: only waltz sink drop --all applies"); err != nil {
 		return err
 	}
-	return s.patiently(ctx, func(r *tables.Registry) error { return r.Drop(ctx, s.Name(), version) })
+	return s.spec.db.patiently(ctx, func(r *tables.Registry) error { return r.Drop(ctx, s.Name(), version) })
 }
 
 // DropAll removes everything that the database has of the sink: all versions, and what readers see.
 // A captured sink must be stopped first. Its slot and publication stay in the source.
-func (s *Sink) DropAll(ctx context.Context) error {
-	if s.Captured() {
-		return s.dropCaptured(ctx)
-	}
-	return s.patiently(ctx, func(r *tables.Registry) error { return r.DropAll(ctx, s.Name()) })
-}
+func (s *Sink) DropAll(ctx context.Context) error { return s.source.dropAll(ctx) }
 
 // Pause makes all instances of this version stop applying, or lets them go on. They notice it
 // within two seconds.
-func (s *Sink) Pause(ctx context.Context, paused bool) error {
-	if s.Captured() {
-		return s.inStore(func(store *captured.Store, _ *tables.Registry) error { return store.Pause(ctx, paused) })
-	}
-	s, err := s.Current(ctx)
-	if err != nil {
-		return err
-	}
-	return s.inRegistry(func(r *tables.Registry) error { return r.Pause(ctx, s.Name(), s.Version(), paused) })
-}
+func (s *Sink) Pause(ctx context.Context, paused bool) error { return s.source.pause(ctx, paused) }

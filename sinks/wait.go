@@ -1,7 +1,6 @@
 package sinks
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,19 +23,10 @@ const (
 	remindEvery = 10 * time.Second
 )
 
-// logger returns an applier's logger, or else that of the options.
-func (s *Sink) logger(ofApplier *slog.Logger) *slog.Logger {
-	return cmp.Or(ofApplier, s.options.Logger, slog.New(slog.DiscardHandler))
-}
-
 // waiter says who is in the way of a change.
 type waiter struct {
 	log  *slog.Logger
 	said time.Time
-}
-
-func (s *Sink) waiter(log *slog.Logger) *waiter {
-	return &waiter{log: s.logger(log).With("sink", s.Name())}
 }
 
 // waits reports whether an error means that readers, another process's fill or a failover were in the way.
@@ -86,11 +76,4 @@ func (w *waiter) retry(ctx context.Context, change func() error) error {
 			return errors.Join(err, context.Cause(ctx))
 		}
 	}
-}
-
-// patiently is like inRegistry, for a change that readers can be in the way of.
-func (s *Sink) patiently(ctx context.Context, change func(r *tables.Registry) error) error {
-	return s.inRegistry(func(r *tables.Registry) error {
-		return s.waiter(nil).retry(ctx, func() error { return change(r) })
-	})
 }

@@ -72,7 +72,7 @@ func (w *workbench) sink(text string) *Sink {
 // CREATE TABLE of some.
 func (w *workbench) ownTables(s *Sink, partitions int, more map[string]string) {
 	w.Helper()
-	s.file.Target.Tables.Value = "external"
+	s.spec.file.Target.Tables.Value = "external"
 	migration, err := s.Migration(partitions)
 	require.NoError(w, err)
 	up, _, _ := strings.Cut(migration, "-- +goose Down")
@@ -236,7 +236,7 @@ func TestRowOfAnotherPartitionIsAnError(t *testing.T) {
 		require.NoError(t, err)
 		all := []string{`{"op":"set","id":2}`}
 		var want []string
-		for _, r := range s.rules.Views[0].Rules {
+		for _, r := range s.spec.rules.Views[0].Rules {
 			all, want = append(all, fmt.Sprintf(`{"op":%q,"id":1}`, r.Name)), append(want, rules.CodePartition)
 		}
 		log[1] = given(all...)[0]
@@ -260,7 +260,7 @@ func TestOwnTablesAreExact(t *testing.T) {
 		random := rand.New(rand.NewPCG(1, 2))
 		log, want := randomLog(t, s, random, 3, testrun.Size(1500, 5000, 50000))
 		applyAll(t, s, log, random)
-		for _, v := range s.rules.Views {
+		for _, v := range s.spec.rules.Views {
 			got, err := s.Rows(t.Context(), v.Table)
 			require.NoError(t, err)
 			rows := make([]string, len(got.Rows))

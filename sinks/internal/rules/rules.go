@@ -8,6 +8,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -304,3 +305,38 @@ func (r *Rule) Describe() (when, does string) {
 	}
 	return when, does
 }
+
+// TableNames returns the names of the tables.
+func (s *Sink) TableNames() []string {
+	names := make([]string, len(s.Views))
+	for i, v := range s.Views {
+		names[i] = v.Table
+	}
+	return names
+}
+
+// DerivedNames returns the names of the SQL views.
+func (s *Sink) DerivedNames() (names []string) {
+	for _, v := range s.Derived {
+		names = append(names, v.Name)
+	}
+	return names
+}
+
+// MaterializedNames returns the names of the materialized views.
+func (s *Sink) MaterializedNames() (names []string) {
+	for _, d := range s.Derived {
+		if d.Materialized {
+			names = append(names, d.Name)
+		}
+	}
+	return names
+}
+
+// Materializes reports whether the sink has a materialized view.
+func (s *Sink) Materializes() bool {
+	return slices.ContainsFunc(s.Derived, func(d Derived) bool { return d.Materialized })
+}
+
+// Names returns the names of the tables and of the SQL views.
+func (s *Sink) Names() []string { return append(s.TableNames(), s.DerivedNames()...) }

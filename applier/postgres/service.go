@@ -12,6 +12,8 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -72,12 +74,16 @@ func beside(ctx context.Context, configure func() (*pgxpool.Config, error), suff
 	db := standard(c, nil)
 	defer db.Close()
 	var name string
+	if err := db.QueryRowContext(ctx, "SELECT current_schema()").Scan(&name); err != nil {
+		return nil, "", fmt.Errorf("find the current schema: %w", err)
+	}
+	name = viewstate.WithSuffix(sqldialect.PostgreSQL, name, suffix)
 	var found bool
-	const look = `SELECT name, EXISTS (SELECT FROM pg_namespace WHERE nspname = name) FROM (SELECT left(current_schema(), 50) || $1::text AS name) AS n`
-	err = db.QueryRowContext(ctx, look, suffix).Scan(&name, &found)
+	const look = `SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = $1::text)`
+	err = db.QueryRowContext(ctx, look, name).Scan(&found)
 	path := pgx.Identifier{name}.Sanitize()
 	if err == nil && !found {
-		if _, err = db.ExecContext(ctx, "CREATE SCHEMA "+path); err != nil && db.QueryRowContext(ctx, look, suffix).Scan(&name, &found) == nil && found {
+		if _, err = db.ExecContext(ctx, "CREATE SCHEMA "+path); err != nil && db.QueryRowContext(ctx, look, name).Scan(&found) == nil && found {
 			err = nil // another instance was faster
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
 	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -44,7 +45,7 @@ func openTables(ctx context.Context, e *environment, o *Options, decoder *projec
 		t, err := openTablesIn(ctx, o.Database, e, o, decoder, fences, hasReactions)
 		return t, withGrants(err, "")
 	}
-	database, place, err := o.Database.beside(ctx, fmt.Sprint("_v", o.Version))
+	database, place, err := o.Database.beside(ctx, viewstate.VersionSuffix(o.Version))
 	later := fmt.Sprint(" --version ", o.Version)
 	if err != nil {
 		return nil, withGrants(fmt.Errorf("make room for version %d beside the database: %w; or give it a Database of its own, and set OwnDatabase", o.Version, err), later)

@@ -5,10 +5,11 @@ import (
 	"database/sql"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -32,8 +33,7 @@ func At(file string) service.Database {
 		Write: service.Standard[Tx], Read: service.Standard[Snapshot],
 		Beside: func(_ context.Context, suffix string) (service.Database, string, error) {
 			path, err := Path(file)
-			extension := filepath.Ext(path)
-			path = strings.TrimSuffix(path, extension) + suffix + extension
+			path = viewstate.WithSuffix(sqldialect.SQLite, path, suffix)
 			return At(path), "the file " + path, err
 		},
 	}.Database()

@@ -39,13 +39,8 @@ const (
 	write  = "SELECT, INSERT, UPDATE, DELETE"
 )
 
-// sinksTable is the registry of sinks.
-const sinksTable = "waltz_sinks"
-
-var (
-	stepTable = regexp.MustCompile(`^waltz_[0-9a-f]{10}(_|$)`) // of a materialized view
-	sinkTable = regexp.MustCompile(`__v[0-9]+$`)
-)
+// stepTable matches the tables of materialized views.
+var stepTable = regexp.MustCompile(`^waltz_[0-9a-f]{10}(_|$)`)
 
 // privilegesOn returns what a user needs on a table of Waltz, or "". known is false for other tables.
 func privilegesOn(table string, o GrantOptions) (privileges string, known bool) {
@@ -54,7 +49,7 @@ func privilegesOn(table string, o GrantOptions) (privileges string, known bool) 
 		return write, true
 	case migrations.VersionTable, migrations.ServicesVersionTable, migrations.SinksVersionTable, viewstate.StatementsTable, viewstate.KindsTable:
 		return read, true
-	case viewstate.MetadataTable, sinksTable:
+	case viewstate.MetadataTable, viewstate.SinksTable:
 		return change, true
 	case viewstate.NamesTable:
 		if o.FixedNames {
@@ -214,11 +209,11 @@ func grantedTables(ctx context.Context, db viewdb.DB, o GrantOptions) (map[strin
 	for _, s := range services {
 		owned = append(owned, s.Relations...)
 	}
-	hasSinks := slices.Contains(existing, sqlcatalog.Relation{Name: sinksTable})
+	hasSinks := slices.Contains(existing, sqlcatalog.Relation{Name: viewstate.SinksTable})
 	tables := map[string][]string{}
 	for _, r := range existing {
 		privileges, known := privilegesOn(r.Name, o)
-		if !known && (slices.Contains(owned, r) || hasSinks && sinkTable.MatchString(r.Name)) {
+		if !known && (slices.Contains(owned, r) || hasSinks && viewstate.IsSinkTable(r.Name)) {
 			privileges = write
 		}
 		if privileges != "" {
@@ -234,14 +229,15 @@ func (g *Grants) addFuture(ctx context.Context, db viewdb.DB, o GrantOptions) er
 	if err != nil {
 		return err
 	}
+	name := viewstate.WithSuffix(db.Dialect, first, viewstate.VersionSuffix(o.Version))
 	g.Notes = append(g.Notes, fmt.Sprintf("Version %d has no tables yet. Run these statements as the user who then creates them with service.Migrate.", o.Version))
 	if db.Dialect == sqldialect.MySQL {
-		g.addf("GRANT %s ON %s.* TO %s", write, db.Dialect.Quote(fmt.Sprint(first, "_v", o.Version)), account(o.User))
+		g.addf("GRANT %s ON %s.* TO %s", write, db.Dialect.Quote(name), account(o.User))
 		return nil
 	}
 	q := quoter{catalog: db.Catalog()}
 	user := q.name(ctx, o.User)
-	schema := q.name(ctx, fmt.Sprintf("%.50s_v%d", first, o.Version))
+	schema := q.name(ctx, name)
 	g.addf("CREATE SCHEMA IF NOT EXISTS %s", schema)
 	g.addf("GRANT USAGE ON SCHEMA %s TO %s", schema, user)
 	g.addf("ALTER DEFAULT PRIVILEGES IN SCHEMA %s GRANT %s ON TABLES TO %s", schema, write, user)

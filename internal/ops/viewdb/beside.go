@@ -3,18 +3,17 @@ package viewdb
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
@@ -40,23 +39,15 @@ func Beside(ctx context.Context, address string) (all []Place, err error) {
 	return all, err
 }
 
-// versionOf returns 2 for a name such as seats_v2.
-func versionOf(name, base string) (version int, is bool) {
-	digits, is := strings.CutPrefix(name, base+"_v")
-	version, err := strconv.Atoi(digits)
-	return version, is && err == nil && version > 1 && strconv.Itoa(version) == digits
-}
-
 func filesBeside(address string) (all []Place, _ error) {
 	path, err := sqlite.Path(address)
 	if err != nil {
 		return nil, err
 	}
-	dir, extension := filepath.Dir(path), filepath.Ext(path)
+	dir := filepath.Dir(path)
 	files, _ := os.ReadDir(dir) // a folder that can't be listed may still have the database itself
 	for _, f := range files {
-		name, fits := strings.CutSuffix(f.Name(), extension)
-		if version, is := versionOf(name, strings.TrimSuffix(filepath.Base(path), extension)); fits && is {
+		if version, is := viewstate.LaterVersion(sqldialect.SQLite, filepath.Base(path), f.Name()); is {
 			u := url.URL{Scheme: "sqlite", Path: "/" + strings.TrimPrefix(filepath.ToSlash(filepath.Join(dir, f.Name())), "/")}
 			all = append(all, Place{version, "the file " + f.Name(), u.String()})
 		}
@@ -73,13 +64,10 @@ func (db DB) schemasBeside(ctx context.Context, address string) (all []Place, _ 
 	if err != nil {
 		return nil, err
 	}
-	if db.Dialect == sqldialect.PostgreSQL {
-		own = fmt.Sprintf("%.50s", own)
-	}
 	names, err := db.Catalog().Schemas(ctx)
 	for _, name := range names {
 		u := *base
-		switch version, is := versionOf(name, own); {
+		switch version, is := viewstate.LaterVersion(db.Dialect, own, name); {
 		case is && db.Dialect == sqldialect.PostgreSQL:
 			q := u.Query()
 			q.Del("schema")

@@ -5,15 +5,15 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"errors"
-	"fmt"
 	"io/fs"
 	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // link is the symbolic link to the file of the active version. Both paths are absolute.
@@ -129,8 +129,7 @@ func fileOfVersion(first string, version int) string {
 	case 1:
 		return first
 	}
-	extension := filepath.Ext(first)
-	return fmt.Sprintf("%s_v%d%s", strings.TrimSuffix(first, extension), version, extension)
+	return viewstate.WithSuffix(sqldialect.SQLite, first, viewstate.VersionSuffix(version))
 }
 
 // replaceViews drops the views of a file that have some names, and creates others, in one transaction.

@@ -15,15 +15,43 @@ import (
 // readers need of it, who have no sink file.
 const SinksTable = "waltz_sinks"
 
-// The format of the columns of [SinksTable].
+// NoPlan is the stamp of a version that keeps no materialized view yet, or no longer.
+const NoPlan = "none"
+
+// JoinStamp returns the value of the column fingerprint: the fingerprint of a version's rules, and
+// the stamp of its stored plan, if there is a stamp.
+func JoinStamp(fingerprint, stamp string) string {
+	if stamp == "" {
+		return fingerprint
+	}
+	return fingerprint + "+" + stamp
+}
+
+// SplitStamp is the inverse of [JoinStamp].
+func SplitStamp(stored string) (fingerprint, stamp string) {
+	fingerprint, stamp, _ = strings.Cut(stored, "+")
+	return fingerprint, stamp
+}
+
+// PauseBit is a bit of the column paused.
+type PauseBit int64
+
+// The reasons for a pause. A release without materialized views pauses at any bit.
 const (
-	// StampSeparator stands between the fingerprint of the rules and the stamp of the stored plan.
-	StampSeparator = "+"
-	// NoPlan is the stamp of a version that keeps no materialized view yet, or no longer.
-	NoPlan = "none"
-	// PausedBit is set in the column paused by an operator.
-	PausedBit = 1
+	Paused PauseBit = 1 // an operator has paused the version
+	Fenced PauseBit = 2 // the version has a stamp, so such a release must not write its tables
 )
+
+// Set returns an SQL expression for the column paused with the bit set or cleared.
+func (b PauseBit) Set(on bool) string {
+	if on {
+		return fmt.Sprintf("paused | %d", b)
+	}
+	return fmt.Sprintf("paused & %d", (Paused|Fenced)&^b)
+}
+
+// In reports whether a value of the column paused has the bit.
+func (b PauseBit) In(paused int64) bool { return paused&int64(b) != 0 }
 
 // SinkPrefix begins the names of the tables and indexes for the materialized views of a sink's version. It is
 // also the name of the table with their plan.
@@ -33,9 +61,6 @@ func SinkPrefix(v View) string {
 
 // PartitionColumn has the partition that has written a row, in those tables of a sink that need it.
 const PartitionColumn = "waltz_partition"
-
-// SinkTable returns the name that a table of a sink's version has in the database.
-func SinkTable(table string, version int) string { return fmt.Sprintf("%s__v%d", table, version) }
 
 // ShownVersion is the version of a sink that readers see.
 type ShownVersion struct {
@@ -59,8 +84,8 @@ func (s Store) Shown(ctx context.Context, sink string) (ShownVersion, error) {
 			return
 		}
 		found = row
-		found.Paused = paused&PausedBit != 0
-		if _, stamp, _ := strings.Cut(fingerprint, StampSeparator); stamp != NoPlan {
+		found.Paused = Paused.In(paused)
+		if _, stamp := SplitStamp(fingerprint); stamp != NoPlan {
 			found.Stamp = stamp
 		}
 	})

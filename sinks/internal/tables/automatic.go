@@ -27,7 +27,7 @@ type Presence struct {
 
 // Presences returns the versions of a sink, in ascending order. The registry must exist.
 func (r *Registry) Presences(ctx context.Context, sink string) (all []Presence, err error) {
-	query := fmt.Sprintf("SELECT version, shown <> 0, (paused & %d) <> 0 FROM waltz_sinks WHERE name = '%s' ORDER BY version", pausedBit, sink)
+	query := fmt.Sprintf("SELECT version, shown <> 0, (paused & %d) <> 0 FROM waltz_sinks WHERE name = '%s' ORDER BY version", viewstate.Paused, sink)
 	err = r.each(ctx, query, func(rows *sql.Rows) error {
 		var p Presence
 		err := rows.Scan(&p.Version, &p.Shown, &p.Paused)

@@ -23,14 +23,10 @@ import (
 //  4. It drops the others.
 //
 // The registry has a stamp of the stored plan behind the fingerprint, where each batch looks for it. A release
-// that knows no materialized views therefore refuses to start. One that is running sees [fenced] as a pause.
+// that knows no materialized views therefore refuses to start. One that is running sees [viewstate.Fenced] as a pause.
 const (
-	stampSeparator = viewstate.StampSeparator
-	noPlan         = viewstate.NoPlan // the stamp of a version that is fenced, but keeps no view
-	unswept        = "-"              // ends the stamp until step 4 is done
-
-	pausedBit = viewstate.PausedBit
-	fenced    = 2
+	noPlan  = viewstate.NoPlan // the stamp of a version that is fenced, but keeps no view
+	unswept = "-"              // ends the stamp until step 4 is done
 
 	// fenceWait is the time in which running instances notice a pause.
 	fenceWait = 2 * time.Second
@@ -57,10 +53,8 @@ func (l Layout) outdated(all []Version, v Version) bool {
 }
 
 func (r *Registry) setStamp(v Version, stamp string) string {
-	fingerprint, paused := v.Fingerprint, fmt.Sprint("paused & ", pausedBit)
-	if stamp != "" {
-		fingerprint, paused = fingerprint+stampSeparator+stamp, fmt.Sprint("paused | ", fenced)
-	}
+	fingerprint := viewstate.JoinStamp(v.Fingerprint, stamp)
+	paused := viewstate.Fenced.Set(stamp != "")
 	return fmt.Sprintf("UPDATE waltz_sinks SET fingerprint = '%s', paused = %s WHERE name = '%s' AND version = %d", fingerprint, paused, v.Sink, v.Version)
 }
 
@@ -195,7 +189,7 @@ func (r *Registry) prune(ctx context.Context, l Layout, v Version) error {
 		}
 	}
 	// If a failover has lost the plan meanwhile, the registry must not get its stamp.
-	unchanged := fmt.Sprintf(" AND fingerprint = '%s'", v.Fingerprint+stampSeparator+unsweptStamp(f.Plan))
+	unchanged := fmt.Sprintf(" AND fingerprint = '%s'", viewstate.JoinStamp(v.Fingerprint, unsweptStamp(f.Plan)))
 	return r.execute(ctx, []string{r.setStamp(v, upkeep.Stamp(f.Plan)) + unchanged})
 }
 

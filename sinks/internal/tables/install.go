@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // Install creates the tables of a sink, unless they exist. Then start returns the high-water marks
@@ -140,13 +141,14 @@ func (r *Registry) freeTables(ctx context.Context, l Layout) error {
 
 // insertion returns the statement that adds a version to the registry.
 func (r *Registry) insertion(v Version) string {
-	now, paused := time.Now().UnixMilli(), 0
+	now := time.Now().UnixMilli()
+	var paused viewstate.PauseBit
 	if v.stamp != "" {
-		v.Fingerprint, paused = v.Fingerprint+stampSeparator+v.stamp, fenced
+		paused = viewstate.Fenced
 	}
 	return fmt.Sprintf(
 		"INSERT INTO waltz_sinks (name, version, fingerprint, tables, show_sql, start_marks, shown, shown_at, paused, created_at) VALUES ('%s', %d, '%s', '%s', %s, %s, %d, %d, %d, %d)",
-		v.Sink, v.Version, v.Fingerprint, strings.Join(v.Tables, " "), r.asJSON(v.show), r.asJSON(v.Start), asInt(v.Shown), int64(asInt(v.Shown))*now, paused, now,
+		v.Sink, v.Version, viewstate.JoinStamp(v.Fingerprint, v.stamp), strings.Join(v.Tables, " "), r.asJSON(v.show), r.asJSON(v.Start), asInt(v.Shown), int64(asInt(v.Shown))*now, paused, now,
 	)
 }
 

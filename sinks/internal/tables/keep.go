@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -29,7 +29,7 @@ func (l Layout) program(ctx context.Context, c sqltable.Conn) (*upkeep.Program, 
 func readStamp(ctx context.Context, c sqltable.Conn, sink string, version int) func() (string, error) {
 	return func() (string, error) {
 		fingerprint, err := readFingerprint(ctx, c, sink, version)
-		_, stamp, _ := strings.Cut(fingerprint, stampSeparator)
+		_, stamp := viewstate.SplitStamp(fingerprint)
 		if !hasPlan(stamp) {
 			return "", err
 		}

@@ -153,8 +153,8 @@ func (r *Registry) stored(ctx context.Context) ([]Version, error) {
 		if err := errors.Join(json.Unmarshal([]byte(show), &v.show), json.Unmarshal([]byte(start), &v.Start)); err != nil {
 			return nil, fmt.Errorf("read waltz_sinks: sink %s version %d: %w", v.Sink, v.Version, err)
 		}
-		v.Tables, v.Shown, v.Paused, v.Created = strings.Fields(tables), shown != 0, paused&pausedBit != 0, time.UnixMilli(created).UTC()
-		v.Fingerprint, v.stamp, _ = strings.Cut(v.Fingerprint, stampSeparator)
+		v.Tables, v.Shown, v.Paused, v.Created = strings.Fields(tables), shown != 0, viewstate.Paused.In(paused), time.UnixMilli(created).UTC()
+		v.Fingerprint, v.stamp = viewstate.SplitStamp(v.Fingerprint)
 		if shownAt > 0 {
 			v.ShownAt = time.UnixMilli(shownAt).UTC()
 		}
@@ -232,7 +232,7 @@ func (r *Registry) Pause(ctx context.Context, sink string, version int, paused b
 	if _, err := r.Find(ctx, sink, version); err != nil {
 		return err
 	}
-	return r.execute(ctx, []string{fmt.Sprintf("UPDATE waltz_sinks SET paused = (paused & %d) | %d WHERE name = '%s' AND version = %d", fenced, asInt(paused)*pausedBit, sink, version)})
+	return r.execute(ctx, []string{fmt.Sprintf("UPDATE waltz_sinks SET paused = %s WHERE name = '%s' AND version = %d", viewstate.Paused.Set(paused), sink, version)})
 }
 
 func asInt(b bool) int {

@@ -50,7 +50,7 @@ func (r *Registry) Glance(ctx context.Context, sink string, version int) (Versio
 	var shownAt int64
 	query := fmt.Sprintf("SELECT fingerprint, shown_at FROM waltz_sinks WHERE name = '%s' AND version = %d", v.Sink, v.Version)
 	err := r.DB.QueryRowContext(ctx, query).Scan(&v.Fingerprint, &shownAt)
-	v.Fingerprint, v.stamp, _ = strings.Cut(v.Fingerprint, stampSeparator)
+	v.Fingerprint, v.stamp = viewstate.SplitStamp(v.Fingerprint)
 	if shownAt > 0 {
 		v.ShownAt = time.UnixMilli(shownAt).UTC()
 	}

@@ -60,7 +60,7 @@ func operatorFlagsFor(cmd *cobra.Command, timeout time.Duration) {
 }
 
 // operatorArgs returns the flag with which cmd names its cluster, for commands in messages.
-// [withTLS] adds the flags of TLS.
+// [sameTLS] has the flags of TLS.
 func operatorArgs(cmd *cobra.Command) string {
 	if server := cmd.Flag("server").Value.String(); server != "" {
 		return "--server " + safeurl.Show(server)
@@ -87,9 +87,9 @@ func operate(cmd *cobra.Command, f func(context.Context, admin.Operator) error) 
 	ctx, cancel := withTimeout(cmd)
 	defer cancel()
 	if server != "" {
-		return operateServer(ctx, strings.TrimPrefix(server, "waltz://"), id, f)
+		return operateServer(ctx, strings.TrimPrefix(server, "waltz://"), id, sameTLS(cmd), f)
 	}
-	m, err := openMetadata(cmd, noCluster(address))
+	m, err := openMetadata(cmd, noCluster(cmd))
 	if _, locked := errors.AsType[*local.LockedError](err); locked {
 		return fmt.Errorf("%w: if that is the cluster's server, name the server instead, with --server host:port", err)
 	}
@@ -99,7 +99,7 @@ func operate(cmd *cobra.Command, f func(context.Context, admin.Operator) error) 
 	defer func() { err = errors.Join(err, m.Close()) }()
 	c, err := findSoon(ctx, cmd, m)
 	if errors.Is(err, metadata.ErrNotFound) {
-		return noCluster(address)
+		return noCluster(cmd)
 	}
 	if err != nil {
 		return err
@@ -117,7 +117,7 @@ func operate(cmd *cobra.Command, f func(context.Context, admin.Operator) error) 
 	if isShared(address) {
 		o.Servers = &adminrpc.Servers{ClusterKey: c.Key, Credentials: id.Credentials()}
 	}
-	return f(ctx, o)
+	return f(ctx, admin.WithTLS(o, sameTLS(cmd)))
 }
 
 // findMax is how long a command without --timeout waits for the metadata's first answer. The address
@@ -133,13 +133,13 @@ func findSoon(ctx context.Context, cmd *cobra.Command, m metadata.Store) (metada
 	}
 	c, err := metadata.LoadCluster(ctx, m)
 	if err != nil && ctx.Err() != nil && isShared(metadataAddress(cmd)) {
-		err = fmt.Errorf("%w. A running server tells what it knows without ZooKeeper: waltz cluster status --server host:port", err)
+		err = fmt.Errorf("%w. A running server tells what it knows without ZooKeeper: waltz cluster status --server host:port%s", err, sameTLS(cmd))
 	}
 	return c, err
 }
 
 // operateServer runs f with a server of the cluster.
-func operateServer(ctx context.Context, addr string, id *secure.Identity, f func(context.Context, admin.Operator) error) error {
+func operateServer(ctx context.Context, addr string, id *secure.Identity, tlsFlags string, f func(context.Context, admin.Operator) error) error {
 	if err := checkAddress("server", addr); err != nil {
 		return err
 	}
@@ -148,14 +148,14 @@ func operateServer(ctx context.Context, addr string, id *secure.Identity, f func
 		return usagef("--server %s: %w", addr, err)
 	}
 	defer func() { _ = conn.Close() }()
-	err = f(ctx, adminrpc.NewClient(conn))
+	err = f(ctx, admin.WithTLS(adminrpc.NewClient(conn), tlsFlags))
 	if cause := secure.Cause(err); cause != nil {
 		return fmt.Errorf("server %s: %w", addr, cause)
 	}
 	switch status.Code(err) {
 	case codes.Unimplemented:
 		return fmt.Errorf("no server of a cluster answers at %s: it is a storage node, or a log in one process such as waltz dev. "+
-			"For the health of such a log, run: waltz status --log waltz://%[1]s", addr)
+			"For the health of such a log, run: waltz status --log waltz://%[1]s%[2]s", addr, tlsFlags)
 	case codes.Unavailable:
 		return fmt.Errorf("no server of a cluster answers at %s: %w", addr, err)
 	}
@@ -165,10 +165,11 @@ func operateServer(ctx context.Context, addr string, id *secure.Identity, f func
 	return err
 }
 
-func noCluster(address string) error {
+func noCluster(cmd *cobra.Command) error {
+	address := metadataAddress(cmd)
 	return fmt.Errorf("there is no cluster in %s. If there was one, and its storages still have the log, don't create another: "+
 		"waltz cluster rebuild-metadata %s --storage name=host:port\nOtherwise, to create one: waltz cluster create %[2]s --storage name=host:port",
-		safeurl.Show(address), metadataArgs(address))
+		safeurl.Show(address), metadataArgs(address)+sameTLS(cmd))
 }
 
 // names joins names of storages for a table. It returns "-" if there are none.

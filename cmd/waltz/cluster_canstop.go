@@ -91,9 +91,6 @@ func printVerdict(cmd *cobra.Command, v admin.Verdict) error {
 	if err != nil {
 		return err
 	}
-	for i := range v.Reasons {
-		v.Reasons[i].Problem = withTLS(cmd, v.Reasons[i].Problem)
-	}
 	if f == "json" {
 		return printObject(cmd, v)
 	}

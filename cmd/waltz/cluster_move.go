@@ -73,7 +73,7 @@ func runClusterMove(cmd *cobra.Command, _ []string) error {
 			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
 		}
 		if wait {
-			if err := arrive(ctx, o, p, operatorArgs(cmd)); err != nil {
+			if err := arrive(ctx, o, p, operatorArgs(cmd)+sameTLS(cmd)); err != nil {
 				return err
 			}
 		}
@@ -81,8 +81,8 @@ func runClusterMove(cmd *cobra.Command, _ []string) error {
 	})
 }
 
-// arrive waits until the members of a partition are its target. args are the result of
-// operatorArgs, for the commands in errors.
+// arrive waits until the members of a partition are its target. args connect the commands in
+// errors to the cluster.
 func arrive(ctx context.Context, o admin.Operator, p txn.Partition, args string) error {
 	is := admin.PartitionState{Partition: p}
 	for {

@@ -86,7 +86,7 @@ func runClusterRebalance(cmd *cobra.Command, _ []string) error {
 		}
 		done := first.Done()
 		if wait {
-			if err := goOn(ctx, o, r, operatorArgs(cmd)); err != nil {
+			if err := goOn(ctx, o, r, operatorArgs(cmd)+sameTLS(cmd)); err != nil {
 				return err
 			}
 			done = true

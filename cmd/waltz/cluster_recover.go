@@ -89,7 +89,6 @@ func printRecovery(cmd *cobra.Command, r admin.Report) error {
 	if err != nil {
 		return err
 	}
-	replicasWithTLS(cmd, r.Replicas)
 	is := r.Recovery
 	if f == "json" {
 		return printObject(cmd, recovered{

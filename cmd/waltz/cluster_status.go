@@ -95,13 +95,7 @@ func printStatus(cmd *cobra.Command, s admin.Diagnosis) error {
 	if err != nil {
 		return err
 	}
-	for i := range s.Problems {
-		s.Problems[i].Problem = withTLS(cmd, s.Problems[i].Problem)
-	}
 	if f == "json" {
-		for _, p := range s.States {
-			replicasWithTLS(cmd, p.Replicas)
-		}
 		return printObject(cmd, s)
 	}
 	out := cmd.OutOrStdout()

@@ -76,9 +76,6 @@ func printVerifiedCluster(cmd *cobra.Command, v admin.Verified) error {
 	if err != nil {
 		return err
 	}
-	for i := range v.Findings {
-		v.Findings[i].Problem = withTLS(cmd, v.Findings[i].Problem)
-	}
 	if f == "json" {
 		return printObject(cmd, v)
 	}

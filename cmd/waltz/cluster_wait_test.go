@@ -67,7 +67,7 @@ func TestTimeRunsOutDuringACall(t *testing.T) {
 	adminrpc.Register(s, &waiting{})
 	go func() { _ = s.Serve(l) }()
 	defer s.Stop()
-	err = operateServer(testrun.Overdue(t), l.Addr().String(), nil, func(ctx context.Context, o admin.Operator) error {
+	err = operateServer(testrun.Overdue(t), l.Addr().String(), nil, "", func(ctx context.Context, o admin.Operator) error {
 		return arrive(ctx, o, 3, "--server a:1")
 	})
 	require.ErrorContains(t, err, "the change of partition 3 is not complete")

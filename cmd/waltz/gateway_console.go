@@ -36,7 +36,7 @@ func healthFlags(cmd *cobra.Command, purpose string) {
 // healthOptions checks the flags of [healthFlags]. It connects to nothing. The log's client must be dialled
 // with the option of the observer. checkSink returns the absolute path of a sink file, or refuses it.
 func healthOptions(cmd *cobra.Command, checkSink func(file string) (string, error)) (health.Options, error) {
-	o := health.Options{Observer: new(adminrpc.Observer), WithTLS: func(text string) string { return withTLS(cmd, text) }}
+	o := health.Options{Observer: new(adminrpc.Observer), TLSFlags: sameTLS(cmd)}
 	addresses, err1 := cmd.Flags().GetStringArray("db")
 	files, err2 := cmd.Flags().GetStringArray("sink")
 	if err := errors.Join(err1, err2); err != nil {

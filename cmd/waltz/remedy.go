@@ -1,7 +1,7 @@
 package main
 
 import (
-	"regexp"
+	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -34,37 +34,17 @@ func sameTLS(cmd *cobra.Command) (flags string) {
 	return flags
 }
 
-// connecting matches a command in a message, up to the address to which it connects.
-var connecting = regexp.MustCompile(`waltz (cluster|storage|server)( [a-z][a-z-]*)+ --(server|zk|metadata|storage) \S+|waltz status --log \S+`)
-
-// withTLS adds the TLS flags of cmd to the commands in a message. Many messages are written by a
-// server, which does not know the operator's files.
-func withTLS(cmd *cobra.Command, message string) string {
-	flags := sameTLS(cmd)
-	if flags == "" {
-		return message
-	}
-	return connecting.ReplaceAllStringFunc(message, func(command string) string {
-		if strings.HasPrefix(command, "waltz server ") { // it must not run with the operator's certificate
-			return command + " <the TLS flags of the server>"
-		}
-		return command + flags
-	})
-}
-
-// replicasWithTLS is withTLS for the problems of replicas.
-func replicasWithTLS(cmd *cobra.Command, all []admin.Replica) {
-	for i := range all {
-		all[i].Problem = withTLS(cmd, all[i].Problem)
-	}
-}
-
-// errorWithTLS is withTLS for an error, which may be nil.
+// errorWithTLS adds the TLS flags of cmd to the commands that an error advises. err may be nil.
 func errorWithTLS(cmd *cobra.Command, err error) error {
-	if err == nil {
-		return nil
+	remedy, has := errors.AsType[*admin.RemedyError](err)
+	if !has {
+		return err
 	}
-	return &rewordedError{withTLS(cmd, err.Error()), err}
+	text := err.Error()
+	for _, command := range remedy.Commands {
+		text = strings.Replace(text, command, command+sameTLS(cmd), 1)
+	}
+	return &rewordedError{text, err}
 }
 
 // rewordedError gives an error another text.

@@ -100,7 +100,7 @@ func restoreCluster(cmd *cobra.Command, f admin.Founding, o restore.Options) (_ 
 	if o.Metadata, err = openMetadata(cmd, nil); err != nil {
 		return restore.Result{}, err
 	}
-	defer func() { err = errors.Join(errorWithTLS(cmd, err), o.Metadata.Close()) }()
+	defer func() { err = errors.Join(err, o.Metadata.Close()) }()
 	if _, err := admin.Find(cmd.Context(), o.Metadata); err != nil && !errors.Is(err, metadata.ErrNotFound) {
 		return restore.Result{}, err // it says so if the metadata does not answer
 	}

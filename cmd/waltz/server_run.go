@@ -259,7 +259,7 @@ func foundingFromFlags(cmd *cobra.Command) (f admin.Founding, err error) {
 		return f, err
 	}
 	if !create {
-		return f, errorWithTLS(cmd, noCluster(metadataAddress(cmd)))
+		return f, noCluster(cmd)
 	}
 	list, err := cmd.Flags().GetStringSlice("storages")
 	if err != nil {

@@ -489,6 +489,8 @@ type Storage struct {
 	DiskFreeBytes    int64                  `protobuf:"varint,11,opt,name=disk_free_bytes,json=diskFreeBytes,proto3" json:"disk_free_bytes,omitempty"`
 	DiskReserveBytes int64                  `protobuf:"varint,12,opt,name=disk_reserve_bytes,json=diskReserveBytes,proto3" json:"disk_reserve_bytes,omitempty"` // appends are refused when no more than this is free
 	DiskLow          bool                   `protobuf:"varint,13,opt,name=disk_low,json=diskLow,proto3" json:"disk_low,omitempty"`                              // the log has nine tenths of the space that it can get, or more
+	DiskFull         bool                   `protobuf:"varint,14,opt,name=disk_full,json=diskFull,proto3" json:"disk_full,omitempty"`                           // it refuses appends
+	Stopped          *bool                  `protobuf:"varint,15,opt,name=stopped,proto3,oneof" json:"stopped,omitempty"`                                       // its machine answers, but no storage runs there. Earlier releases set neither this nor disk_full
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -610,6 +612,20 @@ func (x *Storage) GetDiskReserveBytes() int64 {
 func (x *Storage) GetDiskLow() bool {
 	if x != nil {
 		return x.DiskLow
+	}
+	return false
+}
+
+func (x *Storage) GetDiskFull() bool {
+	if x != nil {
+		return x.DiskFull
+	}
+	return false
+}
+
+func (x *Storage) GetStopped() bool {
+	if x != nil && x.Stopped != nil {
+		return *x.Stopped
 	}
 	return false
 }
@@ -771,6 +787,7 @@ type Replica struct {
 	Unfit         bool                   `protobuf:"varint,13,opt,name=unfit,proto3" json:"unfit,omitempty"`                             // it can't take part until an operator does what the problem says
 	LocalStart    int64                  `protobuf:"varint,14,opt,name=local_start,json=localStart,proto3" json:"local_start,omitempty"` // the first transaction that it has
 	Bytes         int64                  `protobuf:"varint,15,opt,name=bytes,proto3" json:"bytes,omitempty"`                             // its size on the disk
+	Command       *string                `protobuf:"bytes,16,opt,name=command,proto3,oneof" json:"command,omitempty"`                    // the end of problem, if a command solves the problem; absent from earlier releases
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -910,6 +927,58 @@ func (x *Replica) GetBytes() int64 {
 	return 0
 }
 
+func (x *Replica) GetCommand() string {
+	if x != nil && x.Command != nil {
+		return *x.Command
+	}
+	return ""
+}
+
+// Remedy is a detail of the errors of this service. Earlier releases don't send it.
+type Remedy struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Commands      []string               `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"` // the commands in the message that connect to a storage
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Remedy) Reset() {
+	*x = Remedy{}
+	mi := &file_adminpb_admin_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Remedy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Remedy) ProtoMessage() {}
+
+func (x *Remedy) ProtoReflect() protoreflect.Message {
+	mi := &file_adminpb_admin_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Remedy.ProtoReflect.Descriptor instead.
+func (*Remedy) Descriptor() ([]byte, []int) {
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Remedy) GetCommands() []string {
+	if x != nil {
+		return x.Commands
+	}
+	return nil
+}
+
 type Leader struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Open          bool                   `protobuf:"varint,1,opt,name=open,proto3" json:"open,omitempty"`
@@ -925,7 +994,7 @@ type Leader struct {
 
 func (x *Leader) Reset() {
 	*x = Leader{}
-	mi := &file_adminpb_admin_proto_msgTypes[8]
+	mi := &file_adminpb_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -937,7 +1006,7 @@ func (x *Leader) String() string {
 func (*Leader) ProtoMessage() {}
 
 func (x *Leader) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[8]
+	mi := &file_adminpb_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -950,7 +1019,7 @@ func (x *Leader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leader.ProtoReflect.Descriptor instead.
 func (*Leader) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{8}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Leader) GetOpen() bool {
@@ -1018,7 +1087,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_adminpb_admin_proto_msgTypes[9]
+	mi := &file_adminpb_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1030,7 +1099,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[9]
+	mi := &file_adminpb_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1043,7 +1112,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{9}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Recovery) GetAtUs() int64 {
@@ -1114,7 +1183,7 @@ type PutStorageRequest struct {
 
 func (x *PutStorageRequest) Reset() {
 	*x = PutStorageRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[10]
+	mi := &file_adminpb_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1126,7 +1195,7 @@ func (x *PutStorageRequest) String() string {
 func (*PutStorageRequest) ProtoMessage() {}
 
 func (x *PutStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[10]
+	mi := &file_adminpb_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1139,7 +1208,7 @@ func (x *PutStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutStorageRequest.ProtoReflect.Descriptor instead.
 func (*PutStorageRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{10}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PutStorageRequest) GetName() string {
@@ -1178,7 +1247,7 @@ type PutStorageResponse struct {
 
 func (x *PutStorageResponse) Reset() {
 	*x = PutStorageResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[11]
+	mi := &file_adminpb_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1190,7 +1259,7 @@ func (x *PutStorageResponse) String() string {
 func (*PutStorageResponse) ProtoMessage() {}
 
 func (x *PutStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[11]
+	mi := &file_adminpb_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1203,7 +1272,7 @@ func (x *PutStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutStorageResponse.ProtoReflect.Descriptor instead.
 func (*PutStorageResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{11}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{12}
 }
 
 type DrainStorageRequest struct {
@@ -1216,7 +1285,7 @@ type DrainStorageRequest struct {
 
 func (x *DrainStorageRequest) Reset() {
 	*x = DrainStorageRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[12]
+	mi := &file_adminpb_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1228,7 +1297,7 @@ func (x *DrainStorageRequest) String() string {
 func (*DrainStorageRequest) ProtoMessage() {}
 
 func (x *DrainStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[12]
+	mi := &file_adminpb_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1241,7 +1310,7 @@ func (x *DrainStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStorageRequest.ProtoReflect.Descriptor instead.
 func (*DrainStorageRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{12}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DrainStorageRequest) GetName() string {
@@ -1267,7 +1336,7 @@ type DrainStorageResponse struct {
 
 func (x *DrainStorageResponse) Reset() {
 	*x = DrainStorageResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[13]
+	mi := &file_adminpb_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1279,7 +1348,7 @@ func (x *DrainStorageResponse) String() string {
 func (*DrainStorageResponse) ProtoMessage() {}
 
 func (x *DrainStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[13]
+	mi := &file_adminpb_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1292,7 +1361,7 @@ func (x *DrainStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStorageResponse.ProtoReflect.Descriptor instead.
 func (*DrainStorageResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{13}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DrainStorageResponse) GetReplicas() int32 {
@@ -1311,7 +1380,7 @@ type RemoveStorageRequest struct {
 
 func (x *RemoveStorageRequest) Reset() {
 	*x = RemoveStorageRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[14]
+	mi := &file_adminpb_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1392,7 @@ func (x *RemoveStorageRequest) String() string {
 func (*RemoveStorageRequest) ProtoMessage() {}
 
 func (x *RemoveStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[14]
+	mi := &file_adminpb_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1405,7 @@ func (x *RemoveStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveStorageRequest.ProtoReflect.Descriptor instead.
 func (*RemoveStorageRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{14}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RemoveStorageRequest) GetName() string {
@@ -1354,7 +1423,7 @@ type RemoveStorageResponse struct {
 
 func (x *RemoveStorageResponse) Reset() {
 	*x = RemoveStorageResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[15]
+	mi := &file_adminpb_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1366,7 +1435,7 @@ func (x *RemoveStorageResponse) String() string {
 func (*RemoveStorageResponse) ProtoMessage() {}
 
 func (x *RemoveStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[15]
+	mi := &file_adminpb_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1379,7 +1448,7 @@ func (x *RemoveStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveStorageResponse.ProtoReflect.Descriptor instead.
 func (*RemoveStorageResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{15}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{16}
 }
 
 type MoveRequest struct {
@@ -1392,7 +1461,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[16]
+	mi := &file_adminpb_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1473,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[16]
+	mi := &file_adminpb_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1486,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{16}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *MoveRequest) GetPartition() int32 {
@@ -1444,7 +1513,7 @@ type MoveResponse struct {
 
 func (x *MoveResponse) Reset() {
 	*x = MoveResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[17]
+	mi := &file_adminpb_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1456,7 +1525,7 @@ func (x *MoveResponse) String() string {
 func (*MoveResponse) ProtoMessage() {}
 
 func (x *MoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[17]
+	mi := &file_adminpb_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1469,7 +1538,7 @@ func (x *MoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResponse.ProtoReflect.Descriptor instead.
 func (*MoveResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{17}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *MoveResponse) GetChange() *Change {
@@ -1500,7 +1569,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_adminpb_admin_proto_msgTypes[18]
+	mi := &file_adminpb_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1512,7 +1581,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[18]
+	mi := &file_adminpb_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1525,7 +1594,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{18}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Change) GetPartition() int32 {
@@ -1574,7 +1643,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[19]
+	mi := &file_adminpb_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1586,7 +1655,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[19]
+	mi := &file_adminpb_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1599,7 +1668,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{19}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RebalanceRequest) GetDryRun() bool {
@@ -1633,7 +1702,7 @@ type RebalanceResponse struct {
 
 func (x *RebalanceResponse) Reset() {
 	*x = RebalanceResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[20]
+	mi := &file_adminpb_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1645,7 +1714,7 @@ func (x *RebalanceResponse) String() string {
 func (*RebalanceResponse) ProtoMessage() {}
 
 func (x *RebalanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[20]
+	mi := &file_adminpb_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1658,7 +1727,7 @@ func (x *RebalanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceResponse.ProtoReflect.Descriptor instead.
 func (*RebalanceResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{20}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RebalanceResponse) GetChanges() []*Change {
@@ -1687,7 +1756,7 @@ type ForceRecoverRequest struct {
 
 func (x *ForceRecoverRequest) Reset() {
 	*x = ForceRecoverRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[21]
+	mi := &file_adminpb_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1699,7 +1768,7 @@ func (x *ForceRecoverRequest) String() string {
 func (*ForceRecoverRequest) ProtoMessage() {}
 
 func (x *ForceRecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[21]
+	mi := &file_adminpb_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1712,7 +1781,7 @@ func (x *ForceRecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceRecoverRequest.ProtoReflect.Descriptor instead.
 func (*ForceRecoverRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{21}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ForceRecoverRequest) GetPartition() int32 {
@@ -1756,7 +1825,7 @@ type ForceRecoverResponse struct {
 
 func (x *ForceRecoverResponse) Reset() {
 	*x = ForceRecoverResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[22]
+	mi := &file_adminpb_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1768,7 +1837,7 @@ func (x *ForceRecoverResponse) String() string {
 func (*ForceRecoverResponse) ProtoMessage() {}
 
 func (x *ForceRecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[22]
+	mi := &file_adminpb_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1781,7 +1850,7 @@ func (x *ForceRecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceRecoverResponse.ProtoReflect.Descriptor instead.
 func (*ForceRecoverResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{22}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ForceRecoverResponse) GetPartition() int32 {
@@ -1830,7 +1899,7 @@ type UpdateMetadataRequest struct {
 
 func (x *UpdateMetadataRequest) Reset() {
 	*x = UpdateMetadataRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[23]
+	mi := &file_adminpb_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1842,7 +1911,7 @@ func (x *UpdateMetadataRequest) String() string {
 func (*UpdateMetadataRequest) ProtoMessage() {}
 
 func (x *UpdateMetadataRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[23]
+	mi := &file_adminpb_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1855,7 +1924,7 @@ func (x *UpdateMetadataRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateMetadataRequest.ProtoReflect.Descriptor instead.
 func (*UpdateMetadataRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{23}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *UpdateMetadataRequest) GetPartitions() []int32 {
@@ -1888,7 +1957,7 @@ type UpdateMetadataResponse struct {
 
 func (x *UpdateMetadataResponse) Reset() {
 	*x = UpdateMetadataResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[24]
+	mi := &file_adminpb_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1900,7 +1969,7 @@ func (x *UpdateMetadataResponse) String() string {
 func (*UpdateMetadataResponse) ProtoMessage() {}
 
 func (x *UpdateMetadataResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[24]
+	mi := &file_adminpb_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1913,7 +1982,7 @@ func (x *UpdateMetadataResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateMetadataResponse.ProtoReflect.Descriptor instead.
 func (*UpdateMetadataResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{24}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *UpdateMetadataResponse) GetPartitions() []*UpdatedPartition {
@@ -1937,7 +2006,7 @@ type UpdatedPartition struct {
 
 func (x *UpdatedPartition) Reset() {
 	*x = UpdatedPartition{}
-	mi := &file_adminpb_admin_proto_msgTypes[25]
+	mi := &file_adminpb_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1949,7 +2018,7 @@ func (x *UpdatedPartition) String() string {
 func (*UpdatedPartition) ProtoMessage() {}
 
 func (x *UpdatedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[25]
+	mi := &file_adminpb_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1962,7 +2031,7 @@ func (x *UpdatedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatedPartition.ProtoReflect.Descriptor instead.
 func (*UpdatedPartition) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{25}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UpdatedPartition) GetPartition() int32 {
@@ -2017,7 +2086,7 @@ type PreferRequest struct {
 
 func (x *PreferRequest) Reset() {
 	*x = PreferRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[26]
+	mi := &file_adminpb_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2029,7 +2098,7 @@ func (x *PreferRequest) String() string {
 func (*PreferRequest) ProtoMessage() {}
 
 func (x *PreferRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[26]
+	mi := &file_adminpb_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2042,7 +2111,7 @@ func (x *PreferRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferRequest.ProtoReflect.Descriptor instead.
 func (*PreferRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{26}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PreferRequest) GetPartition() int32 {
@@ -2067,7 +2136,7 @@ type PreferResponse struct {
 
 func (x *PreferResponse) Reset() {
 	*x = PreferResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[27]
+	mi := &file_adminpb_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2079,7 +2148,7 @@ func (x *PreferResponse) String() string {
 func (*PreferResponse) ProtoMessage() {}
 
 func (x *PreferResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[27]
+	mi := &file_adminpb_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2092,7 +2161,7 @@ func (x *PreferResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferResponse.ProtoReflect.Descriptor instead.
 func (*PreferResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{27}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{28}
 }
 
 type ChecksumRequest struct {
@@ -2107,7 +2176,7 @@ type ChecksumRequest struct {
 
 func (x *ChecksumRequest) Reset() {
 	*x = ChecksumRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[28]
+	mi := &file_adminpb_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2119,7 +2188,7 @@ func (x *ChecksumRequest) String() string {
 func (*ChecksumRequest) ProtoMessage() {}
 
 func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[28]
+	mi := &file_adminpb_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2132,7 +2201,7 @@ func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumRequest.ProtoReflect.Descriptor instead.
 func (*ChecksumRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{28}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ChecksumRequest) GetPartition() int32 {
@@ -2173,7 +2242,7 @@ type ChecksumResponse struct {
 
 func (x *ChecksumResponse) Reset() {
 	*x = ChecksumResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[29]
+	mi := &file_adminpb_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2185,7 +2254,7 @@ func (x *ChecksumResponse) String() string {
 func (*ChecksumResponse) ProtoMessage() {}
 
 func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[29]
+	mi := &file_adminpb_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2198,7 +2267,7 @@ func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumResponse.ProtoReflect.Descriptor instead.
 func (*ChecksumResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{29}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ChecksumResponse) GetBytes() int64 {
@@ -2224,7 +2293,7 @@ type ForgetServerRequest struct {
 
 func (x *ForgetServerRequest) Reset() {
 	*x = ForgetServerRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[30]
+	mi := &file_adminpb_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2236,7 +2305,7 @@ func (x *ForgetServerRequest) String() string {
 func (*ForgetServerRequest) ProtoMessage() {}
 
 func (x *ForgetServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[30]
+	mi := &file_adminpb_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2249,7 +2318,7 @@ func (x *ForgetServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetServerRequest.ProtoReflect.Descriptor instead.
 func (*ForgetServerRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{30}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ForgetServerRequest) GetName() string {
@@ -2267,7 +2336,7 @@ type ForgetServerResponse struct {
 
 func (x *ForgetServerResponse) Reset() {
 	*x = ForgetServerResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[31]
+	mi := &file_adminpb_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2279,7 +2348,7 @@ func (x *ForgetServerResponse) String() string {
 func (*ForgetServerResponse) ProtoMessage() {}
 
 func (x *ForgetServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[31]
+	mi := &file_adminpb_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2292,7 +2361,7 @@ func (x *ForgetServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetServerResponse.ProtoReflect.Descriptor instead.
 func (*ForgetServerResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{31}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{32}
 }
 
 type SetRetentionRequest struct {
@@ -2308,7 +2377,7 @@ type SetRetentionRequest struct {
 
 func (x *SetRetentionRequest) Reset() {
 	*x = SetRetentionRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[32]
+	mi := &file_adminpb_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2320,7 +2389,7 @@ func (x *SetRetentionRequest) String() string {
 func (*SetRetentionRequest) ProtoMessage() {}
 
 func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[32]
+	mi := &file_adminpb_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2333,7 +2402,7 @@ func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*SetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{32}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SetRetentionRequest) GetLimit() string {
@@ -2380,7 +2449,7 @@ type SetRetentionResponse struct {
 
 func (x *SetRetentionResponse) Reset() {
 	*x = SetRetentionResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[33]
+	mi := &file_adminpb_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2461,7 @@ func (x *SetRetentionResponse) String() string {
 func (*SetRetentionResponse) ProtoMessage() {}
 
 func (x *SetRetentionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[33]
+	mi := &file_adminpb_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2474,7 @@ func (x *SetRetentionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionResponse.ProtoReflect.Descriptor instead.
 func (*SetRetentionResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{33}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SetRetentionResponse) GetWarnings() []string {
@@ -2467,7 +2536,7 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\x06access\x18\b \x01(\v2\x16.waltz.admin.v1.AccessR\x06access\x12\x16\n" +
 	"\x06unable\x18\t \x01(\tR\x06unable\x12\x1c\n" +
 	"\tprobation\x18\n" +
-	" \x01(\tR\tprobation\"\x98\x03\n" +
+	" \x01(\tR\tprobation\"\xe0\x03\n" +
 	"\aStorage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -2482,7 +2551,11 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	" \x01(\x03R\rdiskSizeBytes\x12&\n" +
 	"\x0fdisk_free_bytes\x18\v \x01(\x03R\rdiskFreeBytes\x12,\n" +
 	"\x12disk_reserve_bytes\x18\f \x01(\x03R\x10diskReserveBytes\x12\x19\n" +
-	"\bdisk_low\x18\r \x01(\bR\adiskLow\"\xab\x03\n" +
+	"\bdisk_low\x18\r \x01(\bR\adiskLow\x12\x1b\n" +
+	"\tdisk_full\x18\x0e \x01(\bR\bdiskFull\x12\x1d\n" +
+	"\astopped\x18\x0f \x01(\bH\x00R\astopped\x88\x01\x01B\n" +
+	"\n" +
+	"\b_stopped\"\xab\x03\n" +
 	"\tPartition\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1e\n" +
 	"\n" +
@@ -2502,7 +2575,7 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\x05owner\x18\v \x01(\tR\x05owner\x12\x16\n" +
 	"\x06prefer\x18\f \x01(\tR\x06prefer\x12\x1f\n" +
 	"\vlocal_start\x18\r \x01(\x03R\n" +
-	"localStart\"\x8f\x03\n" +
+	"localStart\"\xba\x03\n" +
 	"\aReplica\x12\x18\n" +
 	"\astorage\x18\x01 \x01(\tR\astorage\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x1a\n" +
@@ -2521,7 +2594,12 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\x05unfit\x18\r \x01(\bR\x05unfit\x12\x1f\n" +
 	"\vlocal_start\x18\x0e \x01(\x03R\n" +
 	"localStart\x12\x14\n" +
-	"\x05bytes\x18\x0f \x01(\x03R\x05bytes\"\xd9\x01\n" +
+	"\x05bytes\x18\x0f \x01(\x03R\x05bytes\x12\x1d\n" +
+	"\acommand\x18\x10 \x01(\tH\x00R\acommand\x88\x01\x01B\n" +
+	"\n" +
+	"\b_command\"$\n" +
+	"\x06Remedy\x12\x1a\n" +
+	"\bcommands\x18\x01 \x03(\tR\bcommands\"\xd9\x01\n" +
 	"\x06Leader\x12\x12\n" +
 	"\x04open\x18\x01 \x01(\bR\x04open\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x03R\asession\x12&\n" +
@@ -2651,7 +2729,7 @@ func file_adminpb_admin_proto_rawDescGZIP() []byte {
 	return file_adminpb_admin_proto_rawDescData
 }
 
-var file_adminpb_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
+var file_adminpb_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
 var file_adminpb_admin_proto_goTypes = []any{
 	(*StatusRequest)(nil),          // 0: waltz.admin.v1.StatusRequest
 	(*StatusResponse)(nil),         // 1: waltz.admin.v1.StatusResponse
@@ -2661,32 +2739,33 @@ var file_adminpb_admin_proto_goTypes = []any{
 	(*Storage)(nil),                // 5: waltz.admin.v1.Storage
 	(*Partition)(nil),              // 6: waltz.admin.v1.Partition
 	(*Replica)(nil),                // 7: waltz.admin.v1.Replica
-	(*Leader)(nil),                 // 8: waltz.admin.v1.Leader
-	(*Recovery)(nil),               // 9: waltz.admin.v1.Recovery
-	(*PutStorageRequest)(nil),      // 10: waltz.admin.v1.PutStorageRequest
-	(*PutStorageResponse)(nil),     // 11: waltz.admin.v1.PutStorageResponse
-	(*DrainStorageRequest)(nil),    // 12: waltz.admin.v1.DrainStorageRequest
-	(*DrainStorageResponse)(nil),   // 13: waltz.admin.v1.DrainStorageResponse
-	(*RemoveStorageRequest)(nil),   // 14: waltz.admin.v1.RemoveStorageRequest
-	(*RemoveStorageResponse)(nil),  // 15: waltz.admin.v1.RemoveStorageResponse
-	(*MoveRequest)(nil),            // 16: waltz.admin.v1.MoveRequest
-	(*MoveResponse)(nil),           // 17: waltz.admin.v1.MoveResponse
-	(*Change)(nil),                 // 18: waltz.admin.v1.Change
-	(*RebalanceRequest)(nil),       // 19: waltz.admin.v1.RebalanceRequest
-	(*RebalanceResponse)(nil),      // 20: waltz.admin.v1.RebalanceResponse
-	(*ForceRecoverRequest)(nil),    // 21: waltz.admin.v1.ForceRecoverRequest
-	(*ForceRecoverResponse)(nil),   // 22: waltz.admin.v1.ForceRecoverResponse
-	(*UpdateMetadataRequest)(nil),  // 23: waltz.admin.v1.UpdateMetadataRequest
-	(*UpdateMetadataResponse)(nil), // 24: waltz.admin.v1.UpdateMetadataResponse
-	(*UpdatedPartition)(nil),       // 25: waltz.admin.v1.UpdatedPartition
-	(*PreferRequest)(nil),          // 26: waltz.admin.v1.PreferRequest
-	(*PreferResponse)(nil),         // 27: waltz.admin.v1.PreferResponse
-	(*ChecksumRequest)(nil),        // 28: waltz.admin.v1.ChecksumRequest
-	(*ChecksumResponse)(nil),       // 29: waltz.admin.v1.ChecksumResponse
-	(*ForgetServerRequest)(nil),    // 30: waltz.admin.v1.ForgetServerRequest
-	(*ForgetServerResponse)(nil),   // 31: waltz.admin.v1.ForgetServerResponse
-	(*SetRetentionRequest)(nil),    // 32: waltz.admin.v1.SetRetentionRequest
-	(*SetRetentionResponse)(nil),   // 33: waltz.admin.v1.SetRetentionResponse
+	(*Remedy)(nil),                 // 8: waltz.admin.v1.Remedy
+	(*Leader)(nil),                 // 9: waltz.admin.v1.Leader
+	(*Recovery)(nil),               // 10: waltz.admin.v1.Recovery
+	(*PutStorageRequest)(nil),      // 11: waltz.admin.v1.PutStorageRequest
+	(*PutStorageResponse)(nil),     // 12: waltz.admin.v1.PutStorageResponse
+	(*DrainStorageRequest)(nil),    // 13: waltz.admin.v1.DrainStorageRequest
+	(*DrainStorageResponse)(nil),   // 14: waltz.admin.v1.DrainStorageResponse
+	(*RemoveStorageRequest)(nil),   // 15: waltz.admin.v1.RemoveStorageRequest
+	(*RemoveStorageResponse)(nil),  // 16: waltz.admin.v1.RemoveStorageResponse
+	(*MoveRequest)(nil),            // 17: waltz.admin.v1.MoveRequest
+	(*MoveResponse)(nil),           // 18: waltz.admin.v1.MoveResponse
+	(*Change)(nil),                 // 19: waltz.admin.v1.Change
+	(*RebalanceRequest)(nil),       // 20: waltz.admin.v1.RebalanceRequest
+	(*RebalanceResponse)(nil),      // 21: waltz.admin.v1.RebalanceResponse
+	(*ForceRecoverRequest)(nil),    // 22: waltz.admin.v1.ForceRecoverRequest
+	(*ForceRecoverResponse)(nil),   // 23: waltz.admin.v1.ForceRecoverResponse
+	(*UpdateMetadataRequest)(nil),  // 24: waltz.admin.v1.UpdateMetadataRequest
+	(*UpdateMetadataResponse)(nil), // 25: waltz.admin.v1.UpdateMetadataResponse
+	(*UpdatedPartition)(nil),       // 26: waltz.admin.v1.UpdatedPartition
+	(*PreferRequest)(nil),          // 27: waltz.admin.v1.PreferRequest
+	(*PreferResponse)(nil),         // 28: waltz.admin.v1.PreferResponse
+	(*ChecksumRequest)(nil),        // 29: waltz.admin.v1.ChecksumRequest
+	(*ChecksumResponse)(nil),       // 30: waltz.admin.v1.ChecksumResponse
+	(*ForgetServerRequest)(nil),    // 31: waltz.admin.v1.ForgetServerRequest
+	(*ForgetServerResponse)(nil),   // 32: waltz.admin.v1.ForgetServerResponse
+	(*SetRetentionRequest)(nil),    // 33: waltz.admin.v1.SetRetentionRequest
+	(*SetRetentionResponse)(nil),   // 34: waltz.admin.v1.SetRetentionResponse
 }
 var file_adminpb_admin_proto_depIdxs = []int32{
 	5,  // 0: waltz.admin.v1.StatusResponse.storages:type_name -> waltz.admin.v1.Storage
@@ -2697,37 +2776,37 @@ var file_adminpb_admin_proto_depIdxs = []int32{
 	3,  // 5: waltz.admin.v1.Server.access:type_name -> waltz.admin.v1.Access
 	3,  // 6: waltz.admin.v1.Storage.access:type_name -> waltz.admin.v1.Access
 	7,  // 7: waltz.admin.v1.Partition.replicas:type_name -> waltz.admin.v1.Replica
-	8,  // 8: waltz.admin.v1.Partition.leader:type_name -> waltz.admin.v1.Leader
-	9,  // 9: waltz.admin.v1.Partition.recoveries:type_name -> waltz.admin.v1.Recovery
-	18, // 10: waltz.admin.v1.MoveResponse.change:type_name -> waltz.admin.v1.Change
-	18, // 11: waltz.admin.v1.RebalanceResponse.changes:type_name -> waltz.admin.v1.Change
-	9,  // 12: waltz.admin.v1.ForceRecoverResponse.recovery:type_name -> waltz.admin.v1.Recovery
+	9,  // 8: waltz.admin.v1.Partition.leader:type_name -> waltz.admin.v1.Leader
+	10, // 9: waltz.admin.v1.Partition.recoveries:type_name -> waltz.admin.v1.Recovery
+	19, // 10: waltz.admin.v1.MoveResponse.change:type_name -> waltz.admin.v1.Change
+	19, // 11: waltz.admin.v1.RebalanceResponse.changes:type_name -> waltz.admin.v1.Change
+	10, // 12: waltz.admin.v1.ForceRecoverResponse.recovery:type_name -> waltz.admin.v1.Recovery
 	7,  // 13: waltz.admin.v1.ForceRecoverResponse.replicas:type_name -> waltz.admin.v1.Replica
-	25, // 14: waltz.admin.v1.UpdateMetadataResponse.partitions:type_name -> waltz.admin.v1.UpdatedPartition
+	26, // 14: waltz.admin.v1.UpdateMetadataResponse.partitions:type_name -> waltz.admin.v1.UpdatedPartition
 	0,  // 15: waltz.admin.v1.Admin.Status:input_type -> waltz.admin.v1.StatusRequest
-	10, // 16: waltz.admin.v1.Admin.PutStorage:input_type -> waltz.admin.v1.PutStorageRequest
-	12, // 17: waltz.admin.v1.Admin.DrainStorage:input_type -> waltz.admin.v1.DrainStorageRequest
-	14, // 18: waltz.admin.v1.Admin.RemoveStorage:input_type -> waltz.admin.v1.RemoveStorageRequest
-	16, // 19: waltz.admin.v1.Admin.Move:input_type -> waltz.admin.v1.MoveRequest
-	19, // 20: waltz.admin.v1.Admin.Rebalance:input_type -> waltz.admin.v1.RebalanceRequest
-	21, // 21: waltz.admin.v1.Admin.ForceRecover:input_type -> waltz.admin.v1.ForceRecoverRequest
-	23, // 22: waltz.admin.v1.Admin.UpdateMetadata:input_type -> waltz.admin.v1.UpdateMetadataRequest
-	26, // 23: waltz.admin.v1.Admin.Prefer:input_type -> waltz.admin.v1.PreferRequest
-	28, // 24: waltz.admin.v1.Admin.Checksum:input_type -> waltz.admin.v1.ChecksumRequest
-	30, // 25: waltz.admin.v1.Admin.ForgetServer:input_type -> waltz.admin.v1.ForgetServerRequest
-	32, // 26: waltz.admin.v1.Admin.SetRetention:input_type -> waltz.admin.v1.SetRetentionRequest
+	11, // 16: waltz.admin.v1.Admin.PutStorage:input_type -> waltz.admin.v1.PutStorageRequest
+	13, // 17: waltz.admin.v1.Admin.DrainStorage:input_type -> waltz.admin.v1.DrainStorageRequest
+	15, // 18: waltz.admin.v1.Admin.RemoveStorage:input_type -> waltz.admin.v1.RemoveStorageRequest
+	17, // 19: waltz.admin.v1.Admin.Move:input_type -> waltz.admin.v1.MoveRequest
+	20, // 20: waltz.admin.v1.Admin.Rebalance:input_type -> waltz.admin.v1.RebalanceRequest
+	22, // 21: waltz.admin.v1.Admin.ForceRecover:input_type -> waltz.admin.v1.ForceRecoverRequest
+	24, // 22: waltz.admin.v1.Admin.UpdateMetadata:input_type -> waltz.admin.v1.UpdateMetadataRequest
+	27, // 23: waltz.admin.v1.Admin.Prefer:input_type -> waltz.admin.v1.PreferRequest
+	29, // 24: waltz.admin.v1.Admin.Checksum:input_type -> waltz.admin.v1.ChecksumRequest
+	31, // 25: waltz.admin.v1.Admin.ForgetServer:input_type -> waltz.admin.v1.ForgetServerRequest
+	33, // 26: waltz.admin.v1.Admin.SetRetention:input_type -> waltz.admin.v1.SetRetentionRequest
 	1,  // 27: waltz.admin.v1.Admin.Status:output_type -> waltz.admin.v1.StatusResponse
-	11, // 28: waltz.admin.v1.Admin.PutStorage:output_type -> waltz.admin.v1.PutStorageResponse
-	13, // 29: waltz.admin.v1.Admin.DrainStorage:output_type -> waltz.admin.v1.DrainStorageResponse
-	15, // 30: waltz.admin.v1.Admin.RemoveStorage:output_type -> waltz.admin.v1.RemoveStorageResponse
-	17, // 31: waltz.admin.v1.Admin.Move:output_type -> waltz.admin.v1.MoveResponse
-	20, // 32: waltz.admin.v1.Admin.Rebalance:output_type -> waltz.admin.v1.RebalanceResponse
-	22, // 33: waltz.admin.v1.Admin.ForceRecover:output_type -> waltz.admin.v1.ForceRecoverResponse
-	24, // 34: waltz.admin.v1.Admin.UpdateMetadata:output_type -> waltz.admin.v1.UpdateMetadataResponse
-	27, // 35: waltz.admin.v1.Admin.Prefer:output_type -> waltz.admin.v1.PreferResponse
-	29, // 36: waltz.admin.v1.Admin.Checksum:output_type -> waltz.admin.v1.ChecksumResponse
-	31, // 37: waltz.admin.v1.Admin.ForgetServer:output_type -> waltz.admin.v1.ForgetServerResponse
-	33, // 38: waltz.admin.v1.Admin.SetRetention:output_type -> waltz.admin.v1.SetRetentionResponse
+	12, // 28: waltz.admin.v1.Admin.PutStorage:output_type -> waltz.admin.v1.PutStorageResponse
+	14, // 29: waltz.admin.v1.Admin.DrainStorage:output_type -> waltz.admin.v1.DrainStorageResponse
+	16, // 30: waltz.admin.v1.Admin.RemoveStorage:output_type -> waltz.admin.v1.RemoveStorageResponse
+	18, // 31: waltz.admin.v1.Admin.Move:output_type -> waltz.admin.v1.MoveResponse
+	21, // 32: waltz.admin.v1.Admin.Rebalance:output_type -> waltz.admin.v1.RebalanceResponse
+	23, // 33: waltz.admin.v1.Admin.ForceRecover:output_type -> waltz.admin.v1.ForceRecoverResponse
+	25, // 34: waltz.admin.v1.Admin.UpdateMetadata:output_type -> waltz.admin.v1.UpdateMetadataResponse
+	28, // 35: waltz.admin.v1.Admin.Prefer:output_type -> waltz.admin.v1.PreferResponse
+	30, // 36: waltz.admin.v1.Admin.Checksum:output_type -> waltz.admin.v1.ChecksumResponse
+	32, // 37: waltz.admin.v1.Admin.ForgetServer:output_type -> waltz.admin.v1.ForgetServerResponse
+	34, // 38: waltz.admin.v1.Admin.SetRetention:output_type -> waltz.admin.v1.SetRetentionResponse
 	27, // [27:39] is the sub-list for method output_type
 	15, // [15:27] is the sub-list for method input_type
 	15, // [15:15] is the sub-list for extension type_name
@@ -2740,13 +2819,15 @@ func file_adminpb_admin_proto_init() {
 	if File_adminpb_admin_proto != nil {
 		return
 	}
+	file_adminpb_admin_proto_msgTypes[5].OneofWrappers = []any{}
+	file_adminpb_admin_proto_msgTypes[7].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_adminpb_admin_proto_rawDesc), len(file_adminpb_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   34,
+			NumMessages:   35,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -469,7 +469,7 @@ func (r *run) fillDisk(ctx context.Context, rng *rand.Rand) (hit bool, err error
 	for end := time.Now().Add(noticeMax); time.Now().Before(end); {
 		s, err := r.status(ctx)
 		for _, one := range s.Storages {
-			hit = hit || one.Name == p.Name && strings.Contains(one.Problem, "full")
+			hit = hit || one.Name == p.Name && one.Disk.Full
 		}
 		if hit && rng.IntN(2) == 0 {
 			r.say("%s is killed while its disk is full", p.Name)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -67,9 +66,6 @@ func (r *run) sick(s admin.Status) string {
 	return ""
 }
 
-// printed finds the commands that waltz cluster status prints: alone in a line, or after a colon.
-var printed = regexp.MustCompile(`(?m)(?:^ +|: )waltz ((?:cluster|storage) .+)$`)
-
 // healthy waits until the whole cluster is healthy. If that takes long, it runs the commands that
 // waltz cluster status prints, as an operator would.
 func (r *run) healthy(ctx context.Context) error {
@@ -89,7 +85,7 @@ func (r *run) healthy(ctx context.Context) error {
 			why = err.Error()
 		}
 		if time.Now().After(patience) {
-			r.followStatus(ctx)
+			r.followStatus(ctx, s)
 			patience = time.Now().Add(selfMax)
 		}
 		_ = retry.Sleep(ctx, statusEvery) // the loop looks at ctx
@@ -144,20 +140,28 @@ func (r *run) served(ctx context.Context, a metadata.Assignment) bool {
 	})
 }
 
-// followStatus runs the commands that waltz cluster status prints.
-func (r *run) followStatus(ctx context.Context) {
+// remedies returns the commands that a status advises for its partitions. The torture restarts
+// stopped processes itself.
+func remedies(s admin.Status, flags string) (commands []string) {
+	for _, f := range s.Findings(flags) {
+		if f.OfPartition && f.Command != "" && !slices.Contains(commands, f.Command) {
+			commands = append(commands, f.Command)
+		}
+	}
+	if slices.ContainsFunc(s.States, func(p admin.PartitionState) bool { return p.Old != "" }) {
+		commands = append(commands, "waltz cluster update-metadata "+flags)
+	}
+	return commands
+}
+
+// followStatus logs what waltz cluster status prints, and runs the commands that the status advises.
+func (r *run) followStatus(ctx context.Context, s admin.Status) {
 	out, err := r.command(ctx, "cluster", "status", "--zk", r.cluster.ZooKeeper.Address)
 	r.say("waltz cluster status: %v\n%s", err, out)
-	done := map[string]bool{}
-	for _, found := range printed.FindAllStringSubmatch(out, -1) {
-		line := strings.TrimSpace(found[1])
-		if done[line] {
-			continue
-		}
-		done[line] = true
-		args := strings.Fields(line)
+	for _, line := range remedies(s, "--zk "+r.cluster.ZooKeeper.Address) {
+		args := strings.Fields(line)[1:]
 		out, err := r.command(ctx, args...)
-		r.say("waltz %s: %v\n%s", line, err, out)
+		r.say("%s: %v\n%s", line, err, out)
 		if err == nil {
 			r.ran[args[1]]++
 		}

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
 func options() Options {
@@ -65,15 +67,13 @@ func TestMistakes(t *testing.T) {
 }
 
 func TestCommandsOfStatus(t *testing.T) {
-	const status = `
-partition 2: metadata is older than the storages; waltz cluster status names the command that brings it up to date
-partition 3, storage s1: its journal is damaged, so it can't take part: waltz storage reset --storage 127.0.0.1:1 --partition 3 --keep
-
-  waltz cluster update-metadata --zk 127.0.0.1:2
-`
-	var found []string
-	for _, one := range printed.FindAllStringSubmatch(status, -1) {
-		found = append(found, one[1])
+	const reset = "waltz storage reset --storage 127.0.0.1:1 --partition 3 --keep"
+	s := admin.Status{
+		Stopped: make([]admin.ServerStatus, 1), // it must not be forgotten
+		States: []admin.PartitionState{
+			{Partition: 2, Old: "metadata is older than the storages"},
+			{Partition: 3, Replicas: []admin.Replica{{Problem: "its journal is damaged: " + reset, Command: reset}}},
+		},
 	}
-	require.Equal(t, []string{"storage reset --storage 127.0.0.1:1 --partition 3 --keep", "cluster update-metadata --zk 127.0.0.1:2"}, found)
+	require.Equal(t, []string{reset, "waltz cluster update-metadata --zk z"}, remedies(s, "--zk z"))
 }

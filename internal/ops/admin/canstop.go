@@ -71,7 +71,7 @@ func (s Status) checkNames(names []string) error {
 // each partition must have, and may be nil.
 func (s Status) whyNotStop(names []string, marks map[txn.Partition]txn.ID) (all []Finding) {
 	if s.MetadataProblem != "" {
-		return []Finding{{"ZooKeeper", s.MetadataProblem + "; without it, no server can take over, and no restarted storage counts"}}
+		return []Finding{{About: "ZooKeeper", Problem: s.MetadataProblem + "; without it, no server can take over, and no restarted storage counts"}}
 	}
 	var servers []string
 	for _, one := range s.Servers {
@@ -80,7 +80,7 @@ func (s Status) whyNotStop(names []string, marks map[txn.Partition]txn.ID) (all 
 		}
 	}
 	if len(servers) > 0 && !s.hasHeir(servers...) {
-		all = append(all, Finding{"server " + strings.Join(servers, ", "), "no healthy server is left that could take over"})
+		all = append(all, Finding{About: "server " + strings.Join(servers, ", "), Problem: "no healthy server is left that could take over"})
 	}
 	for _, p := range s.States {
 		// Another server needs a majority to open the partition, so its server's stop concerns the replicas, too.
@@ -102,7 +102,7 @@ func (s Status) whyNotStop(names []string, marks map[txn.Partition]txn.ID) (all 
 		default:
 			continue
 		}
-		all = append(all, Finding{fmt.Sprintf("partition %d", p.Partition), why})
+		all = append(all, PartitionFinding(p.Partition, why))
 	}
 	return all
 }
@@ -132,7 +132,7 @@ func (s Status) lacksMajority(p PartitionState, names []string, mark txn.ID) str
 			switch {
 			case slices.Contains(names, storage):
 			case flaws[storage] != "":
-				why += "; " + Finding{"storage " + storage, flaws[storage]}.String()
+				why += "; " + Finding{About: "storage " + storage, Problem: flaws[storage]}.String()
 			default:
 				left++
 			}

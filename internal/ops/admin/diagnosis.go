@@ -53,11 +53,11 @@ func Diagnose(s Status, flags string, now time.Time) Diagnosis {
 func (s Status) weakDesign(flags string) (all []Finding) {
 	few := func(n int) bool { return !quorum.Reached(n-1, n) }
 	if slices.ContainsFunc(s.States, func(p PartitionState) bool { return len(p.Target) >= s.Replicas && few(len(p.Target)) }) {
-		all = append(all, Finding{"cluster", fmt.Sprintf(
-			"with fewer than three replicas, a partition waits while one of its storages is down. For three, run waltz cluster rebalance %s --replicas 3", flags)})
+		f := findingf("cluster", "with fewer than three replicas, a partition waits while one of its storages is down. For three, run")
+		all = append(all, f.run("waltz cluster rebalance %s --replicas 3", flags+s.tlsFlags))
 	}
 	if len(s.Servers)+len(s.Stopped) < 2 {
-		all = append(all, Finding{"cluster", "it has no second server, so clients wait while its server is down"})
+		all = append(all, Finding{About: "cluster", Problem: "it has no second server, so clients wait while its server is down"})
 	}
 	return all
 }
@@ -65,7 +65,7 @@ func (s Status) weakDesign(flags string) (all []Finding) {
 func (s Status) onProbation() (all []Finding) {
 	for _, one := range s.Servers {
 		if one.Probation != "" && one.Problem == "" {
-			all = append(all, Finding{"server " + one.Name, one.Probation})
+			all = append(all, Finding{About: "server " + one.Name, Problem: one.Probation})
 		}
 	}
 	return all
@@ -73,8 +73,8 @@ func (s Status) onProbation() (all []Finding) {
 
 func (s Status) lowDisks() (all []Finding) {
 	for _, one := range s.Storages {
-		if d := one.Disk; one.Problem != diskFull && d.Low {
-			all = append(all, Finding{"storage " + one.Name, fmt.Sprintf(
+		if d := one.Disk; d.Low && !d.Full {
+			all = append(all, Finding{About: "storage " + one.Name, Storage: &one, Problem: fmt.Sprintf(
 				"only %s of its disk of %s are left for appends; enlarge the disk, or add storages", bytesize.Show(d.Room()), bytesize.Show(d.SizeBytes))})
 		}
 	}
@@ -89,7 +89,7 @@ func (s Status) weakAccess(now time.Time) (all []Finding) {
 			open = append(open, about)
 		}
 		if end := a.CertificateExpires; !end.IsZero() && end.Sub(now) < expiryWarning {
-			all = append(all, Finding{about, fmt.Sprintf(
+			all = append(all, Finding{About: about, Problem: fmt.Sprintf(
 				"its certificate, or that of its authority, expires at %s; replace the files, which needs no restart", end.UTC().Format(time.RFC3339))})
 		}
 	}
@@ -103,7 +103,7 @@ func (s Status) weakAccess(now time.Time) (all []Finding) {
 		look("the server", s.ServerAccess)
 	}
 	if len(open) > 0 {
-		all = append(all, Finding{strings.Join(open, ", "), "no policy file, so whoever may connect may also remove replicas; use TLS and --policy"})
+		all = append(all, Finding{About: strings.Join(open, ", "), Problem: "no policy file, so whoever may connect may also remove replicas; use TLS and --policy"})
 	}
 	return all
 }

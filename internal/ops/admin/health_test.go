@@ -103,7 +103,7 @@ func TestHealthAndWhoMayStop(t *testing.T) {
 		},
 		"a replica catches up": {3, 2, func(c *scene) { c.leader.Details.Out["s3"] = "" }, Degraded, Degraded, "s3: it is catching up", "s1 s2"},
 		"a disk is full": {
-			3, 2, func(c *scene) { c.found["s1"] = answer{replicas: sound.replicas, full: true} },
+			3, 2, func(c *scene) { c.found["s1"] = answer{replicas: sound.replicas, disk: Disk{Full: true}} },
 			Degraded, Degraded, "storage s1: its disk is full", "s2 s3",
 		},
 		"one of three servers is dead": {

@@ -172,7 +172,8 @@ func (v *survey) checkInService(p txn.Partition, held []session.Held) error {
 	best, _ := session.Fullest(held)
 	for _, h := range v.held(p, true) {
 		if r := v.replicas[p][h.Storage]; r.Closed == nil && r.Service == storageclient.OutOfService && h.Promise.Reached() >= max(best.Promise.Reached(), 1) {
-			return refusef("the replica of partition %d on storage %s is out of service: %s", p, h.Storage, availabilityOn(find(v.storages, h.Storage).Address, p))
+			command := availabilityOn(find(v.storages, h.Storage).Address, p)
+			return &RemedyError{refusef("the replica of partition %d on storage %s is out of service: %s", p, h.Storage, command), []string{command}}
 		}
 	}
 	return nil

@@ -177,13 +177,17 @@ func mayRecover(p txn.Partition, m metadata.PartitionState, replicas []Replica, 
 			return refusef("storage %s answers: it is not lost", name)
 		}
 	}
+	var commands []string
 	for _, r := range replicas {
 		if why := notLost(p, m, r, found[r.Storage], slices.Contains(lost, r.Storage)); why != "" {
 			unclear = append(unclear, why)
 		}
+		if r.Command != "" {
+			commands = append(commands, r.Command)
+		}
 	}
 	if len(unclear) > 0 {
-		return refusef("partition %d may get its majority back: %s", p, strings.Join(unclear, "; "))
+		return &RemedyError{refusef("partition %d may get its majority back: %s", p, strings.Join(unclear, "; ")), commands}
 	}
 	return nil
 }

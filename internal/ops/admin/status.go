@@ -45,6 +45,8 @@ type Status struct {
 	MetadataLost bool `json:"metadata_lost,omitempty"`
 	// Retention is nil if the log keeps everything and has no archive.
 	Retention *Retention `json:"retention,omitempty"`
+
+	tlsFlags string // see [Status.AddTLS]
 }
 
 // Access says how a process is protected.
@@ -54,8 +56,9 @@ type Access = status.Access
 type Disk struct {
 	SizeBytes    int64 `json:"size_bytes"`
 	FreeBytes    int64 `json:"free_bytes"`
-	ReserveBytes int64 `json:"reserve_bytes"` // appends are refused when no more than this is free
-	Low          bool  `json:"low"`           // the log has nine tenths of the space that it can get, or more
+	ReserveBytes int64 `json:"reserve_bytes"`  // appends are refused when no more than this is free
+	Low          bool  `json:"low"`            // the log has nine tenths of the space that it can get, or more
+	Full         bool  `json:"full,omitempty"` // the storage refuses appends
 }
 
 // Room returns the number of bytes that appends may still fill.
@@ -69,6 +72,7 @@ type StorageStatus struct {
 	Disk     Disk   `json:"disk,omitzero"`
 	Replicas int    `json:"replicas"`          // number of partitions that have it as a member or in their target
 	Problem  string `json:"problem,omitempty"` // why it does not answer, or can't write
+	Stopped  bool   `json:"-"`                 // its machine answers, but no storage runs there
 }
 
 // ServerStatus describes a server.
@@ -115,6 +119,7 @@ type Replica struct {
 	Role        string              `json:"role"`
 	Recorded    txn.SessionID       `json:"recorded"`           // session that it has installed, as the metadata says
 	Problem     string              `json:"problem,omitempty"`  // what is wrong with it; empty if it is healthy
+	Command     string              `json:"command,omitempty"`  // the end of Problem, if a command on its storage solves the problem
 	Known       bool                `json:"known"`              // its storage has answered, so the following fields are set
 	Incarnation session.Incarnation `json:"incarnation,string"` // a string, since many JSON readers round large numbers
 	Promised    txn.SessionID       `json:"promised"`
@@ -226,7 +231,7 @@ func (c *Cluster) compose(l layout, states []metadata.PartitionState, partitions
 	for _, one := range l.storages {
 		a := found[one.Name]
 		s.Storages = append(s.Storages, StorageStatus{
-			Storage: one, Version: a.version, Access: a.access, Disk: a.disk, Replicas: replicasOf(states, one.Name), Problem: a.problem(),
+			Storage: one, Version: a.version, Access: a.access, Disk: a.disk, Replicas: replicasOf(states, one.Name), Problem: a.problem(), Stopped: a.deserted,
 		})
 	}
 	for _, p := range partitions {
@@ -268,7 +273,6 @@ func (s Status) settling() bool {
 type answer struct {
 	replicas map[txn.Partition]storageclient.ReplicaReport
 	err      error
-	full     bool   // the storage's disk is full
 	deserted bool   // the machine answers, but no storage runs there
 	address  string // address of the storage
 	version  version.Version
@@ -286,7 +290,7 @@ func (a answer) problem() string {
 		return a.err.Error() + "; look at its machine and the network"
 	case a.err != nil:
 		return a.err.Error()
-	case a.full:
+	case a.disk.Full:
 		return diskFull
 	case a.shut != nil:
 		return a.shut.Error() + "; the connections that exist still work, but no new one does"
@@ -295,7 +299,9 @@ func (a answer) problem() string {
 }
 
 const diskFull = "its disk is full: enlarge the disk, and the storage goes on by itself; " +
-	"or add a storage with a larger disk, drain this one and rebalance; or keep less on it: waltz cluster retention --help"
+	"or add a storage with a larger disk, drain this one and rebalance; or keep less on it: " + retentionHelp
+
+const retentionHelp = "waltz cluster retention --help"
 
 // ask asks all storages for their replicas.
 func (c *Cluster) ask(ctx context.Context, storages []metadata.Storage, partitions []txn.Partition) map[string]answer {
@@ -329,8 +335,8 @@ func (c *Cluster) askOne(ctx context.Context, name string, partitions []txn.Part
 	if err == nil {
 		var who storageclient.Storage
 		who, err = client.Describe(ctx)
-		a.full, a.version = who.Full, who.Version
-		a.disk = Disk{SizeBytes: who.Disk.SizeBytes, FreeBytes: who.Disk.FreeBytes, ReserveBytes: who.Disk.ReserveBytes, Low: who.Disk.Low}
+		a.version = who.Version
+		a.disk = Disk{SizeBytes: who.Disk.SizeBytes, FreeBytes: who.Disk.FreeBytes, ReserveBytes: who.Disk.ReserveBytes, Low: who.Disk.Low, Full: who.Full}
 	}
 	if err == nil {
 		peer, failed := client.Probe(ctx)
@@ -367,6 +373,7 @@ func (c *Cluster) describe(p txn.Partition, m metadata.PartitionState, leader *L
 			why := s.Leader.Unfit[name]
 			r.Unfit, r.Problem, r.givenUp = true, why.Error(), errors.Is(why, session.ErrGivenUp)
 			r.closed, r.damaged, r.full = false, false, false
+			r.Command = ""
 		}
 		s.Replicas = append(s.Replicas, r)
 		high = max(high, r.Last)
@@ -429,7 +436,8 @@ func inspect(m metadata.PartitionState, name string, p txn.Partition, a answer) 
 	case held.Closed != nil:
 		r.Problem, r.closed = "its journal is damaged, so it can't take part", true
 	case held.Service == storageclient.OutOfService:
-		r.Problem = "it is out of service: " + availabilityOn(a.address, p)
+		r.Problem = "it is out of service"
+		r.advise(availabilityOn(a.address, p))
 	case held.Service != storageclient.InService:
 		r.Problem = "it is " + held.Service.String()
 	case ok && member.Incarnation != 0 && r.Incarnation != member.Incarnation:
@@ -438,7 +446,7 @@ func inspect(m metadata.PartitionState, name string, p txn.Partition, a answer) 
 		r.Problem = fmt.Sprintf("it has forgotten session %d, which it had installed: an older state of its disk was restored", member.Installed)
 	case len(held.Damage) > 0:
 		r.Problem, r.damaged = damagedRanges(held.Damage), true
-	case a.full:
+	case a.disk.Full:
 		r.Problem, r.full = diskFull, true
 	}
 	return r
@@ -461,11 +469,6 @@ func (r *Replica) hear(m metadata.PartitionState, d *status.Details) {
 }
 
 const catchingUp = "it is catching up with the others; if that does not end, the log of the partition's server says why"
-
-// availabilityOn returns the command that takes a replica back into service.
-func availabilityOn(address string, p txn.Partition) string {
-	return fmt.Sprintf("waltz storage availability on --storage %s --partition %d", address, p)
-}
 
 func damagedRanges(all []storagewire.Damage) string {
 	first, more := all[0], ""
@@ -503,11 +506,11 @@ func remedies(m metadata.PartitionState, s *PartitionState, found map[string]ans
 		case r.damaged && len(sources) == 0:
 			r.Problem += "; no other replica is healthy, so nothing can repair them now"
 		case r.damaged:
-			r.Problem += fmt.Sprintf(": waltz storage repair %s --source %s", replica, strings.Join(sources, ","))
+			r.advise(fmt.Sprintf("waltz storage repair %s --source %s", replica, strings.Join(sources, ",")))
 		case r.givenUp:
-			r.Problem += ": waltz storage reset " + replica
+			r.advise("waltz storage reset " + replica)
 		case r.closed && quorum.Reached(able, len(m.Members)):
-			r.Problem += fmt.Sprintf(": waltz storage reset %s --keep", replica)
+			r.advise(fmt.Sprintf("waltz storage reset %s --keep", replica))
 		case r.closed:
 			r.Problem += "; keep its disk, and bring the other replicas back first: only a majority of them can fill it again"
 		}

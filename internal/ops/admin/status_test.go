@@ -19,7 +19,7 @@ import (
 func TestFullDiskIsDegraded(t *testing.T) {
 	m, full := three(), sound
 	m.Target = []string{"s1", "s2", "s3"}
-	full.full = true
+	full.disk.Full = true
 	require.Equal(t, diskFull, full.problem())
 	s := new(Cluster).describe(0, m, nil, map[string]answer{"s1": sound, "s2": full, "s3": sound})
 	require.Equal(t, Degraded, s.Health)

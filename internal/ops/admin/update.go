@@ -187,7 +187,8 @@ func usable(p txn.Partition, found map[string]answer, u Update) (held []session.
 		case r.Closed != nil:
 			return nil, refusef("the replica of partition %d on storage %s has a damaged journal, and may have transactions that no other replica has: to go on without it, add --lost %[2]s", p, name)
 		default:
-			return nil, refusef("the replica of partition %d on storage %s is %s: %s", p, name, r.Service, availabilityOn(found[name].address, p))
+			command := availabilityOn(found[name].address, p)
+			return nil, &RemedyError{refusef("the replica of partition %d on storage %s is %s: %s", p, name, r.Service, command), []string{command}}
 		}
 	}
 	return held, nil

@@ -59,7 +59,7 @@ func Verify(ctx context.Context, o Operator, partitions []txn.Partition, flags s
 	v := Verified{Partitions: []VerifiedPartition{}, Findings: append([]Finding{}, s.Findings(flags)...)}
 	for _, p := range s.States {
 		if p.Old != "" {
-			v.Findings = append(v.Findings, Finding{fmt.Sprintf("partition %d", p.Partition), p.Old + ": waltz cluster update-metadata " + flags})
+			v.Findings = append(v.Findings, PartitionFinding(p.Partition, p.Old+":").run("waltz cluster update-metadata %s", flags+s.tlsFlags))
 		}
 		c := newComparison(o, s, p, p.committed())
 		// A replica may be behind only because appends go on. Then it has them a moment later.
@@ -71,7 +71,7 @@ func Verify(ctx context.Context, o Operator, partitions []txn.Partition, flags s
 			c = newComparison(o, now, now.States[0], c.last)
 			for _, r := range now.States[0].Replicas {
 				if r.Problem != "" && slices.ContainsFunc(p.Replicas, func(was Replica) bool { return was.Storage == r.Storage && was.Problem == "" }) {
-					c.find(r.Storage, "%s", r.Problem) // it is newer than the findings so far
+					c.findings = append(c.findings, replicaFinding(p.Partition, r)) // it is newer than the findings so far
 				}
 			}
 		}
@@ -103,6 +103,7 @@ func (p PartitionState) committed() txn.ID {
 // comparison compares the replicas of one partition.
 type comparison struct {
 	o        Operator
+	tlsFlags string
 	address  map[string]string // of each storage
 	ends     map[string]txn.ID // by storage, the last transaction to compare; replicas that differ are removed
 	last     txn.ID            // last committed transaction
@@ -111,7 +112,7 @@ type comparison struct {
 }
 
 func newComparison(o Operator, s Status, p PartitionState, last txn.ID) *comparison {
-	c := &comparison{o: o, address: map[string]string{}, ends: map[string]txn.ID{}, last: last, result: VerifiedPartition{Partition: p.Partition, Storages: []string{}, Start: p.Start}}
+	c := &comparison{o: o, tlsFlags: s.tlsFlags, address: map[string]string{}, ends: map[string]txn.ID{}, last: last, result: VerifiedPartition{Partition: p.Partition, Storages: []string{}, Start: p.Start}}
 	for _, one := range s.Storages {
 		c.address[one.Name] = one.Address
 	}
@@ -225,7 +226,7 @@ func (c *comparison) sums(ctx context.Context, storages []string, first, last tx
 }
 
 func (c *comparison) find(storage, format string, args ...any) {
-	c.findings = append(c.findings, Finding{fmt.Sprintf("partition %d, storage %s", c.result.Partition, storage), fmt.Sprintf(format, args...)})
+	c.findings = append(c.findings, replicaFinding(c.result.Partition, Replica{Storage: storage, Problem: fmt.Sprintf(format, args...)}))
 }
 
 // grouped returns the storages with the same checksum together, the largest group first.
@@ -274,8 +275,9 @@ func (c *comparison) explain(ctx context.Context, groups [][]string, first, last
 			c.find(storage, "transaction %d has other bytes than on the other storages, and no majority agrees: stop the appends, and keep all disks as they are", first)
 			continue
 		}
-		c.find(storage, "transaction %d has other bytes than on %s: keep a copy of its disk, and fill it again: waltz storage reset --storage %s --partition %d",
-			first, strings.Join(right, " and "), c.address[storage], c.result.Partition)
+		problem := fmt.Sprintf("transaction %d has other bytes than on %s: keep a copy of its disk, and fill it again:", first, strings.Join(right, " and "))
+		f := replicaFinding(c.result.Partition, Replica{Storage: storage, Problem: problem})
+		c.findings = append(c.findings, f.run("waltz storage reset --storage %s --partition %d%s", c.address[storage], c.result.Partition, c.tlsFlags))
 	}
 	return nil
 }

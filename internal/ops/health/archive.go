@@ -76,7 +76,7 @@ func (m *Monitor) archivePart(log result[*Log], r result[archive]) Part {
 	a := r.value
 	details := m.askLog()
 	if log.err == nil && log.value.flags != "" {
-		details = m.o.WithTLS("waltz cluster retention " + log.value.flags)
+		details = "waltz cluster retention " + log.value.flags
 	}
 	var findings []Finding
 	if a.readErr != nil {

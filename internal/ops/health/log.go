@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -19,11 +18,11 @@ import (
 // Sight says how much of a log can be seen.
 type Sight string
 
-// The sights.
+// What a check can see of a log.
 const (
-	WholeCluster Sight = "cluster"
-	OneProcess   Sight = "embedded"
-	OnlyMarks    Sight = "marks" // what any client sees
+	WholeCluster Sight = "cluster"  // the servers, storage nodes and replicas of a cluster
+	OneProcess   Sight = "embedded" // the partitions of a log that runs in one process
+	OnlyMarks    Sight = "marks"    // only the high-water marks, as any client sees them
 )
 
 // healthUnknown is the health of a log that answers, but does not tell its status.
@@ -37,8 +36,9 @@ type Log struct {
 	Sight   Sight
 	Address string // of the server that has answered
 
-	flags    string // name the cluster in a command
-	findings []Finding
+	flags        string // connect a command to the cluster, with TLS if needed
+	findings     []Finding
+	ofPartitions int // the number of findings about partitions, including the omitted findings
 }
 
 // partitionFindingsMax keeps a verdict short when a thousand partitions have the same problem.
@@ -88,74 +88,64 @@ func (m *Monitor) replaced() bool {
 }
 
 func (m *Monitor) fromCluster(s adminrpc.Survey) *Log {
-	l := &Log{Sight: WholeCluster, Address: s.Address, flags: cmp.Or(m.o.ClusterFlags, "--server "+shell.Quote(s.Address))}
-	l.Diagnosis = admin.Diagnose(s.Status, l.flags, m.o.now())
+	flags := cmp.Or(m.o.ClusterFlags, "--server "+shell.Quote(s.Address))
+	l := &Log{Sight: WholeCluster, Address: s.Address, flags: flags + m.o.TLSFlags}
+	s.AddTLS(m.o.TLSFlags)
+	l.Diagnosis = admin.Diagnose(s.Status, flags, m.o.now())
 	level := Warn
 	if l.Health == admin.Unavailable || l.MetadataProblem != "" {
 		level = Bad
 	}
-	details := m.o.WithTLS("waltz cluster status " + l.flags)
 	if i := slices.IndexFunc(l.States, func(p admin.PartitionState) bool { return p.Old != "" }); i >= 0 {
 		text := fmt.Sprintf("It is older than the storage nodes (partition %d: %s). If another server works on a copy of it, stop that one. Then:", i, l.States[i].Old)
-		l.findings = append(l.findings, Finding{Bad, "metadata", text, m.o.WithTLS("waltz cluster update-metadata " + l.flags)})
+		l.findings = append(l.findings, Finding{Bad, "metadata", text, "waltz cluster update-metadata " + l.flags})
 	}
 	for _, problem := range l.Problems {
-		f := m.findingOf(level, problem)
-		if name, is := strings.CutPrefix(f.About, "storage "); is && strings.Contains(problem.Problem, "replace it") && l.Health != admin.Unavailable { // that needs a majority
-			f.Text += ". To replace it, add another one with waltz cluster storage add, and then run:"
-			f.Command = m.o.WithTLS(fmt.Sprintf("waltz cluster storage drain %s %s && waltz cluster rebalance %[1]s --wait", l.flags, shell.Quote(name)))
+		if s := problem.Storage; s != nil && s.Stopped && l.Health != admin.Unavailable { // a replacement needs a majority
+			problem.Command = fmt.Sprintf("waltz cluster storage drain %s %s && waltz cluster rebalance %[1]s --wait", l.flags, shell.Quote(s.Name))
+			problem.Problem += ". To replace it, add another one with waltz cluster storage add, and then run: " + problem.Command
 		}
-		l.findings = append(l.findings, f)
+		l.add(level, problem)
 	}
 	if unwell := l.Health == admin.Degraded || l.Health == admin.Unavailable; unwell && len(l.findings) == 0 {
 		l.findings = append(l.findings, Finding{Level: level, About: "cluster", Text: "It is " + l.Health + "."})
 	}
 	for _, warning := range l.Warnings {
-		f := m.findingOf(Note, warning)
-		if slices.ContainsFunc(l.Storages, func(s admin.StorageStatus) bool { return s.Disk.Low && f.About == "storage "+s.Name }) {
-			f.Level = Warn
-		}
-		l.findings = append(l.findings, f)
-	}
-	for _, p := range l.States {
-		for i := range p.Replicas {
-			p.Replicas[i].Problem = m.o.WithTLS(p.Replicas[i].Problem)
+		if warning.Storage != nil && warning.Storage.Disk.Low {
+			l.add(Warn, warning)
+		} else {
+			l.add(Note, warning)
 		}
 	}
-	l.finish(details)
+	l.finish("waltz cluster status " + l.flags)
 	return l
 }
 
-// finish shortens the findings, and gives each problem a command. details prints more.
-func (l *Log) finish(details string) {
-	seen := 0
-	l.findings = slices.DeleteFunc(l.findings, func(f Finding) bool {
-		if !strings.HasPrefix(f.About, "partition ") {
-			return false
+// add adds a finding of package admin, unless there are too many findings about partitions.
+func (l *Log) add(level Level, problem admin.Finding) {
+	if problem.OfPartition {
+		l.ofPartitions++
+		if l.ofPartitions > partitionFindingsMax {
+			return
 		}
-		seen++
-		return seen > partitionFindingsMax
-	})
+	}
+	f := Finding{level, problem.About, problem.Problem, problem.Command}
+	if f.Command != "" {
+		f.Text = strings.TrimRight(strings.TrimSuffix(f.Text, f.Command), ": ") + ":"
+	}
+	l.findings = append(l.findings, f)
+}
+
+// finish gives each problem a command, and mentions the omitted findings. details is a command that prints more.
+func (l *Log) finish(details string) {
 	for i, f := range l.findings {
 		if f.Command == "" && f.Level.Problem() {
 			l.findings[i].Command = details
 		}
 	}
-	if more := seen - partitionFindingsMax; more > 0 {
+	if more := l.ofPartitions - partitionFindingsMax; more > 0 {
 		l.findings = append(l.findings, Finding{Level: Note, Text: counted(more, "more finding") + " about partitions.", Command: details})
 	}
-}
-
-// lastCommand matches a command that ends a finding.
-var lastCommand = regexp.MustCompile(`(?s)^(.*?)(waltz (?:cluster|storage|server) (?:[^;.]|\.\S)*)$`)
-
-func (m *Monitor) findingOf(level Level, problem admin.Finding) Finding {
-	f := Finding{Level: level, About: problem.About, Text: m.o.WithTLS(problem.Problem)}
-	if parts := lastCommand.FindStringSubmatch(f.Text); parts != nil {
-		f.Text = strings.TrimRight(parts[1], ": ") + ":"
-		f.Command = parts[2]
-	}
-	return f
 }
 
 func (m *Monitor) fromEmbedded(s adminrpc.Survey) *Log {
@@ -175,7 +165,7 @@ func (m *Monitor) fromEmbedded(s adminrpc.Survey) *Log {
 		if problem != "" {
 			state.Health = admin.Unavailable
 			l.Health = admin.Unavailable
-			l.findings = append(l.findings, m.findingOf(Bad, admin.Finding{About: fmt.Sprint("partition ", p), Problem: problem}))
+			l.add(Bad, admin.PartitionFinding(p, problem))
 		}
 		l.States = append(l.States, state)
 	}
@@ -188,7 +178,7 @@ func (m *Monitor) askLog() string { return "waltz log hwm " + m.o.LogFlags }
 
 // fromMarks tells what a client can see without the status. why is the reason for that.
 func (m *Monitor) fromMarks(marks []*waltz.ID, why error) *Log {
-	l := &Log{Sight: OnlyMarks, flags: m.o.ClusterFlags}
+	l := &Log{Sight: OnlyMarks}
 	l.Health = healthUnknown
 	silent := 0
 	for p, mark := range marks {
@@ -203,8 +193,9 @@ func (m *Monitor) fromMarks(marks []*waltz.ID, why error) *Log {
 		l.States = append(l.States, state)
 	}
 	details := m.askLog()
-	if l.flags != "" {
-		details = m.o.WithTLS("waltz cluster status " + l.flags)
+	if m.o.ClusterFlags != "" {
+		l.flags = m.o.ClusterFlags + m.o.TLSFlags
+		details = "waltz cluster status " + l.flags
 	}
 	if silent > 0 {
 		text := fmt.Sprintf("No server answers for %s. Look at the servers' processes and the network.", counted(silent, "partition"))

@@ -32,8 +32,8 @@ type Options struct {
 	ClusterFlags string
 	// LogFlags name the log in commands, in the same way. Default: --log "$LOG".
 	LogFlags string
-	// WithTLS adds the flags of TLS to the commands of operators in a text. Default: it adds none.
-	WithTLS func(text string) string
+	// TLSFlags follow ClusterFlags in commands. Each flag begins with a space. Default: none.
+	TLSFlags string
 
 	now func() time.Time // the clock that ages are measured with
 }
@@ -59,9 +59,6 @@ type watch struct {
 
 // NewMonitor returns a monitor. Call Close at the end.
 func NewMonitor(o Options) *Monitor {
-	if o.WithTLS == nil {
-		o.WithTLS = func(text string) string { return text }
-	}
 	if o.Sources == nil {
 		o.Sources = func() []Source { return nil }
 	}

@@ -24,12 +24,14 @@ import (
 	"github.com/waltz-log/waltz/internal/capture/capturer"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/ops/admin"
+	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/rpc/status"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -220,17 +222,37 @@ func TestWaitingForTheNextPackIsNormal(t *testing.T) {
 	}
 }
 
-func TestACommandIsTakenOutOfAFinding(t *testing.T) {
-	m := NewMonitor(Options{})
+func TestTheCommandOfAFindingDoesNotDependOnItsWording(t *testing.T) {
+	m := NewMonitor(Options{ClusterFlags: "--zk 'z/a b'", TLSFlags: " --tls-ca ca"})
 	defer m.Close()
-	for problem, want := range map[string][2]string{
-		"it has 2 replicas, not 3: waltz cluster rebalance --zk 10.0.0.1:2181/a":      {"it has 2 replicas, not 3:", "waltz cluster rebalance --zk 10.0.0.1:2181/a"},
-		"start it again. If it is gone, run waltz cluster forget-server --zk a:1 s.1": {"start it again. If it is gone, run:", "waltz cluster forget-server --zk a:1 s.1"},
-		"run waltz cluster status; then wait":                                         {"run waltz cluster status; then wait", ""},
-	} {
-		f := m.findingOf(Bad, admin.Finding{Problem: problem})
-		require.Equal(t, want, [2]string{f.Text, f.Command})
+	const flags = "--zk 'z/a b' --tls-ca ca"
+	l := m.fromCluster(adminrpc.Survey{Status: admin.Status{
+		Replicas: 1,
+		Storages: []admin.StorageStatus{
+			{Storage: metadata.Storage{Name: "s1"}, Problem: "gone", Stopped: true},
+			{Storage: metadata.Storage{Name: "s2"}, Problem: "the certificate has expired: replace it"},
+		},
+		Stopped: []admin.ServerStatus{{Server: metadata.Server{Name: "a"}}},
+		States: []admin.PartitionState{{
+			Owner: "a", Target: []string{"s3"}, Leader: &admin.Leader{Problem: "old metadata; waltz cluster status names the command"},
+			Replicas: []admin.Replica{{Storage: "s3", Problem: "damaged: repair s3", Command: "repair s3"}},
+		}},
+	}})
+	var commands []string
+	for _, f := range l.findings {
+		commands = append(commands, f.Command)
 	}
+	require.Equal(t, []string{
+		"waltz cluster storage drain " + flags + " s1 && waltz cluster rebalance " + flags + " --wait",
+		"waltz cluster status " + flags,
+		"waltz cluster forget-server " + flags + " a",
+		"waltz server run --zk 'z/a b' <the TLS flags of the server>",
+		"waltz cluster status " + flags,
+		"repair s3 --tls-ca ca",
+		"waltz cluster rebalance " + flags + " --replicas 3",
+		"", // no second server
+	}, commands)
+	require.Equal(t, "damaged:", l.findings[5].Text)
 }
 
 func TestAnAddressWithASecretBecomesAVariable(t *testing.T) {

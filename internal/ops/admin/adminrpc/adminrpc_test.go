@@ -121,7 +121,7 @@ func serve(t *testing.T, o admin.Operator) admin.Operator {
 // All arguments and results arrive unchanged.
 func TestNothingIsLostOnTheWay(t *testing.T) {
 	replica := admin.Replica{
-		Storage: "s1", Role: admin.RoleMember, Recorded: 3, Problem: "p", Known: true, Incarnation: 1<<64 - 1,
+		Storage: "s1", Role: admin.RoleMember, Recorded: 3, Problem: "p", Command: "c", Known: true, Incarnation: 1<<64 - 1,
 		Promised: 5, Installed: 4, Last: -1, LastStamp: 2, Committed: -1, Lag: 9, Unfit: true, Start: 11, Bytes: 12,
 	}
 	recovery := session.Recovery{At: 1, Session: 2, Kept: "s1", Last: 3, LastStamp: 4, Installed: 5, Opened: 6, Gone: []string{"s2"}}
@@ -133,7 +133,7 @@ func TestNothingIsLostOnTheWay(t *testing.T) {
 			Stopped:    []admin.ServerStatus{{Server: metadata.Server{Name: "b", Address: "b:1"}, Problem: "z"}},
 			ClusterKey: "k", ClusterName: "n", Partitions: 2, Replicas: 3, Server: version.Own(),
 			Servers:  []admin.ServerStatus{{Server: metadata.Server{Name: "a", Address: "a:1", Leaving: true}, Partitions: 2, Problem: "y", Unable: "u", Probation: "p", Access: access, Version: version.Version{Protocol: 7, Release: "v7"}}},
-			Storages: []admin.StorageStatus{{Storage: metadata.Storage{Name: "s1", Address: "a:1", Group: "g", State: metadata.Draining}, Replicas: 4, Problem: "x", Access: access, Disk: admin.Disk{SizeBytes: 3, FreeBytes: 2, ReserveBytes: 1, Low: true}, Version: version.Version{Protocol: 8, Release: "v8"}}},
+			Storages: []admin.StorageStatus{{Storage: metadata.Storage{Name: "s1", Address: "a:1", Group: "g", State: metadata.Draining}, Replicas: 4, Problem: "x", Access: access, Disk: admin.Disk{SizeBytes: 3, FreeBytes: 2, ReserveBytes: 1, Low: true, Full: true}, Stopped: true, Version: version.Version{Protocol: 8, Release: "v8"}}},
 			States: []admin.PartitionState{{
 				Partition: 1, Generation: 2, Session: 3, Opened: 4, Target: []string{"s1"}, Replicas: []admin.Replica{replica},
 				Leader: &admin.Leader{Server: "a", Open: true, Session: 3, HighWaterMark: -1, Problem: "l", TrimWaitsFor: "w"}, Health: admin.Degraded, Owner: "a", Prefer: "b", Recoveries: []session.Recovery{recovery}, Old: "o", Start: 13,

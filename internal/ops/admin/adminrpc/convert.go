@@ -32,7 +32,15 @@ func toStatus(err error) error {
 	case errors.Is(err, context.DeadlineExceeded):
 		code = codes.DeadlineExceeded
 	}
-	return status.Error(code, err.Error())
+	remedy := &adminpb.Remedy{}
+	if e, is := errors.AsType[*admin.RemedyError](err); is {
+		remedy.Commands = e.Commands
+	}
+	s := status.New(code, err.Error())
+	if detailed, err := s.WithDetails(remedy); err == nil {
+		s = detailed
+	}
+	return s.Err()
 }
 
 // remoteError is an error of a server, with the server's message.
@@ -51,7 +59,7 @@ func fromStatus(err error) error {
 	}
 	switch s.Code() {
 	case codes.FailedPrecondition:
-		return &remoteError{s.Message(), admin.ErrRefused}
+		return &admin.RemedyError{Err: &remoteError{s.Message(), admin.ErrRefused}, Commands: commandsOf(s)}
 	case codes.InvalidArgument:
 		return &remoteError{s.Message(), admin.ErrInvalid}
 	case codes.Unknown:
@@ -128,8 +136,8 @@ func retentionFrom(r *adminpb.Retention) *admin.Retention {
 func storageTo(s admin.StorageStatus) *adminpb.Storage {
 	return &adminpb.Storage{
 		Name: s.Name, Address: s.Address, Group: s.Group, State: string(s.State), Replicas: int32(s.Replicas), Problem: s.Problem,
-		Protocol: int32(s.Protocol), Release: s.Release, Access: accessTo(s.Access),
-		DiskSizeBytes: s.Disk.SizeBytes, DiskFreeBytes: s.Disk.FreeBytes, DiskReserveBytes: s.Disk.ReserveBytes, DiskLow: s.Disk.Low,
+		Protocol: int32(s.Protocol), Release: s.Release, Access: accessTo(s.Access), Stopped: &s.Stopped,
+		DiskSizeBytes: s.Disk.SizeBytes, DiskFreeBytes: s.Disk.FreeBytes, DiskReserveBytes: s.Disk.ReserveBytes, DiskLow: s.Disk.Low, DiskFull: s.Disk.Full,
 	}
 }
 
@@ -137,7 +145,8 @@ func storageFrom(s *adminpb.Storage) admin.StorageStatus {
 	return admin.StorageStatus{
 		Storage:  metadata.Storage{Name: s.GetName(), Address: s.GetAddress(), Group: s.GetGroup(), State: metadata.StorageState(s.GetState())},
 		Replicas: int(s.GetReplicas()), Problem: s.GetProblem(), Version: version.In(s), Access: accessFrom(s.GetAccess()),
-		Disk: admin.Disk{SizeBytes: s.GetDiskSizeBytes(), FreeBytes: s.GetDiskFreeBytes(), ReserveBytes: s.GetDiskReserveBytes(), Low: s.GetDiskLow()},
+		Stopped: isStopped(s),
+		Disk:    admin.Disk{SizeBytes: s.GetDiskSizeBytes(), FreeBytes: s.GetDiskFreeBytes(), ReserveBytes: s.GetDiskReserveBytes(), Low: s.GetDiskLow(), Full: isFull(s)},
 	}
 }
 
@@ -210,7 +219,7 @@ func replicaTo(r admin.Replica) *adminpb.Replica {
 	return &adminpb.Replica{
 		Storage: r.Storage, Role: r.Role, Recorded: int64(r.Recorded), Problem: r.Problem, Known: r.Known, Incarnation: uint64(r.Incarnation),
 		Promised: int64(r.Promised), Installed: int64(r.Installed), Last: int64(r.Last), LastStamp: int64(r.LastStamp), Committed: int64(r.Committed), Lag: r.Lag,
-		Unfit: r.Unfit, LocalStart: int64(r.Start), Bytes: r.Bytes,
+		Unfit: r.Unfit, LocalStart: int64(r.Start), Bytes: r.Bytes, Command: &r.Command,
 	}
 }
 
@@ -219,7 +228,7 @@ func replicaFrom(r *adminpb.Replica) admin.Replica {
 		Storage: r.GetStorage(), Role: r.GetRole(), Recorded: txn.SessionID(r.GetRecorded()), Problem: r.GetProblem(), Known: r.GetKnown(),
 		Incarnation: session.Incarnation(r.GetIncarnation()), Promised: txn.SessionID(r.GetPromised()), Installed: txn.SessionID(r.GetInstalled()),
 		Last: txn.ID(r.GetLast()), LastStamp: txn.SessionID(r.GetLastStamp()), Committed: txn.ID(r.GetCommitted()), Lag: r.GetLag(),
-		Unfit: r.GetUnfit(), Start: txn.ID(r.GetLocalStart()), Bytes: r.GetBytes(),
+		Unfit: r.GetUnfit(), Start: txn.ID(r.GetLocalStart()), Bytes: r.GetBytes(), Command: commandOf(r),
 	}
 }
 

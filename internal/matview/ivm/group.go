@@ -233,10 +233,10 @@ func (g *grouping) sum(call, arg *expr, t typ) *expr {
 	}
 	count := g.counter(arg, nil, call.call.distinct)
 	if t.null = true; call.name == "sum" {
-		return compose(t, "CASE WHEN ? > 0 THEN ? END", count, sum)
+		return compose(t, sumOrNull, count, sum)
 	}
 	t.kind, t.divided = [3]kind{sqldialect.SQLite: float, sqldialect.PostgreSQL: decimal, sqldialect.MySQL: quotient}[g.Dialect], g.Dialect == sqldialect.PostgreSQL
-	return compose(t, [3]string{sqldialect.SQLite: "CAST(? AS REAL)", sqldialect.PostgreSQL: "CAST(? AS numeric)", sqldialect.MySQL: "?"}[g.Dialect]+" / NULLIF(?, 0)", sum, count)
+	return compose(t, [3]string{sqldialect.SQLite: "CAST(? AS REAL)", sqldialect.PostgreSQL: "CAST(? AS numeric)", sqldialect.MySQL: "?"}[g.Dialect]+perCount, sum, count)
 }
 
 // helper returns a lookup in a new step that reads the stream and has the columns of the groups.
@@ -325,3 +325,9 @@ func (g *grouping) recomputed(call *expr) *expr {
 	g.warn(call.place, "this %s can't be kept by differences, so each batch reads all rows of the groups that it changes%s", call.name, remedy)
 	return g.items[0].col(g.step.newColumn(call.name, nil, column{typ: t, role: lookedUp, lookup: &l}))
 }
+
+// The templates with which a step of groups gives a sum, and ends an average.
+const (
+	sumOrNull = "CASE WHEN ? > 0 THEN ? END"
+	perCount  = " / NULLIF(?, 0)"
+)

@@ -139,11 +139,19 @@ func (t *table) describe() string {
 	if t.label != "" {
 		return t.label
 	}
-	var labels []string
+	return "the subquery over " + strings.Join(t.inputLabels(), " and ")
+}
+
+// inputLabels returns the labels of the nearest tables below a step that have a label.
+func (t *table) inputLabels() (labels []string) {
 	for _, input := range t.inputs() {
-		labels = union(labels, strings.TrimPrefix(input.describe(), "the subquery over "))
+		if input.label != "" {
+			labels = union(labels, input.label)
+		} else {
+			labels = union(labels, input.inputLabels()...)
+		}
 	}
-	return "the subquery over " + strings.Join(labels, " and ")
+	return labels
 }
 
 // join writes the join with an item.

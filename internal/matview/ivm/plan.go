@@ -129,6 +129,8 @@ type View struct {
 	Result  string   `json:"result,omitempty"` // its last step, if the plan isolates failures
 
 	Select string `json:"-"` // what readers get
+
+	outputs, order string // the select list and the ORDER BY of Select
 }
 
 // Index is an index that the views need.

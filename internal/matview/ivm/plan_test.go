@@ -57,6 +57,7 @@ func TestTranscripts(t *testing.T) {
 			again, _ := Compile(catalog)
 			require.Equal(t, plan, again)
 			requireRedirectable(t, catalog, plan)
+			requireReadBack(t, catalog, plan)
 			var b strings.Builder
 			for _, p := range problems {
 				sql := find(mapped(catalog.Views, func(v Definition) *Definition { return &v }), func(v *Definition) bool { return v.Name == p.View }).SQL

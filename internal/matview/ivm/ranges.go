@@ -63,7 +63,7 @@ func (e *expr) nullWithout(it *item) bool {
 	switch template := strings.Join(e.text, "?"); {
 	case e.kind != made:
 		return e.strict(it) || e.arithmetic() && some
-	case template == "CASE WHEN ? > 0 THEN ? END", strings.HasSuffix(template, " / NULLIF(?, 0)"):
+	case template == sumOrNull, strings.HasSuffix(template, perCount):
 		return some
 	}
 	return false

@@ -272,23 +272,3 @@ func (w *writer) checkShares(t *table) {
 		}
 	}
 }
-
-// view returns a view whose query reads one step.
-func (w *writer) view(name string, q *query) *View {
-	it := q.items[0]
-	stored := w.aliases(q.block)
-	v := &View{Name: name, Columns: q.names, Keys: len(it.table.key)}
-	outs := make([]string, len(q.outs))
-	for i, e := range q.outs {
-		quote := w.quote("")[:1]
-		outs[i] = e.sql(stored) + " AS " + w.quote(strings.ReplaceAll(q.names[i], quote, quote+quote))
-	}
-	v.Select = fmt.Sprintf("SELECT %s FROM %s AS t1", commas(outs), w.quote(it.table.name)) + orderBy(q.order, stored)
-	for _, after := range []bool{false, true} {
-		if !it.table.constant() {
-			x := w.term(&part{block: q.block}, it, after, false, nil)
-			v.Changes = append(v.Changes, Feed{it.table.name, after, SQL("SELECT " + commas(outs, w.cols("t1", it.table.key)) + x.from())})
-		}
-	}
-	return v
-}

@@ -89,7 +89,7 @@ func (b *Batch) begin(ctx context.Context) error {
 		statements = b.Store.takeTurn()
 	}
 	if b.Store.Dialect == sqldialect.PostgreSQL { // in one round trip
-		all := []string{sameEverywhere, byIndexes}
+		all := []string{batchSettings}
 		for _, s := range statements {
 			all = append(all, "("+s+")")
 		}

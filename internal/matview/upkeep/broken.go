@@ -138,7 +138,7 @@ func (s Store) Select(v *ivm.View) string {
 	if s.Outdated != "" { // LIMIT keeps the expression that fails out of the subquery
 		row = fmt.Sprintf("FROM (SELECT b.reason, b.%s %s UNION ALL %s LIMIT 1) AS b WHERE 1 = 1", brokenColumn, row, s.Outdated)
 	}
-	result := s.Dialect.Quote(v.Result) + " AS t1"
+	result := s.Dialect.Quote(v.Result) + " AS " + ivm.ResultAlias
 	var guarded string
 	switch s.Dialect {
 	case sqldialect.PostgreSQL:
@@ -148,5 +148,5 @@ func (s Store) Select(v *ivm.View) string {
 	default:
 		guarded = fmt.Sprintf("(SELECT count(*) %s AND json_extract('0', %s) IS NULL) AS guard CROSS JOIN %s", row, message, result)
 	}
-	return strings.Replace(v.Select, " FROM "+result, " FROM "+guarded, 1)
+	return v.SelectFrom(guarded)
 }

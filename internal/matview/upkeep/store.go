@@ -138,25 +138,13 @@ func (s Store) takeTurn() []string {
 	return nil // SQLite has one writer at a time
 }
 
-// sameEverywhere has the settings of PostgreSQL on which the values of expressions depend.
-const sameEverywhere = `set_config('TimeZone', 'UTC', true), set_config('DateStyle', 'ISO, MDY', true), set_config('IntervalStyle', 'postgres', true),
-	set_config('extra_float_digits', '1', true), set_config('bytea_output', 'hex', true),
-	set_config('standard_conforming_strings', 'on', true), set_config('transform_null_equals', 'off', true), set_config('array_nulls', 'on', true)`
-
-// byIndexes makes PostgreSQL follow indexes even into a table that it believes to be empty, and
-// plan only once.
-const byIndexes = `set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true), set_config('enable_hashjoin', 'off', true),
-	set_config('enable_mergejoin', 'off', true), set_config('enable_memoize', 'off', true), set_config('jit', 'off', true),
-	set_config('max_parallel_workers_per_gather', '0', true), set_config('plan_cache_mode', 'force_generic_plan', true),
-	set_config('join_collapse_limit', '1', true)`
-
 // Unlimited returns the statements that prepare a transaction to compute whole views. They lift the
 // time limits, and give expressions the same settings as in a batch.
 func Unlimited(d sqldialect.Dialect) []string {
 	switch d {
 	case sqldialect.PostgreSQL:
 		return []string{
-			"SELECT " + sameEverywhere,
+			"SELECT " + setLocal(sameEverywhere),
 			"SELECT set_config(name, '0', true) FROM pg_settings WHERE name IN ('statement_timeout', 'lock_timeout', 'transaction_timeout')",
 		}
 	case sqldialect.MySQL: // these last until the connection is closed

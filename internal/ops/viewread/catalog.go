@@ -107,7 +107,7 @@ func (c *catalog) loadPlan(ctx context.Context, s snapshot, prefix, stamp string
 }
 
 // alias is the name of the table in all SQL of a relation. The compiler of materialized views uses it, too.
-const alias = "t1"
+const alias = ivm.ResultAlias
 
 func columnSQL(d sqldialect.Dialect, name string) string { return alias + "." + d.Quote(name) }
 

@@ -50,8 +50,8 @@ func describeQuery(ctx context.Context, s snapshot, query string, clauses plain.
 		return nil, err
 	}
 	for _, item := range clauses.Order {
-		expression, k := sortKey(item)
-		k.Field = sortedColumn(r.Fields, clauses.Outputs, expression)
+		sort := plain.ParseSort(item)
+		k := keyset.Key{Field: sortedColumn(r.Fields, clauses.Outputs, sort.Expression), Descending: sort.Descending, Nulls: sort.Nulls}
 		if k.Field < 0 || s.dialect == sqldialect.MySQL && r.Fields[k.Field].Type == keyset.JSON {
 			r.Order, r.Presorted = nil, true
 			break
@@ -82,6 +82,6 @@ func sortedColumn(fields []keyset.Field, outputs []string, expression string) in
 		return -1
 	}
 	return slices.IndexFunc(outputs, func(output string) bool {
-		return outputName.ReplaceAllString(output, "$1") == expression
+		return plain.WithoutName(output) == expression
 	})
 }

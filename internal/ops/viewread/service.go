@@ -6,15 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
-	"github.com/waltz-log/waltz/internal/sql/plain"
+	"github.com/waltz-log/waltz/internal/sql/columnlist"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
@@ -135,8 +135,8 @@ func (v *serviceVersion) load(ctx context.Context, s snapshot, c *catalog, stamp
 		if err != nil {
 			return err
 		}
-		query := plain.Split(s.dialect, definition)
-		step := c.stepOf(query)
+		query := ivm.ParseSelect(s.dialect, c.store.Prefix, definition)
+		step := query.Step
 		if step == "" {
 			why := "its SQL view is being replaced"
 			if reports[name] != "" {
@@ -146,12 +146,10 @@ func (v *serviceVersion) load(ctx context.Context, s snapshot, c *catalog, stamp
 			continue
 		}
 		kept := c.plan.Step(step)
-		if kept != nil { // the plan has the columns as the compiler has written them
-			if list := changesOf(s.dialect, c.plan.View(name), step); list != nil {
-				query.Outputs = list[:len(c.plan.View(name).Columns)]
-			}
+		if outputs, _ := c.plan.View(name).ParseChanges(s.dialect, step); outputs != nil {
+			query.Outputs = outputs // as the compiler has written them
 		}
-		e := c.materialized(name, step, query)
+		e := c.materialized(name, query)
 		if kept != nil && !slices.Contains(kept.Results, step) { // no batch would mark it as broken
 			e.missing = cmp.Or(e.missing, "it is being filled")
 		}
@@ -178,20 +176,13 @@ func (v *serviceVersion) relation(relation sqlcatalog.Relation) *entry {
 	return e
 }
 
-var (
-	braces     = regexp.MustCompile(`\{[^{}]*\}`)
-	columnType = regexp.MustCompile(`(?:^key \(|, )(\w+) (\w+)\??( as JSON)?`)
-)
-
-// columnTypes reads the columns of a table in deploy metadata, such as "key (id int64), paid bool".
-func columnTypes(columns string) map[string]string {
-	for braces.MatchString(columns) { // the fields of a column with JSON
-		columns = braces.ReplaceAllString(columns, "")
-	}
+// columnTypes returns the type of each column in a list of the deploy metadata.
+func columnTypes(list string) map[string]string {
 	types := map[string]string{}
-	for _, found := range columnType.FindAllStringSubmatch(columns, -1) {
-		if types[found[1]] = found[2]; found[3] != "" {
-			types[found[1]] = string(keyset.JSON)
+	for _, c := range columnlist.Parse(list) {
+		types[c.Name] = c.Type
+		if c.JSON != "" {
+			types[c.Name] = string(keyset.JSON)
 		}
 	}
 	return types

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"sync/atomic"
 
+	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/ops/viewread/keyset"
 	"github.com/waltz-log/waltz/internal/sql/plain"
-	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -116,12 +116,11 @@ func (k *sink) load(ctx context.Context, s snapshot, c *catalog, view viewstate.
 	types := k.types()
 	clock := ""
 	for i, v := range views {
-		query := plain.Split(s.dialect, v.SQL)
-		switch step := c.stepOf(query); {
+		switch query := ivm.ParseSelect(s.dialect, c.store.Prefix, v.SQL); {
 		case slices.Contains(published.Tables, v.Name):
-			c.entries[v.Name] = k.table(v, viewstate.SinkTable(v.Name, view.Version), query, types[v.Name])
-		case step != "":
-			c.entries[v.Name] = c.materialized(v.Name, step, query)
+			c.entries[v.Name] = k.table(v, viewstate.SinkTable(v.Name, view.Version), types[v.Name])
+		case query.Step != "":
+			c.entries[v.Name] = c.materialized(v.Name, query)
 		case c.plan.Clock() != "" && v.SQL == c.store.SelectClock(c.plan):
 			clock = v.Name
 			c.entries[clock] = &entry{clock: true}
@@ -144,19 +143,21 @@ func (k *sink) types() map[string]map[string]string {
 }
 
 // table returns the entry for a table. v is its SQL view.
-func (k *sink) table(v plain.View, table string, query plain.Clauses, types map[string]string) *entry {
+func (k *sink) table(v plain.View, table string, types map[string]string) *entry {
 	e := &entry{name: v.Name, kind: Table, private: k.Captured, tables: []string{table}}
 	e.describe = func(ctx context.Context, s snapshot) (*keyset.Relation, error) {
 		d := s.dialect
 		r := &keyset.Relation{From: d.Quote(table) + " AS " + alias}
-		if strings.Contains(query.From, " GROUP BY ") { // each partition has a row of its own
-			r.From = fmt.Sprintf("(SELECT %s, count(*) AS waltz_rows %s) AS %s", strings.Join(query.Outputs, ", "), query.From, alias)
+		query := plain.ParseTableSelect(d, v.SQL)
+		if query.GroupBy != "" {
+			counted := query
+			counted.Outputs = append(slices.Clone(query.Outputs), "count(*) AS waltz_rows")
+			r.From = fmt.Sprintf("(%s) AS %s", counted, alias)
 			r.Merged = alias + ".waltz_rows"
 		}
 		list := make([]string, len(query.Outputs))
-		for i, output := range query.Outputs { // each ends with the quoted name of its column
-			quote := output[len(output)-1]
-			list[i] = alias + "." + output[strings.LastIndexByte(output[:len(output)-1], quote):]
+		for i := range list {
+			list[i] = alias + "." + query.Column(i)
 		}
 		var err error
 		if r.Fields, err = keyset.Probe(ctx, s.tx, d, strings.Join(list, ", "), r.From); err != nil {
@@ -168,7 +169,7 @@ func (k *sink) table(v plain.View, table string, query plain.Clauses, types map[
 		for i := range r.Fields {
 			f := &r.Fields[i]
 			f.SQL = columnSQL(d, f.Name)
-			if d == sqldialect.SQLite && strings.HasPrefix(query.Outputs[i], "CAST(") { // SQL readers get it as a float
+			if query.Converts(d, i) { // SQL readers get it as a float
 				f.Refine(keyset.Decimal)
 			}
 		}

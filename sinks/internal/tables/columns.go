@@ -3,7 +3,6 @@ package tables
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/schema"
@@ -80,20 +79,20 @@ func (l Layout) read(v *rules.View) string {
 			columns[i] = asNumber(l.Dialect, c, "") + " AS " + columns[i]
 		}
 	}
-	return fmt.Sprintf("SELECT %s FROM %s", strings.Join(columns, ", "), l.Dialect.Quote(l.Table(v)))
+	return plain.TableSelect{Outputs: columns, Table: l.Dialect.Quote(l.Table(v))}.String()
 }
 
 // exact is like read, but leaves the decimals of SQLite as the texts that they are.
 func (l Layout) exact(v *rules.View) string {
 	d := l.Dialect
 	if l.Spread(v) != rules.Split {
-		return fmt.Sprintf("SELECT %s FROM %s", d.List(v.Names()...), d.Quote(l.Table(v)))
+		return plain.TableSelect{Outputs: d.QuoteAll(v.Names()), Table: d.Quote(l.Table(v))}.String()
 	}
-	columns := []string{d.List(v.KeyNames()...)}
+	columns := d.QuoteAll(v.KeyNames())
 	for _, c := range v.Columns[v.Keys:] {
 		columns = append(columns, fmt.Sprintf("%s AS %s", merged(d, c), d.Quote(c.Name)))
 	}
-	return fmt.Sprintf("SELECT %s FROM %s GROUP BY %s", strings.Join(columns, ", "), d.Quote(l.Table(v)), columns[0])
+	return plain.TableSelect{Outputs: columns, Table: d.Quote(l.Table(v)), GroupBy: d.List(v.KeyNames()...)}.String()
 }
 
 // merged returns the expression that merges the values of all partitions.

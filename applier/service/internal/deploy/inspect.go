@@ -8,7 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
-	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
+	"github.com/waltz-log/waltz/internal/sql/columnlist"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqlindex"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -46,7 +46,7 @@ func (d *deployment) inspectTable(ctx context.Context, t *model.Table, was *regi
 	if was == nil || !was.Made {
 		return l, nil
 	}
-	added, only := rowtype.Added(was.Columns, t.Rows.String())
+	added, only := columnlist.Added(was.Columns, t.Rows.String())
 	if !only { // it is refused, or created again
 		return l, nil
 	}

@@ -6,7 +6,7 @@ import (
 	"math"
 	"slices"
 
-	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
+	"github.com/waltz-log/waltz/internal/sql/columnlist"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -34,7 +34,7 @@ func (r *Record) Unused(p *Program, table string) []string {
 	if t == nil {
 		return nil
 	}
-	names, _ := rowtype.Added(t.Columns, p.Tables[table])
+	names, _ := columnlist.Added(t.Columns, p.Tables[table])
 	return names
 }
 
@@ -52,7 +52,7 @@ func (r *Record) Unchecked(table string) []string {
 // with a column. It is the greatest ID if there is none yet.
 func (r *Record) CoveredFrom(c Column, p waltz.Partition) waltz.ID {
 	t := r.Tables[c.Table]
-	if t == nil || !rowtype.Has(t.Columns, c.Name) {
+	if t == nil || !columnlist.Has(t.Columns, c.Name) {
 		return math.MaxInt64
 	}
 	firsts, unchecked := t.Unchecked[c.Name]
@@ -71,7 +71,7 @@ func (p *Program) fits(name string, t *Table) bool {
 	if t == nil || !t.Made {
 		return false
 	}
-	added, only := rowtype.Added(t.Columns, p.Tables[name])
+	added, only := columnlist.Added(t.Columns, p.Tables[name])
 	return only && !slices.ContainsFunc(added, func(column string) bool {
 		return !slices.Contains(p.Added, Column{name, column})
 	})
@@ -79,7 +79,7 @@ func (p *Program) fits(name string, t *Table) bool {
 
 // extends reports whether the program only adds nullable columns to a table, which can stay.
 func (a *admission) extends(name string, t *Table) bool {
-	_, only := rowtype.Added(t.Columns, a.program.Tables[name])
+	_, only := columnlist.Added(t.Columns, a.program.Tables[name])
 	return only && t.Made && (t.Written || !a.program.Conflicts[name])
 }
 
@@ -93,10 +93,10 @@ func (p *Passage) Use(c Column) error {
 	if !p.Program.fits(c.Table, t) {
 		return otherColumns(c.Table)
 	}
-	if rowtype.Has(t.Columns, c.Name) {
+	if columnlist.Has(t.Columns, c.Name) {
 		return nil
 	}
-	t.Columns = rowtype.Extend(t.Columns, p.Program.Tables[c.Table], c.Name)
+	t.Columns = columnlist.Extend(t.Columns, p.Program.Tables[c.Table], c.Name)
 	t.Written = true
 	put(&t.Unchecked, c.Name, FirstValues{})
 	p.Changed = true

@@ -118,7 +118,7 @@ func innerOf(t reflect.Type) string {
 		all = append(all, f.Path+":"+f.Type)
 	}
 	slices.Sort(all)
-	return " as JSON " + shape.TypeName(t) + " {" + strings.Join(all, " ") + "}"
+	return shape.TypeName(t) + " {" + strings.Join(all, " ") + "}"
 }
 
 func nullable(c codec) codec {

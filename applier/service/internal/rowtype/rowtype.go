@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/sql/columnlist"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
@@ -220,10 +221,9 @@ func (t *Type) findIndexed() error {
 
 // String returns the columns with their types. The order of those outside the key does not count.
 func (t *Type) String() string {
-	all := make([]string, len(t.Columns))
+	all := make([]columnlist.Column, len(t.Columns))
 	for i, c := range t.Columns {
-		all[i] = c.Name + " " + c.Type.String() + t.fields[i].inner
+		all[i] = columnlist.Column{Name: c.Name, Type: c.Type.String(), JSON: t.fields[i].inner}
 	}
-	slices.Sort(all[t.Keys:])
-	return strings.Join(append([]string{"key (" + strings.Join(all[:t.Keys], ", ") + ")"}, all[t.Keys:]...), ", ")
+	return columnlist.Format(all, t.Keys)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -20,14 +21,12 @@ const (
 	codeDump = "dump"
 )
 
-const dumpRemedy = "stop every process that writes to the database, load the dump again into an empty database, and start them when it is loaded"
-
 // inconsistencies explains each reason, and names the remedy.
 var inconsistencies = map[string]string{
 	codeGap: "the tables lack a transaction below their high-water mark, as an earlier release can leave them after a failover of the database: " +
 		"upgrade all instances, rebuild the view with a higher Version, and check the decisions since that failover",
 	codeDump: "a dump was loaded under running processes, so the tables may not match their high-water mark, and decisions during the load may be wrong: " +
-		dumpRemedy + "; or rebuild the view",
+		viewstate.DumpRemedy + "; or rebuild the view",
 }
 
 // inconsistentError is an [ErrInconsistent].
@@ -89,7 +88,7 @@ func (a *Applier[Tx, S]) refuseDump(ctx context.Context) error {
 	if loading, _ := a.loadingDump(ctx); !loading { // a database that can't tell is still usable
 		return nil
 	}
-	text := fmt.Sprintf("view %s: the database has only a part of a dump: start again when it is loaded; if the load has failed, %s", a.o.Name, dumpRemedy)
+	text := fmt.Sprintf("view %s: the database has only a part of a dump: start again when it is loaded; if the load has failed, %s", a.o.Name, viewstate.DumpRemedy)
 	return &worded{text, []error{ErrInconsistent}}
 }
 
@@ -138,7 +137,7 @@ func (p *partition[Tx, S]) explainMissing(ctx context.Context, err error) error 
 			break
 		}
 	}
-	return fmt.Errorf("%w\nif a failover has lost it, start again; if a dump is being loaded: %s", err, dumpRemedy)
+	return fmt.Errorf("%w\nif a failover has lost it, start again; if a dump is being loaded: %s", err, viewstate.DumpRemedy)
 }
 
 // dumpLooks is how often explainMissing looks for a dump, which may be about to reach the table of the marks.

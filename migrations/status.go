@@ -105,7 +105,7 @@ func (m *Migrator) exists(ctx context.Context) (bool, error) {
 	}
 	switch {
 	case current == "" && m.dialect == Postgres:
-		return false, errors.New("migrations: there is no schema for the tables: search_path has none that exists and that this user may use")
+		return false, fmt.Errorf("migrations: %w", viewstate.ErrNoSchema)
 	case current == "":
 		return false, errors.New("migrations: there is no database for the tables: add its name to the address")
 	case found != "" && found != current:

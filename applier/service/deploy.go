@@ -60,12 +60,12 @@ func openTables(ctx context.Context, e *environment, o *Options, decoder *projec
 
 // withGrants adds the remedy to an error that seems to come from a missing privilege.
 func withGrants(err error, flags string) error {
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, deploy.ErrNeedsOwner) || errors.Is(err, waltz.ErrDenied) {
+		return err
 	}
-	text := err.Error()
-	denied := strings.Contains(text, " denied") || strings.Contains(text, "this user may use")
-	if !denied || strings.Contains(text, "waltz migrate grants") || strings.Contains(text, "using password") {
+	// These are the words of PostgreSQL and MySQL. This package links no driver, so it can't read their codes.
+	denied := strings.Contains(err.Error(), " denied") && !strings.Contains(err.Error(), "using password")
+	if !denied && !errors.Is(err, viewstate.ErrNoSchema) {
 		return err
 	}
 	return fmt.Errorf("%w; if the tables are new or changed, call service.Migrate as their owner first; to see the privileges that the service needs: waltz migrate grants --db ADDRESS --user USER%s", err, flags)

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
+	"github.com/waltz-log/waltz/internal/matview/sqltree"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -51,7 +52,7 @@ func (f *Filler) CheckTypes(ctx context.Context, selects map[string]string) erro
 }
 
 func wrongGuess(view, what string) error {
-	return &RefusedError{View: view, Text: what + ": cast it to another type, or leave the view unmaterialized"}
+	return &RefusedError{View: view, Text: what + ": cast it to another type, or " + sqltree.Unmaterialize}
 }
 
 func (f *Filler) checkStepTypes(ctx context.Context, s *ivm.Step) error {

@@ -140,7 +140,7 @@ func (c *compiler) groupable(inner, outer *expr) bool {
 	a := c.typeOf(inner)
 	b := c.typeOf(outer)
 	if a.folded != b.folded && !inner.constant() && !outer.constant() && b.kind != none {
-		refuse(inner.place, "only one side of this comparison ignores case or accents, which a subquery can't keep: write it as a join, or leave the view unmaterialized")
+		refuse(inner.place, "only one side of this comparison ignores case or accents, which a subquery can't keep: write it as a join, or "+sqltree.Unmaterialize)
 	}
 	switch {
 	case alike(a, b), inner.constant(), b.kind == none, inner.name == conversion, outer.name == conversion:

@@ -69,7 +69,7 @@ func (c *compiler) checkNames(at place, names, given []string) {
 func (c *compiler) named(at place, f *sqltree.From, env *environment) *query {
 	name := f.Table
 	if f.Schema != "" && c.Schema != "" && !c.sameName(f.Schema, c.Schema) {
-		refuse(at, "a materialized view reads only the sink's own tables, which are in %s: write %s without a schema", c.Schema, name)
+		refuse(at, "a materialized view reads only "+sqltree.OwnTables+", which are in %s: write %s without a schema", c.Schema, name)
 	}
 	for e := env; e.with != nil && f.Schema == ""; e = e.before {
 		if e.with.Name == name {
@@ -96,7 +96,7 @@ func (c *compiler) named(at place, f *sqltree.From, env *environment) *query {
 	if c.Service {
 		refuse(at, "the service keeps no table %s%s", name, cmp.Or(hint, ": a report reads only tables of NewTable that its kinds change, because Waltz sees no changes of others"))
 	}
-	refuse(at, "the sink has no table %s%s", name, cmp.Or(hint, ": if it is a table of a service, declare the SELECT there with service.NewReport; otherwise bring its rows into the log, or join it in a view that is not materialized"))
+	refuse(at, "the sink has no table %s%s", name, cmp.Or(hint, ": if it is a table of a service, declare the SELECT there with service.NewReport; otherwise bring its rows into the log, or join it in "+sqltree.PlainView))
 	return nil
 }
 

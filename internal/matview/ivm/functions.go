@@ -95,7 +95,7 @@ func (c *compiler) checkFunction(e *expr) {
 		if c.Service {
 			refuse(e.place, "%s is not known to depend only on its arguments: store the value in a column, or apply the function when you read the report", e.name)
 		}
-		refuse(e.place, "%s is not known to depend only on its arguments: compute the value in a rule, or use the function in a view that is not materialized", e.name)
+		refuse(e.place, "%s is not known to depend only on its arguments: compute the value in a rule, or use the function in "+sqltree.PlainView, e.name)
 	}
 }
 

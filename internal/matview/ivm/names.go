@@ -175,7 +175,7 @@ func (c *compiler) bind(e *sqltree.Expr, s *scope) *expr {
 	case e.Kind == sqltree.Cast && c.Dialect == sqldialect.PostgreSQL && slices.Contains([]string{"json", "money", "bit", "varbit", "xml", "point"}, e.Name):
 		refuse(out.place, "PostgreSQL can't hash values of the type %s: use jsonb, numeric or text", e.Name)
 	case e.Kind == sqltree.Cast && strings.HasPrefix(e.Name, "reg"):
-		refuse(out.place, "the type %s reads the database's catalog: leave the view unmaterialized", e.Name)
+		refuse(out.place, "the type %s reads the database's catalog: "+sqltree.Unmaterialize, e.Name)
 	}
 	if c.Dialect == sqldialect.MySQL && out.divides() { // a division by zero gives null in a SELECT, but an error in an INSERT
 		t := c.typeOf(out.args[1])
@@ -214,7 +214,7 @@ func (c *compiler) bindCall(out *expr, e *sqltree.Expr, s *scope, isAggregate bo
 	}
 	if !isAggregate && (!clauses.Over || !slices.Contains(slices.Concat(ranks, positions, picks), e.Name)) {
 		refuse(out.place, "%s is no aggregate or window function that can be kept%s", e.Name,
-			cmp.Or(mistake.Suggestion(e.Name, slices.Concat(aggregates, lists, ranks, positions, picks)), ": use it in a view that is not materialized"))
+			cmp.Or(mistake.Suggestion(e.Name, slices.Concat(aggregates, lists, ranks, positions, picks)), ": use it in "+sqltree.PlainView))
 	}
 	reads := s.outerReads()
 	bind := func(all ...*sqltree.Expr) (n int) {

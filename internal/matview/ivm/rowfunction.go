@@ -107,7 +107,7 @@ func (c *compiler) rowFunction(f *sqltree.From, env *environment) *query {
 }
 
 func (c *compiler) refuseRowFunction(at place) {
-	refuse(at, "this function can't be kept in FROM: use one of these, or let a rule with each make a table of the elements: %s",
+	refuse(at, "this function can't be kept in FROM: use one of these, or let "+sqltree.EachRule+" make a table of the elements: %s",
 		commas(slices.Sorted(maps.Keys(rowFunctions[c.Dialect]))))
 }
 

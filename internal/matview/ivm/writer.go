@@ -266,7 +266,7 @@ func (w *writer) checkShares(t *table) {
 			for _, other := range w.fanOut(p.block, it) {
 				if other.table.form == base && slices.Contains(it.table.baseTables(), other.table.name) {
 					w.warn(it.place, "each change in %s changes a count or a sum of this subquery, and so all rows that are joined to it: "+
-						"keep the subquery as a view of its own, and join it in a view that is not materialized", other.table.describe())
+						"materialize the subquery on its own, and join it in "+sqltree.PlainView, other.table.describe())
 				}
 			}
 		}

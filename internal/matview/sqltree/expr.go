@@ -53,7 +53,7 @@ func (r *reader) exprAt(n *ast.Node, whole span) *Expr {
 	}
 	r.describe(e, n)
 	if whole.end == 0 {
-		refuse(e.At, "this expression can't be kept: write it in another way, or leave the view unmaterialized")
+		refuse(e.At, "this expression can't be kept: write it in another way, or "+Unmaterialize)
 	}
 	operands := r.operands(n)
 	slices.SortFunc(operands, func(a, b operand) int { return cmp.Compare(a.first, b.first) })
@@ -93,7 +93,7 @@ func (r *reader) operands(parent *ast.Node) (all []operand) {
 		if is {
 			all = append(all, operand{n, found})
 		} else if n.GetAConst() == nil { // such as YEAR in extract(YEAR FROM t)
-			refuse(max(at(n), at(parent)), "this expression can't be kept: write it in another way, or leave the view unmaterialized")
+			refuse(max(at(n), at(parent)), "this expression can't be kept: write it in another way, or "+Unmaterialize)
 		}
 		return false
 	})
@@ -146,7 +146,7 @@ func (r *reader) describe(e *Expr, n *ast.Node) {
 			e.Name += "[]"
 		}
 	case *ast.Node_CollateClause:
-		refuse(int(n.CollateClause.Location), "COLLATE can't be kept, as a sink compares texts byte by byte: use lower()")
+		refuse(int(n.CollateClause.Location), "COLLATE can't be kept, as Waltz compares texts byte by byte: use lower()")
 	case *ast.Node_GroupingSet:
 		refuse(e.At, "grouping sets can't be kept: write a SELECT for each, with UNION ALL")
 	case *ast.Node_ParamRef:
@@ -155,7 +155,7 @@ func (r *reader) describe(e *Expr, n *ast.Node) {
 		e.Name = "row"
 	case *ast.Node_AArrayExpr, *ast.Node_AIndirection:
 	default:
-		refuse(e.At, "this expression can't be kept: write it with functions, or leave the view unmaterialized")
+		refuse(e.At, "this expression can't be kept: write it with functions, or "+Unmaterialize)
 	}
 }
 

@@ -48,7 +48,7 @@ func (r *reader) table(f *From, n *ast.RangeVar) {
 	f.Schema = r.name(n.Schemaname)
 	f.Table = r.name(n.Relname)
 	if n.Catalogname != "" {
-		refuse(f.At, "a materialized view reads only the sink's own tables: write %s without a database", f.Table)
+		refuse(f.At, "a materialized view reads only "+OwnTables+": write %s without a database", f.Table)
 	}
 	if r.leftToRight() && f.Schema == "" && slices.Contains(r.pending, f.Table) {
 		r.lack(f.At, "SQLite takes %s for the query of WITH that is not complete yet: rename that query, or move it up", f.Table)

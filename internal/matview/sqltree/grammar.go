@@ -111,7 +111,7 @@ func (r *reader) checkMySQL(m proto.Message) {
 	case *ast.RangeSubselect:
 		r.lacksIf(n.Alias == nil, n, "subquery in FROM without a name", "write AS and a name behind it")
 		if len(n.Alias.GetColnames()) > 0 {
-			r.doubt(at(n), "MariaDB 10.11 has no names of columns after a subquery, so the sink would not start there: write them with AS inside")
+			r.doubt(at(n), "MariaDB 10.11 has no names of columns after a subquery, so the start would fail there: write them with AS inside")
 		}
 		if n.Lateral {
 			r.lack(at(n), "MariaDB has no LATERAL: write subqueries in the select list, or join one with GROUP BY or row_number()")

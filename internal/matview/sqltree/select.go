@@ -93,7 +93,7 @@ func (r *reader) query(s *ast.SelectStmt) *Select {
 	case s.LimitOption == ast.LimitOption_LIMIT_OPTION_WITH_TIES:
 		refuse(at(s.LimitCount), "WITH TIES can't be kept: write LIMIT, or a condition on rank() OVER (ORDER BY …)")
 	case s.WithClause.GetRecursive():
-		refuse(int(s.WithClause.Location), "recursion can't be kept: join the table with itself once for each level, or leave this view unmaterialized")
+		refuse(int(s.WithClause.Location), "recursion can't be kept: join the table with itself once for each level, or "+Unmaterialize)
 	}
 	pending := r.pending
 	defer func() { r.pending = pending }()

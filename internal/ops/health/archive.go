@@ -67,7 +67,7 @@ func (m *Monitor) readArchived(ctx context.Context, p waltz.Partition, id waltz.
 func (m *Monitor) archivePart(log result[*Log], r result[archive]) Part {
 	switch {
 	case m.o.Client == nil && m.o.LogError == nil:
-		return absentPart(PartArchive, "not given (--log)")
+		return notGiven(PartArchive, "--log")
 	case m.o.Client == nil:
 		return Part{Name: PartArchive, Level: Unknown, Summary: "not checked, because the log is unreachable", Findings: []Finding{}}
 	case r.err != nil:

@@ -208,5 +208,5 @@ func capturePart(seen []sourceResult) Part {
 	case len(findings) > 0:
 		return newPart(PartCapture, "not checked", findings)
 	}
-	return absentPart(PartCapture, "not given (--sink with source.postgres)")
+	return notGiven(PartCapture, "--sink with source.postgres")
 }

@@ -215,7 +215,7 @@ func (r sourceResult) unreadable() Finding {
 
 func viewsPart(seen []sourceResult) Part {
 	if len(seen) == 0 {
-		return absentPart(PartViews, "not given (--db, --sink)")
+		return notGiven(PartViews, "--db", "--sink")
 	}
 	var findings []Finding
 	views, unwell, unchecked, unread := 0, 0, 0, 0

@@ -218,7 +218,7 @@ func (m *Monitor) logPart(r result[*Log]) Part {
 		text := fmt.Sprintf("It can't be reached (%v). Check the address, and start its servers.", m.o.LogError)
 		return newPart(PartLog, "unreachable", []Finding{{Bad, "log", text, m.askLog()}})
 	case m.o.Client == nil:
-		return absentPart(PartLog, "not given (--log)")
+		return notGiven(PartLog, "--log")
 	case r.err != nil:
 		return newPart(PartLog, "not checked", []Finding{{Unknown, "log", fmt.Sprintf("Its status is not known: %v.", r.err), m.askLog()}})
 	}

@@ -206,7 +206,7 @@ func reactionsPart(seen []sourceResult) Part {
 	}
 	switch {
 	case databases == 0:
-		return absentPart(PartReactions, "not given (--db)")
+		return notGiven(PartReactions, "--db")
 	case reactions+unread+len(findings) == 0:
 		return absentPart(PartReactions, "none: the given services have no reactions")
 	}

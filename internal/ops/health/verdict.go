@@ -61,7 +61,8 @@ type Part struct {
 	Name     string    `json:"name"`
 	Level    Level     `json:"level"` // never Note
 	Summary  string    `json:"summary"`
-	Findings []Finding `json:"findings"` // the most serious first
+	Findings []Finding `json:"findings"`        // the most serious first
+	Needs    []string  `json:"needs,omitempty"` // if the part was not given: the flags of which it needs one
 }
 
 // Verdict says whether all is well.
@@ -98,6 +99,12 @@ func newPart(name, summary string, findings []Finding) Part {
 
 func absentPart(name, why string) Part {
 	return Part{Name: name, Level: Absent, Summary: why, Findings: []Finding{}}
+}
+
+func notGiven(name string, flags ...string) Part {
+	p := absentPart(name, "not given ("+strings.Join(flags, ", ")+")")
+	p.Needs = flags
+	return p
 }
 
 func newVerdict(parts ...Part) Verdict {

@@ -31,7 +31,7 @@ func parse(text []byte, l *mistake.List) (ast.Node, bool) {
 	}
 	file, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
 	if err != nil {
-		at, message := syntax(err, text)
+		at, message := syntax(err, text, l.Secret)
 		l.Add(at, CodeSyntax, "%s", message)
 		return nil, false
 	}
@@ -103,7 +103,7 @@ var hints = map[string]string{
 }
 
 // syntax returns where a file is not YAML, and what to do about it.
-func syntax(err error, text []byte) (mistake.Place, string) {
+func syntax(err error, text []byte, secret bool) (mistake.Place, string) {
 	var syntax yaml.Error
 	if !errors.As(err, &syntax) || syntax.GetToken() == nil {
 		return mistake.Place{Line: 1, Column: 1}, err.Error()
@@ -134,7 +134,11 @@ func syntax(err error, text []byte) (mistake.Place, string) {
 	if strings.ContainsAny(value, "{}") { // not an expression
 		return at, message
 	}
-	return at, fmt.Sprintf("put the whole value into single quotes: '%s'", strings.ReplaceAll(value, "'", "''"))
+	const advice = "put the whole value into single quotes"
+	if secret {
+		return at, advice
+	}
+	return at, fmt.Sprintf("%s: '%s'", advice, strings.ReplaceAll(value, "'", "''"))
 }
 
 // unquoted reports expressions that YAML takes for something else, because they have no quotes.

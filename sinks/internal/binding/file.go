@@ -186,7 +186,7 @@ func (f *File) uses(results []*resolve.Result, l *mistake.List) map[*capture.Tab
 				continue
 			}
 			if t.Found.Refusal != "" {
-				l.Add(f.place(i, t.At), CodeRefused, "%s", naming("table", t.Found.TableName.String(), t.Found.Refusal))
+				l.Add(f.place(i, t.At), CodeRefused, "%s", t.Found.Refusal)
 				continue
 			}
 			if _, known := all[t.Found]; !known {
@@ -195,7 +195,7 @@ func (f *File) uses(results []*resolve.Result, l *mistake.List) map[*capture.Tab
 			columns := all[t.Found].columns
 			for number, at := range t.Used {
 				if c := t.Found.Numbered(number); c.Refusal != "" {
-					l.Add(f.place(i, at), CodeRefused, "%s", naming("column", c.Name, c.Refusal))
+					l.Add(f.place(i, at), CodeRefused, "%s", c.Refusal)
 				} else if _, known := columns[number]; !known {
 					columns[number] = f.place(i, at)
 				}
@@ -203,12 +203,4 @@ func (f *File) uses(results []*resolve.Result, l *mistake.List) map[*capture.Tab
 		}
 	}
 	return all
-}
-
-// naming returns a refusal that says what it is about.
-func naming(kind, name, refusal string) string {
-	if strings.HasPrefix(refusal, kind+" ") || strings.Contains(refusal, " can't be captured: ") {
-		return refusal
-	}
-	return kind + " " + name + " can't be captured: " + refusal
 }

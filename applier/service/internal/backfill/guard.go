@@ -99,7 +99,7 @@ func (k *Keeper) CheckSnapshot(ctx context.Context, v model.View, p waltz.Partit
 	for _, ix := range k.indexes {
 		if !r.Complete(ix.recorded) {
 			const text = "the index %s is no longer complete, because it was removed or rolled back, or the database was restored: if this release is to serve, start it again; " +
-				"if a dump is being loaded, first stop every process that writes to the database, and load the dump again into an empty database"
+				"if a dump is being loaded: " + viewstate.DumpRemedy
 			return &model.Stop{Text: fmt.Sprintf(text, ix), Outdated: true}
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/waltz-log/waltz/migrations"
 )
 
-// remedy says how a service gets one of Waltz's tables that it can't create or use itself.
-const remedy = `as the owner of the database, run "waltz migrate up --services", and what "waltz migrate grants" prints`
+// ErrNeedsOwner means that a service can't create or use one of Waltz's tables. Its text is the remedy.
+var ErrNeedsOwner = errors.New(`as the owner of the database, run "waltz migrate up --services", and what "waltz migrate grants" prints`)
 
 // openSchema makes sure that the program can use the tables of services. A service with only its own SQL
 // and its own migrations may lack the privileges, and then runs without some checks.
@@ -31,7 +31,7 @@ func (d *deployment) openSchema(ctx context.Context) error {
 	err = probe(viewstate.MetadataTable, err)
 	d.stored = err == nil
 	if err != nil && len(d.Program.Tables) > 0 {
-		return fmt.Errorf("%w; %s", err, remedy)
+		return fmt.Errorf("%w; %w", err, ErrNeedsOwner)
 	}
 	if err := d.runWithout(ctx, err, "deploys are not checked against the tables, because the service can't use the table "+viewstate.MetadataTable); err != nil {
 		return err
@@ -39,7 +39,7 @@ func (d *deployment) openSchema(ctx context.Context) error {
 	if len(d.Statements) > 0 {
 		_, err := d.state().Kinds(ctx)
 		if err != nil {
-			return fmt.Errorf("%w; %s", probe(viewstate.KindsTable, err), remedy)
+			return fmt.Errorf("%w; %w", probe(viewstate.KindsTable, err), ErrNeedsOwner)
 		}
 	}
 	if !d.Reactions {
@@ -58,7 +58,7 @@ func (d *deployment) runWithout(ctx context.Context, err error, consequence stri
 	if err := d.Tables.Retryable(ctx, err); err != nil {
 		return err
 	}
-	d.Logger.Warn(consequence+": "+remedy, "error", err)
+	d.Logger.Warn(consequence+": "+ErrNeedsOwner.Error(), "error", err)
 	return nil
 }
 

@@ -27,7 +27,11 @@ func (Query) Plain(p *model.Program, r *model.Report, now time.Time) (string, er
 	// The others may be written for another database.
 	needed := &model.Program{Tables: p.Tables, Reports: p.Sources(r)}
 	c, err := compile("", needed, sqldialect.SQLite, "main")
-	if err != nil && strings.Contains(err.Error(), "SQLite") {
+	compiles := func(d sqldialect.Dialect) bool {
+		_, err := compile("", needed, d, "")
+		return err == nil
+	}
+	if err != nil && (compiles(sqldialect.PostgreSQL) || compiles(sqldialect.MySQL)) {
 		return "", fmt.Errorf("%w\na sandbox computes reports with SQLite: if this one is for another database, test it with a service on that database", err)
 	}
 	if err != nil {

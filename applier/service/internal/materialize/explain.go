@@ -8,11 +8,12 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
+	"github.com/waltz-log/waltz/internal/matview/sqltree"
 )
 
 // explain returns the text of a problem, with its place in the SELECT.
 func explain(p *model.Program, problem ivm.Problem) string {
-	problem.Text = forService(problem.Text)
+	problem.Text = sqltree.ForService(problem.Text)
 	i := slices.IndexFunc(p.Reports, func(r *model.Report) bool { return r.Name == problem.View })
 	if i < 0 || problem.At < 0 {
 		return fmt.Sprintf("report %s: %s", problem.View, problem.Text)
@@ -28,18 +29,4 @@ func explain(p *model.Program, problem ivm.Problem) string {
 	}
 	indent := strings.Repeat(" ", len([]rune(strings.TrimLeftFunc(before, unicode.IsSpace))))
 	return fmt.Sprintf("%s: %s\n\t%s\n\t%s^", place, problem.Text, strings.ReplaceAll(strings.TrimSpace(line), "\t", " "), indent)
-}
-
-// forService replaces the terms of a sink's file in a message of the engine.
-func forService(text string) string {
-	return strings.NewReplacer(
-		"leave the view unmaterialized", "run the query with Service.Read",
-		"leave this view unmaterialized", "run the query with Service.Read",
-		"a view that is not materialized", "a query of Service.Read",
-		"a view of its own", "a report of its own",
-		"a rule with each", "a function of Apply",
-		"the sink's own", "the service's own",
-		"the sink would", "the service would",
-		"as a sink", "as a report",
-	).Replace(text)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
+	"github.com/waltz-log/waltz/internal/matview/sqltree"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqlindex"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -101,7 +102,7 @@ func (h host) Briefly(ctx context.Context, _ string, statements []string, guards
 func (h host) Check(ctx context.Context) error {
 	err := h.filler.CheckTypes(ctx, h.selects)
 	if refused, is := errors.AsType[*fill.RefusedError](err); is {
-		return fmt.Errorf("report %s: %s", refused.View, forService(refused.Text))
+		return fmt.Errorf("report %s: %s", refused.View, sqltree.ForService(refused.Text))
 	}
 	return err
 }

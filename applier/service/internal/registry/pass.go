@@ -3,6 +3,7 @@ package registry
 import (
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -73,7 +74,7 @@ func (p *Passage) Pass(s *Seen) error {
 		return p.leaveOut(s.Header, was)
 	case was == nil:
 		return fmt.Errorf("the record of the service lacks the kind %q, so the database was replaced: start again; "+
-			"if a dump is being loaded, first stop every process that writes to the database, and load the dump again into an empty database", k.Name)
+			"if a dump is being loaded: "+viewstate.DumpRemedy, k.Name)
 	case was.State == skipped:
 		return fmt.Errorf("another version has left out transactions of the kind %q: %s", k.Name, p.rebuild())
 	}

@@ -41,6 +41,7 @@ func (s *Settings) loadFile(name string) []error {
 		return nil
 	}
 	l := mistake.In(name, text).WithoutCodes()
+	l.Secret = true
 	var pairs yamlfile.Pairs[value]
 	yamlfile.Decode(text, &pairs, yamlfile.Resolve, l)
 	wrongLines := map[int]bool{} // nothing more is said about them
@@ -57,8 +58,6 @@ func (s *Settings) loadFile(name string) []error {
 		if m.Warning {
 			continue // it is about a comment
 		}
-		// The parser's advice may repeat a value, which may be a password.
-		m.Text, _, _ = strings.Cut(m.Text, ": '")
 		wrong = append(wrong, errors.New(m.String()))
 	}
 	return wrong

@@ -7,7 +7,7 @@ import { advice, badge, failed, loading } from "./parts.js";
 
 /** @typedef {import("./parts.js").Level} Level */
 /** @typedef {import("./net.js").Failure} Failure */
-/** @typedef {{name: string, level: Level, summary: string, findings: import("./parts.js").Advice[]}} Part */
+/** @typedef {{name: string, level: Level, summary: string, needs?: string[], findings: import("./parts.js").Advice[]}} Part */
 /** @typedef {{well: boolean, level: Level, title: string, parts: Part[]}} Verdict */
 
 const findingsMax = 12;
@@ -88,10 +88,9 @@ function headline(v, log) {
 /** @param {Part} p */
 function part(p) {
   const [, word] = levels[p.level];
-  const [, flags] = /^not given \((.*)\)$/.exec(p.summary) ?? [];
   const name = onViews.includes(p.name) && p.level !== "absent" ? h("a", { href: "views" }, sentence(p.name)) : sentence(p.name);
-  const summary = flags ? `Needs ${flags.replace(", ", " or ")}` : visible(p.summary).replace(/^none:? /, "").replace(/^[a-z]+:? /, sentence).replace(/(\d) (open|failing|dead)/g, "$1\u00a0$2");
-  return h("div", { "data-part": p.name }, h("dt", null, name, badge(failure ? "plain" : p.level, flags ? "not given" : word)), h("dd", null, summary));
+  const summary = p.needs ? `Needs ${p.needs.join(" or ")}` : visible(p.summary).replace(/^none:? /, "").replace(/^[a-z]+:? /, sentence).replace(/(\d) (open|failing|dead)/g, "$1\u00a0$2");
+  return h("div", { "data-part": p.name }, h("dt", null, name, badge(failure ? "plain" : p.level, p.needs ? "not given" : word)), h("dd", null, summary));
 }
 
 /** @param {import("./overview.js").Overview} log */

@@ -78,6 +78,9 @@ func withoutPasswords(text string) string {
 
 // List collects the mistakes of one file.
 type List struct {
+	// Secret means that any value in the file may be a password, so advice must not repeat a value.
+	Secret bool
+
 	file    string
 	lines   []string
 	all     []Mistake

@@ -24,7 +24,7 @@ const reportsLookMin = 50 * time.Millisecond
 func (t *tables) openReports(ctx context.Context, e *environment, o *Options, database Database, db *sql.DB, p *project.Projector) error {
 	site := &report.Site{
 		Service: e.name, Program: e.program, Partitions: e.partitioner.Count, Dialect: t.Dialect, OpenDB: database.openDB,
-		Tables: t.Store, Rename: t.names.Around, Logger: e.logger, LookEvery: max(o.lookEvery, reportsLookMin),
+		Tables: t.Store, Rename: t.names.Around, ReaderPrefix: o.ReaderPrefix, Logger: e.logger, LookEvery: max(o.lookEvery, reportsLookMin),
 	}
 	if len(e.program.Reports) == 0 {
 		has, err := site.HasReports(ctx, db)

@@ -4,12 +4,9 @@
 //
 // # The switch
 //
-//   - PostgreSQL changes all views and their rows in one transaction, and carries privileges over.
-//   - MariaDB and MySQL create the new views under other names, and swap all with one RENAME.
-//     Privileges belong to a name there, so they stay.
-//   - A view of SQLite can't read another file. So the views are in the file of the active version, and
-//     a symbolic link with a fixed name leads to that file. The previous file loses its views, so that a
-//     reader who still has it open gets an error, and no old rows.
+// Package sqlviews changes all views in one step. But a view of SQLite can't read another file. So there
+// the views are in the file of the active version, and a symbolic link with a fixed name leads to that
+// file. The previous file loses its views, so that a reader who still has it open gets no old rows.
 //
 // No switch locks a table against writers. It gives up if a reader's transaction keeps it waiting.
 //

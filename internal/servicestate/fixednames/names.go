@@ -44,18 +44,8 @@ type change struct {
 	was     []viewstate.Name
 	names   []string        // all that the service will have
 	views   []sqlviews.View // the same without a link
-	found   map[string]bool // true for the views of the first database
 	link    link            // only on SQLite
-}
-
-// existing returns the old and new views that exist.
-func (c *change) existing() []string {
-	return slices.DeleteFunc(namesOf(c.pending()), func(name string) bool { return !c.found[name] })
-}
-
-// gone returns the views that exist, and that the version does not have.
-func (c *change) gone() []string {
-	return slices.DeleteFunc(c.existing(), func(name string) bool { return slices.Contains(c.names, name) })
+	renewal []string        // if set, the names are up to date, and only need these statements
 }
 
 func namesOf(rows []viewstate.Name) []string {
@@ -81,8 +71,14 @@ func (n Names) Show(ctx context.Context, from Source) (changed bool, _ error) {
 		changed = true
 		return n.apply(ctx, c)
 	})
+	if c.renewal != nil && sqlviews.Denied(err) {
+		err = fmt.Errorf("%w: %w", ErrNotRenewed, err)
+	}
 	return changed && err == nil, err
 }
+
+// ErrNotRenewed means that the names show the right version, but keep another user as their definer.
+var ErrNotRenewed = errors.New("this user may not replace the views")
 
 // Remove removes the names, if they show a version or are being switched to it.
 func (n Names) Remove(ctx context.Context, version int) error {
@@ -94,11 +90,7 @@ func (n Names) Remove(ctx context.Context, version int) error {
 		if err != nil || !shows(own, version) {
 			return err
 		}
-		c := &change{was: own}
-		if c.found, err = n.views(ctx); err != nil {
-			return err
-		}
-		return n.apply(ctx, c)
+		return n.apply(ctx, &change{was: own})
 	})
 }
 
@@ -148,15 +140,14 @@ func (n Names) rows(ctx context.Context) (own, others []viewstate.Name, _ error)
 	return own, others, err
 }
 
-// views returns the names of the views that the first database has.
-func (n Names) views(ctx context.Context) (map[string]bool, error) {
-	all, err := n.catalog(n.DB).Relations(ctx)
-	found := map[string]bool{}
-	for _, r := range all {
-		found[r.Name] = r.View
-	}
-	return found, err
+// publisher returns the publisher for the first database, or for a file of SQLite.
+func (n Names) publisher(db *sql.DB) sqlviews.Publisher {
+	staging := sqlviews.Staging{New: "waltz_name_new_", Old: "waltz_name_old_", Marker: "waltz_name_new_marker", Numbered: true}
+	return sqlviews.Publisher{DB: db, Dialect: n.Dialect, Staging: staging}
 }
+
+// keepNone makes a switch replace all views. The rows don't say which query a view has.
+func keepNone(sqlviews.View, sqlviews.Object) bool { return false }
 
 // plan returns what must change, or nil.
 func (n Names) plan(ctx context.Context, from Source) (*change, error) {
@@ -182,11 +173,17 @@ func (n Names) plan(ctx context.Context, from Source) (*change, error) {
 			return nil, fmt.Errorf("the name %s belongs to the service %q: choose another ReaderPrefix", r.Name, r.Service)
 		}
 	}
-	if current && sameRows(own, c.rows(c.version, 0)) {
+	if !current || !sameRows(own, c.rows(c.version, 0)) {
+		return c, nil
+	}
+	if from.Keep { // an administrator who migrates must not take the views from the service's user
 		return nil, nil
 	}
-	c.found, err = n.views(ctx)
-	return c, err
+	c.renewal, err = n.publisher(n.DB).Renewal(ctx, c.views)
+	if err != nil || len(c.renewal) == 0 {
+		return nil, err
+	}
+	return c, nil
 }
 
 // planViews adds a view for each table to a change, and reports whether all exist with the right columns.
@@ -287,29 +284,24 @@ func (c *change) pending() []viewstate.Name {
 
 // apply makes a change. The caller holds the lock.
 func (n Names) apply(ctx context.Context, c *change) error {
-	if n.Dialect == sqldialect.PostgreSQL {
-		return n.switchPostgreSQL(ctx, c)
+	if c.renewal != nil {
+		return sqlviews.Briefly(ctx, n.DB, n.Dialect, c.renewal)
 	}
-	if err := n.store(ctx, c.pending()); err != nil {
+	if n.Dialect == sqldialect.SQLite {
+		return n.switchSQLite(ctx, c)
+	}
+	views, err := n.publisher(n.DB).Compare(ctx, namesOf(c.was), c.views, keepNone)
+	if err != nil {
 		return err
 	}
-	switchViews := n.switchSQLite
-	if n.Dialect == sqldialect.MySQL {
-		switchViews = n.switchMySQL
-	}
-	if err := switchViews(ctx, c); err != nil {
-		return err
-	}
-	return n.store(ctx, c.rows(c.version, 0))
+	views.Claim = viewstate.SetNames(n.Dialect, n.Service, c.pending())
+	views.Unclaim = viewstate.SetNames(n.Dialect, n.Service, c.was)
+	views.Record = viewstate.SetNames(n.Dialect, n.Service, c.rows(c.version, 0))
+	views.Force = c.version == 0
+	views.InPlace = c.version == 0
+	return n.publisher(n.DB).Publish(ctx, views)
 }
 
 func (n Names) store(ctx context.Context, rows []viewstate.Name) error {
-	return sqltable.InTransaction(ctx, n.DB, func(tx sqltable.Conn) error {
-		for _, s := range viewstate.SetNames(n.Dialect, n.Service, rows) {
-			if err := tx.Exec(ctx, s); err != nil {
-				return fmt.Errorf("write %s: %w", viewstate.NamesTable, err)
-			}
-		}
-		return nil
-	})
+	return sqlviews.Execute(ctx, n.DB, viewstate.SetNames(n.Dialect, n.Service, rows))
 }

@@ -98,6 +98,9 @@ func (p *Publisher) attempt(ctx context.Context, fenced bool) bool {
 	switch {
 	case err == nil || ctx.Err() != nil:
 		return true
+	case errors.Is(err, ErrNotRenewed):
+		p.Logger.Warn("the fixed names for SQL readers belong to another database user, and fail if that user is dropped", "prefix", p.Prefix, "error", err)
+		return true
 	case errors.Is(err, sqlviews.ErrInUse):
 		p.Logger.Warn("the fixed names for SQL readers wait for a reader's transaction to end", "prefix", p.Prefix, "version", p.Version)
 	default:
@@ -114,11 +117,11 @@ const detachesMax = 3
 // names, their views don't keep it from that, and have the new columns afterwards.
 func (p *Publisher) Around(ctx context.Context, deploy func() error) error {
 	err := deploy()
-	if p.Prefix == "" || err != nil && !inTheWay(err) {
+	if p.Prefix == "" || err != nil && !inTheWay(p.Dialect, err) {
 		return err
 	}
 	refreshed := p.with(func(n Names, from Source) error {
-		for tries := 0; inTheWay(err) && tries < detachesMax; tries++ {
+		for tries := 0; inTheWay(p.Dialect, err) && tries < detachesMax; tries++ {
 			detached, failed := n.detach(ctx, from)
 			if failed != nil || !detached {
 				err = errors.Join(err, failed)

@@ -87,6 +87,9 @@ func (n Names) switchSQLite(ctx context.Context, c *change) error {
 	if err != nil {
 		return err
 	}
+	if err := n.store(ctx, c.pending()); err != nil {
+		return err
+	}
 	names := namesOf(c.pending())
 	var files, links []string
 	for _, r := range c.was {
@@ -118,7 +121,7 @@ func (n Names) switchSQLite(ctx context.Context, c *change) error {
 			return err
 		}
 	}
-	return nil
+	return n.store(ctx, c.rows(c.version, 0))
 }
 
 // fileOfVersion returns the file in which a service keeps a version, or "" for 0.
@@ -136,20 +139,12 @@ func fileOfVersion(first string, version int) string {
 func (n Names) replaceViews(ctx context.Context, file string, names []string, views []sqlviews.View) error {
 	db := sql.OpenDB(fileConnector{n.DB.Driver(), file})
 	defer db.Close()
-	existing, err := n.catalog(db).Relations(ctx)
+	c, err := n.publisher(db).Compare(ctx, names, views, keepNone)
 	if err != nil {
 		return err
 	}
-	var statements []string
-	for _, r := range existing {
-		if r.View && slices.Contains(names, r.Name) {
-			statements = append(statements, "DROP VIEW "+n.Dialect.Quote(r.Name))
-		}
-	}
-	for _, v := range views {
-		statements = append(statements, "CREATE VIEW "+n.Dialect.Quote(v.Name)+" AS "+v.SQL)
-	}
-	return sqlviews.Briefly(ctx, db, n.Dialect, statements)
+	c.Force = true // readers' views can't follow the link to another file
+	return n.publisher(db).Publish(ctx, c)
 }
 
 // fileConnector opens another file with the driver of the first one.

@@ -1,6 +1,6 @@
-// Package sqlviews changes SQL views and tables while readers use them. A change waits only briefly
-// for a reader's transaction, because new readers queue behind it. Sinks and services share the
-// package, and it links no driver.
+// Package sqlviews changes SQL views, tables and indexes while others use them. A change waits only
+// briefly for a reader's transaction, because new readers queue behind it. Sinks, reports and fixed
+// names all publish their views with a [Publisher]. The package links no driver.
 package sqlviews
 
 import (
@@ -45,29 +45,26 @@ func Briefly(ctx context.Context, db *sql.DB, d sqldialect.Dialect, statements [
 		}
 		return err
 	}
-	return sqltable.InTransaction(ctx, db, func(tx sqltable.Conn) error { // readers don't wait on SQLite
+	return Execute(ctx, db, statements, guards...) // readers don't wait on SQLite
+}
+
+// Execute is like [Briefly], without a limit on the wait for locks.
+func Execute(ctx context.Context, db *sql.DB, statements []string, guards ...Guard) error {
+	return sqltable.InTransaction(ctx, db, func(tx sqltable.Conn) error {
 		if err := Require(ctx, tx, guards...); err != nil {
 			return err
 		}
-		for _, s := range statements {
-			if err := tx.Exec(ctx, s); err != nil {
-				return fmt.Errorf("%w, in the statement:\n%s", err, s)
-			}
-		}
-		return nil
+		return executeIn(ctx, tx, statements)
 	})
 }
 
-// SQLState returns the code of an error of PostgreSQL, or "".
-func SQLState(err error) string {
-	type coded interface {
-		error
-		SQLState() string
+func executeIn(ctx context.Context, tx sqltable.Conn, statements []string) error {
+	for _, s := range statements {
+		if err := tx.Exec(ctx, s); err != nil {
+			return fmt.Errorf("%w, in the statement:\n%s", err, s)
+		}
 	}
-	if e, is := errors.AsType[coded](err); is {
-		return e.SQLState()
-	}
-	return ""
+	return nil
 }
 
 func brieflyMySQL(ctx context.Context, db *sql.DB, statements []string, guards ...Guard) error {

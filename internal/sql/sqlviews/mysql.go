@@ -1,53 +1,232 @@
 package sqlviews
 
 import (
+	"cmp"
 	"context"
-	"database/sql"
+	"errors"
+	"fmt"
+	"regexp"
 	"slices"
 	"strings"
-	"time"
 
+	"github.com/waltz-log/waltz/internal/sql/plain"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
-// Rename is a change of a view's name.
-type Rename struct{ From, To string }
-
-func (r Rename) String() string {
-	return sqldialect.MySQL.Quote(r.From) + " TO " + sqldialect.MySQL.Quote(r.To)
+// Staging has an owner's temporary names on MariaDB and MySQL. There, each DDL statement commits by
+// itself, but one RENAME TABLE can rename many views. So a change has three steps:
+//
+//  1. The new views are created under temporary names. A view that reads another new view has that
+//     view's SQL in a WITH clause, because the name still means the old view.
+//  2. One RENAME swaps all views. It also renames a marker view, which then proves the swap.
+//  3. If the marker exists, the owner's record is updated. The views of step 1 get their plain SQL,
+//     and the old views and the marker are dropped.
+//
+// After a crash, the owner finds its [Change.Claim] and publishes again, or finds its [Change.Marker]
+// and calls [Publisher.Finish]. Keep the names: a later release removes what an earlier one has left.
+type Staging struct {
+	New, Old string // the prefixes of a view before and after the swap
+	Marker   string // the name of the marker before the swap
+	Numbered bool   // a number follows the prefix, because the view's name could be too long
 }
 
-// Swap renames views on MariaDB and MySQL in one step: first those that readers use, then those that
-// take their names. If readers are in the way, the error is an [ErrInUse].
-//
-// While RENAME holds one view and waits for another, a reader that goes the other way is ended as a
-// deadlock, or restarted with the old views that it has opened. So MariaDB first looks for a moment in
-// which it need not wait. Then, and on MySQL, which has no such option, long transactions are waited
-// for on one view at a time.
-func Swap(ctx context.Context, db *sql.DB, used, staged []Rename) error {
-	var pairs, drains []string
-	for _, r := range slices.Concat(used, staged) {
-		pairs = append(pairs, r.String())
+func (s Staging) name(prefix string, i int, view string) string {
+	if s.Numbered {
+		return fmt.Sprint(prefix, i)
 	}
-	if len(pairs) == 0 {
-		return nil
+	return prefix + view
+}
+
+func (p Publisher) publishMySQL(ctx context.Context, c *Change) error {
+	if len(c.Stale)+len(c.Gone) == 0 { // this needs no privileges for views
+		if err := Execute(ctx, p.DB, c.Record, c.Guards...); err != nil {
+			return err
+		}
+		return Briefly(ctx, p.DB, p.Dialect, c.Then)
 	}
-	all := "RENAME TABLE " + strings.Join(pairs, ", ")
-	if len(used) < 2 {
-		return brieflyMySQL(ctx, db, []string{all})
-	}
-	var maria bool
-	if err := db.QueryRowContext(ctx, "SELECT version() LIKE '%MariaDB%'").Scan(&maria); err != nil {
+	if err := p.sweep(ctx, nil); err != nil {
 		return err
 	}
-	for began := time.Now(); maria && ctx.Err() == nil && time.Since(began) < LockWait; {
-		// An error that is not about a lock comes again below.
-		if _, err := db.ExecContext(ctx, "SET STATEMENT lock_wait_timeout = 0 FOR "+all); err == nil {
-			return nil
+	c.Marker = cmp.Or(c.Marker, View{Name: p.Staging.Old + "marker", SQL: "SELECT 1 AS swapped"})
+	err := p.stageAndSwap(ctx, c)
+	if err == nil {
+		return p.Finish(ctx, c, p.Bound(c))
+	}
+	if c.InPlace && Denied(err) {
+		statements := slices.Concat(c.Claim, replaceViews(c.Stale, c.Found))
+		for _, name := range c.Gone {
+			statements = append(statements, dropViews(p.Dialect, name))
+		}
+		err = Briefly(ctx, p.DB, p.Dialect, slices.Concat(statements, c.Record, c.Then), c.Guards...)
+	}
+	return errors.Join(err, p.sweep(ctx, nil))
+}
+
+// Bound returns the views of a change that get a WITH clause in step 1.
+func (p Publisher) Bound(c *Change) (bound []View) {
+	for i, v := range c.Stale {
+		if p.Nested && len(v.Reads(c.Stale[:i])) > 0 {
+			bound = append(bound, v)
 		}
 	}
-	for _, r := range used {
-		drains = append(drains, "RENAME TABLE "+r.String()+", "+Rename{From: r.To, To: r.From}.String())
+	return bound
+}
+
+// stageAndSwap does steps 1 and 2.
+func (p Publisher) stageAndSwap(ctx context.Context, c *Change) error {
+	schema, err := sqlcatalog.On(sqltable.Standard(p.DB), p.Dialect).Schema(ctx)
+	if err != nil {
+		return err
 	}
-	return brieflyMySQL(ctx, db, append(drains, all))
+	var used, staged []rename
+	for i, name := range c.Locks {
+		used = append(used, rename{name, p.Staging.name(p.Staging.Old, i, name)})
+	}
+	bound := p.Bound(c)
+	for i, v := range c.Stale {
+		if slices.Contains(bound, v) {
+			v.SQL = plain.Bind(p.Dialect, schema, v.Reads(c.Stale[:i]), v)
+		}
+		name := p.Staging.name(p.Staging.New, i, v.Name)
+		if err := brieflyMySQL(ctx, p.DB, []string{replaceView(name, c.Found[v.Name].security, v.SQL)}); err != nil {
+			return WrongSQL(v.Name, err)
+		}
+		staged = append(staged, rename{name, v.Name})
+	}
+	if err := p.checkDependents(ctx, schema, c); err != nil {
+		return err
+	}
+	// A failover that loses the claim, or what the guards have seen, also loses the marker. Then the swap fails.
+	marker := replaceView(p.Staging.Marker, "INVOKER", c.Marker.SQL)
+	if err := brieflyMySQL(ctx, p.DB, append(slices.Clone(c.Claim), marker), c.Guards...); err != nil {
+		return err
+	}
+	err = swap(ctx, p.DB, used, append(staged, rename{p.Staging.Marker, c.Marker.Name}))
+	if errors.Is(err, ErrInUse) {
+		return errors.Join(err, Execute(ctx, p.DB, c.Unclaim, viewExists(p.Staging.Marker)))
+	}
+	return err
+}
+
+// Finish does step 3. It needs only the bookkeeping and the marker's name from the change.
+func (p Publisher) Finish(ctx context.Context, c *Change, bound []View) error {
+	if err := Execute(ctx, p.DB, c.Record, viewExists(c.Marker.Name)); err != nil {
+		return err
+	}
+	found, err := p.Objects(ctx, Names(bound))
+	if err != nil {
+		return err
+	}
+	if err := Briefly(ctx, p.DB, p.Dialect, replaceViews(bound, found), c.Recorded...); err != nil {
+		return err
+	}
+	if err := p.sweep(ctx, c.Recorded, c.Marker.Name); err != nil {
+		return err
+	}
+	return Briefly(ctx, p.DB, p.Dialect, c.Then)
+}
+
+// Renewal returns the statements that make the current user the definer of some up-to-date views, and
+// that drop the temporary views of a crashed process. Usually there are none. Pass them to [Briefly].
+func (p Publisher) Renewal(ctx context.Context, views []View) ([]string, error) {
+	if p.Dialect != sqldialect.MySQL {
+		return nil, nil
+	}
+	found, err := p.Objects(ctx, Names(views))
+	if err != nil {
+		return nil, err
+	}
+	foreign := slices.DeleteFunc(slices.Clone(views), func(v View) bool { return !found[v.Name].OtherDefiner })
+	drops, err := p.dropTemporary(ctx)
+	return append(replaceViews(foreign, found), drops...), err
+}
+
+// sweep drops the temporary views, and some more.
+func (p Publisher) sweep(ctx context.Context, guards []Guard, more ...string) error {
+	drops, err := p.dropTemporary(ctx, more...)
+	if err != nil {
+		return err
+	}
+	return Briefly(ctx, p.DB, p.Dialect, drops, guards...)
+}
+
+func (p Publisher) dropTemporary(ctx context.Context, more ...string) ([]string, error) {
+	names, err := p.Prefixed(ctx, p.Staging.New, p.Staging.Old, p.Staging.Marker)
+	names = append(names, more...)
+	if err != nil || len(names) == 0 {
+		return nil, err
+	}
+	slices.Sort(names)
+	return []string{dropViews(p.Dialect, slices.Compact(names)...)}, nil
+}
+
+// Prefixed returns the views of Waltz on MySQL whose names have one of some prefixes.
+func (p Publisher) Prefixed(ctx context.Context, prefixes ...string) ([]string, error) {
+	const query = "SELECT table_name FROM information_schema.views WHERE table_schema = database() AND table_name LIKE 'waltz%'"
+	rows, err := sqltable.Strings(ctx, sqltable.Standard(p.DB), 1, query)
+	return slices.DeleteFunc(slices.Concat(rows...), func(name string) bool {
+		return !slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+	}), err
+}
+
+func viewExists(name string) Guard {
+	return Guard("EXISTS (SELECT 1 FROM information_schema.views WHERE table_schema = database() AND table_name = '" + name + "')")
+}
+
+// replaceViews returns the statements that replace views in place, with the SQL SECURITY that they have.
+func replaceViews(views []View, found map[string]Object) (statements []string) {
+	for _, v := range views {
+		statements = append(statements, replaceView(v.Name, found[v.Name].security, v.SQL))
+	}
+	return statements
+}
+
+func replaceView(name, security, query string) string {
+	return "CREATE OR REPLACE SQL SECURITY " + cmp.Or(security, "DEFINER") + " VIEW " + sqldialect.MySQL.Quote(name) + " AS " + query
+}
+
+// checkDependents returns an error if a view would no longer work after the swap. It sees only the views
+// for which the user has the privilege SHOW VIEW.
+func (p Publisher) checkDependents(ctx context.Context, schema string, c *Change) error {
+	if c.Force || len(c.Locks) == 0 {
+		return nil
+	}
+	all, err := sqltable.Strings(ctx, sqltable.Standard(p.DB), 3, `SELECT table_schema, table_name, view_definition FROM information_schema.views
+		WHERE table_schema <> 'sys' AND locate(database(), view_definition) > 0 ORDER BY 1, 2`)
+	if err != nil {
+		return fmt.Errorf("look for readers' views: %w", err)
+	}
+	qualifier := p.Dialect.Quote(schema) + "."
+	// MySQL 9 writes the schema even before an alias, and a WITH clause has none.
+	qualifiedColumn := regexp.MustCompile(regexp.QuoteMeta(qualifier) + "(`[^`]+`\\.`)")
+	for _, row := range all {
+		local := row[0] == schema
+		v := View{Name: row[1], SQL: row[2]}
+		reads := func(name string) bool { return strings.Contains(v.SQL, qualifier+p.Dialect.Quote(name)) }
+		i := slices.IndexFunc(c.Locks, reads)
+		if i < 0 || local && slices.Contains(c.Own, v.Name) || slices.Contains(c.Followers, v.Name) {
+			continue
+		}
+		if name, staged := strings.CutPrefix(v.Name, p.Staging.New); staged && local {
+			return WrongSQL(name, fmt.Errorf("it reads %s, which is not defined before it", c.Locks[i]))
+		}
+		if strings.HasPrefix(v.Name, "waltz_") { // a temporary view that another owner has left
+			continue
+		}
+		if _, err := plain.Probe(ctx, p.DB, v.SQL); err != nil { // the view is broken already, or this user can't tell
+			continue
+		}
+		what := fmt.Sprintf("the view %q", row[0]+"."+v.Name)
+		if i := slices.IndexFunc(c.Gone, reads); i >= 0 {
+			return Needed(what, "it reads "+c.Gone[i])
+		}
+		const noColumn = 1054
+		v.SQL = qualifiedColumn.ReplaceAllString(v.SQL, "$1")
+		if _, err := plain.Probe(ctx, p.DB, plain.Bind(p.Dialect, schema, v.Reads(c.Stale), v)); hasNumber(err, noColumn) {
+			return Needed(what, err)
+		}
+	}
+	return context.Cause(ctx)
 }

@@ -1,8 +1,13 @@
 package sqlviews
 
 import (
+	"context"
+	"database/sql"
 	_ "embed"
 	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
@@ -10,28 +15,33 @@ import (
 //go:embed postgres.sql
 var block string
 
-// View is an SQL view with its query.
-type View struct{ Name, SQL string }
-
-// Change is a change of views on PostgreSQL that keeps their privileges, and the views that readers
-// have made of them. The server runs it without the client, so readers never wait for the network, or
-// for a process that is frozen.
-type Change struct {
-	Version int      // a view gets the comments of the table NAME__vVERSION, if that exists
-	Stale   []View   // to be created or replaced, each after those that it reads
-	Gone    []string // to be dropped
-	Own     []string // all views of the caller, before and after the change
-	Locks   []string // the stale and gone views that exist
-}
-
-// The codes of the errors that a [Change] raises. The table of such an error names the view.
+// The codes of the errors that postgres.sql raises.
 const (
-	CodeWrongSQL = "WZ001" // the query of a view is refused
-	CodeNeeded   = "WZ002" // an object of a reader would no longer work
+	codeWrongSQL = "WZ001"
+	codeNeeded   = "WZ002"
 )
 
-// Statements returns the statements that make the change. They must be in one transaction.
-func (c *Change) Statements() []string {
-	text, _ := json.Marshal(c) // its types can't fail
-	return []string{"SELECT set_config('waltz.change', " + sqldialect.PostgreSQL.QuoteText(string(text)) + ", true)", block}
+// publishPostgreSQL makes a change in one transaction. The server runs it without the client, so readers
+// never wait for the network, or for a frozen process.
+func publishPostgreSQL(ctx context.Context, db *sql.DB, c *Change) error {
+	text, _ := json.Marshal(Change{Version: c.Version, Own: c.Own, Stale: c.Stale, Gone: c.Gone, Locks: c.Locks}) // its types can't fail
+	views := []string{"SELECT set_config('waltz.change', " + sqldialect.PostgreSQL.QuoteText(string(text)) + ", true)", block}
+	err := Briefly(ctx, db, sqldialect.PostgreSQL, slices.Concat(c.Record, views, c.Then), c.Guards...)
+	switch SQLState(err) {
+	case codeWrongSQL:
+		return WrongSQL(raised(err))
+	case codeNeeded:
+		return Needed(raised(err))
+	}
+	return err
+}
+
+// raised returns the two parts of an error of postgres.sql, whose message is a JSON array.
+func raised(err error) (object string, cause error) {
+	var parts [2]string
+	_, message, _ := strings.Cut(err.Error(), "[")
+	if json.NewDecoder(strings.NewReader("["+message)).Decode(&parts) != nil {
+		return "(unknown)", err
+	}
+	return parts[0], errors.New(parts[1])
 }

@@ -10,7 +10,7 @@ DECLARE
   me      text := current_setting('role');
   wait    interval := current_setting('lock_timeout')::interval;
   began   timestamptz;
-  theirs  jsonb; -- the readers' views that read the sink's, with their SQL before any name has changed
+  theirs  jsonb; -- the readers' views that read the owner's, with their SQL before any name has changed
   v       record;
   x       record;
   was     pg_class;
@@ -45,7 +45,7 @@ BEGIN
       EXECUTE format('CREATE VIEW %I%s AS %s', CASE WHEN was.oid IS NULL THEN v.name ELSE 'waltz_new_' || v.name END, options, v.sql);
     EXCEPTION WHEN syntax_error_or_access_rule_violation THEN
       IF SQLSTATE = '42501' THEN RAISE; END IF;
-      RAISE USING ERRCODE = 'WZ001', TABLE = v.name, MESSAGE = SQLERRM;
+      RAISE USING ERRCODE = 'WZ001', MESSAGE = json_build_array(v.name, SQLERRM);
     END;
 
     IF was.oid IS NOT NULL THEN
@@ -142,14 +142,14 @@ BEGIN
     BEGIN
       EXECUTE format('CREATE OR REPLACE VIEW %s%s AS %s', x.name, ' WITH (' || array_to_string(x.reloptions, ', ') || ')', x.sql);
     EXCEPTION WHEN syntax_error_or_access_rule_violation THEN
-      RAISE USING ERRCODE = 'WZ002', TABLE = 'the view ' || x.name, MESSAGE = CASE SQLSTATE
-        WHEN '42501' THEN 'it reads a view that must be dropped or loses a column or its type, and this user may not change it' ELSE SQLERRM END;
+      RAISE USING ERRCODE = 'WZ002', MESSAGE = json_build_array('the view ' || x.name, CASE SQLSTATE
+        WHEN '42501' THEN 'it reads a view that must be dropped or loses a column or its type, and this user may not change it' ELSE SQLERRM END);
     END;
   END LOOP;
   BEGIN
     EXECUTE 'DROP VIEW ' || array_to_string(retired::regclass[], ', ');
   EXCEPTION WHEN dependent_objects_still_exist THEN
     GET STACKED DIAGNOSTICS listed = PG_EXCEPTION_DETAIL;
-    RAISE USING ERRCODE = 'WZ002', TABLE = 'another object', MESSAGE = replace(replace(listed, 'waltz_old_', ''), chr(10), ', ');
+    RAISE USING ERRCODE = 'WZ002', MESSAGE = json_build_array('another object', replace(replace(listed, 'waltz_old_', ''), chr(10), ', '));
   END;
 END $$

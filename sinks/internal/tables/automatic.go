@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -62,7 +63,7 @@ func (r *Registry) Prepare(ctx context.Context, statements []string) error {
 	if err := r.migrate(ctx, Layout{}); err != nil {
 		return err
 	}
-	return r.locked(ctx, func(ctx context.Context) error { return r.execute(ctx, statements) })
+	return r.locked(ctx, func(ctx context.Context) error { return sqlviews.Execute(ctx, r.DB, statements) })
 }
 
 // Transaction calls do in a transaction without time limits, and commits it if do succeeds.
@@ -95,7 +96,7 @@ func (r *Registry) Discard(ctx context.Context, sink string, version int) error 
 
 // AfterDrop executes statements, unless the registry has a version. Then the error is sqlviews.ErrChanged.
 func (r *Registry) AfterDrop(ctx context.Context, sink string, version int, statements []string) error {
-	return r.execute(ctx, statements, dropped(sink, version))
+	return sqlviews.Execute(ctx, r.DB, statements, dropped(sink, version))
 }
 
 // DropTables drops all of some tables, or none.

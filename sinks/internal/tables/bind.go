@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/waltz-log/waltz/internal/sql/plain"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // Bind returns a query in which the names of the sink's tables mean this version, and those of its
@@ -32,5 +33,5 @@ func (r *Registry) Definitions(ctx context.Context, l Layout) (map[string]string
 
 // Mentioned returns the names of the SQL views that a query may read, directly or through others.
 func (l Layout) Mentioned(query string) []string {
-	return namesOf(sqlView{SQL: query}.Reads(viewsOf(l.Show())))
+	return sqlviews.Names(sqlView{SQL: query}.Reads(viewsOf(l.Show())))
 }

@@ -43,9 +43,9 @@ func (r *Registry) DropAll(ctx context.Context, sink string) error {
 			if err != nil {
 				return err
 			}
-			p.then, p.tables = append(p.then, removal...), append(p.tables, v.tables()...)
+			p.Then, p.tables = append(p.Then, removal...), append(p.tables, v.tables()...)
 		}
-		if p.then == nil {
+		if p.Then == nil {
 			return fmt.Errorf("the database has no sink %s", sink)
 		}
 		return r.publish(ctx, p)

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -157,7 +158,7 @@ func (r *Registry) fence(ctx context.Context, v Version) error {
 	if v.stamp != "" {
 		return nil
 	}
-	if err := r.execute(ctx, []string{r.setStamp(v, noPlan)}); err != nil {
+	if err := sqlviews.Execute(ctx, r.DB, []string{r.setStamp(v, noPlan)}); err != nil {
 		return err
 	}
 	select {
@@ -190,7 +191,7 @@ func (r *Registry) prune(ctx context.Context, l Layout, v Version) error {
 	}
 	// If a failover has lost the plan meanwhile, the registry must not get its stamp.
 	unchanged := fmt.Sprintf(" AND fingerprint = '%s'", viewstate.JoinStamp(v.Fingerprint, unsweptStamp(f.Plan)))
-	return r.execute(ctx, []string{r.setStamp(v, upkeep.Stamp(f.Plan)) + unchanged})
+	return sqlviews.Execute(ctx, r.DB, []string{r.setStamp(v, upkeep.Stamp(f.Plan)) + unchanged})
 }
 
 // stored returns the plan that the database has, or nil.

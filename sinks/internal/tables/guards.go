@@ -47,7 +47,7 @@ func (r *Registry) publishFilled(ctx context.Context, l Layout, p *publication) 
 		if len(r.filler(l, p.to).Stale(stored, nil)) > 0 {
 			return fill.ErrOvertaken
 		}
-		p.guards = append(p.guards, guard)
+		p.Guards = append(p.Guards, guard)
 	}
 	err := r.publish(ctx, p)
 	if err == nil && l.Published != nil {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -72,7 +73,7 @@ func (r *Registry) register(ctx context.Context, l Layout, all []Version, start 
 	}
 	// The migration of version 1 has its SQL views.
 	v.Shown = v.Version == 1 && !slices.ContainsFunc(all, func(other Version) bool { return other.Sink == v.Sink })
-	if err = r.execute(ctx, []string{r.insertion(v)}); is(err, duplicateKey) { // another process was faster
+	if err = sqlviews.Execute(ctx, r.DB, []string{r.insertion(v)}); is(err, duplicateKey) { // another process was faster
 		_, _, err = r.installed(ctx, l)
 	}
 	return err
@@ -98,10 +99,10 @@ func (r *Registry) create(ctx context.Context, l Layout, start func(context.Cont
 	if v.Start, err = start(ctx); err != nil {
 		return err
 	}
-	err = r.execute(ctx, slices.Concat(l.Drop(), l.Create(), []string{r.insertion(v)}), l.Guards...)
+	err = sqlviews.Execute(ctx, r.DB, slices.Concat(l.Drop(), l.Create(), []string{r.insertion(v)}), l.Guards...)
 	if err != nil && r.Dialect == sqldialect.MySQL { // it has committed each statement, and the next start may have other columns
 		if _, exists, failed := r.installed(ctx, l); exists == nil && failed == nil && !refused(err) {
-			err = errors.Join(err, r.execute(ctx, l.Drop()))
+			err = errors.Join(err, sqlviews.Execute(ctx, r.DB, l.Drop()))
 		}
 	}
 	return err
@@ -111,7 +112,7 @@ func (r *Registry) create(ctx context.Context, l Layout, start func(context.Cont
 // the right columns is free: MySQL keeps it if a process dies before the version is in the registry.
 func (r *Registry) freeTables(ctx context.Context, l Layout) error {
 	v := l.version()
-	found, err := r.objects(ctx, v.tables())
+	found, err := r.publisher().Objects(ctx, v.tables())
 	if err != nil {
 		return err
 	}
@@ -126,7 +127,7 @@ func (r *Registry) freeTables(ctx context.Context, l Layout) error {
 			return err
 		}
 		delete(columns, partitionColumn)
-		if o.view || len(columns) != len(view.Columns) || slices.ContainsFunc(view.Names(), func(c string) bool { return columns[c].Name == "" }) {
+		if o.View || len(columns) != len(view.Columns) || slices.ContainsFunc(view.Names(), func(c string) bool { return columns[c].Name == "" }) {
 			return foreignName(name)
 		}
 		switch err := r.DB.QueryRowContext(ctx, "SELECT 1 FROM "+r.Dialect.Quote(name)+" LIMIT 1").Scan(new(int)); {

@@ -42,9 +42,13 @@ func isAny(err error, codes ...code) bool {
 
 // briefly is [sqlviews.Briefly] for the database of the registry.
 func (r *Registry) briefly(ctx context.Context, statements []string, guards ...sqlviews.Guard) error {
-	err := sqlviews.Briefly(ctx, r.DB, r.Dialect, statements, guards...)
+	return withDependents(sqlviews.Briefly(ctx, r.DB, r.Dialect, statements, guards...))
+}
+
+// withDependents names the objects that keep PostgreSQL from dropping a table.
+func withDependents(err error) error {
 	if e, is := errors.AsType[*pgconn.PgError](err); is && e.Code == "2BP01" {
-		return needed("another object", strings.ReplaceAll(e.Detail, "\n", ", "))
+		return sqlviews.Needed("another object", strings.ReplaceAll(e.Detail, "\n", ", "))
 	}
 	return err
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -31,21 +32,22 @@ func progressView(sink string) string {
 // planProgress adds the view of the progress to a publication, if it is missing or shows another version.
 func (r *Registry) planProgress(ctx context.Context, p *publication, all []Version) error {
 	name := progressView(p.to.Sink)
-	found, err := r.objects(ctx, []string{name})
+	found, err := r.publisher().Objects(ctx, []string{name})
 	was, exists := found[name]
-	if err != nil || exists && !was.view {
+	if err != nil || exists && !was.View {
 		return err
 	}
+	p.Own = append(p.Own, name)
 	if exists {
-		p.found[name] = was
+		p.Found[name] = was
 		p.old = append(p.old, sqlView{Name: name})
 	}
 	switch {
 	case p.to.Version == 0 && !exists:
 		return nil
 	case p.to.Version == 0:
-		p.gone = append([]string{name}, p.gone...)
-	case exists && !was.borrowed && shownOf(all, p.to.Sink).Version == p.to.Version && r.showsProgress(ctx, name, p.to.Version):
+		p.Gone = append([]string{name}, p.Gone...)
+	case exists && !was.OtherDefiner && shownOf(all, p.to.Sink).Version == p.to.Version && r.showsProgress(ctx, name, p.to.Version):
 		return nil
 	default:
 		query, err := r.progressQuery(ctx, p, all)
@@ -54,12 +56,12 @@ func (r *Registry) planProgress(ctx context.Context, p *publication, all []Versi
 		}
 		v := sqlView{Name: name, SQL: query}
 		p.views = append(p.views, v)
-		p.stale = append([]sqlView{v}, p.stale...) // so it is never taken to read another one
+		p.Stale = append([]sqlView{v}, p.Stale...) // so it is never taken to read another one
 	}
 	if exists {
-		p.locks = append(p.locks, name) // the last is locked first, and readers usually begin with it
+		p.Locks = append(p.Locks, name) // the last is locked first, and readers usually begin with it
 	} else if r.Dialect == sqldialect.PostgreSQL && len(p.old) > 0 {
-		p.then = append(p.then, inheritReaders(name, namesOf(p.old)))
+		p.Then = append(p.Then, inheritReaders(name, sqlviews.Names(p.old)))
 	}
 	return nil
 }

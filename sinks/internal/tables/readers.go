@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -12,14 +13,14 @@ import (
 
 // planReaders lets the users who read the tables of the shown version read their successors.
 func (r *Registry) planReaders(p *publication, shown Version) {
-	if r.Dialect != sqldialect.PostgreSQL || len(p.stale) == 0 || len(shown.Tables) == 0 {
+	if r.Dialect != sqldialect.PostgreSQL || len(p.Stale) == 0 || len(shown.Tables) == 0 {
 		return
 	}
 	old := append(shown.tables(), viewstate.SinksTable)
 	store := storeOf(r.Dialect, p.to.Sink, p.to.Version)
-	names := strings.NewReplacer("{old}", textList(old), "{new}", textList(p.to.tables()), "{views}", textList(namesOf(p.views)),
+	names := strings.NewReplacer("{old}", textList(old), "{new}", textList(p.to.tables()), "{views}", textList(sqlviews.Names(p.views)),
 		"{prefix}", store.Prefix, "{state}", textList(store.StateTables()))
-	p.then = append(p.then, names.Replace(passOnTables))
+	p.Then = append(p.Then, names.Replace(passOnTables))
 }
 
 // passOnTables finds the users who may read the registry and all old tables. Each gets the tables with the state of the materialized

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // Refresh brings the SQL views of an installed version up to date with its file, and fills the materialized
@@ -45,7 +46,7 @@ func (r *Registry) refreshOrClaim(ctx context.Context, l Layout) error {
 		unasked, err = r.refresh(ctx, l)
 		return err
 	})
-	if unasked && (refused(err) || errors.Is(err, errNeeded)) { // nobody has asked for a change, so this must not stop the sink
+	if unasked && (refused(err) || errors.Is(err, sqlviews.ErrNeeded)) { // nobody has asked for a change, so this must not stop the sink
 		r.log.Warn("the SQL views could not be renewed, and stay as they are", "sink", l.Sink.Name, "error", err)
 		return nil
 	}
@@ -91,7 +92,7 @@ func (r *Registry) refresh(ctx context.Context, l Layout) (unasked bool, err err
 	switch shown := shownOf(all, l.Sink.Name); {
 	case err != nil, p == nil:
 	case shown.Version != 0 && shown.Version != l.Sink.Version:
-		err = r.execute(ctx, []string{r.storeShow(p.to.Sink, p.to.Version, p.to.show)})
+		err = sqlviews.Execute(ctx, r.DB, []string{r.storeShow(p.to.Sink, p.to.Version, p.to.show)})
 	default:
 		err = r.publishFilled(ctx, l, p)
 	}
@@ -112,10 +113,10 @@ func (r *Registry) edit(ctx context.Context, all []Version, l Layout) (*publicat
 		return nil, nil
 	}
 	p, err := r.plan(ctx, all, l.version())
-	if err != nil || same && v.Shown && !v.unfinished && len(p.stale) == 0 {
+	if err != nil || same && v.Shown && !v.unfinished && len(p.Stale) == 0 {
 		return nil, err
 	}
-	p.untried = l.Untried
+	p.Force = l.Untried
 	return p, nil
 }
 
@@ -145,7 +146,7 @@ func (r *Registry) promoteOrClaim(ctx context.Context, l Layout, acceptBroken bo
 			err = l.unbroken(ctx, sqltable.Standard(r.DB))
 		}
 		if err == nil {
-			p.guards = append(p.guards, l.Guards...)
+			p.Guards = append(p.Guards, l.Guards...)
 			err = r.publishFilled(ctx, l, p)
 		}
 		if err != nil {

@@ -232,7 +232,7 @@ func (r *Registry) Pause(ctx context.Context, sink string, version int, paused b
 	if _, err := r.Find(ctx, sink, version); err != nil {
 		return err
 	}
-	return r.execute(ctx, []string{fmt.Sprintf("UPDATE waltz_sinks SET paused = %s WHERE name = '%s' AND version = %d", viewstate.Paused.Set(paused), sink, version)})
+	return sqlviews.Execute(ctx, r.DB, []string{fmt.Sprintf("UPDATE waltz_sinks SET paused = %s WHERE name = '%s' AND version = %d", viewstate.Paused.Set(paused), sink, version)})
 }
 
 func asInt(b bool) int {
@@ -240,21 +240,4 @@ func asInt(b bool) int {
 		return 1
 	}
 	return 0
-}
-
-// execute executes statements, in one transaction where the database can do that.
-func (r *Registry) execute(ctx context.Context, statements []string, guards ...sqlviews.Guard) error {
-	tx, err := r.DB.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	if err := sqlviews.Require(ctx, sqltable.Standard(tx), guards...); err != nil {
-		return errors.Join(err, tx.Rollback())
-	}
-	for _, s := range statements {
-		if _, err := tx.ExecContext(ctx, s); err != nil {
-			return errors.Join(fmt.Errorf("%w, in the statement:\n%s", err, s), tx.Rollback())
-		}
-	}
-	return tx.Commit()
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
-	"github.com/waltz-log/waltz/internal/sql/sqlindex"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -111,7 +110,7 @@ func (r *Registry) checkAssumptions(ctx context.Context, l Layout) error {
 	}
 	err = r.filler(l, Version{}).CheckTypes(ctx, selects)
 	if e, is := errors.AsType[*fill.SelectError](err); is {
-		return wrongSQL(e.View, e.Err)
+		return sqlviews.WrongSQL(e.View, e.Err)
 	}
 	if _, is := errors.AsType[*fill.RefusedError](err); is {
 		return fmt.Errorf("SINK060 %w", err)
@@ -142,7 +141,7 @@ func (h *host) BuildIndex(ctx context.Context, index *ivm.Index) error {
 	if _, err := conn.ExecContext(ctx, fmt.Sprintf(lift, told)); err != nil {
 		return err
 	}
-	return h.inUse(ctx, sqlindex.Build(ctx, conn, index.Table, index.Name, index.Create[0]), []string{index.Table})
+	return h.inUse(ctx, sqlviews.BuildIndex(ctx, conn, index.Table, index.Name, index.Create[0]), []string{index.Table})
 }
 
 // checkSteps returns an error unless the user has created what the materialized views need, and nothing

@@ -3,19 +3,15 @@ package tables
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
-
-func wrongSQL(view string, cause error) error {
-	return fmt.Errorf("the database refuses the SQL view %s: %w", view, cause)
-}
 
 // tryChanges tries the views of a layout that a publication would change.
 func (r *Registry) tryChanges(ctx context.Context, l Layout, p *publication) error {
@@ -28,8 +24,8 @@ func (r *Registry) tryChanges(ctx context.Context, l Layout, p *publication) err
 // toTry returns the views that must work after a publication. SQLite may have a view that only its readers
 // can run, with functions of their own. It is left alone as long as its SQL is the same.
 func (r *Registry) toTry(ctx context.Context, p *publication) []sqlView {
-	return slices.DeleteFunc(slices.Clone(p.stale), func(v sqlView) bool {
-		if r.Dialect != sqldialect.SQLite || !p.found[v.Name].view || !slices.Contains(p.old, v) {
+	return slices.DeleteFunc(slices.Clone(p.Stale), func(v sqlView) bool {
+		if r.Dialect != sqldialect.SQLite || !p.Found[v.Name].View || !slices.Contains(p.old, v) {
 			return false
 		}
 		_, err := plain.Probe(ctx, r.DB, "SELECT * FROM "+sqldialect.SQLite.Quote(v.Name))
@@ -40,7 +36,7 @@ func (r *Registry) toTry(ctx context.Context, p *publication) []sqlView {
 // tryLayout is like try, for a layout whose tables may not exist yet.
 func (r *Registry) tryLayout(ctx context.Context, l Layout, p *publication, which []sqlView) error {
 	v := l.version()
-	found, err := r.objects(ctx, v.tables())
+	found, err := r.publisher().Objects(ctx, v.tables())
 	if err != nil {
 		return err
 	}
@@ -61,7 +57,7 @@ func (r *Registry) tryLayout(ctx context.Context, l Layout, p *publication, whic
 	tried := *p
 	tried.views = viewsOf(l.Plain().Show())
 	return r.try(ctx, missing, &tried, slices.DeleteFunc(slices.Clone(tried.views), func(w sqlView) bool {
-		return slices.Contains(v.Tables, w.Name) || !slices.Contains(namesOf(which), w.Name)
+		return slices.Contains(v.Tables, w.Name) || !slices.Contains(sqlviews.Names(which), w.Name)
 	}))
 }
 
@@ -102,13 +98,13 @@ func (r *Registry) try(ctx context.Context, tables []sqlView, p *publication, wh
 	}
 	for _, v := range which {
 		i := slices.Index(p.views, v)
-		before, hidden := p.views[:i], slices.Concat(p.gone, namesOf(p.views[i:]))
+		before, hidden := p.views[:i], slices.Concat(p.Gone, sqlviews.Names(p.views[i:]))
 		if r.Dialect == sqldialect.SQLite { // there a view may read a later one
-			before, hidden = slices.Delete(slices.Clone(p.views), i, i+1), append(slices.Clone(p.gone), v.Name)
+			before, hidden = slices.Delete(slices.Clone(p.views), i, i+1), append(slices.Clone(p.Gone), v.Name)
 		}
 		known := slices.Concat(tables, before)
 		for _, name := range hidden {
-			if p.found[name].view {
+			if p.Found[name].View {
 				known = append(known, sqlView{Name: name, SQL: "SELECT 1 AS " + absent})
 			}
 		}
@@ -125,14 +121,11 @@ func (r *Registry) try(ctx context.Context, tables []sqlView, p *publication, wh
 			err = errors.New("two of its columns have the same name")
 		}
 		if err != nil {
-			return wrongSQL(v.Name, err)
+			return sqlviews.WrongSQL(v.Name, err)
 		}
 	}
 	return nil
 }
 
 // Schema returns the name with which SQL can qualify the views of a sink.
-func (r *Registry) Schema(ctx context.Context) (name string, err error) {
-	err = r.DB.QueryRowContext(ctx, [3]string{"SELECT 'main'", "SELECT current_schema()", "SELECT database()"}[r.Dialect]).Scan(&name)
-	return name, err
-}
+func (r *Registry) Schema(ctx context.Context) (string, error) { return r.catalog().Schema(ctx) }

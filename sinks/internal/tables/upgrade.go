@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // errStepsMissing means that the user has yet to create what the materialized views need.
@@ -21,7 +22,7 @@ func (r *Registry) unlessUpgrade(ctx context.Context, l Layout, err error) error
 		return err
 	case errors.Is(err, errStepsMissing):
 		remedy = "run the migration, start the sink, and run waltz sink promote"
-	case errors.Is(err, errNeeded):
+	case errors.Is(err, sqlviews.ErrNeeded):
 		remedy = "change or drop the view that depends on them, and start the sink again"
 	case refused(err):
 		remedy = "run waltz sink rebuild as the owner of the tables and views"

@@ -11,7 +11,6 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
-	"github.com/waltz-log/waltz/internal/sql/sqlindex"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
@@ -33,7 +32,7 @@ func (d *deployment) addIndexSQL(t *model.Table, columns []string) string {
 	}
 	statement := t.In(d.Dialect).CreateIndex(name, columns)
 	if d.Dialect == sqldialect.PostgreSQL {
-		return sqlindex.Concurrently(statement)
+		return sqlviews.Concurrently(statement)
 	}
 	return statement
 }
@@ -59,7 +58,7 @@ func (d *deployment) addIndex(ctx context.Context, t *model.Table, columns []str
 	name := indexName(t, columns)
 	return d.patiently(ctx, t, "index "+name, func() error {
 		if d.Dialect == sqldialect.PostgreSQL {
-			return sqlindex.Build(ctx, d.DB, t.Name, name, t.In(d.Dialect).CreateIndex(name, columns))
+			return sqlviews.BuildIndex(ctx, d.DB, t.Name, name, t.In(d.Dialect).CreateIndex(name, columns))
 		}
 		state, err := d.catalog().Index(ctx, t.Name, name)
 		if err != nil || state == sqlcatalog.IndexValid {

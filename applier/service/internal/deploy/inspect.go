@@ -10,8 +10,8 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/internal/sql/columnlist"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
-	"github.com/waltz-log/waltz/internal/sql/sqlindex"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // lack is what a table of the database lacks for the program. The catalog tells that, and not the
@@ -112,7 +112,7 @@ func (d *deployment) byHand(ctx context.Context, err error) error {
 		for _, columns := range l.indexes {
 			name := indexName(t, columns)
 			if state, _ := d.catalog().Index(ctx, t.Name, name); state == sqlcatalog.IndexInvalid { // err matters more
-				statements = append(statements, sqlindex.Drop(name))
+				statements = append(statements, sqlviews.DropIndex(name))
 			}
 			statements = append(statements, d.addIndexSQL(t, columns))
 		}

@@ -10,7 +10,6 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
-	"github.com/waltz-log/waltz/internal/sql/sqlindex"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -109,5 +108,5 @@ func (h host) Check(ctx context.Context) error {
 
 // BuildIndex builds an index as a deploy builds those of the tables.
 func (h host) BuildIndex(ctx context.Context, index *ivm.Index) error {
-	return sqlindex.Build(ctx, h.db, index.Table, index.Name, index.Create[0])
+	return sqlviews.BuildIndex(ctx, h.db, index.Table, index.Name, index.Create[0])
 }

@@ -57,9 +57,10 @@ type Site struct {
 	Tables     Tables
 	// Rename calls change, which changes SQL views and can be repeated, and then brings the fixed names up
 	// to date.
-	Rename    func(ctx context.Context, change func() error) error
-	Logger    *warnings.Log
-	LookEvery time.Duration // how often the state of the reports is read
+	Rename       func(ctx context.Context, change func() error) error
+	ReaderPrefix string // of the fixed names
+	Logger       *warnings.Log
+	LookEvery    time.Duration // how often the state of the reports is read
 }
 
 // Tables is what reports need of the service's store.

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
-	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -56,71 +56,62 @@ func (s *Site) CheckName(ctx context.Context, db *sql.DB, name string) error {
 // Publish replaces the SQL views of the reports. Call it within [Site.Locked]. After a crash, the next
 // call finishes the work.
 func (s *Site) Publish(ctx context.Context, db *sql.DB, views []sqlviews.View, guards ...sqlviews.Guard) error {
-	conn := sqltable.Standard(db)
-	was, err := s.State(conn).Views(ctx)
+	state := s.State(sqltable.Standard(db))
+	was, err := state.Views(ctx)
 	if err != nil {
 		return err
-	}
-	existing, err := sqlcatalog.On(conn, s.Dialect).Relations(ctx)
-	if err != nil {
-		return err
-	}
-	exists := func(name string) bool {
-		return slices.Contains(existing, sqlcatalog.Relation{Name: name, View: true})
 	}
 	wanted := Digests(views)
-	pending := maps.Clone(was)
-	var change sqlviews.Change
-	for _, v := range views {
-		if was[v.Name] == wanted[v.Name] && exists(v.Name) {
-			continue
-		}
-		if err := s.CheckName(ctx, db, v.Name); err != nil {
-			return err
-		}
-		change.Stale = append(change.Stale, v)
-		pending[v.Name] = ""
+	owned := slices.Sorted(maps.Keys(was))
+	c, err := s.publisher(db).Compare(ctx, owned, views, func(v sqlviews.View, _ sqlviews.Object) bool { return was[v.Name] == wanted[v.Name] })
+	if err != nil {
+		return fmt.Errorf("change the SQL views of the reports: %w", err)
 	}
-	for _, name := range slices.Sorted(maps.Keys(was)) {
-		if wanted[name] == "" && exists(name) {
-			change.Gone = append(change.Gone, name)
-			pending[name] = ""
-		}
+	c.Guards = guards
+	c.InPlace = true // reports don't require the privilege ALTER
+	for _, v := range c.Stale {
+		c.Claim = append(c.Claim, state.SetView(v.Name, ""))
+		c.Record = append(c.Record, state.SetView(v.Name, wanted[v.Name]))
 	}
-	change.Own = slices.Sorted(maps.Keys(pending))
-	change.Locks = slices.DeleteFunc(slices.Clone(change.Own), func(name string) bool { return pending[name] != "" || !exists(name) })
-	// The digests change together with the views, so that no failover comes between them.
-	state := s.State(conn)
-	var before, after []string
-	for _, name := range change.Own {
-		if pending[name] == "" {
-			before = append(before, state.SetView(name, ""))
-		}
+	for _, name := range owned {
+		c.Followers = append(c.Followers, s.ReaderPrefix+name)
 		if wanted[name] == "" {
-			after = append(after, state.ForgetView(name))
-		} else if pending[name] == "" {
-			after = append(after, state.SetView(name, wanted[name]))
+			c.Claim = append(c.Claim, state.SetView(name, ""))
+			c.Record = append(c.Record, state.ForgetView(name))
 		}
 	}
-	if err := sqlviews.Briefly(ctx, db, s.Dialect, slices.Concat(before, statementsOf(s.Dialect, &change), after), guards...); err != nil {
+	if err := s.publisher(db).Publish(ctx, c); err != nil {
 		return fmt.Errorf("change the SQL views of the reports: %w", err)
 	}
 	return nil
 }
 
-func statementsOf(d sqldialect.Dialect, c *sqlviews.Change) (all []string) {
-	if d == sqldialect.PostgreSQL && len(c.Stale)+len(c.Gone) > 0 {
-		return c.Statements()
+// renewMax limits [Site.Renew], which may wait for the lock of the migrations.
+const renewMax = 15 * time.Second
+
+// Renew lets the published ones of some views outlive the database user who has created them.
+func (s *Site) Renew(ctx context.Context, db *sql.DB, views []sqlviews.View) error {
+	ctx, cancel := context.WithTimeout(ctx, renewMax)
+	defer cancel()
+	if statements, err := s.publisher(db).Renewal(ctx, views); err != nil || len(statements) == 0 {
+		return err
 	}
-	for _, name := range c.Gone {
-		all = append(all, "DROP VIEW IF EXISTS "+d.Quote(name))
-	}
-	for _, v := range c.Stale {
-		if d == sqldialect.MySQL {
-			all = append(all, "CREATE OR REPLACE VIEW "+d.Quote(v.Name)+" AS "+v.SQL)
-		} else {
-			all = append(all, "DROP VIEW IF EXISTS "+d.Quote(v.Name), "CREATE VIEW "+d.Quote(v.Name)+" AS "+v.SQL)
+	return s.Locked(ctx, db, func(ctx context.Context) error {
+		published, err := s.State(sqltable.Standard(db)).Views(ctx)
+		if err != nil {
+			return err
 		}
-	}
-	return all
+		wanted := Digests(views)
+		same := slices.DeleteFunc(slices.Clone(views), func(v sqlviews.View) bool { return published[v.Name] != wanted[v.Name] })
+		statements, err := s.publisher(db).Renewal(ctx, same)
+		if err != nil {
+			return err
+		}
+		return sqlviews.Briefly(ctx, db, s.Dialect, statements)
+	})
+}
+
+func (s *Site) publisher(db *sql.DB) sqlviews.Publisher {
+	staging := sqlviews.Staging{New: "waltz_report_new_", Old: "waltz_report_old_", Marker: "waltz_report_new_marker", Numbered: true}
+	return sqlviews.Publisher{DB: db, Dialect: s.Dialect, Staging: staging}
 }

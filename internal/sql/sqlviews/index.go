@@ -1,6 +1,4 @@
-// Package sqlindex builds an index on PostgreSQL while others write its table. Sinks and services
-// share it, and it links no driver.
-package sqlindex
+package sqlviews
 
 import (
 	"context"
@@ -10,7 +8,6 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
-	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
 // Concurrently returns the form of a CREATE INDEX that does not lock writers out.
@@ -18,17 +15,17 @@ func Concurrently(create string) string {
 	return strings.Replace(create, "INDEX", "INDEX CONCURRENTLY", 1)
 }
 
-// Drop returns the statement that removes what a failed build has left.
-func Drop(name string) string {
+// DropIndex returns the statement that removes what a failed build has left.
+func DropIndex(name string) string {
 	return "DROP INDEX CONCURRENTLY IF EXISTS " + sqldialect.PostgreSQL.Quote(name)
 }
 
 // queryCanceled is the code for a statement that has reached statement_timeout.
 const queryCanceled = "57014"
 
-// Build builds an index, unless it exists and is valid. create is an ordinary CREATE INDEX. If the
-// error is an [sqlviews.ErrInUse], a later call may succeed.
-func Build(ctx context.Context, h sqltable.Handle, table, name, create string) error {
+// BuildIndex builds an index on PostgreSQL while others write its table, unless a valid index exists.
+// create is an ordinary CREATE INDEX. If the error is an [ErrInUse], a later call may succeed.
+func BuildIndex(ctx context.Context, h sqltable.Handle, table, name, create string) error {
 	catalog := sqlcatalog.On(sqltable.Standard(h), sqldialect.PostgreSQL)
 	// The server continues the statement of a process that was killed, and would take a second one
 	// for a deadlock. So this looks for the build before it looks at the result.
@@ -37,14 +34,14 @@ func Build(ctx context.Context, h sqltable.Handle, table, name, create string) e
 		return err
 	}
 	if phase != "" {
-		return fmt.Errorf("%w: another session is building an index", sqlviews.ErrInUse)
+		return fmt.Errorf("%w: another session is building an index", ErrInUse)
 	}
 	state, err := catalog.Index(ctx, table, name)
 	if err != nil || state == sqlcatalog.IndexValid {
 		return err
 	}
 	if state == sqlcatalog.IndexInvalid {
-		if _, err := h.ExecContext(ctx, Drop(name)); err != nil {
+		if _, err := h.ExecContext(ctx, DropIndex(name)); err != nil {
 			return err
 		}
 	}
@@ -55,9 +52,9 @@ func Build(ctx context.Context, h sqltable.Handle, table, name, create string) e
 	if state, _ := catalog.Index(ctx, table, name); state == sqlcatalog.IndexValid {
 		return nil // somebody else was faster
 	}
-	if sqlviews.SQLState(err) == queryCanceled {
+	if SQLState(err) == queryCanceled {
 		if heldUp, _ := catalog.IndexHeldUp(ctx, name); heldUp { // otherwise, err says enough
-			return fmt.Errorf("%w: %w", sqlviews.ErrInUse, err)
+			return fmt.Errorf("%w: %w", ErrInUse, err)
 		}
 	}
 	return err

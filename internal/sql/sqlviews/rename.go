@@ -1,0 +1,50 @@
+package sqlviews
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+)
+
+// rename is a change of a view's name.
+type rename struct{ from, to string }
+
+func (r rename) String() string {
+	return sqldialect.MySQL.Quote(r.from) + " TO " + sqldialect.MySQL.Quote(r.to)
+}
+
+// swap renames views on MariaDB and MySQL in one step: first those that readers use, then those that
+// take their names. If readers are in the way, the error is an [ErrInUse].
+//
+// While RENAME holds one view and waits for another, a reader that goes the other way is ended as a
+// deadlock, or restarted with the old views that it has opened. So MariaDB first looks for a moment in
+// which it need not wait. Then, and on MySQL, which has no such option, long transactions are waited
+// for on one view at a time.
+func swap(ctx context.Context, db *sql.DB, used, staged []rename) error {
+	var pairs, drains []string
+	for _, r := range slices.Concat(used, staged) {
+		pairs = append(pairs, r.String())
+	}
+	all := "RENAME TABLE " + strings.Join(pairs, ", ")
+	if len(used) < 2 {
+		return brieflyMySQL(ctx, db, []string{all})
+	}
+	var maria bool
+	if err := db.QueryRowContext(ctx, "SELECT version() LIKE '%MariaDB%'").Scan(&maria); err != nil {
+		return err
+	}
+	for began := time.Now(); maria && ctx.Err() == nil && time.Since(began) < LockWait; {
+		// An error that is not about a lock comes again below.
+		if _, err := db.ExecContext(ctx, "SET STATEMENT lock_wait_timeout = 0 FOR "+all); err == nil {
+			return nil
+		}
+	}
+	for _, r := range used {
+		drains = append(drains, "RENAME TABLE "+r.String()+", "+rename{from: r.to, to: r.from}.String())
+	}
+	return brieflyMySQL(ctx, db, append(drains, all))
+}

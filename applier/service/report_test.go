@@ -314,6 +314,7 @@ func TestAWrongReportIsRefused(t *testing.T) {
 	wrong := judge("r", "SELECT cent AS n FROM bills")
 	_, err := wrong.In(service.NewSandbox(shopWith(wrong)...), "")
 	require.ErrorContains(t, err, "report r, line 1, column 8")
+	require.NotContains(t, err.Error(), "another database")
 
 	nullable := judge("r", "SELECT sum(cents) AS n FROM bills")
 	r := s.start(shopWith(nullable)...)

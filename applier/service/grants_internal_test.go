@@ -1,0 +1,27 @@
+package service
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier/service/internal/deploy"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+func TestOnlyAMissingPrivilegeOfTheDatabaseAsksForGrants(t *testing.T) {
+	denied := errors.New("ERROR: permission denied for table seats (SQLSTATE 42501)")
+	for _, err := range []error{denied, fmt.Errorf("migrations: %w", viewstate.ErrNoSchema)} {
+		require.ErrorContains(t, withGrants(err, ""), "waltz migrate grants --db")
+	}
+	for _, err := range []error{
+		fmt.Errorf("%w; %w", denied, deploy.ErrNeedsOwner),
+		fmt.Errorf("read the log: %w", waltz.ErrDenied),
+		errors.New("Error 1045 (28000): Access denied for user 'a' (using password: YES)"),
+	} {
+		require.Equal(t, err, withGrants(err, ""))
+	}
+}

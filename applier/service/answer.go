@@ -106,7 +106,7 @@ func answerOf[T any](d *Decision, decide func(*Decision) (T, error)) (T, error) 
 		return answer, ErrKeyReused
 	case !a.begun && a.separate:
 		_, err := d.by.program.KindOf(answer)
-		return answer, fmt.Errorf("%w; if it is only the answer, put the transaction with PutOnce, or return Unchanged with it", err)
+		return answer, fmt.Errorf("%w; if the returned value is an answer and not a transaction, put the transaction with PutOnce, or return the value with Unchanged", err)
 	case !a.begun:
 		return answer, d.Put(answer)
 	case a.put != d.put:
@@ -122,7 +122,7 @@ func answerOf[T any](d *Decision, decide func(*Decision) (T, error)) (T, error) 
 func (d *Decision) checkLaterReads() error {
 	for _, r := range d.reads[d.put.Reads:] {
 		if slices.ContainsFunc(d.put.Entities, func(c model.Change) bool { return c.Lock == r.Lock }) {
-			return fmt.Errorf("the decision reads %s after PutOnce has changed it, and only tables show their new values: put what the answer needs of it into the transaction", &r.Use)
+			return fmt.Errorf("the decision reads %s after PutOnce has changed it, and only tables show their new values: put the values that the answer needs into the transaction", &r.Use)
 		}
 	}
 	return nil

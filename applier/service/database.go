@@ -31,8 +31,8 @@ type Driver[W, R any] struct {
 	OpenView func(ctx context.Context, log applier.Log, address string, o applier.Options, handlers ...applier.Handler[W]) (*applier.Applier[W, R], error)
 	Write    func(W) SQL
 	Read     func(R) SQL
-	// Beside returns a database for other tables with the same names, and creates it if need be. Its name is that
-	// of this one with a suffix. place describes it for people. See [Options.Version].
+	// Beside returns a database for other tables with the same names, and creates it if need be. The new name is this
+	// database's name with suffix. place describes the new database for people. See [Options.Version].
 	Beside func(ctx context.Context, suffix string) (_ Database, place string, _ error)
 }
 
@@ -46,7 +46,7 @@ func (b database[W, R]) openDB() (*sql.DB, error)    { return b.d.OpenDB(b.d.Add
 
 func (b database[W, R]) beside(ctx context.Context, suffix string) (Database, string, error) {
 	if b.d.Beside == nil {
-		return nil, "", errors.New("its driver can't do that")
+		return nil, "", errors.New("the driver has no function Beside")
 	}
 	return b.d.Beside(ctx, suffix)
 }

@@ -53,12 +53,11 @@ type call struct {
 //
 // If another transaction has changed one of the rows or entities that decide has read, decide is called
 // again with their new values. So it may run several times, and must change nothing outside of d.
-// If decide declines, this is based on everything that was committed before the call, and on nothing that is not committed.
+// A decline is based on everything that was committed before the call, and on nothing that is not committed.
 //
-// key is a business key of at most 255 bytes, or "" for none. In each partition, only one transaction
-// with the same key commits, forever, also with [Options.RequestKeysFor]. So a caller that had no
-// answer can repeat its request with the same key. If ctx has a caller ([WithCaller]), the key counts
-// only for that one.
+// key is an idempotency key of at most 255 bytes, or "" for none. In each partition, only one transaction with the
+// same key commits, forever, also with [Options.RequestKeysFor]. So a caller that had no answer can repeat its
+// request with the same key. If ctx has a caller ([WithCaller]), the key applies only to that caller.
 //
 // [Service.CodeOf] and txcontext.OutcomeOf say what the error means for the caller.
 func (s *Service) Decide(ctx context.Context, key string, decide func(d *Decision) error) (txcontext.Result, error) {
@@ -122,10 +121,10 @@ func (c *call) run(ctx context.Context) (_ txcontext.Result, err error) {
 		return nothing, model.Refusal{Reason: fmt.Errorf("%w: the key must be UTF-8, and have at most %d bytes", waltz.ErrInvalid, keyMax)}
 	}
 	if c.reacting == nil && (records.Reserved(c.key) || fence.Reserved(c.key)) {
-		return nothing, model.Refusal{Reason: fmt.Errorf("%w: keys that begin like this one are those of reactions and fences: choose another", waltz.ErrInvalid)}
+		return nothing, model.Refusal{Reason: fmt.Errorf("%w: the key's prefix is reserved for reactions and fences: choose another key", waltz.ErrInvalid)}
 	}
 	if horizon.Reserved(c.key) {
-		return nothing, model.Refusal{Reason: fmt.Errorf("%w: keys that begin like this one are those of requests that expire: choose another", waltz.ErrInvalid)}
+		return nothing, model.Refusal{Reason: fmt.Errorf("%w: the key's prefix is reserved for requests that expire: choose another key", waltz.ErrInvalid)}
 	}
 	if err := c.by.checkPartition(c.partition); err != nil {
 		return nothing, err

@@ -37,11 +37,11 @@ type Decision struct {
 }
 
 // Now returns the time of the request, in UTC and in microseconds. It is the same in each execution. If a row needs
-// it, put it into the transaction. [Options.Now] lets a test set it.
+// the time, put the time into the transaction. [Options.Now] lets a test set it.
 func (d *Decision) Now() time.Time { return d.now }
 
-// NewID returns an ID for something new. Each call returns another one. They follow from the caller and the
-// idempotency key, so a repeated request gets the same ones. Without a key, they are random. Don't use them as secrets.
+// NewID returns an ID for something new. Each call returns another ID. The IDs follow from the caller and the
+// idempotency key, so a repeated request gets the same IDs. Without a key, they are random. Don't use them as secrets.
 // A key that is used again after it has expired gives other IDs: see [Options.RequestKeysFor].
 func (d *Decision) NewID() uuid.UUID {
 	if d.seed == "" {
@@ -132,7 +132,7 @@ func (d *Decision) readRow(u *model.Use) (rowtype.Row, error) {
 	return row, err
 }
 
-// Prefetch says that a decision is going to read some rows. Those that are not in memory are then loaded together.
+// Prefetch says that a decision is going to read some rows. The rows that are not in memory are then loaded together.
 func (t *Table[K, R]) Prefetch(d *Decision, keys ...K) {
 	if d.placing || d.by.program.CheckTable(&t.table) != nil {
 		return

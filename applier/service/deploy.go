@@ -48,7 +48,7 @@ func openTables(ctx context.Context, e *environment, o *Options, decoder *projec
 	database, place, err := o.Database.beside(ctx, viewstate.VersionSuffix(o.Version))
 	later := fmt.Sprint(" --version ", o.Version)
 	if err != nil {
-		return nil, withGrants(fmt.Errorf("make room for version %d beside the database: %w; or give it a Database of its own, and set OwnDatabase", o.Version, err), later)
+		return nil, withGrants(fmt.Errorf("make room for version %d beside the database: %w; or give the version a Database of its own, and set OwnDatabase", o.Version, err), later)
 	}
 	e.logger.Info("the tables of this version are beside the database", "version", o.Version, "in", place)
 	t, err := openTablesIn(ctx, database, e, o, decoder, fences, hasReactions)

@@ -31,7 +31,7 @@ type Key interface {
 }
 
 // NewEntity declares a kind of entity. Two services that decide on the same entities must use the
-// same name for them. Its name and its key choose the partition of an entity, unless you call
+// same name for them. An entity's name and key choose its partition, unless you call
 // [Entity.Together] or [Entity.PartitionBy].
 //
 // load reads the value of one entity from the tables. If there is no row (sql.ErrNoRows), the value
@@ -39,10 +39,11 @@ type Key interface {
 //
 // A value stays in memory until a transaction changes the entity, as [Changes] says. So load must not
 // depend on anything else, such as the time, or rows that belong to other entities. One call serves several
-// decisions, so ctx is not that of a caller.
+// decisions, so ctx is not a caller's context.
 //
-// If keys are texts, Open calls load with made-up keys and without a database, to see which column it compares them with. If
-// the database takes several spellings of a key for one, only the first one may decide. See [Entity.Normalize].
+// If keys are strings, Open calls load with made-up keys and without a database, to see which column load compares
+// keys with. If several keys are equal under that column's collation, decisions may use only the first key. See
+// [Entity.Normalize].
 func NewEntity[K Key, V any](name string, load func(ctx context.Context, view View, key K) (V, error)) *Entity[K, V] {
 	e := &Entity[K, V]{subject: model.Subject{LockName: waltz.LockName(name), Placement: model.ByOwnKey}, load: load, words: new(queryWords)}
 	e.subject.Entity = untypedEntity[K, V]{e}

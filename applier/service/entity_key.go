@@ -9,12 +9,12 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 )
 
-// Normalize makes the spellings of a key meet, for example with strings.ToLower. Every key passes through it before
-// it chooses a lock or a partition, and before the entity's function gets it. The result must stay the same if it
-// passes again. An apply function still gets the transaction as it was put.
+// Normalize gives equivalent keys one form, for example with strings.ToLower. The normalized key chooses the lock
+// and the partition, and is passed to the entity's load function. Normalizing a key twice must give the same result
+// as once. An apply function still gets the transaction as it was put.
 //
-// Call it before Open, and in all services that use the entity. On a log with several partitions, it must not change
-// a key that has transactions already, because that would move the entity. It returns e.
+// Call it before Open, and in all services that use the entity. On a log with several partitions, the function must
+// not change a key that has transactions already, because that would move the entity. It returns e.
 func (e *Entity[K, V]) Normalize(normal func(K) K) *Entity[K, V] {
 	e.normalize = normal
 	return e

@@ -15,7 +15,7 @@ type queryWords struct {
 	words   sync.Map // of string
 }
 
-// queriesMax limits the queries that are looked at, because a function may build a new one for each key.
+// queriesMax limits the queries whose words are collected, because a load function may build a new query for each key.
 const queriesMax = 64
 
 func (q *queryWords) add(query string) {

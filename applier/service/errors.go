@@ -2,6 +2,7 @@ package service
 
 import "github.com/waltz-log/waltz/applier/service/internal/registry"
 
-// ErrOutdated means that an instance has ended before a transaction that it does not fully understand. That has a kind or
-// a field which the instance lacks, or a newer version of the service writes it into a table which the instance lacks.
+// ErrOutdated means that an instance has ended before a transaction that it does not fully understand. The
+// transaction has a kind or a field which the instance lacks, or a newer version of the service writes it into a
+// table which the instance lacks.
 var ErrOutdated = registry.ErrOutdated

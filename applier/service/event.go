@@ -14,7 +14,7 @@ import (
 )
 
 // Event is a kind of transaction, with everything that the service needs to know about it. [Apply], [On], [Follow]
-// and [Ignore] make one. [Then] and [Effect] make one that is a reaction to a kind.
+// and [Ignore] return an Event. [Then] and [Effect] return an Event that is a reaction to a kind.
 type Event struct {
 	reaction *reaction // if it is set, nothing else counts
 
@@ -64,15 +64,16 @@ func newProgram(all []Event) (_ *model.Program, reactions []*reaction, _ error) 
 
 // Apply declares a kind of transaction, and what it does to the rows of some tables. Its data is a T, as JSON.
 // [Decision.Put] finds the kind by the Go type T, so each kind needs a type of its own. The log keeps transactions
-// for ever. So never use a name again for something else, and change T only by adding fields.
+// forever. So never use a name again for something else, and change T only by adding fields.
 //
-// write calls methods such as [Table.Insert] and [Table.Update]. It is called before the append, to find the
-// locks and to check the new rows, and again on each instance and in each rebuild. So which rows it names must
-// depend only on the transaction. What it does to a row must depend only on the transaction and on that row. It must not
+// write calls methods such as [Table.Insert] and [Table.Update]. It is called before the append, to find the locks
+// and to check the new rows, and again on each instance and in each rebuild. So which rows write names must depend
+// only on the transaction. What write does to a row must depend only on the transaction and on that row. It must not
 // change value. A [Sandbox] looks for violations.
 //
-// A transaction that can't be applied all the same becomes a dead letter, whatever [Options.Policy] is. That can only
-// be one that another program has appended. None of its changes are made. Its rows are blocked, and all others go on.
+// A transaction that still can't be applied becomes a dead letter, whatever [Options.Policy] is. Only another
+// program can append such a transaction. None of its changes are made. Its rows are blocked, and all other rows stay
+// usable.
 //
 // The same kind may also be declared with [On], for tables with your own SQL. That SQL sees the new rows.
 func Apply[T any](name string, write func(w *Writes, value T), tables ...AnyTable) Event {
@@ -91,21 +92,21 @@ func ApplyKind[T any](kind waltz.Kind[T], write func(w *Writes, value T), tables
 
 // On declares a kind of transaction that your own SQL applies. [Apply] says what name and T are.
 //
-// apply brings a committed transaction into the tables. It is called for each one in the order of
+// apply brings a committed transaction into the tables. It is called for each transaction in the order of
 // the log, and it must always do the same: it uses tx.Time and not the clock, and tx.ID and not a
 // new number. It decides nothing, and changes nothing but the tables. The transaction's effects and
 // its position in the log are committed together, so nothing is applied twice.
 //
 // apply may also be called for a transaction that is not committed yet, in an SQL transaction that is rolled back.
-// Such a rehearsal is made for a value unlike those that have fitted so far, such as a longer text. If a column can't
-// hold it, the request is refused with [Invalid]. [Options.NoRehearsals] turns that off. Decisions must still check
-// what depends on other rows, such as unique keys and sums. If apply returns an error that committed data has caused,
-// [Options.Policy] decides. By default, the service stops. Correct apply and start the service again: it goes on where it stopped.
+// Such a dry run is made for a value unlike all earlier values, such as a longer string. If a column can't hold the
+// value, the request is refused with [Invalid]. [Options.NoRehearsals] turns dry runs off. Decisions must still
+// check what depends on other rows, such as unique keys and sums. If apply returns an error that committed data has
+// caused, [Options.Policy] decides. By default, the service stops. Correct apply and start the service again: it
+// continues where it stopped.
 //
-// changes say which entities apply changes, with one [Changes] for each. If one is missing, decisions
-// that depend on this entity could commit although they contradict each other, also if one comes long
-// after the other. The function CheckLocks of package waltztest finds such mistakes, if the service is
-// opened with MemoryMax: -1.
+// changes say which entities apply changes, with one [Changes] for each. If an entity is missing, decisions that
+// depend on that entity could commit although they contradict each other, also if one comes long after the other.
+// The function CheckLocks of package waltztest finds such mistakes, if the service is opened with MemoryMax: -1.
 func On[T any](name string, apply func(ctx context.Context, tx Tx, value T) error, changes ...Change[T]) Event {
 	return OnKind(waltz.NewKind[T](name), apply, changes...)
 }
@@ -134,9 +135,10 @@ func OnKind[T any](kind waltz.Kind[T], apply func(ctx context.Context, tx Tx, va
 	return e
 }
 
-// Ignore says that the service leaves out a kind of transaction on purpose. That must be said of a kind that the service
-// itself has appended or applied, and of one with which another service changes a table that this one has, too. All others
-// are left out anyway, unless [Options.BlockUnknownKinds] is set. It also takes the name of a reaction that the service has dropped.
+// Ignore says that the service skips a kind of transaction on purpose. Ignore is needed for a kind that the service
+// itself has appended or applied, and for a kind with which another service changes a table that both services have.
+// All other undeclared kinds are skipped anyway, unless [Options.BlockUnknownKinds] is set. Ignore also takes the name
+// of a reaction that the service has dropped.
 func Ignore(kind string) Event { return IgnoreHeader(txn.HeaderOf(kind)) }
 
 // IgnoreHeader is like [Ignore], for a kind whose header does not come from its name.
@@ -160,7 +162,7 @@ func (e Event) FromNowOn() Event {
 }
 
 // AcceptUnlocked returns a kind whose transactions are applied even if they have not taken the locks of the rows
-// that they change. That is for imported history. A decision can miss such a transaction if both happen
+// that they change. Use it for imported history. A decision can miss such a transaction if both happen
 // at the same moment. For tables that follow another service, use [Follow].
 func (e Event) AcceptUnlocked() Event {
 	e.kind.Unlocked = true

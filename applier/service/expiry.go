@@ -208,7 +208,7 @@ func (c *call) checkFenceLock(tx *waltz.Transaction) error {
 	if slices.ContainsFunc(tx.Locks, func(l waltz.Lock) bool { return l.LockID == c.by.fenceLock }) {
 		return nil
 	}
-	return fmt.Errorf("%w: it uses all %d, and keys that expire need one", waltz.ErrTooManyLocks, c.by.locksMax)
+	return fmt.Errorf("%w: the decision uses all %d locks, and keys that expire need one more", waltz.ErrTooManyLocks, c.by.locksMax)
 }
 
 // keyExpired reports whether the idempotency key of a transaction may have expired. Only a later

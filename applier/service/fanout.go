@@ -14,13 +14,13 @@ import (
 
 // ForEach declares a fan-out: after each committed transaction with the Go type T, its cause, one
 // decision is made for each row of a group. value says which group, and must depend only on the
-// cause. The index is one of [NewGroup] or [NewKeyGroup].
+// cause. The index comes from [NewGroup] or [NewKeyGroup].
 //
 // A fan-out is not atomic. A row that is in the group from the cause until its turn gets exactly one
-// outcome. decide gets it under its lock, and is not called if it has left the group by then. A row
+// outcome. decide gets the row under the row's lock, and is not called if the row has left the group by then. A row
 // that joins meanwhile gets one outcome or none.
 //
-// Each row is a task of its own, so one that fails holds up no other. They run concurrently, in no
+// Each row is a task of its own, so a failing row delays no other row. The tasks run concurrently, in no
 // certain order. [Decision.Now] is when the row was listed. [Then] says what name is, and what
 // happens after a decline or an error.
 func ForEach[T any, K comparable, R, V any](name string, g *Group[K, R, V, K], value func(cause T) V, decide func(d *Decision, cause T, key K, row R) error) Event {
@@ -141,4 +141,4 @@ func (t *task) recordRows(ctx context.Context, of records.FanOut, members []inde
 	return t.RecordDue(ctx, t.partition, records.Due{Row: members[fanOutPage].Key, FanOut: &next})
 }
 
-var errOriginLost = errors.New("a restore has lost the transaction that has caused this fan-out, and this row gets no outcome even if that is committed again: decide on the row yourself, and discard the task")
+var errOriginLost = errors.New("a restore has lost the transaction that has caused this fan-out, and this row gets no outcome even if the transaction is committed again: decide on the row yourself, and discard the task")

@@ -16,7 +16,7 @@ import (
 //
 // All partitions share the rows, and there is no order between partitions. So changes of one row
 // that come from different partitions must commute, as sums and maximums in [Table.Upsert] do. The
-// service warns if it sees two that don't, and a [Sandbox] refuses them.
+// service warns if it sees two changes that don't commute, and a [Sandbox] refuses them.
 //
 // A decision that reads one of the tables, or puts a T, fails. [Table.Get], [Group.Get] and
 // [Service.Read] see everything that was committed before the call, in all partitions. [Then] and

@@ -26,9 +26,9 @@ func NewGroup[K comparable, R, V any](t *Table[K, R], name string, value func(ke
 	return &Group[K, R, V, K]{newLookup(t, &model.Index{Name: name}, compute)}
 }
 
-// NewSortedGroup is like [NewGroup], and its function also returns what a row is sorted by. That may have
-// the same types as a value. A struct is sorted by its fields, strings by their bytes, and nil comes first.
-// Rows that are equal in it are in the order of their keys.
+// NewSortedGroup is like [NewGroup], and its function also returns a row's sort key. A sort key may have the same
+// types as an index value. A struct is sorted by its fields, strings by their bytes, and nil comes first. Rows with
+// equal sort keys are ordered by their primary keys.
 func NewSortedGroup[K comparable, R, V, O any](t *Table[K, R], name string, value func(key K, row R) (V, O, bool)) *Group[K, R, V, O] {
 	return &Group[K, R, V, O]{newLookup(t, &model.Index{Name: name, OrderType: reflect.TypeFor[O]()}, value)}
 }
@@ -40,8 +40,8 @@ func NewKeyGroup[K comparable, R, V any](t *Table[K, R], name string, value func
 	return &Group[K, R, V, K]{newLookup(t, &model.Index{Name: name, ByKey: true}, compute)}
 }
 
-// PartitionBy says in which partition key a group lies. The index of a table with [Table.PartitionBy] needs
-// it, and partitionKey must give the same as the table's function does for the group's rows. Call it before
+// PartitionBy says in which partition key a group lies. The index of a table with [Table.PartitionBy] needs this
+// call, and partitionKey must give the same result as the table's function does for the group's rows. Call it before
 // Open. It returns g.
 func (g *Group[K, R, V, O]) PartitionBy(partitionKey func(V) string) *Group[K, R, V, O] {
 	g.of.partitionBy(partitionKey)
@@ -64,8 +64,8 @@ type Range[O any] struct {
 // Page has rows of a group, in order.
 type Page[K comparable, R any] struct {
 	Entries []Entry[K, R] `json:"entries"`
-	// Next is the cursor of the next page, or "" if this is the last one. It is safe in a URL. It is
-	// not encrypted: it has the key of the last row, and what that is sorted by.
+	// Next is the cursor of the next page, or "" if this is the last page. A cursor is safe in a URL. It is not
+	// encrypted, and contains the primary key and the sort key of the last row.
 	Next string `json:"next,omitempty"`
 }
 

@@ -25,11 +25,11 @@ const (
 	checkMax = time.Second
 )
 
-// Check returns nil if this instance can serve: the log answers, and the tables follow it and are not far behind.
-// So an instance is not ready while it rebuilds its tables or fills an index. Nor is one that is fenced, whose
-// new unique index has duplicates, whose version has not served yet and has dead letters, or whose
-// decisions wait for the log's archive. The error may be shown to anybody. Use it for the
-// health service of gRPC; [Service.Ready] does so for HTTP.
+// Check returns nil if this instance can serve: the log answers, and the tables follow it and are not far behind. So
+// an instance is not ready while it rebuilds its tables or fills an index. Nor is an instance that is fenced, whose
+// new unique index has duplicates, whose version has not served yet and has dead letters, or whose decisions wait
+// for the log's archive. The error may be shown to anybody. Use Check for the health service of gRPC;
+// [Service.Ready] does so for HTTP.
 func (s *Service) Check(ctx context.Context) error {
 	if err := s.archived.Err(); err != nil {
 		return err

@@ -21,13 +21,14 @@ const bodyMax = 1 << 20
 // JSON. The answer says whether the transaction is committed, as [Service.Answer] describes. It comes within
 // [Options.RequestMax], in any router.
 //
-// If a request has the header Idempotency-Key, it is done only once, however often it is sent. The key
-// counts for one service, one caller ([WithCaller]), one pattern of a ServeMux and one partition. If the key was already used
+// If a request has the header Idempotency-Key, it is done only once, however often it is sent. The key applies to
+// one service, one caller ([WithCaller]), one pattern of a ServeMux and one partition. If the key was already used
 // with a different body, method, path or query, the answer is 422. Keys are kept forever, or for
 // [Options.RequestKeysFor].
 //
-// For that, the log keeps a hash of the request, which confirms a guess. So give each field of T that
-// has a password or another secret the tag `waltz:"secret"`. The hash skips it.
+// To compare requests, the log keeps a hash of each request. A reader of the log could test guesses against the
+// hash. So give each field of T that has a password or another secret the tag `waltz:"secret"`. The hash skips such
+// fields.
 func Handle[T any](s *Service, decide func(d *Decision, request T) error) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		once, request, err := readRequest[T](s, w, r)

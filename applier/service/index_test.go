@@ -446,7 +446,7 @@ func TestMistakesInIndexesAreExplained(t *testing.T) {
 	tenant := func(m member) string { return m.Tenant }
 	for want, declare := range map[string]func(table){
 		"unique only within its partition key": func(t table) { service.NewUnique(t, "address", addressOf) },
-		"a group lies within one partition":    func(t table) { service.NewGroup(t, "address", addressOf) },
+		"must have the same partition key":     func(t table) { service.NewGroup(t, "address", addressOf) },
 		"members.Address: want a name":         func(t table) { service.NewGroup(t, "Address", addressOf) },
 		"members.a is declared twice": func(t table) {
 			service.NewGroup(t, "a", addressOf).PartitionBy(tenant)

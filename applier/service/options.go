@@ -27,7 +27,7 @@ type Options struct {
 	// applier/postgres or applier/mysql returns one.
 	Database Database
 	// Partitions is the set of partitions that Database has, so that several databases can share a log. The
-	// database records it, and Open refuses another one with applier.ErrOtherSet. Decisions and reads for
+	// database records the set, and Open refuses another set with applier.ErrOtherSet. Decisions and reads for
 	// other partitions fail with an *applier.MisdirectedError, and follow-ups into them are
 	// dead-lettered unless an instance with both partitions runs them.
 	// Reports, followed tables and [Service.Read] cover only the set. See applier.ParsePartitions and
@@ -38,16 +38,16 @@ type Options struct {
 	// go on with theirs. They are beside Database, under its name with _v2 and so on: in a schema of PostgreSQL, a
 	// database of MySQL or a file of SQLite. Default 1.
 	Version int
-	// Fence stops other releases of the service from deciding beside this one. Raise it when they must not, such
-	// as after you have corrected a function of [Apply]. Once its tables have caught up, an instance records
-	// a higher number in the log. From then on, instances with another number commit nothing, run no
-	// reactions, and are not ready. Keep it in later releases. See [Before]. Default 0, at most 1<<30.
+	// Fence stops other releases of the service from deciding while this release does. Raise Fence when releases must
+	// not decide together, such as after you have corrected a function of [Apply]. Once its tables have caught up, an
+	// instance records a higher number in the log. From then on, instances with another number commit nothing, run no
+	// reactions, and are not ready. Keep the number in later releases. See [Before]. Default 0, at most 1<<30.
 	Fence int
 	// OwnDatabase says that Database is for this Version alone, so that nothing is made beside it.
 	OwnDatabase bool
 	// ReaderPrefix gives SQL readers fixed names that follow the active version. With "current_", the table
 	// seats can be read as the view current_seats in Database. On SQLite, readers open the link current_FILE
-	// for that. It has up to 30 lower-case letters, digits and '_'. Default "": there are no such names.
+	// instead. The prefix has up to 30 lower-case letters, digits and '_'. Default "": there are no such names.
 	ReaderPrefix string
 	// Tables are the statements that create the tables for your own SQL, one statement in each string. Each is
 	// executed once. To change the tables later, add statements at the end. An application that
@@ -73,8 +73,8 @@ type Options struct {
 	RequestMax time.Duration
 	// RequestKeysFor lets idempotency keys expire: those of [Handle], [Respond] and [Do], and those of
 	// settled tasks of reactions. A request's key is kept for at least this time. After about one and
-	// a half times as long, a request with it is a new one, and gets other IDs. Keys of [Service.Decide]
-	// stay. The first instance with the option fences those without it. Releases of Waltz without the
+	// a half times as long, a request with the same key is a new request, and gets other IDs. Keys of [Service.Decide]
+	// stay. The first instance with the option fences the instances without the option. Releases of Waltz without the
 	// option can't run the service again. Default 0: keys never expire. Otherwise at least 1s.
 	RequestKeysFor time.Duration
 	// MemoryMax limits the memory for what decisions have read and for the filter of business keys, in bytes. A value that is in memory is as
@@ -85,13 +85,14 @@ type Options struct {
 	// Now is the clock of [Decision.Now], of timers and of back-offs. A timer fires when its delay has really passed, or
 	// when this clock and the log's agree on that. So in a test, use the method Now of the waltztest.Log. Default: time.Now.
 	Now func() time.Time
-	// ReactionLease is how long a reaction may be due without a sign of life from the instance that runs it, before another one takes
-	// over. If an instance pauses for more than half of it, effects may run twice. All instances need the same. Default 5s, at least 100ms.
+	// ReactionLease is how long a reaction may be due without a sign of life from the instance that runs it, before
+	// another instance takes over. If an instance pauses for more than half of the lease, effects may run twice. All
+	// instances need the same lease. Default 5s, at least 100ms.
 	ReactionLease time.Duration
 	// StableEffectKeys derives the idempotency key of an [Effect], and [Decision.NewID] in a follow-up, from what
-	// survives a restore: the idempotency key of the chain's first cause. The first instance with it records a
-	// switch in the log. That applies to later causes in all instances, and can't be undone. Releases of Waltz
-	// without this option run no reactions after it.
+	// survives a restore: the idempotency key of the chain's first cause. The first instance with the option records a
+	// switch in the log. The switch applies to later causes in all instances, and can't be undone. Releases of Waltz
+	// without this option run no reactions after the switch.
 	StableEffectKeys bool
 	// HoldReactions keeps this instance from running reactions, such as after a restore. Their tasks stay open,
 	// and other instances may run them.

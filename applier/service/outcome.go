@@ -24,7 +24,7 @@ func Decline(reason error) error { return txcontext.Decline(reason) }
 func Invalid(reason error) error { return model.Invalid(reason) }
 
 // NotFound is like [Decline], for a request that names something which does not exist. In HTTP, the answer is 404.
-// errors.Is finds [ErrNotFound] in it.
+// The error matches [ErrNotFound].
 func NotFound(reason error) error { return model.NotFound(reason) }
 
 // ErrNotFound is in the errors of [NotFound].

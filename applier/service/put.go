@@ -11,12 +11,12 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Put says which transaction to commit. Its type must be declared with [Apply] or [On]. It is refused
-// with [Invalid] if it would not read back as it is, or if a new row does not fit its columns. The decision must
-// return the error.
+// Put says which transaction to commit. Its type must be declared with [Apply] or [On]. The transaction is refused
+// with [Invalid] if encoding and decoding would change it, or if a new row does not fit its columns. The decision
+// must return the error.
 //
-// A decision commits one transaction. With kinds of On, the last call of Put counts, unless the decision has
-// gone on reading since the one before, as a loop over a cart would.
+// A decision commits one transaction. With kinds of On, the last call of Put wins, unless the decision has read more
+// since the previous call, as a loop over a cart would.
 func (d *Decision) Put(value any) error {
 	if d.err != nil {
 		return d.err
@@ -62,7 +62,7 @@ func (d *Decision) mayReplace(next *model.Put) error {
 		return !slices.ContainsFunc(next.Entities, func(other model.Change) bool { return other.Lock == c.Lock })
 	})
 	if d.put.Kind.Write != nil || next.Kind.Write != nil || dropped && len(d.reads) > d.put.Reads {
-		return fmt.Errorf("the decision has put a %q already, and can commit only one transaction: put one that has all its parts in a list", d.put.Kind.Name)
+		return fmt.Errorf("the decision has put a %q already, and can commit only one transaction: put a transaction that has all parts in a list", d.put.Kind.Name)
 	}
 	if dropped {
 		d.by.logger.Once("second put", next.Kind.Name, "a decision has called Put twice, and only the last transaction is committed", "kind", next.Kind.Name)

@@ -18,16 +18,18 @@ import (
 // Then declares a follow-up: a decision that is made for each committed transaction with the Go type T, its cause. It is
 // made when delay has passed since the commit, so it can be a timer. It may be in any partition, so it can be the second half of a transfer.
 //
-// Exactly one outcome is committed for each cause, through crashes, any number of instances and rebuilds. That is the transaction
-// that decide puts, or a record that it has returned [Unchanged] or [Decline]. After [Invalid] or [NotFound], such as for a missing row, the
-// task is dead-lettered for an operator. After any other error or a panic, it is tried again as [ReactionOptions] says. Follow-ups run concurrently, in no certain order.
+// Exactly one outcome is committed for each cause, through crashes, any number of instances and rebuilds. The
+// outcome is the transaction that decide puts, or a record that decide has returned [Unchanged] or [Decline]. After
+// [Invalid] or [NotFound], such as for a missing row, the task is dead-lettered for an operator. After any other
+// error or a panic, the task is tried again as [ReactionOptions] says. Follow-ups run concurrently, in no certain
+// order.
 //
-// The first row that decide uses chooses the partition, so it must follow from the cause alone. [Decision.Now] is the time when
-// the follow-up was due, and [Decision.NewID] follows from the cause: see also
+// The first row that decide uses chooses the partition, so that row must follow from the cause alone. [Decision.Now]
+// is the time when the follow-up was due, and [Decision.NewID] follows from the cause: see also
 // [Options.StableEffectKeys]. One wrong clock, of the log or of an instance, fires no timer early.
 //
-// name has up to 64 letters, digits, '.', '_' and '-'. The log keeps the reaction's state under it, so never change it. A new
-// name begins with the transactions that are committed after its first instance was opened.
+// name has up to 64 letters, digits, '.', '_' and '-'. The log keeps the reaction's state under the name, so never
+// rename a reaction. A new name begins with the transactions that are committed after its first instance was opened.
 func Then[T any](name string, delay time.Duration, decide func(d *Decision, cause T) error) Event {
 	return Event{reaction: &reaction{
 		name: name, value: reflect.TypeFor[T](), delay: delay,
@@ -38,17 +40,18 @@ func Then[T any](name string, delay time.Duration, decide func(d *Decision, caus
 // Effect declares a call to the outside that is made after each committed transaction with the Go type T, its cause. [Then] says what name is.
 //
 // call runs at least once for each cause, and once if nothing fails. key is a UUID that is the same each time, and different for every
-// other cause, reaction and log. Give it to the provider as its idempotency key. With
-// [Options.StableEffectKeys], it also stays the same if a restore has lost the cause and that is
-// committed again. ctx ends after [ReactionOptions.Timeout], and [AttemptOf] finds the attempt in it.
+// other cause, reaction and log. Give key to the provider as its idempotency key. With
+// [Options.StableEffectKeys], key also stays the same if a restore has lost the cause and the cause is
+// committed again. ctx ends after [ReactionOptions.Timeout], and [AttemptOf] finds the attempt in ctx.
 //
-// result is a transaction to commit, a pointer to one, or nil. A nil pointer is nil, too.
-// It does not count if there is an error. It may change only rows that are placed with those of the cause, and should fit
-// whatever has happened since: if it is declined, the task is dead-lettered. Let a follow-up decide what comes next. Once an outcome is in the log,
-// call does not run for this cause again, even if the database is deleted.
+// result is a transaction to commit, a pointer to one, or nil. A nil pointer is nil, too. result is ignored if there
+// is an error. The transaction may change only rows that are placed with the cause's rows, and should fit whatever
+// has happened since: if it is declined, the task is dead-lettered. Let a follow-up decide what comes next. Once an
+// outcome is in the log, call does not run for this cause again, even if the database is deleted.
 //
-// [Decline] is an outcome, too. After [Invalid] or [NotFound], the task is dead-lettered for an operator. After any other error or a panic, it is tried again as
-// [ReactionOptions] says. Effects run concurrently, in no certain order.
+// [Decline] is an outcome, too. After [Invalid] or [NotFound], the task is dead-lettered for an operator. After any
+// other error or a panic, the task is tried again as [ReactionOptions] says. Effects run concurrently, in no certain
+// order.
 func Effect[T any](name string, call func(ctx context.Context, key string, cause T) (result any, _ error)) Event {
 	return Event{reaction: &reaction{
 		name: name, value: reflect.TypeFor[T](),

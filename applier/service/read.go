@@ -27,7 +27,7 @@ func (s *Service) CatchUp(ctx context.Context) error {
 // Read takes no locks. So a decision may depend on its result only if it also reads a row that every change
 // of that result changes: lock the parent, and query its children. Such a decision may use ReadIncomplete.
 //
-// If the tables lack dead letters, read is called all the same, and then Read returns a *txcontext.IncompleteError.
+// If the tables lack dead letters, read is still called, and then Read returns a *txcontext.IncompleteError.
 // See [Service.ReadIncomplete]. While the log can't be reached, Read waits: see [AllowStale].
 func (s *Service) Read(ctx context.Context, read func(ctx context.Context, view View) error) error {
 	incomplete, err := s.read(ctx, read)
@@ -39,7 +39,7 @@ func (s *Service) Read(ctx context.Context, read func(ctx context.Context, view 
 
 // ReadIncomplete is like [Service.Read], for a list that is better incomplete than missing. It succeeds
 // although there are dead letters. missing is the number of transactions that the tables lack: the rows
-// that those change are missing or out of date, and all others are right.
+// that these transactions change are missing or out of date, and all others are right.
 func (s *Service) ReadIncomplete(ctx context.Context, read func(ctx context.Context, view View) error) (missing int, _ error) {
 	incomplete, err := s.read(ctx, read)
 	for _, p := range incomplete {

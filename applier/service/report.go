@@ -44,7 +44,7 @@ func (r *Report[R]) Index(columns ...string) *Report[R] {
 	return r
 }
 
-// Event returns the declaration for [Open] and [NewSandbox]. A report may read those that come before it.
+// Event returns the declaration for [Open] and [NewSandbox]. A report may read the reports that are declared before it.
 func (r *Report[R]) Event() Event { return Event{kind: model.Declaration{Report: &r.report}} }
 
 // Get returns rows of the report, with the effects of everything that was committed before the call.
@@ -107,7 +107,7 @@ func (r *Report[R]) declaredIn(p *model.Program) error {
 
 // In is like [Report.Get], for a sandbox. It runs the SELECT on a copy of the rows in SQLite's
 // memory, at the time [Sandbox.Now]. So the test must import package applier/sqlite, and the SELECT
-// must be one that Open accepts on SQLite.
+// must be valid for a service on SQLite.
 func (r *Report[R]) In(b *Sandbox, clauses string, args ...any) ([]R, error) {
 	if b.err != nil {
 		return nil, b.err

@@ -20,8 +20,8 @@ import (
 type callerKey struct{}
 
 // WithCaller returns a context that says who asks, such as the ID of a user. Call it in the middleware or the
-// interceptor that authenticates. Idempotency keys and new IDs then count for that caller alone, so nobody gets
-// the answer of another. The log has only a hash of it.
+// interceptor that authenticates. Idempotency keys and new IDs then apply to that caller alone, so nobody gets
+// another caller's answer. The log has only a hash of the caller.
 func WithCaller(ctx context.Context, caller string) context.Context {
 	return context.WithValue(ctx, callerKey{}, caller)
 }
@@ -36,7 +36,7 @@ func scoped(caller, key string) string {
 const keyMax = 255
 
 // ErrKeyReused means that nothing was done, because the idempotency key belongs to another request.
-// A repeated request also ends with it if its answer can't be built again: see [PutOnce].
+// A repeated request also ends with this error if its answer can't be built again: see [PutOnce].
 var ErrKeyReused = errors.New("nothing was done: this Idempotency-Key was used for a request with another body")
 
 // errOtherRoute is ErrKeyReused for the same body.
@@ -78,7 +78,7 @@ func (r Request) keyed(e *environment) (*keyed, error) {
 // Do is like [Service.Decide], for a decision that answers with a value. decide does not call Put.
 // It answers in one of three ways:
 //
-//   - It returns the transaction to commit. Do returns that as the log has it, also for a repeated
+//   - It returns the transaction to commit. Do returns the committed transaction, also for a repeated
 //     request.
 //   - It puts the transaction with [PutOnce], and returns an answer of another type.
 //   - It returns any value with [Unchanged], and nothing is committed. The rows that it has read are

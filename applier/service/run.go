@@ -17,7 +17,7 @@ import (
 
 // Run applies committed transactions to the tables, and runs the reactions, until ctx ends. Then it finishes the decisions and reactions
 // that have begun, closes the service and returns nil. If a transaction can't be applied, Run
-// returns the reason. Before one that it does not fully understand, it returns [ErrOutdated].
+// returns the reason. At a transaction that the service does not fully understand, Run returns [ErrOutdated].
 func (s *Service) Run(ctx context.Context) error {
 	return s.run(ctx, func(ctx context.Context) error {
 		<-ctx.Done()

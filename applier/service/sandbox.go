@@ -18,9 +18,9 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Sandbox tests decisions without a log and without a database: given these transactions, this request gives that.
-// It checks each transaction as a service does, and examines each call of a function of [Apply] for
-// changes that depend on other rows, on the clock or on chance. Use it in one goroutine.
+// Sandbox tests decisions without a log and without a database: given these transactions, a request gives a certain
+// result. It checks each transaction as a service does, and examines each call of a function of [Apply] for changes
+// that depend on other rows, on the clock or on chance. Use it in one goroutine.
 type Sandbox struct {
 	// Now is what [Decision.Now] returns, and Caller what [Decision.Caller] does. A test may set them at any time.
 	Now    time.Time
@@ -77,7 +77,7 @@ func (b *Sandbox) Given(transactions ...any) error {
 	return b.err
 }
 
-// When makes a decision, applies its transaction, and returns it. With [Unchanged], that is nil. The
+// When makes a decision, applies its transaction, and returns the transaction, or nil after [Unchanged]. The
 // errors are those of [Service.Decide]. New IDs are the same in each run of a test.
 func (b *Sandbox) When(decide func(d *Decision) error) (transaction any, _ error) {
 	if b.err != nil {

@@ -85,10 +85,11 @@ func (b *Sandbox) addRows(ctx context.Context, t *sandboxTask) error {
 const advanceMax = 1_000_000
 
 // Advance sets Now forward, and runs the reactions that become due, and those that they cause. It returns their transactions. With
-// 0, it runs those that have no delay. Effects are really called, so give them a provider for tests.
+// 0, Advance runs the reactions that have no delay. Effects are really called, so give them a provider for tests.
 // A schedule runs for the instants that Advance passes, and not for those that are skipped by setting Now.
 //
-// If reactions fail, Advance goes on with the others, and returns the first error. The next call tries them again.
+// If reactions fail, Advance continues with the others, and returns the first error. The next call tries the failed
+// reactions again.
 func (b *Sandbox) Advance(d time.Duration) (transactions []any, err error) {
 	var failed []sandboxTask
 	until, err := b.Now.Add(d), b.err

@@ -63,7 +63,7 @@ func (e *environment) usedPartitions() int {
 	return 1
 }
 
-// Open opens the log and the database, checks that the program fits the tables, creates those that are missing, and
+// Open opens the log and the database, checks that the program fits the tables, creates the missing tables, and
 // tells the log the names of the kinds. It does not apply or serve anything yet: call [Service.Serve] or [Service.Run]
 // for that. Decisions wait until one of them was called.
 func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {

@@ -54,7 +54,7 @@ type Row = model.Row
 // Rows are the rows of a query. They have the methods Next, Scan, Err and Close of *sql.Rows.
 type Rows = model.Rows
 
-// SQL is what the package of a database offers to this one: the methods Exec, QueryRow, Query and
+// SQL is what the package of a database offers to package service: the methods Exec, QueryRow, Query and
 // Native of [Tx].
 type SQL = model.SQL
 

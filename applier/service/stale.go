@@ -15,7 +15,7 @@ import (
 // for wait until the log answers and the tables have caught up. Then it reads the tables as they
 // are. With a wait of 0, it does not ask the log at all.
 //
-// That applies to [Service.Read], [Service.ReadIncomplete] and each Get, but never within a
+// AllowStale applies to [Service.Read], [Service.ReadIncomplete] and each Get, but never within a
 // decision. staleness describes the reads that were made with the context so far.
 func AllowStale(ctx context.Context, wait time.Duration) (_ context.Context, staleness func() Staleness) {
 	s := &staleReads{wait: wait}
@@ -30,9 +30,9 @@ type Staleness struct {
 	// AsOf is a time before which nothing was committed that they lack. It is zero if this instance
 	// knows none, such as early in a rebuild.
 	AsOf time.Time `json:"as_of,omitzero"`
-	// Behind is how many transactions they may lack, of those that this instance has heard of.
+	// Behind is how many transactions the reads may lack, as far as this instance knows.
 	Behind int64 `json:"behind,omitempty"`
-	// Marks has a transaction for each partition that is stale. The reads have all up to that one.
+	// Marks has a transaction for each partition that is stale. The reads have all transactions up to that mark.
 	Marks map[waltz.Partition]waltz.ID `json:"marks,omitempty"`
 }
 

@@ -97,7 +97,7 @@ func (t *Table[K, R]) Read(d *Decision, key K) (R, error) {
 	return row, err
 }
 
-// Find is like [Table.Read], for a row that may be missing. The decision then depends on that, too.
+// Find is like [Table.Read], for a row that may be missing. The decision then also depends on whether the row exists.
 func (t *Table[K, R]) Find(d *Decision, key K) (row R, found bool, _ error) {
 	u, err := t.use(key)
 	if err != nil {
@@ -121,8 +121,8 @@ func (t *Table[K, R]) Has(d *Decision, key K) bool {
 }
 
 // Get returns a row outside of a decision. It has the effects of everything that was committed before the call. It
-// waits at most for [Options.RequestMax]. If there is no such row, the error is one of [NotFound]. If a dead letter blocks
-// the row, it is a *txcontext.IncompleteError.
+// waits at most for [Options.RequestMax]. If there is no such row, the error matches [ErrNotFound]. If a dead letter
+// blocks the row, the error is a *txcontext.IncompleteError.
 //
 // With the context of a decision, Get does the same as [Table.Read].
 func (t *Table[K, R]) Get(ctx context.Context, s *Service, key K) (row R, _ error) {

@@ -16,13 +16,12 @@ import (
 // is [CodeUnavailable], so the caller sends the request again, to another instance. See [Options.Fence].
 var ErrFenced = takeover.ErrFenced
 
-// Before keeps an earlier function of the kind with the Go type T, after you have corrected the one that
-// [Apply] has. write holds for the transactions that were committed while the service's fence was below
-// fence, on every instance and in every rebuild. So fence is the [Options.Fence] of the release with
-// the correction.
+// Before keeps an earlier function of the kind with the Go type T, after you have corrected the function in [Apply].
+// write applies to the transactions that were committed while the service's fence was below fence, on every instance
+// and in every rebuild. So fence is the [Options.Fence] of the release with the correction.
 //
 // write may be the function as it was, or any other that accepts those transactions. Name the tables that
-// only it changes.
+// only write changes.
 func Before[T any](fence int, write func(w *Writes, value T), tables ...AnyTable) Event {
 	d := model.Declaration{Type: reflect.TypeFor[T](), Earlier: true, Before: fence}
 	d.Write = func(w *model.Writes, v any) { write((*Writes)(w), v.(T)) }

@@ -16,10 +16,10 @@ import (
 
 // At declares timers in a column: a decision is made for each row of a table when the time in that
 // column has come. Change the value to move the timer. Clear it, or delete the row, to cancel it.
-// The column is a time.Time or a *time.Time, and zero or nil is no timer. Open gives it an index.
+// The column is a time.Time or a *time.Time, and zero or nil is no timer. Open gives the column an index.
 //
-// decide gets the row under its lock, and only while that still has the due time. So a timer either
-// fires or is canceled, never both. Its transaction must clear the column, move it to a later time
+// decide gets the row under its lock, and only while the row still has the due time. So a timer either
+// fires or is canceled, never both. The decision's transaction must clear the column, move it to a later time
 // or delete the row. Otherwise nothing is committed and the task is dead-lettered, also after
 // [Unchanged] or [Decline]. [Decision.Now] is when the timer was found to be due.
 //

@@ -16,7 +16,7 @@ type Unique[K comparable, R, V any] struct{ of lookup[K, R, V] }
 // NewUnique adds a unique index to a table. Call it before the table is used, best beside [NewTable]. A
 // decision that would give two rows the same value is declined with [ErrDuplicate].
 //
-// value returns the value of a row, or false if it has none. It must depend on nothing else, and never
+// value returns the value of a row, or false if the row has none. The function must depend on nothing else, and never
 // change its results: for another function, choose another name. A value is a string, a number, a bool, a
 // time, a UUID, or a struct of these. Strings are equal only if all their bytes are.
 //
@@ -30,7 +30,7 @@ func NewUnique[K comparable, R, V any](t *Table[K, R], name string, value func(k
 }
 
 // PartitionBy says that a value is unique within its partition key. The index of a table with
-// [Table.PartitionBy] needs it, and partitionKey must give the same as the table's function does for the
+// [Table.PartitionBy] needs this call, and partitionKey must give the same result as the table's function does for the
 // value's row. Call it before Open. It returns u.
 func (u *Unique[K, R, V]) PartitionBy(partitionKey func(V) string) *Unique[K, R, V] {
 	u.of.partitionBy(partitionKey)
@@ -93,7 +93,7 @@ func (u *Unique[K, R, V]) In(b *Sandbox, value V) (e Entry[K, R], found bool) {
 // holder returns the only member of a value. Another program may have written a second one.
 func (u *Unique[K, R, V]) holder(value *model.Use, members []index.Member) (e Entry[K, R], _ error) {
 	if len(members) > 1 {
-		return e, fmt.Errorf("%s is not unique: the rows %.100q and %.100q have it, because a writer has not checked that: give one of them another value", value, members[0].Key, members[1].Key)
+		return e, fmt.Errorf("%s is not unique: the rows %.100q and %.100q have this value, because a writer has not checked the index: give one of the rows another value", value, members[0].Key, members[1].Key)
 	}
 	err := u.of.table.unpackEntry(members[0].Key, members[0].Row, &e)
 	return e, err

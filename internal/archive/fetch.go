@@ -25,7 +25,7 @@ func (a *Archive) Verify(ctx context.Context, k Pack) error {
 // to compare a pack with replicas that have only a part of it.
 func (a *Archive) Sum(ctx context.Context, k Pack, first, last txn.ID) ([16]byte, error) {
 	if first < k.First || last > k.Last || first > last {
-		return [16]byte{}, fmt.Errorf("sum transactions %d to %d of a pack with %d to %d", first, last, k.First, k.Last)
+		return [16]byte{}, fmt.Errorf("compute the checksum of transactions %d to %d: the pack has only transactions %d to %d", first, last, k.First, k.Last)
 	}
 	h := xxh3.New()
 	err := a.scan(ctx, k, func(f record.Frame) {

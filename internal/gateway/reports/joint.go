@@ -30,7 +30,8 @@ func newJointLimit[K comparable](size int) *jointLimit[K] {
 	return &jointLimit[K]{limit: share.New(int64(size)), open: map[K]*group{}}
 }
 
-// enter joins the requests with a key, or waits for an amount until ctx ends. Call leave once, if admitted.
+// enter admits a request. If running requests have the same key, the request shares their part of the limit.
+// Otherwise enter waits until amount is free, or ctx ends. An admitted request must call leave once.
 func (l *jointLimit[K]) enter(ctx context.Context, caller string, key K, amount int) (leave func(), admitted bool) {
 	if leave, admitted = l.tryEnter(caller, key, amount); admitted {
 		return leave, true

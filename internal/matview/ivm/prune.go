@@ -91,7 +91,7 @@ func (live liveness) keepMirror(t *table) {
 	}
 }
 
-// keep removes the other columns of a step.
+// keep removes the columns of a step that are not in live, and the work that only those columns need.
 func (t *table) keep(live liveness) {
 	t.columns = only(t.columns, func(col *column) bool { return live[col] })
 	for _, p := range slices.Concat(t.parts, t.extra) {

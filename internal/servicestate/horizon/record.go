@@ -79,7 +79,7 @@ func (r *Record) Oldest() int64 {
 	return r.First
 }
 
-// Settled returns up to which cause the tasks of a reaction are settled, or None.
+// Settled returns the ID of the transaction up to which all tasks of a reaction are settled, or waltz.None.
 func (r *Record) Settled(reaction string) waltz.ID {
 	if r == nil {
 		return waltz.None

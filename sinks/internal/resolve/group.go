@@ -16,8 +16,8 @@ type grouping struct {
 	sometimes map[origin]bool // those in ROLLUP, CUBE or GROUPING SETS
 }
 
-// groupBy resolves GROUP BY, after the clauses that are computed for each group. It notes the columns that
-// these may read only because their table's key is grouped by.
+// groupBy resolves GROUP BY. Call it after resolving the clauses that are computed for each group. It records the
+// ungrouped columns in those clauses that are functionally dependent on a grouped primary key.
 func (r *resolver) groupBy(s *scope, elements []*ast.Node, selected []field) {
 	loose := slices.Clone(s.loose)
 	g := &grouping{selected: selected, always: map[origin]int{}, sometimes: map[origin]bool{}}

@@ -65,7 +65,8 @@ func (d *mirrorDecoder) readersOf(table []byte) []*rowReader {
 	return d.byTable[string(d.plain)]
 }
 
-// suggestKind adds the likely remedy to the error about a transaction that is no change. err may be nil.
+// suggestKind adds a remedy to the error for a transaction that is not a change event: the mirrors should list their
+// kinds. err may be nil.
 func (d *mirrorDecoder) suggestKind(header int32, err error) error {
 	if err == nil || !slices.ContainsFunc(d.sink.mirrors, func(m *mirror) bool { return m.kinds == nil }) {
 		return err

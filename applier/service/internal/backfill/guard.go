@@ -12,10 +12,10 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// guard is what an instance knows once it relies on its indexes.
+// guard has the state for checking that the indexes stay complete while an instance reads them.
 type guard struct {
-	// since is when it saw them complete. An older snapshot may lack the seal, and nobody reads entries
-	// from it. The marks don't tell that, because a fill does not move them.
+	// since is when the instance first saw the indexes complete. Older snapshots are not checked, and nobody reads their
+	// entries. A time is needed because a fill does not move the high-water marks.
 	since time.Time
 	last  []atomic.Pointer[verified] // for each partition
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// The notes of a partition, except for the last one, are at least spacing apart.
+// A note records where a partition ended at some time. A partition keeps up to notesMax notes. All but the newest
+// are at least spacing apart.
 const (
 	notesMax = 64
 	spacing  = time.Second

@@ -51,7 +51,7 @@ func (k *Kind) checkType() (doubts []string, _ error) {
 		if loss.Certain || k.Write != nil {
 			return nil, fmt.Errorf("kind %q: %s", k.Name, loss.Text)
 		}
-		doubts = append(doubts, fmt.Sprintf("kind %q: %s; if that is right, give it the tag `json:\"-\"`", k.Name, loss.Text))
+		doubts = append(doubts, fmt.Sprintf("kind %q: %s; if the loss is intended, give the field the tag `json:\"-\"`", k.Name, loss.Text))
 	}
 	if path := shape.Tagged(k.Type, "secret"); path != "" {
 		doubts = append(doubts, fmt.Sprintf("kind %q: the field %s has the tag secret, but the log stores all that a transaction has: give the request a type of its own, and put only a hash such as bcrypt into the transaction", k.Name, path))

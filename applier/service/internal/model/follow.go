@@ -26,7 +26,7 @@ func (p *Program) addFollowed(t *Table) error {
 }
 
 func followedAndDecided(t *Table) error {
-	return fmt.Errorf("the table %s is named in both Apply and Follow: no lock protects what Follow changes, so give it a table of its own", t.Name)
+	return fmt.Errorf("the table %s is named in both Apply and Follow: no lock protects what Follow changes, so give Follow a table of its own", t.Name)
 }
 
 // FollowedError returns the error of a decision that reads a followed table.

@@ -56,11 +56,11 @@ func (ix *Index) resolve() (err error) {
 	placement := ix.Table.Subject.Placement
 	switch {
 	case placement == ByFunc && !ix.Spread && ix.Unique:
-		return errors.New("its table has PartitionBy, so a value is unique only within its partition key: put that key into the value, and declare the index with PartitionBy, too")
+		return errors.New("the table has PartitionBy, so a value is unique only within its partition key: include the partition key in the index value, and declare the index with PartitionBy, too")
 	case placement == ByFunc && !ix.Spread:
-		return errors.New("its table has PartitionBy, so a group lies within one partition key: put that key into the value, and declare the index with PartitionBy, too")
+		return errors.New("the table has PartitionBy, so all rows of a group must have the same partition key: include the partition key in the index value, and declare the index with PartitionBy, too")
 	case placement != ByFunc && ix.Spread:
-		return errors.New("it has PartitionBy, and its table has not: remove it from the index")
+		return errors.New("the index has PartitionBy, and its table has not: remove PartitionBy from the index")
 	}
 	if ix.values, err = rowtype.TupleOf(ix.ValueType, false); err != nil {
 		return fmt.Errorf("its value: %w", err)

@@ -53,7 +53,7 @@ func (p *Program) CheckRules(fence int) error {
 	for _, k := range p.Kinds {
 		for _, r := range k.Rules {
 			if r.Before < 1 || r.Before > fence {
-				return fmt.Errorf("the kind %q has a function for Before(%d), and Options.Fence is %d: want the Fence of the release that has corrected the function, which is at least 1", k.Name, r.Before, fence)
+				return fmt.Errorf("the kind %q has a function for Before(%d), and Options.Fence is %d: the number in Before must be from 1 to Options.Fence; use the Fence of the release that has corrected the function", k.Name, r.Before, fence)
 			}
 		}
 	}

@@ -45,7 +45,7 @@ const (
 	NeedsExisting
 )
 
-var errSealed = errors.New("a row is named inside the function that changes another one, so its lock is not taken: name all rows before")
+var errSealed = errors.New("a row is named inside the function that changes another row, so its lock is not taken: name all rows outside of such functions")
 
 // MayChange reports whether the kind may change a table. If not, the transaction fails.
 func (w *Writes) MayChange(t *Table) bool {

@@ -19,6 +19,9 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
+// BeginsMessage is logged when a backup has reached both the log and its destination.
+const BeginsMessage = "backup begins"
+
 // Options of [Run]. The zero value works.
 type Options struct {
 	// Follow makes Run go on until its context ends, also while the log or the store is unreachable.
@@ -202,7 +205,7 @@ func (r *run) attempt(ctx context.Context) error {
 	}
 	if !r.opened {
 		records, _ := w.Size()
-		r.Logger.Info("backup begins", "destination", r.store.String(), "cluster_key", w.ClusterKey, "transactions_stored", records)
+		r.Logger.Info(BeginsMessage, "destination", r.store.String(), "cluster_key", w.ClusterKey, "transactions_stored", records)
 	}
 	r.opened, r.result.State = true, w.clone()
 	r.Monitor.opened(&w.State)

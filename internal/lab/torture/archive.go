@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/lab/torture/history"
 	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
@@ -50,11 +51,11 @@ func (r *run) reviveBackup() error {
 	if _, running := p.Pid(); running {
 		return nil
 	}
-	log, err := os.ReadFile(p.Log())
+	log, err := p.Output()
 	if err != nil {
 		return err
 	}
-	if bytes.LastIndex(log, []byte("backup begins")) > bytes.LastIndex(log, []byte("serving metrics")) {
+	if bytes.Contains(log, []byte(backup.BeginsMessage)) {
 		return fmt.Errorf("%s had ended by itself; see %s", p.Name, p.Log())
 	}
 	return p.Start()

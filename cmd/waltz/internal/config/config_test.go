@@ -186,3 +186,11 @@ func TestMistypedVariables(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"the environment variable WALTZ_LISTN is not used: did you mean WALTZ_LISTEN?"}, s.Mistyped())
 }
+
+func TestAdviceOnSyntaxRepeatsNoValue(t *testing.T) {
+	f := flags()
+	require.NoError(t, f.Parse([]string{"--config", write(t, "db: Tr0ubz: x\n")}))
+	_, err := Load(f)
+	require.ErrorContains(t, err, "single quotes")
+	require.NotContains(t, err.Error(), "Tr0ubz")
+}

@@ -26,6 +26,7 @@ type Process struct {
 
 	dir    string
 	orphan syscall.Signal // see [process.Options]
+	logged int64          // the size of the output before the last start
 }
 
 func (p *Process) file(kind string) string { return filepath.Join(p.dir, p.Name+kind) }
@@ -33,10 +34,19 @@ func (p *Process) file(kind string) string { return filepath.Join(p.dir, p.Name+
 // Log returns the name of the file that has the process's output.
 func (p *Process) Log() string { return p.file(".log") }
 
+// Output returns what the process has written since its last start.
+func (p *Process) Output() ([]byte, error) {
+	all, err := os.ReadFile(p.Log())
+	return all[min(int(p.logged), len(all)):], err
+}
+
 // Start starts the process. It does not wait until it is ready.
 func (p *Process) Start() error {
 	if pid, running := p.Pid(); running {
 		return fmt.Errorf("%s is running already, as process %d", p.Name, pid)
+	}
+	if info, err := os.Stat(p.Log()); err == nil {
+		p.logged = info.Size()
 	}
 	cmd := exec.Command(p.Program)
 	cmd.Args, cmd.Dir = p.Args, p.dir

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -85,7 +86,7 @@ func (s *Sink) Build(ctx context.Context, client *waltz.Client, o BuildOptions) 
 // builder has the state of one [Sink.Build].
 type builder struct {
 	sink    *spec
-	view    retryView
+	view    tables.Applier
 	log     *waltz.Client
 	options BuildOptions
 	begin   int64

@@ -69,16 +69,20 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 	l := current.layout(d, client.Partitions())
 	l.Meter, l.Folds, l.Keeper = nil, nil, new(upkeep.Keeper) // nothing of it counts
 	var rows []tables.Difference
+	apply := func(ctx context.Context, b tables.Batch) (err error) {
+		rows, err = b.Try(ctx, changes)
+		return err
+	}
 	switch d {
 	case sqldialect.SQLite:
 		v, openErr := sqlite.OpenLog(ctx, log, current.db.address, o)
-		rows, err = try(ctx, v, openErr, p, changes, l.TrySQLite)
+		err = try(ctx, v, openErr, p, l.InSQLite, apply)
 	case sqldialect.PostgreSQL:
 		v, openErr := postgres.OpenLog(ctx, log, current.db.address, o)
-		rows, err = try(ctx, v, openErr, p, changes, l.TryPostgreSQL)
+		err = try(ctx, v, openErr, p, l.InPostgreSQL, apply)
 	default:
 		v, openErr := mysql.OpenLog(ctx, log, current.db.address, o)
-		rows, err = try(ctx, v, openErr, p, changes, l.TryMySQL)
+		err = try(ctx, v, openErr, p, l.InMySQL, apply)
 	}
 	out := make([]Difference, len(rows))
 	for i, r := range rows {
@@ -89,13 +93,10 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 
 // changes returns the changes of transactions.
 func (s *spec) changes(all []waltz.Committed) ([]rules.Change, error) {
-	e, headers := s.rules.Evaluator(), map[int32]bool{}
-	for _, h := range s.rules.Headers {
-		headers[h] = true
-	}
+	e := s.rules.Evaluator()
 	var changes []rules.Change
 	for _, c := range all {
-		if len(headers) > 0 && !headers[int32(c.Header)] {
+		if len(s.rules.Headers) > 0 && !slices.Contains(s.rules.Headers, int32(c.Header)) {
 			continue
 		}
 		own, err := e.Changes(asTransaction(c))
@@ -107,20 +108,20 @@ func (s *spec) changes(all []waltz.Committed) ([]rules.Change, error) {
 	return changes, nil
 }
 
-// try applies changes in an SQL transaction that is rolled back.
-func try[Tx, S any](ctx context.Context, v *applier.Applier[Tx, S], openErr error, p waltz.Partition, changes []rules.Change,
-	apply func(context.Context, Tx, int32, []rules.Change) ([]tables.Difference, error),
-) (rows []tables.Difference, err error) {
+// try calls apply in an SQL transaction that is rolled back.
+func try[Tx, S any](ctx context.Context, v *applier.Applier[Tx, S], openErr error, p waltz.Partition,
+	in func(Tx, int32) tables.Batch, apply func(context.Context, tables.Batch) error,
+) (err error) {
 	if errors.Is(openErr, applier.ErrOtherLog) {
-		return nil, fmt.Errorf("%w; if this log was restored from that one, run the sink first", openErr)
+		return fmt.Errorf("%w; if this log was restored from that one, run the sink first", openErr)
 	}
 	if openErr != nil {
-		return nil, openErr
+		return openErr
 	}
 	defer func() { err = errors.Join(err, v.Close()) }()
 	marks, err := v.Database().Rows(ctx, v.Name())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for _, m := range marks {
 		if m.Version != v.Version() || m.Partition != p {
@@ -128,7 +129,7 @@ func try[Tx, S any](ctx context.Context, v *applier.Applier[Tx, S], openErr erro
 		}
 		step := &driver.Step[Tx]{Ref: m.Ref, Old: m.HighWaterMark, New: m.HighWaterMark + 1, Epoch: m.Epoch, Owner: "dry run"}
 		step.Work = func(ctx context.Context, tx Tx) error {
-			if rows, err = apply(ctx, tx, int32(p), changes); err != nil {
+			if err := apply(ctx, in(tx, int32(p))); err != nil {
 				return err
 			}
 			return errDryRun
@@ -137,11 +138,11 @@ func try[Tx, S any](ctx context.Context, v *applier.Applier[Tx, S], openErr erro
 			if errors.Is(err, driver.ErrLost) {
 				err = errors.New("another instance was applying at the same time: try again, or pause the sink first")
 			}
-			return nil, err
+			return err
 		}
-		return rows, nil
+		return nil
 	}
-	return nil, fmt.Errorf("the tables have no partition %d", p)
+	return fmt.Errorf("the tables have no partition %d", p)
 }
 
 // storedSet returns the partitions that the database has of the file's version. If that has not run

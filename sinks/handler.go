@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -18,7 +19,7 @@ type transaction struct {
 
 // handler returns the handler that applies a sink's rules. Transactions are decoded and
 // evaluated while the database is committing the batch before.
-func handler[Tx any](s *rules.Sink, meter *rules.Meter, apply func(context.Context, Tx, int32, []rules.Change) error) applier.Handler[Tx] {
+func handler[Tx any](s *rules.Sink, meter *rules.Meter, in func(Tx, int32) tables.Batch) applier.Handler[Tx] {
 	evaluators := sync.Pool{New: func() any { return s.Evaluator() }}
 	decode := func(c waltz.Committed) (transaction, error) {
 		e := evaluators.Get().(*rules.Evaluator)
@@ -41,13 +42,9 @@ func handler[Tx any](s *rules.Sink, meter *rules.Meter, apply func(context.Conte
 		for i := range all {
 			changes = append(changes, all[i].changes...)
 		}
-		return apply(ctx, tx, all[0].partition, changes)
+		return in(tx, all[0].partition).Apply(ctx, changes)
 	}
-	var headers []waltz.Header
-	for _, h := range s.Headers {
-		headers = append(headers, waltz.Header(h))
-	}
-	return applier.OnHeaders(headers, decode, write, func(t transaction) []string {
+	return applier.OnHeaders(headersOf(s), decode, write, func(t transaction) []string {
 		keys := make([]string, len(t.changes))
 		for i := range t.changes {
 			keys[i] = t.changes[i].Key()
@@ -61,4 +58,12 @@ func asTransaction(c waltz.Committed) rules.Transaction {
 	return rules.Transaction{
 		Partition: int32(c.Partition), ID: int64(c.ID), Header: int32(c.Header), Time: c.Time.Truncate(time.Microsecond), Key: c.Key, Data: c.Data,
 	}
+}
+
+// headersOf returns the headers of the transactions that the rules read. nil means all.
+func headersOf(s *rules.Sink) (headers []waltz.Header) {
+	for _, h := range s.Headers {
+		headers = append(headers, waltz.Header(h))
+	}
+	return headers
 }

@@ -310,22 +310,17 @@ func rowsRead(r report, sink *Sink, log applier.Log, changes []rules.Change) (n 
 	require.NoError(r, sink.spec.setOptions(&o))
 	query := rowsReadQuery(r)
 	layout := sink.spec.layout(r.dialect(), 1)
+	apply := func(ctx context.Context, b tables.Batch) error {
+		counter := func(n *int) error { return upkeep.First(ctx, b.Conn(), query, n) }
+		n = countDuring(r, counter, func() error { return b.Apply(ctx, changes) })
+		return nil
+	}
 	if r.on("postgres") {
 		v, err := postgres.OpenLog(r.Context(), log, r.db, o)
-		_, err = try(r.Context(), v, err, 0, changes, func(ctx context.Context, tx *postgres.Tx, p int32, changes []rules.Change) ([]tables.Difference, error) {
-			counter := func(n *int) error { return tx.QueryRow(ctx, query).Scan(n) }
-			n = countDuring(r, counter, func() error { return layout.ApplyPostgreSQL(ctx, tx, p, changes) })
-			return nil, nil
-		})
-		require.NoError(r, err)
+		require.NoError(r, try(r.Context(), v, err, 0, layout.InPostgreSQL, apply))
 		return n
 	}
 	v, err := mysql.OpenLog(r.Context(), log, r.db, o)
-	_, err = try(r.Context(), v, err, 0, changes, func(ctx context.Context, tx *mysql.Tx, p int32, changes []rules.Change) ([]tables.Difference, error) {
-		counter := func(n *int) error { return tx.QueryRowContext(ctx, query).Scan(n) }
-		n = countDuring(r, counter, func() error { return layout.ApplyMySQL(ctx, tx, p, changes) })
-		return nil, nil
-	})
-	require.NoError(r, err)
+	require.NoError(r, try(r.Context(), v, err, 0, layout.InMySQL, apply))
 	return n
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -267,7 +268,7 @@ func TestNewVersionsKeepDiscards(t *testing.T) {
 		next := picky(2, "100", "dead_letter")
 		v, err := next.OpenLog(r.Context(), applier.FromClient(c), applier.Options{})
 		require.NoError(r, err)
-		b := &builder{view: v.(retryView)}
+		b := &builder{view: v.(tables.Applier)}
 		require.NoError(r, b.running(r.Context(), func(ctx context.Context) error { return v.WaitFor(ctx, 0, last) }))
 		require.NoError(r, v.Close())
 		require.NoError(r, next.Promote(r.Context()))

@@ -12,7 +12,6 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/sinks/internal/share"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -108,15 +107,4 @@ func unshared(log applier.Log) applier.Log {
 		return shared.Log
 	}
 	return log
-}
-
-// began moves the marks of a new view to those from which it begins.
-func began[Tx, S any](ctx context.Context, v *applier.Applier[Tx, S], err error, start []int64) (retryView, error) {
-	if err != nil {
-		return nil, err
-	}
-	if err := tables.Begin(ctx, v, start); err != nil {
-		return nil, errors.Join(err, v.Close())
-	}
-	return v, nil
 }

@@ -72,17 +72,13 @@ func (v *comparison) chosen(view *rules.View, cells []rules.Value) bool {
 
 // readLog reads the log up to the marks.
 func (v *comparison) readLog(ctx context.Context) error {
-	var headers []waltz.Header
-	for _, h := range v.sink.rules.Headers {
-		headers = append(headers, waltz.Header(h))
-	}
 	e := v.sink.rules.Evaluator()
 	for p, end := range v.marks {
 		start := waltz.ID(v.start[p])
 		if end <= start {
 			continue
 		}
-		feed, err := v.client.Subscribe(ctx, waltz.SubscribeOptions{Partition: waltz.Partition(p), From: start + 1, Headers: headers})
+		feed, err := v.client.Subscribe(ctx, waltz.SubscribeOptions{Partition: waltz.Partition(p), From: start + 1, Headers: headersOf(v.sink.rules)})
 		if err != nil {
 			return err
 		}

@@ -47,12 +47,6 @@ func (s *Sink) OpenLog(ctx context.Context, log applier.Log, o applier.Options) 
 	return opener{current, log, o}.openPublished(ctx)
 }
 
-// retryView is a [View] that can also apply its dead letters, whether it runs or not.
-type retryView interface {
-	View
-	Retry(ctx context.Context, p waltz.Partition, first, last waltz.ID) (applier.Retried, error)
-}
-
 // opener creates the tables of one version, and opens their applier.
 type opener struct {
 	*spec
@@ -61,7 +55,7 @@ type opener struct {
 }
 
 // openPublished returns the view when readers see the file's SQL views.
-func (op opener) openPublished(ctx context.Context) (retryView, error) {
+func (op opener) openPublished(ctx context.Context) (tables.Applier, error) {
 	d, err := op.db.dialect()
 	if err != nil {
 		return nil, err
@@ -82,18 +76,18 @@ func (op opener) openPublished(ctx context.Context) (retryView, error) {
 
 // maintained is the view of a sink whose materialized views need work beside the batches.
 type maintained struct {
-	retryView
+	tables.Applier
 	db         database
 	maintainer *maintain.Maintainer
 }
 
 // Run implements [View].
 func (v *maintained) Run(ctx context.Context) error {
-	return v.db.withRegistry(func(r *tables.Registry) error { return v.maintainer.Run(ctx, r, v.retryView) })
+	return v.db.withRegistry(func(r *tables.Registry) error { return v.maintainer.Run(ctx, r, v.Applier) })
 }
 
 // open creates the tables, calls publish for their SQL views, and returns the view.
-func (op opener) open(ctx context.Context, l tables.Layout, publish func() error) (retryView, error) {
+func (op opener) open(ctx context.Context, l tables.Layout, publish func() error) (tables.Applier, error) {
 	o := op.given
 	if err := op.setOptions(&o); err != nil {
 		return nil, err
@@ -117,19 +111,19 @@ func (op opener) open(ctx context.Context, l tables.Layout, publish func() error
 }
 
 // applierFor opens the applier of the tables. A new one begins at the marks in start.
-func (op opener) applierFor(ctx context.Context, o applier.Options, l tables.Layout, start []int64) (retryView, error) {
+func (op opener) applierFor(ctx context.Context, o applier.Options, l tables.Layout, start []int64) (tables.Applier, error) {
 	names := op.kindNames(ctx)
 	op.rules.WarnTo(func(text string) { op.db.logger(o.Logger).Warn(text, "sink", op.rules.Name) })
 	switch l.Dialect {
 	case sqldialect.SQLite:
-		v, err := sqlite.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, op.options.Meter, l.ApplySQLite).NamedBy(names))
-		return began(ctx, v, err, start)
+		v, err := sqlite.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, op.options.Meter, l.InSQLite).NamedBy(names))
+		return tables.Begin(ctx, v, err, start)
 	case sqldialect.PostgreSQL:
-		v, err := postgres.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, op.options.Meter, l.ApplyPostgreSQL).NamedBy(names))
-		return began(ctx, v, err, start)
+		v, err := postgres.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, op.options.Meter, l.InPostgreSQL).NamedBy(names))
+		return tables.Begin(ctx, v, err, start)
 	}
-	v, err := mysql.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, op.options.Meter, l.ApplyMySQL).NamedBy(names))
-	return began(ctx, v, err, start)
+	v, err := mysql.OpenLog(ctx, op.log, op.db.address, o, handler(op.rules, op.options.Meter, l.InMySQL).NamedBy(names))
+	return tables.Begin(ctx, v, err, start)
 }
 
 // install creates the tables, and returns the high-water marks from which the sink began.

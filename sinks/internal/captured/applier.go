@@ -2,7 +2,6 @@ package captured
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"time"
 
@@ -12,19 +11,12 @@ import (
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
-	"github.com/waltz-log/waltz/sinks/internal/maintain"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// view is the applier of a version, for any kind of database.
-type view interface {
-	maintain.Applier
-	Close() error
-}
-
 // openApplier opens the applier of the version. A new one begins where the version's definition says.
-func (f *follower) openApplier(ctx context.Context, w *writer) (view, error) {
+func (f *follower) openApplier(ctx context.Context, w *writer) (tables.Applier, error) {
 	o := f.Applier
 	o.Name = f.store.sink
 	o.Version = f.version.Version
@@ -40,27 +32,18 @@ func (f *follower) openApplier(ctx context.Context, w *writer) (view, error) {
 			hook(p, transactions, mark, took)
 		}
 	}
-	l, start := f.bound.Layout, f.version.start()
+	l := f.bound.Layout
+	start := []int64{capture.Partition: int64(f.version.start())}
 	switch l.Dialect {
 	case sqldialect.SQLite:
 		a, err := sqlite.OpenLog(ctx, f.gate, f.DB, o, handler(w, l.InSQLite))
-		return begin(ctx, a, err, start)
+		return tables.Begin(ctx, a, err, start)
 	case sqldialect.PostgreSQL:
 		a, err := postgres.OpenLog(ctx, f.gate, f.DB, o, handler(w, l.InPostgreSQL))
-		return begin(ctx, a, err, start)
+		return tables.Begin(ctx, a, err, start)
 	}
 	a, err := mysql.OpenLog(ctx, f.gate, f.DB, o, handler(w, l.InMySQL))
-	return begin(ctx, a, err, start)
-}
-
-func begin[Tx, S any](ctx context.Context, a *applier.Applier[Tx, S], err error, start waltz.ID) (view, error) {
-	if err != nil {
-		return nil, err
-	}
-	if err := tables.Begin(ctx, a, []int64{capture.Partition: int64(start)}); err != nil {
-		return nil, errors.Join(err, a.Close())
-	}
-	return a, nil
+	return tables.Begin(ctx, a, err, start)
 }
 
 // warnings passes only warnings and errors. The runner starts and stops appliers often, and logs the sink's

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -20,7 +21,7 @@ type follower struct {
 	*Runner
 	version *version
 	bound   *Bound
-	applier view
+	applier tables.Applier
 	gate    *gate
 
 	cancel  atomic.Pointer[context.CancelFunc] // ends the applier's present run

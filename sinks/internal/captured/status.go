@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -137,7 +138,7 @@ type Monitor struct {
 	report   report
 	progress Progress
 	rebuilds int64 // as last read
-	applier  view
+	applier  tables.Applier
 }
 
 // Needed returns the lowest ID in [capture.Partition] that the sink needs. It is 0 until that is known.
@@ -173,7 +174,7 @@ func (m *Monitor) Shows(id waltz.ID) bool {
 	return a != nil && state == Following && a.Status()[0].HighWaterMark >= id
 }
 
-func (m *Monitor) setApplier(a view) {
+func (m *Monitor) setApplier(a tables.Applier) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.applier = a

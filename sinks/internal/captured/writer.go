@@ -65,11 +65,11 @@ type writer struct {
 }
 
 // handler returns a writer as the handler of an applier. in gives it the applier's SQL transaction.
-func handler[Tx any](w *writer, in func(Tx) tables.Batch) applier.Handler[Tx] {
+func handler[Tx any](w *writer, in func(Tx, int32) tables.Batch) applier.Handler[Tx] {
 	p := parserOf(w.reader.Name)
 	names := map[waltz.Header]string{p.commit: w.reader.Name.Kind(capture.KindCommit), p.manifest: w.reader.Name.Kind(capture.KindManifest)}
 	apply := func(ctx context.Context, tx Tx, records []record) error {
-		b := &batch{writer: w, tx: in(tx)}
+		b := &batch{writer: w, tx: in(tx, int32(capture.Partition))}
 		return b.apply(ctx, records)
 	}
 	return applier.OnHeaders([]waltz.Header{p.commit, p.manifest}, p.parse, apply, nil).NamedBy(names)

@@ -14,7 +14,6 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 const (
@@ -23,13 +22,6 @@ const (
 	// firstPoll is the delay before the first poll. A sink that ends sooner, as in a test, makes none.
 	firstPoll = 50 * time.Millisecond
 )
-
-// Applier applies the log to the tables of a version.
-type Applier interface {
-	Run(ctx context.Context) error
-	Status() []applier.PartitionStatus
-	WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error
-}
 
 // Maintainer maintains one version of a sink. It is for one caller at a time.
 type Maintainer struct {
@@ -52,7 +44,7 @@ type Maintainer struct {
 }
 
 // Run runs an applier, and maintains its version meanwhile. If one of the two fails, both end.
-func (m *Maintainer) Run(ctx context.Context, r *tables.Registry, a Applier) error {
+func (m *Maintainer) Run(ctx context.Context, r *tables.Registry, a tables.Applier) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	m.cleanUp = fill.NewChore(pollEvery)
@@ -71,7 +63,7 @@ func (m *Maintainer) Run(ctx context.Context, r *tables.Registry, a Applier) err
 	return errors.Join(err, failed)
 }
 
-func (m *Maintainer) step(ctx context.Context, r *tables.Registry, a Applier, seen look) error {
+func (m *Maintainer) step(ctx context.Context, r *tables.Registry, a tables.Applier, seen look) error {
 	if !m.known.version.SameState(&seen.version) {
 		// The applier reports a database that does not answer, or that has lost the version.
 		if m.compare(ctx, r) != nil {

@@ -85,7 +85,7 @@ const caughtUpLag = 5000
 
 // fillWhenCaughtUp fills the materialized views of a version that nobody reads yet. It waits until the
 // tables are near the end of the log, or come no nearer.
-func (m *Maintainer) fillWhenCaughtUp(ctx context.Context, r *tables.Registry, a Applier) error {
+func (m *Maintainer) fillWhenCaughtUp(ctx context.Context, r *tables.Registry, a tables.Applier) error {
 	for before := waltz.ID(math.MaxInt64); ; {
 		lag, err := m.catchUp(ctx, a)
 		if err != nil {
@@ -103,7 +103,7 @@ func (m *Maintainer) fillWhenCaughtUp(ctx context.Context, r *tables.Registry, a
 }
 
 // catchUp waits for the present end of the log, and returns how many transactions were missing.
-func (m *Maintainer) catchUp(ctx context.Context, a Applier) (lag waltz.ID, err error) {
+func (m *Maintainer) catchUp(ctx context.Context, a tables.Applier) (lag waltz.ID, err error) {
 	for _, p := range a.Status() {
 		end, err := m.Source.HighWaterMark(ctx, p.Partition)
 		if err != nil {

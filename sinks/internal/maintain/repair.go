@@ -7,7 +7,7 @@ import (
 )
 
 // repair fills the broken views again, if the SELECT of one of them works by now.
-func (m *Maintainer) repair(ctx context.Context, r *tables.Registry, a Applier, seen look) error {
+func (m *Maintainer) repair(ctx context.Context, r *tables.Registry, a tables.Applier, seen look) error {
 	partitions := a.Status()
 	if !m.repairer.Due(partitions, &seen.states) {
 		return nil

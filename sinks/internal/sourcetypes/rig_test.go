@@ -193,7 +193,7 @@ func newTarget(t *testing.T, d sqldialect.Dialect, address string, views []rules
 // applying returns a function that writes changes in a transaction of an applier.
 func applying[Tx, S any](t *testing.T, address string,
 	open func(context.Context, applier.Log, string, applier.Options, ...applier.Handler[Tx]) (*applier.Applier[Tx, S], error),
-	in func(Tx) tables.Batch,
+	in func(Tx, int32) tables.Batch,
 ) func([]rules.Change) error {
 	ctx := t.Context()
 	a, err := open(ctx, memlog.New("log", 1), address, applier.Options{Name: "reports", Version: 1, Logger: slog.New(slog.DiscardHandler)})
@@ -206,7 +206,7 @@ func applying[Tx, S any](t *testing.T, address string,
 		mark++
 		return a.Database().Apply(ctx, &driver.Step[Tx]{
 			Ref: marks[0].Ref, Old: mark - 1, New: mark, Transactions: 1,
-			Work: func(ctx context.Context, tx Tx) error { return in(tx).Apply(ctx, changes) },
+			Work: func(ctx context.Context, tx Tx) error { return in(tx, 0).Apply(ctx, changes) },
 		})
 	}
 }

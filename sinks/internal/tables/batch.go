@@ -2,6 +2,8 @@ package tables
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
@@ -12,41 +14,110 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
-// Batch is an SQL transaction of an applier for partition 0, in any kind of database.
+// Batch writes the changes of one partition in an applier's SQL transaction, in any kind of database.
 type Batch struct {
-	layout Layout
+	Layout
 	w      writer
+	views  *upkeep.Program // nil without materialized views
+	dryRun *watcher        // nil except in [Batch.Try]
 }
 
 // InSQLite returns the batch of a transaction.
-func (l Layout) InSQLite(tx sqlite.Tx) Batch { return Batch{l, &sqliteWriter{l, inTx{tx}, tx, 0}} }
+func (l Layout) InSQLite(tx sqlite.Tx, partition int32) Batch {
+	return Batch{Layout: l, w: &sqliteWriter{writerBase{l, sqltable.Standard(tx), partition}, tx}}
+}
 
 // InPostgreSQL returns the batch of a transaction.
-func (l Layout) InPostgreSQL(tx *postgres.Tx) Batch { return Batch{l, &postgresWriter{l, tx, 0}} }
+func (l Layout) InPostgreSQL(tx *postgres.Tx, partition int32) Batch {
+	return Batch{Layout: l, w: &postgresWriter{writerBase{l, postgresConn{tx}, partition}, tx}}
+}
 
 // InMySQL returns the batch of a transaction.
-func (l Layout) InMySQL(tx *mysql.Tx) Batch { return Batch{l, &mysqlWriter{l, inTx{tx}, tx, 0}} }
+func (l Layout) InMySQL(tx *mysql.Tx, partition int32) Batch {
+	return Batch{Layout: l, w: &mysqlWriter{writerBase{l, sqltable.Standard(tx), partition}, tx}}
+}
 
 // Apply writes changes, also to the materialized views. It may be called again for further ones.
-func (b Batch) Apply(ctx context.Context, changes []rules.Change) error {
-	return b.layout.apply(ctx, b.w, changes, nil)
+func (b Batch) Apply(ctx context.Context, changes []rules.Change) (err error) {
+	if len(changes) == 0 {
+		return nil
+	}
+	b.views, err = b.program(ctx, b.w)
+	if err != nil {
+		return err
+	}
+	return b.applyInOrder(ctx, changes)
 }
 
 // Load is like Apply, but faster for changes of mirrors that mostly put new rows.
 func (b Batch) Load(ctx context.Context, changes []rules.Change) error {
 	if w, is := b.w.(*postgresWriter); is {
-		return b.layout.apply(ctx, postgresLoader{w}, changes, nil)
+		b.w = postgresLoader{w}
 	}
 	return b.Apply(ctx, changes)
 }
 
 // Conn returns the transaction, for other statements.
-func (b Batch) Conn() sqltable.Conn { return conn{b.w} }
+func (b Batch) Conn() sqltable.Conn { return b.w }
 
 // Unlimit lifts PostgreSQL's limits on the time of the transaction and of its statements.
 func (b Batch) Unlimit(ctx context.Context) error {
-	if b.layout.Dialect != sqldialect.PostgreSQL {
+	if b.Dialect != sqldialect.PostgreSQL {
 		return nil
 	}
 	return upkeep.ExecAll(ctx, b.Conn(), "SELECT set_config(name, '0', true) FROM pg_settings WHERE name IN ('statement_timeout', 'transaction_timeout')")
+}
+
+// applyPiece applies changes that concern one row each.
+func (b *Batch) applyPiece(ctx context.Context, changes []rules.Change) error {
+	write := func() error {
+		parts, err := b.parts(ctx, changes)
+		for _, part := range parts {
+			if err == nil {
+				err = b.applyPart(ctx, part)
+			}
+		}
+		return err
+	}
+	if b.views == nil {
+		return write()
+	}
+	known, err := b.upsertEffects(ctx, changes)
+	if err != nil {
+		return err
+	}
+	work := b.viewWork(changes, known)
+	if b.dryRun == nil {
+		return b.Keeper.Apply(ctx, work, write)
+	}
+	work.Watch = b.dryRun.read
+	work.Broken, err = b.store().BrokenIn(ctx, work.Conn, b.views.Plan)
+	if err != nil {
+		return err
+	}
+	return work.Run(ctx, write)
+}
+
+func (b *Batch) applyPart(ctx context.Context, changes []rules.Change) error {
+	begin := time.Now()
+	all, err := Fold(b.Layout, changes, loaderOf(ctx, b.w))
+	if b.Meter != nil {
+		b.Meter.Fold.Add(int64(time.Since(begin)))
+	}
+	if err != nil {
+		return err
+	}
+	for _, f := range slices.Backward(all) { // for foreign keys
+		if len(f.Deletes) > 0 {
+			if err := b.w.delete(ctx, f.View, f.Deletes); err != nil {
+				return b.blame(f.View, changes, err)
+			}
+		}
+	}
+	for i := range all {
+		if err := b.w.write(ctx, &all[i]); err != nil {
+			return b.blame(all[i].View, changes, err)
+		}
+	}
+	return nil
 }

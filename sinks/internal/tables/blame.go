@@ -27,7 +27,7 @@ func failure(c *rules.Change, code, column string, err error) error {
 
 // blame adds the table and the rule to an error of the database. If several rules can be the cause, it
 // names them all. The applier divides the batch until a transaction is alone, so those are few.
-func (l Layout) blame(v *rules.View, changes []rules.Change, err error) error {
+func (b *Batch) blame(v *rules.View, changes []rules.Change, err error) error {
 	if _, blamed := errors.AsType[*rules.Error](err); blamed {
 		return err
 	}
@@ -36,7 +36,7 @@ func (l Layout) blame(v *rules.View, changes []rules.Change, err error) error {
 	inserts := func(c *rules.Change) bool { return c.Op() == rules.Insert }
 	switch columns := tooLarge(v, changes, err); {
 	case is(err, nullValue) && strings.Contains(err.Error(), partitionColumn), // see changes
-		is(err, duplicateKey) && l.Spread(v) == rules.Exclusive && !l.External: // it was not there when it was read
+		is(err, duplicateKey) && b.Spread(v) == rules.Exclusive && !b.External: // it was not there when it was read
 		e.Code, e.Text = rules.CodePartition, otherPartition
 	case is(err, duplicateKey) && len(ruleNames(v, changes, inserts)) > 0:
 		e.Code, e.Text, suspect = rules.CodeExists, existsAlready, inserts

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier"
-	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -24,17 +23,17 @@ var cascading = [3]string{
 // parts divides a batch where the order of its changes matters to a foreign key. The deletes of a
 // part are executed first. If a line has moved to another order, and the old order is then deleted,
 // ON DELETE CASCADE would take the line with it. So such a delete begins a new part.
-func (l Layout) parts(ctx context.Context, w writer, changes []rules.Change, p *upkeep.Program) ([][]rules.Change, error) {
-	if !l.External || !slices.ContainsFunc(changes, func(c rules.Change) bool { return c.Op() == rules.Delete }) {
+func (b *Batch) parts(ctx context.Context, changes []rules.Change) ([][]rules.Change, error) {
+	if !b.External || !slices.ContainsFunc(changes, func(c rules.Change) bool { return c.Op() == rules.Delete }) {
 		return [][]rules.Change{changes}, nil
 	}
-	parents, err := l.parents(ctx, w)
+	parents, err := b.parents(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("look at the foreign keys: %w", err)
 	}
 	for child, all := range parents {
-		if p != nil && p.Reads[l.Table(child)] != nil { // the key was added while the sink was running
-			return nil, applier.WithClass(applier.ClassConfiguration, cascadeError(l.Table(child), l.Table(all[0])))
+		if b.views != nil && b.views.Reads[b.Table(child)] != nil { // the key was added while the sink was running
+			return nil, applier.WithClass(applier.ClassConfiguration, cascadeError(b.Table(child), b.Table(all[0])))
 		}
 	}
 	var parts [][]rules.Change
@@ -54,13 +53,13 @@ func (l Layout) parts(ctx context.Context, w writer, changes []rules.Change, p *
 }
 
 // parents returns, for each table, those whose deletes can reach it, also through other tables.
-func (l Layout) parents(ctx context.Context, w writer) (map[*rules.View][]*rules.View, error) {
-	views, queries := map[string]*rules.View{}, make([]string, len(l.Sink.Views))
-	for i, v := range l.Sink.Views {
-		views[l.Table(v)], queries[i] = v, fmt.Sprintf(cascading[l.Dialect], l.Table(v))
+func (b *Batch) parents(ctx context.Context) (map[*rules.View][]*rules.View, error) {
+	views, queries := map[string]*rules.View{}, make([]string, len(b.Sink.Views))
+	for i, v := range b.Sink.Views {
+		views[b.Table(v)], queries[i] = v, fmt.Sprintf(cascading[b.Dialect], b.Table(v))
 	}
 	parents := map[*rules.View][]*rules.View{}
-	err := w.query(ctx, strings.Join(queries, " UNION ALL "), nil, func(rows scanner) error {
+	err := b.w.Query(ctx, strings.Join(queries, " UNION ALL "), nil, func(rows scanner) error {
 		for rows.Next() {
 			var child, parent string
 			if err := rows.Scan(&child, &parent); err != nil {

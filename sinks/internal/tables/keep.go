@@ -44,20 +44,20 @@ func readFingerprint(ctx context.Context, c sqltable.Conn, sink string, version 
 	return fingerprint, err
 }
 
-// batch returns the work that some changes mean for the materialized views.
-func (l Layout) batch(c sqltable.Conn, p *upkeep.Program, changes []rules.Change, known map[*rules.View]effects) *upkeep.Batch {
-	keys := &upkeep.Changes{Dialect: l.Dialect}
-	for _, v := range l.Sink.Views {
-		if columns, read := p.Reads[l.Table(v)]; read {
-			keys.Add(l.Table(v), l.changedRows(v, columnSet(v, columns), changes, known[v]))
+// viewWork returns the work that some changes mean for the materialized views.
+func (b *Batch) viewWork(changes []rules.Change, known map[*rules.View]effects) *upkeep.Batch {
+	keys := &upkeep.Changes{Dialect: b.Dialect}
+	for _, v := range b.Sink.Views {
+		if columns, read := b.views.Reads[b.Table(v)]; read {
+			keys.Add(b.Table(v), b.changedRows(v, columnSet(v, columns), changes, known[v]))
 		}
 	}
-	return &upkeep.Batch{Store: l.store(), Program: p, Conn: c, Keys: keys, Concurrent: l.Partitions > 1}
+	return &upkeep.Batch{Store: b.store(), Program: b.views, Conn: b.w, Keys: keys, Concurrent: b.Partitions > 1}
 }
 
 // changedRows returns the rows that a batch changes in a table. It skips writes that change none of
 // some columns.
-func (l Layout) changedRows(v *rules.View, read rules.ColumnSet, changes []rules.Change, upserts effects) upkeep.Rows {
+func (b *Batch) changedRows(v *rules.View, read rules.ColumnSet, changes []rules.Change, upserts effects) upkeep.Rows {
 	var rows upkeep.Rows
 	for i := range v.Keys {
 		rows.Key = append(rows.Key, v.Columns[i].Type)
@@ -69,7 +69,7 @@ func (l Layout) changedRows(v *rules.View, read rules.ColumnSet, changes []rules
 		if c.View != v || c.Op() == rules.Update && !c.Has.Overlaps(read) {
 			continue
 		}
-		key = appendKey(l.Dialect, key[:0], v, c.Cells)
+		key = appendKey(b.Dialect, key[:0], v, c.Cells)
 		effect := upserts[string(key)]
 		if effect == keeps {
 			continue
@@ -82,9 +82,9 @@ func (l Layout) changedRows(v *rules.View, read rules.ColumnSet, changes []rules
 		}
 		rows.Changed[n].Deleted = c.Op() == rules.Delete
 	}
-	slices.SortFunc(rows.Changed, func(a, b upkeep.Row) int { return compareKeys(v, a.Cells, b.Cells) })
+	slices.SortFunc(rows.Changed, func(x, y upkeep.Row) int { return compareKeys(v, x.Cells, y.Cells) })
 	rows.Has = func(cells []schema.Value) bool {
-		key = appendKey(l.Dialect, key[:0], v, cells)
+		key = appendKey(b.Dialect, key[:0], v, cells)
 		_, has := byKey[string(key)]
 		return has
 	}

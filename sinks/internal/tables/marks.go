@@ -3,7 +3,6 @@ package tables
 import (
 	"context"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
@@ -23,14 +22,4 @@ func (r *Registry) Lacks(ctx context.Context, sink string, version int, other Ve
 		return 0, 0, nil
 	}
 	return r.state().Lacks(ctx, viewstate.View{Name: sink, Version: version}, other.Version, p, txn.ID(other.Start[p]))
-}
-
-// Begin moves the marks of a new version to those from which it begins. start has them by partition.
-func Begin[Tx, S any](ctx context.Context, v *applier.Applier[Tx, S], start []int64) error {
-	for _, p := range v.Partitions() {
-		if err := v.StartAfter(ctx, p, txn.ID(start[p])); err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -10,32 +10,20 @@ import (
 
 // mysqlWriter writes many rows with each statement.
 type mysqlWriter struct {
-	Layout
-	inTx
-	tx        *mysql.Tx
-	partition int32
-}
-
-// ApplyMySQL writes the changes of one partition.
-func (l Layout) ApplyMySQL(ctx context.Context, tx *mysql.Tx, partition int32, changes []rules.Change) error {
-	return l.apply(ctx, &mysqlWriter{l, inTx{tx}, tx, partition}, changes, nil)
-}
-
-// TryMySQL is like ApplyMySQL, and returns the rows that change. The caller rolls them back.
-func (l Layout) TryMySQL(ctx context.Context, tx *mysql.Tx, partition int32, changes []rules.Change) ([]Difference, error) {
-	return l.try(ctx, &mysqlWriter{l, inTx{tx}, tx, partition}, changes)
+	writerBase
+	tx *mysql.Tx
 }
 
 func (w *mysqlWriter) load(ctx context.Context, v *rules.View, keys []Row, read func(scanner) error) error {
-	selected, end := w.loaded(v, w.partition)
+	selected, end := w.loaded(v)
 	if w.contended(v) {
 		end += " FOR UPDATE"
 	}
-	return w.described(v).SelectMySQL(ctx, conn{w}, selected, end, cellsOf(keys), read)
+	return w.described(v).SelectMySQL(ctx, w.Conn, selected, end, cellsOf(keys), read)
 }
 
 func (w *mysqlWriter) delete(ctx context.Context, v *rules.View, rows []Row) error {
-	return w.described(v).DeleteMySQL(ctx, conn{w}, w.own(v, w.partition), cellsOf(rows))
+	return w.described(v).DeleteMySQL(ctx, w.Conn, w.own(v), cellsOf(rows))
 }
 
 func (w *mysqlWriter) write(ctx context.Context, f *Folded) error {
@@ -43,7 +31,7 @@ func (w *mysqlWriter) write(ctx context.Context, f *Folded) error {
 }
 
 func (w *mysqlWriter) update(ctx context.Context, v *rules.View, rows []Row) error {
-	return w.described(v).UpdateMySQL(ctx, conn{w}, columnsOf(v, rows[0])[v.Keys:], w.own(v, w.partition), cellsOf(rows))
+	return w.described(v).UpdateMySQL(ctx, w.Conn, columnsOf(v, rows[0])[v.Keys:], w.own(v), cellsOf(rows))
 }
 
 func (w *mysqlWriter) insert(ctx context.Context, v *rules.View, rows []Row) error {

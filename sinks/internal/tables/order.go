@@ -16,17 +16,8 @@ import (
 // truncatePage is the number of rows that a truncate deletes at a time.
 const truncatePage = 5000
 
-// pieces writes the changes of a batch in their order.
-type pieces struct {
-	Layout
-	w writer
-	// write gets changes that concern one row each.
-	write func(changes []rules.Change) error
-	// watched reports whether write must see each row that a truncate deletes.
-	watched func(v *rules.View) bool
-}
-
-func (p pieces) run(ctx context.Context, changes []rules.Change) error {
+// applyInOrder writes the pieces one after the other.
+func (b *Batch) applyInOrder(ctx context.Context, changes []rules.Change) error {
 	from, cloned := 0, false
 	for i := range changes {
 		c := &changes[i]
@@ -36,17 +27,17 @@ func (p pieces) run(ctx context.Context, changes []rules.Change) error {
 		if c.Err != nil {
 			return c.Err
 		}
-		if err := p.flush(changes[from:i]); err != nil {
+		if err := b.flush(ctx, changes[from:i]); err != nil {
 			return err
 		}
 		if c.Op() == rules.Truncate {
-			if err := p.truncate(ctx, c); err != nil {
+			if err := b.truncate(ctx, c); err != nil {
 				return err
 			}
 			from = i + 1
 			continue
 		}
-		old, err := p.row(ctx, c.View, c.From)
+		old, err := b.row(ctx, c.View, c.From)
 		if err != nil {
 			return err
 		}
@@ -56,19 +47,37 @@ func (p pieces) run(ctx context.Context, changes []rules.Change) error {
 		changes[i] = c.Completed(old)
 		from = i
 	}
-	return p.flush(changes[from:])
+	return b.flush(ctx, changes[from:])
 }
 
-func (p pieces) flush(changes []rules.Change) error {
+func (b *Batch) flush(ctx context.Context, changes []rules.Change) error {
 	if len(changes) == 0 {
 		return nil
 	}
-	return p.write(changes)
+	if b.dryRun == nil {
+		return b.applyPiece(ctx, changes)
+	}
+	if err := b.dryRun.readTables(ctx, b.Layout, b.w, changes, false); err != nil {
+		return err
+	}
+	if err := b.applyPiece(ctx, changes); err != nil {
+		return err
+	}
+	return b.dryRun.readTables(ctx, b.Layout, b.w, changes, true)
+}
+
+// watched reports whether views or a dry run must see each row that a truncate deletes.
+func (b *Batch) watched(v *rules.View) bool {
+	if b.views == nil {
+		return b.dryRun != nil
+	}
+	_, read := b.views.Reads[b.Table(v)]
+	return read || b.External || b.dryRun != nil
 }
 
 // row returns the row with a key, or nil.
-func (p pieces) row(ctx context.Context, v *rules.View, key []rules.Value) (row []rules.Value, err error) {
-	err = loaderOf(ctx, p.w)(v, []Row{{Cells: key}}, func(cells []rules.Value, _ bool) error {
+func (b *Batch) row(ctx context.Context, v *rules.View, key []rules.Value) (row []rules.Value, err error) {
+	err = loaderOf(ctx, b.w)(v, []Row{{Cells: key}}, func(cells []rules.Value, _ bool) error {
 		row = slices.Clone(cells)
 		return nil
 	})
@@ -78,30 +87,30 @@ func (p pieces) row(ctx context.Context, v *rules.View, key []rules.Value) (row 
 var errTruncateOrder = errors.New("a truncate has no order with the changes in other partitions: use a log with one partition, or let the source send a delete for each row")
 
 // truncate deletes all rows of a table, in bounded memory.
-func (p pieces) truncate(ctx context.Context, c *rules.Change) error {
+func (b *Batch) truncate(ctx context.Context, c *rules.Change) error {
 	v := c.View
-	if p.Spread(v) != rules.Shared {
+	if b.Spread(v) != rules.Shared {
 		return failure(c, rules.CodeData, "", errTruncateOrder)
 	}
-	if !p.watched(v) {
-		if _, err := p.w.exec(ctx, "DELETE FROM "+p.Dialect.Quote(p.Table(v)), nil); err != nil {
-			return p.blame(v, []rules.Change{*c}, err)
+	if !b.watched(v) {
+		if err := b.w.Exec(ctx, "DELETE FROM "+b.Dialect.Quote(b.Table(v))); err != nil {
+			return b.blame(v, []rules.Change{*c}, err)
 		}
 		return nil
 	}
-	keys := p.described(v)
+	keys := b.described(v)
 	keys.Columns = keys.Columns[:v.Keys]
 	page := sqltable.Page{Limit: truncatePage}
 	for {
 		var deletes []rules.Change
-		err := keys.LoadPage(ctx, conn{p.w}, page, func(key []rules.Value) error {
+		err := keys.LoadPage(ctx, b.w, page, func(key []rules.Value) error {
 			deletes = append(deletes, c.Deletion(key))
 			return nil
 		})
 		if err != nil {
 			return fmt.Errorf("read the keys of table %s for a truncate: %w", v.Table, err)
 		}
-		if err := p.flush(deletes); err != nil || len(deletes) < page.Limit {
+		if err := b.flush(ctx, deletes); err != nil || len(deletes) < page.Limit {
 			return err
 		}
 		page.After = deletes[len(deletes)-1].Cells[:v.Keys]

@@ -13,20 +13,8 @@ import (
 // postgresWriter writes all rows of a table with one statement, which gets an array for each
 // column.
 type postgresWriter struct {
-	Layout
-	tx        *postgres.Tx
-	partition int32
-}
-
-// ApplyPostgreSQL writes the changes of one partition.
-func (l Layout) ApplyPostgreSQL(ctx context.Context, tx *postgres.Tx, partition int32, changes []rules.Change) error {
-	return l.apply(ctx, &postgresWriter{l, tx, partition}, changes, nil)
-}
-
-// TryPostgreSQL is like ApplyPostgreSQL, and returns the rows that change. The caller rolls them
-// back.
-func (l Layout) TryPostgreSQL(ctx context.Context, tx *postgres.Tx, partition int32, changes []rules.Change) ([]Difference, error) {
-	return l.try(ctx, &postgresWriter{l, tx, partition}, changes)
+	writerBase
+	tx *postgres.Tx
 }
 
 // given returns some columns of rows as a table k, with its arguments, and the condition that joins it
@@ -43,33 +31,18 @@ func (w *postgresWriter) given(v *rules.View, columns []int, rows []Row) (table,
 	return fmt.Sprintf("(SELECT %s FROM %s) AS k", strings.Join(selected, ", "), from), strings.Join(on, " AND "), args
 }
 
-func (w *postgresWriter) query(ctx context.Context, query string, args []any, read func(scanner) error) error {
-	rows, err := w.tx.Query(ctx, query, args...)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	return read(rows)
-}
-
-func (w *postgresWriter) exec(ctx context.Context, query string, args []any) (int64, error) {
-	tag, err := w.tx.Exec(ctx, query, args...)
-	return tag.RowsAffected(), err
-}
-
 func (w *postgresWriter) load(ctx context.Context, v *rules.View, keys []Row, read func(scanner) error) error {
 	table, condition, args := w.given(v, columnsOf(v, Row{}), keys)
-	selected, end := w.loaded(v, w.partition)
+	selected, end := w.loaded(v)
 	if w.contended(v) {
 		end += " ORDER BY t." + strings.Join(w.Dialect.QuoteAll(v.KeyNames()), ", t.") + " FOR NO KEY UPDATE OF t"
 	}
-	return w.query(ctx, fmt.Sprintf("SELECT %s FROM (SELECT t.* FROM %s AS t, %s WHERE %s%s) AS found", selected, w.Dialect.Quote(w.Table(v)), table, condition, end), args, read)
+	return w.Query(ctx, fmt.Sprintf("SELECT %s FROM (SELECT t.* FROM %s AS t, %s WHERE %s%s) AS found", selected, w.Dialect.Quote(w.Table(v)), table, condition, end), args, read)
 }
 
 func (w *postgresWriter) delete(ctx context.Context, v *rules.View, rows []Row) error {
 	table, condition, args := w.given(v, columnsOf(v, Row{}), rows)
-	_, err := w.tx.Exec(ctx, fmt.Sprintf("DELETE FROM %s AS t USING %s WHERE %s%s", w.Dialect.Quote(w.Table(v)), table, condition, w.own(v, w.partition)), args...)
-	return err
+	return w.Exec(ctx, fmt.Sprintf("DELETE FROM %s AS t USING %s WHERE %s%s", w.Dialect.Quote(w.Table(v)), table, condition, w.own(v)), args...)
 }
 
 // write waits for the answer to the last statement, so that an error is told with its table.
@@ -81,8 +54,7 @@ func (w *postgresWriter) write(ctx context.Context, f *Folded) error {
 			if left--; left > 0 {
 				return w.tx.Queue(ctx, query, args...)
 			}
-			_, err := w.tx.Exec(ctx, query, args...)
-			return err
+			return w.Exec(ctx, query, args...)
 		}
 	}
 	if looseKey(f.View) {
@@ -102,7 +74,7 @@ func (w postgresLoader) write(ctx context.Context, f *Folded) error {
 	rest := *f
 	rest.Upserts = nil
 	for _, rows := range f.Upserts { // those of a mirror have all columns
-		if err := w.described(f.View).Vacate(ctx, conn{w}, cellsOf(rows)); err != nil {
+		if err := w.described(f.View).Vacate(ctx, w.Conn, cellsOf(rows)); err != nil {
 			return err
 		}
 		rest.Inserts = slices.Concat(rest.Inserts, rows)
@@ -117,7 +89,7 @@ func (w *postgresWriter) update(v *rules.View, rows []Row) (query string, args [
 	for _, c := range columns[v.Keys:] {
 		set = append(set, fmt.Sprintf("%s = k.%[1]s", w.Dialect.Quote(v.Columns[c].Name)))
 	}
-	return fmt.Sprintf("UPDATE %s AS t SET %s FROM %s WHERE %s%s", w.Dialect.Quote(w.Table(v)), strings.Join(set, ", "), table, condition, w.own(v, w.partition)), args
+	return fmt.Sprintf("UPDATE %s AS t SET %s FROM %s WHERE %s%s", w.Dialect.Quote(w.Table(v)), strings.Join(set, ", "), table, condition, w.own(v)), args
 }
 
 func (w *postgresWriter) upsert(v *rules.View, rows []Row) (query string, args []any) {
@@ -140,4 +112,26 @@ func (w *postgresWriter) insert(v *rules.View, rows []Row) (query string, args [
 		"INSERT INTO %s (%s) SELECT %s%s FROM %s",
 		w.Dialect.Quote(w.Table(v)), w.Dialect.List(w.names(v, columns)...), distinct, strings.Join(selected, ", "), from,
 	), args
+}
+
+// postgresConn is a [sqltable.Conn] that waits for the answer to each statement.
+type postgresConn struct{ tx *postgres.Tx }
+
+func (c postgresConn) Query(ctx context.Context, query string, args []any, read func(scanner) error) error {
+	rows, err := c.tx.Query(ctx, query, args...)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	return read(rows)
+}
+
+func (c postgresConn) Affected(ctx context.Context, query string, args ...any) (int64, error) {
+	tag, err := c.tx.Exec(ctx, query, args...)
+	return tag.RowsAffected(), err
+}
+
+func (c postgresConn) Exec(ctx context.Context, query string, args ...any) error {
+	_, err := c.tx.Exec(ctx, query, args...)
+	return err
 }

@@ -13,25 +13,13 @@ import (
 // sqliteWriter writes row by row, which is as fast as large statements there: nothing goes over
 // a network, and each text is prepared only once.
 type sqliteWriter struct {
-	Layout
-	inTx
-	tx        sqlite.Tx
-	partition int32
-}
-
-// ApplySQLite writes the changes of one partition.
-func (l Layout) ApplySQLite(ctx context.Context, tx sqlite.Tx, partition int32, changes []rules.Change) error {
-	return l.apply(ctx, &sqliteWriter{l, inTx{tx}, tx, partition}, changes, nil)
-}
-
-// TrySQLite is like ApplySQLite, and returns the rows that change. The caller rolls them back.
-func (l Layout) TrySQLite(ctx context.Context, tx sqlite.Tx, partition int32, changes []rules.Change) ([]Difference, error) {
-	return l.try(ctx, &sqliteWriter{l, inTx{tx}, tx, partition}, changes)
+	writerBase
+	tx sqlite.Tx
 }
 
 func (w *sqliteWriter) load(ctx context.Context, v *rules.View, keys []Row, read func(scanner) error) error {
-	selected, own := w.loaded(v, w.partition)
-	return w.described(v).SelectSQLite(ctx, conn{w}, selected, own, cellsOf(keys), read)
+	selected, own := w.loaded(v)
+	return w.described(v).SelectSQLite(ctx, w.Conn, selected, own, cellsOf(keys), read)
 }
 
 func (w *sqliteWriter) delete(ctx context.Context, v *rules.View, rows []Row) error {
@@ -53,7 +41,7 @@ func (w *sqliteWriter) update(ctx context.Context, v *rules.View, rows []Row) er
 
 // byKey executes a statement for each row. head takes the values of columns.
 func (w *sqliteWriter) byKey(ctx context.Context, v *rules.View, head string, columns []int, rows []Row) error {
-	return w.described(v).ExecSQLite(ctx, conn{w}, head, columns, w.own(v, w.partition), cellsOf(rows))
+	return w.described(v).ExecSQLite(ctx, w.Conn, head, columns, w.own(v), cellsOf(rows))
 }
 
 func (w *sqliteWriter) insert(ctx context.Context, v *rules.View, rows []Row) error {

@@ -17,13 +17,13 @@ type Difference struct {
 	Before, After []string
 }
 
-// try applies changes and returns the rows that they change. The caller rolls them back.
-func (l Layout) try(ctx context.Context, w writer, changes []rules.Change) ([]Difference, error) {
-	seen := &watcher{rows: map[string]int{}}
-	if err := l.apply(ctx, w, changes, seen); err != nil {
+// Try applies changes and returns the rows that they change. The caller rolls them back.
+func (b Batch) Try(ctx context.Context, changes []rules.Change) ([]Difference, error) {
+	b.dryRun = &watcher{rows: map[string]int{}}
+	if err := b.Apply(ctx, changes); err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(seen.all, func(d Difference) bool { return slices.Equal(d.Before, d.After) }), nil
+	return slices.DeleteFunc(b.dryRun.all, func(d Difference) bool { return slices.Equal(d.Before, d.After) }), nil
 }
 
 // watcher collects the rows that change in tables and materialized views.

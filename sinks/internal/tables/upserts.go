@@ -6,7 +6,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
@@ -25,25 +24,25 @@ type effects map[string]effect
 // upsertEffects reads the rows that a batch upserts in tables whose rows can have many join
 // partners. An upsert often repeats the stored values, and the views would then read all partners
 // for nothing.
-func (l Layout) upsertEffects(ctx context.Context, w writer, p *upkeep.Program, changes []rules.Change) (map[*rules.View]effects, error) {
-	if len(p.Parents) == 0 || l.External { // a trigger may change columns that no rule changes
+func (b *Batch) upsertEffects(ctx context.Context, changes []rules.Change) (map[*rules.View]effects, error) {
+	if len(b.views.Parents) == 0 || b.External { // a trigger may change columns that no rule changes
 		return nil, nil
 	}
-	prepare := sync.OnceValue(func() error { return l.store().PrepareReads(ctx, conn{w}) })
+	prepare := sync.OnceValue(func() error { return b.store().PrepareReads(ctx, b.w) })
 	load := func(v *rules.View, keys []Row, found func([]rules.Value, bool) error) error {
 		if err := prepare(); err != nil {
 			return err
 		}
-		return loaderOf(ctx, w)(v, keys, found)
+		return loaderOf(ctx, b.w)(v, keys, found)
 	}
 	all := map[*rules.View]effects{}
-	for _, v := range l.Sink.Views {
+	for _, v := range b.Sink.Views {
 		// No other partition may write the rows between this read and the batch's own write.
-		if !slices.Contains(p.Parents, l.Table(v)) || l.contended(v) || l.Spread(v) == rules.Split {
+		if !slices.Contains(b.views.Parents, b.Table(v)) || b.contended(v) || b.Spread(v) == rules.Split {
 			continue
 		}
 		var err error
-		all[v], err = l.effectsIn(v, columnSet(v, p.Reads[l.Table(v)]), changes, load)
+		all[v], err = b.effectsIn(v, columnSet(v, b.views.Reads[b.Table(v)]), changes, load)
 		if err != nil {
 			return nil, fmt.Errorf("read the rows of table %s that the batch writes: %w", v.Table, err)
 		}
@@ -52,11 +51,11 @@ func (l Layout) upsertEffects(ctx context.Context, w writer, p *upkeep.Program, 
 }
 
 // effectsIn returns the effects on one table. read has the columns that views read.
-func (l Layout) effectsIn(v *rules.View, read rules.ColumnSet, changes []rules.Change, load loader) (effects, error) {
+func (b *Batch) effectsIn(v *rules.View, read rules.ColumnSet, changes []rules.Change, load loader) (effects, error) {
 	byKey := map[string][]*rules.Change{}
 	for i := range changes {
 		if c := &changes[i]; c.View == v {
-			key := string(appendKey(l.Dialect, nil, v, c.Cells))
+			key := string(appendKey(b.Dialect, nil, v, c.Cells))
 			byKey[key] = append(byKey[key], c)
 		}
 	}
@@ -71,9 +70,9 @@ func (l Layout) effectsIn(v *rules.View, read rules.ColumnSet, changes []rules.C
 	if len(keys) == 0 {
 		return found, nil
 	}
-	slices.SortFunc(keys, func(a, b Row) int { return compareKeys(v, a.Cells, b.Cells) })
+	slices.SortFunc(keys, func(x, y Row) int { return compareKeys(v, x.Cells, y.Cells) })
 	err := load(v, keys, func(stored []rules.Value, _ bool) error {
-		key := string(appendKey(l.Dialect, nil, v, stored))
+		key := string(appendKey(b.Dialect, nil, v, stored))
 		if found[key] != creates { // it is not known which of the keys this row has
 			clear(found)
 			return nil

@@ -1,0 +1,32 @@
+package tables
+
+import (
+	"context"
+	"errors"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Applier is the [applier.Applier] of a version's tables, for any kind of database.
+type Applier interface {
+	Run(ctx context.Context) error
+	Status() []applier.PartitionStatus
+	WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error
+	Retry(ctx context.Context, p waltz.Partition, first, last waltz.ID) (applier.Retried, error)
+	Close() error
+}
+
+// Begin takes the results of opening an applier, and moves the marks of a new version to start, which has
+// a mark for each partition.
+func Begin[Tx, S any](ctx context.Context, a *applier.Applier[Tx, S], openErr error, start []int64) (Applier, error) {
+	if openErr != nil {
+		return nil, openErr
+	}
+	for _, p := range a.Partitions() {
+		if err := a.StartAfter(ctx, p, waltz.ID(start[p])); err != nil {
+			return nil, errors.Join(err, a.Close())
+		}
+	}
+	return a, nil
+}

@@ -12,8 +12,9 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -125,11 +126,11 @@ func (src *captureSource) check(ctx context.Context, _ int) error {
 	if missing != "" {
 		return b.withSource(ctx, func(source *pgx.Conn) error { return b.checkSelects(ctx, nil, source) })
 	}
-	return src.db.withRegistry(func(r *tables.Registry) error { return src.checkNextVersion(ctx, r, b.binding) })
+	return src.db.withRegistry(func(r *registry.Registry) error { return src.checkNextVersion(ctx, r, b.binding) })
 }
 
 // checkNextVersion returns an error if the target would refuse a new version with a binding.
-func (src *captureSource) checkNextVersion(ctx context.Context, r *tables.Registry, b *binding.Binding) error {
+func (src *captureSource) checkNextVersion(ctx context.Context, r *registry.Registry, b *binding.Binding) error {
 	version, err := captured.NewStore(r, src.rules.Name).NextVersion(ctx)
 	if err != nil {
 		return err
@@ -163,7 +164,7 @@ func (b boundVersion) withSource(ctx context.Context, do func(*pgx.Conn) error) 
 }
 
 // checkRunning is checkTarget for a running sink, which waits while source or target does not answer.
-func (b boundVersion) checkRunning(ctx context.Context, r *tables.Registry) error {
+func (b boundVersion) checkRunning(ctx context.Context, r *registry.Registry) error {
 	err := b.checkTarget(ctx, r)
 	if pgsource.Transient(err) {
 		return captured.WaitFor("the views can't be checked yet: " + err.Error())
@@ -187,11 +188,11 @@ func (b boundVersion) checkSelects(ctx context.Context, target *sql.DB, source *
 
 // checkTarget returns an error if the target can't have the mirrors and views of the version. That is [Mistakes]
 // if a SELECT would give another result there than on the source. Nothing is changed.
-func (b boundVersion) checkTarget(ctx context.Context, r *tables.Registry) error {
+func (b boundVersion) checkTarget(ctx context.Context, r *registry.Registry) error {
 	return b.withSource(ctx, func(source *pgx.Conn) error {
 		if err := b.checkSelects(ctx, r.DB, source); err != nil {
 			return err
 		}
-		return r.Check(ctx, b.layout(r.Dialect, 1))
+		return viewhost.New(r, b.layout(r.Dialect, 1)).Installer().Check(ctx)
 	})
 }

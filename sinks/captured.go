@@ -10,7 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -133,7 +133,7 @@ func (s *Sink) CapturerStatus() (_ CapturerStatus, found bool) {
 // StoredCaptureStatus reads the status of a captured sink from its database, so the sink may run in another
 // process. found is false if it has never run.
 func (s *Sink) StoredCaptureStatus(ctx context.Context) (status CaptureStatus, found bool, err error) {
-	err = s.spec.db.withRegistry(func(r *tables.Registry) error {
+	err = s.spec.db.withRegistry(func(r *registry.Registry) error {
 		status, found, err = s.source.capture().store(r, s.Name()).Status(ctx)
 		return err
 	})

@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -30,7 +31,7 @@ func (src *captureSource) run(ctx context.Context, log applier.Log, o applier.Op
 
 func (src *captureSource) rebuild(ctx context.Context, connect func() (*waltz.Client, error), o applier.Options) (version int, err error) {
 	var request captured.Rebuild
-	err = src.inStore(func(store *captured.Store, _ *tables.Registry) error {
+	err = src.inStore(func(store *captured.Store, _ *registry.Registry) error {
 		return store.AwaitRebuild(ctx, &request, src.db.waiter(o.Logger).log)
 	})
 	if errors.Is(err, captured.ErrNotRunning) {
@@ -68,7 +69,7 @@ func (src *captureSource) withRunner(ctx context.Context, log applier.Log, o app
 		return err
 	}
 	w := src.db.waiter(o.Logger)
-	return src.inStore(func(store *captured.Store, r *tables.Registry) error {
+	return src.inStore(func(store *captured.Store, r *registry.Registry) error {
 		runner := captured.NewRunner(store, captured.Options{
 			Host: src.host(source, w.log), Log: source, DB: src.db.address, Applier: o,
 			Capture: src.name, Shared: !src.owned, Logger: w.log, Monitor: &src.live.monitor,
@@ -97,7 +98,7 @@ func (src *captureSource) host(source applier.Log, log *slog.Logger) captured.Ho
 }
 
 // tryOut checks the file against the source's catalog and the target. It changes neither.
-func (src *captureSource) tryOut(ctx context.Context, r *tables.Registry) error {
+func (src *captureSource) tryOut(ctx context.Context, r *registry.Registry) error {
 	preview, err := src.bindNow(ctx, nil)
 	if err != nil {
 		return err

@@ -17,7 +17,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/viewfit"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -61,7 +61,7 @@ func (db database) missingFile() (string, error) {
 }
 
 // withRegistry calls do with the registry of the sink's database.
-func (db database) withRegistry(do func(r *tables.Registry) error) error {
+func (db database) withRegistry(do func(r *registry.Registry) error) error {
 	d, err := db.dialect()
 	if err != nil {
 		return err
@@ -70,7 +70,7 @@ func (db database) withRegistry(do func(r *tables.Registry) error) error {
 	if err != nil {
 		return err
 	}
-	r, err := tables.OpenRegistry(pool, d, db.logger(nil))
+	r, err := registry.Open(pool, d, db.logger(nil))
 	if err == nil {
 		err = do(r)
 	}
@@ -78,8 +78,8 @@ func (db database) withRegistry(do func(r *tables.Registry) error) error {
 }
 
 // patiently is like withRegistry, for a change that readers can be in the way of.
-func (db database) patiently(ctx context.Context, change func(r *tables.Registry) error) error {
-	return db.withRegistry(func(r *tables.Registry) error {
+func (db database) patiently(ctx context.Context, change func(r *registry.Registry) error) error {
+	return db.withRegistry(func(r *registry.Registry) error {
 		return db.waiter(nil).retry(ctx, func() error { return change(r) })
 	})
 }
@@ -117,7 +117,7 @@ func (db database) transient(err error) bool { return sqldb.Transient(db.address
 // discard drops versions that readers don't see. Another process may have dropped them.
 func (db database) discard(ctx context.Context, versions []int) error {
 	for _, version := range versions {
-		if err := db.patiently(ctx, func(r *tables.Registry) error { return r.Discard(ctx, db.sink, version) }); err != nil {
+		if err := db.patiently(ctx, func(r *registry.Registry) error { return r.Discard(ctx, db.sink, version) }); err != nil {
 			return fmt.Errorf("drop the old version %d: %w", version, err)
 		}
 	}
@@ -129,7 +129,7 @@ func (db database) checkFit(ctx context.Context, log *waltz.Client, v *Version) 
 	if err := v.Check(ctx, log); err != nil {
 		return err
 	}
-	return db.withRegistry(func(r *tables.Registry) error {
+	return db.withRegistry(func(r *registry.Registry) error {
 		rows, err := r.Rows(ctx, db.sink, v.Version)
 		if err != nil {
 			return err

@@ -7,7 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/sqldb"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -76,7 +76,7 @@ func (b *builder) inheritDiscards(ctx context.Context) error {
 	if b.diverged {
 		return nil
 	}
-	return b.sink.db.withRegistry(func(r *tables.Registry) error {
+	return b.sink.db.withRegistry(func(r *registry.Registry) error {
 		discarded, err := promoter{spec: b.sink, registry: r}.inheritDiscards(ctx)
 		if err != nil {
 			return err

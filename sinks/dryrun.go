@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -148,7 +149,7 @@ func try[Tx, S any](ctx context.Context, v *applier.Applier[Tx, S], openErr erro
 // storedSet returns the partitions that the database has of the file's version. If that has not run
 // yet, they are those of the file.
 func (s *spec) storedSet(ctx context.Context) (set partset.Set, err error) {
-	err = s.db.withRegistry(func(r *tables.Registry) error {
+	err = s.db.withRegistry(func(r *registry.Registry) error {
 		if _, err := r.Find(ctx, s.rules.Name, s.rules.Version); err != nil {
 			return err
 		}

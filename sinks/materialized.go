@@ -5,7 +5,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 )
 
 // Materialized returns the names of the materialized views, in the order of the file.
@@ -43,7 +44,7 @@ func (s *Sink) MigrationMaterialized(partitions int) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return l.StepsMigration(), nil
+	return registry.StepsMigration(l), nil
 }
 
 // Materialize fills the materialized views of the file's version, unless they are filled, tries to repair broken
@@ -70,15 +71,12 @@ func (s *Sink) materialize(ctx context.Context, again bool) error {
 }
 
 func (s *spec) materialize(ctx context.Context, again bool) error {
-	return s.db.patiently(ctx, func(r *tables.Registry) error {
-		l := s.layout(r.Dialect, 1)
-		l.Fill = true
-		l.Repair = s.rules.MarkBroken
-		l.Refill = again
-		if err := r.Refresh(ctx, l); err != nil {
+	return s.db.patiently(ctx, func(r *registry.Registry) error {
+		host := viewhost.New(r, s.layout(r.Dialect, 1))
+		if err := host.Refresh(ctx, viewhost.Options{Fill: true, Repair: s.rules.MarkBroken, Refill: again}); err != nil {
 			return err
 		}
-		_, err := r.Tick(ctx, l, s.frozen)
+		_, err := host.Tick(ctx, s.frozen)
 		return err
 	})
 }

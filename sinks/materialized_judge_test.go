@@ -20,7 +20,7 @@ import (
 	"github.com/waltz-log/waltz/applier/memlog"
 	"github.com/waltz-log/waltz/internal/matview/verify"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -401,8 +401,9 @@ func (s *judgedSink) verified() []Verified {
 	s.Helper()
 	v := &verifier{sink: s.sink.spec, shown: true, options: VerifyOptions{Progress: func(string) {}}}
 	v.layout = s.sink.spec.layout(s.dialect(), s.log.Partitions())
-	s.must(s.sink.spec.db.withRegistry(func(r *tables.Registry) (err error) {
-		v.selects, err = r.Definitions(s.Context(), v.layout)
+	s.must(s.sink.spec.db.withRegistry(func(r *registry.Registry) (err error) {
+		v.schema, err = r.Catalog().Schema(s.Context())
+		v.selects = v.layout.Definitions(v.schema)
 		return err
 	}))
 	var err error

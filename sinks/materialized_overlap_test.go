@@ -15,7 +15,8 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
@@ -113,12 +114,12 @@ func TestARepairAfterEditsOfOthers(t *testing.T) {
 func TestALookDoesNotMisleadTheBatches(t *testing.T) {
 	s := newStockLog(newReport(t, "sqlite://"+t.TempDir()+"/view.db"))
 	sink := s.caughtUp(s.file("", byGroup))
-	require.NoError(s, sink.spec.db.withRegistry(func(r *tables.Registry) error {
+	require.NoError(s, sink.spec.db.withRegistry(func(r *registry.Registry) error {
 		seen, err := r.Glance(s.Context(), "stock", 1)
 		require.NoError(s, err)
 		require.NoError(s, s.file("", highest).Materialize(s.Context()))
 		sink = s.file("", byGroup)
-		_, err = r.ViewStates(s.Context(), seen, sink.spec.keeper)
+		_, err = viewhost.States(s.Context(), r, seen, sink.spec.keeper)
 		return err
 	}))
 	require.NoError(s, s.file("", byGroup).Materialize(s.Context()))
@@ -165,8 +166,8 @@ func TestATickLocksOneMark(t *testing.T) {
 		require.NoError(s, other.QueryRow(fmt.Sprint(mark, "number = ", last, " FOR UPDATE")).Scan(&last))
 		ctx, cancel := context.WithTimeout(s.Context(), 20*time.Second)
 		defer cancel()
-		require.NoError(s, sink.spec.db.withRegistry(func(r *tables.Registry) error {
-			_, err := r.Tick(ctx, sink.spec.layout(r.Dialect, 2), time.Date(2001, 1, 1, 0, 0, 0, 0, time.UTC))
+		require.NoError(s, sink.spec.db.withRegistry(func(r *registry.Registry) error {
+			_, err := viewhost.New(r, sink.spec.layout(r.Dialect, 2)).Tick(ctx, time.Date(2001, 1, 1, 0, 0, 0, 0, time.UTC))
 			return err
 		}))
 	})

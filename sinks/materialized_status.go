@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/internal/matview/fill"
 )
 
 // The states of a materialized view.
@@ -40,7 +40,7 @@ func (s *Sink) MaterializedStatus() MaterializedStatus {
 }
 
 // viewsIn lists each view once. One that is being repaired is still broken.
-func viewsIn(states *tables.ViewStates) (views []MaterializedView) {
+func viewsIn(states *fill.States) (views []MaterializedView) {
 	for name, failure := range states.Broken {
 		views = append(views, MaterializedView{Name: name, State: ViewBroken, Reason: failure.Reason, Since: failure.Since})
 	}

@@ -8,8 +8,9 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -60,7 +61,7 @@ func (s *Sink) Back(ctx context.Context) (version int, err error) {
 	if err := s.source.requireTables(automatic); err != nil {
 		return 0, err
 	}
-	err = s.spec.db.withRegistry(func(r *tables.Registry) error {
+	err = s.spec.db.withRegistry(func(r *registry.Registry) error {
 		if version, err = r.Before(ctx, s.Name()); err != nil {
 			return err
 		}
@@ -82,13 +83,13 @@ func (s *Sink) Back(ctx context.Context) (version int, err error) {
 // promoter compares a version with the one that readers see, and switches the readers.
 type promoter struct {
 	*spec
-	registry   *tables.Registry
+	registry   *registry.Registry
 	incomplete bool // see [Sink.PromoteIncomplete]
 	diverged   bool // see [replacement]
 }
 
 func (p promoter) run(ctx context.Context) error {
-	return p.db.patiently(ctx, func(r *tables.Registry) error {
+	return p.db.patiently(ctx, func(r *registry.Registry) error {
 		p.registry = r
 		return p.attempt(ctx)
 	})
@@ -126,8 +127,8 @@ func (p promoter) attempt(ctx context.Context) error {
 			return err
 		}
 	}
-	err = p.registry.Promote(ctx, l, p.incomplete)
-	if broken, is := errors.AsType[*tables.BrokenError](err); is {
+	err = viewhost.New(p.registry, l).Promote(ctx, p.incomplete)
+	if broken, is := errors.AsType[*viewhost.BrokenError](err); is {
 		return fmt.Errorf("%w: %w", ErrIncomplete, broken)
 	}
 	return err
@@ -197,7 +198,7 @@ func (p promoter) complete(ctx context.Context, start []int64) error {
 }
 
 // compared returns the version that readers see, and that of the file. Either may be nil.
-func compared(ctx context.Context, r *tables.Registry, sink *rules.Sink) (shown, next *Version, err error) {
+func compared(ctx context.Context, r *registry.Registry, sink *rules.Sink) (shown, next *Version, err error) {
 	versions, err := versionsOf(ctx, r, sink.Name, nil)
 	for i, v := range versions {
 		if v.Shown {

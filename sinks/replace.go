@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/viewfit"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -47,7 +48,7 @@ func (s *Sink) CheckFit(ctx context.Context, log *waltz.Client, v *Version) erro
 // planReplacement chooses the version to build, and drops what earlier attempts have left.
 func planReplacement(ctx context.Context, s *spec, log *waltz.Client, o BuildOptions) (replacement, error) {
 	r := &replacer{spec: *s, log: log, build: o, states: map[int]*Version{}}
-	err := s.db.withRegistry(func(opened *tables.Registry) error {
+	err := s.db.withRegistry(func(opened *registry.Registry) error {
 		r.registry = opened
 		return r.choose(ctx)
 	})
@@ -63,10 +64,10 @@ func planReplacement(ctx context.Context, s *spec, log *waltz.Client, o BuildOpt
 // replacer plans a [replacement].
 type replacer struct {
 	spec      // a copy, which keepRange changes
-	registry  *tables.Registry
+	registry  *registry.Registry
 	log       *waltz.Client
 	build     BuildOptions
-	lineage   tables.Lineage
+	lineage   registry.Lineage
 	states    map[int]*Version // the versions that the build may continue
 	plan      replacement
 	abandoned []int // replacements that readers have never seen
@@ -96,7 +97,7 @@ func (r *replacer) choose(ctx context.Context) error {
 	for _, v := range r.lineage {
 		switch {
 		case v.Version == number:
-		case v.ShownAt.IsZero() && v.Version != tables.Written(v.Version):
+		case v.ShownAt.IsZero() && v.Version != registry.Written(v.Version):
 			r.abandoned = append(r.abandoned, v.Version)
 		default:
 			r.plan.old = append(r.plan.old, v.Version)
@@ -185,7 +186,7 @@ func (r *replacer) chooseVersion(ctx context.Context, l tables.Layout) (int, err
 }
 
 // canContinue reports whether a version with the file's rules has what a new one would have.
-func (r *replacer) canContinue(ctx context.Context, v tables.Version, state *Version) (bool, error) {
+func (r *replacer) canContinue(ctx context.Context, v registry.Version, state *Version) (bool, error) {
 	if err := r.db.checkFit(ctx, r.log, state); viewfit.Of(err).Unfit() {
 		return false, nil
 	} else if err != nil {

@@ -15,8 +15,9 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 )
 
 // Rows are the rows of a table.
@@ -124,13 +125,13 @@ func (s *Sink) read(ctx context.Context, do func(reader) error) error {
 	if err != nil {
 		return err
 	}
-	return shown.db.withRegistry(func(r *tables.Registry) error { return do(reader{shown, r}) })
+	return shown.db.withRegistry(func(r *registry.Registry) error { return do(reader{shown, r}) })
 }
 
 // reader reads the tables and SQL views of one version.
 type reader struct {
 	*spec
-	registry *tables.Registry
+	registry *registry.Registry
 }
 
 // each implements [Sink.Each]. limit is a LIMIT clause, or "".
@@ -263,21 +264,21 @@ func (r reader) query(ctx context.Context, table string) (string, error) {
 }
 
 // selectMaterialized returns the SELECT for a materialized view of the file's version.
-func (r reader) selectMaterialized(ctx context.Context, version tables.Version, name string) (string, error) {
+func (r reader) selectMaterialized(ctx context.Context, version registry.Version, name string) (string, error) {
 	tx, err := r.registry.DB.BeginTx(ctx, &sql.TxOptions{ReadOnly: true})
 	if err != nil {
 		return "", err
 	}
 	defer func() { _ = tx.Rollback() }() // it has only read
 	l := r.layout(r.registry.Dialect, len(version.Start))
-	filled, err := l.Filled(ctx, tx)
+	filled, err := viewhost.Filled(ctx, l, tx)
 	if err != nil {
 		return "", err
 	}
 	if i := slices.IndexFunc(filled, func(v *ivm.View) bool { return v.Name == name }); i >= 0 {
 		return l.ReadMaterialized(filled[i]), nil
 	}
-	if upgraded, _ := r.registry.Upgraded(ctx, l); upgraded && version.Shown { // if that fails, the error below is true, too
+	if upgraded, _ := viewhost.New(r.registry, l).Upgraded(ctx); upgraded && version.Shown { // if that fails, the error below is true, too
 		return "SELECT * FROM " + r.registry.Dialect.Quote(name), nil
 	}
 	return "", fmt.Errorf("the materialized view %s of version %d is not filled yet: waltz sink rebuild fills it", name, r.rules.Version)

@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
@@ -35,13 +36,13 @@ func (s *Sink) Run(ctx context.Context, log applier.Log, o applier.Options, open
 // runner applies the log to one version, unless that version is paused or replaced.
 type runner struct {
 	opener
-	registry *tables.Registry
+	registry *registry.Registry
 }
 
 func (r runner) run(ctx context.Context, opened func(View)) error {
 	l := r.layout(r.registry.Dialect, r.log.Partitions())
 	m := r.maintainer(l, r.log, r.db.waiter(r.given.Logger))
-	var v View
+	var v tables.Applier
 	err := r.db.whileDown(ctx, r.given.Logger, func() (err error) {
 		v, err = r.open(ctx, l, func() error { return m.Start(ctx, r.registry) })
 		return err
@@ -65,7 +66,7 @@ func (r runner) run(ctx context.Context, opened func(View)) error {
 	return errors.Join(err, v.Close())
 }
 
-func (r runner) runUntilPaused(ctx context.Context, v View, m *maintain.Maintainer) error {
+func (r runner) runUntilPaused(ctx context.Context, v tables.Applier, m *maintain.Maintainer) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	ended := make(chan error, 1)
@@ -89,8 +90,8 @@ func (r runner) standing(ctx context.Context) (paused, replaced bool) {
 	if err != nil {
 		return false, false
 	}
-	paused = slices.ContainsFunc(all, func(p tables.Presence) bool { return p.Version == r.rules.Version && p.Paused })
-	return paused, tables.Replaced(all, r.rules.Version)
+	paused = slices.ContainsFunc(all, func(p registry.Presence) bool { return p.Version == r.rules.Version && p.Paused })
+	return paused, registry.Replaced(all, r.rules.Version)
 }
 
 // blameReplacement returns [ErrReplaced] instead of an error, if that is why the tables are gone.
@@ -107,7 +108,7 @@ func (r runner) blameReplacement(ctx context.Context, err error) error {
 // warnIfUndone logs a warning if only earlier tables have replaced those of this version.
 func (r runner) warnIfUndone(ctx context.Context) {
 	all, err := r.registry.Presences(ctx, r.rules.Name)
-	if err == nil && !slices.ContainsFunc(all, func(p tables.Presence) bool { return p.Version > r.rules.Version }) {
+	if err == nil && !slices.ContainsFunc(all, func(p registry.Presence) bool { return p.Version > r.rules.Version }) {
 		r.db.logger(r.given.Logger).Warn("the database has lost a rebuild, as in a failover, and has the earlier tables again: repeat waltz sink rebuild --replace or --force",
 			"sink", r.rules.Name, "lost_version", r.rules.Version)
 	}

@@ -10,8 +10,10 @@ import (
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/sinks/internal/binding"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -167,8 +169,8 @@ func (s *Sink) Rights(ctx context.Context) (warnings []string, err error) {
 	if !s.spec.external() { // the sink creates its tables, so it has all rights
 		return nil, nil
 	}
-	err = s.spec.db.withRegistry(func(r *tables.Registry) error {
-		warnings, err = r.Rights(ctx, s.spec.layout(r.Dialect, 1))
+	err = s.spec.db.withRegistry(func(r *registry.Registry) error {
+		warnings, err = viewhost.New(r, s.spec.layout(r.Dialect, 1)).Installer().Rights(ctx)
 		return err
 	})
 	return warnings, err
@@ -183,7 +185,7 @@ func (s *Sink) Migration(partitions int) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return l.Migration()
+	return registry.Migration(l)
 }
 
 // Plan returns the SQL statements that create the sink's tables in its database, and the views

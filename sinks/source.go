@@ -6,7 +6,9 @@ import (
 	"fmt"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -82,7 +84,9 @@ func (src logSource) check(ctx context.Context, partitions int) error {
 	if err != nil {
 		return err
 	}
-	return s.db.withRegistry(func(r *tables.Registry) error { return r.Check(ctx, s.layout(r.Dialect, partitions)) })
+	return s.db.withRegistry(func(r *registry.Registry) error {
+		return viewhost.New(r, s.layout(r.Dialect, partitions)).Installer().Check(ctx)
+	})
 }
 
 func (src logSource) run(ctx context.Context, log applier.Log, o applier.Options, opened func(View)) error {
@@ -94,7 +98,7 @@ func (src logSource) run(ctx context.Context, log applier.Log, o applier.Options
 	if err != nil {
 		return err
 	}
-	return s.db.withRegistry(func(r *tables.Registry) error {
+	return s.db.withRegistry(func(r *registry.Registry) error {
 		runner := runner{opener{s, log, o}, r}
 		err := runner.run(ctx, opened)
 		if errors.Is(err, ErrReplaced) {
@@ -109,9 +113,9 @@ func (src logSource) pause(ctx context.Context, paused bool) error {
 	if err != nil {
 		return err
 	}
-	return s.db.withRegistry(func(r *tables.Registry) error { return r.Pause(ctx, s.rules.Name, s.rules.Version, paused) })
+	return s.db.withRegistry(func(r *registry.Registry) error { return r.Pause(ctx, s.rules.Name, s.rules.Version, paused) })
 }
 
 func (src logSource) dropAll(ctx context.Context) error {
-	return src.db.patiently(ctx, func(r *tables.Registry) error { return r.DropAll(ctx, src.rules.Name) })
+	return src.db.patiently(ctx, func(r *registry.Registry) error { return r.DropAll(ctx, src.rules.Name) })
 }

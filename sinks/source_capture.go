@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -26,7 +27,7 @@ type captureConfig struct {
 }
 
 // store returns what a sink's database has about the capture.
-func (c captureConfig) store(r *tables.Registry, sink string) *captured.Store {
+func (c captureConfig) store(r *registry.Registry, sink string) *captured.Store {
 	store := captured.NewStore(r, sink)
 	store.Views = c.digest
 	return store
@@ -90,7 +91,7 @@ func (src *captureSource) shownVersion(ctx context.Context) (shown boundVersion,
 	if src.previewed != nil {
 		return *src.previewed, nil
 	}
-	err = src.inStore(func(store *captured.Store, _ *tables.Registry) error {
+	err = src.inStore(func(store *captured.Store, _ *registry.Registry) error {
 		catalog, version, err := store.Shown(ctx, src.bind)
 		if err == nil {
 			shown, err = src.boundTo(catalog, version)
@@ -101,16 +102,16 @@ func (src *captureSource) shownVersion(ctx context.Context) (shown boundVersion,
 }
 
 // inStore calls do with what the sink's database has about its capture.
-func (src *captureSource) inStore(do func(*captured.Store, *tables.Registry) error) error {
-	return src.db.withRegistry(func(r *tables.Registry) error { return do(src.store(r, src.rules.Name), r) })
+func (src *captureSource) inStore(do func(*captured.Store, *registry.Registry) error) error {
+	return src.db.withRegistry(func(r *registry.Registry) error { return do(src.store(r, src.rules.Name), r) })
 }
 
 func (src *captureSource) pause(ctx context.Context, paused bool) error {
-	return src.inStore(func(store *captured.Store, _ *tables.Registry) error { return store.Pause(ctx, paused) })
+	return src.inStore(func(store *captured.Store, _ *registry.Registry) error { return store.Pause(ctx, paused) })
 }
 
 func (src *captureSource) dropAll(ctx context.Context) error {
-	return src.inStore(func(store *captured.Store, _ *tables.Registry) error {
+	return src.inStore(func(store *captured.Store, _ *registry.Registry) error {
 		err := store.AwaitStopped(ctx)
 		if errors.Is(err, captured.ErrRunning) {
 			return fmt.Errorf("%w, and would copy everything again: stop waltz sink run first", err)

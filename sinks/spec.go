@@ -10,11 +10,13 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/capture/capturer"
+	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
 	"github.com/waltz-log/waltz/sinks/internal/file"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
@@ -45,7 +47,7 @@ type spec struct {
 // live is what a process knows of its running sink.
 type live struct {
 	folds    tables.Folds
-	seen     atomic.Pointer[tables.ViewStates]
+	seen     atomic.Pointer[fill.States]
 	keeper   atomic.Pointer[upkeep.Keeper] // of the version that readers see
 	monitor  captured.Monitor
 	capturer atomic.Pointer[capturer.Capturer] // nil until it is made
@@ -89,7 +91,7 @@ func (s *spec) current(ctx context.Context) (current *spec, err error) {
 	if s.pinned {
 		return s, nil
 	}
-	err = s.db.withRegistry(func(r *tables.Registry) error {
+	err = s.db.withRegistry(func(r *registry.Registry) error {
 		l := s.layout(r.Dialect, 1)
 		lineage, err := r.Lineage(ctx, l)
 		current = s.at(lineage.Current(l))

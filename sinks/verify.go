@@ -14,8 +14,10 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/viewfit"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -82,17 +84,14 @@ func (src logSource) verify(ctx context.Context, client *waltz.Client, o VerifyO
 		return nil, err
 	}
 	v := &verifier{sink: s, client: client, options: o, bytesMax: bytesMax}
-	err = s.db.withRegistry(func(r *tables.Registry) error {
+	err = s.db.withRegistry(func(r *registry.Registry) error {
 		version, err := r.Find(ctx, s.rules.Name, s.rules.Version)
 		v.layout, v.start, v.shown = s.layout(r.Dialect, client.Partitions()), version.Start, version.Shown
 		if err != nil {
 			return err
 		}
-		v.schema, err = r.Schema(ctx)
-		if err != nil {
-			return err
-		}
-		v.selects, err = r.Definitions(ctx, v.layout)
+		v.schema, err = r.Catalog().Schema(ctx)
+		v.selects = v.layout.Definitions(v.schema)
 		return err
 	})
 	if err != nil {
@@ -228,11 +227,11 @@ func (v *verifier) all(ctx context.Context) ([]Verified, error) {
 	if err != nil {
 		return nil, err
 	}
-	filled, err := v.layout.Filled(ctx, v.tx)
+	filled, err := viewhost.Filled(ctx, v.layout, v.tx)
 	if err != nil {
 		return nil, err
 	}
-	if v.broken, err = v.layout.Broken(ctx, v.tx); err != nil {
+	if v.broken, err = viewhost.Broken(ctx, v.layout, sqltable.Standard(v.tx)); err != nil {
 		return nil, err
 	}
 	plan, _ := v.layout.Plan()

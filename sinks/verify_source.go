@@ -11,10 +11,12 @@ import (
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
 	"github.com/waltz-log/waltz/sinks/internal/crosscheck"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -39,7 +41,7 @@ func (src *captureSource) compare(ctx context.Context, o crosscheck.Options) (al
 	if err != nil {
 		return nil, err
 	}
-	err = src.inStore(func(store *captured.Store, r *tables.Registry) (err error) {
+	err = src.inStore(func(store *captured.Store, r *registry.Registry) (err error) {
 		o.Store = store
 		o.Dialect = r.Dialect
 		for range attemptsMax {
@@ -61,7 +63,7 @@ type sourceVerifier struct {
 	verifier // for the version that readers see
 
 	source   *captureSource
-	registry *tables.Registry
+	registry *registry.Registry
 	o        crosscheck.Options
 	session  *crosscheck.Session
 }
@@ -125,18 +127,15 @@ func (v *sourceVerifier) prepare(ctx context.Context) error {
 		stored := "SELECT " + v.o.Dialect.List(table.Names()...) + " FROM " + v.o.Dialect.Quote(v.layout.Table(table))
 		v.o.Mirrors = append(v.o.Mirrors, crosscheck.Mirror{Table: m.Table.TableName, Columns: m.Sources(), Stored: stored})
 	}
-	v.schema, err = v.registry.Schema(ctx)
-	if err != nil {
-		return err
-	}
-	v.selects, err = v.registry.Definitions(ctx, v.layout)
+	v.schema, err = v.registry.Catalog().Schema(ctx)
+	v.selects = v.layout.Definitions(v.schema)
 	return err
 }
 
 // published reports whether readers now see the version, with the views of the file.
 func (v *sourceVerifier) published(ctx context.Context) (bool, error) {
 	all, err := v.registry.Versions(ctx)
-	return slices.ContainsFunc(all, func(found tables.Version) bool {
+	return slices.ContainsFunc(all, func(found registry.Version) bool {
 		return found.Sink == v.sink.rules.Name && found.Version == v.sink.rules.Version && found.Shown && found.Publishes(v.layout)
 	}), err
 }
@@ -167,7 +166,7 @@ func (v *sourceVerifier) compareAll(ctx context.Context) (all []Verified, err er
 		mirrored = mirrored && len(found.Wrong) == 0
 		all = append(all, Verified{Check: name, Rows: found.Rows, Wrong: append([]string{}, found.Wrong...), Differs: len(found.Wrong) > 0, Note: found.Note})
 	}
-	v.broken, err = v.layout.Broken(ctx, v.tx)
+	v.broken, err = viewhost.Broken(ctx, v.layout, sqltable.Standard(v.tx))
 	if err != nil {
 		return nil, err
 	}

@@ -9,8 +9,9 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -32,7 +33,7 @@ type Version struct {
 // Precedes reports whether another version is a later one. A replacement has the place of its file's number, so
 // version 10001 precedes version 2: see [BuildOptions].
 func (v *Version) Precedes(other *Version) bool {
-	return cmp.Or(tables.Written(v.Version)-tables.Written(other.Version), v.Version-other.Version) < 0
+	return cmp.Or(registry.Written(v.Version)-registry.Written(other.Version), v.Version-other.Version) < 0
 }
 
 // Check returns an [applier.ErrOtherLog] if the version was made from neither the log nor one of its ancestors.
@@ -92,7 +93,7 @@ func (s *Sink) Versions(ctx context.Context) (all []Version, err error) {
 	if err != nil { // then the versions are compared with the file as it is written
 		shown = s.spec
 	}
-	err = s.spec.db.withRegistry(func(r *tables.Registry) error {
+	err = s.spec.db.withRegistry(func(r *registry.Registry) error {
 		all, err = versionsOf(ctx, r, s.Name(), shown.rules)
 		for i := range all {
 			if err := all[i].readViews(ctx, r); err != nil { // the user may lack a privilege, or a later release has stored them
@@ -105,8 +106,8 @@ func (s *Sink) Versions(ctx context.Context) (all []Version, err error) {
 }
 
 // readViews reads the states of the version's materialized views.
-func (v *Version) readViews(ctx context.Context, r *tables.Registry) error {
-	states, err := r.ViewStatesOf(ctx, v.Sink, v.Version)
+func (v *Version) readViews(ctx context.Context, r *registry.Registry) error {
+	states, err := viewhost.StatesOf(ctx, r, v.Sink, v.Version)
 	if err == nil {
 		v.Materialized = viewsIn(&states)
 		v.Clock = states.Clock
@@ -133,7 +134,7 @@ func (s *Sink) HasOtherViews(ctx context.Context) (other bool, err error) {
 // VersionsIn is like [Sink.Versions], for a sink whose file is not at hand. db is the address of its
 // database. Same is false for all versions.
 func VersionsIn(ctx context.Context, db, sink string) (all []Version, err error) {
-	err = database{address: db}.withRegistry(func(r *tables.Registry) error {
+	err = database{address: db}.withRegistry(func(r *registry.Registry) error {
 		all, err = versionsOf(ctx, r, sink, nil)
 		for i := range all {
 			if err := all[i].readViews(ctx, r); err != nil {
@@ -146,9 +147,9 @@ func VersionsIn(ctx context.Context, db, sink string) (all []Version, err error)
 }
 
 // versionsOf returns the versions of a sink. If ofFile is nil, Same is false for all.
-func versionsOf(ctx context.Context, r *tables.Registry, sink string, ofFile *rules.Sink) ([]Version, error) {
+func versionsOf(ctx context.Context, r *registry.Registry, sink string, ofFile *rules.Sink) ([]Version, error) {
 	stored, err := r.Versions(ctx)
-	if stored = slices.DeleteFunc(stored, func(v tables.Version) bool { return v.Sink != sink }); err != nil || len(stored) == 0 {
+	if stored = slices.DeleteFunc(stored, func(v registry.Version) bool { return v.Sink != sink }); err != nil || len(stored) == 0 {
 		return nil, err
 	}
 	marks, err := r.Marks(ctx, sink)
@@ -159,7 +160,7 @@ func versionsOf(ctx context.Context, r *tables.Registry, sink string, ofFile *ru
 	for i, v := range stored {
 		all[i] = Version{
 			Sink: v.Sink, Version: v.Version, Shown: v.Shown, Paused: v.Paused, Created: v.Created,
-			Same: ofFile != nil && tables.Written(v.Version) == tables.Written(ofFile.Version) && v.Fingerprint == ofFile.Fingerprint(),
+			Same: ofFile != nil && registry.Written(v.Version) == registry.Written(ofFile.Version) && v.Fingerprint == ofFile.Fingerprint(),
 		}
 		for _, m := range marks {
 			if m.Version == v.Version {
@@ -176,7 +177,7 @@ func (s *Sink) Drop(ctx context.Context, version int) error {
 	if err := s.source.requireTables("so it drops old versions by itself: only waltz sink drop --all applies"); err != nil {
 		return err
 	}
-	return s.spec.db.patiently(ctx, func(r *tables.Registry) error { return r.Drop(ctx, s.Name(), version) })
+	return s.spec.db.patiently(ctx, func(r *registry.Registry) error { return r.Drop(ctx, s.Name(), version) })
 }
 
 // DropAll removes everything that the database has of the sink: all versions, and what readers see.

@@ -12,7 +12,9 @@ import (
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -64,7 +66,7 @@ func (op opener) openPublished(ctx context.Context) (tables.Applier, error) {
 	w := op.db.waiter(op.given.Logger)
 	m := op.maintainer(l, op.log, w)
 	v, err := op.open(ctx, l, func() error {
-		return op.db.withRegistry(func(r *tables.Registry) error {
+		return op.db.withRegistry(func(r *registry.Registry) error {
 			return w.retry(ctx, func() error { return m.Publish(ctx, r) })
 		})
 	})
@@ -83,7 +85,7 @@ type maintained struct {
 
 // Run implements [View].
 func (v *maintained) Run(ctx context.Context) error {
-	return v.db.withRegistry(func(r *tables.Registry) error { return v.maintainer.Run(ctx, r, v.Applier) })
+	return v.db.withRegistry(func(r *registry.Registry) error { return v.maintainer.Run(ctx, r, v.Applier) })
 }
 
 // open creates the tables, calls publish for their SQL views, and returns the view.
@@ -128,8 +130,8 @@ func (op opener) applierFor(ctx context.Context, o applier.Options, l tables.Lay
 
 // install creates the tables, and returns the high-water marks from which the sink began.
 func (op opener) install(ctx context.Context, l tables.Layout, set partset.Set) (start []int64, err error) {
-	err = op.db.withRegistry(func(r *tables.Registry) error {
-		if err := r.Install(ctx, l, func(ctx context.Context) ([]int64, error) { return op.start.marks(ctx, op.log, set) }); err != nil {
+	err = op.db.withRegistry(func(r *registry.Registry) error {
+		if err := viewhost.New(r, l).Installer().Install(ctx, func(ctx context.Context) ([]int64, error) { return op.start.marks(ctx, op.log, set) }); err != nil {
 			return err
 		}
 		v, err := r.Find(ctx, op.rules.Name, op.rules.Version)

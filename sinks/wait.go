@@ -11,7 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 )
 
 const (
@@ -39,7 +39,7 @@ func (w *waiter) waits(err error) bool {
 		w.remind(slog.LevelWarn, "a change is tried again", "reason", err)
 		return true
 	}
-	e, is := errors.AsType[*tables.InUseError](err)
+	e, is := errors.AsType[*registry.InUseError](err)
 	if is {
 		w.remind(slog.LevelWarn, "waiting for the transactions of readers to end", "on", strings.Join(e.Names, ", "), "readers", e.By)
 	}

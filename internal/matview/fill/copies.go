@@ -103,19 +103,6 @@ func (j *Job) like(ctx context.Context, original, name string) ([]string, error)
 	return statements, err
 }
 
-// columnsOf returns the names of the columns that must be written to a table's copy. Users may have
-// added some. Only PostgreSQL turns a generated column into an ordinary one.
-func (j *Job) columnsOf(ctx context.Context, table string) ([]string, error) {
-	query := map[sqldialect.Dialect]string{
-		sqldialect.PostgreSQL: "SELECT attname::text FROM pg_attribute WHERE attrelid = quote_ident($1)::regclass AND attnum > 0 AND NOT attisdropped ORDER BY attnum",
-		sqldialect.MySQL: `SELECT column_name FROM information_schema.columns WHERE table_schema = database() AND table_name = ?
-		 AND coalesce(generation_expression, '') = '' ORDER BY ordinal_position`,
-		sqldialect.SQLite: "SELECT name FROM pragma_table_info(?) ORDER BY cid",
-	}[j.Dialect]
-	rows, err := sqltable.Strings(ctx, sqltable.Standard(j.conn), 1, query, table)
-	return slices.Concat(rows...), err
-}
-
 // copyRows copies the tables. Each copy has the state of another moment.
 func (j *Job) copyRows(ctx context.Context) error {
 	originals := slices.Sorted(maps.Keys(j.logs))

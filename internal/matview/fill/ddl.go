@@ -142,7 +142,7 @@ func (f *Filler) create(ctx context.Context, online bool, made *[]string) error 
 	if err := f.Host.Check(ctx); err != nil {
 		return err
 	}
-	invalid, err := f.invalidIndexes(ctx)
+	invalid, err := sqlcatalog.On(sqltable.Standard(f.DB), f.Dialect).InvalidIndexes(ctx)
 	if err != nil {
 		return err
 	}
@@ -176,16 +176,6 @@ func (f *Filler) long(ctx context.Context, table string, statements []string) er
 		before = upkeep.Unlimited(f.Dialect)
 	}
 	return f.Host.Briefly(ctx, table, slices.Concat(before, statements))
-}
-
-// invalidIndexes returns what concurrent builds have left on PostgreSQL.
-func (f *Filler) invalidIndexes(ctx context.Context) ([]string, error) {
-	if f.Dialect != sqldialect.PostgreSQL {
-		return nil, nil
-	}
-	rows, err := sqltable.Strings(ctx, sqltable.Standard(f.DB), 1,
-		"SELECT relname::text FROM pg_index JOIN pg_class AS c ON c.oid = indexrelid WHERE NOT indisvalid AND pg_table_is_visible(c.oid)")
-	return slices.Concat(rows...), err
 }
 
 func (f *Filler) createIndex(ctx context.Context, index *ivm.Index, concurrently bool) error {

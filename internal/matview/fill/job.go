@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/pace"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
@@ -216,7 +217,7 @@ func (j *Job) choose(ctx context.Context) error {
 	}
 	j.steps = j.copies.redirect(j.Dialect, j.Prefix, needed)
 	for table, l := range j.logs {
-		l.columns, err = j.columnsOf(ctx, table)
+		l.columns, err = sqlcatalog.On(sqltable.Standard(j.conn), j.Dialect).CopiedColumns(ctx, table)
 		if err != nil {
 			return err
 		}

@@ -2,8 +2,10 @@ package sqlcatalog
 
 import (
 	"context"
+	"slices"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // IndexState says whether queries can use an index.
@@ -54,4 +56,14 @@ func (c Catalog) IndexBuild(ctx context.Context, table string) (string, error) {
 		return "", err
 	}
 	return rows[0][0], err
+}
+
+// InvalidIndexes returns what concurrent builds have left on PostgreSQL.
+func (c Catalog) InvalidIndexes(ctx context.Context) ([]string, error) {
+	if c.dialect != sqldialect.PostgreSQL {
+		return nil, nil
+	}
+	rows, err := sqltable.Strings(ctx, c.conn, 1,
+		"SELECT relname::text FROM pg_index JOIN pg_class AS c ON c.oid = indexrelid WHERE NOT indisvalid AND pg_table_is_visible(c.oid)")
+	return slices.Concat(rows...), err
 }

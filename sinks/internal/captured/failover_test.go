@@ -11,10 +11,10 @@ import (
 	"testing"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
-	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/test/lossydb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 )
 
 // A failover takes the target back to when its first copy was not complete.
@@ -66,8 +66,7 @@ func TestGuardRefusesAVersionThatHasGoneBack(t *testing.T) {
 		b, err := r.runner().Bind(&v.catalog.Catalog, v.Version)
 		r.must(err)
 		v.Record++
-		b.Layout.Guards = []sqlviews.Guard{r.store.reached(&v.position)}
-		if err := r.store.registry.Promote(r.ctx, b.Layout, true); !errors.Is(err, errChanged) {
+		if err := viewhost.New(r.store.registry, b.Layout).Promote(r.ctx, true, r.store.reached(&v.position)); !errors.Is(err, errChanged) {
 			r.Fatalf("got %v", err)
 		}
 		r.wantNothing()
@@ -82,7 +81,7 @@ func (r *rig) storeThatCalls(before func()) *Store {
 	db := sql.OpenDB(connector{r.db.Driver(), file + "?_pragma=busy_timeout(60000)&_txlock=immediate", before})
 	db.SetMaxIdleConns(0)
 	r.Cleanup(func() { r.must(db.Close()) })
-	registry, err := tables.OpenRegistry(db, sqldialect.SQLite, slog.New(slog.DiscardHandler))
+	registry, err := registry.Open(db, sqldialect.SQLite, slog.New(slog.DiscardHandler))
 	r.must(err)
 	return NewStore(registry, r.store.sink)
 }

@@ -11,8 +11,8 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/capture"
-	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -63,8 +63,7 @@ func (f *follower) open(ctx context.Context) error {
 		f.tell(Copying, "")
 	}
 	if !v.Seeded {
-		l.Guards = []sqlviews.Guard{f.store.reached(&v.position)}
-		err := f.store.registry.Install(ctx, l, func(context.Context) ([]int64, error) { return []int64{int64(v.start())}, nil })
+		err := viewhost.New(f.store.registry, l).Installer(f.store.reached(&v.position)).Install(ctx, func(context.Context) ([]int64, error) { return []int64{int64(v.start())}, nil })
 		if err != nil {
 			return err
 		}
@@ -188,9 +187,7 @@ func (f *follower) promote(ctx context.Context, p *position) error {
 	}
 	if err == nil {
 		f.checked = f.version.ID
-		l := f.bound.Layout
-		l.Guards = []sqlviews.Guard{f.store.reached(p)}
-		err = f.store.registry.Promote(ctx, l, true)
+		err = viewhost.New(f.store.registry, f.bound.Layout).Promote(ctx, true, f.store.reached(p))
 	}
 	f.blocked = nil
 	switch {

@@ -13,7 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/test/lossydb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
-	"github.com/waltz-log/waltz/sinks/internal/maintain"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
@@ -22,7 +22,7 @@ func (r *rig) lossy() (*lossydb.DB, *Store) {
 	target := lossydb.Open(r.T, r.address)
 	pool := target.Pool()
 	r.Cleanup(func() { r.must(pool.Close()) })
-	registry, err := tables.OpenRegistry(pool, sqldialect.SQLite, slog.New(slog.DiscardHandler))
+	registry, err := registry.Open(pool, sqldialect.SQLite, slog.New(slog.DiscardHandler))
 	r.must(err)
 	return target, NewStore(registry, r.store.sink)
 }
@@ -80,7 +80,7 @@ func TestFailoverDuringAnEdit(t *testing.T) {
 }
 
 type idleApplier struct {
-	maintain.Applier
+	tables.Applier
 	run func()
 }
 

@@ -21,9 +21,11 @@ import (
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 )
 
 var servers dbtest.Servers
@@ -73,7 +75,7 @@ func newRig(t *testing.T, system string, rows int) *rig {
 	t.Cleanup(func() { r.must(r.db.Close()) })
 	dialect, err := sqldb.DialectOf(r.address)
 	r.must(err)
-	registry, err := tables.OpenRegistry(r.db, sqldialect.Of(dialect), slog.New(slog.DiscardHandler))
+	registry, err := registry.Open(r.db, sqldialect.Of(dialect), slog.New(slog.DiscardHandler))
 	r.must(err)
 	r.store = NewStore(registry, "reports")
 	return r
@@ -112,8 +114,8 @@ func (f file) bind(d sqldialect.Dialect, keeper *upkeep.Keeper) func(*capture.Ca
 		sink := &rules.Sink{Name: "reports", Version: version, Derived: f.views, MarkBroken: true}
 		b := &Bound{Database: catalog.Database}
 		b.Layout = tables.Layout{Sink: sink, Dialect: d, Partitions: 1, Automatic: true, Plans: new(tables.Plans), Keeper: keeper}
-		b.Check = func(ctx context.Context, r *tables.Registry) error {
-			return errors.Join(f.refusal, r.Check(ctx, b.Layout))
+		b.Check = func(ctx context.Context, r *registry.Registry) error {
+			return errors.Join(f.refusal, viewhost.New(r, b.Layout).Installer().Check(ctx))
 		}
 		for _, t := range catalog.Tables {
 			mirror := Source{Table: t}
@@ -140,7 +142,7 @@ func (f file) bind(d sqldialect.Dialect, keeper *upkeep.Keeper) func(*capture.Ca
 func (r *rig) runner() *Runner {
 	log := slog.New(slog.NewTextHandler(r.Output(), nil))
 	waits := func(err error) bool {
-		_, is := errors.AsType[*tables.InUseError](err)
+		_, is := errors.AsType[*registry.InUseError](err)
 		return is || errors.Is(err, fill.ErrOvertaken) || errors.Is(err, errChanged)
 	}
 	transient := func(err error) bool { return sqldb.Transient(r.address, err) }
@@ -151,7 +153,7 @@ func (r *rig) runner() *Runner {
 		Host: Host{
 			Bind: r.file.bind(r.store.dialect, new(upkeep.Keeper)),
 			Maintainer: func(l tables.Layout) *maintain.Maintainer {
-				return &maintain.Maintainer{Layout: l, Source: source, Log: log, Waits: waits, Transient: transient, Seen: new(atomic.Pointer[tables.ViewStates])}
+				return &maintain.Maintainer{Layout: l, Source: source, Log: log, Waits: waits, Transient: transient, Seen: new(atomic.Pointer[fill.States])}
 			},
 			Waits: waits, Transient: transient, CapturerProblem: func() string { return "" }, CapturerStandsBy: func() bool { return false },
 		},

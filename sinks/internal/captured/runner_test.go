@@ -14,8 +14,8 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -354,7 +354,7 @@ func TestAnotherInstancesStartIsNoMistake(t *testing.T) {
 		bind := runner.Bind
 		runner.Bind = func(c *capture.Catalog, version int) (*Bound, error) {
 			b, err := bind(c, version)
-			b.Check = func(context.Context, *tables.Registry) error { return overtake(r) }
+			b.Check = func(context.Context, *registry.Registry) error { return overtake(r) }
 			return b, err
 		}
 		r.must(runner.runUntil(r.ctx, func(*position) bool { return true }))

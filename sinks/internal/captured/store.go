@@ -16,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
@@ -24,7 +25,7 @@ type Store struct {
 	// Views is a digest of the views in the file of this process. The running sink reports its own.
 	Views string
 
-	registry *tables.Registry
+	registry *registry.Registry
 	sink     string
 	dialect  sqldialect.Dialect
 
@@ -32,7 +33,7 @@ type Store struct {
 }
 
 // NewStore returns the store of a sink. It does not connect.
-func NewStore(r *tables.Registry, sink string) *Store {
+func NewStore(r *registry.Registry, sink string) *Store {
 	prefix := viewstate.CaptureTable(sink)
 	return &Store{
 		registry: r, sink: sink, dialect: r.Dialect,
@@ -50,7 +51,7 @@ func (s *Store) exec(ctx context.Context, c sqltable.Conn, statement string, arg
 
 // exists reports whether the tables are complete.
 func (s *Store) exists(ctx context.Context) (bool, error) {
-	return s.registry.HasTable(ctx, s.positions)
+	return s.registry.Catalog().Exists(ctx, s.positions)
 }
 
 // create creates the tables, unless they exist. That of the positions comes last.
@@ -84,7 +85,7 @@ type state struct {
 	running    bool       // the report is recent
 	busy       bool       // it runs, but its own transaction keeps it from reporting
 	positions  []position // in ascending order of their versions
-	installed  []tables.Presence
+	installed  []registry.Presence
 }
 
 // newest returns the position of the highest version, or nil.
@@ -106,11 +107,11 @@ func (s *state) shown() *position {
 
 // has reports whether the tables of a version exist.
 func (s *state) has(version int) bool {
-	return slices.ContainsFunc(s.installed, func(v tables.Presence) bool { return v.Version == version })
+	return slices.ContainsFunc(s.installed, func(v registry.Presence) bool { return v.Version == version })
 }
 
 func (s *state) paused() bool {
-	return slices.ContainsFunc(s.installed, func(v tables.Presence) bool { return v.Paused })
+	return slices.ContainsFunc(s.installed, func(v registry.Presence) bool { return v.Paused })
 }
 
 // read reads the state. The registry comes last, because a version is installed before it is seeded.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -18,7 +19,7 @@ type Bound struct {
 	Mirrors  []Source
 	Layout   tables.Layout // has a view for each mirror, in the same order
 	// Check returns an error if the target can't have the mirrors and views. It changes nothing.
-	Check func(context.Context, *tables.Registry) error
+	Check func(context.Context, *registry.Registry) error
 }
 
 // Source says what a mirror has of a table.

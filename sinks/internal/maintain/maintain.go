@@ -13,7 +13,9 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 )
 
 const (
@@ -35,7 +37,7 @@ type Maintainer struct {
 	// Frozen is the time at which the clock stands. If it is zero, the clock follows the database's.
 	Frozen time.Time
 	// Seen gets the states of the materialized views after each poll.
-	Seen *atomic.Pointer[tables.ViewStates]
+	Seen *atomic.Pointer[fill.States]
 
 	pending  bool     // the file's SQL views are yet to be published
 	known    baseline // what the registry had after the last change
@@ -44,7 +46,7 @@ type Maintainer struct {
 }
 
 // Run runs an applier, and maintains its version meanwhile. If one of the two fails, both end.
-func (m *Maintainer) Run(ctx context.Context, r *tables.Registry, a tables.Applier) error {
+func (m *Maintainer) Run(ctx context.Context, r *registry.Registry, a tables.Applier) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	m.cleanUp = fill.NewChore(pollEvery)
@@ -63,7 +65,7 @@ func (m *Maintainer) Run(ctx context.Context, r *tables.Registry, a tables.Appli
 	return errors.Join(err, failed)
 }
 
-func (m *Maintainer) step(ctx context.Context, r *tables.Registry, a tables.Applier, seen look) error {
+func (m *Maintainer) step(ctx context.Context, r *registry.Registry, a tables.Applier, seen look) error {
 	if !m.known.version.SameState(&seen.version) {
 		// The applier reports a database that does not answer, or that has lost the version.
 		if m.compare(ctx, r) != nil {
@@ -72,11 +74,11 @@ func (m *Maintainer) step(ctx context.Context, r *tables.Registry, a tables.Appl
 	}
 	switch {
 	case m.pending:
-		return m.publish(ctx, r, m.Layout)
+		return m.Publish(ctx, r)
 	case m.known.unfilled:
 		return m.fillWhenCaughtUp(ctx, r, a)
 	case len(seen.states.Filling) > 0:
-		m.try(ctx, "the remains of an interrupted fill could not be removed", func() error { return r.Vacate(ctx, m.Layout, m.known.version) })
+		m.try(ctx, "the remains of an interrupted fill could not be removed", func() error { return viewhost.New(r, m.Layout).Vacate(ctx, m.known.version) })
 	case len(seen.states.Broken) > 0:
 		m.try(ctx, "a broken materialized view could not be repaired", func() error { return m.repair(ctx, r, a, seen) })
 	}
@@ -100,4 +102,19 @@ func (m *Maintainer) lasting(ctx context.Context, err error) error {
 		return nil
 	}
 	return err
+}
+
+// repair fills the broken views again, if the SELECT of one of them works by now.
+func (m *Maintainer) repair(ctx context.Context, r *registry.Registry, a tables.Applier, seen look) error {
+	partitions := a.Status()
+	if !m.repairer.Due(partitions, &seen.states) {
+		return nil
+	}
+	host := viewhost.New(r, m.Layout)
+	keeps, err := host.Keeps(ctx)
+	if err != nil || !keeps {
+		return err
+	}
+	works := func(view string) (bool, error) { return host.Evaluates(ctx, view) }
+	return m.repairer.Attempt(partitions, &seen.states, works, func() error { return host.Repair(ctx) })
 }

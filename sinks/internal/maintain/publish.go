@@ -6,24 +6,24 @@ import (
 	"math"
 	"time"
 
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // baseline is what the registry has for a version at some moment.
 type baseline struct {
-	version   tables.Version
+	version   registry.Version
 	published bool // readers see the SQL views of the file
 	unfilled  bool // its materialized views wait until it has caught up
 }
 
 // Start publishes the SQL views of the file, if that can be done in a moment. Otherwise [Maintainer.Run]
 // does it.
-func (m *Maintainer) Start(ctx context.Context, r *tables.Registry) error {
-	l := m.Layout
-	l.Hurry = true
-	err := m.publish(ctx, r, l)
-	if errors.Is(err, tables.ErrLong) {
+func (m *Maintainer) Start(ctx context.Context, r *registry.Registry) error {
+	err := m.publish(ctx, r, viewhost.Options{Hurry: true})
+	if errors.Is(err, viewhost.ErrLong) {
 		m.Log.Info("materialized views are filled in the background; until then, readers see the earlier views")
 	} else if !m.Waits(err) {
 		return err
@@ -33,14 +33,14 @@ func (m *Maintainer) Start(ctx context.Context, r *tables.Registry) error {
 }
 
 // Publish publishes the SQL views of the file, however long their fill takes.
-func (m *Maintainer) Publish(ctx context.Context, r *tables.Registry) error {
-	return m.publish(ctx, r, m.Layout)
+func (m *Maintainer) Publish(ctx context.Context, r *registry.Registry) error {
+	return m.publish(ctx, r, viewhost.Options{})
 }
 
-func (m *Maintainer) publish(ctx context.Context, r *tables.Registry, l tables.Layout) error {
+func (m *Maintainer) publish(ctx context.Context, r *registry.Registry, o viewhost.Options) error {
 	var made baseline // a failover may lose the publication before it is read
-	l.Published = func(at time.Time) { made = baseline{version: tables.Version{ShownAt: at}, published: true} }
-	if err := r.Refresh(ctx, l); err != nil {
+	o.Published = func(at time.Time) { made = baseline{version: registry.Version{ShownAt: at}, published: true} }
+	if err := viewhost.New(r, m.Layout).Refresh(ctx, o); err != nil {
 		return err
 	}
 	awaited := m.pending
@@ -55,13 +55,13 @@ func (m *Maintainer) publish(ctx context.Context, r *tables.Registry, l tables.L
 	if m.Frozen.IsZero() {
 		return nil
 	}
-	_, err := r.Tick(ctx, l, m.Frozen)
+	_, err := viewhost.New(r, m.Layout).Tick(ctx, m.Frozen)
 	return err
 }
 
 // compare reads the registry again. Each publication has a later time than those before it. So an
 // earlier time means that the database has gone back, as after a failover.
-func (m *Maintainer) compare(ctx context.Context, r *tables.Registry) error {
+func (m *Maintainer) compare(ctx context.Context, r *registry.Registry) error {
 	v, unfilled, err := r.FindUnfilled(ctx, m.Layout)
 	if err != nil {
 		return err
@@ -85,7 +85,7 @@ const caughtUpLag = 5000
 
 // fillWhenCaughtUp fills the materialized views of a version that nobody reads yet. It waits until the
 // tables are near the end of the log, or come no nearer.
-func (m *Maintainer) fillWhenCaughtUp(ctx context.Context, r *tables.Registry, a tables.Applier) error {
+func (m *Maintainer) fillWhenCaughtUp(ctx context.Context, r *registry.Registry, a tables.Applier) error {
 	for before := waltz.ID(math.MaxInt64); ; {
 		lag, err := m.catchUp(ctx, a)
 		if err != nil {
@@ -97,9 +97,7 @@ func (m *Maintainer) fillWhenCaughtUp(ctx context.Context, r *tables.Registry, a
 		}
 		before = lag
 	}
-	l := m.Layout
-	l.Fill = true
-	return m.publish(ctx, r, l)
+	return m.publish(ctx, r, viewhost.Options{Fill: true})
 }
 
 // catchUp waits for the present end of the log, and returns how many transactions were missing.

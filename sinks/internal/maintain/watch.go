@@ -4,13 +4,15 @@ import (
 	"context"
 	"time"
 
-	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 )
 
 // look is the state of a version and its views that one poll has read.
 type look struct {
-	version tables.Version // see [tables.Registry.Glance]
-	states  tables.ViewStates
+	version registry.Version // see [registry.Registry.Glance]
+	states  fill.States
 }
 
 // remindEvery is how often a sink logs that its clock stands still.
@@ -19,8 +21,8 @@ const remindEvery = time.Minute
 // watcher polls the state of a version, and advances its clock.
 type watcher struct {
 	*Maintainer
-	registry *tables.Registry
-	before   tables.ViewStates // of the last poll
+	registry *registry.Registry
+	before   fill.States // of the last poll
 	reminded time.Time
 }
 
@@ -30,7 +32,7 @@ func (w *watcher) poll(ctx context.Context) (seen look, err error) {
 	if err != nil {
 		return seen, err
 	}
-	seen.states, err = w.registry.ViewStates(ctx, seen.version, w.Layout.Keeper)
+	seen.states, err = viewhost.States(ctx, w.registry, seen.version, w.Layout.Keeper)
 	if err != nil {
 		return seen, err
 	}
@@ -44,7 +46,7 @@ func (w *watcher) tick(ctx context.Context, seen look) time.Duration {
 	if seen.states.Clock.IsZero() || !w.Frozen.IsZero() {
 		return 0
 	}
-	next, err := w.registry.Tick(ctx, w.Layout, time.Time{})
+	next, err := viewhost.New(w.registry, w.Layout).Tick(ctx, time.Time{})
 	if err == nil {
 		return next
 	}

@@ -25,9 +25,11 @@ import (
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -155,7 +157,7 @@ func (m *mirror) changes(s source) (all []rules.Change) {
 // target has mirrors and materialized views.
 type target struct {
 	db       *sql.DB
-	registry *tables.Registry
+	registry *registry.Registry
 	layout   tables.Layout
 	apply    func([]rules.Change) error
 }
@@ -175,9 +177,9 @@ func newTarget(t *testing.T, d sqldialect.Dialect, address string, views []rules
 	l := tables.Layout{Sink: sink, Dialect: d, Partitions: 1, Plans: new(tables.Plans), Keeper: new(upkeep.Keeper)}
 	out := &target{db: openDB(t, address), layout: l}
 	var err error
-	out.registry, err = tables.OpenRegistry(out.db, d, slog.New(slog.DiscardHandler))
+	out.registry, err = registry.Open(out.db, d, slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
-	require.NoError(t, out.registry.Install(t.Context(), l, func(context.Context) ([]int64, error) { return []int64{-1}, nil }))
+	require.NoError(t, viewhost.New(out.registry, l).Installer().Install(t.Context(), func(context.Context) ([]int64, error) { return []int64{-1}, nil }))
 	switch d {
 	case sqldialect.PostgreSQL:
 		out.apply = applying(t, address, postgres.OpenLog, l.InPostgreSQL)
@@ -186,7 +188,7 @@ func newTarget(t *testing.T, d sqldialect.Dialect, address string, views []rules
 	default:
 		out.apply = applying(t, address, sqlite.OpenLog, l.InSQLite)
 	}
-	require.NoError(t, out.registry.Refresh(t.Context(), l))
+	require.NoError(t, viewhost.New(out.registry, l).Refresh(t.Context(), viewhost.Options{}))
 	return out
 }
 

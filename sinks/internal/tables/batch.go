@@ -91,7 +91,7 @@ func (b *Batch) applyPiece(ctx context.Context, changes []rules.Change) error {
 		return b.Keeper.Apply(ctx, work, write)
 	}
 	work.Watch = b.dryRun.read
-	work.Broken, err = b.store().BrokenIn(ctx, work.Conn, b.views.Plan)
+	work.Broken, err = b.Store().BrokenIn(ctx, work.Conn, b.views.Plan)
 	if err != nil {
 		return err
 	}

@@ -138,3 +138,6 @@ func is(err error, c code) bool {
 	var sqlite interface{ Code() int }
 	return errors.As(err, &postgres) && postgres.SQLState() == c.postgres || errors.As(err, &sqlite) && sqlite.Code() == c.sqlite
 }
+
+// IsDuplicate reports whether a row was refused because its key exists.
+func IsDuplicate(err error) bool { return is(err, duplicateKey) }

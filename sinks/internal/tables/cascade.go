@@ -7,18 +7,9 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
-
-// cascading lists a table together with each table whose deletes change its rows, by a foreign key with
-// CASCADE, SET NULL or SET DEFAULT.
-var cascading = [3]string{
-	`SELECT '%[1]s', "table" FROM pragma_foreign_key_list('%[1]s') WHERE on_delete NOT IN ('NO ACTION', 'RESTRICT')`,
-	`SELECT '%[1]s', relname::text FROM pg_constraint JOIN pg_class ON pg_class.oid = confrelid
-	 WHERE conrelid = to_regclass('%[1]s') AND confdeltype NOT IN ('a', 'r')`,
-	`SELECT '%[1]s', referenced_table_name FROM information_schema.referential_constraints
-	 WHERE constraint_schema = database() AND table_name = '%[1]s' AND delete_rule NOT IN ('NO ACTION', 'RESTRICT')`,
-}
 
 // parts divides a batch where the order of its changes matters to a foreign key. The deletes of a
 // part are executed first. If a line has moved to another order, and the old order is then deleted,
@@ -33,7 +24,7 @@ func (b *Batch) parts(ctx context.Context, changes []rules.Change) ([][]rules.Ch
 	}
 	for child, all := range parents {
 		if b.views != nil && b.views.Reads[b.Table(child)] != nil { // the key was added while the sink was running
-			return nil, applier.WithClass(applier.ClassConfiguration, cascadeError(b.Table(child), b.Table(all[0])))
+			return nil, applier.WithClass(applier.ClassConfiguration, CascadeError(b.Table(child), b.Table(all[0])))
 		}
 	}
 	var parts [][]rules.Change
@@ -54,22 +45,16 @@ func (b *Batch) parts(ctx context.Context, changes []rules.Change) ([][]rules.Ch
 
 // parents returns, for each table, those whose deletes can reach it, also through other tables.
 func (b *Batch) parents(ctx context.Context) (map[*rules.View][]*rules.View, error) {
-	views, queries := map[string]*rules.View{}, make([]string, len(b.Sink.Views))
+	views, names := map[string]*rules.View{}, make([]string, len(b.Sink.Views))
 	for i, v := range b.Sink.Views {
-		views[b.Table(v)], queries[i] = v, fmt.Sprintf(cascading[b.Dialect], b.Table(v))
+		names[i] = b.Table(v)
+		views[names[i]] = v
 	}
 	parents := map[*rules.View][]*rules.View{}
-	err := b.w.Query(ctx, strings.Join(queries, " UNION ALL "), nil, func(rows scanner) error {
-		for rows.Next() {
-			var child, parent string
-			if err := rows.Scan(&child, &parent); err != nil {
-				return err
-			}
-			if v := views[strings.ToLower(parent)]; v != nil {
-				parents[views[child]] = append(parents[views[child]], v)
-			}
+	err := sqlcatalog.On(b.w, b.Dialect).Cascades(ctx, names, func(child, parent string) {
+		if v := views[strings.ToLower(parent)]; v != nil {
+			parents[views[child]] = append(parents[views[child]], v)
 		}
-		return rows.Err()
 	})
 	for child, all := range parents {
 		for i := 0; i < len(all); i++ {
@@ -82,4 +67,10 @@ func (b *Batch) parents(ctx context.Context) (map[*rules.View][]*rules.View, err
 		parents[child] = all
 	}
 	return parents, err
+}
+
+// CascadeError refuses a foreign key that would change a table behind its materialized views.
+func CascadeError(child, parent string) error {
+	return &codedError{code: "SINK042", text: fmt.Sprintf(
+		"a delete in %s changes %s by a foreign key, which its materialized views would not see: make that key ON DELETE NO ACTION, and let the rules change the rows", parent, child)}
 }

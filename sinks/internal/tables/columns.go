@@ -2,10 +2,13 @@ package tables
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/schema"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -113,4 +116,92 @@ func merged(d sqldialect.Dialect, c rules.Column) string {
 		return sum + " DIV 1"
 	}
 	return sum
+}
+
+// StandIn returns a query with the name and the columns of a table.
+func (l Layout) StandIn(v *rules.View) plain.View {
+	columns := []string{"0 AS " + partitionColumn}
+	for i := range v.Columns {
+		c := &v.Columns[i]
+		null := "CAST(NULL AS " + l.columnType(v, i) + ")"
+		if l.Dialect == sqldialect.MySQL { // its CAST knows other types than its tables
+			switch c.Type.Kind {
+			case schema.Int64, schema.Int32, schema.Bool:
+				null = "CAST(NULL AS SIGNED)"
+			case schema.Bytes:
+				null = "CAST(NULL AS BINARY)"
+			case schema.Text, schema.UUID, schema.JSON:
+				null = "CAST(NULL AS CHAR) COLLATE utf8mb4_bin"
+			}
+		}
+		columns = append(columns, null+" AS "+l.Dialect.Quote(c.Name))
+	}
+	return plain.View{Name: l.Table(v), SQL: "SELECT " + strings.Join(columns, ", ")}
+}
+
+// WrongColumns returns what is wrong with the columns of a table that the user has created.
+func (l Layout) WrongColumns(v *rules.View, found map[string]sqlcatalog.Column) []string {
+	wanted := *v
+	if l.Spread(v) != rules.Shared {
+		wanted.Columns = append(slices.Clone(v.Columns), rules.Column{Name: partitionColumn, Type: schema.Type{Kind: schema.Int32}})
+	}
+	var wrong []string
+	for i := range wanted.Columns {
+		c := &wanted.Columns[i]
+		is, exists := found[c.Name]
+		want := l.columnType(&wanted, i)
+		switch {
+		case !exists:
+			wrong = append(wrong, "SINK040 there is no column "+c.Name)
+		case !l.accepts(&wanted, i, is.Declared):
+			wrong = append(wrong, fmt.Sprintf("SINK041 column %s has type %s, want %s", c.Name, is.Declared, want))
+		case !c.Type.Null && !is.NotNull:
+			wrong = append(wrong, fmt.Sprintf("SINK041 column %s must be NOT NULL", c.Name))
+		case c.Default != nil && !is.HasDefault:
+			wrong = append(wrong, fmt.Sprintf("SINK041 column %s has no DEFAULT", c.Name))
+		case c.Type.Kind == schema.Text && !slices.Contains(bytewise[l.Dialect], is.CollationID):
+			wrong = append(wrong, fmt.Sprintf("SINK041 column %s has collation %s, want %s", c.Name, is.CollationID, strings.Join(bytewise[l.Dialect], " or ")))
+		}
+	}
+	return wrong
+}
+
+// bytewise has the collations that compare texts byte by byte, with their spaces. In SQLite, only those
+// of keys are known.
+var bytewise = [3][]string{{""}, {"C", "POSIX"}, {"utf8mb4_nopad_bin", "utf8mb4_0900_bin"}}
+
+var displayWidth = regexp.MustCompile(`^((?:big|tiny)?int)\(\d+\)$`)
+
+// plainType returns a type in one of the forms in which databases write it.
+func plainType(d sqldialect.Dialect, kind string) string {
+	kind = displayWidth.ReplaceAllString(strings.ToLower(kind), "$1")
+	kind = strings.ReplaceAll(kind, `"`, "") // of the type of an extension
+	switch {
+	case d == sqldialect.PostgreSQL && strings.HasPrefix(kind, "varchar"):
+		return "character varying" + strings.TrimPrefix(kind, "varchar")
+	case d == sqldialect.PostgreSQL && kind == "timestamptz":
+		return "timestamp with time zone"
+	case d == sqldialect.MySQL && kind == "boolean":
+		return "tinyint"
+	case d == sqldialect.MySQL && kind == "json": // MariaDB has no such type
+		return "longtext"
+	}
+	return kind
+}
+
+// WrongKeys is like [Layout.WrongColumns], for the unique keys.
+func (l Layout) WrongKeys(v *rules.View, keys [][]string) []string {
+	want := v.KeyNames()
+	if l.Spread(v) == rules.Split {
+		want = append(want, partitionColumn)
+	}
+	slices.Sort(want)
+	others := slices.DeleteFunc(slices.Clone(keys), func(key []string) bool { return slices.Equal(key, want) })
+	switch {
+	case len(others) == len(keys):
+		return []string{fmt.Sprintf("SINK042 its primary key must be (%s)", strings.Join(want, ", "))}
+	case len(others) > 0 && l.Dialect == sqldialect.MySQL: // ON DUPLICATE KEY UPDATE would change the wrong row
+		return []string{fmt.Sprintf("SINK042 it has another unique key (%s): MySQL would add a change to the row with the same values there", strings.Join(others[0], ", "))}
+	}
+	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -17,28 +18,28 @@ import (
 // program returns the plan that the database has, or nil. It changes only while all marks of the
 // version are locked, so it holds until the caller, who has locked one, commits.
 func (l Layout) program(ctx context.Context, c sqltable.Conn) (*upkeep.Program, error) {
-	p, err := l.Keeper.Program(ctx, l.store(), c, readStamp(ctx, c, l.Sink.Name, l.Sink.Version))
+	p, err := l.Keeper.Program(ctx, l.Store(), c, ReadStamp(ctx, c, l.Sink.Name, l.Sink.Version))
 	if errors.Is(err, upkeep.ErrPlan) {
-		text := "the plan of the materialized views in table " + l.prefix() + " is damaged, or comes from a later release: upgrade waltz, or build a new version"
+		text := "the plan of the materialized views in table " + l.Store().Prefix + " is damaged, or comes from a later release: upgrade waltz, or build a new version"
 		return nil, applier.WithClass(applier.ClassConfiguration, &codedError{"SINK062", text})
 	}
 	return p, err
 }
 
-// readStamp returns a function that reads the stamp of a version's plan, or "" if it has no plan.
-func readStamp(ctx context.Context, c sqltable.Conn, sink string, version int) func() (string, error) {
+// ReadStamp returns a function that reads the stamp of a version's plan, or "" if it has no plan.
+func ReadStamp(ctx context.Context, c sqltable.Conn, sink string, version int) func() (string, error) {
 	return func() (string, error) {
-		fingerprint, err := readFingerprint(ctx, c, sink, version)
+		fingerprint, err := ReadFingerprint(ctx, c, sink, version)
 		_, stamp := viewstate.SplitStamp(fingerprint)
-		if !hasPlan(stamp) {
+		if !HasPlan(stamp) {
 			return "", err
 		}
 		return stamp, err
 	}
 }
 
-// readFingerprint reads the fingerprint of a version as it is stored, with the stamp.
-func readFingerprint(ctx context.Context, c sqltable.Conn, sink string, version int) (fingerprint string, err error) {
+// ReadFingerprint reads the fingerprint of a version as it is stored, with the stamp.
+func ReadFingerprint(ctx context.Context, c sqltable.Conn, sink string, version int) (fingerprint string, err error) {
 	query := fmt.Sprintf("SELECT fingerprint FROM waltz_sinks WHERE name = '%s' AND version = %d", sink, version)
 	err = upkeep.First(ctx, c, query, &fingerprint)
 	return fingerprint, err
@@ -52,7 +53,7 @@ func (b *Batch) viewWork(changes []rules.Change, known map[*rules.View]effects) 
 			keys.Add(b.Table(v), b.changedRows(v, columnSet(v, columns), changes, known[v]))
 		}
 	}
-	return &upkeep.Batch{Store: b.store(), Program: b.views, Conn: b.w, Keys: keys, Concurrent: b.Partitions > 1}
+	return &upkeep.Batch{Store: b.Store(), Program: b.views, Conn: b.w, Keys: keys, Concurrent: b.Partitions > 1}
 }
 
 // changedRows returns the rows that a batch changes in a table. It skips writes that change none of
@@ -98,3 +99,15 @@ func (e *codedError) Error() string { return e.code + " " + e.text }
 
 // FaultCode implements applier.Coded.
 func (e *codedError) FaultCode() (code, text string) { return e.code, e.text }
+
+// StoredPlan returns the plan that the database has, or nil.
+func (l Layout) StoredPlan(ctx context.Context, c sqltable.Conn) (*ivm.Plan, error) {
+	p, err := l.program(ctx, c)
+	if p == nil {
+		return nil, err
+	}
+	return p.Plan, err
+}
+
+// HasPlan reports whether a stamp is that of a stored plan.
+func HasPlan(stamp string) bool { return stamp != "" && stamp != viewstate.NoPlan }

@@ -1,23 +1,18 @@
-// Package tables keeps the tables of a sink: it creates them, folds the changes of a batch into
-// one for each row, and writes them with few statements.
+// Package tables writes the rows of a sink. A [Layout] describes the tables of one version. A [Batch] folds
+// changes into one for each row, and writes them with few statements, also to the materialized views.
 //
 // A table t of version 3 has the name t__v3. Readers use the SQL view t, which shows one
 // version. So a new version can be built beside the old one, and readers never see an empty or
 // mixed table.
-//
-// The code in publish.go publishes these SQL views at the first start, after an edit and for a
-// promotion. So all three keep privileges, and none can be left half done.
 package tables
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
-	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
@@ -36,24 +31,14 @@ type Layout struct {
 	Meter      *rules.Meter // nil: nothing is measured
 	Folds      *Folds       // nil: nothing is counted
 
-	// Automatic says that the sink promotes its versions by itself, when they are complete. [Registry.Refresh]
+	// Automatic says that the sink promotes its versions by itself, when they are complete. A refresh
 	// then leaves a version alone that readers don't see.
 	Automatic bool
-	// Guards must be true for the version to be created or promoted.
-	Guards []sqlviews.Guard
-	// Published is called after a publication, with its [Version.ShownAt]. It may be nil.
-	Published func(at time.Time)
 
 	Plans  *Plans // nil: materialized views are ordinary ones
 	Keeper *upkeep.Keeper
-	Fill   bool // they are filled even if nobody reads the version
-	Refill bool // and even if they were filled before
-	Repair bool // those that are broken are filled again
-	Hurry  bool // instead of a long fill, there is [ErrLong]
 	// Reached is called between the parts of an online fill, for tests. It may be nil.
 	Reached func(stage string)
-
-	filled bool // a job has just filled them
 }
 
 // Spread returns how a table is spread over the partitions. With only one partition, there is
@@ -116,7 +101,7 @@ func (l Layout) Show() []string {
 	for i := len(l.Sink.Derived) - 1; i >= 0; i-- {
 		all = append(all, "DROP VIEW IF EXISTS "+l.Dialect.Quote(l.Sink.Derived[i].Name))
 	}
-	if l.plan().Clock() != "" {
+	if l.ViewPlan().Clock() != "" {
 		all = append(all, "DROP VIEW IF EXISTS "+l.Dialect.Quote(l.ClockView()))
 	}
 	for _, v := range l.Sink.Views {
@@ -125,11 +110,11 @@ func (l Layout) Show() []string {
 	for _, v := range l.Sink.Views {
 		all = append(all, fmt.Sprintf("CREATE VIEW %s AS %s", l.Dialect.Quote(v.Table), l.read(v)))
 	}
-	if l.plan().Clock() != "" {
-		all = append(all, fmt.Sprintf("CREATE VIEW %s AS %s", l.Dialect.Quote(l.ClockView()), l.store().SelectClock(l.plan())))
+	if l.ViewPlan().Clock() != "" {
+		all = append(all, fmt.Sprintf("CREATE VIEW %s AS %s", l.Dialect.Quote(l.ClockView()), l.Store().SelectClock(l.ViewPlan())))
 	}
 	for _, d := range l.Sink.Derived {
-		if v := l.plan().View(d.Name); v != nil {
+		if v := l.ViewPlan().View(d.Name); v != nil {
 			d.SQL = l.ReadMaterialized(v)
 		}
 		all = append(all, fmt.Sprintf("CREATE VIEW %s AS %s", l.Dialect.Quote(d.Name), d.SQL))
@@ -149,4 +134,10 @@ func (l Layout) Explain() string {
 		return "few INSERT ... ON DUPLICATE KEY UPDATE with many rows each, as large as the server accepts"
 	}
 	return "one prepared INSERT ... ON CONFLICT for each row of a batch"
+}
+
+// CopyFrom returns the statement that fills a table from that of another version, which has all its columns.
+func (l Layout) CopyFrom(v *rules.View, version int) string {
+	columns := l.Dialect.List(v.Names()...)
+	return fmt.Sprintf("INSERT INTO %s (%s) SELECT %[2]s FROM %s", l.Dialect.Quote(l.Table(v)), columns, l.Dialect.Quote(Versioned(v.Table, version)))
 }

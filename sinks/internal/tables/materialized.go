@@ -2,7 +2,6 @@ package tables
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 
@@ -31,7 +30,7 @@ type planKey struct {
 
 // Plan returns how the materialized views of the file are kept, or nil if it has none.
 func (l Layout) Plan() (*ivm.Plan, []ivm.Problem) {
-	if l.Plans == nil || !slices.ContainsFunc(l.Sink.Derived, func(d rules.Derived) bool { return d.Materialized }) {
+	if l.Plans == nil || !l.Sink.Materializes() {
 		return nil, nil
 	}
 	key := planKey{l.Dialect, l.Partitions > 1, l.Untried}
@@ -48,7 +47,7 @@ func (l Layout) Plan() (*ivm.Plan, []ivm.Problem) {
 }
 
 func (l Layout) compile() (*ivm.Plan, []ivm.Problem) {
-	plan, problems := ivm.Compile(l.catalog())
+	plan, problems := ivm.Compile(l.Catalog())
 	plan.Compiler = ivm.Compiler
 	if l.Sink.MarkBroken {
 		plan.Isolate()
@@ -59,7 +58,8 @@ func (l Layout) compile() (*ivm.Plan, []ivm.Problem) {
 	return plan, problems
 }
 
-func (l Layout) plan() *ivm.Plan {
+// ViewPlan is like [Layout.Plan], without the problems.
+func (l Layout) ViewPlan() *ivm.Plan {
 	plan, _ := l.Plan()
 	return plan
 }
@@ -85,25 +85,19 @@ func (l Layout) Plain() Layout {
 	return l
 }
 
-// prefix begins the names of the steps of a version, and of their indexes. It is also the name of the table
-// with its plan.
-func prefix(sink string, version int) string {
-	return viewstate.SinkPrefix(viewstate.View{Name: sink, Version: version})
-}
-
-func (l Layout) prefix() string { return prefix(l.Sink.Name, l.Sink.Version) }
-
-func storeOf(d sqldialect.Dialect, sink string, version int) upkeep.Store {
+// StoreOf returns where a version keeps the plan and the state of its materialized views.
+func StoreOf(d sqldialect.Dialect, sink string, version int) upkeep.Store {
 	fault := func(err error) (driver.Fault, bool) { return sqldb.Fault(d, err) }
-	return upkeep.Store{Dialect: d, Prefix: prefix(sink, version), Fault: fault}
+	return upkeep.Store{Dialect: d, Prefix: viewstate.SinkPrefix(viewstate.View{Name: sink, Version: version}), Fault: fault}
 }
 
-func (l Layout) store() upkeep.Store { return storeOf(l.Dialect, l.Sink.Name, l.Sink.Version) }
+// Store is [StoreOf] for the layout's version.
+func (l Layout) Store() upkeep.Store { return StoreOf(l.Dialect, l.Sink.Name, l.Sink.Version) }
 
-// catalog describes the sink to the compiler. A view reads a table as readers do, so the rows of a split table
+// Catalog describes the sink to the compiler. A view reads a table as readers do, so the rows of a split table
 // are a GROUP BY like any other.
-func (l Layout) catalog() *ivm.Catalog {
-	c := &ivm.Catalog{Dialect: l.Dialect, Prefix: l.prefix(), Foreign: l.Untried, Eager: l.Sink.MarkBroken}
+func (l Layout) Catalog() *ivm.Catalog {
+	c := &ivm.Catalog{Dialect: l.Dialect, Prefix: l.Store().Prefix, Foreign: l.Untried, Eager: l.Sink.MarkBroken}
 	for _, v := range l.Sink.Views {
 		t := ivm.Table{Name: l.Table(v), Label: v.Table, Key: v.KeyNames(), Named: v.Keys, Indexes: v.Indexes}
 		for i := range v.Columns {
@@ -121,17 +115,10 @@ func (l Layout) catalog() *ivm.Catalog {
 }
 
 // CreateSteps returns the statements that create what the materialized views need. They leave alone what exists.
-func (l Layout) CreateSteps() []string { return fill.Statements(l.store(), l.plan()) }
+func (l Layout) CreateSteps() []string { return fill.Statements(l.Store(), l.ViewPlan()) }
 
 // ReadMaterialized returns the SELECT for the readers of a materialized view.
-func (l Layout) ReadMaterialized(v *ivm.View) string { return l.store().Select(v) }
+func (l Layout) ReadMaterialized(v *ivm.View) string { return l.Store().Select(v) }
 
 // ClockView returns the name of the SQL view that shows the clock of the materialized views.
 func (l Layout) ClockView() string { return strings.ReplaceAll(l.Sink.Name, "-", "_") + "_clock" }
-
-// redirectable reports whether an online fill can tell the names of tables from the user's own text.
-func (l Layout) redirectable() bool {
-	return !slices.ContainsFunc(l.Sink.Derived, func(d rules.Derived) bool {
-		return slices.ContainsFunc(l.Sink.Views, func(v *rules.View) bool { return strings.Contains(d.SQL, l.Dialect.Quote(l.Table(v))) })
-	})
-}

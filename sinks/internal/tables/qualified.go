@@ -8,20 +8,21 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 )
 
-// refusal is like [Layout.Refusal], but also refuses a table of another schema that has the name
+// RefusalIn is like [Layout.Refusal], but also refuses a table of another schema that has the name
 // of one of the sink's. Lint can't know that: the server decides which schema is the sink's.
-func (r *Registry) refusal(ctx context.Context, l Layout) error {
+func (l Layout) RefusalIn(ctx context.Context, db sqlcatalog.Catalog) error {
 	err := l.Refusal()
-	if err != nil || l.Untried || l.plan() == nil {
+	if err != nil || l.Untried || l.ViewPlan() == nil {
 		return err
 	}
-	catalog := l.catalog()
+	catalog := l.Catalog()
 	if !qualifies(catalog.Views) {
 		return nil
 	}
-	catalog.Schema, err = r.Schema(ctx)
+	catalog.Schema, err = db.Schema(ctx)
 	if err != nil {
 		return fmt.Errorf("read the name of the schema: %w", err)
 	}

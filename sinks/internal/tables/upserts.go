@@ -28,7 +28,7 @@ func (b *Batch) upsertEffects(ctx context.Context, changes []rules.Change) (map[
 	if len(b.views.Parents) == 0 || b.External { // a trigger may change columns that no rule changes
 		return nil, nil
 	}
-	prepare := sync.OnceValue(func() error { return b.store().PrepareReads(ctx, b.w) })
+	prepare := sync.OnceValue(func() error { return b.Store().PrepareReads(ctx, b.w) })
 	load := func(v *rules.View, keys []Row, found func([]rules.Value, bool) error) error {
 		if err := prepare(); err != nil {
 			return err

@@ -1,4 +1,7 @@
-package tables
+// Package registry keeps the versions of sinks in a database. An [Installer] creates a version, a [Publication]
+// shows it to readers, and the [Registry] lists, pauses and drops versions. Package viewhost fills the
+// materialized views around a publication.
+package registry
 
 import (
 	"context"
@@ -11,12 +14,16 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/migrations"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 // Registry is the table waltz_sinks. It has a row for each version of each sink: the
@@ -24,25 +31,25 @@ import (
 type Registry struct {
 	DB      *sql.DB
 	Dialect sqldialect.Dialect
-	log     *slog.Logger
+	Log     *slog.Logger
 	marks   *migrations.Migrator // of the tables that every applier needs
 	own     *migrations.Migrator // of waltz_sinks
 }
 
-// OpenRegistry returns the registry of a database. It does not connect.
-func OpenRegistry(db *sql.DB, d sqldialect.Dialect, log *slog.Logger) (*Registry, error) {
+// Open returns the registry of a database. It does not connect.
+func Open(db *sql.DB, d sqldialect.Dialect, log *slog.Logger) (*Registry, error) {
 	marks, err1 := migrator(d, db, migrations.Options{})
 	own, err2 := migrator(d, db, migrations.Options{Sinks: true})
-	return &Registry{DB: db, Dialect: d, log: log, marks: marks, own: own}, errors.Join(err1, err2)
+	return &Registry{DB: db, Dialect: d, Log: log, marks: marks, own: own}, errors.Join(err1, err2)
 }
 
 func migrator(d sqldialect.Dialect, db *sql.DB, o migrations.Options) (*migrations.Migrator, error) {
 	return migrations.New(db, migrations.Dialect(d.ID()), o)
 }
 
-// migrate creates or updates the tables of Waltz. The first migration of the registry only creates
+// Migrate creates or updates the tables of Waltz. The first migration of the registry only creates
 // waltz_sinks. So a database that has this table works without it, and its user needs no further privilege.
-func (r *Registry) migrate(ctx context.Context, l Layout) error {
+func (r *Registry) Migrate(ctx context.Context, l tables.Layout) error {
 	if _, err := r.marks.Up(ctx); err != nil {
 		return err
 	}
@@ -50,7 +57,7 @@ func (r *Registry) migrate(ctx context.Context, l Layout) error {
 		return r.known(ctx)
 	}
 	_, err := r.own.Up(ctx)
-	if refused(err) {
+	if Refused(err) {
 		if exists, failed := r.exists(ctx); exists || failed != nil {
 			return failed
 		}
@@ -61,14 +68,14 @@ func (r *Registry) migrate(ctx context.Context, l Layout) error {
 // known returns an error if a later release has migrated the registry.
 func (r *Registry) known(ctx context.Context) error {
 	err := r.own.Check(ctx)
-	if e, is := errors.AsType[*migrations.SchemaError](err); is && e.Database < e.Known || refused(err) {
+	if e, is := errors.AsType[*migrations.SchemaError](err); is && e.Database < e.Known || Refused(err) {
 		return nil
 	}
 	return err
 }
 
-// locked calls do while no other process changes a sink of this database.
-func (r *Registry) locked(ctx context.Context, do func(context.Context) error) error {
+// Locked calls do while no other process changes a sink of this database.
+func (r *Registry) Locked(ctx context.Context, do func(context.Context) error) error {
 	return r.marks.While(ctx, func(ctx context.Context) error {
 		if err := r.known(ctx); err != nil {
 			return err
@@ -89,13 +96,16 @@ type Version struct {
 	Created     time.Time
 	Start       []int64  // high-water marks from which it began, by partition
 	show        []string // the statements that show it
-	stamp       string   // of the plan of its materialized views; "" if it has none
+	Stamp       string   // of the plan of its materialized views; "" if it has none
 	unfinished  bool     // readers see it, but the process that published it did not get to the end
 	copied      bool     // it begins with a copy, so it lacks nothing before Start; only a layout knows that
 }
 
+// Views returns the SQL views that the version had last.
+func (v *Version) Views() []plain.View { return viewsOf(v.show) }
+
 // Fits returns a [*MeaningError] unless the tables of the version come from the rules of a layout.
-func (v *Version) Fits(l Layout) error {
+func (v *Version) Fits(l tables.Layout) error {
 	if v.Fingerprint != l.Sink.Fingerprint() {
 		return &MeaningError{v.Sink, v.Version, l.Sink.Corrected}
 	}
@@ -154,7 +164,7 @@ func (r *Registry) stored(ctx context.Context) ([]Version, error) {
 			return nil, fmt.Errorf("read waltz_sinks: sink %s version %d: %w", v.Sink, v.Version, err)
 		}
 		v.Tables, v.Shown, v.Paused, v.Created = strings.Fields(tables), shown != 0, viewstate.Paused.In(paused), time.UnixMilli(created).UTC()
-		v.Fingerprint, v.stamp = viewstate.SplitStamp(v.Fingerprint)
+		v.Fingerprint, v.Stamp = viewstate.SplitStamp(v.Fingerprint)
 		if shownAt > 0 {
 			v.ShownAt = time.UnixMilli(shownAt).UTC()
 		}
@@ -164,10 +174,11 @@ func (r *Registry) stored(ctx context.Context) ([]Version, error) {
 }
 
 func (r *Registry) exists(ctx context.Context) (bool, error) {
-	return r.catalog().Exists(ctx, "waltz_sinks")
+	return r.Catalog().Exists(ctx, "waltz_sinks")
 }
 
-func (r *Registry) catalog() sqlcatalog.Catalog {
+// Catalog returns the catalog of the registry's database.
+func (r *Registry) Catalog() sqlcatalog.Catalog {
 	return sqlcatalog.On(sqltable.Standard(r.DB), r.Dialect)
 }
 
@@ -179,11 +190,11 @@ func (r *Registry) Find(ctx context.Context, sink string, version int) (Version,
 	if err != nil {
 		return Version{}, err
 	}
-	return pick(all, sink, version, ": waltz sink rebuild makes it")
+	return Pick(all, sink, version, ": waltz sink rebuild makes it")
 }
 
-// shownOf returns the version of a sink that readers see. Its number is 0 if there is none.
-func shownOf(all []Version, sink string) Version {
+// ShownOf returns the version of a sink that readers see. Its number is 0 if there is none.
+func ShownOf(all []Version, sink string) Version {
 	for _, v := range all {
 		if v.Sink == sink && v.Shown {
 			return v
@@ -192,8 +203,8 @@ func shownOf(all []Version, sink string) Version {
 	return Version{}
 }
 
-// pick returns a version of a sink. If it is missing, the error ends with remedy.
-func pick(all []Version, sink string, version int, remedy string) (Version, error) {
+// Pick returns a version of a sink. If it is missing, the error ends with remedy.
+func Pick(all []Version, sink string, version int, remedy string) (Version, error) {
 	var others []string
 	for _, v := range all {
 		switch {
@@ -240,4 +251,50 @@ func asInt(b bool) int {
 		return 1
 	}
 	return 0
+}
+
+// WithVersion calls do with a version, while no other process changes a sink.
+func (r *Registry) WithVersion(ctx context.Context, sink string, version int, do func(ctx context.Context, all []Version, v Version) error) error {
+	return r.Locked(ctx, func(ctx context.Context) error {
+		all, err := r.Settled(ctx, sink)
+		if err != nil {
+			return err
+		}
+		v, err := Pick(all, sink, version, "")
+		if err != nil {
+			return err
+		}
+		return do(ctx, all, v)
+	})
+}
+
+// Presence is the little of a [Version] that is cheap to read.
+type Presence struct {
+	Version       int
+	Shown, Paused bool
+}
+
+// Presences returns the versions of a sink, in ascending order. The registry must exist.
+func (r *Registry) Presences(ctx context.Context, sink string) (all []Presence, err error) {
+	query := fmt.Sprintf("SELECT version, shown <> 0, (paused & %d) <> 0 FROM waltz_sinks WHERE name = '%s' ORDER BY version", viewstate.Paused, sink)
+	var p Presence
+	err = sqltable.Each(ctx, sqltable.Standard(r.DB), query, nil, []any{&p.Version, &p.Shown, &p.Paused}, func() { all = append(all, p) })
+	if err != nil {
+		return nil, fmt.Errorf("look at the tables: %w", err)
+	}
+	return all, nil
+}
+
+// Prepare creates the registry, and executes statements while no other process changes a sink.
+func (r *Registry) Prepare(ctx context.Context, statements []string) error {
+	if err := r.Migrate(ctx, tables.Layout{}); err != nil {
+		return err
+	}
+	return r.Locked(ctx, func(ctx context.Context) error { return sqlviews.Execute(ctx, r.DB, statements) })
+}
+
+// Transaction calls do in a transaction without time limits, and commits it if do succeeds.
+func (r *Registry) Transaction(ctx context.Context, do func(*sql.Tx) error) error {
+	f := &fill.Filler{Store: upkeep.Store{Dialect: r.Dialect}, DB: r.DB}
+	return f.Transaction(ctx, do)
 }

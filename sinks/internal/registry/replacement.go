@@ -1,8 +1,10 @@
-package tables
+package registry
 
 import (
 	"context"
 	"slices"
+
+	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 // A replacement is a version that takes the place of the one that a file names, although the file keeps its
@@ -22,7 +24,7 @@ func Written(version int) int { return version % replacementStep }
 type Lineage []Version
 
 // Lineage returns the lineage of a layout's version.
-func (r *Registry) Lineage(ctx context.Context, l Layout) (Lineage, error) {
+func (r *Registry) Lineage(ctx context.Context, l tables.Layout) (Lineage, error) {
 	all, err := r.Versions(ctx)
 	return slices.DeleteFunc(all, func(v Version) bool {
 		return v.Sink != l.Sink.Name || Written(v.Version) != Written(l.Sink.Version)
@@ -31,7 +33,7 @@ func (r *Registry) Lineage(ctx context.Context, l Layout) (Lineage, error) {
 
 // Current returns the number of the version that a file means: the one that readers see, or else one with the
 // file's rules. An unfinished replacement must not be run instead of what readers see.
-func (all Lineage) Current(l Layout) int {
+func (all Lineage) Current(l tables.Layout) int {
 	if len(all) == 0 {
 		return Written(l.Sink.Version)
 	}
@@ -43,7 +45,7 @@ func (all Lineage) Current(l Layout) int {
 }
 
 // Next returns the number for a new version of the lineage.
-func (all Lineage) Next(l Layout) int {
+func (all Lineage) Next(l tables.Layout) int {
 	written := Written(l.Sink.Version)
 	if len(all) == 0 {
 		return written
@@ -71,6 +73,3 @@ func (r *Registry) Whole(ctx context.Context, v Version) (bool, error) {
 	found, err := r.publisher().Objects(ctx, v.tables())
 	return len(found) == len(v.Tables), err
 }
-
-// Migrate creates or updates the tables of Waltz, as [Registry.Install] does.
-func (r *Registry) Migrate(ctx context.Context, l Layout) error { return r.migrate(ctx, l) }

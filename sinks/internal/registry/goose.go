@@ -1,4 +1,4 @@
-package tables
+package registry
 
 import (
 	"database/sql"
@@ -8,11 +8,12 @@ import (
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/migrations"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 // Migration returns the tables of a sink as a migration for goose. Each file can be run in a
 // database that has other sinks.
-func (l Layout) Migration() (string, error) {
+func Migration(l tables.Layout) (string, error) {
 	m, err := migrator(l.Dialect, new(sql.DB), migrations.Options{Sinks: true}) // it only prints
 	if err != nil {
 		return "", err
@@ -26,7 +27,7 @@ func (l Layout) Migration() (string, error) {
 		registry = append(registry, strings.TrimSuffix(f.SQL, ";\n"))
 	}
 	up, down := slices.Concat(registry, l.Create(), l.CreateSteps()), l.Drop()
-	for _, name := range fill.TableNames(l.store(), l.plan()) {
+	for _, name := range fill.TableNames(l.Store(), l.ViewPlan()) {
 		down = append(down, "DROP TABLE IF EXISTS "+l.Dialect.Quote(name))
 	}
 	if l.Sink.Version == 1 { // waltz sink promote shows the later ones
@@ -40,7 +41,7 @@ func (l Layout) Migration() (string, error) {
 
 // StepsMigration returns a migration for materialized views that were added to a version or changed. It has no way
 // down, because it leaves out what exists, which other views may share.
-func (l Layout) StepsMigration() string { return section("Up", l.CreateSteps()) }
+func StepsMigration(l tables.Layout) string { return section("Up", l.CreateSteps()) }
 
 func section(title string, statements []string) string {
 	var b strings.Builder

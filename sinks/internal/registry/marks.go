@@ -1,10 +1,13 @@
-package tables
+package registry
 
 import (
 	"context"
+	"slices"
 
+	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/viewfit"
 )
 
 // Marks returns the marks of all versions of a sink, by version and partition.
@@ -22,4 +25,19 @@ func (r *Registry) Lacks(ctx context.Context, sink string, version int, other Ve
 		return 0, 0, nil
 	}
 	return r.state().Lacks(ctx, viewstate.View{Name: sink, Version: version}, other.Version, p, txn.ID(other.Start[p]))
+}
+
+// Row returns the mark of a version in a partition, as applier.Fits needs it.
+func (r *Registry) Row(ctx context.Context, sink string, version int, p txn.Partition) (_ driver.Row, found bool, _ error) {
+	rows, err := r.Rows(ctx, sink, version)
+	i := slices.IndexFunc(rows, func(row driver.Row) bool { return row.Partition == p })
+	if err != nil || i < 0 {
+		return driver.Row{}, false, err
+	}
+	return rows[i], true, nil
+}
+
+// Rows is like [Registry.Row], for all partitions of the version.
+func (r *Registry) Rows(ctx context.Context, sink string, version int) ([]driver.Row, error) {
+	return viewfit.Rows(ctx, r.state(), viewstate.View{Name: sink, Version: version})
 }

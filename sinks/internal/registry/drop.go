@@ -1,17 +1,20 @@
-package tables
+package registry
 
 import (
 	"context"
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 // Drop removes the tables of a version that readers don't see, with its marks and dead letters.
 func (r *Registry) Drop(ctx context.Context, sink string, version int) error {
-	return r.withVersion(ctx, sink, version, func(ctx context.Context, _ []Version, v Version) error {
+	return r.WithVersion(ctx, sink, version, func(ctx context.Context, _ []Version, v Version) error {
 		if v.Shown {
 			return fmt.Errorf("readers see version %d of sink %s: promote another version first, or remove the whole sink with --all", version, sink)
 		}
@@ -20,18 +23,18 @@ func (r *Registry) Drop(ctx context.Context, sink string, version int) error {
 			return err
 		}
 		hidden := "NOT " + hasVersion(sink, version, "shown <> 0") // a failover may lose the promotion of its successor
-		return r.inUse(ctx, r.briefly(ctx, removal, hidden), v.tables())
+		return r.Briefly(ctx, v.tables(), removal, hidden)
 	})
 }
 
 // DropAll removes all versions of a sink, and the SQL views through which they are read.
 func (r *Registry) DropAll(ctx context.Context, sink string) error {
-	return r.locked(ctx, func(ctx context.Context) error {
-		all, err := r.settled(ctx, sink)
+	return r.Locked(ctx, func(ctx context.Context) error {
+		all, err := r.Settled(ctx, sink)
 		if err != nil {
 			return err
 		}
-		p, err := r.plan(ctx, all, Version{Sink: sink})
+		p, err := r.Plan(ctx, all, Version{Sink: sink})
 		if err != nil {
 			return err
 		}
@@ -48,7 +51,7 @@ func (r *Registry) DropAll(ctx context.Context, sink string) error {
 		if p.Then == nil {
 			return fmt.Errorf("the database has no sink %s", sink)
 		}
-		return r.publish(ctx, p)
+		return p.Publish(ctx)
 	})
 }
 
@@ -56,7 +59,7 @@ func (r *Registry) DropAll(ctx context.Context, sink string) error {
 func (v *Version) tables() []string {
 	names := make([]string, len(v.Tables))
 	for i, t := range v.Tables {
-		names[i] = Versioned(t, v.Version)
+		names[i] = tables.Versioned(t, v.Version)
 	}
 	return names
 }
@@ -84,4 +87,34 @@ func dropTables(d sqldialect.Dialect, names []string) (statements []string) {
 func forget(d sqldialect.Dialect, sink string, version int) []string {
 	row := fmt.Sprintf("DELETE FROM waltz_sinks WHERE name = '%s' AND version = %d", sink, version)
 	return append(viewstate.Forget(d, viewstate.View{Name: sink, Version: version}), row)
+}
+
+// Discard is like [Registry.Drop], but the version may be gone already.
+func (r *Registry) Discard(ctx context.Context, sink string, version int) error {
+	err := r.Drop(ctx, sink, version)
+	if err == nil {
+		return nil
+	}
+	all, failed := r.Presences(ctx, sink)
+	if failed != nil || slices.ContainsFunc(all, func(p Presence) bool { return p.Version == version }) {
+		return err
+	}
+	return r.AfterDrop(ctx, sink, version, forget(r.Dialect, sink, version)) // a slow instance may have added marks
+}
+
+// AfterDrop executes statements, unless the registry has a version. Then the error is sqlviews.ErrChanged.
+func (r *Registry) AfterDrop(ctx context.Context, sink string, version int, statements []string) error {
+	return sqlviews.Execute(ctx, r.DB, statements, dropped(sink, version))
+}
+
+// DropTables drops all of some tables, or none.
+func (r *Registry) DropTables(ctx context.Context, names ...string) error {
+	return r.Briefly(ctx, names, dropTables(r.Dialect, names))
+}
+
+// stepTables returns the tables that the database has for the materialized views of a version.
+func (r *Registry) stepTables(ctx context.Context, sink string, version int) ([]string, error) {
+	f := &fill.Filler{Store: tables.StoreOf(r.Dialect, sink, version), DB: r.DB}
+	found, err := f.Objects(ctx)
+	return found.Tables(), err
 }

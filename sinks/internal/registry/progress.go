@@ -1,4 +1,4 @@
-package tables
+package registry
 
 import (
 	"context"
@@ -30,9 +30,9 @@ func progressView(sink string) string {
 }
 
 // planProgress adds the view of the progress to a publication, if it is missing or shows another version.
-func (r *Registry) planProgress(ctx context.Context, p *publication, all []Version) error {
+func (p *Publication) planProgress(ctx context.Context, all []Version) error {
 	name := progressView(p.to.Sink)
-	found, err := r.publisher().Objects(ctx, []string{name})
+	found, err := p.registry.publisher().Objects(ctx, []string{name})
 	was, exists := found[name]
 	if err != nil || exists && !was.View {
 		return err
@@ -47,10 +47,10 @@ func (r *Registry) planProgress(ctx context.Context, p *publication, all []Versi
 		return nil
 	case p.to.Version == 0:
 		p.Gone = append([]string{name}, p.Gone...)
-	case exists && !was.OtherDefiner && shownOf(all, p.to.Sink).Version == p.to.Version && r.showsProgress(ctx, name, p.to.Version):
+	case exists && !was.OtherDefiner && ShownOf(all, p.to.Sink).Version == p.to.Version && p.showsProgress(ctx, name):
 		return nil
 	default:
-		query, err := r.progressQuery(ctx, p, all)
+		query, err := p.progressQuery(ctx, all)
 		if err != nil {
 			return err
 		}
@@ -60,30 +60,30 @@ func (r *Registry) planProgress(ctx context.Context, p *publication, all []Versi
 	}
 	if exists {
 		p.Locks = append(p.Locks, name) // the last is locked first, and readers usually begin with it
-	} else if r.Dialect == sqldialect.PostgreSQL && len(p.old) > 0 {
+	} else if p.registry.Dialect == sqldialect.PostgreSQL && len(p.old) > 0 {
 		p.Then = append(p.Then, inheritReaders(name, sqlviews.Names(p.old)))
 	}
 	return nil
 }
 
 // progressQuery returns the SELECT of the view of the progress.
-func (r *Registry) progressQuery(ctx context.Context, p *publication, all []Version) (_ string, err error) {
+func (p *Publication) progressQuery(ctx context.Context, all []Version) (_ string, err error) {
 	var start []int64
 	captured := false
 	if p.to.copied {
-		captured, err = r.HasTable(ctx, viewstate.CaptureTable(p.to.Sink)) // a check may come before the first start
-	} else if stored, err := pick(all, p.to.Sink, p.to.Version, ""); err == nil {
+		captured, err = p.registry.Catalog().Exists(ctx, viewstate.CaptureTable(p.to.Sink)) // a check may come before the first start
+	} else if stored, err := Pick(all, p.to.Sink, p.to.Version, ""); err == nil {
 		start = stored.Start
 	}
 	view := viewstate.View{Name: p.to.Sink, Version: p.to.Version}
-	return viewstate.ProgressQuery(r.Dialect, view, p.at, start, captured), err
+	return viewstate.ProgressQuery(p.registry.Dialect, view, p.At, start, captured), err
 }
 
 // showsProgress reports whether the view of the progress is not known to be of another version. An earlier
 // release may have promoted this one.
-func (r *Registry) showsProgress(ctx context.Context, name string, version int) bool {
+func (p *Publication) showsProgress(ctx context.Context, name string) bool {
 	var rows int
-	err := r.DB.QueryRowContext(ctx, fmt.Sprintf("SELECT count(*) FROM %s WHERE version = %d", r.Dialect.Quote(name), version)).Scan(&rows)
+	err := p.registry.DB.QueryRowContext(ctx, fmt.Sprintf("SELECT count(*) FROM %s WHERE version = %d", p.registry.Dialect.Quote(name), p.to.Version)).Scan(&rows)
 	return rows > 0 || err != nil
 }
 

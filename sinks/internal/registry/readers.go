@@ -1,4 +1,4 @@
-package tables
+package registry
 
 import (
 	"strings"
@@ -6,18 +6,19 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 // A gateway does not read through the SQL views. It reads the tables behind them, whose names change with each version
 // and with each edit of a materialized view. PostgreSQL grants by table, so a publication passes that privilege on.
 
 // planReaders lets the users who read the tables of the shown version read their successors.
-func (r *Registry) planReaders(p *publication, shown Version) {
-	if r.Dialect != sqldialect.PostgreSQL || len(p.Stale) == 0 || len(shown.Tables) == 0 {
+func (p *Publication) planReaders(shown Version) {
+	if p.registry.Dialect != sqldialect.PostgreSQL || len(p.Stale) == 0 || len(shown.Tables) == 0 {
 		return
 	}
 	old := append(shown.tables(), viewstate.SinksTable)
-	store := storeOf(r.Dialect, p.to.Sink, p.to.Version)
+	store := tables.StoreOf(p.registry.Dialect, p.to.Sink, p.to.Version)
 	names := strings.NewReplacer("{old}", textList(old), "{new}", textList(p.to.tables()), "{views}", textList(sqlviews.Names(p.views)),
 		"{prefix}", store.Prefix, "{state}", textList(store.StateTables()))
 	p.Then = append(p.Then, names.Replace(passOnTables))

@@ -1,4 +1,4 @@
-package tables
+package registry
 
 import (
 	"context"
@@ -29,7 +29,7 @@ func (s swap) marker() sqlView {
 	return sqlView{Name: swapPrefix + s.Sink, SQL: fmt.Sprintf("SELECT X'%x' AS swap", toJSON(s))}
 }
 
-var noTable = code{mysql: 1146}
+const noTable = 1146
 
 // finish completes the swap of a process that has died.
 func (r *Registry) finish(ctx context.Context, s swap) error {
@@ -43,7 +43,7 @@ func (r *Registry) finish(ctx context.Context, s swap) error {
 		r.record(change, s)
 		bound = slices.DeleteFunc(viewsOf(s.Show), func(v sqlView) bool { return !slices.Contains(s.Bound, v.Name) })
 	}
-	return r.inUse(ctx, r.publisher().Finish(ctx, change, bound), s.Bound)
+	return r.InUse(ctx, r.publisher().Finish(ctx, change, bound), s.Bound)
 }
 
 // swaps returns the swaps that are not finished.
@@ -60,7 +60,7 @@ func (r *Registry) swaps(ctx context.Context) ([]swap, error) {
 		var text []byte
 		var s swap
 		err := r.DB.QueryRowContext(ctx, "SELECT swap FROM "+sqldialect.MySQL.Quote(name)).Scan(&text)
-		if is(err, noTable) { // it was finished a moment ago
+		if hasNumber(err, noTable) { // it was finished a moment ago
 			continue
 		}
 		if err == nil {
@@ -92,9 +92,9 @@ func (s swap) correct(all []Version) bool {
 	return true
 }
 
-// settled finishes the swap of a sink, if there is one, and returns all versions. The caller holds the lock of
+// Settled finishes the swap of a sink, if there is one, and returns all versions. The caller holds the lock of
 // the registry.
-func (r *Registry) settled(ctx context.Context, sink string) ([]Version, error) {
+func (r *Registry) Settled(ctx context.Context, sink string) ([]Version, error) {
 	swaps, err := r.swaps(ctx)
 	for _, s := range swaps {
 		if s.Sink == sink {

@@ -5,8 +5,6 @@ import (
 	"database/sql"
 	"fmt"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -87,12 +85,8 @@ func (src *captureSource) bind(c *capture.Catalog, version int) (*captured.Bound
 // sourceCatalog returns the description of the tables that the SELECTs name.
 func (src *captureSource) sourceCatalog(ctx context.Context, log *waltz.Client) (*capture.Catalog, error) {
 	if src.postgres != "" {
-		source, err := pgsource.New(src.postgres, src.name)
-		if err != nil {
-			return nil, err
-		}
 		var state *pgsource.State
-		err = source.With(ctx, func(conn *pgsource.Conn) (err error) {
+		err := src.withSource(ctx, func(conn *pgsource.Conn) (err error) {
 			state, err = conn.Inspect(ctx, src.selects.Tables())
 			return err
 		})
@@ -124,7 +118,7 @@ func (src *captureSource) check(ctx context.Context, _ int) error {
 	}
 	b := src.previewed
 	if missing != "" {
-		return b.withSource(ctx, func(source *pgx.Conn) error { return b.checkSelects(ctx, nil, source) })
+		return b.withSource(ctx, func(source *pgsource.Conn) error { return b.checkSelects(ctx, nil, source) })
 	}
 	return src.db.withRegistry(func(r *registry.Registry) error { return src.checkNextVersion(ctx, r, b.binding) })
 }
@@ -151,18 +145,6 @@ type boundVersion struct {
 	compiled *binding.Sink
 }
 
-// withSource calls do with a connection to the source, or with nil if that has no address.
-func (b boundVersion) withSource(ctx context.Context, do func(*pgx.Conn) error) error {
-	if b.postgres == "" {
-		return do(nil)
-	}
-	source, err := pgsource.New(b.postgres, b.name)
-	if err != nil {
-		return err
-	}
-	return source.With(ctx, func(conn *pgsource.Conn) error { return do(conn.Conn) })
-}
-
 // checkRunning is checkTarget for a running sink, which waits while source or target does not answer.
 func (b boundVersion) checkRunning(ctx context.Context, r *registry.Registry) error {
 	err := b.checkTarget(ctx, r)
@@ -173,9 +155,9 @@ func (b boundVersion) checkRunning(ctx context.Context, r *registry.Registry) er
 }
 
 // checkSelects returns [Mistakes] if a SELECT would give another result in the target than on the source, or if
-// nobody can tell. source may be nil. target is needed only if it is PostgreSQL.
-func (b boundVersion) checkSelects(ctx context.Context, target *sql.DB, source *pgx.Conn) error {
-	problems, err := sourcetypes.Target{Dialect: b.dialect, Sink: b.rules.Name}.Check(ctx, target, source, b.compiled.Selects)
+// nobody can tell. target is needed only if it is PostgreSQL.
+func (b boundVersion) checkSelects(ctx context.Context, target *sql.DB, source *pgsource.Conn) error {
+	problems, err := sourcetypes.Target{Dialect: b.dialect, Sink: b.rules.Name}.Check(ctx, target, source.Conn, b.compiled.Selects)
 	if err != nil {
 		return err
 	}
@@ -189,7 +171,7 @@ func (b boundVersion) checkSelects(ctx context.Context, target *sql.DB, source *
 // checkTarget returns an error if the target can't have the mirrors and views of the version. That is [Mistakes]
 // if a SELECT would give another result there than on the source. Nothing is changed.
 func (b boundVersion) checkTarget(ctx context.Context, r *registry.Registry) error {
-	return b.withSource(ctx, func(source *pgx.Conn) error {
+	return b.withSource(ctx, func(source *pgsource.Conn) error {
 		if err := b.checkSelects(ctx, r.DB, source); err != nil {
 			return err
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -73,7 +74,7 @@ func (s *Sink) Build(ctx context.Context, client *waltz.Client, o BuildOptions) 
 	err = b.build(ctx)
 	if err == nil && plan.shown != 0 && plan.shown != out.Version {
 		out.Replaced = plan.shown
-		err = b.running(ctx, b.promote)
+		err = whileRunning(ctx, b.view, b.promote)
 	}
 	out.Total = applied(v)
 	out.Applied = out.Total - b.begin
@@ -95,7 +96,7 @@ type builder struct {
 }
 
 func (b *builder) build(ctx context.Context) error {
-	if err := b.running(ctx, b.catchUp); err != nil {
+	if err := whileRunning(ctx, b.view, b.catchUp); err != nil {
 		return err
 	}
 	if err := b.inheritDiscards(ctx); err != nil || !b.sink.rules.Materializes() {
@@ -104,13 +105,13 @@ func (b *builder) build(ctx context.Context) error {
 	return b.sink.materialize(ctx, b.options.Refill)
 }
 
-// running calls do while the view applies the log. If the view fails, that is the error.
-func (b *builder) running(ctx context.Context, do func(context.Context) error) error {
+// whileRunning calls do while a view applies the log. If the view fails, that is the error.
+func whileRunning(ctx context.Context, v View, do func(context.Context) error) error {
 	both, stop := context.WithCancel(ctx)
 	defer stop()
 	ended := make(chan error, 1)
 	go func() {
-		ended <- b.view.Run(both)
+		ended <- v.Run(both)
 		stop()
 	}()
 	err := do(both)
@@ -145,7 +146,7 @@ func (b *builder) catchUp(ctx context.Context) error {
 		return err
 	}
 	reached := make(chan error, 1)
-	go func() { reached <- b.waitFor(ctx, ends) }()
+	go func() { reached <- waitForAll(ctx, b.view, ends) }()
 	tick := time.NewTicker(500 * time.Millisecond)
 	defer tick.Stop()
 	for {
@@ -160,9 +161,10 @@ func (b *builder) catchUp(ctx context.Context) error {
 	}
 }
 
-func (b *builder) waitFor(ctx context.Context, ends map[waltz.Partition]waltz.ID) error {
+// waitForAll waits until a view has some transactions. Call it within [whileRunning].
+func waitForAll(ctx context.Context, v View, ends map[waltz.Partition]waltz.ID) error {
 	for p, end := range ends {
-		if err := b.view.WaitFor(ctx, p, end); err != nil {
+		if err := v.WaitFor(ctx, p, end); err != nil {
 			<-ctx.Done() // Run ends for the same reason, and returns it
 			return err
 		}
@@ -193,4 +195,23 @@ func applied(v View) (n int64) {
 		n += int64(p.HighWaterMark) + 1
 	}
 	return n
+}
+
+// inheritDiscards also applies the transactions that have waited behind the discarded ones.
+func (b *builder) inheritDiscards(ctx context.Context) error {
+	if b.diverged {
+		return nil
+	}
+	return b.sink.db.withRegistry(func(r *registry.Registry) error {
+		discarded, err := promoter{spec: b.sink, registry: r}.inheritDiscards(ctx)
+		if err != nil {
+			return err
+		}
+		for p, id := range discarded {
+			if _, err := b.view.Retry(ctx, p, id, id); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
 }

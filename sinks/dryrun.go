@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 
 	"github.com/waltz-log/waltz/applier"
@@ -53,25 +54,21 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 	if !set.Has(p) {
 		return nil, &applier.MisdirectedError{Partition: p, Set: set}
 	}
-	all, err := read(ctx, client, p, from, to, nil)
+	changes, err := current.changes(client.Read(ctx, p, from, to))
 	if err != nil {
 		return nil, err
 	}
-	changes, err := current.changes(all)
-	if err != nil {
-		return nil, err
-	}
-	var o applier.Options
-	if err := current.setOptions(&o); err != nil {
-		return nil, err
-	}
+	o := current.applierOptions(applier.Options{})
 	o.Partitions = set
 	log := struct{ applier.Log }{applier.FromClient(client)} // no Descendant: a dry run must not move the view to a restored log
 	l := current.layout(d, client.Partitions())
 	l.Meter, l.Folds, l.Keeper = nil, nil, new(upkeep.Keeper) // nothing of it counts
-	var rows []tables.Difference
-	apply := func(ctx context.Context, b tables.Batch) (err error) {
-		rows, err = b.Try(ctx, changes)
+	rows := []Difference{}
+	apply := func(ctx context.Context, b tables.Batch) error {
+		changed, err := b.Try(ctx, changes)
+		for _, row := range changed {
+			rows = append(rows, Difference(row))
+		}
 		return err
 	}
 	switch d {
@@ -85,18 +82,17 @@ func (s *Sink) DryRun(ctx context.Context, client *waltz.Client, p waltz.Partiti
 		v, openErr := mysql.OpenLog(ctx, log, current.db.address, o)
 		err = try(ctx, v, openErr, p, l.InMySQL, apply)
 	}
-	out := make([]Difference, len(rows))
-	for i, r := range rows {
-		out[i] = Difference(r)
-	}
-	return out, err
+	return rows, err
 }
 
 // changes returns the changes of transactions.
-func (s *spec) changes(all []waltz.Committed) ([]rules.Change, error) {
+func (s *spec) changes(all iter.Seq2[waltz.Committed, error]) ([]rules.Change, error) {
 	e := s.rules.Evaluator()
 	var changes []rules.Change
-	for _, c := range all {
+	for c, err := range all {
+		if err != nil {
+			return nil, err
+		}
 		if len(s.rules.Headers) > 0 && !slices.Contains(s.rules.Headers, int32(c.Header)) {
 			continue
 		}

@@ -45,7 +45,7 @@ func (l linter) checkValues() {
 	if _, err := parseBytes(f.Batch.Bytes.Value); err != nil && f.Batch.Bytes.Value != "" {
 		l.list.Add(f.Batch.Bytes.At, yamlfile.CodeType, "bytes: %s", err)
 	}
-	if _, _, err := parseStart(f.Source.Start.Value); err != nil {
+	if err := l.start.parse(f.Source.Start.Value); err != nil {
 		l.list.Add(f.Source.Start.At, yamlfile.CodeType, "%s", err)
 	}
 	if f.Errors.Data.Value == "skip" && !f.Errors.Loss.Value {

@@ -21,7 +21,6 @@ import (
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // pattern is a view of the stock tables, and the databases on which lint warns of its cost.
@@ -181,7 +180,7 @@ func requireFlat(r report, views ...string) {
 		s.commit(stockRows(from, to, 0))
 		change := stockRows(to-2, to+1, 1)
 		change["drop_items"] = []stockRow{{"id": 0}}
-		changes, err := sink.spec.changes([]waltz.Committed{{Header: 1, Data: change.transaction().Data}})
+		changes, err := sink.spec.rules.Evaluator().Changes(rules.Transaction{Header: 1, Data: change.transaction().Data})
 		require.NoError(r, err)
 		return rowsRead(r, sink, s.log, changes)
 	}
@@ -215,7 +214,7 @@ func TestUpsertOfParentReadsFewRows(t *testing.T) {
 		grow := func(from, to int) int {
 			s.commit(stockRows(from, to, 0))
 			change := stockChange{"items": stockRows(0, 2, 7)["items"]}
-			changes, err := s.sink.spec.changes([]waltz.Committed{{Header: 1, Data: change.transaction().Data}})
+			changes, err := s.sink.spec.rules.Evaluator().Changes(rules.Transaction{Header: 1, Data: change.transaction().Data})
 			require.NoError(r, err)
 			return rowsRead(r, s.sink, s.log, changes)
 		}
@@ -306,8 +305,7 @@ func rowsReadByTick(r report, sink *Sink, to time.Time) (n int) {
 
 // rowsRead returns how many rows the database reads for some changes. It rolls them back.
 func rowsRead(r report, sink *Sink, log applier.Log, changes []rules.Change) (n int) {
-	var o applier.Options
-	require.NoError(r, sink.spec.setOptions(&o))
+	o := sink.spec.applierOptions(applier.Options{})
 	query := rowsReadQuery(r)
 	layout := sink.spec.layout(r.dialect(), 1)
 	apply := func(ctx context.Context, b tables.Batch) error {

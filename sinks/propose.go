@@ -219,14 +219,3 @@ func firstResult(ctx context.Context, text []byte, table string) (all []propose.
 	}
 	return all, nil
 }
-
-// read appends the transactions from one ID to another.
-func read(ctx context.Context, client *waltz.Client, p waltz.Partition, first, last waltz.ID, to []waltz.Committed) ([]waltz.Committed, error) {
-	for c, err := range client.Read(ctx, p, first, last) {
-		if err != nil {
-			return to, err
-		}
-		to = append(to, c)
-	}
-	return to, nil
-}

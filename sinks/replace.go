@@ -208,7 +208,7 @@ func (r *replacer) canContinue(ctx context.Context, v registry.Version, state *V
 	if whole, err := r.registry.Whole(ctx, v); err != nil || !whole {
 		return false, err
 	}
-	if id, _, _ := parseStart(r.start.text); id == latest && r.start.latestMarks == nil { // the file was checked
+	if r.start.id == latest && r.start.latestMarks == nil {
 		return true, nil
 	}
 	start, err := r.start.marks(ctx, applier.FromClient(r.log), set)

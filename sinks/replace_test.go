@@ -13,7 +13,6 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -94,7 +93,7 @@ func TestAReplacementThatFailsLeavesTheOldTables(t *testing.T) {
 	require.ErrorContains(t, picky.Check(t.Context(), 1), "SINK050", "nobody runs the unfinished tables by mistake")
 
 	late := r.sink(1, tenfold)
-	late.spec.start.text = "latest"
+	late.spec.start.id = latest
 	require.ErrorIs(t, r.replace(c, late), ErrIncomplete)
 	require.Equal(t, "1 1, 20001 0", r.versions(), "the first attempt is gone")
 
@@ -268,8 +267,7 @@ func TestNewVersionsKeepDiscards(t *testing.T) {
 		next := picky(2, "100", "dead_letter")
 		v, err := next.OpenLog(r.Context(), applier.FromClient(c), applier.Options{})
 		require.NoError(r, err)
-		b := &builder{view: v.(tables.Applier)}
-		require.NoError(r, b.running(r.Context(), func(ctx context.Context) error { return v.WaitFor(ctx, 0, last) }))
+		require.NoError(r, whileRunning(r.Context(), v, func(ctx context.Context) error { return v.WaitFor(ctx, 0, last) }))
 		require.NoError(r, v.Close())
 		require.NoError(r, next.Promote(r.Context()))
 		require.Equal(r, "2 1 700", r.ask(progress))

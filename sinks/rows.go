@@ -276,7 +276,7 @@ func (r reader) selectMaterialized(ctx context.Context, version registry.Version
 		return "", err
 	}
 	if i := slices.IndexFunc(filled, func(v *ivm.View) bool { return v.Name == name }); i >= 0 {
-		return l.ReadMaterialized(filled[i]), nil
+		return l.Store().Select(filled[i]), nil
 	}
 	if upgraded, _ := viewhost.New(r.registry, l).Upgraded(ctx); upgraded && version.Shown { // if that fails, the error below is true, too
 		return "SELECT * FROM " + r.registry.Dialect.Quote(name), nil

@@ -25,11 +25,8 @@ func Share(client *waltz.Client, all ...*Sink) SharedLog {
 			headers = nil
 			break
 		}
-		for _, h := range wanted {
-			if !slices.Contains(headers, waltz.Header(h)) {
-				headers = append(headers, waltz.Header(h))
-			}
-		}
+		headers = append(headers, wanted...)
 	}
-	return share.New(applier.FromClient(client), headers)
+	slices.Sort(headers)
+	return share.New(applier.FromClient(client), slices.Compact(headers))
 }

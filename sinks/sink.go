@@ -3,6 +3,7 @@ package sinks
 import (
 	"context"
 	"log/slog"
+	"path/filepath"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
@@ -87,7 +88,7 @@ func Parse(path string, text []byte, o Options) (*Sink, error) {
 	if s.rules != nil {
 		s.rules.Decode = o.Decode
 	}
-	s.start = startPosition{sink: s.file.Sink.Value, text: s.file.Source.Start.Value}
+	s.start.sink = s.file.Sink.Value
 	l.checkValues()
 	l.readSet()
 	l.checkAddresses()
@@ -125,6 +126,34 @@ func (s *Sink) Log() string { return s.spec.options.Log }
 
 // DB returns the address of the database, for SQLite with an absolute path. It may have a secret.
 func (s *Sink) DB() string { return s.spec.db.address }
+
+// Written returns the addresses of the log and of the database that the file has, whatever the options say.
+// Each may be "", or have a secret.
+func (s *Sink) Written() (log, db string) {
+	return s.spec.file.Source.Log.Value, s.spec.file.Target.DB.Value
+}
+
+// Includes returns the paths of the files with schemas that the file names. It also works on the sink
+// that [Parse] returns together with [Mistakes].
+func (s *Sink) Includes() (paths []string) {
+	source := &s.spec.file.Source
+	named := []string{source.Record.Path.Value}
+	for _, k := range source.Kinds {
+		named = append(named, k.Value.Path.Value)
+	}
+	if source.Protobuf != nil {
+		named = append(named, source.Protobuf.Descriptors.Value)
+	}
+	for _, path := range named {
+		switch {
+		case filepath.IsAbs(path):
+			paths = append(paths, filepath.Clean(path))
+		case path != "":
+			paths = append(paths, filepath.Join(filepath.Dir(s.spec.path), path))
+		}
+	}
+	return paths
+}
 
 // Warnings returns what is not wrong but should be looked at.
 func (s *Sink) Warnings() []Mistake { return s.spec.warnings }

@@ -28,7 +28,7 @@ type source interface {
 	// mirrored returns the captured table that a table mirrors, or "". Call planned first.
 	mirrored(table string) string
 	// sharedHeaders returns the headers that the sink reads from a [SharedLog]. nil means all.
-	sharedHeaders() []int32
+	sharedHeaders() []waltz.Header
 	// preview returns nil if the tables don't depend on the source.
 	preview(ctx context.Context, log *waltz.Client) (*Sink, error)
 
@@ -53,12 +53,12 @@ type logSource struct{ *spec }
 
 func newLogSink(s *spec) *Sink { return &Sink{spec: s, source: logSource{s}} }
 
-func (logSource) capture() captureConfig        { return captureConfig{} }
-func (logSource) requireLog(string) error       { return nil }
-func (logSource) requireTables(string) error    { return nil }
-func (logSource) mirrored(string) string        { return "" }
-func (logSource) hold(waltz.Partition) waltz.ID { return 0 }
-func (src logSource) sharedHeaders() []int32    { return src.rules.Headers }
+func (logSource) capture() captureConfig            { return captureConfig{} }
+func (logSource) requireLog(string) error           { return nil }
+func (logSource) requireTables(string) error        { return nil }
+func (logSource) mirrored(string) string            { return "" }
+func (logSource) hold(waltz.Partition) waltz.ID     { return 0 }
+func (src logSource) sharedHeaders() []waltz.Header { return headersOf(src.rules) }
 
 func (logSource) preview(context.Context, *waltz.Client) (*Sink, error) { return nil, nil }
 

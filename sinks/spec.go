@@ -1,14 +1,17 @@
 package sinks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/capture/capturer"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
@@ -129,8 +132,8 @@ func (s *spec) maintainer(l tables.Layout, log applier.Log, w *waiter) *maintain
 	}
 }
 
-// setOptions sets the options that the file decides.
-func (s *spec) setOptions(o *applier.Options) error {
+// applierOptions returns o with the options that the file decides.
+func (s *spec) applierOptions(o applier.Options) applier.Options {
 	f := &s.file
 	o.Name, o.Version, o.NoKeys = s.rules.Name, s.rules.Version, true
 	o.Policy = map[string]applier.Policy{
@@ -150,13 +153,9 @@ func (s *spec) setOptions(o *applier.Options) error {
 		o.BatchTransactionsMax = int(f.Batch.Transactions.Value)
 	}
 	if f.Batch.Bytes.Value != "" {
-		n, err := parseBytes(f.Batch.Bytes.Value)
-		if err != nil {
-			return err
-		}
-		o.BatchBytesMax = n
+		o.BatchBytesMax, _ = parseBytes(f.Batch.Bytes.Value) // Parse has checked the size
 	}
-	return nil
+	return o
 }
 
 // parseBytes reads a size such as 8MiB.
@@ -172,4 +171,19 @@ func parseBytes(text string) (int, error) {
 		return 0, fmt.Errorf("%q is not a size such as 512KiB or 8MiB", text)
 	}
 	return n << shift, nil
+}
+
+// chooseAddresses decides between the addresses of the options and those of the file.
+func (s *spec) chooseAddresses() {
+	target := &s.file.Target.DB
+	dir := filepath.Dir(s.path)
+	if strings.HasPrefix(target.Source, "${") && !strings.Contains(target.Source, target.Value) {
+		dir = "." // a variable must name the same file here as in a flag
+	}
+	// A wrong address stays as it is. The check of the file reports it, or else its first use.
+	target.Value, _ = sqlite.Absolute(target.Value, dir)
+	o := &s.options
+	s.db = database{sink: s.file.Sink.Value, log: o.Logger}
+	s.db.address, _ = sqlite.Absolute(cmp.Or(o.DB, target.Value, o.DefaultDB), ".")
+	o.Log = cmp.Or(o.Log, s.file.Source.Log.Value, o.DefaultLog)
 }

@@ -18,13 +18,14 @@ import (
 // startPosition says where in the log a new version begins.
 type startPosition struct {
 	sink        string
-	text        string  // source.start in the file
-	latestMarks []int64 // what "latest" has meant for the tables that are built again; nil: the end of the log
+	id          waltz.ID  // the first transaction, or [latest]
+	at          time.Time // applies instead of id, unless it is zero
+	latestMarks []int64   // what "latest" has meant for the tables that are built again; nil: the end of the log
 }
 
 // marks returns the high-water marks from which a new version begins, as the file says. Those of
 // partitions outside of the set are None.
-func (s startPosition) marks(ctx context.Context, log applier.Log, set partset.Set) ([]int64, error) {
+func (s *startPosition) marks(ctx context.Context, log applier.Log, set partset.Set) ([]int64, error) {
 	marks := slices.Repeat([]int64{int64(waltz.None)}, log.Partitions())
 	for _, p := range set.In(log.Partitions()) {
 		end, err := log.HighWaterMark(ctx, p)
@@ -46,35 +47,31 @@ func (s startPosition) marks(ctx context.Context, log applier.Log, set partset.S
 // latest is the ID that stands for the end of the log.
 const latest = waltz.ID(math.MaxInt64)
 
-// parseStart reads where a sink begins: at a transaction, or at a time.
-func parseStart(text string) (id waltz.ID, at time.Time, err error) {
-	switch text {
-	case "", "earliest":
-		return 0, at, nil
-	case "latest":
-		return latest, at, nil
+// parse reads where a sink begins: at a transaction, or at a time.
+func (s *startPosition) parse(text string) error {
+	switch n, err := strconv.ParseInt(text, 10, 64); {
+	case text == "", text == "earliest":
+	case text == "latest":
+		s.id = latest
+	case err == nil && n >= 0:
+		s.id = waltz.ID(n)
+	default:
+		if s.at, err = time.Parse(time.RFC3339Nano, text); err != nil {
+			return fmt.Errorf("start can't be %q: want earliest, latest, a transaction ID, or a time such as 2026-03-01T10:00:00Z", text)
+		}
 	}
-	if n, err := strconv.ParseInt(text, 10, 64); err == nil && n >= 0 {
-		return waltz.ID(n), at, nil
-	}
-	if at, err = time.Parse(time.RFC3339Nano, text); err != nil {
-		err = fmt.Errorf("start can't be %q: want earliest, latest, a transaction ID, or a time such as 2026-03-01T10:00:00Z", text)
-	}
-	return 0, at, err
+	return nil
 }
 
 // first returns the first transaction of a partition that a new version applies.
-func (s startPosition) first(ctx context.Context, log applier.Log, p waltz.Partition, end waltz.ID) (waltz.ID, error) {
-	id, at, err := parseStart(s.text)
+func (s *startPosition) first(ctx context.Context, log applier.Log, p waltz.Partition, end waltz.ID) (waltz.ID, error) {
 	switch {
-	case err != nil:
-		return 0, err
-	case id == latest && int(p) < len(s.latestMarks):
+	case s.id == latest && int(p) < len(s.latestMarks):
 		return waltz.ID(s.latestMarks[p]) + 1, nil
-	case id == latest:
+	case s.id == latest:
 		return end + 1, nil
-	case at.IsZero():
-		return id, nil
+	case s.at.IsZero():
+		return s.id, nil
 	}
 	l, can := unshared(log).(interface {
 		At(context.Context, waltz.Partition, time.Time) (waltz.ID, error)
@@ -82,11 +79,11 @@ func (s startPosition) first(ctx context.Context, log applier.Log, p waltz.Parti
 	if !can {
 		return 0, errors.New("this log can't tell which transactions came after a time")
 	}
-	return l.At(ctx, p, at)
+	return l.At(ctx, p, s.at)
 }
 
 // checkReadable refuses a new version whose first transaction the log has discarded.
-func (s startPosition) checkReadable(ctx context.Context, log applier.Log, p waltz.Partition, first waltz.ID) error {
+func (s *startPosition) checkReadable(ctx context.Context, log applier.Log, p waltz.Partition, first waltz.ID) error {
 	l, can := unshared(log).(interface {
 		Bounds(context.Context, waltz.Partition) (waltz.Bounds, error)
 	})

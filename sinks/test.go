@@ -229,7 +229,8 @@ func (t *tester) on(db string) *Sink {
 		}
 	}
 	other.file.Errors, other.file.HA.Value = file.Errors{}, ""
-	other.start.text, other.file.Target.Tables.Value = "", ""
+	other.start = startPosition{}
+	other.file.Target.Tables.Value = ""
 	return newLogSink(&other)
 }
 
@@ -319,17 +320,13 @@ func (t *tester) apply(ctx context.Context, sink *Sink, size func() int, stage f
 	if err != nil {
 		return err
 	}
-	until, stop := context.WithCancel(ctx)
-	defer stop()
-	var running sync.WaitGroup
-	running.Go(func() { err = v.Run(until) })
+	ends := map[waltz.Partition]waltz.ID{}
 	for p, all := range t.partitions {
-		if len(all) > 0 && v.WaitFor(ctx, waltz.Partition(p), all[len(all)-1].ID) != nil {
-			break // Run has stopped
+		if len(all) > 0 {
+			ends[waltz.Partition(p)] = all[len(all)-1].ID
 		}
 	}
-	stop()
-	running.Wait()
+	err = whileRunning(ctx, v, func(ctx context.Context) error { return waitForAll(ctx, v, ends) })
 	return errors.Join(err, v.Close())
 }
 

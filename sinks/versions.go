@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/viewhost"
@@ -77,6 +78,31 @@ func (v *Version) partition(p waltz.Partition) (_ Partition, has bool) {
 	return v.Partitions[i], true
 }
 
+// transactions returns how many transactions the version has, in all partitions.
+func (v *Version) transactions() (n int64) {
+	for _, p := range v.Partitions {
+		n += int64(p.HighWaterMark) + 1
+	}
+	return n
+}
+
+// behind returns an error if the version lacks transactions that another one has.
+func (v *Version) behind(other *Version) error {
+	for _, p := range other.Partitions {
+		mark := waltz.None
+		if own, has := v.partition(p.Partition); has {
+			mark = own.HighWaterMark
+		} else if len(v.Partitions) > 0 { // it has another set, and waiting would not help
+			continue
+		}
+		if mark < p.HighWaterMark {
+			return fmt.Errorf("%w: in partition %d, version %d has %d transactions, and version %d has %d",
+				ErrBehind, p.Partition, other.Version, p.HighWaterMark+1, v.Version, mark+1)
+		}
+	}
+	return nil
+}
+
 // Partition says how far a version is in one partition of the log.
 type Partition struct {
 	Partition     waltz.Partition `json:"partition"`
@@ -107,7 +133,11 @@ func (s *Sink) Versions(ctx context.Context) (all []Version, err error) {
 
 // readViews reads the states of the version's materialized views.
 func (v *Version) readViews(ctx context.Context, r *registry.Registry) error {
-	states, err := viewhost.StatesOf(ctx, r, v.Sink, v.Version)
+	stored, err := r.Glance(ctx, v.Sink, v.Version)
+	if err != nil {
+		return err
+	}
+	states, err := viewhost.States(ctx, r, stored, new(upkeep.Keeper))
 	if err == nil {
 		v.Materialized = viewsIn(&states)
 		v.Clock = states.Clock

@@ -4,12 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
@@ -90,10 +94,7 @@ func (v *maintained) Run(ctx context.Context) error {
 
 // open creates the tables, calls publish for their SQL views, and returns the view.
 func (op opener) open(ctx context.Context, l tables.Layout, publish func() error) (tables.Applier, error) {
-	o := op.given
-	if err := op.setOptions(&o); err != nil {
-		return nil, err
-	}
+	o := op.applierOptions(op.given)
 	set, err := partset.New(o.Partitions, l.Partitions)
 	if err != nil {
 		return nil, fmt.Errorf("sink %s: %w", op.rules.Name, err)
@@ -139,4 +140,41 @@ func (op opener) install(ctx context.Context, l tables.Layout, set partset.Set) 
 		return err
 	})
 	return start, err
+}
+
+// kindNames returns names for the kinds in errors and dead letters: those of the file, and those that
+// the log knows now. It asks the log only if the file lacks some.
+func (op opener) kindNames(ctx context.Context) map[waltz.Header]string {
+	names := map[waltz.Header]string{}
+	for header, name := range op.rules.KindNames() {
+		names[waltz.Header(header)] = name
+	}
+	lacks := op.rules.Headers == nil || slices.ContainsFunc(op.rules.Headers, func(h int32) bool {
+		return names[waltz.Header(h)] == "" && txn.CanHaveName(waltz.Header(h))
+	})
+	if named, is := unshared(op.log).(namedLog); is && lacks {
+		maps.Copy(names, declaredKinds(ctx, named))
+	}
+	return names
+}
+
+// declaredWait is how long a sink waits for the names of kinds. They are in the log's metadata, and
+// the log works while that is unreachable.
+const declaredWait = 3 * time.Second
+
+// namedLog is a log that knows names of kinds, as a [waltz.Client] does.
+type namedLog interface {
+	Kinds(ctx context.Context) (map[waltz.Header]string, error)
+}
+
+// declaredKinds returns the names of a log's kinds, or none if the log can't tell them now. Headers
+// mean the same, and are only harder to read.
+func declaredKinds(ctx context.Context, log namedLog) map[waltz.Header]string {
+	ctx, cancel := context.WithTimeout(ctx, declaredWait)
+	defer cancel()
+	names, err := log.Kinds(ctx)
+	if err != nil {
+		return nil
+	}
+	return names
 }

@@ -159,8 +159,8 @@ func (f *follower) current(st *state) bool {
 
 // checkMark returns a reason if somebody has set the applier's mark back. Readers would go back in time.
 func (f *follower) checkMark(ctx context.Context, p *position) (string, error) {
-	row, found, err := f.store.registry.Row(ctx, f.store.sink, p.Version, capture.Partition)
-	if err != nil || found && row.HighWaterMark >= p.Record {
+	rows, err := f.store.registry.Rows(ctx, f.store.sink, p.Version) // the version has one partition
+	if err != nil || len(rows) > 0 && rows[0].HighWaterMark >= p.Record {
 		return "", err
 	}
 	return "the high-water mark was set back", nil

@@ -6,8 +6,8 @@ import (
 	"fmt"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/sinks/internal/sourcetypes"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 // remains returns the versions that nobody needs any more, once the newest one is seeded.
@@ -50,7 +50,7 @@ func (s *Store) forget(ctx context.Context, number int) error {
 		switch {
 		case err == nil:
 			for _, m := range v.Mirrors {
-				statements = append(statements, "DROP TABLE IF EXISTS "+s.dialect.Quote(tables.Versioned(m.Name, number)))
+				statements = append(statements, "DROP TABLE IF EXISTS "+s.dialect.Quote(viewstate.SinkTable(m.Name, number)))
 			}
 		case !errors.Is(err, errChanged) && !errors.Is(err, errStored):
 			return err

@@ -188,14 +188,14 @@ func (r *Runner) parent(ctx context.Context, st *state, head *capture.Head) (*ve
 		if !p.Installed || p.Rebuilds < st.rebuilds || p.Record+1 < head.Bounds.First {
 			break
 		}
-		row, found, err := r.store.registry.Row(ctx, r.store.sink, p.Version, capture.Partition)
+		rows, err := r.store.registry.Rows(ctx, r.store.sink, p.Version) // the version has one partition
 		if err != nil {
 			return nil, err
 		}
-		if !found || row.HighWaterMark < p.Record {
+		if len(rows) == 0 || rows[0].HighWaterMark < p.Record {
 			break
 		}
-		_, err = applier.Fits(ctx, r.Log, row)
+		_, err = applier.Fits(ctx, r.Log, rows[0])
 		if whyUnfit(err) != "" {
 			break
 		}

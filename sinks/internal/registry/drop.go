@@ -59,7 +59,7 @@ func (r *Registry) DropAll(ctx context.Context, sink string) error {
 func (v *Version) tables() []string {
 	names := make([]string, len(v.Tables))
 	for i, t := range v.Tables {
-		names[i] = tables.Versioned(t, v.Version)
+		names[i] = viewstate.SinkTable(t, v.Version)
 	}
 	return names
 }
@@ -104,7 +104,7 @@ func (r *Registry) Discard(ctx context.Context, sink string, version int) error 
 
 // AfterDrop executes statements, unless the registry has a version. Then the error is sqlviews.ErrChanged.
 func (r *Registry) AfterDrop(ctx context.Context, sink string, version int, statements []string) error {
-	return sqlviews.Execute(ctx, r.DB, statements, dropped(sink, version))
+	return sqlviews.Execute(ctx, r.DB, statements, "NOT "+hasVersion(sink, version, "1 = 1"))
 }
 
 // DropTables drops all of some tables, or none.

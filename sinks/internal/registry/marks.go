@@ -2,7 +2,6 @@ package registry
 
 import (
 	"context"
-	"slices"
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -27,17 +26,7 @@ func (r *Registry) Lacks(ctx context.Context, sink string, version int, other Ve
 	return r.state().Lacks(ctx, viewstate.View{Name: sink, Version: version}, other.Version, p, txn.ID(other.Start[p]))
 }
 
-// Row returns the mark of a version in a partition, as applier.Fits needs it.
-func (r *Registry) Row(ctx context.Context, sink string, version int, p txn.Partition) (_ driver.Row, found bool, _ error) {
-	rows, err := r.Rows(ctx, sink, version)
-	i := slices.IndexFunc(rows, func(row driver.Row) bool { return row.Partition == p })
-	if err != nil || i < 0 {
-		return driver.Row{}, false, err
-	}
-	return rows[i], true, nil
-}
-
-// Rows is like [Registry.Row], for all partitions of the version.
+// Rows returns the marks of a version, as applier.Fits needs them.
 func (r *Registry) Rows(ctx context.Context, sink string, version int) ([]driver.Row, error) {
 	return viewfit.Rows(ctx, r.state(), viewstate.View{Name: sink, Version: version})
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -54,12 +55,7 @@ func (r *Registry) Fence(ctx context.Context, v Version) error {
 	if err := sqlviews.Execute(ctx, r.DB, []string{v.setStamp(noPlan)}); err != nil {
 		return err
 	}
-	select {
-	case <-time.After(fenceWait):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return retry.Sleep(ctx, fenceWait)
 }
 
 // SaveStamp stores the stamp of a plan in the transaction that stores the plan. plan may be nil.

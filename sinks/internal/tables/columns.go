@@ -14,11 +14,6 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 )
 
-// asNumber returns the expression by which a column is compared and sorted.
-func asNumber(d sqldialect.Dialect, c *rules.Column, prefix string) string {
-	return plain.AsNumber(d, prefix+d.Quote(c.Name), &c.Type)
-}
-
 // columnType returns the type of a column in the database.
 func (l Layout) columnType(v *rules.View, column int) string {
 	return l.Dialect.TypeOf(l.described(v).Limited(column))
@@ -69,53 +64,6 @@ func (l Layout) accepts(v *rules.View, column int, found string) bool {
 		wanted = append(wanted, "INTEGER")
 	}
 	return slices.ContainsFunc(wanted, func(want string) bool { return plainType(l.Dialect, want) == plainType(l.Dialect, found) })
-}
-
-// read returns the SELECT that gives the rows of a table as readers see them.
-func (l Layout) read(v *rules.View) string {
-	if l.Dialect != sqldialect.SQLite {
-		return l.exact(v)
-	}
-	columns := l.Dialect.QuoteAll(v.Names())
-	for i := range v.Columns {
-		if c := &v.Columns[i]; l.Dialect.KeepsText(&c.Type) {
-			columns[i] = asNumber(l.Dialect, c, "") + " AS " + columns[i]
-		}
-	}
-	return plain.TableSelect{Outputs: columns, Table: l.Dialect.Quote(l.Table(v))}.String()
-}
-
-// exact is like read, but leaves the decimals of SQLite as the texts that they are.
-func (l Layout) exact(v *rules.View) string {
-	d := l.Dialect
-	if l.Spread(v) != rules.Split {
-		return plain.TableSelect{Outputs: d.QuoteAll(v.Names()), Table: d.Quote(l.Table(v))}.String()
-	}
-	columns := d.QuoteAll(v.KeyNames())
-	for _, c := range v.Columns[v.Keys:] {
-		columns = append(columns, fmt.Sprintf("%s AS %s", merged(d, c), d.Quote(c.Name)))
-	}
-	return plain.TableSelect{Outputs: columns, Table: d.Quote(l.Table(v)), GroupBy: d.List(v.KeyNames()...)}.String()
-}
-
-// merged returns the expression that merges the values of all partitions.
-func merged(d sqldialect.Dialect, c rules.Column) string {
-	name := d.Quote(c.Name)
-	switch c.Role {
-	case rules.RoleMin:
-		return "MIN(" + name + ")"
-	case rules.RoleMax:
-		return "MAX(" + name + ")"
-	}
-	sum := "SUM(" + name + ")"
-	whole := c.Type.Kind == schema.Int64 || c.Type.Kind == schema.Int32
-	switch {
-	case whole && d == sqldialect.PostgreSQL: // the sum of bigint is numeric
-		return sum + "::bigint"
-	case whole && d == sqldialect.MySQL: // it is decimal here; CAST would hide an overflow
-		return sum + " DIV 1"
-	}
-	return sum
 }
 
 // StandIn returns a query with the name and the columns of a table.
@@ -191,10 +139,7 @@ func plainType(d sqldialect.Dialect, kind string) string {
 
 // WrongKeys is like [Layout.WrongColumns], for the unique keys.
 func (l Layout) WrongKeys(v *rules.View, keys [][]string) []string {
-	want := v.KeyNames()
-	if l.Spread(v) == rules.Split {
-		want = append(want, partitionColumn)
-	}
+	want := l.primaryKey(v)
 	slices.Sort(want)
 	others := slices.DeleteFunc(slices.Clone(keys), func(key []string) bool { return slices.Equal(key, want) })
 	switch {
@@ -204,4 +149,29 @@ func (l Layout) WrongKeys(v *rules.View, keys [][]string) []string {
 		return []string{fmt.Sprintf("SINK042 it has another unique key (%s): MySQL would add a change to the row with the same values there", strings.Join(others[0], ", "))}
 	}
 	return nil
+}
+
+// Limits returns what the database can't do for a table.
+func (l Layout) Limits(v *rules.View) []sqltable.Limit {
+	t := l.described(v)
+	var all []sqltable.Limit
+	for i := range v.Columns {
+		all = append(all, t.ColumnLimits(i)...)
+		if warning := l.inexact(&v.Columns[i]); warning != "" {
+			all = append(all, sqltable.Limit{Text: warning})
+		}
+	}
+	return append(all, t.SizeLimits(l.Spread(v) == rules.Split)...)
+}
+
+// inexact returns a warning if SQL does not read a column exactly, and otherwise "".
+func (l Layout) inexact(c *rules.Column) string {
+	switch t := &c.Type; {
+	case l.Dialect != sqldialect.SQLite || t.Kind != schema.Decimal || t.Scale == 0:
+	case len(l.Sink.Derived)+len(l.Sink.Verify) > 0:
+		return fmt.Sprintf("SQL on SQLite reads the decimal %s as a floating-point number of %d digits, so its sums and products may be off in the last ones: round them there", c.Name, sqltable.FloatDigits)
+	case t.Digits > sqltable.FloatDigits && c.Role != rules.RoleAdd:
+		return fmt.Sprintf("SQL on SQLite reads only %d digits of the decimal %s: waltz sink export has all", sqltable.FloatDigits, c.Name)
+	}
+	return ""
 }

@@ -51,10 +51,7 @@ func (l Layout) Spread(v *rules.View) rules.Spread {
 }
 
 // Table returns the name of a table in the database.
-func (l Layout) Table(v *rules.View) string { return Versioned(v.Table, l.Sink.Version) }
-
-// Versioned returns the name that a table of some version has in the database.
-func Versioned(table string, version int) string { return viewstate.SinkTable(table, version) }
+func (l Layout) Table(v *rules.View) string { return viewstate.SinkTable(v.Table, l.Sink.Version) }
 
 // Create returns the statements that create the tables, one after the other.
 func (l Layout) Create() []string {
@@ -75,14 +72,18 @@ func (l Layout) Create() []string {
 }
 
 func (l Layout) createTable(v *rules.View) string {
-	t, key := l.described(v), v.KeyNames()
-	if spread := l.Spread(v); spread != rules.Shared {
+	t := l.described(v)
+	if l.Spread(v) != rules.Shared {
 		t.Columns = append(t.Columns, sqltable.Column{Name: partitionColumn, Type: schema.Type{Kind: schema.Int32}})
-		if spread == rules.Split {
-			key = append(key, partitionColumn)
-		}
 	}
-	return t.CreateWithKey(key)
+	return t.CreateWithKey(l.primaryKey(v))
+}
+
+func (l Layout) primaryKey(v *rules.View) []string {
+	if l.Spread(v) == rules.Split {
+		return append(v.KeyNames(), partitionColumn)
+	}
+	return v.KeyNames()
 }
 
 // Drop returns the statements that remove the tables of this version.
@@ -115,7 +116,7 @@ func (l Layout) Show() []string {
 	}
 	for _, d := range l.Sink.Derived {
 		if v := l.ViewPlan().View(d.Name); v != nil {
-			d.SQL = l.ReadMaterialized(v)
+			d.SQL = l.Store().Select(v)
 		}
 		all = append(all, fmt.Sprintf("CREATE VIEW %s AS %s", l.Dialect.Quote(d.Name), d.SQL))
 	}
@@ -139,5 +140,5 @@ func (l Layout) Explain() string {
 // CopyFrom returns the statement that fills a table from that of another version, which has all its columns.
 func (l Layout) CopyFrom(v *rules.View, version int) string {
 	columns := l.Dialect.List(v.Names()...)
-	return fmt.Sprintf("INSERT INTO %s (%s) SELECT %[2]s FROM %s", l.Dialect.Quote(l.Table(v)), columns, l.Dialect.Quote(Versioned(v.Table, version)))
+	return fmt.Sprintf("INSERT INTO %s (%s) SELECT %[2]s FROM %s", l.Dialect.Quote(l.Table(v)), columns, l.Dialect.Quote(viewstate.SinkTable(v.Table, version)))
 }

@@ -99,12 +99,12 @@ func (l Layout) Store() upkeep.Store { return StoreOf(l.Dialect, l.Sink.Name, l.
 func (l Layout) Catalog() *ivm.Catalog {
 	c := &ivm.Catalog{Dialect: l.Dialect, Prefix: l.Store().Prefix, Foreign: l.Untried, Eager: l.Sink.MarkBroken}
 	for _, v := range l.Sink.Views {
-		t := ivm.Table{Name: l.Table(v), Label: v.Table, Key: v.KeyNames(), Named: v.Keys, Indexes: v.Indexes}
+		t := ivm.Table{Name: l.Table(v), Label: v.Table, Key: l.primaryKey(v), Named: v.Keys, Indexes: v.Indexes}
 		for i := range v.Columns {
 			t.Columns = append(t.Columns, ivm.Column{Name: v.Columns[i].Name, Type: l.described(v).Limited(i)})
 		}
 		if l.Spread(v) == rules.Split {
-			t.Columns, t.Key = append(t.Columns, ivm.Column{Name: partitionColumn, Type: schema.Type{Kind: schema.Int32}}), append(t.Key, partitionColumn)
+			t.Columns = append(t.Columns, ivm.Column{Name: partitionColumn, Type: schema.Type{Kind: schema.Int32}})
 		}
 		c.Tables, c.Views = append(c.Tables, t), append(c.Views, ivm.Definition{Name: v.Table, SQL: l.read(v)})
 	}
@@ -116,9 +116,6 @@ func (l Layout) Catalog() *ivm.Catalog {
 
 // CreateSteps returns the statements that create what the materialized views need. They leave alone what exists.
 func (l Layout) CreateSteps() []string { return fill.Statements(l.Store(), l.ViewPlan()) }
-
-// ReadMaterialized returns the SELECT for the readers of a materialized view.
-func (l Layout) ReadMaterialized(v *ivm.View) string { return l.Store().Select(v) }
 
 // ClockView returns the name of the SQL view that shows the clock of the materialized views.
 func (l Layout) ClockView() string { return strings.ReplaceAll(l.Sink.Name, "-", "_") + "_clock" }

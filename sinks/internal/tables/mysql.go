@@ -44,14 +44,13 @@ func (w *mysqlWriter) insert(ctx context.Context, v *rules.View, rows []Row) err
 }
 
 func (w *mysqlWriter) upsert(ctx context.Context, v *rules.View, rows []Row) error {
-	u := mysql.Upsert{Table: w.Table(v), Key: v.KeyNames()}
+	u := mysql.Upsert{Table: w.Table(v), Key: w.primaryKey(v)}
 	byRole := map[rules.Role]*[]string{
 		rules.RoleSet: &u.Put, rules.RoleAdd: &u.Add, rules.RoleOnce: &u.Keep, rules.RoleMin: &u.Least, rules.RoleMax: &u.Greatest,
 	}
 	columns := columnsOf(v, rows[0])[:v.Keys]
 	switch w.Spread(v) {
 	case rules.Split:
-		u.Key = append(u.Key, partitionColumn)
 		columns = append(columns, partitionIndex)
 	case rules.Exclusive:
 		u.Same = []string{partitionColumn}

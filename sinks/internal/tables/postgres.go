@@ -94,7 +94,7 @@ func (w *postgresWriter) update(v *rules.View, rows []Row) (query string, args [
 
 func (w *postgresWriter) upsert(v *rules.View, rows []Row) (query string, args []any) {
 	query, args = w.insert(v, rows)
-	return fmt.Sprintf("%s ON CONFLICT (%s) %s", query, w.conflict(v), w.changes(v, columnsOf(v, rows[0]))), args
+	return fmt.Sprintf("%s ON CONFLICT (%s) %s", query, w.Dialect.List(w.primaryKey(v)...), w.changes(v, columnsOf(v, rows[0]))), args
 }
 
 func (w *postgresWriter) insert(v *rules.View, rows []Row) (query string, args []any) {
@@ -132,6 +132,6 @@ func (c postgresConn) Affected(ctx context.Context, query string, args ...any) (
 }
 
 func (c postgresConn) Exec(ctx context.Context, query string, args ...any) error {
-	_, err := c.tx.Exec(ctx, query, args...)
+	_, err := c.Affected(ctx, query, args...)
 	return err
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/plain"
+	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
@@ -58,4 +59,56 @@ func (l Layout) Definitions(schema string) map[string]string {
 // Mentioned returns the names of the SQL views that a query may read, directly or through others.
 func (l Layout) Mentioned(query string) []string {
 	return sqlviews.Names(plain.View{SQL: query}.Reads(plain.Created(l.Show())))
+}
+
+// read returns the SELECT that gives the rows of a table as readers see them.
+func (l Layout) read(v *rules.View) string {
+	if l.Dialect != sqldialect.SQLite {
+		return l.exact(v)
+	}
+	columns := l.Dialect.QuoteAll(v.Names())
+	for i := range v.Columns {
+		if c := &v.Columns[i]; l.Dialect.KeepsText(&c.Type) {
+			columns[i] = asNumber(l.Dialect, c, "") + " AS " + columns[i]
+		}
+	}
+	return plain.TableSelect{Outputs: columns, Table: l.Dialect.Quote(l.Table(v))}.String()
+}
+
+// exact is like read, but leaves the decimals of SQLite as the texts that they are.
+func (l Layout) exact(v *rules.View) string {
+	d := l.Dialect
+	if l.Spread(v) != rules.Split {
+		return plain.TableSelect{Outputs: d.QuoteAll(v.Names()), Table: d.Quote(l.Table(v))}.String()
+	}
+	columns := d.QuoteAll(v.KeyNames())
+	for _, c := range v.Columns[v.Keys:] {
+		columns = append(columns, fmt.Sprintf("%s AS %s", merged(d, c), d.Quote(c.Name)))
+	}
+	return plain.TableSelect{Outputs: columns, Table: d.Quote(l.Table(v)), GroupBy: d.List(v.KeyNames()...)}.String()
+}
+
+// merged returns the expression that merges the values of all partitions.
+func merged(d sqldialect.Dialect, c rules.Column) string {
+	name := d.Quote(c.Name)
+	switch c.Role {
+	case rules.RoleMin:
+		return "MIN(" + name + ")"
+	case rules.RoleMax:
+		return "MAX(" + name + ")"
+	}
+	sum := "SUM(" + name + ")"
+	whole := c.Type.Kind == schema.Int64 || c.Type.Kind == schema.Int32
+	switch {
+	case whole && d == sqldialect.PostgreSQL: // the sum of bigint is numeric
+		return sum + "::bigint"
+	case whole && d == sqldialect.MySQL: // it is decimal here; CAST would hide an overflow
+		return sum + " DIV 1"
+	}
+	return sum
+}
+
+// asNumber returns the expression by which a column is compared and sorted.
+func asNumber(d sqldialect.Dialect, c *rules.Column, prefix string) string {
+	return plain.AsNumber(d, prefix+d.Quote(c.Name), &c.Type)
 }

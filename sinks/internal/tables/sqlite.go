@@ -56,7 +56,7 @@ func (w *sqliteWriter) insert(ctx context.Context, v *rules.View, rows []Row) er
 
 func (w *sqliteWriter) upsert(ctx context.Context, v *rules.View, rows []Row) error {
 	columns := columnsOf(v, rows[0])
-	put := w.inserter(v, columns, fmt.Sprintf(" ON CONFLICT (%s) %s", w.conflict(v), w.changes(v, columns)))
+	put := w.inserter(v, columns, fmt.Sprintf(" ON CONFLICT (%s) %s", w.Dialect.List(w.primaryKey(v)...), w.changes(v, columns)))
 	decimals := slices.ContainsFunc(columns, func(i int) bool { return mergesText(w.Dialect, &v.Columns[i]) })
 	var rest []Row // with long decimals
 	for _, r := range rows {

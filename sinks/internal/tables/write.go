@@ -145,15 +145,6 @@ func (w *writerBase) changes(v *rules.View, columns []int) string {
 	return set
 }
 
-// conflict returns the columns of the primary key.
-func (w *writerBase) conflict(v *rules.View) string {
-	key := v.KeyNames()
-	if w.Spread(v) == rules.Split {
-		key = append(key, partitionColumn)
-	}
-	return w.Dialect.List(key...)
-}
-
 // names returns the names of columns, with the one of the partition if the table has it.
 func (w *writerBase) names(v *rules.View, columns []int) []string {
 	names := make([]string, 0, len(columns)+1)

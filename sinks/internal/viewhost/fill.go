@@ -1,6 +1,7 @@
 package viewhost
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -85,8 +86,8 @@ func (c change) fill(ctx context.Context, v registry.Version) error {
 	}
 	online := work && v.Shown && !c.External && !c.options.Refill && c.redirectable()
 	if online && c.options.Hurry {
-		if err := hurry(ctx, f); err != nil {
-			return err
+		if large, err := f.ReadsLarge(ctx); large || err != nil {
+			return cmp.Or(err, ErrLong)
 		}
 	}
 	if err := c.registry.Fence(ctx, v); err != nil {
@@ -119,15 +120,6 @@ func (c change) work(ctx context.Context, f *fill.Filler) (bool, error) {
 		broken = nil
 	}
 	return f.Lacks(ctx, stored, broken)
-}
-
-// hurry returns [ErrLong] if a view reads a large table.
-func hurry(ctx context.Context, f *fill.Filler) error {
-	large, err := f.ReadsLarge(ctx)
-	if large {
-		return ErrLong
-	}
-	return err
 }
 
 // prune makes the database keep only the views of the file. Readers must no longer see others.

@@ -30,15 +30,6 @@ func States(ctx context.Context, r *registry.Registry, v registry.Version, keepe
 	return fill.StatesOf(ctx, store, c, program.Plan)
 }
 
-// StatesOf is like [States], for any version.
-func StatesOf(ctx context.Context, r *registry.Registry, sink string, version int) (fill.States, error) {
-	v, err := r.Glance(ctx, sink, version)
-	if err != nil {
-		return fill.States{}, err
-	}
-	return States(ctx, r, v, new(upkeep.Keeper))
-}
-
 // storedState returns the plan that the database has, or nil, and its broken views.
 func storedState(ctx context.Context, l tables.Layout, c sqltable.Conn) (*ivm.Plan, upkeep.Broken, error) {
 	stored, err := l.StoredPlan(ctx, c)

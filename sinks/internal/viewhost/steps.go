@@ -21,14 +21,6 @@ import (
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
-// filler returns what makes the database keep the materialized views of the file for a version.
-func (h Host) filler(v registry.Version) *fill.Filler {
-	return &fill.Filler{
-		Store: h.Store(), DB: h.registry.DB, Host: owner{h, v}, Log: h.registry.Log.With("sink", v.Sink),
-		Plan: h.ViewPlan(), Tables: h.Catalog().Tables,
-	}
-}
-
 // owner is a version as the owner of materialized views. It implements [fill.Host].
 type owner struct {
 	Host

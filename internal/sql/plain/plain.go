@@ -14,7 +14,12 @@ import (
 // View is a name for a query.
 type View struct{ Name, SQL string }
 
-// Created returns the views that some statements create. Their names must be quoted, and have no spaces.
+// Create returns the statement that creates the view, as a sink's registry stores it.
+func (v View) Create(d sqldialect.Dialect) string {
+	return "CREATE VIEW " + d.Quote(v.Name) + " AS " + v.SQL
+}
+
+// Created is the inverse of [View.Create], and skips other statements. A name must have no spaces.
 func Created(statements []string) []View {
 	var views []View
 	for _, s := range statements {

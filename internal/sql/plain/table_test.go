@@ -25,3 +25,10 @@ func TestTheSelectOfATableIsReadBack(t *testing.T) {
 		}
 	}
 }
+
+func TestAViewIsReadBackFromItsStatement(t *testing.T) {
+	v := View{"as", "-- CREATE VIEW a AS b\nSELECT 1 AS n "}
+	for _, d := range []sqldialect.Dialect{sqldialect.SQLite, sqldialect.PostgreSQL, sqldialect.MySQL} {
+		require.Equal(t, []View{v}, Created([]string{"DROP VIEW a", v.Create(d)}))
+	}
+}

@@ -29,7 +29,7 @@ func (in Installer) Check(ctx context.Context) error {
 	}
 	switch {
 	case in.External:
-		err = errors.Join(unclaimed(all, in.Sink.Name, viewsOf(in.Show())), in.check(ctx))
+		err = errors.Join(unclaimed(all, in.Sink.Name, in.SQLViews()), in.check(ctx))
 	case v != nil:
 		err = in.crashSafe(ctx)
 	default:
@@ -38,7 +38,7 @@ func (in Installer) Check(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p := &Publication{registry: in.Registry, views: viewsOf(in.Show())}
+	p := &Publication{registry: in.Registry, views: in.SQLViews()}
 	if !in.External {
 		if p, err = in.Registry.Plan(ctx, all, VersionOf(in.Layout)); err != nil {
 			return err

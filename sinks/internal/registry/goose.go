@@ -32,7 +32,7 @@ func Migration(l tables.Layout) (string, error) {
 	}
 	if l.Sink.Version == 1 { // waltz sink promote shows the later ones
 		up = append(up, l.Show()...)
-		down = append(slices.DeleteFunc(l.Show(), func(s string) bool { return !strings.HasPrefix(s, "DROP VIEW") }), down...)
+		down = append(l.DropViews(), down...)
 		// A promotion adds this view. It reads Waltz's tables, so their migrations could not go down.
 		down = slices.Insert(down, 0, "DROP VIEW IF EXISTS "+l.Dialect.Quote(progressView(l.Sink.Name)))
 	}

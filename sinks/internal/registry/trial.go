@@ -54,7 +54,7 @@ func (p *Publication) tryLayout(ctx context.Context, l tables.Layout, which []sq
 	}
 	// The SQL of a table's own view is known to be right. Of a materialized view, the user's SELECT is tried.
 	tried := *p
-	tried.views = viewsOf(l.Plain().Show())
+	tried.views = l.Plain().SQLViews()
 	return tried.try(ctx, missing, slices.DeleteFunc(slices.Clone(tried.views), func(w sqlView) bool {
 		return slices.Contains(v.Tables, w.Name) || !slices.Contains(sqlviews.Names(which), w.Name)
 	}))

@@ -10,6 +10,7 @@ import (
 	"fmt"
 
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -98,6 +99,15 @@ func (l Layout) Drop() []string {
 // Show returns the statements that make the SQL views show this version. The registry stores them, and
 // earlier releases run them as they are.
 func (l Layout) Show() []string {
+	all := l.DropViews()
+	for _, v := range l.SQLViews() {
+		all = append(all, v.Create(l.Dialect))
+	}
+	return all
+}
+
+// DropViews returns the statements that drop the SQL views, each before the views that it reads.
+func (l Layout) DropViews() []string {
 	var all []string
 	for i := len(l.Sink.Derived) - 1; i >= 0; i-- {
 		all = append(all, "DROP VIEW IF EXISTS "+l.Dialect.Quote(l.Sink.Derived[i].Name))
@@ -108,17 +118,22 @@ func (l Layout) Show() []string {
 	for _, v := range l.Sink.Views {
 		all = append(all, "DROP VIEW IF EXISTS "+l.Dialect.Quote(v.Table))
 	}
+	return all
+}
+
+// SQLViews returns the SQL views of this version, each after the views that it reads.
+func (l Layout) SQLViews() (all []plain.View) {
 	for _, v := range l.Sink.Views {
-		all = append(all, fmt.Sprintf("CREATE VIEW %s AS %s", l.Dialect.Quote(v.Table), l.read(v)))
+		all = append(all, plain.View{Name: v.Table, SQL: l.read(v)})
 	}
 	if l.ViewPlan().Clock() != "" {
-		all = append(all, fmt.Sprintf("CREATE VIEW %s AS %s", l.Dialect.Quote(l.ClockView()), l.Store().SelectClock(l.ViewPlan())))
+		all = append(all, plain.View{Name: l.ClockView(), SQL: l.Store().SelectClock(l.ViewPlan())})
 	}
 	for _, d := range l.Sink.Derived {
 		if v := l.ViewPlan().View(d.Name); v != nil {
 			d.SQL = l.Store().Select(v)
 		}
-		all = append(all, fmt.Sprintf("CREATE VIEW %s AS %s", l.Dialect.Quote(d.Name), d.SQL))
+		all = append(all, plain.View{Name: d.Name, SQL: d.SQL})
 	}
 	return all
 }

@@ -43,7 +43,7 @@ func EachRow(v *rules.View, s scanner, do func(cells []rules.Value) error) error
 // It puts a common table expression in front for each name that the query needs. That takes no
 // privilege and no lock, as a temporary view would.
 func (l Layout) Bind(schema, query string, shown bool) string {
-	views, v := plain.Created(l.Show()), plain.View{SQL: query}
+	views, v := l.SQLViews(), plain.View{SQL: query}
 	if shown {
 		views = views[len(l.Sink.Views):]
 	}
@@ -53,12 +53,12 @@ func (l Layout) Bind(schema, query string, shown bool) string {
 // Definitions returns the SELECT of each view by its name, with none materialized. As with
 // [Layout.Bind], the names in it mean this version and the SQL of the file.
 func (l Layout) Definitions(schema string) map[string]string {
-	return plain.Selects(l.Dialect, schema, plain.Created(l.Plain().Show()))
+	return plain.Selects(l.Dialect, schema, l.Plain().SQLViews())
 }
 
 // Mentioned returns the names of the SQL views that a query may read, directly or through others.
 func (l Layout) Mentioned(query string) []string {
-	return sqlviews.Names(plain.View{SQL: query}.Reads(plain.Created(l.Show())))
+	return sqlviews.Names(plain.View{SQL: query}.Reads(l.SQLViews()))
 }
 
 // read returns the SELECT that gives the rows of a table as readers see them.

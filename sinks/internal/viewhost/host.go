@@ -155,5 +155,5 @@ func (h Host) Upgraded(ctx context.Context) (bool, error) {
 	same := func(a, b plain.View) bool {
 		return a == b || a.Name == b.Name && (plan.View(a.Name) != nil || slices.Contains(v.Tables, a.Name))
 	}
-	return h.External || slices.EqualFunc(v.Views(), plain.Created(h.Show()), same), nil // a start changes no external view
+	return h.External || slices.EqualFunc(v.Views(), h.SQLViews(), same), nil // a start changes no external view
 }

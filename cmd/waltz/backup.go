@@ -2,7 +2,6 @@ package main
 
 import (
 	"encoding/json"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -76,29 +75,6 @@ func (t backupTime) String() string {
 		return "unknown: the first copy is not finished"
 	}
 	return fieldText(*t.at)
-}
-
-// warnOfClocks warns of times in a backup that can't be right.
-func warnOfClocks(cmd *cobra.Command, s *backup.State) {
-	now := time.Now()
-	if complete := completeUntil(s); complete.at != nil && complete.at.Sub(now) > backup.ClockSlack {
-		warnf(cmd, "complete_until, %s, is in the future: check the clocks of the backup's machine and of this one", complete)
-	}
-	future := s.FromFuture(now)
-	if len(future) == 0 {
-		return
-	}
-	effect := "A restore up to a time may be cut early, but not one with --until complete"
-	if s.Point == nil {
-		effect = "The backup has no recovery point, so a restore with --until complete or a time may be cut early"
-	}
-	warnf(cmd, "the backup has transactions from the future in %s, such as %s in partition %d: check the clocks of the servers and of the backup's machine. %s",
-		counted(len(future), "partition"), fieldText(s.Ends[future[0]].Time.Time()), future[0], effect)
-}
-
-// warnf prints a warning on stderr.
-func warnf(cmd *cobra.Command, format string, args ...any) {
-	fmt.Fprintf(cmd.ErrOrStderr(), "warning: "+format+"\n", args...)
 }
 
 // completeUntil returns the time up to which a backup is complete in all partitions.

@@ -156,7 +156,7 @@ func runBackupRun(cmd *cobra.Command, _ []string) error {
 	case err != nil:
 		return err
 	}
-	warnOfClocks(cmd, &result.State)
+	warn(cmd, result.ClockWarnings(time.Now())...)
 	return printObject(cmd, newBackupResult(store, &result))
 }
 

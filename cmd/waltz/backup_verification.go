@@ -59,7 +59,11 @@ func verificationMetrics(file string, store backup.Store) prometheus.Collector {
 	failed := prometheus.NewDesc("waltz_backup_verification_failed", "1 if the last verification found damage, or could not read the backup.", nil, nil)
 	return prometheus.CollectorFunc(func(to chan<- prometheus.Metric) {
 		v := lastVerification(file, store)
+		var failures float64
+		if v.Failed {
+			failures = 1
+		}
 		to <- prometheus.MustNewConstMetric(ended, prometheus.GaugeValue, float64(max(0, v.EndedAt.Unix())))
-		to <- prometheus.MustNewConstMetric(failed, prometheus.GaugeValue, oneIf(v.Failed))
+		to <- prometheus.MustNewConstMetric(failed, prometheus.GaugeValue, failures)
 	})
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -116,20 +115,16 @@ func backupToVerify(cmd *cobra.Command) (store backup.Store, resultFile string, 
 
 // verifyBackup prints the report on a backup, and returns an error if it is damaged.
 func verifyBackup(cmd *cobra.Command, store backup.Store) error {
-	var done, total atomic.Int64
-	stop := progress(cmd.Context(), cmd.ErrOrStderr(), func() string {
-		return fmt.Sprintf("%d of %d objects are checked", done.Load(), max(done.Load(), total.Load()))
-	})
+	show, stop := statusLine(cmd.Context(), cmd.ErrOrStderr(), "")
 	found, err := backup.Verify(cmd.Context(), store, func(objects, of int64) {
-		done.Store(objects)
-		total.Store(of)
+		show(fmt.Sprintf("%d of %d objects are checked", objects, max(objects, of)))
 	})
 	stop()
 	if err != nil {
 		return err
 	}
 	s := &found.Intact
-	warnOfClocks(cmd, s)
+	warn(cmd, s.ClockWarnings(time.Now())...)
 	if found.Needs != nil {
 		warnf(cmd, "the first transactions of the log are still only in %s: keep that backup, and verify it, too", found.Needs.Address)
 	}

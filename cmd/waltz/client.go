@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/metadata/zk"
 	"github.com/waltz-log/waltz/waltz"
@@ -80,8 +81,14 @@ func dialWith(ctx context.Context, cmd *cobra.Command, addr, clusterKey string, 
 
 // withTimeout returns a context that ends after --timeout.
 func withTimeout(cmd *cobra.Command) (context.Context, context.CancelFunc) {
+	return limitOf(cmd)(cmd.Context())
+}
+
+func limitOf(cmd *cobra.Command) servicedb.Limit {
 	timeout, _ := cmd.Flags().GetDuration("timeout")
-	return context.WithTimeoutCause(cmd.Context(), timeout, fmt.Errorf("gave up after --timeout %s", timeout))
+	return func(ctx context.Context) (context.Context, context.CancelFunc) {
+		return context.WithTimeoutCause(ctx, timeout, fmt.Errorf("gave up after --timeout %s", timeout))
+	}
 }
 
 // onLog connects to the log that the flags name, calls do, and closes the connection.

@@ -82,7 +82,7 @@ func runClusterCreate(cmd *cobra.Command, _ []string) (err error) {
 		return err
 	}
 	if err := cluster.Check(); err != nil { // check first, so that a mistake creates no folder
-		return &usageError{err}
+		return usagef("%w", err)
 	}
 	ctx, cancel := withTimeout(cmd)
 	defer cancel()
@@ -92,7 +92,7 @@ func runClusterCreate(cmd *cobra.Command, _ []string) (err error) {
 	}
 	log := retention.Log{Cluster: metadata.Cluster{Partitions: cluster.Partitions}, Open: openArchiveAsOperator, New: true}
 	if err := log.CheckNew(ctx, request); errors.Is(err, retention.ErrInvalid) {
-		return &usageError{err}
+		return usagef("%w", err)
 	} else if err != nil {
 		return err
 	}
@@ -128,9 +128,7 @@ func setFirstRetention(ctx context.Context, cmd *cobra.Command, log retention.Lo
 	if archive := changed.Retention.Archive; archive != "" {
 		warnings = append(warnings, archiveDuties(archive)...)
 	}
-	for _, warning := range warnings {
-		warnf(cmd, "%s", warning)
-	}
+	warn(cmd, warnings...)
 	return nil
 }
 

@@ -69,9 +69,7 @@ func runClusterMove(cmd *cobra.Command, _ []string) error {
 		if err != nil {
 			return err
 		}
-		for _, w := range warnings {
-			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
-		}
+		warn(cmd, warnings...)
 		if wait {
 			if err := arrive(ctx, o, p, operatorArgs(cmd)+sameTLS(cmd)); err != nil {
 				return err

@@ -90,7 +90,7 @@ func rebuildFromFlags(cmd *cobra.Command) (r admin.Rebuild, err error) {
 	r.Accept, errs[2] = f.GetBool("accept-data-loss")
 	r.DryRun, errs[3] = f.GetBool("dry-run")
 	if err := errors.Join(errors.Join(errs[:]...), r.Check()); err != nil {
-		return r, &usageError{err}
+		return r, usagef("%w", err)
 	}
 	id, err := identity(cmd)
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"text/tabwriter"
 	"time"
 
@@ -49,13 +48,9 @@ func runClusterVerify(cmd *cobra.Command, _ []string) error {
 		return err
 	}
 	return operate(cmd, func(ctx context.Context, o admin.Operator) error {
-		var at atomic.Pointer[string]
-		begin := "asking the servers and storages"
-		at.Store(&begin)
-		stop := progress(ctx, cmd.ErrOrStderr(), func() string { return *at.Load() })
+		show, stop := statusLine(ctx, cmd.ErrOrStderr(), "asking the servers and storages")
 		v, err := admin.Verify(ctx, o, partitions, operatorArgs(cmd), func(p txn.Partition, next, last txn.ID) {
-			line := fmt.Sprintf("partition %d: %d of %d transactions compared", p, next, last+1)
-			at.Store(&line)
+			show(fmt.Sprintf("partition %d: %d of %d transactions compared", p, next, last+1))
 		})
 		stop()
 		if err != nil {

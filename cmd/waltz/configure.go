@@ -13,7 +13,7 @@ func configurable(cmd *cobra.Command) {
 	check, run := cmd.PreRunE, cmd.RunE
 	cmd.PreRunE = func(c *cobra.Command, args []string) (err error) {
 		if settings, err = config.Load(c.Flags()); err != nil {
-			return &usageError{err}
+			return usagef("%w", err)
 		}
 		if err := check(c, args); err != nil {
 			return settings.Explain(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
@@ -100,7 +101,7 @@ func asUsage(err error) error {
 // blameSchema adds the remedy to an error if Waltz's tables are those of an earlier release. It is not
 // checked beforehand, because a command that can work on old tables should.
 func blameSchema(ctx context.Context, addr string, err error) error {
-	if _, usage := errors.AsType[*usageError](err); err == nil || usage {
+	if err == nil || usage.Is(err) {
 		return err
 	}
 	var has, known int64

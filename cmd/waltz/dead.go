@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -142,7 +141,7 @@ func theOneWith(cmd *cobra.Command, db *servicedb.Letters, rows []driver.Row, id
 		return theOne(rows)
 	}
 	for _, r := range later {
-		l, found, err := readLetter(cmd.Context(), db, r.Ref, id, false)
+		l, found, err := servicedb.ReadLetter(cmd.Context(), db, r.Ref, id, false)
 		if err != nil {
 			return r, err
 		}
@@ -199,52 +198,3 @@ func letterID(cmd *cobra.Command) (int64, error) {
 	}
 	return id, nil
 }
-
-// noLetter returns an error that says why a letter can't be used: it does not exist, for
-// example, or it was discarded.
-func noLetter(ctx context.Context, db driver.Letters, r driver.Row, id waltz.ID) error {
-	l, found, err := readLetter(ctx, db, r.Ref, id, false)
-	switch {
-	case err != nil:
-		return err
-	case found && l.State == applier.LetterDiscarded:
-		return fmt.Errorf("letter %d of view %s, partition %d, was discarded by %s (%s): this can't be undone", id, r.Name, r.Partition, l.ChangedBy, l.Reason)
-	case found && l.State == applier.LetterHeld:
-		return fmt.Errorf("letter %d of view %s, partition %d, waits behind an earlier letter that changes the same data: retry or discard that one", id, r.Name, r.Partition)
-	}
-	return fmt.Errorf("view %s has no dead letter %d in partition %d", r.Name, id, r.Partition)
-}
-
-// readLetter reads one letter, even if it was discarded.
-func readLetter(ctx context.Context, db driver.Letters, r driver.Ref, id waltz.ID, data bool) (l applier.Letter, found bool, err error) {
-	page, err := db.List(ctx, r, applier.LetterQuery{From: id, Limit: 1, Data: data, Discarded: true})
-	if err != nil {
-		return l, false, fmt.Errorf("read waltz_dead_letters: %w", err)
-	}
-	if len(page) == 0 || page[0].ID != id {
-		return l, false, nil
-	}
-	return page[0], true, nil
-}
-
-// eachLetter calls visit for the letters of a partition, until visit returns false.
-func eachLetter(ctx context.Context, db driver.Letters, r driver.Ref, q applier.LetterQuery, visit func(applier.Letter) bool) error {
-	for {
-		page, err := db.List(ctx, r, q)
-		if err != nil {
-			return fmt.Errorf("read waltz_dead_letters: %w", err)
-		}
-		for i := range page {
-			if !visit(page[i]) {
-				return nil
-			}
-			q.From = page[i].ID + 1
-		}
-		if len(page) < q.Limit {
-			return nil
-		}
-	}
-}
-
-// lettersPage is the number of letters that are read at once.
-const lettersPage = 500

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -42,7 +43,7 @@ func runDeadDiscard(cmd *cobra.Command, _ []string) error {
 			return fmt.Errorf("view %s: discard letter %d of partition %d: %w", r.Name, id, r.Partition, err)
 		}
 		if !found {
-			return noLetter(cmd.Context(), db, r, id)
+			return servicedb.NoLetter(cmd.Context(), db, r, id)
 		}
 		return printObject(cmd, discardResult{id, true, reason})
 	})

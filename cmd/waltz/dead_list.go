@@ -96,8 +96,8 @@ func runDeadList(cmd *cobra.Command, _ []string) error {
 		out := deadResult{Views: []viewJSON{}, Letters: []letterJSON{}}
 		for _, r := range rows {
 			out.Views = append(out.Views, toViewJSON(r))
-			q := applier.LetterQuery{Limit: lettersPage, Discarded: discarded}
-			err := eachLetter(cmd.Context(), db, r.Ref, q, func(l applier.Letter) bool {
+			q := applier.LetterQuery{Discarded: discarded}
+			err := servicedb.EachLetter(cmd.Context(), db, r.Ref, q, func(l applier.Letter) bool {
 				if out.More = len(out.Letters) == limit; !out.More {
 					out.Letters = append(out.Letters, toLetterJSON(r.Ref, &l, false))
 				}

@@ -5,11 +5,9 @@ import (
 	"fmt"
 	"math"
 	"os"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/waltz"
@@ -38,14 +36,6 @@ left.`,
 	return cmd
 }
 
-type retryResult struct {
-	Asked   int  `json:"asked"`
-	Waited  bool `json:"waited"`
-	Applied int  `json:"applied"`
-	Failed  int  `json:"failed"`
-	Waiting int  `json:"waiting"`
-}
-
 func runDeadRetry(cmd *cobra.Command, _ []string) error {
 	id, err := letterID(cmd)
 	if err != nil {
@@ -59,107 +49,31 @@ func runDeadRetry(cmd *cobra.Command, _ []string) error {
 		return usagef("--wait %s: want 0 or more; 0 means not to wait", wait)
 	}
 	return onLetters(cmd, func(db *servicedb.Letters, rows []driver.Row) error {
-		first, last := waltz.ID(0), waltz.ID(math.MaxInt64)
+		t := servicedb.LetterRetry{Letters: db, Rows: rows, Last: math.MaxInt64}
 		if id >= 0 {
 			r, err := theOneWith(cmd, db, rows, waltz.ID(id))
 			if err != nil {
 				return err
 			}
-			first, last, rows = waltz.ID(id), waltz.ID(id), []driver.Row{r}
+			t = servicedb.LetterRetry{Letters: db, Rows: []driver.Row{r}, First: waltz.ID(id), Last: waltz.ID(id)}
 		}
-		t := letterRetry{cmd: cmd, db: db, rows: rows, first: first, last: last}
-		if err := t.ask(); err != nil {
+		if err := t.Ask(cmd.Context(), whoami()); err != nil {
 			return err
 		}
-		if t.result.Asked == 0 && id >= 0 {
-			return noLetter(cmd.Context(), db, rows[0], waltz.ID(id))
+		if t.Result.Asked == 0 && id >= 0 {
+			return servicedb.NoLetter(cmd.Context(), db, t.Rows[0], waltz.ID(id))
 		}
 		if wait > 0 {
-			return t.wait(wait)
-		}
-		return printObject(cmd, t.result)
-	})
-}
-
-// letterRetry is one run of the command.
-type letterRetry struct {
-	cmd         *cobra.Command
-	db          driver.Letters
-	rows        []driver.Row
-	first, last waltz.ID
-	result      retryResult
-}
-
-func (t *letterRetry) ask() error {
-	for _, r := range t.rows {
-		if r.Open == 0 {
-			continue
-		}
-		n, err := t.db.Ask(t.cmd.Context(), r.Ref, t.first, t.last, whoami())
-		if err != nil {
-			return fmt.Errorf("view %s: ask for a retry in partition %d: %w", r.Name, r.Partition, err)
-		}
-		t.result.Asked += n
-	}
-	return nil
-}
-
-// waitEvery is the time between two looks at the letters.
-const waitEvery = 100 * time.Millisecond
-
-// wait returns when no letter is waiting any more, or after the longest time.
-func (t *letterRetry) wait(most time.Duration) error {
-	t.result.Waited = true
-	over := time.After(most)
-	tick := time.NewTicker(waitEvery)
-	defer tick.Stop()
-	for {
-		if err := t.countOutcomes(); err != nil {
-			return err
-		}
-		if t.result.Waiting == 0 {
-			return t.end()
-		}
-		select {
-		case <-tick.C:
-		case <-over:
-			return t.end()
-		case <-t.cmd.Context().Done():
-			return t.cmd.Context().Err()
-		}
-	}
-}
-
-func (t *letterRetry) countOutcomes() error {
-	t.result.Failed, t.result.Waiting = 0, 0
-	for _, r := range t.rows {
-		err := eachLetter(t.cmd.Context(), t.db, r.Ref, applier.LetterQuery{From: t.first, Limit: lettersPage}, func(l applier.Letter) bool {
-			switch {
-			case l.ID > t.last:
-				return false
-			case l.State == applier.LetterRetry:
-				t.result.Waiting++
-			case l.State == applier.LetterDead:
-				t.result.Failed++
+			if err := t.Wait(cmd.Context(), wait); err != nil {
+				return err
 			}
-			return true
-		})
-		if err != nil {
+		}
+		left := t.Result.Failed + t.Result.Waiting
+		if err := printObject(cmd, t.Result); err != nil || left == 0 {
 			return err
 		}
-	}
-	t.result.Applied = max(0, t.result.Asked-t.result.Failed-t.result.Waiting)
-	return nil
-}
-
-func (t *letterRetry) end() error {
-	if err := printObject(t.cmd, t.result); err != nil {
-		return err
-	}
-	if left := t.result.Failed + t.result.Waiting; left > 0 {
-		return fmt.Errorf("%d of %d letters could not be applied, or not yet; to see why: %s", left, t.result.Asked, listCommand(t.cmd))
-	}
-	return nil
+		return fmt.Errorf("%d of %d letters could not be applied, or not yet; to see why: %s", left, t.Result.Asked, listCommand(cmd))
+	})
 }
 
 // whoami returns the user and the machine, which are recorded with the letter.

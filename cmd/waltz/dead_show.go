@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -18,12 +19,12 @@ func newDeadShow() *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return onLetter(cmd, func(db driver.Letters, r driver.Row, id waltz.ID) error {
-				l, found, err := readLetter(cmd.Context(), db, r.Ref, id, true)
+				l, found, err := servicedb.ReadLetter(cmd.Context(), db, r.Ref, id, true)
 				if err != nil {
 					return err
 				}
 				if !found {
-					return noLetter(cmd.Context(), db, r, id)
+					return servicedb.NoLetter(cmd.Context(), db, r, id)
 				}
 				return printLetter(cmd, toLetterJSON(r.Ref, &l, true))
 			})

@@ -104,7 +104,7 @@ func runDev(cmd *cobra.Command, _ []string) (err error) {
 	}
 	w, err := embedded.Open(cmd.Context(), o)
 	if errors.Is(err, retention.ErrInvalid) {
-		err = &usageError{err}
+		err = usagef("%w", err)
 	}
 	if err != nil {
 		return errors.Join(err, closeListener(l))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/capturemetrics"
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
+	"github.com/waltz-log/waltz/cmd/waltz/internal/sinkrun"
 	"github.com/waltz-log/waltz/internal/capture/capturer"
 	"github.com/waltz-log/waltz/sinks"
 )
@@ -60,15 +61,15 @@ func runLogCapture(cmd *cobra.Command, args []string) error {
 		}
 		return capturer.Status{State: capturer.Starting, Problem: "it is waiting for its log"}
 	}
-	healthy := func() error { return healthyCapturer(string(shared.name), status()) }
-	_, stop, err := serveMetrics(cmd, healthy, undeclared{capturemetrics.Capturer(string(shared.name), status)})
+	healthy := func() error { return sinkrun.HealthyCapturer(string(shared.name), status()) }
+	_, stop, err := serveMetrics(cmd, healthy, sinkrun.Undeclared{capturemetrics.Capturer(string(shared.name), status)})
 	if err != nil {
 		return err
 	}
 	defer stop()
 
 	err = shared.run(cmd, running.Store)
-	if stoppedBy(cmd.Context(), err) {
+	if sinkrun.StoppedBy(cmd.Context(), err) {
 		return nil // it was stopped while it was still connecting
 	}
 	return err
@@ -116,13 +117,4 @@ func (c *sourceCapture) run(cmd *cobra.Command, started func(*capturer.Capturer)
 	}
 	started(writer)
 	return writer.Run(cmd.Context())
-}
-
-// healthyCapturer returns an error if a capturer does not capture all that it should. One that stands by
-// or is only behind is healthy.
-func healthyCapturer(name string, s capturer.Status) error {
-	if s.Problem != "" {
-		return fmt.Errorf("capture %s, %s: %s", name, s.State, s.Problem)
-	}
-	return nil
 }

@@ -92,7 +92,7 @@ func openMetadata(cmd *cobra.Command, missing error) (metadata.Store, error) {
 func openZooKeeper(cmd *cobra.Command, addr string) (metadata.Store, error) {
 	o, err := zk.Parse(addr)
 	if err != nil {
-		return nil, &usageError{err}
+		return nil, usagef("%w", err)
 	}
 	id, err := identity(cmd)
 	if err != nil {

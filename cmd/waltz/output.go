@@ -15,6 +15,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/waltz-log/waltz/internal/text/plural"
 )
 
 type flag = pflag.Flag
@@ -62,14 +64,6 @@ func printFields(out io.Writer, v reflect.Value) error {
 	return w.Flush()
 }
 
-// counted returns a number with its noun, such as "1 partition" or "2 partitions".
-func counted(n int, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return fmt.Sprintf("%d %ss", n, thing)
-}
-
 func fieldText(v any) string {
 	switch v := v.(type) {
 	case float64:
@@ -95,4 +89,18 @@ func fieldText(v any) string {
 		return cmp.Or(strings.Join(lines, "\n\t"), "none")
 	}
 	return fmt.Sprint(v)
+}
+
+func counted(n int, thing string) string { return plural.Count(n, thing) }
+
+// warnf prints a warning on stderr.
+func warnf(cmd *cobra.Command, format string, args ...any) {
+	fmt.Fprintf(cmd.ErrOrStderr(), "warning: "+format+"\n", args...)
+}
+
+// warn prints warnings on stderr.
+func warn(cmd *cobra.Command, warnings ...string) {
+	for _, text := range warnings {
+		warnf(cmd, "%s", text)
+	}
 }

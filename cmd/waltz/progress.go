@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/term"
@@ -40,4 +41,11 @@ func progress(ctx context.Context, stderr io.Writer, line func() string) (stop f
 		cancel()
 		<-done
 	}
+}
+
+// statusLine is [progress] for work that reports its own state: the line is the last text given to show.
+func statusLine(ctx context.Context, stderr io.Writer, first string) (show func(string), stop func()) {
+	var last atomic.Pointer[string]
+	last.Store(&first)
+	return func(text string) { last.Store(&text) }, progress(ctx, stderr, func() string { return *last.Load() })
 }

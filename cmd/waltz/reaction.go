@@ -1,17 +1,12 @@
 package main
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/ops/viewdb"
-	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/ops/tasks"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -44,21 +39,10 @@ func taskFlags(cmd *cobra.Command) {
 	f.Int("partition", -1, "partition of the cause (default: all)")
 }
 
-// tasks are those of a database that are set aside, and that the flags select.
-type tasks struct {
-	logs      map[string]string      // the ID of each service's log
-	versions  map[string][]viewdb.DB // the databases of each service, that with the most transactions first
-	reaction  string
-	partition int
-	id        waltz.ID // None: all
-}
-
-func onTasks(cmd *cobra.Command, do func(*tasks) error) (err error) {
+// onTasks calls do with the tasks that the flags select. id is that of their cause, or -1 for all.
+func onTasks(cmd *cobra.Command, id int64, do func(*tasks.Set) error) error {
 	name := cmd.Flag("service").Value.String()
-	t := &tasks{logs: map[string]string{}, versions: map[string][]viewdb.DB{}, reaction: cmd.Flag("reaction").Value.String(), id: waltz.None}
-	if t.partition, err = cmd.Flags().GetInt("partition"); err != nil {
-		return err
-	}
+	p, _ := cmd.Flags().GetInt("partition")
 	letters, err := openLetters(cmd)
 	if err != nil {
 		return err
@@ -67,74 +51,21 @@ func onTasks(cmd *cobra.Command, do func(*tasks) error) (err error) {
 	if err = errors.Join(err, letters.Close()); err != nil {
 		return err
 	}
-	places, err := oneLogEach(cmd, taskPlaces(letters, rows))
-	if err != nil {
-		return err
+	o := tasks.Options{Reaction: cmd.Flag("reaction").Value.String(), Partition: p, ID: waltz.ID(id), Limit: limitOf(cmd), Notes: cmd.ErrOrStderr()}
+	o.LogID = func() (string, error) {
+		if cmd.Flag("log").Value.String() == "" {
+			return "", nil
+		}
+		c, err := dial(cmd)
+		if err != nil {
+			return "", err
+		}
+		return c.LogID(), c.Close()
 	}
-	if name != "" && len(places) == 0 {
-		return fmt.Errorf("the database has no service %q; to see what there is: %s", name, listCommand(cmd))
-	}
-	return t.open(places, do)
-}
-
-// open opens the databases of some places, and calls do.
-func (t *tasks) open(places []*taskPlace, do func(*tasks) error) error {
-	if len(places) == 0 {
+	return tasks.With(letters, rows, o, func(t *tasks.Set) error {
+		if name != "" && len(t.Services()) == 0 {
+			return fmt.Errorf("the database has no service %q; to see what there is: %s", name, listCommand(cmd))
+		}
 		return do(t)
-	}
-	p := places[0]
-	return viewdb.With(p.address, func(db viewdb.DB) error {
-		t.logs[p.service] = cmp.Or(t.logs[p.service], p.logID)
-		t.versions[p.service] = append(t.versions[p.service], db)
-		return t.open(places[1:], do)
 	})
-}
-
-// keepFollowers leaves out the services that follow another log, and says so. It fails if none is left.
-func (t *tasks) keepFollowers(cmd *cobra.Command, c *waltz.Client) error {
-	for _, service := range slices.Sorted(maps.Keys(t.logs)) {
-		if t.logs[service] != c.LogID() {
-			fmt.Fprintf(cmd.ErrOrStderr(), "leaving out %s, which follows the log %s\n", service, t.logs[service])
-			delete(t.logs, service)
-		}
-	}
-	if len(t.logs) == 0 {
-		return fmt.Errorf("no service of this database follows the log %s: check --log, or after a restore start the service first", c.LogID())
-	}
-	return nil
-}
-
-// lastFailure returns the latest failure of a task that any version has stored.
-func (t *tasks) lastFailure(ctx context.Context, l *reaction.Listed) reaction.Failure {
-	last := l.Failure
-	for _, db := range t.versions[l.Service][1:] {
-		found, _ := db.State().Failures(ctx, []string{l.DoneKey()}) // the list is right without it
-		if f := found[l.DoneKey()]; f.At.After(last.At) {
-			last = f
-		}
-	}
-	return last
-}
-
-// selects reports whether the flags select a task.
-func (t *tasks) selects(task reaction.Task) bool {
-	return (t.reaction == "" || task.Reaction == t.reaction) && (t.partition < 0 || int(task.Partition) == t.partition) && (t.id == waltz.None || task.ID == t.id)
-}
-
-// each calls visit for the tasks, until it returns false.
-func (t *tasks) each(ctx context.Context, visit func(reaction.Listed) bool) error {
-	more := true
-	for _, service := range slices.Sorted(maps.Keys(t.logs)) {
-		db := t.versions[service][0]
-		err := reaction.List(ctx, db.Pool, db.Dialect, service, func(l reaction.Listed) bool {
-			if t.selects(l.Task) {
-				more = visit(l)
-			}
-			return more
-		})
-		if err != nil || !more {
-			return err
-		}
-	}
-	return nil
 }

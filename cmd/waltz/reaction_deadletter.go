@@ -1,15 +1,10 @@
 package main
 
 import (
-	"context"
-	"fmt"
-
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/ops/tasks"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
-	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -34,8 +29,7 @@ counts.`,
 	f.String("reaction", "", "name of the reaction")
 	f.Int("partition", 0, "partition of the cause")
 	f.Int64("id", -1, "ID of the cause")
-	need(cmd, "reaction")
-	need(cmd, "id")
+	need(cmd, "reaction", "id")
 	return cmd
 }
 
@@ -51,93 +45,21 @@ func runReactionDeadLetter(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	return onTasks(cmd, func(t *tasks) error {
-		if len(t.logs) != 1 {
-			return usagef("the database has %d services and views: choose one with --service", len(t.logs))
+	return onTasks(cmd, id, func(t *tasks.Set) error {
+		if len(t.Services()) != 1 {
+			return usagef("the database has %d services and views: choose one with --service", len(t.Services()))
 		}
-		task := reaction.Task{ID: waltz.ID(id)}
-		task.Reaction = t.reaction
-		task.Partition = waltz.Partition(t.partition)
-		for service := range t.logs {
-			task.Service = service
-		}
+		p, _ := cmd.Flags().GetInt("partition")
+		lane := reaction.Lane{Service: t.Services()[0], Reaction: cmd.Flag("reaction").Value.String(), Partition: waltz.Partition(p)}
+		task := reaction.Task{Lane: lane, ID: waltz.ID(id)}
 		err := onLog(cmd, func(c *waltz.Client) error {
 			ctx, cancel := withTimeout(cmd)
 			defer cancel()
-			return t.deadLetter(ctx, c, task)
+			return t.DeadLetter(ctx, c, task)
 		})
 		if err != nil {
 			return err
 		}
 		return printObject(cmd, deadLetteredResult{task.Service, task.Reaction, task.Partition, task.ID})
 	})
-}
-
-// deadLetter checks that a task is open, and appends the record that dead-letters it.
-func (t *tasks) deadLetter(ctx context.Context, c *waltz.Client, task reaction.Task) error {
-	x, claim, err := t.lastClaim(ctx, c, task.Lane)
-	if err != nil {
-		return err
-	}
-	end, err := c.HighWaterMark(ctx, task.Partition)
-	if err != nil {
-		return err
-	}
-	name := fmt.Sprintf("transaction %d of partition %d", task.ID, task.Partition)
-	if task.ID > end {
-		return fmt.Errorf("the log has no %s", name)
-	}
-	cause, err := c.Fetch(ctx, task.Partition, []waltz.ID{task.ID})
-	if err != nil {
-		return err
-	}
-	causes := task.Causes(claim.Header, claim.Source)
-	if !causes.Has(cause[0].Header, cause[0].Key) || task.ID <= claim.Start && !claim.Partial() {
-		return fmt.Errorf("%s is not a cause of the reaction %s", name, task.Reaction)
-	}
-	task.Stamp = cause[0].Stamp
-	rounds, err := x.Rounds(ctx, task.Lane, reaction.Range{First: task.ID, Last: task.ID}, true)
-	if err != nil {
-		return err
-	}
-	expired, err := backlog.Expired(ctx, c, x, task.Lane) // afterwards, so that it covers a missing key
-	switch {
-	case err != nil:
-		return err
-	case rounds[task] == reaction.Ended, rounds[task] == 0 && task.ID <= expired:
-		return fmt.Errorf("the task of %s has its outcome already", name)
-	case rounds[task] > 0:
-		return nil
-	}
-	record := reaction.Record{
-		Step: reaction.SetAside, Service: task.Service, Reaction: task.Reaction, ByOperator: true,
-		Cause: &reaction.Position{Partition: task.Partition, ID: task.ID},
-	}
-	_, err = c.Append(ctx, task.Partition, waltz.Transaction{Header: reaction.Header, Data: record.Data(), Key: task.AsideKey(0), Unseen: end + 1})
-	return err
-}
-
-// lastClaim returns the index of a lane's service, and the lane's last claim in it.
-func (t *tasks) lastClaim(ctx context.Context, c *waltz.Client, l reaction.Lane) (*reaction.Index, reaction.Claim, error) {
-	var none reaction.Claim
-	if t.logs[l.Service] != c.LogID() {
-		return nil, none, fmt.Errorf("the service %s of this database follows the log %s, and --log is %s: name that one", l.Service, t.logs[l.Service], c.LogID())
-	}
-	db := t.versions[l.Service][0]
-	x, err := reaction.OpenIndex(ctx, sqltable.Standard(db.Pool), db.Dialect, l.Service)
-	if err != nil {
-		return nil, none, err
-	}
-	if !x.Set().Has(l.Partition) && int(l.Partition) < c.Partitions() {
-		return nil, none, &applier.MisdirectedError{Partition: l.Partition, Set: x.Set()}
-	}
-	id, err := x.LastClaim(ctx, l)
-	if err != nil {
-		return nil, none, err
-	}
-	if id == waltz.None {
-		return nil, none, fmt.Errorf("the service %s has no reaction %q in partition %d", l.Service, l.Reaction, l.Partition)
-	}
-	claim, err := backlog.FetchClaim(ctx, c, l, id)
-	return x, claim, err
 }

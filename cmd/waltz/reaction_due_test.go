@@ -15,6 +15,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/ops/tasks"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -107,7 +108,7 @@ func TestTimersAndFanOutsAfterARestore(t *testing.T) {
 		require.Zero(t, code, stderr)
 		return stdout
 	}
-	var listed openTasksResult
+	var listed tasks.OpenList
 	require.Eventually(t, func() bool {
 		return json.Unmarshal([]byte(run("list", "--open", "-o", "json")), &listed) == nil && len(listed.Tasks) == 3
 	}, time.Minute, 20*time.Millisecond)

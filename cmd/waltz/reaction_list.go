@@ -2,12 +2,14 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/ops/tasks"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -81,10 +83,10 @@ func runReactionList(cmd *cobra.Command, _ []string) error {
 	if open && !hasLog {
 		return usagef("--open needs --log: open tasks are only in the log")
 	}
-	return onTasks(cmd, func(t *tasks) error {
+	return onTasks(cmd, -1, func(t *tasks.Set) error {
 		if hasLog {
 			err := onLog(cmd, func(c *waltz.Client) error {
-				if err := t.keepFollowers(cmd, c); err != nil || !open {
+				if err := t.KeepFollowers(c); err != nil || !open {
 					return err
 				}
 				return listOpenTasks(cmd, c, t, limit)
@@ -93,10 +95,10 @@ func runReactionList(cmd *cobra.Command, _ []string) error {
 				return err
 			}
 		}
-		out := tasksResult{Tasks: []taskJSON{}, Failing: t.failing(cmd)}
-		err := t.each(cmd.Context(), func(l reaction.Listed) bool {
+		out := tasksResult{Tasks: []taskJSON{}, Failing: failingTasks(cmd, t)}
+		err := t.Each(cmd.Context(), func(l reaction.Listed) bool {
 			if out.More = len(out.Tasks) == limit; !out.More {
-				l.Failure = t.lastFailure(cmd.Context(), &l)
+				l.Failure = t.LastFailure(cmd.Context(), &l)
 				out.Tasks = append(out.Tasks, taskJSON{l.Service, l.Reaction, l.Partition, l.ID, l.Round, l.Failure.Attempts, l.Failure.At, l.Failure.Error})
 			}
 			return !out.More
@@ -146,4 +148,76 @@ func sameSelection(cmd *cobra.Command) string {
 		flags += sameFlag(cmd, "partition")
 	}
 	return flags
+}
+
+// failingJSON sums up the failing tasks of a reaction. Position, time and error are those of the last failure.
+type failingJSON struct {
+	Service       string          `json:"service"`
+	Reaction      string          `json:"reaction"`
+	Tasks         int             `json:"tasks"`
+	Partition     waltz.Partition `json:"partition"`
+	TransactionID waltz.ID        `json:"transaction_id"`
+	FailedAt      time.Time       `json:"failed_at"`
+	Error         string          `json:"error"`
+}
+
+// failingTasks returns the reactions with failing tasks. It only warns of an error, because the list of
+// dead-lettered tasks needs no access to the table of errors.
+func failingTasks(cmd *cobra.Command, t *tasks.Set) []failingJSON {
+	all := []failingJSON{}
+	for _, service := range t.Services() {
+		found, err := t.Failing(cmd.Context(), service)
+		if err != nil {
+			fmt.Fprintf(cmd.ErrOrStderr(), "the failing tasks of %s are not known: %v\n", service, err)
+		}
+		for _, f := range found {
+			all = append(all, failingJSON{service, f.Last.Reaction, f.Tasks, f.Last.Partition, f.Last.ID, f.Failure.At, f.Failure.Error})
+		}
+	}
+	return all
+}
+
+func printFailing(out io.Writer, all []failingJSON) error {
+	if len(all) == 0 {
+		return nil
+	}
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "SERVICE\tREACTION\tFAILING TASKS\tLAST FAILURE\tERROR")
+	for _, f := range all {
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", f.Service, f.Reaction, f.Tasks, f.FailedAt.Format(time.RFC3339), oneLine(f.Error))
+	}
+	fmt.Fprint(w, "The service tries these again by itself, and sets them aside after their last attempt.\n\n")
+	return w.Flush()
+}
+
+func listOpenTasks(cmd *cobra.Command, c *waltz.Client, t *tasks.Set, limit int) error {
+	show, stop := statusLine(cmd.Context(), cmd.ErrOrStderr(), "searching")
+	out, err := t.FindOpen(cmd.Context(), c, limit, show)
+	stop()
+	if err != nil {
+		return err
+	}
+	if out.Behind > 0 {
+		fmt.Fprintf(cmd.ErrOrStderr(), "the database lacks %d transactions, so the list may be out of date: let an instance catch up, also one with HoldReactions\n", out.Behind)
+	}
+	f, err := format(cmd)
+	if err != nil {
+		return err
+	}
+	if f == "json" {
+		return printObject(cmd, out)
+	}
+	if len(out.Tasks) == 0 {
+		_, err := fmt.Fprintln(cmd.OutOrStdout(), "no task is open")
+		return err
+	}
+	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "SERVICE\tREACTION\tPARTITION\tID\tTIME\tKEY OF THE CAUSE")
+	for _, t := range out.Tasks {
+		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%s\n", t.Service, t.Reaction, t.Partition, t.TransactionID, t.Time.Format(time.RFC3339), oneLine(t.Key))
+	}
+	if out.More {
+		fmt.Fprintln(w, "there are more: raise --limit")
+	}
+	return w.Flush()
 }

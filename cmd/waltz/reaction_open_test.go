@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/ops/tasks"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
@@ -31,7 +32,7 @@ func TestChainIsFinishedByHandAfterARestore(t *testing.T) {
 		require.Equal(t, want, code, stderr)
 		return stdout
 	}
-	list := func(args ...string) (out openTasksResult) {
+	list := func(args ...string) (out tasks.OpenList) {
 		t.Helper()
 		require.NoError(t, json.Unmarshal([]byte(run(0, append([]string{"list", "--open", "-o", "json"}, args...)...)), &out))
 		return out

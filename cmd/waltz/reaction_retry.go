@@ -2,11 +2,11 @@ package main
 
 import (
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/ops/tasks"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -50,19 +50,6 @@ func askingCommand(step reaction.Step, cmd *cobra.Command) *cobra.Command {
 	return cmd
 }
 
-type askedResult struct {
-	Asked   int `json:"asked"`
-	Done    int `json:"done"`
-	Failed  int `json:"failed"`
-	Waiting int `json:"waiting"`
-}
-
-// asked is the request for one lane.
-type asked struct {
-	reaction.Range
-	id waltz.ID
-}
-
 func runAsking(cmd *cobra.Command, step reaction.Step) error {
 	id, err := letterID(cmd)
 	if err != nil {
@@ -76,93 +63,35 @@ func runAsking(cmd *cobra.Command, step reaction.Step) error {
 	case wait < 0:
 		return usagef("--wait %s: want 0 or more", wait)
 	}
-	return onTasks(cmd, func(t *tasks) error {
-		var result askedResult
-		lanes := map[reaction.Lane]*asked{}
-		t.id = waltz.ID(id)
-		err := t.each(cmd.Context(), func(l reaction.Listed) bool {
-			if result.Asked++; lanes[l.Lane] == nil {
-				lanes[l.Lane] = &asked{Range: reaction.Range{First: l.ID}}
-			}
-			lanes[l.Lane].Last = l.ID
-			return true
-		})
+	return onTasks(cmd, id, func(t *tasks.Set) error {
+		r, err := t.NewRequest(cmd.Context())
 		switch {
 		case err != nil:
 			return err
-		case !all && result.Asked == 0:
+		case !all && r.Asked == 0:
 			return fmt.Errorf("no task of transaction %d is set aside; to see those that are: waltz reaction list%s", id, sameFlag(cmd, "db"))
-		case !all && result.Asked > 1:
-			return usagef("--id %d names %d tasks: choose one with --service, --reaction and --partition", id, result.Asked)
+		case !all && r.Asked > 1:
+			return usagef("--id %d names %d tasks: choose one with --service, --reaction and --partition", id, r.Asked)
 		}
-		if err := onLog(cmd, func(c *waltz.Client) error { return t.ask(cmd, c, step, lanes) }); err != nil {
+		if err := onLog(cmd, func(c *waltz.Client) error { return r.Send(cmd.Context(), c, step) }); err != nil {
 			return err
 		}
-		if result.Waiting = result.Asked; wait == 0 {
-			return printObject(cmd, result)
+		if wait == 0 {
+			return printObject(cmd, r.Result)
 		}
-		return t.await(cmd, lanes, result, wait)
+		return awaitTasks(cmd, r, wait)
 	})
 }
 
-func (t *tasks) ask(cmd *cobra.Command, c *waltz.Client, step reaction.Step, lanes map[reaction.Lane]*asked) error {
-	stable := map[reaction.Lane]bool{}
-	for l := range lanes {
-		ctx, cancel := withTimeout(cmd)
-		_, claim, err := t.lastClaim(ctx, c, l)
-		cancel()
-		if err != nil {
-			return err
-		}
-		stable[l] = claim.Stable != nil || claim.Partial()
-	}
-	for l, a := range lanes {
-		record := reaction.Record{Step: step, Service: l.Service, Reaction: l.Reaction, Range: &a.Range, Stable: stable[l]}
-		ctx, cancel := withTimeout(cmd)
-		end, err := c.HighWaterMark(ctx, l.Partition)
-		if err == nil {
-			a.id, err = c.Append(ctx, l.Partition, waltz.Transaction{Header: reaction.Header, Data: record.Data(), Key: l.AskKey(time.Now()), Unseen: end + 1})
-		}
-		if cancel(); err != nil {
-			return fmt.Errorf("ask for the tasks of %s in partition %d: %w", l.Reaction, l.Partition, err)
-		}
-	}
-	return nil
-}
-
-// await prints the result when no task waits any more, or when none has ended for some time.
-func (t *tasks) await(cmd *cobra.Command, lanes map[reaction.Lane]*asked, r askedResult, most time.Duration) error {
-	var waiting atomic.Int64
-	waiting.Store(int64(r.Waiting))
-	stop := progress(cmd.Context(), cmd.ErrOrStderr(), func() string { return fmt.Sprintf("waiting for the service: %d tasks are left", waiting.Load()) })
-	tick := time.NewTicker(waitEvery)
-	defer tick.Stop()
-	var err error
-	for moved := time.Now(); err == nil && r.Waiting > 0 && time.Since(moved) < most; {
-		select {
-		case <-tick.C:
-		case <-cmd.Context().Done():
-		}
-		r.Waiting, r.Failed = 0, 0
-		err = t.each(cmd.Context(), func(l reaction.Listed) bool {
-			switch a := lanes[l.Lane]; {
-			case a == nil || l.ID < a.First || l.ID > a.Last:
-			case l.Record < a.id:
-				r.Waiting++
-			case l.Round > 0: // otherwise it was set aside only now
-				r.Failed++
-			}
-			return true
-		})
-		if waiting.Swap(int64(r.Waiting)) != int64(r.Waiting) {
-			moved = time.Now()
-		}
-	}
-	if stop(); err != nil {
+// awaitTasks prints the result when no task waits any more, or when none has ended for some time.
+func awaitTasks(cmd *cobra.Command, r *tasks.Request, most time.Duration) error {
+	show, stop := statusLine(cmd.Context(), cmd.ErrOrStderr(), "")
+	err := r.Await(cmd.Context(), most, show)
+	stop()
+	if err != nil {
 		return err
 	}
-	r.Done = max(0, r.Asked-r.Failed-r.Waiting)
-	switch err := printObject(cmd, r); {
+	switch err := printObject(cmd, r.Result); {
 	case err != nil:
 		return err
 	case r.Waiting > 0:

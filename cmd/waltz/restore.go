@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"sync/atomic"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
 	"github.com/waltz-log/waltz/internal/backup/restore"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/admin"
@@ -77,8 +79,8 @@ type restoredLog struct {
 	BytesCopied   int64      `json:"bytes_copied"`   // by this call, not counting replicas
 	Seconds       float64    `json:"seconds"`
 
-	Lost    perPartition   `json:"lost"` // in the backup, but not restored
-	Choices restoreChoices `json:"choices"`
+	Lost    restore.PerPartition `json:"lost"` // in the backup, but not restored
+	Choices restore.Choices      `json:"choices"`
 
 	LocalStarts []txn.ID `json:"local_starts"` // the first transaction of each partition that storage nodes have
 	Adopted     []string `json:"adopted"`      // the backups from which the log reads those before
@@ -90,9 +92,9 @@ func runRestore(cmd *cobra.Command, _ []string) error {
 	if err != nil {
 		return err
 	}
-	plan, err := planRestoreOf(cmd)
+	plan, err := planRestore(cmd)
 	if err != nil {
-		return adviseRestore(cmd, err)
+		return err
 	}
 	o := plan.Options
 	var done atomic.Int64
@@ -104,12 +106,15 @@ func runRestore(cmd *cobra.Command, _ []string) error {
 	r, err := into(o)
 	stop()
 	if err != nil {
-		return adviseRestore(cmd, err)
+		return plan.Advise(err)
 	}
 	out := restoredLog{
 		ClusterKey: r.Cluster.Key, ClusterName: r.Cluster.Name, RestoredFrom: r.From.Key, Partitions: r.Cluster.Partitions, Cuts: r.From.Cuts,
-		CompleteUntil: plan.complete, BytesCopied: r.Bytes, Seconds: time.Since(began).Seconds(),
-		Lost: lostOf(o.Backup, r.From.Cuts), Choices: plan.choices, LocalStarts: r.Starts, Adopted: []string{},
+		BytesCopied: r.Bytes, Seconds: time.Since(began).Seconds(),
+		Lost: restore.Lost(o.Backup, r.From.Cuts), Choices: plan.Choices, LocalStarts: r.Starts, Adopted: []string{},
+	}
+	if plan.Complete != 0 {
+		out.CompleteUntil.at = new(plan.Complete.Time())
 	}
 	for p, first := range o.Backup.First() {
 		out.Transactions += int64(r.From.Cuts[p] + 1 - first)
@@ -169,7 +174,52 @@ func restoreFounding(cmd *cobra.Command) (f admin.Founding, err error) {
 	}
 	f.Partitions = 1
 	if err := f.Check(); err != nil {
-		return f, &usageError{err}
+		return f, usagef("%w", err)
 	}
 	return f, nil
+}
+
+func parseUntil(cmd *cobra.Command) (u restore.Until, err error) {
+	text := cmd.Flag("until").Value.String()
+	if text == restore.UntilComplete || text == restore.UntilEnd {
+		u.Name = text
+	} else if cmd.Flag("until").Changed {
+		// A duration would mean another time when the command is started again.
+		t, err := time.Parse(time.RFC3339Nano, text)
+		if err != nil || t.Unix() <= 0 {
+			return u, usagef(`--until %q: want a time after 1970 with its zone, as in 2026-01-31T12:00:00Z, or "complete", or "end"`, text)
+		}
+		u.Time = txn.TimestampOf(t)
+	}
+	clock := cmd.Flag("clock").Value.String()
+	u.BackupClock = clock == "backup"
+	switch {
+	case clock != "log" && !u.BackupClock:
+		return u, usagef(`--clock %q: want "log" or "backup"`, clock)
+	case u.BackupClock && u.Time == 0:
+		return u, usagef("--clock backup needs a time in --until")
+	}
+	return u, nil
+}
+
+// planRestore decides what is restored, and prints the warnings.
+func planRestore(cmd *cobra.Command) (_ *restore.Plan, err error) {
+	var r restore.Request
+	r.Open = s3.Open
+	r.From = cmd.Flag("from").Value.String()
+	r.Earlier, _ = cmd.Flags().GetStringArray("earlier")
+	r.AcceptLoss, _ = cmd.Flags().GetBool("accept-data-loss")
+	r.Adopt, _ = cmd.Flags().GetBool("adopt")
+	if r.Until, err = parseUntil(cmd); err != nil {
+		return nil, err
+	}
+	show, stop := statusLine(cmd.Context(), cmd.ErrOrStderr(), "")
+	r.Status = show
+	plan, err := restore.NewPlan(cmd.Context(), r)
+	stop()
+	warn(cmd, plan.Warnings...)
+	if f, _ := format(cmd); f == "json" && plan.Undecided {
+		return nil, cmp.Or(printObject(cmd, map[string]restore.Choices{"choices": plan.Choices}), err)
+	}
+	return plan, plan.Advise(err)
 }

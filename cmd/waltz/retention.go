@@ -42,7 +42,7 @@ func retentionRequest(cmd *cobra.Command) (retention.Request, error) {
 	r.LossMax, _ = f.GetInt64("accept-archive-loss")
 	r, err := r.Resolve()
 	if err != nil {
-		return r, &usageError{err}
+		return r, usagef("%w", err)
 	}
 	if r.Limit != "" && r.Archive == "" && cmd.Flag("archive").Changed { // such as a variable that is not set
 		return r, usagef("--archive is empty: name a folder or s3://BUCKET/PREFIX, or write %s", retention.None)

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
+	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -36,22 +37,13 @@ func report(err error, stderr io.Writer) int {
 		return 0
 	}
 	fmt.Fprintln(&printable{raw: stderr}, "waltz:", err)
-	var usage *usageError
-	if errors.As(err, &usage) || errors.Is(err, waltz.ErrAddress) {
+	if usage.Is(err) || errors.Is(err, waltz.ErrAddress) {
 		return 2
 	}
 	return 1
 }
 
-// usageError is a mistake in the command line.
-type usageError struct{ err error }
-
-func (e *usageError) Error() string { return e.err.Error() }
-func (e *usageError) Unwrap() error { return e.err }
-
-func usagef(format string, args ...any) error {
-	return &usageError{fmt.Errorf(format, args...)}
-}
+func usagef(format string, args ...any) error { return usage.Errorf(format, args...) }
 
 func newRoot() *cobra.Command {
 	root := &cobra.Command{

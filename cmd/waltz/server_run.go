@@ -276,7 +276,7 @@ func foundingFromFlags(cmd *cobra.Command) (f admin.Founding, err error) {
 		f.Name = name // a server that is alone needs no name of its own
 	}
 	if err := f.Check(); err != nil {
-		return f, &usageError{err}
+		return f, usagef("%w", err)
 	}
 	return f, nil
 }

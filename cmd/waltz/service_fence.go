@@ -1,22 +1,18 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
-	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
-	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -78,12 +74,21 @@ func runServiceFence(cmd *cobra.Command, args []string) error {
 	}
 	out := fenceStatus{Service: args[0]}
 	err = onLog(cmd, func(c *waltz.Client) error {
-		all, err := readFences(cmd, c, versions)
-		if err == nil && (cmd.Flags().Changed("to") || cmd.Flags().Changed("without")) {
-			err = moveFences(cmd, c, all, versions)
+		show, stop := statusLine(cmd.Context(), cmd.ErrOrStderr(), "")
+		defer stop()
+		current := servicedb.Fence{Log: c, Versions: versions, Limit: limitOf(cmd), Status: show}
+		err := current.Read(cmd.Context())
+		to, _ := cmd.Flags().GetInt("to")
+		without, _ := cmd.Flags().GetStringSlice("without")
+		switch {
+		case err != nil:
+		case cmd.Flags().Changed("to"):
+			err = current.Move(cmd.Context(), &to, without)
+		case cmd.Flags().Changed("without"):
+			err = current.Move(cmd.Context(), nil, without)
 		}
-		for _, f := range all {
-			out.Partitions = append(out.Partitions, f.toJSON())
+		for _, p := range current.Partitions {
+			out.Partitions = append(out.Partitions, toFenceJSON(p))
 		}
 		return err
 	})
@@ -96,174 +101,19 @@ func runServiceFence(cmd *cobra.Command, args []string) error {
 	return out.print(cmd.OutOrStdout())
 }
 
-// partitionFence has the records of a partition, up to a transaction.
-type partitionFence struct {
-	partition waltz.Partition
-	history   *fence.History
-	seen      waltz.ID
-}
-
-func (f *partitionFence) toJSON() fenceJSON {
-	out := fenceJSON{Partition: f.partition, Fence: f.history.Current().Number, Highest: f.history.Highest()}
-	for _, feature := range f.history.Current().Features {
+func toFenceJSON(f *servicedb.PartitionFence) fenceJSON {
+	out := fenceJSON{Partition: f.Partition, Fence: f.History.Current().Number, Highest: f.History.Highest()}
+	for _, feature := range f.History.Current().Features {
 		if feature == horizon.Feature {
 			out.ExpiringKeys = true
 		} else {
 			out.Indexes = append(out.Indexes, fence.IndexName(feature))
 		}
 	}
-	if n := len(f.history.Entries); n > 0 {
-		out.Since = &f.history.Entries[n-1].ID
+	if n := len(f.History.Entries); n > 0 {
+		out.Since = &f.History.Entries[n-1].ID
 	}
 	return out
-}
-
-// readFences reads the records from the version that is furthest, and the later ones from the log.
-func readFences(cmd *cobra.Command, c *waltz.Client, versions []servicedb.Version) ([]*partitionFence, error) {
-	applied := func(v servicedb.Version) (sum int64) {
-		for _, m := range v.Marks {
-			if m.LogID == c.LogID() {
-				sum += int64(m.HighWaterMark) + 2 // an empty view of this log counts, too
-			}
-		}
-		return sum
-	}
-	furthest := slices.MaxFunc(versions, func(a, b servicedb.Version) int { return cmp.Compare(applied(a), applied(b)) })
-	if applied(furthest) == 0 {
-		return nil, fmt.Errorf("the service %s of this database does not follow the log %s: name its log with --log", safeurl.Show(furthest.Service), c.LogID())
-	}
-	var all []*partitionFence
-	err := viewdb.With(furthest.Place.Address, func(db viewdb.DB) error {
-		for _, m := range furthest.Marks {
-			ctx, cancel := withTimeout(cmd)
-			history, err := (&fence.History{Service: furthest.Service}).Load(ctx, db.State(), c, m.Partition)
-			cancel()
-			if err != nil {
-				return err
-			}
-			all = append(all, &partitionFence{m.Partition, history, m.HighWaterMark})
-		}
-		return nil
-	})
-	for i := 0; err == nil && i < len(all); i++ {
-		err = all[i].catchUp(cmd, c)
-	}
-	return all, err
-}
-
-// catchUp reads the records up to the end of the partition.
-func (f *partitionFence) catchUp(cmd *cobra.Command, c *waltz.Client) error {
-	ctx, cancel := withTimeout(cmd)
-	defer cancel()
-	end, err := c.HighWaterMark(ctx, f.partition)
-	if err != nil {
-		return err
-	}
-	var at atomic.Int64
-	at.Store(int64(f.seen))
-	defer progress(cmd.Context(), cmd.ErrOrStderr(), func() string {
-		return fmt.Sprintf("searching partition %d: at transaction %d of %d", f.partition, at.Load(), end)
-	})()
-	history, err := f.history.Scan(cmd.Context(), c, f.partition, f.seen, end, func(id waltz.ID) { at.Store(int64(id)) })
-	if err != nil {
-		return err
-	}
-	f.history = history
-	f.seen = end
-	return nil
-}
-
-func moveFences(cmd *cobra.Command, c *waltz.Client, all []*partitionFence, versions []servicedb.Version) error {
-	without, _ := cmd.Flags().GetStringSlice("without")
-	if err := checkIndexNames(without, all, versions); err != nil {
-		return err
-	}
-	terms, err := wantedTerms(cmd, all)
-	if err != nil {
-		return err
-	}
-	terms = all[0].history.Without(terms, without)
-	for _, f := range all {
-		if err := f.move(cmd, c, terms); err != nil {
-			return fmt.Errorf("move the fence in partition %d: %w; some partitions may have moved, so run the command again", f.partition, err)
-		}
-	}
-	for i := 0; len(without) > 0 && i < len(versions); i++ {
-		ctx, cancel := withTimeout(cmd)
-		err := servicedb.RemoveIndexes(ctx, &versions[i], without)
-		cancel()
-		if err != nil {
-			return fmt.Errorf("remove the indexes from version %d: %w; the fence has moved, so run the command again", versions[i].Version, err)
-		}
-	}
-	return nil
-}
-
-// checkIndexNames returns an error for a name that neither the fence nor the tables have ever had.
-func checkIndexNames(names []string, all []*partitionFence, versions []servicedb.Version) error {
-	var had []string
-	for _, v := range versions {
-		had = append(had, v.Indexes...)
-	}
-	for _, f := range all {
-		for _, e := range f.history.Entries {
-			for _, feature := range e.Features {
-				had = append(had, fence.IndexName(feature))
-			}
-		}
-	}
-	slices.Sort(had)
-	for _, name := range names {
-		if !slices.Contains(had, name) {
-			return usagef("--without %s: the service has had no such index; it has had %q", safeurl.Show(name), slices.Compact(had))
-		}
-	}
-	return nil
-}
-
-// wantedTerms returns the last terms with the number of --to. Without that flag, it returns the
-// current terms.
-func wantedTerms(cmd *cobra.Command, all []*partitionFence) (terms fence.Terms, _ error) {
-	if !cmd.Flags().Changed("to") {
-		terms = *all[0].history.Current()
-		if slices.ContainsFunc(all, func(f *partitionFence) bool { return f.history.Current().Number != terms.Number }) {
-			return terms, usagef("the partitions have different fences: choose one with --to")
-		}
-		return terms, nil
-	}
-	number, _ := cmd.Flags().GetInt("to")
-	had := []int{0}
-	for _, f := range all {
-		for _, e := range f.history.Entries {
-			had = append(had, e.Number)
-			if e.Number == number {
-				terms = e.Terms
-			}
-		}
-	}
-	slices.Sort(had)
-	if had = slices.Compact(had); !slices.Contains(had, number) {
-		return terms, usagef("--to %d: the fence has only been at %v; a release raises it with Options.Fence, when its tables have caught up", number, had)
-	}
-	return terms, nil
-}
-
-// move appends records until the partition has some terms.
-func (f *partitionFence) move(cmd *cobra.Command, c *waltz.Client, to fence.Terms) error {
-	for t := f.history.Current(); t.Number != to.Number || !slices.Equal(t.Features, to.Features); t = f.history.Current() {
-		ctx, cancel := withTimeout(cmd)
-		_, err := c.Append(ctx, f.partition, f.history.Next(to, f.seen))
-		cancel()
-		_, conflict := errors.AsType[*waltz.LockConflictError](err)
-		_, stale := errors.AsType[*waltz.StaleError](err)
-		if err != nil && !conflict && !stale {
-			return err
-		}
-		if err := f.catchUp(cmd, c); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (out *fenceStatus) print(to io.Writer) error {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -72,12 +71,10 @@ func verifyServices(cmd *cobra.Command, o servicecheck.Options) (report *service
 	if err != nil {
 		return nil, err
 	}
-	var at atomic.Pointer[string]
-	o.Progress = func(line string) { at.Store(&line) }
-	o.Progress("reading the high-water marks")
 	err = onLog(cmd, func(c *waltz.Client) (err error) {
-		stop := progress(cmd.Context(), cmd.ErrOrStderr(), func() string { return *at.Load() })
+		show, stop := statusLine(cmd.Context(), cmd.ErrOrStderr(), "reading the high-water marks")
 		defer stop()
+		o.Progress = show
 		report, err = servicecheck.Run(cmd.Context(), c, survey, o)
 		return err
 	})

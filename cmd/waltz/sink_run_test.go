@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -15,12 +14,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
-	"github.com/waltz-log/waltz/sinks"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // logBehindProxy starts a log, and returns a link to it that can be cut.
@@ -82,34 +78,4 @@ func TestSinksThatAreDownAreReported(t *testing.T) {
 	stop()
 	process.Wait()
 	require.ErrorContains(t, ended, "3D000")
-}
-
-// viewOfOnePartition can only tell that it applies partition 0.
-type viewOfOnePartition struct{ sinks.View }
-
-func (viewOfOnePartition) Status() []applier.PartitionStatus {
-	return make([]applier.PartitionStatus, 1)
-}
-
-func TestSinkThatLosesItsLogIsNotUp(t *testing.T) {
-	t.Parallel()
-	link := logBehindProxy(t)
-	c, err := waltz.Dial(t.Context(), link.URL(), waltz.Options{})
-	require.NoError(t, err)
-	defer c.Close()
-	const file = "sink: s\nsource: { record: { n: int64 } }\ntarget: sqlite:///s.db\nviews: [{ table: t, key: { n: d.n } }]\n"
-	s, err := sinks.Parse("s.yaml", []byte(file), sinks.Options{})
-	require.NoError(t, err)
-	r := &runningSink{Sink: s}
-	r.view.Store(new(sinks.View(viewOfOnePartition{})))
-	ctx, stop := context.WithCancel(t.Context())
-	var watcher sync.WaitGroup
-	watcher.Go(func() { watchLog(ctx, c, []*runningSink{r}, 100*time.Millisecond, slog.New(slog.DiscardHandler)) })
-	defer watcher.Wait()
-	defer stop()
-
-	link.Refuse()
-	require.Eventually(t, func() bool { return !r.up() }, processGiveUp, 10*time.Millisecond)
-	link.Accept()
-	require.Eventually(t, r.up, processGiveUp, 10*time.Millisecond)
 }

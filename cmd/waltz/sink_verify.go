@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -73,11 +72,8 @@ func runSinkVerify(cmd *cobra.Command, args []string) error {
 			return err
 		}
 	}
-	var at atomic.Pointer[string]
-	o := sinks.VerifyOptions{Sample: sample, Progress: func(line string) { at.Store(&line) }}
-	o.Progress(first)
-	stop := progress(cmd.Context(), cmd.ErrOrStderr(), func() string { return *at.Load() })
-	checks, err := s.VerifyWith(cmd.Context(), c, o)
+	show, stop := statusLine(cmd.Context(), cmd.ErrOrStderr(), first)
+	checks, err := s.VerifyWith(cmd.Context(), c, sinks.VerifyOptions{Sample: sample, Progress: show})
 	stop()
 	if c != nil {
 		err = errors.Join(err, c.Close())

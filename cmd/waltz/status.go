@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
@@ -88,7 +89,7 @@ func judge(cmd *cobra.Command, o health.Options, address string) (health.Verdict
 		cancel()
 		_, o.LogInUse = errors.AsType[*embedded.LockedError](o.LogError)
 	}
-	if _, wrong := errors.AsType[*usageError](o.LogError); wrong || errors.Is(o.LogError, waltz.ErrAddress) {
+	if usage.Is(o.LogError) || errors.Is(o.LogError, waltz.ErrAddress) {
 		return health.Verdict{}, usagef("--log: %w", o.LogError)
 	}
 	if o.Client != nil {

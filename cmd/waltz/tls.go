@@ -29,7 +29,7 @@ func checkTLS(cmd *cobra.Command) error {
 		return nil
 	}
 	if err := config.LoadVariables(cmd.Flags(), secure.Names...); err != nil {
-		return &usageError{err}
+		return usagef("%w", err)
 	}
 	if err := tlsFiles(cmd).Check(); err != nil {
 		return usagef("--%w", err) // it begins with the name of a flag

@@ -99,7 +99,7 @@ func runTorture(cmd *cobra.Command, o torture.Options) (err error) {
 	}
 	t, err := torture.New(o)
 	if err != nil {
-		return &usageError{err}
+		return usagef("%w", err)
 	}
 	if slices.Contains(o.Faults, torture.FullDisk) {
 		if err := ownMounts(); err != nil {

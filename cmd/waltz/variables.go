@@ -82,7 +82,7 @@ func loadAddress(cmd *cobra.Command, name string) error {
 		return nil
 	}
 	if err := config.LoadVariables(cmd.Flags(), name); err != nil {
-		return &usageError{err}
+		return usagef("%w", err)
 	}
 	if f.Changed {
 		annotate(f, hasVariable)

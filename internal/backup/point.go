@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/text/plural"
 )
 
 // RecoveryPoint says where all partitions ended at about one moment. It has the high-water marks
@@ -107,4 +108,21 @@ func (s *State) FromFuture(now time.Time) []txn.Partition {
 		}
 	}
 	return all
+}
+
+// ClockWarnings describes the times in a backup that can't be right.
+func (s *State) ClockWarnings(now time.Time) (warnings []string) {
+	if complete := s.Complete().Time(); len(s.Ends) > 0 && complete.Sub(now) > ClockSlack {
+		warnings = append(warnings, fmt.Sprintf("complete_until, %s, is in the future: check the clocks of the backup's machine and of this one", complete.Format(time.RFC3339Nano)))
+	}
+	future := s.FromFuture(now)
+	if len(future) == 0 {
+		return warnings
+	}
+	effect := "A restore up to a time may be cut early, but not one with --until complete"
+	if s.Point == nil {
+		effect = "The backup has no recovery point, so a restore with --until complete or a time may be cut early"
+	}
+	return append(warnings, fmt.Sprintf("the backup has transactions from the future in %s, such as %s in partition %d: check the clocks of the servers and of the backup's machine. %s",
+		plural.Count(len(future), "partition"), s.Ends[future[0]].Time.Time().Format(time.RFC3339Nano), future[0], effect))
 }

@@ -144,3 +144,53 @@ func (l *Letters) Close() error {
 	}
 	return err
 }
+
+// NoLetter returns an error that says why a letter can't be used: it does not exist, for
+// example, or it was discarded.
+func NoLetter(ctx context.Context, db driver.Letters, r driver.Row, id waltz.ID) error {
+	l, found, err := ReadLetter(ctx, db, r.Ref, id, false)
+	switch {
+	case err != nil:
+		return err
+	case found && l.State == applier.LetterDiscarded:
+		return fmt.Errorf("letter %d of view %s, partition %d, was discarded by %s (%s): this can't be undone", id, r.Name, r.Partition, l.ChangedBy, l.Reason)
+	case found && l.State == applier.LetterHeld:
+		return fmt.Errorf("letter %d of view %s, partition %d, waits behind an earlier letter that changes the same data: retry or discard that one", id, r.Name, r.Partition)
+	}
+	return fmt.Errorf("view %s has no dead letter %d in partition %d", r.Name, id, r.Partition)
+}
+
+// ReadLetter reads one letter, even if it was discarded.
+func ReadLetter(ctx context.Context, db driver.Letters, r driver.Ref, id waltz.ID, data bool) (l applier.Letter, found bool, err error) {
+	page, err := db.List(ctx, r, applier.LetterQuery{From: id, Limit: 1, Data: data, Discarded: true})
+	if err != nil {
+		return l, false, fmt.Errorf("read waltz_dead_letters: %w", err)
+	}
+	if len(page) == 0 || page[0].ID != id {
+		return l, false, nil
+	}
+	return page[0], true, nil
+}
+
+// EachLetter calls visit for the letters of a partition, until visit returns false.
+func EachLetter(ctx context.Context, db driver.Letters, r driver.Ref, q applier.LetterQuery, visit func(applier.Letter) bool) error {
+	q.Limit = lettersPage
+	for {
+		page, err := db.List(ctx, r, q)
+		if err != nil {
+			return fmt.Errorf("read waltz_dead_letters: %w", err)
+		}
+		for i := range page {
+			if !visit(page[i]) {
+				return nil
+			}
+			q.From = page[i].ID + 1
+		}
+		if len(page) < q.Limit {
+			return nil
+		}
+	}
+}
+
+// lettersPage is the number of letters that are read at once.
+const lettersPage = 500

@@ -1,4 +1,4 @@
-package main
+package tasks
 
 import (
 	"cmp"
@@ -6,11 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/spf13/cobra"
-
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // taskPlace is a database that has a version of a service.
@@ -40,7 +37,7 @@ func taskPlaces(letters *servicedb.Letters, rows []driver.Row) []*taskPlace {
 
 // oneLogEach keeps the versions of each service that follow one log: that of --log, or else that of
 // the highest version. After a restore, an old version may have more transactions, of the lost log.
-func oneLogEach(cmd *cobra.Command, places []*taskPlace) ([]*taskPlace, error) {
+func oneLogEach(o Options, places []*taskPlace) ([]*taskPlace, error) {
 	chosen := map[string]*taskPlace{}
 	for _, p := range places {
 		if best := chosen[p.service]; best == nil || p.version > best.version {
@@ -51,22 +48,23 @@ func oneLogEach(cmd *cobra.Command, places []*taskPlace) ([]*taskPlace, error) {
 	if !slices.ContainsFunc(places, other) {
 		return places, nil
 	}
-	if cmd.Flag("log").Value.String() == "" {
+	logID, err := o.LogID()
+	if err != nil {
+		return nil, err
+	}
+	if logID == "" {
 		for _, name := range slices.Sorted(maps.Keys(chosen)) {
 			if slices.ContainsFunc(places, func(p *taskPlace) bool { return p.service == name && other(p) }) {
-				fmt.Fprintf(cmd.ErrOrStderr(), "the versions of %s follow different logs: using version %d, which follows %s; to choose, add --log\n",
+				fmt.Fprintf(o.Notes, "the versions of %s follow different logs: using version %d, which follows %s; to choose, add --log\n",
 					name, chosen[name].version, chosen[name].logID)
 			}
 		}
 		return slices.DeleteFunc(places, other), nil
 	}
-	err := onLog(cmd, func(c *waltz.Client) error {
-		for _, p := range places {
-			if p.logID == c.LogID() {
-				chosen[p.service] = p
-			}
+	for _, p := range places {
+		if p.logID == logID {
+			chosen[p.service] = p
 		}
-		return nil
-	})
-	return slices.DeleteFunc(places, other), err
+	}
+	return slices.DeleteFunc(places, other), nil
 }

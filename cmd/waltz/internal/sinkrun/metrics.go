@@ -1,41 +1,37 @@
-package main
+package sinkrun
 
 import (
-	"errors"
-	"fmt"
-	"net/http"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waltz-log/waltz/applier/metrics"
+	"github.com/waltz-log/waltz/cmd/waltz/internal/capturemetrics"
+	"github.com/waltz-log/waltz/internal/capture/capturer"
 	"github.com/waltz-log/waltz/sinks"
 )
 
-// sinkPages returns /metrics, /readyz, and /healthz, which fails if a sink needs an operator or has not
-// reached its log yet. A sink that is only behind is healthy.
-func sinkPages(all []*runningSink) *http.ServeMux {
-	var each []prometheus.Collector
-	for _, r := range all {
+// Collector returns the metrics of all sinks.
+func (s *Supervisor) Collector() prometheus.Collector {
+	var each Undeclared
+	for _, r := range s.sinks {
 		each = append(each, prometheus.WrapCollectorWith(r.labels, metrics.New(r)), prometheus.WrapCollectorWith(r.labels, sinkMetrics(r)))
 		each = append(each, prometheus.WrapCollectorWith(r.labels, viewMetrics(r)))
 		if r.Captured() {
 			each = append(each, prometheus.WrapCollectorWith(r.labels, capturedMetrics(r)))
 		}
 	}
-	mux := pages(func() error { return healthySinks(all) }, undeclared(each))
-	mux.Handle("/readyz", probe(func() error { return readySinks(all) }))
-	return mux
+	return each
 }
 
-// undeclared collects metrics without declaring their labels first, which differ from sink to sink.
-type undeclared []prometheus.Collector
+// Undeclared collects metrics without declaring their labels first, which differ from sink to sink.
+type Undeclared []prometheus.Collector
 
 // Describe implements prometheus.Collector.
-func (undeclared) Describe(chan<- *prometheus.Desc) {}
+func (Undeclared) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
-func (all undeclared) Collect(to chan<- prometheus.Metric) {
+func (all Undeclared) Collect(to chan<- prometheus.Metric) {
 	for _, c := range all {
 		c.Collect(to)
 	}
@@ -86,53 +82,43 @@ func oneIf(condition bool) float64 {
 	return 0
 }
 
-func healthySinks(all []*runningSink) error {
-	var wrong []error
-	for _, r := range all {
-		if err := r.failed.Load(); err != nil {
-			wrong = append(wrong, fmt.Errorf("sink %s has ended; the log output of this process says why", r))
-			continue
-		}
-		if !r.connected.Load() {
-			wrong = append(wrong, fmt.Errorf("sink %s is waiting for its log", r))
-		}
-		for _, p := range r.Status() {
-			if p.NeedsSomebody() {
-				wrong = append(wrong, fmt.Errorf("sink %s, partition %d: %s, %s %s", r, p.Partition, p.State, p.Fault.Code, p.Fault.Text))
+// capturedMetrics shows how far a captured sink and its own capturer are behind the source.
+func capturedMetrics(r *runningSink) prometheus.Collector {
+	all := Undeclared{capturemetrics.Sink(r.Name(), func() capturemetrics.SinkStatus { return capturedStatus(r) })}
+	if r.OwnsCapture() {
+		all = append(all, capturemetrics.Capturer(r.Capture(), func() capturer.Status {
+			if status, running := r.CapturerStatus(); running {
+				return status
 			}
-		}
-		if r.Captured() {
-			wrong = append(wrong, healthyCaptured(r))
-		}
+			return capturer.Status{State: capturer.Starting}
+		}))
 	}
-	return errors.Join(wrong...)
+	return all
 }
 
-// readySinks returns an error until the views of all sinks can be read.
-func readySinks(all []*runningSink) error {
-	var wrong []error
-	for _, r := range all {
-		if reason := r.unready(); reason != "" {
-			wrong = append(wrong, fmt.Errorf("sink %s %s", r, reason))
-		}
-	}
-	return errors.Join(wrong...)
-}
+// lagIgnored is how long a commit may wait in the log before it counts as lag. Otherwise the first commit
+// after a quiet hour would show as a lag of an hour while it is applied.
+const lagIgnored = time.Second
 
-// unready returns why the views of a sink can't be read, or "".
-func (r *runningSink) unready() string {
-	switch {
-	case r.failed.Load() != nil:
-		return "has ended; the log output of this process says why"
-	case r.Captured() && r.CaptureStatus().Version == 0:
-		return "has not published its first copy yet"
-	case r.view.Load() == nil:
-		return "has not started yet"
+func capturedStatus(r *runningSink) capturemetrics.SinkStatus {
+	s := r.CaptureStatus()
+	status := capturemetrics.SinkStatus{
+		State:        string(s.State),
+		Problem:      s.Problem != "",
+		Position:     s.Position,
+		PositionTime: s.PositionTime,
+		CaughtUp:     s.State == sinks.CaptureFollowing,
 	}
-	for _, v := range r.latest().MaterializedStatus().Views {
-		if v.State == sinks.ViewBroken || v.State == sinks.ViewFilling {
-			return fmt.Sprintf("has the materialized view %s, which is %s", v.Name, v.State)
+	for _, p := range r.Status() {
+		if p.Lag(time.Now()).Age > lagIgnored {
+			status.CaughtUp = false
 		}
 	}
-	return ""
+	for _, c := range s.Copies {
+		status.Copies.Add(c.Rows, c.Estimate)
+	}
+	if own, running := r.CapturerStatus(); running {
+		status.Capturer = &own
+	}
+	return status
 }

@@ -1,0 +1,158 @@
+package tasks
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/usage"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// OpenList is the result of [Set.FindOpen].
+type OpenList struct {
+	Tasks []OpenTask `json:"tasks"`
+	More  bool       `json:"more"` // there are more than the limit
+	// Behind is the most transactions that a service's database lacks. The list ignores their outcomes.
+	Behind int64 `json:"behind"`
+}
+
+// OpenTask has the position, time and idempotency key of a task's cause.
+type OpenTask struct {
+	Service       string          `json:"service"`
+	Reaction      string          `json:"reaction"`
+	Partition     waltz.Partition `json:"partition"`
+	TransactionID waltz.ID        `json:"transaction_id"`
+	Time          time.Time       `json:"time"`
+	Key           string          `json:"key"`
+}
+
+// openSearch finds open tasks: it reads their causes from the log, and their outcomes from the database.
+type openSearch struct {
+	log    *waltz.Client
+	tasks  *Set
+	limit  int
+	status func(line string)
+	out    OpenList
+}
+
+// causesPage is the number of transactions that are read and looked up at once.
+const causesPage = 1000
+
+// FindOpen returns up to limit tasks that have no outcome yet. It tells status how far the search has come.
+func (t *Set) FindOpen(ctx context.Context, c *waltz.Client, limit int, status func(line string)) (OpenList, error) {
+	if t.o.Partition >= c.Partitions() {
+		return OpenList{}, usage.Errorf("--partition %d: the log has partitions 0 to %d", t.o.Partition, c.Partitions()-1)
+	}
+	s := &openSearch{log: c, tasks: t, limit: limit, status: status, out: OpenList{Tasks: []OpenTask{}}}
+	err := s.run(ctx)
+	return s.out, err
+}
+
+func (s *openSearch) run(ctx context.Context) error {
+	found := false
+	for _, service := range s.tasks.Services() {
+		lanes, err := s.searchService(ctx, service)
+		if err != nil {
+			return err
+		}
+		found = found || lanes > 0
+	}
+	if !found && s.tasks.o.Reaction != "" {
+		return fmt.Errorf("no service has the reaction %q: leave out --reaction to see all open tasks", s.tasks.o.Reaction)
+	}
+	return nil
+}
+
+// searchService searches the lanes of a service that the options select, and returns their number.
+func (s *openSearch) searchService(ctx context.Context, service string) (lanes int, _ error) {
+	db := s.tasks.versions[service][0]
+	x, err := reaction.OpenIndex(ctx, sqltable.Standard(db.Pool), db.Dialect, service)
+	if err != nil {
+		return 0, err
+	}
+	var behind int64
+	if p := waltz.Partition(s.tasks.o.Partition); p >= 0 && !x.Set().Has(p) {
+		return 0, &applier.MisdirectedError{Partition: p, Set: x.Set()}
+	}
+	for _, p := range x.Set() {
+		end, err := s.end(ctx, p)
+		if err != nil {
+			return 0, err
+		}
+		behind += int64(max(0, end-x.Mark(p)))
+		if x.Mark(p) == waltz.None || s.tasks.o.Partition >= 0 && int(p) != s.tasks.o.Partition {
+			continue
+		}
+		names, err := x.Names(ctx, p)
+		if err != nil {
+			return 0, err
+		}
+		for _, name := range names {
+			if name == reaction.StableMarker || s.tasks.o.Reaction != "" && name != s.tasks.o.Reaction {
+				continue
+			}
+			lanes++
+			if err := s.searchLane(ctx, x, reaction.Lane{Service: service, Reaction: name, Partition: p}, end); err != nil {
+				return 0, err
+			}
+		}
+	}
+	s.out.Behind = max(s.out.Behind, behind)
+	return lanes, nil
+}
+
+func (s *openSearch) end(ctx context.Context, p waltz.Partition) (waltz.ID, error) {
+	ctx, cancel := s.tasks.o.Limit(ctx)
+	defer cancel()
+	return s.log.HighWaterMark(ctx, p)
+}
+
+func (s *openSearch) searchLane(ctx context.Context, x *reaction.Index, l reaction.Lane, end waltz.ID) error {
+	limited, cancel := s.tasks.o.Limit(ctx)
+	claim, err := backlog.CompleteClaim(limited, s.log, x, l)
+	expired := waltz.None
+	if err == nil {
+		expired, err = backlog.Expired(limited, s.log, x, l)
+	}
+	cancel()
+	if err != nil {
+		return err
+	}
+	for first := max(claim.SettledIn(s.log.LogID()), expired) + 1; first <= end && !s.out.More; first += causesPage {
+		s.status(fmt.Sprintf("searching partition %d for %s: at transaction %d of %d", l.Partition, l.Reaction, first, end))
+		if err := s.searchPage(ctx, x, l, l.Causes(claim.Header, claim.Source), reaction.Range{First: first, Last: min(end, first+causesPage-1)}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *openSearch) searchPage(ctx context.Context, x *reaction.Index, l reaction.Lane, causes reaction.Causes, r reaction.Range) error {
+	ctx, cancel := s.tasks.o.Limit(ctx)
+	defer cancel()
+	var candidates []reaction.Task
+	rows := map[waltz.ID]OpenTask{}
+	for cause, err := range s.log.Read(ctx, l.Partition, r.First, r.Last) {
+		if err != nil {
+			return err
+		}
+		if causes.Has(cause.Header, cause.Key) {
+			candidates = append(candidates, reaction.Task{Lane: l, ID: cause.ID, Stamp: cause.Stamp})
+			rows[cause.ID] = OpenTask{l.Service, l.Reaction, l.Partition, cause.ID, cause.Time, cause.Key}
+		}
+	}
+	open, err := x.Open(ctx, candidates)
+	for _, t := range open {
+		if len(s.out.Tasks) == s.limit {
+			s.out.More = true
+			break
+		}
+		s.out.Tasks = append(s.out.Tasks, rows[t.ID])
+	}
+	return err
+}

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/waltz-log/waltz/internal/base/atomicfile"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/storage/internal/damage"
@@ -144,23 +145,20 @@ func (f *folder) readHeader() (header.Header, error) {
 	return header.Parse(b, headerMagic)
 }
 
-// writeHeader writes the header to a temporary file, syncs it and renames it.
+func (f *folder) encodeHeader(trims bool) []byte {
+	return header.Header{Magic: headerMagic, Cluster: f.cluster, Trims: trims}.Encode(header.Size)
+}
+
+// writeHeader replaces the header atomically.
 func (f *folder) writeHeader(trims bool) error {
-	name := path.Join(f.dir, headerName)
-	if err := f.fs.Remove(name + ".tmp"); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
+	err := atomicfile.Write(f.fs, path.Join(f.dir, headerName), f.encodeHeader(trims))
+	if err == nil {
+		return nil
 	}
-	h, err := f.fs.Create(name + ".tmp")
-	if err != nil {
-		return err
+	if atomicfile.FailedAt(err) == atomicfile.SyncFolder {
+		err = damage.SyncFailed(err)
 	}
-	if err := f.putHeader(h, trims); err != nil {
-		return err
-	}
-	if err := f.fs.Rename(name+".tmp", name); err != nil {
-		return err
-	}
-	return f.syncDir()
+	return fmt.Errorf("write %s: %w", headerName, err)
 }
 
 func (f *folder) syncDir() error {
@@ -172,7 +170,7 @@ func (f *folder) syncDir() error {
 
 // putHeader writes the header to a file, and syncs and closes the file.
 func (f *folder) putHeader(h vfs.File, trims bool) error {
-	_, err := h.WriteAt(header.Header{Magic: headerMagic, Cluster: f.cluster, Trims: trims}.Encode(header.Size), 0)
+	_, err := h.WriteAt(f.encodeHeader(trims), 0)
 	if err == nil {
 		err = h.Sync()
 	}

@@ -2,8 +2,8 @@ package main
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"time"
@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/base/atomicfile"
 )
 
 // verificationFlag names the file through which backup verify, which ends, hands its result to
@@ -27,16 +28,11 @@ type verification struct {
 // save replaces a file with the result, so that a reader never sees half of it.
 func (v verification) save(file string) error {
 	next, err := os.CreateTemp(filepath.Dir(file), filepath.Base(file)+".*")
+	if err == nil {
+		err = atomicfile.Replace(next, file, func(to io.Writer) error { return json.NewEncoder(to).Encode(v) })
+	}
 	if err != nil {
 		return fmt.Errorf("record the verification: %w", err)
-	}
-	err = json.NewEncoder(next).Encode(v)
-	err = errors.Join(err, next.Close())
-	if err == nil {
-		err = os.Rename(next.Name(), file)
-	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("record the verification: %w", err), os.Remove(next.Name()))
 	}
 	return nil
 }

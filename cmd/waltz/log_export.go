@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
+	"github.com/waltz-log/waltz/internal/base/atomicfile"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -118,17 +119,11 @@ func createWhole(name string, write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
-	if strings.HasSuffix(name, ".gz") {
-		packed := gzip.NewWriter(file)
-		err = errors.Join(write(packed), packed.Close())
-	} else {
-		err = write(file)
-	}
-	if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
-		err = os.Rename(file.Name(), name)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(file.Name()))
-	}
-	return nil
+	return atomicfile.Replace(file, name, func(to io.Writer) error {
+		if !strings.HasSuffix(name, ".gz") {
+			return write(to)
+		}
+		packed := gzip.NewWriter(to)
+		return errors.Join(write(packed), packed.Close())
+	})
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/base/atomicfile"
 	"github.com/waltz-log/waltz/internal/rpc/policy"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
@@ -108,7 +110,7 @@ func tokenFromFlags(cmd *cobra.Command) (t policy.Token, _ error) {
 
 // rewritePolicy changes a policy file in one step, so that neither a crash nor a process that
 // follows the file sees half of it. The new file is also a lock against a second command.
-func rewritePolicy(name string, change func(text []byte) ([]byte, error)) (err error) {
+func rewritePolicy(name string, change func(text []byte) ([]byte, error)) error {
 	if target, err := filepath.EvalSymlinks(name); err == nil {
 		name = target
 	}
@@ -118,13 +120,7 @@ func rewritePolicy(name string, change func(text []byte) ([]byte, error)) (err e
 	} else if err != nil {
 		return err
 	}
-	if err = errors.Join(writeChanged(next, name, change), next.Close()); err == nil {
-		err = os.Rename(next.Name(), name)
-	}
-	if err != nil {
-		return errors.Join(err, os.Remove(next.Name()))
-	}
-	return nil
+	return atomicfile.Replace(next, name, func(io.Writer) error { return writeChanged(next, name, change) })
 }
 
 // writeChanged writes the changed text of the file old, which need not exist, into next.
@@ -133,7 +129,7 @@ func writeChanged(next *os.File, old string, change func(text []byte) ([]byte, e
 	info, err := os.Stat(old)
 	if err == nil {
 		text, err = yamlfile.ReadFile(old)
-		err = errors.Join(err, next.Chmod(info.Mode().Perm()), keepOwner(next, info))
+		err = errors.Join(err, atomicfile.Inherit(next, info))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -141,8 +137,6 @@ func writeChanged(next *os.File, old string, change func(text []byte) ([]byte, e
 	if text, err = change(text); err != nil {
 		return err
 	}
-	if _, err := next.Write(text); err != nil {
-		return err
-	}
-	return next.Sync()
+	_, err = next.Write(text)
+	return err
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"syscall"
 
+	"github.com/waltz-log/waltz/internal/base/atomicfile"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/metadata"
@@ -35,7 +36,7 @@ const (
 	entryHeader   = 16
 	fileBytesMax  = 1 << 30
 
-	tempName = "metadata.tmp"
+	tempName = FileName + atomicfile.Suffix
 	lockName = "LOCK"
 )
 
@@ -106,42 +107,18 @@ func readAll(fsys vfs.FS, name string) ([]byte, error) {
 // replace replaces the file by one with the new tree. If the error is not
 // [metadata.ErrUnknown], nothing has changed.
 func (f *file) replace(entries map[string]entry) error {
-	temp, name := path.Join(f.dir, tempName), path.Join(f.dir, FileName)
-	if err := f.writeTemp(temp, encode(entries)); err != nil {
-		return fmt.Errorf("write metadata file %s: %w", temp, err)
+	name := path.Join(f.dir, FileName)
+	err := atomicfile.Write(f.fs, name, encode(entries))
+	if err == nil {
+		return nil
 	}
-	// From here on, a crash leaves either the old or the new tree.
-	if err := f.fs.Rename(temp, name); err != nil {
-		return &unknownError{fmt.Errorf("replace metadata file %s: %w", name, err)}
-	}
-	if err := f.fs.SyncDir(f.dir); err != nil {
-		return &unknownError{fmt.Errorf("sync metadata folder %s: %w", f.dir, err)}
-	}
-	return nil
-}
-
-// writeTemp writes and syncs the new file. If a write fails because the disk is full, for
-// example, it can be tried again with a new file. A failed sync is final, because nobody
-// knows what it has written.
-func (f *file) writeTemp(temp string, b []byte) (err error) {
-	if err := f.fs.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err = fmt.Errorf("write metadata file %s: %w", name, err)
+	// A failed sync is final, because nobody knows what it has written. But some file systems
+	// notice only then that the disk is full, and a write can be tried again with a new file.
+	if step := atomicfile.FailedAt(err); step == atomicfile.Fill || step == atomicfile.SyncFile && errors.Is(err, syscall.ENOSPC) {
 		return err
 	}
-	h, err := f.fs.Create(temp)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, h.Close()) }()
-	if _, err := h.WriteAt(b, 0); err != nil {
-		return err
-	}
-	if err := h.Sync(); err != nil {
-		if errors.Is(err, syscall.ENOSPC) { // some file systems notice only now that the disk is full
-			return err
-		}
-		return &unknownError{err}
-	}
-	return nil
+	return &unknownError{err}
 }
 
 func encode(entries map[string]entry) []byte {

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/waltz-log/waltz/internal/base/atomicfile"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/vfs"
@@ -140,7 +141,7 @@ func (p *peers) save() {
 		p.dirty = false
 		p.mu.Unlock()
 		if err == nil {
-			err = p.write(binary.LittleEndian.AppendUint32(b, record.Checksum(b)))
+			err = atomicfile.Write(p.fs, path.Join(p.dir, peersName), binary.LittleEndian.AppendUint32(b, record.Checksum(b)))
 		}
 		p.mu.Lock()
 		if err != nil {
@@ -150,28 +151,6 @@ func (p *peers) save() {
 		}
 	}
 	p.running = false
-}
-
-// write replaces the file. After a crash, the old or the new one is there.
-func (p *peers) write(b []byte) error {
-	name := path.Join(p.dir, peersName)
-	if err := p.fs.Remove(name + ".tmp"); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	f, err := p.fs.Create(name + ".tmp")
-	if err != nil {
-		return err
-	}
-	if _, err = f.WriteAt(b, 0); err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	if err := p.fs.Rename(name+".tmp", name); err != nil {
-		return err
-	}
-	return p.fs.SyncDir(p.dir)
 }
 
 // close waits until the file is written. Nothing is written afterwards.

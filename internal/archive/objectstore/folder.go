@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/atomicfile"
 	"github.com/waltz-log/waltz/internal/base/vfs"
 )
 
@@ -155,24 +156,17 @@ func (f *folder) write(ctx context.Context, name string, data []byte, publish fu
 		return err
 	}
 	defer func() { _ = os.Remove(file.Name()) }() // if it stays, sweep removes it
-	if _, err = file.Write(data); err == nil {
-		err = file.Sync()
-	}
-	if err := errors.Join(err, file.Close()); err != nil {
-		return err
-	}
-	for range publishTries {
-		if err = f.makeDir(filepath.Dir(path)); err == nil {
-			err = publish(file.Name(), path)
+	return atomicfile.Publish(file, path, data, func(partial, path string) (err error) {
+		for range publishTries {
+			if err = f.makeDir(filepath.Dir(path)); err == nil {
+				err = publish(partial, path)
+			}
+			if !errors.Is(err, fs.ErrNotExist) {
+				break
+			}
 		}
-		if !errors.Is(err, fs.ErrNotExist) {
-			break
-		}
-	}
-	if err != nil {
 		return err
-	}
-	return vfs.OS{}.SyncDir(filepath.Dir(path))
+	})
 }
 
 // makeDir makes a folder and its parents, durably.

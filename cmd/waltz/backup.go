@@ -12,16 +12,13 @@ import (
 	"github.com/waltz-log/waltz/metadata"
 )
 
-func newBackup() *cobra.Command {
-	cmd := &cobra.Command{
+func newBackup() *command {
+	return newGroup(&cobra.Command{
 		Use:   "backup",
 		Short: "Copy a running log to a folder or to S3, and verify the copy",
 		Example: `  waltz backup run --log waltz://127.0.0.1:7171 --to /var/backups/waltz
   waltz backup verify --from /var/backups/waltz`,
-	}
-	asGroup(cmd)
-	cmd.AddCommand(newBackupRun(), newBackupVerify(), newBackupPrune())
-	return cmd
+	}, newBackupRun(new(backupRunFlags)), newBackupVerify(), newBackupPrune())
 }
 
 // destinationHelp explains the addresses of backups.
@@ -30,8 +27,8 @@ const destinationHelp = `A backup is in a folder, or at s3://BUCKET/PREFIX. For 
 AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, the region in AWS_REGION.`
 
 // openDestination returns the store of the backup that a flag names.
-func openDestination(cmd *cobra.Command, flag string) (backup.Store, error) {
-	store, err := s3.Open(cmd.Flag(flag).Value.String())
+func openDestination(flag, address string) (backup.Store, error) {
+	store, err := s3.Open(address)
 	if err != nil {
 		return nil, usagef("--%s: %w", flag, err)
 	}

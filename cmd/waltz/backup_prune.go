@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -11,8 +12,14 @@ import (
 	"github.com/waltz-log/waltz/internal/backup"
 )
 
-func newBackupPrune() *cobra.Command {
-	cmd := &cobra.Command{
+type backupPruneFlags struct {
+	from string
+	keep time.Duration
+}
+
+func newBackupPrune() *command {
+	var flags backupPruneFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "prune",
 		Short: "Delete the small objects of a backup whose transactions are in packs",
 		Long: `Delete the small objects of a backup whose transactions are in packs. The command reads
@@ -27,10 +34,9 @@ needs the right to delete.
 		Example: `  waltz backup prune --from /var/backups/waltz
   waltz backup prune --from s3://backups/waltz --keep 168h`,
 		Args: cobra.NoArgs,
-		RunE: runBackupPrune,
-	}
-	cmd.Flags().String("from", "", "where the backup is: a folder or s3://BUCKET/PREFIX")
-	cmd.Flags().Duration("keep", 24*time.Hour, "keep small objects for this time after they were packed")
+	})
+	cmd.Flags().StringVar(&flags.from, "from", "", "where the backup is: a folder or s3://BUCKET/PREFIX")
+	cmd.Flags().DurationVar(&flags.keep, "keep", 24*time.Hour, "keep small objects for this time after they were packed")
 	need(cmd, "from")
 	return cmd
 }
@@ -42,22 +48,21 @@ type pruneResult struct {
 	KeptObjects    int64  `json:"kept_objects"`
 }
 
-func runBackupPrune(cmd *cobra.Command, _ []string) error {
-	keep, _ := cmd.Flags().GetDuration("keep")
-	if keep < 0 {
-		return usagef("--keep %s: want 0 or more", keep)
+func (flags *backupPruneFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	if flags.keep < 0 {
+		return usagef("--keep %s: want 0 or more", flags.keep)
 	}
-	store, err := openDestination(cmd, "from")
+	store, err := openDestination("from", flags.from)
 	if err != nil {
 		return err
 	}
 	var done atomic.Pointer[backup.PruneResult]
 	done.Store(&backup.PruneResult{})
-	stop := progress(cmd.Context(), cmd.ErrOrStderr(), func() string {
+	stop := progress(ctx, cmd.stderr, func() string {
 		r := done.Load()
 		return fmt.Sprintf("%s verified, %s deleted", counted(int(r.Verified), "pack"), counted(int(r.Deleted), "small object"))
 	})
-	r, err := backup.Prune(cmd.Context(), store, backup.PruneOptions{Keep: keep, Progress: func(r backup.PruneResult) { done.Store(&r) }})
+	r, err := backup.Prune(ctx, store, backup.PruneOptions{Keep: flags.keep, Progress: func(r backup.PruneResult) { done.Store(&r) }})
 	stop()
 	switch _, damaged := errors.AsType[*backup.DamageError](err); {
 	case damaged:

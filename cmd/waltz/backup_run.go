@@ -17,8 +17,15 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newBackupRun() *cobra.Command {
-	cmd := &cobra.Command{
+type backupRunFlags struct {
+	options          backup.Options
+	to               string
+	checkRate        string
+	verificationFile string
+}
+
+func newBackupRun(flags *backupRunFlags) *command {
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "run",
 		Short: "Copy the new transactions of a running log to a backup",
 		Long: `Copy the new transactions of a running log to a backup: all that were acknowledged before
@@ -40,21 +47,19 @@ the exit code is 1.
   waltz backup run --log zk://10.0.0.1:2181/waltz --to s3://backups/waltz --follow
   waltz backup run --log waltz://127.0.0.1:7171 --to /var/backups/waltz --follow --packs --prune-after 24h`,
 		Args: cobra.NoArgs,
-		RunE: runBackupRun,
-	}
+	})
 	logFlags(cmd)
 	f := cmd.Flags()
-	f.String("to", "", "where the backup is: a folder or s3://BUCKET/PREFIX")
-	f.Bool("follow", false, "keep copying new transactions until the process is stopped")
-	f.Duration("interval", time.Second, "with --follow, the longest time between two copies; each makes an object if there are new transactions")
-	f.Bool("packs", false, "keep the transactions in large packs for each partition, from now on")
-	f.Duration("pack-age", backup.DefaultPackAge, "with packs, the time after which all partitions are packed, however little they have")
-	f.Duration("prune-after", 0, "with packs, delete small objects this long after they were packed, as waltz backup prune does (default: never)")
-	f.Bool("repair", false, "with packs, check the whole backup now, and repair it")
-	f.Duration("check-every", backup.DefaultCheckEvery, "with packs and --follow, the time from the start of one check to that of the next")
-	f.String("check-rate", "8MiB", "with packs and --follow, the most that a check reads in a second")
-	f.String("metrics-listen", "", "address of Prometheus metrics at /metrics and of health at /healthz, host:port (default: none)")
-	f.String(verificationFlag, "", "file in which waltz backup verify records its result; the metrics then show it (default: none)")
+	f.StringVar(&flags.to, "to", "", "where the backup is: a folder or s3://BUCKET/PREFIX")
+	f.BoolVar(&flags.options.Follow, "follow", false, "keep copying new transactions until the process is stopped")
+	f.DurationVar(&flags.options.Interval, "interval", time.Second, "with --follow, the longest time between two copies; each makes an object if there are new transactions")
+	f.BoolVar(&flags.options.Packs, "packs", false, "keep the transactions in large packs for each partition, from now on")
+	f.DurationVar(&flags.options.PackAge, "pack-age", backup.DefaultPackAge, "with packs, the time after which all partitions are packed, however little they have")
+	f.DurationVar(&flags.options.PruneAfter, "prune-after", 0, "with packs, delete small objects this long after they were packed, as waltz backup prune does (default: never)")
+	f.BoolVar(&flags.options.Check, "repair", false, "with packs, check the whole backup now, and repair it")
+	f.DurationVar(&flags.options.CheckEvery, "check-every", backup.DefaultCheckEvery, "with packs and --follow, the time from the start of one check to that of the next")
+	f.StringVar(&flags.checkRate, "check-rate", "8MiB", "with packs and --follow, the most that a check reads in a second")
+	f.StringVar(&flags.verificationFile, "verification-file", "", "file in which waltz backup verify records its result; the metrics then show it (default: none)")
 	need(cmd, "to")
 	config.Check(f.Lookup("to"), orEmpty(checkDestination))
 	config.Check(f.Lookup("check-rate"), func(text string) error {
@@ -63,9 +68,7 @@ the exit code is 1.
 		}
 		return nil
 	})
-	config.Check(f.Lookup("metrics-listen"), orEmpty(checkListen))
-	pprofFlag(cmd)
-	config.AddFlags(f)
+	daemonFlags(cmd)
 	return cmd
 }
 
@@ -75,17 +78,10 @@ const intervalMin = 10 * time.Millisecond
 // checkRateMin keeps a forgotten unit from stopping the check.
 const checkRateMin = 64 << 10
 
-func backupOptions(cmd *cobra.Command) (o backup.Options, err error) {
-	f := cmd.Flags()
-	o.Follow, _ = f.GetBool("follow")
-	o.Interval, _ = f.GetDuration("interval")
-	o.Timeout, _ = f.GetDuration("timeout")
-	o.Packs, _ = f.GetBool("packs")
-	o.PackAge, _ = f.GetDuration("pack-age")
-	o.PruneAfter, _ = f.GetDuration("prune-after")
-	o.Check, _ = f.GetBool("repair")
-	o.CheckEvery, _ = f.GetDuration("check-every")
-	o.CheckBytesPerSecond, _ = bytesize.Parse(f.Lookup("check-rate").Value.String())
+func (flags *backupRunFlags) backupOptions(cmd *invocation) (o backup.Options, err error) {
+	o = flags.options
+	o.Timeout = cmd.timeout
+	o.CheckBytesPerSecond, _ = bytesize.Parse(flags.checkRate)
 	switch {
 	case o.PackAge < time.Second:
 		return o, usagef("--pack-age %s: want 1s or more", o.PackAge)
@@ -97,30 +93,30 @@ func backupOptions(cmd *cobra.Command) (o backup.Options, err error) {
 		return o, usagef("--interval %s: want %s or more", o.Interval, intervalMin)
 	case o.Timeout <= 0:
 		return o, usagef("--timeout %s: want more than 0", o.Timeout)
-	case o.Follow && strings.HasPrefix(strings.ToLower(cmd.Flag("log").Value.String()), "file:"):
+	case o.Follow && strings.HasPrefix(strings.ToLower(cmd.log), "file:"):
 		return o, usagef("--follow would keep the log's folder locked, so that nothing could append to it. %s", reachEmbedded)
 	}
 	o.Monitor = backup.NewMonitor()
-	o.Logger, err = logger(cmd)
-	return o, err
+	o.Logger = cmd.logger
+	return o, nil
 }
 
 const reachEmbedded = "To back up the log of a running service, add ?listen=127.0.0.1:7171 to the service's address of the log, and use --log waltz://127.0.0.1:7171"
 
-func runBackupRun(cmd *cobra.Command, _ []string) error {
-	o, err := backupOptions(cmd)
+func (flags *backupRunFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	o, err := flags.backupOptions(cmd)
 	if err != nil {
 		return err
 	}
-	store, err := openDestination(cmd, "to")
+	store, err := openDestination("to", flags.to)
 	if err != nil {
 		return err
 	}
 	metrics := o.Monitor.Collectors()
-	if file := cmd.Flag(verificationFlag).Value.String(); file != "" {
+	if file := flags.verificationFile; file != "" {
 		metrics = append(metrics, verificationMetrics(file, store))
 	}
-	addr, stop, err := serveMetrics(cmd, func() error {
+	addr, stop, err := serveMetrics(ctx, cmd, func() error {
 		s := o.Monitor.Status()
 		return errors.Join(s.Trouble, s.JobTrouble)
 	}, metrics...)
@@ -132,16 +128,16 @@ func runBackupRun(cmd *cobra.Command, _ []string) error {
 		o.Logger.Info("serving metrics", "address", addr)
 	}
 	var result backup.Result
-	err = onLog(cmd, func(c *waltz.Client) (err error) {
+	err = onLog(ctx, cmd, func(c *waltz.Client) (err error) {
 		if !o.Follow {
-			defer progress(cmd.Context(), cmd.ErrOrStderr(), func() string { return backupProgress(o.Monitor.Status()) })()
+			defer progress(ctx, cmd.stderr, func() string { return backupProgress(o.Monitor.Status()) })()
 		}
-		result, err = backup.Run(cmd.Context(), c, store, o)
+		result, err = backup.Run(ctx, c, store, o)
 		return err
 	})
 	_, locked := errors.AsType[*embedded.LockedError](err)
 	damage, damaged := errors.AsType[*backup.DamageError](err)
-	stopped := cmd.Context().Err() != nil
+	stopped := ctx.Err() != nil
 	switch {
 	case locked:
 		return fmt.Errorf("%w. %s", err, reachEmbedded)

@@ -14,11 +14,8 @@ import (
 	"github.com/waltz-log/waltz/internal/base/atomicfile"
 )
 
-// verificationFlag names the file through which backup verify, which ends, hands its result to
-// backup run, which Prometheus scrapes.
-const verificationFlag = "verification-file"
-
 // verification is the result of the last backup verify. The zero value means that there was none.
+// It is in --verification-file, through which backup verify hands it to backup run, which Prometheus scrapes.
 type verification struct {
 	Destination string    `json:"destination"`
 	EndedAt     time.Time `json:"ended_at"`

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -14,8 +15,14 @@ import (
 	"github.com/waltz-log/waltz/internal/backup/retention"
 )
 
-func newBackupVerify() *cobra.Command {
-	cmd := &cobra.Command{
+type backupVerifyFlags struct {
+	from      string
+	runConfig string
+}
+
+func newBackupVerify() *command {
+	var flags backupVerifyFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "verify",
 		Short: "Read a whole backup, and name every object that is damaged or missing",
 		Long: `Read a whole backup, and check every object and transaction. It needs no log, and the
@@ -33,10 +40,9 @@ there, and the metrics of waltz backup run show it.
   waltz backup verify --from s3://backups/waltz --output json
   waltz backup verify --run-config /etc/waltz/backup.yaml`,
 		Args: cobra.NoArgs,
-		RunE: runBackupVerify,
-	}
-	cmd.Flags().String("from", "", "where the backup is: a folder or s3://BUCKET/PREFIX (required without --run-config)")
-	cmd.Flags().String("run-config", "", "configuration file of waltz backup run, instead of --from")
+	})
+	cmd.Flags().StringVar(&flags.from, "from", "", "where the backup is: a folder or s3://BUCKET/PREFIX (required without --run-config)")
+	cmd.Flags().StringVar(&flags.runConfig, "run-config", "", "configuration file of waltz backup run, instead of --from")
 	return cmd
 }
 
@@ -77,13 +83,13 @@ func (all damagedObjects) String() string {
 	return cmp.Or(strings.Join(lines, "\n\t"), "none")
 }
 
-func runBackupVerify(cmd *cobra.Command, _ []string) error {
-	store, resultFile, err := backupToVerify(cmd)
+func (flags *backupVerifyFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	store, resultFile, err := flags.backupToVerify(cmd)
 	if err != nil {
 		return err
 	}
-	err = verifyBackup(cmd, store)
-	if resultFile == "" || cmd.Context().Err() != nil { // a verification that was stopped has no result
+	err = verifyBackup(ctx, cmd, store)
+	if resultFile == "" || ctx.Err() != nil { // a verification that was stopped has no result
 		return err
 	}
 	result := verification{Destination: store.String(), EndedAt: time.Now().UTC(), Failed: err != nil}
@@ -91,32 +97,32 @@ func runBackupVerify(cmd *cobra.Command, _ []string) error {
 }
 
 // backupToVerify returns the backup that the flags name, and the file for the result, if any.
-func backupToVerify(cmd *cobra.Command) (store backup.Store, resultFile string, err error) {
-	from := cmd.Flag("from").Value.String()
-	runConfig := cmd.Flag("run-config").Value.String()
-	if (from == "") == (runConfig == "") {
-		return nil, "", usagef("%s needs --from or --run-config; see %[1]s --help", cmd.CommandPath())
+func (flags *backupVerifyFlags) backupToVerify(cmd *invocation) (store backup.Store, resultFile string, err error) {
+	if (flags.from == "") == (flags.runConfig == "") {
+		return nil, "", usagef("%s needs --from or --run-config; see %[1]s --help", cmd.path)
 	}
-	if from != "" {
-		store, err = openDestination(cmd, "from")
+	if flags.from != "" {
+		store, err = openDestination("from", flags.from)
 		return store, "", err
 	}
-	backupRun := newBackupRun()
-	backupRun.Flags().AddFlagSet(cmd.InheritedFlags())
-	if err := backupRun.Flags().Set("config", runConfig); err != nil {
+	var run backupRunFlags
+	keys := newBackupRun(&run).Flags()
+	keys.AddFlag(cmd.flagSet.Lookup("output"))
+	keys.AddFlag(cmd.flagSet.Lookup("log-level"))
+	if err := keys.Set("config", flags.runConfig); err != nil {
 		return nil, "", err
 	}
-	if _, err := config.Load(backupRun.Flags()); err != nil {
+	if _, err := config.Load(keys); err != nil {
 		return nil, "", usagef("--run-config: %w", err)
 	}
-	store, err = openDestination(backupRun, "to")
-	return store, backupRun.Flag(verificationFlag).Value.String(), err
+	store, err = openDestination("to", run.to)
+	return store, run.verificationFile, cmp.Or(err, cmd.readInherited())
 }
 
 // verifyBackup prints the report on a backup, and returns an error if it is damaged.
-func verifyBackup(cmd *cobra.Command, store backup.Store) error {
-	show, stop := statusLine(cmd.Context(), cmd.ErrOrStderr(), "")
-	found, err := backup.Verify(cmd.Context(), store, func(objects, of int64) {
+func verifyBackup(ctx context.Context, cmd *invocation, store backup.Store) error {
+	show, stop := statusLine(ctx, cmd.stderr, "")
+	found, err := backup.Verify(ctx, store, func(objects, of int64) {
 		show(fmt.Sprintf("%d of %d objects are checked", objects, max(objects, of)))
 	})
 	stop()

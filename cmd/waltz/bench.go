@@ -1,9 +1,9 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,35 +13,29 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newBench() *cobra.Command {
-	cmd := &cobra.Command{
+func newBench() *command {
+	return newGroup(&cobra.Command{
 		Use:     "bench",
 		Short:   "Measure a log, appliers, sinks, capture and services",
 		Example: "  waltz bench append --log waltz://127.0.0.1:7171 --inflight 256 --duration 10s",
-	}
-	asGroup(cmd)
-	cmd.AddCommand(newBenchAppend(), newBenchRead(), newBenchApply(), newBenchSink(), newBenchViews(), newBenchCapture(), newBenchService())
-	return cmd
+	}, newBenchAppend(), newBenchRead(), newBenchApply(), newBenchSink(), newBenchViews(), newBenchCapture(), newBenchService())
 }
 
 // benchLogFlags are the flags of a benchmark that writes to a log of its own, unless
 // --log names one.
-func benchLogFlags(cmd *cobra.Command) {
-	f := cmd.Flags()
-	f.String("log", "", "address of the log: zk://host:port,.../path, waltz://host:port,... or file:///dir (default: a temporary log)")
-	f.String("cluster", "", "fail unless the log has this cluster key")
-	f.Duration("timeout", 10*time.Second, "how long to wait for the log to answer")
-	tlsFlags(cmd)
+func benchLogFlags(cmd *command) {
+	optionalLogFlags(cmd)
+	cmd.Flag("log").Usage += " (default: a temporary log)"
 }
 
 // onBenchLog calls do with the log that --log names. If there is none, it uses a
 // temporary log in the folder.
-func onBenchLog(cmd *cobra.Command, folder string, partitions int, do func(c *waltz.Client) error) error {
-	if cmd.Flag("log").Value.String() != "" {
-		return onLog(cmd, do)
+func onBenchLog(ctx context.Context, cmd *invocation, folder string, partitions int, do func(c *waltz.Client) error) error {
+	if cmd.log != "" {
+		return onLog(ctx, cmd, do)
 	}
 	return bench.WithLog(folder, partitions, func(addr string) error {
-		c, err := waltz.Dial(cmd.Context(), addr, waltz.Options{Schemes: []waltz.Scheme{embedded.NewScheme(embedded.Options{Mode: embedded.OpenOrCreate})}})
+		c, err := waltz.Dial(ctx, addr, waltz.Options{Schemes: []waltz.Scheme{embedded.NewScheme(embedded.Options{Mode: embedded.OpenOrCreate})}})
 		if err != nil {
 			return err
 		}
@@ -50,11 +44,11 @@ func onBenchLog(cmd *cobra.Command, folder string, partitions int, do func(c *wa
 }
 
 // measuredLog returns the log for bench append and bench read.
-func measuredLog(cmd *cobra.Command, c *waltz.Client, partitions int) logbench.Log {
+func measuredLog(ctx context.Context, cmd *invocation, c *waltz.Client, partitions int) logbench.Log {
 	return logbench.Log{
-		Client: c, Address: cmd.Flag("log").Value.String(), Partitions: partitions,
-		Profile: cmd.Flag("profile").Value.String(), Notes: cmd.ErrOrStderr(),
-		Progress: func(line func() string) func() { return progress(cmd.Context(), cmd.ErrOrStderr(), line) },
+		Client: c, Address: cmd.log, Partitions: partitions,
+		Profile: cmd.process.profile, Notes: cmd.stderr,
+		Progress: func(line func() string) func() { return progress(ctx, cmd.stderr, line) },
 	}
 }
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -15,9 +16,9 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newBenchAppend() *cobra.Command {
+func newBenchAppend() *command {
 	var l appendLoad
-	cmd := &cobra.Command{
+	cmd := newCommand(l.run, &cobra.Command{
 		Use:   "append",
 		Short: "Measure appends: rate, latency, conflicts, flushes and CPU",
 		Long: `Append transactions, and measure how fast the log answers. There are always
@@ -39,8 +40,7 @@ each process alone, and also the processes that --cpu-of names by their addresse
 		Example: `  waltz bench append --log waltz://127.0.0.1:7171 --size 512 --inflight 1 --duration 10s --disk /var/tmp
   waltz bench append --disk /var/tmp --inflight 256 --locks 1 --output json`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return runBenchAppend(cmd, l) },
-	}
+	})
 	benchLogFlags(cmd)
 	f := cmd.Flags()
 	f.IntVar(&l.Size, "size", 512, "bytes of data in each transaction")
@@ -52,7 +52,7 @@ each process alone, and also the processes that --cpu-of names by their addresse
 	f.DurationVar(&l.Warmup, "warmup", time.Second, "how long to run before measuring")
 	f.StringVar(&l.Disk, "disk", os.TempDir(), "folder on the disk to measure, such as the log's own folder")
 	f.StringSliceVar(&l.CPUOf, "cpu-of", nil, "other processes on this machine whose CPU time to measure, name=host:port,...")
-	f.String("profile", "", "write a CPU profile of this process to this file")
+	f.StringVar(&cmd.process.profile, "profile", "", "write a CPU profile of this process to this file")
 	return cmd
 }
 
@@ -62,18 +62,18 @@ type appendLoad struct {
 	partitions int
 }
 
-func runBenchAppend(cmd *cobra.Command, l appendLoad) error {
+func (l *appendLoad) run(ctx context.Context, cmd *invocation, _ []string) error {
 	if err := l.check(); err != nil {
 		return err
 	}
-	return onBenchLog(cmd, l.Disk, max(l.partitions, 1), func(c *waltz.Client) (err error) {
+	return onBenchLog(ctx, cmd, l.Disk, max(l.partitions, 1), func(c *waltz.Client) (err error) {
 		if l.partitions, err = benchPartitions(c, l.partitions); err != nil {
 			return err
 		}
 		if err := l.fits(c.Limits()); err != nil {
 			return err
 		}
-		figures, err := measuredLog(cmd, c, l.partitions).Append(cmd.Context(), l.Appends)
+		figures, err := measuredLog(ctx, cmd, c, l.partitions).Append(ctx, l.Appends)
 		if err != nil {
 			return err
 		}

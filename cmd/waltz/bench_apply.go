@@ -2,10 +2,10 @@ package main
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -14,9 +14,11 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newBenchApply() *cobra.Command {
-	var o applybench.Options
-	cmd := &cobra.Command{
+type benchApplyFlags struct{ options applybench.Options }
+
+func newBenchApply() *command {
+	var flags benchApplyFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "apply",
 		Short: "Compare appliers with hand-written SQL",
 		Long: `Append transfers between accounts to a log, and measure how fast an applier writes them
@@ -48,39 +50,37 @@ uses a temporary log.`,
   waltz bench apply --log waltz://127.0.0.1:7171 --db mysql://app:secret@localhost:3306/app --output json
   waltz bench apply --db sqlite:///var/tmp/bench.db --transactions 20000 --partitions 1`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return runBenchApply(cmd, o) },
-	}
+	})
 	f := cmd.Flags()
 	benchLogFlags(cmd)
 	dbFlags(cmd)
-	f.IntVar(&o.Partitions, "partitions", 4, "number of partitions in the cases with several")
-	f.IntVar(&o.Transactions, "transactions", 50_000, "number of transactions in each case")
-	f.IntVar(&o.Rounds, "rounds", 3, "number of times that each case is measured")
-	f.IntVar(&o.Idle, "idle", 200, "number of transactions on the idle log; 0 skips this part")
-	f.String("profile", "", "write a CPU profile of this process to this file; the label keys is waltz_keys for the applier, and hand_keys for the hand-written SQL")
+	f.IntVar(&flags.options.Partitions, "partitions", 4, "number of partitions in the cases with several")
+	f.IntVar(&flags.options.Transactions, "transactions", 50_000, "number of transactions in each case")
+	f.IntVar(&flags.options.Rounds, "rounds", 3, "number of times that each case is measured")
+	f.IntVar(&flags.options.Idle, "idle", 200, "number of transactions on the idle log; 0 skips this part")
+	f.StringVar(&cmd.process.profile, "profile", "", "write a CPU profile of this process to this file; the label keys is waltz_keys for the applier, and hand_keys for the hand-written SQL")
 	return cmd
 }
 
-func runBenchApply(cmd *cobra.Command, o applybench.Options) (err error) {
-	o.Database = cmd.Flag("db").Value.String()
-	if err := connectDB(cmd, o.Database); err != nil {
+func (flags *benchApplyFlags) run(ctx context.Context, cmd *invocation, _ []string) (err error) {
+	o := flags.options
+	o.Database = cmd.db
+	if err := connectDB(ctx, cmd.stderr, o.Database); err != nil {
 		return err
 	}
 	if err := o.Check(); err != nil {
 		return usagef("%w", err)
 	}
-	if o.Logger, err = logger(cmd); err != nil {
-		return err
-	}
-	o.Progress = func(what string) { fmt.Fprintln(cmd.ErrOrStderr(), what) }
-	return onBenchLog(cmd, os.TempDir(), o.Partitions, func(c *waltz.Client) error {
+	o.Logger = cmd.logger
+	o.Progress = func(what string) { fmt.Fprintln(cmd.stderr, what) }
+	return onBenchLog(ctx, cmd, os.TempDir(), o.Partitions, func(c *waltz.Client) error {
 		o.Client = c
 		if _, err := benchPartitions(c, o.Partitions); err != nil {
 			return err
 		}
 		var f applybench.Figures
-		err := bench.Profile(cmd.Flag("profile").Value.String(), func() (err error) {
-			f, err = applybench.Run(cmd.Context(), o)
+		err := bench.Profile(cmd.process.profile, func() (err error) {
+			f, err = applybench.Run(ctx, o)
 			return err
 		})
 		if err != nil {
@@ -114,15 +114,11 @@ func (f figures) MarshalJSON() ([]byte, error) {
 	return b.Bytes(), nil
 }
 
-func printApply(cmd *cobra.Command, f applybench.Figures) error {
-	out, err := format(cmd)
-	if err != nil {
-		return err
+func printApply(cmd *invocation, f applybench.Figures) error {
+	if cmd.wantsJSON() {
+		return json.NewEncoder(cmd.stdout).Encode(applyFigures(f))
 	}
-	if out == "json" {
-		return json.NewEncoder(cmd.OutOrStdout()).Encode(applyFigures(f))
-	}
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	w := newTable(cmd.stdout)
 	fmt.Fprintln(w, "HANDLERS\tPARTITIONS\tTRANSACTIONS\tTX_PER_SEC\tHAND_TX_PER_SEC\tRATIO\tCPU_US_PER_TX\tHAND_CPU_US_PER_TX")
 	for _, c := range f.Cases {
 		fmt.Fprintf(w, "%s\t%d\t%d\t%.0f\t%.0f\t%.2f\t%.1f\t%.1f\n", c.Way, c.Partitions, c.Transactions, c.View.PerSec, c.Hand.PerSec, c.Ratio(), c.View.CPU, c.Hand.CPU)

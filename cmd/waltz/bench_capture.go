@@ -1,7 +1,7 @@
 package main
 
 import (
-	"cmp"
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -21,9 +21,11 @@ const (
 	benchRoundsMax   = 100
 )
 
-func newBenchCapture() *cobra.Command {
-	var o capturebench.Options
-	cmd := &cobra.Command{
+type benchCaptureFlags struct{ options capturebench.Options }
+
+func newBenchCapture() *command {
+	var flags benchCaptureFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "capture",
 		Short: "Measure a sink over a captured PostgreSQL database",
 		Long: `Measure a sink over a captured PostgreSQL database, with the tables and the transaction of
@@ -47,18 +49,17 @@ Your tables are not touched: it creates databases, and drops them with their slo
 		Example: `  waltz bench capture --postgres postgres://admin@localhost/postgres --db postgres://admin@localhost/postgres
   waltz bench capture --postgres postgres://admin@localhost:5433/postgres --db postgres://admin@localhost:5434/postgres -o json`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return runBenchCapture(cmd, o) },
-	}
+	})
 	f := cmd.Flags()
-	f.StringVar(&o.Source, "postgres", "", "address of the source's server: postgres://user:pw@host/db")
-	f.StringVar(&o.Target, "db", "", "address of the target's server: postgres://user:pw@host/db")
+	f.StringVar(&flags.options.Source, "postgres", "", "address of the source's server: postgres://user:pw@host/db")
+	f.StringVar(&flags.options.Target, "db", "", "address of the target's server: postgres://user:pw@host/db")
 	need(cmd, "postgres", "db")
-	f.StringVar(&o.Dir, "dir", os.TempDir(), "folder for the temporary log")
-	f.IntVar(&o.Accounts, "accounts", 1_000_000, "number of rows of the first copy, and of the large transaction")
-	f.IntVar(&o.Backlog, "transactions", 50_000, "number of source transactions in a backlog; each changes four rows")
-	f.IntVar(&o.Rounds, "rounds", 3, "number of backlogs")
-	f.IntVar(&o.Rate, "rate", 500, "source transactions per second while the delay is measured")
-	f.DurationVar(&o.Duration, "duration", 20*time.Second, "how long to measure the delay, after a warm-up of a quarter of it")
+	f.StringVar(&flags.options.Dir, "dir", os.TempDir(), "folder for the temporary log")
+	f.IntVar(&flags.options.Accounts, "accounts", 1_000_000, "number of rows of the first copy, and of the large transaction")
+	f.IntVar(&flags.options.Backlog, "transactions", 50_000, "number of source transactions in a backlog; each changes four rows")
+	f.IntVar(&flags.options.Rounds, "rounds", 3, "number of backlogs")
+	f.IntVar(&flags.options.Rate, "rate", 500, "source transactions per second while the delay is measured")
+	f.DurationVar(&flags.options.Duration, "duration", 20*time.Second, "how long to measure the delay, after a warm-up of a quarter of it")
 	return cmd
 }
 
@@ -83,28 +84,28 @@ func checkBenchCapture(o capturebench.Options) error {
 	return nil
 }
 
-func runBenchCapture(cmd *cobra.Command, o capturebench.Options) error {
-	out, err := format(cmd)
-	if err := cmp.Or(err, checkBenchCapture(o)); err != nil {
+func (flags *benchCaptureFlags) run(ctx context.Context, cmd *invocation, _ []string) (err error) {
+	o := flags.options
+	if err := checkBenchCapture(o); err != nil {
 		return err
 	}
 	for _, server := range []string{o.Source, o.Target} {
-		if err := connectDB(cmd, server); err != nil {
+		if err := connectDB(ctx, cmd.stderr, server); err != nil {
 			return err
 		}
 	}
 	if o.Program, err = os.Executable(); err != nil {
 		return err
 	}
-	o.Progress = func(what string) { fmt.Fprintln(cmd.ErrOrStderr(), what) }
-	f, err := capturebench.Run(cmd.Context(), o)
+	o.Progress = func(what string) { fmt.Fprintln(cmd.stderr, what) }
+	f, err := capturebench.Run(ctx, o)
 	if err != nil {
 		return err
 	}
-	if out == "json" {
+	if cmd.wantsJSON() {
 		return printObject(cmd, f)
 	}
-	return printCapture(cmd.OutOrStdout(), f)
+	return printCapture(cmd.stdout, f)
 }
 
 func printCapture(w io.Writer, f capturebench.Figures) error {

@@ -1,13 +1,21 @@
 package main
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newBenchRead() *cobra.Command {
-	cmd := &cobra.Command{
+type benchReadFlags struct {
+	partitions  int
+	headersOnly bool
+}
+
+func newBenchRead() *command {
+	var flags benchReadFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "read",
 		Short: "Measure reading partitions from the start to their high-water mark",
 		Long: `Read partitions from their first transaction to the high-water mark that they had when
@@ -17,33 +25,25 @@ in a batch, and p50_ms and p99_ms are the times of the calls.`,
 		Example: `  waltz bench read --log waltz://127.0.0.1:7171 --partitions 1
   waltz bench read --log file:///var/tmp/waltz --headers-only --output json`,
 		Args: cobra.NoArgs,
-		RunE: runBenchRead,
-	}
+	})
 	logFlags(cmd)
 	f := cmd.Flags()
-	f.Int("partitions", 0, "number of partitions to read at a time, from partition 0 on; 0 means all")
-	f.Bool("headers-only", false, "read without the transactions' data")
-	f.String("profile", "", "write a CPU profile of this process to this file")
+	f.IntVar(&flags.partitions, "partitions", 0, "number of partitions to read at a time, from partition 0 on; 0 means all")
+	f.BoolVar(&flags.headersOnly, "headers-only", false, "read without the transactions' data")
+	f.StringVar(&cmd.process.profile, "profile", "", "write a CPU profile of this process to this file")
 	return cmd
 }
 
-func runBenchRead(cmd *cobra.Command, _ []string) error {
-	n, err := cmd.Flags().GetInt("partitions")
-	if err != nil {
+func (flags *benchReadFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	if err := checkPartitions(flags.partitions, 0); err != nil {
 		return err
 	}
-	if err := checkPartitions(n, 0); err != nil {
-		return err
-	}
-	headersOnly, err := cmd.Flags().GetBool("headers-only")
-	if err != nil {
-		return err
-	}
-	return onLog(cmd, func(c *waltz.Client) error {
-		if n, err = benchPartitions(c, n); err != nil {
+	return onLog(ctx, cmd, func(c *waltz.Client) error {
+		n, err := benchPartitions(c, flags.partitions)
+		if err != nil {
 			return err
 		}
-		figures, err := measuredLog(cmd, c, n).Read(cmd.Context(), headersOnly)
+		figures, err := measuredLog(ctx, cmd, c, n).Read(ctx, flags.headersOnly)
 		if err != nil {
 			return err
 		}

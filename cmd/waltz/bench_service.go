@@ -1,13 +1,12 @@
 package main
 
 import (
-	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,11 +18,15 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newBenchService() *cobra.Command {
-	o := transferbench.Options{Schemes: []waltz.Scheme{zk.NewScheme(zk.Options{}), embedded.Scheme}}
-	var cases []string
-	var way string
-	cmd := &cobra.Command{
+type benchServiceFlags struct {
+	options transferbench.Options
+	cases   []string
+	way     string
+}
+
+func newBenchService() *command {
+	var flags benchServiceFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "service",
 		Short: "Compare a service with well-written SQL on PostgreSQL",
 		Long: `Make transfers between accounts, with a service and with a function in PostgreSQL that
@@ -47,20 +50,17 @@ Your tables are not touched. A log that --log names keeps the transfers.`,
 		Example: `  waltz bench service --db postgres://app@localhost/app
   waltz bench service --db postgres://app@localhost/app --cases hot --instances 2 --output json`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return runBenchService(cmd, o, cases, transferbench.Way(way))
-		},
-	}
+	})
 	f := cmd.Flags()
 	dbFlags(cmd)
-	f.StringVar(&o.Log, "log", "", "address of the log: zk://host:port,.../path or waltz://host:port,... (default: a temporary log in this process)")
-	f.StringVar(&o.Dir, "dir", os.TempDir(), "folder for the temporary log")
-	f.StringSliceVar(&cases, "cases", []string{"spread", "crowded", "hot"}, "the loads to measure")
-	f.StringVar(&way, "way", string(transferbench.Tables), "how the service is written: tables, changes or updates")
-	f.IntVar(&o.Instances, "instances", 1, "number of instances of the service, all in this process")
-	f.DurationVar(&o.Duration, "duration", 3*time.Second, "duration of one run, after a warm-up of a quarter of it")
-	f.IntVar(&o.Rounds, "rounds", 3, "number of runs of each kind")
-	f.String("profile", "", "write a CPU profile of this process to this file")
+	f.StringVar(&flags.options.Log, "log", "", "address of the log: zk://host:port,.../path or waltz://host:port,... (default: a temporary log in this process)")
+	f.StringVar(&flags.options.Dir, "dir", os.TempDir(), "folder for the temporary log")
+	f.StringSliceVar(&flags.cases, "cases", []string{"spread", "crowded", "hot"}, "the loads to measure")
+	f.StringVar(&flags.way, "way", string(transferbench.Tables), "how the service is written: tables, changes or updates")
+	f.IntVar(&flags.options.Instances, "instances", 1, "number of instances of the service, all in this process")
+	f.DurationVar(&flags.options.Duration, "duration", 3*time.Second, "duration of one run, after a warm-up of a quarter of it")
+	f.IntVar(&flags.options.Rounds, "rounds", 3, "number of runs of each kind")
+	f.StringVar(&cmd.process.profile, "profile", "", "write a CPU profile of this process to this file")
 	return cmd
 }
 
@@ -94,20 +94,22 @@ func checkBenchService(o transferbench.Options, cases []string, way transferbenc
 	return nil
 }
 
-func runBenchService(cmd *cobra.Command, o transferbench.Options, cases []string, way transferbench.Way) error {
-	out, err := format(cmd)
-	if err := cmp.Or(err, checkBenchService(o, cases, way)); err != nil {
+func (flags *benchServiceFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	o := flags.options
+	o.Schemes = []waltz.Scheme{zk.NewScheme(zk.Options{}), embedded.Scheme}
+	way := transferbench.Way(flags.way)
+	if err := checkBenchService(o, flags.cases, way); err != nil {
 		return err
 	}
-	o.Database = cmd.Flag("db").Value.String()
-	if err := connectDB(cmd, o.Database); err != nil {
+	o.Database = cmd.db
+	if err := connectDB(ctx, cmd.stderr, o.Database); err != nil {
 		return err
 	}
 	var rows []serviceCase
-	err = bench.Profile(cmd.Flag("profile").Value.String(), func() error {
-		for _, name := range cases {
-			o.Progress = func(round string) { fmt.Fprintf(cmd.ErrOrStderr(), "%s: %s\n", name, round) }
-			r, err := transferbench.Run(cmd.Context(), o, transferbench.Cases[name], way)
+	err := bench.Profile(cmd.process.profile, func() error {
+		for _, name := range flags.cases {
+			o.Progress = func(round string) { fmt.Fprintf(cmd.stderr, "%s: %s\n", name, round) }
+			r, err := transferbench.Run(ctx, o, transferbench.Cases[name], way)
 			if err != nil {
 				return err
 			}
@@ -119,10 +121,10 @@ func runBenchService(cmd *cobra.Command, o transferbench.Options, cases []string
 	if err != nil {
 		return err
 	}
-	if out == "json" {
-		return json.NewEncoder(cmd.OutOrStdout()).Encode(map[string]any{"way": way, "instances": o.Instances, "cases": rows})
+	if cmd.wantsJSON() {
+		return json.NewEncoder(cmd.stdout).Encode(map[string]any{"way": way, "instances": o.Instances, "cases": rows})
 	}
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	w := newTable(cmd.stdout)
 	fmt.Fprintln(w, "CASE\tTX_PER_SEC\tSQL_TX_PER_SEC\tRATIO\tMEAN_MS\tP99_MS\tSQL_P99_MS")
 	for _, r := range rows {
 		fmt.Fprintf(w, "%s\t%.0f\t%.0f\t%.2f\t%.1f\t%.1f\t%.1f\n", r.Case, r.PerSec, r.SQLPerSec, r.Ratio, r.Mean, r.P99, r.SQLP99)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 
@@ -11,10 +12,14 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newBenchSink() *cobra.Command {
-	var o sinkbench.Options
-	var partitions int
-	cmd := &cobra.Command{
+type benchSinkFlags struct {
+	options    sinkbench.Options
+	partitions int
+}
+
+func newBenchSink() *command {
+	var flags benchSinkFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "sink",
 		Short: "Compare a declarative sink with hand-written SQL",
 		Long: `Append transfers to a log, and measure how fast a declarative sink brings them into two
@@ -35,36 +40,36 @@ transfers, and should be empty at the beginning.`,
 		Example: `  waltz bench sink --db postgres://app@localhost/app
   waltz bench sink --log waltz://127.0.0.1:7171 --db sqlite:///var/tmp/bench.db --output json`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return runBenchSink(cmd, o, partitions) },
-	}
+	})
 	f := cmd.Flags()
 	benchLogFlags(cmd)
 	dbFlags(cmd)
-	f.IntVar(&partitions, "partitions", 1, "number of partitions of a temporary log")
-	f.IntVar(&o.Transactions, "transactions", 200_000, "number of transactions, in all partitions together")
-	f.IntVar(&o.Rounds, "rounds", 3, "number of runs of each kind")
-	f.BoolVar(&o.Decimals, "decimals", false, "amounts are decimals such as 12.34, instead of whole numbers")
-	f.String("profile", "", "write a CPU profile of this process to this file")
+	f.IntVar(&flags.partitions, "partitions", 1, "number of partitions of a temporary log")
+	f.IntVar(&flags.options.Transactions, "transactions", 200_000, "number of transactions, in all partitions together")
+	f.IntVar(&flags.options.Rounds, "rounds", 3, "number of runs of each kind")
+	f.BoolVar(&flags.options.Decimals, "decimals", false, "amounts are decimals such as 12.34, instead of whole numbers")
+	f.StringVar(&cmd.process.profile, "profile", "", "write a CPU profile of this process to this file")
 	return cmd
 }
 
-func runBenchSink(cmd *cobra.Command, o sinkbench.Options, partitions int) error {
+func (flags *benchSinkFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	o := flags.options
 	if o.Transactions < 1 || o.Rounds < 1 {
 		return usagef("--transactions %d --rounds %d: want 1 or more", o.Transactions, o.Rounds)
 	}
-	if err := checkPartitions(partitions, 1); err != nil {
+	if err := checkPartitions(flags.partitions, 1); err != nil {
 		return err
 	}
-	o.Database = cmd.Flag("db").Value.String()
-	if err := connectDB(cmd, o.Database); err != nil {
+	o.Database = cmd.db
+	if err := connectDB(ctx, cmd.stderr, o.Database); err != nil {
 		return err
 	}
-	o.Progress = func(what string) { fmt.Fprintln(cmd.ErrOrStderr(), what) }
-	return onBenchLog(cmd, os.TempDir(), partitions, func(c *waltz.Client) error {
+	o.Progress = func(what string) { fmt.Fprintln(cmd.stderr, what) }
+	return onBenchLog(ctx, cmd, os.TempDir(), flags.partitions, func(c *waltz.Client) error {
 		o.Client = c
 		var f sinkbench.Figures
-		err := bench.Profile(cmd.Flag("profile").Value.String(), func() (err error) {
-			f, err = sinkbench.Run(cmd.Context(), o)
+		err := bench.Profile(cmd.process.profile, func() (err error) {
+			f, err = sinkbench.Run(ctx, o)
 			return err
 		})
 		if err != nil {

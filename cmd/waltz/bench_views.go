@@ -2,13 +2,14 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -22,10 +23,14 @@ const (
 	benchRoundMax  = 10_000_000
 )
 
-func newBenchViews() *cobra.Command {
-	var o viewsbench.Options
-	var modes []string
-	cmd := &cobra.Command{
+type benchViewsFlags struct {
+	options viewsbench.Options
+	modes   []string
+}
+
+func newBenchViews() *command {
+	var flags benchViewsFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "views",
 		Short: "Measure what materialized views cost a sink",
 		Long: `Measure how fast a sink applies changes to customers, orders and items: 70% new orders
@@ -59,18 +64,17 @@ the changes.`,
   waltz bench views --db mysql://app@localhost/app --orders 1000000 --output json
   waltz bench views --db sqlite:///var/tmp/bench.db --modes revenue --profile cpu.prof`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return runBenchViews(cmd, o, modes) },
-	}
+	})
 	f := cmd.Flags()
 	benchLogFlags(cmd)
 	dbFlags(cmd)
-	f.StringSliceVar(&modes, "modes", benchModes(), "the modes to run")
-	f.IntVar(&o.Orders, "orders", 100_000, "number of orders at the beginning")
-	f.IntVar(&o.Batch, "batch", 1000, "number of transactions in a batch")
-	f.IntVar(&o.Batches, "batches", 10, "number of timed batches in a round")
-	f.IntVar(&o.Rounds, "rounds", 5, "number of rounds")
-	f.IntVar(&o.Idle, "idle", 200, "number of transactions to measure on the idle log; 0 skips this part")
-	f.StringVar(&o.Profile, "profile", "", "write a CPU profile of this process during the timed rounds to this file")
+	f.StringSliceVar(&flags.modes, "modes", benchModes(), "the modes to run")
+	f.IntVar(&flags.options.Orders, "orders", 100_000, "number of orders at the beginning")
+	f.IntVar(&flags.options.Batch, "batch", 1000, "number of transactions in a batch")
+	f.IntVar(&flags.options.Batches, "batches", 10, "number of timed batches in a round")
+	f.IntVar(&flags.options.Rounds, "rounds", 5, "number of rounds")
+	f.IntVar(&flags.options.Idle, "idle", 200, "number of transactions to measure on the idle log; 0 skips this part")
+	f.StringVar(&flags.options.Profile, "profile", "", "write a CPU profile of this process during the timed rounds to this file")
 	return cmd
 }
 
@@ -102,40 +106,40 @@ func checkBenchViews(o viewsbench.Options, modes []string) error {
 	return nil
 }
 
-func runBenchViews(cmd *cobra.Command, o viewsbench.Options, modes []string) error {
-	out, err := format(cmd)
-	if err := cmp.Or(err, checkBenchViews(o, modes)); err != nil {
+func (flags *benchViewsFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	o := flags.options
+	if err := checkBenchViews(o, flags.modes); err != nil {
 		return err
 	}
-	for _, m := range modes {
+	for _, m := range flags.modes {
 		o.Modes = append(o.Modes, viewsbench.Mode(m))
 	}
-	o.Database = cmd.Flag("db").Value.String()
-	if err := connectDB(cmd, o.Database); err != nil {
+	o.Database = cmd.db
+	if err := connectDB(ctx, cmd.stderr, o.Database); err != nil {
 		return err
 	}
-	o.Progress = func(what string) { fmt.Fprintln(cmd.ErrOrStderr(), what) }
-	return onBenchLog(cmd, os.TempDir(), 1, func(c *waltz.Client) error {
+	o.Progress = func(what string) { fmt.Fprintln(cmd.stderr, what) }
+	return onBenchLog(ctx, cmd, os.TempDir(), 1, func(c *waltz.Client) error {
 		o.Client = c
-		f, err := viewsbench.Run(cmd.Context(), o)
+		f, err := viewsbench.Run(ctx, o)
 		if err != nil {
 			return err
 		}
-		if out == "json" {
-			return json.NewEncoder(cmd.OutOrStdout()).Encode(f)
+		if cmd.wantsJSON() {
+			return json.NewEncoder(cmd.stdout).Encode(f)
 		}
-		return printViews(cmd, f)
+		return printViews(cmd.stdout, f)
 	})
 }
 
-func printViews(cmd *cobra.Command, f viewsbench.Figures) error {
+func printViews(stdout io.Writer, f viewsbench.Figures) error {
 	measured := func(x float64, digits int) string {
 		if x == 0 {
 			return "-"
 		}
 		return strconv.FormatFloat(x, 'f', digits, 64)
 	}
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	w := newTable(stdout)
 	fmt.Fprintln(w, "MODE\tTX_PER_SEC\tTO_NONE\tTO_PG_IVM\tMEAN_BATCH\tFILL_MS\tHEAP_MIB\tIDLE_P50_MS\tIDLE_P99_MS\tPLANNER")
 	for _, r := range f.Modes {
 		fmt.Fprintf(w, "%s\t%.0f\t%s\t%s\t%.0f\t%s\t%.1f\t%s\t%s\t%s\n", r.Mode, r.PerSec, measured(r.ToNone, 3), measured(r.ToPgIVM, 3), r.MeanBatch,

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,7 +12,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -20,8 +20,17 @@ import (
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
-func newCerts() *cobra.Command {
-	cmd := &cobra.Command{
+type certsFlags struct {
+	dir     string
+	hosts   []string
+	apps    []string
+	gateway bool
+	days    int
+}
+
+func newCerts() *command {
+	var flags certsFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "certs",
 		Short: "Make certificates and a policy for a trial",
 		Long: `Make certificates and a policy for a trial. The folder gets a new authority (ca.pem and
@@ -42,14 +51,13 @@ policy.`,
 		Example: `  waltz certs --dir /var/tmp/waltz-tls
   waltz certs --dir tls --host 10.0.0.1,10.0.0.2,10.0.0.3 --app billing,shop`,
 		Args: cobra.NoArgs,
-		RunE: runCerts,
-	}
+	})
 	f := cmd.Flags()
-	f.String("dir", "", "folder for the files; it is created if it does not exist")
-	f.StringSlice("host", nil, "names and IP addresses at which servers and storage nodes are reached; localhost, 127.0.0.1 and ::1 always count")
-	f.StringSlice("app", []string{"app"}, "names of the applications")
-	f.Bool("gateway", false, "also make a certificate for waltz gateway, with the names of --host")
-	f.Int("days", 365, "days until the certificates expire")
+	f.StringVar(&flags.dir, "dir", "", "folder for the files; it is created if it does not exist")
+	f.StringSliceVar(&flags.hosts, "host", nil, "names and IP addresses at which servers and storage nodes are reached; localhost, 127.0.0.1 and ::1 always count")
+	f.StringSliceVar(&flags.apps, "app", []string{"app"}, "names of the applications")
+	f.BoolVar(&flags.gateway, "gateway", false, "also make a certificate for waltz gateway, with the names of --host")
+	f.IntVar(&flags.days, "days", 365, "days until the certificates expire")
 	need(cmd, "dir")
 	return cmd
 }
@@ -72,28 +80,26 @@ type trialParty struct {
 	hosts []string
 }
 
-func runCerts(cmd *cobra.Command, _ []string) error {
-	dir := cmd.Flag("dir").Value.String()
-	if safeurl.IsAddress(dir) {
-		return usagef("--dir %q: want a folder", safeurl.Show(dir))
+func (flags *certsFlags) run(_ context.Context, cmd *invocation, _ []string) error {
+	if safeurl.IsAddress(flags.dir) {
+		return usagef("--dir %q: want a folder", safeurl.Show(flags.dir))
 	}
-	days, _ := cmd.Flags().GetInt("days")
-	if days < 1 || days > 3650 {
-		return usagef("--days %d: want 1 to 3650", days)
+	if flags.days < 1 || flags.days > 3650 {
+		return usagef("--days %d: want 1 to 3650", flags.days)
 	}
-	parties, err := trialParties(cmd, dir)
+	parties, err := flags.trialParties()
 	if err != nil {
 		return err
 	}
 	r := certsResult{
-		CA: filepath.Join(dir, "ca.pem"), Policy: filepath.Join(dir, "policy.yaml"),
-		Expires: time.Now().UTC().AddDate(0, 0, days).Truncate(time.Second), Certificates: parties,
+		CA: filepath.Join(flags.dir, "ca.pem"), Policy: filepath.Join(flags.dir, "policy.yaml"),
+		Expires: time.Now().UTC().AddDate(0, 0, flags.days).Truncate(time.Second), Certificates: parties,
 	}
 	files, err := r.files()
 	if err != nil {
 		return err
 	}
-	if err := createFiles(dir, files); err != nil {
+	if err := createFiles(flags.dir, files); err != nil {
 		return err
 	}
 	return r.print(cmd)
@@ -102,26 +108,24 @@ func runCerts(cmd *cobra.Command, _ []string) error {
 var hostName = regexp.MustCompile(`^(\*\.)?[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62}(\.[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62})*$`)
 
 // trialParties returns those who get a certificate, as the flags say.
-func trialParties(cmd *cobra.Command, dir string) ([]trialParty, error) {
-	hosts, _ := cmd.Flags().GetStringSlice("host")
-	apps, _ := cmd.Flags().GetStringSlice("app")
+func (flags *certsFlags) trialParties() ([]trialParty, error) {
 	var all []trialParty
 	add := func(file, name string, hosts []string, roles ...string) {
-		file = filepath.Join(dir, file)
+		file = filepath.Join(flags.dir, file)
 		all = append(all, trialParty{Name: name, Roles: append([]string{}, roles...), Cert: file + ".pem", Key: file + ".key", hosts: hosts})
 	}
-	hosts = slices.Compact(slices.Sorted(slices.Values(append(hosts, "localhost", "127.0.0.1", "::1"))))
+	hosts := slices.Compact(slices.Sorted(slices.Values(append(flags.hosts, "localhost", "127.0.0.1", "::1"))))
 	add("server", "waltz-server", hosts, "member")
 	add("storage", "waltz-storage", hosts)
 	add("admin", "waltz-admin", nil, "admin", "read", "append")
 	add("reader", "waltz-reader", nil, "read")
-	if gateway, _ := cmd.Flags().GetBool("gateway"); gateway {
+	if flags.gateway {
 		add("gateway", "waltz-gateway", hosts, "admin", "read", "append")
 	}
 	named := func(name string) bool {
 		return slices.ContainsFunc(all, func(p trialParty) bool { return strings.EqualFold(p.Name, name) })
 	}
-	for _, app := range apps {
+	for _, app := range flags.apps {
 		if !hostName.MatchString(app) || app[0] == '*' || len(app) > 64 || net.ParseIP(app) != nil {
 			return nil, usagef("--app %q: want a name of up to 64 letters, digits, '-', '_' and '.'", safeurl.Show(app))
 		}
@@ -212,11 +216,11 @@ func (f newFile) create() error {
 	return nil
 }
 
-func (r *certsResult) print(cmd *cobra.Command) error {
-	if f, _ := format(cmd); f == "json" { // the flag was checked before the command began
-		return json.NewEncoder(cmd.OutOrStdout()).Encode(r)
+func (r *certsResult) print(cmd *invocation) error {
+	if cmd.wantsJSON() {
+		return json.NewEncoder(cmd.stdout).Encode(r)
 	}
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	w := newTable(cmd.stdout)
 	fmt.Fprintln(w, "NAME\tROLES\tTLS-CERT\tTLS-KEY")
 	for _, p := range r.Certificates {
 		roles := "none"

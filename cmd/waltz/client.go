@@ -3,34 +3,35 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
-	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
-	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/metadata/zk"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // logFlags are the flags of every command that talks to a log.
-func logFlags(cmd *cobra.Command) {
-	cmd.Flags().String("log", "", "address of the log: zk://host:port,.../path, waltz://host:port,... or file:///dir")
-	cmd.Flags().String("cluster", "", "fail unless the log has this cluster key")
-	cmd.Flags().Duration("timeout", 10*time.Second, "how long to wait for the log to answer")
+func logFlags(cmd *command) {
+	optionalLogFlags(cmd)
 	need(cmd, "log")
+}
+
+func optionalLogFlags(cmd *command) {
+	cmd.Flags().StringVar(&cmd.log, "log", "", "address of the log: zk://host:port,.../path, waltz://host:port,... or file:///dir")
+	cmd.Flags().StringVar(&cmd.cluster, "cluster", "", "fail unless the log has this cluster key")
+	cmd.Flags().DurationVar(&cmd.timeout, "timeout", 10*time.Second, "how long to wait for the log to answer")
 	tlsFlags(cmd)
 }
 
 // dial connects to the log that the flags name.
-func dial(cmd *cobra.Command, more ...grpc.DialOption) (*waltz.Client, error) {
-	ctx, cancel := withTimeout(cmd)
+func dial(ctx context.Context, cmd *invocation, more ...grpc.DialOption) (*waltz.Client, error) {
+	ctx, cancel := cmd.withTimeout(ctx)
 	defer cancel()
-	c, err := dialLog(ctx, cmd, cmd.Flag("log").Value.String(), cmd.Flag("cluster").Value.String(), more...)
+	c, err := dialLog(ctx, cmd, cmd.log, cmd.cluster, more...)
 	if errors.Is(err, waltz.ErrAddress) {
 		return nil, usagef("--log: %w", err)
 	}
@@ -38,7 +39,7 @@ func dial(cmd *cobra.Command, more ...grpc.DialOption) (*waltz.Client, error) {
 }
 
 // dialLog connects to an existing log. If clusterKey is set, the log must have it.
-func dialLog(ctx context.Context, cmd *cobra.Command, addr, clusterKey string, more ...grpc.DialOption) (*waltz.Client, error) {
+func dialLog(ctx context.Context, cmd *invocation, addr, clusterKey string, more ...grpc.DialOption) (*waltz.Client, error) {
 	return dialWith(ctx, cmd, addr, clusterKey, existingFolder(), more...)
 }
 
@@ -51,49 +52,33 @@ func existingFolder() embedded.Options {
 }
 
 // dialWith is [dialLog] with the options for a log in a folder.
-func dialWith(ctx context.Context, cmd *cobra.Command, addr, clusterKey string, inFolder embedded.Options, more ...grpc.DialOption) (*waltz.Client, error) {
-	log, err := logger(cmd)
-	if err != nil {
-		return nil, err
-	}
+func dialWith(ctx context.Context, cmd *invocation, addr, clusterKey string, inFolder embedded.Options, more ...grpc.DialOption) (*waltz.Client, error) {
 	files, _, err := secure.FromAddress(addr) // waltz.Dial reports the error, too
 	if err != nil || files == (waltz.TLS{}) {
-		files = tlsFiles(cmd)
+		files = cmd.tls
 	}
-	id, err := secure.Load(files, log)
+	id, err := secure.Load(files, cmd.logger)
 	if err != nil {
 		return nil, usagef("%w", err)
 	}
-	plain := zk.Options{Logger: log}
+	plain := zk.Options{Logger: cmd.logger}
 	plain.User, plain.Password = zkUser()
 	encrypted := plain
 	encrypted.TLS = id.ClientConfig
-	inFolder.Logger = log
+	inFolder.Logger = cmd.logger
 	inFolder.Server.OpenArchive = s3.Open
 	return waltz.Dial(ctx, addr, waltz.Options{
 		Schemes: []waltz.Scheme{
 			embedded.NewScheme(inFolder),
 			zk.NewScheme(plain), zk.NewScheme(encrypted),
 		},
-		ClusterKey: clusterKey, TLS: tlsFiles(cmd), GRPC: more, Logger: log,
+		ClusterKey: clusterKey, TLS: cmd.tls, GRPC: more, Logger: cmd.logger,
 	})
 }
 
-// withTimeout returns a context that ends after --timeout.
-func withTimeout(cmd *cobra.Command) (context.Context, context.CancelFunc) {
-	return limitOf(cmd)(cmd.Context())
-}
-
-func limitOf(cmd *cobra.Command) servicedb.Limit {
-	timeout, _ := cmd.Flags().GetDuration("timeout")
-	return func(ctx context.Context) (context.Context, context.CancelFunc) {
-		return context.WithTimeoutCause(ctx, timeout, fmt.Errorf("gave up after --timeout %s", timeout))
-	}
-}
-
 // onLog connects to the log that the flags name, calls do, and closes the connection.
-func onLog(cmd *cobra.Command, do func(c *waltz.Client) error, more ...grpc.DialOption) error {
-	c, err := dial(cmd, more...)
+func onLog(ctx context.Context, cmd *invocation, do func(c *waltz.Client) error, more ...grpc.DialOption) error {
+	c, err := dial(ctx, cmd, more...)
 	if err != nil {
 		return err
 	}
@@ -101,20 +86,16 @@ func onLog(cmd *cobra.Command, do func(c *waltz.Client) error, more ...grpc.Dial
 }
 
 // partitionFlag adds --partition.
-func partitionFlag(cmd *cobra.Command) {
-	cmd.Flags().Int32("partition", 0, "partition, from 0")
+func partitionFlag(cmd *command) {
+	cmd.Flags().Int32Var(&cmd.partition, "partition", 0, "partition, from 0")
 }
 
 // partition reads --partition.
-func partition(cmd *cobra.Command) (waltz.Partition, error) {
-	p, err := cmd.Flags().GetInt32("partition")
-	if err != nil {
-		return 0, err
+func partition(cmd *invocation) (waltz.Partition, error) {
+	if cmd.partition < 0 || cmd.partition >= embedded.ExistingPartitionsMax {
+		return 0, usagef("--partition %d: partitions are numbered from 0 to %d", cmd.partition, embedded.ExistingPartitionsMax-1)
 	}
-	if p < 0 || p >= embedded.ExistingPartitionsMax {
-		return 0, usagef("--partition %d: partitions are numbered from 0 to %d", p, embedded.ExistingPartitionsMax-1)
-	}
-	return waltz.Partition(p), nil
+	return waltz.Partition(cmd.partition), nil
 }
 
 // checkPartitions returns an error if no log can have n partitions. The message names the limit of a

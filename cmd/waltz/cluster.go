@@ -25,8 +25,8 @@ import (
 	"github.com/waltz-log/waltz/metadata/local"
 )
 
-func newCluster() *cobra.Command {
-	cmd := &cobra.Command{
+func newCluster() *command {
+	return newGroup(&cobra.Command{
 		Use:   "cluster",
 		Short: "Create a cluster, see its state, and change its storage nodes and replicas",
 		Long: `Create a cluster, see its state, and change its storage nodes and replicas.
@@ -39,52 +39,49 @@ use: zk://... or waltz://....
 If ZooKeeper wants a user, set the environment variable WALTZ_ZK_AUTH to user:password.`,
 		Example: `  waltz cluster create --zk 10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181 --partitions 16 --storage s1=10.0.0.1:7272/rack1 --storage s2=10.0.0.2:7272/rack2 --storage s3=10.0.0.3:7272/rack3
   waltz cluster status --zk 10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181`,
-	}
-	asGroup(cmd)
-	cmd.AddCommand(newClusterCreate(), newClusterStatus(), newClusterCanStop(), newClusterVerify(), newClusterStorage(), newClusterMove(), newClusterPrefer(), newClusterForget(), newClusterRebalance(),
+	}, newClusterCreate(), newClusterStatus(), newClusterCanStop(), newClusterVerify(), newClusterStorage(), newClusterMove(), newClusterPrefer(), newClusterForget(), newClusterRebalance(),
 		newClusterRetention(), newClusterRecover(), newClusterUpdate(), newClusterRebuild())
-	return cmd
 }
 
 // operatorFlags are the flags of every command that looks at the cluster or changes it.
-func operatorFlags(cmd *cobra.Command) { operatorFlagsFor(cmd, 30*time.Second) }
+func operatorFlags(cmd *command) { operatorFlagsFor(cmd, 30*time.Second) }
 
 // operatorFlagsFor is operatorFlags for a command that may take longer.
-func operatorFlagsFor(cmd *cobra.Command, timeout time.Duration) {
+func operatorFlagsFor(cmd *command, timeout time.Duration) {
 	f := cmd.Flags()
-	f.String("server", "", "a server of the cluster, host:port")
+	f.StringVar(&cmd.server, "server", "", "a server of the cluster, host:port")
 	metadataFlags(cmd, "the cluster's metadata; a folder only if no server runs")
 	clusterLogFlag(cmd)
-	f.Duration("timeout", timeout, "how long the command may take")
+	f.DurationVar(&cmd.timeout, "timeout", timeout, "how long the command may take")
 	tlsFlags(cmd)
 }
 
 // operatorArgs returns the flag with which cmd names its cluster, for commands in messages.
 // [sameTLS] has the flags of TLS.
-func operatorArgs(cmd *cobra.Command) string {
-	if server := cmd.Flag("server").Value.String(); server != "" {
-		return "--server " + safeurl.Show(server)
+func operatorArgs(cmd *invocation) string {
+	if cmd.server != "" {
+		return "--server " + safeurl.Show(cmd.server)
 	}
 	return metadataArgs(metadataAddress(cmd))
 }
 
 // clusterCommand returns a command of waltz cluster for the cluster that cmd names.
-func clusterCommand(cmd *cobra.Command, name string) string {
+func clusterCommand(cmd *invocation, name string) string {
 	return "waltz cluster " + name + " " + operatorArgs(cmd) + sameTLS(cmd)
 }
 
 // operate runs f with the operator that --server or --metadata names.
-func operate(cmd *cobra.Command, f func(context.Context, admin.Operator) error) (err error) {
-	server, address := cmd.Flag("server").Value.String(), metadataAddress(cmd)
+func operate(ctx context.Context, cmd *invocation, f func(context.Context, admin.Operator) error) (err error) {
+	server, address := cmd.server, metadataAddress(cmd)
 	if (server == "") == (address == "") || address != "" && needMetadata(cmd) != nil {
-		return usagef("%s needs --server, --zk or --metadata; see %[1]s --help", cmd.CommandPath())
+		return usagef("%s needs --server, --zk or --metadata; see %[1]s --help", cmd.path)
 	}
 	id, err := identity(cmd)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errorWithTLS(cmd, err) }()
-	ctx, cancel := withTimeout(cmd)
+	ctx, cancel := cmd.withTimeout(ctx)
 	defer cancel()
 	if server != "" {
 		return operateServer(ctx, strings.TrimPrefix(server, "waltz://"), id, sameTLS(cmd), f)
@@ -104,16 +101,12 @@ func operate(cmd *cobra.Command, f func(context.Context, admin.Operator) error) 
 	if err != nil {
 		return err
 	}
-	log, err := logger(cmd)
-	if err != nil {
-		return err
-	}
-	d, err := storageclient.NewDirectory(ctx, m, storageclient.Options{ClusterKey: c.Key, Credentials: id.Credentials(), Logger: log})
+	d, err := storageclient.NewDirectory(ctx, m, storageclient.Options{ClusterKey: c.Key, Credentials: id.Credentials(), Logger: cmd.logger})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, d.Close()) }()
-	o := &admin.Cluster{Metadata: m, Storages: d, Logger: log, OpenArchive: openArchiveAsOperator}
+	o := &admin.Cluster{Metadata: m, Storages: d, Logger: cmd.logger, OpenArchive: openArchiveAsOperator}
 	if isShared(address) {
 		o.Servers = &adminrpc.Servers{ClusterKey: c.Key, Credentials: id.Credentials()}
 	}
@@ -125,8 +118,8 @@ func operate(cmd *cobra.Command, f func(context.Context, admin.Operator) error) 
 const findMax = 5 * time.Second
 
 // findSoon reads the cluster's identity.
-func findSoon(ctx context.Context, cmd *cobra.Command, m metadata.Store) (metadata.Cluster, error) {
-	if !cmd.Flag("timeout").Changed {
+func findSoon(ctx context.Context, cmd *invocation, m metadata.Store) (metadata.Cluster, error) {
+	if !cmd.given("timeout") {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, findMax, fmt.Errorf("gave up after %s; --timeout gives it more time", findMax))
 		defer cancel()
@@ -165,7 +158,7 @@ func operateServer(ctx context.Context, addr string, id *secure.Identity, tlsFla
 	return err
 }
 
-func noCluster(cmd *cobra.Command) error {
+func noCluster(cmd *invocation) error {
 	address := metadataAddress(cmd)
 	return fmt.Errorf("there is no cluster in %s. If there was one, and its storages still have the log, don't create another: "+
 		"waltz cluster rebuild-metadata %s --storage name=host:port\nOtherwise, to create one: waltz cluster create %[2]s --storage name=host:port",
@@ -180,11 +173,11 @@ func names(storages []string) string {
 	return strings.Join(storages, ",")
 }
 
-// neededPartition returns --partition, which must be given.
-func neededPartition(cmd *cobra.Command) (txn.Partition, error) {
-	n, err := strconv.ParseInt(cmd.Flag("partition").Value.String(), 10, 32)
+// neededPartition reads --partition, which must be given.
+func neededPartition(text string) (txn.Partition, error) {
+	n, err := strconv.ParseInt(text, 10, 32)
 	if err != nil || n < 0 {
-		return 0, usagef("--partition %q: want a number, from 0", cmd.Flag("partition").Value)
+		return 0, usagef("--partition %q: want a number, from 0", text)
 	}
 	return txn.Partition(n), nil
 }

@@ -1,11 +1,10 @@
 package main
 
 import (
+	"context"
 	"net"
 	"strings"
 	"time"
-
-	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
@@ -13,30 +12,30 @@ import (
 )
 
 // clusterLogFlag lets a command of waltz cluster name the cluster as clients do.
-func clusterLogFlag(cmd *cobra.Command) {
+func clusterLogFlag(cmd *command) {
 	forms := "zk://host:port,.../path"
 	if cmd.Flags().Lookup("server") != nil {
 		forms += " or waltz://host:port,..."
 	}
-	cmd.Flags().String("log", "", "the cluster as its clients name it: "+forms+" (default: $WALTZ_LOG, if no other flag names the cluster)")
+	cmd.Flags().StringVar(&cmd.log, "log", "", "the cluster as its clients name it: "+forms+" (default: $WALTZ_LOG, if no other flag names the cluster)")
 }
 
 // loadClusterAddress turns --log or WALTZ_LOG into --zk or --server, and into the flags of TLS.
-func loadClusterAddress(cmd *cobra.Command) error {
-	f := cmd.Flags()
-	if f.Lookup("log") == nil || f.Lookup("zk") == nil {
+func loadClusterAddress(ctx context.Context, cmd *invocation) error {
+	f := cmd.flagSet
+	if !cmd.has("log") || !cmd.has("zk") {
 		return nil
 	}
-	if f.Changed("server") || f.Changed("zk") || f.Changed("metadata") {
-		if f.Changed("log") {
+	if cmd.given("server") || cmd.given("zk") || cmd.given("metadata") {
+		if cmd.given("log") {
 			return usagef("--log: another flag names the cluster, too: leave out one of them")
 		}
 		return nil
 	}
-	if err := loadAddress(cmd, "log"); err != nil || !f.Changed("log") {
+	if err := loadAddress(cmd, "log"); err != nil || !cmd.given("log") {
 		return err
 	}
-	files, address, err := secure.FromAddress(cmd.Flag("log").Value.String())
+	files, address, err := secure.FromAddress(cmd.log)
 	if err != nil {
 		return usagef("--log: %w", err)
 	}
@@ -51,22 +50,22 @@ func loadClusterAddress(cmd *cobra.Command) error {
 	switch {
 	case isShared(address):
 		return f.Set("zk", address)
-	case f.Lookup("server") == nil:
-		return usagef("--log: %s needs the cluster's metadata, and %s is not in ZooKeeper: give --zk or --metadata", cmd.CommandPath(), safeurl.Show(address))
+	case !cmd.has("server"):
+		return usagef("--log: %s needs the cluster's metadata, and %s is not in ZooKeeper: give --zk or --metadata", cmd.path, safeurl.Show(address))
 	case direct:
-		return f.Set("server", firstListening(cmd, strings.Split(strings.TrimSuffix(servers, "/"), ",")))
+		return f.Set("server", firstListening(ctx, strings.Split(strings.TrimSuffix(servers, "/"), ",")))
 	}
 	return usagef("--log: %s is not a cluster: want zk://host:port/path or waltz://host:port; for a log in one process, see waltz status", safeurl.Show(address))
 }
 
 // firstListening returns the first server that accepts a connection, or else the first one.
-func firstListening(cmd *cobra.Command, servers []string) string {
+func firstListening(ctx context.Context, servers []string) string {
 	if len(servers) == 1 {
 		return servers[0]
 	}
 	dialer := net.Dialer{Timeout: 2 * time.Second}
 	for _, server := range servers {
-		if conn, err := dialer.DialContext(cmd.Context(), "tcp", server); err == nil {
+		if conn, err := dialer.DialContext(ctx, "tcp", server); err == nil {
 			_ = conn.Close() // nothing was sent
 			return server
 		}

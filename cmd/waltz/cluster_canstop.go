@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -13,8 +14,11 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
-func newClusterCanStop() *cobra.Command {
-	cmd := &cobra.Command{
+type clusterCanStopFlags struct{ wait bool }
+
+func newClusterCanStop() *command {
+	var flags clusterCanStopFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "can-stop NAME...",
 		Short: "Tell by the exit code whether a server or a storage node may stop now",
 		Long: `Tell whether all partitions would stay available if a server or a storage node stopped
@@ -30,25 +34,20 @@ not known. The answer holds for this moment, so stop one process at a time.`,
 		Example: `  waltz cluster can-stop --server 10.0.0.1:7171 s2
   waltz cluster can-stop --zk 10.0.0.1:2181 --wait --timeout 10m s2 server-2`,
 		Args: cobra.MinimumNArgs(1),
-		RunE: runClusterCanStop,
-	}
+	})
 	operatorFlags(cmd)
-	cmd.Flags().Bool("wait", false, "ask again until the answer is yes, or until --timeout is over")
+	cmd.Flags().BoolVar(&flags.wait, "wait", false, "ask again until the answer is yes, or until --timeout is over")
 	return cmd
 }
 
 // canStopPoll is how often --wait asks.
 const canStopPoll = 500 * time.Millisecond
 
-func runClusterCanStop(cmd *cobra.Command, names []string) error {
-	wait, err := cmd.Flags().GetBool("wait")
-	if err != nil {
-		return err
-	}
-	return operate(cmd, func(ctx context.Context, o admin.Operator) error {
+func (flags *clusterCanStopFlags) run(ctx context.Context, cmd *invocation, names []string) error {
+	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
 		v, err := admin.CanStop(ctx, o, names)
-		if err == nil && wait && !v.CanStop {
-			v, err = awaitCanStop(ctx, cmd, o, v)
+		if err == nil && flags.wait && !v.CanStop {
+			v, err = awaitCanStop(ctx, cmd.stderr, o, v)
 		}
 		if err != nil {
 			return err
@@ -56,7 +55,7 @@ func runClusterCanStop(cmd *cobra.Command, names []string) error {
 		if err := printVerdict(cmd, v); err != nil || v.CanStop {
 			return err
 		}
-		if wait {
+		if flags.wait {
 			return fmt.Errorf("don't stop %s now: %w", strings.Join(names, " and "), context.Cause(ctx))
 		}
 		return fmt.Errorf("don't stop %s now", strings.Join(names, " and "))
@@ -64,10 +63,10 @@ func runClusterCanStop(cmd *cobra.Command, names []string) error {
 }
 
 // awaitCanStop asks again after a no. When ctx ends, it returns the last no.
-func awaitCanStop(ctx context.Context, cmd *cobra.Command, o admin.Operator, v admin.Verdict) (admin.Verdict, error) {
+func awaitCanStop(ctx context.Context, stderr io.Writer, o admin.Operator, v admin.Verdict) (admin.Verdict, error) {
 	var reasons atomic.Int64
 	reasons.Store(int64(len(v.Reasons)))
-	defer progress(ctx, cmd.ErrOrStderr(), func() string { return "waiting: " + counted(int(reasons.Load()), "reason") + " not to stop" })()
+	defer progress(ctx, stderr, func() string { return "waiting: " + counted(int(reasons.Load()), "reason") + " not to stop" })()
 	for !v.CanStop {
 		if retry.Sleep(ctx, canStopPoll) != nil {
 			return v, nil
@@ -86,19 +85,15 @@ func awaitCanStop(ctx context.Context, cmd *cobra.Command, o admin.Operator, v a
 	return v, nil
 }
 
-func printVerdict(cmd *cobra.Command, v admin.Verdict) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+func printVerdict(cmd *invocation, v admin.Verdict) (err error) {
+	if cmd.wantsJSON() {
 		return printObject(cmd, v)
 	}
 	for _, reason := range v.Reasons {
-		fmt.Fprintln(cmd.OutOrStdout(), reason)
+		fmt.Fprintln(cmd.stdout, reason)
 	}
 	if v.CanStop {
-		_, err = fmt.Fprintln(cmd.OutOrStdout(), strings.Join(v.Names, " and "), "may stop now")
+		_, err = fmt.Fprintln(cmd.stdout, strings.Join(v.Names, " and "), "may stop now")
 	}
 	return err
 }

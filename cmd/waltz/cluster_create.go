@@ -15,8 +15,15 @@ import (
 	"github.com/waltz-log/waltz/metadata"
 )
 
-func newClusterCreate() *cobra.Command {
-	cmd := &cobra.Command{
+type clusterCreateFlags struct {
+	retentionFlags
+	options  admin.Founding
+	storages []string
+}
+
+func newClusterCreate() *command {
+	var flags clusterCreateFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:     "create",
 		Aliases: []string{"init"},
 		Short:   "Create a cluster",
@@ -41,18 +48,17 @@ rebuild-metadata.`,
 		Example: `  waltz cluster create --metadata file:///var/lib/waltz/metadata --partitions 16 --replicas 3 --storage s1=10.0.0.1:7272/rack1 --storage s2=10.0.0.2:7272/rack2 --storage s3=10.0.0.3:7272/rack3
   waltz cluster create --zk 10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181 --partitions 16 --storage s1=10.0.0.1:7272 --storage s2=10.0.0.2:7272 --storage s3=10.0.0.3:7272`,
 		Args: cobra.NoArgs,
-		RunE: runClusterCreate,
-	}
+	})
 	f := cmd.Flags()
 	metadataFlags(cmd, "where to keep the cluster's metadata")
 	clusterLogFlag(cmd)
 	tlsFlags(cmd)
-	f.Duration("timeout", 30*time.Second, "how long the command may take")
-	f.String("name", "waltz", "name of the cluster, shown to people")
-	f.Int("partitions", 1, "number of partitions of the log")
-	f.Int("replicas", 0, "number of replicas of each partition (default: 3, or fewer if there are fewer storage nodes)")
-	f.StringArray("storage", nil, "a storage node, name=host:port/group; group is its failure domain, by default one of its own; repeat the flag for each storage node")
-	retentionFlags(cmd, "none")
+	f.DurationVar(&cmd.timeout, "timeout", 30*time.Second, "how long the command may take")
+	f.StringVar(&flags.options.Name, "name", "waltz", "name of the cluster, shown to people")
+	f.IntVar(&flags.options.Partitions, "partitions", 1, "number of partitions of the log")
+	f.IntVar(&flags.options.Replicas, "replicas", 0, "number of replicas of each partition (default: 3, or fewer if there are fewer storage nodes)")
+	f.StringArrayVar(&flags.storages, "storage", nil, "a storage node, name=host:port/group; group is its failure domain, by default one of its own; repeat the flag for each storage node")
+	flags.addRetentionFlags(cmd, "none")
 	return cmd
 }
 
@@ -65,28 +71,20 @@ type createdCluster struct {
 	Storages    int    `json:"storages"`
 }
 
-func runClusterCreate(cmd *cobra.Command, _ []string) (err error) {
+func (flags *clusterCreateFlags) run(ctx context.Context, cmd *invocation, _ []string) (err error) {
 	if err := needMetadata(cmd); err != nil {
 		return err
 	}
-	list, err := cmd.Flags().GetStringArray("storage")
-	if err != nil {
-		return err
-	}
-	cluster, err := clusterFromFlags(cmd, list)
-	if err != nil {
-		return err
-	}
-	cluster.Name = cmd.Flag("name").Value.String()
-	if cluster.Replicas, err = cmd.Flags().GetInt("replicas"); err != nil {
+	cluster := flags.options
+	if cluster.Storages, err = parseStorages(flags.storages); err != nil {
 		return err
 	}
 	if err := cluster.Check(); err != nil { // check first, so that a mistake creates no folder
 		return usagef("%w", err)
 	}
-	ctx, cancel := withTimeout(cmd)
+	ctx, cancel := cmd.withTimeout(ctx)
 	defer cancel()
-	request, err := retentionRequest(cmd)
+	request, err := flags.retentionRequest(cmd)
 	if err != nil {
 		return err
 	}
@@ -115,7 +113,7 @@ func runClusterCreate(cmd *cobra.Command, _ []string) (err error) {
 
 // setFirstRetention stores the retention of a new cluster, and says what it means. It comes after
 // the cluster's own entry, so an interrupted command never leaves a retention to another cluster.
-func setFirstRetention(ctx context.Context, cmd *cobra.Command, log retention.Log, r retention.Request) error {
+func setFirstRetention(ctx context.Context, cmd *invocation, log retention.Log, r retention.Request) error {
 	changed, err := log.Change(ctx, r)
 	if err != nil {
 		return fmt.Errorf("the cluster was created, but perhaps without its retention: see %s: %w",
@@ -132,19 +130,16 @@ func setFirstRetention(ctx context.Context, cmd *cobra.Command, log retention.Lo
 	return nil
 }
 
-// clusterFromFlags returns the cluster that --partitions and a list of storages describe.
-func clusterFromFlags(cmd *cobra.Command, storages []string) (f admin.Founding, err error) {
-	if f.Partitions, err = cmd.Flags().GetInt("partitions"); err != nil {
-		return f, err
-	}
-	for _, entry := range storages {
+// parseStorages reads a list of name=host:port/group.
+func parseStorages(list []string) (all []metadata.Storage, _ error) {
+	for _, entry := range list {
 		s, err := parseStorage(entry)
 		if err != nil {
-			return f, err
+			return nil, err
 		}
-		f.Storages = append(f.Storages, s)
+		all = append(all, s)
 	}
-	return f, nil
+	return all, nil
 }
 
 // parseStorage reads name=host:port/group.

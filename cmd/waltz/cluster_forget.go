@@ -8,8 +8,8 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
-func newClusterForget() *cobra.Command {
-	cmd := &cobra.Command{
+func newClusterForget() *command {
+	cmd := newCommand(runClusterForget, &cobra.Command{
 		Use:   "forget-server NAME",
 		Short: "Forget a server that was removed permanently, so that the status does not report it",
 		Long: `Forget a server that was removed permanently. A cluster remembers its servers, and waltz
@@ -19,18 +19,19 @@ by itself, so you need this command only to reduce the number of servers.
 If the server is started again, it is remembered again.`,
 		Example: "  waltz cluster forget-server --server 10.0.0.1:7171 server-4",
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return operate(cmd, func(ctx context.Context, o admin.Operator) error {
-				if err := o.ForgetServer(ctx, args[0]); err != nil {
-					return err
-				}
-				return printObject(cmd, struct {
-					Server string `json:"server"`
-					State  string `json:"state"`
-				}{args[0], "forgotten"})
-			})
-		},
-	}
+	})
 	operatorFlags(cmd)
 	return cmd
+}
+
+func runClusterForget(ctx context.Context, cmd *invocation, args []string) error {
+	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
+		if err := o.ForgetServer(ctx, args[0]); err != nil {
+			return err
+		}
+		return printObject(cmd, struct {
+			Server string `json:"server"`
+			State  string `json:"state"`
+		}{args[0], "forgotten"})
+	})
 }

@@ -13,8 +13,15 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
-func newClusterMove() *cobra.Command {
-	cmd := &cobra.Command{
+type clusterMoveFlags struct {
+	partition string
+	to        []string
+	wait      bool
+}
+
+func newClusterMove() *command {
+	var flags clusterMoveFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "move",
 		Short: "Choose the storage nodes that keep a partition",
 		Long: `Choose the storage nodes that keep a partition. You can replace all of them at once. The
@@ -30,12 +37,11 @@ Meanwhile the old storage nodes serve the partition. To give up the change, move
 partition back to the old storage nodes.`,
 		Example: `  waltz cluster move --server 10.0.0.1:7171 --partition 3 --to s1,s2,s4 --wait --timeout 1h`,
 		Args:    cobra.NoArgs,
-		RunE:    runClusterMove,
-	}
+	})
 	operatorFlags(cmd)
-	cmd.Flags().String("partition", "", "partition, from 0")
-	cmd.Flags().StringSlice("to", nil, "names of the storage nodes, s1,s2,...")
-	cmd.Flags().Bool("wait", false, "wait until the change is complete")
+	cmd.Flags().StringVar(&flags.partition, "partition", "", "partition, from 0")
+	cmd.Flags().StringSliceVar(&flags.to, "to", nil, "names of the storage nodes, s1,s2,...")
+	cmd.Flags().BoolVar(&flags.wait, "wait", false, "wait until the change is complete")
 	need(cmd, "partition")
 	return cmd
 }
@@ -48,29 +54,21 @@ type moved struct {
 	Warnings  []string `json:"warnings"`
 }
 
-func runClusterMove(cmd *cobra.Command, _ []string) error {
-	p, err := neededPartition(cmd)
+func (flags *clusterMoveFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	p, err := neededPartition(flags.partition)
 	if err != nil {
 		return err
 	}
-	to, err := cmd.Flags().GetStringSlice("to")
-	if err != nil {
-		return err
+	if len(flags.to) == 0 {
+		return usagef("%s needs --to; see %[1]s --help", cmd.path)
 	}
-	wait, err := cmd.Flags().GetBool("wait")
-	if err != nil {
-		return err
-	}
-	if len(to) == 0 {
-		return usagef("%s needs --to; see %[1]s --help", cmd.CommandPath())
-	}
-	return operate(cmd, func(ctx context.Context, o admin.Operator) error {
-		change, warnings, err := o.Move(ctx, p, to)
+	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
+		change, warnings, err := o.Move(ctx, p, flags.to)
 		if err != nil {
 			return err
 		}
 		warn(cmd, warnings...)
-		if wait {
+		if flags.wait {
 			if err := arrive(ctx, o, p, operatorArgs(cmd)+sameTLS(cmd)); err != nil {
 				return err
 			}

@@ -11,8 +11,16 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
-func newClusterPrefer() *cobra.Command {
-	cmd := &cobra.Command{
+type clusterPreferFlags struct {
+	partition string
+	to        string
+	undo      bool
+	wait      bool
+}
+
+func newClusterPrefer() *command {
+	var flags clusterPreferFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "prefer",
 		Short: "Choose the server that owns a partition",
 		Long: `Choose the server that owns a partition, as long as that server is running. The partition
@@ -27,13 +35,12 @@ With --wait, the command waits until the server serves the partition.`,
 		Example: `  waltz cluster prefer --zk 10.0.0.1:2181 --partition 3 --to server-2 --wait
   waltz cluster prefer --zk 10.0.0.1:2181 --partition 3 --undo`,
 		Args: cobra.NoArgs,
-		RunE: runClusterPrefer,
-	}
+	})
 	operatorFlags(cmd)
-	cmd.Flags().String("partition", "", "partition, from 0")
-	cmd.Flags().String("to", "", "name of the server")
-	cmd.Flags().Bool("undo", false, "let the partition be on any server again")
-	cmd.Flags().Bool("wait", false, "wait until the server serves the partition")
+	cmd.Flags().StringVar(&flags.partition, "partition", "", "partition, from 0")
+	cmd.Flags().StringVar(&flags.to, "to", "", "name of the server")
+	cmd.Flags().BoolVar(&flags.undo, "undo", false, "let the partition be on any server again")
+	cmd.Flags().BoolVar(&flags.wait, "wait", false, "wait until the server serves the partition")
 	need(cmd, "partition")
 	return cmd
 }
@@ -45,29 +52,20 @@ type preferred struct {
 	Server    string `json:"server"` // that serves the partition now
 }
 
-func runClusterPrefer(cmd *cobra.Command, _ []string) error {
-	p, err := neededPartition(cmd)
+func (flags *clusterPreferFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	p, err := neededPartition(flags.partition)
 	if err != nil {
 		return err
 	}
-	undo, err := cmd.Flags().GetBool("undo")
-	if err != nil {
-		return err
+	if (flags.to == "") != flags.undo {
+		return usagef("%s needs either --to or --undo; see %[1]s --help", cmd.path)
 	}
-	wait, err := cmd.Flags().GetBool("wait")
-	if err != nil {
-		return err
-	}
-	to := cmd.Flag("to").Value.String()
-	if (to == "") != undo {
-		return usagef("%s needs either --to or --undo; see %[1]s --help", cmd.CommandPath())
-	}
-	return operate(cmd, func(ctx context.Context, o admin.Operator) error {
-		if err := o.Prefer(ctx, p, to); err != nil {
+	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
+		if err := o.Prefer(ctx, p, flags.to); err != nil {
 			return err
 		}
 		server, err := serverOf(ctx, o, p)
-		for ; err == nil && wait && !undo && server != to; server, err = serverOf(ctx, o, p) {
+		for ; err == nil && flags.wait && !flags.undo && server != flags.to; server, err = serverOf(ctx, o, p) {
 			if retry.Sleep(ctx, rebalancePoll) != nil {
 				return fmt.Errorf("%w: partition %d is still on server %s; it moves by itself", context.Cause(ctx), p, orDash(server))
 			}
@@ -75,7 +73,7 @@ func runClusterPrefer(cmd *cobra.Command, _ []string) error {
 		if err != nil {
 			return err
 		}
-		return printObject(cmd, preferred{int(p), to, server})
+		return printObject(cmd, preferred{int(p), flags.to, server})
 	})
 }
 

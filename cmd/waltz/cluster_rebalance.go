@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,8 +13,14 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
-func newClusterRebalance() *cobra.Command {
-	cmd := &cobra.Command{
+type clusterRebalanceFlags struct {
+	options admin.Rebalance
+	wait    bool
+}
+
+func newClusterRebalance() *command {
+	var flags clusterRebalanceFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "rebalance",
 		Short: "Spread replicas over failure domains and storage nodes, evenly, with few moves",
 		Long: `Spread the replicas evenly over failure domains and storage nodes, with as few moves as
@@ -28,14 +33,13 @@ about a new replica first, such as reset it. Without --wait, run it again to con
   waltz cluster rebalance --server 10.0.0.1:7171 --wait --timeout 2h
   waltz cluster rebalance --server 10.0.0.1:7171 --replicas 5 --wait`,
 		Args: cobra.NoArgs,
-		RunE: runClusterRebalance,
-	}
+	})
 	operatorFlags(cmd)
 	f := cmd.Flags()
-	f.Bool("dry-run", false, "print the plan only")
-	f.Bool("wait", false, "wait until nothing is left to do")
-	f.Int("replicas", 0, "number of replicas of each partition from now on (default: as many as now)")
-	f.Int("at-once", 4, "number of partitions that change at a time")
+	f.BoolVar(&flags.options.DryRun, "dry-run", false, "print the plan only")
+	f.BoolVar(&flags.wait, "wait", false, "wait until nothing is left to do")
+	f.IntVar(&flags.options.Replicas, "replicas", 0, "number of replicas of each partition from now on (default: as many as now)")
+	f.IntVar(&flags.options.AtOnce, "at-once", 4, "number of partitions that change at a time")
 	return cmd
 }
 
@@ -54,38 +58,24 @@ const (
 	stuckPolls = 10
 )
 
-func runClusterRebalance(cmd *cobra.Command, _ []string) error {
-	var r admin.Rebalance
-	f := cmd.Flags()
-	wait, err := f.GetBool("wait")
-	if err != nil {
-		return err
-	}
-	if r.DryRun, err = f.GetBool("dry-run"); err != nil {
-		return err
-	}
-	if r.Replicas, err = f.GetInt("replicas"); err != nil {
-		return err
-	}
-	if r.AtOnce, err = f.GetInt("at-once"); err != nil {
-		return err
-	}
+func (flags *clusterRebalanceFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	r := flags.options
 	if r.AtOnce < 1 {
 		return usagef("--at-once %d: want 1 or more", r.AtOnce)
 	}
-	if r.DryRun && wait {
+	if r.DryRun && flags.wait {
 		return usagef("--dry-run changes nothing, so there is nothing to --wait for: leave one of them out")
 	}
-	return operate(cmd, func(ctx context.Context, o admin.Operator) error {
+	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
 		first, err := o.Rebalance(ctx, r)
 		if err != nil {
 			return err
 		}
 		if slices.ContainsFunc(first.Changes, admin.Change.Weakens) {
-			fmt.Fprintln(cmd.ErrOrStderr(), "warning:", admin.FewReplicas)
+			fmt.Fprintln(cmd.stderr, "warning:", admin.FewReplicas)
 		}
 		done := first.Done()
-		if wait {
+		if flags.wait {
 			if err := goOn(ctx, o, r, operatorArgs(cmd)+sameTLS(cmd)); err != nil {
 				return err
 			}
@@ -152,21 +142,17 @@ func stuck(s admin.Status) error {
 	return errors.Join(all...)
 }
 
-func printPlan(cmd *cobra.Command, p admin.Plan, done bool) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
+func printPlan(cmd *invocation, p admin.Plan, done bool) error {
 	if done { // the plan is from before
 		p.UnderWay = 0
 		for i := range p.Changes {
 			p.Changes[i].State = "done"
 		}
 	}
-	if f == "json" {
+	if cmd.wantsJSON() {
 		return printObject(cmd, rebalanced{p.Changes, p.UnderWay, done})
 	}
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	w := newTable(cmd.stdout)
 	fmt.Fprintln(w, "partition\tfrom\tto\tfirst_step\tstate")
 	for _, c := range p.Changes {
 		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t%s\n", c.Partition, names(c.From), names(c.To), names(c.Next), c.State)
@@ -174,6 +160,6 @@ func printPlan(cmd *cobra.Command, p admin.Plan, done bool) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "%s, %s changing now, done: %t\n", counted(len(p.Changes), "change"), counted(p.UnderWay, "partition"), done)
+	fmt.Fprintf(cmd.stdout, "%s, %s changing now, done: %t\n", counted(len(p.Changes), "change"), counted(p.UnderWay, "partition"), done)
 	return nil
 }

@@ -1,9 +1,9 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,8 +11,14 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
-func newClusterRebuild() *cobra.Command {
-	cmd := &cobra.Command{
+type clusterRebuildFlags struct {
+	options  admin.Rebuild
+	storages []string
+}
+
+func newClusterRebuild() *command {
+	var flags clusterRebuildFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "rebuild-metadata",
 		Short: "Rebuild metadata that is lost, from the storage nodes",
 		Long: `Rebuild the metadata of a cluster that has lost it, from the storage nodes. Start them
@@ -31,26 +37,25 @@ ancestors of a restored log.`,
 		Example: `  waltz cluster rebuild-metadata --metadata file:///var/lib/waltz/metadata --storage s1=10.0.0.1:7272/rack1 --storage s2=10.0.0.2:7272/rack2 --storage s3=10.0.0.3:7272/rack3
   waltz cluster rebuild-metadata --zk 10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181 --storage s1=10.0.0.1:7272 --storage s2=10.0.0.2:7272 --lost s3 --dry-run`,
 		Args: cobra.NoArgs,
-		RunE: runClusterRebuild,
-	}
+	})
 	f := cmd.Flags()
 	metadataFlags(cmd, "where to keep the cluster's metadata")
 	clusterLogFlag(cmd)
 	tlsFlags(cmd)
-	f.Duration("timeout", 2*time.Minute, "how long the command may take")
-	f.StringArray("storage", nil, "a storage node, name=host:port/group; repeat the flag for each storage node")
-	f.String("name", "waltz", "name of the cluster, shown to people")
-	f.String("cluster-key", "", "refuse unless the storage nodes have this key (default: any)")
-	f.Int("partitions", 0, "number of partitions of the log (default: as the storage nodes say)")
-	f.Int("replicas", 0, "number of replicas of each partition (default: as the storage nodes say)")
-	f.StringSlice("lost", nil, "storage nodes that are permanently lost, s1,s2,...")
-	f.Bool("accept-data-loss", false, "do it also if transactions may be lost")
-	f.Bool("dry-run", false, "only print what the storage nodes have")
+	f.DurationVar(&cmd.timeout, "timeout", 2*time.Minute, "how long the command may take")
+	f.StringArrayVar(&flags.storages, "storage", nil, "a storage node, name=host:port/group; repeat the flag for each storage node")
+	f.StringVar(&flags.options.Name, "name", "waltz", "name of the cluster, shown to people")
+	f.StringVar(&flags.options.ClusterKey, "cluster-key", "", "refuse unless the storage nodes have this key (default: any)")
+	f.IntVar(&flags.options.Partitions, "partitions", 0, "number of partitions of the log (default: as the storage nodes say)")
+	f.IntVar(&flags.options.Replicas, "replicas", 0, "number of replicas of each partition (default: as the storage nodes say)")
+	f.StringSliceVar(&flags.options.Lost, "lost", nil, "storage nodes that are permanently lost, s1,s2,...")
+	f.BoolVar(&flags.options.Accept, "accept-data-loss", false, "do it also if transactions may be lost")
+	f.BoolVar(&flags.options.DryRun, "dry-run", false, "only print what the storage nodes have")
 	return cmd
 }
 
-func runClusterRebuild(cmd *cobra.Command, _ []string) (err error) {
-	r, err := rebuildFromFlags(cmd)
+func (flags *clusterRebuildFlags) run(ctx context.Context, cmd *invocation, _ []string) (err error) {
+	r, err := flags.rebuildFromFlags(cmd)
 	if err != nil {
 		return err
 	}
@@ -59,7 +64,7 @@ func runClusterRebuild(cmd *cobra.Command, _ []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(errorWithTLS(cmd, err), m.Close()) }()
-	ctx, cancel := withTimeout(cmd)
+	ctx, cancel := cmd.withTimeout(ctx)
 	defer cancel()
 	done, err := admin.RebuildMetadata(ctx, m, r)
 	switch {
@@ -71,25 +76,15 @@ func runClusterRebuild(cmd *cobra.Command, _ []string) (err error) {
 	return printRebuilt(cmd, done)
 }
 
-func rebuildFromFlags(cmd *cobra.Command) (r admin.Rebuild, err error) {
+func (flags *clusterRebuildFlags) rebuildFromFlags(cmd *invocation) (r admin.Rebuild, err error) {
 	if err := needMetadata(cmd); err != nil {
 		return r, err
 	}
-	f := cmd.Flags()
-	list, err := f.GetStringArray("storage")
-	if err != nil {
+	r = flags.options
+	if r.Storages, err = parseStorages(flags.storages); err != nil {
 		return r, err
 	}
-	if r.Founding, err = clusterFromFlags(cmd, list); err != nil {
-		return r, err
-	}
-	r.Name, r.ClusterKey = f.Lookup("name").Value.String(), f.Lookup("cluster-key").Value.String()
-	var errs [4]error
-	r.Replicas, errs[0] = f.GetInt("replicas")
-	r.Lost, errs[1] = f.GetStringSlice("lost")
-	r.Accept, errs[2] = f.GetBool("accept-data-loss")
-	r.DryRun, errs[3] = f.GetBool("dry-run")
-	if err := errors.Join(errors.Join(errs[:]...), r.Check()); err != nil {
+	if err := r.Check(); err != nil {
 		return r, usagef("%w", err)
 	}
 	id, err := identity(cmd)
@@ -100,20 +95,16 @@ func rebuildFromFlags(cmd *cobra.Command) (r admin.Rebuild, err error) {
 	return r, nil
 }
 
-func printRebuilt(cmd *cobra.Command, done admin.Rebuilt) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+func printRebuilt(cmd *invocation, done admin.Rebuilt) error {
+	if cmd.wantsJSON() {
 		return printObject(cmd, done)
 	}
-	out, args := cmd.OutOrStdout(), metadataArgs(metadataAddress(cmd))+sameTLS(cmd)
+	out, args := cmd.stdout, metadataArgs(metadataAddress(cmd))+sameTLS(cmd)
 	if done.Existed {
 		_, err := fmt.Fprintf(out, "the metadata has this cluster already, so nothing was changed. If it is an old copy: waltz cluster update-metadata %s\n", args)
 		return err
 	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newTable(out)
 	fmt.Fprintln(w, "partition\tlast\treplicas")
 	for _, p := range done.Partitions {
 		fmt.Fprintf(w, "%d\t%d\t%s\n", p.Partition, p.Last, names(p.Members))
@@ -133,6 +124,6 @@ func printRebuilt(cmd *cobra.Command, done admin.Rebuilt) error {
 	if done.Done {
 		what = "the metadata is rebuilt. Start the servers, and then: waltz cluster status " + args
 	}
-	_, err = fmt.Fprintf(out, "cluster %s, %s, %s each: %s\n", done.ClusterKey, counted(len(done.Partitions), "partition"), counted(done.Replicas, "replica"), what)
+	_, err := fmt.Fprintf(out, "cluster %s, %s, %s each: %s\n", done.ClusterKey, counted(len(done.Partitions), "partition"), counted(done.Replicas, "replica"), what)
 	return err
 }

@@ -10,8 +10,14 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
-func newClusterRecover() *cobra.Command {
-	cmd := &cobra.Command{
+type clusterRecoverFlags struct {
+	options   admin.Recover
+	partition string
+}
+
+func newClusterRecover() *command {
+	var flags clusterRecoverFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "force-recover",
 		Short: "Give up a majority of replicas that is permanently lost, and continue with the rest",
 		Long: `Use this command only if the disks of a majority of a partition's replicas are destroyed.
@@ -34,13 +40,12 @@ then on what was given up.`,
 		Example: `  waltz cluster force-recover --server 10.0.0.1:7171 --partition 3
   waltz cluster force-recover --server 10.0.0.1:7171 --partition 3 --accept-data-loss`,
 		Args: cobra.NoArgs,
-		RunE: runClusterRecover,
-	}
+	})
 	operatorFlags(cmd)
-	cmd.Flags().String("partition", "", "partition, from 0")
-	cmd.Flags().Bool("accept-data-loss", false, "do it, although transactions may be lost")
-	cmd.Flags().String("keep", "", "storage node whose replica to keep (default: the one that has the most)")
-	cmd.Flags().StringSlice("lost", nil, "storage nodes that give no answer and whose disks are destroyed, s1,s2,...")
+	cmd.Flags().StringVar(&flags.partition, "partition", "", "partition, from 0")
+	cmd.Flags().BoolVar(&flags.options.Accept, "accept-data-loss", false, "do it, although transactions may be lost")
+	cmd.Flags().StringVar(&flags.options.Keep, "keep", "", "storage node whose replica to keep (default: the one that has the most)")
+	cmd.Flags().StringSliceVar(&flags.options.Lost, "lost", nil, "storage nodes that give no answer and whose disks are destroyed, s1,s2,...")
 	need(cmd, "partition")
 	return cmd
 }
@@ -60,19 +65,13 @@ type recovered struct {
 	Replicas  []admin.Replica `json:"replicas"`
 }
 
-func runClusterRecover(cmd *cobra.Command, _ []string) error {
-	p, err := neededPartition(cmd)
+func (flags *clusterRecoverFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	p, err := neededPartition(flags.partition)
 	if err != nil {
 		return err
 	}
-	how := admin.Recover{Keep: cmd.Flag("keep").Value.String()}
-	if how.Accept, err = cmd.Flags().GetBool("accept-data-loss"); err != nil {
-		return err
-	}
-	if how.Lost, err = cmd.Flags().GetStringSlice("lost"); err != nil {
-		return err
-	}
-	return operate(cmd, func(ctx context.Context, o admin.Operator) error {
+	how := flags.options
+	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
 		r, err := o.ForceRecover(ctx, p, how)
 		if r.Recovery.Kept == "" {
 			return err
@@ -84,18 +83,14 @@ func runClusterRecover(cmd *cobra.Command, _ []string) error {
 	})
 }
 
-func printRecovery(cmd *cobra.Command, r admin.Report) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
+func printRecovery(cmd *invocation, r admin.Report) error {
 	is := r.Recovery
-	if f == "json" {
+	if cmd.wantsJSON() {
 		return printObject(cmd, recovered{
 			int(r.Partition), r.Done, is.Kept, int64(is.Last), int64(is.LastStamp), int64(is.Installed), int64(is.Opened), int64(is.Session), is.Gone, r.Losses, r.Replicas,
 		})
 	}
-	out, would := cmd.OutOrStdout(), "would keep"
+	out, would := cmd.stdout, "would keep"
 	if r.Done {
 		would = "keeps"
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,8 +17,9 @@ import (
 	"github.com/waltz-log/waltz/internal/text/shell"
 )
 
-func newClusterRetention() *cobra.Command {
-	cmd := &cobra.Command{
+func newClusterRetention() *command {
+	var flags retentionFlags
+	cmd := newCommand(flags.runClusterRetention, &cobra.Command{
 		Use:   "retention",
 		Short: "Show or change how much of the log the storage nodes keep",
 		Long: `Show or change how much of the log the storage nodes keep, and where its archive is.
@@ -43,11 +43,10 @@ Every server must reach the archive.`,
   waltz cluster retention --zk 10.0.0.1:2181 --retention none
   waltz cluster retention --zk 10.0.0.1:2181 --drop-earlier`,
 		Args: cobra.NoArgs,
-		RunE: runClusterRetention,
-	}
+	})
 	operatorFlags(cmd)
-	retentionFlags(cmd, "no change")
-	earlierFlags(cmd)
+	flags.addRetentionFlags(cmd, "no change")
+	flags.addEarlierFlags(cmd)
 	return cmd
 }
 
@@ -66,16 +65,12 @@ type retainedPartition struct {
 	WaitsFor      string        `json:"trim_waits_for"`
 }
 
-func runClusterRetention(cmd *cobra.Command, _ []string) error {
-	r, err := retentionRequest(cmd)
+func (flags *retentionFlags) runClusterRetention(ctx context.Context, cmd *invocation, _ []string) error {
+	r, err := flags.retentionRequest(cmd)
 	if err != nil {
 		return err
 	}
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	return operate(cmd, func(ctx context.Context, o admin.Operator) error {
+	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
 		var warnings []string
 		if r != (retention.Request{}) {
 			if warnings, err = o.SetRetention(ctx, r); err != nil {
@@ -90,10 +85,10 @@ func runClusterRetention(cmd *cobra.Command, _ []string) error {
 			return err
 		}
 		report := newRetentionReport(s, warnings)
-		if f == "json" {
+		if cmd.wantsJSON() {
 			return printObject(cmd, report)
 		}
-		return report.print(cmd.OutOrStdout())
+		return report.print(cmd.stdout)
 	})
 }
 
@@ -162,7 +157,7 @@ func newRetentionReport(s admin.Status, warnings []string) retentionReport {
 }
 
 func (r retentionReport) print(out io.Writer) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newTable(out)
 	fmt.Fprintf(w, "retention\t%s\n", r.Limit())
 	if r.Archive == "" {
 		r.Archive = retention.None

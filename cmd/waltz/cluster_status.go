@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,8 +16,11 @@ import (
 	"github.com/waltz-log/waltz/internal/text/bytesize"
 )
 
-func newClusterStatus() *cobra.Command {
-	cmd := &cobra.Command{
+type clusterStatusFlags struct{ partitions []int32 }
+
+func newClusterStatus() *command {
+	var flags clusterStatusFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "status",
 		Short: "Show the storage nodes, servers and partitions of a cluster, and what to do if something is wrong",
 		Long: `Show the storage nodes, servers and partitions of a cluster. If something is wrong, the
@@ -50,20 +52,15 @@ decide whether a process may stop, use waltz cluster can-stop.`,
   waltz cluster status --server 10.0.0.1:7171 --partition 3 --output json
   waltz cluster status --metadata file:///var/lib/waltz/metadata`,
 		Args: cobra.NoArgs,
-		RunE: runClusterStatus,
-	}
+	})
 	operatorFlags(cmd)
-	cmd.Flags().Int32Slice("partition", nil, "partitions to show, from 0 (default: all)")
+	cmd.Flags().Int32SliceVar(&flags.partitions, "partition", nil, "partitions to show, from 0 (default: all)")
 	return cmd
 }
 
-func runClusterStatus(cmd *cobra.Command, _ []string) error {
-	partitions, err := wantedPartitions(cmd)
-	if err != nil {
-		return err
-	}
-	return operate(cmd, func(ctx context.Context, o admin.Operator) error {
-		s, err := o.Survey(ctx, partitions)
+func (flags *clusterStatusFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
+		s, err := o.Survey(ctx, wantedPartitions(flags.partitions))
 		if err != nil {
 			return err
 		}
@@ -90,15 +87,11 @@ func unavailable(s admin.Status) error {
 	return fmt.Errorf("unavailable partitions: %v", all)
 }
 
-func printStatus(cmd *cobra.Command, s admin.Diagnosis) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+func printStatus(cmd *invocation, s admin.Diagnosis) error {
+	if cmd.wantsJSON() {
 		return printObject(cmd, s)
 	}
-	out := cmd.OutOrStdout()
+	out := cmd.stdout
 	fmt.Fprintf(out, "cluster %s (%s): %s, %s each\n", s.ClusterName, s.ClusterKey, counted(s.Partitions, "partition"), counted(s.Replicas, "replica"))
 	if s.Retention != nil {
 		fmt.Fprintf(out, "%s; details: %s\n", s.Retention, clusterCommand(cmd, "retention"))
@@ -117,13 +110,13 @@ func printStatus(cmd *cobra.Command, s admin.Diagnosis) error {
 	if err := printPartitions(out, s.States); err != nil {
 		return err
 	}
-	if cmd.Flag("partition").Changed {
+	if cmd.given("partition") {
 		fmt.Fprintln(out)
 		if err := printReplicasOf(out, s.States); err != nil {
 			return err
 		}
 	}
-	printProblems(cmd, s)
+	printProblems(cmd.stdout, s)
 	printOld(cmd, s.States)
 	if len(s.Warnings) > 0 {
 		fmt.Fprintln(out)
@@ -131,14 +124,14 @@ func printStatus(cmd *cobra.Command, s admin.Diagnosis) error {
 	for _, warning := range s.Warnings {
 		fmt.Fprintln(out, "warning:", warning)
 	}
-	_, err = fmt.Fprintf(out, "\nhealth: %s\n", s.Health)
+	_, err := fmt.Fprintf(out, "\nhealth: %s\n", s.Health)
 	return err
 }
 
 // printOld says which partitions have metadata that is older than the storages, and what
 // to do.
-func printOld(cmd *cobra.Command, states []admin.PartitionState) {
-	out, some := cmd.OutOrStdout(), false
+func printOld(cmd *invocation, states []admin.PartitionState) {
+	out, some := cmd.stdout, false
 	for _, p := range states {
 		if p.Old != "" {
 			fmt.Fprintf(out, "\npartition %d: %s\n", p.Partition, p.Old)
@@ -151,7 +144,7 @@ func printOld(cmd *cobra.Command, states []admin.PartitionState) {
 }
 
 func printStorages(out io.Writer, storages []admin.StorageStatus) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newTable(out)
 	fmt.Fprintln(w, "storage\tgroup\taddress\tstate\treplicas\thealth\tprotocol\trelease\troom")
 	for _, one := range storages {
 		room := "-"
@@ -168,7 +161,7 @@ func printServers(out io.Writer, servers, stopped []admin.ServerStatus) error {
 	if len(servers)+len(stopped) == 0 {
 		return nil
 	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newTable(out)
 	fmt.Fprintln(w, "server\taddress\tpartitions\thealth\tprotocol\trelease")
 	for _, one := range servers {
 		health := soundOrNot(one.Problem + one.Unable)
@@ -194,7 +187,7 @@ func versionColumns(v version.Version) string {
 
 // printPartitions prints one line for each partition, since a cluster can have thousands.
 func printPartitions(out io.Writer, states []admin.PartitionState) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newTable(out)
 	fmt.Fprintln(w, "partition\thealth\tserver\tsession\thigh_water_mark\tstorages")
 	for _, p := range states {
 		server, high := "-", "-"
@@ -225,7 +218,7 @@ func highWaterMark(l *admin.Leader) string {
 }
 
 func printReplicasOf(out io.Writer, states []admin.PartitionState) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newTable(out)
 	fmt.Fprintln(w, "partition\tstorage\trole\tinstalled\tlast\tlag\thealth")
 	for _, p := range states {
 		for _, r := range p.Replicas {
@@ -248,8 +241,7 @@ func soundOrNot(problem string) string {
 
 // printProblems says what is wrong, and what to do. These are sentences, and would make
 // the tables wider than a terminal.
-func printProblems(cmd *cobra.Command, s admin.Diagnosis) {
-	out := cmd.OutOrStdout()
+func printProblems(out io.Writer, s admin.Diagnosis) {
 	if len(s.Problems) > 0 {
 		fmt.Fprintln(out)
 	}

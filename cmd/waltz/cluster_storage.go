@@ -9,15 +9,12 @@ import (
 	"github.com/waltz-log/waltz/metadata"
 )
 
-func newClusterStorage() *cobra.Command {
-	cmd := &cobra.Command{
+func newClusterStorage() *command {
+	return newGroup(&cobra.Command{
 		Use:     "storage",
 		Short:   "Add, drain, remove and list storage nodes",
 		Example: "  waltz cluster storage add --server 10.0.0.1:7171 s4=10.0.0.4:7272/rack1",
-	}
-	asGroup(cmd)
-	cmd.AddCommand(newClusterStorageAdd(), newClusterStorageDrain(), newClusterStorageRemove(), newClusterStorageList())
-	return cmd
+	}, newClusterStorageAdd(), newClusterStorageDrain(), newClusterStorageRemove(), newClusterStorageList())
 }
 
 // storageResult is what a change of a storage prints.
@@ -27,8 +24,11 @@ type storageResult struct {
 	Replicas int    `json:"replicas"` // number of partitions with a replica on it
 }
 
-func newClusterStorageAdd() *cobra.Command {
-	cmd := &cobra.Command{
+type clusterStorageAddFlags struct{ update bool }
+
+func newClusterStorageAdd() *command {
+	var flags clusterStorageAddFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "add NAME=HOST:PORT[/GROUP]",
 		Short: "Add a storage node to the cluster",
 		Long: `Add a storage node to the cluster. Start it first, with the same name (waltz storage run).
@@ -40,30 +40,27 @@ its disk.`,
 		Example: `  waltz cluster storage add --server 10.0.0.1:7171 s4=10.0.0.4:7272/rack1
   waltz cluster storage add --server 10.0.0.1:7171 --update s4=10.0.0.9:7272`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			s, err := parseStorage(args[0])
-			if err != nil {
-				return err
-			}
-			update, err := cmd.Flags().GetBool("update")
-			if err != nil {
-				return err
-			}
-			return operate(cmd, func(ctx context.Context, o admin.Operator) error {
-				if err := o.PutStorage(ctx, s, update); err != nil {
-					return err
-				}
-				return printStorage(ctx, cmd, o, s.Name)
-			})
-		},
-	}
+	})
 	operatorFlags(cmd)
-	cmd.Flags().Bool("update", false, "change a storage node that the cluster has already")
+	cmd.Flags().BoolVar(&flags.update, "update", false, "change a storage node that the cluster has already")
 	return cmd
 }
 
+func (flags *clusterStorageAddFlags) run(ctx context.Context, cmd *invocation, args []string) error {
+	s, err := parseStorage(args[0])
+	if err != nil {
+		return err
+	}
+	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
+		if err := o.PutStorage(ctx, s, flags.update); err != nil {
+			return err
+		}
+		return printStorage(ctx, cmd, o, s.Name)
+	})
+}
+
 // printStorage prints one storage as it is now.
-func printStorage(ctx context.Context, cmd *cobra.Command, o admin.Operator, name string) error {
+func printStorage(ctx context.Context, cmd *invocation, o admin.Operator, name string) error {
 	s, err := o.Status(ctx, nil)
 	if err != nil {
 		return err
@@ -76,82 +73,80 @@ func printStorage(ctx context.Context, cmd *cobra.Command, o admin.Operator, nam
 	return printObject(cmd, storageResult{Storage: name, State: "removed"})
 }
 
-func newClusterStorageDrain() *cobra.Command {
-	cmd := &cobra.Command{
+type clusterStorageDrainFlags struct{ undo bool }
+
+func newClusterStorageDrain() *command {
+	var flags clusterStorageDrainFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "drain NAME",
 		Short: "Mark a storage node to be emptied; then waltz cluster rebalance moves its replicas",
 		Example: `  waltz cluster storage drain --server 10.0.0.1:7171 s2
   waltz cluster storage drain --server 10.0.0.1:7171 --undo s2`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			undo, err := cmd.Flags().GetBool("undo")
-			if err != nil {
-				return err
-			}
-			return operate(cmd, func(ctx context.Context, o admin.Operator) error {
-				n, err := o.DrainStorage(ctx, args[0], undo)
-				if err != nil {
-					return err
-				}
-				state := metadata.Draining
-				if undo {
-					state = metadata.InService
-				}
-				return printObject(cmd, storageResult{args[0], string(state), n})
-			})
-		},
-	}
+	})
 	operatorFlags(cmd)
-	cmd.Flags().Bool("undo", false, "let the storage node have replicas again")
+	cmd.Flags().BoolVar(&flags.undo, "undo", false, "let the storage node have replicas again")
 	return cmd
 }
 
-func newClusterStorageRemove() *cobra.Command {
-	cmd := &cobra.Command{
+func (flags *clusterStorageDrainFlags) run(ctx context.Context, cmd *invocation, args []string) error {
+	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
+		n, err := o.DrainStorage(ctx, args[0], flags.undo)
+		if err != nil {
+			return err
+		}
+		state := metadata.Draining
+		if flags.undo {
+			state = metadata.InService
+		}
+		return printObject(cmd, storageResult{args[0], string(state), n})
+	})
+}
+
+func newClusterStorageRemove() *command {
+	cmd := newCommand(runClusterStorageRemove, &cobra.Command{
 		Use:   "remove NAME",
 		Short: "Remove an empty storage node from the cluster",
 		Long: `Remove a storage node from the cluster. First drain it, and wait until no partition uses
 it any more. Until then, the command refuses. The files on the storage node's disk stay.`,
 		Example: "  waltz cluster storage remove --server 10.0.0.1:7171 s2",
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return operate(cmd, func(ctx context.Context, o admin.Operator) error {
-				if err := o.RemoveStorage(ctx, args[0]); err != nil {
-					return err
-				}
-				return printObject(cmd, storageResult{Storage: args[0], State: "removed"})
-			})
-		},
-	}
+	})
 	operatorFlags(cmd)
 	return cmd
 }
 
-func newClusterStorageList() *cobra.Command {
-	cmd := &cobra.Command{
+func runClusterStorageRemove(ctx context.Context, cmd *invocation, args []string) error {
+	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
+		if err := o.RemoveStorage(ctx, args[0]); err != nil {
+			return err
+		}
+		return printObject(cmd, storageResult{Storage: args[0], State: "removed"})
+	})
+}
+
+func newClusterStorageList() *command {
+	cmd := newCommand(runClusterStorageList, &cobra.Command{
 		Use:     "list",
 		Short:   "List the storage nodes, their failure domains, and whether they answer",
 		Example: "  waltz cluster storage list --server 10.0.0.1:7171 --output json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return operate(cmd, func(ctx context.Context, o admin.Operator) error {
-				s, err := o.Status(ctx, nil)
-				if err != nil {
-					return err
-				}
-				f, err := format(cmd)
-				if err != nil {
-					return err
-				}
-				if f == "json" {
-					return printObject(cmd, struct {
-						Storages []admin.StorageStatus `json:"storages"`
-					}{s.Storages})
-				}
-				return printStorages(cmd.OutOrStdout(), s.Storages)
-			})
-		},
-	}
+	})
 	operatorFlags(cmd)
 	return cmd
+}
+
+func runClusterStorageList(ctx context.Context, cmd *invocation, _ []string) error {
+	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
+		s, err := o.Status(ctx, nil)
+		if err != nil {
+			return err
+		}
+		if cmd.wantsJSON() {
+			return printObject(cmd, struct {
+				Storages []admin.StorageStatus `json:"storages"`
+			}{s.Storages})
+		}
+		return printStorages(cmd.stdout, s.Storages)
+	})
 }

@@ -18,7 +18,7 @@ func up(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: up NAME ARG...")
 	}
 	p := &devProcess{exited: make(chan struct{})}
-	p.cmd = command(ts, append(args[1:], "--output", "json", "--log-level", "error")...)
+	p.cmd = scriptCommand(ts, append(args[1:], "--output", "json", "--log-level", "error")...)
 	p.cmd.Stderr = os.Stderr
 	out, err := p.cmd.StdoutPipe()
 	ts.Check(err)
@@ -44,7 +44,7 @@ func start(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: start NAME ARG...")
 	}
-	p := &devProcess{exited: make(chan struct{}), cmd: command(ts, append(args[1:], "--log-level", "error")...)}
+	p := &devProcess{exited: make(chan struct{}), cmd: scriptCommand(ts, append(args[1:], "--log-level", "error")...)}
 	ts.Check(p.cmd.Start())
 	go func() {
 		p.err = p.cmd.Wait()

@@ -11,8 +11,14 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
-func newClusterUpdate() *cobra.Command {
-	cmd := &cobra.Command{
+type clusterUpdateFlags struct {
+	options    admin.Update
+	partitions []int32
+}
+
+func newClusterUpdate() *command {
+	var flags clusterUpdateFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "update-metadata",
 		Short: "Update metadata that is older than the storage nodes",
 		Long: `Update metadata that is older than the storage nodes. It came from a backup, or it is a
@@ -31,28 +37,18 @@ If there is no copy of the metadata, use waltz cluster rebuild-metadata.`,
 		Example: `  waltz cluster update-metadata --server 10.0.0.1:7171
   waltz cluster update-metadata --server 10.0.0.1:7171 --lost s3 --accept-data-loss`,
 		Args: cobra.NoArgs,
-		RunE: runClusterUpdate,
-	}
+	})
 	operatorFlags(cmd)
-	cmd.Flags().Int32Slice("partition", nil, "partitions to update, from 0 (default: all)")
-	cmd.Flags().Bool("accept-data-loss", false, "do it also where transactions may be lost")
-	cmd.Flags().StringSlice("lost", nil, "storage nodes that give no answer and whose disks are destroyed, s1,s2,...")
+	cmd.Flags().Int32SliceVar(&flags.partitions, "partition", nil, "partitions to update, from 0 (default: all)")
+	cmd.Flags().BoolVar(&flags.options.Accept, "accept-data-loss", false, "do it also where transactions may be lost")
+	cmd.Flags().StringSliceVar(&flags.options.Lost, "lost", nil, "storage nodes that give no answer and whose disks are destroyed, s1,s2,...")
 	return cmd
 }
 
-func runClusterUpdate(cmd *cobra.Command, _ []string) error {
-	partitions, err := wantedPartitions(cmd)
-	if err != nil {
-		return err
-	}
-	how := admin.Update{Partitions: partitions}
-	if how.Accept, err = cmd.Flags().GetBool("accept-data-loss"); err != nil {
-		return err
-	}
-	if how.Lost, err = cmd.Flags().GetStringSlice("lost"); err != nil {
-		return err
-	}
-	return operate(cmd, func(ctx context.Context, o admin.Operator) error {
+func (flags *clusterUpdateFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	how := flags.options
+	how.Partitions = wantedPartitions(flags.partitions)
+	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
 		all, err := o.UpdateMetadata(ctx, how)
 		if err != nil && len(all) == 0 {
 			return err
@@ -66,12 +62,11 @@ func runClusterUpdate(cmd *cobra.Command, _ []string) error {
 
 // wantedPartitions returns the partitions that --partition names. If it returns none, the
 // command is for all partitions.
-func wantedPartitions(cmd *cobra.Command) (all []txn.Partition, err error) {
-	wanted, err := cmd.Flags().GetInt32Slice("partition")
+func wantedPartitions(wanted []int32) (all []txn.Partition) {
 	for _, p := range wanted {
 		all = append(all, txn.Partition(p))
 	}
-	return all, err
+	return all
 }
 
 // updated is what update-metadata prints.
@@ -79,15 +74,11 @@ type updated struct {
 	Partitions []admin.Updated `json:"partitions"`
 }
 
-func printUpdated(cmd *cobra.Command, all []admin.Updated) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+func printUpdated(cmd *invocation, all []admin.Updated) error {
+	if cmd.wantsJSON() {
 		return printObject(cmd, updated{all})
 	}
-	out := cmd.OutOrStdout()
+	out := cmd.stdout
 	if len(all) == 0 {
 		fmt.Fprintln(out, "the metadata is up to date: nothing was changed")
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,8 +12,11 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
-func newClusterVerify() *cobra.Command {
-	cmd := &cobra.Command{
+type clusterVerifyFlags struct{ partitions []int32 }
+
+func newClusterVerify() *command {
+	var flags clusterVerifyFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "verify",
 		Short: "Check that everything in a cluster agrees, down to the bytes of the replicas",
 		Long: `Check that everything in a cluster agrees, and change nothing. Appends may continue. The
@@ -32,24 +34,19 @@ The exit code is 1 if there is a finding.`,
 		Example: `  waltz cluster verify --zk 10.0.0.1:2181
   waltz cluster verify --server 10.0.0.1:7171 --partition 3 --output json`,
 		Args: cobra.NoArgs,
-		RunE: runClusterVerify,
-	}
+	})
 	operatorFlagsFor(cmd, verifyMax)
-	cmd.Flags().Int32Slice("partition", nil, "partitions to verify, from 0 (default: all)")
+	cmd.Flags().Int32SliceVar(&flags.partitions, "partition", nil, "partitions to verify, from 0 (default: all)")
 	return cmd
 }
 
 // verifyMax is the default of --timeout. Other commands have a shorter one, as they read no log.
 const verifyMax = 24 * time.Hour
 
-func runClusterVerify(cmd *cobra.Command, _ []string) error {
-	partitions, err := wantedPartitions(cmd)
-	if err != nil {
-		return err
-	}
-	return operate(cmd, func(ctx context.Context, o admin.Operator) error {
-		show, stop := statusLine(ctx, cmd.ErrOrStderr(), "asking the servers and storages")
-		v, err := admin.Verify(ctx, o, partitions, operatorArgs(cmd), func(p txn.Partition, next, last txn.ID) {
+func (flags *clusterVerifyFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
+		show, stop := statusLine(ctx, cmd.stderr, "asking the servers and storages")
+		v, err := admin.Verify(ctx, o, wantedPartitions(flags.partitions), operatorArgs(cmd), func(p txn.Partition, next, last txn.ID) {
 			show(fmt.Sprintf("partition %d: %d of %d transactions compared", p, next, last+1))
 		})
 		stop()
@@ -66,16 +63,12 @@ func runClusterVerify(cmd *cobra.Command, _ []string) error {
 	})
 }
 
-func printVerifiedCluster(cmd *cobra.Command, v admin.Verified) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+func printVerifiedCluster(cmd *invocation, v admin.Verified) error {
+	if cmd.wantsJSON() {
 		return printObject(cmd, v)
 	}
-	out := cmd.OutOrStdout()
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	out := cmd.stdout
+	w := newTable(out)
 	fmt.Fprintln(w, "partition\ttransactions\tbytes\tequal_on")
 	for _, p := range v.Partitions {
 		fmt.Fprintf(w, "%d\t%d\t%d\t%s\n", p.Partition, p.Transactions, p.Bytes, names(p.Storages))

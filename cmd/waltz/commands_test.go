@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 )
 
@@ -17,7 +16,7 @@ import (
 func TestEveryCommandTellsWhetherItSucceeded(t *testing.T) {
 	t.Parallel()
 	alone := []string{"waltz certs", "waltz cluster create", "waltz migrate sql", "waltz sink schema", "waltz token", "waltz version"} // need no server
-	eachCommand(newRoot(), func(cmd *cobra.Command) {
+	eachCommand(newRoot(), func(cmd *command) {
 		name := cmd.CommandPath()
 		if cmd.HasSubCommands() || strings.Contains(name, "completion") || strings.Contains(name, "help") {
 			return

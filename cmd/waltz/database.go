@@ -5,9 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"io"
 	"time"
-
-	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/base/usage"
@@ -18,8 +17,8 @@ import (
 )
 
 // dbFlags are the flags of every command that talks to a database.
-func dbFlags(cmd *cobra.Command) {
-	cmd.Flags().String("db", "", "database: sqlite://file, postgres://user:pw@host/db or mysql://user:pw@host:port/db")
+func dbFlags(cmd *command) {
+	cmd.Flags().StringVar(&cmd.db, "db", "", "database: sqlite://file, postgres://user:pw@host/db or mysql://user:pw@host:port/db")
 	need(cmd, "db")
 }
 
@@ -49,19 +48,19 @@ const (
 
 // connectDB returns an error if the database does not answer. It does not connect to
 // SQLite: that has no server, and the connection would create the file.
-func connectDB(cmd *cobra.Command, addr string) error {
+func connectDB(ctx context.Context, stderr io.Writer, addr string) error {
 	db, dialect, err := openDB(addr)
 	if err != nil {
 		return err
 	}
 	if dialect != migrations.SQLite {
-		err = awaitAnswer(cmd, db, safeurl.Show(addr), answerLate, answerMax)
+		err = awaitAnswer(ctx, stderr, db, safeurl.Show(addr), answerLate, answerMax)
 	}
 	return errors.Join(err, db.Close())
 }
 
-func awaitAnswer(cmd *cobra.Command, db *sql.DB, where string, late, most time.Duration) error {
-	ctx, cancel := context.WithTimeout(cmd.Context(), most)
+func awaitAnswer(ctx context.Context, stderr io.Writer, db *sql.DB, where string, late, most time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
 	answered := make(chan error, 1)
 	go func() { answered <- db.PingContext(ctx) }()
@@ -70,7 +69,7 @@ func awaitAnswer(cmd *cobra.Command, db *sql.DB, where string, late, most time.D
 		return err
 	case <-time.After(late):
 	}
-	fmt.Fprintf(cmd.ErrOrStderr(), "waiting for %s to answer: it may be busy, or another kind of server\n", where)
+	fmt.Fprintf(stderr, "waiting for %s to answer: it may be busy, or another kind of server\n", where)
 	err := <-answered
 	if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		return fmt.Errorf("%s gave no answer within %s: check that the port is that of this kind of database (%w)", where, most, err)

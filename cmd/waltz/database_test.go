@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 )
 
@@ -20,10 +19,7 @@ func TestSilentDatabase(t *testing.T) {
 		db, _, err := openDB(scheme + "://u:p@" + l.Addr().String() + "/db")
 		require.NoError(t, err)
 		var stderr bytes.Buffer
-		cmd := &cobra.Command{}
-		cmd.SetErr(&stderr)
-		cmd.SetContext(t.Context())
-		err = awaitAnswer(cmd, db, "the bank", time.Millisecond, 100*time.Millisecond)
+		err = awaitAnswer(t.Context(), &stderr, db, "the bank", time.Millisecond, 100*time.Millisecond)
 		require.ErrorContains(t, err, "the bank gave no answer within 100ms: check that the port")
 		require.Equal(t, "waiting for the bank to answer: it may be busy, or another kind of server\n", stderr.String())
 		require.NoError(t, db.Close())

@@ -2,8 +2,10 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,8 +17,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newDead() *cobra.Command {
-	cmd := &cobra.Command{
+func newDead() *command {
+	return newGroup(&cobra.Command{
 		Use:   "dead",
 		Short: "List, retry and discard transactions that could not be applied",
 		Long: `A dead letter is a transaction that an applier could not apply because of its data. With
@@ -27,108 +29,100 @@ or discarded each dead letter.
 A service is a view. The commands also find its later versions, in the schemas, databases
 or files whose names end in _v2, _v3 and so on.`,
 		Example: "  waltz dead list --db postgres://app@localhost/app",
-	}
-	asGroup(cmd)
-	cmd.AddCommand(newDeadList(), newDeadShow(), newDeadRetry(), newDeadDiscard())
-	return cmd
+	}, newDeadList(), newDeadShow(), newDeadRetry(), newDeadDiscard())
 }
 
 // openLetters opens the dead letters of the database that --db names, and of its services' later versions.
-func openLetters(cmd *cobra.Command) (*servicedb.Letters, error) {
-	addr := cmd.Flag("db").Value.String()
-	if err := connectDB(cmd, addr); err != nil {
+func openLetters(ctx context.Context, cmd *invocation) (*servicedb.Letters, error) {
+	if err := connectDB(ctx, cmd.stderr, cmd.db); err != nil {
 		return nil, err
 	}
-	letters, err := servicedb.OpenLetters(cmd.Context(), addr)
+	letters, err := servicedb.OpenLetters(ctx, cmd.db)
 	if err != nil {
-		return nil, cmp.Or(mustExist(addr, viewdb.MigrateUp(addr)), blameSchema(cmd.Context(), addr, err))
+		return nil, cmp.Or(mustExist(cmd.db, viewdb.MigrateUp(cmd.db)), blameSchema(ctx, cmd.db, err))
 	}
-	printSkipped(cmd, letters.Skipped)
+	printSkipped(cmd.stderr, letters.Skipped)
 	return letters, nil
 }
 
 // deadFlags are the flags that select the views that a command is about.
-func deadFlags(cmd *cobra.Command) {
+type deadFlags struct {
+	view      string
+	version   int
+	partition int
+	id        int64
+}
+
+func (flags *deadFlags) addDeadFlags(cmd *command) {
 	dbFlags(cmd)
 	f := cmd.Flags()
-	f.String("view", "", "name of the view (default: all)")
-	f.Int("version", 0, "version of the view, or Version of the service (default: all)")
-	f.Int("partition", -1, "partition (default: all)")
+	f.StringVar(&flags.view, "view", "", "name of the view (default: all)")
+	f.IntVar(&flags.version, "version", 0, "version of the view, or Version of the service (default: all)")
+	f.IntVar(&flags.partition, "partition", -1, "partition (default: all)")
 }
 
 // onLetters calls do with the dead letters that the flags select. rows has one entry for
 // each partition of each view.
-func onLetters(cmd *cobra.Command, do func(db *servicedb.Letters, rows []driver.Row) error) error {
-	db, err := openLetters(cmd)
+func (flags *deadFlags) onLetters(ctx context.Context, cmd *invocation, do func(db *servicedb.Letters, rows []driver.Row) error) error {
+	db, err := openLetters(ctx, cmd)
 	if err != nil {
 		return err
 	}
-	rows, err := selected(cmd, db)
+	rows, err := flags.selected(ctx, cmd, db)
 	if err == nil {
 		err = do(db, rows)
 	}
-	return errors.Join(blameSchema(cmd.Context(), cmd.Flag("db").Value.String(), err), db.Close())
+	return errors.Join(blameSchema(ctx, cmd.db, err), db.Close())
 }
 
 // listCommand returns the command that lists the dead letters of the database that cmd was
 // asked about. It has no password.
-func listCommand(cmd *cobra.Command) string {
-	return "waltz dead list" + sameFlag(cmd, "db")
+func listCommand(cmd *invocation) string {
+	return "waltz dead list" + sameFlag("db", cmd.db)
 }
 
-func selected(cmd *cobra.Command, db *servicedb.Letters) ([]driver.Row, error) {
-	f := cmd.Flags()
-	version, err := f.GetInt("version")
-	if err != nil {
-		return nil, err
-	}
-	partition, err := f.GetInt("partition")
-	if err != nil {
-		return nil, err
-	}
-	name := f.Lookup("view").Value.String()
-	all, err := db.Rows(cmd.Context(), name)
+func (flags *deadFlags) selected(ctx context.Context, cmd *invocation, db *servicedb.Letters) ([]driver.Row, error) {
+	all, err := db.Rows(ctx, flags.view)
 	if err != nil {
 		return nil, err
 	}
 	var rows, stored []driver.Row
 	for _, r := range all {
-		if partition >= 0 && int(r.Partition) != partition {
+		if flags.partition >= 0 && int(r.Partition) != flags.partition {
 			continue
 		}
-		if version == 0 || r.Version == version {
+		if flags.version == 0 || r.Version == flags.version {
 			rows = append(rows, r)
-		} else if was, later := db.Stored(r.Ref); was == version && !later {
+		} else if was, later := db.Stored(r.Ref); was == flags.version && !later {
 			stored = append(stored, r)
 		}
 	}
 	if len(rows) == 0 { // with the address of a service's later version, --version 1 has always meant that one
 		rows = stored
 	}
-	if len(rows) == 0 && (name != "" || version != 0 || partition >= 0) {
+	if len(rows) == 0 && (flags.view != "" || flags.version != 0 || flags.partition >= 0) {
 		return nil, fmt.Errorf("the database has no such view or partition; to see what there is: %s", listCommand(cmd))
 	}
 	return rows, nil
 }
 
 // onLetter calls do with the letter that --id names.
-func onLetter(cmd *cobra.Command, do func(db driver.Letters, r driver.Row, id waltz.ID) error) error {
-	id, err := letterID(cmd)
-	if err != nil {
+func (flags *deadFlags) onLetter(ctx context.Context, cmd *invocation, do func(db driver.Letters, r driver.Row, id waltz.ID) error) error {
+	if err := checkID(cmd, flags.id); err != nil {
 		return err
 	}
-	return onLetters(cmd, func(db *servicedb.Letters, rows []driver.Row) error {
-		r, err := theOneWith(cmd, db, rows, waltz.ID(id))
+	return flags.onLetters(ctx, cmd, func(db *servicedb.Letters, rows []driver.Row) error {
+		r, err := theOneWith(ctx, cmd.stderr, db, rows, waltz.ID(flags.id))
 		if err != nil {
 			return err
 		}
-		return do(db, r, waltz.ID(id))
+		return do(db, r, waltz.ID(flags.id))
 	})
 }
 
 // theOneWith is like theOne, but prefers the database that --db names to the later versions of its
 // services. It reports those that have a dead letter with the ID.
-func theOneWith(cmd *cobra.Command, db *servicedb.Letters, rows []driver.Row, id waltz.ID) (driver.Row, error) {
+func theOneWith(ctx context.Context, stderr io.Writer, db *servicedb.Letters, rows []driver.Row, id waltz.ID) (driver.Row, error) {
 	var named, later []driver.Row
 	for _, r := range rows {
 		if _, is := db.Stored(r.Ref); is {
@@ -141,12 +135,12 @@ func theOneWith(cmd *cobra.Command, db *servicedb.Letters, rows []driver.Row, id
 		return theOne(rows)
 	}
 	for _, r := range later {
-		l, found, err := servicedb.ReadLetter(cmd.Context(), db, r.Ref, id, false)
+		l, found, err := servicedb.ReadLetter(ctx, db, r.Ref, id, false)
 		if err != nil {
 			return r, err
 		}
 		if found && l.State != applier.LetterDiscarded {
-			fmt.Fprintf(cmd.ErrOrStderr(), "this is about version %d of %s; for the dead letter %d of %s version %d, add --version %[5]d\n",
+			fmt.Fprintf(stderr, "this is about version %d of %s; for the dead letter %d of %s version %d, add --version %[5]d\n",
 				named[0].Version, named[0].Name, id, r.Name, r.Version)
 		}
 	}
@@ -183,18 +177,14 @@ func telling(rows []driver.Row) string {
 	return strings.Join(flags, " and ")
 }
 
-func idFlag(cmd *cobra.Command) {
-	cmd.Flags().Int64("id", -1, "ID of the transaction")
+func (flags *deadFlags) addIDFlag(cmd *command) {
+	cmd.Flags().Int64Var(&flags.id, "id", -1, "ID of the transaction")
 }
 
-// letterID returns --id, or -1 if it was not given.
-func letterID(cmd *cobra.Command) (int64, error) {
-	id, err := cmd.Flags().GetInt64("id")
-	if err != nil {
-		return 0, err
+// checkID checks the value of --id, which is -1 if it was not given.
+func checkID(cmd *invocation, id int64) error {
+	if id < 0 && cmd.given("id") {
+		return usagef("--id %d: transaction IDs start at 0", id)
 	}
-	if id < 0 && cmd.Flags().Changed("id") {
-		return 0, usagef("--id %d: transaction IDs start at 0", id)
-	}
-	return id, nil
+	return nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
@@ -11,8 +12,14 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newDeadDiscard() *cobra.Command {
-	cmd := &cobra.Command{
+type deadDiscardFlags struct {
+	deadFlags
+	reason string
+}
+
+func newDeadDiscard() *command {
+	var flags deadDiscardFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "discard",
 		Short: "Discard a dead letter permanently, and record why",
 		Long: `Discard a dead letter: the view will never have the effects of this transaction.
@@ -20,11 +27,10 @@ The dead letter stays in the table as a record, with the reason. It no longer ma
 view incomplete, and the transactions that were held behind it are applied.`,
 		Example: `  waltz dead discard --db sqlite:///var/tmp/view.db --view ledger --partition 0 --id 4711 --reason booked_by_hand`,
 		Args:    cobra.NoArgs,
-		RunE:    runDeadDiscard,
-	}
-	deadFlags(cmd)
-	idFlag(cmd)
-	cmd.Flags().String("reason", "", "why the dead letter is discarded; this is kept with the dead letter")
+	})
+	flags.addDeadFlags(cmd)
+	flags.addIDFlag(cmd)
+	cmd.Flags().StringVar(&flags.reason, "reason", "", "why the dead letter is discarded; this is kept with the dead letter")
 	need(cmd, "id", "reason")
 	return cmd
 }
@@ -35,15 +41,15 @@ type discardResult struct {
 	Reason        string   `json:"reason"`
 }
 
-func runDeadDiscard(cmd *cobra.Command, _ []string) error {
-	reason := strings.ToValidUTF8(cmd.Flag("reason").Value.String(), "\uFFFD")
-	return onLetter(cmd, func(db driver.Letters, r driver.Row, id waltz.ID) error {
-		found, err := db.Discard(cmd.Context(), r.Ref, id, reason, whoami())
+func (flags *deadDiscardFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	reason := strings.ToValidUTF8(flags.reason, "\uFFFD")
+	return flags.onLetter(ctx, cmd, func(db driver.Letters, r driver.Row, id waltz.ID) error {
+		found, err := db.Discard(ctx, r.Ref, id, reason, whoami())
 		if err != nil {
 			return fmt.Errorf("view %s: discard letter %d of partition %d: %w", r.Name, id, r.Partition, err)
 		}
 		if !found {
-			return servicedb.NoLetter(cmd.Context(), db, r, id)
+			return servicedb.NoLetter(ctx, db, r, id)
 		}
 		return printObject(cmd, discardResult{id, true, reason})
 	})

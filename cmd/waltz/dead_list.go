@@ -2,8 +2,8 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,8 +14,15 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newDeadList() *cobra.Command {
-	cmd := &cobra.Command{
+type deadListFlags struct {
+	deadFlags
+	discarded bool
+	limit     int
+}
+
+func newDeadList() *command {
+	var flags deadListFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "list",
 		Short: "Print which views are incomplete, and why",
 		Long: `Print which views of a database are incomplete, and their dead letters. Each one has a
@@ -27,11 +34,10 @@ state:
 		Example: `  waltz dead list --db sqlite:///var/tmp/view.db
   waltz dead list --db postgres://app@localhost/app --view ledger --output json`,
 		Args: cobra.NoArgs,
-		RunE: runDeadList,
-	}
-	deadFlags(cmd)
-	cmd.Flags().Bool("discarded", false, "also print the dead letters that were discarded")
-	cmd.Flags().Int("limit", 1000, "print at most this many dead letters")
+	})
+	flags.addDeadFlags(cmd)
+	cmd.Flags().BoolVar(&flags.discarded, "discarded", false, "also print the dead letters that were discarded")
+	cmd.Flags().IntVar(&flags.limit, "limit", 1000, "print at most this many dead letters")
 	return cmd
 }
 
@@ -80,25 +86,17 @@ func toLetterJSON(r driver.Ref, l *applier.Letter, data bool) letterJSON {
 	}
 }
 
-func runDeadList(cmd *cobra.Command, _ []string) error {
-	limit, err := cmd.Flags().GetInt("limit")
-	if err != nil {
-		return err
+func (flags *deadListFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	if flags.limit < 1 {
+		return usagef("--limit %d: want 1 or more", flags.limit)
 	}
-	discarded, err := cmd.Flags().GetBool("discarded")
-	if err != nil {
-		return err
-	}
-	if limit < 1 {
-		return usagef("--limit %d: want 1 or more", limit)
-	}
-	return onLetters(cmd, func(db *servicedb.Letters, rows []driver.Row) error {
+	return flags.onLetters(ctx, cmd, func(db *servicedb.Letters, rows []driver.Row) error {
 		out := deadResult{Views: []viewJSON{}, Letters: []letterJSON{}}
 		for _, r := range rows {
 			out.Views = append(out.Views, toViewJSON(r))
-			q := applier.LetterQuery{Discarded: discarded}
-			err := servicedb.EachLetter(cmd.Context(), db, r.Ref, q, func(l applier.Letter) bool {
-				if out.More = len(out.Letters) == limit; !out.More {
+			q := applier.LetterQuery{Discarded: flags.discarded}
+			err := servicedb.EachLetter(ctx, db, r.Ref, q, func(l applier.Letter) bool {
+				if out.More = len(out.Letters) == flags.limit; !out.More {
 					out.Letters = append(out.Letters, toLetterJSON(r.Ref, &l, false))
 				}
 				return !out.More
@@ -122,15 +120,11 @@ func toViewJSON(r driver.Row) viewJSON {
 	return v
 }
 
-func printDead(cmd *cobra.Command, out deadResult) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+func printDead(cmd *invocation, out deadResult) error {
+	if cmd.wantsJSON() {
 		return printObject(cmd, out)
 	}
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	w := newTable(cmd.stdout)
 	for _, v := range out.Views {
 		state := "complete"
 		if v.IncompleteSince != nil {

@@ -2,9 +2,11 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"math"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -13,8 +15,14 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newDeadRetry() *cobra.Command {
-	cmd := &cobra.Command{
+type deadRetryFlags struct {
+	deadFlags
+	wait time.Duration
+}
+
+func newDeadRetry() *command {
+	var flags deadRetryFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "retry",
 		Short: "Ask the view's applier to try dead letters again",
 		Long: `Ask the view's applier to try dead letters again. The command can't do it itself, because
@@ -27,44 +35,38 @@ left.`,
 		Example: `  waltz dead retry --db sqlite:///var/tmp/view.db --view ledger
   waltz dead retry --db sqlite:///var/tmp/view.db --view ledger --partition 0 --id 4711 --wait 30s`,
 		Args: cobra.NoArgs,
-		RunE: runDeadRetry,
-	}
-	deadFlags(cmd)
-	idFlag(cmd)
+	})
+	flags.addDeadFlags(cmd)
+	flags.addIDFlag(cmd)
 	cmd.Flags().Lookup("id").Usage += " (default: all)"
-	cmd.Flags().Duration("wait", 0, "how long to wait for the result (default: don't wait)")
+	cmd.Flags().DurationVar(&flags.wait, "wait", 0, "how long to wait for the result (default: don't wait)")
 	return cmd
 }
 
-func runDeadRetry(cmd *cobra.Command, _ []string) error {
-	id, err := letterID(cmd)
-	if err != nil {
+func (flags *deadRetryFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	if err := checkID(cmd, flags.id); err != nil {
 		return err
 	}
-	wait, err := cmd.Flags().GetDuration("wait")
-	if err != nil {
-		return err
+	if flags.wait < 0 {
+		return usagef("--wait %s: want 0 or more; 0 means not to wait", flags.wait)
 	}
-	if wait < 0 {
-		return usagef("--wait %s: want 0 or more; 0 means not to wait", wait)
-	}
-	return onLetters(cmd, func(db *servicedb.Letters, rows []driver.Row) error {
+	return flags.onLetters(ctx, cmd, func(db *servicedb.Letters, rows []driver.Row) error {
 		t := servicedb.LetterRetry{Letters: db, Rows: rows, Last: math.MaxInt64}
-		if id >= 0 {
-			r, err := theOneWith(cmd, db, rows, waltz.ID(id))
+		if flags.id >= 0 {
+			r, err := theOneWith(ctx, cmd.stderr, db, rows, waltz.ID(flags.id))
 			if err != nil {
 				return err
 			}
-			t = servicedb.LetterRetry{Letters: db, Rows: []driver.Row{r}, First: waltz.ID(id), Last: waltz.ID(id)}
+			t = servicedb.LetterRetry{Letters: db, Rows: []driver.Row{r}, First: waltz.ID(flags.id), Last: waltz.ID(flags.id)}
 		}
-		if err := t.Ask(cmd.Context(), whoami()); err != nil {
+		if err := t.Ask(ctx, whoami()); err != nil {
 			return err
 		}
-		if t.Result.Asked == 0 && id >= 0 {
-			return servicedb.NoLetter(cmd.Context(), db, t.Rows[0], waltz.ID(id))
+		if t.Result.Asked == 0 && flags.id >= 0 {
+			return servicedb.NoLetter(ctx, db, t.Rows[0], waltz.ID(flags.id))
 		}
-		if wait > 0 {
-			if err := t.Wait(cmd.Context(), wait); err != nil {
+		if flags.wait > 0 {
+			if err := t.Wait(ctx, flags.wait); err != nil {
 				return err
 			}
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"strings"
 
@@ -11,37 +12,35 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newDeadShow() *cobra.Command {
-	cmd := &cobra.Command{
+func newDeadShow() *command {
+	var flags deadFlags
+	cmd := newCommand(flags.runDeadShow, &cobra.Command{
 		Use:     "show",
 		Short:   "Print one dead letter with its data and the whole error",
 		Example: "  waltz dead show --db sqlite:///var/tmp/view.db --view ledger --partition 0 --id 4711",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return onLetter(cmd, func(db driver.Letters, r driver.Row, id waltz.ID) error {
-				l, found, err := servicedb.ReadLetter(cmd.Context(), db, r.Ref, id, true)
-				if err != nil {
-					return err
-				}
-				if !found {
-					return servicedb.NoLetter(cmd.Context(), db, r, id)
-				}
-				return printLetter(cmd, toLetterJSON(r.Ref, &l, true))
-			})
-		},
-	}
-	deadFlags(cmd)
-	idFlag(cmd)
+	})
+	flags.addDeadFlags(cmd)
+	flags.addIDFlag(cmd)
 	need(cmd, "id")
 	return cmd
 }
 
-func printLetter(cmd *cobra.Command, l letterJSON) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+func (flags *deadFlags) runDeadShow(ctx context.Context, cmd *invocation, _ []string) error {
+	return flags.onLetter(ctx, cmd, func(db driver.Letters, r driver.Row, id waltz.ID) error {
+		l, found, err := servicedb.ReadLetter(ctx, db, r.Ref, id, true)
+		if err != nil {
+			return err
+		}
+		if !found {
+			return servicedb.NoLetter(ctx, db, r, id)
+		}
+		return printLetter(cmd, toLetterJSON(r.Ref, &l, true))
+	})
+}
+
+func printLetter(cmd *invocation, l letterJSON) error {
+	if cmd.wantsJSON() {
 		return printObject(cmd, l)
 	}
 	record := l.recordJSON
@@ -67,7 +66,7 @@ func printLetter(cmd *cobra.Command, l letterJSON) error {
 	} {
 		// Further lines of a value are indented, so that they can't pass for other fields.
 		value := strings.ReplaceAll(fmt.Sprint(line.value), "\n", fmt.Sprintf("\n%12s ", ""))
-		if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%-12s %s\n", line.name, value); err != nil {
+		if _, err := fmt.Fprintf(cmd.stdout, "%-12s %s\n", line.name, value); err != nil {
 			return err
 		}
 	}

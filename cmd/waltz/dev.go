@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -16,8 +17,16 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
-func newDev() *cobra.Command {
-	cmd := &cobra.Command{
+type devFlags struct {
+	retentionFlags
+	httpFlags
+	limitFlags
+	options embedded.Options
+}
+
+func newDev() *command {
+	var flags devFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "dev",
 		Short: "Serve a whole log from one process and one folder",
 		Long: `Serve a whole log from one process and one folder. The log is durable, and survives
@@ -50,20 +59,18 @@ the process again.`,
   waltz dev --dir /var/tmp/waltz --retention 256MiB --archive /mnt/archive/waltz
   waltz dev --dir /var/tmp/waltz --metrics-listen 127.0.0.1:7172`,
 		Args: cobra.NoArgs,
-		RunE: runDev,
-	}
+	})
 	f := cmd.Flags()
-	f.String("dir", "", "folder of the log; it is created if it does not exist")
-	f.Int("partitions", 0, "number of partitions of a new log, by default 1; an existing log must have this number")
-	f.Bool("accept-data-loss", false, "open partitions that damage keeps closed, without the transactions that can't be read")
-	f.String(runSinksFlag, "", "folder of sink files, or one file, to run and to reload on save; those without a target use --db (default: none)")
-	retentionFlags(cmd, "the stored one, or none")
-	earlierFlags(cmd)
-	f.Duration("prune-after", 24*time.Hour, "delete the archive's small objects this long after they were packed; 0 means never")
+	f.StringVar(&flags.options.Dir, "dir", "", "folder of the log; it is created if it does not exist")
+	f.IntVar(&flags.options.Partitions, "partitions", 0, "number of partitions of a new log, by default 1; an existing log must have this number")
+	f.BoolVar(&flags.options.AcceptLoss, "accept-data-loss", false, "open partitions that damage keeps closed, without the transactions that can't be read")
+	f.StringVar(&flags.runSinks, "run-sinks", "", "folder of sink files, or one file, to run and to reload on save; those without a target use --db (default: none)")
+	flags.addRetentionFlags(cmd, "the stored one, or none")
+	flags.addEarlierFlags(cmd)
+	f.DurationVar(&flags.options.PruneAfter, "prune-after", 24*time.Hour, "delete the archive's small objects this long after they were packed; 0 means never")
 	listenFlags(cmd, "127.0.0.1:7171")
-	readerFlags(cmd)
-	locksFlag(cmd)
-	httpFlags(cmd, "")
+	flags.addLimitFlags(cmd)
+	flags.addHTTPFlags(cmd, "")
 	need(cmd, "dir")
 	return cmd
 }
@@ -80,8 +87,8 @@ type ready struct {
 	Retention  *admin.Retention `json:"retention,omitempty"`
 }
 
-func runDev(cmd *cobra.Command, _ []string) (err error) {
-	o, err := devOptions(cmd)
+func (flags *devFlags) run(ctx context.Context, cmd *invocation, _ []string) (err error) {
+	o, err := flags.devOptions(cmd)
 	if err != nil {
 		return err
 	}
@@ -89,20 +96,20 @@ func runDev(cmd *cobra.Command, _ []string) (err error) {
 	if err != nil {
 		return err
 	}
-	folder, err := openDevSinks(cmd)
+	folder, err := flags.openDevSinks(cmd)
 	if err != nil {
 		return err
 	}
-	web, err := listenHTTP(cmd)
+	web, err := flags.listenHTTP(ctx, cmd)
 	if err != nil {
 		return err
 	}
 	defer web.close()
-	l, err := listenMetrics(cmd) // if the address is taken, no log is created; embedded.Open does the same for its own
+	l, err := listenMetrics(ctx, cmd) // if the address is taken, no log is created; embedded.Open does the same for its own
 	if err != nil {
 		return err
 	}
-	w, err := embedded.Open(cmd.Context(), o)
+	w, err := embedded.Open(ctx, o)
 	if errors.Is(err, retention.ErrInvalid) {
 		err = usagef("%w", err)
 	}
@@ -110,7 +117,7 @@ func runDev(cmd *cobra.Command, _ []string) (err error) {
 		return errors.Join(err, closeListener(l))
 	}
 	defer func() {
-		ended := drain(cmd, w)
+		ended := drain(ctx, cmd, w)
 		switch failed := w.Err(); {
 		case failed == nil, errors.Is(failed, embedded.ErrClosed):
 			err = errors.Join(err, ended)
@@ -119,12 +126,12 @@ func runDev(cmd *cobra.Command, _ []string) (err error) {
 		}
 	}()
 	folder.showIn(web)
-	stopHTTP, err := web.serveEmbedded(cmd, w)
+	stopHTTP, err := web.serveEmbedded(ctx, cmd, w)
 	if err != nil {
 		return errors.Join(err, closeListener(l))
 	}
 	defer func() { err = errors.Join(err, stopHTTP()) }()
-	stopSinks, err := folder.start(w, o.Dir, web)
+	stopSinks, err := folder.start(ctx, w, o.Dir, web)
 	if err != nil {
 		return errors.Join(err, closeListener(l))
 	}
@@ -132,11 +139,11 @@ func runDev(cmd *cobra.Command, _ []string) (err error) {
 	metrics, stop := serveMetricsOn(l, w.Server().Healthy, slices.Concat(tlsMetrics(id), w.Collectors(), web.collectors())...)
 	defer stop()
 	r := ready{"waltz://" + w.Addr().String(), w.Cluster().Partitions, w.Cluster().Key, o.Dir, metrics, web.url(), damaged(w), admin.DescribeRetention(w.Retention())}
-	if err := printReady(cmd, r); err != nil {
+	if err := flags.printReady(cmd, r); err != nil {
 		return err
 	}
 	select {
-	case <-cmd.Context().Done():
+	case <-ctx.Done():
 		return nil
 	case <-w.Done():
 		return w.Err()
@@ -155,23 +162,15 @@ func damaged(w *embedded.Waltz) (partitions []int) {
 	return partitions
 }
 
-func devOptions(cmd *cobra.Command) (o embedded.Options, err error) {
-	f := cmd.Flags()
-	if o.Logger, err = logger(cmd); err != nil {
-		return o, err
-	}
-	if o.Partitions, err = f.GetInt("partitions"); err != nil {
-		return o, err
-	}
-	if o.AcceptLoss, err = f.GetBool("accept-data-loss"); err != nil {
-		return o, err
-	}
-	if f.Changed("partitions") {
+func (flags *devFlags) devOptions(cmd *invocation) (o embedded.Options, err error) {
+	o = flags.options
+	o.Logger = cmd.logger
+	if cmd.given("partitions") {
 		if err := checkPartitions(o.Partitions, 1); err != nil {
 			return o, err
 		}
 	}
-	r, err := retentionRequest(cmd)
+	r, err := flags.retentionRequest(cmd)
 	if err != nil {
 		return o, err
 	}
@@ -181,38 +180,29 @@ func devOptions(cmd *cobra.Command) (o embedded.Options, err error) {
 	o.DropEarlierArchives = r.DropEarlier
 	o.AcceptArchiveLoss = r.LossMax
 	o.Server.OpenArchive = s3.Open
-	pruneAfter, _ := f.GetDuration("prune-after")
-	if pruneAfter < 0 {
-		return o, usagef("--prune-after %s: want more than 0, or 0 for never", pruneAfter)
+	if o.PruneAfter < 0 {
+		return o, usagef("--prune-after %s: want more than 0, or 0 for never", o.PruneAfter)
 	}
-	o.PruneAfter = cmp.Or(pruneAfter, -1)
-	limitReaders(cmd, &o.Server)
-	limitLocks(cmd, &o.Server)
-	o.Listen = f.Lookup("listen").Value.String()
-	o.TLS, o.Policy = tlsFiles(cmd), f.Lookup("policy").Value.String()
+	o.PruneAfter = cmp.Or(o.PruneAfter, -1)
+	flags.setLimits(&o.Server)
+	o.Listen = cmd.process.listen
+	o.TLS, o.Policy = cmd.tls, cmd.process.policy
 	if o.TLSAllow, err = allowed(cmd); err != nil {
 		return o, err
 	}
-	o.Dir, err = filepath.Abs(f.Lookup("dir").Value.String())
+	o.Dir, err = filepath.Abs(o.Dir)
 	return o, err
 }
 
 // drain closes the log when everything in flight is answered, or after --drain.
-func drain(cmd *cobra.Command, w *embedded.Waltz) error {
-	ctx, cancel, err := drainContext(cmd)
-	if err != nil {
-		return err
-	}
+func drain(ctx context.Context, cmd *invocation, w *embedded.Waltz) error {
+	ctx, cancel := drainContext(ctx, cmd)
 	defer cancel()
 	return w.Close(ctx)
 }
 
-func printReady(cmd *cobra.Command, r ready) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+func (flags *devFlags) printReady(cmd *invocation, r ready) error {
+	if cmd.wantsJSON() {
 		return printObject(cmd, r)
 	}
 	notes := ""
@@ -224,8 +214,8 @@ func printReady(cmd *cobra.Command, r ready) error {
 	}
 	text := fmt.Sprintf("serving %s: %s in %s%s\n", r.Address, counted(r.Partitions, "partition"), r.Dir, notes)
 	if r.URL != "" {
-		text += openLine(cmd, r.URL)
+		text += flags.openLine(cmd, r.URL)
 	}
-	_, err = fmt.Fprint(cmd.OutOrStdout(), text)
+	_, err := fmt.Fprint(cmd.stdout, text)
 	return err
 }

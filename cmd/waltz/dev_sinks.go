@@ -12,8 +12,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
-
 	"github.com/waltz-log/waltz/cmd/waltz/internal/sinkfolder"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/gateway/reports"
@@ -23,11 +21,9 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-const runSinksFlag = "run-sinks"
-
 // devSinks is the part of waltz dev that runs --run-sinks. It is nil without that flag.
 type devSinks struct {
-	cmd    *cobra.Command
+	cmd    *invocation
 	folder *sinkfolder.Folder
 
 	// These are set by start.
@@ -37,8 +33,8 @@ type devSinks struct {
 }
 
 // openDevSinks checks the path of --run-sinks.
-func openDevSinks(cmd *cobra.Command) (*devSinks, error) {
-	o := sinkfolder.Options{Path: cmd.Flag(runSinksFlag).Value.String(), Messages: cmd.ErrOrStderr()}
+func (flags *devFlags) openDevSinks(cmd *invocation) (*devSinks, error) {
+	o := sinkfolder.Options{Path: flags.runSinks, Messages: cmd.stderr}
 	if o.Path == "" {
 		return nil, nil
 	}
@@ -46,10 +42,8 @@ func openDevSinks(cmd *cobra.Command) (*devSinks, error) {
 		return nil, err
 	}
 	var err error
-	if o.Sink.Logger, err = logger(cmd); err != nil {
-		return nil, err
-	}
-	if all, _ := cmd.Flags().GetStringArray("db"); len(all) == 1 {
+	o.Sink.Logger = cmd.logger
+	if all := flags.databases; len(all) == 1 {
 		if err := checkDB(all[0]); err != nil {
 			return nil, err
 		}
@@ -59,22 +53,22 @@ func openDevSinks(cmd *cobra.Command) (*devSinks, error) {
 	o.Check = d.check
 	o.Connect = d.connect
 	if d.folder, err = sinkfolder.Open(o); err != nil {
-		return nil, fmt.Errorf("--%s: %w", runSinksFlag, err)
+		return nil, fmt.Errorf("--run-sinks: %w", err)
 	}
 	return d, nil
 }
 
 // start runs the sinks on the log of this process, until stop is called.
-func (d *devSinks) start(w *embedded.Waltz, dir string, web *httpProcess) (stop func() error, err error) {
+func (d *devSinks) start(ctx context.Context, w *embedded.Waltz, dir string, web *httpProcess) (stop func() error, err error) {
 	if d == nil {
 		return func() error { return nil }, nil
 	}
 	d.dir = dir
 	d.addr = w.Addr()
-	if d.client, err = dialInside(d.cmd, w); err != nil {
-		return nil, fmt.Errorf("--%s: %w", runSinksFlag, err)
+	if d.client, err = dialInside(ctx, d.cmd, w); err != nil {
+		return nil, fmt.Errorf("--run-sinks: %w", err)
 	}
-	stopSinks := d.folder.Start(d.cmd.Context(), web.setSinks)
+	stopSinks := d.folder.Start(ctx, web.setSinks)
 	return func() error {
 		stopSinks()
 		return d.client.Close()
@@ -111,7 +105,7 @@ func (p *httpProcess) setSinks(all []*sinks.Sink) {
 	for i, s := range all {
 		served[i] = s
 	}
-	p.reports.server.SetSinks(served)
+	p.reports.SetSinks(served)
 }
 
 // check refuses a file for another log. Its tables may be those of production, and a save would replace them.

@@ -14,8 +14,9 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newGateway() *cobra.Command {
-	cmd := &cobra.Command{
+func newGateway() *command {
+	var flags httpFlags
+	cmd := newCommand(flags.runGateway, &cobra.Command{
 		Use:   "gateway",
 		Short: "Serve a log as HTTP and JSON, and a console for a browser",
 		Long: `Serve a log as HTTP and JSON at /v1/, and a console for a browser at /. When it is ready,
@@ -34,11 +35,10 @@ that it has accepted, and ends with exit code 0.`,
   waltz gateway --log waltz://127.0.0.1:7171 --http-listen :7180 --policy policy.yaml --http-tls-cert web.pem --http-tls-key web.key
   waltz gateway --log waltz://127.0.0.1:7171 --policy policy.yaml --behind-proxy --public-url https://ops.example.com/waltz`,
 		Args: cobra.NoArgs,
-		RunE: runGateway,
-	}
+	})
 	logFlags(cmd)
-	httpFlags(cmd, "127.0.0.1:7180")
-	cmd.Flags().Bool(trustLoopback, false, "without --policy, let every program of this machine use the log with the roles of --tls-cert")
+	flags.addHTTPFlags(cmd, "127.0.0.1:7180")
+	cmd.Flags().BoolVar(&flags.httpTrustLoopback, "http-trust-loopback", false, "without --policy, let every program of this machine use the log with the roles of --tls-cert")
 	processFlags(cmd)
 	cmd.Flag("policy").Usage = "YAML file with the roles of certificates and tokens; changes apply without a restart (default: only loopback, no credentials)"
 	return cmd
@@ -53,8 +53,8 @@ type gatewayReady struct {
 	Metrics    string `json:"metrics,omitempty"`
 }
 
-func runGateway(cmd *cobra.Command, _ []string) error {
-	web, err := listenHTTP(cmd)
+func (flags *httpFlags) runGateway(ctx context.Context, cmd *invocation, _ []string) error {
+	web, err := flags.listenHTTP(ctx, cmd)
 	if err != nil {
 		return err
 	}
@@ -62,14 +62,14 @@ func runGateway(cmd *cobra.Command, _ []string) error {
 		return usagef("--http-listen: want host:port")
 	}
 	defer web.close()
-	err = onLog(cmd, func(c *waltz.Client) error { return serveGateway(cmd, web, c) }, web.console.Observer.DialOption())
-	if cmd.Context().Err() != nil && errors.Is(err, context.Canceled) {
+	err = onLog(ctx, cmd, func(c *waltz.Client) error { return flags.serveGateway(ctx, cmd, web, c) }, web.console.Observer.DialOption())
+	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return nil // it was stopped while it was still connecting
 	}
 	return err
 }
 
-func serveGateway(cmd *cobra.Command, web *httpProcess, c *waltz.Client) (err error) {
+func (flags *httpFlags) serveGateway(ctx context.Context, cmd *invocation, web *httpProcess, c *waltz.Client) (err error) {
 	id, err := identity(cmd)
 	if err != nil {
 		return err
@@ -77,20 +77,20 @@ func serveGateway(cmd *cobra.Command, web *httpProcess, c *waltz.Client) (err er
 	if web.id != nil {
 		id = web.id // callers see this one expire
 	}
-	log := servedLog{client: c, address: cmd.Flag("log").Value.String()}
-	stopHTTP := web.serve(cmd, log)
+	log := servedLog{client: c, address: cmd.log}
+	stopHTTP := web.serve(ctx, cmd, log)
 	defer func() { err = errors.Join(err, stopHTTP()) }()
-	healthy := func() error { return logAnswers(cmd.Context(), c) }
-	metrics, stop, err := serveMetrics(cmd, healthy, slices.Concat(tlsMetrics(id), web.collectors(), web.server.PolicyCollectors())...)
+	healthy := func() error { return logAnswers(ctx, c) }
+	metrics, stop, err := serveMetrics(ctx, cmd, healthy, slices.Concat(tlsMetrics(id), web.collectors(), web.server.PolicyCollectors())...)
 	if err != nil {
 		return err
 	}
 	defer stop()
-	if err := printGateway(cmd, gatewayReady{web.url(), safeurl.Show(log.address), c.Partitions(), c.LogID(), metrics}); err != nil {
+	if err := flags.printGateway(cmd, gatewayReady{web.url(), safeurl.Show(log.address), c.Partitions(), c.LogID(), metrics}); err != nil {
 		return err
 	}
 	select {
-	case <-cmd.Context().Done():
+	case <-ctx.Done():
 		return nil
 	case err := <-web.failed():
 		return err
@@ -111,19 +111,19 @@ func logAnswers(ctx context.Context, c *waltz.Client) error {
 	return errors.New("no server of the log answers with an open partition")
 }
 
-func printGateway(cmd *cobra.Command, r gatewayReady) error {
-	if f, _ := format(cmd); f == "json" { // the flag was checked before the command began
+func (flags *httpFlags) printGateway(cmd *invocation, r gatewayReady) error {
+	if cmd.wantsJSON() {
 		return printObject(cmd, r)
 	}
-	_, err := fmt.Fprintf(cmd.OutOrStdout(), "serving %s of %s at %s\n%s", counted(r.Partitions, "partition"), r.Log, r.URL, openLine(cmd, r.URL))
+	_, err := fmt.Fprintf(cmd.stdout, "serving %s of %s at %s\n%s", counted(r.Partitions, "partition"), r.Log, r.URL, flags.openLine(cmd, r.URL))
 	return err
 }
 
 // openLine tells a person where to go.
-func openLine(cmd *cobra.Command, url string) string {
-	url = cmp.Or(publicURL(cmd).String(), url)
+func (flags *httpFlags) openLine(cmd *invocation, url string) string {
+	url = cmp.Or(flags.publicURL().String(), url)
 	login := ""
-	if cmd.Flag("policy").Value.String() != "" {
+	if cmd.process.policy != "" {
 		login = ", with any user and a token as the password"
 	}
 	return fmt.Sprintf("open %s/ for the console%s\n", url, login)

@@ -1,14 +1,11 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
-
-	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/gateway/console"
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
@@ -19,43 +16,44 @@ import (
 	"github.com/waltz-log/waltz/internal/text/shell"
 )
 
-// consoleFlags are the flags of the console, for waltz gateway and waltz dev.
-func consoleFlags(cmd *cobra.Command) {
-	healthFlags(cmd, "for the console and --report")
-	cmd.Flags().StringSlice("http-kinds", nil, "names for headers that a program has chosen itself, in the console and over HTTP: NAME=HEADER,...")
+// addConsoleFlags adds the flags of the console, for waltz gateway and waltz dev.
+func (flags *httpFlags) addConsoleFlags(cmd *command) {
+	flags.addHealthFlags(cmd, "for the console and --report")
+	cmd.Flags().StringSliceVar(&flags.httpKinds, "http-kinds", nil, "names for headers that a program has chosen itself, in the console and over HTTP: NAME=HEADER,...")
 }
 
 // healthFlags name what a verdict covers apart from the log.
-func healthFlags(cmd *cobra.Command, purpose string) {
+type healthFlags struct {
+	databases        []string
+	sinkFiles        []string
+	droppedReactions []string
+}
+
+func (flags *healthFlags) addHealthFlags(cmd *command, purpose string) {
 	f := cmd.Flags()
-	f.StringArray("db", nil, "database with views and reactions "+purpose+": sqlite://file, postgres://... or mysql://...; repeat it for several")
-	f.StringArray("sink", nil, "sink file "+purpose+"; repeat it for several")
-	f.StringSlice("dropped-reactions", nil, "reactions that their services no longer have, so that their tasks are no problem: SERVICE/REACTION,...")
+	f.StringArrayVar(&flags.databases, "db", nil, "database with views and reactions "+purpose+": sqlite://file, postgres://... or mysql://...; repeat it for several")
+	f.StringArrayVar(&flags.sinkFiles, "sink", nil, "sink file "+purpose+"; repeat it for several")
+	f.StringSliceVar(&flags.droppedReactions, "dropped-reactions", nil, "reactions that their services no longer have, so that their tasks are no problem: SERVICE/REACTION,...")
 }
 
 // healthOptions checks the flags of [healthFlags]. It connects to nothing. The log's client must be dialled
 // with the option of the observer. checkSink returns the absolute path of a sink file, or refuses it.
-func healthOptions(cmd *cobra.Command, checkSink func(file string) (string, error)) (health.Options, error) {
+func (flags *healthFlags) healthOptions(cmd *invocation, checkSink func(file string) (string, error)) (health.Options, error) {
 	o := health.Options{Observer: new(adminrpc.Observer), TLSFlags: sameTLS(cmd)}
-	addresses, err1 := cmd.Flags().GetStringArray("db")
-	files, err2 := cmd.Flags().GetStringArray("sink")
-	if err := errors.Join(err1, err2); err != nil {
-		return o, err
-	}
-	o.Dropped, _ = cmd.Flags().GetStringSlice("dropped-reactions")
+	o.Dropped = flags.droppedReactions
 	for _, name := range o.Dropped {
 		if service, own, _ := strings.Cut(name, "/"); service == "" || !reaction.ValidName(own) {
 			return o, usagef("--dropped-reactions %q: want SERVICE/REACTION, such as shop/charge", name)
 		}
 	}
 	var sources []health.Source
-	for _, addr := range addresses {
+	for _, addr := range flags.databases {
 		if err := checkDB(addr); err != nil {
 			return o, err
 		}
 		sources = append(sources, health.Source{DB: addr})
 	}
-	for _, file := range files {
+	for _, file := range flags.sinkFiles {
 		path, err := checkSink(file)
 		if err != nil {
 			return o, fmt.Errorf("--sink: %w", err)
@@ -85,7 +83,7 @@ func checkConsoleSink(file string) (string, error) {
 }
 
 // nameLog sets the flags with which commands in findings name the log.
-func nameLog(cmd *cobra.Command, o *health.Options, address string) {
+func nameLog(cmd *invocation, o *health.Options, address string) {
 	if isShared(address) {
 		flag, address, _ := strings.Cut(metadataArgs(address), " ")
 		o.ClusterFlags = flag + " " + shell.Quote(address)
@@ -96,7 +94,7 @@ func nameLog(cmd *cobra.Command, o *health.Options, address string) {
 }
 
 // consoleHandler returns what serves all paths outside /v1/. Call stop after the last request.
-func consoleHandler(cmd *cobra.Command, o health.Options, log servedLog) (_ http.Handler, stop func()) {
+func consoleHandler(cmd *invocation, o health.Options, log servedLog) (_ http.Handler, stop func()) {
 	o.Client = log.client
 	nameLog(cmd, &o, log.address)
 	m := health.NewMonitor(o)

@@ -3,10 +3,7 @@ package main
 import (
 	"errors"
 	"os"
-	"slices"
 	"strings"
-
-	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/gateway/access"
@@ -14,16 +11,16 @@ import (
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
-// proxyFlags are the flags for proxies and browsers, for waltz gateway and waltz dev.
-func proxyFlags(cmd *cobra.Command) {
+// addProxyFlags adds the flags for proxies and browsers, for waltz gateway and waltz dev.
+func (flags *httpFlags) addProxyFlags(cmd *command) {
 	f := cmd.Flags()
-	f.Bool("behind-proxy", false, "a proxy ends TLS: take tokens over plain HTTP, unless --http-tls-cert is set; needs --policy")
-	f.StringSlice("trusted-proxy", nil, "addresses or networks of the proxies whose X-Forwarded-For names the caller; needs --behind-proxy (default: none)")
-	f.String("public-url", "", "URL at which callers reach the gateway through a proxy, such as https://ops.example.com/waltz")
-	f.StringSlice("allow-origin", nil, "origins whose web pages may call /v1/ (CORS), such as https://app.example.com (default: none)")
-	f.String("ticket-key", "", "file with a secret of 32 bytes or more that signs the tickets of feeds; give all gateways the same (default: a ticket works only in the process that made it)")
-	f.Bool("http-health", false, "answer /healthz on --http-listen without credentials (default: only with --behind-proxy, or without --policy)")
-	f.Bool("http-gzip", false, "compress answers over HTTP, except feeds")
+	f.BoolVar(&flags.behindProxy, "behind-proxy", false, "a proxy ends TLS: take tokens over plain HTTP, unless --http-tls-cert is set; needs --policy")
+	f.StringSliceVar(&flags.trustedProxy, "trusted-proxy", nil, "addresses or networks of the proxies whose X-Forwarded-For names the caller; needs --behind-proxy (default: none)")
+	f.StringVar(&flags.publicAddress, "public-url", "", "URL at which callers reach the gateway through a proxy, such as https://ops.example.com/waltz")
+	f.StringSliceVar(&flags.allowOrigin, "allow-origin", nil, "origins whose web pages may call /v1/ (CORS), such as https://app.example.com (default: none)")
+	f.StringVar(&flags.ticketKey, "ticket-key", "", "file with a secret of 32 bytes or more that signs the tickets of feeds; give all gateways the same (default: a ticket works only in the process that made it)")
+	f.BoolVar(&flags.httpHealth, "http-health", false, "answer /healthz on --http-listen without credentials (default: only with --behind-proxy, or without --policy)")
+	f.BoolVar(&flags.httpGzip, "http-gzip", false, "compress answers over HTTP, except feeds")
 	config.Check(f.Lookup("public-url"), orEmpty(func(text string) error {
 		_, err := access.ParsePublicURL(text)
 		return err
@@ -36,20 +33,14 @@ func proxyFlags(cmd *cobra.Command) {
 	})
 }
 
-func isBehindProxy(cmd *cobra.Command) bool {
-	is, _ := cmd.Flags().GetBool("behind-proxy")
-	return is
-}
-
 // publicURL returns --public-url, or the zero value. The flag has checked it.
-func publicURL(cmd *cobra.Command) access.PublicURL {
-	u, _ := access.ParsePublicURL(cmd.Flag("public-url").Value.String())
+func (flags *httpFlags) publicURL() access.PublicURL {
+	u, _ := access.ParsePublicURL(flags.publicAddress)
 	return u
 }
 
 // parseEach reads the values of a flag that takes a list.
-func parseEach[T any](cmd *cobra.Command, flag string, parse func(string) (T, error)) ([]T, error) {
-	texts, _ := cmd.Flags().GetStringSlice(flag)
+func parseEach[T any](flag string, texts []string, parse func(string) (T, error)) ([]T, error) {
 	var all []T
 	for _, text := range texts {
 		value, err := parse(strings.TrimSpace(text))
@@ -63,20 +54,20 @@ func parseEach[T any](cmd *cobra.Command, flag string, parse func(string) (T, er
 
 // checkProxyFlags refuses wrong values, and flags that would open a gateway without credentials to a
 // proxy's callers.
-func checkProxyFlags(cmd *cobra.Command) error {
-	hasPolicy := cmd.Flag("policy").Value.String() != ""
-	_, errOrigins := parseEach(cmd, "allow-origin", access.ParseOrigin)
-	proxies, errProxies := parseEach(cmd, "trusted-proxy", access.ParseProxy)
+func (flags *httpFlags) checkProxyFlags(cmd *invocation) error {
+	hasPolicy := cmd.process.policy != ""
+	_, errOrigins := parseEach("allow-origin", flags.allowOrigin, access.ParseOrigin)
+	proxies, errProxies := parseEach("trusted-proxy", flags.trustedProxy, access.ParseProxy)
 	switch {
 	case errOrigins != nil || errProxies != nil:
 		return errors.Join(errOrigins, errProxies)
-	case isBehindProxy(cmd) && !hasPolicy:
+	case flags.behindProxy && !hasPolicy:
 		return usagef("--behind-proxy needs --policy, or everybody who reaches the proxy could read and append; waltz token makes one")
-	case !publicURL(cmd).IsLocal() && !hasPolicy:
+	case !flags.publicURL().IsLocal() && !hasPolicy:
 		return usagef("--public-url needs --policy unless its host is localhost, or everybody who reaches it could read and append; waltz token makes one")
-	case len(proxies) > 0 && !isBehindProxy(cmd):
+	case len(proxies) > 0 && !flags.behindProxy:
 		return usagef("--trusted-proxy needs --behind-proxy")
-	case isBehindProxy(cmd) && ownHTTPTLS(cmd).CA != "":
+	case flags.behindProxy && flags.ownTLS.CA != "":
 		return usagef("--http-tls-ca has no effect with --behind-proxy, where only tokens are accepted: leave it out")
 	}
 	return nil
@@ -84,25 +75,25 @@ func checkProxyFlags(cmd *cobra.Command) error {
 
 // checkNoProxyFlags refuses flags that would have no effect without --http-listen. A variable may be
 // meant for another command.
-func checkNoProxyFlags(cmd *cobra.Command) error {
+func checkNoProxyFlags(cmd *invocation) error {
 	for _, name := range []string{"behind-proxy", "trusted-proxy", "public-url", "allow-origin", "ticket-key"} {
-		unset := slices.Contains([]string{"", "[]", "false"}, cmd.Flag(name).Value.String())
-		if !unset && os.Getenv(config.Variable(name)) == "" {
+		f := cmd.flagSet.Lookup(name)
+		if f.Value.String() != f.DefValue && os.Getenv(config.Variable(name)) == "" {
 			return usagef("--%s needs --http-listen", name)
 		}
 	}
 	return nil
 }
 
-// proxyOptions puts the flags into o. [checkProxyFlags] has checked them.
-func proxyOptions(cmd *cobra.Command, o *access.Options) (err error) {
-	o.BehindProxy = isBehindProxy(cmd)
-	o.PublicURL = publicURL(cmd)
-	o.Origins, _ = parseEach(cmd, "allow-origin", access.ParseOrigin)
-	o.Proxies, _ = parseEach(cmd, "trusted-proxy", access.ParseProxy)
-	o.Health, _ = cmd.Flags().GetBool("http-health")
-	o.Gzip, _ = cmd.Flags().GetBool("http-gzip")
-	if file := cmd.Flag("ticket-key").Value.String(); file != "" {
+// proxyOptions puts the flags into o. checkProxyFlags has checked them.
+func (flags *httpFlags) proxyOptions(o *access.Options) (err error) {
+	o.BehindProxy = flags.behindProxy
+	o.PublicURL = flags.publicURL()
+	o.Origins, _ = parseEach("allow-origin", flags.allowOrigin, access.ParseOrigin)
+	o.Proxies, _ = parseEach("trusted-proxy", flags.trustedProxy, access.ParseProxy)
+	o.Health = flags.httpHealth
+	o.Gzip = flags.httpGzip
+	if file := flags.ticketKey; file != "" {
 		if o.TicketKey, err = ticket.LoadKey(file); err != nil {
 			return usagef("--ticket-key: %w", err)
 		}

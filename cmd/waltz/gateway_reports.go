@@ -1,43 +1,29 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 
-	"github.com/spf13/cobra"
-
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
-	"github.com/waltz-log/waltz/internal/gateway"
 	"github.com/waltz-log/waltz/internal/gateway/reports"
 	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/sinks"
-	"github.com/waltz-log/waltz/waltz"
 )
 
-// reportFlags are the flags of the reports over HTTP, for waltz gateway and waltz dev.
-func reportFlags(cmd *cobra.Command) {
+// addReportFlags adds the flags of the reports over HTTP, for waltz gateway and waltz dev.
+func (flags *httpFlags) addReportFlags(cmd *command) {
 	f := cmd.Flags()
-	f.StringSlice("report", nil, "report to serve at /v1/reports: NAME/VIEW or NAME/*, of a --sink or of a service in a --db; all for those of all sinks (default: none)")
-	f.Int("report-feeds", reports.FeedsDefault, "maximum number of feeds of reports at a time; as many again are reserved for callers with few")
-	f.Int("report-connections", reports.ConnectionsDefault, "maximum number of concurrent reads of each sink or service; one caller may use half of them")
+	f.StringSliceVar(&flags.report, "report", nil, "report to serve at /v1/reports: NAME/VIEW or NAME/*, of a --sink or of a service in a --db; all for those of all sinks (default: none)")
+	f.IntVar(&flags.reportFeeds, "report-feeds", reports.FeedsDefault, "maximum number of feeds of reports at a time; as many again are reserved for callers with few")
+	f.IntVar(&flags.reportConnections, "report-connections", reports.ConnectionsDefault, "maximum number of concurrent reads of each sink or service; one caller may use half of them")
 	config.Check(f.Lookup("report-feeds"), between(1, 4_000))
 	config.Check(f.Lookup("report-connections"), between(2, 1_000))
 }
 
-// servedReports is what --report has named.
-type servedReports struct {
-	selected *reports.Selection
-	logger   *slog.Logger
-	server   *reports.Server // nil before start
-}
-
 // selectReports checks --report against the sink files and databases of the flags.
-func selectReports(cmd *cobra.Command, sources []health.Source, log *slog.Logger) (*servedReports, error) {
-	from := reports.Sources{Logger: log}
-	from.Reports, _ = cmd.Flags().GetStringSlice("report")
-	if f := cmd.Flag("run-sinks"); f != nil {
-		from.MoreSinks = f.Value.String() != ""
-	}
+func (flags *httpFlags) selectReports(ctx context.Context, sources []health.Source, log *slog.Logger) (*reports.Selection, error) {
+	from := reports.Sources{Logger: log, Reports: flags.report, MoreSinks: flags.runSinks != ""}
 	for _, source := range sources {
 		if source.Sink == "" {
 			from.Databases = append(from.Databases, source.DB)
@@ -49,11 +35,11 @@ func selectReports(cmd *cobra.Command, sources []health.Source, log *slog.Logger
 		}
 		from.Sinks = append(from.Sinks, savedSink{s, source.Sink})
 	}
-	selected, err := reports.Select(cmd.Context(), from)
+	selected, err := reports.Select(ctx, from)
 	if err != nil {
 		return nil, usagef("--report %w", err)
 	}
-	return &servedReports{selected: selected, logger: log}, nil
+	return selected, nil
 }
 
 // savedSink is a sink whose file may be changed and rebuilt while the gateway runs.
@@ -69,13 +55,4 @@ func (s savedSink) SavedColumnTypes() map[string]map[string]string {
 		return nil
 	}
 	return saved.ColumnTypes()
-}
-
-// start opens the server, with the timeouts of the gateway. The caller closes it.
-func (r *servedReports) start(cmd *cobra.Command, client *waltz.Client, like gateway.Options) *reports.Server {
-	o := reports.Options{Timeout: like.Timeout, Stop: like.Stop, Logger: r.logger}
-	o.FeedsMax, _ = cmd.Flags().GetInt("report-feeds")
-	o.Connections, _ = cmd.Flags().GetInt("report-connections")
-	r.server = reports.New(client, r.selected, o)
-	return r.server
 }

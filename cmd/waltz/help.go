@@ -23,9 +23,9 @@ func hideSecondDefaults(root *cobra.Command) {
 }
 
 // mentionVariables names WALTZ_LOG and WALTZ_DB in the help of the flags that they fill.
-func mentionVariables(cmd *cobra.Command) {
+func mentionVariables(cmd *command) {
 	cmd.Flags().VisitAll(func(f *flag) {
-		if !takesVariable(cmd, f.Name) {
+		if !takesVariable(&cmd.invocation, f.Name) {
 			return
 		}
 		variable := config.Variable(f.Name)

@@ -1,29 +1,16 @@
 package main
 
 import (
+	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
-
-	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/notation"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 	"github.com/waltz-log/waltz/waltz"
 )
-
-// headerAlias adds --header, the earlier name of a command's --kind.
-func headerAlias(cmd *cobra.Command) {
-	const usage = "the earlier name of --kind"
-	if cmd.Flag("kind").Value.Type() == "string" {
-		cmd.Flags().String("header", "", usage)
-	} else {
-		cmd.Flags().StringSlice("header", nil, usage)
-	}
-	cmd.Flag("header").Hidden = true
-}
 
 // kindArgument reads a value of a flag: the name of a kind, or a number. For a number, name is "".
 func kindArgument(flag, text string) (_ waltz.Header, name string, _ error) {
@@ -34,39 +21,31 @@ func kindArgument(flag, text string) (_ waltz.Header, name string, _ error) {
 	return h, name, nil
 }
 
-// kindFlag reads a --kind that has one value.
-func kindFlag(cmd *cobra.Command) (_ waltz.Header, name string, _ error) {
-	if cmd.Flags().Changed("kind") && cmd.Flags().Changed("header") {
-		return 0, "", usagef("--header is the earlier name of --kind: leave it out")
-	}
-	for _, flag := range []string{"kind", "header"} {
-		if f := cmd.Flag(flag); f.Changed {
-			return kindArgument(flag, f.Value.String())
-		}
-	}
-	return 0, "", nil
-}
-
 // kindFilter chooses transactions by their kinds. The zero value chooses all.
 type kindFilter struct {
 	headers []waltz.Header
 	names   []string // of those that were not given as numbers
 }
 
-// kindFilterFlag adds a --kind that takes a list.
-func kindFilterFlag(cmd *cobra.Command) {
-	cmd.Flags().StringSlice("kind", nil, "only transactions of these kinds: names, or headers as numbers (default: all)")
+type kindFlags struct {
+	kind   []string
+	header []string
+}
+
+// addKindFilterFlag adds a --kind that takes a list.
+func (flags *kindFlags) addKindFilterFlag(cmd *command) {
+	cmd.Flags().StringSliceVar(&flags.kind, "kind", nil, "only transactions of these kinds: names, or headers as numbers (default: all)")
 }
 
 // newKindFilter reads a --kind that takes a list.
-func newKindFilter(cmd *cobra.Command) (k kindFilter, _ error) {
+func (flags *kindFlags) newKindFilter(cmd *invocation) (k kindFilter, _ error) {
 	for _, flag := range []string{"kind", "header"} {
-		if !cmd.Flags().Changed(flag) {
+		if !cmd.given(flag) {
 			continue
 		}
-		texts, err := cmd.Flags().GetStringSlice(flag)
-		if err != nil {
-			return k, err
+		texts := flags.kind
+		if flag == "header" {
+			texts = flags.header
 		}
 		if len(texts) == 0 {
 			texts = []string{""} // an unset variable in a script must not choose everything
@@ -101,11 +80,11 @@ func (k kindFilter) only(take func(waltz.Committed) error) func(waltz.Committed)
 
 // withKind calls appendIt, and then tells the log the name of the kind, unless that is "" or the transaction
 // was refused: a log keeps a name forever. If the log does not take the name, that is only a warning.
-func withKind(cmd *cobra.Command, c *waltz.Client, name string, appendIt func() error) error {
+func withKind(ctx context.Context, cmd *invocation, c *waltz.Client, name string, appendIt func() error) error {
 	if name == "" {
 		return appendIt()
 	}
-	ctx, names := cmd.Context(), notation.NewNames(c)
+	names := notation.NewNames(c)
 	if err := names.Check(ctx, name); err != nil {
 		return err
 	}
@@ -114,29 +93,30 @@ func withKind(cmd *cobra.Command, c *waltz.Client, name string, appendIt func() 
 		return err
 	}
 	if err := names.Declare(ctx, name); err != nil && ctx.Err() == nil {
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: the log may show the kind %q as %d: %v\n", name, txn.HeaderOf(name), err)
+		warnf(cmd, "the log may show the kind %q as %d: %v", name, txn.HeaderOf(name), err)
 	}
 	return err
 }
 
 // kindNames has the names of a log's kinds, and warns if the log does not tell them. The zero value has none.
 type kindNames struct {
-	cmd   *cobra.Command
+	ctx   context.Context // of the command
+	cmd   *invocation
 	names *notation.Names
 	all   map[waltz.Header]string // at the start; nil if the log has not answered
 }
 
-func newKindNames(cmd *cobra.Command, c *waltz.Client) *kindNames {
-	k := &kindNames{cmd: cmd, names: notation.NewNames(c)}
+func newKindNames(ctx context.Context, cmd *invocation, c *waltz.Client) *kindNames {
+	k := &kindNames{ctx: ctx, cmd: cmd, names: notation.NewNames(c)}
 	var err error
-	k.all, err = k.names.Ask(cmd.Context())
+	k.all, err = k.names.Ask(ctx)
 	k.warn(err)
 	return k
 }
 
 func (k *kindNames) warn(err error) {
-	if err != nil && k.cmd.Context().Err() == nil {
-		fmt.Fprintf(k.cmd.ErrOrStderr(), "warning: kinds are shown as numbers: %v\n", err)
+	if err != nil && k.ctx.Err() == nil {
+		warnf(k.cmd, "kinds are shown as numbers: %v", err)
 	}
 }
 
@@ -145,7 +125,7 @@ func (k *kindNames) of(tx *waltz.Committed) string {
 	if k.names == nil {
 		return ""
 	}
-	name, err := k.names.Of(k.cmd.Context(), tx)
+	name, err := k.names.Of(k.ctx, tx)
 	k.warn(err)
 	return name
 }
@@ -155,7 +135,7 @@ func (k *kindNames) warnOfUnknown(names []string) {
 	known := slices.Sorted(maps.Values(k.all))
 	for _, name := range names {
 		if k.all != nil && !slices.Contains(known, name) {
-			fmt.Fprintf(k.cmd.ErrOrStderr(), "warning: nobody has declared a kind %q in this log%s\n", name, mistake.Suggestion(name, known))
+			warnf(k.cmd, "nobody has declared a kind %q in this log%s", name, mistake.Suggestion(name, known))
 		}
 	}
 }

@@ -6,15 +6,12 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newLog() *cobra.Command {
-	cmd := &cobra.Command{
+func newLog() *command {
+	return newGroup(&cobra.Command{
 		Use:     "log",
 		Short:   "Append to a log and look into it",
 		Example: "  waltz log hwm --log file:///var/tmp/waltz",
-	}
-	asGroup(cmd)
-	cmd.AddCommand(newLogAppend(), newLogImport(), newLogExport(), newLogRead(), newLogTail(), newLogKinds(), newLogHWM(), newLogAt(), newLogCapture())
-	return cmd
+	}, newLogAppend(), newLogImport(), newLogExport(), newLogRead(), newLogTail(), newLogKinds(), newLogHWM(), newLogAt(), newLogCapture())
 }
 
 type hwmResult struct {

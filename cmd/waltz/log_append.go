@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,8 +15,19 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newLogAppend() *cobra.Command {
-	cmd := &cobra.Command{
+type logAppendFlags struct {
+	kind   string
+	header string
+	key    string
+	read   []string
+	write  []string
+	append []string
+	hwm    int64
+}
+
+func newLogAppend() *command {
+	var flags logAppendFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "append [DATA|-]",
 		Short: "Append one transaction and print its ID",
 		Long: `Append one transaction. Its data is the argument, or what the command reads from stdin.
@@ -32,18 +44,18 @@ views, which store all keys. So this command can use it again.`,
 		Example: `  waltz log append --log waltz://127.0.0.1:7171 --partition 2 --kind paid '{"amount":100}'
   waltz log append --log file:///var/tmp/waltz --write account:42 --hwm 1234 - < body.json`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: runLogAppend,
-	}
+	})
 	logFlags(cmd)
 	partitionFlag(cmd)
 	f := cmd.Flags()
-	f.String("kind", "", "name of the transaction's kind, or its header as a number (default: 0)")
-	headerAlias(cmd)
-	f.String("key", "", "idempotency key; it works like one more write lock")
-	f.StringArray("read", nil, "lock to take for read; may be repeated")
-	f.StringArray("write", nil, "lock to take for write; may be repeated")
-	f.StringArray("append", nil, "lock to take for append; may be repeated")
-	f.Int64("hwm", 0, "last transaction that you knew, or -1 for none (default: the last one in the log)")
+	f.StringVar(&flags.kind, "kind", "", "name of the transaction's kind, or its header as a number (default: 0)")
+	f.StringVar(&flags.header, "header", "", "the earlier name of --kind")
+	cmd.Flag("header").Hidden = true
+	f.StringVar(&flags.key, "key", "", "idempotency key; it works like one more write lock")
+	f.StringArrayVar(&flags.read, "read", nil, "lock to take for read; may be repeated")
+	f.StringArrayVar(&flags.write, "write", nil, "lock to take for write; may be repeated")
+	f.StringArrayVar(&flags.append, "append", nil, "lock to take for append; may be repeated")
+	f.Int64Var(&flags.hwm, "hwm", 0, "last transaction that you knew, or -1 for none (default: the last one in the log)")
 	return cmd
 }
 
@@ -52,28 +64,28 @@ type appendResult struct {
 	TransactionID waltz.ID        `json:"transaction_id"`
 }
 
-func runLogAppend(cmd *cobra.Command, args []string) error {
+func (flags *logAppendFlags) run(ctx context.Context, cmd *invocation, args []string) error {
 	p, err := partition(cmd)
 	if err != nil {
 		return err
 	}
-	header, kind, err := kindFlag(cmd)
+	header, kind, err := flags.kindFlag(cmd)
 	if err != nil {
 		return err
 	}
-	tx, err := transactionFromFlags(cmd, args)
+	tx, err := flags.transactionFromFlags(ctx, cmd, args)
 	if err != nil {
 		return err
 	}
 	tx.Header = header
 	if rowfile.LooksLikeLines(tx.Data) {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning: the data looks like JSON Lines, but all of it becomes one transaction: waltz log import appends one for each line")
+		fmt.Fprintln(cmd.stderr, "warning: the data looks like JSON Lines, but all of it becomes one transaction: waltz log import appends one for each line")
 	}
-	return onLog(cmd, func(c *waltz.Client) error {
-		return withKind(cmd, c, kind, func() error {
-			ctx, cancel := withTimeout(cmd)
+	return onLog(ctx, cmd, func(c *waltz.Client) error {
+		return withKind(ctx, cmd, c, kind, func() error {
+			ctx, cancel := cmd.withTimeout(ctx)
 			defer cancel()
-			if !cmd.Flags().Changed("hwm") {
+			if !cmd.given("hwm") {
 				mark, err := c.HighWaterMark(ctx, p)
 				if err != nil {
 					return err
@@ -89,45 +101,27 @@ func runLogAppend(cmd *cobra.Command, args []string) error {
 	})
 }
 
-func transactionFromFlags(cmd *cobra.Command, args []string) (tx waltz.Transaction, err error) {
-	f := cmd.Flags()
-	hwm, err := f.GetInt64("hwm")
-	if err != nil {
-		return tx, err
+func (flags *logAppendFlags) transactionFromFlags(ctx context.Context, cmd *invocation, args []string) (tx waltz.Transaction, err error) {
+	if flags.hwm < int64(waltz.None) {
+		return tx, usagef("--hwm %d: high-water marks start at -1", flags.hwm)
 	}
-	if hwm < int64(waltz.None) {
-		return tx, usagef("--hwm %d: high-water marks start at -1", hwm)
-	}
-	tx.Unseen, tx.Key = waltz.ID(hwm)+1, f.Lookup("key").Value.String()
+	tx.Unseen, tx.Key = waltz.ID(flags.hwm)+1, flags.key
+	locks := map[waltz.LockMode][]string{waltz.LockRead: flags.read, waltz.LockWrite: flags.write, waltz.LockAppend: flags.append}
 	for _, mode := range []waltz.LockMode{waltz.LockRead, waltz.LockWrite, waltz.LockAppend} {
-		locks, err := parseLocks(cmd, mode.String(), mode)
-		if err != nil {
-			return tx, err
+		for _, text := range locks[mode] {
+			id, err := notation.Lock(text)
+			if err != nil {
+				return tx, usagef("--%s %v", mode, err)
+			}
+			tx.Locks = append(tx.Locks, waltz.Lock{LockID: id, Mode: mode})
 		}
-		tx.Locks = append(tx.Locks, locks...)
 	}
-	tx.Data, err = dataArgument(cmd, args)
+	tx.Data, err = dataArgument(ctx, cmd, args)
 	return tx, err
 }
 
-func parseLocks(cmd *cobra.Command, flag string, mode waltz.LockMode) ([]waltz.Lock, error) {
-	texts, err := cmd.Flags().GetStringArray(flag)
-	if err != nil {
-		return nil, err
-	}
-	var locks []waltz.Lock
-	for _, text := range texts {
-		id, err := notation.Lock(text)
-		if err != nil {
-			return nil, usagef("--%s %v", flag, err)
-		}
-		locks = append(locks, waltz.Lock{LockID: id, Mode: mode})
-	}
-	return locks, nil
-}
-
 // dataArgument returns the argument. If there is none, or it is "-", it reads stdin.
-func dataArgument(cmd *cobra.Command, args []string) ([]byte, error) {
+func dataArgument(ctx context.Context, cmd *invocation, args []string) ([]byte, error) {
 	if len(args) == 1 && args[0] != "-" {
 		return []byte(args[0]), nil
 	}
@@ -139,7 +133,7 @@ func dataArgument(cmd *cobra.Command, args []string) ([]byte, error) {
 	// A read from a terminal can't be interrupted. It ends with the process.
 	read := make(chan input, 1)
 	go func() {
-		data, err := io.ReadAll(cmd.InOrStdin())
+		data, err := io.ReadAll(cmd.stdin)
 		read <- input{data, err}
 	}()
 	select {
@@ -148,14 +142,27 @@ func dataArgument(cmd *cobra.Command, args []string) ([]byte, error) {
 			return nil, fmt.Errorf("read data from stdin: %w", in.err)
 		}
 		return in.data, nil
-	case <-cmd.Context().Done():
+	case <-ctx.Done():
 		return nil, errors.New("interrupted: nothing was appended")
 	}
 }
 
 // promptForStdin says what to do if stdin is a terminal.
-func promptForStdin(cmd *cobra.Command) {
-	if f, is := cmd.InOrStdin().(*os.File); is && term.IsTerminal(int(f.Fd())) {
-		fmt.Fprintln(cmd.ErrOrStderr(), "type the data, and end it with Enter and Ctrl-D; Ctrl-C gives up")
+func promptForStdin(cmd *invocation) {
+	if f, is := cmd.stdin.(*os.File); is && term.IsTerminal(int(f.Fd())) {
+		fmt.Fprintln(cmd.stderr, "type the data, and end it with Enter and Ctrl-D; Ctrl-C gives up")
 	}
+}
+
+// kindFlag reads a --kind that has one value.
+func (flags *logAppendFlags) kindFlag(cmd *invocation) (_ waltz.Header, name string, _ error) {
+	switch {
+	case cmd.given("kind") && cmd.given("header"):
+		return 0, "", usagef("--header is the earlier name of --kind: leave it out")
+	case cmd.given("kind"):
+		return kindArgument("kind", flags.kind)
+	case cmd.given("header"):
+		return kindArgument("header", flags.header)
+	}
+	return 0, "", nil
 }

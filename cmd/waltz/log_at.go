@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,8 +10,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newLogAt() *cobra.Command {
-	cmd := &cobra.Command{
+func newLogAt() *command {
+	cmd := newCommand(runLogAt, &cobra.Command{
 		Use:   "at TIME",
 		Short: "Print the ID of the first transaction at or after a time",
 		Long: `Print the ID of the first transaction that was committed at or after a time. Write TIME
@@ -21,8 +22,7 @@ has discarded the transactions of that time, the command fails and names the fir
 		Example: `  waltz log at --log waltz://127.0.0.1:7171 --partition 0 2026-01-31T12:00:00Z
   waltz log at --log file:///var/tmp/waltz 1h30m`,
 		Args: cobra.ExactArgs(1),
-		RunE: runLogAt,
-	}
+	})
 	logFlags(cmd)
 	partitionFlag(cmd)
 	return cmd
@@ -34,7 +34,7 @@ type atResult struct {
 	Time          time.Time       `json:"time"`
 }
 
-func runLogAt(cmd *cobra.Command, args []string) error {
+func runLogAt(ctx context.Context, cmd *invocation, args []string) error {
 	p, err := partition(cmd)
 	if err != nil {
 		return err
@@ -43,8 +43,8 @@ func runLogAt(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return usagef("time %v", err)
 	}
-	return onLog(cmd, func(c *waltz.Client) error {
-		ctx, cancel := withTimeout(cmd)
+	return onLog(ctx, cmd, func(c *waltz.Client) error {
+		ctx, cancel := cmd.withTimeout(ctx)
 		defer cancel()
 		id, err := c.At(ctx, p, t)
 		if err != nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -8,14 +9,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/capturemetrics"
-	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/cmd/waltz/internal/sinkrun"
 	"github.com/waltz-log/waltz/internal/capture/capturer"
 	"github.com/waltz-log/waltz/sinks"
 )
 
-func newLogCapture() *cobra.Command {
-	cmd := &cobra.Command{
+func newLogCapture() *command {
+	cmd := newCommand(runLogCapture, &cobra.Command{
 		Use:   "capture FILE|FOLDER...",
 		Short: "Copy tables of PostgreSQL into a shared log, and follow their changes",
 		Long: `Copy tables of PostgreSQL into a shared log, and follow their changes until the process is
@@ -32,19 +32,15 @@ and append for partition 0. So do the sinks, which ask for copies through the lo
 		Example: `  waltz log capture reports/
   waltz log capture sales.yaml stock.yaml --metrics-listen 127.0.0.1:7575`,
 		Args: cobra.MinimumNArgs(1),
-		RunE: runLogCapture,
-	}
+	})
 	postgresFlag(cmd)
-	cmd.Flags().String("log", "", "address of the log (default: the one in the files)")
+	cmd.Flags().StringVar(&cmd.log, "log", "", "address of the log (default: the one in the files)")
 	tlsFlags(cmd)
-	cmd.Flags().String("metrics-listen", "", "address of Prometheus metrics at /metrics and of health at /healthz, host:port (default: none)")
-	config.Check(cmd.Flag("metrics-listen"), orEmpty(checkListen))
-	pprofFlag(cmd)
-	config.AddFlags(cmd.Flags())
+	daemonFlags(cmd)
 	return cmd
 }
 
-func runLogCapture(cmd *cobra.Command, args []string) error {
+func runLogCapture(ctx context.Context, cmd *invocation, args []string) error {
 	captures, err := loadCaptures(cmd, args)
 	if err != nil {
 		return err
@@ -62,14 +58,14 @@ func runLogCapture(cmd *cobra.Command, args []string) error {
 		return capturer.Status{State: capturer.Starting, Problem: "it is waiting for its log"}
 	}
 	healthy := func() error { return sinkrun.HealthyCapturer(string(shared.name), status()) }
-	_, stop, err := serveMetrics(cmd, healthy, sinkrun.Undeclared{capturemetrics.Capturer(string(shared.name), status)})
+	_, stop, err := serveMetrics(ctx, cmd, healthy, sinkrun.Undeclared{capturemetrics.Capturer(string(shared.name), status)})
 	if err != nil {
 		return err
 	}
 	defer stop()
 
-	err = shared.run(cmd, running.Store)
-	if sinkrun.StoppedBy(cmd.Context(), err) {
+	err = shared.run(ctx, cmd, running.Store)
+	if sinkrun.StoppedBy(ctx, err) {
 		return nil // it was stopped while it was still connecting
 	}
 	return err
@@ -100,21 +96,17 @@ func checkOneSharedCapture(captures []*sourceCapture) error {
 }
 
 // run connects to the log, and captures until the command is stopped. It hands its capturer to started.
-func (c *sourceCapture) run(cmd *cobra.Command, started func(*capturer.Capturer)) (err error) {
-	log, err := logger(cmd)
-	if err != nil {
-		return err
-	}
-	client, err := dialSink(cmd.Context(), cmd, c.sinks[0])
+func (c *sourceCapture) run(ctx context.Context, cmd *invocation, started func(*capturer.Capturer)) (err error) {
+	client, err := dialSink(ctx, cmd, c.sinks[0])
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, client.Close()) }()
 	needs := sinks.NeedsOf(c.sinks...)
-	writer, err := capturer.New(capturer.Options{Name: c.name, Source: c.address, Log: client, Tables: needs.Tables(), Needs: needs.Of, Logger: log})
+	writer, err := capturer.New(capturer.Options{Name: c.name, Source: c.address, Log: client, Tables: needs.Tables(), Needs: needs.Of, Logger: cmd.logger})
 	if err != nil {
 		return err
 	}
 	started(writer)
-	return writer.Run(cmd.Context())
+	return writer.Run(ctx)
 }

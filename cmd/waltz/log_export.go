@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"compress/gzip"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -19,8 +20,9 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newLogExport() *cobra.Command {
-	cmd := &cobra.Command{
+func newLogExport() *command {
+	var flags rangeFlags
+	cmd := newCommand(flags.runLogExport, &cobra.Command{
 		Use:   "export [FILE|-]",
 		Short: "Write transactions as JSON Lines, which waltz log import reads",
 		Long: `Write committed transactions as JSON Lines, one partition after the other. Each line has
@@ -33,13 +35,10 @@ complete. If its name ends with .gz, it is compressed.`,
 		Example: `  waltz log export --log waltz://127.0.0.1:7171 /var/tmp/log.jsonl.gz
   waltz log export --log waltz://127.0.0.1:7171 --partition 0 --from 100 > rest.jsonl`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: runLogExport,
-	}
+	})
 	logFlags(cmd)
-	cmd.Flags().Int32("partition", 0, "partition, from 0 (default: all)")
-	cmd.Flags().Int64("from", 0, "first transaction ID (default: the first one that the log has)")
-	cmd.Flags().Int64("to", -1, "last transaction ID (default: the high-water mark)")
-	kindFilterFlag(cmd)
+	cmd.Flags().Int32Var(&cmd.partition, "partition", 0, "partition, from 0 (default: all)")
+	flags.addRangeFlags(cmd)
 	return cmd
 }
 
@@ -50,29 +49,29 @@ type exportResult struct {
 
 // export writes a range of some partitions.
 type export struct {
-	cmd         *cobra.Command
+	cmd         *invocation
 	partition   waltz.Partition // if the flag is given
 	first, last waltz.ID
 	filter      kindFilter
 	rows        atomic.Int64
 }
 
-func runLogExport(cmd *cobra.Command, args []string) (err error) {
+func (flags *rangeFlags) runLogExport(ctx context.Context, cmd *invocation, args []string) (err error) {
 	e := &export{cmd: cmd}
 	if e.partition, err = partition(cmd); err != nil {
 		return err
 	}
-	if e.first, e.last, err = readRange(cmd); err != nil {
+	if e.first, e.last, err = flags.readRange(cmd); err != nil {
 		return err
 	}
-	if e.filter, err = newKindFilter(cmd); err != nil {
+	if e.filter, err = flags.newKindFilter(cmd); err != nil {
 		return err
 	}
 	if len(args) == 0 || args[0] == "-" {
-		if f, _ := format(cmd); f == "json" {
+		if cmd.wantsJSON() {
 			return usagef("--output json prints one object, so the lines need a FILE: name one, or leave out --output")
 		}
-		return onLog(cmd, func(c *waltz.Client) error { return e.write(c, exactOutput(cmd)) })
+		return onLog(ctx, cmd, func(c *waltz.Client) error { return e.write(ctx, c, exactOutput(cmd.stdout)) })
 	}
 	name := args[0]
 	if safeurl.IsAddress(name) {
@@ -81,26 +80,26 @@ func runLogExport(cmd *cobra.Command, args []string) (err error) {
 	if _, err := os.Lstat(name); err == nil {
 		return fmt.Errorf("%s exists: remove it, or choose another name", name)
 	}
-	return onLog(cmd, func(c *waltz.Client) error {
-		if err := createWhole(name, func(to io.Writer) error { return e.write(c, to) }); err != nil {
+	return onLog(ctx, cmd, func(c *waltz.Client) error {
+		if err := createWhole(name, func(to io.Writer) error { return e.write(ctx, c, to) }); err != nil {
 			return err
 		}
 		return printObject(cmd, exportResult{name, e.rows.Load()})
 	})
 }
 
-func (e *export) write(c *waltz.Client, to io.Writer) error {
+func (e *export) write(ctx context.Context, c *waltz.Client, to io.Writer) error {
 	if _, is := terminalOf(to); !is {
-		defer progress(e.cmd.Context(), e.cmd.ErrOrStderr(), func() string { return fmt.Sprintf("exporting: %d rows", e.rows.Load()) })()
+		defer progress(ctx, e.cmd.stderr, func() string { return fmt.Sprintf("exporting: %d rows", e.rows.Load()) })()
 	}
 	first, end := waltz.Partition(0), waltz.Partition(c.Partitions())
-	if e.cmd.Flags().Changed("partition") {
+	if e.cmd.given("partition") {
 		first, end = e.partition, e.partition+1
 	}
-	out, kinds := bufio.NewWriterSize(to, 64<<10), newKindNames(e.cmd, c)
+	out, kinds := bufio.NewWriterSize(to, 64<<10), newKindNames(ctx, e.cmd, c)
 	kinds.warnOfUnknown(e.filter.names)
 	for p := first; p < end; p++ {
-		err := readEach(e.cmd, c, p, e.first, e.last, e.filter.only(func(tx waltz.Committed) error {
+		err := readEach(ctx, e.cmd, c, p, e.first, e.last, e.filter.only(func(tx waltz.Committed) error {
 			e.rows.Add(1)
 			_, err := out.Write(rowfile.Export(out.AvailableBuffer(), &tx, kinds.of(&tx)))
 			return err

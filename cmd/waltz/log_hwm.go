@@ -11,8 +11,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newLogHWM() *cobra.Command {
-	cmd := &cobra.Command{
+func newLogHWM() *command {
+	cmd := newCommand(runLogHWM, &cobra.Command{
 		Use:   "hwm",
 		Short: "Print the high-water mark: the ID of the last committed transaction, or -1 for none",
 		Long: `Print the high-water mark: the ID of the last committed transaction, or -1 for none.
@@ -22,10 +22,9 @@ and the local start: the first one that the storage nodes have.`,
 		Example: `  waltz log hwm --log waltz://127.0.0.1:7171
   waltz log hwm --log waltz://127.0.0.1:7171 --partition 3 --output json`,
 		Args: cobra.NoArgs,
-		RunE: runLogHWM,
-	}
+	})
 	logFlags(cmd)
-	cmd.Flags().Int32("partition", 0, "partition, from 0 (default: all)")
+	cmd.Flags().Int32Var(&cmd.partition, "partition", 0, "partition, from 0 (default: all)")
 	return cmd
 }
 
@@ -45,15 +44,15 @@ type boundsResult struct {
 	LocalStart    waltz.ID        `json:"local_start"`
 }
 
-func runLogHWM(cmd *cobra.Command, _ []string) error {
+func runLogHWM(ctx context.Context, cmd *invocation, _ []string) error {
 	p, err := partition(cmd)
 	if err != nil {
 		return err
 	}
-	return onLog(cmd, func(c *waltz.Client) error {
-		ctx, cancel := withTimeout(cmd)
+	return onLog(ctx, cmd, func(c *waltz.Client) error {
+		ctx, cancel := cmd.withTimeout(ctx)
 		defer cancel()
-		if !cmd.Flags().Changed("partition") {
+		if !cmd.given("partition") {
 			return allHWMs(ctx, cmd, c)
 		}
 		b, err := c.Bounds(ctx, p)
@@ -67,7 +66,7 @@ func runLogHWM(cmd *cobra.Command, _ []string) error {
 	})
 }
 
-func allHWMs(ctx context.Context, cmd *cobra.Command, c *waltz.Client) error {
+func allHWMs(ctx context.Context, cmd *invocation, c *waltz.Client) error {
 	all := hwmsResult{Partitions: c.Partitions()}
 	for p := range waltz.Partition(c.Partitions()) {
 		b, err := c.Bounds(ctx, p)
@@ -85,15 +84,11 @@ func allHWMs(ctx context.Context, cmd *cobra.Command, c *waltz.Client) error {
 	return printHWMs(cmd, all)
 }
 
-func printHWMs(cmd *cobra.Command, all hwmsResult) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+func printHWMs(cmd *invocation, all hwmsResult) error {
+	if cmd.wantsJSON() {
 		return printObject(cmd, all)
 	}
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', tabwriter.AlignRight)
+	w := tabwriter.NewWriter(cmd.stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprint(w, "partition\thigh_water_mark\t")
 	if all.LocalStarts != nil {
 		fmt.Fprint(w, "first\tlocal_start\t")

@@ -32,9 +32,9 @@ type importFlags struct {
 
 var importFormats = []string{rowfile.JSONLines, rowfile.CSV, rowfile.Exported}
 
-func newLogImport() *cobra.Command {
+func newLogImport() *command {
 	var o importFlags
-	cmd := &cobra.Command{
+	cmd := newCommand(o.run, &cobra.Command{
 		Use:   "import FILE|-",
 		Short: "Append the rows of a JSON Lines or CSV file, each once",
 		Long: `Append one transaction for each row of a file, in the order of the file. It may be JSON
@@ -60,8 +60,7 @@ can read as numbers, too.
   waltz log import --log waltz://127.0.0.1:7171 --follow --id events events.jsonl
   waltz log import --log file:///var/tmp/waltz --columns amount:number --decimal-comma --dry-run - < sales.csv`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error { return runLogImport(cmd, args[0], &o) },
-	}
+	})
 	logFlags(cmd)
 	partitionFlag(cmd)
 	f := cmd.Flags()
@@ -90,36 +89,37 @@ can read as numbers, too.
 }
 
 // read checks the flags, and completes the options.
-func (o *importFlags) read(cmd *cobra.Command) (err error) {
-	f := cmd.Flags()
+func (o *importFlags) read(cmd *invocation) (err error) {
+	texts := map[string]string{
+		"id": o.ID, "kind": o.Rows.Kind, "kind-field": o.Rows.KindField, "key": o.Rows.Key, "key-field": o.Rows.KeyField,
+		"partition-field": o.Rows.PartitionField, "partition-by": o.Rows.PartitionBy,
+	}
 	for _, names := range [][]string{{"id"}, {"kind", "kind-field"}, {"key", "key-field"}, {"partition", "partition-field", "partition-by"}} {
-		given := slices.DeleteFunc(names, func(name string) bool { return !f.Changed(name) })
+		given := slices.DeleteFunc(names, func(name string) bool { return !cmd.given(name) })
 		if len(given) > 1 {
 			return usagef("--%s: give only one of them", strings.Join(given, " and --"))
 		}
-		if len(given) == 1 && cmd.Flag(given[0]).Value.String() == "" { // such as a variable that is not set
+		if len(given) == 1 && given[0] != "partition" && texts[given[0]] == "" { // such as a variable that is not set
 			return usagef("--%s is empty", given[0])
 		}
 	}
-	if f.Changed("format") && !slices.Contains(importFormats, o.Rows.Format) {
+	if cmd.given("format") && !slices.Contains(importFormats, o.Rows.Format) {
 		return usagef("--format %q: want jsonl, csv or export", o.Rows.Format)
 	}
-	if _, _, err := rowfile.ParseKind(o.Rows.Kind); err != nil && f.Changed("kind") {
+	if _, _, err := rowfile.ParseKind(o.Rows.Kind); err != nil && cmd.given("kind") {
 		return usagef("--kind: %w", err)
 	}
 	if len(o.Rows.Key) > record.KeyMax || len(o.ID) > record.KeyMax {
 		return usagef("--key and --id have at most %d bytes", record.KeyMax)
 	}
-	if f.Changed("partition") {
+	if cmd.given("partition") {
 		p, err := partition(cmd)
 		if err != nil {
 			return err
 		}
 		o.Rows.Partition = &p
 	}
-	if o.Timeout, err = f.GetDuration("timeout"); err != nil {
-		return err
-	}
+	o.Timeout = cmd.timeout
 	if o.follow && o.dryRun {
 		return usagef("--follow and --dry-run: give only one of them")
 	}
@@ -164,7 +164,8 @@ type importResult struct {
 	Seconds  float64 `json:"seconds"`
 }
 
-func runLogImport(cmd *cobra.Command, name string, o *importFlags) error {
+func (o *importFlags) run(ctx context.Context, cmd *invocation, args []string) error {
+	name := args[0]
 	if err := o.read(cmd); err != nil {
 		return err
 	}
@@ -175,7 +176,7 @@ func runLogImport(cmd *cobra.Command, name string, o *importFlags) error {
 	o.Warn = func(text string) {
 		warning.Lock()
 		defer warning.Unlock()
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", text)
+		fmt.Fprintln(cmd.stderr, "warning:", text)
 	}
 	if name == "-" {
 		promptForStdin(cmd)
@@ -187,21 +188,21 @@ func runLogImport(cmd *cobra.Command, name string, o *importFlags) error {
 		}
 		open = rowfile.Follow
 	}
-	ctx, stop := context.WithCancel(cmd.Context())
+	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	file, err := open(ctx, name, cmd.InOrStdin())
+	file, err := open(ctx, name, cmd.stdin)
 	if err != nil {
 		return err
 	}
-	return errors.Join(onLog(cmd, func(c *waltz.Client) error {
+	return errors.Join(onLog(ctx, cmd, func(c *waltz.Client) error {
 		if p := o.Rows.Partition; p != nil && int(*p) >= c.Partitions() {
 			return fmt.Errorf("--partition %d: the log has 0 to %d", *p, c.Partitions()-1)
 		}
 		var result importResult
 		if o.follow {
-			result, err = followFile(ctx, stop, cmd, c, file, o)
+			result, err = followFile(ctx, stop, cmd.stderr, c, file, o)
 		} else {
-			result, err = importFile(cmd, c, file, o)
+			result, err = importFile(ctx, cmd.stderr, c, file, o)
 		}
 		if err != nil {
 			return err
@@ -224,10 +225,10 @@ func (o *importFlags) openWhole(ctx context.Context, name string, stdin io.Reade
 	return rowfile.Open(ctx, name, stdin)
 }
 
-func importFile(cmd *cobra.Command, c *waltz.Client, file *rowfile.File, o *importFlags) (importResult, error) {
-	ctx, began := cmd.Context(), time.Now()
+func importFile(ctx context.Context, stderr io.Writer, c *waltz.Client, file *rowfile.File, o *importFlags) (importResult, error) {
+	began := time.Now()
 	im := importer.New(c, file, o.Options)
-	defer progress(ctx, cmd.ErrOrStderr(), im.Progress)()
+	defer progress(ctx, stderr, im.Progress)()
 	r := importResult{DryRun: o.dryRun}
 	if err := im.Check(ctx); ctx.Err() != nil {
 		return r, errors.New("interrupted: nothing was appended")
@@ -257,10 +258,10 @@ func importFile(cmd *cobra.Command, c *waltz.Client, file *rowfile.File, o *impo
 }
 
 // followFile appends rows as they come. ctx is the context of the file, and stop ends it.
-func followFile(ctx context.Context, stop func(), cmd *cobra.Command, c *waltz.Client, file *rowfile.File, o *importFlags) (importResult, error) {
+func followFile(ctx context.Context, stop func(), stderr io.Writer, c *waltz.Client, file *rowfile.File, o *importFlags) (importResult, error) {
 	began := time.Now()
 	im := importer.New(c, file, o.Options)
-	defer progress(cmd.Context(), cmd.ErrOrStderr(), im.Progress)()
+	defer progress(ctx, stderr, im.Progress)()
 	names := notation.NewNames(c)
 	err := im.Follow(ctx, stop, func(ctx context.Context, kinds ...string) error {
 		if err := names.Check(ctx, kinds...); err != nil {

@@ -2,17 +2,17 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newLogKinds() *cobra.Command {
-	cmd := &cobra.Command{
+func newLogKinds() *command {
+	cmd := newCommand(runLogKinds, &cobra.Command{
 		Use:   "kinds",
 		Short: "Print the names of the kinds of transactions",
 		Long: `Print the names of the kinds that writers have declared, with their headers. Those that
@@ -20,12 +20,13 @@ begin with "waltz." are Waltz's own. A header that was written only as a number 
 name, and is not listed.`,
 		Example: "  waltz log kinds --log waltz://127.0.0.1:7171",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return onLog(cmd, func(c *waltz.Client) error { return listKinds(cmd, c) })
-		},
-	}
+	})
 	logFlags(cmd)
 	return cmd
+}
+
+func runLogKinds(ctx context.Context, cmd *invocation, _ []string) error {
+	return onLog(ctx, cmd, func(c *waltz.Client) error { return listKinds(ctx, cmd, c) })
 }
 
 type kindsResult struct {
@@ -37,8 +38,8 @@ type kindJSON struct {
 	Header waltz.Header `json:"header"`
 }
 
-func listKinds(cmd *cobra.Command, c *waltz.Client) error {
-	ctx, cancel := withTimeout(cmd)
+func listKinds(ctx context.Context, cmd *invocation, c *waltz.Client) error {
+	ctx, cancel := cmd.withTimeout(ctx)
 	defer cancel()
 	names, err := c.Kinds(ctx)
 	if err != nil {
@@ -49,14 +50,14 @@ func listKinds(cmd *cobra.Command, c *waltz.Client) error {
 		out.Kinds = append(out.Kinds, kindJSON{name, header})
 	}
 	slices.SortFunc(out.Kinds, func(a, b kindJSON) int { return cmp.Compare(a.Kind, b.Kind) })
-	if f, _ := format(cmd); f == "json" { // the flag was checked before the command began
+	if cmd.wantsJSON() {
 		return printObject(cmd, out)
 	}
 	if len(out.Kinds) == 0 {
-		_, err := fmt.Fprintln(cmd.OutOrStdout(), "nobody has declared a kind in this log")
+		_, err := fmt.Fprintln(cmd.stdout, "nobody has declared a kind in this log")
 		return err
 	}
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	w := newTable(cmd.stdout)
 	fmt.Fprintln(w, "KIND\tHEADER")
 	for _, k := range out.Kinds {
 		fmt.Fprintf(w, "%s\t%d\n", k.Kind, k.Header)

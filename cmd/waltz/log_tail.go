@@ -9,8 +9,16 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newLogTail() *cobra.Command {
-	cmd := &cobra.Command{
+type logTailFlags struct {
+	kindFlags
+	from        int64
+	count       int
+	headersOnly bool
+}
+
+func newLogTail() *command {
+	var flags logTailFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "tail",
 		Short: "Print transactions of one partition as they are committed",
 		Long: `Print transactions of one partition as they are committed.
@@ -19,35 +27,35 @@ func newLogTail() *cobra.Command {
 		Example: `  waltz log tail --log waltz://127.0.0.1:7171 --partition 0
   waltz log tail --log waltz://127.0.0.1:7171 --from 0 --kind ordered,10 --count 5 --output jsonl`,
 		Args: cobra.NoArgs,
-		RunE: runLogTail,
-	}
+	})
 	logFlags(cmd)
 	partitionFlag(cmd)
 	f := cmd.Flags()
-	f.Int64("from", 0, "first transaction ID (default: the next one that is committed)")
-	f.Int("count", 0, "stop after this many transactions (default: run until Ctrl-C)")
-	kindFilterFlag(cmd)
-	headerAlias(cmd)
+	f.Int64Var(&flags.from, "from", 0, "first transaction ID (default: the next one that is committed)")
+	f.IntVar(&flags.count, "count", 0, "stop after this many transactions (default: run until Ctrl-C)")
+	flags.addKindFilterFlag(cmd)
+	f.StringSliceVar(&flags.header, "header", nil, "the earlier name of --kind")
+	cmd.Flag("header").Hidden = true
 	linesFormat(cmd)
-	f.Bool("headers-only", false, "print the transactions without their data")
+	f.BoolVar(&flags.headersOnly, "headers-only", false, "print the transactions without their data")
 	return cmd
 }
 
 const tailBatch = 1024 // most transactions that are taken from the feed at once
 
-func runLogTail(cmd *cobra.Command, _ []string) error {
-	o, err := tailOptions(cmd)
+func (flags *logTailFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	o, err := flags.tailOptions(cmd)
 	if err != nil {
 		return err
 	}
-	filter, err := newKindFilter(cmd)
+	filter, err := flags.newKindFilter(cmd)
 	if err != nil {
 		return err
 	}
 	o.Headers = filter.headers
-	return onLog(cmd, func(c *waltz.Client) error {
-		if !cmd.Flags().Changed("from") {
-			ctx, cancel := withTimeout(cmd)
+	return onLog(ctx, cmd, func(c *waltz.Client) error {
+		if !cmd.given("from") {
+			ctx, cancel := cmd.withTimeout(ctx)
 			defer cancel()
 			mark, err := c.HighWaterMark(ctx, o.Partition)
 			if err != nil {
@@ -55,49 +63,38 @@ func runLogTail(cmd *cobra.Command, _ []string) error {
 			}
 			o.From = mark + 1
 		}
-		kinds := newKindNames(cmd, c)
+		kinds := newKindNames(ctx, cmd, c)
 		kinds.warnOfUnknown(filter.names)
-		return tail(cmd, c, o, kinds)
+		return flags.tail(ctx, cmd, c, o, kinds)
 	})
 }
 
-func tailOptions(cmd *cobra.Command) (o waltz.SubscribeOptions, err error) {
-	f := cmd.Flags()
+func (flags *logTailFlags) tailOptions(cmd *invocation) (o waltz.SubscribeOptions, err error) {
 	if o.Partition, err = partition(cmd); err != nil {
 		return o, err
 	}
-	if o.HeadersOnly, err = f.GetBool("headers-only"); err != nil {
-		return o, err
-	}
-	if form, _ := format(cmd); form == "jsonl" && o.HeadersOnly {
+	o.HeadersOnly = flags.headersOnly
+	if cmd.output == "jsonl" && o.HeadersOnly {
 		return o, usagef("--output jsonl has the data of each transaction: leave out --headers-only, or use --output json")
 	}
-	from, err := f.GetInt64("from")
-	if err != nil {
-		return o, err
+	if flags.from < 0 {
+		return o, usagef("--from %d: transaction IDs start at 0", flags.from)
 	}
-	if from < 0 {
-		return o, usagef("--from %d: transaction IDs start at 0", from)
-	}
-	o.From = waltz.ID(from)
+	o.From = waltz.ID(flags.from)
 	return o, nil
 }
 
-func tail(cmd *cobra.Command, c *waltz.Client, o waltz.SubscribeOptions, kinds *kindNames) error {
-	count, err := cmd.Flags().GetInt("count")
-	if err != nil {
-		return err
-	}
+func (flags *logTailFlags) tail(ctx context.Context, cmd *invocation, c *waltz.Client, o waltz.SubscribeOptions, kinds *kindNames) error {
 	out, err := newRecordPrinter(cmd, o.Partition, kinds)
 	if err != nil {
 		return err
 	}
-	feed, err := c.Subscribe(cmd.Context(), o)
+	feed, err := c.Subscribe(ctx, o)
 	if err != nil {
 		return err
 	}
-	err = printFeed(cmd.Context(), feed, out, kindFilter{headers: o.Headers}, count)
-	if cmd.Context().Err() != nil {
+	err = printFeed(ctx, feed, out, kindFilter{headers: o.Headers}, flags.count)
+	if ctx.Err() != nil {
 		err = nil // an interrupt is the normal end of tail
 	}
 	return errors.Join(err, feed.Close(), out.close())

@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/spf13/cobra"
-
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/metadata"
@@ -18,10 +16,10 @@ import (
 )
 
 // metadataFlags are --metadata and --zk. One of them is needed.
-func metadataFlags(cmd *cobra.Command, about string) {
+func metadataFlags(cmd *command, about string) {
 	f := cmd.Flags()
-	f.String("metadata", "", about+", file:///dir")
-	f.String("zk", "", about+", in ZooKeeper: host:port,host:port/path (default path: /waltz), or zks://host:port/path for TLS")
+	f.StringVar(&cmd.metadata, "metadata", "", about+", file:///dir")
+	f.StringVar(&cmd.zk, "zk", "", about+", in ZooKeeper: host:port,host:port/path (default path: /waltz), or zks://host:port/path for TLS")
 	config.Check(f.Lookup("zk"), checkZooKeeper)
 }
 
@@ -33,15 +31,14 @@ func checkZooKeeper(address string) error {
 }
 
 // metadataAddress returns the address that --zk or --metadata names, or "".
-func metadataAddress(cmd *cobra.Command) string {
-	address := cmd.Flag("zk").Value.String()
+func metadataAddress(cmd *invocation) string {
 	switch {
-	case address == "":
-		return cmd.Flag("metadata").Value.String()
-	case isShared(address):
-		return address
+	case cmd.zk == "":
+		return cmd.metadata
+	case isShared(cmd.zk):
+		return cmd.zk
 	}
-	return "zk://" + address
+	return "zk://" + cmd.zk
 }
 
 // metadataArgs returns the flag that names metadata at an address, for commands in messages. It has
@@ -57,9 +54,9 @@ func metadataArgs(address string) string {
 	return "--metadata " + shown
 }
 
-func needMetadata(cmd *cobra.Command) error {
-	if (cmd.Flag("metadata").Value.String() == "") == (cmd.Flag("zk").Value.String() == "") {
-		return usagef("%s needs --zk or --metadata; see %[1]s --help", cmd.CommandPath())
+func needMetadata(cmd *invocation) error {
+	if (cmd.metadata == "") == (cmd.zk == "") {
+		return usagef("%s needs --zk or --metadata; see %[1]s --help", cmd.path)
 	}
 	return nil
 }
@@ -71,7 +68,7 @@ func isShared(address string) bool {
 
 // openMetadata opens the metadata that --zk or --metadata names. If it is a folder that does not exist,
 // openMetadata creates it, or returns missing if that is set.
-func openMetadata(cmd *cobra.Command, missing error) (metadata.Store, error) {
+func openMetadata(cmd *invocation, missing error) (metadata.Store, error) {
 	addr := metadataAddress(cmd)
 	if isShared(addr) {
 		return openZooKeeper(cmd, addr)
@@ -89,7 +86,7 @@ func openMetadata(cmd *cobra.Command, missing error) (metadata.Store, error) {
 	return local.Open(local.Options{Dir: u.Path})
 }
 
-func openZooKeeper(cmd *cobra.Command, addr string) (metadata.Store, error) {
+func openZooKeeper(cmd *invocation, addr string) (metadata.Store, error) {
 	o, err := zk.Parse(addr)
 	if err != nil {
 		return nil, usagef("%w", err)
@@ -104,9 +101,7 @@ func openZooKeeper(cmd *cobra.Command, addr string) (metadata.Store, error) {
 	if o.User == "" {
 		o.User, o.Password = zkUser()
 	}
-	if o.Logger, err = logger(cmd); err != nil {
-		return nil, err
-	}
+	o.Logger = cmd.logger
 	return zk.Open(o)
 }
 

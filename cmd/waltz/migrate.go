@@ -1,31 +1,33 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/migrations"
 )
 
-func newMigrate() *cobra.Command {
-	cmd := &cobra.Command{
+func newMigrate() *command {
+	return newGroup(&cobra.Command{
 		Use:     "migrate",
 		Short:   "Create and update the tables that Waltz keeps in a database",
 		Example: "  waltz migrate up --db sqlite:///var/tmp/view.db",
-	}
-	asGroup(cmd)
-	cmd.AddCommand(newMigrateUp(), newMigrateStatus(), newMigrateSQL(), newMigrateGrants())
-	return cmd
+	}, newMigrateUp(), newMigrateStatus(), newMigrateSQL(), newMigrateGrants())
 }
 
 // migrateFlags are the flags that say what is migrated.
-func migrateFlags(cmd *cobra.Command) {
+type migrateFlags struct {
+	sinks    bool
+	services bool
+}
+
+func (flags *migrateFlags) addMigrateFlags(cmd *command) {
 	dbFlags(cmd)
-	cmd.Flags().Bool("sinks", false, "take the migrations of waltz_sinks, the registry of sinks, which have versions of their own")
-	cmd.Flags().Bool("services", false, "take the migrations of the tables of services, which have versions of their own")
+	cmd.Flags().BoolVar(&flags.sinks, "sinks", false, "take the migrations of waltz_sinks, the registry of sinks, which have versions of their own")
+	cmd.Flags().BoolVar(&flags.services, "services", false, "take the migrations of the tables of services, which have versions of their own")
 }
 
 // migrationsResult lists the migrations that up has applied, or all that status has
@@ -43,29 +45,29 @@ type migrationJSON struct {
 }
 
 // onDatabase is like onMigrations, but first makes sure that the database answers.
-func onDatabase(cmd *cobra.Command, do func(m *migrations.Migrator) error) error {
-	if err := connectDB(cmd, cmd.Flag("db").Value.String()); err != nil {
+func (flags *migrateFlags) onDatabase(ctx context.Context, cmd *invocation, do func(m *migrations.Migrator) error) error {
+	if err := connectDB(ctx, cmd.stderr, cmd.db); err != nil {
 		return err
 	}
-	return onMigrations(cmd, do)
+	return flags.onMigrations(cmd, do)
 }
 
 // onMigrations runs do with the migrations for the database that the flags name. It does
 // not connect to the database itself.
-func onMigrations(cmd *cobra.Command, do func(m *migrations.Migrator) error) error {
-	db, dialect, err := openDB(cmd.Flag("db").Value.String())
+func (flags *migrateFlags) onMigrations(cmd *invocation, do func(m *migrations.Migrator) error) error {
+	db, dialect, err := openDB(cmd.db)
 	if err != nil {
 		return err
 	}
-	m, err := newMigrator(cmd, db, dialect)
+	m, err := flags.newMigrator(cmd, db, dialect)
 	if err == nil {
 		err = do(m)
 	}
 	return errors.Join(err, db.Close())
 }
 
-func printMigrations(cmd *cobra.Command, m *migrations.Migrator, list []migrations.Migration) error {
-	version, err := m.Version(cmd.Context())
+func printMigrations(ctx context.Context, cmd *invocation, m *migrations.Migrator, list []migrations.Migration) error {
+	version, err := m.Version(ctx)
 	if err != nil {
 		return err
 	}
@@ -73,14 +75,10 @@ func printMigrations(cmd *cobra.Command, m *migrations.Migrator, list []migratio
 	for _, one := range list {
 		r.Migrations = append(r.Migrations, migrationJSON(one))
 	}
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+	if cmd.wantsJSON() {
 		return printObject(cmd, r)
 	}
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	w := newTable(cmd.stdout)
 	if r.SchemaVersion > r.KnownVersion {
 		fmt.Fprintf(w, "schema is at version %d, newer than the %d that this program knows\n", r.SchemaVersion, r.KnownVersion)
 	} else {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -10,8 +11,11 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 )
 
-func newMigrateGrants() *cobra.Command {
-	cmd := &cobra.Command{
+type migrateGrantsFlags struct{ options servicedb.GrantOptions }
+
+func newMigrateGrants() *command {
+	var flags migrateGrantsFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "grants",
 		Short: "Print the GRANT statements for a user who may not create tables",
 		Long: `Print the GRANT statements with which a user can run appliers, services and sinks, and
@@ -24,13 +28,12 @@ service.Migrate as the owner. Tables from your own migrations need grants of you
   waltz migrate grants --db postgres://owner@localhost/app --user applier --version 2
   waltz migrate grants --db mysql://owner:secret@localhost:3306/app --user 'applier@%'`,
 		Args: cobra.NoArgs,
-		RunE: runMigrateGrants,
-	}
+	})
 	dbFlags(cmd)
 	f := cmd.Flags()
-	f.String("user", "", "the user who gets the privileges")
-	f.Int("version", 0, "also cover this Version of a service, which need not exist yet")
-	f.Bool("fixed-names", false, "also let the user switch the views of Options.ReaderPrefix, which needs the privilege to create")
+	f.StringVar(&flags.options.User, "user", "", "the user who gets the privileges")
+	f.IntVar(&flags.options.Version, "version", 0, "also cover this Version of a service, which need not exist yet")
+	f.BoolVar(&flags.options.FixedNames, "fixed-names", false, "also let the user switch the views of Options.ReaderPrefix, which needs the privilege to create")
 	need(cmd, "user")
 	return cmd
 }
@@ -40,33 +43,28 @@ type grantsResult struct {
 	Notes      []string `json:"notes"`
 }
 
-func runMigrateGrants(cmd *cobra.Command, _ []string) error {
-	o := servicedb.GrantOptions{User: cmd.Flag("user").Value.String()}
-	var err error
-	if o.Version, err = versionFlag(cmd); err != nil {
+func (flags *migrateGrantsFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	o := flags.options
+	if err := checkVersion(cmd, o.Version); err != nil {
 		return err
 	}
-	if o.FixedNames, err = cmd.Flags().GetBool("fixed-names"); err != nil {
+	if err := connectDB(ctx, cmd.stderr, cmd.db); err != nil {
 		return err
 	}
-	addr := cmd.Flag("db").Value.String()
-	if err := connectDB(cmd, addr); err != nil {
-		return err
-	}
-	g, err := servicedb.GrantsFor(cmd.Context(), addr, o)
+	g, err := servicedb.GrantsFor(ctx, cmd.db, o)
 	if errors.Is(err, servicedb.ErrNoTables) {
-		return fmt.Errorf("%w; to make them: %s", err, viewdb.MigrateUp(addr))
+		return fmt.Errorf("%w; to make them: %s", err, viewdb.MigrateUp(cmd.db))
 	} else if err != nil {
 		return err
 	}
-	if f, err := format(cmd); err != nil || f == "json" {
-		return errors.Join(err, printObject(cmd, grantsResult{Statements: jsonList(g.Statements), Notes: jsonList(g.Notes)}))
+	if cmd.wantsJSON() {
+		return printObject(cmd, grantsResult{Statements: jsonList(g.Statements), Notes: jsonList(g.Notes)})
 	}
 	for _, note := range g.Notes {
-		fmt.Fprintln(cmd.OutOrStdout(), "--", oneLine(note))
+		fmt.Fprintln(cmd.stdout, "--", oneLine(note))
 	}
 	for _, statement := range g.Statements {
-		fmt.Fprintln(cmd.OutOrStdout(), statement+";")
+		fmt.Fprintln(cmd.stdout, statement+";")
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"database/sql"
 	"errors"
 
@@ -9,8 +10,9 @@ import (
 	"github.com/waltz-log/waltz/migrations"
 )
 
-func newMigrateUp() *cobra.Command {
-	cmd := &cobra.Command{
+func newMigrateUp() *command {
+	var flags migrateFlags
+	cmd := newCommand(flags.runMigrateUp, &cobra.Command{
 		Use:   "up",
 		Short: "Run the migrations that a database lacks",
 		Long: `Run the migrations that a database lacks, and print them. Several processes may do this at
@@ -27,35 +29,24 @@ Every database needs the migrations without a flag. A service also needs those o
   waltz migrate up --db 'postgres://ddl@localhost/app?search_path=ledger'
   waltz migrate up --db mysql://ddl:secret@localhost:3306/app`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return onDatabase(cmd, func(m *migrations.Migrator) error {
-				applied, err := m.Up(cmd.Context())
-				if err != nil && len(applied) == 0 {
-					return err
-				}
-				return errors.Join(err, printMigrations(cmd, m, applied))
-			})
-		},
-	}
-	migrateFlags(cmd)
+	})
+	flags.addMigrateFlags(cmd)
 	return cmd
 }
 
-func newMigrator(cmd *cobra.Command, db *sql.DB, dialect migrations.Dialect) (*migrations.Migrator, error) {
-	log, err := logger(cmd)
-	if err != nil {
-		return nil, err
-	}
-	sinks, err := cmd.Flags().GetBool("sinks")
-	if err != nil {
-		return nil, err
-	}
-	services, err := cmd.Flags().GetBool("services")
-	if err != nil {
-		return nil, err
-	}
-	if sinks && services {
+func (flags *migrateFlags) runMigrateUp(ctx context.Context, cmd *invocation, _ []string) error {
+	return flags.onDatabase(ctx, cmd, func(m *migrations.Migrator) error {
+		applied, err := m.Up(ctx)
+		if err != nil && len(applied) == 0 {
+			return err
+		}
+		return errors.Join(err, printMigrations(ctx, cmd, m, applied))
+	})
+}
+
+func (flags *migrateFlags) newMigrator(cmd *invocation, db *sql.DB, dialect migrations.Dialect) (*migrations.Migrator, error) {
+	if flags.sinks && flags.services {
 		return nil, usagef("--sinks and --services select different migrations: run the command once for each")
 	}
-	return migrations.New(db, dialect, migrations.Options{Logger: log, Sinks: sinks, Services: services})
+	return migrations.New(db, dialect, migrations.Options{Logger: cmd.logger, Sinks: flags.sinks, Services: flags.services})
 }

@@ -13,7 +13,6 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/waltz-log/waltz/internal/text/plural"
@@ -21,42 +20,17 @@ import (
 
 type flag = pflag.Flag
 
-var formats = []string{"table", "json"}
-
-// ownFormats is the annotation of a command with other formats.
-const ownFormats = "waltz_formats"
-
-// format returns the output format that the flags ask for.
-func format(cmd *cobra.Command) (string, error) {
-	f, err := cmd.Flags().GetString("output")
-	if err != nil {
-		return "", err
-	}
-	allowed := formats
-	if own := cmd.Annotations[ownFormats]; own != "" {
-		allowed = strings.Split(own, ",")
-	}
-	if !slices.Contains(allowed, f) {
-		return "", usagef("--output %q: want %s", f, strings.Join(allowed, " or "))
-	}
-	return f, nil
-}
-
 // printObject prints a struct with json tags, either as one JSON object or as lines
 // of name and value.
-func printObject(cmd *cobra.Command, v any) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
+func printObject(cmd *invocation, v any) error {
+	if cmd.wantsJSON() {
+		return json.NewEncoder(cmd.stdout).Encode(v)
 	}
-	if f == "json" {
-		return json.NewEncoder(cmd.OutOrStdout()).Encode(v)
-	}
-	return printFields(cmd.OutOrStdout(), reflect.ValueOf(v))
+	return printFields(cmd.stdout, reflect.ValueOf(v))
 }
 
 func printFields(out io.Writer, v reflect.Value) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newTable(out)
 	for field, value := range v.Fields() {
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		fmt.Fprintf(w, "%s\t%s\n", name, fieldText(value.Interface()))
@@ -94,13 +68,16 @@ func fieldText(v any) string {
 func counted(n int, thing string) string { return plural.Count(n, thing) }
 
 // warnf prints a warning on stderr.
-func warnf(cmd *cobra.Command, format string, args ...any) {
-	fmt.Fprintf(cmd.ErrOrStderr(), "warning: "+format+"\n", args...)
+func warnf(cmd *invocation, format string, args ...any) {
+	fmt.Fprintf(cmd.stderr, "warning: "+format+"\n", args...)
 }
 
 // warn prints warnings on stderr.
-func warn(cmd *cobra.Command, warnings ...string) {
+func warn(cmd *invocation, warnings ...string) {
 	for _, text := range warnings {
 		warnf(cmd, "%s", text)
 	}
 }
+
+// newTable returns a writer that aligns cells that end with a tab.
+func newTable(out io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(out, 0, 0, 2, ' ', 0) }

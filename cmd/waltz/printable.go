@@ -9,7 +9,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/spf13/cobra"
 	"golang.org/x/term"
 )
 
@@ -104,8 +103,7 @@ func terminalOf(w io.Writer) (*os.File, bool) {
 
 // exactOutput returns stdout for formats that have no escapes, such as CSV and SQL. Files and pipes
 // get every byte as it is. A terminal still gets escapes.
-func exactOutput(cmd *cobra.Command) io.Writer {
-	out := cmd.OutOrStdout()
+func exactOutput(out io.Writer) io.Writer {
 	if p, is := out.(*printable); is {
 		if _, shown := terminalOf(p); !shown {
 			return p.raw

@@ -14,7 +14,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
-	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
@@ -23,30 +22,42 @@ import (
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
+// processSettings are the flags about the process itself.
+type processSettings struct {
+	listen, metricsListen string
+	policy                string
+	tlsAllow              []string
+	drain                 time.Duration
+	procs                 int
+	pprof                 bool
+	profile               string // of a benchmark
+}
+
 // listenFlags are the flags of every command that is a process of a cluster.
-func listenFlags(cmd *cobra.Command, listen string) {
+func listenFlags(cmd *command, listen string) {
 	f := cmd.Flags()
-	f.String("listen", listen, "address to serve on, host:port; with port 0, the system chooses a port")
-	f.StringSlice("tls-allow", nil, "names of the certificates with which one may connect, NAME,... (default: all certificates of --tls-ca)")
+	f.StringVar(&cmd.process.listen, "listen", listen, "address to serve on, host:port; with port 0, the system chooses a port")
+	f.StringSliceVar(&cmd.process.tlsAllow, "tls-allow", nil, "names of the certificates with which one may connect, NAME,... (default: all certificates of --tls-ca)")
 	config.Check(f.Lookup("listen"), checkListen)
 	tlsFlags(cmd)
 	processFlags(cmd)
 }
 
 // processFlags are the flags of every command that answers requests until it is stopped.
-func processFlags(cmd *cobra.Command) {
-	f := cmd.Flags()
-	f.String("metrics-listen", "", "address of Prometheus metrics at /metrics, of health at /healthz and of profiles at /debug/pprof, host:port (default: none)")
-	f.Duration("drain", 10*time.Second, "how long a stop may wait for requests that are under way")
-	config.Check(f.Lookup("metrics-listen"), orEmpty(checkListen))
+func processFlags(cmd *command) {
+	daemonFlags(cmd)
+	cmd.Flag("metrics-listen").Usage = "address of Prometheus metrics at /metrics, of health at /healthz and of profiles at /debug/pprof, host:port (default: none)"
+	cmd.Flags().DurationVar(&cmd.process.drain, "drain", 10*time.Second, "how long a stop may wait for requests that are under way")
 	policyFlag(cmd)
-	pprofFlag(cmd)
-	config.AddFlags(f)
 }
 
-// pprofFlag adds --pprof to a command that has --metrics-listen.
-func pprofFlag(cmd *cobra.Command) {
-	cmd.Flags().Bool("pprof", true, "serve profiles at /debug/pprof of --metrics-listen; --pprof=false switches them off")
+// daemonFlags are the flags of every command that can run until it is stopped.
+func daemonFlags(cmd *command) {
+	f := cmd.Flags()
+	config.AddFlags(f)
+	f.StringVar(&cmd.process.metricsListen, "metrics-listen", "", "address of Prometheus metrics at /metrics and of health at /healthz, host:port (default: none)")
+	config.Check(f.Lookup("metrics-listen"), orEmpty(checkListen))
+	f.BoolVar(&cmd.process.pprof, "pprof", true, "serve profiles at /debug/pprof of --metrics-listen; --pprof=false switches them off")
 }
 
 // checkListen returns an error if a process can't listen on an address.
@@ -68,8 +79,8 @@ func orEmpty(check func(string) error) func(string) error {
 }
 
 // procsFlag adds --procs, which limits the processors that a process uses.
-func procsFlag(cmd *cobra.Command) {
-	cmd.Flags().Int("procs", 0, "number of processors to use (default: GOMAXPROCS if it is set, otherwise all but one)")
+func procsFlag(cmd *command) {
+	cmd.Flags().IntVar(&cmd.process.procs, "procs", 0, "number of processors to use (default: GOMAXPROCS if it is set, otherwise all but one)")
 }
 
 // limitProcs sets the number of processors that run Go code, as --procs says.
@@ -79,11 +90,9 @@ func procsFlag(cmd *cobra.Command) {
 // steps. On two processors, with a server and three storages, that took as much time as
 // everything else. The kernel's work for the process, mostly writing to the disk, runs
 // on the other processors anyway.
-func limitProcs(cmd *cobra.Command) error {
-	n, err := cmd.Flags().GetInt("procs")
+func limitProcs(cmd *invocation) error {
+	n := cmd.process.procs
 	switch {
-	case err != nil:
-		return err
 	case n < 0:
 		return usagef("--procs %d: want 1 or more", n)
 	case n == 0 && os.Getenv("GOMAXPROCS") != "":
@@ -96,13 +105,8 @@ func limitProcs(cmd *cobra.Command) error {
 }
 
 // drainContext returns a context for stopping the process. It ends after --drain.
-func drainContext(cmd *cobra.Command) (context.Context, context.CancelFunc, error) {
-	drain, err := cmd.Flags().GetDuration("drain")
-	if err != nil {
-		return nil, nil, err
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(cmd.Context()), drain)
-	return ctx, cancel, nil
+func drainContext(ctx context.Context, cmd *invocation) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.WithoutCancel(ctx), cmd.process.drain)
 }
 
 // grpcProcess is a gRPC server on an address.
@@ -121,7 +125,7 @@ type grpcServer struct {
 
 // newGRPC returns a gRPC server with the options of what it serves, with the policy of the flags,
 // and with TLS if id is not nil.
-func newGRPC(cmd *cobra.Command, id *secure.Identity, options []grpc.ServerOption) (*grpcServer, error) {
+func newGRPC(cmd *invocation, id *secure.Identity, options []grpc.ServerOption) (*grpcServer, error) {
 	allow, err := allowed(cmd)
 	if err != nil {
 		return nil, err
@@ -134,11 +138,10 @@ func newGRPC(cmd *cobra.Command, id *secure.Identity, options []grpc.ServerOptio
 	return &grpcServer{grpc.NewServer(append(options, g.ServerOptions()...)...), g}, nil
 }
 
-func listenGRPC(cmd *cobra.Command) (net.Listener, error) {
-	listen := cmd.Flag("listen").Value.String()
-	l, err := new(net.ListenConfig).Listen(cmd.Context(), "tcp", listen)
+func listenGRPC(ctx context.Context, cmd *invocation) (net.Listener, error) {
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", cmd.process.listen)
 	if err != nil {
-		return nil, fmt.Errorf("listen on %s: %w", listen, err)
+		return nil, fmt.Errorf("listen on %s: %w", cmd.process.listen, err)
 	}
 	return l, nil
 }
@@ -167,8 +170,8 @@ const headerMax = 5 * time.Second
 
 // serveMetrics serves metrics, health and profiles if the flags ask for it, and returns the
 // address of the metrics. healthy says what is wrong with the process.
-func serveMetrics(cmd *cobra.Command, healthy func() error, metrics ...prometheus.Collector) (addr string, stop func(), err error) {
-	l, err := listenMetrics(cmd)
+func serveMetrics(ctx context.Context, cmd *invocation, healthy func() error, metrics ...prometheus.Collector) (addr string, stop func(), err error) {
+	l, err := listenMetrics(ctx, cmd)
 	if err != nil {
 		return "", nil, err
 	}
@@ -178,16 +181,15 @@ func serveMetrics(cmd *cobra.Command, healthy func() error, metrics ...prometheu
 
 // listenMetrics listens on the address for metrics. It returns nil if the flags name
 // none.
-func listenMetrics(cmd *cobra.Command) (net.Listener, error) {
-	listen := cmd.Flag("metrics-listen").Value.String()
-	if listen == "" {
+func listenMetrics(ctx context.Context, cmd *invocation) (net.Listener, error) {
+	if cmd.process.metricsListen == "" {
 		return nil, nil
 	}
-	l, err := new(net.ListenConfig).Listen(cmd.Context(), "tcp", listen)
+	l, err := new(net.ListenConfig).Listen(ctx, "tcp", cmd.process.metricsListen)
 	if err != nil {
-		return nil, fmt.Errorf("listen for metrics on %s: %w", listen, err)
+		return nil, fmt.Errorf("listen for metrics on %s: %w", cmd.process.metricsListen, err)
 	}
-	if on, _ := cmd.Flags().GetBool("pprof"); on { // a command without the flag serves none
+	if cmd.process.pprof { // a command without the flag serves none
 		return withProfiles{l}, nil
 	}
 	return l, nil

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -10,8 +11,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newReaction() *cobra.Command {
-	cmd := &cobra.Command{
+func newReaction() *command {
+	return newGroup(&cobra.Command{
 		Use:   "reaction",
 		Short: "List, retry and discard effects, timers and follow-ups that keep failing",
 		Long: `A reaction is what a service does after a commit: an effect, a timer or a follow-up. It
@@ -24,47 +25,49 @@ The commands also find the later versions of a service, and read the one that ha
 transactions. If the versions follow different logs, as after a restore, only those count
 that follow --log, or without it the log of the highest version.`,
 		Example: "  waltz reaction list --db postgres://app@localhost/app",
-	}
-	asGroup(cmd)
-	cmd.AddCommand(newReactionList(), newReactionRetry(), newReactionDiscard(), newReactionDeadLetter())
-	return cmd
+	}, newReactionList(), newReactionRetry(), newReactionDiscard(), newReactionDeadLetter())
 }
 
 // taskFlags are the flags that select tasks.
-func taskFlags(cmd *cobra.Command) {
+type taskFlags struct {
+	service   string
+	reaction  string
+	partition int
+	id        int64
+}
+
+func (flags *taskFlags) addTaskFlags(cmd *command) {
 	dbFlags(cmd)
 	f := cmd.Flags()
-	f.String("service", "", "name of the service (default: all)")
-	f.String("reaction", "", "name of the reaction (default: all)")
-	f.Int("partition", -1, "partition of the cause (default: all)")
+	f.StringVar(&flags.service, "service", "", "name of the service (default: all)")
+	f.StringVar(&flags.reaction, "reaction", "", "name of the reaction (default: all)")
+	f.IntVar(&flags.partition, "partition", -1, "partition of the cause (default: all)")
 }
 
 // onTasks calls do with the tasks that the flags select. id is that of their cause, or -1 for all.
-func onTasks(cmd *cobra.Command, id int64, do func(*tasks.Set) error) error {
-	name := cmd.Flag("service").Value.String()
-	p, _ := cmd.Flags().GetInt("partition")
-	letters, err := openLetters(cmd)
+func (flags *taskFlags) onTasks(ctx context.Context, cmd *invocation, id int64, do func(*tasks.Set) error) error {
+	letters, err := openLetters(ctx, cmd)
 	if err != nil {
 		return err
 	}
-	rows, err := letters.Rows(cmd.Context(), name)
+	rows, err := letters.Rows(ctx, flags.service)
 	if err = errors.Join(err, letters.Close()); err != nil {
 		return err
 	}
-	o := tasks.Options{Reaction: cmd.Flag("reaction").Value.String(), Partition: p, ID: waltz.ID(id), Limit: limitOf(cmd), Notes: cmd.ErrOrStderr()}
+	o := tasks.Options{Reaction: flags.reaction, Partition: flags.partition, ID: waltz.ID(id), Limit: cmd.withTimeout, Notes: cmd.stderr}
 	o.LogID = func() (string, error) {
-		if cmd.Flag("log").Value.String() == "" {
+		if cmd.log == "" {
 			return "", nil
 		}
-		c, err := dial(cmd)
+		c, err := dial(ctx, cmd)
 		if err != nil {
 			return "", err
 		}
 		return c.LogID(), c.Close()
 	}
 	return tasks.With(letters, rows, o, func(t *tasks.Set) error {
-		if name != "" && len(t.Services()) == 0 {
-			return fmt.Errorf("the database has no service %q; to see what there is: %s", name, listCommand(cmd))
+		if flags.service != "" && len(t.Services()) == 0 {
+			return fmt.Errorf("the database has no service %q; to see what there is: %s", flags.service, listCommand(cmd))
 		}
 		return do(t)
 	})

@@ -1,6 +1,8 @@
 package main
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/ops/tasks"
@@ -8,8 +10,9 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newReactionDeadLetter() *cobra.Command {
-	cmd := &cobra.Command{
+func newReactionDeadLetter() *command {
+	var flags taskFlags
+	cmd := newCommand(flags.runReactionDeadLetter, &cobra.Command{
 		Use:   "dead-letter",
 		Short: "Dead-letter an open task, so that it does not run",
 		Long: `Dead-letter an open task, so that it does not run. Then retry or discard it like any
@@ -20,15 +23,14 @@ reactions are held. An attempt that has already begun is not canceled, and its o
 counts.`,
 		Example: `  waltz reaction dead-letter --db sqlite:///var/tmp/shop.db --log waltz://127.0.0.1:7171 --reaction charge --partition 0 --id 4711`,
 		Args:    cobra.NoArgs,
-		RunE:    runReactionDeadLetter,
-	}
+	})
 	dbFlags(cmd)
 	logFlags(cmd)
 	f := cmd.Flags()
-	f.String("service", "", "name of the service (default: the only one)")
-	f.String("reaction", "", "name of the reaction")
-	f.Int("partition", 0, "partition of the cause")
-	f.Int64("id", -1, "ID of the cause")
+	f.StringVar(&flags.service, "service", "", "name of the service (default: the only one)")
+	f.StringVar(&flags.reaction, "reaction", "", "name of the reaction")
+	f.IntVar(&flags.partition, "partition", 0, "partition of the cause")
+	f.Int64Var(&flags.id, "id", -1, "ID of the cause")
 	need(cmd, "reaction", "id")
 	return cmd
 }
@@ -40,20 +42,18 @@ type deadLetteredResult struct {
 	TransactionID waltz.ID        `json:"transaction_id"`
 }
 
-func runReactionDeadLetter(cmd *cobra.Command, _ []string) error {
-	id, err := letterID(cmd)
-	if err != nil {
+func (flags *taskFlags) runReactionDeadLetter(ctx context.Context, cmd *invocation, _ []string) error {
+	if err := checkID(cmd, flags.id); err != nil {
 		return err
 	}
-	return onTasks(cmd, id, func(t *tasks.Set) error {
+	return flags.onTasks(ctx, cmd, flags.id, func(t *tasks.Set) error {
 		if len(t.Services()) != 1 {
 			return usagef("the database has %d services and views: choose one with --service", len(t.Services()))
 		}
-		p, _ := cmd.Flags().GetInt("partition")
-		lane := reaction.Lane{Service: t.Services()[0], Reaction: cmd.Flag("reaction").Value.String(), Partition: waltz.Partition(p)}
-		task := reaction.Task{Lane: lane, ID: waltz.ID(id)}
-		err := onLog(cmd, func(c *waltz.Client) error {
-			ctx, cancel := withTimeout(cmd)
+		lane := reaction.Lane{Service: t.Services()[0], Reaction: flags.reaction, Partition: waltz.Partition(flags.partition)}
+		task := reaction.Task{Lane: lane, ID: waltz.ID(flags.id)}
+		err := onLog(ctx, cmd, func(c *waltz.Client) error {
+			ctx, cancel := cmd.withTimeout(ctx)
 			defer cancel()
 			return t.DeadLetter(ctx, c, task)
 		})

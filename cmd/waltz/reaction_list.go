@@ -1,10 +1,9 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
-	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,8 +13,15 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newReactionList() *cobra.Command {
-	cmd := &cobra.Command{
+type reactionListFlags struct {
+	taskFlags
+	open  bool
+	limit int
+}
+
+func newReactionList() *command {
+	var flags reactionListFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "list",
 		Short: "Print the dead-lettered and the failing tasks with their errors, or the open ones",
 		Long: `Print the dead-lettered tasks, with the position of their cause and their last error.
@@ -34,15 +40,11 @@ reaction began.`,
   waltz reaction list --db postgres://app@localhost/app --reaction charge --output json
   waltz reaction list --open --db postgres://app@localhost/app --log waltz://127.0.0.1:7171`,
 		Args: cobra.NoArgs,
-		RunE: runReactionList,
-	}
-	taskFlags(cmd)
-	logFlags(cmd)
-	log := cmd.Flag("log")
-	log.Usage = strings.TrimSuffix(log.Usage, " (required)")
-	log.Annotations = nil
-	cmd.Flags().Bool("open", false, "print the open tasks instead; needs --log")
-	cmd.Flags().Int("limit", 1000, "print at most this many tasks")
+	})
+	flags.addTaskFlags(cmd)
+	optionalLogFlags(cmd)
+	cmd.Flags().BoolVar(&flags.open, "open", false, "print the open tasks instead; needs --log")
+	cmd.Flags().IntVar(&flags.limit, "limit", 1000, "print at most this many tasks")
 	return cmd
 }
 
@@ -65,40 +67,35 @@ type taskJSON struct {
 	Error    string    `json:"error,omitzero"`
 }
 
-func runReactionList(cmd *cobra.Command, _ []string) error {
-	limit, err := cmd.Flags().GetInt("limit")
-	if err != nil {
-		return err
+func (flags *reactionListFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	if flags.limit < 1 {
+		return usagef("--limit %d: want 1 or more", flags.limit)
 	}
-	if limit < 1 {
-		return usagef("--limit %d: want 1 or more", limit)
-	}
-	open, _ := cmd.Flags().GetBool("open")
-	if open {
+	if flags.open {
 		if err := loadAddress(cmd, "log"); err != nil {
 			return err
 		}
 	}
-	hasLog := cmd.Flag("log").Value.String() != ""
-	if open && !hasLog {
+	hasLog := cmd.log != ""
+	if flags.open && !hasLog {
 		return usagef("--open needs --log: open tasks are only in the log")
 	}
-	return onTasks(cmd, -1, func(t *tasks.Set) error {
+	return flags.onTasks(ctx, cmd, -1, func(t *tasks.Set) error {
 		if hasLog {
-			err := onLog(cmd, func(c *waltz.Client) error {
-				if err := t.KeepFollowers(c); err != nil || !open {
+			err := onLog(ctx, cmd, func(c *waltz.Client) error {
+				if err := t.KeepFollowers(c); err != nil || !flags.open {
 					return err
 				}
-				return listOpenTasks(cmd, c, t, limit)
+				return listOpenTasks(ctx, cmd, c, t, flags.limit)
 			})
-			if err != nil || open {
+			if err != nil || flags.open {
 				return err
 			}
 		}
-		out := tasksResult{Tasks: []taskJSON{}, Failing: failingTasks(cmd, t)}
-		err := t.Each(cmd.Context(), func(l reaction.Listed) bool {
-			if out.More = len(out.Tasks) == limit; !out.More {
-				l.Failure = t.LastFailure(cmd.Context(), &l)
+		out := tasksResult{Tasks: []taskJSON{}, Failing: failingTasks(ctx, cmd.stderr, t)}
+		err := t.Each(ctx, func(l reaction.Listed) bool {
+			if out.More = len(out.Tasks) == flags.limit; !out.More {
+				l.Failure = t.LastFailure(ctx, &l)
 				out.Tasks = append(out.Tasks, taskJSON{l.Service, l.Reaction, l.Partition, l.ID, l.Round, l.Failure.Attempts, l.Failure.At, l.Failure.Error})
 			}
 			return !out.More
@@ -106,26 +103,22 @@ func runReactionList(cmd *cobra.Command, _ []string) error {
 		if err != nil {
 			return err
 		}
-		return printTasks(cmd, out)
+		return flags.printTasks(cmd, out)
 	})
 }
 
-func printTasks(cmd *cobra.Command, out tasksResult) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+func (flags *taskFlags) printTasks(cmd *invocation, out tasksResult) error {
+	if cmd.wantsJSON() {
 		return printObject(cmd, out)
 	}
-	if err := printFailing(cmd.OutOrStdout(), out.Failing); err != nil {
+	if err := printFailing(cmd.stdout, out.Failing); err != nil {
 		return err
 	}
 	if len(out.Tasks) == 0 {
-		_, err := fmt.Fprintln(cmd.OutOrStdout(), "no task is set aside")
+		_, err := fmt.Fprintln(cmd.stdout, "no task is set aside")
 		return err
 	}
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	w := newTable(cmd.stdout)
 	fmt.Fprintln(w, "SERVICE\tREACTION\tPARTITION\tID\tRETRIES\tFAILED\tERROR")
 	for _, t := range out.Tasks {
 		failed, text := t.FailedAt.Format(time.RFC3339), oneLine(t.Error)
@@ -137,17 +130,17 @@ func printTasks(cmd *cobra.Command, out tasksResult) error {
 	if out.More {
 		fmt.Fprintln(w, "there are more: raise --limit")
 	}
-	fmt.Fprintf(w, "\nWhen the error is mended: waltz reaction retry%s --log <address>%s --all\n", sameFlag(cmd, "db"), sameSelection(cmd))
+	fmt.Fprintf(w, "\nWhen the error is mended: waltz reaction retry%s --log <address>%s --all\n", sameFlag("db", cmd.db), flags.sameSelection(cmd))
 	return w.Flush()
 }
 
 // sameSelection repeats the flags that select tasks.
-func sameSelection(cmd *cobra.Command) string {
-	flags := sameFlag(cmd, "service") + sameFlag(cmd, "reaction")
-	if cmd.Flags().Changed("partition") {
-		flags += sameFlag(cmd, "partition")
+func (flags *taskFlags) sameSelection(cmd *invocation) string {
+	same := sameFlag("service", flags.service) + sameFlag("reaction", flags.reaction)
+	if cmd.given("partition") {
+		same += fmt.Sprint(" --partition ", flags.partition)
 	}
-	return flags
+	return same
 }
 
 // failingJSON sums up the failing tasks of a reaction. Position, time and error are those of the last failure.
@@ -163,12 +156,12 @@ type failingJSON struct {
 
 // failingTasks returns the reactions with failing tasks. It only warns of an error, because the list of
 // dead-lettered tasks needs no access to the table of errors.
-func failingTasks(cmd *cobra.Command, t *tasks.Set) []failingJSON {
+func failingTasks(ctx context.Context, stderr io.Writer, t *tasks.Set) []failingJSON {
 	all := []failingJSON{}
 	for _, service := range t.Services() {
-		found, err := t.Failing(cmd.Context(), service)
+		found, err := t.Failing(ctx, service)
 		if err != nil {
-			fmt.Fprintf(cmd.ErrOrStderr(), "the failing tasks of %s are not known: %v\n", service, err)
+			fmt.Fprintf(stderr, "the failing tasks of %s are not known: %v\n", service, err)
 		}
 		for _, f := range found {
 			all = append(all, failingJSON{service, f.Last.Reaction, f.Tasks, f.Last.Partition, f.Last.ID, f.Failure.At, f.Failure.Error})
@@ -181,7 +174,7 @@ func printFailing(out io.Writer, all []failingJSON) error {
 	if len(all) == 0 {
 		return nil
 	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newTable(out)
 	fmt.Fprintln(w, "SERVICE\tREACTION\tFAILING TASKS\tLAST FAILURE\tERROR")
 	for _, f := range all {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", f.Service, f.Reaction, f.Tasks, f.FailedAt.Format(time.RFC3339), oneLine(f.Error))
@@ -190,28 +183,24 @@ func printFailing(out io.Writer, all []failingJSON) error {
 	return w.Flush()
 }
 
-func listOpenTasks(cmd *cobra.Command, c *waltz.Client, t *tasks.Set, limit int) error {
-	show, stop := statusLine(cmd.Context(), cmd.ErrOrStderr(), "searching")
-	out, err := t.FindOpen(cmd.Context(), c, limit, show)
+func listOpenTasks(ctx context.Context, cmd *invocation, c *waltz.Client, t *tasks.Set, limit int) error {
+	show, stop := statusLine(ctx, cmd.stderr, "searching")
+	out, err := t.FindOpen(ctx, c, limit, show)
 	stop()
 	if err != nil {
 		return err
 	}
 	if out.Behind > 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "the database lacks %d transactions, so the list may be out of date: let an instance catch up, also one with HoldReactions\n", out.Behind)
+		fmt.Fprintf(cmd.stderr, "the database lacks %d transactions, so the list may be out of date: let an instance catch up, also one with HoldReactions\n", out.Behind)
 	}
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+	if cmd.wantsJSON() {
 		return printObject(cmd, out)
 	}
 	if len(out.Tasks) == 0 {
-		_, err := fmt.Fprintln(cmd.OutOrStdout(), "no task is open")
+		_, err := fmt.Fprintln(cmd.stdout, "no task is open")
 		return err
 	}
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	w := newTable(cmd.stdout)
 	fmt.Fprintln(w, "SERVICE\tREACTION\tPARTITION\tID\tTIME\tKEY OF THE CAUSE")
 	for _, t := range out.Tasks {
 		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%s\n", t.Service, t.Reaction, t.Partition, t.TransactionID, t.Time.Format(time.RFC3339), oneLine(t.Key))

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newReactionRetry() *cobra.Command {
+func newReactionRetry() *command {
 	return askingCommand(reaction.Retry, &cobra.Command{
 		Use:   "retry",
 		Short: "Ask the service for one more attempt at dead-lettered tasks",
@@ -25,7 +26,7 @@ starts answers it. The command waits for the result, and fails if a task is left
 	})
 }
 
-func newReactionDiscard() *cobra.Command {
+func newReactionDiscard() *command {
 	return askingCommand(reaction.Discard, &cobra.Command{
 		Use:   "discard",
 		Short: "Discard dead-lettered tasks",
@@ -39,54 +40,61 @@ starts answers it. The command waits for the result, and fails if a task is left
 	})
 }
 
-func askingCommand(step reaction.Step, cmd *cobra.Command) *cobra.Command {
-	cmd.Args, cmd.RunE = cobra.NoArgs, func(cmd *cobra.Command, _ []string) error { return runAsking(cmd, step) }
-	taskFlags(cmd)
+// askingFlags are the flags of retry and discard.
+type askingFlags struct {
+	taskFlags
+	step reaction.Step
+	all  bool
+	wait time.Duration
+}
+
+func askingCommand(step reaction.Step, about *cobra.Command) *command {
+	flags := askingFlags{step: step}
+	cmd := newCommand(flags.run, about)
+	cmd.Args = cobra.NoArgs
+	flags.addTaskFlags(cmd)
 	logFlags(cmd)
 	f := cmd.Flags()
-	f.Int64("id", -1, "ID of the cause")
-	f.Bool("all", false, "all tasks that the other flags select")
-	f.Duration("wait", time.Minute, "how long to wait for the next result; 0 only asks")
+	f.Int64Var(&flags.id, "id", -1, "ID of the cause")
+	f.BoolVar(&flags.all, "all", false, "all tasks that the other flags select")
+	f.DurationVar(&flags.wait, "wait", time.Minute, "how long to wait for the next result; 0 only asks")
 	return cmd
 }
 
-func runAsking(cmd *cobra.Command, step reaction.Step) error {
-	id, err := letterID(cmd)
-	if err != nil {
+func (flags *askingFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	if err := checkID(cmd, flags.id); err != nil {
 		return err
 	}
-	all, _ := cmd.Flags().GetBool("all")
-	wait, _ := cmd.Flags().GetDuration("wait")
 	switch {
-	case all == (id >= 0):
-		return usagef("want either --id or --all; to see the tasks: waltz reaction list%s", sameFlag(cmd, "db"))
-	case wait < 0:
-		return usagef("--wait %s: want 0 or more", wait)
+	case flags.all == (flags.id >= 0):
+		return usagef("want either --id or --all; to see the tasks: waltz reaction list%s", sameFlag("db", cmd.db))
+	case flags.wait < 0:
+		return usagef("--wait %s: want 0 or more", flags.wait)
 	}
-	return onTasks(cmd, id, func(t *tasks.Set) error {
-		r, err := t.NewRequest(cmd.Context())
+	return flags.onTasks(ctx, cmd, flags.id, func(t *tasks.Set) error {
+		r, err := t.NewRequest(ctx)
 		switch {
 		case err != nil:
 			return err
-		case !all && r.Asked == 0:
-			return fmt.Errorf("no task of transaction %d is set aside; to see those that are: waltz reaction list%s", id, sameFlag(cmd, "db"))
-		case !all && r.Asked > 1:
-			return usagef("--id %d names %d tasks: choose one with --service, --reaction and --partition", id, r.Asked)
+		case !flags.all && r.Asked == 0:
+			return fmt.Errorf("no task of transaction %d is set aside; to see those that are: waltz reaction list%s", flags.id, sameFlag("db", cmd.db))
+		case !flags.all && r.Asked > 1:
+			return usagef("--id %d names %d tasks: choose one with --service, --reaction and --partition", flags.id, r.Asked)
 		}
-		if err := onLog(cmd, func(c *waltz.Client) error { return r.Send(cmd.Context(), c, step) }); err != nil {
+		if err := onLog(ctx, cmd, func(c *waltz.Client) error { return r.Send(ctx, c, flags.step) }); err != nil {
 			return err
 		}
-		if wait == 0 {
+		if flags.wait == 0 {
 			return printObject(cmd, r.Result)
 		}
-		return awaitTasks(cmd, r, wait)
+		return awaitTasks(ctx, cmd, r, flags.wait)
 	})
 }
 
 // awaitTasks prints the result when no task waits any more, or when none has ended for some time.
-func awaitTasks(cmd *cobra.Command, r *tasks.Request, most time.Duration) error {
-	show, stop := statusLine(cmd.Context(), cmd.ErrOrStderr(), "")
-	err := r.Await(cmd.Context(), most, show)
+func awaitTasks(ctx context.Context, cmd *invocation, r *tasks.Request, most time.Duration) error {
+	show, stop := statusLine(ctx, cmd.stderr, "")
+	err := r.Await(ctx, most, show)
 	stop()
 	if err != nil {
 		return err
@@ -97,7 +105,7 @@ func awaitTasks(cmd *cobra.Command, r *tasks.Request, most time.Duration) error 
 	case r.Waiting > 0:
 		return fmt.Errorf("%d of %d tasks have no result after --wait %s: the request stays in the log; check that an instance with this reaction runs on this database", r.Waiting, r.Asked, most)
 	case r.Failed > 0:
-		return fmt.Errorf("%d of %d tasks have failed again; to see why: waltz reaction list%s", r.Failed, r.Asked, sameFlag(cmd, "db"))
+		return fmt.Errorf("%d of %d tasks have failed again; to see why: waltz reaction list%s", r.Failed, r.Asked, sameFlag("db", cmd.db))
 	}
 	return nil
 }

@@ -11,8 +11,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/spf13/cobra"
-
 	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -46,10 +44,10 @@ const linesHelp = `With --output jsonl, each transaction is one line as waltz lo
 data as JSON. With --output json, the data is a string.`
 
 // linesFormat adds the format jsonl to a command that uses a [recordPrinter].
-func linesFormat(cmd *cobra.Command) {
+func linesFormat(cmd *command) {
 	cmd.Flags().StringP("output", "o", "table", "format of the results: table, json, or jsonl for a line for each transaction") // in place of the common flag
-	completeWith(cmd, "output", "table", "json", "jsonl")
-	cmd.Annotations = map[string]string{ownFormats: "table,json,jsonl"}
+	cmd.formats = []string{"table", "json", "jsonl"}
+	completeWith(cmd, "output", cmd.formats...)
 }
 
 // recordPrinter prints transactions one at a time, so it needs little memory for a log
@@ -67,12 +65,8 @@ type recordPrinter struct {
 // The column with headers is as wide as the longest name, within these limits.
 const headerWidth, kindWidthMax = 10, 32
 
-func newRecordPrinter(cmd *cobra.Command, p waltz.Partition, kinds *kindNames) (*recordPrinter, error) {
-	f, err := format(cmd)
-	if err != nil {
-		return nil, err
-	}
-	r := &recordPrinter{out: cmd.OutOrStdout(), json: f == "json", lines: f == "jsonl", partition: p, kinds: kinds, width: headerWidth}
+func newRecordPrinter(cmd *invocation, p waltz.Partition, kinds *kindNames) (_ *recordPrinter, err error) {
+	r := &recordPrinter{out: cmd.stdout, json: cmd.wantsJSON(), lines: cmd.output == "jsonl", partition: p, kinds: kinds, width: headerWidth}
 	for _, name := range kinds.all {
 		r.width = max(r.width, min(utf8.RuneCountInString(name), kindWidthMax))
 	}

@@ -21,10 +21,7 @@ var committed = []waltz.Committed{
 func TestRecordsAreOneJSONObject(t *testing.T) {
 	for n := range len(committed) + 1 {
 		var out bytes.Buffer
-		cmd := newRoot()
-		cmd.SetOut(&out)
-		require.NoError(t, cmd.ParseFlags([]string{"--output", "json"}))
-		printer, err := newRecordPrinter(cmd, 3, &kindNames{})
+		printer, err := newRecordPrinter(&invocation{stdout: &out, output: "json"}, 3, &kindNames{})
 		require.NoError(t, err)
 		for _, c := range committed[:n] {
 			require.NoError(t, printer.print(c))

@@ -4,19 +4,15 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/spf13/cobra"
-
 	"github.com/waltz-log/waltz/internal/ops/admin"
-	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/internal/text/shell"
 )
 
-// sameFlag repeats a flag of cmd for a command in a message, after a space. It returns "" if the
+// sameFlag repeats a flag for a command in a message, after a space. It returns "" if the
 // flag is not set. A value that may hold a secret becomes a placeholder: without its user and
 // parameters, an address would look right and connect in another way.
-func sameFlag(cmd *cobra.Command, name string) string {
-	value := cmd.Flag(name).Value.String()
+func sameFlag(name, value string) string {
 	switch {
 	case value == "":
 		return ""
@@ -27,15 +23,12 @@ func sameFlag(cmd *cobra.Command, name string) string {
 }
 
 // sameTLS is sameFlag for the flags of TLS.
-func sameTLS(cmd *cobra.Command) (flags string) {
-	for _, name := range secure.Names {
-		flags += sameFlag(cmd, name)
-	}
-	return flags
+func sameTLS(cmd *invocation) string {
+	return sameFlag("tls-ca", cmd.tls.CA) + sameFlag("tls-cert", cmd.tls.Cert) + sameFlag("tls-key", cmd.tls.Key)
 }
 
 // errorWithTLS adds the TLS flags of cmd to the commands that an error advises. err may be nil.
-func errorWithTLS(cmd *cobra.Command, err error) error {
+func errorWithTLS(cmd *invocation, err error) error {
 	remedy, has := errors.AsType[*admin.RemedyError](err)
 	if !has {
 		return err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"path/filepath"
 	"sync/atomic"
@@ -15,8 +16,19 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
-func newRestore() *cobra.Command {
-	cmd := &cobra.Command{
+type restoreFlags struct {
+	options  restore.Request
+	until    string
+	clock    string
+	dir      string
+	storages []string
+	replicas int
+	name     string
+}
+
+func newRestore() *command {
+	var flags restoreFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "restore",
 		Short: "Make an embedded log or a cluster from a backup",
 		Long: `Make a new log from a backup: an embedded log in a folder (--dir), or a cluster. For a
@@ -48,20 +60,19 @@ finished, nobody can use the new log.
   waltz restore --from /mnt/archive/ledger --adopt --until complete --dir /var/lib/ledger
   waltz restore --from s3://backups/ledger --until complete --zk 10.0.0.1:2181 --storage s1=10.0.0.1:7272 --storage s2=10.0.0.2:7272 --storage s3=10.0.0.3:7272`,
 		Args: cobra.NoArgs,
-		RunE: runRestore,
-	}
+	})
 	f := cmd.Flags()
-	f.String("from", "", "the backup: a folder or s3://BUCKET/PREFIX")
-	f.String("until", "", `where to cut the partitions: "complete", "end", or a time such as 2026-01-31T12:00:00Z (default: the end)`)
-	f.String("clock", "log", `whose clock a time in --until refers to: "log" or "backup"`)
-	f.Bool("accept-data-loss", false, "if the backup is damaged, end each partition before its first lost transaction")
-	f.Bool("adopt", false, "leave the packed transactions in the backup, and let the new log read them there")
-	f.StringArray("earlier", nil, "the new address of an earlier backup that this one needs; repeat the flag for each that has moved")
-	f.String("dir", "", "folder of the new embedded log")
+	f.StringVar(&flags.options.From, "from", "", "the backup: a folder or s3://BUCKET/PREFIX")
+	f.StringVar(&flags.until, "until", "", `where to cut the partitions: "complete", "end", or a time such as 2026-01-31T12:00:00Z (default: the end)`)
+	f.StringVar(&flags.clock, "clock", "log", `whose clock a time in --until refers to: "log" or "backup"`)
+	f.BoolVar(&flags.options.AcceptLoss, "accept-data-loss", false, "if the backup is damaged, end each partition before its first lost transaction")
+	f.BoolVar(&flags.options.Adopt, "adopt", false, "leave the packed transactions in the backup, and let the new log read them there")
+	f.StringArrayVar(&flags.options.Earlier, "earlier", nil, "the new address of an earlier backup that this one needs; repeat the flag for each that has moved")
+	f.StringVar(&flags.dir, "dir", "", "folder of the new embedded log")
 	metadataFlags(cmd, "where to keep the new cluster's metadata")
-	f.StringArray("storage", nil, "a storage node of the new cluster, name=host:port/group; repeat the flag for each storage node")
-	f.Int("replicas", 0, "number of replicas of each partition (default: 3, or fewer if there are fewer storage nodes)")
-	f.String("name", "", "name of the new log, shown to people (default: that of the old one)")
+	f.StringArrayVar(&flags.storages, "storage", nil, "a storage node of the new cluster, name=host:port/group; repeat the flag for each storage node")
+	f.IntVar(&flags.replicas, "replicas", 0, "number of replicas of each partition (default: 3, or fewer if there are fewer storage nodes)")
+	f.StringVar(&flags.name, "name", "", "name of the new log, shown to people (default: that of the old one)")
 	tlsFlags(cmd)
 	need(cmd, "from")
 	return cmd
@@ -86,13 +97,13 @@ type restoredLog struct {
 	Adopted     []string `json:"adopted"`      // the backups from which the log reads those before
 }
 
-func runRestore(cmd *cobra.Command, _ []string) error {
+func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
 	began := time.Now()
-	into, err := restorePlace(cmd)
+	into, err := flags.restorePlace(ctx, cmd)
 	if err != nil {
 		return err
 	}
-	plan, err := planRestore(cmd)
+	plan, err := flags.planRestore(ctx, cmd)
 	if err != nil {
 		return err
 	}
@@ -100,7 +111,7 @@ func runRestore(cmd *cobra.Command, _ []string) error {
 	var done atomic.Int64
 	o.Progress = done.Store
 	all, _ := o.Backup.Size()
-	stop := progress(cmd.Context(), cmd.ErrOrStderr(), func() string {
+	stop := progress(ctx, cmd.stderr, func() string {
 		return fmt.Sprintf("%d of the backup's %d transactions are restored", done.Load(), all)
 	})
 	r, err := into(o)
@@ -130,46 +141,36 @@ func runRestore(cmd *cobra.Command, _ []string) error {
 }
 
 // restorePlace checks the flags that say where the new log is, and returns the function that restores it.
-func restorePlace(cmd *cobra.Command) (func(restore.Options) (restore.Result, error), error) {
+func (flags *restoreFlags) restorePlace(ctx context.Context, cmd *invocation) (func(restore.Options) (restore.Result, error), error) {
 	name := func(o restore.Options) string {
-		if f := cmd.Flag("name"); f.Changed {
-			return f.Value.String()
+		if cmd.given("name") {
+			return flags.name
 		}
 		return o.Backup.Name
 	}
-	dir := cmd.Flag("dir").Value.String()
-	cluster := metadataAddress(cmd) != "" || cmd.Flag("storage").Changed || cmd.Flag("replicas").Changed
+	dir := flags.dir
+	cluster := metadataAddress(cmd) != "" || cmd.given("storage") || cmd.given("replicas")
 	switch {
 	case (dir != "") == cluster:
-		return nil, usagef("%s needs either --dir, or --storage with --zk or --metadata; see %[1]s --help", cmd.CommandPath())
+		return nil, usagef("%s needs either --dir, or --storage with --zk or --metadata; see %[1]s --help", cmd.path)
 	case dir != "":
 		dir, err := filepath.Abs(dir)
-		return func(o restore.Options) (restore.Result, error) { return restoreFolder(cmd, dir, name(o), o) }, err
+		return func(o restore.Options) (restore.Result, error) { return restoreFolder(ctx, cmd, dir, name(o), o) }, err
 	}
 	if err := needMetadata(cmd); err != nil {
 		return nil, err
 	}
-	f, err := restoreFounding(cmd)
+	f, err := flags.restoreFounding()
 	return func(o restore.Options) (restore.Result, error) {
 		f.Name = name(o)
-		return restoreCluster(cmd, f, o)
+		return restoreCluster(ctx, cmd, f, o)
 	}, err
 }
 
 // restoreFounding returns the cluster that --storage and --replicas describe, with one partition.
-func restoreFounding(cmd *cobra.Command) (f admin.Founding, err error) {
-	list, err := cmd.Flags().GetStringArray("storage")
-	if err != nil {
-		return f, err
-	}
-	for _, entry := range list {
-		s, err := parseStorage(entry)
-		if err != nil {
-			return f, err
-		}
-		f.Storages = append(f.Storages, s)
-	}
-	if f.Replicas, err = cmd.Flags().GetInt("replicas"); err != nil {
+func (flags *restoreFlags) restoreFounding() (f admin.Founding, err error) {
+	f.Replicas = flags.replicas
+	if f.Storages, err = parseStorages(flags.storages); err != nil {
 		return f, err
 	}
 	f.Partitions = 1
@@ -179,23 +180,21 @@ func restoreFounding(cmd *cobra.Command) (f admin.Founding, err error) {
 	return f, nil
 }
 
-func parseUntil(cmd *cobra.Command) (u restore.Until, err error) {
-	text := cmd.Flag("until").Value.String()
-	if text == restore.UntilComplete || text == restore.UntilEnd {
-		u.Name = text
-	} else if cmd.Flag("until").Changed {
+func (flags *restoreFlags) parseUntil(cmd *invocation) (u restore.Until, err error) {
+	if flags.until == restore.UntilComplete || flags.until == restore.UntilEnd {
+		u.Name = flags.until
+	} else if cmd.given("until") {
 		// A duration would mean another time when the command is started again.
-		t, err := time.Parse(time.RFC3339Nano, text)
+		t, err := time.Parse(time.RFC3339Nano, flags.until)
 		if err != nil || t.Unix() <= 0 {
-			return u, usagef(`--until %q: want a time after 1970 with its zone, as in 2026-01-31T12:00:00Z, or "complete", or "end"`, text)
+			return u, usagef(`--until %q: want a time after 1970 with its zone, as in 2026-01-31T12:00:00Z, or "complete", or "end"`, flags.until)
 		}
 		u.Time = txn.TimestampOf(t)
 	}
-	clock := cmd.Flag("clock").Value.String()
-	u.BackupClock = clock == "backup"
+	u.BackupClock = flags.clock == "backup"
 	switch {
-	case clock != "log" && !u.BackupClock:
-		return u, usagef(`--clock %q: want "log" or "backup"`, clock)
+	case flags.clock != "log" && !u.BackupClock:
+		return u, usagef(`--clock %q: want "log" or "backup"`, flags.clock)
 	case u.BackupClock && u.Time == 0:
 		return u, usagef("--clock backup needs a time in --until")
 	}
@@ -203,22 +202,18 @@ func parseUntil(cmd *cobra.Command) (u restore.Until, err error) {
 }
 
 // planRestore decides what is restored, and prints the warnings.
-func planRestore(cmd *cobra.Command) (_ *restore.Plan, err error) {
-	var r restore.Request
+func (flags *restoreFlags) planRestore(ctx context.Context, cmd *invocation) (_ *restore.Plan, err error) {
+	r := flags.options
 	r.Open = s3.Open
-	r.From = cmd.Flag("from").Value.String()
-	r.Earlier, _ = cmd.Flags().GetStringArray("earlier")
-	r.AcceptLoss, _ = cmd.Flags().GetBool("accept-data-loss")
-	r.Adopt, _ = cmd.Flags().GetBool("adopt")
-	if r.Until, err = parseUntil(cmd); err != nil {
+	if r.Until, err = flags.parseUntil(cmd); err != nil {
 		return nil, err
 	}
-	show, stop := statusLine(cmd.Context(), cmd.ErrOrStderr(), "")
+	show, stop := statusLine(ctx, cmd.stderr, "")
 	r.Status = show
-	plan, err := restore.NewPlan(cmd.Context(), r)
+	plan, err := restore.NewPlan(ctx, r)
 	stop()
 	warn(cmd, plan.Warnings...)
-	if f, _ := format(cmd); f == "json" && plan.Undecided {
+	if cmd.wantsJSON() && plan.Undecided {
 		return nil, cmp.Or(printObject(cmd, map[string]restore.Choices{"choices": plan.Choices}), err)
 	}
 	return plan, plan.Advise(err)

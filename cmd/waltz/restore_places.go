@@ -10,8 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/backup/restore"
 	"github.com/waltz-log/waltz/internal/base/vfs"
@@ -24,11 +22,7 @@ import (
 )
 
 // restoreFolder restores into the folder of an embedded log. Package embedded describes its layout.
-func restoreFolder(cmd *cobra.Command, dir, name string, o restore.Options) (_ restore.Result, err error) {
-	log, err := logger(cmd)
-	if err != nil {
-		return restore.Result{}, err
-	}
+func restoreFolder(ctx context.Context, cmd *invocation, dir, name string, o restore.Options) (_ restore.Result, err error) {
 	if err := (vfs.OS{}).MkdirAll(dir); err != nil {
 		return restore.Result{}, fmt.Errorf("make folder %s: %w", dir, err)
 	}
@@ -49,11 +43,11 @@ func restoreFolder(cmd *cobra.Command, dir, name string, o restore.Options) (_ r
 		return restore.Result{}, err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
-	o.Metadata, o.Storages = m, folderStorages{storage.Options{Dir: storageDir, Logger: log}}
+	o.Metadata, o.Storages = m, folderStorages{storage.Options{Dir: storageDir, Logger: cmd.logger}}
 	o.Founding = metadata.Founding{
 		Cluster: metadata.NewCluster(name, o.Backup.Partitions), Targets: slices.Repeat([][]string{{"local"}}, o.Backup.Partitions),
 	}
-	return restore.Run(cmd.Context(), o)
+	return restore.Run(ctx, o)
 }
 
 // folderStorages is the only storage of an embedded log.
@@ -83,7 +77,7 @@ func (s creatingStorage) Open(ctx context.Context, m session.Open) (session.Prom
 }
 
 // restoreCluster restores into running storage nodes and the metadata that the flags name.
-func restoreCluster(cmd *cobra.Command, f admin.Founding, o restore.Options) (_ restore.Result, err error) {
+func restoreCluster(ctx context.Context, cmd *invocation, f admin.Founding, o restore.Options) (_ restore.Result, err error) {
 	f.Partitions = o.Backup.Partitions
 	if o.Founding, err = f.Plan(); err != nil {
 		return restore.Result{}, err
@@ -92,19 +86,15 @@ func restoreCluster(cmd *cobra.Command, f admin.Founding, o restore.Options) (_ 
 	if err != nil {
 		return restore.Result{}, err
 	}
-	log, err := logger(cmd)
-	if err != nil {
-		return restore.Result{}, err
-	}
-	o.Storages = remoteStorages{f.Storages, storageclient.Options{CreateReplicas: true, Credentials: id.Credentials(), Logger: log}}
+	o.Storages = remoteStorages{f.Storages, storageclient.Options{CreateReplicas: true, Credentials: id.Credentials(), Logger: cmd.logger}}
 	if o.Metadata, err = openMetadata(cmd, nil); err != nil {
 		return restore.Result{}, err
 	}
 	defer func() { err = errors.Join(err, o.Metadata.Close()) }()
-	if _, err := admin.Find(cmd.Context(), o.Metadata); err != nil && !errors.Is(err, metadata.ErrNotFound) {
+	if _, err := admin.Find(ctx, o.Metadata); err != nil && !errors.Is(err, metadata.ErrNotFound) {
 		return restore.Result{}, err // it says so if the metadata does not answer
 	}
-	return restore.Run(cmd.Context(), o)
+	return restore.Run(ctx, o)
 }
 
 // remoteStorages are the storage nodes of a cluster.

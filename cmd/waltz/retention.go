@@ -1,8 +1,6 @@
 package main
 
 import (
-	"github.com/spf13/cobra"
-
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
@@ -14,37 +12,35 @@ const archiveHelp = `An archive is a folder on another disk, or s3://BUCKET/PREF
 Amazon's, add ?endpoint=https://HOST:PORT. The credentials are in AWS_ACCESS_KEY_ID,
 AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, the region in AWS_REGION.`
 
-// retentionFlags adds --retention and --archive. unset says what applies without them.
-func retentionFlags(cmd *cobra.Command, unset string) {
+// retentionFlags say how much of a log is kept, and where.
+type retentionFlags struct{ request retention.Request }
+
+// addRetentionFlags adds --retention and --archive. unset says what applies without them.
+func (flags *retentionFlags) addRetentionFlags(cmd *command, unset string) {
 	f := cmd.Flags()
-	f.String("retention", "", "how much of the log a storage node keeps: a size such as 256MiB, an age such as 7d or 36h, or none (default: "+unset+")")
-	f.String("archive", "", "where the whole log is kept: a folder, s3://BUCKET/PREFIX, or none (default: "+unset+")")
+	f.StringVar(&flags.request.Limit, "retention", "", "how much of the log a storage node keeps: a size such as 256MiB, an age such as 7d or 36h, or none (default: "+unset+")")
+	f.StringVar(&flags.request.Archive, "archive", "", "where the whole log is kept: a folder, s3://BUCKET/PREFIX, or none (default: "+unset+")")
 	config.Check(f.Lookup("retention"), func(text string) error {
 		_, err := retention.Request{Limit: text}.Resolve()
 		return err
 	})
 }
 
-// earlierFlags adds the flags for the archives that an existing log has had.
-func earlierFlags(cmd *cobra.Command) {
+// addEarlierFlags adds the flags for the archives that an existing log has had.
+func (flags *retentionFlags) addEarlierFlags(cmd *command) {
 	f := cmd.Flags()
-	f.String("earlier", "", "the new address of an earlier archive that has moved")
-	f.Bool("drop-earlier", false, "forget the earlier archives, so that you can delete them; refused while the log needs one")
-	f.Int64("accept-archive-loss", 0, "with a new, empty --archive: give up at most this many trimmed transactions FOR GOOD, up to the last one that no archive has; 1 shows the number")
+	f.StringVar(&flags.request.Earlier, "earlier", "", "the new address of an earlier archive that has moved")
+	f.BoolVar(&flags.request.DropEarlier, "drop-earlier", false, "forget the earlier archives, so that you can delete them; refused while the log needs one")
+	f.Int64Var(&flags.request.LossMax, "accept-archive-loss", 0, "with a new, empty --archive: give up at most this many trimmed transactions FOR GOOD, up to the last one that no archive has; 1 shows the number")
 }
 
-// retentionRequest returns what the flags of retentionFlags and earlierFlags ask for.
-func retentionRequest(cmd *cobra.Command) (retention.Request, error) {
-	f := cmd.Flags()
-	r := retention.Request{Limit: cmd.Flag("retention").Value.String(), Archive: cmd.Flag("archive").Value.String()}
-	r.Earlier, _ = f.GetString("earlier") // a command that creates a log lacks these
-	r.DropEarlier, _ = f.GetBool("drop-earlier")
-	r.LossMax, _ = f.GetInt64("accept-archive-loss")
-	r, err := r.Resolve()
+// retentionRequest returns what the flags ask for.
+func (flags *retentionFlags) retentionRequest(cmd *invocation) (retention.Request, error) {
+	r, err := flags.request.Resolve()
 	if err != nil {
 		return r, usagef("%w", err)
 	}
-	if r.Limit != "" && r.Archive == "" && cmd.Flag("archive").Changed { // such as a variable that is not set
+	if r.Limit != "" && r.Archive == "" && cmd.given("archive") { // such as a variable that is not set
 		return r, usagef("--archive is empty: name a folder or s3://BUCKET/PREFIX, or write %s", retention.None)
 	}
 	for _, address := range []string{r.Archive, r.Earlier} {

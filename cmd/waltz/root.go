@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"strconv"
 	"strings"
 
@@ -28,7 +27,7 @@ func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.
 	root.SetOut(out)
 	root.SetErr(errs)
 	cmd, err := root.ExecuteContextC(ctx)
-	return cmp.Or(explainVariable(cmd, err), out.flush(), errs.flush())
+	return cmp.Or(explainVariable(cmd.Flags(), err), out.flush(), errs.flush())
 }
 
 // report prints an error on stderr and returns the exit code.
@@ -45,8 +44,8 @@ func report(err error, stderr io.Writer) int {
 
 func usagef(format string, args ...any) error { return usage.Errorf(format, args...) }
 
-func newRoot() *cobra.Command {
-	root := &cobra.Command{
+func newRoot() *command {
+	root := newGroup(&cobra.Command{
 		Use:   "waltz",
 		Short: "A replicated write-ahead log for event sourcing, with projections into SQL databases",
 		Long: `A replicated write-ahead log for event sourcing, with projections into SQL databases.
@@ -65,19 +64,34 @@ progress and errors go to stderr.`,
 		Example:       "  waltz dev --dir /var/tmp/waltz --listen 127.0.0.1:7171 --partitions 4\n  waltz log hwm --log waltz://127.0.0.1:7171",
 		SilenceUsage:  true,
 		SilenceErrors: true,
-	}
+	})
 	root.PersistentFlags().StringP("output", "o", "table", "format of the results: table or json")
 	root.PersistentFlags().String("log-level", "", "lowest level of log lines on stderr: debug, info, warn or error (default: warn, and info for run, gateway and log capture)")
 	root.SetFlagErrorFunc(flagError)
-	completeWith(root, "output", formats...)
+	completeWith(root, "output", root.formats...)
 	completeWith(root, "log-level", "debug", "info", "warn", "error")
-	asGroup(root)
 	addVersionFlag(root)
-	hideSecondDefaults(root)
-	root.AddCommand(newDev(), newGateway(), newStatus(), newServer(), newStorage(), newCluster(), newBackup(), newRestore(), newCerts(), newToken(), newLog(), newMigrate(), newService(), newDead(), newReaction(), newSink(), newSource(), newView(), newBench(), newTorture(), newVersion())
+	hideSecondDefaults(root.Command)
+	addSection(root, "Commands to run a log:", newDev(), newServer(), newStorage(), newGateway())
+	addSection(root, "Commands to move data in and out:", newLog(), newSink(), newSource())
+	addSection(root, "Commands to operate a log:", newStatus(), newCluster(), newBackup(), newRestore(), newCerts(), newToken())
+	addSection(root, "Commands to operate services and views:", newService(), newReaction(), newDead(), newView(), newMigrate())
+	addSection(root, "Commands to measure and test:", newBench(), newTorture())
+	addSection(root, aboutSection, newVersion())
 	addDefaultCommands(root)
-	checkFlagsFirst(root)
+	finish(root)
 	return root
+}
+
+const aboutSection = "Commands about this program:"
+
+// addSection adds commands that the help lists under one title.
+func addSection(root *command, title string, commands ...*command) {
+	root.AddGroup(&cobra.Group{ID: title, Title: title})
+	for _, c := range commands {
+		c.GroupID = title
+	}
+	root.add(commands...)
 }
 
 // flagError explains a flag that a command does not have, or a wrong value. In a group of
@@ -125,28 +139,35 @@ func suggest(group *cobra.Command, name string) string {
 }
 
 // addDefaultCommands adds cobra's own commands, with examples.
-func addDefaultCommands(root *cobra.Command) {
+func addDefaultCommands(root *command) {
+	root.SetHelpCommandGroupID(aboutSection)
+	root.SetCompletionCommandGroupID(aboutSection)
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	for _, c := range root.Commands() {
 		switch c.Name() {
 		case "help":
 			c.Example = "  waltz help log append"
+			root.children = append(root.children, newCommand(nil, c))
 		case "completion":
 			c.Example = "  source <(waltz completion bash)"
-			asGroup(c)
+			group := newGroup(c)
+			root.children = append(root.children, group)
 			for _, shell := range c.Commands() {
 				shell.Example = "  waltz completion " + shell.Name()
+				group.children = append(group.children, newCommand(nil, shell))
 			}
 		}
 	}
 }
 
-// checkFlagsFirst makes every command check the common flags and its required flags
-// before it does anything.
-func checkFlagsFirst(cmd *cobra.Command) {
-	for _, c := range cmd.Commands() {
-		checkFlagsFirst(c)
+// finish completes a command and those below it, once the tree is whole.
+func finish(cmd *command) {
+	cmd.name = cmd.Name()
+	cmd.path = cmd.CommandPath()
+	cmd.flagSet = cmd.Flags()
+	for _, c := range cmd.children {
+		finish(c)
 	}
 	if args := cmd.Args; args != nil {
 		cmd.Args = func(c *cobra.Command, a []string) error {
@@ -164,36 +185,12 @@ func checkFlagsFirst(cmd *cobra.Command) {
 		}
 	}
 	mentionVariables(cmd)
-	cmd.PreRunE = func(c *cobra.Command, _ []string) error { return checkFlags(c) }
-	if config.Wanted(cmd.Flags()) {
-		configurable(cmd)
-	}
-}
-
-// checkFlags checks what many commands have in common.
-func checkFlags(cmd *cobra.Command) error {
-	if _, err := format(cmd); err != nil {
-		return err
-	}
-	if _, err := logger(cmd); err != nil {
-		return err
-	}
-	if err := errors.Join(loadAddresses(cmd), loadClusterAddress(cmd)); err != nil {
-		return err
-	}
-	if err := checkTLS(cmd); err != nil {
-		return err
-	}
-	if config.Printing(cmd.Flags()) {
-		return nil // the rest may be filled in later
-	}
-	return checkNeeded(cmd)
 }
 
 const needed = "waltz_needed"
 
 // need marks flags as required.
-func need(cmd *cobra.Command, flags ...string) {
+func need(cmd *command, flags ...string) {
 	for _, name := range flags {
 		f := cmd.Flag(name)
 		f.Usage += " (required)"
@@ -201,9 +198,9 @@ func need(cmd *cobra.Command, flags ...string) {
 	}
 }
 
-func checkNeeded(cmd *cobra.Command) error {
+func checkNeeded(cmd *invocation) error {
 	var missing, variables []string
-	cmd.Flags().VisitAll(func(f *flag) {
+	cmd.flagSet.VisitAll(func(f *flag) {
 		if !annotated(f, needed) || f.Changed && f.Value.String() != "" {
 			return
 		}
@@ -219,38 +216,10 @@ func checkNeeded(cmd *cobra.Command) error {
 	if len(variables) > 0 {
 		hint = ", or set " + strings.Join(variables, " and ")
 	}
-	return usagef("%s needs %s; see %[1]s --help%[3]s", cmd.CommandPath(), strings.Join(missing, " and "), hint)
+	return usagef("%s needs %s; see %[1]s --help%[3]s", cmd.path, strings.Join(missing, " and "), hint)
 }
 
-// asGroup makes cmd a group of other commands. Alone it shows its help. An unknown
-// sub-command is an error.
-func asGroup(cmd *cobra.Command) {
-	cmd.Args = func(c *cobra.Command, args []string) error {
-		if len(args) > 0 {
-			return unknownCommand(c, args[0])
-		}
-		return nil
-	}
-	cmd.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
-}
-
-func completeWith(cmd *cobra.Command, flag string, values ...string) {
+func completeWith(cmd *command, flag string, values ...string) {
 	// The only error is that the flag does not exist. A test would show that.
 	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(values, cobra.ShellCompDirectiveNoFileComp))
-}
-
-// logger returns the logger that the flags ask for.
-func logger(cmd *cobra.Command) (*slog.Logger, error) {
-	name, err := cmd.Flags().GetString("log-level")
-	if err != nil {
-		return nil, err
-	}
-	level := slog.LevelWarn
-	if cmd.Name() == "run" || cmd.Name() == "gateway" || cmd.CommandPath() == "waltz log capture" {
-		level = slog.LevelInfo
-	}
-	if err := level.UnmarshalText([]byte(name)); err != nil && name != "" {
-		return nil, usagef("--log-level %q: want debug, info, warn or error", name)
-	}
-	return slog.New(slog.NewTextHandler(cmd.ErrOrStderr(), &slog.HandlerOptions{Level: level})), nil
 }

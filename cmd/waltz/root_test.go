@@ -6,14 +6,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 )
 
 func TestEveryHelpTextHasAnExample(t *testing.T) {
-	eachCommand(newRoot(), func(cmd *cobra.Command) {
+	eachCommand(newRoot(), func(cmd *command) {
 		require.Contains(t, cmd.Example, "waltz", "%s has no example", cmd.CommandPath())
 		require.NotEmpty(t, cmd.Short, cmd.CommandPath())
 		out := help(t, cmd)
@@ -24,7 +23,7 @@ func TestEveryHelpTextHasAnExample(t *testing.T) {
 // Help texts fit into a terminal, because nothing wraps them.
 func TestHelpTextsAreWrapped(t *testing.T) {
 	const columns = 90
-	eachCommand(newRoot(), func(cmd *cobra.Command) {
+	eachCommand(newRoot(), func(cmd *command) {
 		if strings.Contains(cmd.CommandPath(), "completion") {
 			return // cobra's own
 		}
@@ -36,17 +35,16 @@ func TestHelpTextsAreWrapped(t *testing.T) {
 
 // The examples in the help texts must be valid command lines.
 func TestExamplesParse(t *testing.T) {
-	eachCommand(newRoot(), func(cmd *cobra.Command) {
+	eachCommand(newRoot(), func(cmd *command) {
 		for line := range strings.Lines(cmd.Example) {
 			args := exampleArgs(line)
 			if len(args) == 0 {
 				continue
 			}
-			found, rest, err := newRoot().Find(args)
-			require.NoError(t, err, line)
+			found, rest := findCommand(t, args...)
 			require.NoError(t, found.ParseFlags(rest), line)
 			require.NoError(t, found.ValidateArgs(found.Flags().Args()), line)
-			require.NoError(t, checkNeeded(found), line)
+			require.NoError(t, checkNeeded(&found.invocation), line)
 		}
 	})
 }
@@ -61,14 +59,42 @@ func exampleArgs(line string) []string {
 	return strings.Fields(line)
 }
 
-func eachCommand(cmd *cobra.Command, visit func(*cobra.Command)) {
+func eachCommand(cmd *command, visit func(*command)) {
 	visit(cmd)
-	for _, c := range cmd.Commands() {
+	for _, c := range cmd.children {
 		eachCommand(c, visit)
 	}
 }
 
-func help(t *testing.T, cmd *cobra.Command) string {
+// findCommand returns the command that a command line names, and the other arguments.
+func findCommand(t *testing.T, args ...string) (found *command, rest []string) {
+	root := newRoot()
+	named, rest, err := root.Find(args)
+	require.NoError(t, err, args)
+	eachCommand(root, func(cmd *command) {
+		if cmd.Command == named {
+			found = cmd
+		}
+	})
+	return found, rest
+}
+
+func TestHelpListsEveryCommandInAGroup(t *testing.T) {
+	root := newRoot()
+	page := help(t, root)
+	for _, cmd := range root.Commands() {
+		require.NotEmpty(t, cmd.GroupID, "add %s with addSection", cmd.Name())
+		require.Regexp(t, cmd.GroupID+`\n(  .*\n)*  `+cmd.Name()+" ", page)
+	}
+}
+
+func TestARepeatableFlagWithOnlyAnEmptyValueIsNoValue(t *testing.T) {
+	_, stderr, code := runHere([]string{"status", "--db=", "--sink="})
+	require.Equal(t, 2, code)
+	require.Contains(t, stderr, "needs --log, --db or --sink")
+}
+
+func help(t *testing.T, cmd *command) string {
 	t.Helper()
 	var out bytes.Buffer
 	cmd.SetOut(&out)
@@ -88,7 +114,7 @@ func TestExitCodes(t *testing.T) {
 // For a service called waltz, Kubernetes sets variables in every container. None of them may be a
 // setting.
 func TestNoFlagIsAVariableOfKubernetes(t *testing.T) {
-	eachCommand(newRoot(), func(cmd *cobra.Command) {
+	eachCommand(newRoot(), func(cmd *command) {
 		cmd.Flags().VisitAll(func(f *flag) {
 			require.NotRegexp(t, "^WALTZ_(PORT|SERVICE_)", config.Variable(f.Name), cmd.CommandPath())
 		})

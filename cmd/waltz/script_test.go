@@ -125,7 +125,7 @@ func devUp(ts *testscript.TestScript, neg bool, args []string) {
 	}
 	d := &devProcess{exited: make(chan struct{})}
 	ts.Setenv("ADDR", "")
-	cmd := command(ts, append([]string{"dev", "--output", "json", "--log-level", "warn"}, args...)...)
+	cmd := scriptCommand(ts, append([]string{"dev", "--output", "json", "--log-level", "warn"}, args...)...)
 	d.cmd = cmd
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
@@ -163,8 +163,8 @@ func processes(ts *testscript.TestScript) map[string]*devProcess {
 	return ts.Value(processKey{}).(map[string]*devProcess)
 }
 
-// command returns the command that runs waltz in the script's folder.
-func command(ts *testscript.TestScript, args ...string) *exec.Cmd {
+// scriptCommand returns the command that runs waltz in the script's folder.
+func scriptCommand(ts *testscript.TestScript, args ...string) *exec.Cmd {
 	cmd, err := built.command(args...)
 	ts.Check(err)
 	cmd.Dir = ts.MkAbs(".")
@@ -190,7 +190,7 @@ func interrupt(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: interrupt CODE TEXT [ARG...]")
 	}
-	cmd := command(ts, args[2:]...)
+	cmd := scriptCommand(ts, args[2:]...)
 	out, err := cmd.StdoutPipe()
 	ts.Check(err)
 	ts.Check(cmd.Start())

@@ -8,7 +8,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -21,7 +20,7 @@ import (
 func TestNoPasswordIsPrinted(t *testing.T) {
 	testrun.Long(t)
 	flags := 0
-	eachCommand(newRoot(), func(cmd *cobra.Command) {
+	eachCommand(newRoot(), func(cmd *command) {
 		if cmd.HasSubCommands() || cmd.Name() == "help" || cmd.Parent().Name() == "completion" {
 			return
 		}
@@ -93,7 +92,7 @@ func takesAddress(f *flag) bool {
 
 // otherArgs returns the arguments of a command's example, without f and without optional
 // flags that take an address.
-func otherArgs(cmd *cobra.Command, f *flag) (args []string) {
+func otherArgs(cmd *command, f *flag) (args []string) {
 	if cmd.Name() == "gateway" { // with a log that answers, it would serve until it is stopped
 		return []string{"gateway", "--log", "file:///dev/null/log", "--http-listen", "127.0.0.1:0", "--timeout", "50ms"}
 	}

@@ -1,10 +1,7 @@
 package main
 
 import (
-	"log/slog"
-
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
 	"github.com/waltz-log/waltz/internal/ops/admin"
@@ -22,13 +19,13 @@ type serverOperator struct {
 	close   func()
 }
 
-func newServerOperator(cmd *cobra.Command, s *server.Server, c metadata.Cluster, m metadata.Store, storages *storageclient.Directory, id *secure.Identity, log *slog.Logger) *serverOperator {
-	o := &serverOperator{Cluster: &admin.Cluster{Metadata: m, Storages: storages, Logger: log, OpenArchive: s3.Open}, close: func() {}}
+func newServerOperator(cmd *invocation, s *server.Server, c metadata.Cluster, m metadata.Store, storages *storageclient.Directory, id *secure.Identity) *serverOperator {
+	o := &serverOperator{Cluster: &admin.Cluster{Metadata: m, Storages: storages, Logger: cmd.logger, OpenArchive: s3.Open}, close: func() {}}
 	if !isShared(metadataAddress(cmd)) {
 		o.Leaders = s
 		return o
 	}
-	o.Servers, o.Watch = &adminrpc.Servers{ClusterKey: c.Key, Credentials: id.Credentials()}, admin.NewWatch(m, c, log)
+	o.Servers, o.Watch = &adminrpc.Servers{ClusterKey: c.Key, Credentials: id.Credentials()}, admin.NewWatch(m, c, cmd.logger)
 	o.metrics, o.close = o.Watch.Metrics(), o.Watch.Close
 	return o
 }

@@ -1,13 +1,13 @@
 package main
 
 import (
+	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -23,8 +23,18 @@ import (
 	"github.com/waltz-log/waltz/server"
 )
 
-func newServerRun() *cobra.Command {
-	cmd := &cobra.Command{
+type serverRunFlags struct {
+	limitFlags
+	create     bool
+	partitions int
+	storages   []string
+	name       string
+	advertise  string
+}
+
+func newServerRun() *command {
+	var flags serverRunFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "run",
 		Short: "Serve the partitions of a cluster from its storage nodes",
 		Long: `Serve the partitions of a cluster. The records are on the cluster's storage nodes, which
@@ -49,18 +59,16 @@ answers the requests that it has accepted, and ends with exit code 0.`,
   waltz server run --zk 10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181 --listen 10.0.0.1:7171
   waltz server run --metadata file:///var/tmp/m --create --partitions 4 --storages s1=127.0.0.1:7272,s2=127.0.0.1:7273,s3=127.0.0.1:7274`,
 		Args: cobra.NoArgs,
-		RunE: runServer,
-	}
+	})
 	f := cmd.Flags()
 	metadataFlags(cmd, "the cluster's metadata")
-	f.Bool("create", false, "create the cluster if there is none")
-	f.Int("partitions", 1, "number of partitions of a new cluster; an existing one must have this number")
-	f.StringSlice("storages", nil, "storage nodes of a new cluster, name=host:port,...")
-	f.String("name", "", "with ZooKeeper: name of this server (default: from its address); with metadata in a folder: name of the cluster that --create creates (default: waltz)")
-	f.String("advertise", "", "host:port at which clients and other servers reach this one (default: where it listens)")
+	f.BoolVar(&flags.create, "create", false, "create the cluster if there is none")
+	f.IntVar(&flags.partitions, "partitions", 1, "number of partitions of a new cluster; an existing one must have this number")
+	f.StringSliceVar(&flags.storages, "storages", nil, "storage nodes of a new cluster, name=host:port,...")
+	f.StringVar(&flags.name, "name", "", "with ZooKeeper: name of this server (default: from its address); with metadata in a folder: name of the cluster that --create creates (default: waltz)")
+	f.StringVar(&flags.advertise, "advertise", "", "host:port at which clients and other servers reach this one (default: where it listens)")
 	listenFlags(cmd, "127.0.0.1:7171")
-	readerFlags(cmd)
-	locksFlag(cmd)
+	flags.addLimitFlags(cmd)
 	procsFlag(cmd)
 	config.Check(f.Lookup("advertise"), orEmpty(checkListen))
 	return cmd
@@ -76,12 +84,8 @@ type serverReady struct {
 	Damaged    []int  `json:"damaged_partitions,omitempty"` // partitions that stay closed
 }
 
-func runServer(cmd *cobra.Command, _ []string) (err error) {
+func (flags *serverRunFlags) run(ctx context.Context, cmd *invocation, _ []string) (err error) {
 	if err := limitProcs(cmd); err != nil {
-		return err
-	}
-	log, err := logger(cmd)
-	if err != nil {
 		return err
 	}
 	id, err := identity(cmd)
@@ -91,50 +95,49 @@ func runServer(cmd *cobra.Command, _ []string) (err error) {
 	if err := needMetadata(cmd); err != nil {
 		return err
 	}
-	founding, missing := foundingFromFlags(cmd)
+	founding, missing := flags.foundingFromFlags(cmd)
 	m, err := openMetadata(cmd, missing)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, m.Close()) }()
-	c, err := findCluster(cmd, m, founding, missing)
+	c, err := flags.findCluster(ctx, cmd, m, founding, missing)
 	if err != nil {
 		return err
 	}
-	storages, err := storageclient.NewDirectory(cmd.Context(), m, storageclient.Options{ClusterKey: c.Key, CreateReplicas: true, Credentials: id.Credentials(), Logger: log})
+	storages, err := storageclient.NewDirectory(ctx, m, storageclient.Options{ClusterKey: c.Key, CreateReplicas: true, Credentials: id.Credentials(), Logger: cmd.logger})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, storages.Close()) }()
-	l, err := listenGRPC(cmd)
+	l, err := listenGRPC(ctx, cmd)
 	if err != nil {
 		return err
 	}
 	o := server.Options{
-		ClusterKey: c.Key, ClusterName: c.Name, Partitions: c.Partitions, Metadata: m, Find: find(storages), Credentials: id.Credentials(), Logger: log,
+		ClusterKey: c.Key, ClusterName: c.Name, Partitions: c.Partitions, Metadata: m, Find: find(storages), Credentials: id.Credentials(), Logger: cmd.logger,
 		OpenArchive: s3.Open,
 	}
 	if isShared(metadataAddress(cmd)) {
-		o.Name, o.Address = nameAndAddress(cmd, l.Addr())
+		o.Name, o.Address = flags.nameAndAddress(l.Addr())
 		if err := (metadata.Server{Name: o.Name, Address: o.Address}).Check(); err != nil {
 			return errors.Join(usagef("%w; set --name and --advertise", err), l.Close())
 		}
 	}
-	limitReaders(cmd, &o)
-	limitLocks(cmd, &o)
+	flags.setLimits(&o)
 	s, err := server.New(o)
 	if err != nil {
 		return errors.Join(err, l.Close())
 	}
-	operator := newServerOperator(cmd, s, c, m, storages, id, log)
+	operator := newServerOperator(cmd, s, c, m, storages, id)
 	defer operator.close()
-	return serveCluster(cmd, l, id, s, operator, c)
+	return serveCluster(ctx, cmd, l, id, s, operator, c)
 }
 
 // nameAndAddress returns the server's name in the cluster, and the address at which clients and
 // the other servers reach it.
-func nameAndAddress(cmd *cobra.Command, listens net.Addr) (name, address string) {
-	address = cmd.Flag("advertise").Value.String()
+func (flags *serverRunFlags) nameAndAddress(listens net.Addr) (name, address string) {
+	address = flags.advertise
 	if address == "" {
 		address = listens.String()
 		if host, port, err := net.SplitHostPort(address); err == nil && net.ParseIP(host).IsUnspecified() {
@@ -143,7 +146,7 @@ func nameAndAddress(cmd *cobra.Command, listens net.Addr) (name, address string)
 			}
 		}
 	}
-	name = cmd.Flag("name").Value.String()
+	name = flags.name
 	if name == "" {
 		name = nameOfAddress(address)
 	}
@@ -163,7 +166,7 @@ func nameOfAddress(address string) string {
 }
 
 // serveCluster serves until the process is told to stop, or until serving fails.
-func serveCluster(cmd *cobra.Command, l net.Listener, id *secure.Identity, s *server.Server, o *serverOperator, c metadata.Cluster) (err error) {
+func serveCluster(ctx context.Context, cmd *invocation, l net.Listener, id *secure.Identity, s *server.Server, o *serverOperator, c metadata.Cluster) (err error) {
 	g, err := newGRPC(cmd, id, s.GRPCOptions())
 	if err != nil {
 		return errors.Join(err, l.Close())
@@ -173,8 +176,8 @@ func serveCluster(cmd *cobra.Command, l net.Listener, id *secure.Identity, s *se
 	p := serveGRPC(l, g)
 	defer p.stop()
 	s.Start()
-	defer func() { err = errors.Join(err, stopServer(cmd, s)) }()
-	metrics, stop, err := serveMetrics(cmd, s.Healthy, append(slices.Concat(tlsMetrics(id), g.guard.Collectors(), o.metrics), s.Collector())...)
+	defer func() { err = errors.Join(err, stopServer(ctx, cmd, s)) }()
+	metrics, stop, err := serveMetrics(ctx, cmd, s.Healthy, append(slices.Concat(tlsMetrics(id), g.guard.Collectors(), o.metrics), s.Collector())...)
 	if err != nil {
 		return err
 	}
@@ -183,11 +186,11 @@ func serveCluster(cmd *cobra.Command, l net.Listener, id *secure.Identity, s *se
 		Address: "waltz://" + p.addr.String(), Partitions: c.Partitions, ClusterKey: c.Key,
 		Metadata: safeurl.Show(metadataAddress(cmd)), Metrics: metrics,
 	}
-	if err := awaitReady(cmd, s, &ready); err != nil {
+	if err := awaitReady(ctx, cmd, s, &ready); err != nil {
 		return err
 	}
 	select {
-	case <-cmd.Context().Done():
+	case <-ctx.Done():
 		return nil
 	case err := <-p.failed:
 		return err
@@ -196,50 +199,43 @@ func serveCluster(cmd *cobra.Command, l net.Listener, id *secure.Identity, s *se
 
 // awaitReady waits until all partitions are open, except damaged ones, and prints the
 // line that says so.
-func awaitReady(cmd *cobra.Command, s *server.Server, r *serverReady) error {
-	err := s.Ready(cmd.Context())
+func awaitReady(ctx context.Context, cmd *invocation, s *server.Server, r *serverReady) error {
+	err := s.Ready(ctx)
 	if d, ok := errors.AsType[*server.DamagedError](err); ok {
 		for _, p := range d.Partitions {
 			r.Damaged = append(r.Damaged, int(p))
 		}
 		err = nil
 	}
-	if cmd.Context().Err() != nil {
+	if ctx.Err() != nil {
 		return nil //nolint:nilerr // the process was told to stop, which is not an error
 	}
 	if err != nil {
 		return err
 	}
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+	if cmd.wantsJSON() {
 		return printObject(cmd, *r)
 	}
 	closed := ""
 	if len(r.Damaged) > 0 {
 		closed = fmt.Sprintf("; closed because of damage: partitions %v", r.Damaged)
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "serving %s: %s of the cluster in %s%s\n", r.Address, counted(r.Partitions, "partition"), r.Metadata, closed)
+	_, err = fmt.Fprintf(cmd.stdout, "serving %s: %s of the cluster in %s%s\n", r.Address, counted(r.Partitions, "partition"), r.Metadata, closed)
 	return err
 }
 
-func stopServer(cmd *cobra.Command, s *server.Server) error {
-	ctx, cancel, err := drainContext(cmd)
-	if err != nil {
-		return err
-	}
+func stopServer(ctx context.Context, cmd *invocation, s *server.Server) error {
+	ctx, cancel := drainContext(ctx, cmd)
 	defer cancel()
 	return s.Stop(ctx)
 }
 
 // findCluster reads the cluster's identity from its metadata. If there is no cluster, it
 // creates one, or returns missing if that is set.
-func findCluster(cmd *cobra.Command, m metadata.Store, founding admin.Founding, missing error) (metadata.Cluster, error) {
-	c, err := metadata.LoadCluster(cmd.Context(), m)
-	if n := cmd.Flag("partitions"); err == nil && n.Changed && n.Value.String() != strconv.Itoa(c.Partitions) {
-		return c, fmt.Errorf("the cluster has %s, not %s: the number can't be changed; leave out --partitions", counted(c.Partitions, "partition"), n.Value)
+func (flags *serverRunFlags) findCluster(ctx context.Context, cmd *invocation, m metadata.Store, founding admin.Founding, missing error) (metadata.Cluster, error) {
+	c, err := metadata.LoadCluster(ctx, m)
+	if err == nil && cmd.given("partitions") && flags.partitions != c.Partitions {
+		return c, fmt.Errorf("the cluster has %s, not %d: the number can't be changed; leave out --partitions", counted(c.Partitions, "partition"), flags.partitions)
 	}
 	if !errors.Is(err, metadata.ErrNotFound) {
 		return c, err
@@ -247,32 +243,25 @@ func findCluster(cmd *cobra.Command, m metadata.Store, founding admin.Founding, 
 	if missing != nil {
 		return c, missing
 	}
-	c, _, err = admin.Found(cmd.Context(), m, founding)
+	c, _, err = admin.Found(ctx, m, founding)
 	return c, err
 }
 
 // foundingFromFlags returns the cluster that --create creates if there is none. Its
 // partitions have replicas on all storages. The error says why it can't be created.
-func foundingFromFlags(cmd *cobra.Command) (f admin.Founding, err error) {
-	create, err := cmd.Flags().GetBool("create")
-	if err != nil {
-		return f, err
-	}
-	if !create {
+func (flags *serverRunFlags) foundingFromFlags(cmd *invocation) (f admin.Founding, err error) {
+	if !flags.create {
 		return f, noCluster(cmd)
 	}
-	list, err := cmd.Flags().GetStringSlice("storages")
-	if err != nil {
-		return f, err
-	}
-	if len(list) == 0 {
+	if len(flags.storages) == 0 {
 		return f, usagef("--create needs --storages name=host:port,...")
 	}
-	if f, err = clusterFromFlags(cmd, list); err != nil {
+	f.Partitions = flags.partitions
+	if f.Storages, err = parseStorages(flags.storages); err != nil {
 		return f, err
 	}
-	f.Name, f.Replicas = "waltz", len(list)
-	if name := cmd.Flag("name").Value.String(); name != "" && !isShared(metadataAddress(cmd)) {
+	f.Name, f.Replicas = "waltz", len(flags.storages)
+	if name := flags.name; name != "" && !isShared(metadataAddress(cmd)) {
 		f.Name = name // a server that is alone needs no name of its own
 	}
 	if err := f.Check(); err != nil {

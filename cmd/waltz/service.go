@@ -1,7 +1,9 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -10,51 +12,46 @@ import (
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
-func newService() *cobra.Command {
-	cmd := &cobra.Command{
+func newService() *command {
+	return newGroup(&cobra.Command{
 		Use:   "service",
 		Short: "List, verify and remove the versions of services, and roll a deploy back",
 		Long: `Each Version of a service has tables of its own: the first in the database that the
 service names, the later ones in a schema, database or file whose name ends in _v2, _v3
 and so on. Give --db the address that the service has, and the commands find them all.`,
 		Example: "  waltz service status --db postgres://app@localhost/app",
-	}
-	asGroup(cmd)
-	cmd.AddCommand(newServiceStatus(), newServiceVerify(), newServiceFence(), newServiceDrop())
-	return cmd
+	}, newServiceStatus(), newServiceVerify(), newServiceFence(), newServiceDrop())
 }
 
 // findServices returns the services of the database that --db names.
-func findServices(cmd *cobra.Command) (*servicedb.Survey, error) {
-	addr := cmd.Flag("db").Value.String()
-	if err := connectDB(cmd, addr); err != nil {
+func findServices(ctx context.Context, cmd *invocation) (*servicedb.Survey, error) {
+	if err := connectDB(ctx, cmd.stderr, cmd.db); err != nil {
 		return nil, err
 	}
-	survey, err := servicedb.Find(cmd.Context(), addr)
+	survey, err := servicedb.Find(ctx, cmd.db)
 	if err != nil {
-		return nil, blameSchema(cmd.Context(), addr, err)
+		return nil, blameSchema(ctx, cmd.db, err)
 	}
-	printSkipped(cmd, survey.Skipped)
+	printSkipped(cmd.stderr, survey.Skipped)
 	return survey, nil
 }
 
-func printSkipped(cmd *cobra.Command, skipped []servicedb.Skipped) {
+func printSkipped(stderr io.Writer, skipped []servicedb.Skipped) {
 	for _, s := range skipped {
-		fmt.Fprintln(cmd.ErrOrStderr(), "skipped", s)
+		fmt.Fprintln(stderr, "skipped", s)
 	}
 }
 
-func noService(cmd *cobra.Command, name string) error {
-	return fmt.Errorf("the database has no service %q; to see what there is: waltz service status%s", safeurl.Show(name), sameFlag(cmd, "db"))
+func noService(cmd *invocation, name string) error {
+	return fmt.Errorf("the database has no service %q; to see what there is: waltz service status%s", safeurl.Show(name), sameFlag("db", cmd.db))
 }
 
-// versionFlag returns the Version of a service that --version names, or 0 if it was not given.
-func versionFlag(cmd *cobra.Command) (int, error) {
-	version, err := cmd.Flags().GetInt("version")
-	if err == nil && version < 1 && cmd.Flags().Changed("version") {
-		return 0, usagef("--version %d: versions start at 1", version)
+// checkVersion checks the value of --version, which is 0 if it was not given.
+func checkVersion(cmd *invocation, version int) error {
+	if version < 1 && cmd.given("version") {
+		return usagef("--version %d: versions start at 1", version)
 	}
-	return version, err
+	return nil
 }
 
 func relationNames(all []sqlcatalog.Relation) []string {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -14,8 +15,14 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
-func newServiceDrop() *cobra.Command {
-	cmd := &cobra.Command{
+type serviceDropFlags struct {
+	options servicedb.DropOptions
+	version int
+}
+
+func newServiceDrop() *command {
+	var flags serviceDropFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "drop NAME",
 		Short: "Remove the tables of one version of a service",
 		Long: `Remove one version of a service: its tables, idempotency keys, dead letters, high-water
@@ -28,15 +35,14 @@ it again.`,
 		Example: `  waltz service drop seats --version 1 --db postgres://owner@localhost/app
   waltz service drop seats --version 1 --db sqlite:///var/tmp/seats.db --dry-run`,
 		Args: cobra.ExactArgs(1),
-		RunE: runServiceDrop,
-	}
+	})
 	dbFlags(cmd)
 	f := cmd.Flags()
-	f.Int("version", 0, "version to remove")
-	f.Duration("idle", time.Minute, "refuse a version that an instance has written within this time")
-	f.Bool("force", false, "also remove the active version with its fixed names, or one that is being written")
-	f.Bool("own-tables", false, "confirm that the tables of Options.Tables have nothing but what the log has")
-	f.Bool("dry-run", false, "only print what would be removed")
+	f.IntVar(&flags.version, "version", 0, "version to remove")
+	f.DurationVar(&flags.options.Idle, "idle", time.Minute, "refuse a version that an instance has written within this time")
+	f.BoolVar(&flags.options.Force, "force", false, "also remove the active version with its fixed names, or one that is being written")
+	f.BoolVar(&flags.options.OwnTables, "own-tables", false, "confirm that the tables of Options.Tables have nothing but what the log has")
+	f.BoolVar(&flags.options.DryRun, "dry-run", false, "only print what would be removed")
 	need(cmd, "version")
 	return cmd
 }
@@ -52,49 +58,40 @@ type serviceDropResult struct {
 	Empty      bool     `json:"empty"` // the place of a later version has no other view
 }
 
-func dropOptions(cmd *cobra.Command) (o servicedb.DropOptions, _ error) {
-	var err1, err2, err3, err4 error
-	o.Idle, err1 = cmd.Flags().GetDuration("idle")
-	o.Force, err2 = cmd.Flags().GetBool("force")
-	o.DryRun, err3 = cmd.Flags().GetBool("dry-run")
-	o.OwnTables, err4 = cmd.Flags().GetBool("own-tables")
+func (flags *serviceDropFlags) run(ctx context.Context, cmd *invocation, args []string) error {
+	o := flags.options
+	err := checkVersion(cmd, flags.version)
 	if o.Idle < 0 {
-		return o, usagef("--idle %s: want 0 or more", o.Idle)
+		err = errors.Join(err, usagef("--idle %s: want 0 or more", o.Idle))
 	}
-	return o, errors.Join(err1, err2, err3, err4)
-}
-
-func runServiceDrop(cmd *cobra.Command, args []string) error {
-	number, err1 := versionFlag(cmd)
-	o, err2 := dropOptions(cmd)
-	if err := errors.Join(err1, err2); err != nil {
-		return err
-	}
-	survey, err := findServices(cmd)
 	if err != nil {
 		return err
 	}
-	out := serviceDropResult{Service: args[0], Version: number, Tables: []string{}, Shared: []string{}, FixedNames: []string{}}
+	survey, err := findServices(ctx, cmd)
+	if err != nil {
+		return err
+	}
+	out := serviceDropResult{Service: args[0], Version: flags.version, Tables: []string{}, Shared: []string{}, FixedNames: []string{}}
 	versions := survey.Of(out.Service)
-	switch i := slices.IndexFunc(versions, func(v servicedb.Version) bool { return v.Version == number }); {
+	switch i := slices.IndexFunc(versions, func(v servicedb.Version) bool { return v.Version == flags.version }); {
 	case i >= 0:
-		if err := out.drop(cmd, &versions[i], o); err != nil {
+		if err := out.drop(ctx, cmd, &versions[i], o); err != nil {
 			return err
 		}
-	case survey.Hides(number):
-		return fmt.Errorf("version %d of service %s is not in what could be read: connect as the owner of its tables", number, out.Service)
+	case survey.Hides(flags.version):
+		return fmt.Errorf("version %d of service %s is not in what could be read: connect as the owner of its tables", flags.version, out.Service)
 	case len(versions) == 0 && !o.Force: // with --force, the last version may have been removed before
 		return noService(cmd, out.Service)
 	}
-	if f, err := format(cmd); err != nil || f == "json" {
-		return errors.Join(err, printObject(cmd, out))
+	if cmd.wantsJSON() {
+		return printObject(cmd, out)
 	}
-	out.print(cmd.OutOrStdout())
+	out.print(cmd.stdout)
 	return nil
 }
 
-func (out *serviceDropResult) drop(cmd *cobra.Command, v *servicedb.Version, o servicedb.DropOptions) error {
-	dropped, err := servicedb.Drop(cmd.Context(), cmd.Flag("db").Value.String(), v, o)
+func (out *serviceDropResult) drop(ctx context.Context, cmd *invocation, v *servicedb.Version, o servicedb.DropOptions) error {
+	dropped, err := servicedb.Drop(ctx, cmd.db, v, o)
 	about := fmt.Sprintf("version %d of service %s", v.Version, v.Service)
 	switch {
 	case errors.Is(err, servicedb.ErrActive):

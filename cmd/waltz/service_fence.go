@@ -1,12 +1,11 @@
 package main
 
 import (
-	"errors"
+	"context"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -16,8 +15,14 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newServiceFence() *cobra.Command {
-	cmd := &cobra.Command{
+type serviceFenceFlags struct {
+	to      int
+	without []string
+}
+
+func newServiceFence() *command {
+	var flags serviceFenceFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "fence NAME",
 		Short: "Print which release of a service may decide, or roll that back",
 		Long: `Print the number of a service's fence in each partition. Only instances with that
@@ -39,12 +44,11 @@ The fence is in the log. The service's database only spares the command a search
   waltz service fence seats --to 0 --db postgres://app@localhost/app --log waltz://127.0.0.1:7171
   waltz service fence shop --without users.email --db postgres://app@localhost/app --log waltz://127.0.0.1:7171`,
 		Args: cobra.ExactArgs(1),
-		RunE: runServiceFence,
-	}
+	})
 	dbFlags(cmd)
 	logFlags(cmd)
-	cmd.Flags().Int("to", 0, "move the fence to this number")
-	cmd.Flags().StringSlice("without", nil, "take these indexes, or expiring-keys, out of the fence")
+	cmd.Flags().IntVar(&flags.to, "to", 0, "move the fence to this number")
+	cmd.Flags().StringSliceVar(&flags.without, "without", nil, "take these indexes, or expiring-keys, out of the fence")
 	return cmd
 }
 
@@ -63,8 +67,8 @@ type fenceJSON struct {
 	ExpiringKeys bool `json:"expiring_keys,omitempty"`
 }
 
-func runServiceFence(cmd *cobra.Command, args []string) error {
-	survey, err := findServices(cmd)
+func (flags *serviceFenceFlags) run(ctx context.Context, cmd *invocation, args []string) error {
+	survey, err := findServices(ctx, cmd)
 	if err != nil {
 		return err
 	}
@@ -73,19 +77,17 @@ func runServiceFence(cmd *cobra.Command, args []string) error {
 		return noService(cmd, args[0])
 	}
 	out := fenceStatus{Service: args[0]}
-	err = onLog(cmd, func(c *waltz.Client) error {
-		show, stop := statusLine(cmd.Context(), cmd.ErrOrStderr(), "")
+	err = onLog(ctx, cmd, func(c *waltz.Client) error {
+		show, stop := statusLine(ctx, cmd.stderr, "")
 		defer stop()
-		current := servicedb.Fence{Log: c, Versions: versions, Limit: limitOf(cmd), Status: show}
-		err := current.Read(cmd.Context())
-		to, _ := cmd.Flags().GetInt("to")
-		without, _ := cmd.Flags().GetStringSlice("without")
+		current := servicedb.Fence{Log: c, Versions: versions, Limit: cmd.withTimeout, Status: show}
+		err := current.Read(ctx)
 		switch {
 		case err != nil:
-		case cmd.Flags().Changed("to"):
-			err = current.Move(cmd.Context(), &to, without)
-		case cmd.Flags().Changed("without"):
-			err = current.Move(cmd.Context(), nil, without)
+		case cmd.given("to"):
+			err = current.Move(ctx, &flags.to, flags.without)
+		case cmd.given("without"):
+			err = current.Move(ctx, nil, flags.without)
 		}
 		for _, p := range current.Partitions {
 			out.Partitions = append(out.Partitions, toFenceJSON(p))
@@ -95,10 +97,10 @@ func runServiceFence(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	if f, err := format(cmd); err != nil || f == "json" {
-		return errors.Join(err, printObject(cmd, out))
+	if cmd.wantsJSON() {
+		return printObject(cmd, out)
 	}
-	return out.print(cmd.OutOrStdout())
+	return out.print(cmd.stdout)
 }
 
 func toFenceJSON(f *servicedb.PartitionFence) fenceJSON {
@@ -117,7 +119,7 @@ func toFenceJSON(f *servicedb.PartitionFence) fenceJSON {
 }
 
 func (out *fenceStatus) print(to io.Writer) error {
-	w := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
+	w := newTable(to)
 	fmt.Fprintln(w, "PARTITION\tFENCE\tHIGHEST\tSINCE TRANSACTION")
 	for _, p := range out.Partitions {
 		since := "-"

@@ -2,12 +2,11 @@ package main
 
 import (
 	"cmp"
-	"errors"
+	"context"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -16,8 +15,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newServiceStatus() *cobra.Command {
-	cmd := &cobra.Command{
+func newServiceStatus() *command {
+	cmd := newCommand(runServiceStatus, &cobra.Command{
 		Use:   "status [NAME]",
 		Short: "Print the services of a database, and how far their versions are",
 		Long: `Print the versions of a service, or of all services of a database. The command changes
@@ -30,13 +29,9 @@ the version can't continue with that log.
 		Example: `  waltz service status --db postgres://app@localhost/app
   waltz service status seats --db sqlite:///var/tmp/seats.db --log waltz://127.0.0.1:7171`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: runServiceStatus,
-	}
+	})
 	dbFlags(cmd)
-	logFlags(cmd)
-	log := cmd.Flag("log")
-	log.Usage = strings.TrimSuffix(log.Usage, " (required)")
-	log.Annotations = nil
+	optionalLogFlags(cmd)
 	return cmd
 }
 
@@ -69,8 +64,8 @@ type serviceMarkJSON struct {
 	ErrorCode     string          `json:"error_code,omitempty"`
 }
 
-func runServiceStatus(cmd *cobra.Command, args []string) error {
-	survey, err := findServices(cmd)
+func runServiceStatus(ctx context.Context, cmd *invocation, args []string) error {
+	survey, err := findServices(ctx, cmd)
 	if err != nil {
 		return err
 	}
@@ -85,23 +80,23 @@ func runServiceStatus(cmd *cobra.Command, args []string) error {
 	for i := range versions {
 		out.Versions = append(out.Versions, toServiceVersionJSON(&versions[i]))
 	}
-	if cmd.Flag("log").Value.String() == "" {
-		err = out.addFits(cmd, nil, versions)
+	if cmd.log == "" {
+		err = out.addFits(ctx, cmd, nil, versions)
 	} else {
-		err = onLog(cmd, func(c *waltz.Client) error {
-			if err := out.addEnds(cmd, c); err != nil {
+		err = onLog(ctx, cmd, func(c *waltz.Client) error {
+			if err := out.addEnds(ctx, cmd, c); err != nil {
 				return err
 			}
-			return out.addFits(cmd, c, versions)
+			return out.addFits(ctx, cmd, c, versions)
 		})
 	}
 	if err != nil {
 		return err
 	}
-	if f, err := format(cmd); err != nil || f == "json" {
-		return errors.Join(err, printObject(cmd, out))
+	if cmd.wantsJSON() {
+		return printObject(cmd, out)
 	}
-	return out.print(cmd.OutOrStdout())
+	return out.print(cmd.stdout)
 }
 
 func toServiceVersionJSON(v *servicedb.Version) serviceVersionJSON {
@@ -119,8 +114,8 @@ func toServiceVersionJSON(v *servicedb.Version) serviceVersionJSON {
 }
 
 // addEnds fills in where the partitions end.
-func (out *serviceStatus) addEnds(cmd *cobra.Command, c *waltz.Client) error {
-	ctx, cancel := withTimeout(cmd)
+func (out *serviceStatus) addEnds(ctx context.Context, cmd *invocation, c *waltz.Client) error {
+	ctx, cancel := cmd.withTimeout(ctx)
 	defer cancel()
 	for p := range waltz.Partition(c.Partitions()) {
 		end, err := c.HighWaterMark(ctx, p)
@@ -133,16 +128,16 @@ func (out *serviceStatus) addEnds(cmd *cobra.Command, c *waltz.Client) error {
 }
 
 // addFits fills in whether the versions fit the log, and how far they are behind. c may be nil.
-func (out *serviceStatus) addFits(cmd *cobra.Command, c *waltz.Client, versions []servicedb.Version) error {
+func (out *serviceStatus) addFits(ctx context.Context, cmd *invocation, c *waltz.Client, versions []servicedb.Version) error {
 	for i := range versions {
-		ctx, cancel := withTimeout(cmd)
+		ctx, cancel := cmd.withTimeout(ctx)
 		results, err := versions[i].Fit(ctx, c)
 		cancel()
 		if err != nil {
 			return err
 		}
 		if worst := viewfit.Worst(results); c != nil && worst.Verdict == viewfit.Unknown {
-			fmt.Fprintf(cmd.ErrOrStderr(), "the log did not answer: %s\n", worst.Err)
+			fmt.Fprintf(cmd.stderr, "the log did not answer: %s\n", worst.Err)
 		}
 		out.Versions[i].setFit(results)
 	}
@@ -169,7 +164,7 @@ func (out *serviceStatus) print(to io.Writer) error {
 		_, err := fmt.Fprintln(to, "the database has no service")
 		return err
 	}
-	w := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
+	w := newTable(to)
 	fmt.Fprintln(w, "SERVICE\tVERSION\tIN\tACTIVE\tSERVED\tTRANSACTIONS\tBEHIND\tDEAD")
 	var notes []string
 	for _, v := range out.Versions {

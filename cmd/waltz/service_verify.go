@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,8 +12,11 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newServiceVerify() *cobra.Command {
-	cmd := &cobra.Command{
+type serviceVerifyFlags struct{ version int }
+
+func newServiceVerify() *command {
+	var flags serviceVerifyFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "verify [NAME]",
 		Short: "Look for transactions that a service never applied, and keys that committed twice",
 		Long: `Compare the database of a service with the log. The command finds transactions that were
@@ -30,35 +34,31 @@ The exit code is 1 if something is WRONG, or if the check did not finish.`,
 		Example: `  waltz service verify --db postgres://app@localhost/app --log waltz://127.0.0.1:7171
   waltz service verify seats --version 1 --db sqlite://seats.db --log waltz://127.0.0.1:7171`,
 		Args: cobra.MaximumNArgs(1),
-		RunE: runServiceVerify,
-	}
+	})
 	dbFlags(cmd)
 	logFlags(cmd)
-	cmd.Flags().Int("version", 0, "version to check (default: the active one, and the later ones)")
+	cmd.Flags().IntVar(&flags.version, "version", 0, "version to check (default: the active one, and the later ones)")
 	return cmd
 }
 
-func runServiceVerify(cmd *cobra.Command, args []string) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
+func (flags *serviceVerifyFlags) run(ctx context.Context, cmd *invocation, args []string) error {
 	var o servicecheck.Options
 	if len(args) > 0 {
 		o.Service = args[0]
 	}
-	o.Timeout, _ = cmd.Flags().GetDuration("timeout")
-	if o.Version, err = versionFlag(cmd); err != nil {
+	o.Timeout = cmd.timeout
+	o.Version = flags.version
+	if err := checkVersion(cmd, o.Version); err != nil {
 		return err
 	}
-	report, err := verifyServices(cmd, o)
+	report, err := verifyServices(ctx, cmd, o)
 	if err != nil {
 		return err
 	}
-	if f == "json" {
+	if cmd.wantsJSON() {
 		err = printObject(cmd, report)
 	} else {
-		printServiceReport(cmd.OutOrStdout(), report)
+		printServiceReport(cmd.stdout, report)
 	}
 	if err == nil && report.Has(servicecheck.Wrong) {
 		err = errors.New("the check found something wrong")
@@ -66,20 +66,20 @@ func runServiceVerify(cmd *cobra.Command, args []string) error {
 	return err
 }
 
-func verifyServices(cmd *cobra.Command, o servicecheck.Options) (report *servicecheck.Report, _ error) {
-	survey, err := findServices(cmd)
+func verifyServices(ctx context.Context, cmd *invocation, o servicecheck.Options) (report *servicecheck.Report, _ error) {
+	survey, err := findServices(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
-	err = onLog(cmd, func(c *waltz.Client) (err error) {
-		show, stop := statusLine(cmd.Context(), cmd.ErrOrStderr(), "reading the high-water marks")
+	err = onLog(ctx, cmd, func(c *waltz.Client) (err error) {
+		show, stop := statusLine(ctx, cmd.stderr, "reading the high-water marks")
 		defer stop()
 		o.Progress = show
-		report, err = servicecheck.Run(cmd.Context(), c, survey, o)
+		report, err = servicecheck.Run(ctx, c, survey, o)
 		return err
 	})
 	if errors.Is(err, servicecheck.ErrNoVersion) {
-		err = fmt.Errorf("%w; to see what there is: waltz service status%s", err, sameFlag(cmd, "db"))
+		err = fmt.Errorf("%w; to see what there is: waltz service status%s", err, sameFlag("db", cmd.db))
 	}
 	return report, err
 }

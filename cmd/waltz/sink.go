@@ -1,6 +1,8 @@
 package main
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 
@@ -11,8 +13,8 @@ import (
 	"github.com/waltz-log/waltz/sinks"
 )
 
-func newSink() *cobra.Command {
-	cmd := &cobra.Command{
+func newSink() *command {
+	return newGroup(&cobra.Command{
 		Use:   "sink",
 		Short: "Build materialized views (projections) from a log, as a YAML file says",
 		Long: `Build materialized views (projections) from a log, as a YAML file says. The file
@@ -23,61 +25,44 @@ To begin, let init write a file, look at it, and run it:
   waltz sink test balances.yaml
   waltz sink run balances.yaml`,
 		Example: "  waltz sink run balances.yaml",
-	}
-	asGroup(cmd)
-	cmd.AddCommand(
+	},
 		newSinkInit(), newSinkLint(), newSinkTest(), newSinkPlan(), newSinkExplain(), newSinkDryRun(), newSinkRun(), newSinkRebuild(), newSinkStatus(), newSinkWait(), newSinkExport(),
 		newSinkVerify(), newSinkPromote(), newSinkPause(), newSinkResume(), newSinkDrop(), newSinkSchema(),
 	)
-	return cmd
 }
 
 // sinkFlags are the flags that stand above what a sink file says.
-func sinkFlags(cmd *cobra.Command, log bool) {
+func sinkFlags(cmd *command, log bool) {
 	if log {
-		cmd.Flags().String("log", "", "address of the log (default: the one in the file, or $WALTZ_LOG)")
+		cmd.Flags().StringVar(&cmd.log, "log", "", "address of the log (default: the one in the file, or $WALTZ_LOG)")
 		tlsFlags(cmd)
 	}
-	cmd.Flags().String("db", "", "address of the database: sqlite://file, postgres://... or mysql://... (default: the one in the file, or $WALTZ_DB)")
+	cmd.Flags().StringVar(&cmd.db, "db", "", "address of the database: sqlite://file, postgres://... or mysql://... (default: the one in the file, or $WALTZ_DB)")
 }
 
 // postgresFlag is for the commands that connect to a captured database.
-func postgresFlag(cmd *cobra.Command) {
-	cmd.Flags().String("postgres", "", "address of the captured database (default: source.postgres in the file)")
+func postgresFlag(cmd *command) {
+	cmd.Flags().StringVar(&cmd.postgres, "postgres", "", "address of the captured database (default: source.postgres in the file)")
 }
 
 // partitionSetFlag is for the commands that apply a log. The others use the set that the database records.
-func partitionSetFlag(cmd *cobra.Command) {
-	cmd.Flags().String("partition-set", "", "partitions that this database has, such as 0-3,8 (default: those in the file, or all)")
+func partitionSetFlag(cmd *command) {
+	cmd.Flags().StringVar(&cmd.partitionSet, "partition-set", "", "partitions that this database has, such as 0-3,8 (default: those in the file, or all)")
 }
 
 // loadSink loads the file that a command names. Only lint prints warnings.
-func loadSink(cmd *cobra.Command, file string) (*sinks.Sink, error) {
-	log, err := logger(cmd)
-	if err != nil {
-		return nil, err
-	}
-	o := sinks.Options{Logger: log, DefaultLog: sinkDefault(cmd, "log")}
-	if cmd.Name() != "test" { // its --db is a server for scratch databases
+func loadSink(cmd *invocation, file string) (_ *sinks.Sink, err error) {
+	o := sinks.Options{Logger: cmd.logger, Log: cmd.log, DB: cmd.db, Postgres: cmd.postgres, DefaultLog: sinkDefault(cmd, "log")}
+	if cmd.name != "test" { // its --db is a server for scratch databases
 		o.DefaultDB = sinkDefault(cmd, "db")
 	}
-	if f := cmd.Flag("log"); f != nil {
-		o.Log = f.Value.String()
-	}
-	if f := cmd.Flag("db"); f != nil {
-		if o.DB = f.Value.String(); o.DB != "" {
-			if err := checkDB(o.DB); err != nil {
-				return nil, err
-			}
+	if o.DB != "" {
+		if err := checkDB(o.DB); err != nil {
+			return nil, err
 		}
 	}
-	if f := cmd.Flag("postgres"); f != nil {
-		o.Postgres = f.Value.String()
-	}
-	if f := cmd.Flag("partition-set"); f != nil {
-		if o.Partitions, err = applier.ParsePartitions(f.Value.String()); err != nil {
-			return nil, usagef("--partition-set: %w", err)
-		}
+	if o.Partitions, err = applier.ParsePartitions(cmd.partitionSet); err != nil {
+		return nil, usagef("--partition-set: %w", err)
 	}
 	if err := checkSinkFile(file); err != nil {
 		return nil, err
@@ -87,6 +72,25 @@ func loadSink(cmd *cobra.Command, file string) (*sinks.Sink, error) {
 		explainSinkVariables(cmd, file, s)
 	}
 	return s, err
+}
+
+// loadBuiltSink is [loadSink] for a command that must not create the database.
+func loadBuiltSink(cmd *invocation, file string) (*sinks.Sink, error) {
+	s, err := loadSink(cmd, file)
+	if err != nil {
+		return nil, err
+	}
+	return s, sinkExists(s)
+}
+
+// loadPreview is [loadSink] and [previewSink], for a command that has --partitions.
+func loadPreview(ctx context.Context, cmd *invocation, file string, partitions int) (*sinks.Sink, error) {
+	s, err := loadSink(cmd, file)
+	if err := cmp.Or(err, checkPartitions(partitions, 1)); err != nil {
+		return nil, err
+	}
+	s, err = previewSink(ctx, cmd, s)
+	return s, inFile(file, err)
 }
 
 // readSink is [sinks.Load] with the file's name in front of its mistakes.
@@ -107,15 +111,15 @@ func inFile(file string, err error) error {
 }
 
 // previewSink is [sinks.Sink.Preview]. It connects to the log only if the source has no address.
-func previewSink(cmd *cobra.Command, s *sinks.Sink) (*sinks.Sink, error) {
+func previewSink(ctx context.Context, cmd *invocation, s *sinks.Sink) (*sinks.Sink, error) {
 	if !s.Captured() || s.OwnsCapture() || s.Postgres() != "" {
-		return s.Preview(cmd.Context(), nil)
+		return s.Preview(ctx, nil)
 	}
-	c, err := reachSink(cmd, s)
+	c, err := reachSink(ctx, cmd, s)
 	if err != nil {
 		return nil, fmt.Errorf("read the description of the source from the log, because --postgres is not given: %w", err)
 	}
-	s, err = s.Preview(cmd.Context(), c)
+	s, err = s.Preview(ctx, c)
 	return s, errors.Join(err, c.Close())
 }
 

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"errors"
+	"context"
 	"fmt"
 	"io"
 	"strings"
 	"time"
-
-	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/sinks"
@@ -15,18 +13,14 @@ import (
 )
 
 // rebuildCaptured copies the tables of a captured sink again. It opens the log only if no process runs the sink.
-func rebuildCaptured(cmd *cobra.Command, s *sinks.Sink) error {
-	log, err := logger(cmd)
-	if err != nil {
-		return err
-	}
+func rebuildCaptured(ctx context.Context, cmd *invocation, s *sinks.Sink) error {
 	start := time.Now()
-	connect := func() (*waltz.Client, error) { return reachToRebuild(cmd, s) }
-	version, err := s.Rebuild(cmd.Context(), connect, applier.Options{Logger: log})
+	connect := func() (*waltz.Client, error) { return reachToRebuild(ctx, cmd, s) }
+	version, err := s.Rebuild(ctx, connect, applier.Options{Logger: cmd.logger})
 	if err != nil {
 		return err
 	}
-	if err := checkUnbroken(cmd.Context(), s, version); err != nil {
+	if err := checkUnbroken(ctx, s, version); err != nil {
 		return err
 	}
 	return printObject(cmd, struct {
@@ -38,23 +32,23 @@ func rebuildCaptured(cmd *cobra.Command, s *sinks.Sink) error {
 
 // showCaptured prints the status of a captured sink. It asks only the target, because the running sink may be
 // the only process that can open the log.
-func showCaptured(cmd *cobra.Command, s *sinks.Sink, file string) error {
-	status, found, err := s.StoredCaptureStatus(cmd.Context())
+func showCaptured(ctx context.Context, cmd *invocation, s *sinks.Sink, file string) error {
+	status, found, err := s.StoredCaptureStatus(ctx)
 	if err != nil {
 		return err
 	}
 	if !found {
-		return fmt.Errorf("the database has no sink %s: to create it: waltz sink run %s", s.Name(), file+sameFlag(cmd, "db"))
+		return fmt.Errorf("the database has no sink %s: to create it: waltz sink run %s", s.Name(), file+sameFlag("db", cmd.db))
 	}
 	out := sinkStatus{Sink: s.Name(), Source: &status}
-	out.Versions, err = s.Versions(cmd.Context())
+	out.Versions, err = s.Versions(ctx)
 	if err != nil {
 		return err
 	}
-	if f, err := format(cmd); err != nil || f == "json" {
-		return errors.Join(err, printObject(cmd, out))
+	if cmd.wantsJSON() {
+		return printObject(cmd, out)
 	}
-	printCaptured(cmd.OutOrStdout(), out)
+	printCaptured(cmd.stdout, out)
 	return nil
 }
 

@@ -1,7 +1,7 @@
 package main
 
 import (
-	"errors"
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -9,8 +9,11 @@ import (
 	"github.com/waltz-log/waltz/sinks"
 )
 
-func newSinkExplain() *cobra.Command {
-	cmd := &cobra.Command{
+type sinkExplainFlags struct{ partitions int }
+
+func newSinkExplain() *command {
+	var flags sinkExplainFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "explain FILE",
 		Short: "Print how the tables of a sink are kept up to date",
 		Long: `Print how the tables of a sink are kept up to date: the types of all columns, what each
@@ -23,46 +26,37 @@ If the source is captured, the tables are the mirrors. The command asks the sour
 their columns, or the log if the source has no address.`,
 		Example: "  waltz sink explain balances.yaml --partitions 4",
 		Args:    cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			s, err := loadSink(cmd, args[0])
-			if err != nil {
-				return err
-			}
-			partitions, err := cmd.Flags().GetInt("partitions")
-			if err != nil {
-				return err
-			}
-			if err := checkPartitions(partitions, 1); err != nil {
-				return err
-			}
-			if s, err = previewSink(cmd, s); err != nil {
-				return inFile(args[0], err)
-			}
-			all, err := s.Explain(partitions)
-			if err != nil {
-				return err
-			}
-			views, err := s.ExplainMaterialized(partitions)
-			if err != nil {
-				return err
-			}
-			if f, err := format(cmd); err != nil || f == "json" {
-				return errors.Join(err, printObject(cmd, struct {
-					Tables []sinks.Explanation   `json:"tables"`
-					Views  []sinks.ExplainedView `json:"materialized,omitempty"`
-				}{all, views}))
-			}
-			for _, e := range all {
-				fmt.Fprint(cmd.OutOrStdout(), e)
-			}
-			for _, e := range views {
-				fmt.Fprint(cmd.OutOrStdout(), e)
-			}
-			return nil
-		},
-	}
+	})
 	sinkFlags(cmd, true)
 	postgresFlag(cmd)
-	cmd.Flags().Int("partitions", 1, "number of partitions of the log")
+	cmd.Flags().IntVar(&flags.partitions, "partitions", 1, "number of partitions of the log")
 	return cmd
+}
+
+func (flags *sinkExplainFlags) run(ctx context.Context, cmd *invocation, args []string) error {
+	s, err := loadPreview(ctx, cmd, args[0], flags.partitions)
+	if err != nil {
+		return err
+	}
+	all, err := s.Explain(flags.partitions)
+	if err != nil {
+		return err
+	}
+	views, err := s.ExplainMaterialized(flags.partitions)
+	if err != nil {
+		return err
+	}
+	if cmd.wantsJSON() {
+		return printObject(cmd, struct {
+			Tables []sinks.Explanation   `json:"tables"`
+			Views  []sinks.ExplainedView `json:"materialized,omitempty"`
+		}{all, views})
+	}
+	for _, e := range all {
+		fmt.Fprint(cmd.stdout, e)
+	}
+	for _, e := range views {
+		fmt.Fprint(cmd.stdout, e)
+	}
+	return nil
 }

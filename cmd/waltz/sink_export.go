@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -10,8 +12,14 @@ import (
 	"github.com/waltz-log/waltz/sinks"
 )
 
-func newSinkExport() *cobra.Command {
-	cmd := &cobra.Command{
+type sinkExportFlags struct {
+	table       string
+	spreadsheet bool
+}
+
+func newSinkExport() *command {
+	var flags sinkExportFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "export FILE",
 		Short: "Print the rows of a table",
 		Long: `Print the rows of a table, in the order of its key: as CSV with a header, or as one JSON
@@ -25,48 +33,36 @@ byte order mark.`,
 		Example: `  waltz sink export balances.yaml --table account_balance --output csv > balances.csv
   waltz sink export balances.yaml --spreadsheet > for-excel.csv`,
 		Args: cobra.ExactArgs(1),
-		RunE: runSinkExport,
-	}
+	})
 	sinkFlags(cmd, false)
-	cmd.Flags().String("table", "", "table or SQL view of the file (default: the only one)")
+	cmd.Flags().StringVar(&flags.table, "table", "", "table or SQL view of the file (default: the only one)")
 	cmd.Flags().StringP("output", "o", "csv", "format of the rows: csv or json") // in place of the common flag
-	cmd.Flags().Bool("spreadsheet", false, "write CSV for a spreadsheet, in which a string such as =1+1 stays text")
-	completeWith(cmd, "output", "csv", "json")
-	_ = cmd.RegisterFlagCompletionFunc("table", completeTables) // it fails only if the flag does not exist
-	cmd.Annotations = map[string]string{ownFormats: "csv,json"}
+	cmd.Flags().BoolVar(&flags.spreadsheet, "spreadsheet", false, "write CSV for a spreadsheet, in which a string such as =1+1 stays text")
+	cmd.formats = []string{"csv", "json"}
+	completeWith(cmd, "output", cmd.formats...)
+	_ = cmd.RegisterFlagCompletionFunc("table", cmd.completeTables) // it fails only if the flag does not exist
 	return cmd
 }
 
 // completeTables offers the tables and views of the file on the command line.
-func completeTables(cmd *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) {
-	if len(args) > 0 {
-		if s, err := loadSink(cmd, args[0]); err == nil {
+func (cmd *command) completeTables(_ *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) {
+	if len(args) > 0 && cmd.attach() == nil {
+		if s, err := loadSink(&cmd.invocation, args[0]); err == nil {
 			names = append(s.Tables(), s.Derived()...)
 		}
 	}
 	return names, cobra.ShellCompDirectiveNoFileComp
 }
 
-func runSinkExport(cmd *cobra.Command, args []string) error {
-	f, err := format(cmd)
+func (flags *sinkExportFlags) run(ctx context.Context, cmd *invocation, args []string) error {
+	if flags.spreadsheet && cmd.output != "csv" {
+		return usagef("--spreadsheet writes CSV: leave out --output %s", cmd.output)
+	}
+	s, err := loadBuiltSink(cmd, args[0])
 	if err != nil {
 		return err
 	}
-	spreadsheet, err := cmd.Flags().GetBool("spreadsheet")
-	if err != nil {
-		return err
-	}
-	if spreadsheet && f != "csv" {
-		return usagef("--spreadsheet writes CSV: leave out --output %s", f)
-	}
-	s, err := loadSink(cmd, args[0])
-	if err != nil {
-		return err
-	}
-	if err := sinkExists(s); err != nil {
-		return err
-	}
-	table := cmd.Flag("table").Value.String()
+	table := flags.table
 	all := s.Tables()
 	if s.Captured() {
 		all = s.Derived()
@@ -77,21 +73,21 @@ func runSinkExport(cmd *cobra.Command, args []string) error {
 		}
 		table = all[0]
 	}
-	if f == "json" {
-		return exportJSON(cmd, s, table)
+	if cmd.wantsJSON() {
+		return exportJSON(ctx, cmd.stdout, s, table)
 	}
-	return exportCSV(cmd, s, table, spreadsheet)
+	return exportCSV(ctx, cmd, s, table, flags.spreadsheet)
 }
 
-func exportJSON(cmd *cobra.Command, s *sinks.Sink, table string) error {
-	out, between := cmd.OutOrStdout(), ""
+func exportJSON(ctx context.Context, out io.Writer, s *sinks.Sink, table string) error {
+	between := ""
 	var columns []string
 	header := func(names []string) error {
 		columns = names
 		_, err := fmt.Fprintf(out, `{"table":%q,"rows":[`, table)
 		return err
 	}
-	err := s.Each(cmd.Context(), table, header, func(row []sinks.Cell) error {
+	err := s.Each(ctx, table, header, func(row []sinks.Cell) error {
 		values := make(map[string]*string, len(row))
 		for i, c := range row {
 			if values[columns[i]] = nil; !c.Null {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"regexp"
@@ -9,23 +10,21 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/spf13/cobra"
-
 	"github.com/waltz-log/waltz/sinks"
 )
 
-func exportCSV(cmd *cobra.Command, s *sinks.Sink, table string, spreadsheet bool) error {
-	out := exactOutput(cmd)
+func exportCSV(ctx context.Context, cmd *invocation, s *sinks.Sink, table string, spreadsheet bool) error {
+	out := exactOutput(cmd.stdout)
 	if spreadsheet {
-		out = cmd.OutOrStdout()
+		out = cmd.stdout
 	}
 	w := newCSVWriter(out, spreadsheet)
-	err := s.Each(cmd.Context(), table, w.header, w.row)
+	err := s.Each(ctx, table, w.header, w.row)
 	if flushed := w.out.Flush(); err == nil {
 		err = flushed
 	}
 	if w.formulas > 0 && !spreadsheet {
-		fmt.Fprintf(cmd.ErrOrStderr(), "warning: a spreadsheet would take %s for formulas, the first in %s: add --spreadsheet to keep them text\n",
+		warnf(cmd, "a spreadsheet would take %s for formulas, the first in %s: add --spreadsheet to keep them text",
 			counted(w.formulas, "cell"), w.firstFormula)
 	}
 	return err

@@ -126,7 +126,7 @@ func TestNoCommandPrintsTheControlCharactersOfData(t *testing.T) {
 		{"sink", "dry-run", n.file, "--from", "0", "--to", "0"},
 		{"sink", "verify", n.file},
 	} {
-		for _, format := range formats {
+		for _, format := range []string{"table", "json"} {
 			stdout, stderr, _ := runHere(append(args, "--output", format))
 			require.Regexp(t, `\\(u001b|x1b)`, stdout, "%s: %s", args, stderr)
 			require.False(t, strings.ContainsAny(stdout+stderr, "\x1b\r\u009b\u202e"), "%s: %q", args, stdout+stderr)

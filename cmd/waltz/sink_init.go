@@ -12,8 +12,11 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newSinkInit() *cobra.Command {
-	cmd := &cobra.Command{
+type sinkInitFlags struct{ real bool }
+
+func newSinkInit() *command {
+	var flags sinkInitFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "init",
 		Short: "Write a first sink file for a log",
 		Long: `Write a first sink file for a log to stdout, with comments and a test. It looks at up to
@@ -29,36 +32,30 @@ Amounts stay, and so do the codes in fields such as type, status and currency. A
 to keep everything.`,
 		Example: "  waltz sink init --log waltz://127.0.0.1:7171 --db sqlite:///var/tmp/reports.db > balances.yaml",
 		Args:    cobra.NoArgs,
-		RunE:    runSinkInit,
-	}
+	})
 	logFlags(cmd)
 	dbFlags(cmd)
-	cmd.Flags().Bool("real", false, "keep the values of transactions in the test")
+	cmd.Flags().BoolVar(&flags.real, "real", false, "keep the values of transactions in the test")
 	return cmd
 }
 
-func runSinkInit(cmd *cobra.Command, _ []string) error {
-	real, err := cmd.Flags().GetBool("real")
-	if err != nil {
+func (flags *sinkInitFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	if err := checkDB(cmd.db); err != nil {
 		return err
 	}
-	db := cmd.Flag("db").Value.String()
-	if err := checkDB(db); err != nil {
-		return err
-	}
-	o := sinks.ProposeOptions{Log: cmd.Flag("log").Value.String(), DB: db, Real: real, Warnings: cmd.ErrOrStderr()}
-	if shown := safeurl.Show(db); shown != db {
+	o := sinks.ProposeOptions{Log: cmd.log, DB: cmd.db, Real: flags.real, Warnings: cmd.stderr}
+	if shown := safeurl.Show(cmd.db); shown != cmd.db {
 		o.DB = "${env:REPORTS_DB}"
-		fmt.Fprintf(cmd.ErrOrStderr(), "the address of the database has a password, so the file refers to a variable: before you use the file, export REPORTS_DB='...' with the address of %s\n", shown)
+		fmt.Fprintf(cmd.stderr, "the address of the database has a password, so the file refers to a variable: before you use the file, export REPORTS_DB='...' with the address of %s\n", shown)
 	}
-	return onLog(cmd, func(c *waltz.Client) error {
-		ctx, cancel := context.WithTimeout(cmd.Context(), time.Minute)
+	return onLog(ctx, cmd, func(c *waltz.Client) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
 		text, err := sinks.Propose(ctx, c, o)
 		if err != nil {
 			return err
 		}
-		_, err = cmd.OutOrStdout().Write(text)
+		_, err = cmd.stdout.Write(text)
 		return err
 	})
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -9,8 +10,15 @@ import (
 	"github.com/waltz-log/waltz/sinks"
 )
 
-func newSinkLint() *cobra.Command {
-	cmd := &cobra.Command{
+type sinkLintFlags struct {
+	strict     bool
+	partitions int
+	offline    bool
+}
+
+func newSinkLint() *command {
+	var flags sinkLintFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "lint FILE...",
 		Short: "Check sink files, by themselves or with their database",
 		Long: `Check sink files. Everything that is wrong is printed, with its position in the file.
@@ -26,14 +34,13 @@ With --offline, it checks only the keys and the syntax. waltz source check check
 whether the source is set up for capture.`,
 		Example: "  waltz sink lint balances.yaml\n  waltz sink lint balances.yaml --db postgres://localhost/reports",
 		Args:    cobra.MinimumNArgs(1),
-		RunE:    runSinkLint,
-	}
-	cmd.Flags().Bool("strict", false, "treat warnings as errors")
-	cmd.Flags().String("db", "", "also check this database: sqlite://file, postgres://... or mysql://...")
-	cmd.Flags().Int("partitions", 1, "number of partitions of the log, for --db")
-	cmd.Flags().Bool("offline", false, "connect to nothing, even if the source is captured")
+	})
+	cmd.Flags().BoolVar(&flags.strict, "strict", false, "treat warnings as errors")
+	cmd.Flags().StringVar(&cmd.db, "db", "", "also check this database: sqlite://file, postgres://... or mysql://...")
+	cmd.Flags().IntVar(&flags.partitions, "partitions", 1, "number of partitions of the log, for --db")
+	cmd.Flags().BoolVar(&flags.offline, "offline", false, "connect to nothing, even if the source is captured")
 	postgresFlag(cmd)
-	cmd.Flags().String("log", "", "address of the log, for source.capture (default: the one in the file)")
+	cmd.Flags().StringVar(&cmd.log, "log", "", "address of the log, for source.capture (default: the one in the file)")
 	tlsFlags(cmd)
 	return cmd
 }
@@ -46,16 +53,14 @@ type lintResult struct {
 
 // linter checks files.
 type linter struct {
-	cmd        *cobra.Command
-	options    sinks.Options
-	partitions int
-	strict     bool
-	offline    bool
-	out        lintResult
+	cmd     *invocation
+	options sinks.Options
+	*sinkLintFlags
+	out lintResult
 }
 
 // lint adds what is wrong with a file, and reports whether it can be used.
-func (l *linter) lint(file string) (bool, error) {
+func (l *linter) lint(ctx context.Context, file string) (bool, error) {
 	if err := checkSinkFile(file); err != nil {
 		return false, err
 	}
@@ -65,7 +70,7 @@ func (l *linter) lint(file string) (bool, error) {
 	}
 	var warnings []string
 	if err == nil {
-		s, warnings, err = l.connect(s)
+		s, warnings, err = l.connect(ctx, s)
 	}
 	found, is := errors.AsType[sinks.Mistakes](err)
 	if !is {
@@ -83,51 +88,38 @@ func (l *linter) lint(file string) (bool, error) {
 
 // connect checks a sink with its databases, as far as the flags allow. It returns the sink with all that is
 // known about it, also if there is an error.
-func (l *linter) connect(s *sinks.Sink) (_ *sinks.Sink, warnings []string, _ error) {
+func (l *linter) connect(ctx context.Context, s *sinks.Sink) (_ *sinks.Sink, warnings []string, _ error) {
 	if l.offline || !s.Captured() && l.options.DB == "" {
 		return s, nil, nil
 	}
-	known, err := previewSink(l.cmd, s)
+	known, err := previewSink(ctx, l.cmd, s)
 	if errors.Is(err, sinks.ErrNoDatabase) {
 		return s, nil, nil
 	}
 	if err != nil {
 		return s, nil, err
 	}
-	if err := known.Check(l.cmd.Context(), l.partitions); err != nil {
+	if err := known.Check(ctx, l.partitions); err != nil {
 		return known, nil, err
 	}
-	warnings, err = known.Rights(l.cmd.Context())
+	warnings, err = known.Rights(ctx)
 	return known, warnings, err
 }
 
-// newLinter reads the flags.
-func newLinter(cmd *cobra.Command) (*linter, error) {
-	l := &linter{cmd: cmd, out: lintResult{Mistakes: []sinks.Mistake{}, Database: []string{}}}
-	l.options.DB = cmd.Flag("db").Value.String()
-	l.options.Log = cmd.Flag("log").Value.String()
-	l.options.DefaultLog = sinkDefault(cmd, "log") // not so for --db, which asks for more checks
-	l.options.Postgres = cmd.Flag("postgres").Value.String()
-	l.strict = cmd.Flag("strict").Value.String() == "true"
-	l.offline = cmd.Flag("offline").Value.String() == "true"
-	var err error
-	if l.partitions, err = cmd.Flags().GetInt("partitions"); err != nil {
-		return nil, err
+func (flags *sinkLintFlags) run(ctx context.Context, cmd *invocation, files []string) error {
+	l := &linter{cmd: cmd, sinkLintFlags: flags, out: lintResult{Mistakes: []sinks.Mistake{}, Database: []string{}}}
+	// WALTZ_DB is no default, because --db asks for more checks.
+	l.options = sinks.Options{DB: cmd.db, Log: cmd.log, DefaultLog: sinkDefault(cmd, "log"), Postgres: cmd.postgres}
+	err := checkPartitions(flags.partitions, 1)
+	if cmd.db != "" {
+		err = errors.Join(checkDB(cmd.db), err)
 	}
-	if l.options.DB != "" {
-		err = checkDB(l.options.DB)
-	}
-	return l, errors.Join(err, checkPartitions(l.partitions, 1))
-}
-
-func runSinkLint(cmd *cobra.Command, files []string) error {
-	l, err := newLinter(cmd)
 	if err != nil {
 		return err
 	}
 	wrong := 0
 	for _, file := range files {
-		usable, err := l.lint(file)
+		usable, err := l.lint(ctx, file)
 		if err != nil {
 			return err
 		}
@@ -137,27 +129,23 @@ func runSinkLint(cmd *cobra.Command, files []string) error {
 	}
 	out := l.out
 	out.Files = len(files)
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+	if cmd.wantsJSON() {
 		if err := printObject(cmd, out); err != nil {
 			return err
 		}
 	} else {
 		for _, m := range out.Mistakes {
-			fmt.Fprintln(cmd.OutOrStdout(), m.Show())
+			fmt.Fprintln(cmd.stdout, m.Show())
 		}
 		for _, text := range out.Database {
-			fmt.Fprintln(cmd.OutOrStdout(), text)
+			fmt.Fprintln(cmd.stdout, text)
 		}
 	}
 	if wrong > 0 {
 		return fmt.Errorf("%d of %s can't be used", wrong, counted(len(files), "file"))
 	}
-	if f != "json" {
-		fmt.Fprintf(cmd.OutOrStdout(), "%s right\n", map[bool]string{true: "the file is", false: "all files are"}[len(files) == 1])
+	if !cmd.wantsJSON() {
+		fmt.Fprintf(cmd.stdout, "%s right\n", map[bool]string{true: "the file is", false: "all files are"}[len(files) == 1])
 	}
 	return nil
 }

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spf13/cobra"
-
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
@@ -18,31 +16,31 @@ import (
 const logTimeout = 10 * time.Second
 
 // reachSink connects to the log of a sink, or gives up soon.
-func reachSink(cmd *cobra.Command, s *sinks.Sink) (*waltz.Client, error) {
-	ctx, cancel := withLogTimeout(cmd)
+func reachSink(ctx context.Context, cmd *invocation, s *sinks.Sink) (*waltz.Client, error) {
+	ctx, cancel := withLogTimeout(ctx)
 	defer cancel()
 	return dialSink(ctx, cmd, s)
 }
 
 // reachToRebuild is [dialToRun] for one sink, and gives up soon.
-func reachToRebuild(cmd *cobra.Command, s *sinks.Sink) (*waltz.Client, error) {
-	ctx, cancel := withLogTimeout(cmd)
+func reachToRebuild(ctx context.Context, cmd *invocation, s *sinks.Sink) (*waltz.Client, error) {
+	ctx, cancel := withLogTimeout(ctx)
 	defer cancel()
 	return dialToRun(ctx, cmd, s)
 }
 
-func withLogTimeout(cmd *cobra.Command) (context.Context, context.CancelFunc) {
-	return context.WithTimeoutCause(cmd.Context(), logTimeout, fmt.Errorf("gave up after %s", logTimeout))
+func withLogTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeoutCause(ctx, logTimeout, fmt.Errorf("gave up after %s", logTimeout))
 }
 
 // dialSink connects to the existing log of a sink.
-func dialSink(ctx context.Context, cmd *cobra.Command, s *sinks.Sink) (*waltz.Client, error) {
+func dialSink(ctx context.Context, cmd *invocation, s *sinks.Sink) (*waltz.Client, error) {
 	return dialSinkWith(ctx, cmd, s, existingFolder())
 }
 
 // dialToRun connects to the log of sinks that are about to run together. If one of them captures its source
 // itself, a log in a folder is created if need be, and keeps what the captured sinks still need.
-func dialToRun(ctx context.Context, cmd *cobra.Command, together ...*sinks.Sink) (*waltz.Client, error) {
+func dialToRun(ctx context.Context, cmd *invocation, together ...*sinks.Sink) (*waltz.Client, error) {
 	if !slices.ContainsFunc(together, (*sinks.Sink).OwnsCapture) {
 		return dialSink(ctx, cmd, together[0])
 	}
@@ -57,7 +55,7 @@ func dialToRun(ctx context.Context, cmd *cobra.Command, together ...*sinks.Sink)
 	return dialSinkWith(ctx, cmd, together[0], inFolder)
 }
 
-func dialSinkWith(ctx context.Context, cmd *cobra.Command, s *sinks.Sink, inFolder embedded.Options) (*waltz.Client, error) {
+func dialSinkWith(ctx context.Context, cmd *invocation, s *sinks.Sink, inFolder embedded.Options) (*waltz.Client, error) {
 	if s.Log() == "" {
 		return nil, usagef("no log: write source: { log: waltz://host:port } in the file, or give --log, or set WALTZ_LOG")
 	}

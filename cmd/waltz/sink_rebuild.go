@@ -13,8 +13,11 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newSinkRebuild() *cobra.Command {
-	cmd := &cobra.Command{
+type sinkRebuildFlags struct{ options sinks.BuildOptions }
+
+func newSinkRebuild() *command {
+	var flags sinkRebuildFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "rebuild FILE",
 		Short: "Build the tables of a sink, while the old ones stay readable",
 		Long: `Build the tables of a sink, and exit when they have everything that is in the log.
@@ -38,24 +41,19 @@ result. A running sink does that work, and finishes it even if the command is st
 It does not read the file again: after an edit, start waltz sink run again instead.`,
 		Example: "  waltz sink rebuild balances.yaml\n  waltz sink rebuild balances.yaml --replace\n  waltz sink rebuild balances.yaml --force",
 		Args:    cobra.ExactArgs(1),
-		RunE:    runSinkRebuild,
-	}
+	})
 	sinkFlags(cmd, true)
 	postgresFlag(cmd)
 	partitionSetFlag(cmd)
-	cmd.Flags().Bool("refill", false, "compute all materialized views again from the tables, after a change by hand")
-	cmd.Flags().Bool("replace", false, "if the rules have changed or the tables don't fit the log, build new tables, promote them, and drop the old ones")
-	cmd.Flags().Bool("force", false, "like --replace, even if the rules are unchanged and the tables fit the log")
-	cmd.Flags().Bool("allow-incomplete", false, "with --replace or --force, accept new tables that lack transactions that readers can see")
+	cmd.Flags().BoolVar(&flags.options.Refill, "refill", false, "compute all materialized views again from the tables, after a change by hand")
+	cmd.Flags().BoolVar(&flags.options.Replace, "replace", false, "if the rules have changed or the tables don't fit the log, build new tables, promote them, and drop the old ones")
+	cmd.Flags().BoolVar(&flags.options.Force, "force", false, "like --replace, even if the rules are unchanged and the tables fit the log")
+	cmd.Flags().BoolVar(&flags.options.AllowIncomplete, "allow-incomplete", false, "with --replace or --force, accept new tables that lack transactions that readers can see")
 	return cmd
 }
 
-func runSinkRebuild(cmd *cobra.Command, args []string) error {
-	var o sinks.BuildOptions
-	o.Replace, _ = cmd.Flags().GetBool("replace")
-	o.AllowIncomplete, _ = cmd.Flags().GetBool("allow-incomplete")
-	o.Force, _ = cmd.Flags().GetBool("force")
-	o.Refill, _ = cmd.Flags().GetBool("refill")
+func (flags *sinkRebuildFlags) run(ctx context.Context, cmd *invocation, args []string) error {
+	o := flags.options
 	if o.AllowIncomplete && !o.Replace && !o.Force {
 		return usagef("--allow-incomplete needs --replace or --force")
 	}
@@ -64,14 +62,14 @@ func runSinkRebuild(cmd *cobra.Command, args []string) error {
 		return err
 	}
 	if s.Captured() {
-		return rebuildCaptured(cmd, s)
+		return rebuildCaptured(ctx, cmd, s)
 	}
 
-	c, err := reachSink(cmd, s)
+	c, err := reachSink(ctx, cmd, s)
 	if err != nil {
 		return err
 	}
-	out, err := rebuild(cmd, s, c, o)
+	out, err := rebuild(ctx, cmd, s, c, o)
 	if err = errors.Join(err, c.Close()); err != nil {
 		return err
 	}
@@ -86,15 +84,11 @@ type rebuildResult struct {
 }
 
 // rebuild applies everything that is in the log now.
-func rebuild(cmd *cobra.Command, s *sinks.Sink, c *waltz.Client, o sinks.BuildOptions) (out rebuildResult, err error) {
-	log, err := logger(cmd)
-	if err != nil {
-		return out, err
-	}
+func rebuild(ctx context.Context, cmd *invocation, s *sinks.Sink, c *waltz.Client, o sinks.BuildOptions) (out rebuildResult, err error) {
 	start := time.Now()
-	o.Applier.Logger = log
-	o.Progress = func(begin, now, total int64) { showRebuild(cmd.ErrOrStderr(), begin, now, total, time.Since(start)) }
-	built, err := s.Build(cmd.Context(), c, o)
+	o.Applier.Logger = cmd.logger
+	o.Progress = func(begin, now, total int64) { showRebuild(cmd.stderr, begin, now, total, time.Since(start)) }
+	built, err := s.Build(ctx, c, o)
 	if errors.Is(err, sinks.ErrIncomplete) {
 		return out, fmt.Errorf("%w; readers still see the old tables, and --allow-incomplete replaces them anyway", err)
 	}
@@ -102,16 +96,16 @@ func rebuild(cmd *cobra.Command, s *sinks.Sink, c *waltz.Client, o sinks.BuildOp
 		return out, err
 	}
 	if built.Kept {
-		fmt.Fprintf(cmd.ErrOrStderr(), "sink %s keeps its tables, because they have the file's rules and fit the log: --force builds them again\n", s.Name())
+		fmt.Fprintf(cmd.stderr, "sink %s keeps its tables, because they have the file's rules and fit the log: --force builds them again\n", s.Name())
 	}
 	if built.Replaced != 0 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "readers see the new tables of sink %s\n", s.Name())
+		fmt.Fprintf(cmd.stderr, "readers see the new tables of sink %s\n", s.Name())
 	}
-	if err := checkUnbroken(cmd.Context(), s, built.Version); err != nil {
+	if err := checkUnbroken(ctx, s, built.Version); err != nil {
 		return out, err
 	}
-	if empty, err := s.Empty(cmd.Context()); err == nil && empty && built.Total > 0 {
-		log.Warn("the tables are empty: if you expected rows, look at kinds, headers, when and start in the file, and at waltz dead list", "sink", s.Name())
+	if empty, err := s.Empty(ctx); err == nil && empty && built.Total > 0 {
+		cmd.logger.Warn("the tables are empty: if you expected rows, look at kinds, headers, when and start in the file, and at waltz dead list", "sink", s.Name())
 	}
 	return rebuildResult{s.Name(), built.Version, built.Applied, time.Since(start).Seconds()}, nil
 }

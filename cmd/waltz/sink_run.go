@@ -10,14 +10,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/cmd/waltz/internal/sinkrun"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newSinkRun() *cobra.Command {
-	cmd := &cobra.Command{
+func newSinkRun() *command {
+	cmd := newCommand(runSinkRun, &cobra.Command{
 		Use:   "run FILE|FOLDER...",
 		Short: "Keep the tables of sinks up to date",
 		Long: `Keep the tables of sinks up to date, until the process is stopped. The tables are
@@ -37,15 +36,11 @@ remove.`,
 		Example: `  waltz sink run balances.yaml
   waltz sink run reports/ --metrics-listen 127.0.0.1:9090`,
 		Args: cobra.MinimumNArgs(1),
-		RunE: runSinkRun,
-	}
+	})
 	sinkFlags(cmd, true)
 	postgresFlag(cmd)
 	partitionSetFlag(cmd)
-	cmd.Flags().String("metrics-listen", "", "address of Prometheus metrics at /metrics and of health at /healthz, host:port (default: none)")
-	config.Check(cmd.Flag("metrics-listen"), orEmpty(checkListen))
-	pprofFlag(cmd)
-	config.AddFlags(cmd.Flags())
+	daemonFlags(cmd)
 	return cmd
 }
 
@@ -75,12 +70,8 @@ func sinkFiles(args []string) ([]string, error) {
 	return files, nil
 }
 
-func runSinkRun(cmd *cobra.Command, args []string) error {
+func runSinkRun(ctx context.Context, cmd *invocation, args []string) error {
 	files, err := sinkFiles(args)
-	if err != nil {
-		return err
-	}
-	log, err := logger(cmd)
 	if err != nil {
 		return err
 	}
@@ -88,7 +79,7 @@ func runSinkRun(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	l, err := listenMetrics(cmd)
+	l, err := listenMetrics(ctx, cmd)
 	if err != nil {
 		return err
 	}
@@ -100,8 +91,8 @@ func runSinkRun(cmd *cobra.Command, args []string) error {
 	connect := func(ctx context.Context, all ...*sinks.Sink) (*waltz.Client, error) {
 		return dialToRun(ctx, cmd, all...)
 	}
-	err = running.Run(cmd.Context(), connect, log)
-	if sinkrun.StoppedBy(cmd.Context(), err) {
+	err = running.Run(ctx, connect, cmd.logger)
+	if sinkrun.StoppedBy(ctx, err) {
 		return nil // it was stopped while it was still connecting
 	}
 	return err

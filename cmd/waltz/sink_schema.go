@@ -1,13 +1,15 @@
 package main
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/sinks"
 )
 
-func newSinkSchema() *cobra.Command {
-	return &cobra.Command{
+func newSinkSchema() *command {
+	return newCommand(runSinkSchema, &cobra.Command{
 		Use:   "schema",
 		Short: "Print the JSON Schema of sink files, for editors",
 		Long: `Print the JSON Schema of sink files. With it, an editor completes the keys, explains
@@ -16,9 +18,10 @@ sink file:
   # yaml-language-server: $schema=sink.schema.json`,
 		Example: "  waltz sink schema > sink.schema.json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := cmd.OutOrStdout().Write(sinks.Schema())
-			return err
-		},
-	}
+	})
+}
+
+func runSinkSchema(_ context.Context, cmd *invocation, _ []string) error {
+	_, err := cmd.stdout.Write(sinks.Schema())
+	return err
 }

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"strings"
 
@@ -11,8 +13,11 @@ import (
 	"github.com/waltz-log/waltz/sinks"
 )
 
-func newSinkTest() *cobra.Command {
-	cmd := &cobra.Command{
+type sinkTestFlags struct{ seed uint64 }
+
+func newSinkTest() *command {
+	var flags sinkTestFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "test FILE...",
 		Short: "Run the tests in sink files",
 		Long: `Run the tests in sink files, on SQLite in a temporary folder. The transactions of each
@@ -23,10 +28,9 @@ With --db, they run on your kind of database. Your tables are not touched, but t
 must be allowed to create a schema (PostgreSQL) or a database (MySQL and MariaDB).`,
 		Example: "  waltz sink test balances.yaml",
 		Args:    cobra.MinimumNArgs(1),
-		RunE:    runSinkTest,
-	}
-	cmd.Flags().String("db", "", "database to run on, in a schema or database that is removed again (default: SQLite)")
-	cmd.Flags().Uint64("seed", 0, "seed of the random batches (default: another one each time)")
+	})
+	cmd.Flags().StringVar(&cmd.db, "db", "", "database to run on, in a schema or database that is removed again (default: SQLite)")
+	cmd.Flags().Uint64Var(&flags.seed, "seed", 0, "seed of the random batches (default: another one each time)")
 	return cmd
 }
 
@@ -35,23 +39,15 @@ type testedFile struct {
 	Tests []sinks.TestResult `json:"tests"`
 }
 
-func runSinkTest(cmd *cobra.Command, files []string) error {
-	seed, err := cmd.Flags().GetUint64("seed")
-	if err != nil {
-		return err
-	}
+func (flags *sinkTestFlags) run(ctx context.Context, cmd *invocation, files []string) error {
+	seed := flags.seed
 	if seed == 0 {
 		seed = rand.Uint64()
 	}
-	db := cmd.Flag("db").Value.String()
-	if db != "" {
-		if err := connectDB(cmd, db); err != nil {
+	if cmd.db != "" {
+		if err := connectDB(ctx, cmd.stderr, cmd.db); err != nil {
 			return err
 		}
-	}
-	f, err := format(cmd)
-	if err != nil {
-		return err
 	}
 	var tested []testedFile
 	failed, total := 0, 0
@@ -60,7 +56,7 @@ func runSinkTest(cmd *cobra.Command, files []string) error {
 		if err != nil {
 			return err
 		}
-		results, err := s.Test(cmd.Context(), sinks.TestOptions{Seed: seed, DB: db})
+		results, err := s.Test(ctx, sinks.TestOptions{Seed: seed, DB: cmd.db})
 		if errors.Is(err, sinks.ErrCaptured) {
 			return fmt.Errorf("%s: %w", file, err)
 		}
@@ -73,12 +69,12 @@ func runSinkTest(cmd *cobra.Command, files []string) error {
 			if !r.OK {
 				failed++
 			}
-			if f != "json" {
-				printTest(cmd, file, r)
+			if !cmd.wantsJSON() {
+				printTest(cmd.stdout, file, r)
 			}
 		}
 	}
-	if f == "json" {
+	if cmd.wantsJSON() {
 		if err := printObject(cmd, struct {
 			Seed  uint64       `json:"seed"`
 			Files []testedFile `json:"files"`
@@ -95,10 +91,10 @@ func runSinkTest(cmd *cobra.Command, files []string) error {
 	return nil
 }
 
-func printTest(cmd *cobra.Command, file string, r sinks.TestResult) {
+func printTest(stdout io.Writer, file string, r sinks.TestResult) {
 	if r.OK {
-		fmt.Fprintf(cmd.OutOrStdout(), "ok      %s (applied in %d ways)\n", r.Name, r.Runs)
+		fmt.Fprintf(stdout, "ok      %s (applied in %d ways)\n", r.Name, r.Runs)
 		return
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "FAILED  %s:%d: %s\n        %s\n", file, r.Line, r.Name, strings.ReplaceAll(r.Failure, "\n", "\n        "))
+	fmt.Fprintf(stdout, "FAILED  %s:%d: %s\n        %s\n", file, r.Line, r.Name, strings.ReplaceAll(r.Failure, "\n", "\n        "))
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,8 +13,14 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newSinkVerify() *cobra.Command {
-	cmd := &cobra.Command{
+type sinkVerifyFlags struct {
+	sample int
+	keys   int
+}
+
+func newSinkVerify() *command {
+	var flags sinkVerifyFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "verify FILE",
 		Short: "Compare the tables of a sink with the log, or with a captured source",
 		Long: `Compare the tables of a sink with the log: all rows are computed again from the whole
@@ -31,33 +38,25 @@ The sink must be running, and stands still for a moment. The source needs a free
 replication slot for that moment, and its open transactions must end within 30 seconds.`,
 		Example: "  waltz sink verify balances.yaml\n  waltz sink verify balances.yaml --sample 10000",
 		Args:    cobra.ExactArgs(1),
-		RunE:    runSinkVerify,
-	}
+	})
 	sinkFlags(cmd, true)
 	postgresFlag(cmd)
-	cmd.Flags().Int("sample", 0, "check only about this many rows of each table, chosen at random (default: all rows)")
-	cmd.Flags().Int("keys", 0, "the earlier name of --sample")
+	cmd.Flags().IntVar(&flags.sample, "sample", 0, "check only about this many rows of each table, chosen at random (default: all rows)")
+	cmd.Flags().IntVar(&flags.keys, "keys", 0, "the earlier name of --sample")
 	cmd.Flags().Lookup("keys").Hidden = true
 	return cmd
 }
 
-func runSinkVerify(cmd *cobra.Command, args []string) error {
-	flag := "sample"
-	if cmd.Flag("keys").Changed && !cmd.Flag(flag).Changed {
-		flag = "keys"
+func (flags *sinkVerifyFlags) run(ctx context.Context, cmd *invocation, args []string) error {
+	flag, sample := "sample", flags.sample
+	if cmd.given("keys") && !cmd.given(flag) {
+		flag, sample = "keys", flags.keys
 	}
-	sample, err := cmd.Flags().GetInt(flag)
-	if err != nil {
-		return err
-	}
-	if sample < 1 && cmd.Flag(flag).Changed {
+	if sample < 1 && cmd.given(flag) {
 		return usagef("--%s %d: want 1 or more", flag, sample)
 	}
-	s, err := loadSink(cmd, args[0])
+	s, err := loadBuiltSink(cmd, args[0])
 	if err != nil {
-		return err
-	}
-	if err := sinkExists(s); err != nil {
 		return err
 	}
 	if s.Captured() && sample > 0 {
@@ -67,13 +66,13 @@ func runSinkVerify(cmd *cobra.Command, args []string) error {
 	first := "reading the state of the sink"
 	if !s.Captured() { // the running sink has the log
 		first = "reading the high-water marks"
-		c, err = reachSink(cmd, s)
+		c, err = reachSink(ctx, cmd, s)
 		if err != nil {
 			return err
 		}
 	}
-	show, stop := statusLine(cmd.Context(), cmd.ErrOrStderr(), first)
-	checks, err := s.VerifyWith(cmd.Context(), c, sinks.VerifyOptions{Sample: sample, Progress: show})
+	show, stop := statusLine(ctx, cmd.stderr, first)
+	checks, err := s.VerifyWith(ctx, c, sinks.VerifyOptions{Sample: sample, Progress: show})
 	stop()
 	if c != nil {
 		err = errors.Join(err, c.Close())
@@ -85,26 +84,22 @@ func runSinkVerify(cmd *cobra.Command, args []string) error {
 }
 
 // repairCommand returns the command that builds the tables of a file again, or "" if their rows are right.
-func repairCommand(cmd *cobra.Command, file string, checks []sinks.Verified) string {
+func repairCommand(cmd *invocation, file string, checks []sinks.Verified) string {
 	if !slices.ContainsFunc(checks, func(c sinks.Verified) bool { return c.Differs }) {
 		return ""
 	}
-	addresses := sameFlag(cmd, "db") + sameFlag(cmd, "log") + sameFlag(cmd, "postgres") + sameTLS(cmd)
+	addresses := sameFlag("db", cmd.db) + sameFlag("log", cmd.log) + sameFlag("postgres", cmd.postgres) + sameTLS(cmd)
 	return "waltz sink rebuild " + shell.Quote(file) + " --force" + addresses
 }
 
-func printVerified(cmd *cobra.Command, checks []sinks.Verified, repair string) error {
+func printVerified(cmd *invocation, checks []sinks.Verified, repair string) (err error) {
 	wrong := 0
 	for _, c := range checks {
 		if len(c.Wrong) > 0 {
 			wrong++
 		}
 	}
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+	if cmd.wantsJSON() {
 		err = printObject(cmd, struct {
 			Checks []sinks.Verified `json:"checks"`
 			Repair string           `json:"repair,omitempty"`
@@ -127,19 +122,19 @@ func printVerified(cmd *cobra.Command, checks []sinks.Verified, repair string) e
 			if c.Behind > 0 {
 				rows = fmt.Sprintf(" (%d of the log are not applied yet)", c.Behind)
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "%s  %s%s\n", state, c.Check, rows)
+			fmt.Fprintf(cmd.stdout, "%s  %s%s\n", state, c.Check, rows)
 			if c.Note != "" {
-				fmt.Fprintf(cmd.OutOrStdout(), "        %s\n", c.Note)
+				fmt.Fprintf(cmd.stdout, "        %s\n", c.Note)
 			}
 			if c.NotChecked != "" {
-				fmt.Fprintf(cmd.OutOrStdout(), "        %s\n", oneLine(c.NotChecked))
+				fmt.Fprintf(cmd.stdout, "        %s\n", oneLine(c.NotChecked))
 			}
 			for _, w := range c.Wrong {
-				fmt.Fprintf(cmd.OutOrStdout(), "        %s\n", oneLine(w))
+				fmt.Fprintf(cmd.stdout, "        %s\n", oneLine(w))
 			}
 		}
 		if repair != "" {
-			fmt.Fprintf(cmd.OutOrStdout(), "To build the tables again, and show them to readers when they are complete:\n  %s\n", repair)
+			fmt.Fprintf(cmd.stdout, "To build the tables again, and show them to readers when they are complete:\n  %s\n", repair)
 		}
 	}
 	if wrong > 0 && err == nil {

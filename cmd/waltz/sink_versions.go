@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,8 +15,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newSinkStatus() *cobra.Command {
-	cmd := &cobra.Command{
+func newSinkStatus() *command {
+	cmd := newCommand(runSinkStatus, &cobra.Command{
 		Use:   "status FILE",
 		Short: "Print how far the tables of a sink are",
 		Long: `Print the versions of a sink in its database, which one is active, and how far each of
@@ -29,8 +28,7 @@ If the source is PostgreSQL, it prints what the sink is doing, which state of th
 readers see, and how far a copy is. waltz source status shows the lag and the slot.`,
 		Example: "  waltz sink status balances.yaml",
 		Args:    cobra.ExactArgs(1),
-		RunE:    runSinkStatus,
-	}
+	})
 	sinkFlags(cmd, true)
 	return cmd
 }
@@ -45,38 +43,35 @@ type sinkStatus struct {
 	Source *sinks.CaptureStatus `json:"source,omitempty"`
 }
 
-func runSinkStatus(cmd *cobra.Command, args []string) error {
-	s, err := loadSink(cmd, args[0])
+func runSinkStatus(ctx context.Context, cmd *invocation, args []string) error {
+	s, err := loadBuiltSink(cmd, args[0])
 	if err != nil {
 		return err
 	}
-	if err := sinkExists(s); err != nil {
-		return err
-	}
 	if s.Captured() {
-		return showCaptured(cmd, s, args[0])
+		return showCaptured(ctx, cmd, s, args[0])
 	}
 	out := sinkStatus{Sink: s.Name()}
-	if out.Versions, err = s.Versions(cmd.Context()); err != nil {
+	if out.Versions, err = s.Versions(ctx); err != nil {
 		return err
 	}
 	if len(out.Versions) == 0 {
-		return fmt.Errorf("the database has no sink %s: to create it: waltz sink rebuild %s", s.Name(), args[0]+sameFlag(cmd, "db")+sameFlag(cmd, "log")+sameTLS(cmd))
+		return fmt.Errorf("the database has no sink %s: to create it: waltz sink rebuild %s", s.Name(), args[0]+sameFlag("db", cmd.db)+sameFlag("log", cmd.log)+sameTLS(cmd))
 	}
 	if s.Log() != "" {
-		if err := out.askLog(cmd, s); err != nil {
-			fmt.Fprintf(cmd.ErrOrStderr(), "the log did not answer: %s\n", err)
+		if err := out.askLog(ctx, cmd, s); err != nil {
+			fmt.Fprintf(cmd.stderr, "the log did not answer: %s\n", err)
 		}
 	}
-	if f, err := format(cmd); err != nil || f == "json" {
-		return errors.Join(err, printObject(cmd, out))
+	if cmd.wantsJSON() {
+		return printObject(cmd, out)
 	}
-	return printSinkStatus(cmd, out)
+	return printSinkStatus(cmd.stdout, out)
 }
 
 // askLog fills in where the partitions of the log end, and which versions don't fit it.
-func (out *sinkStatus) askLog(cmd *cobra.Command, s *sinks.Sink) (err error) {
-	ctx, cancel := context.WithTimeout(cmd.Context(), 5*time.Second)
+func (out *sinkStatus) askLog(ctx context.Context, cmd *invocation, s *sinks.Sink) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	c, err := dialSink(ctx, cmd, s)
 	if err != nil {
@@ -101,8 +96,8 @@ func (out *sinkStatus) askLog(cmd *cobra.Command, s *sinks.Sink) (err error) {
 	return nil
 }
 
-func printSinkStatus(cmd *cobra.Command, out sinkStatus) error {
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+func printSinkStatus(stdout io.Writer, out sinkStatus) error {
+	w := newTable(stdout)
 	fmt.Fprintln(w, "VERSION\tREADERS SEE IT\tPARTITION\tTRANSACTIONS\tBEHIND\tDEAD\tSKIPPED")
 	for _, v := range out.Versions {
 		for _, p := range v.Partitions {
@@ -155,61 +150,59 @@ func yesNo(b bool) string {
 }
 
 // sinkStep returns a command that does one thing with a sink.
-func sinkStep(use, short, long string, do func(cmd *cobra.Command, s *sinks.Sink) (string, error)) *cobra.Command {
-	cmd := &cobra.Command{
+func sinkStep(use, short, long string, do func(ctx context.Context, s *sinks.Sink) (string, error)) *command {
+	run := func(ctx context.Context, cmd *invocation, args []string) error {
+		s, err := loadBuiltSink(cmd, args[0])
+		if err != nil {
+			return err
+		}
+		if s, err = s.Current(ctx); err != nil {
+			return err
+		}
+		did, err := do(ctx, s)
+		if err != nil {
+			return err
+		}
+		if cmd.wantsJSON() {
+			return printObject(cmd, struct {
+				Sink string `json:"sink"`
+				Done string `json:"done"`
+			}{s.Name(), did})
+		}
+		fmt.Fprintln(cmd.stdout, did)
+		return nil
+	}
+	cmd := newCommand(run, &cobra.Command{
 		Use: use + " FILE", Short: short, Long: long, Example: "  waltz sink " + use + " balances.yaml",
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			s, err := loadSink(cmd, args[0])
-			if err != nil {
-				return err
-			}
-			if err := sinkExists(s); err != nil {
-				return err
-			}
-			if s, err = s.Current(cmd.Context()); err != nil {
-				return err
-			}
-			did, err := do(cmd, s)
-			if err != nil {
-				return err
-			}
-			if f, err := format(cmd); err != nil || f == "json" {
-				return errors.Join(err, printObject(cmd, struct {
-					Sink string `json:"sink"`
-					Done string `json:"done"`
-				}{s.Name(), did}))
-			}
-			fmt.Fprintln(cmd.OutOrStdout(), did)
-			return nil
-		},
-	}
+	})
 	sinkFlags(cmd, false)
 	return cmd
 }
 
-func newSinkPromote() *cobra.Command {
+type sinkPromoteFlags struct {
+	back            bool
+	allowIncomplete bool
+}
+
+func newSinkPromote() *command {
+	var flags sinkPromoteFlags
 	cmd := sinkStep("promote", "Make the version of the file the active one", `Make the version of the file the active one, which readers query. They never see an empty
 table, or a mixture of both. The old tables stay, and --back shows them again.
 
 The command fails if the new version lacks transactions that readers can see already, if
 it was built with other rules than those of the file, or if a reader's own SQL view
 would no longer work. If a reader's long transaction is in the way, it says whose, and
-tries again for a minute. Other readers continue meanwhile.`, func(cmd *cobra.Command, s *sinks.Sink) (string, error) {
-		back, err1 := cmd.Flags().GetBool("back")
-		incomplete, err2 := cmd.Flags().GetBool("allow-incomplete")
-		if err := errors.Join(err1, err2); err != nil {
-			return "", err
-		}
-		if back {
-			version, err := s.Back(cmd.Context())
+tries again for a minute. Other readers continue meanwhile.`, func(ctx context.Context, s *sinks.Sink) (string, error) {
+		if flags.back {
+			version, err := s.Back(ctx)
 			return fmt.Sprintf("readers see version %d again", version), err
 		}
 		promote := s.Promote
-		if incomplete {
+		if flags.allowIncomplete {
 			promote = s.PromoteIncomplete
 		}
-		err := promote(cmd.Context())
+		err := promote(ctx)
 		switch {
 		case errors.Is(err, sinks.ErrIncomplete):
 			err = fmt.Errorf("%w; --allow-incomplete promotes it as it is", err)
@@ -218,8 +211,8 @@ tries again for a minute. Other readers continue meanwhile.`, func(cmd *cobra.Co
 		}
 		return fmt.Sprintf("readers see version %d", s.Version()), err
 	})
-	cmd.Flags().Bool("back", false, "make the previous version active again")
-	cmd.Flags().Bool("allow-incomplete", false, "accept a version that lacks transactions that readers can see")
+	cmd.Flags().BoolVar(&flags.back, "back", false, "make the previous version active again")
+	cmd.Flags().BoolVar(&flags.allowIncomplete, "allow-incomplete", false, "accept a version that lacks transactions that readers can see")
 	cmd.MarkFlagsMutuallyExclusive("back", "allow-incomplete")
 	return cmd
 }
@@ -232,40 +225,41 @@ func runningPart(s *sinks.Sink) string {
 	return fmt.Sprintf("version %d", s.Version())
 }
 
-func newSinkPause() *cobra.Command {
+func newSinkPause() *command {
 	return sinkStep("pause", "Stop applying transactions, in all processes", `Stop applying transactions to the version of the file, in all processes. They keep
 running, and notice it within two seconds. Changes of a captured source still enter the
-log, which keeps them.`, func(cmd *cobra.Command, s *sinks.Sink) (string, error) {
-		return runningPart(s) + " is paused", s.Pause(cmd.Context(), true)
+log, which keeps them.`, func(ctx context.Context, s *sinks.Sink) (string, error) {
+		return runningPart(s) + " is paused", s.Pause(ctx, true)
 	})
 }
 
-func newSinkResume() *cobra.Command {
-	return sinkStep("resume", "Continue applying transactions after a pause", `Continue applying transactions after waltz sink pause. No transaction is lost in between.`, func(cmd *cobra.Command, s *sinks.Sink) (string, error) {
-		return runningPart(s) + " goes on", s.Pause(cmd.Context(), false)
+func newSinkResume() *command {
+	return sinkStep("resume", "Continue applying transactions after a pause", `Continue applying transactions after waltz sink pause. No transaction is lost in between.`, func(ctx context.Context, s *sinks.Sink) (string, error) {
+		return runningPart(s) + " goes on", s.Pause(ctx, false)
 	})
 }
 
-func newSinkDrop() *cobra.Command {
+type sinkDropFlags struct {
+	version int
+	all     bool
+}
+
+func newSinkDrop() *command {
+	var flags sinkDropFlags
 	cmd := sinkStep("drop", "Remove the tables of an old version, or all", `Remove the tables of a version that readers don't see, with its dead letters. With --all,
 remove everything that the database has of the sink. Stop its processes first: a running
-one would fail.`, func(cmd *cobra.Command, s *sinks.Sink) (string, error) {
-		version, err1 := cmd.Flags().GetInt("version")
-		all, err2 := cmd.Flags().GetBool("all")
-		if err := errors.Join(err1, err2); err != nil {
-			return "", err
+one would fail.`, func(ctx context.Context, s *sinks.Sink) (string, error) {
+		if flags.all && s.OwnsCapture() {
+			return "the sink is removed; if the source still has its replication slot, that holds WAL until you run waltz source remove", s.DropAll(ctx)
 		}
-		if all && s.OwnsCapture() {
-			return "the sink is removed; if the source still has its replication slot, that holds WAL until you run waltz source remove", s.DropAll(cmd.Context())
+		if flags.all {
+			return "the sink is removed", s.DropAll(ctx)
 		}
-		if all {
-			return "the sink is removed", s.DropAll(cmd.Context())
-		}
-		return fmt.Sprintf("version %d is removed", version), s.Drop(cmd.Context(), version)
+		return fmt.Sprintf("version %d is removed", flags.version), s.Drop(ctx, flags.version)
 	})
 	cmd.Example = "  waltz sink drop balances.yaml --version 1"
-	cmd.Flags().Int("version", 0, "version to remove")
-	cmd.Flags().Bool("all", false, "remove all versions, also the one that readers see")
+	cmd.Flags().IntVar(&flags.version, "version", 0, "version to remove")
+	cmd.Flags().BoolVar(&flags.all, "all", false, "remove all versions, also the one that readers see")
 	cmd.MarkFlagsOneRequired("version", "all")
 	cmd.MarkFlagsMutuallyExclusive("version", "all")
 	return cmd

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,8 +14,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newSinkWait() *cobra.Command {
-	cmd := &cobra.Command{
+func newSinkWait() *command {
+	cmd := newCommand(runSinkWait, &cobra.Command{
 		Use:   "wait FILE PARTITION:ID...",
 		Short: "Wait until the readers of a sink see a transaction",
 		Long: `Wait until the active version of a sink has applied some transactions, so that a query
@@ -26,10 +27,9 @@ sink, or if one of the transactions has become a dead letter. If the sink lacks 
 transactions, it succeeds and says so.`,
 		Example: "  waltz sink wait balances.yaml 0:4711 --timeout 10s",
 		Args:    cobra.MinimumNArgs(2),
-		RunE:    runSinkWait,
-	}
+	})
 	sinkFlags(cmd, false)
-	cmd.Flags().Duration("timeout", time.Minute, "how long to wait; 0 means no limit")
+	cmd.Flags().DurationVar(&cmd.timeout, "timeout", time.Minute, "how long to wait; 0 means no limit")
 	return cmd
 }
 
@@ -43,13 +43,8 @@ type sinkWaited struct {
 	Reason      string         `json:"reason,omitempty"`
 }
 
-func runSinkWait(cmd *cobra.Command, args []string) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	timeout, _ := cmd.Flags().GetDuration("timeout")
-	if timeout < 0 {
+func runSinkWait(ctx context.Context, cmd *invocation, args []string) error {
+	if cmd.timeout < 0 {
 		return usagef("--timeout must not be negative")
 	}
 	s, err := loadSink(cmd, args[0])
@@ -64,24 +59,24 @@ func runSinkWait(cmd *cobra.Command, args []string) error {
 		}
 		positions = append(positions, more...)
 	}
-	status, err := awaitSink(cmd, s, positions, timeout)
+	status, err := awaitSink(ctx, cmd.stderr, s, positions, cmd.timeout)
 	if err != nil {
 		return err
 	}
-	if f == "json" {
+	if cmd.wantsJSON() {
 		return printObject(cmd, sinkWaited{s.Name(), status.Version, status.LogID, status.Marks, status.DeadLetters, status.State, status.Reason})
 	}
 	for _, at := range positions {
-		fmt.Fprintf(cmd.OutOrStdout(), "readers see %s\n", at)
+		fmt.Fprintf(cmd.stdout, "readers see %s\n", at)
 	}
 	if status.State != viewread.Complete {
-		fmt.Fprintf(cmd.ErrOrStderr(), "sink %s is %s: %s\n", s.Name(), status.State, status.Reason)
+		fmt.Fprintf(cmd.stderr, "sink %s is %s: %s\n", s.Name(), status.State, status.Reason)
 	}
 	return nil
 }
 
 // awaitSink returns when the active version of a sink has the effects of some transactions.
-func awaitSink(cmd *cobra.Command, s *sinks.Sink, positions []viewread.Position, timeout time.Duration) (_ viewread.Status, err error) {
+func awaitSink(ctx context.Context, stderr io.Writer, s *sinks.Sink, positions []viewread.Position, timeout time.Duration) (_ viewread.Status, err error) {
 	if s.DB() == "" {
 		return viewread.Status{}, sinks.ErrNoDatabase
 	}
@@ -90,24 +85,24 @@ func awaitSink(cmd *cobra.Command, s *sinks.Sink, positions []viewread.Position,
 		return viewread.Status{}, err
 	}
 	defer func() { err = errors.Join(err, r.Close()) }()
-	ctx := cmd.Context()
+	waiting := ctx
 	if timeout > 0 {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, timeout)
+		waiting, cancel = context.WithTimeout(ctx, timeout)
 		defer cancel()
 	}
 	began := time.Now()
-	defer progress(ctx, cmd.ErrOrStderr(), func() string {
+	defer progress(waiting, stderr, func() string {
 		return fmt.Sprintf("waiting for sink %s: %s", s.Name(), time.Since(began).Truncate(time.Second))
 	})()
-	status, err := waitUnlessStopped(ctx, r, s, positions)
-	if errors.Is(err, viewread.ErrBehind) && cmd.Context().Err() == nil {
+	status, err := waitUnlessStopped(waiting, r, s, positions)
+	if errors.Is(err, viewread.ErrBehind) && ctx.Err() == nil {
 		return status, fmt.Errorf("after %s, %s; waltz sink status says more", timeout, err.Error())
 	}
 	if err != nil {
 		return status, err
 	}
-	letters, err := r.Letters(cmd.Context(), positions...)
+	letters, err := r.Letters(ctx, positions...)
 	if err == nil && len(letters) > 0 {
 		err = fmt.Errorf("sink %s has passed transaction %s without applying it: it is a dead letter, waits behind one, or was discarded; waltz dead list --discarded shows why", s.Name(), letters[0])
 	}

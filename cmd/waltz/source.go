@@ -13,24 +13,21 @@ import (
 	"github.com/waltz-log/waltz/sinks"
 )
 
-func newSource() *cobra.Command {
-	cmd := &cobra.Command{
+func newSource() *command {
+	return newGroup(&cobra.Command{
 		Use:   "source",
 		Short: "Prepare, watch and release the PostgreSQL database that sinks follow",
 		Long: `Prepare, watch and release the PostgreSQL database that sinks follow. These commands take
 sink files with source.postgres. They use neither the log nor the target, so they also
 work while the sinks run.`,
 		Example: "  waltz source status reports.yaml",
-	}
-	asGroup(cmd)
-	cmd.AddCommand(newSourceCheck(), newSourceStatus(), newSourceRemove())
-	return cmd
+	}, newSourceCheck(), newSourceStatus(), newSourceRemove())
 }
 
 // sourceFlags are the flags of the commands that only talk to sources.
-func sourceFlags(cmd *cobra.Command) {
+func sourceFlags(cmd *command) {
 	postgresFlag(cmd)
-	cmd.Flags().Duration("timeout", 30*time.Second, "how long to wait for each source")
+	cmd.Flags().DurationVar(&cmd.timeout, "timeout", 30*time.Second, "how long to wait for each source")
 }
 
 // sourceCapture is a capture, with the sinks that read it.
@@ -43,7 +40,7 @@ type sourceCapture struct {
 }
 
 // loadCaptures returns the captures that some files and folders use. It skips sinks with other sources.
-func loadCaptures(cmd *cobra.Command, args []string) ([]*sourceCapture, error) {
+func loadCaptures(cmd *invocation, args []string) ([]*sourceCapture, error) {
 	files, err := sinkFiles(args)
 	if err != nil {
 		return nil, err
@@ -74,14 +71,14 @@ func loadCaptures(cmd *cobra.Command, args []string) ([]*sourceCapture, error) {
 		all[i].sinks = append(all[i].sinks, s)
 	}
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%s needs a sink file with source.postgres, and %s has none", cmd.CommandPath(), files[0])
+		return nil, fmt.Errorf("%s needs a sink file with source.postgres, and %s has none", cmd.path, files[0])
 	}
 	return all, nil
 }
 
 // ask calls do with a connection to the source, for at most --timeout.
-func (c *sourceCapture) ask(cmd *cobra.Command, do func(context.Context, *pgsource.Conn) error) error {
-	ctx, cancel := withTimeout(cmd)
+func (c *sourceCapture) ask(ctx context.Context, cmd *invocation, do func(context.Context, *pgsource.Conn) error) error {
+	ctx, cancel := cmd.withTimeout(ctx)
 	defer cancel()
 	err := c.source.With(ctx, func(conn *pgsource.Conn) error { return do(ctx, conn) })
 	if err != nil && ctx.Err() != nil {
@@ -101,8 +98,8 @@ func (c *sourceCapture) id() captureID {
 }
 
 // printCaptures prints a result for each capture: all in one JSON object, or each with text.
-func printCaptures[T any](cmd *cobra.Command, results []T, text func(T) error) error {
-	if f, _ := format(cmd); f == "json" && len(results) > 0 {
+func printCaptures[T any](cmd *invocation, results []T, text func(T) error) error {
+	if cmd.wantsJSON() && len(results) > 0 {
 		return printObject(cmd, map[string][]T{"captures": results})
 	}
 	for _, r := range results {

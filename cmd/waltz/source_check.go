@@ -13,8 +13,8 @@ import (
 	"github.com/waltz-log/waltz/sinks"
 )
 
-func newSourceCheck() *cobra.Command {
-	cmd := &cobra.Command{
+func newSourceCheck() *command {
+	cmd := newCommand(runSourceCheck, &cobra.Command{
 		Use:   "check FILE|FOLDER...",
 		Short: "Check the set-up of a source, and print the SQL that an administrator must run",
 		Long: `Check the set-up of a source, and print the SQL that an administrator must run. Nothing
@@ -26,8 +26,7 @@ Give all files that share a capture, since it has the tables of all of them.`,
 		Example: `  waltz source check reports.yaml
   waltz source check reports.yaml | psql postgres://admin@db/shop`,
 		Args: cobra.MinimumNArgs(1),
-		RunE: runSourceCheck,
-	}
+	})
 	sourceFlags(cmd)
 	return cmd
 }
@@ -41,7 +40,7 @@ type sourceCheckResult struct {
 	Planned  []string           `json:"planned"` // SQL that the capturer runs itself
 }
 
-func runSourceCheck(cmd *cobra.Command, args []string) error {
+func runSourceCheck(ctx context.Context, cmd *invocation, args []string) error {
 	captures, err := loadCaptures(cmd, args)
 	if err != nil {
 		return err
@@ -54,7 +53,7 @@ func runSourceCheck(cmd *cobra.Command, args []string) error {
 	var results []sourceCheckResult
 	var failed []error
 	for _, c := range captures {
-		result, err := checkSource(cmd, c)
+		result, err := checkSource(ctx, cmd, c)
 		if err != nil {
 			return err
 		}
@@ -65,9 +64,9 @@ func runSourceCheck(cmd *cobra.Command, args []string) error {
 	return errors.Join(append(failed, printed)...)
 }
 
-func checkSource(cmd *cobra.Command, c *sourceCapture) (result sourceCheckResult, err error) {
+func checkSource(ctx context.Context, cmd *invocation, c *sourceCapture) (result sourceCheckResult, err error) {
 	wanted := sinks.NeedsOf(c.sinks...)
-	err = c.ask(cmd, func(ctx context.Context, conn *pgsource.Conn) error {
+	err = c.ask(ctx, cmd, func(ctx context.Context, conn *pgsource.Conn) error {
 		state, err := conn.Inspect(ctx, wanted.Tables())
 		if err != nil {
 			return err
@@ -122,21 +121,21 @@ func (r sourceCheckResult) err() error {
 	return fmt.Errorf("%s is not ready for the capture %s:%s", r.Source, r.Capture, text.String())
 }
 
-func (r sourceCheckResult) print(cmd *cobra.Command) error {
+func (r sourceCheckResult) print(cmd *invocation) error {
 	for _, w := range r.Warnings {
-		cmd.PrintErrln("warning: " + w.Text)
+		fmt.Fprintln(cmd.stderr, "warning: "+w.Text)
 		for _, statement := range w.SQL {
-			cmd.PrintErrln("    " + statement + ";")
+			fmt.Fprintln(cmd.stderr, "    "+statement+";")
 		}
 	}
 	if r.Ready {
-		cmd.PrintErrf("%s is ready for the capture %s.\n", r.Source, r.Capture)
+		fmt.Fprintf(cmd.stderr, "%s is ready for the capture %s.\n", r.Source, r.Capture)
 		for _, statement := range r.Planned {
-			cmd.PrintErrln("The capturer will run: " + statement + ";")
+			fmt.Fprintln(cmd.stderr, "The capturer will run: "+statement+";")
 		}
 	}
 	for _, statement := range r.SQL {
-		if _, err := fmt.Fprintln(cmd.OutOrStdout(), statement+";"); err != nil {
+		if _, err := fmt.Fprintln(cmd.stdout, statement+";"); err != nil {
 			return err
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
-func newSourceRemove() *cobra.Command {
-	cmd := &cobra.Command{
+func newSourceRemove() *command {
+	cmd := newCommand(runSourceRemove, &cobra.Command{
 		Use:   "remove FILE|FOLDER...",
 		Short: "Remove the replication slot and the publication from a source",
 		Long: `Remove the replication slot and the publication from a source, which then keeps no WAL for
@@ -25,8 +25,7 @@ are. If a capturer starts again, it creates both and copies the tables again.
 The log and the tables in the target remain. The command says where they are.`,
 		Example: "  waltz source remove reports.yaml",
 		Args:    cobra.MinimumNArgs(1),
-		RunE:    runSourceRemove,
-	}
+	})
 	sourceFlags(cmd)
 	return cmd
 }
@@ -45,7 +44,7 @@ type remainder struct {
 	Advice  string `json:"advice"`
 }
 
-func runSourceRemove(cmd *cobra.Command, args []string) error {
+func runSourceRemove(ctx context.Context, cmd *invocation, args []string) error {
 	captures, err := loadCaptures(cmd, args)
 	if err != nil {
 		return err
@@ -54,7 +53,7 @@ func runSourceRemove(cmd *cobra.Command, args []string) error {
 	var failed []error
 	for _, c := range captures {
 		r := sourceRemoveResult{captureID: c.id(), Name: c.source.ObjectName(), Remains: c.remainders()}
-		err := c.ask(cmd, func(ctx context.Context, conn *pgsource.Conn) (err error) {
+		err := c.ask(ctx, cmd, func(ctx context.Context, conn *pgsource.Conn) (err error) {
 			r.Removed, err = conn.Remove(ctx)
 			return err
 		})
@@ -89,7 +88,7 @@ func (c *sourceCapture) remainders() []remainder {
 	return all
 }
 
-func (r sourceRemoveResult) print(cmd *cobra.Command) error {
+func (r sourceRemoveResult) print(cmd *invocation) error {
 	var removed []string
 	if r.Removed.Slot {
 		removed = append(removed, "the slot")
@@ -104,6 +103,6 @@ func (r sourceRemoveResult) print(cmd *cobra.Command) error {
 	for _, left := range r.Remains {
 		text += fmt.Sprintf("The %s %s remains; %s.\n", left.Kind, left.Address, left.Advice)
 	}
-	_, err := fmt.Fprint(cmd.OutOrStdout(), text)
+	_, err := fmt.Fprint(cmd.stdout, text)
 	return err
 }

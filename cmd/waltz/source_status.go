@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -13,8 +12,8 @@ import (
 	"github.com/waltz-log/waltz/internal/text/bytesize"
 )
 
-func newSourceStatus() *cobra.Command {
-	cmd := &cobra.Command{
+func newSourceStatus() *command {
+	cmd := newCommand(runSourceStatus, &cobra.Command{
 		Use:   "status FILE|FOLDER...",
 		Short: "Show the replication slot, the WAL that it holds, and the lag",
 		Long: `Show the replication slot, the WAL that it holds, and the lag. The lag is the WAL whose
@@ -24,8 +23,7 @@ The exit code is 0 only if each slot exists, is valid, and is being read. A slot
 nobody reads holds more and more WAL.`,
 		Example: "  waltz source status reports.yaml",
 		Args:    cobra.MinimumNArgs(1),
-		RunE:    runSourceStatus,
-	}
+	})
 	sourceFlags(cmd)
 	return cmd
 }
@@ -37,7 +35,7 @@ type sourceStatusResult struct {
 	Slot    pgsource.Slot `json:"slot"`
 }
 
-func runSourceStatus(cmd *cobra.Command, args []string) error {
+func runSourceStatus(ctx context.Context, cmd *invocation, args []string) error {
 	captures, err := loadCaptures(cmd, args)
 	if err != nil {
 		return err
@@ -46,7 +44,7 @@ func runSourceStatus(cmd *cobra.Command, args []string) error {
 	var failed []error
 	for _, c := range captures {
 		r := sourceStatusResult{captureID: c.id()}
-		err := c.ask(cmd, func(ctx context.Context, conn *pgsource.Conn) (err error) {
+		err := c.ask(ctx, cmd, func(ctx context.Context, conn *pgsource.Conn) (err error) {
 			r.Slot, err = conn.Slot(ctx)
 			return err
 		})
@@ -63,9 +61,9 @@ func runSourceStatus(cmd *cobra.Command, args []string) error {
 	return errors.Join(append(failed, printed)...)
 }
 
-func (r sourceStatusResult) print(cmd *cobra.Command) error {
+func (r sourceStatusResult) print(cmd *invocation) error {
 	s := r.Slot
-	w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
+	w := newTable(cmd.stdout)
 	fmt.Fprintf(w, "capture\t%s\nsource\t%s\nslot\t%s\nstate\t%s\n", r.Capture, r.Source, s.Name, r.State)
 	if s.Active {
 		fmt.Fprintf(w, "reader\tprocess %d %s\n", s.PID, s.Client)

@@ -1,13 +1,13 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
 	"regexp"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -18,8 +18,9 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newStatus() *cobra.Command {
-	cmd := &cobra.Command{
+func newStatus() *command {
+	var flags healthFlags
+	cmd := newCommand(flags.runStatus, &cobra.Command{
 		Use:   "status",
 		Short: "Say whether log, views, reactions, capture and archive are well",
 		Long: `Say whether the log, its views, reactions, capture and archive are well, as the console's
@@ -42,36 +43,32 @@ the command watches it for five seconds, to see whether it moves.`,
 		Example: `  waltz status --log waltz://127.0.0.1:7171
   waltz status --log zk://10.0.0.1:2181/waltz --db postgres://app@localhost/app --sink sales.yaml --output json`,
 		Args: cobra.NoArgs,
-		RunE: runStatus,
-	}
-	logFlags(cmd)
-	log := cmd.Flag("log")
-	log.Usage = strings.TrimSuffix(log.Usage, " (required)")
-	log.Annotations = nil
+	})
+	optionalLogFlags(cmd)
 	cmd.Flag("timeout").Usage = "how long to wait for the log, and for each database"
-	healthFlags(cmd, "to check")
+	flags.addHealthFlags(cmd, "to check")
 	fromVariables(cmd, "log", "db")
 	return cmd
 }
 
-func runStatus(cmd *cobra.Command, _ []string) error {
-	o, err := healthOptions(cmd, checkStatusSink)
+func (flags *healthFlags) runStatus(ctx context.Context, cmd *invocation, _ []string) error {
+	o, err := flags.healthOptions(cmd, checkStatusSink)
 	if err != nil {
 		return err
 	}
-	o.Timeout, _ = cmd.Flags().GetDuration("timeout")
+	o.Timeout = cmd.timeout
 	address := statusLog(cmd, o.Sources())
 	if address == "" && len(o.Sources()) == 0 {
 		return usagef("waltz status needs --log, --db or --sink, or the variable WALTZ_LOG; see waltz status --help")
 	}
-	v, err := judge(cmd, o, address)
+	v, err := judge(ctx, cmd, o, address)
 	if err != nil {
 		return err
 	}
-	if f, _ := format(cmd); f == "json" {
+	if cmd.wantsJSON() {
 		err = printObject(cmd, v)
 	} else {
-		err = printHealth(cmd.OutOrStdout(), v)
+		err = printHealth(cmd.stdout, v)
 	}
 	if err == nil && !v.Well {
 		return fmt.Errorf("%s: %s", strings.ToLower(v.Title), counted(v.Problems(), "problem"))
@@ -80,12 +77,12 @@ func runStatus(cmd *cobra.Command, _ []string) error {
 }
 
 // judge connects to the log, if there is an address, and returns the verdict.
-func judge(cmd *cobra.Command, o health.Options, address string) (health.Verdict, error) {
-	defer progress(cmd.Context(), cmd.ErrOrStderr(), func() string { return "checking" })()
+func judge(ctx context.Context, cmd *invocation, o health.Options, address string) (health.Verdict, error) {
+	defer progress(ctx, cmd.stderr, func() string { return "checking" })()
 	if address != "" {
 		nameLog(cmd, &o, address)
-		ctx, cancel := withTimeout(cmd)
-		o.Client, o.LogError = dialLog(ctx, cmd, address, cmd.Flag("cluster").Value.String(), o.Observer.DialOption())
+		ctx, cancel := cmd.withTimeout(ctx)
+		o.Client, o.LogError = dialLog(ctx, cmd, address, cmd.cluster, o.Observer.DialOption())
 		cancel()
 		_, o.LogInUse = errors.AsType[*embedded.LockedError](o.LogError)
 	}
@@ -97,7 +94,7 @@ func judge(cmd *cobra.Command, o health.Options, address string) (health.Verdict
 	}
 	m := health.NewMonitor(o)
 	defer m.Close()
-	return m.Final(cmd.Context())
+	return m.Final(ctx)
 }
 
 // checkStatusSink is [checkConsoleSink], but leaves the mistakes of a file to the verdict.
@@ -111,10 +108,9 @@ func checkStatusSink(file string) (string, error) {
 
 // statusLog returns --log, or else the log that a sink file names, or else WALTZ_LOG. A folder is left to
 // the sink, which could not start while this command has it open.
-func statusLog(cmd *cobra.Command, sources []health.Source) string {
-	given := cmd.Flag("log").Value.String()
-	if given != "" && !annotated(cmd.Flag("log"), hasVariable) {
-		return given
+func statusLog(cmd *invocation, sources []health.Source) string {
+	if cmd.log != "" && !annotated(cmd.flagSet.Lookup("log"), hasVariable) {
+		return cmd.log
 	}
 	for _, source := range sources {
 		if source.Sink == "" {
@@ -128,14 +124,14 @@ func statusLog(cmd *cobra.Command, sources []health.Source) string {
 			return s.Log()
 		}
 	}
-	return given
+	return cmd.log
 }
 
 // placeholder matches a variable in a finding's command.
 var placeholder = regexp.MustCompile(`"\$(DB|DB_V\d+|LOG|FILE)"`)
 
 func printHealth(out io.Writer, v health.Verdict) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newTable(out)
 	for _, p := range v.Parts {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", p.Name, p.Level, p.Summary)
 	}

@@ -11,52 +11,43 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
-	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
-func newStorage() *cobra.Command {
-	cmd := &cobra.Command{
+func newStorage() *command {
+	return newGroup(&cobra.Command{
 		Use:   "storage",
 		Short: "Run storage nodes, and work on the replicas that they keep",
 		Example: `  waltz storage run --dir /var/lib/waltz/s1 --name s1 --listen 10.0.0.1:7272
   waltz storage list --storage 10.0.0.1:7272`,
-	}
-	asGroup(cmd)
-	cmd.AddCommand(newStorageRun(), newStorageList(), newStorageInspect(), newStorageCreate(), newStorageRemove(), newStorageAvailability(),
+	}, newStorageRun(), newStorageList(), newStorageInspect(), newStorageCreate(), newStorageRemove(), newStorageAvailability(),
 		newStorageReset(), newStorageChecksum(), newStorageScrub(), newStorageRepair())
-	return cmd
 }
 
 // storageFlags are the flags of every command that talks to one storage.
-func storageFlags(cmd *cobra.Command) {
-	cmd.Flags().String("storage", "", "address of the storage node, host:port")
-	cmd.Flags().Duration("timeout", 10*time.Second, "how long to wait for the storage node to answer")
+func storageFlags(cmd *command) {
+	cmd.Flags().StringVar(&cmd.storage, "storage", "", "address of the storage node, host:port")
+	cmd.Flags().DurationVar(&cmd.timeout, "timeout", 10*time.Second, "how long to wait for the storage node to answer")
 	need(cmd, "storage")
 	tlsFlags(cmd)
 }
 
 // onStorage connects to the storage that the flags name, calls do, and closes the
 // connection.
-func onStorage(cmd *cobra.Command, do func(context.Context, *storageclient.Client) error) (err error) {
-	timeout, err := cmd.Flags().GetDuration("timeout")
-	if err != nil {
+func onStorage(ctx context.Context, cmd *invocation, do func(context.Context, *storageclient.Client) error) (err error) {
+	if err := checkAddress("storage", cmd.storage); err != nil {
 		return err
 	}
-	addr := cmd.Flag("storage").Value.String()
-	if err := checkAddress("storage", addr); err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), timeout)
+	ctx, cancel := context.WithTimeout(ctx, cmd.timeout)
 	defer cancel()
-	c, err := dialStorage(ctx, cmd, addr)
+	c, err := dialStorage(ctx, cmd, cmd.storage)
 	if err != nil {
-		return inTime(ctx, err, timeout)
+		return inTime(ctx, err, cmd.timeout)
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
-	return inTime(ctx, do(ctx, c), timeout)
+	return inTime(ctx, do(ctx, c), cmd.timeout)
 }
 
 // inTime adds --timeout to an error that was caused by it.
@@ -78,14 +69,14 @@ func checkAddress(flag, addr string) error {
 
 // replicaFlags are the flags of every command about one replica. --partition is
 // required, because some of these commands delete data.
-func replicaFlags(cmd *cobra.Command) {
+func replicaFlags(cmd *command) {
 	storageFlags(cmd)
 	partitionFlag(cmd)
 	need(cmd, "partition")
 }
 
 // dialStorage connects to a storage of any cluster.
-func dialStorage(ctx context.Context, cmd *cobra.Command, addr string) (*storageclient.Client, error) {
+func dialStorage(ctx context.Context, cmd *invocation, addr string) (*storageclient.Client, error) {
 	id, err := identity(cmd)
 	if err != nil {
 		return nil, err
@@ -99,16 +90,6 @@ func dialStorage(ctx context.Context, cmd *cobra.Command, addr string) (*storage
 		return nil, errors.New("the storage at " + addr + " belongs to no cluster yet, so it has no replicas")
 	}
 	return storageclient.New(o)
-}
-
-// incarnationFlag adds --incarnation.
-func incarnationFlag(cmd *cobra.Command) {
-	cmd.Flags().Uint64("incarnation", 0, "refuse unless the replica has this incarnation (default: any)")
-}
-
-func incarnation(cmd *cobra.Command) (session.Incarnation, error) {
-	n, err := cmd.Flags().GetUint64("incarnation")
-	return session.Incarnation(n), err
 }
 
 // damageRow is one damaged range, as the commands print it.

@@ -8,7 +8,6 @@ import (
 	"math"
 	"path/filepath"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -19,8 +18,17 @@ import (
 	"github.com/waltz-log/waltz/storage"
 )
 
-func newStorageInspect() *cobra.Command {
-	cmd := &cobra.Command{
+type storageInspectFlags struct {
+	dir        string
+	partitions []int32
+	quick      bool
+	from       int64
+	count      int
+}
+
+func newStorageInspect() *command {
+	var flags storageInspectFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "inspect",
 		Short: "Read the folder of a stopped storage node, without changing it",
 		Long: `Read the folder of a stopped storage node, and print what its next start would find: the
@@ -36,14 +44,13 @@ have been acknowledged.`,
 		Example: `  waltz storage inspect --dir /var/lib/waltz/s1
   waltz storage inspect --dir /mnt/copy/s1 --quick --partition 3 --from 120 --count 5`,
 		Args: cobra.NoArgs,
-		RunE: runStorageInspect,
-	}
+	})
 	f := cmd.Flags()
-	f.String("dir", "", "folder of the storage node")
-	f.Int32Slice("partition", nil, "partitions to read, from 0 (default: all)")
-	f.Bool("quick", false, "read only the journal, and the first and last record of each replica")
-	f.Int64("from", -1, "first transaction to print (default: none)")
-	f.Int("count", 10, "how many transactions to print")
+	f.StringVar(&flags.dir, "dir", "", "folder of the storage node")
+	f.Int32SliceVar(&flags.partitions, "partition", nil, "partitions to read, from 0 (default: all)")
+	f.BoolVar(&flags.quick, "quick", false, "read only the journal, and the first and last record of each replica")
+	f.Int64Var(&flags.from, "from", -1, "first transaction to print (default: none)")
+	f.IntVar(&flags.count, "count", 10, "how many transactions to print")
 	need(cmd, "dir")
 	return cmd
 }
@@ -73,19 +80,12 @@ type storedRow struct {
 // storedBytesMax limits the transactions that inspect keeps in memory to print them.
 const storedBytesMax = 64 << 20
 
-func runStorageInspect(cmd *cobra.Command, _ []string) (err error) {
-	f := cmd.Flags()
-	only, errOnly := wantedPartitions(cmd)
-	quick, errQuick := f.GetBool("quick")
-	from, errFrom := f.GetInt64("from")
-	count, errCount := f.GetInt("count")
-	switch err := errors.Join(errOnly, errQuick, errFrom, errCount); {
-	case err != nil:
-		return err
-	case f.Changed("from") && (from < 0 || count < 1 || len(only) != 1):
+func (flags *storageInspectFlags) run(ctx context.Context, cmd *invocation, _ []string) (err error) {
+	only := wantedPartitions(flags.partitions)
+	if cmd.given("from") && (flags.from < 0 || flags.count < 1 || len(only) != 1) {
 		return usagef("--from needs an ID from 0, one --partition, and a --count of 1 or more")
 	}
-	dir := filepath.ToSlash(f.Lookup("dir").Value.String())
+	dir := filepath.ToSlash(flags.dir)
 	if isFolder(dir + "/storage") { // of an embedded log
 		dir += "/storage"
 	}
@@ -97,14 +97,14 @@ func runStorageInspect(cmd *cobra.Command, _ []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, in.Close()) }()
-	found := inspected{Dir: dir, ClusterKey: in.ClusterKey(), Verified: !quick}
+	found := inspected{Dir: dir, ClusterKey: in.ClusterKey(), Verified: !flags.quick}
 	found.JournalFiles, found.Torn = in.Journal()
-	if found.Replicas, err = inspectReplicas(cmd, in, only, quick); err != nil {
+	if found.Replicas, err = inspectReplicas(ctx, cmd.stderr, in, only, flags.quick); err != nil {
 		return err
 	}
 	var unread error
-	if from >= 0 {
-		found.Transactions, unread = readStored(cmd.Context(), in, only[0], txn.ID(from), count)
+	if flags.from >= 0 {
+		found.Transactions, unread = readStored(ctx, in, only[0], txn.ID(flags.from), flags.count)
 	}
 	found.Harmless = storedDamage(in.Harmless())
 	if slices.ContainsFunc(found.Replicas, func(r replicaRow) bool { return r.problem() != "" }) {
@@ -113,8 +113,7 @@ func runStorageInspect(cmd *cobra.Command, _ []string) (err error) {
 	return errors.Join(printInspected(cmd, found), unread)
 }
 
-func inspectReplicas(cmd *cobra.Command, in *storage.Inspection, only []txn.Partition, quick bool) ([]replicaRow, error) {
-	ctx := cmd.Context()
+func inspectReplicas(ctx context.Context, stderr io.Writer, in *storage.Inspection, only []txn.Partition, quick bool) ([]replicaRow, error) {
 	all, err := in.List(ctx, only...)
 	if err != nil {
 		return nil, err
@@ -125,7 +124,7 @@ func inspectReplicas(cmd *cobra.Command, in *storage.Inspection, only []txn.Part
 		}
 	}
 	if !quick {
-		if err := verifyStored(cmd, in, all); err != nil {
+		if err := verifyStored(ctx, stderr, in, all); err != nil {
 			return nil, err
 		}
 	}
@@ -148,17 +147,17 @@ func inspectReplicas(cmd *cobra.Command, in *storage.Inspection, only []txn.Part
 // verifyEvery is how often inspect says how far it has come.
 const verifyEvery = 5 * time.Second
 
-func verifyStored(cmd *cobra.Command, in *storage.Inspection, all []storage.ReplicaReport) error {
+func verifyStored(ctx context.Context, stderr io.Writer, in *storage.Inspection, all []storage.ReplicaReport) error {
 	var done, total int64
 	for _, r := range all {
 		total += r.Bytes
 	}
 	said := time.Now()
 	for _, r := range all {
-		err := in.Verify(cmd.Context(), r.Partition, func(bytes int64) {
+		err := in.Verify(ctx, r.Partition, func(bytes int64) {
 			if done += bytes; time.Since(said) >= verifyEvery {
 				said = time.Now()
-				fmt.Fprintf(cmd.ErrOrStderr(), "verified %s of %s\n", bytesize.Show(done), bytesize.Show(total))
+				fmt.Fprintf(stderr, "verified %s of %s\n", bytesize.Show(done), bytesize.Show(total))
 			}
 		})
 		if err != nil {
@@ -198,15 +197,11 @@ func readStored(ctx context.Context, in *storage.Inspection, p txn.Partition, ne
 	return rows[:min(len(rows), count)], nil
 }
 
-func printInspected(cmd *cobra.Command, found inspected) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+func printInspected(cmd *invocation, found inspected) error {
+	if cmd.wantsJSON() {
 		return printObject(cmd, found)
 	}
-	out, read := cmd.OutOrStdout(), "all records were read"
+	out, read := cmd.stdout, "all records were read"
 	if !found.Verified {
 		read = "segments were not verified"
 	}
@@ -232,7 +227,7 @@ func printStored(out io.Writer, rows []storedRow) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newTable(out)
 	fmt.Fprintln(w, "\nid\tstamp\ttime\theader\tkey\tbytes\tstart_of_data")
 	for _, r := range rows {
 		fmt.Fprintf(w, "%d\t%d\t%s\t%d\t%q\t%d\t%.60q\n", r.ID, r.Stamp, r.Time.Format(time.RFC3339Nano), r.Header, r.Key, len(r.Data), r.Data)

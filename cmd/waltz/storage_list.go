@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -13,28 +12,29 @@ import (
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 )
 
-func newStorageList() *cobra.Command {
-	cmd := &cobra.Command{
+func newStorageList() *command {
+	cmd := newCommand(runStorageList, &cobra.Command{
 		Use:     "list",
 		Short:   "List the replicas of a storage node, and their state",
 		Example: "  waltz storage list --storage 10.0.0.1:7272 --output json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return onStorage(cmd, func(ctx context.Context, c *storageclient.Client) error {
-				who, err := c.Describe(ctx)
-				if err != nil {
-					return err
-				}
-				all, err := c.Replicas(ctx)
-				if err != nil {
-					return err
-				}
-				return printReplicas(cmd, who, all)
-			})
-		},
-	}
+	})
 	storageFlags(cmd)
 	return cmd
+}
+
+func runStorageList(ctx context.Context, cmd *invocation, _ []string) error {
+	return onStorage(ctx, cmd, func(ctx context.Context, c *storageclient.Client) error {
+		who, err := c.Describe(ctx)
+		if err != nil {
+			return err
+		}
+		all, err := c.Replicas(ctx)
+		if err != nil {
+			return err
+		}
+		return printReplicas(cmd, who, all)
+	})
 }
 
 // replicaList is what list prints.
@@ -82,16 +82,12 @@ func replicaRowOf(r storageclient.ReplicaReport) replicaRow {
 	return row
 }
 
-func printReplicas(cmd *cobra.Command, who storageclient.Storage, all []storageclient.ReplicaReport) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
+func printReplicas(cmd *invocation, who storageclient.Storage, all []storageclient.ReplicaReport) error {
 	list := replicaList{who.Name, who.ClusterKey, who.Full, who.Failed, replicaRows(all)}
-	if f == "json" {
+	if cmd.wantsJSON() {
 		return printObject(cmd, list)
 	}
-	out := cmd.OutOrStdout()
+	out := cmd.stdout
 	if list.Full {
 		fmt.Fprintln(out, "the disk is full: enlarge it, or move the replicas to a larger one")
 	}
@@ -102,7 +98,7 @@ func printReplicas(cmd *cobra.Command, who storageclient.Storage, all []storagec
 }
 
 func printReplicaRows(out io.Writer, rows []replicaRow) error {
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	w := newTable(out)
 	trimmed := slices.ContainsFunc(rows, func(r replicaRow) bool { return r.Start > 0 })
 	start := func(cell any) string { // a log without retention has no such column
 		if !trimmed {

@@ -15,8 +15,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newStorageScrub() *cobra.Command {
-	cmd := &cobra.Command{
+func newStorageScrub() *command {
+	cmd := newCommand(runStorageScrub, &cobra.Command{
 		Use:   "scrub",
 		Short: "Read and verify all records of a storage node now",
 		Long: `Read and verify all records of a storage node now, as fast as the disk allows. The storage
@@ -24,21 +24,22 @@ node also does this by itself, slowly, in the background. If records are damaged
 code is 1, and the partition's server repairs them within a minute.`,
 		Example: "  waltz storage scrub --storage 10.0.0.1:7272 --timeout 1h",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return onStorage(cmd, func(ctx context.Context, c *storageclient.Client) error {
-				s, err := c.Scrub(ctx)
-				if err != nil {
-					return err
-				}
-				if err := printObject(cmd, scrubbed{s.Records, s.Bytes, damageRows(s.Damage)}); err != nil {
-					return err
-				}
-				return damageLeft(s.Damage)
-			})
-		},
-	}
+	})
 	storageFlags(cmd)
 	return cmd
+}
+
+func runStorageScrub(ctx context.Context, cmd *invocation, _ []string) error {
+	return onStorage(ctx, cmd, func(ctx context.Context, c *storageclient.Client) error {
+		s, err := c.Scrub(ctx)
+		if err != nil {
+			return err
+		}
+		if err := printObject(cmd, scrubbed{s.Records, s.Bytes, damageRows(s.Damage)}); err != nil {
+			return err
+		}
+		return damageLeft(s.Damage)
+	})
 }
 
 // damageLeft returns an error that names the partitions with damaged records. It ignores
@@ -67,8 +68,16 @@ type scrubbed struct {
 	Damage  []damageRow `json:"damage"`
 }
 
-func newStorageRepair() *cobra.Command {
-	cmd := &cobra.Command{
+type storageRepairFlags struct {
+	sources   []string
+	from      int64
+	to        int64
+	committed int64
+}
+
+func newStorageRepair() *command {
+	var flags storageRepairFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "repair",
 		Short: "Repair damaged records with those of other storage nodes",
 		Long: `Repair the damaged records of a replica with those of other storage nodes. Every record is
@@ -76,14 +85,13 @@ verified, and only committed records are repaired. If damage is left, the exit c
 Normally the partition's server does this by itself.`,
 		Example: "  waltz storage repair --storage 10.0.0.1:7272 --partition 3 --source 10.0.0.2:7272,10.0.0.3:7272",
 		Args:    cobra.NoArgs,
-		RunE:    runStorageRepair,
-	}
+	})
 	replicaFlags(cmd)
 	f := cmd.Flags()
-	f.StringSlice("source", nil, "addresses of the storage nodes to copy records from, host:port,...")
-	f.Int64("from", 0, "first transaction ID to check; trimmed ones are skipped")
-	f.Int64("to", -1, "last transaction ID to check (default: repair the damage that is known)")
-	f.Int64("committed", 0, "high-water mark of the partition, if the replica does not know it")
+	f.StringSliceVar(&flags.sources, "source", nil, "addresses of the storage nodes to copy records from, host:port,...")
+	f.Int64Var(&flags.from, "from", 0, "first transaction ID to check; trimmed ones are skipped")
+	f.Int64Var(&flags.to, "to", -1, "last transaction ID to check (default: repair the damage that is known)")
+	f.Int64Var(&flags.committed, "committed", 0, "high-water mark of the partition, if the replica does not know it")
 	return cmd
 }
 
@@ -96,14 +104,18 @@ type repaired struct {
 	Left      []damageRow `json:"left"`
 }
 
-func runStorageRepair(cmd *cobra.Command, _ []string) error {
-	m, addresses, err := repairFlags(cmd)
-	if err != nil {
-		return err
+func (flags *storageRepairFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	if len(flags.sources) == 0 {
+		return usagef("%s needs --source host:port,...", cmd.path)
 	}
-	return onReplica(cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) (err error) {
-		m.Partition = p
-		sources, err := dialSources(ctx, cmd, addresses)
+	for _, addr := range flags.sources {
+		if err := checkAddress("source", addr); err != nil {
+			return err
+		}
+	}
+	return onReplica(ctx, cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) (err error) {
+		m := storageclient.Repair{Partition: p, First: txn.ID(flags.from), Last: txn.ID(flags.to), Committed: txn.ID(flags.committed)}
+		sources, err := dialSources(ctx, cmd, flags.sources)
 		defer func() {
 			for _, s := range sources {
 				err = errors.Join(err, s.Close())
@@ -128,31 +140,8 @@ func runStorageRepair(cmd *cobra.Command, _ []string) error {
 	})
 }
 
-func repairFlags(cmd *cobra.Command) (m storageclient.Repair, sources []string, err error) {
-	f := cmd.Flags()
-	var numbers [3]int64
-	for i, name := range []string{"from", "to", "committed"} {
-		if numbers[i], err = f.GetInt64(name); err != nil {
-			return m, nil, err
-		}
-	}
-	m.First, m.Last, m.Committed = txn.ID(numbers[0]), txn.ID(numbers[1]), txn.ID(numbers[2])
-	if sources, err = f.GetStringSlice("source"); err != nil {
-		return m, nil, err
-	}
-	if len(sources) == 0 {
-		return m, nil, usagef("%s needs --source host:port,...", cmd.CommandPath())
-	}
-	for _, addr := range sources {
-		if err := checkAddress("source", addr); err != nil {
-			return m, nil, err
-		}
-	}
-	return m, sources, nil
-}
-
 // dialSources connects to the storages that answer. It fails only if none does.
-func dialSources(ctx context.Context, cmd *cobra.Command, addresses []string) (sources []*storageclient.Client, err error) {
+func dialSources(ctx context.Context, cmd *invocation, addresses []string) (sources []*storageclient.Client, err error) {
 	var errs []error
 	for _, addr := range addresses {
 		c, err := dialStorage(ctx, cmd, addr)

@@ -15,16 +15,16 @@ import (
 
 // onReplica is like onStorage, but also passes the partition of the replica that the flags
 // name.
-func onReplica(cmd *cobra.Command, do func(context.Context, *storageclient.Client, waltz.Partition) error) error {
+func onReplica(ctx context.Context, cmd *invocation, do func(context.Context, *storageclient.Client, waltz.Partition) error) error {
 	p, err := partition(cmd)
 	if err != nil {
 		return err
 	}
-	return onStorage(cmd, func(ctx context.Context, c *storageclient.Client) error { return do(ctx, c, p) })
+	return onStorage(ctx, cmd, func(ctx context.Context, c *storageclient.Client) error { return do(ctx, c, p) })
 }
 
-func newStorageCreate() *cobra.Command {
-	cmd := &cobra.Command{
+func newStorageCreate() *command {
+	cmd := newCommand(runStorageCreate, &cobra.Command{
 		Use:   "create",
 		Short: "Create an empty replica of a partition",
 		Long: `Create an empty replica of a partition. If there is one already, nothing changes. If a
@@ -32,18 +32,19 @@ replica was removed with --keep, it comes back with its files. You rarely need t
 command, because servers create the replicas that they need.`,
 		Example: "  waltz storage create --storage 10.0.0.1:7272 --partition 3",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return onReplica(cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) error {
-				is, err := c.CreateReplica(ctx, p)
-				if err != nil {
-					return err
-				}
-				return printObject(cmd, madeReplica{int32(p), fmt.Sprint(uint64(is))})
-			})
-		},
-	}
+	})
 	replicaFlags(cmd)
 	return cmd
+}
+
+func runStorageCreate(ctx context.Context, cmd *invocation, _ []string) error {
+	return onReplica(ctx, cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) error {
+		is, err := c.CreateReplica(ctx, p)
+		if err != nil {
+			return err
+		}
+		return printObject(cmd, madeReplica{int32(p), fmt.Sprint(uint64(is))})
+	})
 }
 
 // madeReplica is what create prints.
@@ -52,8 +53,9 @@ type madeReplica struct {
 	Incarnation string `json:"incarnation"`
 }
 
-func newStorageRemove() *cobra.Command {
-	cmd := &cobra.Command{
+func newStorageRemove() *command {
+	var flags releaseFlags
+	cmd := newCommand(flags.runStorageRemove, &cobra.Command{
 		Use:   "remove",
 		Short: "Remove a replica, and delete or keep its files",
 		Long: `Remove a replica from a storage node, and delete its files. First move the partition to
@@ -65,32 +67,22 @@ the whole log, it changes nothing without --accept-data-loss.
 With --keep, the files stay, and a replica that is created later uses them.`,
 		Example: "  waltz storage remove --storage 10.0.0.1:7272 --partition 3 --keep",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			is, err := incarnation(cmd)
-			if err != nil {
-				return err
-			}
-			keep, err := cmd.Flags().GetBool("keep")
-			if err != nil {
-				return err
-			}
-			return onReplica(cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) error {
-				announced, err := release(ctx, cmd, c, p)
-				if err != nil {
-					return err
-				}
-				if err := c.RemoveReplica(ctx, p, is, keep, announced); err != nil {
-					return err
-				}
-				return printObject(cmd, removedReplica{int32(p), keep})
-			})
-		},
-	}
-	replicaFlags(cmd)
-	incarnationFlag(cmd)
-	releaseFlag(cmd)
-	cmd.Flags().Bool("keep", false, "keep the files")
+	})
+	flags.addReleaseFlags(cmd, "keep the files")
 	return cmd
+}
+
+func (flags *releaseFlags) runStorageRemove(ctx context.Context, cmd *invocation, _ []string) error {
+	return onReplica(ctx, cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) error {
+		announced, err := flags.release(ctx, cmd, c, p)
+		if err != nil {
+			return err
+		}
+		if err := c.RemoveReplica(ctx, p, session.Incarnation(flags.incarnation), flags.keep, announced); err != nil {
+			return err
+		}
+		return printObject(cmd, removedReplica{int32(p), flags.keep})
+	})
 }
 
 // removedReplica is what remove prints.
@@ -99,8 +91,8 @@ type removedReplica struct {
 	Kept      bool  `json:"files_kept"`
 }
 
-func newStorageAvailability() *cobra.Command {
-	cmd := &cobra.Command{
+func newStorageAvailability() *command {
+	cmd := newCommand(runStorageAvailability, &cobra.Command{
 		Use:   "availability on|off",
 		Short: "Take a replica out of service, or back into it",
 		Long: `Take a replica out of service, for example to examine its disk. The replica keeps its
@@ -109,20 +101,21 @@ you take the replica back into service, it catches up.`,
 		Example:   "  waltz storage availability off --storage 10.0.0.1:7272 --partition 3",
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
 		ValidArgs: []string{"on", "off"},
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return onReplica(cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) error {
-				if err := c.SetAvailable(ctx, p, args[0] == "on"); err != nil {
-					return err
-				}
-				if args[0] == "off" {
-					warnIfNeeded(ctx, cmd, c, p)
-				}
-				return printObject(cmd, availableReplica{int32(p), args[0]})
-			})
-		},
-	}
+	})
 	replicaFlags(cmd)
 	return cmd
+}
+
+func runStorageAvailability(ctx context.Context, cmd *invocation, args []string) error {
+	return onReplica(ctx, cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) error {
+		if err := c.SetAvailable(ctx, p, args[0] == "on"); err != nil {
+			return err
+		}
+		if args[0] == "off" {
+			warnIfNeeded(ctx, cmd, c, p)
+		}
+		return printObject(cmd, availableReplica{int32(p), args[0]})
+	})
 }
 
 // availableReplica is what availability prints.
@@ -131,8 +124,9 @@ type availableReplica struct {
 	Availability string `json:"availability"`
 }
 
-func newStorageReset() *cobra.Command {
-	cmd := &cobra.Command{
+func newStorageReset() *command {
+	var flags releaseFlags
+	cmd := newCommand(flags.runStorageReset, &cobra.Command{
 		Use:   "reset",
 		Short: "Start a replica again, after a damaged journal or a restored disk",
 		Long: `Start a replica again: it counts as absent until the server has filled it from the others.
@@ -146,33 +140,23 @@ With --keep, the replica keeps the verified beginning of its log, so that less m
 copied.`,
 		Example: "  waltz storage reset --storage 10.0.0.1:7272 --partition 3 --keep",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			is, err := incarnation(cmd)
-			if err != nil {
-				return err
-			}
-			keep, err := cmd.Flags().GetBool("keep")
-			if err != nil {
-				return err
-			}
-			return onReplica(cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) error {
-				announced, err := release(ctx, cmd, c, p)
-				if err != nil {
-					return err
-				}
-				made, last, err := c.ResetAnnounced(ctx, p, is, keep, announced)
-				if err != nil {
-					return err
-				}
-				return printObject(cmd, resetReplica{int32(p), fmt.Sprint(uint64(made)), last})
-			})
-		},
-	}
-	replicaFlags(cmd)
-	incarnationFlag(cmd)
-	releaseFlag(cmd)
-	cmd.Flags().Bool("keep", false, "keep the verified start of the log")
+	})
+	flags.addReleaseFlags(cmd, "keep the verified start of the log")
 	return cmd
+}
+
+func (flags *releaseFlags) runStorageReset(ctx context.Context, cmd *invocation, _ []string) error {
+	return onReplica(ctx, cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) error {
+		announced, err := flags.release(ctx, cmd, c, p)
+		if err != nil {
+			return err
+		}
+		made, last, err := c.ResetAnnounced(ctx, p, session.Incarnation(flags.incarnation), flags.keep, announced)
+		if err != nil {
+			return err
+		}
+		return printObject(cmd, resetReplica{int32(p), fmt.Sprint(uint64(made)), last})
+	})
 }
 
 // resetReplica is what reset prints.
@@ -182,17 +166,22 @@ type resetReplica struct {
 	Last        txn.ID `json:"last"` // last transaction that was kept
 }
 
-func newStorageChecksum() *cobra.Command {
-	cmd := &cobra.Command{
+type storageChecksumFlags struct {
+	from int64
+	to   int64
+}
+
+func newStorageChecksum() *command {
+	var flags storageChecksumFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:     "checksum",
 		Short:   "Print a checksum of a replica's records, to compare replicas",
 		Example: "  waltz storage checksum --storage 10.0.0.1:7272 --partition 3 --from 0 --to 999999 --timeout 10m",
 		Args:    cobra.NoArgs,
-		RunE:    runStorageChecksum,
-	}
+	})
 	replicaFlags(cmd)
-	cmd.Flags().Int64("from", 0, "first transaction ID (default: the first one that the replica has)")
-	cmd.Flags().Int64("to", -1, "last transaction ID (default: the last one that the replica knows to be committed)")
+	cmd.Flags().Int64Var(&flags.from, "from", 0, "first transaction ID (default: the first one that the replica has)")
+	cmd.Flags().Int64Var(&flags.to, "to", -1, "last transaction ID (default: the last one that the replica knows to be committed)")
 	return cmd
 }
 
@@ -214,17 +203,11 @@ type checksum struct {
 	Sum       string `json:"xxh3_128"`
 }
 
-func runStorageChecksum(cmd *cobra.Command, _ []string) error {
-	first, err := cmd.Flags().GetInt64("from")
-	if err != nil {
-		return err
-	}
-	last, err := cmd.Flags().GetInt64("to")
-	if err != nil {
-		return err
-	}
-	return onReplica(cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) error {
-		if fromStart := !cmd.Flags().Changed("from"); fromStart || last < 0 {
+func (flags *storageChecksumFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	first := flags.from
+	last := flags.to
+	return onReplica(ctx, cmd, func(ctx context.Context, c *storageclient.Client, p waltz.Partition) error {
+		if fromStart := !cmd.given("from"); fromStart || last < 0 {
 			all, err := c.Replicas(ctx, p)
 			switch {
 			case err != nil:

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -16,8 +17,14 @@ import (
 	"github.com/waltz-log/waltz/storage/host"
 )
 
-func newStorageRun() *cobra.Command {
-	cmd := &cobra.Command{
+type storageRunFlags struct {
+	options host.Options
+	reserve string
+}
+
+func newStorageRun() *command {
+	var flags storageRunFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "run",
 		Short: "Run a storage node, which keeps replicas of partitions in a folder",
 		Long: `Run a storage node, which keeps replicas of partitions in a folder. When it is ready, the
@@ -37,13 +44,12 @@ Then check the disk, and start the process again.`,
 		Example: `  waltz storage run --dir /var/lib/waltz/s1 --name s1 --listen 10.0.0.1:7272
   waltz storage run --dir /var/tmp/s1 --metrics-listen 127.0.0.1:7273`,
 		Args: cobra.NoArgs,
-		RunE: runStorage,
-	}
+	})
 	f := cmd.Flags()
-	f.String("dir", "", "folder of the storage node; it is created if it does not exist")
-	f.String("name", "", "name of the storage node in the cluster (default: any)")
-	f.String("cluster-key", "", "key of the cluster that the storage node belongs to (default: that of the folder, or of the first server that calls)")
-	f.String("reserve", "", "space that stays free on the disk, such as 1GiB, or 0 for none (default: 256MiB, less on a small disk)")
+	f.StringVar(&flags.options.Storage.Dir, "dir", "", "folder of the storage node; it is created if it does not exist")
+	f.StringVar(&flags.options.Name, "name", "", "name of the storage node in the cluster (default: any)")
+	f.StringVar(&flags.options.Storage.ClusterKey, "cluster-key", "", "key of the cluster that the storage node belongs to (default: that of the folder, or of the first server that calls)")
+	f.StringVar(&flags.reserve, "reserve", "", "space that stays free on the disk, such as 1GiB, or 0 for none (default: 256MiB, less on a small disk)")
 	listenFlags(cmd, "127.0.0.1:7272")
 	procsFlag(cmd)
 	need(cmd, "dir")
@@ -59,8 +65,8 @@ type storageReady struct {
 	Metrics    string `json:"metrics,omitempty"`
 }
 
-func runStorage(cmd *cobra.Command, _ []string) (err error) {
-	o, err := storageOptions(cmd)
+func (flags *storageRunFlags) run(ctx context.Context, cmd *invocation, _ []string) (err error) {
+	o, err := flags.storageOptions(cmd)
 	if err != nil {
 		return err
 	}
@@ -71,7 +77,7 @@ func runStorage(cmd *cobra.Command, _ []string) (err error) {
 	if err != nil {
 		return err
 	}
-	h, err := host.New(cmd.Context(), o)
+	h, err := host.New(ctx, o)
 	if err != nil {
 		return err
 	}
@@ -80,7 +86,7 @@ func runStorage(cmd *cobra.Command, _ []string) (err error) {
 		return errors.Join(err, h.Stop())
 	}
 	h.Register(server)
-	l, err := listenGRPC(cmd)
+	l, err := listenGRPC(ctx, cmd)
 	if err != nil {
 		return errors.Join(err, h.Stop())
 	}
@@ -91,7 +97,7 @@ func runStorage(cmd *cobra.Command, _ []string) (err error) {
 			err = errors.Join(err, stopped)
 		}
 	}()
-	metrics, stop, err := serveMetrics(cmd, h.Healthy, slices.Concat(tlsMetrics(id), server.guard.Collectors(), []prometheus.Collector{h.Collector()})...)
+	metrics, stop, err := serveMetrics(ctx, cmd, h.Healthy, slices.Concat(tlsMetrics(id), server.guard.Collectors(), []prometheus.Collector{h.Collector()})...)
 	if err != nil {
 		return err
 	}
@@ -104,7 +110,7 @@ func runStorage(cmd *cobra.Command, _ []string) (err error) {
 		return err
 	}
 	select {
-	case <-cmd.Context().Done():
+	case <-ctx.Done():
 		return nil
 	case <-h.Failed():
 		return h.Err()
@@ -113,31 +119,23 @@ func runStorage(cmd *cobra.Command, _ []string) (err error) {
 	}
 }
 
-func storageOptions(cmd *cobra.Command) (o host.Options, err error) {
-	if o.Storage.Logger, err = logger(cmd); err != nil {
-		return o, err
-	}
-	f := cmd.Flags()
-	o.Name = f.Lookup("name").Value.String()
-	o.Storage.ClusterKey = f.Lookup("cluster-key").Value.String()
+func (flags *storageRunFlags) storageOptions(cmd *invocation) (o host.Options, err error) {
+	o = flags.options
+	o.Storage.Logger = cmd.logger
 	o.Storage.FS = vfs.OS{}
-	if text := f.Lookup("reserve").Value.String(); text != "" {
+	if text := flags.reserve; text != "" {
 		reserve, err := bytesize.Parse(text)
 		if err != nil {
 			return o, usagef("--reserve: %w", err)
 		}
 		o.Storage.ReserveBytes = cmp.Or(reserve, -1)
 	}
-	o.Storage.Dir, err = filepath.Abs(f.Lookup("dir").Value.String())
+	o.Storage.Dir, err = filepath.Abs(flags.options.Storage.Dir)
 	return o, err
 }
 
-func printStorageReady(cmd *cobra.Command, r storageReady) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	if f == "json" {
+func printStorageReady(cmd *invocation, r storageReady) error {
+	if cmd.wantsJSON() {
 		return printObject(cmd, r)
 	}
 	cluster := "; it belongs to no cluster yet"
@@ -148,6 +146,6 @@ func printStorageReady(cmd *cobra.Command, r storageReady) error {
 	if name != "" {
 		name = " " + name
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "serving storage%s on %s: folder %s%s\n", name, r.Address, r.Dir, cluster)
+	_, err := fmt.Fprintf(cmd.stdout, "serving storage%s on %s: folder %s%s\n", name, r.Address, r.Dir, cluster)
 	return err
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -17,8 +18,15 @@ import (
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 )
 
-func newToken() *cobra.Command {
-	cmd := &cobra.Command{
+type tokenFlags struct {
+	options policy.Token
+	addTo   string
+	file    string
+}
+
+func newToken() *command {
+	var flags tokenFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "token",
 		Short: "Make a token for the HTTP interface and the console",
 		Long: `Make a token for the HTTP interface and the console. The token goes into a new file that
@@ -32,16 +40,15 @@ user and a password: the password is the token, and the user does not matter.`,
   waltz token --name page --reports 'seats/taken,sales/*' --add-to policy.yaml --file page.token
   waltz token --name operator --read all --admin --add-to policy.yaml --file operator.token`,
 		Args: cobra.NoArgs,
-		RunE: runToken,
-	}
+	})
 	f := cmd.Flags()
-	f.String("name", "", "name of the token in the policy and in log output")
-	f.StringSlice("read", nil, "partitions that it may read: all, or some such as 0,4-7")
-	f.StringSlice("append", nil, "partitions to which it may append: all, or some such as 0,4-7")
-	f.StringSlice("reports", nil, "reports that it may read: all, or some such as seats/taken,sales/*")
-	f.Bool("admin", false, "it may see the cluster and the views in the console")
-	f.String("add-to", "", "policy file that gets the hash and the roles")
-	f.String("file", "", "new file for the token")
+	f.StringVar(&flags.options.Name, "name", "", "name of the token in the policy and in log output")
+	f.StringSliceVar(&flags.options.Read, "read", nil, "partitions that it may read: all, or some such as 0,4-7")
+	f.StringSliceVar(&flags.options.Append, "append", nil, "partitions to which it may append: all, or some such as 0,4-7")
+	f.StringSliceVar(&flags.options.Reports, "reports", nil, "reports that it may read: all, or some such as seats/taken,sales/*")
+	f.BoolVar(&flags.options.Admin, "admin", false, "it may see the cluster and the views in the console")
+	f.StringVar(&flags.addTo, "add-to", "", "policy file that gets the hash and the roles")
+	f.StringVar(&flags.file, "file", "", "new file for the token")
 	need(cmd, "name", "add-to", "file")
 	return cmd
 }
@@ -54,12 +61,12 @@ type tokenResult struct {
 	SHA256 string `json:"sha256"`
 }
 
-func runToken(cmd *cobra.Command, _ []string) error {
-	t, err := tokenFromFlags(cmd)
+func (flags *tokenFlags) run(_ context.Context, cmd *invocation, _ []string) error {
+	t, err := flags.tokenFromFlags()
 	if err != nil {
 		return err
 	}
-	r := tokenResult{Name: t.Name, File: cmd.Flag("file").Value.String(), Policy: cmd.Flag("add-to").Value.String()}
+	r := tokenResult{Name: t.Name, File: flags.file, Policy: flags.addTo}
 	if safeurl.IsAddress(r.File) || safeurl.IsAddress(r.Policy) || filepath.Clean(r.File) == filepath.Clean(r.Policy) {
 		return usagef("--file and --add-to: want the names of two files")
 	}
@@ -81,12 +88,8 @@ func runToken(cmd *cobra.Command, _ []string) error {
 	return printObject(cmd, r)
 }
 
-func tokenFromFlags(cmd *cobra.Command) (t policy.Token, _ error) {
-	t.Name = cmd.Flag("name").Value.String()
-	t.Read, _ = cmd.Flags().GetStringSlice("read")
-	t.Append, _ = cmd.Flags().GetStringSlice("append")
-	t.Reports, _ = cmd.Flags().GetStringSlice("reports")
-	t.Admin, _ = cmd.Flags().GetBool("admin")
+func (flags *tokenFlags) tokenFromFlags() (t policy.Token, _ error) {
+	t = flags.options
 	if !hostName.MatchString(t.Name) || t.Name[0] == '*' || len(t.Name) > 64 {
 		return t, usagef("--name %q: want up to 64 letters, digits, '-', '_' and '.'", safeurl.Show(t.Name))
 	}

@@ -21,9 +21,14 @@ import (
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 )
 
-func newTorture() *cobra.Command {
-	o := torture.Options{}
-	cmd := &cobra.Command{
+type tortureFlags struct {
+	options torture.Options
+	faults  []string
+}
+
+func newTorture() *command {
+	var flags tortureFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "torture",
 		Short: "Break a cluster on this machine again and again, and check every guarantee",
 		Long: `Break a cluster on this machine again and again, and check every guarantee.
@@ -56,45 +61,41 @@ make install-deps installs it.`,
   waltz torture --retention 8MiB
   waltz torture --faults kill-server,kill-storage,cut --transactions 50000 --partitions 16`,
 		Args: cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error { return runTorture(cmd, o) },
-	}
+	})
 	f := cmd.Flags()
-	f.Int64Var(&o.Transactions, "transactions", 1_000_000, "number of transactions that must be committed")
-	f.IntVar(&o.Hits, "hits", 10, "how often each fault must hit")
-	f.DurationVar(&o.Duration, "duration", 0, "end the faults after this time, whatever is done (default: no limit)")
-	f.IntVar(&o.Partitions, "partitions", 4, "partitions of the log")
-	f.IntVar(&o.Servers, "servers", 3, "number of servers")
-	f.IntVar(&o.Storages, "storages", 3, "number of storage nodes")
-	f.IntVar(&o.Clients, "clients", 2, "number of clients")
-	f.IntVar(&o.InFlight, "inflight", 64, "appends in flight of each client")
-	f.Uint64Var(&o.Locks, "locks", 1000, "number of different locks in each partition; with fewer, there are more conflicts")
-	f.StringVar(&o.Retention, "retention", "", "keep only this size or age on the storage nodes, and the rest in an archive (default: everything)")
-	f.Uint64Var(&o.Seed, "seed", 0, "seed of the faults (default: at random)")
-	f.StringSlice("faults", nil, "faults to make, "+string(torture.KillServer)+",... (default: all that this machine allows)")
-	f.StringVar(&o.Dir, "dir", "", "new folder for the run; it is kept (default: a temporary one, kept only after a failure)")
+	f.Int64Var(&flags.options.Transactions, "transactions", 1_000_000, "number of transactions that must be committed")
+	f.IntVar(&flags.options.Hits, "hits", 10, "how often each fault must hit")
+	f.DurationVar(&flags.options.Duration, "duration", 0, "end the faults after this time, whatever is done (default: no limit)")
+	f.IntVar(&flags.options.Partitions, "partitions", 4, "partitions of the log")
+	f.IntVar(&flags.options.Servers, "servers", 3, "number of servers")
+	f.IntVar(&flags.options.Storages, "storages", 3, "number of storage nodes")
+	f.IntVar(&flags.options.Clients, "clients", 2, "number of clients")
+	f.IntVar(&flags.options.InFlight, "inflight", 64, "appends in flight of each client")
+	f.Uint64Var(&flags.options.Locks, "locks", 1000, "number of different locks in each partition; with fewer, there are more conflicts")
+	f.StringVar(&flags.options.Retention, "retention", "", "keep only this size or age on the storage nodes, and the rest in an archive (default: everything)")
+	f.Uint64Var(&flags.options.Seed, "seed", 0, "seed of the faults (default: at random)")
+	f.StringSliceVar(&flags.faults, "faults", nil, "faults to make, "+string(torture.KillServer)+",... (default: all that this machine allows)")
+	f.StringVar(&flags.options.Dir, "dir", "", "new folder for the run; it is kept (default: a temporary one, kept only after a failure)")
 	f.StringP("output", "o", "json", "format of the summary: json or table")
-	cmd.AddCommand(newTortureClient(), newTortureGuard())
+	cmd.add(newTortureClient(), newTortureGuard())
 	return cmd
 }
 
-func runTorture(cmd *cobra.Command, o torture.Options) (err error) {
+func (flags *tortureFlags) run(ctx context.Context, cmd *invocation, _ []string) (err error) {
+	o := flags.options
 	if runtime.GOOS != "linux" {
 		return fmt.Errorf("waltz torture needs Linux, and this system is %s: run it in a Linux container or virtual machine", runtime.GOOS)
 	}
 	if o.Waltz, err = os.Executable(); err != nil {
 		return err
 	}
-	names, err := cmd.Flags().GetStringSlice("faults")
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
+	for _, name := range flags.faults {
 		o.Faults = append(o.Faults, torture.Fault(name))
 	}
-	if !cmd.Flag("faults").Changed {
+	if !cmd.given("faults") {
 		o.Faults, o.Optional = torture.Faults(), torture.Faults()
 	}
-	if !cmd.Flag("seed").Changed {
+	if !cmd.given("seed") {
 		o.Seed = rand.Uint64N(1 << 32)
 	}
 	t, err := torture.New(o)
@@ -106,8 +107,8 @@ func runTorture(cmd *cobra.Command, o torture.Options) (err error) {
 			return err
 		}
 	}
-	stop := progress(cmd.Context(), cmd.ErrOrStderr(), t.Status)
-	s, err := t.Run(cmd.Context())
+	stop := progress(ctx, cmd.stderr, t.Status)
+	s, err := t.Run(ctx)
 	stop()
 	if printed := printObject(cmd, s); err != nil || printed != nil {
 		return fmt.Errorf("%w; the folder of the run is %s", errors.Join(err, printed), s.Dir)
@@ -142,45 +143,43 @@ func ownMounts() error {
 	return syscall.Exec(program, slices.Concat(args, []string{self}, os.Args[1:]), append(os.Environ(), inOwnMounts+"=1"))
 }
 
-func newTortureGuard() *cobra.Command {
-	return &cobra.Command{
+func newTortureGuard() *command {
+	return newCommand(runTortureGuard, &cobra.Command{
 		Use:     "guard DIR",
 		Short:   "Stop the cluster of waltz torture when stdin ends",
 		Example: "  waltz torture guard /var/tmp/torture",
 		Args:    cobra.ExactArgs(1),
 		Hidden:  true,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if !filepath.IsAbs(args[0]) {
-				return usagef("%s: want the folder of a run", safeurl.Show(args[0]))
-			}
-			return torture.Guard(args[0], cmd.InOrStdin())
-		},
-	}
+	})
 }
 
-func newTortureClient() *cobra.Command {
-	return &cobra.Command{
+func runTortureGuard(_ context.Context, cmd *invocation, args []string) error {
+	if !filepath.IsAbs(args[0]) {
+		return usagef("%s: want the folder of a run", safeurl.Show(args[0]))
+	}
+	return torture.Guard(args[0], cmd.stdin)
+}
+
+func newTortureClient() *command {
+	return newCommand(runTortureClient, &cobra.Command{
 		Use:     "client JOB",
 		Short:   "Run a client of waltz torture until stdin ends",
 		Example: `  waltz torture client '{"name":"c","log":"waltz://127.0.0.1:7171","record":"c.recording","view":"c.db","goroutines":1,"locks":10}'`,
 		Args:    cobra.ExactArgs(1),
 		Hidden:  true,
-		RunE: func(cmd *cobra.Command, args []string) error {
-			var j torture.Job
-			if err := json.NewDecoder(strings.NewReader(args[0])).Decode(&j); err != nil {
-				return usagef("the job is not valid: %w", err)
-			}
-			log, err := logger(cmd)
-			if err != nil {
-				return err
-			}
-			ctx, cancel := context.WithCancel(cmd.Context())
-			defer cancel()
-			go func() { // stdin ends when the run wants it, or when the run's own process has ended
-				_, _ = io.Copy(io.Discard, cmd.InOrStdin())
-				cancel()
-			}()
-			return torture.Client(ctx, j, cmd.OutOrStdout(), log)
-		},
+	})
+}
+
+func runTortureClient(ctx context.Context, cmd *invocation, args []string) error {
+	var j torture.Job
+	if err := json.NewDecoder(strings.NewReader(args[0])).Decode(&j); err != nil {
+		return usagef("the job is not valid: %w", err)
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() { // stdin ends when the run wants it, or when the run's own process has ended
+		_, _ = io.Copy(io.Discard, cmd.stdin)
+		cancel()
+	}()
+	return torture.Client(ctx, j, cmd.stdout, cmd.logger)
 }

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/waltz-log/waltz/applier/sqlite"
@@ -31,7 +30,7 @@ const (
 )
 
 // fromVariables makes optional flags take their values from WALTZ_LOG and WALTZ_DB.
-func fromVariables(cmd *cobra.Command, flags ...string) {
+func fromVariables(cmd *command, flags ...string) {
 	for _, name := range flags {
 		annotate(cmd.Flag(name), wantsVariable)
 	}
@@ -47,28 +46,28 @@ func annotate(f *flag, key string) {
 func annotated(f *flag, key string) bool { return f != nil && f.Annotations[key] != nil }
 
 // takesVariable reports whether a flag that the command line leaves out is always taken from its variable.
-func takesVariable(cmd *cobra.Command, name string) bool {
-	if !slices.Contains(config.Addresses(), name) || strings.HasPrefix(cmd.CommandPath(), "waltz bench ") {
+func takesVariable(cmd *invocation, name string) bool {
+	if !slices.Contains(config.Addresses(), name) || strings.HasPrefix(cmd.path, "waltz bench ") {
 		return false
 	}
-	f := cmd.Flags().Lookup(name)
+	f := cmd.flagSet.Lookup(name)
 	return annotated(f, needed) || annotated(f, wantsVariable)
 }
 
 // loadAddresses fills --db and --log from their variables, and makes the paths of SQLite files absolute.
-func loadAddresses(cmd *cobra.Command) error {
+func loadAddresses(cmd *invocation) error {
 	if takesVariable(cmd, "db") {
 		if err := loadAddress(cmd, "db"); err != nil {
 			return err
 		}
 	}
-	db := cmd.Flags().Lookup("db")
+	db := cmd.flagSet.Lookup("db")
 	if takesVariable(cmd, "log") || annotated(db, hasVariable) {
 		if err := loadAddress(cmd, "log"); err != nil {
 			return err
 		}
 	}
-	if db == nil || config.Printing(cmd.Flags()) {
+	if db == nil || config.Printing(cmd.flagSet) {
 		return nil
 	}
 	return makeAbsolute(db)
@@ -76,12 +75,12 @@ func loadAddresses(cmd *cobra.Command) error {
 
 // loadAddress fills a flag from its variable, unless it is on the command line. An empty flag wins, too:
 // it may come from an unset variable of a script.
-func loadAddress(cmd *cobra.Command, name string) error {
-	f := cmd.Flags().Lookup(name)
+func loadAddress(cmd *invocation, name string) error {
+	f := cmd.flagSet.Lookup(name)
 	if f == nil || f.Changed {
 		return nil
 	}
-	if err := config.LoadVariables(cmd.Flags(), name); err != nil {
+	if err := config.LoadVariables(cmd.flagSet, name); err != nil {
 		return usagef("%w", err)
 	}
 	if f.Changed {
@@ -92,17 +91,17 @@ func loadAddress(cmd *cobra.Command, name string) error {
 }
 
 // announceVariable says where a command acts that deletes something, or gives something up for good.
-func announceVariable(cmd *cobra.Command, name, address string) {
+func announceVariable(cmd *invocation, name, address string) {
 	destructive := []string{"drop", "discard", "dead-letter", "fence", "force-recover", "retention", "remove", "forget-server", "rebuild-metadata"}
-	if slices.Contains(destructive, cmd.Name()) || cmd.Flags().Changed("replace") || cmd.Flags().Changed("force") {
-		fmt.Fprintf(cmd.ErrOrStderr(), "using %s, from %s\n", safeurl.Show(address), config.Variable(name))
+	if slices.Contains(destructive, cmd.name) || cmd.given("replace") || cmd.given("force") {
+		fmt.Fprintf(cmd.stderr, "using %s, from %s\n", safeurl.Show(address), config.Variable(name))
 	}
 }
 
 // explainVariable names the variable in an error about a flag that the variable has filled.
-func explainVariable(cmd *cobra.Command, err error) error {
+func explainVariable(flags *pflag.FlagSet, err error) error {
 	for _, name := range config.Addresses() {
-		if err != nil && annotated(cmd.Flags().Lookup(name), hasVariable) && strings.HasPrefix(err.Error(), "--"+name+":") {
+		if err != nil && annotated(flags.Lookup(name), hasVariable) && strings.HasPrefix(err.Error(), "--"+name+":") {
 			return &rewordedError{config.Variable(name) + strings.TrimPrefix(err.Error(), "--"+name), err}
 		}
 	}
@@ -130,26 +129,26 @@ func sinkDefaults() sinks.Options {
 }
 
 // sinkDefault returns the variable of a flag that a command has, and that its command line leaves out.
-func sinkDefault(cmd *cobra.Command, name string) string {
-	if f := cmd.Flag(name); f == nil || f.Changed {
+func sinkDefault(cmd *invocation, name string) string {
+	if f := cmd.flagSet.Lookup(name); f == nil || f.Changed {
 		return ""
 	}
 	return os.Getenv(config.Variable(name))
 }
 
 // explainSinkVariables says where a variable decides about a sink's addresses, if that may surprise.
-func explainSinkVariables(cmd *cobra.Command, file string, s *sinks.Sink) {
+func explainSinkVariables(cmd *invocation, file string, s *sinks.Sink) {
 	log, db := s.Written()
 	for _, a := range []struct{ name, written, used string }{{"log", log, s.Log()}, {"db", db, s.DB()}} {
-		f := cmd.Flags().Lookup(a.name)
+		f := cmd.flagSet.Lookup(a.name)
 		variable, _ := sqlite.Absolute(os.Getenv(config.Variable(a.name)), ".")
 		switch {
 		case f == nil || variable == "" || variable != a.used || a.written == a.used:
 		case a.written == "" && !f.Changed:
 			announceVariable(cmd, a.name, a.used)
-		case a.written != "" && config.Wanted(cmd.Flags()):
-			fmt.Fprintf(cmd.ErrOrStderr(), "warning: %s names %s, but %s uses %s: here %s overrides the file, as --%s does\n",
-				file, safeurl.Show(a.written), cmd.CommandPath(), safeurl.Show(a.used), config.Variable(a.name), a.name)
+		case a.written != "" && config.Wanted(cmd.flagSet):
+			warnf(cmd, "%s names %s, but %s uses %s: here %s overrides the file, as --%s does",
+				file, safeurl.Show(a.written), cmd.path, safeurl.Show(a.used), config.Variable(a.name), a.name)
 		}
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
@@ -24,13 +23,12 @@ const (
 // addressesOf returns the log and the database on which a command would act. It runs only the checks of
 // the flags, and connects to nothing.
 func addressesOf(t *testing.T, path string, flags ...string) (log, db string) {
-	cmd, _, err := newRoot().Find(strings.Fields(path)[1:])
-	require.NoError(t, err)
+	cmd, _ := findCommand(t, strings.Fields(path)[1:]...)
 	cmd.SetErr(io.Discard)
 	require.NoError(t, cmd.ParseFlags(flags))
-	_ = cmd.PreRunE(cmd, nil) // other flags may be missing
+	_ = cmd.PreRunE(cmd.Command, nil) // other flags may be missing
 	if strings.Contains(cmd.Use, "FILE") && strings.HasPrefix(path, "waltz sink ") && cmd.Name() != "lint" {
-		s, err := loadSink(cmd, writeSink(t, t.TempDir(), "", ""))
+		s, err := loadSink(&cmd.invocation, writeSink(t, t.TempDir(), "", ""))
 		require.NoError(t, err)
 		return s.Log(), s.DB()
 	}
@@ -41,7 +39,7 @@ func addressesOf(t *testing.T, path string, flags ...string) (log, db string) {
 		return ""
 	}
 	if cmd.Flag("zk") != nil {
-		return metadataAddress(cmd), value("db")
+		return metadataAddress(&cmd.invocation), value("db")
 	}
 	return value("log"), value("db")
 }
@@ -63,7 +61,7 @@ func writeSink(t *testing.T, dir, log, db string) string {
 func TestEveryCommandTakesItsAddressesFromVariables(t *testing.T) {
 	t.Setenv("WALTZ_LOG", variableLog)
 	t.Setenv("WALTZ_DB", variableDB)
-	eachCommand(newRoot(), func(cmd *cobra.Command) {
+	eachCommand(newRoot(), func(cmd *command) {
 		path := cmd.CommandPath()
 		var wantLog, wantDB string
 		// These work without an address, and must go on doing the same. Benchmarks write too much.
@@ -110,17 +108,16 @@ func TestAVariableDoesNotChangeACommandLineThatIsComplete(t *testing.T) {
 	require.Empty(t, log)
 
 	file := writeSink(t, t.TempDir(), flagLog, flagDB)
-	sink, _, err := newRoot().Find([]string{"sink"})
-	require.NoError(t, err)
-	for _, cmd := range sink.Commands() {
+	sink, _ := findCommand(t, "sink")
+	for _, cmd := range sink.children {
 		if !strings.Contains(cmd.Use, "FILE") {
 			continue
 		}
 		var stderr strings.Builder
 		cmd.SetErr(&stderr)
 		require.NoError(t, cmd.ParseFlags(nil))
-		require.NoError(t, cmd.PreRunE(cmd, nil))
-		s, err := loadSink(cmd, file)
+		require.NoError(t, cmd.PreRunE(cmd.Command, nil))
+		s, err := loadSink(&cmd.invocation, file)
 		require.NoError(t, err)
 		if config.Wanted(cmd.Flags()) { // its variables have always been its flags
 			require.Equal(t, []string{variableLog, variableDB}, []string{s.Log(), s.DB()})
@@ -172,7 +169,7 @@ func TestARelativePathBeginsWhereItIsWritten(t *testing.T) {
 }
 
 func TestNoHelpTextHasTwoDefaults(t *testing.T) {
-	eachCommand(newRoot(), func(cmd *cobra.Command) {
+	eachCommand(newRoot(), func(cmd *command) {
 		require.NotRegexp(t, `\(default: .*\) \(default [^()]*\)\n`, help(t, cmd), cmd.CommandPath())
 	})
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"runtime"
 	"runtime/debug"
 
@@ -15,28 +16,28 @@ type versionResult struct {
 	Arch      string `json:"arch"`
 }
 
-func newVersion() *cobra.Command {
-	return &cobra.Command{
+func newVersion() *command {
+	return newCommand(runVersion, &cobra.Command{
 		Use:     "version",
 		Short:   "Print the version of this binary",
 		Example: "  waltz version --output json",
 		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return printObject(cmd, buildVersion())
-		},
-	}
+	})
+}
+
+func runVersion(_ context.Context, cmd *invocation, _ []string) error {
+	return printObject(cmd, buildVersion())
 }
 
 // addVersionFlag makes --version print what the command version prints. Cobra's own flag would
 // ignore --output.
-func addVersionFlag(root *cobra.Command) {
+func addVersionFlag(root *command) {
 	wanted := root.Flags().Bool("version", false, "print the version of this binary")
-	withoutFlag := root.RunE
-	root.RunE = func(cmd *cobra.Command, args []string) error {
+	root.run = func(_ context.Context, cmd *invocation, _ []string) error {
 		if *wanted {
 			return printObject(cmd, buildVersion())
 		}
-		return withoutFlag(cmd, args)
+		return root.Help()
 	}
 }
 

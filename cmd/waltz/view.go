@@ -2,13 +2,10 @@ package main
 
 import "github.com/spf13/cobra"
 
-func newView() *cobra.Command {
-	cmd := &cobra.Command{
+func newView() *command {
+	return newGroup(&cobra.Command{
 		Use:     "view",
 		Short:   "Check the database of a service, a sink or an applier against a log",
 		Example: "  waltz view check --db sqlite:///var/backups/seats.db --log waltz://127.0.0.1:7171",
-	}
-	asGroup(cmd)
-	cmd.AddCommand(newViewCheck())
-	return cmd
+	}, newViewCheck())
 }

@@ -1,11 +1,11 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -15,8 +15,14 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func newViewCheck() *cobra.Command {
-	cmd := &cobra.Command{
+type viewCheckFlags struct {
+	view    string
+	version int
+}
+
+func newViewCheck() *command {
+	var flags viewCheckFlags
+	cmd := newCommand(flags.run, &cobra.Command{
 		Use:   "check",
 		Short: "Say whether a copy of a view's database fits a log",
 		Long: `Say whether the views of a database can continue with a log, such as a copy of a database
@@ -36,12 +42,11 @@ The command compares high-water marks and stamps, and does not read the view's r
 		Example: `  waltz view check --db sqlite:///var/backups/seats.db --log waltz://127.0.0.1:7171
   waltz view check --db postgres://app@localhost/copy --view seats --version 2 --log waltz://127.0.0.1:7171`,
 		Args: cobra.NoArgs,
-		RunE: runViewCheck,
-	}
+	})
 	dbFlags(cmd)
 	logFlags(cmd)
-	cmd.Flags().String("view", "", "name of a service, a sink or an applier's view (default: all)")
-	cmd.Flags().Int("version", 0, "its version (default: all)")
+	cmd.Flags().StringVar(&flags.view, "view", "", "name of a service, a sink or an applier's view (default: all)")
+	cmd.Flags().IntVar(&flags.version, "version", 0, "its version (default: all)")
 	return cmd
 }
 
@@ -60,19 +65,15 @@ type partitionCheck struct {
 	Reason        string          `json:"reason,omitempty"` // why it does not fit
 }
 
-func runViewCheck(cmd *cobra.Command, _ []string) error {
-	f, err := format(cmd)
-	if err != nil {
-		return err
-	}
-	rows, err := rowsToCheck(cmd)
+func (flags *viewCheckFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
+	rows, err := flags.rowsToCheck(ctx, cmd)
 	if err != nil {
 		return err
 	}
 	var out viewCheck
-	err = onLog(cmd, func(c *waltz.Client) error {
+	err = onLog(ctx, cmd, func(c *waltz.Client) error {
 		for _, row := range rows {
-			check, err := checkRow(cmd, c, row)
+			check, err := checkRow(ctx, cmd, c, row)
 			if err != nil {
 				return err
 			}
@@ -85,10 +86,10 @@ func runViewCheck(cmd *cobra.Command, _ []string) error {
 	}
 	unfit := slices.IndexFunc(out.Partitions, func(p partitionCheck) bool { return p.Behind == nil })
 	out.Fits = unfit < 0
-	if f == "json" {
+	if cmd.wantsJSON() {
 		err = printObject(cmd, out)
 	} else {
-		err = out.print(cmd.OutOrStdout())
+		err = out.print(cmd.stdout)
 	}
 	if err == nil && !out.Fits {
 		err = fmt.Errorf("the database does not fit the log: %s", out.Partitions[unfit].Reason)
@@ -97,25 +98,23 @@ func runViewCheck(cmd *cobra.Command, _ []string) error {
 }
 
 // rowsToCheck returns the high-water marks that the flags select.
-func rowsToCheck(cmd *cobra.Command) ([]driver.Row, error) {
-	address := cmd.Flag("db").Value.String()
-	name := cmd.Flag("view").Value.String()
-	version, err := versionFlag(cmd)
+func (flags *viewCheckFlags) rowsToCheck(ctx context.Context, cmd *invocation) ([]driver.Row, error) {
+	err := checkVersion(cmd, flags.version)
 	if err == nil {
-		err = connectDB(cmd, address)
+		err = connectDB(ctx, cmd.stderr, cmd.db)
 	}
 	if err != nil {
 		return nil, err
 	}
-	rows, err := viewdb.Rows(cmd.Context(), address)
+	rows, err := viewdb.Rows(ctx, cmd.db)
 	if err != nil {
-		return nil, blameSchema(cmd.Context(), address, err)
+		return nil, blameSchema(ctx, cmd.db, err)
 	}
 	if len(rows) == 0 {
 		return nil, errors.New("the database has no view: check that the copy has Waltz's own tables, such as waltz_high_water_marks")
 	}
 	rows = slices.DeleteFunc(rows, func(r driver.Row) bool {
-		return name != "" && r.Name != name || version != 0 && r.Version != version
+		return flags.view != "" && r.Name != flags.view || flags.version != 0 && r.Version != flags.version
 	})
 	if len(rows) == 0 {
 		return nil, errors.New("the database has no such view: leave out --view and --version to see what it has")
@@ -124,8 +123,8 @@ func rowsToCheck(cmd *cobra.Command) ([]driver.Row, error) {
 }
 
 // checkRow returns an error only if there is no verdict.
-func checkRow(cmd *cobra.Command, c *waltz.Client, row driver.Row) (partitionCheck, error) {
-	ctx, cancel := withTimeout(cmd)
+func checkRow(ctx context.Context, cmd *invocation, c *waltz.Client, row driver.Row) (partitionCheck, error) {
+	ctx, cancel := cmd.withTimeout(ctx)
 	defer cancel()
 	out := partitionCheck{View: row.Name, Version: row.Version, Partition: row.Partition, HighWaterMark: row.HighWaterMark}
 	result := viewfit.Check(ctx, c, []driver.Row{row})[0]
@@ -142,7 +141,7 @@ func checkRow(cmd *cobra.Command, c *waltz.Client, row driver.Row) (partitionChe
 }
 
 func (out *viewCheck) print(to io.Writer) error {
-	w := tabwriter.NewWriter(to, 0, 0, 2, ' ', 0)
+	w := newTable(to)
 	fmt.Fprintln(w, "VIEW\tVERSION\tPARTITION\tTRANSACTIONS\tVERDICT\tBEHIND")
 	for _, p := range out.Partitions {
 		behind := "-"

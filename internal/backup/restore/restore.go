@@ -1,5 +1,5 @@
 // Package restore makes a new log from a backup. It speaks to the storages as a server does when it
-// opens a session, and needs no server.
+// opens a session, and needs no server. [NewPlan] decides what is restored, and [Run] writes it.
 //
 // An attempt takes these steps. It may be killed between any two of them, or within one:
 //

@@ -1,6 +1,6 @@
 // Package servicedb finds and removes the versions of services, for the command line. It starts from
 // the database that a service names, and also looks into the schemas, databases or files of the later
-// versions. It needs no program of the service.
+// versions. It needs no program of the service. It also moves fences, and retries dead letters.
 package servicedb
 
 import (

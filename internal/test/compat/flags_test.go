@@ -33,7 +33,7 @@ func TestCommandsAndFlags(t *testing.T) {
 }
 
 var (
-	commandList = regexp.MustCompile(`(?s)\nAvailable Commands:\n(.*?)\n\n`)
+	commandList = regexp.MustCompile(`\n(?:Available Commands|Commands .*):\n((?:  .*\n)+)`)
 	usageLine   = regexp.MustCompile(`\nUsage:\n  \w+((?: [a-z][a-z-]*)*)\s`)
 	flagLine    = regexp.MustCompile(`(?m)^ +(?:(-\w), )?(--[\w-]+)(?: (\w+))?  .*?(?: \(default ([^()]*)\))?$`)
 )
@@ -55,7 +55,7 @@ func helpPages(t *testing.T, program string, words ...string) map[string]string 
 	page, err := helpOf(t, program, words)
 	require.NoError(t, err)
 	pages := map[string]string{strings.Join(words, " "): page}
-	if list := commandList.FindStringSubmatch(page); list != nil {
+	for _, list := range commandList.FindAllStringSubmatch(page, -1) {
 		for line := range strings.Lines(list[1]) {
 			if name := strings.Fields(line)[0]; name != "help" {
 				for command, page := range helpPages(t, program, slices.Concat(words, []string{name})...) {

@@ -140,10 +140,10 @@ func trimmed(variables []string) (names []string) {
 }
 
 // Explain adds the place of a value to an error that begins with its flag, such as
-// "--metadata: ...", if the value is from the environment or from a file.
+// "--metadata: ...", if the value is from the environment or from a file. s may be nil.
 func (s *Settings) Explain(err error) error {
-	if err == nil {
-		return nil
+	if err == nil || s == nil {
+		return err
 	}
 	flag, is := strings.CutPrefix(err.Error(), "--")
 	if end := strings.IndexAny(flag, " :"); is && end > 0 {

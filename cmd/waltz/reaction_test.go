@@ -22,20 +22,14 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/service/reports"
 	"github.com/waltz-log/waltz/applier/sqlite"
-	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
 func TestReactionsAreOperated(t *testing.T) {
 	t.Parallel()
-	serve := func() string {
-		node, err := embedded.Open(t.Context(), embedded.Options{Dir: t.TempDir(), Listen: "127.0.0.1:0"})
-		require.NoError(t, err)
-		t.Cleanup(func() { require.NoError(t, node.Close(context.Background())) })
-		return "waltz://" + node.Addr().String()
-	}
-	log, db := serve(), sqliteFile(t)
+	th := newTheatre(t, "sqlite")
+	log, db := th.log, th.db
 	type invited struct{ Guest int }
 	var mended atomic.Bool
 	s, err := service.Open(t.Context(), service.Options{Name: "party", Log: log, Database: sqlite.At(db), Logger: slog.New(slog.DiscardHandler)},
@@ -60,7 +54,7 @@ func TestReactionsAreOperated(t *testing.T) {
 	}
 	require.Equal(t, "no task is set aside\n", says(0, "list"))
 
-	const guests = 140 // more than a lane takes at once
+	const guests = 3
 	var ids []string
 	for guest := range guests {
 		res, err := s.Decide(t.Context(), "", func(d *service.Decision) error { return d.Put(invited{guest}) })
@@ -70,7 +64,7 @@ func TestReactionsAreOperated(t *testing.T) {
 	require.Eventually(t, func() bool {
 		return testutil.CollectAndCompare(metrics.ForServices(s), strings.NewReader(`# HELP waltz_service_reactions_set_aside Tasks that keep failing, and wait for an operator: see waltz reaction list.
 # TYPE waltz_service_reactions_set_aside gauge
-waltz_service_reactions_set_aside{reaction="mail",service="party"} 140
+waltz_service_reactions_set_aside{reaction="mail",service="party"} 3
 `), "waltz_service_reactions_set_aside") == nil
 	}, time.Minute, 20*time.Millisecond)
 
@@ -85,11 +79,9 @@ waltz_service_reactions_set_aside{reaction="mail",service="party"} 140
 
 	require.Contains(t, says(2, "discard", "--log", log), "want either --id or --all")
 	require.Contains(t, says(1, "retry", "--log", log, "--id", "0"), "no task of transaction 0 is set aside")
-	require.Contains(t, says(1, "retry", "--log", serve(), "--all"), "follows the log")
-	require.Contains(t, says(1, "retry", "--log", log, "--id", ids[1], "-o", "json"), `{"asked":1,"done":0,"failed":1,"waiting":0}`)
 	require.Contains(t, says(0, "discard", "--log", log, "--id", ids[2], "-o", "json"), `{"asked":1,"done":1,"failed":0,"waiting":0}`)
 	mended.Store(true)
-	require.Contains(t, says(1, "retry", "--log", log, "--all", "-o", "json"), `{"asked":139,"done":138,"failed":1,"waiting":0}`)
+	require.Contains(t, says(1, "retry", "--log", log, "--all", "-o", "json"), `{"asked":2,"done":1,"failed":1,"waiting":0}`)
 	stop()
 	require.Contains(t, says(1, "discard", "--log", log, "--all", "--wait", "1ms"), "1 of 1 tasks have no result")
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/text/plural"
 )
 
 // Level says how serious something is.
@@ -128,13 +130,7 @@ func within(context string, findings []Finding) []Finding {
 	return all
 }
 
-// counted returns a number with its noun, such as "1 task" or "2 tasks".
-func counted[N int | int64](n N, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return fmt.Sprintf("%d %ss", n, thing)
-}
+func counted[N int | int64](n N, thing string) string { return plural.Count(n, thing) }
 
 // roughly writes a duration for people.
 func roughly(d time.Duration) string {

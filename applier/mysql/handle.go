@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/waltz-log/waltz/applier/internal/guard"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 var _, _ guard.DBTX = (*Tx)(nil), (*Snapshot)(nil)
@@ -77,5 +78,6 @@ func (s *Snapshot) PrepareContext(ctx context.Context, query string) (*sql.Stmt,
 
 // handle returns the handle for a handler or reader.
 func (c *conn) handle(told func()) *guard.Handle {
-	return guard.NewHandle(c.ctx, c.Conn, &guard.Guard{Text: guard.Verb, Told: told, One: true, Watched: true})
+	verb := func(query string) error { return guard.Verb(sqldialect.MySQL, query) }
+	return guard.NewHandle(c.ctx, c.Conn, &guard.Guard{Text: verb, Told: told, One: true, Watched: true})
 }

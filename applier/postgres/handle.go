@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/guard"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // dbtx is the interface that sqlc's generated code needs for pgx.
@@ -147,7 +148,7 @@ func (h *handle) text(query string) error {
 	if h.s.ready[query] != nil {
 		return nil
 	}
-	return guard.Verb(query)
+	return guard.Verb(sqldialect.PostgreSQL, query)
 }
 
 func (h *handle) queue(ctx context.Context, query string, args []any) error {
@@ -193,7 +194,7 @@ func (h *handle) query(ctx context.Context, query string, args []any) (pgx.Rows,
 	}
 	query, args, err := plain(ctx, query, args)
 	if err == nil {
-		err = guard.Verb(query)
+		err = guard.Verb(sqldialect.PostgreSQL, query)
 	}
 	if err != nil {
 		return failedRows(err), h.g.Fail(err)
@@ -236,7 +237,7 @@ func (h *handle) checkedBatch(ctx context.Context, b *pgx.Batch) (*pgx.Batch, er
 	for _, q := range b.QueuedQueries {
 		query, args, err := plain(ctx, q.SQL, q.Arguments)
 		if err == nil {
-			err = guard.Verb(query)
+			err = guard.Verb(sqldialect.PostgreSQL, query)
 		}
 		if err != nil {
 			return nil, err

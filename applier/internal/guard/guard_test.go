@@ -7,6 +7,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/test/sqlcases"
 )
 
 var (
@@ -49,7 +52,7 @@ func TestStatements(t *testing.T) {
 		"SELECT 1", "select 1;", " \n\t/* a ; b */ -- c ; d\n INSERT INTO t VALUES ('a;b', \"c;d\", `e;f`, [g;h])",
 		"UPDATE t SET a = 1 -- ; COMMIT", "UPDATE t SET a = 1; -- COMMIT", "DELETE FROM t /* ; */", "WITH x AS (SELECT 1) SELECT * FROM x",
 		"REPLACE INTO t VALUES (1)", "VALUES (1), (2)", "(SELECT 1)", "MERGE INTO t USING s ON true WHEN MATCHED THEN DELETE",
-		"SELECT 'it''s; fine'", "SELECT a - b / c FROM t", "# a comment of MySQL\nSELECT 1", "INSERT INTO commits VALUES (1)",
+		"SELECT 'it''s; fine'", "SELECT a - b / c FROM t", "INSERT INTO commits VALUES (1)",
 	} {
 		require.NoError(t, Statement(query), query)
 	}
@@ -61,11 +64,24 @@ func TestVerbs(t *testing.T) {
 		`UPDATE t SET a = 'it\'s; fine'`, `UPDATE t SET a = "\"; b"`, "UPDATE t SET a = 1 # it is; fine",
 		"SELECT $$a;b$$", "SELECT $x$ ' ; $x$", `SELECT E'\'; b'`, "SELECT ARRAY['a]', ';']", "-- name: Get :one\nSELECT 5--1;",
 	} {
-		require.NoError(t, Verb(query), query)
+		require.NoError(t, Verb(sqldialect.MySQL, query), query)
 	}
 	for _, query := range []string{"", "COMMIT", "/*!50000 COMMIT */", "-- x\nCREATE TABLE t (a int)", "SET autocommit = 1"} {
 		var escape *EscapeError
-		require.ErrorAs(t, Verb(query), &escape, query)
+		require.ErrorAs(t, Verb(sqldialect.MySQL, query), &escape, query)
+	}
+}
+
+func TestNoCommentOrQuoteHidesAStatement(t *testing.T) {
+	for _, d := range sqlcases.Dialects() {
+		for _, c := range sqlcases.Of(d) {
+			require.NoError(t, Verb(d, c.SQL()), "%s: %q", d, c.SQL())
+			require.ErrorContains(t, Verb(d, c.Gap+"COMMIT --\nSELECT"), "COMMIT is not allowed", "%s: %q", d, c.Gap)
+		}
+	}
+	for _, c := range sqlcases.Of(sqldialect.SQLite) {
+		require.NoError(t, Statement(c.SQL()+";"+c.Gap), "%q", c.SQL())
+		require.ErrorContains(t, Statement(c.SQL()+"; COMMIT"), "several statements", "%q", c.SQL())
 	}
 }
 
@@ -90,7 +106,7 @@ func FuzzStatement(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, query string) {
 		err := Statement(query)
-		if err == nil && !strings.ContainsAny(query, "'\"`[-/#") {
+		if err == nil && !strings.ContainsAny(query, "'\"`[-/\uFEFF") {
 			first, rest, _ := strings.Cut(query, ";")
 			if strings.Trim(rest, "; \t\r\n\f\v(") != "" || strings.Trim(first, " \t\r\n\f\v(") == "" {
 				t.Fatalf("%q was accepted", query)

@@ -2,6 +2,8 @@ package guard
 
 import (
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // allowed are the first words of statements that only read and write rows. All others
@@ -17,15 +19,15 @@ var allowed = map[string]bool{
 // rows. That is enough if the server accepts only one statement in a text, as MySQL
 // and PostgreSQL do. There, only the server knows for certain where a quoted text
 // ends.
-func Verb(query string) error {
-	s := scanner{text: query}
+func Verb(d sqldialect.Dialect, query string) error {
+	s := scanner{dialect: d, text: query}
 	return s.verb()
 }
 
 // Statement returns an error unless the text is exactly one statement that reads or
 // writes rows, in the syntax of SQLite. SQLite would execute several.
 func Statement(query string) error {
-	s := scanner{text: query}
+	s := scanner{dialect: sqldialect.SQLite, text: query}
 	if err := s.verb(); err != nil {
 		return err
 	}
@@ -52,9 +54,11 @@ func describe(word string) string {
 }
 
 // scanner finds the ends of statements. For that, it has to know quotes and comments.
+// It runs for every statement of a handler, so it reads less than package sqllex would.
 type scanner struct {
-	text string
-	at   int
+	dialect sqldialect.Dialect
+	text    string
+	at      int
 }
 
 // end skips separators, and reports whether nothing else follows.
@@ -73,42 +77,52 @@ func (s *scanner) end() bool {
 
 // space skips white space, comments and opening parentheses.
 func (s *scanner) space() {
-	for s.at < len(s.text) && (strings.IndexByte(" \t\r\n\f\v(", s.text[s.at]) >= 0 || s.comment()) {
-		if !s.skipComment() {
+	const byteOrderMark = "\uFEFF"
+	for s.at < len(s.text) {
+		switch {
+		case strings.IndexByte(" \t\r\n\f\v(", s.text[s.at]) >= 0:
 			s.at++
+		case s.dialect == sqldialect.SQLite && s.sees(byteOrderMark):
+			s.at += len(byteOrderMark)
+		case !s.skipComment():
+			return
 		}
 	}
 }
 
-func (s *scanner) comment() bool {
-	rest := s.text[s.at:]
-	return strings.HasPrefix(rest, "--") || strings.HasPrefix(rest, "/*") || strings.HasPrefix(rest, "#")
-}
+func (s *scanner) sees(prefix string) bool { return strings.HasPrefix(s.text[s.at:], prefix) }
 
 func (s *scanner) skipComment() bool {
-	rest := s.text[s.at:]
+	mysql := s.dialect == sqldialect.MySQL
+	postgres := s.dialect == sqldialect.PostgreSQL
 	switch {
-	case strings.HasPrefix(rest, "/*!"), strings.HasPrefix(rest, "/*M!"):
+	case mysql && (s.sees("/*!") || s.sees("/*M!")):
 		return false // not a comment: MySQL executes its content
-	case strings.HasPrefix(rest, "--"), strings.HasPrefix(rest, "#"):
-		s.past("\n", 1)
-	case strings.HasPrefix(rest, "/*"):
-		s.past("*/", 2)
+	case s.sees("--"), mysql && s.sees("#"):
+		for s.at < len(s.text) && s.text[s.at] != '\n' && (s.text[s.at] != '\r' || !postgres) {
+			s.at++
+		}
+	case s.sees("/*"):
+		s.at += 2
+		for depth := 1; depth > 0 && s.at < len(s.text); s.at++ {
+			if s.sees("*/") {
+				depth--
+				s.at++
+			} else if postgres && s.sees("/*") {
+				depth++
+				s.at++
+			}
+		}
 	default:
 		return false
 	}
 	return true
 }
 
-// past moves behind the next mark, or to the end if there is none. It begins to search
-// n bytes from here.
-func (s *scanner) past(mark string, n int) {
-	i := strings.Index(s.text[min(s.at+n, len(s.text)):], mark)
-	if i < 0 {
-		s.at = len(s.text)
-		return
-	}
-	s.at += n + i + len(mark)
+// skipQuoted moves from an opening quote behind the closing one, or to the end if there is none.
+func (s *scanner) skipQuoted(closing string) {
+	_, rest, _ := strings.Cut(s.text[s.at+1:], closing)
+	s.at = len(s.text) - len(rest)
 }
 
 func (s *scanner) word() string {
@@ -126,9 +140,9 @@ func (s *scanner) statement() {
 		case ';':
 			return
 		case '\'', '"', '`':
-			s.past(string(c), 1)
+			s.skipQuoted(string(c))
 		case '[':
-			s.past("]", 1)
+			s.skipQuoted("]")
 		case '-', '/':
 			if !s.skipComment() {
 				s.at++

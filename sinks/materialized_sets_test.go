@@ -159,6 +159,7 @@ func TestMaterializedViewsReadSyntaxAsTheDatabaseDoes(t *testing.T) {
 			`separated: SELECT g, group_concat(id ORDER BY id DESC SEPARATOR ') ') AS ids, group_concat(DISTINCT n ORDER BY n separator "\"") AS ns FROM items GROUP BY g`,
 		},
 		"postgres": {
+			"commented: SELECT id, n FROM items /* was: /* slow */ ORDER BY id; */ WHERE n > 0",
 			"merged: SELECT v / 2 AS half, w / 2 AS other FROM (SELECT n AS v, g AS w FROM items) a JOIN (SELECT round(price) AS v FROM parts) b USING (v) LEFT JOIN (SELECT ratio AS w FROM parts) c USING (w)",
 			`capitals: SELECT a."G" AS first, b.g AS second FROM (SELECT g AS "G" FROM totals) a NATURAL JOIN (SELECT g FROM tags) b`,
 			"derived: SELECT 1::int, CASE WHEN n > 0 THEN 1 ELSE g END, (SELECT max(n) FROM tags), EXISTS (SELECT FROM parts), nullif(n, 1)::text, trim(name) FROM items",

@@ -1,33 +1,21 @@
 package sqltree
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/sqlc-dev/oliphant/ast"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
 
-const (
-	// keywordCalls are ordinary functions elsewhere, and have a syntax of their own in PostgreSQL.
-	keywordCalls = `\b(?:current_date|current_time|current_timestamp|localtime|localtimestamp|isnull|json|json_array|json_arrayagg|json_object|json_value|time|timestamp)\(`
-	// separator ends the arguments of group_concat in MySQL.
-	separator = `\bseparator\b\s*(?:(?:'(?:[^'\\]|\\.)*')+|(?:"(?:[^"\\]|\\.)*")+|0x[0-9a-f]+)`
-	// units end an INTERVAL in MySQL.
-	units = `\b(?:(?:year|day|hour|minute|second)_\w+|year|quarter|month|week|day|hour|minute|second|microsecond)\b\(?`
-)
-
-// foreign matches texts, quoted names and comments, and what PostgreSQL spells otherwise.
 var (
-	foreign = [3]*regexp.Regexp{
-		sqldialect.SQLite: regexp.MustCompile(`(?is)'[^']*'|"[^"]*"|` + "`[^`]*`" + `|--[^\n]*|/\*.*?\*/|` + keywordCalls),
-		sqldialect.MySQL: regexp.MustCompile(`(?is)'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|` + "`[^`]*`" + `|(?:--\s|#)[^\n]*|/\*.*?\*/|--|\|\||&&|@|` +
-			separator + `|\bwith\s+rollup\b|\b(?:div|mod|regexp|rlike|interval)\s|` + units + `|` + keywordCalls),
-	}
-	afterAs = regexp.MustCompile(`(?i)\bas\s*$`)
-	// namesQuery matches what follows the name of a query of WITH.
-	namesQuery = regexp.MustCompile(`(?i)^\s*(?:as\b|\()`)
+	// keywordCalls are ordinary functions elsewhere, and have a syntax of their own in PostgreSQL.
+	keywordCalls = strings.Fields(`current_date current_time current_timestamp localtime localtimestamp isnull
+		json json_array json_arrayagg json_object json_value time timestamp`)
+	// units end an INTERVAL in MySQL.
+	units = strings.Fields(`year quarter month week day hour minute second microsecond year_month day_hour day_minute day_second
+		day_microsecond hour_minute hour_second hour_microsecond minute_second minute_microsecond second_microsecond`)
 	// signs stand for the operators that are words.
 	signs = map[string]byte{"div": '/', "mod": '/', "regexp": '~', "rlike": '~', "interval": '+'}
 )
@@ -38,49 +26,76 @@ func mask(d sqldialect.Dialect, sql string) string {
 	if d == sqldialect.PostgreSQL {
 		return sql
 	}
-	out, intervals := []byte(sql), 0
-	for _, m := range foreign[d].FindAllStringIndex(sql, -1) {
-		part, to := sql[m[0]:m[1]], out[m[0]:m[1]]
-		fill := func(edge, inner byte) {
-			for i := range to {
-				to[i] = inner
-			}
-			to[0], to[len(to)-1] = edge, edge
-		}
-		switch word := strings.ToLower(strings.TrimSpace(part)); {
-		case part[0] == '`':
-			to[0], to[len(to)-1] = '"', '"'
-		case isLetter(part[0]) && strings.HasSuffix(part, "("):
+	out := []byte(strings.ReplaceAll(sql, "\uFEFF", "   ")) // between tokens, a byte order mark is white space
+	for t := range sqllex.All(d, sql) {
+		to := out[t.Start:t.End()]
+		copy(to, t.Text)
+		switch {
+		case t.Unterminated:
+			refuse(t.Start, "this string, name or comment is unterminated: close it")
+		case t.Kind == sqllex.Executable:
+			refuse(t.Start, "MySQL executes this comment: write its content without it")
+		case t.Kind == sqllex.Comment:
+			fill(to, ' ', ' ')
+		case t.Text[0] == '`':
+			copy(to, strings.ReplaceAll(t.Text, "`", `"`))
+		case t.Is(keywordCalls...) && strings.HasPrefix(sql[t.End():], "("):
 			to[0] = '_'
-		case d == sqldialect.SQLite, part[0] == '"' && afterAs.MatchString(sql[max(0, m[0]-20):m[0]]):
-		case part[0] == '"', part[0] == '\'' && strings.Contains(part, `\`):
-			fill('\'', '_')
-		case part[0] == '\'':
-		case part == "||", part == "&&":
-			refuse(m[0], "what %s means depends on the server's sql_mode: write concat(), OR or AND", part)
-		case part == "--":
-			refuse(m[0], "MySQL takes -- without a space for two minus signs: put a space behind it, or between them")
-		case part == "@":
-			refuse(m[0], "a variable can change while the tables don't: write its value")
-		case strings.HasPrefix(part, "/*!"), strings.HasPrefix(part, "/*M!"):
-			refuse(m[0], "MySQL executes this comment: write its content without it")
-		case strings.HasPrefix(word, "with"): // WITH ROLLUP becomes one more element of GROUP BY
-			if !namesQuery.MatchString(sql[m[1]:]) {
-				copy(to, ",   ")
-			}
-		case signs[word] != 0:
-			if fill(' ', ' '); word == "interval" {
-				intervals++
-			}
-			to[0] = signs[word]
-		case !isLetter(part[0]), strings.HasPrefix(word, "separator"): // a comment, or see [source.separator]
-			fill(' ', ' ')
-		case intervals > 0 && sql[m[0]-1] != '.': // INTERVAL 1 DAY becomes + 1 ::_
-			fill('_', '_')
-			to[0], to[1], intervals = ':', ':', intervals-1
 		}
 	}
+	if d == sqldialect.MySQL {
+		maskMySQL(out, sql)
+	}
 	return string(out)
+}
+
+// maskMySQL overwrites in out what only MySQL has.
+func maskMySQL(out []byte, sql string) {
+	tokens := sqllex.Scan(sqldialect.MySQL, sql)
+	intervals := 0 // that still lack their unit
+	for i, t := range tokens {
+		to := out[t.Start:t.End()]
+		before, next := tokens.At(i-1), tokens.At(i+1)
+		switch sign := signs[strings.ToLower(t.Text)]; {
+		case isSeparator(t, next), isSeparator(before, t):
+			fill(to, ' ', ' ')
+		case t.Text[0] == '"' && !before.Is("as"), t.Text[0] == '\'' && strings.Contains(t.Text, `\`):
+			fill(to, '\'', '_')
+		case t.Is("||", "&&"):
+			refuse(t.Start, "what %s means depends on the server's sql_mode: write concat(), OR or AND", t.Text)
+		case strings.HasPrefix(sql[t.Start:], "--"):
+			refuse(t.Start, "MySQL takes -- without a space for two minus signs: put a space behind it, or between them")
+		case t.Is("@"):
+			refuse(t.Start, "a variable can change while the tables don't: write its value")
+		case t.Is("with") && next.Is("rollup") && !tokens.At(i+2).Is("as", "("): // becomes one more element of GROUP BY
+			copy(to, ",   ")
+		case sign != 0 && next.Start > t.End() && !before.Is("."):
+			fill(to, ' ', ' ')
+			to[0] = sign
+			if t.Is("interval") {
+				intervals++
+			}
+		case t.Is(units...) && strings.HasPrefix(sql[t.End():], "("):
+			to[0] = '_'
+		case t.Is(units...) && intervals > 0 && !before.Is("."): // INTERVAL 1 DAY becomes + 1 ::_
+			fill(to, '_', '_')
+			copy(to, "::")
+			intervals--
+		}
+	}
+}
+
+func fill(token []byte, edge, inner byte) {
+	for i := range token {
+		token[i] = inner
+	}
+	token[0] = edge
+	token[len(token)-1] = edge
+}
+
+// isSeparator reports whether two tokens are the clause that ends the arguments of group_concat.
+func isSeparator(keyword, value sqllex.Token) bool {
+	return keyword.Is("separator") && (value.Kind == sqllex.String || value.Kind == sqllex.Number)
 }
 
 // separator returns the SEPARATOR clause of a call, or "". It has no tokens, because [mask] hides it.
@@ -92,10 +107,9 @@ func (s *source) separator(call *ast.FuncCall) string {
 	for depth := 1; depth > 0 && end < len(s.tokens)-1; depth += nesting[s.word(end)] {
 		end++
 	}
-	for _, part := range foreign[sqldialect.MySQL].FindAllString(s.sql[s.tokens[end-1].End:s.tokens[end].Start], -1) {
-		if isLetter(part[0]) {
-			return " " + part
-		}
+	hidden := s.sql[s.tokens[end-1].End:s.tokens[end].Start]
+	if clause := sqllex.Scan(s.dialect, hidden); len(clause) > 1 {
+		return " " + hidden[clause[0].Start:clause[1].End()]
 	}
 	return ""
 }

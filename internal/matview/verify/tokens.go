@@ -18,28 +18,61 @@ type token struct {
 // tokens is a piece of SQL. The database has accepted it, so it is not checked again.
 type tokens []*token
 
-const word = `[\w$\x{80}-\x{10FFFF}]+`
+const (
+	word    = `[\w$\x{80}-\x{10FFFF}]+`
+	escaped = `(?:'(?:[^'\\]|\\.)*')+`
+)
 
+// The compiler reads SQL with package sqllex. These patterns are independent, so that they don't repeat its mistakes.
 var (
 	spaces = [3]*regexp.Regexp{
-		sqldialect.SQLite:     regexp.MustCompile(`^(?s:\s|--[^\n]*|/\*.*?\*/)*`),
-		sqldialect.PostgreSQL: regexp.MustCompile(`^(?s:\s|--[^\n]*|/\*.*?\*/)*`),
-		sqldialect.MySQL:      regexp.MustCompile(`^(?s:\s|--(?:[ \t][^\n]*|\r?\n)|#[^\n]*|/\*.*?\*/)*`),
+		sqldialect.SQLite:     regexp.MustCompile(`^(?s:[\s\x{FEFF}]|--[^\n]*|/\*.*?(?:\*/|$))*`),
+		sqldialect.PostgreSQL: regexp.MustCompile(`^(?:[\s\v]|--[^\r\n]*)*`),
+		sqldialect.MySQL:      regexp.MustCompile(`^(?s:[\s\v]|--(?:\n|$|[\x00- \x7f][^\n]*)|#[^\n]*|/\*.*?\*/)*`),
 	}
 	lexemes = [3]*regexp.Regexp{
-		sqldialect.SQLite:     regexp.MustCompile(`^(?s:(?:'[^']*')+|(?:"[^"]*")+|(?:\x60[^\x60]*\x60)+|` + word + `|.)`),
-		sqldialect.PostgreSQL: regexp.MustCompile(`^(?s:[eE](?:'(?:[^'\\]|\\.)*')+|(?:'[^']*')+|(?:"[^"]*")+|\$\w*\$.*?\$\w*\$|` + word + `|.)`),
-		sqldialect.MySQL:      regexp.MustCompile(`^(?s:(?:'(?:[^'\\]|\\.)*')+|(?:"(?:[^"\\]|\\.)*")+|(?:\x60[^\x60]*\x60)+|` + word + `|.)`),
+		sqldialect.SQLite:     regexp.MustCompile(`^(?s:(?:'[^']*')+|(?:"[^"]*")+|(?:\x60[^\x60]*\x60)+|\[[^]]*]|` + word + `|.)`),
+		sqldialect.PostgreSQL: regexp.MustCompile(`^(?s:[eE]` + escaped + `(?:\s+` + escaped + `)*|(?:[uU]&)?(?:(?:'[^']*')+|(?:"[^"]*")+)|` + word + `|.)`),
+		sqldialect.MySQL:      regexp.MustCompile(`^(?s:` + escaped + `|(?:"(?:[^"\\]|\\.)*")+|(?:\x60[^\x60]*\x60)+|` + word + `|.)`),
 	}
-	identifier = regexp.MustCompile(`^["\x60\pL_]`)
-	closing    = map[string]string{"(": ")", "[": "]"}
+	dollarTag   = regexp.MustCompile(`^\$[\w\x{80}-\x{10FFFF}]*\$`)
+	commentEdge = regexp.MustCompile(`/\*|\*/|$`)
+	identifier  = regexp.MustCompile(`^(?:["\x60\pL_]|\[.)`)
+	closing     = map[string]string{"(": ")", "[": "]"}
 )
+
+// leadingSpace returns the white space and the comments at the start of some SQL.
+func leadingSpace(d sqldialect.Dialect, sql string) string {
+	n := len(spaces[d].FindString(sql))
+	// Only PostgreSQL's block comments are left here. They nest, which no pattern can match.
+	for depth := 0; n < len(sql) && (depth > 0 || strings.HasPrefix(sql[n:], "/*")); {
+		n += commentEdge.FindStringIndex(sql[n:])[1]
+		if strings.HasSuffix(sql[:n], "/*") {
+			depth++
+		} else {
+			depth--
+		}
+		if depth == 0 {
+			n += len(spaces[d].FindString(sql[n:]))
+		}
+	}
+	return sql[:n]
+}
+
+// leadingLexeme returns the word, string or sign at the start of some SQL.
+func leadingLexeme(d sqldialect.Dialect, sql string) string {
+	if tag := dollarTag.FindString(sql); tag != "" && d == sqldialect.PostgreSQL {
+		_, rest, _ := strings.Cut(sql[len(tag):], tag)
+		return sql[:len(sql)-len(rest)]
+	}
+	return lexemes[d].FindString(sql)
+}
 
 func lex(d sqldialect.Dialect, sql string) tokens {
 	open := []*token{{}}
 	for {
-		t := &token{before: spaces[d].FindString(sql)}
-		t.text = lexemes[d].FindString(sql[len(t.before):])
+		t := &token{before: leadingSpace(d, sql)}
+		t.text = leadingLexeme(d, sql[len(t.before):])
 		sql = sql[len(t.before)+len(t.text):]
 		last := open[len(open)-1]
 		switch t.text {
@@ -122,4 +155,4 @@ func (ts tokens) isQuery() bool {
 }
 
 // folded returns a name in the form in which it is compared.
-func folded(name string) string { return strings.ToLower(strings.Trim(name, "\"`")) }
+func folded(name string) string { return strings.ToLower(strings.Trim(name, "\"`[]")) }

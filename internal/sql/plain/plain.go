@@ -3,12 +3,12 @@
 package plain
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
 
 // View is a name for a query.
@@ -54,9 +54,7 @@ func AsNumber(d sqldialect.Dialect, column string, t *schema.Type) string {
 
 // Mentions reports whether the SQL of a view has a name as a word. If not, it does not read that view.
 func (v View) Mentions(name string) bool {
-	return slices.Contains(strings.FieldsFunc(strings.ToLower(v.SQL), func(r rune) bool {
-		return r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z')
-	}), name)
+	return slices.Contains(sqllex.Words(v.SQL), name)
 }
 
 // Reads returns those of some views that a view may read, directly or through others, in their order.
@@ -79,24 +77,34 @@ func Bind(d sqldialect.Dialect, schema string, with []View, v View) string {
 	if len(with) == 0 {
 		return query
 	}
-	code := blanked(d, query)
-	own := firstWith.FindStringIndex(code)
+	tokens := sqllex.Scan(d, query)
 	switch {
-	case own == nil:
+	case !tokens.At(0).Is("with"):
 		return "WITH " + clauses(d, schema, with) + " " + query
-	case len(undefined(code, with)) == len(with):
-		return query[:own[1]] + " " + clauses(d, schema, with) + ", " + query[own[1]:]
+	case len(undefined(tokens, with)) == len(with):
+		at := tokens[0].End()
+		if tokens.At(1).Is("recursive") {
+			at = tokens[1].End()
+		}
+		return query[:at] + " " + clauses(d, schema, with) + ", " + query[at:]
 	}
 	// One clause can't have a name twice.
 	return "WITH " + clauses(d, schema, with) + ", waltz_query AS (" + query + "\n) SELECT * FROM waltz_query"
 }
 
 // undefined returns those views whose names no WITH clause in some SQL defines.
-func undefined(code string, views []View) []View {
-	own := withName.FindAllStringSubmatch(code, -1)
-	return slices.DeleteFunc(slices.Clone(views), func(v View) bool {
-		return slices.ContainsFunc(own, func(match []string) bool { return strings.EqualFold(v.Name, match[1]) })
-	})
+func undefined(tokens sqllex.Tokens, views []View) []View {
+	views = slices.Clone(views)
+	for i, name := range tokens {
+		rest := tokens[i+1:]
+		if rest.Take("(") { // the names of the columns
+			_, rest = rest.Cut(")")
+		}
+		if rest.Take("as", "(") || rest.Take("as", "materialized", "(") || rest.Take("as", "not", "materialized", "(") {
+			views = slices.DeleteFunc(views, func(v View) bool { return strings.EqualFold(v.Name, name.Content()) })
+		}
+	}
+	return views
 }
 
 // clauses returns views as the parts of a WITH clause.
@@ -108,25 +116,22 @@ func clauses(d sqldialect.Dialect, schema string, views []View) string {
 	return strings.Join(all, ", ")
 }
 
-var (
-	innerWith = regexp.MustCompile(`(?i)\(\s*with\s+(?:recursive\s+)?`)
-	firstWith = regexp.MustCompile(`(?i)^\s*with\b(?:\s+recursive\b)?`)
-	withName  = regexp.MustCompile(`(?i)(\w+)["\x60]?\s*(?:\([^()]*\))?\s*\bas\s*(?:not\s+)?(?:materialized\s*)?\(`)
-)
-
 // within returns the query of a view for a place where a WITH clause has defined some views. In MariaDB,
 // the WITH clause of a subquery does not see them, so it gets a copy.
 func within(d sqldialect.Dialect, schema string, with []View, v View) string {
 	query := unqualified(d, v.SQL, schema, with)
-	code := blanked(d, query)
-	places := innerWith.FindAllStringIndex(code, -1)
-	if d != sqldialect.MySQL || places == nil {
+	if d != sqldialect.MySQL {
 		return query
 	}
-	with = undefined(code, v.Reads(with))
-	for _, at := range slices.Backward(places) {
-		if len(with) > 0 {
-			query = query[:at[1]] + clauses(d, schema, with) + ", " + query[at[1]:]
+	tokens := sqllex.Scan(d, query)
+	for i := range slices.Backward(tokens) {
+		rest := tokens[i:]
+		if !rest.Take("(", "with") {
+			continue
+		}
+		rest.Skip("recursive")
+		if read := undefined(tokens, v.Reads(with)); len(read) > 0 && len(rest) > 0 {
+			query = query[:rest[0].Start] + clauses(d, schema, read) + ", " + query[rest[0].Start:]
 		}
 	}
 	return query
@@ -135,56 +140,42 @@ func within(d sqldialect.Dialect, schema string, with []View, v View) string {
 // unqualified returns the first statement of some SQL, without the schema before the names of
 // some views. Where such a name alone would mean a query of WITH, the view's SQL takes its place.
 func unqualified(d sqldialect.Dialect, query, schema string, views []View) string {
-	code := blanked(d, query)
-	if end := strings.IndexByte(code, ';'); end >= 0 {
-		query, code = query[:end], code[:end]
-	}
-	if schema == "" {
+	query, tokens := firstStatement(d, query)
+	// In totals.totals, the schema can't be told from a table.
+	if schema == "" || slices.ContainsFunc(views, func(v View) bool { return v.Name == schema }) {
 		return query
 	}
-	const quote = "[`\"]?"
-	qualified := regexp.MustCompile(`(?i)(?:^|[^\w.])(` + quote + regexp.QuoteMeta(schema) + quote + `\s*\.\s*)` + quote + `(\w+)` + quote)
-	var names []string
-	for _, v := range views {
-		names = append(names, v.Name)
-	}
-	free := undefined(code, views)
-	for _, m := range slices.Backward(qualified.FindAllStringSubmatchIndex(code, -1)) {
-		i := slices.Index(names, strings.ToLower(code[m[4]:m[5]]))
-		rest := code[m[1]:]
-		switch {
+	free := undefined(tokens, views)
+	for at, qualifier := range slices.Backward(tokens) {
+		if !tokens.At(at+1).Is(".") || tokens.At(at-1).Is(".") || !strings.EqualFold(qualifier.Content(), schema) {
+			continue
+		}
+		name := tokens.At(at + 2)
+		next := tokens.At(at + 3)
+		switch i := slices.IndexFunc(views, func(v View) bool { return v.Name == strings.ToLower(name.Content()) }); {
 		case i < 0:
-		case slices.Contains(names, schema): // in totals.totals, it can't be told from a table
-		case slices.Contains(free, views[i]), strings.HasPrefix(strings.TrimSpace(rest), "."):
-			query = query[:m[2]] + query[m[3]:]
+		case slices.Contains(free, views[i]), next.Is("."):
+			query = query[:qualifier.Start] + query[name.Start:]
 		default:
 			table := "(" + Bind(d, schema, views[i].Reads(views[:i]), views[i]) + "\n)"
-			if noAlias.MatchString(rest) {
-				table += " AS " + d.Quote(names[i])
+			if next.Kind == sqllex.None || next.Is(noAlias...) {
+				table += " AS " + d.Quote(views[i].Name)
 			}
-			query = query[:m[2]] + table + query[m[1]:]
+			query = query[:qualifier.Start] + table + query[name.End():]
 		}
 	}
 	return query
 }
 
-// noAlias matches what follows a table in FROM that has no alias.
-var noAlias = regexp.MustCompile(`(?i)^\s*(?:$|[,)]|(?:cross|except|fetch|full|group|having|inner|intersect|join|left|` +
-	`limit|natural|offset|on|order|right|straight_join|union|using|where|window)\b)`)
+// noAlias is what may follow a table in FROM that has no alias.
+var noAlias = strings.Fields(`, ) cross except fetch full group having inner intersect join left
+	limit natural offset on order right straight_join union using where window`)
 
-// notCode matches texts, comments and quoted names.
-var notCode = [3]*regexp.Regexp{
-	regexp.MustCompile(`(?s)'[^']*'|"[^"]*"|` + "`[^`]*`" + `|--[^\n]*|/\*.*?\*/`),
-	regexp.MustCompile(`(?s)\b[eE]'(?:[^'\\]|\\.|'')*'|'[^']*'|"[^"]*"|\$\w*\$.*?\$\w*\$|--[^\n]*|/\*.*?\*/`),
-	regexp.MustCompile(`(?s)'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|` + "`[^`]*`" + `|(?:--\s|#)[^\n]*|/\*.*?\*/`),
-}
-
-// blanked returns SQL with spaces in the place of its texts and comments, and of semicolons in names.
-func blanked(d sqldialect.Dialect, query string) string {
-	return notCode[d].ReplaceAllStringFunc(query, func(part string) string {
-		if part[0] == '"' || part[0] == '`' {
-			return strings.ReplaceAll(part, ";", " ")
-		}
-		return strings.Repeat(" ", len(part))
-	})
+// firstStatement cuts some SQL at its first semicolon, even within parentheses.
+func firstStatement(d sqldialect.Dialect, sql string) (string, sqllex.Tokens) {
+	tokens := sqllex.Scan(d, sql)
+	if end := slices.IndexFunc(tokens, func(t sqllex.Token) bool { return t.Is(";") }); end >= 0 {
+		return sql[:tokens[end].Start], tokens[:end]
+	}
+	return sql, tokens
 }

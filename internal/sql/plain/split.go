@@ -1,10 +1,10 @@
 package plain
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
 
 // Clauses are the outermost clauses of a query, as they are written, without comments.
@@ -15,84 +15,54 @@ type Clauses struct {
 	Limited bool     // LIMIT, OFFSET or FETCH follows Order
 }
 
-var (
-	selectWord = regexp.MustCompile(`(?i)\bselect\b(?:\s+(?:distinct|all)\b(?:\s*on\s*\(_*\))?)?`)
-	fromWord   = regexp.MustCompile(`(?i)\bdistinct\s+from\b|\b(from|union|intersect|except)\b`)
-	orderWords = regexp.MustCompile(`(?i)\border\s+by\b`)
-	limitWord  = regexp.MustCompile(`(?i)[^\s,.]\s*\b(limit|offset|fetch)\b`)
-)
-
 // Split finds the clauses of a query that the database has accepted. It works for any dialect, because it
 // knows only strings, parentheses and a few keywords.
 func Split(d sqldialect.Dialect, query string) Clauses {
-	query, top := outermost(d, query)
+	for t := range sqllex.All(d, query) {
+		if t.IsComment() {
+			query = query[:t.Start] + strings.Repeat(" ", len(t.Text)) + query[t.End():]
+		}
+	}
+	_, tokens := firstStatement(d, query)
 	var c Clauses
-	end := len(top)
-	if order := orderWords.FindStringIndex(top); order != nil {
-		end = order[0]
-		tail := len(top)
-		if at := limitWord.FindStringSubmatchIndex(top[order[1]:]); at != nil {
-			c.Limited = true
-			tail = order[1] + at[2]
-		}
-		c.Order = list(query[order[1]:tail], top[order[1]:tail])
+	tokens, order := tokens.Cut("order")
+	if order.Take("by") {
+		end := clauseStart(order, ",", "limit", "offset", "fetch")
+		c.Order = list(query, order[:end])
+		c.Limited = end < len(order)
 	}
-	first := selectWord.FindStringIndex(top[:end])
-	if first == nil {
-		return c
+	_, tokens = tokens.Cut("select")
+	tokens.Skip("distinct", "all")
+	if tokens.Take("on", "(") {
+		_, tokens = tokens.Cut(")")
 	}
-	from := end
-	for _, at := range fromWord.FindAllStringSubmatchIndex(top[:end], -1) {
-		if at[2] >= first[1] {
-			from = at[2]
-			break
-		}
-	}
-	c.Outputs = list(query[first[1]:from], top[first[1]:from])
-	c.From = strings.TrimSpace(query[from:end])
+	from := clauseStart(tokens, "distinct", "from", "union", "intersect", "except")
+	c.Outputs = list(query, tokens[:from])
+	c.From = text(query, tokens[from:])
 	return c
 }
 
-// outermost returns the first statement without its comments, and a copy of the same length that has
-// underscores for its strings, its quoted names, and all that is within parentheses or brackets.
-func outermost(d sqldialect.Dialect, query string) (statement, top string) {
-	text, masked := []byte(query), []byte(query)
-	for _, at := range notCode[d].FindAllStringIndex(query, -1) {
-		comment := strings.IndexByte("-/#", query[at[0]]) >= 0
-		for i := at[0]; i < at[1]; i++ {
-			switch {
-			case comment:
-				text[i], masked[i] = ' ', ' '
-			case i == at[0] || i == at[1]-1:
-				masked[i] = '\'' // ends a keyword, as a quote does
-			default:
-				masked[i] = '_'
-			}
-		}
+// clauseStart returns the index of the keyword that ends a list, or else len(tokens). At the start of the list
+// and after the token notAfter, a keyword is part of an expression.
+func clauseStart(tokens sqllex.Tokens, notAfter string, keywords ...string) int {
+	i := tokens.Index(keywords...)
+	for i < len(tokens) && (i == 0 || tokens[i-1].Is(notAfter)) {
+		i += 1 + tokens[i+1:].Index(keywords...)
 	}
-	depth := 0
-	for i, b := range masked {
-		if b == ';' {
-			return string(text[:i]), string(masked[:i])
-		}
-		if b == ')' || b == ']' {
-			depth--
-		}
-		if depth > 0 {
-			masked[i] = '_'
-		}
-		if b == '(' || b == '[' {
-			depth++
-		}
-	}
-	return string(text), string(masked)
+	return i
 }
 
-// list splits text where top has commas.
-func list(text, top string) (all []string) {
-	for part := range strings.SplitSeq(top, ",") {
-		all = append(all, strings.TrimSpace(text[:len(part)]))
-		text = text[min(len(part)+1, len(text)):]
+func list(query string, tokens sqllex.Tokens) (all []string) {
+	for _, element := range tokens.Split(",") {
+		all = append(all, text(query, element))
 	}
 	return all
+}
+
+// text returns the part of a query that some tokens cover.
+func text(query string, tokens sqllex.Tokens) string {
+	if len(tokens) == 0 {
+		return ""
+	}
+	return query[tokens[0].Start:tokens[len(tokens)-1].End()]
 }

@@ -54,7 +54,7 @@ func (ts Tokens) Index(words ...string) int {
 	depth := 0
 	for i, t := range ts {
 		switch {
-		case depth == 0 && t.Is(words...) && !ts.At(i-1).Is("."):
+		case depth == 0 && t.Is(words...) && (t.Kind == Symbol || !ts.At(i-1).Is(".")):
 			return i
 		case t.Is("(", "["):
 			depth++

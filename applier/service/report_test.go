@@ -465,7 +465,7 @@ func TestOwnSQLBesideReports(t *testing.T) {
 		}
 		own := service.On("bill_set", func(ctx context.Context, tx service.Tx, b billSet) error {
 			if b.Bill.Cents == 13 {
-				return tx.Exec(ctx, "UPDATE bills SET cents = cents + 1000")
+				return tx.Exec(ctx, "UPDATE /* a fee */ bills SET cents = cents + 1000")
 			}
 			return tx.Exec(ctx, "INSERT INTO audit SELECT "+setting+" FROM bills WHERE number = 1")
 		}, service.ChangesNothing[billSet]())

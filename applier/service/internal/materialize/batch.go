@@ -86,7 +86,7 @@ func (b *batchRun) run(ctx context.Context) error {
 		return err
 	}
 	if slices.ContainsFunc(b.batch, func(t *model.Transaction) bool { return t.Kind != nil && t.Kind.Apply != nil }) {
-		b.own = &ownSQL{SQL: b.tx.SQL, reads: program.Reads}
+		b.own = &ownSQL{SQL: b.tx.SQL, dialect: b.Dialect, reads: program.Reads}
 	}
 	changes, err := b.changes(program)
 	if err != nil {

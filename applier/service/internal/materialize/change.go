@@ -15,6 +15,8 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
@@ -123,7 +125,7 @@ func (k *keeper) claim(ctx context.Context) (*fill.Job, error) {
 func (k *keeper) needsJob(ctx context.Context) (needs bool, _ error) {
 	for table := range k.plan.Reads {
 		quoted := k.Dialect.Quote(table)
-		if slices.ContainsFunc(k.Program.Reports, func(r *model.Report) bool { return inString(r.Query.SQL(), quoted) }) {
+		if slices.ContainsFunc(k.Program.Reports, func(r *model.Report) bool { return inString(k.Dialect, r.Query.SQL(), quoted) }) {
 			return false, nil
 		}
 		var some int
@@ -135,17 +137,11 @@ func (k *keeper) needsJob(ctx context.Context) (needs bool, _ error) {
 	return needs, nil
 }
 
-// inString reports whether some SQL may have a quoted name within a string.
-func inString(sql, quoted string) bool {
-	if strings.ContainsAny(sql, `$\`) { // other forms of strings
-		return strings.Contains(sql, quoted)
-	}
-	for i, part := range strings.Split(sql, "'") {
-		if i%2 == 1 && strings.Contains(part, quoted) {
-			return true
-		}
-	}
-	return false
+// inString reports whether some SQL has a quoted name within a string.
+func inString(d sqldialect.Dialect, sql, quoted string) bool {
+	return slices.ContainsFunc(sqllex.Scan(d, sql), func(t sqllex.Token) bool {
+		return t.Kind == sqllex.String && strings.Contains(t.Text, quoted)
+	})
 }
 
 // published reports whether the SQL views are known to be those of the program.

@@ -2,28 +2,24 @@ package materialize
 
 import (
 	"context"
-	"regexp"
-	"strings"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
-// ownSQL is the handle for the application's own SQL. That must not write the tables that Waltz keeps.
-// If it writes one that reports read all the same, they don't know which rows have changed.
+// ownSQL is the handle for the application's own SQL, which must not write the tables that Waltz keeps.
+// The handle notices such writes, because the reports can't know which rows have changed.
 type ownSQL struct {
 	model.SQL
-	reads   map[string][]string // by table
+	dialect sqldialect.Dialect
+	reads   map[string][]string // by table: the columns that reports read
 	written string              // one of these tables
 }
 
-// target finds the table that a statement writes.
-var target = regexp.MustCompile(`(?i)\b(?:into|update(?:\s+or\s+\w+)?|delete\s+from)\s+(?:only\s+|ignore\s+)?(?:[^\s.(]+\.)?["\x60]?(\w+)`)
-
 func (o *ownSQL) note(query string) {
-	for _, match := range target.FindAllStringSubmatch(query, -1) {
-		table := strings.ToLower(match[1])
-		if _, read := o.reads[table]; read {
-			o.written = table
+	for name, columns := range o.reads {
+		if (readTable{o.dialect, name, columns}).writtenBy(query) {
+			o.written = name
 		}
 	}
 }

@@ -146,15 +146,29 @@ func TestRenamesAreNoticedAtTheStart(t *testing.T) {
 	require.ErrorContains(t, rebuilt.ends(), `does not know the field "Amount"`)
 }
 
-func TestARenameIsNoticedIfTheTableNeedsQuotes(t *testing.T) {
-	for _, table := range []string{"order", "order lines"} {
-		s := onSQLite(t, 1).tables(`CREATE TABLE IF NOT EXISTS "` + table + `" (n INTEGER)`)
-		insert := service.On("funded", func(ctx context.Context, tx service.Tx, _ funded) error {
-			return tx.Exec(ctx, `INSERT INTO "`+table+`" VALUES (1)`)
-		}, service.ChangesNothing[funded]())
-		s.after([]service.Event{insert}, funded{"a", 1})
-		s.named("test-v2").refuses(`the table `+table+` belongs to the service "test"`, insert)
+func TestARenameIsNoticedHoweverTheTableIsCreated(t *testing.T) {
+	type creation struct{ table, statement string }
+	creations := map[string][]creation{
+		"sqlite": {
+			{`"order"`, `CREATE TABLE IF NOT EXISTS "order" (n int)`},
+			{`"order lines"`, `CREATE TABLE IF NOT EXISTS 'order lines' (n int)`},
+		},
+		"postgresql": {
+			{"books.entries", `CREATE SCHEMA IF NOT EXISTS books; CREATE TABLE IF NOT EXISTS books.entries (n int)`},
+			{"entries", `DO $$ BEGIN EXECUTE format('CREATE TABLE IF NOT EXISTS %I (n int)', 'entries'); END $$`},
+		},
+		"mariadb": {{"entries", "/*!50000 CREATE TABLE IF NOT EXISTS entries (n int) */"}},
 	}
+	onEachSystem(t, 1, func(_ *testing.T, s site) {
+		for _, c := range creations[s.system] {
+			s := s.emptied().tables(c.statement)
+			insert := service.On("funded", func(ctx context.Context, tx service.Tx, _ funded) error {
+				return tx.Exec(ctx, "INSERT INTO "+c.table+" VALUES (1)")
+			}, service.ChangesNothing[funded]())
+			s.after([]service.Event{insert}, funded{"a", 1})
+			s.named("test-v2").refuses(`belongs to the service "test"`, insert)
+		}
+	})
 }
 
 func TestAKindThatComesTooLate(t *testing.T) {

@@ -1,29 +1,14 @@
 package sqlcatalog
 
 import (
+	"cmp"
 	"context"
-	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
-)
-
-const (
-	identifier = "(?:\"[^\"]+\"|`[^`]+`|\\[[^]]+]|[\\pL\\pN_$]+)"
-	qualified  = `(?:` + identifier + `\s*\.\s*)?` + identifier
-)
-
-var (
-	identifiers    = regexp.MustCompile(identifier)
-	qualifiedNames = regexp.MustCompile(qualified)
-	// definition has four groups, of which one is set: a name that is created, names that are dropped, or
-	// pairs of an old and a new name, in the form of ALTER or in that of RENAME.
-	definition = regexp.MustCompile(`(?i)\bcreate\s+(?:or\s+replace\s+)?(?:(?:unlogged|virtual|recursive)\s+)?(?:table|view)\s+(?:if\s+not\s+exists\s+)?(` + qualified + `)` +
-		`|\bdrop\s+(?:table|view)\s+(?:if\s+exists\s+)?(` + qualified + `(?:\s*,\s*` + qualified + `)*)` +
-		`|\balter\s+(?:table|view)\s+(?:if\s+exists\s+)?(` + qualified + `\s+rename\s+(?:to|as)\s+` + qualified + `)` +
-		`|\brename\s+table\s+((?:,?\s*` + qualified + `\s+to\s+` + qualified + `\s*)+)`)
-	renaming = regexp.MustCompile(`(?i)(` + qualified + `)\s+(?:rename\s+)?(?:to|as)\s+(` + qualified + `)`)
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
 
 // Created returns the tables and views of the [Catalog.Schema] that some statements have created, under
@@ -38,51 +23,91 @@ func (c Catalog) Created(ctx context.Context, statements []string) ([]Relation, 
 	}
 	existing, err := c.Relations(ctx)
 	var all []Relation
-	for _, name := range created(c.dialect, schema, statements) {
+	for _, defined := range Definitions(c.dialect, schema, statements) {
+		name := defined.Name
 		i := slices.IndexFunc(existing, func(r Relation) bool { return r.Name == name })
 		if i < 0 && c.dialect == sqldialect.SQLite {
 			i = slices.IndexFunc(existing, func(r Relation) bool { return strings.EqualFold(r.Name, name) })
 		}
-		if i >= 0 {
+		if i >= 0 && defined.Schema == schema {
 			all = append(all, existing[i])
 		}
 	}
 	return all, err
 }
 
-// created follows the statements that create, rename and drop tables and views in a schema.
-func created(d sqldialect.Dialect, schema string, statements []string) []string {
-	var all []string
-	for _, statement := range statements {
-		for _, m := range definition.FindAllStringSubmatch(withoutTexts(d, statement), -1) {
-			if name := nameIn(d, schema, m[1]); name != "" && !slices.Contains(all, name) {
-				all = append(all, name)
-			}
-			for _, dropped := range qualifiedNames.FindAllString(m[2], -1) {
-				all = slices.DeleteFunc(all, func(name string) bool { return name == nameIn(d, schema, dropped) })
-			}
-			for _, pair := range renaming.FindAllStringSubmatch(m[3]+m[4], -1) {
-				if i := slices.Index(all, nameIn(d, schema, pair[1])); i >= 0 {
-					all[i] = nameIn(d, schema, pair[2])
-				}
-			}
-			all = slices.DeleteFunc(all, func(name string) bool { return name == "" })
-		}
-	}
-	return all
+// Definition is a table or a view that a statement creates. Its names are as the database compares them.
+type Definition struct {
+	Schema string
+	Relation
 }
 
-// nameIn returns the name of a table as the database compares it, or "" if it is in another schema.
-func nameIn(d sqldialect.Dialect, schema, written string) string {
-	parts := identifiers.FindAllString(written, -1)
-	for i, part := range parts {
-		parts[i] = strings.Trim(part, "\"`[]")
-		if d == sqldialect.SQLite || d == sqldialect.PostgreSQL && parts[i] == part {
-			parts[i] = strings.ToLower(parts[i])
+func (d Definition) sameName(other Definition) bool {
+	return d.Schema == other.Schema && d.Name == other.Name
+}
+
+// Definitions follows the statements that create, rename and drop tables and views, and returns what
+// remains. schema is that of unqualified names. A table that only a string or a comment mentions may
+// belong to somebody else, and is not returned.
+func Definitions(d sqldialect.Dialect, schema string, statements []string) []Definition {
+	h := history{dialect: d, schema: schema}
+	for _, statement := range statements {
+		tokens := sqllex.Executed(d, statement)
+		for i, verb := range tokens {
+			if verb.Is("create", "drop", "alter", "rename") {
+				h.follow(verb, tokens[i+1:])
+			}
 		}
 	}
-	if len(parts) == 0 || len(parts) == 2 && parts[0] != schema {
-		return ""
+	return h.defined
+}
+
+// history has what the statements so far have left.
+type history struct {
+	dialect sqldialect.Dialect
+	schema  string
+	defined []Definition
+}
+
+func (h *history) follow(verb sqllex.Token, rest sqllex.Tokens) {
+	rest.Skip("or", "replace", "unlogged", "virtual", "recursive")
+	view := rest.Take("view")
+	if !view && !rest.Take("table") {
+		return
 	}
-	return parts[len(parts)-1]
+	rest.Skip("if", "not", "exists")
+	for more := true; more; more = rest.Take(",") {
+		subject := h.takeName(&rest, h.schema, view)
+		switch i := slices.IndexFunc(h.defined, subject.sameName); {
+		case verb.Is("create") && i < 0:
+			h.defined = append(h.defined, subject)
+		case verb.Is("drop"):
+			h.defined = slices.DeleteFunc(h.defined, subject.sameName)
+		case rest.Take("to"), rest.Take("rename", "to"), rest.Take("rename", "as"):
+			if h.dialect == sqldialect.MySQL { // the others keep a renamed table in its schema
+				subject.Schema = h.schema
+			}
+			if renamed := h.takeName(&rest, subject.Schema, view); i >= 0 {
+				h.defined[i] = renamed
+			}
+		}
+	}
+}
+
+func (h *history) takeName(rest *sqllex.Tokens, schema string, view bool) Definition {
+	qualifier, name := rest.TakeName()
+	return Definition{cmp.Or(h.folded(qualifier), schema), Relation{Name: h.folded(name), View: view}}
+}
+
+// folded returns a name as the database compares it. Only ASCII letters lose their case.
+func (h *history) folded(name sqllex.Token) string {
+	if h.dialect == sqldialect.MySQL || h.dialect == sqldialect.PostgreSQL && name.Kind == sqllex.Quoted {
+		return name.Content()
+	}
+	return strings.Map(func(r rune) rune {
+		if r > unicode.MaxASCII {
+			return r
+		}
+		return unicode.ToLower(r)
+	}, name.Content())
 }

@@ -13,10 +13,7 @@ import (
 func declared(o *Options) *registry.Program {
 	p := &registry.Program{
 		Version: o.Version, Partitions: o.Partitions, Ignored: o.Program.Ignored,
-		Tables: map[string]string{}, Own: map[string]bool{}, Zone: registry.ZoneName(time.Local),
-	}
-	for name := range createdBy(o.Statements) {
-		p.Own[name] = true
+		Tables: map[string]string{}, Own: ownTables(o.Dialect, o.Statements), Zone: registry.ZoneName(time.Local),
 	}
 	for _, t := range o.Program.Tables {
 		p.Tables[t.Name] = t.Rows.String()

@@ -4,10 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -98,78 +95,4 @@ func (d *deployment) execute(ctx context.Context, p progress) error {
 		}
 	}
 	return nil
-}
-
-// checkRenamed returns an error if a service that begins at the start of the log would write into tables which have
-// the same kinds already, under another name.
-func (d *deployment) checkRenamed(ctx context.Context) error {
-	statements, err1 := d.state().Statements(ctx)
-	kinds, err2 := d.state().Kinds(ctx)
-	own, err3 := d.catalog().Created(ctx, d.Statements)
-	if err := errors.Join(err1, err2, err3); err != nil {
-		return err
-	}
-	for _, other := range slices.Sorted(maps.Keys(statements)) {
-		shared := slices.ContainsFunc(d.Program.Kinds, func(k *model.Kind) bool { return slices.Contains(kinds[other], k.Name) })
-		if other == d.Service || !shared {
-			continue
-		}
-		created, err := d.catalog().Created(ctx, statements[other])
-		if err != nil {
-			return err
-		}
-		for _, table := range created {
-			// Own also has the tables that a later statement renames.
-			declared := slices.Contains(own, table) || d.declared.Own[strings.ToLower(table.Name)]
-			if table.View || !declared {
-				continue
-			}
-			filled, err := d.hasRows(ctx, table.Name)
-			if err != nil {
-				return err
-			}
-			if filled {
-				return renamed(table.Name, other)
-			}
-		}
-	}
-	return nil
-}
-
-// hasRows reports whether a table has rows.
-func (d *deployment) hasRows(ctx context.Context, table string) (bool, error) {
-	rows, err := sqltable.Strings(ctx, sqltable.Standard(d.DB), 1, "SELECT 'x' FROM "+d.Dialect.Quote(table)+" LIMIT 1")
-	if err != nil {
-		return false, fmt.Errorf("look for another service's rows in the table %s: %w", table, err)
-	}
-	return len(rows) > 0, nil
-}
-
-func renamed(table, owner string) error {
-	return fmt.Errorf("the table %s belongs to the service %q, and under a new name the whole log would be applied to it again: keep that Name; or use another table, or another database", table, owner)
-}
-
-var (
-	sqlComment  = regexp.MustCompile(`(?s)--[^\n]*|/\*.*?\*/`)
-	createTable = regexp.MustCompile(`\bcreate\s+(?:unlogged\s+)?table\s+(?:if\s+not\s+exists\s+)?(?:\w+\.)?(\w+)([^;]*)`)
-	insertInto  = regexp.MustCompile(`\binto\s+(?:\w+\.)?(\w+)`)
-	selects     = regexp.MustCompile(`\bselect\b`)
-	sqlQuotes   = strings.NewReplacer(`"`, "", "`", "")
-)
-
-// createdBy returns the tables that some statements create, in lower case. Those that they leave empty are true.
-func createdBy(statements []string) map[string]bool {
-	all := map[string]bool{}
-	for _, statement := range statements {
-		code := sqlQuotes.Replace(strings.ToLower(sqlComment.ReplaceAllString(statement, " ")))
-		for _, m := range createTable.FindAllStringSubmatch(code, -1) {
-			all[m[1]] = !selects.MatchString(m[2])
-		}
-		for _, m := range insertInto.FindAllStringSubmatch(code, -1) {
-			if all[m[1]] {
-				all[m[1]] = false
-			}
-		}
-	}
-	return all
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -58,7 +59,7 @@ func (w watched) note(uses func(table string) bool) {
 }
 
 func (w watched) noteIn(query string) {
-	w.note(func(table string) bool { return slices.Contains(model.Words(query), table) })
+	w.note(func(table string) bool { return slices.Contains(sqllex.Words(query), table) })
 }
 
 func (w watched) Exec(ctx context.Context, query string, args ...any) error {

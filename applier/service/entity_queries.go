@@ -5,7 +5,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
 
 // queryWords collects the words of an entity's queries. The tables that it reads are among them.
@@ -22,7 +22,7 @@ func (q *queryWords) add(query string) {
 	if _, seen := q.queries.Load(query); seen || q.count.Load() >= queriesMax {
 		return
 	}
-	for _, word := range model.Words(query) {
+	for _, word := range sqllex.Words(query) {
 		q.words.Store(word, true)
 	}
 	q.queries.Store(query, true)

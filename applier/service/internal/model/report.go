@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
 
 // Report is a SELECT over the tables of a service, whose result is kept up to date.
@@ -77,7 +78,7 @@ func (p *Program) FollowedBy(r *Report) *Table {
 	}
 	var words []string
 	for _, source := range p.Sources(r) {
-		words = append(words, Words(source.Query.SQL())...)
+		words = append(words, sqllex.Words(source.Query.SQL())...)
 	}
 	return p.NamedFollowed(func(word string) bool { return slices.Contains(words, word) })
 }
@@ -85,11 +86,11 @@ func (p *Program) FollowedBy(r *Report) *Table {
 // Sources returns the reports that a report may read, directly or through others, and then itself.
 func (p *Program) Sources(r *Report) []*Report {
 	all := []*Report{r}
-	words := Words(r.Query.SQL())
+	words := sqllex.Words(r.Query.SQL())
 	for _, earlier := range slices.Backward(p.Reports[:slices.Index(p.Reports, r)]) {
 		if slices.Contains(words, earlier.Name) {
 			all = append(all, earlier)
-			words = append(words, Words(earlier.Query.SQL())...)
+			words = append(words, sqllex.Words(earlier.Query.SQL())...)
 		}
 	}
 	slices.Reverse(all)

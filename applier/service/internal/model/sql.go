@@ -2,8 +2,6 @@ package model
 
 import (
 	"context"
-	"strings"
-	"unicode"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -65,11 +63,4 @@ func (c conn) Query(ctx context.Context, query string, args []any, read func(sql
 		return err
 	}
 	return rows.Err()
-}
-
-// Words returns the words of a statement in lower case. The tables that it names are among them.
-func Words(statement string) []string {
-	return strings.FieldsFunc(strings.ToLower(statement), func(r rune) bool {
-		return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r)
-	})
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
 
 func (a *analysis) isMySQL() bool { return a.dialect == sqldialect.MySQL }
@@ -81,7 +82,7 @@ func (a *analysis) compare(operator string, left *expr, others ...*expr) {
 }
 
 func (a *analysis) isFraction(e *expr) bool {
-	if e.form != constant || a.tokens[e.to-1].kind != number {
+	if e.form != constant || a.tokens[e.to-1].kind != sqllex.Number {
 		return false
 	}
 	digits := a.tokens[e.to-1].source
@@ -115,10 +116,10 @@ func (a *analysis) convert(e *expr, to valueType, strict bool) {
 
 func (a *analysis) typeConstant(e *expr, to valueType, strict bool) {
 	switch t := &a.tokens[e.to-1]; {
-	case t.kind == placeholder:
+	case t.kind == sqllex.Placeholder:
 		t.want = to
 		t.strict = strict
-	case t.kind == text && a.isMySQL():
+	case t.kind == sqllex.String && a.isMySQL():
 		if typed, is := literal(strings.Trim(t.source, `'"`), to); is {
 			t.source = " " + typed
 		}

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
 
 // valueType is the type of an expression. If two numbers or two times meet, the later type wins.
@@ -87,7 +89,7 @@ const (
 
 // level returns the precedence of a token that follows an operand, or 0 if it is no operator.
 func level(t *token) int {
-	if t.kind != word && t.kind != symbol {
+	if t.kind != sqllex.Word && t.kind != sqllex.Symbol {
 		return 0
 	}
 	switch t.key {
@@ -156,7 +158,7 @@ func (a *analysis) expressions(from, to int, s *scope) (all []*expr) {
 // peek returns the next token. At the end of the range, that is an empty one.
 func (p *parser) peek() *token {
 	if p.at >= p.to {
-		return &token{}
+		return &token{kind: sqllex.Symbol}
 	}
 	return &p.tokens[p.at]
 }
@@ -208,7 +210,7 @@ func (p *parser) prefixed() *expr {
 		e.parts = []*expr{p.operand(levelUnary)}
 		e.to = p.at
 		p.calculate(e)
-		if e.parts[0].form == constant && p.tokens[e.from+1].kind == number {
+		if e.parts[0].form == constant && p.tokens[e.from+1].kind == sqllex.Number {
 			e.form = constant
 		}
 	default:
@@ -294,7 +296,7 @@ func (p *parser) primary() *expr {
 	switch t := p.peek(); {
 	case t.is("("):
 		p.group(e)
-	case t.kind == number, t.kind == text, t.kind == placeholder, t.is("null"):
+	case t.kind == sqllex.Number, t.kind == sqllex.String, t.kind == sqllex.Placeholder, t.is("null"):
 		p.skip()
 		e.form = constant
 	case p.take("case"):
@@ -369,7 +371,7 @@ func (p *parser) name(e *expr) {
 	switch {
 	case p.peek().is("("):
 		p.call(e, name)
-	case p.peek().kind == text && (p.peek().space == "" || name == "date" || strings.HasPrefix(name, "time")):
+	case p.peek().kind == sqllex.String && (p.peek().space == "" || name == "date" || strings.HasPrefix(name, "time")):
 		p.skip()
 	default:
 		e.form = reference

@@ -3,6 +3,8 @@ package portable
 import (
 	"fmt"
 	"slices"
+
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
 
 // SQLite uses an index only for a column that stands alone in a comparison. So the methods in this
@@ -79,7 +81,7 @@ func (a *analysis) compareWhole(operator string, written []*expr) bool {
 // so unless it calculates, or has a constant that may have a fraction.
 func (a *analysis) isPlain(e *expr) bool {
 	if e.form == constant {
-		return a.tokens[e.to-1].kind == number && !a.isFraction(e)
+		return a.tokens[e.to-1].kind == sqllex.Number && !a.isFraction(e)
 	}
 	return e.form != arithmetic && !slices.ContainsFunc(e.parts, func(part *expr) bool { return !a.isPlain(part) })
 }

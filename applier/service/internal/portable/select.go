@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
 
 // analysis finds the types of the expressions in one query, and edits its tokens. Its methods take
@@ -294,7 +295,7 @@ func (a *analysis) alias(from, to int) string {
 	if from < to && a.tokens[from].is("as") {
 		from++
 	}
-	if from < to && a.tokens[from].kind == text {
+	if from < to && a.tokens[from].kind == sqllex.String {
 		return strings.ToLower(strings.Trim(a.tokens[from].source, `'"`))
 	}
 	if from >= to || !a.tokens[from].isName() {
@@ -386,7 +387,7 @@ func (a *analysis) window(open int, s *scope) {
 	if a.dialect != sqldialect.SQLite || frame >= to || !a.tokens[frame].is("range") || len(sorted) == 0 {
 		return
 	}
-	hasOffset := slices.ContainsFunc(a.tokens[frame:to], func(t token) bool { return t.kind == number || t.kind == placeholder })
+	hasOffset := slices.ContainsFunc(a.tokens[frame:to], func(t token) bool { return t.kind == sqllex.Number || t.kind == sqllex.Placeholder })
 	if hasOffset && sorted[0].isText() {
 		a.refuse("SQLite has no RANGE of decimals or times: use ROWS, or a join")
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
@@ -100,7 +101,7 @@ func (t *Translator) newPlan(query string) *plan {
 	var text strings.Builder
 	for _, token := range tokens {
 		text.WriteString(token.space + token.before)
-		if token.kind == placeholder {
+		if token.kind == sqllex.Placeholder {
 			token.optional = optional
 			p.texts = append(p.texts, text.String())
 			p.placeholders = append(p.placeholders, token)

@@ -60,9 +60,9 @@ func (f *comparison) resolve(ctx context.Context, c sqltable.Conn, d sqldialect.
 		if i < 0 {
 			continue
 		}
-		table := quote(d, s.table)
+		table := d.Quote(s.table)
 		if s.schema != "" {
-			table = quote(d, s.schema) + "." + table
+			table = d.Quote(s.schema) + "." + table
 		}
 		column := &Column{Column: all[i], dialect: d, folds: f.key.folds}
 		return column, column.compare(ctx, c, f, table)
@@ -72,14 +72,14 @@ func (f *comparison) resolve(ctx context.Context, c sqltable.Conn, d sqldialect.
 
 // compare finds out how the database compares the column with a key.
 func (c *Column) compare(ctx context.Context, conn sqltable.Conn, f *comparison, table string) (err error) {
-	name, keeps := quote(c.dialect, c.Name), c.text()
+	name, keeps := c.dialect.Quote(c.Name), c.text()
 	compared, cast := folded(f.column.folds, name), cmp.Or(f.key.cast, f.column.cast)
 	collation := f.key.collation
 	if len(f.column.collation) > 0 {
 		collation = f.column.collation
 	}
 	if len(collation) > 0 {
-		c.Collation = quote(c.dialect, collation[len(collation)-1])
+		c.Collation = c.dialect.Quote(collation[len(collation)-1])
 		compared += " COLLATE " + c.Collation
 	}
 	switch c.dialect {

@@ -138,7 +138,7 @@ func (p *parser) comparison() (c comparison, ok bool) {
 	if !slices.ContainsFunc([]string{"=", "==", "<=>", "in", "is not distinct from", "is"}, func(sign string) bool { return p.take(strings.Fields(sign)...) }) {
 		return c, false
 	}
-	if c.key, ok = p.operand(); !ok || p.is(0, "||", "+", "-", "*", "/") {
+	if c.key, ok = p.operand(); !ok || p.is(0, "||", "+", "-", "*", "/", "->", "->>") {
 		return c, false
 	}
 	if c.column.place != "" {

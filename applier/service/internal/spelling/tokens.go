@@ -1,55 +1,43 @@
 package spelling
 
 import (
-	"regexp"
 	"strconv"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
 
-// token is a word, a name in quotes, a placeholder or a sign. A text in quotes is the sign '.
+// token is what the parser needs to know of an [sqllex.Token].
 type token struct {
 	text  string // as the catalog has it, if it is a name
-	word  string // in small letters; "" for a name in quotes
+	word  string // as it is written, in lower case
 	name  bool
 	place string // of a placeholder: its number from 1, or its name
 }
 
-var lexeme = regexp.MustCompile(`(?s)--[^\n]*|/\*.*?\*/|'(?:[^']|'')*'|"[^"]*"|` + "`[^`]*`" + `|::|<=>|[<>!=]=|\|\||\?\d*|[$:@]\w+|[\pL\w][\pL\w$]*|\S`)
-
-var word = regexp.MustCompile(`^[\pL_]`)
-
 func tokens(d sqldialect.Dialect, query string) (all []token) {
+	postgres := d == sqldialect.PostgreSQL
 	places := 0
-	for _, s := range lexeme.FindAllString(query, -1) {
-		t := token{text: s, word: strings.ToLower(s)}
-		switch c := s[0]; {
-		case strings.HasPrefix(s, "--"), strings.HasPrefix(s, "/*"):
+	lexed := sqllex.Scan(d, query)
+	for i, l := range lexed {
+		// On MySQL, "a" is a name under ANSI_QUOTES.
+		t := token{text: l.Content(), word: strings.ToLower(l.Text), name: l.IsName() || l.Text[0] == '"'}
+		switch before := lexed.At(i - 1); {
+		case l.Kind == sqllex.Word && before.Is("@") && before.End() == l.Start: // a named argument of pgx
+			all[len(all)-1].place = l.Text
 			continue
-		case c == '\'':
-			t.word = "'"
-		case len(s) > 1 && (c == '"' || c == '`'):
-			t = token{text: s[1 : len(s)-1], name: true}
-		case s == "?" && d != sqldialect.PostgreSQL:
+		case l.Text == "?" && !postgres:
 			places++
 			t.place = strconv.Itoa(places)
-		case len(s) > 1 && s != "::" && strings.ContainsRune("?$:@", rune(c)):
-			t.place = s[1:]
+		case l.Kind == sqllex.Placeholder:
+			t.place = l.Text[1:]
 			n, _ := strconv.Atoi(t.place) // 0 for a name
 			places = max(places, n)
-		case word.MatchString(s):
-			if t.name = true; d == sqldialect.PostgreSQL {
-				t.text = t.word
-			}
+		case l.Kind == sqllex.Word && postgres:
+			t.text = t.word
 		}
 		all = append(all, t)
 	}
 	return all
-}
-
-// quote returns a name for a statement.
-func quote(d sqldialect.Dialect, name string) string {
-	mark := d.Quote("")[:1]
-	return d.Quote(strings.ReplaceAll(name, mark, mark+mark))
 }

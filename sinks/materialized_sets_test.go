@@ -183,7 +183,7 @@ sink: days
 source: { record: { n: int64 } }
 target: postgres://localhost/reports
 views: [{ table: days, key: { n: d.n }, set: { odd: d.n % 2 } }]
-derived: [{ view: lasts, materialized: true, sql: "SELECT DISTINCT ON (odd) n FROM days ORDER BY odd, n DESC" }]
+derived: [{ view: lasts, materialized: true, sql: "SELECT DISTINCT ON (odd) n FROM days /* a /* nested */ comment */ ORDER BY odd, n DESC" }]
 tests: [{ name: one, given: [{ data: { n: 5 } }, { data: { n: 7 } }], expect: { lasts: [{ n: 7 }] } }]
 `), Options{})
 	require.NoError(t, err)

@@ -8,6 +8,7 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
@@ -106,7 +107,11 @@ func (c *compiler) definition(at place, views []Definition) *query {
 	tree := c.trees[v.Name]
 	if tree == nil {
 		var err error
-		if tree, err = sqltree.Parse(c.Dialect, v.SQL); err != nil {
+		tree, err = sqltree.Parse(c.Dialect, v.SQL)
+		if err != nil && c.Foreign { // the SQL may have PostgreSQL's nested comments
+			tree, err = sqltree.Parse(c.Dialect, sqllex.WithoutComments(sqldialect.PostgreSQL, v.SQL))
+		}
+		if err != nil {
 			e := err.(*sqltree.Error) //nolint:errorlint // Parse says so
 			refuse(place{v.Name, e.At}, "%s", e.Text)
 		}

@@ -31,8 +31,7 @@ func mask(d sqldialect.Dialect, sql string) string {
 		to := out[t.Start:t.End()]
 		copy(to, t.Text)
 		switch {
-		case t.Unterminated:
-			refuse(t.Start, "this string, name or comment is unterminated: close it")
+		case t.Unterminated: // the parser reports that
 		case t.Kind == sqllex.Executable:
 			refuse(t.Start, "MySQL executes this comment: write its content without it")
 		case t.Kind == sqllex.Comment:
@@ -57,6 +56,7 @@ func maskMySQL(out []byte, sql string) {
 		to := out[t.Start:t.End()]
 		before, next := tokens.At(i-1), tokens.At(i+1)
 		switch sign := signs[strings.ToLower(t.Text)]; {
+		case t.Unterminated:
 		case isSeparator(t, next), isSeparator(before, t):
 			fill(to, ' ', ' ')
 		case t.Text[0] == '"' && !before.Is("as"), t.Text[0] == '\'' && strings.Contains(t.Text, `\`):

@@ -1,8 +1,6 @@
 package plain
 
 import (
-	"strings"
-
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
@@ -18,17 +16,12 @@ type Clauses struct {
 // Split finds the clauses of a query that the database has accepted. It works for any dialect, because it
 // knows only strings, parentheses and a few keywords.
 func Split(d sqldialect.Dialect, query string) Clauses {
-	for t := range sqllex.All(d, query) {
-		if t.IsComment() {
-			query = query[:t.Start] + strings.Repeat(" ", len(t.Text)) + query[t.End():]
-		}
-	}
-	_, tokens := firstStatement(d, query)
+	query, tokens := firstStatement(d, sqllex.WithoutComments(d, query))
 	var c Clauses
 	tokens, order := tokens.Cut("order")
-	if order.Take("by") {
-		end := clauseStart(order, ",", "limit", "offset", "fetch")
-		c.Order = list(query, order[:end])
+	if order.At(0).Is("by") {
+		end := clauseStart(order, []string{"by", ","}, "limit", "offset", "fetch")
+		c.Order = list(query, order[1:end])
 		c.Limited = end < len(order)
 	}
 	_, tokens = tokens.Cut("select")
@@ -36,17 +29,17 @@ func Split(d sqldialect.Dialect, query string) Clauses {
 	if tokens.Take("on", "(") {
 		_, tokens = tokens.Cut(")")
 	}
-	from := clauseStart(tokens, "distinct", "from", "union", "intersect", "except")
+	from := clauseStart(tokens, []string{"distinct"}, "from", "union", "intersect", "except")
 	c.Outputs = list(query, tokens[:from])
 	c.From = text(query, tokens[from:])
 	return c
 }
 
-// clauseStart returns the index of the keyword that ends a list, or else len(tokens). At the start of the list
-// and after the token notAfter, a keyword is part of an expression.
-func clauseStart(tokens sqllex.Tokens, notAfter string, keywords ...string) int {
+// clauseStart returns the index of the keyword that ends a list, or else len(tokens). After one of
+// notAfter, a keyword is part of an expression.
+func clauseStart(tokens sqllex.Tokens, notAfter []string, keywords ...string) int {
 	i := tokens.Index(keywords...)
-	for i < len(tokens) && (i == 0 || tokens[i-1].Is(notAfter)) {
+	for i < len(tokens) && tokens.At(i-1).Is(notAfter...) {
 		i += 1 + tokens[i+1:].Index(keywords...)
 	}
 	return i

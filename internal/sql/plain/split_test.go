@@ -10,6 +10,7 @@ import (
 
 func TestSplit(t *testing.T) {
 	for query, want := range map[string]Clauses{
+		`SELECT FROM t /* /* a */ ; */ ORDER BY offset`: {From: "FROM t", Order: []string{"offset"}},
 		`SELECT 1`: {Outputs: []string{"1"}},
 		`select distinct "a,b", f(c, 'order by') AS "limit" from t -- order by x`: {Outputs: []string{`"a,b"`, `f(c, 'order by') AS "limit"`}, From: "from t"},
 		`WITH w AS (SELECT a FROM t ORDER BY a LIMIT 1) SELECT a IS DISTINCT FROM b, rank() OVER (ORDER BY a) FROM w ORDER BY 2 DESC, g(a, b) LIMIT 3;`: {

@@ -32,6 +32,17 @@ func Executed(d sqldialect.Dialect, sql string) (all Tokens) {
 	return all
 }
 
+// WithoutComments returns some SQL with spaces instead of its comments. All offsets stay the same.
+func WithoutComments(d sqldialect.Dialect, sql string) string {
+	out := []byte(sql)
+	for t := range All(d, sql) {
+		if t.IsComment() {
+			copy(out[t.Start:], strings.Repeat(" ", len(t.Text)))
+		}
+	}
+	return string(out)
+}
+
 // Words returns all runs of letters, digits and underscores in lower case, even those in strings and
 // comments. It is for checks that must not miss a plain name, whatever the SQL means.
 func Words(sql string) []string {

@@ -3,12 +3,13 @@ package tables
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
 )
 
 // RefusalIn is like [Layout.Refusal], but also refuses a table of another schema that has the name
@@ -19,7 +20,7 @@ func (l Layout) RefusalIn(ctx context.Context, db sqlcatalog.Catalog) error {
 		return err
 	}
 	catalog := l.Catalog()
-	if !qualifies(catalog.Views) {
+	if !qualifies(l.Dialect, catalog.Views) {
 		return nil
 	}
 	catalog.Schema, err = db.Schema(ctx)
@@ -30,15 +31,13 @@ func (l Layout) RefusalIn(ctx context.Context, db sqlcatalog.Catalog) error {
 	return firstRefusal(problems)
 }
 
-// afterDot matches a name after a dot, or the start of a comment that may hide one.
-var afterDot = regexp.MustCompile(`\.\s*(?:["\x60]?(\w+)|/\*|--|#)`)
-
 // qualifies reports whether one of some views may name another with a schema.
-func qualifies(views []ivm.Definition) bool {
+func qualifies(d sqldialect.Dialect, views []ivm.Definition) bool {
 	for _, v := range views {
-		for _, match := range afterDot.FindAllStringSubmatch(v.SQL, -1) {
-			named := func(other ivm.Definition) bool { return strings.EqualFold(other.Name, match[1]) }
-			if match[1] == "" || slices.ContainsFunc(views, named) {
+		tokens := sqllex.Scan(d, v.SQL)
+		for i, name := range tokens {
+			named := func(other ivm.Definition) bool { return strings.EqualFold(other.Name, name.Content()) }
+			if tokens.At(i-1).Is(".") && slices.ContainsFunc(views, named) {
 				return true
 			}
 		}

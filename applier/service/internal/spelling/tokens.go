@@ -24,7 +24,7 @@ func tokens(d sqldialect.Dialect, query string) (all []token) {
 		// On MySQL, "a" is a name under ANSI_QUOTES.
 		t := token{text: l.Content(), word: strings.ToLower(l.Text), name: l.IsName() || l.Text[0] == '"'}
 		switch before := lexed.At(i - 1); {
-		case l.Kind == sqllex.Word && before.Is("@") && before.End() == l.Start: // a named argument of pgx
+		case l.Kind == sqllex.Word && before.Is("@", ":") && before.End() == l.Start: // a named argument, which the driver replaces
 			all[len(all)-1].place = l.Text
 			continue
 		case l.Text == "?" && !postgres:

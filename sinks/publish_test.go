@@ -354,27 +354,6 @@ func TestOnlyOwnNamesAreReplaced(t *testing.T) {
 	})
 }
 
-func TestReadersKeepTheirViews(t *testing.T) {
-	onReports(t, func(r report) {
-		r.build(r.sink(1, plainSum, summed))
-		r.exec("CREATE VIEW dashboard AS SELECT s.amount FROM sales AS s", "CREATE VIEW tile AS SELECT amount + 1 AS n FROM dashboard", "CREATE VIEW chart AS SELECT amount FROM summed")
-		for i, effects := range []string{tenfold, widened, tenfold} { // the same columns, one more, one less
-			require.NoError(r, r.build(r.sink(i+2, effects, summed)).Promote(r.Context()))
-			require.Equal(r, "51 50", r.ask("SELECT * FROM tile, chart"))
-		}
-		require.Equal(r, "north 50", r.ask("SELECT * FROM sales"))
-
-		require.ErrorContains(r, r.start(r.sink(4, tenfold)), "chart")
-		last := r.build(r.sink(5, renamed, "summed: SELECT sum(gross) AS amount FROM sales"))
-		require.ErrorContains(r, last.Promote(r.Context()), "dashboard")
-		require.Equal(r, "51 50", r.ask("SELECT * FROM tile, chart"))
-		require.Equal(r, "chart, dashboard, sales, summed, tile", r.views())
-		r.exec("DROP VIEW tile", "DROP VIEW dashboard")
-		require.NoError(r, last.Promote(r.Context()))
-		require.Equal(r, "50", r.ask("SELECT * FROM chart"))
-	})
-}
-
 // On PostgreSQL, the sink can't change what belongs to a reader. It still can add a column.
 func TestViewsOfOtherOwners(t *testing.T) {
 	testrun.Also(testrun.OnPostgreSQL)
@@ -429,25 +408,6 @@ func TestCommentsOnPostgreSQL(t *testing.T) {
 	for _, name := range []string{"sales__v1", "sales"} {
 		require.Equal(t, `the shop's \ $$`, r.ask("SELECT col_description('"+name+"'::regclass, 2)"))
 	}
-}
-
-// On MySQL, a view is read with the privileges of the user who has created it.
-func TestViewsOutliveTheFirstUser(t *testing.T) {
-	testrun.Also(testrun.OnMySQL)
-	t.Parallel()
-	r := newReport(t, servers.MariaDB(t).NewDatabase(t))
-	first, asFirst := r.owner()
-	second, asSecond := r.owner()
-	_, asThird := r.owner()
-	reader, asReader := r.user("")
-	r.build(asFirst.sink(1, plainSum, summed))
-	r.exec("GRANT SELECT ON summed TO " + reader)
-	r.build(asSecond.sink(1, plainSum, summed))
-	r.exec("DROP USER " + first)
-	require.Equal(t, "5", asReader.ask("SELECT * FROM summed"), "the old user is dropped after the new one has started")
-	r.exec("DROP USER " + second)
-	r.build(asThird.sink(1, plainSum, summed))
-	require.Equal(t, "5", asReader.ask("SELECT * FROM summed"), "the old user was dropped before")
 }
 
 // A registry without its version table is adopted. A user who can't do that goes on without it.

@@ -45,7 +45,7 @@ type change struct {
 	names   []string        // all that the service will have
 	views   []sqlviews.View // the same without a link
 	link    link            // only on SQLite
-	renewal []string        // if set, the names are up to date, and only need these statements
+	renewal bool            // the names are up to date, and only need [sqlviews.Publisher.Renew]
 }
 
 func namesOf(rows []viewstate.Name) []string {
@@ -71,7 +71,7 @@ func (n Names) Show(ctx context.Context, from Source) (changed bool, _ error) {
 		changed = true
 		return n.apply(ctx, c)
 	})
-	if c.renewal != nil && sqlviews.Denied(err) {
+	if c.renewal && sqlviews.Denied(err) {
 		err = fmt.Errorf("%w: %w", ErrNotRenewed, err)
 	}
 	return changed && err == nil, err
@@ -179,8 +179,8 @@ func (n Names) plan(ctx context.Context, from Source) (*change, error) {
 	if from.Keep { // an administrator who migrates must not take the views from the service's user
 		return nil, nil
 	}
-	c.renewal, err = n.publisher(n.DB).Renewal(ctx, c.views)
-	if err != nil || len(c.renewal) == 0 {
+	c.renewal, err = n.publisher(n.DB).NeedsRenewal(ctx, c.views)
+	if err != nil || !c.renewal {
 		return nil, err
 	}
 	return c, nil
@@ -284,8 +284,8 @@ func (c *change) pending() []viewstate.Name {
 
 // apply makes a change. The caller holds the lock.
 func (n Names) apply(ctx context.Context, c *change) error {
-	if c.renewal != nil {
-		return sqlviews.Briefly(ctx, n.DB, n.Dialect, c.renewal)
+	if c.renewal {
+		return n.publisher(n.DB).Renew(ctx, c.views)
 	}
 	if n.Dialect == sqldialect.SQLite {
 		return n.switchSQLite(ctx, c)

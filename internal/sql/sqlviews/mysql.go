@@ -90,8 +90,8 @@ func (p Publisher) stageAndSwap(ctx context.Context, c *Change) error {
 			v.SQL = plain.Bind(p.Dialect, schema, v.Reads(c.Stale[:i]), v)
 		}
 		name := p.Staging.name(p.Staging.New, i, v.Name)
-		if err := brieflyMySQL(ctx, p.DB, []string{replaceView(name, c.Found[v.Name].security, v.SQL)}); err != nil {
-			return WrongSQL(v.Name, err)
+		if err := p.stage(ctx, name, v, c.Found[v.Name]); err != nil {
+			return err
 		}
 		staged = append(staged, rename{name, v.Name})
 	}
@@ -108,6 +108,20 @@ func (p Publisher) stageAndSwap(ctx context.Context, c *Change) error {
 		return errors.Join(err, Execute(ctx, p.DB, c.Unclaim, viewExists(p.Staging.Marker)))
 	}
 	return err
+}
+
+// stage creates the successor of a view under a temporary name.
+func (p Publisher) stage(ctx context.Context, name string, v View, old Object) error {
+	if err := brieflyMySQL(ctx, p.DB, []string{replaceView(name, old.security, v.SQL)}); err != nil {
+		return WrongSQL(v.Name, err)
+	}
+	if !old.OtherDefiner {
+		return nil
+	}
+	if _, err := plain.Probe(ctx, p.DB, "SELECT * FROM "+p.Dialect.Quote(name)); Denied(err) {
+		return Needed("the view "+v.Name, fmt.Sprint("this user needs SELECT on its tables, and not only through a role: ", err))
+	}
+	return nil
 }
 
 // Finish does step 3. It needs only the bookkeeping and the marker's name from the change.
@@ -128,38 +142,39 @@ func (p Publisher) Finish(ctx context.Context, c *Change, bound []View) error {
 	return Briefly(ctx, p.DB, p.Dialect, c.Then)
 }
 
-// Renewal returns the statements that make the current user the definer of some up-to-date views, and
-// that drop the temporary views of a crashed process. Usually there are none. Pass them to [Briefly].
-func (p Publisher) Renewal(ctx context.Context, views []View) ([]string, error) {
+// NeedsRenewal reports whether [Publisher.Renew] has something to do. It needs no lock.
+func (p Publisher) NeedsRenewal(ctx context.Context, views []View) (bool, error) {
 	if p.Dialect != sqldialect.MySQL {
-		return nil, nil
+		return false, nil
 	}
+	found, err1 := p.Objects(ctx, Names(views))
+	left, err2 := p.Prefixed(ctx, p.Staging.New, p.Staging.Old, p.Staging.Marker)
+	return len(left) > 0 || slices.ContainsFunc(views, func(v View) bool { return found[v.Name].OtherDefiner }), errors.Join(err1, err2)
+}
+
+// Renew makes the current user the definer of some up-to-date views, and drops the temporary views of
+// a crashed process. The queries stay the same, so no swap is needed.
+func (p Publisher) Renew(ctx context.Context, views []View) error {
 	found, err := p.Objects(ctx, Names(views))
-	if err != nil {
-		return nil, err
-	}
 	foreign := slices.DeleteFunc(slices.Clone(views), func(v View) bool { return !found[v.Name].OtherDefiner })
-	drops, err := p.dropTemporary(ctx)
-	return append(replaceViews(foreign, found), drops...), err
+	for i := 0; err == nil && i < len(foreign); i++ { // a trial, so that no working view breaks
+		err = p.stage(ctx, p.Staging.New+"trial", foreign[i], found[foreign[i].Name])
+	}
+	if err == nil {
+		err = Briefly(ctx, p.DB, p.Dialect, replaceViews(foreign, found))
+	}
+	return errors.Join(err, p.sweep(ctx, nil))
 }
 
 // sweep drops the temporary views, and some more.
 func (p Publisher) sweep(ctx context.Context, guards []Guard, more ...string) error {
-	drops, err := p.dropTemporary(ctx, more...)
-	if err != nil {
-		return err
-	}
-	return Briefly(ctx, p.DB, p.Dialect, drops, guards...)
-}
-
-func (p Publisher) dropTemporary(ctx context.Context, more ...string) ([]string, error) {
 	names, err := p.Prefixed(ctx, p.Staging.New, p.Staging.Old, p.Staging.Marker)
 	names = append(names, more...)
 	if err != nil || len(names) == 0 {
-		return nil, err
+		return err
 	}
 	slices.Sort(names)
-	return []string{dropViews(p.Dialect, slices.Compact(names)...)}, nil
+	return brieflyMySQL(ctx, p.DB, []string{dropViews(p.Dialect, slices.Compact(names)...)}, guards...)
 }
 
 // Prefixed returns the views of Waltz on MySQL whose names have one of some prefixes.

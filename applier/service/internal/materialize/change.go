@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqllex"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -201,6 +202,17 @@ func (k *keeper) publish(ctx context.Context) error {
 		return err
 	}
 	return k.Publish(ctx, k.db, k.views, kept)
+}
+
+// renewViews calls [report.Site.Renew], unless an earlier call has succeeded or has lacked a privilege.
+func (k *keeper) renewViews(ctx context.Context) error {
+	if k.renewed {
+		return nil
+	}
+	err := k.Renew(ctx, k.db, k.views)
+	k.renewed = err == nil || sqlviews.Denied(err)
+	k.warn(ctx, "the SQL views of the reports could not be renewed, and fail if the database user who created them is dropped", err)
+	return err
 }
 
 // prune makes the database keep only the reports of the program. The SQL views must be its own.

@@ -33,6 +33,7 @@ type keeper struct {
 	filler  *fill.Filler
 	batches upkeep.Keeper
 	skips   skips
+	renewed bool // renewViews has nothing left to do
 
 	seen    atomic.Pointer[look]
 	failure atomic.Pointer[string] // why the last fill has failed
@@ -95,6 +96,7 @@ func (k *keeper) start(ctx context.Context) error {
 			return err
 		}
 	}
+	_ = k.renewViews(ctx) // no failure stops the start, and Run tries again
 	large, err := k.filler.ReadsLarge(ctx)
 	if err == nil && !large {
 		err = k.complete(ctx)

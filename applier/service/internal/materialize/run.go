@@ -129,6 +129,7 @@ func (w *worker) step(ctx context.Context, seen *look) {
 		return err
 	})
 	if seen.stamp == w.stamp {
+		w.settling.Try(func() error { return w.renewViews(ctx) })
 		return
 	}
 	w.settling.Try(func() error {

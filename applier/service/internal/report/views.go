@@ -89,11 +89,12 @@ func (s *Site) Publish(ctx context.Context, db *sql.DB, views []sqlviews.View, g
 // renewMax limits [Site.Renew], which may wait for the lock of the migrations.
 const renewMax = 15 * time.Second
 
-// Renew lets the published ones of some views outlive the database user who has created them.
+// Renew makes the current user the definer of some views on MySQL, so that the previous user can be
+// dropped. It skips the views that are not published.
 func (s *Site) Renew(ctx context.Context, db *sql.DB, views []sqlviews.View) error {
 	ctx, cancel := context.WithTimeout(ctx, renewMax)
 	defer cancel()
-	if statements, err := s.publisher(db).Renewal(ctx, views); err != nil || len(statements) == 0 {
+	if needed, err := s.publisher(db).NeedsRenewal(ctx, views); err != nil || !needed {
 		return err
 	}
 	return s.Locked(ctx, db, func(ctx context.Context) error {
@@ -103,11 +104,7 @@ func (s *Site) Renew(ctx context.Context, db *sql.DB, views []sqlviews.View) err
 		}
 		wanted := Digests(views)
 		same := slices.DeleteFunc(slices.Clone(views), func(v sqlviews.View) bool { return published[v.Name] != wanted[v.Name] })
-		statements, err := s.publisher(db).Renewal(ctx, same)
-		if err != nil {
-			return err
-		}
-		return sqlviews.Briefly(ctx, db, s.Dialect, statements)
+		return s.publisher(db).Renew(ctx, same)
 	})
 }
 

@@ -75,7 +75,8 @@ func (p *Plan) openBackups(ctx context.Context) error {
 	return nil
 }
 
-// openRestored opens the backup, or with --accept-data-loss each partition up to its first loss.
+// openRestored opens the backup. If data loss is accepted, each damaged partition ends before its
+// first unreadable transaction.
 func (p *Plan) openRestored(ctx context.Context, store objectstore.Store) (*backup.Reader, error) {
 	if !p.request.AcceptLoss {
 		return backup.Open(ctx, store)

@@ -86,6 +86,12 @@ func (cmd *command) checkFlags() error {
 	if err := cmd.attach(); err != nil {
 		return err
 	}
+	cmd.flagSet.VisitAll(func(f *flag) {
+		// A list with only "", as from an unset variable of a script, is empty.
+		if list, is := f.Value.(pflag.SliceValue); is && slices.Equal(list.GetSlice(), []string{""}) {
+			_ = list.Replace(nil) // there is nothing to parse
+		}
+	})
 	in := &cmd.invocation
 	if err := errors.Join(loadAddresses(in), loadClusterAddress(cmd.Context(), in)); err != nil {
 		return err
@@ -104,11 +110,5 @@ func (cmd *command) execute(_ *cobra.Command, args []string) error {
 	if config.Printing(cmd.flagSet) {
 		return cmd.settings.Print(cmd.stdout, cmd.path)
 	}
-	cmd.flagSet.VisitAll(func(f *flag) {
-		// A list with only "", as from an unset variable of a script, is empty.
-		if list, is := f.Value.(pflag.SliceValue); is && slices.Equal(list.GetSlice(), []string{""}) {
-			_ = list.Replace(nil) // there is nothing to parse
-		}
-	})
 	return cmd.settings.Explain(cmd.run(cmd.Context(), &cmd.invocation, args))
 }

@@ -3,6 +3,8 @@ package main
 import (
 	"bytes"
 	"errors"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -119,4 +121,13 @@ func TestNoFlagIsAVariableOfKubernetes(t *testing.T) {
 			require.NotRegexp(t, "^WALTZ_(PORT|SERVICE_)", config.Variable(f.Name), cmd.CommandPath())
 		})
 	})
+}
+
+// A template with an unset variable leaves such a list in a configuration file.
+func TestListOfOneEmptyStringIsEmpty(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "dev.yaml")
+	require.NoError(t, os.WriteFile(file, []byte("allow-origin: ['']\ntrusted-proxy: ['']\n"), 0o600))
+	var out bytes.Buffer
+	args := []string{"dev", "--http-listen", "127.0.0.1:0", "--config", file, "--print-config"}
+	require.NoError(t, run(t.Context(), args, nil, &out, &out))
 }

@@ -83,6 +83,9 @@ func (flags *tokenFlags) run(_ context.Context, cmd *invocation, _ []string) err
 		return err
 	}
 	if err := rewritePolicy(r.Policy, func(text []byte) ([]byte, error) { return t.AddTo(r.Policy, text) }); err != nil {
+		if atomicfile.FailedAt(err) == atomicfile.SyncFolder { // the policy has the token
+			return err
+		}
 		return errors.Join(err, os.Remove(r.File))
 	}
 	return printObject(cmd, r)

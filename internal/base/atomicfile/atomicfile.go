@@ -5,6 +5,7 @@ package atomicfile
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -58,10 +59,13 @@ func Write(fsys vfs.FS, name string, data []byte) error {
 // that users name, so it accepts a folder that can't be synced, such as one without the permission to read.
 func Replace(temp *os.File, name string, fill func(io.Writer) error) error {
 	err := finish(vfs.OS{}, temp, temp.Name(), name, fill(temp), os.Rename)
-	if FailedAt(err) == SyncFolder && vfs.Unsyncable(err) {
+	switch {
+	case FailedAt(err) != SyncFolder:
+		return err
+	case vfs.Unsyncable(err):
 		return nil
 	}
-	return err
+	return fmt.Errorf("%s is written, but a power cut may undo that: %w", name, err)
 }
 
 // Publish is [Write] for a caller that creates the temporary file, and has its own way to rename it.

@@ -182,8 +182,8 @@ func mayRecover(p txn.Partition, m metadata.PartitionState, replicas []Replica, 
 		if why := notLost(p, m, r, found[r.Storage], slices.Contains(lost, r.Storage)); why != "" {
 			unclear = append(unclear, why)
 		}
-		if r.Command != "" {
-			commands = append(commands, r.Command)
+		if a := found[r.Storage]; r.Known && a.replicas[p].Service == storageclient.OutOfService {
+			commands = append(commands, availabilityOn(a.address, p))
 		}
 	}
 	if len(unclear) > 0 {

@@ -6,6 +6,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
@@ -21,6 +22,7 @@ type Names struct {
 	DB      *sql.DB // the database that the service's options name
 	Dialect sqldialect.Dialect
 	Service string
+	Logger  *slog.Logger // see [sqlviews.Publisher.Breakage]
 }
 
 // Source is a version whose tables get the names.
@@ -143,7 +145,7 @@ func (n Names) rows(ctx context.Context) (own, others []viewstate.Name, _ error)
 // publisher returns the publisher for the first database, or for a file of SQLite.
 func (n Names) publisher(db *sql.DB) sqlviews.Publisher {
 	staging := sqlviews.Staging{New: "waltz_name_new_", Old: "waltz_name_old_", Marker: "waltz_name_new_marker", Numbered: true}
-	return sqlviews.Publisher{DB: db, Dialect: n.Dialect, Staging: staging}
+	return sqlviews.Publisher{DB: db, Dialect: n.Dialect, Staging: staging, Breakage: n.Logger}
 }
 
 // keepNone makes a switch replace all views. The rows don't say which query a view has.

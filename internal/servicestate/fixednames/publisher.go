@@ -152,7 +152,7 @@ func (p *Publisher) with(use func(Names, Source) error) error {
 		return err
 	}
 	defer own.Close()
-	return use(Names{DB: first, Dialect: p.Dialect, Service: p.Service}, Source{DB: own, Version: p.Version, Prefix: p.Prefix})
+	return use(Names{DB: first, Dialect: p.Dialect, Service: p.Service, Logger: p.Logger}, Source{DB: own, Version: p.Version, Prefix: p.Prefix})
 }
 
 var prefixes = regexp.MustCompile(`^([a-z][a-z0-9_]{0,29})?$`)

@@ -233,14 +233,18 @@ func (p Publisher) checkDependents(ctx context.Context, schema string, c *Change
 		if _, err := plain.Probe(ctx, p.DB, v.SQL); err != nil { // the view is broken already, or this user can't tell
 			continue
 		}
-		what := fmt.Sprintf("the view %q", row[0]+"."+v.Name)
-		if i := slices.IndexFunc(c.Gone, reads); i >= 0 {
-			return Needed(what, "it reads "+c.Gone[i])
-		}
 		const noColumn = 1054
-		v.SQL = qualifiedColumn.ReplaceAllString(v.SQL, "$1")
-		if _, err := plain.Probe(ctx, p.DB, plain.Bind(p.Dialect, schema, v.Reads(c.Stale), v)); hasNumber(err, noColumn) {
-			return Needed(what, err)
+		var refusal error
+		if i := slices.IndexFunc(c.Gone, reads); i >= 0 {
+			refusal = p.breaks(row[0]+"."+v.Name, "it reads "+c.Gone[i])
+		} else {
+			v.SQL = qualifiedColumn.ReplaceAllString(v.SQL, "$1")
+			if _, err := plain.Probe(ctx, p.DB, plain.Bind(p.Dialect, schema, v.Reads(c.Stale), v)); hasNumber(err, noColumn) {
+				refusal = p.breaks(row[0]+"."+v.Name, err)
+			}
+		}
+		if refusal != nil {
+			return refusal
 		}
 	}
 	return context.Cause(ctx)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 
@@ -31,6 +32,9 @@ type Publisher struct {
 	Dialect sqldialect.Dialect
 	Staging Staging
 	Nested  bool // a view may read the owner's other views
+	// If Breakage is set, a change may break a reader's own view, and logs a warning there. Otherwise, and
+	// always on PostgreSQL, such a change is refused.
+	Breakage *slog.Logger
 }
 
 // Object is a table, a view, or anything else that takes such a name.
@@ -130,7 +134,16 @@ func (p Publisher) Publish(ctx context.Context, c *Change) error {
 	case sqldialect.MySQL:
 		return p.publishMySQL(ctx, c)
 	}
-	return sqltable.InTransaction(ctx, p.DB, func(tx sqltable.Conn) error { return publishSQLite(ctx, tx, c) })
+	return sqltable.InTransaction(ctx, p.DB, func(tx sqltable.Conn) error { return p.publishSQLite(ctx, tx, c) })
+}
+
+// breaks warns that a change breaks a reader's view, or returns the [ErrNeeded] that refuses the change.
+func (p Publisher) breaks(view string, cause any) error {
+	if p.Breakage == nil {
+		return Needed(fmt.Sprintf("the view %q", view), cause)
+	}
+	p.Breakage.Warn("this deploy breaks a reader's own SQL view: change or drop that view", "sql_view", view, "cause", cause)
+	return nil
 }
 
 func dropViews(d sqldialect.Dialect, names ...string) string {

@@ -13,7 +13,7 @@ import (
 
 // publishSQLite makes a change in a transaction, for which readers never wait. SQLite checks the SQL of
 // a view only when the view is read, so all views of the database are read before and after the change.
-func publishSQLite(ctx context.Context, tx sqltable.Conn, c *Change) error {
+func (p Publisher) publishSQLite(ctx context.Context, tx sqltable.Conn, c *Change) error {
 	if err := Require(ctx, tx, c.Guards...); err != nil {
 		return err
 	}
@@ -49,7 +49,9 @@ func publishSQLite(ctx context.Context, tx sqltable.Conn, c *Change) error {
 		case slices.Contains(c.Own, name):
 			return WrongSQL(name, after[name])
 		default:
-			return Needed(fmt.Sprintf("the view %q", name), after[name])
+			if err := p.breaks(name, after[name]); err != nil {
+				return err
+			}
 		}
 	}
 	return executeIn(ctx, tx, slices.Concat(c.Record, c.Then))

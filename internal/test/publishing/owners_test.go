@@ -114,7 +114,7 @@ func (s *site) shownVersion() int {
 
 func (s *site) deployReports(ctx context.Context, address string, e edition) error {
 	type row struct{ N int64 }
-	o := service.Options{Name: serviceName, Log: waltztest.Address, Schemes: []waltz.Scheme{s.log.Scheme()}, ReaderPrefix: "current_"}
+	o := service.Options{Name: serviceName, Log: waltztest.Address, Schemes: []waltz.Scheme{s.log.Scheme()}, ReaderPrefix: "current_", Logger: s.logger}
 	switch s.dialect {
 	case sqldialect.SQLite:
 		o.Database = sqlite.At(address)
@@ -137,7 +137,7 @@ func (s *site) showNames(ctx context.Context, address string, e edition) error {
 
 func (s *site) showSource(ctx context.Context, address string, from fixednames.Source) error {
 	return sqldb.With(address, func(db *sql.DB) error {
-		_, err := fixednames.Names{DB: db, Dialect: s.dialect, Service: serviceName}.Show(ctx, from)
+		_, err := fixednames.Names{DB: db, Dialect: s.dialect, Service: serviceName, Logger: s.logger}.Show(ctx, from)
 		if errors.Is(err, fixednames.ErrNotRenewed) { // a service only warns
 			return nil
 		}

@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"database/sql"
 	"fmt"
+	"log/slog"
 	"net/url"
 	"os"
 	"slices"
@@ -35,10 +36,13 @@ type site struct {
 	address  string // of an administrator
 	log      *waltztest.Log
 	versions map[string]*sql.DB // for fixed names, by edition
+	logger   *slog.Logger       // of services
+	logged   strings.Builder    // read it only while no owner works
 }
 
 func newSite(t *testing.T, system string, o owner) *site {
 	s := &site{T: t, owner: o, log: waltztest.New(t, 1), versions: map[string]*sql.DB{}}
+	s.logger = slog.New(slog.NewTextHandler(&s.logged, nil))
 	switch system {
 	case "sqlite":
 		s.address = "sqlite://" + t.TempDir() + "/app.db"

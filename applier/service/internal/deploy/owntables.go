@@ -1,6 +1,7 @@
 package deploy
 
 import (
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,11 +33,30 @@ func createdBy(d sqldialect.Dialect, statements []string) map[string]bool {
 // earlier release may have stored a word of a comment, and a program that lacks a stored table is refused.
 func ownTables(d sqldialect.Dialect, statements []string) map[string]bool {
 	all := createdBy(d, statements)
-	for _, statement := range statements {
-		noteCreated(all, earlierComment.ReplaceAllString(statement, " "))
-	}
+	maps.Copy(all, createdEarlier(statements))
 	for name := range all {
 		all[name] = true
+	}
+	return all
+}
+
+// newTables is like createdBy, for names that are about to be stored. It omits the tables that an earlier
+// release does not find, because after a rollback that release would refuse the same program.
+func newTables(d sqldialect.Dialect, statements []string) map[string]bool {
+	all := createdBy(d, statements)
+	earlier := createdEarlier(statements)
+	maps.DeleteFunc(all, func(name string, _ bool) bool {
+		_, found := earlier[name]
+		return !found
+	})
+	return all
+}
+
+// createdEarlier returns what earlier releases take for the created tables.
+func createdEarlier(statements []string) map[string]bool {
+	all := map[string]bool{}
+	for _, statement := range statements {
+		noteCreated(all, earlierComment.ReplaceAllString(statement, " "))
 	}
 	return all
 }

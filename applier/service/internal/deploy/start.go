@@ -142,7 +142,7 @@ func (d *deployment) plan(ctx context.Context, from sqltable.Conn) (p plan, err 
 	var failed error
 	p.warnings, err = p.record.Admit(d.declared, registry.Start{
 		Applied: p.applied, Before: d.before(p.progress),
-		New: createdBy(d.Dialect, d.Statements[p.done:]), Migrated: len(d.Statements) == 0,
+		New: newTables(d.Dialect, d.Statements[p.done:]), Migrated: len(d.Statements) == 0,
 		Undecodable: func(h waltz.Header) *registry.Undecodable {
 			found, err := d.past.undecodable(ctx, h)
 			failed = errors.Join(failed, err)

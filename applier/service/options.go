@@ -108,6 +108,7 @@ type Options struct {
 
 	lookEvery time.Duration // how often a timer looks whether the clock was set
 	ownClock  bool          // Now is not the default
+	migrating bool          // Migrate is the caller
 }
 
 func (o Options) filled() (Options, error) {

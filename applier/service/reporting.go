@@ -23,7 +23,7 @@ const reportsLookMin = 50 * time.Millisecond
 // openReports makes a projector keep the reports of the program. It uses db only until it returns.
 func (t *tables) openReports(ctx context.Context, e *environment, o *Options, database Database, db *sql.DB, p *project.Projector) error {
 	site := &report.Site{
-		Service: e.name, Program: e.program, Partitions: e.partitioner.Count, Dialect: t.Dialect, OpenDB: database.openDB,
+		Service: e.name, Program: e.program, Partitions: e.partitioner.Count, Dialect: t.Dialect, OpenDB: database.openDB, Migrating: o.migrating,
 		Tables: t.Store, Rename: t.names.Around, ReaderPrefix: o.ReaderPrefix, Logger: e.logger, LookEvery: max(o.lookEvery, reportsLookMin),
 	}
 	if len(e.program.Reports) == 0 {

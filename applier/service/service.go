@@ -115,6 +115,7 @@ func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
 // neither the fence nor the fixed names. Call it as the owner of the tables, if the service's own user may not
 // create them.
 func Migrate(ctx context.Context, o Options, all ...Event) error {
+	o.migrating = true
 	s, err := Open(ctx, o, all...)
 	if err != nil {
 		return err

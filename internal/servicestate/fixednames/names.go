@@ -73,7 +73,7 @@ func (n Names) Show(ctx context.Context, from Source) (changed bool, _ error) {
 		changed = true
 		return n.apply(ctx, c)
 	})
-	if c.renewal && sqlviews.Denied(err) {
+	if c.renewal && sqlviews.MayNotRenew(err) {
 		err = fmt.Errorf("%w: %w", ErrNotRenewed, err)
 	}
 	return changed && err == nil, err

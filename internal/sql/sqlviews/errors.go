@@ -25,8 +25,8 @@ func WrongSQL(view string, cause error) error {
 	return fmt.Errorf("the database refuses the SQL view %s: %w", view, cause)
 }
 
-// Denied reports whether MySQL has refused a statement because the user, or a view's definer, lacks a privilege.
-func Denied(err error) bool { return hasNumber(err, 1044, 1142, 1143, 1227, 1356) }
+// Denied reports whether MySQL has refused a statement because the user lacks a privilege.
+func Denied(err error) bool { return hasNumber(err, 1044, 1142, 1143, 1227) }
 
 // hasNumber reports whether an error of MySQL has one of some numbers. The driver's error has no method
 // for the number, and this package must not link the driver.

@@ -118,8 +118,9 @@ func (p Publisher) stage(ctx context.Context, name string, v View, old Object) e
 	if !old.OtherDefiner {
 		return nil
 	}
-	if _, err := plain.Probe(ctx, p.DB, "SELECT * FROM "+p.Dialect.Quote(name)); Denied(err) {
-		return Needed("the view "+v.Name, fmt.Sprint("this user needs SELECT on its tables, and not only through a role: ", err))
+	const invalidView = 1356 // also if the definer lacks a privilege
+	if _, err := plain.Probe(ctx, p.DB, "SELECT * FROM "+p.Dialect.Quote(name)); Denied(err) || hasNumber(err, invalidView) {
+		return p.breaks(v.Name, fmt.Sprint("this user needs SELECT on its tables, and not only through a role: ", err))
 	}
 	return nil
 }
@@ -153,10 +154,11 @@ func (p Publisher) NeedsRenewal(ctx context.Context, views []View) (bool, error)
 }
 
 // Renew makes the current user the definer of some up-to-date views, and drops the temporary views of
-// a crashed process. The queries stay the same, so no swap is needed.
+// a crashed process. The queries stay the same, so no swap is needed. See also [MayNotRenew].
 func (p Publisher) Renew(ctx context.Context, views []View) error {
 	found, err := p.Objects(ctx, Names(views))
 	foreign := slices.DeleteFunc(slices.Clone(views), func(v View) bool { return !found[v.Name].OtherDefiner })
+	p.Breakage = nil                                  // nobody has asked for a change
 	for i := 0; err == nil && i < len(foreign); i++ { // a trial, so that no working view breaks
 		err = p.stage(ctx, p.Staging.New+"trial", foreign[i], found[foreign[i].Name])
 	}
@@ -165,6 +167,9 @@ func (p Publisher) Renew(ctx context.Context, views []View) error {
 	}
 	return errors.Join(err, p.sweep(ctx, nil))
 }
+
+// MayNotRenew reports whether an error of [Publisher.Renew] lasts until the user gets more privileges.
+func MayNotRenew(err error) bool { return Denied(err) || errors.Is(err, ErrNeeded) }
 
 // sweep drops the temporary views, and some more.
 func (p Publisher) sweep(ctx context.Context, guards []Guard, more ...string) error {

@@ -142,7 +142,7 @@ func (p Publisher) breaks(view string, cause any) error {
 	if p.Breakage == nil {
 		return Needed(fmt.Sprintf("the view %q", view), cause)
 	}
-	p.Breakage.Warn("this deploy breaks a reader's own SQL view: change or drop that view", "sql_view", view, "cause", cause)
+	p.Breakage.Warn("this deploy breaks an SQL view that readers may use: repair or drop that view", "sql_view", view, "cause", cause)
 	return nil
 }
 

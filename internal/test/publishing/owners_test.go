@@ -124,11 +124,19 @@ func (s *site) deployReports(ctx context.Context, address string, e edition) err
 		o.Database = mysql.At(address)
 	}
 	sales := service.NewTable[int64, row]("sales")
-	return service.Migrate(ctx, o,
+	events := []service.Event{
 		service.Apply("sold", func(w *service.Writes, r row) { sales.Put(w, r.N, r) }, sales),
 		service.NewReport[row]("pub_main", reports.Select(e.query())).Event(),
 		service.NewReport[row]("pub_"+e.other, reports.Select(e.query())).Event(),
-	)
+	}
+	if !s.serving {
+		return service.Migrate(ctx, o, events...)
+	}
+	opened, err := service.Open(ctx, o, events...)
+	if err != nil {
+		return err
+	}
+	return opened.Close()
 }
 
 func (s *site) showNames(ctx context.Context, address string, e edition) error {

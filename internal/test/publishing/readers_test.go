@@ -19,6 +19,7 @@ import (
 // On MySQL, a view is read with the privileges of its definer.
 func TestViewsOutliveTheirCreator(t *testing.T) {
 	forEach(t, owners, []string{"mariadb"}, func(s *site) {
+		s.serving = true
 		const enough = "SELECT, INSERT, UPDATE, DELETE, CREATE, ALTER, DROP, CREATE VIEW ON *"
 		creator, asCreator := s.user("ALL ON *")
 		s.publish(asCreator, first)
@@ -40,10 +41,27 @@ func TestViewsOutliveTheirCreator(t *testing.T) {
 	})
 }
 
+func TestMigrateTakesOverOnlyViewsThatFail(t *testing.T) {
+	testrun.Long(t)
+	forEach(t, []owner{ofReports}, []string{"mariadb"}, func(s *site) {
+		creator, asCreator := s.user("ALL ON *")
+		s.publish(asCreator, first)
+		visitor, asVisitor := s.user("ALL ON *")
+		s.publish(asVisitor, first)
+		s.exec("DROP USER " + visitor)
+		require.Equal(s, 1, s.seen())
+
+		s.exec("DROP USER " + creator)
+		s.publish(s.address, first)
+		require.Equal(s, 1, s.seen())
+	})
+}
+
 // MariaDB does not give a view the privileges that its definer has through a role.
 func TestRenewalBreaksNoView(t *testing.T) {
 	testrun.Long(t)
 	forEach(t, owners, []string{"mariadb"}, func(s *site) {
+		s.serving = true
 		_, asCreator := s.user("ALL ON *")
 		s.publish(asCreator, first)
 		name, address := s.user("USAGE ON *")
@@ -102,7 +120,7 @@ func TestReadersKeepTheirViewsAndGrants(t *testing.T) {
 			err := s.try(s.address, next)
 			if s.owner.name != ofSink.name && s.dialect != sqldialect.PostgreSQL { // no reader stops a service's deploy there
 				require.NoError(s, err, query)
-				require.Regexp(s, "WARN .*breaks a reader's own SQL view.*chart", s.logged.String())
+				require.Regexp(s, "WARN .*breaks an SQL view.*chart", s.logged.String())
 				require.Equal(s, 2, s.seen())
 				s.exec("DROP VIEW chart")
 				s.publish(s.address, first)

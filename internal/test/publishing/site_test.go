@@ -36,6 +36,7 @@ type site struct {
 	address  string // of an administrator
 	log      *waltztest.Log
 	versions map[string]*sql.DB // for fixed names, by edition
+	serving  bool               // reports are published by service.Open, instead of service.Migrate
 	logger   *slog.Logger       // of services
 	logged   strings.Builder    // read it only while no owner works
 }

@@ -210,7 +210,7 @@ func (k *keeper) renewViews(ctx context.Context) error {
 		return nil
 	}
 	err := k.Renew(ctx, k.db, k.views)
-	k.renewed = err == nil || sqlviews.Denied(err)
+	k.renewed = err == nil || sqlviews.MayNotRenew(err)
 	k.warn(ctx, "the SQL views of the reports could not be renewed, and fail if the database user who created them is dropped", err)
 	return err
 }

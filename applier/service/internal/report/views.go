@@ -9,7 +9,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -90,10 +92,17 @@ func (s *Site) Publish(ctx context.Context, db *sql.DB, views []sqlviews.View, g
 const renewMax = 15 * time.Second
 
 // Renew makes the current user the definer of some views on MySQL, so that the previous user can be
-// dropped. It skips the views that are not published.
+// dropped. It skips the views that are not published. An administrator, whose account may be temporary,
+// takes over only the views that can't be read.
 func (s *Site) Renew(ctx context.Context, db *sql.DB, views []sqlviews.View) error {
 	ctx, cancel := context.WithTimeout(ctx, renewMax)
 	defer cancel()
+	if s.Migrating && s.Dialect == sqldialect.MySQL {
+		views = slices.DeleteFunc(slices.Clone(views), func(v sqlviews.View) bool {
+			_, err := plain.Probe(ctx, db, "SELECT * FROM "+s.Dialect.Quote(v.Name))
+			return err == nil
+		})
+	}
 	if needed, err := s.publisher(db).NeedsRenewal(ctx, views); err != nil || !needed {
 		return err
 	}

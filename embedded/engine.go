@@ -8,8 +8,7 @@ import (
 	"path"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/metadata"
@@ -35,15 +34,11 @@ func openStorage(ctx context.Context, o Options, c metadata.Cluster) (*storage.S
 	if err != nil {
 		return nil, err
 	}
-	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(createInFlightMax)
-	for p := range c.Partitions {
-		g.Go(func() error {
-			_, err := s.CreateReplica(gctx, txn.Partition(p))
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
+	err = parallel.Each(ctx, c.Partitions, createInFlightMax, func(ctx context.Context, p txn.Partition) error {
+		_, err := s.CreateReplica(ctx, p)
+		return err
+	})
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("create replicas: %w", err), s.Close())
 	}
 	rereadDamaged(ctx, s)

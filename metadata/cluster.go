@@ -9,8 +9,7 @@ import (
 	"fmt"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
 )
@@ -96,12 +95,10 @@ func Found(ctx context.Context, s Store, f Founding) error {
 	if err := f.SaveStorages(ctx, s); err != nil {
 		return fmt.Errorf("create cluster %q: %w", c.Name, err)
 	}
-	g, gctx := errgroup.WithContext(ctx)
-	g.SetLimit(createInFlightMax)
-	for p, target := range f.Targets {
-		g.Go(func() error { return createPartition(gctx, s, txn.Partition(p), target) })
-	}
-	if err := g.Wait(); err != nil {
+	err := parallel.Each(ctx, len(f.Targets), createInFlightMax, func(ctx context.Context, p txn.Partition) error {
+		return createPartition(ctx, s, p, f.Targets[p])
+	})
+	if err != nil {
 		return fmt.Errorf("create cluster %q: %w", c.Name, err)
 	}
 	if err := SaveCluster(ctx, s, c); err != nil {

@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 )
@@ -40,7 +41,7 @@ func (a *answers) Committed(c wire.Committed) {
 	a.mu.Lock()
 	a.collecting.Commit(c)
 	a.mu.Unlock()
-	a.signal()
+	parallel.Wake(a.wake)
 }
 
 // Refused implements partition.Answerer.
@@ -49,18 +50,11 @@ func (a *answers) Refused(seq uint64, why wire.Error) {
 	a.mu.Lock()
 	a.collecting.Refused = append(a.collecting.Refused, wire.Refused{Seq: seq, Error: why})
 	a.mu.Unlock()
-	a.signal()
+	parallel.Wake(a.wake)
 }
 
 // Waits implements partition.Answerer.
 func (a *answers) Waits() bool { return a.ctx.Err() == nil }
-
-func (a *answers) signal() {
-	select {
-	case a.wake <- struct{}{}:
-	default:
-	}
-}
 
 // reserve waits until there is room for n more answers. A group that is larger than the
 // limit waits until nothing else is reserved.

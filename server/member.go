@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/assign"
@@ -67,10 +68,7 @@ func newMember(s *Server) *member {
 }
 
 func (m *member) kick() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	parallel.Wake(m.wake)
 }
 
 func (m *member) start() {
@@ -408,19 +406,12 @@ func (m *member) leave(ctx context.Context) {
 	m.leaving, m.refreshed = true, time.Now()
 	m.mu.Unlock()
 	m.kick()
-	tick := time.NewTicker(readyPoll)
-	defer tick.Stop()
 	for {
 		m.mu.Lock()
 		alone := m.alone || !m.known || time.Since(m.refreshed) > leaveMax
 		m.mu.Unlock()
-		if alone || m.s.ownsNothing() {
+		if alone || m.s.ownsNothing() || retry.Sleep(ctx, readyPoll) != nil {
 			return
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/waltz-log/waltz/internal/base/options"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
@@ -151,10 +152,7 @@ func (o *outlet) take(ctx context.Context) error {
 }
 
 func (o *outlet) written() {
-	select {
-	case o.idle <- struct{}{}:
-	default:
-	}
+	parallel.Wake(o.idle)
 }
 
 // drain waits until gRPC has written everything.

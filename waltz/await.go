@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/waltz/internal/monitor"
 )
 
@@ -132,7 +133,7 @@ func (c *Client) resume(a *attempt) error {
 	state := c.monitor.Adopt(&a.Attempt)
 	c.wakeDoneLocked()
 	if state == monitor.Answered {
-		notify(a.wake)
+		parallel.Wake(a.wake)
 		return nil
 	}
 	if l := c.routes[a.Partition]; l != nil {

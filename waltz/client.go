@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/waltz/internal/codec"
 	"github.com/waltz-log/waltz/waltz/internal/monitor"
@@ -109,7 +110,7 @@ func (c *Client) Close() error {
 	waiting := c.shutLocked()
 	c.mu.Unlock()
 	for _, a := range waiting {
-		notify(a.Shell.(*attempt).wake)
+		parallel.Wake(a.Shell.(*attempt).wake)
 	}
 	c.cancel()
 	c.tasks.Wait()
@@ -140,13 +141,4 @@ func (c *Client) shutLocked() []*monitor.Attempt {
 		lanes = append(lanes, l.lane)
 	}
 	return append(c.monitor.Shut(lanes), c.monitor.TakeDone()...)
-}
-
-// spawn runs f in a goroutine that Close waits for.
-func (c *Client) spawn(f func()) {
-	c.tasks.Add(1)
-	go func() {
-		defer c.tasks.Done()
-		f()
-	}()
 }

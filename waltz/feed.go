@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/waltz/internal/codec"
 )
 
@@ -63,7 +64,7 @@ func (s *Subscription) fail(err error) {
 	s.mu.Lock()
 	s.err = err
 	s.mu.Unlock()
-	notify(s.news)
+	parallel.Wake(s.news)
 }
 
 // receive opens one stream and receives from it until it breaks.
@@ -104,7 +105,7 @@ func (s *Subscription) arrive(in *codec.Chunk) error {
 	s.stamp, s.receivedStamp = in.Stamp, in.Stamp
 	s.mu.Unlock()
 	s.c.learn(s.o.Partition, in.Committed)
-	notify(s.news)
+	parallel.Wake(s.news)
 	return nil
 }
 

@@ -60,8 +60,8 @@ func (c *Client) addLink(addr string) error {
 	l.lane = c.monitor.NewLane()
 	c.links[addr] = l
 	c.mu.Unlock()
-	c.spawn(l.receive)
-	c.spawn(l.send)
+	c.tasks.Go(l.receive)
+	c.tasks.Go(l.send)
 	return nil
 }
 
@@ -74,7 +74,7 @@ func (l *link) end() {
 // closeLater closes a connection in the background. That takes seconds if its server takes no data.
 // Only the router calls it.
 func (c *Client) closeLater(conn *grpc.ClientConn) {
-	c.spawn(func() { _ = conn.Close() }) // nothing uses it any more, so an error has no consequence
+	c.tasks.Go(func() { _ = conn.Close() }) // nothing uses it any more, so an error has no consequence
 }
 
 func (l *link) openAppend(ctx context.Context) (grpc.ClientStream, error) {

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/waltz/internal/codec"
 	"github.com/waltz-log/waltz/waltz/internal/monitor"
@@ -127,7 +128,7 @@ func (l *link) receiveAnswers(stream grpc.ClientStream) (answered bool, err erro
 		}
 		err := l.record(&r)
 		for i, a := range r.ended {
-			notify(a.wake)
+			parallel.Wake(a.wake)
 			r.ended[i] = nil
 		}
 		for _, change := range r.changes {
@@ -204,6 +205,6 @@ func (c *Client) wakeSendersLocked() {
 // because they rest on one that has failed.
 func (c *Client) wakeDoneLocked() {
 	for _, a := range c.monitor.TakeDone() {
-		notify(a.Shell.(*attempt).wake)
+		parallel.Wake(a.Shell.(*attempt).wake)
 	}
 }

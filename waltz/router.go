@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
@@ -40,18 +41,10 @@ func newRouter(c *Client) *router {
 // hurry is kick for new trouble, which must not wait because other trouble has lasted long.
 func (r *router) hurry() {
 	r.kick()
-	notify(r.news)
+	parallel.Wake(r.news)
 }
 
-func (r *router) kick() { notify(r.wake) }
-
-// notify puts a token into a channel of capacity 1, unless it has one.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (r *router) kick() { parallel.Wake(r.wake) }
 
 func newBackOff() *retry.Backoff {
 	return &retry.Backoff{Min: 10 * time.Millisecond, Max: time.Second, Factor: 1.7, Jitter: 0.3}
@@ -72,7 +65,7 @@ func (r *router) start(ctx context.Context) error {
 			r.c.adopt(d.DescribeResponse)
 			if _, err = r.install(d, false); err == nil {
 				r.quiet, r.several = false, len(d.GetOwners()) > 0
-				r.c.spawn(r.run)
+				r.c.tasks.Go(r.run)
 				return nil
 			}
 		}

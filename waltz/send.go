@@ -3,6 +3,7 @@ package waltz
 import (
 	"runtime"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/waltz/internal/codec"
 )
 
@@ -16,9 +17,9 @@ func (l *link) wakeSenderLocked() {
 	switch {
 	case l.lane.Waiting() == 0:
 	case l.stream == nil:
-		notify(l.demand)
+		parallel.Wake(l.demand)
 	case !l.sending:
-		notify(l.work)
+		parallel.Wake(l.work)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"sync"
+
+	"github.com/waltz-log/waltz/internal/base/parallel"
 )
 
 // SubscribeOptions says which transactions a subscriber wants.
@@ -96,7 +98,7 @@ func (c *Client) Subscribe(ctx context.Context, o SubscribeOptions) (*Subscripti
 		s.cancel()
 		return nil, ErrClosed
 	}
-	c.spawn(s.run)
+	c.tasks.Go(s.run)
 	return s, nil
 }
 
@@ -148,7 +150,7 @@ func (s *Subscription) take(max int) (Batch, bool, error) {
 	if max <= 0 || len(s.pending) <= max {
 		b.Transactions, s.pending, s.bytes = s.pending, nil, 0
 		b.HighWaterMark, b.Stamp, b.Omitted = s.received, s.receivedStamp, s.omitted
-		notify(s.space)
+		parallel.Wake(s.space)
 	} else {
 		b.Transactions, s.pending = s.pending[:max:max], s.pending[max:]
 		last := &b.Transactions[max-1]

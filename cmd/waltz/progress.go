@@ -8,6 +8,9 @@ import (
 	"time"
 
 	"golang.org/x/term"
+
+	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 // progress keeps one line on stderr up to date while a command works. The line must be ASCII, and is
@@ -17,30 +20,16 @@ func progress(ctx context.Context, stderr io.Writer, line func() string) (stop f
 	if !ok {
 		return func() {}
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		tick := time.NewTicker(200 * time.Millisecond)
-		defer tick.Stop()
-		for {
-			select {
-			case <-tick.C:
-				text := line()
-				if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
-					text = text[:min(len(text), width-1)] // a line that wraps can't be drawn again
-				}
-				fmt.Fprintf(f, "\r%s\x1b[K", escapeControls([]byte(text)))
-			case <-ctx.Done():
-				fmt.Fprint(f, "\r\x1b[K")
-				return
+	return parallel.Start(ctx, func(ctx context.Context) {
+		for retry.Sleep(ctx, 200*time.Millisecond) == nil {
+			text := line()
+			if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
+				text = text[:min(len(text), width-1)] // a line that wraps can't be drawn again
 			}
+			fmt.Fprintf(f, "\r%s\x1b[K", escapeControls([]byte(text)))
 		}
-	}()
-	return func() {
-		cancel()
-		<-done
-	}
+		fmt.Fprint(f, "\r\x1b[K")
+	})
 }
 
 // statusLine is [progress] for work that reports its own state: the line is the last text given to show.

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -272,10 +273,7 @@ func (c *copier) add(ctx context.Context, f frame) error {
 	c.newStamp = c.newStamp || f.LastStamp != c.w.Ends[f.Partition].Stamp
 	err := c.w.addChecked(f)
 	if c.fullLocked() {
-		select {
-		case c.full <- struct{}{}:
-		default:
-		}
+		parallel.Wake(c.full)
 	}
 	return err
 }

@@ -5,20 +5,16 @@ import (
 	"errors"
 	"fmt"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // compareAll returns an error unless the log has the last transaction of each partition.
 func (r *run) compareAll(ctx context.Context, ends []End) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(streamsMax)
-	for p, e := range ends {
-		g.Go(func() error { return r.compare(ctx, txn.Partition(p), e) })
-	}
-	return g.Wait()
+	return parallel.Each(ctx, len(ends), streamsMax, func(ctx context.Context, p txn.Partition) error {
+		return r.compare(ctx, p, ends[p])
+	})
 }
 
 // compare returns an error unless the log has the last transaction of a partition. An ID and a stamp

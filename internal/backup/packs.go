@@ -1,14 +1,14 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
@@ -21,18 +21,13 @@ const (
 
 // eachPartition calls do for the partitions, several at a time. It stops at the first error.
 func eachPartition(ctx context.Context, partitions, limit int, do func(context.Context, txn.Partition) error) error {
-	g, running := errgroup.WithContext(ctx)
-	g.SetLimit(limit)
-	for p := range txn.Partition(partitions) {
-		if running.Err() != nil {
-			break
+	err := parallel.Each(ctx, partitions, limit, func(ctx context.Context, p txn.Partition) error {
+		if err := ctx.Err(); err != nil {
+			return err
 		}
-		g.Go(func() error { return do(running, p) })
-	}
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	return ctx.Err()
+		return do(ctx, p)
+	})
+	return cmp.Or(err, ctx.Err())
 }
 
 // packsOf returns the packs of a partition, from the one that has the ID first to the last one. They

@@ -6,9 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
@@ -170,17 +169,14 @@ func (p *pruner) deleteBelow(ctx context.Context, keep int64) error {
 			return err
 		}
 		below, _ := slices.BinarySearch(page, keep)
-		g, ctx := errgroup.WithContext(ctx)
-		g.SetLimit(deletesMax)
-		for _, n := range page[:below] {
-			g.Go(func() error {
-				if err := p.store.Delete(ctx, objectName(n)); err != nil {
-					return fmt.Errorf("delete %s in %s: %w", objectName(n), p.store, err)
-				}
-				return nil
-			})
-		}
-		if err := g.Wait(); err != nil {
+		err = parallel.Each(ctx, below, deletesMax, func(ctx context.Context, i int) error {
+			name := objectName(page[i])
+			if err := p.store.Delete(ctx, name); err != nil {
+				return fmt.Errorf("delete %s in %s: %w", name, p.store, err)
+			}
+			return nil
+		})
+		if err != nil {
 			return err
 		}
 		p.result.Deleted += int64(below)

@@ -5,8 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
@@ -40,16 +39,7 @@ func (r *run) survey(ctx context.Context, known []txn.ID) (*RecoveryPoint, error
 
 // collect returns the confirmed high-water marks of all partitions.
 func (r *run) collect(ctx context.Context) ([]txn.ID, error) {
-	marks := make([]txn.ID, r.manifest.Partitions)
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(asksMax)
-	for p := range marks {
-		g.Go(func() (err error) {
-			marks[p], err = r.confirmedMark(ctx, txn.Partition(p))
-			return err
-		})
-	}
-	return marks, g.Wait()
+	return parallel.Collect(ctx, r.manifest.Partitions, asksMax, r.confirmedMark)
 }
 
 func (r *run) confirmedMark(ctx context.Context, p txn.Partition) (txn.ID, error) {

@@ -105,11 +105,9 @@ func (s *source) behind() bool {
 
 // wait returns when a tail has changed, a heartbeat is due, or the feed has ended.
 func (f *feed) wait() {
-	due := time.NewTimer(time.Until(f.written.Add(f.g.o.Heartbeat)))
-	defer due.Stop()
 	select {
 	case <-f.wake:
-	case <-due.C:
+	case <-time.After(time.Until(f.written.Add(f.g.o.Heartbeat))):
 	case <-f.stream.Context().Done():
 	}
 }

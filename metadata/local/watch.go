@@ -5,6 +5,8 @@ import (
 	"errors"
 	"maps"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/parallel"
 )
 
 // watch is one call of Watch. Its channel has room for one signal. That is enough: a
@@ -54,10 +56,7 @@ func (t *tree) notifyLocked(key string) {
 		if w.key != key && w.key != parent && !strings.HasPrefix(key, w.key+"/") {
 			continue
 		}
-		select {
-		case w.signal <- struct{}{}:
-		default:
-		}
+		parallel.Wake(w.signal)
 	}
 }
 

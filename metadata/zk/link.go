@@ -12,6 +12,7 @@ import (
 
 	zookeeper "github.com/go-zookeeper/zk"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/metadata"
 )
 
@@ -111,7 +112,7 @@ func (l *link) greet(server string) {
 	if l.authorized {
 		l.openLocked(server)
 	} else {
-		notify(l.hello)
+		parallel.Wake(l.hello)
 	}
 }
 
@@ -233,14 +234,6 @@ func (l *link) close() {
 	for range l.events { // until the library has ended
 	}
 	l.tasks.Wait()
-}
-
-// notify puts a token into a channel of capacity 1, unless it has one.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // change makes a request that changes something. The error is a [metadata.ErrUnknown] if the

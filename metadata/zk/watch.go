@@ -10,6 +10,7 @@ import (
 	zookeeper "github.com/go-zookeeper/zk"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -88,7 +89,7 @@ func (w *watches) removeLocked(one *watch, signals chan struct{}) {
 
 func (w *watches) staleLocked(one *watch) {
 	w.stale[one] = struct{}{}
-	notify(w.wake)
+	parallel.Wake(w.wake)
 }
 
 // changed handles the event that a node has changed. Its parent may be watched, too.
@@ -156,7 +157,7 @@ func (s *Store) renewOne(one *watch) error {
 		w.staleLocked(one)
 	}
 	for signals := range one.callers {
-		notify(signals)
+		parallel.Wake(signals)
 	}
 	return wrap("watch", one.path, err)
 }

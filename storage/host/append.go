@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/ring"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
@@ -127,7 +128,7 @@ func (l *lane) takeBack(err error) {
 	a.mu.Lock()
 	l.failLocked(l.seqs.Remove(l.seqs.Len()-1), err)
 	a.mu.Unlock()
-	a.signal()
+	parallel.Wake(a.wake)
 }
 
 func (l *lane) failLocked(seq uint64, err error) {
@@ -152,14 +153,7 @@ func (l *lane) durable(done session.Appended, err error) {
 		}
 	}
 	a.mu.Unlock()
-	a.signal()
-}
-
-func (a *appendStream) signal() {
-	select {
-	case a.wake <- struct{}{}:
-	default:
-	}
+	parallel.Wake(a.wake)
 }
 
 // lookFull tells the server when the disk has become full, and when it has room again.

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/metadata"
@@ -44,12 +45,9 @@ type replica struct {
 
 // each calls do for all partitions, several at a time.
 func (a *attempt) each(ctx context.Context, do func(context.Context, *partition) error) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(partitionsInFlightMax)
-	for _, p := range a.partitions {
-		g.Go(func() error { return do(ctx, p) })
-	}
-	return g.Wait()
+	return parallel.Each(ctx, len(a.partitions), partitionsInFlightMax, func(ctx context.Context, i int) error {
+		return do(ctx, a.partitions[i])
+	})
 }
 
 // send calls do for all replicas at the same time.

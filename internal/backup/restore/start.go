@@ -8,10 +8,9 @@ import (
 	"fmt"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
@@ -104,23 +103,20 @@ func (a *attempt) planAdoption(ctx context.Context) error {
 	for i := range needed {
 		needed[i] = slices.Repeat([]txn.ID{txn.None}, len(a.partitions))
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(lookupsInFlightMax)
-	for _, p := range a.partitions {
-		g.Go(func() error {
-			reach, err := a.Adopt.reach(ctx, p.number, a.Cut[p.number]+1, needed)
-			if err != nil {
-				return err
-			}
-			p.start.id = max(reach-1, 0)
-			for _, cuts := range needed {
-				cuts[p.number] = min(cuts[p.number], p.start.id-1)
-			}
-			p.start.below, err = reader.Stamps(ctx, p.number, p.start.id-1)
+	err := parallel.Each(ctx, len(a.partitions), lookupsInFlightMax, func(ctx context.Context, i int) error {
+		p := a.partitions[i]
+		reach, err := a.Adopt.reach(ctx, p.number, a.Cut[p.number]+1, needed)
+		if err != nil {
 			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
+		}
+		p.start.id = max(reach-1, 0)
+		for _, cuts := range needed {
+			cuts[p.number] = min(cuts[p.number], p.start.id-1)
+		}
+		p.start.below, err = reader.Stamps(ctx, p.number, p.start.id-1)
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	for i, s := range a.Adopt.Archives {

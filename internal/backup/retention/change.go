@@ -8,9 +8,8 @@ import (
 	"reflect"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/metadata"
@@ -53,7 +52,7 @@ func (l Log) Change(ctx context.Context, r Request) (Changed, error) {
 	if err != nil || r == (Request{}) {
 		return Changed{Retention: old}, err
 	}
-	states, err := l.eachPartition(ctx, l.load)
+	states, err := parallel.Collect(ctx, l.Cluster.Partitions, partitionsAtOnce, l.load)
 	if err != nil {
 		return Changed{}, err
 	}
@@ -71,7 +70,7 @@ func (l Log) Change(ctx context.Context, r Request) (Changed, error) {
 		return l.changePaused(ctx, old, version, r)
 	}
 	if l.Dir == "" {
-		if _, err := l.eachPartition(ctx, l.fence); err != nil {
+		if _, err := parallel.Collect(ctx, l.Cluster.Partitions, partitionsAtOnce, l.fence); err != nil {
 			return Changed{}, err
 		}
 	}
@@ -90,7 +89,7 @@ func (l Log) changePaused(ctx context.Context, old metadata.Retention, version m
 	}
 	old.Revision = paused.Revision
 	var next Changed
-	states, err := l.eachPartition(ctx, l.fence)
+	states, err := parallel.Collect(ctx, l.Cluster.Partitions, partitionsAtOnce, l.fence)
 	if err == nil {
 		next, err = l.plan(ctx, old, r, states)
 	}
@@ -122,19 +121,6 @@ func nextRevision(r metadata.Retention) int64 { return max(r.Revision+1, time.No
 
 // partitionsAtOnce is how many partitions are read or changed at the same time.
 const partitionsAtOnce = 32
-
-func (l Log) eachPartition(ctx context.Context, do func(context.Context, txn.Partition) (metadata.PartitionState, error)) ([]metadata.PartitionState, error) {
-	states := make([]metadata.PartitionState, l.Cluster.Partitions)
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(partitionsAtOnce)
-	for p := range states {
-		g.Go(func() (err error) {
-			states[p], err = do(ctx, txn.Partition(p))
-			return err
-		})
-	}
-	return states, g.Wait()
-}
 
 func (l Log) load(ctx context.Context, p txn.Partition) (metadata.PartitionState, error) {
 	state, _, err := metadata.LoadPartition(ctx, l.Metadata, p)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -22,7 +23,7 @@ func (l Log) NeedsEarlier(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	states, err := l.eachPartition(ctx, l.load)
+	states, err := parallel.Collect(ctx, l.Cluster.Partitions, partitionsAtOnce, l.load)
 	if err != nil {
 		return err
 	}

@@ -8,9 +8,8 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/metadata"
 )
@@ -41,16 +40,9 @@ func (s survey) holdings(ctx context.Context, r metadata.Retention) ([]holding, 
 			sources = append(sources, s.source(e))
 		}
 	}
-	all := make([]holding, len(s.states))
-	var g errgroup.Group
-	g.SetLimit(s.partitionsAtOnce())
-	for p := range txn.Partition(len(all)) {
-		g.Go(func() error {
-			all[p] = s.holding(ctx, sources, p, r.FirstOf(p))
-			return ctx.Err()
-		})
-	}
-	return all, g.Wait()
+	return parallel.Collect(ctx, len(s.states), s.partitionsAtOnce(), func(ctx context.Context, p txn.Partition) (holding, error) {
+		return s.holding(ctx, sources, p, r.FirstOf(p)), ctx.Err()
+	})
 }
 
 func (s survey) partitionsAtOnce() int {

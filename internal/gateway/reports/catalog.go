@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/ops/viewread"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -68,14 +69,7 @@ func (c *catalog) setSinks(sinks []Sink) {
 
 // search waits until exactly one database has a service.
 func (c *catalog) search(ctx context.Context, name string) {
-	tick := time.NewTicker(searchEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for retry.Sleep(ctx, searchEvery) == nil {
 		if found, _ := findService(ctx, name, c.selected.databases); len(found) == 1 { // Select has logged the errors
 			c.change(func() { c.services[name] = found[0].database })
 			return

@@ -14,6 +14,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -144,10 +145,7 @@ func (t *tail) publish(change func()) {
 	defer t.mu.Unlock()
 	change()
 	for f := range t.followers {
-		select {
-		case f.wake <- struct{}{}:
-		default:
-		}
+		parallel.Wake(f.wake)
 	}
 }
 

@@ -7,10 +7,9 @@ import (
 	"log/slog"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/status"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
@@ -190,16 +189,11 @@ func (c *Cluster) states(ctx context.Context) (metadata.Cluster, []metadata.Part
 	if err != nil {
 		return cluster, nil, err
 	}
-	states := make([]metadata.PartitionState, cluster.Partitions)
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(loadsAtOnce)
-	for p := range states {
-		g.Go(func() (err error) {
-			states[p], _, err = metadata.LoadPartition(ctx, c.Metadata, txn.Partition(p))
-			return partitionError(txn.Partition(p), err)
-		})
-	}
-	if err := g.Wait(); err != nil {
+	states, err := parallel.Collect(ctx, cluster.Partitions, loadsAtOnce, func(ctx context.Context, p txn.Partition) (metadata.PartitionState, error) {
+		state, _, err := metadata.LoadPartition(ctx, c.Metadata, p)
+		return state, partitionError(p, err)
+	})
+	if err != nil {
 		return cluster, nil, err
 	}
 	return cluster, states, nil

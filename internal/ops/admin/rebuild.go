@@ -9,9 +9,8 @@ import (
 	"math/rand/v2"
 	"slices"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
@@ -77,7 +76,7 @@ func RebuildMetadata(ctx context.Context, m metadata.Store, r Rebuild) (done Reb
 	}
 	done.Retention = DescribeRetention(setting)
 	plans := make([]rebuilding, f.Cluster.Partitions)
-	err = forPartitions(ctx, len(plans), func(ctx context.Context, p txn.Partition) (err error) {
+	err = parallel.Each(ctx, len(plans), rebuildAtOnce, func(ctx context.Context, p txn.Partition) (err error) {
 		plans[p], err = v.plan(ctx, m, p, f)
 		return err
 	})
@@ -125,15 +124,6 @@ func hasCluster(ctx context.Context, m metadata.Store, key string) (bool, error)
 	default:
 		return err == nil, err
 	}
-}
-
-func forPartitions(ctx context.Context, partitions int, do func(context.Context, txn.Partition) error) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(rebuildAtOnce)
-	for p := range txn.Partition(partitions) {
-		g.Go(func() error { return do(ctx, p) })
-	}
-	return g.Wait()
 }
 
 // founding returns the cluster that the storages belong to. Its targets are for partitions that no
@@ -230,7 +220,7 @@ func (v *survey) write(ctx context.Context, m metadata.Store, f metadata.Foundin
 	if _, err := retention.Recover(ctx, m, v.settings()); err != nil {
 		return err
 	}
-	err := forPartitions(ctx, len(plans), func(ctx context.Context, p txn.Partition) error {
+	err := parallel.Each(ctx, len(plans), rebuildAtOnce, func(ctx context.Context, p txn.Partition) error {
 		state, held, err := v.rebuild(ctx, m, p, plans[p])
 		results[p].Done, results[p].Session, results[p].Members, results[p].Last = true, state.Session, state.Target, lastOf(held)
 		return err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/metadata"
@@ -23,8 +24,8 @@ type Watch struct {
 	store   metadata.Store
 	cluster metadata.Cluster
 	log     *slog.Logger
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	wake    chan struct{} // readable when a server may have come or gone
+	stop    func()
 
 	mu      sync.Mutex
 	last    *recollection // nil before the first one
@@ -46,38 +47,31 @@ var errLost = errors.New("ZooKeeper answers, but does not have this cluster any 
 
 // NewWatch begins to watch the metadata of a cluster, until Close.
 func NewWatch(m metadata.Store, cluster metadata.Cluster, log *slog.Logger) *Watch {
-	ctx, cancel := context.WithCancel(context.Background())
-	w := &Watch{store: impatient{m}, cluster: cluster, log: log, cancel: cancel}
-	wake := make(chan struct{}, 1)
-	w.running.Go(func() { w.follow(ctx, wake) })
-	w.running.Go(func() {
-		for ctx.Err() == nil {
-			w.refresh(ctx)
-			select {
-			case <-ctx.Done():
-			case <-wake:
-			case <-time.After(watchEvery):
-			}
-		}
-	})
+	w := &Watch{store: impatient{m}, cluster: cluster, log: log, wake: make(chan struct{}, 1)}
+	w.stop = parallel.Start(context.Background(), w.follow, w.run)
 	return w
 }
 
-// Close ends the watch, and returns when its goroutines have ended.
-func (w *Watch) Close() {
-	w.cancel()
-	w.running.Wait()
+func (w *Watch) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		w.refresh(ctx)
+		select {
+		case <-ctx.Done():
+		case <-w.wake:
+		case <-time.After(watchEvery):
+		}
+	}
 }
 
+// Close ends the watch, and returns when its goroutines have ended.
+func (w *Watch) Close() { w.stop() }
+
 // follow makes wake readable whenever a server may have come or gone.
-func (w *Watch) follow(ctx context.Context, wake chan<- struct{}) {
+func (w *Watch) follow(ctx context.Context) {
 	for ctx.Err() == nil {
 		changes, err := w.store.Watch(ctx, metadata.ServersKey)
 		for open := err == nil; open; _, open = <-changes {
-			select {
-			case wake <- struct{}{}:
-			default:
-			}
+			parallel.Wake(w.wake)
 		}
 		_ = retry.Sleep(ctx, watchEvery)
 	}

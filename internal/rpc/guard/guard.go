@@ -20,6 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/rpc/policy"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 )
@@ -59,13 +60,7 @@ func (g *Guard) Follow() (stop func()) {
 		g.log.Warn("no policy is set, so everybody who can connect may do everything; see waltz certs --help")
 		return func() {}
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	var following sync.WaitGroup
-	following.Go(func() { g.file.Follow(ctx, g.checkStreams) })
-	return func() {
-		cancel()
-		following.Wait()
-	}
+	return parallel.Start(context.Background(), func(ctx context.Context) { g.file.Follow(ctx, g.checkStreams) })
 }
 
 // ServerOptions returns the options that put the guard in front of all services of a server.

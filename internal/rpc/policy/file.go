@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 )
 
@@ -53,16 +54,9 @@ func (f *File) Broken() bool { return f.broken.Load() }
 // A change counts when two looks in a row have seen it. Half of a file that is being written may
 // be a valid policy, which would take away the roles in the other half.
 func (f *File) Follow(ctx context.Context, changed func()) {
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			if f.look() {
-				changed()
-			}
+	for retry.Sleep(ctx, lookEvery) == nil {
+		if f.look() {
+			changed()
 		}
 	}
 }

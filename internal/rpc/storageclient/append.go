@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"runtime"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 )
@@ -41,29 +42,22 @@ func (c *Client) TryAppend(m session.Append, done func(session.Appended, error))
 	l.push(&m, done)
 	switch {
 	case l.stream == nil:
-		notify(c.demand)
+		parallel.Wake(c.demand)
 	case l.sending:
 	case direct:
 		l.sending = true
 		c.mu.Unlock()
 		var g storagewire.Appends
 		if c.pump(&g) {
-			notify(c.work)
+			parallel.Wake(c.work)
 		}
 		return nil
 	default:
 		l.sending = true
-		notify(c.work)
+		parallel.Wake(c.work)
 	}
 	c.mu.Unlock()
 	return nil
-}
-
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 // send is the sender goroutine.

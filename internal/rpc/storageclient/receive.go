@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/proto/storagepb"
 )
@@ -52,7 +53,7 @@ func (c *Client) opened(stream grpc.ClientStream) {
 	c.link.stream = stream
 	if len(c.link.waiting) > 0 && !c.link.sending {
 		c.link.sending = true
-		notify(c.work)
+		parallel.Wake(c.work)
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
@@ -86,7 +87,7 @@ func (l *Log) Open(_ context.Context, p txn.Partition, committed func(txn.ID)) (
 	}
 	l.current = s
 	if l.stalled != nil {
-		signal(s.stall)
+		parallel.Wake(s.stall)
 	}
 	s.quit.Go(s.run)
 	return s, nil
@@ -136,8 +137,8 @@ func (l *Log) Stall(err error) {
 	s := l.current
 	l.mu.Unlock()
 	if s != nil {
-		signal(s.stall)
-		signal(s.kick)
+		parallel.Wake(s.stall)
+		parallel.Wake(s.kick)
 	}
 }
 
@@ -338,14 +339,7 @@ func (s *Session) Append(_ context.Context, frame record.Frame, last txn.ID) err
 	return nil
 }
 
-func (s *Session) wake() { signal(s.kick) }
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
+func (s *Session) wake() { parallel.Wake(s.kick) }
 
 // run commits everything that waits as one group.
 func (s *Session) run() {

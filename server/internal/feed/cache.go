@@ -15,6 +15,7 @@ package feed
 import (
 	"sync"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/ring"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -141,10 +142,7 @@ func (c *Cache) evictLocked() {
 
 func (t *Tail) notifyLocked() {
 	for w := range t.watchers {
-		select {
-		case w <- struct{}{}:
-		default: // it has not seen the last signal yet
-		}
+		parallel.Wake(w)
 	}
 }
 

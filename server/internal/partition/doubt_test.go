@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/server/internal/fakestore"
@@ -72,7 +73,7 @@ type lateConfirm struct {
 }
 
 func (s *lateConfirm) Confirm(context.Context) error {
-	signal(s.asked)
+	parallel.Wake(s.asked)
 	<-s.answer
 	return errors.New("another session took over")
 }

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 )
 
@@ -53,7 +54,7 @@ func (b *inbox) add(g Group) *wire.Error {
 	b.groups = append(b.groups, g)
 	b.bytes += g.weight
 	b.mu.Unlock()
-	signal(b.wake)
+	parallel.Wake(b.wake)
 	return nil
 }
 
@@ -111,12 +112,4 @@ func (b *inbox) waiting() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.bytes
-}
-
-// signal makes a channel of capacity one readable.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

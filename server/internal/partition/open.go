@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 )
@@ -20,7 +21,7 @@ type commitPoint struct {
 
 func (c *commitPoint) set(id txn.ID) {
 	c.id.Store(int64(id))
-	signal(c.wake)
+	parallel.Wake(c.wake)
 }
 
 func (c *commitPoint) get() txn.ID { return txn.ID(c.id.Load()) }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/server/internal/reservations"
@@ -31,8 +32,8 @@ func (p *Partition) Reserve(ctx context.Context, connection string, by txn.Conte
 		return wire.Refuse(wire.Unavailable, "partition %d has too many reservations (at most %d, and %d of one connection): ask again later",
 			p.o.Partition, reservationsMax, reservationsPerConnectionMax)
 	}
-	signal(p.wake)
-	defer signal(p.wake)
+	parallel.Wake(p.wake)
+	defer parallel.Wake(p.wake)
 	defer p.reserving.remove(r)
 	select {
 	case g := <-r.granted:

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/parallel"
 )
 
 // Switcher is an optional interface of a [Session]. With it, the replicas of the
@@ -48,7 +50,7 @@ func (o *owner) switchOver() error {
 	p.closeSession(o.session)
 	o.seq.Commit(o.commits.get())
 	p.o.Logger.Info("partition changes its replicas", "partition", p.o.Partition, "session", o.session.ID(), "high_water_mark", o.seq.Committed())
-	signal(p.wake) // attempts may have come into the inbox meanwhile
+	parallel.Wake(p.wake) // attempts may have come into the inbox meanwhile
 	return errSwitch
 }
 

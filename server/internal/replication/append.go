@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/flow"
@@ -85,7 +86,7 @@ func (s *Session) answered(to *sender, a session.Appended, err error) {
 		s.replicaFailedLocked(to.name, err)
 	}
 	if to.feeding {
-		signal(to.answers)
+		parallel.Wake(to.answers)
 	}
 	committed := s.settleLocked()
 	s.mu.Unlock()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
 )
@@ -40,7 +41,7 @@ type round struct {
 func (s *Session) joinLocked() *round {
 	if s.mu.nextRound == nil {
 		s.mu.nextRound = &round{done: make(chan struct{})}
-		signal(s.confirms)
+		parallel.Wake(s.confirms)
 	}
 	return s.mu.nextRound
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/core/flow"
 	"github.com/waltz-log/waltz/internal/core/session"
@@ -104,7 +105,7 @@ func (s *Session) followFlowLocked() {
 	if (s.mu.stalled == nil) != (full == nil) {
 		s.mu.stalled = full
 		s.wakeLocked() // Close does not wait for full storages
-		signal(s.stalls)
+		parallel.Wake(s.stalls)
 	}
 }
 
@@ -135,14 +136,6 @@ func (s *Session) Stalled() error {
 
 // Stalls returns a channel that is readable after Stalled has changed.
 func (s *Session) Stalls() <-chan struct{} { return s.stalls }
-
-// signal makes a channel with room for one value readable.
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
 
 // watchLocked starts watch, if it is not running.
 func (s *Session) watchLocked() {

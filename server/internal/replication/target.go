@@ -3,6 +3,7 @@ package replication
 import (
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/metadata"
@@ -44,7 +45,7 @@ func (s *Session) Prepared() []string {
 func (s *Session) switchableLocked(o session.Switchable) {
 	s.mu.prepared = o.Target
 	s.c.Logger.Info("new replicas have almost caught up", "session", int64(s.id), "target", o.Target)
-	signal(s.switches)
+	parallel.Wake(s.switches)
 }
 
 // watchM tells the leader when M may have changed. The target may be new, or another

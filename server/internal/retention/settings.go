@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/metadata"
@@ -136,7 +137,7 @@ func (s *Settings) load(ctx context.Context) (*setting, error) {
 		}
 		// If another call was faster, nobody knows which of the two has read the newer value.
 		if next := s.newSetting(r, encoded); s.current.CompareAndSwap(before, next) {
-			signal(s.changed)
+			parallel.Wake(s.changed)
 			return next, nil
 		}
 	}
@@ -170,11 +171,4 @@ func (s *Settings) openStore(address string) objectstore.Store {
 		return objectstore.Unavailable(safeurl.Show(address), err)
 	}
 	return store
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

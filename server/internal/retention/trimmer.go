@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
@@ -188,7 +189,7 @@ func (t *Trimmer) finish(one *tracked, s *step) {
 	one.state = s.state
 	one.busy = false
 	if s.more {
-		signal(t.wake)
+		parallel.Wake(t.wake)
 	}
 }
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/zeebo/xxh3"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -129,12 +129,9 @@ func (im *Import) Check(ctx context.Context) error {
 const partitionsAtOnce = 16
 
 func (im *Import) eachPartition(ctx context.Context, do func(context.Context, *partition) error) error {
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(partitionsAtOnce)
-	for _, p := range im.partitions {
-		g.Go(func() error { return do(ctx, p) })
-	}
-	return g.Wait()
+	return parallel.Each(ctx, len(im.partitions), partitionsAtOnce, func(ctx context.Context, i int) error {
+		return do(ctx, im.partitions[i])
+	})
 }
 
 // badRowsMax is how many bad rows are reported. Checking ends with them.

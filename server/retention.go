@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/rpc/version"
@@ -106,14 +107,10 @@ func (s *service) Retention(ctx context.Context, r *clientpb.RetentionRequest) (
 		Discard: setting.Discard,
 		Archive: setting.Archive,
 	}
-	for _, first := range setting.First {
-		answer.First = append(answer.First, int64(first))
-	}
+	answer.First = convert.Integers[int64](setting.First)
 	for _, e := range setting.Earlier {
 		sent := &clientpb.EarlierArchive{Address: e.Address, ClusterKey: e.ClusterKey}
-		for _, cut := range e.Cuts {
-			sent.Cuts = append(sent.Cuts, int64(cut))
-		}
+		sent.Cuts = convert.Integers[int64](e.Cuts)
 		answer.Earlier = append(answer.Earlier, sent)
 	}
 	return answer, nil

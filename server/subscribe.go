@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/proto/clientpb"
@@ -66,9 +67,7 @@ func feedOptions(r *clientpb.SubscribeRequest) (feed.Options, error) {
 	case len(r.GetHeaders()) > headersMax:
 		return o, wire.Refuse(wire.Invalid, "%d headers, at most %d are allowed", len(r.GetHeaders()), headersMax)
 	}
-	for _, h := range r.GetHeaders() {
-		o.Headers = append(o.Headers, txn.Header(h))
-	}
+	o.Headers = convert.Integers[txn.Header](r.GetHeaders())
 	switch r.GetData() {
 	case clientpb.DataMode_DATA_MODE_ALL:
 		o.Mode = feed.All

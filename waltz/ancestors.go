@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/proto/clientpb"
 )
 
@@ -37,9 +38,7 @@ func (c *Client) Ancestors(ctx context.Context) ([]Ancestor, error) {
 			return nil, fmt.Errorf("wrong answer from the server: an ancestor has %d partitions, but the log has %d", len(sent.GetCuts()), c.Partitions())
 		}
 		a := Ancestor{LogID: sent.GetClusterKey(), RestoredAt: time.UnixMicro(sent.GetRestoredAtUs()).UTC(), Backup: sent.GetBackup()}
-		for _, cut := range sent.GetCuts() {
-			a.Cuts = append(a.Cuts, ID(cut))
-		}
+		a.Cuts = convert.Integers[ID](sent.GetCuts())
 		all = append(all, a)
 	}
 	return all, nil

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/proto/clientpb"
 	"github.com/waltz-log/waltz/waltz/internal/monitor"
@@ -96,9 +97,7 @@ func (l *link) subscribe(ctx context.Context, o *SubscribeOptions, mark ID, stam
 		r.Data = clientpb.DataMode_DATA_MODE_NONE
 	case o.Headers != nil:
 		r.Data = clientpb.DataMode_DATA_MODE_FILTERED
-		for _, h := range slices.Compact(slices.Sorted(slices.Values(o.Headers))) {
-			r.Headers = append(r.Headers, int32(h))
-		}
+		r.Headers = convert.Integers[int32](slices.Compact(slices.Sorted(slices.Values(o.Headers))))
 	}
 	return l.openStream(ctx, clientpb.Waltz_Subscribe_FullMethodName, r)
 }

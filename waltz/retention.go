@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/proto/clientpb"
 )
 
@@ -52,18 +53,14 @@ func (c *Client) Retention(ctx context.Context) (Retention, error) {
 	if n := len(sent.GetFirst()); n != 0 && n != c.Partitions() {
 		return Retention{}, fmt.Errorf("wrong answer from the server: %d first transactions for %d partitions", n, c.Partitions())
 	}
-	for _, first := range sent.GetFirst() {
-		r.First = append(r.First, ID(first))
-	}
+	r.First = convert.Integers[ID](sent.GetFirst())
 	for _, e := range sent.GetEarlier() {
 		if len(e.GetCuts()) != c.Partitions() {
 			return Retention{}, fmt.Errorf("wrong answer from the server: an earlier archive has %d partitions, but the log has %d",
 				len(e.GetCuts()), c.Partitions())
 		}
 		earlier := EarlierArchive{Address: e.GetAddress(), LogID: e.GetClusterKey()}
-		for _, cut := range e.GetCuts() {
-			earlier.Cuts = append(earlier.Cuts, ID(cut))
-		}
+		earlier.Cuts = convert.Integers[ID](e.GetCuts())
 		r.Earlier = append(r.Earlier, earlier)
 	}
 	return r, nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/atomicfile"
+	"github.com/waltz-log/waltz/internal/base/convert"
 )
 
 // verification is the result of the last backup verify. The zero value means that there was none.
@@ -52,11 +53,7 @@ func verificationMetrics(file string, store backup.Store) prometheus.Collector {
 	failed := prometheus.NewDesc("waltz_backup_verification_failed", "1 if the last verification found damage, or could not read the backup.", nil, nil)
 	return prometheus.CollectorFunc(func(to chan<- prometheus.Metric) {
 		v := lastVerification(file, store)
-		var failures float64
-		if v.Failed {
-			failures = 1
-		}
 		to <- prometheus.MustNewConstMetric(ended, prometheus.GaugeValue, float64(max(0, v.EndedAt.Unix())))
-		to <- prometheus.MustNewConstMetric(failed, prometheus.GaugeValue, failures)
+		to <- prometheus.MustNewConstMetric(failed, prometheus.GaugeValue, convert.OneIf(v.Failed))
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/base/convert"
 )
 
 type backupVerifyFlags struct {
@@ -76,10 +77,7 @@ type damagedObject struct {
 type damagedObjects []damagedObject
 
 func (all damagedObjects) String() string {
-	var lines []string
-	for _, d := range all {
-		lines = append(lines, d.Object+" "+d.Problem)
-	}
+	lines := convert.Slice(all, func(d damagedObject) string { return d.Object + " " + d.Problem })
 	return cmp.Or(strings.Join(lines, "\n\t"), "none")
 }
 
@@ -137,12 +135,10 @@ func verifyBackup(ctx context.Context, cmd *invocation, store backup.Store) erro
 	r := backupReport{
 		Destination: store.String(), ClusterKey: s.ClusterKey, ClusterName: s.Name, Partitions: s.Partitions, Objects: found.Objects,
 		Packs: found.Packs, DependsOn: earlierBackup{found.Needs},
-		HighWaterMarks: []int64{}, CompleteUntil: completeUntil(s), Damage: damagedObjects{},
+		HighWaterMarks: convert.Slice(s.Ends, func(e backup.End) int64 { return int64(e.Last) }),
+		CompleteUntil:  completeUntil(s), Damage: damagedObjects{},
 	}
 	r.Transactions, r.Bytes = s.Size()
-	for _, e := range s.Ends {
-		r.HighWaterMarks = append(r.HighWaterMarks, int64(e.Last))
-	}
 	for _, d := range found.Damage {
 		r.Damage = append(r.Damage, damagedObject{d.Object, d.Reason})
 	}

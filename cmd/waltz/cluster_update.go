@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
@@ -62,12 +63,7 @@ func (flags *clusterUpdateFlags) run(ctx context.Context, cmd *invocation, _ []s
 
 // wantedPartitions returns the partitions that --partition names. If it returns none, the
 // command is for all partitions.
-func wantedPartitions(wanted []int32) (all []txn.Partition) {
-	for _, p := range wanted {
-		all = append(all, txn.Partition(p))
-	}
-	return all
-}
+func wantedPartitions(wanted []int32) []txn.Partition { return convert.Integers[txn.Partition](wanted) }
 
 // updated is what update-metadata prints.
 type updated struct {

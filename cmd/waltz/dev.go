@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
 	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
@@ -153,13 +154,11 @@ func (flags *devFlags) run(ctx context.Context, cmd *invocation, _ []string) (er
 }
 
 // damaged returns the partitions that stay closed.
-func damaged(w *embedded.Waltz) (partitions []int) {
+func damaged(w *embedded.Waltz) []int {
 	if d := w.Damaged(); d != nil {
-		for _, p := range d.Partitions {
-			partitions = append(partitions, int(p))
-		}
+		return convert.Integers[int](d.Partitions)
 	}
-	return partitions
+	return nil
 }
 
 func (flags *devFlags) devOptions(cmd *invocation) (o embedded.Options, err error) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/sinkfolder"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/gateway/reports"
 	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
@@ -101,10 +102,7 @@ func (p *httpProcess) setSinks(all []*sinks.Sink) {
 	if p == nil {
 		return
 	}
-	served := make([]reports.Sink, len(all))
-	for i, s := range all {
-		served[i] = s
-	}
+	served := convert.Slice(all, func(s *sinks.Sink) reports.Sink { return s })
 	p.reports.SetSinks(served)
 }
 

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/text/plural"
 )
 
@@ -56,10 +57,7 @@ func fieldText(v any) string {
 		}
 		return strings.Join(all, ", ")
 	case []damageRow:
-		var lines []string
-		for _, d := range v {
-			lines = append(lines, d.String())
-		}
+		lines := convert.Slice(v, damageRow.String)
 		return cmp.Or(strings.Join(lines, "\n\t"), "none")
 	}
 	return fmt.Sprint(v)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
@@ -55,11 +56,7 @@ func checkVersion(cmd *invocation, version int) error {
 }
 
 func relationNames(all []sqlcatalog.Relation) []string {
-	names := []string{}
-	for _, r := range all {
-		names = append(names, r.Name)
-	}
-	return names
+	return convert.Slice(all, func(r sqlcatalog.Relation) string { return r.Name })
 }
 
 // jsonList returns a list that is [] in JSON, and not null.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 )
@@ -62,14 +63,6 @@ type replicaRow struct {
 	Closed      string        `json:"closed,omitempty"` // why it takes no messages any more
 }
 
-func replicaRows(all []storageclient.ReplicaReport) []replicaRow {
-	rows := []replicaRow{}
-	for _, r := range all {
-		rows = append(rows, replicaRowOf(r))
-	}
-	return rows
-}
-
 func replicaRowOf(r storageclient.ReplicaReport) replicaRow {
 	row := replicaRow{
 		Partition: int32(r.Partition), Service: r.Service.String(), Incarnation: fmt.Sprint(uint64(r.Promise.Replica.Incarnation)),
@@ -83,7 +76,7 @@ func replicaRowOf(r storageclient.ReplicaReport) replicaRow {
 }
 
 func printReplicas(cmd *invocation, who storageclient.Storage, all []storageclient.ReplicaReport) error {
-	list := replicaList{who.Name, who.ClusterKey, who.Full, who.Failed, replicaRows(all)}
+	list := replicaList{who.Name, who.ClusterKey, who.Full, who.Failed, convert.Slice(all, replicaRowOf)}
 	if cmd.wantsJSON() {
 		return printObject(cmd, list)
 	}

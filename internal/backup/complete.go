@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
@@ -69,11 +70,7 @@ func (r *Reader) belowTime(ctx context.Context, t txn.Timestamp, early func(*Sta
 
 // Next returns the first IDs after a cut.
 func Next(cut []txn.ID) []txn.ID {
-	next := make([]txn.ID, len(cut))
-	for p, last := range cut {
-		next[p] = last + 1
-	}
-	return next
+	return convert.Slice(cut, func(last txn.ID) txn.ID { return last + 1 })
 }
 
 // window has the transactions that were committed while a recovery point was taken: those above

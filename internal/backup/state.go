@@ -5,6 +5,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/metadata"
@@ -83,11 +84,7 @@ type State struct {
 
 // Last returns the last ID of each partition.
 func (s *State) Last() []txn.ID {
-	all := make([]txn.ID, len(s.Ends))
-	for p, e := range s.Ends {
-		all[p] = e.Last
-	}
-	return all
+	return convert.Slice(s.Ends, func(e End) txn.ID { return e.Last })
 }
 
 // Complete returns the time up to which all partitions are complete. See [End].

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/gateway/tail"
 	"github.com/waltz-log/waltz/internal/rpc/policy"
 	"github.com/waltz-log/waltz/waltz"
@@ -29,10 +30,7 @@ func (g *gateway) followAll(c *call) error {
 	if len(starts) > feedPartitionsMax {
 		return invalid("the feed would carry %d partitions: name at most %d with the parameter partition", len(starts), feedPartitionsMax)
 	}
-	needs := make([]policy.Need, len(starts))
-	for i, s := range starts {
-		needs[i] = policy.Read.In(s.partition)
-	}
+	needs := convert.Slice(starts, func(s start) policy.Need { return policy.Read.In(s.partition) })
 	if err := c.caller.Require(needs...); err != nil {
 		return err
 	}

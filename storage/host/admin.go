@@ -6,6 +6,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
@@ -26,10 +27,7 @@ func (s *adminService) ListReplicas(ctx context.Context, r *storagepb.ListReplic
 	if err != nil {
 		return nil, status(err)
 	}
-	var only []txn.Partition
-	for _, p := range r.GetPartitions() {
-		only = append(only, txn.Partition(p))
-	}
+	only := convert.Integers[txn.Partition](r.GetPartitions())
 	for _, p := range only {
 		if r.GetWithdraw() != 0 {
 			s.leaving.withdraw(p, r.GetWithdraw())
@@ -75,11 +73,7 @@ func replicaProto(d *storage.ReplicaReport) *storagepb.ReplicaReport {
 }
 
 func damages(all []*storage.DamagedError) []*storagepb.Damage {
-	var out []*storagepb.Damage
-	for _, d := range all {
-		out = append(out, damageOf(d).Proto())
-	}
-	return out
+	return convert.Slice(all, func(d *storage.DamagedError) *storagepb.Damage { return damageOf(d).Proto() })
 }
 
 // CreateReplica implements the gRPC service.

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/ops/health"
 )
@@ -15,11 +16,7 @@ type sourceJSON struct {
 }
 
 func (c *console) sources(context.Context, *http.Request) (any, error) {
-	all := []sourceJSON{}
-	for _, s := range c.Monitor.Sources() {
-		all = append(all, sourceJSON{s.Kind(), s.Title()})
-	}
-	return all, nil
+	return convert.Slice(c.Monitor.Sources(), func(s health.Source) sourceJSON { return sourceJSON{s.Kind(), s.Title()} }), nil
 }
 
 // source returns the source that the path of a request names.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/quorum"
+	"github.com/waltz-log/waltz/internal/text/plural"
 )
 
 // Verdict says whether processes may stop.
@@ -123,7 +124,7 @@ func (s Status) lacksMajority(p PartitionState, names []string, mark txn.ID) str
 		case r.Problem != "":
 			flaws[r.Storage] = r.Problem
 		case r.Last < mark:
-			flaws[r.Storage] = "it lacks " + count(int(mark-r.Last), "committed transaction")
+			flaws[r.Storage] = "it lacks " + plural.Count(int(mark-r.Last), "committed transaction")
 		}
 	}
 	for _, group := range [][]string{members, p.Target} {
@@ -138,7 +139,7 @@ func (s Status) lacksMajority(p PartitionState, names []string, mark txn.ID) str
 			}
 		}
 		if len(group) > 0 && !quorum.Reached(left, len(group)) {
-			return fmt.Sprintf("%d of %s would be left, which is no majority%s", left, count(len(group), "replica"), why)
+			return fmt.Sprintf("%d of %s would be left, which is no majority%s", left, plural.Count(len(group), "replica"), why)
 		}
 	}
 	return ""

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/text/plural"
 )
 
 // Finding is something that is not as it should be in a cluster.
@@ -76,7 +77,7 @@ func (s Status) Findings(flags string) (all []Finding) {
 			all = append(all, f)
 		}
 		if len(p.Target) < s.Replicas {
-			f := PartitionFinding(p.Partition, fmt.Sprintf("it has %s, not %d:", count(len(p.Target), "replica"), s.Replicas))
+			f := PartitionFinding(p.Partition, fmt.Sprintf("it has %s, not %d:", plural.Count(len(p.Target), "replica"), s.Replicas))
 			all = append(all, f.run("waltz cluster rebalance %s", flags+s.tlsFlags))
 		}
 		for _, r := range p.Replicas {
@@ -99,7 +100,7 @@ func (s Status) serverFindings(flags string) (all []Finding) {
 		switch {
 		case one.Problem != "" && assigned[one.Name] > 0:
 			all = append(all, Finding{About: about, Problem: fmt.Sprintf("%s; no other server has taken %s from it. Look at its process and the network, and stop it if it runs",
-				one.Problem, count(assigned[one.Name], "partition"))})
+				one.Problem, plural.Count(assigned[one.Name], "partition"))})
 		case one.Problem != "":
 			all = append(all, Finding{About: about, Problem: one.Problem + "; look at its process and the network"})
 		case one.Unable != "":
@@ -140,11 +141,4 @@ func (s Status) misplaced(p PartitionState, flags string) Finding {
 		return f.run("waltz cluster prefer %s --partition %d --undo", flags+s.tlsFlags, p.Partition)
 	}
 	return Finding{}
-}
-
-func count(n int, thing string) string {
-	if n == 1 {
-		return "1 " + thing
-	}
-	return fmt.Sprintf("%d %ss", n, thing)
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/placement"
 	"github.com/waltz-log/waltz/internal/core/session"
@@ -58,10 +59,7 @@ func (c *Cluster) Rebalance(ctx context.Context, r Rebalance) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	var targets [][]string
-	for _, m := range states {
-		targets = append(targets, m.Target)
-	}
+	targets := convert.Slice(states, func(m metadata.PartitionState) []string { return m.Target })
 	moves, err := placement.Plan(places(storages), replicas, targets)
 	if err != nil {
 		return Plan{}, refusef("%w", err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/rpc/version"
@@ -36,9 +37,7 @@ func DescribeRetention(r metadata.Retention) *Retention {
 	for _, e := range r.Earlier {
 		d.Earlier = append(d.Earlier, e.Address)
 	}
-	for _, first := range r.First {
-		d.First = append(d.First, int64(first))
-	}
+	d.First = convert.Integers[int64](r.First)
 	return d
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/text/plural"
 )
 
 // Checksum is the checksum of a range of a replica's records.
@@ -77,7 +78,7 @@ func Verify(ctx context.Context, o Operator, partitions []txn.Partition, flags s
 		}
 		for _, storage := range c.behind() {
 			c.find(storage, "it lacks %s, so it was compared only in part; if it does not catch up, the log of the partition's server says why",
-				count(int(c.last-c.ends[storage]), "committed transaction"))
+				plural.Count(int(c.last-c.ends[storage]), "committed transaction"))
 		}
 		if err := c.run(ctx, progress); err != nil {
 			return v, err

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/text/textfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
@@ -37,10 +38,7 @@ func (t Token) line() string {
 		}
 	}
 	if len(t.Reports) > 0 {
-		quoted := make([]string, len(t.Reports))
-		for i, report := range t.Reports {
-			quoted[i] = strconv.Quote(report)
-		}
+		quoted := convert.Slice(t.Reports, strconv.Quote)
 		line += fmt.Sprintf(", reports: [%s]", strings.Join(quoted, ", "))
 	}
 	if t.Admin {

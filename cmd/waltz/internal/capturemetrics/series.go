@@ -4,6 +4,8 @@ import (
 	"maps"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/waltz-log/waltz/internal/base/convert"
 )
 
 // series sends metrics that share the beginning of their names, and their labels.
@@ -33,11 +35,7 @@ func (s series) counter(name, help string, value int64) {
 }
 
 func (s series) flag(name, help string, set bool) {
-	var value float64
-	if set {
-		value = 1
-	}
-	s.gauge(name, help, value)
+	s.gauge(name, help, convert.OneIf(set))
 }
 
 // Copies sums up the unfinished copies of tables.

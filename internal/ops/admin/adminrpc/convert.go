@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/ops/admin"
@@ -72,36 +73,12 @@ func fromStatus(err error) error {
 	return wire.Plain(err)
 }
 
-func partitionsTo(all []txn.Partition) (out []int32) {
-	for _, p := range all {
-		out = append(out, int32(p))
-	}
-	return out
-}
-
-func partitionsFrom(all []int32) (out []txn.Partition) {
-	for _, p := range all {
-		out = append(out, txn.Partition(p))
-	}
-	return out
-}
-
-// each converts every element of a list. If there are none, the result is an empty list
-// and not nil, as it is without gRPC.
-func each[A, B any](all []A, convert func(A) B) []B {
-	out := make([]B, 0, len(all))
-	for _, one := range all {
-		out = append(out, convert(one))
-	}
-	return out
-}
-
 func statusTo(s admin.Status) *adminpb.StatusResponse {
 	return &adminpb.StatusResponse{
 		Protocol: int32(s.Server.Protocol), Release: s.Server.Release,
 		ClusterKey: s.ClusterKey, ClusterName: s.ClusterName, Partitions: int32(s.Partitions), Replicas: int32(s.Replicas),
-		Storages: each(s.Storages, storageTo), States: each(s.States, stateTo), Servers: each(s.Servers, serverTo),
-		StoppedServers: each(s.Stopped, serverTo), MetadataProblem: s.MetadataProblem, MetadataLost: s.MetadataLost,
+		Storages: convert.Slice(s.Storages, storageTo), States: convert.Slice(s.States, stateTo), Servers: convert.Slice(s.Servers, serverTo),
+		StoppedServers: convert.Slice(s.Stopped, serverTo), MetadataProblem: s.MetadataProblem, MetadataLost: s.MetadataLost,
 		Retention: retentionTo(s.Retention),
 	}
 }
@@ -110,8 +87,8 @@ func statusFrom(s *adminpb.StatusResponse) admin.Status {
 	return admin.Status{
 		Server:     version.OfSender(s),
 		ClusterKey: s.GetClusterKey(), ClusterName: s.GetClusterName(), Partitions: int(s.GetPartitions()), Replicas: int(s.GetReplicas()),
-		Storages: each(s.GetStorages(), storageFrom), States: each(s.GetStates(), stateFrom), Servers: each(s.GetServers(), serverFrom),
-		Stopped: each(s.GetStoppedServers(), serverFrom), MetadataProblem: s.GetMetadataProblem(), MetadataLost: s.GetMetadataLost(),
+		Storages: convert.Slice(s.GetStorages(), storageFrom), States: convert.Slice(s.GetStates(), stateFrom), Servers: convert.Slice(s.GetServers(), serverFrom),
+		Stopped: convert.Slice(s.GetStoppedServers(), serverFrom), MetadataProblem: s.GetMetadataProblem(), MetadataLost: s.GetMetadataLost(),
 		Retention: retentionFrom(s.GetRetention()),
 	}
 }
@@ -183,12 +160,10 @@ func accessFrom(a *adminpb.Access) admin.Access {
 func stateTo(s admin.PartitionState) *adminpb.Partition {
 	p := &adminpb.Partition{
 		Partition: int32(s.Partition), Generation: s.Generation, Session: int64(s.Session), Opened: int64(s.Opened), Target: s.Target,
-		Replicas: each(s.Replicas, replicaTo), Health: s.Health, LocalStart: int64(s.Start),
+		Replicas: convert.Slice(s.Replicas, replicaTo), Health: s.Health, LocalStart: int64(s.Start),
 	}
 	p.Old, p.Owner, p.Prefer = s.Old, s.Owner, s.Prefer
-	for _, r := range s.Recoveries {
-		p.Recoveries = append(p.Recoveries, recoveryTo(r))
-	}
+	p.Recoveries = convert.Slice(s.Recoveries, recoveryTo)
 	if l := s.Leader; l != nil {
 		p.Leader = &adminpb.Leader{Open: l.Open, Session: int64(l.Session), HighWaterMark: int64(l.HighWaterMark), Problem: l.Problem, Server: l.Server}
 		p.Leader.TrimWaitsFor = l.TrimWaitsFor
@@ -200,7 +175,7 @@ func stateTo(s admin.PartitionState) *adminpb.Partition {
 func stateFrom(p *adminpb.Partition) admin.PartitionState {
 	s := admin.PartitionState{
 		Partition: txn.Partition(p.GetPartition()), Generation: p.GetGeneration(), Session: txn.SessionID(p.GetSession()),
-		Opened: txn.SessionID(p.GetOpened()), Target: p.GetTarget(), Replicas: each(p.GetReplicas(), replicaFrom), Health: p.GetHealth(),
+		Opened: txn.SessionID(p.GetOpened()), Target: p.GetTarget(), Replicas: convert.Slice(p.GetReplicas(), replicaFrom), Health: p.GetHealth(),
 		Start: txn.ID(p.GetLocalStart()),
 	}
 	s.Old, s.Owner, s.Prefer = p.GetOld(), p.GetOwner(), p.GetPrefer()
@@ -256,14 +231,14 @@ func changeFrom(c *adminpb.Change) admin.Change {
 
 func reportTo(r admin.Report) *adminpb.ForceRecoverResponse {
 	return &adminpb.ForceRecoverResponse{
-		Partition: int32(r.Partition), Done: r.Done, Recovery: recoveryTo(r.Recovery), Replicas: each(r.Replicas, replicaTo), Losses: r.Losses,
+		Partition: int32(r.Partition), Done: r.Done, Recovery: recoveryTo(r.Recovery), Replicas: convert.Slice(r.Replicas, replicaTo), Losses: r.Losses,
 	}
 }
 
 func reportFrom(r *adminpb.ForceRecoverResponse) admin.Report {
 	return admin.Report{
 		Partition: txn.Partition(r.GetPartition()), Done: r.GetDone(), Recovery: recoveryFrom(r.GetRecovery()),
-		Replicas: each(r.GetReplicas(), replicaFrom), Losses: r.GetLosses(),
+		Replicas: convert.Slice(r.GetReplicas(), replicaFrom), Losses: r.GetLosses(),
 	}
 }
 

@@ -1,6 +1,7 @@
 package embedded
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,9 +24,7 @@ const createInFlightMax = 64
 func openStorage(ctx context.Context, o Options, c metadata.Cluster) (*storage.Storage, error) {
 	so := o.Storage
 	so.Dir, so.FS, so.ClusterKey = path.Join(o.Dir, storageDir), o.FS, c.Key
-	if so.Logger == nil {
-		so.Logger = o.Logger
-	}
+	so.Logger = cmp.Or(so.Logger, o.Logger)
 	so.Remedies = storage.Remedies{
 		Records: "check the disk and restart the log; if the damage stays, restore the folder from a backup; the other transactions are served",
 		Journal: orAccept(o.Dir),

@@ -145,12 +145,8 @@ func (o Options) withDefaults() (Options, error) {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
 	}
-	if o.ClusterName == "" {
-		o.ClusterName = nameDefault
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.ClusterName = cmp.Or(o.ClusterName, nameDefault)
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.Dir = path.Clean(o.Dir)
 	return o, m.Err("embedded options")
 }

@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -39,11 +38,7 @@ const AssignmentKey = "assignment"
 // LoadAssignment reads the assignment and its version. If there is none yet, it returns an
 // empty one and [Absent].
 func LoadAssignment(ctx context.Context, s Store) (Assignment, Version, error) {
-	a, version, err := load[Assignment](ctx, s, AssignmentKey)
-	if errors.Is(err, ErrNotFound) {
-		return Assignment{}, Absent, nil
-	}
-	return a, version, err
+	return loadOr(ctx, s, AssignmentKey, Assignment{})
 }
 
 // SaveAssignment changes the assignment, if it still has the given version. Otherwise it

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -77,9 +78,7 @@ func Create(ctx context.Context, s Store, c Cluster, target []string) error {
 // last. So after a crash there is no cluster yet, and Found can be called again.
 func Found(ctx context.Context, s Store, f Founding) error {
 	c := f.Cluster
-	if c.FormatVersion == 0 {
-		c.FormatVersion = FormatVersion
-	}
+	c.FormatVersion = cmp.Or(c.FormatVersion, FormatVersion)
 	if err := f.Validate(); err != nil {
 		return fmt.Errorf("create cluster: %w", err)
 	}
@@ -262,6 +261,15 @@ func load[T any](ctx context.Context, s Store, key string) (v T, version Version
 		return v, version, &KeyError{Op: "decode", Key: key, Err: err}
 	}
 	return v, version, nil
+}
+
+// loadOr is like load, but returns a default and the version Absent if the key does not exist.
+func loadOr[T any](ctx context.Context, s Store, key string, missing T) (T, Version, error) {
+	v, version, err := load[T](ctx, s, key)
+	if errors.Is(err, ErrNotFound) {
+		return missing, Absent, nil
+	}
+	return v, version, err
 }
 
 // list reads all values directly below a key, in the order of their names.

@@ -21,16 +21,8 @@ type kinds struct {
 
 // LoadKinds returns the names of the kinds that were added, sorted.
 func LoadKinds(ctx context.Context, s Store) ([]string, error) {
-	k, _, err := loadKinds(ctx, s)
+	k, _, err := loadOr(ctx, s, kindsKey, kinds{})
 	return k.Names, err
-}
-
-func loadKinds(ctx context.Context, s Store) (kinds, Version, error) {
-	k, version, err := load[kinds](ctx, s, kindsKey)
-	if errors.Is(err, ErrNotFound) {
-		return kinds{}, Absent, nil
-	}
-	return k, version, err
 }
 
 // AddKinds adds names of kinds, and writes nothing if all are there already. It refuses a name that
@@ -38,7 +30,7 @@ func loadKinds(ctx context.Context, s Store) (kinds, Version, error) {
 // are added all the same. [IsStoreError] is false for a refusal.
 func AddKinds(ctx context.Context, s Store, names []string) error {
 	for {
-		before, version, err := loadKinds(ctx, s)
+		before, version, err := loadOr(ctx, s, kindsKey, kinds{})
 		if err != nil {
 			return err
 		}

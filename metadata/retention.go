@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -64,11 +63,7 @@ func (r Retention) Share(partitions int) int64 {
 // LoadRetention reads the retention and its version. If the log has none, the result is the zero
 // value and the version [Absent].
 func LoadRetention(ctx context.Context, s Store) (Retention, Version, error) {
-	r, version, err := load[Retention](ctx, s, RetentionKey)
-	if errors.Is(err, ErrNotFound) {
-		return Retention{}, Absent, nil
-	}
-	return r, version, err
+	return loadOr(ctx, s, RetentionKey, Retention{})
 }
 
 // SaveRetention changes the retention, if it still has the version that was read. Errors can be

@@ -53,7 +53,8 @@ const (
 // ErrServerName: another running server has the same name.
 var ErrServerName = errors.New("another running server has this name")
 
-func (s Server) validate() error {
+// Check returns an error if a server can't be announced with its name and address.
+func (s Server) Check() error {
 	if err := errors.Join(checkName(s.Name), checkAddress(s.Address)); err != nil {
 		return fmt.Errorf("server %q: %w", s.Name, err)
 	}
@@ -74,7 +75,7 @@ func AnnounceServer(ctx context.Context, s Store, server Server) (lost <-chan st
 
 // AnnounceServerEntry is [AnnounceServer] with a report.
 func AnnounceServerEntry(ctx context.Context, s Store, server ServerEntry) (lost <-chan struct{}, err error) {
-	if err := server.validate(); err != nil {
+	if err := server.Check(); err != nil {
 		return nil, err
 	}
 	value, err := json.Marshal(server)

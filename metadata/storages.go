@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,19 +42,9 @@ const nameMax = 64
 // withDefaults returns a copy with the defaults filled in, and an error that names every
 // mistake.
 func (s Storage) withDefaults() (Storage, error) {
-	if s.Group == "" {
-		s.Group = s.Name
-	}
-	if s.State == "" {
-		s.State = InService
-	}
-	var errs []error
-	for _, name := range []string{s.Name, s.Group} {
-		if err := checkName(name); err != nil {
-			errs = append(errs, err)
-		}
-	}
-	errs = append(errs, checkAddress(s.Address))
+	s.Group = cmp.Or(s.Group, s.Name)
+	s.State = cmp.Or(s.State, InService)
+	errs := []error{checkName(s.Name), checkName(s.Group), checkAddress(s.Address)}
 	if s.State != InService && s.State != Draining {
 		errs = append(errs, fmt.Errorf("state %q is neither %s nor %s", s.State, InService, Draining))
 	}
@@ -124,11 +115,7 @@ func ListStorages(ctx context.Context, s Store) ([]Storage, error) {
 // this setting. If the cluster was created without it, the result is 1 replica and the
 // version [Absent].
 func LoadReplication(ctx context.Context, s Store) (Replication, Version, error) {
-	r, version, err := load[Replication](ctx, s, replicationKey)
-	if errors.Is(err, ErrNotFound) {
-		return Replication{Replicas: 1}, Absent, nil
-	}
-	return r, version, err
+	return loadOr(ctx, s, replicationKey, Replication{Replicas: 1})
 }
 
 // SaveReplication changes how many replicas each partition should have, if the setting

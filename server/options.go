@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"math"
@@ -139,9 +140,7 @@ type Options struct {
 func (o Options) withDefaults() (Options, error) {
 	var m options.Mistakes
 	o.require(&m)
-	if o.ClusterName == "" {
-		o.ClusterName = "waltz"
-	}
+	o.ClusterName = cmp.Or(o.ClusterName, "waltz")
 	options.Between(&m, "DataBytesMax", &o.DataBytesMax, 1<<20, 1, 64<<20)
 	options.Between(&m, "LocksMax", &o.LocksMax, 256, 1, record.LocksMax-1) // the business key needs one more
 	options.Between(&m, "GroupBytesMax", &o.GroupBytesMax, max(4<<20, o.DataBytesMax+groupOverhead), o.DataBytesMax+groupOverhead, 256<<20)
@@ -155,9 +154,7 @@ func (o Options) withDefaults() (Options, error) {
 	options.Between(&m, "SubscribersMax", &o.SubscribersMax, 10_000, 1, 1<<20)
 	options.Between(&m, "ReopenFirst", &o.ReopenFirst, 20*time.Millisecond, time.Millisecond, time.Minute)
 	options.Between(&m, "ReopenMax", &o.ReopenMax, max(2*time.Second, o.ReopenFirst), o.ReopenFirst, time.Hour)
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Credentials == nil {
 		o.Credentials = (*secure.Identity)(nil).Credentials()
 	}

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"log/slog"
 	"runtime"
 	"time"
@@ -96,9 +97,7 @@ type Events struct {
 // Check returns an error that lists all mistakes in the options, or nil. A missing
 // ClusterKey is no mistake here: only Open needs it.
 func (o Options) Check() error {
-	if o.ClusterKey == "" {
-		o.ClusterKey = "any"
-	}
+	o.ClusterKey = cmp.Or(o.ClusterKey, "any")
 	_, err := o.withDefaults()
 	return err
 }
@@ -111,9 +110,7 @@ func (o Options) withDefaults() (Options, error) {
 	if o.FS == nil {
 		o.FS = vfs.OS{}
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if o.Remedies == (Remedies{}) {
 		o.Remedies = Remedies{
 			Records: "nothing to do if another replica is undamaged: the server repairs this one within a minute. Otherwise run waltz cluster status",

@@ -1,6 +1,7 @@
 package waltz
 
 import (
+	"cmp"
 	"log/slog"
 
 	"google.golang.org/grpc"
@@ -79,8 +80,6 @@ func (o Options) filled() (Options, error) {
 	if o.Partitioner == nil {
 		o.Partitioner = HashPartitioner
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o, m.Err("client options")
 }

@@ -1,6 +1,7 @@
 package waltz
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -87,9 +88,7 @@ func (c *Client) Subscribe(ctx context.Context, o SubscribeOptions) (*Subscripti
 	case o.HeadersOnly && o.Headers != nil:
 		return nil, fmt.Errorf("%w: subscribe: HeadersOnly and Headers can't both be set", ErrInvalid)
 	}
-	if o.BufferBytes == 0 {
-		o.BufferBytes = BufferBytesDefault
-	}
+	o.BufferBytes = cmp.Or(o.BufferBytes, BufferBytesDefault)
 	s := newSubscription(c, o)
 	s.ctx, s.cancel = context.WithCancel(ctx)
 	c.mu.Lock()

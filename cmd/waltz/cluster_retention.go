@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -159,9 +160,7 @@ func newRetentionReport(s admin.Status, warnings []string) retentionReport {
 func (r retentionReport) print(out io.Writer) error {
 	w := newTable(out)
 	fmt.Fprintf(w, "retention\t%s\n", r.Limit())
-	if r.Archive == "" {
-		r.Archive = retention.None
-	}
+	r.Archive = cmp.Or(r.Archive, retention.None)
 	fmt.Fprintf(w, "archive\t%s\n", r.Archive)
 	for _, address := range r.Earlier {
 		fmt.Fprintf(w, "earlier archive\t%s\n", address)

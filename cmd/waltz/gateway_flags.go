@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"os"
 	"strings"
 
@@ -74,9 +75,7 @@ func (flags *httpFlags) httpTLS(cmd *invocation) waltz.TLS {
 	if flags.behindProxy {
 		return files
 	}
-	if files.CA == "" {
-		files.CA = log.CA
-	}
+	files.CA = cmp.Or(files.CA, log.CA)
 	if files.Cert == "" {
 		files.Cert, files.Key = log.Cert, log.Key
 	}

@@ -142,17 +142,6 @@ func (b *Builder) Grow(bytes int64) {
 // Bytes returns the size of the records.
 func (b *Builder) Bytes() int64 { return b.pack.Bytes }
 
-// Last returns the last ID, or [txn.None] if the builder is empty.
-func (b *Builder) Last() txn.ID {
-	if b.pack.Bytes == 0 {
-		return txn.None
-	}
-	return b.pack.Last
-}
-
-// Reset empties the builder, and keeps its memory.
-func (b *Builder) Reset() { *b = Builder{buf: b.buf[:0]} }
-
 // finish returns the pack's entry and its bytes, which are valid until the builder changes.
 func (b *Builder) finish() (entry, []byte) {
 	le := binary.LittleEndian

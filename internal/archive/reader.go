@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"math"
 	"slices"
 
@@ -50,7 +49,6 @@ type ReaderOptions struct {
 // An error is a [*DamageError] if no archive has a sound copy. It wraps [ErrUnreachable] if one of
 // them could not be asked.
 type Reader struct {
-	current *Archive
 	sources []*Source // the newest first
 	first   []txn.ID
 	cache   cache
@@ -58,7 +56,7 @@ type Reader struct {
 
 // NewReader returns a reader. It sends no request.
 func NewReader(o ReaderOptions) *Reader {
-	r := &Reader{current: o.Current, first: o.First, cache: cache{bytesMax: cmp.Or(o.CacheBytes, 64<<20)}}
+	r := &Reader{first: o.First, cache: cache{bytesMax: cmp.Or(o.CacheBytes, 64<<20)}}
 	if o.Current != nil {
 		r.sources = append(r.sources, &Source{Archive: o.Current})
 	}
@@ -66,22 +64,6 @@ func NewReader(o ReaderOptions) *Reader {
 		r.sources = append(r.sources, &s)
 	}
 	return r
-}
-
-// Packs is [Archive.Packs] of the current archive. The earlier ones don't grow.
-func (r *Reader) Packs(ctx context.Context, p txn.Partition, from txn.ID) iter.Seq2[Pack, error] {
-	if r.current == nil {
-		return func(func(Pack, error) bool) {}
-	}
-	return r.current.Packs(ctx, p, from)
-}
-
-// Verify is [Archive.Verify] for a pack from [Reader.Packs]. It uses no cache.
-func (r *Reader) Verify(ctx context.Context, k Pack) error { return r.current.Verify(ctx, k) }
-
-// Sum is [Archive.Sum] for a pack from [Reader.Packs]. It uses no cache.
-func (r *Reader) Sum(ctx context.Context, k Pack, first, last txn.ID) ([16]byte, error) {
-	return r.current.Sum(ctx, k, first, last)
 }
 
 // Read returns verified records from first on, at most up to last. It returns at least one, and

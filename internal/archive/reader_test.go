@@ -99,10 +99,10 @@ func TestDamagedBlockIsReadFromAnotherCopy(t *testing.T) {
 func TestEmptyFolderIsUnreachable(t *testing.T) {
 	t.Parallel()
 	k := history{}.extend(1, 3, 10).pack(t, New(newMemory(), "key"), 0, 3)[0]
-	r := readerOf(New(objectstore.Folder(t.TempDir()), "key"))
-	_, err := r.Read(t.Context(), 1, 0, 2, 1<<20)
+	empty := New(objectstore.Folder(t.TempDir()), "key")
+	_, err := readerOf(empty).Read(t.Context(), 1, 0, 2, 1<<20)
 	require.ErrorIs(t, err, ErrUnreachable)
-	require.ErrorIs(t, r.Verify(t.Context(), k), ErrUnreachable)
+	require.ErrorIs(t, empty.Verify(t.Context(), k), ErrUnreachable)
 }
 
 func TestSequentialReadFetchesLargeRanges(t *testing.T) {

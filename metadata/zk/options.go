@@ -107,9 +107,7 @@ func (o Options) filled() (Options, error) {
 	m.Want((o.User == "") == (o.Password == ""), "user and password must both be set, or neither")
 	m.Want(!strings.Contains(o.User, ":"), "the user's name has a colon")
 	options.AtLeast(&m, "SessionTimeout", &o.SessionTimeout, SessionTimeoutDefault, time.Millisecond)
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o, m.Err("ZooKeeper options")
 }
 

@@ -1,6 +1,7 @@
 package host
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,9 +93,7 @@ func (o Options) withDefaults() (Options, error) {
 	var m options.Mistakes
 	options.AtLeast(&m, "ReadsMax", &o.ReadsMax, 4, 1)
 	options.AtLeast(&m, "ReadBytesMax", &o.ReadBytesMax, 4<<20, 4<<10)
-	if o.Storage.Logger == nil {
-		o.Storage.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Storage.Logger = cmp.Or(o.Storage.Logger, slog.New(slog.DiscardHandler))
 	if o.Storage.FS == nil {
 		o.Storage.FS = vfs.OS{}
 	}

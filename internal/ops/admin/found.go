@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -41,9 +42,7 @@ func (f Founding) Check() error {
 
 // Plan returns the metadata of such a cluster, with a new key. It writes nothing.
 func (f Founding) Plan() (metadata.Founding, error) {
-	if f.Replicas == 0 {
-		f.Replicas = min(replicasDefault, len(f.Storages))
-	}
+	f.Replicas = cmp.Or(f.Replicas, min(replicasDefault, len(f.Storages)))
 	switch {
 	case len(f.Storages) == 0:
 		return metadata.Founding{}, invalidf("a cluster needs storages")
@@ -69,10 +68,7 @@ func (f Founding) Plan() (metadata.Founding, error) {
 // places converts storages to those of package placement.
 func places(storages []metadata.Storage) (all []placement.Storage) {
 	for _, s := range storages {
-		group := s.Group
-		if group == "" {
-			group = s.Name
-		}
+		group := cmp.Or(s.Group, s.Name)
 		all = append(all, placement.Storage{Name: s.Name, Group: group, Draining: s.State == metadata.Draining})
 	}
 	return all

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -35,9 +36,7 @@ func (p Plan) Done() bool { return len(p.Changes) == 0 && p.UnderWay == 0 }
 // replicas. If this is not possible at once, it is made in several steps. Each call takes
 // the next step, if the last one is finished.
 func (c *Cluster) Rebalance(ctx context.Context, r Rebalance) (Plan, error) {
-	if r.AtOnce == 0 {
-		r.AtOnce = atOnceDefault
-	}
+	r.AtOnce = cmp.Or(r.AtOnce, atOnceDefault)
 	if r.AtOnce < 0 || r.Replicas < 0 || r.Replicas > metadata.ReplicasMax {
 		return Plan{}, invalidf("%d partitions at once and %d replicas: want at least 1 of each, and at most %d replicas", r.AtOnce, r.Replicas, metadata.ReplicasMax)
 	}

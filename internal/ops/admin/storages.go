@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -25,12 +26,8 @@ func (c *Cluster) PutStorage(ctx context.Context, s metadata.Storage, update boo
 	}
 	if update {
 		s.State = old.State
-		if s.Address == "" {
-			s.Address = old.Address
-		}
-		if s.Group == "" {
-			s.Group = old.Group
-		}
+		s.Address = cmp.Or(s.Address, old.Address)
+		s.Group = cmp.Or(s.Group, old.Group)
 	}
 	if err := c.addressIsFree(ctx, s); err != nil {
 		return err

@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -96,9 +97,7 @@ func (r rule) need(request any) policy.Need {
 
 func (c *Call) attributes() []any {
 	caller := c.caller.String()
-	if caller == "" {
-		caller = "(no certificate)"
-	}
+	caller = cmp.Or(caller, "(no certificate)")
 	return []any{"call", c.method[strings.LastIndexByte(c.method, '.')+1:], "caller", caller, "from", c.from}
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"slices"
-	"time"
 
 	"google.golang.org/grpc"
 
@@ -188,35 +187,6 @@ type Scrubbed struct {
 func (c *Client) Scrub(ctx context.Context) (Scrubbed, error) {
 	r, err := c.admin().Scrub(c.calling(ctx), &storagepb.ScrubRequest{})
 	return Scrubbed{Records: r.GetRecords(), Bytes: r.GetBytes(), Damage: damageOf(r.GetDamage())}, c.problem(err)
-}
-
-// ScrubState describes how far the scrub in the background has come.
-type ScrubState struct {
-	Running    bool
-	Partition  txn.Partition // the partition that is being read
-	Next       txn.ID
-	Bytes      int64     // read in this pass
-	Began      time.Time // zero if no pass is running
-	LastEnded  time.Time // zero if there was no pass yet
-	LastBytes  int64
-	LastDamage int           // number of damaged ranges that were found
-	Remaining  time.Duration // until the next pass
-}
-
-// ScrubState returns how far the scrub in the background has come.
-func (c *Client) ScrubState(ctx context.Context) (ScrubState, error) {
-	r, err := c.admin().ScrubState(c.calling(ctx), &storagepb.ScrubStateRequest{})
-	s := ScrubState{
-		Running: r.GetRunning(), Partition: txn.Partition(r.GetPartition()), Next: txn.ID(r.GetNext()), Bytes: r.GetBytes(),
-		LastBytes: r.GetLastBytes(), LastDamage: int(r.GetLastDamage()), Remaining: time.Duration(r.GetRemainingUs()) * time.Microsecond,
-	}
-	if r.GetBeganUs() != 0 {
-		s.Began = time.UnixMicro(r.GetBeganUs())
-	}
-	if r.GetLastEndedUs() != 0 {
-		s.LastEnded = time.UnixMicro(r.GetLastEndedUs())
-	}
-	return s, c.problem(err)
 }
 
 // Repair says what to repair in a replica.

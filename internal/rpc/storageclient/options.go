@@ -1,6 +1,7 @@
 package storageclient
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"net"
@@ -44,9 +45,7 @@ func (o Options) withDefaults() (Options, error) {
 	if o.Credentials == nil {
 		o.Credentials = (*secure.Identity)(nil).Credentials()
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.Logger = o.Logger.With("storage", o.called())
 	return o, m.Err("storage client options")
 }

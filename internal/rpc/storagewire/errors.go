@@ -144,20 +144,10 @@ func ReasonOf(err error) (Reason, bool) {
 
 // Status turns an error into what a storage's gRPC handler returns.
 func Status(err error) error {
-	if err == nil {
-		return nil
-	}
-	e, ok := errors.AsType[*Error](err)
-	switch {
-	case ok:
+	if e, is := errors.AsType[*Error](err); is {
 		return e.status()
-	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
-		return status.FromContextError(err).Err()
 	}
-	if _, ok := status.FromError(err); ok {
-		return err
-	}
-	return status.Error(codes.Internal, err.Error())
+	return wire.Status(err)
 }
 
 func (e *Error) status() error {
@@ -165,12 +155,7 @@ func (e *Error) status() error {
 	if !ok {
 		code = codes.Internal
 	}
-	s := status.New(code, e.Message)
-	detailed, err := s.WithDetails(e.Proto())
-	if err != nil {
-		return s.Err()
-	}
-	return detailed.Err()
+	return wire.WithDetail(status.New(code, e.Message), e.Proto())
 }
 
 // FromStatus turns the error of a gRPC call back into what the storage returned.

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/protoadapt"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/proto/clientpb"
@@ -155,17 +156,13 @@ func ReasonOf(err error) (Reason, bool) {
 // Status turns an error into what a gRPC handler returns. A refusal keeps all its fields,
 // as a detail of the status. If the caller's context ended, the status says so.
 func Status(err error) error {
-	if err == nil {
-		return nil
-	}
-	var e *Error
-	switch {
-	case errors.As(err, &e):
+	if e, is := errors.AsType[*Error](err); is {
 		return e.status()
-	case errors.Is(err, context.Canceled), errors.Is(err, context.DeadlineExceeded):
+	}
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return status.FromContextError(err).Err()
 	}
-	if _, ok := status.FromError(err); ok {
+	if _, ok := status.FromError(err); ok { // also if err is nil
 		return err
 	}
 	return status.Error(codes.Internal, err.Error())
@@ -176,9 +173,14 @@ func (e *Error) status() error {
 	if _, is := Denial(e.Message); is {
 		s = status.New(codes.PermissionDenied, e.Message)
 	}
-	detailed, err := s.WithDetails(&clientpb.Refused{
+	return WithDetail(s, &clientpb.Refused{
 		Reason: clientpb.Reason(e.Reason), TransactionId: int64(e.TransactionID), Limit: e.Limit, Message: e.Message,
 	})
+}
+
+// WithDetail returns a status as an error, with the detail if it can be encoded.
+func WithDetail(s *status.Status, detail protoadapt.MessageV1) error {
+	detailed, err := s.WithDetails(detail)
 	if err != nil {
 		return s.Err()
 	}

@@ -2,6 +2,7 @@ package yamlfile
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"strings"
 )
@@ -28,7 +29,7 @@ var scalarSchema = map[string]any{"type": []string{"string", "number", "boolean"
 func (g *generator) of(t reflect.Type) map[string]any {
 	switch t {
 	case reflect.TypeFor[Text](), reflect.TypeFor[Expr]():
-		return clone(scalarSchema)
+		return maps.Clone(scalarSchema)
 	case reflect.TypeFor[Flag]():
 		return map[string]any{"type": "boolean"}
 	case reflect.TypeFor[Number]():
@@ -74,7 +75,7 @@ func (g *generator) mapping(t reflect.Type) map[string]any {
 			s = map[string]any{"enum": f.Values}
 		}
 		if f.Key == Short(t) {
-			short = clone(s)
+			short = maps.Clone(s)
 		}
 		if s["$ref"] == nil {
 			s["description"] = f.Doc
@@ -91,14 +92,6 @@ func (g *generator) mapping(t reflect.Type) map[string]any {
 		return map[string]any{"anyOf": []any{m, short}}
 	}
 	return m
-}
-
-func clone(m map[string]any) map[string]any {
-	c := make(map[string]any, len(m)+1)
-	for k, v := range m {
-		c[k] = v
-	}
-	return c
 }
 
 // Reference returns the reference page of a file that is declared by the struct v, in Markdown:

@@ -1,6 +1,7 @@
 package replication
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -145,12 +146,8 @@ func (c Config) withDefaults() (Config, error) {
 	options.AtLeast(&m, "ReadMax", &c.ReadMax, time.Second, pauseMin)
 	options.AtLeast(&m, "HandOverMax", &c.HandOverMax, 500*time.Millisecond, pauseMin)
 	options.AtLeast(&m, "ConfirmEvery", &c.ConfirmEvery, time.Second, pauseMin)
-	if c.HealEvery == 0 {
-		c.HealEvery = time.Minute
-	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.HealEvery = cmp.Or(c.HealEvery, time.Minute)
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	c.Logger = c.Logger.With("partition", int(c.Partition))
 	return c, m.Err("options")
 }

@@ -2,6 +2,7 @@ package history
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -54,10 +55,5 @@ func (v Violations) Error() string {
 
 // Has reports whether a rule is among those broken.
 func (v Violations) Has(rule Rule) bool {
-	for _, one := range v {
-		if one.Rule == rule {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(v, func(one Violation) bool { return one.Rule == rule })
 }

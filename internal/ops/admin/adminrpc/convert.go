@@ -37,11 +37,7 @@ func toStatus(err error) error {
 	if e, is := errors.AsType[*admin.RemedyError](err); is {
 		remedy.Commands = e.Commands
 	}
-	s := status.New(code, err.Error())
-	if detailed, err := s.WithDetails(remedy); err == nil {
-		s = detailed
-	}
-	return s.Err()
+	return wire.WithDetail(status.New(code, err.Error()), remedy)
 }
 
 // remoteError is an error of a server, with the server's message.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -223,10 +224,7 @@ func (r *certsResult) print(cmd *invocation) error {
 	w := newTable(cmd.stdout)
 	fmt.Fprintln(w, "NAME\tROLES\tTLS-CERT\tTLS-KEY")
 	for _, p := range r.Certificates {
-		roles := "none"
-		if len(p.Roles) > 0 {
-			roles = strings.Join(p.Roles, ", ")
-		}
+		roles := cmp.Or(strings.Join(p.Roles, ", "), "none")
 		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", p.Name, roles, p.Cert, p.Key)
 	}
 	fmt.Fprintf(w, "\nAll need --tls-ca %s. Servers and storage nodes also need --policy %s.\n", r.CA, r.Policy)

@@ -166,12 +166,7 @@ func noCluster(cmd *invocation) error {
 }
 
 // names joins names of storages for a table. It returns "-" if there are none.
-func names(storages []string) string {
-	if len(storages) == 0 {
-		return "-"
-	}
-	return strings.Join(storages, ",")
-}
+func names(storages []string) string { return orDash(strings.Join(storages, ",")) }
 
 // neededPartition reads --partition, which must be given.
 func neededPartition(text string) (txn.Partition, error) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -64,10 +63,10 @@ func (flags *clusterCanStopFlags) run(ctx context.Context, cmd *invocation, name
 
 // awaitCanStop asks again after a no. When ctx ends, it returns the last no.
 func awaitCanStop(ctx context.Context, stderr io.Writer, o admin.Operator, v admin.Verdict) (admin.Verdict, error) {
-	var reasons atomic.Int64
-	reasons.Store(int64(len(v.Reasons)))
-	defer progress(ctx, stderr, func() string { return "waiting: " + counted(int(reasons.Load()), "reason") + " not to stop" })()
+	show, stop := statusLine(ctx, stderr, "")
+	defer stop()
 	for !v.CanStop {
+		show("waiting: " + counted(len(v.Reasons), "reason") + " not to stop")
 		if retry.Sleep(ctx, canStopPoll) != nil {
 			return v, nil
 		}
@@ -80,7 +79,6 @@ func awaitCanStop(ctx context.Context, stderr io.Writer, o admin.Operator, v adm
 			return v, err
 		}
 		v = next
-		reasons.Store(int64(len(v.Reasons)))
 	}
 	return v, nil
 }

@@ -256,9 +256,4 @@ func printProblems(out io.Writer, s admin.Diagnosis) {
 	}
 }
 
-func orDash(s string) string {
-	if s == "" {
-		return "-"
-	}
-	return s
-}
+func orDash(s string) string { return cmp.Or(s, "-") }

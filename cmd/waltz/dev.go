@@ -118,7 +118,7 @@ func (flags *devFlags) run(ctx context.Context, cmd *invocation, _ []string) (er
 		return errors.Join(err, closeListener(l))
 	}
 	defer func() {
-		ended := drain(ctx, cmd, w)
+		ended := drain(ctx, cmd, w.Close)
 		switch failed := w.Err(); {
 		case failed == nil, errors.Is(failed, embedded.ErrClosed):
 			err = errors.Join(err, ended)
@@ -191,13 +191,6 @@ func (flags *devFlags) devOptions(cmd *invocation) (o embedded.Options, err erro
 	}
 	o.Dir, err = filepath.Abs(o.Dir)
 	return o, err
-}
-
-// drain closes the log when everything in flight is answered, or after --drain.
-func drain(ctx context.Context, cmd *invocation, w *embedded.Waltz) error {
-	ctx, cancel := drainContext(ctx, cmd)
-	defer cancel()
-	return w.Close(ctx)
 }
 
 func (flags *devFlags) printReady(cmd *invocation, r ready) error {

@@ -25,12 +25,7 @@ func (flags *httpFlags) addProxyFlags(cmd *command) {
 		_, err := access.ParsePublicURL(text)
 		return err
 	}))
-	config.Check(f.Lookup("ticket-key"), func(file string) error {
-		if safeurl.IsAddress(file) {
-			return errors.New("want the name of a file")
-		}
-		return nil
-	})
+	config.Check(f.Lookup("ticket-key"), checkFileName)
 }
 
 // publicURL returns --public-url, or the zero value. The flag has checked it.

@@ -88,10 +88,10 @@ func (p *httpProcess) serve(ctx context.Context, cmd *invocation, log servedLog)
 	p.server.Serve(mux, func(ctx context.Context) error { return logAnswers(ctx, log.client) })
 	return func() error {
 		defer stopChecks()
-		ctx, cancel := drainContext(ctx, cmd)
-		defer cancel()
-		p.server.Stop(ctx)
-		return p.reports.Close()
+		return drain(ctx, cmd, func(ctx context.Context) error {
+			p.server.Stop(ctx)
+			return p.reports.Close()
+		})
 	}
 }
 

@@ -14,12 +14,15 @@ import (
 // policyFlag adds --policy.
 func policyFlag(cmd *command) {
 	cmd.Flags().StringVar(&cmd.process.policy, "policy", "", "YAML file with the roles of certificates and tokens; changes apply without a restart (default: all may do everything)")
-	config.Check(cmd.Flag("policy"), func(file string) error {
-		if safeurl.IsAddress(file) {
-			return errors.New("want the name of a file")
-		}
-		return nil
-	})
+	config.Check(cmd.Flag("policy"), checkFileName)
+}
+
+// checkFileName refuses an address, because an error about the file would show its password.
+func checkFileName(file string) error {
+	if safeurl.IsAddress(file) {
+		return errors.New("want the name of a file")
+	}
+	return nil
 }
 
 // checkPolicy returns an error if the file of --policy can't be used. A process calls it before

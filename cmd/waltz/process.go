@@ -9,6 +9,7 @@ import (
 	"net/http/pprof"
 	"os"
 	"runtime"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -104,9 +105,11 @@ func limitProcs(cmd *invocation) error {
 	return nil
 }
 
-// drainContext returns a context for stopping the process. It ends after --drain.
-func drainContext(ctx context.Context, cmd *invocation) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.WithoutCancel(ctx), cmd.process.drain)
+// drain calls stop, which may wait for requests until --drain has passed, even if ctx has ended.
+func drain(ctx context.Context, cmd *invocation, stop func(context.Context) error) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cmd.process.drain)
+	defer cancel()
+	return stop(ctx)
 }
 
 // grpcProcess is a gRPC server on an address.
@@ -245,13 +248,10 @@ func serveHTTP(l net.Listener, mux *http.ServeMux) (stop func()) {
 		mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
 	}
 	s := &http.Server{Handler: mux, ReadHeaderTimeout: headerMax}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = s.Serve(l) // ends when it is closed
-	}()
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = s.Serve(l) }) // ends when it is closed
 	return func() {
 		_ = s.Close()
-		<-done
+		serving.Wait()
 	}
 }

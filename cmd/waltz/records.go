@@ -53,20 +53,19 @@ func linesFormat(cmd *command) {
 // recordPrinter prints transactions one at a time, so it needs little memory for a log
 // of any length. In JSON, they are elements of one object. close completes it.
 type recordPrinter struct {
-	out       io.Writer
-	json      bool
-	lines     bool
-	partition waltz.Partition
-	count     int
-	kinds     *kindNames
-	width     int // of the column with headers and names
+	out   io.Writer
+	json  bool
+	lines bool
+	count int
+	kinds *kindNames
+	width int // of the column with headers and names
 }
 
 // The column with headers is as wide as the longest name, within these limits.
 const headerWidth, kindWidthMax = 10, 32
 
 func newRecordPrinter(cmd *invocation, p waltz.Partition, kinds *kindNames) (_ *recordPrinter, err error) {
-	r := &recordPrinter{out: cmd.stdout, json: cmd.wantsJSON(), lines: cmd.output == "jsonl", partition: p, kinds: kinds, width: headerWidth}
+	r := &recordPrinter{out: cmd.stdout, json: cmd.wantsJSON(), lines: cmd.output == "jsonl", kinds: kinds, width: headerWidth}
 	for _, name := range kinds.all {
 		r.width = max(r.width, min(utf8.RuneCountInString(name), kindWidthMax))
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -147,11 +148,7 @@ func (flags *serverRunFlags) nameAndAddress(listens net.Addr) (name, address str
 			}
 		}
 	}
-	name = flags.name
-	if name == "" {
-		name = nameOfAddress(address)
-	}
-	return name, address
+	return cmp.Or(flags.name, nameOfAddress(address)), address
 }
 
 // nameOfAddress returns a name for a server that has none. If the address is too long for that, a
@@ -177,7 +174,7 @@ func serveCluster(ctx context.Context, cmd *invocation, l net.Listener, id *secu
 	p := serveGRPC(l, g)
 	defer p.stop()
 	s.Start()
-	defer func() { err = errors.Join(err, stopServer(ctx, cmd, s)) }()
+	defer func() { err = errors.Join(err, drain(ctx, cmd, s.Stop)) }()
 	metrics, stop, err := serveMetrics(ctx, cmd, s.Healthy, append(slices.Concat(tlsMetrics(id), g.guard.Collectors(), o.metrics), s.Collector())...)
 	if err != nil {
 		return err
@@ -221,12 +218,6 @@ func awaitReady(ctx context.Context, cmd *invocation, s *server.Server, r *serve
 	}
 	_, err = fmt.Fprintf(cmd.stdout, "serving %s: %s of the cluster in %s%s\n", r.Address, counted(r.Partitions, "partition"), r.Metadata, closed)
 	return err
-}
-
-func stopServer(ctx context.Context, cmd *invocation, s *server.Server) error {
-	ctx, cancel := drainContext(ctx, cmd)
-	defer cancel()
-	return s.Stop(ctx)
 }
 
 // findCluster reads the cluster's identity from its metadata. If there is no cluster, it

@@ -67,9 +67,7 @@ func newMember(s *Server) *member {
 	return m
 }
 
-func (m *member) kick() {
-	parallel.Wake(m.wake)
-}
+func (m *member) kick() { parallel.Wake(m.wake) }
 
 func (m *member) start() {
 	m.kick()

@@ -151,9 +151,7 @@ func (o *outlet) take(ctx context.Context) error {
 	}
 }
 
-func (o *outlet) written() {
-	parallel.Wake(o.idle)
-}
+func (o *outlet) written() { parallel.Wake(o.idle) }
 
 // drain waits until gRPC has written everything.
 func (o *outlet) drain(ctx context.Context) error {

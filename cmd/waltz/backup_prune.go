@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -56,13 +55,12 @@ func (flags *backupPruneFlags) run(ctx context.Context, cmd *invocation, _ []str
 	if err != nil {
 		return err
 	}
-	var done atomic.Pointer[backup.PruneResult]
-	done.Store(&backup.PruneResult{})
-	stop := progress(ctx, cmd.stderr, func() string {
-		r := done.Load()
-		return fmt.Sprintf("%s verified, %s deleted", counted(int(r.Verified), "pack"), counted(int(r.Deleted), "small object"))
-	})
-	r, err := backup.Prune(ctx, store, backup.PruneOptions{Keep: flags.keep, Progress: func(r backup.PruneResult) { done.Store(&r) }})
+	show, stop := statusLine(ctx, cmd.stderr, "")
+	report := func(r backup.PruneResult) {
+		show(fmt.Sprintf("%s verified, %s deleted", counted(int(r.Verified), "pack"), counted(int(r.Deleted), "small object")))
+	}
+	report(backup.PruneResult{})
+	r, err := backup.Prune(ctx, store, backup.PruneOptions{Keep: flags.keep, Progress: report})
 	stop()
 	switch _, damaged := errors.AsType[*backup.DamageError](err); {
 	case damaged:

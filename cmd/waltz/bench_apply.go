@@ -116,7 +116,7 @@ func (f figures) MarshalJSON() ([]byte, error) {
 
 func printApply(cmd *invocation, f applybench.Figures) error {
 	if cmd.wantsJSON() {
-		return json.NewEncoder(cmd.stdout).Encode(applyFigures(f))
+		return printObject(cmd, applyFigures(f))
 	}
 	w := newTable(cmd.stdout)
 	fmt.Fprintln(w, "HANDLERS\tPARTITIONS\tTRANSACTIONS\tTX_PER_SEC\tHAND_TX_PER_SEC\tRATIO\tCPU_US_PER_TX\tHAND_CPU_US_PER_TX")

@@ -102,10 +102,7 @@ func (flags *benchCaptureFlags) run(ctx context.Context, cmd *invocation, _ []st
 	if err != nil {
 		return err
 	}
-	if cmd.wantsJSON() {
-		return printObject(cmd, f)
-	}
-	return printCapture(cmd.stdout, f)
+	return printResult(cmd, f, func(w io.Writer) error { return printCapture(w, f) })
 }
 
 func printCapture(w io.Writer, f capturebench.Figures) error {

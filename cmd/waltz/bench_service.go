@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"os"
 	"slices"
@@ -122,7 +121,7 @@ func (flags *benchServiceFlags) run(ctx context.Context, cmd *invocation, _ []st
 		return err
 	}
 	if cmd.wantsJSON() {
-		return json.NewEncoder(cmd.stdout).Encode(map[string]any{"way": way, "instances": o.Instances, "cases": rows})
+		return printObject(cmd, map[string]any{"way": way, "instances": o.Instances, "cases": rows})
 	}
 	w := newTable(cmd.stdout)
 	fmt.Fprintln(w, "CASE\tTX_PER_SEC\tSQL_TX_PER_SEC\tRATIO\tMEAN_MS\tP99_MS\tSQL_P99_MS")

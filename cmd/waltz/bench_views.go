@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -125,10 +124,7 @@ func (flags *benchViewsFlags) run(ctx context.Context, cmd *invocation, _ []stri
 		if err != nil {
 			return err
 		}
-		if cmd.wantsJSON() {
-			return json.NewEncoder(cmd.stdout).Encode(f)
-		}
-		return printViews(cmd.stdout, f)
+		return printResult(cmd, f, func(w io.Writer) error { return printViews(w, f) })
 	})
 }
 

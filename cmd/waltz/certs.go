@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -219,7 +218,7 @@ func (f newFile) create() error {
 
 func (r *certsResult) print(cmd *invocation) error {
 	if cmd.wantsJSON() {
-		return json.NewEncoder(cmd.stdout).Encode(r)
+		return printObject(cmd, r)
 	}
 	w := newTable(cmd.stdout)
 	fmt.Fprintln(w, "NAME\tROLES\tTLS-CERT\tTLS-KEY")

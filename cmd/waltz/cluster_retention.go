@@ -86,10 +86,7 @@ func (flags *retentionFlags) runClusterRetention(ctx context.Context, cmd *invoc
 			return err
 		}
 		report := newRetentionReport(s, warnings)
-		if cmd.wantsJSON() {
-			return printObject(cmd, report)
-		}
-		return report.print(cmd.stdout)
+		return printResult(cmd, report, report.print)
 	})
 }
 

@@ -30,6 +30,14 @@ func printObject(cmd *invocation, v any) error {
 	return printFields(cmd.stdout, reflect.ValueOf(v))
 }
 
+// printResult prints a result as JSON, or as the text that write produces.
+func printResult(cmd *invocation, v any, write func(io.Writer) error) error {
+	if cmd.wantsJSON() {
+		return printObject(cmd, v)
+	}
+	return write(cmd.stdout)
+}
+
 func printFields(out io.Writer, v reflect.Value) error {
 	w := newTable(out)
 	for field, value := range v.Fields() {

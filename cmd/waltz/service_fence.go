@@ -97,10 +97,7 @@ func (flags *serviceFenceFlags) run(ctx context.Context, cmd *invocation, args [
 	if err != nil {
 		return err
 	}
-	if cmd.wantsJSON() {
-		return printObject(cmd, out)
-	}
-	return out.print(cmd.stdout)
+	return printResult(cmd, out, out.print)
 }
 
 func toFenceJSON(f *servicedb.PartitionFence) fenceJSON {

@@ -93,10 +93,7 @@ func runServiceStatus(ctx context.Context, cmd *invocation, args []string) error
 	if err != nil {
 		return err
 	}
-	if cmd.wantsJSON() {
-		return printObject(cmd, out)
-	}
-	return out.print(cmd.stdout)
+	return printResult(cmd, out, out.print)
 }
 
 func toServiceVersionJSON(v *servicedb.Version) serviceVersionJSON {

@@ -63,10 +63,7 @@ func runSinkStatus(ctx context.Context, cmd *invocation, args []string) error {
 			fmt.Fprintf(cmd.stderr, "the log did not answer: %s\n", err)
 		}
 	}
-	if cmd.wantsJSON() {
-		return printObject(cmd, out)
-	}
-	return printSinkStatus(cmd.stdout, out)
+	return printResult(cmd, out, func(w io.Writer) error { return printSinkStatus(w, out) })
 }
 
 // askLog fills in where the partitions of the log end, and which versions don't fit it.

@@ -65,11 +65,7 @@ func (flags *healthFlags) runStatus(ctx context.Context, cmd *invocation, _ []st
 	if err != nil {
 		return err
 	}
-	if cmd.wantsJSON() {
-		err = printObject(cmd, v)
-	} else {
-		err = printHealth(cmd.stdout, v)
-	}
+	err = printResult(cmd, v, func(w io.Writer) error { return printHealth(w, v) })
 	if err == nil && !v.Well {
 		return fmt.Errorf("%s: %s", strings.ToLower(v.Title), counted(v.Problems(), "problem"))
 	}

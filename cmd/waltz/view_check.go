@@ -86,11 +86,7 @@ func (flags *viewCheckFlags) run(ctx context.Context, cmd *invocation, _ []strin
 	}
 	unfit := slices.IndexFunc(out.Partitions, func(p partitionCheck) bool { return p.Behind == nil })
 	out.Fits = unfit < 0
-	if cmd.wantsJSON() {
-		err = printObject(cmd, out)
-	} else {
-		err = out.print(cmd.stdout)
-	}
+	err = printResult(cmd, out, out.print)
 	if err == nil && !out.Fits {
 		err = fmt.Errorf("the database does not fit the log: %s", out.Partitions[unfit].Reason)
 	}

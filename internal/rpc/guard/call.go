@@ -96,8 +96,7 @@ func (r rule) need(request any) policy.Need {
 }
 
 func (c *Call) attributes() []any {
-	caller := c.caller.String()
-	caller = cmp.Or(caller, "(no certificate)")
+	caller := cmp.Or(c.caller.String(), "(no certificate)")
 	return []any{"call", c.method[strings.LastIndexByte(c.method, '.')+1:], "caller", caller, "from", c.from}
 }
 

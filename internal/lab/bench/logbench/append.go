@@ -63,9 +63,12 @@ func (l Log) measureDisk(dir, when string, f *AppendFigures) error {
 		return err
 	}
 	growing, err := measure.Flushes(dir, measure.FlushesMeasured, false)
-	f.FdatasyncP50 += bench.Millis(filled.Median()) / 2
-	f.FdatasyncGrowingP50 += bench.Millis(growing.Median()) / 2
-	return err
+	if err != nil {
+		return err
+	}
+	f.FdatasyncP50 += bench.Millis(bench.Quantile(filled, 50)) / 2
+	f.FdatasyncGrowingP50 += bench.Millis(bench.Quantile(growing, 50)) / 2
+	return nil
 }
 
 func (l Log) measureLoad(ctx context.Context, a Appends, f *AppendFigures) error {

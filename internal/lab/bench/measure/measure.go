@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 )
 
@@ -21,23 +20,11 @@ const (
 // ErrNeedsLinux is the error of a meter that this system does not have.
 var ErrNeedsLinux = errors.New("this measurement needs Linux")
 
-// FlushTimes are the times of single flushes, in the order of the flushes.
-type FlushTimes []time.Duration
-
-// Median returns the median of the times, or 0 if there are none.
-func (f FlushTimes) Median() time.Duration {
-	if len(f) == 0 {
-		return 0
-	}
-	sorted := slices.Sorted(slices.Values(f))
-	return sorted[len(sorted)/2]
-}
-
 // Flushes returns how long the disk under dir takes to write and flush n blocks of 4 KiB,
 // one after the other. It writes them to a new file, and removes the file afterwards. If
 // zeroFilled is set, the file has all its blocks before the first write. Otherwise it
 // grows with each write.
-func Flushes(dir string, n int, zeroFilled bool) (times FlushTimes, err error) {
+func Flushes(dir string, n int, zeroFilled bool) (times []time.Duration, err error) {
 	f, err := os.CreateTemp(dir, "waltz-bench-*.tmp")
 	if err != nil {
 		return nil, fmt.Errorf("measure flushes: %w", err)

@@ -5,16 +5,12 @@ package measure
 import (
 	"net"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 )
-
-func TestMedian(t *testing.T) {
-	require.Zero(t, FlushTimes{}.Median())
-	require.Equal(t, 2*time.Second, FlushTimes{3 * time.Second, time.Second, 2 * time.Second}.Median())
-}
 
 func TestFlushesLeaveNothingBehind(t *testing.T) {
 	dir := t.TempDir()
@@ -22,7 +18,7 @@ func TestFlushesLeaveNothingBehind(t *testing.T) {
 		times, err := Flushes(dir, 20, zeroFilled)
 		require.NoError(t, err)
 		require.Len(t, times, 20)
-		require.Positive(t, times.Median())
+		require.Positive(t, slices.Max(times))
 	}
 	left, err := os.ReadDir(dir)
 	require.NoError(t, err)

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sqldb"
 )
 
@@ -53,17 +54,8 @@ func (p *place) checkView(ctx context.Context) error {
 }
 
 func sortedRows(ctx context.Context, db *sql.DB, query string) (all [][4]int64, err error) {
-	rows, err := db.QueryContext(ctx, query+" ORDER BY 1, 2")
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var r [4]int64
-		if err := rows.Scan(&r[0], &r[1], &r[2], &r[3]); err != nil {
-			return nil, err
-		}
-		all = append(all, r)
-	}
-	return all, rows.Err()
+	var r [4]int64
+	into := []any{&r[0], &r[1], &r[2], &r[3]}
+	err = sqltable.Each(ctx, sqltable.Standard(db), query+" ORDER BY 1, 2", nil, into, func() { all = append(all, r) })
+	return all, err
 }

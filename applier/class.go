@@ -1,6 +1,7 @@
 package applier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 
@@ -90,9 +91,7 @@ func classified(err error, database func(error) (Fault, bool)) Fault {
 // ofHandler returns the fault of an error that a handler has returned. If it has no
 // code, it is the handler's own error.
 func ofHandler(f Fault) Fault {
-	if f.Code == "" {
-		f.Code = CodeHandler
-	}
+	f.Code = cmp.Or(f.Code, CodeHandler)
 	return f
 }
 

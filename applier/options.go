@@ -1,6 +1,7 @@
 package applier
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"log/slog"
@@ -175,9 +176,7 @@ func (o Options) filled() (Options, error) {
 	if o.Instance == "" {
 		o.Instance = instance()
 	}
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	var m options.Mistakes
 	m.Want(validName(o.Name), "Name is %q: want 1 to 64 letters, digits, '.', '_' or '-'", o.Name)
 	options.Between(&m, "Version", &o.Version, 1, 1, 1<<30)

@@ -1,6 +1,7 @@
 package migrations
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"strings"
@@ -29,9 +30,7 @@ type File struct {
 // the top of each file says whether the file may share a transaction with other statements.
 // Each file also adds its version to the version table, so that appliers find the schema.
 func (m *Migrator) SQL(from, to int64, format Format) ([]File, error) {
-	if to == 0 {
-		to = m.Known()
-	}
+	to = cmp.Or(to, m.Known())
 	if from < 1 || to < from || to > m.Known() {
 		return nil, fmt.Errorf("migrations: can't export versions %d to %d: there are 1 to %d", from, to, m.Known())
 	}

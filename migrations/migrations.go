@@ -1,6 +1,7 @@
 package migrations
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"embed"
@@ -8,11 +9,12 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
-	"strings"
 	"time"
 
 	"github.com/pressly/goose/v3"
 	"github.com/pressly/goose/v3/database"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 //go:embed sqlite/*.sql postgres/*.sql mysql/*.sql sinks/*/*.sql service/*/*.sql
@@ -102,11 +104,7 @@ func (e *SchemaError) Error() string {
 }
 
 func (e *SchemaError) names() string {
-	var names []string
-	for _, m := range e.Pending {
-		names = append(names, m.Name)
-	}
-	return strings.Join(names, ", ")
+	return xslices.Join(e.Pending, ", ", func(m Migration) string { return m.Name })
 }
 
 // New returns a migrator for a database. It does not connect. The caller closes db.
@@ -128,9 +126,7 @@ func New(db *sql.DB, dialect Dialect, o Options) (*Migrator, error) {
 		return nil, fmt.Errorf("migrations: %w", err)
 	}
 	m := &Migrator{db: db, dialect: dialect, log: o.Logger, table: table, files: sub, lease: lockLease}
-	if m.log == nil {
-		m.log = slog.New(slog.DiscardHandler)
-	}
+	m.log = cmp.Or(m.log, slog.New(slog.DiscardHandler))
 	p, err := m.provider()
 	if err != nil {
 		return nil, err

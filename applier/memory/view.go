@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,9 +66,7 @@ type Options struct {
 }
 
 func (o Options) filled(partitions int) (Options, error) {
-	if o.Logger == nil {
-		o.Logger = slog.New(slog.DiscardHandler)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	var m options.Mistakes
 	m.Want(o.Changes != nil, "Changes is missing")
 	options.AtLeast(&m, "BytesMax", &o.BytesMax, 256<<20, 1)

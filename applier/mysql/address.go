@@ -1,13 +1,14 @@
 package mysql
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/url"
 	"slices"
-	"sort"
 	"strings"
 	"time"
 
@@ -120,29 +121,16 @@ func parse(addr string) (*address, error) {
 }
 
 func hostPort(u *url.URL) string {
-	host, port := u.Hostname(), u.Port()
-	if host == "" {
-		host = "127.0.0.1"
-	}
-	if port == "" {
-		port = "3306"
-	}
-	if strings.Contains(host, ":") {
-		host = "[" + host + "]"
-	}
-	return host + ":" + port
+	host := cmp.Or(u.Hostname(), "127.0.0.1")
+	port := cmp.Or(u.Port(), "3306")
+	return net.JoinHostPort(host, port)
 }
 
 // parameters reads the parameters of an address, and returns all mistakes.
 func (a *address) parameters(q url.Values, hostPort string) (wrong []error) {
-	given := make([]string, 0, len(q))
-	for name := range q {
-		given = append(given, name)
-	}
-	sort.Strings(given)
 	dsn := url.Values{}
 	var secure ssl
-	for _, name := range given {
+	for _, name := range slices.Sorted(maps.Keys(q)) {
 		value := q.Get(name)
 		switch pin, is := pinned[name]; {
 		case len(q[name]) > 1:
@@ -227,9 +215,7 @@ func (a *address) pin() error {
 	c.Loc, c.RejectReadOnly, c.MaxAllowedPacket = time.UTC, true, 0
 	c.AllowAllFiles, c.ColumnsWithAlias, c.CheckConnLiveness = false, false, true
 	c.Logger = &driver.NopLogger{} // the driver returns the same as an error
-	if c.Timeout == 0 {
-		c.Timeout = connectTimeout
-	}
+	c.Timeout = cmp.Or(c.Timeout, connectTimeout)
 	if err := c.Apply(driver.Charset("utf8mb4", c.Collation)); err != nil {
 		return fmt.Errorf("database %q: %w", a.text, err)
 	}

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -75,19 +76,14 @@ const idleDefault = 30 * time.Second
 func idleSeconds(o applier.Options) int {
 	idle := idleDefault
 	if o.Mode == applier.ModeLease {
-		idle = o.LeaseDuration
-		if idle == 0 {
-			idle = 10 * time.Second
-		}
+		idle = cmp.Or(o.LeaseDuration, 10*time.Second)
 	}
 	return int((idle + time.Second - 1) / time.Second)
 }
 
 // database connects and checks the server.
 func (a *address) database(ctx context.Context, o applier.Options) (*database, error) {
-	if a.session.idle == 0 {
-		a.session.idle = idleSeconds(o)
-	}
+	a.session.idle = cmp.Or(a.session.idle, idleSeconds(o))
 	watcher := a.watch(true)
 	w, err := a.pool(writes, writesMax, watcher)
 	if err != nil {

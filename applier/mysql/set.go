@@ -10,6 +10,9 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Set collects rows and writes them with few statements. Call the For method of
@@ -405,11 +408,7 @@ func (f *facts) statementMax() int { return min(f.packet, 16<<20) - 1<<10 }
 
 // quote quotes a name, which may consist of a schema and a table.
 func quote(name string) string {
-	parts := strings.Split(name, ".")
-	for i, p := range parts {
-		parts[i] = "`" + strings.ReplaceAll(p, "`", "``") + "`"
-	}
-	return strings.Join(parts, ".")
+	return xslices.Join(strings.Split(name, "."), ".", sqldialect.MySQL.Quote)
 }
 
 // set returns an empty set for a handler. If the handle can't be used any more, Exec

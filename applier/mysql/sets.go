@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // Insert inserts new rows. If a row exists already, [Set.Exec] fails (1062). Rows are
@@ -91,11 +93,7 @@ func (u *Upsert) changes(given func(column string) string) string {
 }
 
 func insertHead(table string, columns []string) string {
-	quoted := make([]string, len(columns))
-	for i, c := range columns {
-		quoted[i] = quote(c)
-	}
-	return "INSERT INTO " + quote(table) + " (" + strings.Join(quoted, ", ") + ") VALUES "
+	return "INSERT INTO " + quote(table) + " (" + xslices.Join(columns, ", ", quote) + ") VALUES "
 }
 
 // Update changes existing rows. If a row does not exist, [Set.Exec] fails with a

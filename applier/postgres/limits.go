@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -34,13 +35,7 @@ func takeLimits(parameters map[string]string) limits {
 
 // of returns the limits that a server of this version has.
 func (l limits) of(version int) limits {
-	var out limits
-	for _, x := range l {
-		if x.version <= version {
-			out = append(out, x)
-		}
-	}
-	return out
+	return slices.DeleteFunc(slices.Clone(l), func(x limit) bool { return x.version > version })
 }
 
 // put sets the limits for a whole connection, in the parameters that it sends at its start.

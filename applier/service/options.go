@@ -112,9 +112,7 @@ type Options struct {
 }
 
 func (o Options) filled() (Options, error) {
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	o.ownClock = o.Now != nil
 	if o.lookEvery = 10 * time.Millisecond; o.Now == nil {
 		o.Now, o.lookEvery = time.Now, time.Second

@@ -1,6 +1,10 @@
 package capture
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
+)
 
 // Catalog describes a source, as far as some SELECTs need it. It comes from the source itself, or
 // from a [Manifest].
@@ -121,8 +125,5 @@ func (t *Table) Numbered(number int) *Column {
 }
 
 func (t *Table) columnWhere(is func(Column) bool) *Column {
-	if i := slices.IndexFunc(t.Columns, is); i >= 0 {
-		return &t.Columns[i]
-	}
-	return nil
+	return xslices.FindPointer(t.Columns, is)
 }

@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -47,10 +48,7 @@ func (s *scanner) verb() error {
 }
 
 func describe(word string) string {
-	if word == "" {
-		return "a text without a statement"
-	}
-	return word
+	return cmp.Or(word, "a text without a statement")
 }
 
 // scanner finds the ends of statements. For that, it has to know quotes and comments.

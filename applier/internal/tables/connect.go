@@ -1,6 +1,7 @@
 package tables
 
 import (
+	"cmp"
 	"log/slog"
 	"time"
 )
@@ -13,9 +14,7 @@ const silence = 2 * time.Second
 // at the address. If log is nil, it uses slog's default.
 func Connecting(log *slog.Logger, address, kind string) (connected func() bool) {
 	return time.AfterFunc(silence, func() {
-		if log == nil {
-			log = slog.Default()
-		}
+		log = cmp.Or(log, slog.Default())
 		log.Warn("the database does not answer yet: check the address, and that a server of this kind is there", "database", address, "kind", kind, "waited", silence)
 	}).Stop
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 )
 
@@ -138,9 +139,5 @@ func literal(text string) string {
 }
 
 func list(columns []capture.Column) string {
-	names := make([]string, len(columns))
-	for i, c := range columns {
-		names[i] = pgx.Identifier{c.Name}.Sanitize()
-	}
-	return strings.Join(names, ", ")
+	return xslices.Join(columns, ", ", func(c capture.Column) string { return pgx.Identifier{c.Name}.Sanitize() })
 }

@@ -6,15 +6,13 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 )
 
 // Check examines the set-up, and changes nothing.
 func (c *Conn) Check(ctx context.Context, needs []capture.Need) (*Report, error) {
-	names := make([]capture.TableName, len(needs))
-	for i, need := range needs {
-		names[i] = need.Table
-	}
+	names := xslices.Map(needs, func(need capture.Need) capture.TableName { return need.Table })
 	state, err := c.Inspect(ctx, names)
 	if err != nil {
 		return nil, err

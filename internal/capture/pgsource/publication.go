@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // publication is a capture's row of pg_publication, with its members.
@@ -53,19 +55,12 @@ func (c *Conn) readPublication(ctx context.Context) (publication, error) {
 
 // tables returns the OIDs of the members' tables.
 func (p publication) tables() []uint32 {
-	oids := make([]uint32, len(p.Members))
-	for i, m := range p.Members {
-		oids[i] = m.Table
-	}
-	return oids
+	return xslices.Map(p.Members, func(m member) uint32 { return m.Table })
 }
 
 // member returns the entry of a table, or the zero value.
 func (p publication) member(table uint32) member {
-	if i := slices.IndexFunc(p.Members, func(m member) bool { return m.Table == table }); i >= 0 {
-		return p.Members[i]
-	}
-	return member{}
+	return xslices.Find(p.Members, func(m member) bool { return m.Table == table })
 }
 
 // membership returns the OID of the entry that publishes all changes of a table, or 0.

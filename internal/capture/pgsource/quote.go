@@ -6,6 +6,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 )
 
@@ -50,11 +51,7 @@ func qualified(name capture.TableName, write func(string) string) string {
 
 // list writes some items, with commas between them.
 func list[T any](items []T, write func(T) string) string {
-	texts := make([]string, len(items))
-	for i, item := range items {
-		texts[i] = write(item)
-	}
-	return strings.Join(texts, ", ")
+	return xslices.Join(items, ", ", write)
 }
 
 // literal returns an SQL constant for a string.

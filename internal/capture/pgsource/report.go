@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 )
 
@@ -42,11 +43,7 @@ func (r *Report) problem(text string, sql ...string) {
 func (r *Report) SQL() []string {
 	var statements []string
 	for _, f := range r.Problems {
-		for _, sql := range f.SQL {
-			if !slices.Contains(statements, sql) {
-				statements = append(statements, sql)
-			}
-		}
+		statements = xslices.AppendNew(statements, f.SQL...)
 	}
 	return statements
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 )
 
@@ -31,9 +32,7 @@ func (c *Conn) resolve(ctx context.Context, s *State) ([]uint32, error) {
 	var oids []uint32
 	for _, name := range s.names {
 		if t := catalog.Find(name); t != nil {
-			if !slices.Contains(oids, t.Identity.OID) {
-				oids = append(oids, t.Identity.OID)
-			}
+			oids = xslices.AppendNew(oids, t.Identity.OID)
 			continue
 		}
 		similar, err := collect[capture.TableName](ctx, c, similarSQL, name.Name)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -53,11 +54,7 @@ func Logging(prefix string, stored *ivm.Plan) *ivm.Step {
 	if stored == nil {
 		return nil
 	}
-	i := slices.IndexFunc(stored.Steps, func(s *ivm.Step) bool { return logging(prefix, s) })
-	if i < 0 {
-		return nil
-	}
-	return stored.Steps[i]
+	return xslices.Find(stored.Steps, func(s *ivm.Step) bool { return logging(prefix, s) })
 }
 
 func withoutLogging(prefix string, stored *ivm.Plan) *ivm.Plan {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
@@ -301,30 +302,14 @@ func (s SQL) String() string {
 	})
 }
 
-func find[T any](all []*T, is func(*T) bool) *T {
-	if i := slices.IndexFunc(all, is); i >= 0 {
-		return all[i]
-	}
-	return nil
-}
+// These short names keep the many nested calls of the planner readable.
+
+func find[T any](all []*T, is func(*T) bool) *T { return xslices.Find(all, is) }
 
 // union appends those elements that a list lacks.
-func union[T comparable](list []T, more ...T) []T {
-	for _, x := range more {
-		if !slices.Contains(list, x) {
-			list = append(list, x)
-		}
-	}
-	return list
-}
+func union[T comparable](list []T, more ...T) []T { return xslices.AppendNew(list, more...) }
 
-func mapped[T, R any](all []T, f func(T) R) []R {
-	out := make([]R, len(all))
-	for i, x := range all {
-		out[i] = f(x)
-	}
-	return out
-}
+func mapped[T, R any](all []T, f func(T) R) []R { return xslices.Map(all, f) }
 
 // only returns the elements for which keep is true, in a new list.
 func only[T any](all []T, keep func(T) bool) []T {

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/text/plural"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -122,7 +123,7 @@ func checkPartition(ctx context.Context, s *subject) (_ *Partition, err error) {
 	count.judge(out, keys.found, keys.lost)
 	if s.letters+s.mark.Skipped > 0 {
 		out.add(Note, "the tables are known to lack %s: %d dead or held, %d discarded, %d skipped",
-			transactions(s.letters+s.mark.Skipped), s.mark.Open, s.letters-int64(s.mark.Open), s.mark.Skipped)
+			plural.Count(s.letters+s.mark.Skipped, "transaction"), s.mark.Open, s.letters-int64(s.mark.Open), s.mark.Skipped)
 	}
 	return out, nil
 }

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/text/plural"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -49,7 +50,7 @@ func (c *counter) judge(out *Partition, found, lost int64) {
 	keyless := c.total - found - lost
 	counted := c.mark.Applied + c.mark.Skipped + c.letters
 	short := min(c.total-lost-counted, keyless)
-	counts := fmt.Sprintf("the log has %s of its kinds up to the mark, and the database accounts for %d", transactions(c.total), counted)
+	counts := fmt.Sprintf("the log has %s of its kinds up to the mark, and the database accounts for %d", plural.Count(c.total, "transaction"), counted)
 	retried := c.mark.Epoch >= retryEpochMin
 	switch {
 	case c.bounds.First > 0:
@@ -59,7 +60,7 @@ func (c *counter) judge(out *Partition, found, lost int64) {
 	case keyless == 0:
 	case short > c.early && !retried:
 		out.Missing += short - c.early
-		out.add(Wrong, "the service never applied at least %s without a stored key: %s", transactions(short-c.early), counts)
+		out.add(Wrong, "the service never applied at least %s without a stored key: %s", plural.Count(short-c.early, "transaction"), counts)
 	case short > 0:
 		var causes []string
 		if retried {
@@ -68,8 +69,8 @@ func (c *counter) judge(out *Partition, found, lost int64) {
 		if c.early > 0 {
 			causes = append(causes, "passed before a deploy added their kind")
 		}
-		out.add(Unsure, "the service may lack %s: %s. That is no gap if they %s", transactions(short), counts, strings.Join(causes, ", or "))
+		out.add(Unsure, "the service may lack %s: %s. That is no gap if they %s", plural.Count(short, "transaction"), counts, strings.Join(causes, ", or "))
 	case counted > c.total+c.dropped, c.dropped > 0 && counted < c.total+c.dropped:
-		out.add(NotChecked, "%s without a stored key, because the count may include other kinds: %s", transactions(keyless), counts)
+		out.add(NotChecked, "%s without a stored key, because the count may include other kinds: %s", plural.Count(keyless, "transaction"), counts)
 	}
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 
 	"github.com/waltz-log/waltz/internal/base/extsort"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/plural"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -70,11 +72,11 @@ func (k *keyCheck) compare(ctx context.Context) error {
 	}
 	k.out.describeLists()
 	if k.expired > 0 {
-		k.out.add(NotChecked, "the keys of %s, which may have expired: only the count covers them", transactions(k.expired))
+		k.out.add(NotChecked, "the keys of %s, which may have expired: only the count covers them", plural.Count(k.expired, "transaction"))
 	}
 	if e := k.example; k.unsigned > 0 {
 		k.out.add(Note, "another writer, or an early release of Waltz, has repeated a key in %s of the service's kinds, such as %q in %d and %d",
-			transactions(k.unsigned), e.Key, e.First, e.Again)
+			plural.Count(k.unsigned, "transaction"), e.Key, e.First, e.Again)
 	}
 	return nil
 }
@@ -109,10 +111,7 @@ func (k *keyCheck) repeat(first waltz.ID, again use) {
 
 // lookUp compares the page with the database, and empties it.
 func (k *keyCheck) lookUp(ctx context.Context) error {
-	keys := make([]string, len(k.page))
-	for i, u := range k.page {
-		keys[i] = u.key
-	}
+	keys := xslices.Map(k.page, func(u use) string { return u.key })
 	var stored map[string]waltz.ID
 	err := k.snapshot(ctx, func(ctx context.Context, state viewstate.Store) (err error) {
 		stored, err = state.FindKeys(ctx, []viewstate.Number{k.mark.Number}, keys)

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/text/plural"
 	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -118,27 +120,17 @@ func (p *Partition) addRepeat(r Repeat) {
 
 // describeLists adds the findings for the missing and the repeated transactions.
 func (p *Partition) describeLists() {
-	var ids []string
-	for _, id := range p.MissingIDs[:min(len(p.MissingIDs), namedMax)] {
-		ids = append(ids, fmt.Sprint(id))
-	}
+	ids := xslices.Map(p.MissingIDs[:min(len(p.MissingIDs), namedMax)], func(id waltz.ID) string { return fmt.Sprint(id) })
 	if p.Missing > namedMax {
 		ids = append(ids, "and more")
 	}
 	if p.Missing > 0 {
-		p.add(Wrong, "the service never applied %s with an idempotency key: %s", transactions(p.Missing), strings.Join(ids, ", "))
+		p.add(Wrong, "the service never applied %s with an idempotency key: %s", plural.Count(p.Missing, "transaction"), strings.Join(ids, ", "))
 	}
 	for _, r := range p.Repeats[:min(len(p.Repeats), namedMax)] {
 		p.add(Wrong, "the idempotency key %q committed twice: transactions %d and %d", r.Key, r.First, r.Again)
 	}
 	if p.Repeated > namedMax {
-		p.add(Wrong, "in all, %s repeat a key: the JSON output lists up to %d", transactions(p.Repeated), listedMax)
+		p.add(Wrong, "in all, %s repeat a key: the JSON output lists up to %d", plural.Count(p.Repeated, "transaction"), listedMax)
 	}
-}
-
-func transactions(n int64) string {
-	if n == 1 {
-		return "1 transaction"
-	}
-	return fmt.Sprint(n, " transactions")
 }

@@ -1,6 +1,7 @@
 package primary
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 )
@@ -38,9 +39,7 @@ func (c *Conn) Identify(s Server) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c.server = s
-	if w.current == "" {
-		w.current = s.ID
-	}
+	w.current = cmp.Or(w.current, s.ID)
 	w.returns.connected(s)
 	if s.Primary && s.ID != w.current && !w.returns.frequent() {
 		select {

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // Kind is a type without its details.
@@ -136,9 +138,5 @@ func (t Type) Field(name string) (Field, bool) {
 
 // FieldNames returns the names of a record's fields, in their order.
 func (t Type) FieldNames() []string {
-	names := make([]string, len(t.Fields))
-	for i, f := range t.Fields {
-		names[i] = f.Name
-	}
-	return names
+	return xslices.Map(t.Fields, func(f Field) string { return f.Name })
 }

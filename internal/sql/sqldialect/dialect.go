@@ -6,6 +6,8 @@ package sqldialect
 import (
 	"slices"
 	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // Dialect is a kind of database.
@@ -40,11 +42,7 @@ func (d Dialect) Quote(name string) string {
 
 // QuoteAll quotes each of the names.
 func (d Dialect) QuoteAll(names []string) []string {
-	all := make([]string, len(names))
-	for i, n := range names {
-		all[i] = d.Quote(n)
-	}
-	return all
+	return xslices.Map(names, d.Quote)
 }
 
 // List quotes names, and puts commas between them.

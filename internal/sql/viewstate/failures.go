@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // Failure says why a task of a reaction has last failed. It is only for people: it is lost with
@@ -35,10 +37,7 @@ func (s Store) Failures(ctx context.Context, tasks []string) (map[string]Failure
 	if len(tasks) == 0 {
 		return all, nil
 	}
-	args := make([]any, len(tasks))
-	for i, task := range tasks {
-		args[i] = task
-	}
+	args := xslices.Map(tasks, func(task string) any { return task })
 	var task string
 	var at int64
 	var f Failure

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -86,10 +87,7 @@ func (s Store) FindKeys(ctx context.Context, numbers []Number, keys []string) (m
 	if len(numbers) == 0 || len(keys) == 0 {
 		return has, nil
 	}
-	args := make([]any, len(keys))
-	for i, key := range keys {
-		args[i] = s.key(key)
-	}
+	args := xslices.Map(keys, s.key)
 	query := `SELECT business_key, transaction_id FROM waltz_keys WHERE ` + among(numbers) + ` AND business_key IN (` + list(len(keys)) + `)`
 	var key []byte
 	var id int64
@@ -100,10 +98,7 @@ func (s Store) FindKeys(ctx context.Context, numbers []Number, keys []string) (m
 // among returns the condition for some numbers. They are literals, because MySQL uses no range of an
 // index behind a column that comes from a join.
 func among(numbers []Number) string {
-	all := make([]string, len(numbers))
-	for i, n := range numbers {
-		all[i] = strconv.FormatInt(int64(n), 10)
-	}
+	all := xslices.Map(numbers, func(n Number) string { return strconv.FormatInt(int64(n), 10) })
 	return "number IN (" + strings.Join(all, ",") + ")"
 }
 

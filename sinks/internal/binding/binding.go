@@ -7,8 +7,8 @@ package binding
 
 import (
 	"errors"
-	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
@@ -34,19 +34,12 @@ type Mirror struct {
 
 // Mirror returns the mirror with a name, or nil.
 func (b *Binding) Mirror(name string) *Mirror {
-	if i := slices.IndexFunc(b.Mirrors, func(m Mirror) bool { return m.Name == name }); i >= 0 {
-		return &b.Mirrors[i]
-	}
-	return nil
+	return xslices.FindPointer(b.Mirrors, func(m Mirror) bool { return m.Name == name })
 }
 
 // Sources returns the source's columns that the mirror has, in the mirror's order.
 func (m *Mirror) Sources() []*capture.Column {
-	all := make([]*capture.Column, len(m.Columns))
-	for i, number := range m.Columns {
-		all[i] = m.Table.Numbered(number)
-	}
-	return all
+	return xslices.Map(m.Columns, m.Table.Numbered)
 }
 
 // Compiled is a mirror in a target.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
@@ -128,9 +129,7 @@ func (files Files) Tables() (names []capture.TableName) {
 	for _, f := range files {
 		for _, result := range f.resolve(nil, f.Mistakes()) {
 			for _, t := range result.Tables {
-				if !slices.Contains(names, t.Written) {
-					names = append(names, t.Written)
-				}
+				names = xslices.AppendNew(names, t.Written)
 			}
 		}
 	}

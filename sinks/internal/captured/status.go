@@ -1,6 +1,7 @@
 package captured
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -149,9 +150,7 @@ func (m *Monitor) Status() Status {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	status := Status{State: m.report.State, Detail: m.report.Detail, Problem: m.report.Problem, Progress: m.progress}
-	if status.State == "" {
-		status.State = NotRunning
-	}
+	status.State = cmp.Or(status.State, NotRunning)
 	return status
 }
 

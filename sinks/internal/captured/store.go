@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/schema"
@@ -98,11 +99,7 @@ func (s *state) newest() *position {
 
 // shown returns the position of the version that readers see, or nil.
 func (s *state) shown() *position {
-	i := slices.IndexFunc(s.positions, func(p position) bool { return p.Shown })
-	if i < 0 {
-		return nil
-	}
-	return &s.positions[i]
+	return xslices.FindPointer(s.positions, func(p position) bool { return p.Shown })
 }
 
 // has reports whether the tables of a version exist.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -125,10 +126,7 @@ func (d *definition) exactAt(p *position) bool {
 
 // continues reports whether the log has every change of the mirror up to a manifest.
 func (m *mirror) continues(manifest *capture.Manifest) bool {
-	numbers := make([]int, len(m.Columns))
-	for i, c := range m.Columns {
-		numbers[i] = c.Number
-	}
+	numbers := xslices.Map(m.Columns, func(c column) int { return c.Number })
 	return manifest.Continues(m.Table, m.FilledBy, numbers)
 }
 
@@ -140,11 +138,7 @@ func sameMeaning(a, b *Bound) bool {
 
 // tableOf returns the table with an ID, or nil.
 func tableOf(m *capture.Manifest, id int64) *capture.Table {
-	i := slices.IndexFunc(m.Tables, func(t capture.Table) bool { return t.ID == id })
-	if i < 0 {
-		return nil
-	}
-	return &m.Tables[i]
+	return xslices.FindPointer(m.Tables, func(t capture.Table) bool { return t.ID == id })
 }
 
 // sameCatalog reports whether two manifests differ at most in their position and their copies.

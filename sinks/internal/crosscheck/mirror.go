@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/matview/verify"
@@ -22,11 +23,7 @@ type Mirror struct {
 }
 
 func (m *Mirror) names() []string {
-	var names []string
-	for _, c := range m.Columns {
-		names = append(names, c.Name)
-	}
-	return names
+	return xslices.Map(m.Columns, func(c *capture.Column) string { return c.Name })
 }
 
 // Result is the verdict on a mirror or a view.

@@ -9,6 +9,8 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
+
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // Lists, maps, and the loops over them.
@@ -35,7 +37,7 @@ func (c *compiler) alike(items []*node) ([]*node, *static) {
 	if t, ok := joinAll(same); ok {
 		return same, &t
 	}
-	return each(items, c.asText), &static{cel: types.DynType}
+	return xslices.Map(items, c.asText), &static{cel: types.DynType}
 }
 
 func joinAll(nodes []*node) (t static, ok bool) {
@@ -46,14 +48,6 @@ func joinAll(nodes []*node) (t static, ok bool) {
 		}
 	}
 	return t, ok
-}
-
-func each(nodes []*node, change func(*node) *node) []*node {
-	out := make([]*node, len(nodes))
-	for i, n := range nodes {
-		out[i] = change(n)
-	}
-	return out
 }
 
 func (c *compiler) listOf(items []*node, elem *static) *node {
@@ -88,7 +82,7 @@ func (c *compiler) mapping(x ast.Expr) *node {
 	if !keysOK || !valuesOK {
 		return nil
 	}
-	keys, key := c.alike(each(keys, c.asText))
+	keys, key := c.alike(xslices.Map(keys, c.asText))
 	if key == nil {
 		key = &static{cel: types.DynType}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 )
 
@@ -35,11 +36,7 @@ func (m *mirror) findKey() (guessed bool) {
 
 // keyNames returns the columns of the key, as a sink file lists them.
 func (m *mirror) keyNames() string {
-	var names []string
-	for _, f := range m.key {
-		names = append(names, scalar(f.sqlName))
-	}
-	return strings.Join(names, ", ")
+	return xslices.Join(m.key, ", ", func(f *column) string { return scalar(f.sqlName) })
 }
 
 // keysByName returns possible keys, the best one first.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -86,9 +87,7 @@ func tallyOf(sample []waltz.Committed, e *expr.Envelope) (t tally) {
 			t.notices++
 		default:
 			t.changes++
-			if !slices.Contains(t.headers, c.Header) {
-				t.headers = append(t.headers, c.Header)
-			}
+			t.headers = xslices.AppendNew(t.headers, c.Header)
 		}
 	}
 	t.others = slices.ContainsFunc(sample, func(c waltz.Committed) bool { return !slices.Contains(t.headers, c.Header) })
@@ -133,9 +132,7 @@ func (s *stream) read(sample []waltz.Committed, rest Rest) {
 		if err != nil || op == expr.Notice || hasVariable(string(d.Origin())) {
 			return nil, ""
 		}
-		if !slices.Contains(s.headers, c.Header) {
-			s.headers = append(s.headers, c.Header)
-		}
+		s.headers = xslices.AppendNew(s.headers, c.Header)
 		m := byOrigin[string(d.Origin())]
 		if op == expr.Truncated { // it says nothing about a new table
 			return m, op

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
@@ -71,10 +72,7 @@ func (w *writer) source(log string, t table, kinds, leftOut []*kind) {
 	}
 	w.comment("  ", "Transactions of other kinds are left out. If the log gets a new kind, add it here.")
 	if len(leftOut) > 0 {
-		var names []string
-		for _, k := range leftOut[:min(len(leftOut), kindsMax)] {
-			names = append(names, k.String())
-		}
+		names := xslices.Map(leftOut[:min(len(leftOut), kindsMax)], (*kind).String)
 		w.comment("  ", "These kinds are left out because they are rare or not JSON: %s.", listed(names))
 	}
 	w.line("  kinds:")
@@ -115,7 +113,7 @@ func (w *writer) field(indent string, f *shape, optional bool) {
 		}
 		w.fields(indent+"  ", "of", r)
 	case len(codes) > 1 && f.seen >= 3*len(codes): // each was seen so often that there are probably no others
-		w.line("%s%s: { type: %s, values: [%s] }", indent, name, f.shortType(optional), strings.Join(scalars(codes), ", "))
+		w.line("%s%s: { type: %s, values: [%s] }", indent, name, f.shortType(optional), xslices.Join(codes, ", ", scalar))
 	default:
 		w.line("%s%s: %s%s", indent, name, f.shortType(optional), remark(f.doubt()))
 	}
@@ -159,7 +157,7 @@ func (w *writer) table(t table, kinds []*kind) {
 	w.line("views:")
 	w.line("  - table: %s", scalar(t.name))
 	if len(t.textKeys) > 0 { // MySQL needs a limit for them
-		w.line("    columns: { %s: text(255) }", strings.Join(scalars(t.textKeys), ": text(255), "))
+		w.line("    columns: { %s: text(255) }", strings.Join(xslices.Map(t.textKeys, scalar), ": text(255), "))
 	}
 	first := t.rules[0]
 	if len(t.rules) == 1 {
@@ -168,10 +166,7 @@ func (w *writer) table(t table, kinds []*kind) {
 	}
 	ownKeys := slices.ContainsFunc(t.rules, func(r rule) bool { return !slices.Equal(r.key, first.key) })
 	if ownKeys {
-		var names []string
-		for _, column := range first.key {
-			names = append(names, scalar(column[0]))
-		}
+		names := xslices.Map(first.key, func(column [2]string) string { return scalar(column[0]) })
 		w.line("    key: [%s]", strings.Join(names, ", "))
 	} else {
 		w.line("    key: %s", pairs(first.key))
@@ -186,10 +181,7 @@ func (w *writer) table(t table, kinds []*kind) {
 }
 
 func (w *writer) rule(indent string, r rule, kinds []*kind, key bool) {
-	var names []string
-	for _, k := range r.kinds {
-		names = append(names, k.scalar())
-	}
+	names := xslices.Map(r.kinds, (*kind).scalar)
 	switch {
 	case len(names) == len(kinds):
 	case len(names) == 1:
@@ -257,12 +249,4 @@ func scalar(s string) string {
 		return s
 	}
 	return "'" + strings.ReplaceAll(s, "'", "''") + "'"
-}
-
-func scalars(all []string) []string {
-	out := make([]string, len(all))
-	for i, s := range all {
-		out[i] = scalar(s)
-	}
-	return out
 }

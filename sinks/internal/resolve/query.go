@@ -19,6 +19,7 @@ import (
 	"github.com/sqlc-dev/oliphant/ast"
 	"github.com/sqlc-dev/oliphant/parser"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
 )
 
@@ -151,9 +152,5 @@ func (q *Query) closing(open int) int {
 
 // names returns the strings of a list, and "" for a *.
 func names(nodes []*ast.Node) []string {
-	all := make([]string, len(nodes))
-	for i, n := range nodes {
-		all[i] = n.GetString_().GetSval()
-	}
-	return all
+	return xslices.Map(nodes, func(n *ast.Node) string { return n.GetString_().GetSval() })
 }

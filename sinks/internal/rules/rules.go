@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/sinks/internal/protobuf"
@@ -167,21 +168,12 @@ func (s *Sink) View(table string) (*View, bool) {
 
 // Column returns the index of a column, or -1.
 func (v *View) Column(name string) int {
-	for i, c := range v.Columns {
-		if c.Name == name {
-			return i
-		}
-	}
-	return -1
+	return slices.IndexFunc(v.Columns, func(c Column) bool { return c.Name == name })
 }
 
 // Names returns the names of all columns.
 func (v *View) Names() []string {
-	names := make([]string, len(v.Columns))
-	for i, c := range v.Columns {
-		names[i] = c.Name
-	}
-	return names
+	return xslices.Map(v.Columns, func(c Column) string { return c.Name })
 }
 
 // KeyNames returns the names of the columns in the key.
@@ -308,11 +300,7 @@ func (r *Rule) Describe() (when, does string) {
 
 // TableNames returns the names of the tables.
 func (s *Sink) TableNames() []string {
-	names := make([]string, len(s.Views))
-	for i, v := range s.Views {
-		names[i] = v.Table
-	}
-	return names
+	return xslices.Map(s.Views, func(v *View) string { return v.Table })
 }
 
 // DerivedNames returns the names of the SQL views.

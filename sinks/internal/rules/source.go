@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
@@ -37,10 +38,7 @@ func (s *Sink) Header(text string) (int32, error) {
 	if err != nil || s.Headers == nil || slices.Contains(s.Headers, header) {
 		return header, err
 	}
-	names := make([]string, len(s.Headers))
-	for i, h := range s.Headers {
-		names[i] = s.kinds.Name(h)
-	}
+	names := xslices.Map(s.Headers, s.kinds.Name)
 	return header, fmt.Errorf("the source has no kind %q%s", text, mistake.Suggestion(text, names))
 }
 
@@ -159,9 +157,7 @@ func (c *compiler) rulesOf(f *file.Rule, number int) (all []*Rule) {
 	}
 	for _, in := range c.sink.inputs {
 		r := &Rule{Name: f.Name.Value, input: in, headers: headers, missing: f.Missing.Value == "ignore", goesOn: f.Continue.Value}
-		if r.Name == "" {
-			r.Name = fmt.Sprint(number + 1)
-		}
+		r.Name = cmp.Or(r.Name, fmt.Sprint(number+1))
 		if in.headers != nil {
 			if headers != nil && !slices.Contains(headers, in.headers[0]) {
 				continue

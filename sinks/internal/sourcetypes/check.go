@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 )
@@ -135,9 +136,7 @@ func (c *checker) checkSelect(ctx context.Context, i int) error {
 
 func (c *checker) report(s Select, at spot, format string, args ...any) {
 	p := Problem{View: s.View, Offset: at.offsetIn(s.Original), Text: fmt.Sprintf(format, args...)}
-	if !slices.Contains(c.problems, p) {
-		c.problems = append(c.problems, p)
-	}
+	c.problems = xslices.AppendNew(c.problems, p)
 }
 
 // refuse reports a problem of the target or of a mirror.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -90,11 +91,7 @@ func brackets(source *capture.Type) string {
 
 // copyEnum gives a type the sink's copy of an enum. Other labels give another name.
 func (t Target) copyEnum(n *schema.NativeType, source *capture.Type) {
-	labels := make([]string, len(source.Labels))
-	for i, label := range source.Labels {
-		labels[i] = literal(label)
-	}
-	definition := "AS ENUM (" + strings.Join(labels, ", ") + ")"
+	definition := "AS ENUM (" + xslices.Join(source.Labels, ", ", literal) + ")"
 	n.SQL = t.define(n, "TYPE", definition, source.Schema, source.Name) + brackets(source)
 	n.Base = schema.EnumBase
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
@@ -48,9 +49,7 @@ func newPartition(r *Reactor, number waltz.Partition) *partition {
 		l := newLane(r, s, p.clock)
 		p.lanes = append(p.lanes, l)
 		s.lanes = append(s.lanes, l)
-		if !slices.Contains(p.clock.headers, s.Header) {
-			p.clock.headers = append(p.clock.headers, s.Header)
-		}
+		p.clock.headers = xslices.AppendNew(p.clock.headers, s.Header)
 	}
 	return p
 }

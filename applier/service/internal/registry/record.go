@@ -21,8 +21,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -175,12 +177,7 @@ func (s Subject) ID() string { return s.Sort + " " + s.Name }
 
 // Kind returns a kind of the program, or nil.
 func (p *Program) Kind(h waltz.Header) *Declared {
-	for _, k := range p.Kinds {
-		if k.Header == h {
-			return k
-		}
-	}
-	return nil
+	return xslices.Find(p.Kinds, func(k *Declared) bool { return k.Header == h })
 }
 
 // has reports whether a kind of the program has a subject.
@@ -188,12 +185,7 @@ func (p *Program) has(k *Declared, id string) bool {
 	if sort, name := split(id); sort == ownTable {
 		return p.Own[name]
 	}
-	for _, s := range k.Changes {
-		if s.ID() == id {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(k.Changes, func(s Subject) bool { return s.ID() == id })
 }
 
 func split(id string) (sort, name string) {
@@ -206,12 +198,7 @@ func split(id string) (sort, name string) {
 }
 
 func (k *Declared) hasField(path string) bool {
-	for _, f := range k.Fields {
-		if strings.EqualFold(f.Path, path) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(k.Fields, func(f Field) bool { return strings.EqualFold(f.Path, path) })
 }
 
 // field returns the record of a field, or nil. As in encoding/json, capitals don't count.

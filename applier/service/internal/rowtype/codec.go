@@ -15,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/waltz-log/waltz/applier/service/internal/shape"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
@@ -113,10 +114,7 @@ func plainCodec(t reflect.Type) (c codec, others []schema.Kind, _ error) {
 }
 
 func innerOf(t reflect.Type) string {
-	var all []string
-	for _, f := range shape.Of(t, true).Fields {
-		all = append(all, f.Path+":"+f.Type)
-	}
+	all := xslices.Map(shape.Of(t, true).Fields, func(f shape.Field) string { return f.Path + ":" + f.Type })
 	slices.Sort(all)
 	return shape.TypeName(t) + " {" + strings.Join(all, " ") + "}"
 }

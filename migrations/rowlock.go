@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 const (
@@ -123,11 +124,7 @@ func (l *rowLock) prepare(ctx context.Context) error {
 
 // swap executes a compare-and-set, and reports whether it has changed the row.
 func (l *rowLock) swap(ctx context.Context, statement string, args ...any) (bool, error) {
-	r, err := l.db.ExecContext(ctx, statement, args...)
-	if err != nil {
-		return false, err
-	}
-	n, err := r.RowsAffected()
+	n, err := sqltable.Standard(l.db).Affected(ctx, statement, args...)
 	return n == 1, err
 }
 

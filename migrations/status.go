@@ -31,15 +31,7 @@ func (m *Migrator) Status(ctx context.Context) ([]Migration, error) {
 // HasPending reports whether migrations are pending. Use it in a readiness check.
 func (m *Migrator) HasPending(ctx context.Context) (bool, error) {
 	status, err := m.Status(ctx)
-	if err != nil {
-		return false, err
-	}
-	for _, s := range status {
-		if !s.Applied {
-			return true, nil
-		}
-	}
-	return false, nil
+	return slices.ContainsFunc(status, func(s Migration) bool { return !s.Applied }), err
 }
 
 // Version returns the version of the database's schema, or 0 if there is none.
@@ -121,20 +113,10 @@ func (m *Migrator) applied(ctx context.Context) (map[int64]bool, error) {
 	if there, err := m.exists(ctx); err != nil || !there {
 		return nil, err
 	}
-	rows, err := m.db.QueryContext(ctx, "SELECT version_id FROM "+m.table+" WHERE version_id > 0")
-	if err != nil {
-		return nil, fmt.Errorf("migrations: read %s: %w", m.table, err)
-	}
-	defer func() { _ = rows.Close() }() // rows.Err has the error
 	applied := make(map[int64]bool)
-	for rows.Next() {
-		var v int64
-		if err := rows.Scan(&v); err != nil {
-			return nil, fmt.Errorf("migrations: read %s: %w", m.table, err)
-		}
-		applied[v] = true
-	}
-	if err := rows.Err(); err != nil {
+	var v int64
+	query := "SELECT version_id FROM " + m.table + " WHERE version_id > 0"
+	if err := sqltable.Each(ctx, sqltable.Standard(m.db), query, nil, []any{&v}, func() { applied[v] = true }); err != nil {
 		return nil, fmt.Errorf("migrations: read %s: %w", m.table, err)
 	}
 	if m.table != ServicesVersionTable {

@@ -309,7 +309,7 @@ func rowsRead(r report, sink *Sink, log applier.Log, changes []rules.Change) (n 
 	query := rowsReadQuery(r)
 	layout := sink.spec.layout(r.dialect(), 1)
 	apply := func(ctx context.Context, b tables.Batch) error {
-		counter := func(n *int) error { return upkeep.First(ctx, b.Conn(), query, n) }
+		counter := func(n *int) error { return sqltable.First(ctx, b.Conn(), query, n) }
 		n = countDuring(r, counter, func() error { return b.Apply(ctx, changes) })
 		return nil
 	}

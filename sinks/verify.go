@@ -118,15 +118,13 @@ func (src logSource) verify(ctx context.Context, client *waltz.Client, o VerifyO
 
 // beginReading begins a transaction that sees one state of a database. The pool must be new.
 func beginReading(ctx context.Context, db *sql.DB, d sqldialect.Dialect) (*sql.Tx, error) {
-	level := sql.LevelRepeatableRead
 	if d == sqldialect.SQLite {
-		level = sql.LevelDefault // every read transaction sees one state there
 		// A check may sort a large table. The pool has only this connection, and uses it again.
 		if _, err := db.ExecContext(ctx, "PRAGMA temp_store = FILE"); err != nil {
 			return nil, err
 		}
 	}
-	return db.BeginTx(ctx, &sql.TxOptions{Isolation: level, ReadOnly: true})
+	return sqltable.BeginSnapshot(ctx, db, d)
 }
 
 type verifier struct {

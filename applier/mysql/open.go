@@ -131,14 +131,5 @@ func (a *address) migrate(ctx context.Context, o applier.Options) error {
 	if err != nil {
 		return err
 	}
-	m, err := migrations.New(db, migrations.MySQL, migrations.Options{Logger: o.Logger})
-	if err != nil {
-		return errors.Join(err, db.Close())
-	}
-	if o.Migrate == applier.MigrateCheck {
-		err = m.Check(ctx)
-	} else {
-		_, err = m.Up(ctx)
-	}
-	return errors.Join(err, db.Close())
+	return tables.Migrate(ctx, db, migrations.MySQL, o)
 }

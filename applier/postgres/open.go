@@ -114,17 +114,7 @@ func IsURL(address string) bool {
 }
 
 func migrate(ctx context.Context, c *pgxpool.Config, o applier.Options) error {
-	db := standard(c, o.Logger)
-	m, err := migrations.New(db, migrations.Postgres, migrations.Options{Logger: o.Logger})
-	if err != nil {
-		return errors.Join(err, db.Close())
-	}
-	if o.Migrate == applier.MigrateCheck {
-		err = m.Check(ctx)
-	} else {
-		_, err = m.Up(ctx)
-	}
-	return errors.Join(err, db.Close())
+	return tables.Migrate(ctx, standard(c, o.Logger), migrations.Postgres, o)
 }
 
 // Default limits for connections that write and that read. Each batch that is being

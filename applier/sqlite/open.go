@@ -3,11 +3,11 @@ package sqlite
 import (
 	"context"
 	"database/sql"
-	"errors"
 	"fmt"
 	"net/url"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/internal/tables"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -81,14 +81,5 @@ func migrate(ctx context.Context, path string, o applier.Options) error {
 	if err != nil {
 		return err
 	}
-	m, err := migrations.New(db, migrations.SQLite, migrations.Options{Logger: o.Logger})
-	if err != nil {
-		return errors.Join(err, db.Close())
-	}
-	if o.Migrate == applier.MigrateCheck {
-		err = m.Check(ctx)
-	} else {
-		_, err = m.Up(ctx)
-	}
-	return errors.Join(err, db.Close())
+	return tables.Migrate(ctx, db, migrations.SQLite, o)
 }

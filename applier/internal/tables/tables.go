@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -52,11 +53,6 @@ func (t *Tables) mark(err error) error {
 	return t.Mark(err)
 }
 
-// querier is a pool or an SQL transaction.
-type querier interface {
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-}
-
 // tx is an SQL transaction that writes.
 type tx struct {
 	*sql.Tx
@@ -66,11 +62,7 @@ type tx struct {
 
 // exec executes a statement and returns the number of rows that it has found.
 func (x *tx) exec(query string, args ...any) (int64, error) {
-	r, err := x.ExecContext(x.ctx, x.write(query), args...)
-	if err != nil {
-		return 0, err
-	}
-	return r.RowsAffected()
+	return sqltable.Standard(x.Tx).Affected(x.ctx, x.write(query), args...)
 }
 
 // triesMax limits how often an SQL transaction is tried after errors such as a deadlock.
@@ -118,7 +110,7 @@ SELECT number, name, version, {partition}, high_water_mark, epoch, owner, log_id
 	(SELECT coalesce(min(l.transaction_id), -1) FROM waltz_dead_letters l WHERE l.name = m.name AND l.version = m.version AND l.{partition} = m.{partition} AND l.state <> 'discarded')
 FROM waltz_high_water_marks m`
 
-func (t *Tables) rows(ctx context.Context, q querier, where string, args ...any) (rows []driver.Row, err error) {
+func (t *Tables) rows(ctx context.Context, q sqltable.Handle, where string, args ...any) (rows []driver.Row, err error) {
 	err = t.each(ctx, q, selectRows+where, args, func(found *sql.Rows) error {
 		var r driver.Row
 		err := found.Scan(&r.Number, &r.Name, &r.Version, &r.Partition, &r.HighWaterMark, &r.Epoch, &r.Owner, &r.LogID, &r.Skipped, &r.Release,
@@ -133,7 +125,7 @@ func (t *Tables) rows(ctx context.Context, q querier, where string, args ...any)
 }
 
 // each executes a query and calls scan for each row.
-func (t *Tables) each(ctx context.Context, q querier, query string, args []any, scan func(*sql.Rows) error) error {
+func (t *Tables) each(ctx context.Context, q sqltable.Handle, query string, args []any, scan func(*sql.Rows) error) error {
 	found, err := q.QueryContext(ctx, t.write(query), args...)
 	if err != nil {
 		return t.mark(err)
@@ -238,7 +230,7 @@ func (t *Tables) Read(ctx context.Context, r driver.Ref) (driver.Row, error) {
 	return t.row(ctx, t.DB, r)
 }
 
-func (t *Tables) row(ctx context.Context, q querier, r driver.Ref) (driver.Row, error) {
+func (t *Tables) row(ctx context.Context, q sqltable.Handle, r driver.Ref) (driver.Row, error) {
 	rows, err := t.rows(ctx, q, ` WHERE `+isRow, WithRow(r)...)
 	if err != nil {
 		return driver.Row{}, err

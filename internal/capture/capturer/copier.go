@@ -103,7 +103,7 @@ func (c *copier) tidy(ctx context.Context) {
 
 func (c *copier) hangUp(ctx context.Context) {
 	if c.conn != nil {
-		hangUp(ctx, c.conn.PgConn())
+		pgsource.HangUp(ctx, c.conn.PgConn())
 		c.conn = nil
 	}
 }

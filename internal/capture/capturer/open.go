@@ -16,7 +16,6 @@ import (
 )
 
 const (
-	closeTimeMax   = 2 * time.Second
 	retractTimeMax = 30 * time.Second
 	// numbersPerRecord is more than the IDs and copies that a capture takes for each of its records, on average.
 	numbersPerRecord = 1000
@@ -70,20 +69,13 @@ func (o *opener) open(ctx context.Context) (_ *session, err error) {
 
 func (o *opener) hangUp(ctx context.Context) {
 	if o.replication != nil {
-		hangUp(ctx, o.replication)
+		pgsource.HangUp(ctx, o.replication)
 	}
 	if o.conn != nil {
-		hangUp(ctx, o.conn.PgConn())
+		pgsource.HangUp(ctx, o.conn.PgConn())
 	}
 	o.replication = nil
 	o.conn = nil
-}
-
-// hangUp closes a connection whose work is done or lost.
-func hangUp(ctx context.Context, conn *pgconn.PgConn) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeMax)
-	defer cancel()
-	_ = conn.Close(ctx)
 }
 
 func (o *opener) head(ctx context.Context) (capture.Head, error) {

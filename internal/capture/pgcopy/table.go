@@ -4,7 +4,6 @@ package pgcopy
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Table has the statements for a table of a manifest.
@@ -35,12 +35,7 @@ const (
 )
 
 // Locked reports whether a chunk has failed because its table is locked.
-func Locked(err error) bool { return hasCode(err, codeLocked) }
-
-func hasCode(err error, code string) bool {
-	e, is := errors.AsType[*pgconn.PgError](err)
-	return is && e.Code == code
-}
+func Locked(err error) bool { return sqltable.SQLState(err) == codeLocked }
 
 // NewTable prepares the reads of a table.
 func NewTable(t *capture.Table) *Table {
@@ -64,7 +59,7 @@ func (t *Table) Row(ctx context.Context, conn *pgconn.PgConn, key []string, xid 
 	}
 	query := fmt.Sprintf("%sSELECT %s, %s FROM %s WHERE %s", t.searchPath(), writer, list(t.Columns), t.name, t.compare("=", key))
 	results, err := conn.Exec(ctx, query).ReadAll()
-	if hasCode(err, codeNoPrivilege) && !t.hidesWriter {
+	if sqltable.SQLState(err) == codeNoPrivilege && !t.hidesWriter {
 		t.hidesWriter = true
 		return t.Row(ctx, conn, key, xid)
 	}

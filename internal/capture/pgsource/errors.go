@@ -59,10 +59,3 @@ func Transient(err error) bool {
 	passing := []error{ErrStandby, io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, pgconn.ErrConnClosed}
 	return pgconn.Timeout(err) || slices.ContainsFunc(passing, func(e error) bool { return errors.Is(err, e) })
 }
-
-func codeOf(err error) string {
-	if e, is := errors.AsType[*pgconn.PgError](err); is {
-		return e.Code
-	}
-	return ""
-}

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // lockTimeout is a little above the default deadlock_timeout, after which an autovacuum gives way. The
@@ -18,14 +20,14 @@ func (c *Conn) Publish(ctx context.Context, s *State) (*Report, error) {
 	report := newReport()
 	for _, step := range s.plan(report, false) {
 		err := c.change(ctx, func() error { return c.take(ctx, step, s.session.Version) })
-		refused := codeOf(err) != "" && !Transient(overtaken(err)) // such as by an event trigger
-		if refused && codeOf(err) != codeNoPrivilege {
+		refused := sqltable.SQLState(err) != "" && !Transient(overtaken(err)) // such as by an event trigger
+		if refused && sqltable.SQLState(err) != codeNoPrivilege {
 			step.Text += fmt.Sprintf("; the source has refused the change: %q", err)
 		}
 		switch {
 		case err == nil:
 			report.Planned = append(report.Planned, step.SQL...)
-		case step.optional && (refused || codeOf(err) == codeLockTimeout):
+		case step.optional && (refused || sqltable.SQLState(err) == codeLockTimeout):
 			report.Warnings = append(report.Warnings, step.Finding)
 		case refused:
 			report.Problems = append(report.Problems, step.Finding)
@@ -82,7 +84,7 @@ func (c *Conn) blockedTables(ctx context.Context, version int) (map[uint32]bool,
 
 // overtaken marks the errors that DDL of others causes after an inspection. The next inspection sees that DDL.
 func overtaken(err error) error {
-	switch codeOf(err) {
+	switch sqltable.SQLState(err) {
 	case codeUndefinedObject, codeUndefinedTable, codeUndefinedSchema, codeDuplicateObject, codeUniqueViolation:
 		return fmt.Errorf("%w: %w", errOvertaken, err)
 	}

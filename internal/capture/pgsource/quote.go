@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // quote returns a name for SQL. It escapes what a terminal would not print, because people copy the SQL from there.
@@ -55,7 +56,7 @@ func list[T any](items []T, write func(T) string) string {
 }
 
 // literal returns an SQL constant for a string.
-func literal(text string) string { return "'" + strings.ReplaceAll(text, "'", "''") + "'" }
+func literal(text string) string { return sqldialect.PostgreSQL.QuoteText(text) }
 
 // nameArray returns an SQL constant of type name[].
 func nameArray(names []string) string {

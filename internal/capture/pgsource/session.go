@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // session is what the role finds when it connects.
@@ -76,12 +77,5 @@ func unquote(item string) string {
 	if quoted, is := strings.CutPrefix(item, `"`); is {
 		return strings.ReplaceAll(strings.TrimSuffix(quoted, `"`), `""`, `"`)
 	}
-	return strings.Map(lowerASCII, item)
-}
-
-func lowerASCII(r rune) rune {
-	if 'A' <= r && r <= 'Z' {
-		return r + 'a' - 'A'
-	}
-	return r
+	return sqldialect.FoldPostgreSQL(item)
 }

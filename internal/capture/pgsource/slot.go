@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Slot is the status of a capture's replication slot.
@@ -110,7 +111,7 @@ func (c *Conn) Remove(ctx context.Context) (Removed, error) {
 	case slot.Exists:
 		sql := "SELECT pg_drop_replication_slot(" + literal(slot.Name) + ")"
 		_, err := c.Exec(ctx, sql)
-		switch code := codeOf(err); {
+		switch code := sqltable.SQLState(err); {
 		case err == nil:
 			removed.Slot = true
 		case code == codeObjectInUse:
@@ -129,7 +130,7 @@ func (c *Conn) Remove(ctx context.Context) (Removed, error) {
 		})
 		removed.Publication = err == nil
 	}
-	if code := codeOf(err); code == codeNoPrivilege || code == codeReadOnly {
+	if code := sqltable.SQLState(err); code == codeNoPrivilege || code == codeReadOnly {
 		report.problem("the role may not drop publication "+slot.Name, dropPublication)
 	} else if err != nil && code != codeUndefinedObject {
 		return removed, fmt.Errorf("drop publication %s: %w", slot.Name, err)

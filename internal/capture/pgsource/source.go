@@ -138,12 +138,12 @@ func (s *Source) With(ctx context.Context, do func(*Conn) error) error {
 	if err != nil {
 		return err
 	}
-	defer hangUp(ctx, conn.PgConn())
+	defer HangUp(ctx, conn.PgConn())
 	return do(conn)
 }
 
-// hangUp closes a connection whose work is done, so that a failure to say goodbye loses nothing.
-func hangUp(ctx context.Context, conn *pgconn.PgConn) {
+// HangUp closes a connection whose work is done or lost, so that a failure to say goodbye loses nothing.
+func HangUp(ctx context.Context, conn *pgconn.PgConn) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
 	_ = conn.Close(ctx)

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/ivm"
-	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
@@ -134,11 +133,11 @@ func (j *Job) computeStep(ctx context.Context, s *ivm.Step) error {
 		return err
 	}
 	if j.Dialect != sqldialect.SQLite {
-		return j.writeSteps(ctx, func(tx *sql.Tx) error { return upkeep.ExecAll(ctx, sqltable.Standard(tx), s.Fill) })
+		return j.writeSteps(ctx, func(tx *sql.Tx) error { return sqltable.ExecAll(ctx, sqltable.Standard(tx), s.Fill) })
 	}
 	step := j.Dialect.Quote(name)
 	staged := j.Dialect.Quote(j.name + "_staged")
-	defer func() { _ = upkeep.ExecAll(ctx, sqltable.Standard(j.conn), "DROP TABLE "+staged) }() // the next CREATE would fail
+	defer func() { _ = sqltable.ExecAll(ctx, sqltable.Standard(j.conn), "DROP TABLE "+staged) }() // the next CREATE would fail
 	err := j.private(ctx, "CREATE TEMP TABLE "+staged+" AS SELECT * FROM "+step+" LIMIT 0", strings.Replace(s.Fill, step, staged, 1))
 	if err != nil {
 		return err

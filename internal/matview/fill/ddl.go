@@ -202,7 +202,7 @@ func (f *Filler) Large(ctx context.Context, tables ...string) (bool, error) {
 	for _, table := range tables {
 		var more int
 		query := fmt.Sprintf("SELECT 1 FROM %s LIMIT 1 OFFSET %d", f.Dialect.Quote(table), smallRows)
-		err := upkeep.First(ctx, sqltable.Standard(f.DB), query, &more)
+		err := sqltable.First(ctx, sqltable.Standard(f.DB), query, &more)
 		if err != nil || more > 0 {
 			return more > 0, err
 		}

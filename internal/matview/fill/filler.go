@@ -150,7 +150,7 @@ func (f *Filler) transaction(ctx context.Context, db beginner, do func(*sql.Tx) 
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // it does nothing after the commit
-	if err := upkeep.ExecAll(ctx, sqltable.Standard(tx), append(upkeep.Unlimited(f.Dialect), limitIdle(f.Dialect)...)...); err != nil {
+	if err := sqltable.ExecAll(ctx, sqltable.Standard(tx), append(upkeep.Unlimited(f.Dialect), limitIdle(f.Dialect)...)...); err != nil {
 		return err
 	}
 	if err := do(tx); err != nil {
@@ -226,7 +226,7 @@ func (f *Filler) compute(ctx context.Context, c sqltable.Conn, steps []*ivm.Step
 			continue
 		}
 		stop := f.reportStep(steps, i)
-		err := upkeep.ExecAll(ctx, c, "DELETE FROM "+f.Dialect.Quote(s.Name), s.Fill)
+		err := sqltable.ExecAll(ctx, c, "DELETE FROM "+f.Dialect.Quote(s.Name), s.Fill)
 		if err == nil {
 			err = f.analyze(ctx, c, s.Name)
 		}
@@ -244,11 +244,11 @@ func (f *Filler) analyze(ctx context.Context, c sqltable.Conn, table string) err
 		return nil
 	}
 	var some int
-	err := upkeep.First(ctx, c, "SELECT 1 FROM "+f.Dialect.Quote(table)+" LIMIT 1", &some)
+	err := sqltable.First(ctx, c, "SELECT 1 FROM "+f.Dialect.Quote(table)+" LIMIT 1", &some)
 	if err != nil || some == 0 {
 		return err
 	}
-	return upkeep.ExecAll(ctx, c, "ANALYZE (SKIP_LOCKED) "+f.Dialect.Quote(table))
+	return sqltable.ExecAll(ctx, c, "ANALYZE (SKIP_LOCKED) "+f.Dialect.Quote(table))
 }
 
 // try runs all statements of some steps without changes. What the database refuses must show now,

@@ -169,9 +169,9 @@ func (j *Job) hold(ctx context.Context, tx *sql.Tx) error {
 // temporary tables.
 func (j *Job) private(ctx context.Context, statements ...string) error {
 	if j.Dialect == sqldialect.SQLite {
-		return upkeep.ExecAll(ctx, sqltable.Standard(j.conn), statements...)
+		return sqltable.ExecAll(ctx, sqltable.Standard(j.conn), statements...)
 	}
-	return j.write(ctx, func(tx *sql.Tx) error { return upkeep.ExecAll(ctx, sqltable.Standard(tx), statements...) })
+	return j.write(ctx, func(tx *sql.Tx) error { return sqltable.ExecAll(ctx, sqltable.Standard(tx), statements...) })
 }
 
 // exclusive is like [Filler.Exclusive], on the job's connection.

@@ -79,7 +79,7 @@ func (f *Filler) Vacate(ctx context.Context) error {
 		}
 		age := Lease.Milliseconds() // if it has died before it wrote the row
 		query := fmt.Sprintf("SELECT %s - n FROM %s WHERE id = %d", f.Dialect.Now(), f.Dialect.Quote(name), rowBeat)
-		err := upkeep.First(ctx, sqltable.Standard(f.DB), query, &age)
+		err := sqltable.First(ctx, sqltable.Standard(f.DB), query, &age)
 		if err != nil && !f.gone(ctx, name) {
 			return err
 		}
@@ -163,13 +163,13 @@ func (j *Job) fence(ctx context.Context, c sqltable.Conn) error {
 }
 
 func (j *Job) setNumber(ctx context.Context, c sqltable.Conn, row int, n int64) error {
-	return upkeep.ExecAll(ctx, c, fmt.Sprintf("UPDATE %s SET n = %d WHERE id = %d", j.Dialect.Quote(j.name), n, row))
+	return sqltable.ExecAll(ctx, c, fmt.Sprintf("UPDATE %s SET n = %d WHERE id = %d", j.Dialect.Quote(j.name), n, row))
 }
 
 // number returns the number in a row of the job's table.
 func (j *Job) number(ctx context.Context, c sqltable.Conn, row int) (int64, error) {
 	n := int64(-1)
-	err := upkeep.First(ctx, c, fmt.Sprintf("SELECT n FROM %s WHERE id = %d", j.Dialect.Quote(j.name), row), &n)
+	err := sqltable.First(ctx, c, fmt.Sprintf("SELECT n FROM %s WHERE id = %d", j.Dialect.Quote(j.name), row), &n)
 	if err == nil && n < 0 {
 		return 0, ErrOvertaken
 	}

@@ -98,7 +98,7 @@ func (j *Job) nextSpan(ctx context.Context, c sqltable.Conn, rows int) (s *span,
 	countAt := func(table string, row int) (int64, error) {
 		n := s.to + 1
 		query := fmt.Sprintf("SELECT waltz_batch FROM %s WHERE waltz_batch > %d ORDER BY waltz_batch LIMIT 1 OFFSET %d", j.Dialect.Quote(j.logs[table].name), s.from, row)
-		err := upkeep.First(ctx, c, query, &n)
+		err := sqltable.First(ctx, c, query, &n)
 		return n + n%2, err
 	}
 	first := map[string]int64{}
@@ -194,7 +194,7 @@ func (s *span) apply(ctx context.Context, c sqltable.Conn, to copies) error {
 		}
 		insert := fmt.Sprintf("INSERT INTO %s (%s) SELECT %s FROM %s", target, l.dialect.List(l.columns...), l.selected(), s.numbered(l))
 		insert += " WHERE waltz_age = 1 AND t.waltz_batch % 2 = 0"
-		if err := upkeep.ExecAll(ctx, c, remove, insert); err != nil {
+		if err := sqltable.ExecAll(ctx, c, remove, insert); err != nil {
 			return fmt.Errorf("write the copy of table %s: %w", table, err)
 		}
 	}

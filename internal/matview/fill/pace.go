@@ -8,7 +8,6 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/pace"
 	"github.com/waltz-log/waltz/internal/base/retry"
-	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
@@ -72,7 +71,7 @@ func inSlices(ctx context.Context, write writer, statement func(done int64, rows
 func (f *Filler) empty(ctx context.Context, table string, write writer) error {
 	name := f.Dialect.Quote(table)
 	if f.Dialect != sqldialect.SQLite {
-		return write(ctx, func(tx *sql.Tx) error { return upkeep.ExecAll(ctx, sqltable.Standard(tx), "DELETE FROM "+name) })
+		return write(ctx, func(tx *sql.Tx) error { return sqltable.ExecAll(ctx, sqltable.Standard(tx), "DELETE FROM "+name) })
 	}
 	return inSlices(ctx, write, func(_ int64, rows int) string {
 		return fmt.Sprintf("DELETE FROM %s WHERE _rowid_ IN (SELECT _rowid_ FROM %[1]s LIMIT %d)", name, rows)

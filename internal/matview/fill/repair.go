@@ -22,7 +22,7 @@ func (f *Filler) Evaluates(ctx context.Context, query string) (bool, error) {
 	}
 	defer func() { _ = tx.Rollback() }() // it has only read
 	c := sqltable.Standard(tx)
-	if err := upkeep.ExecAll(ctx, c, upkeep.Unlimited(f.Dialect)...); err != nil {
+	if err := sqltable.ExecAll(ctx, c, upkeep.Unlimited(f.Dialect)...); err != nil {
 		return false, err
 	}
 	err = c.Query(ctx, query, nil, func(rows sqltable.Scanner) error {

@@ -95,7 +95,7 @@ func (b *Batch) begin(ctx context.Context) error {
 		}
 		statements = []string{"SELECT " + strings.Join(all, ", ")}
 	}
-	return ExecAll(ctx, b.Conn, statements...)
+	return sqltable.ExecAll(ctx, b.Conn, statements...)
 }
 
 func (b *Batch) around(ctx context.Context, write func() error) error {

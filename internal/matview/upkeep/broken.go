@@ -68,16 +68,11 @@ func (s Store) brokenTable() Table {
 // Broken returns the broken views. The stored plan must isolate failures.
 func (s Store) Broken(ctx context.Context, c sqltable.Conn) (Broken, error) {
 	all := Broken{}
-	err := c.Query(ctx, "SELECT result, reason, since FROM "+s.Dialect.Quote(s.brokenName()), nil, func(rows sqltable.Scanner) error {
-		for rows.Next() {
-			var result, reason string
-			var since int64
-			if err := rows.Scan(&result, &reason, &since); err != nil {
-				return err
-			}
-			all[result] = Failure{Reason: reason, Since: time.UnixMilli(since).UTC()}
-		}
-		return rows.Err()
+	var result, reason string
+	var since int64
+	query := "SELECT result, reason, since FROM " + s.Dialect.Quote(s.brokenName())
+	err := sqltable.Each(ctx, c, query, nil, []any{&result, &reason, &since}, func() {
+		all[result] = Failure{Reason: reason, Since: time.UnixMilli(since).UTC()}
 	})
 	return all, err
 }
@@ -100,7 +95,7 @@ func (s Store) Mark(ctx context.Context, c sqltable.Conn, broken Broken) error {
 		f := broken[result]
 		statement := fmt.Sprintf("INSERT INTO %s (result, reason, since, %s) VALUES ('%s', %s, %d, 1) %s",
 			s.Dialect.Quote(s.brokenName()), brokenColumn, result, s.Dialect.QuoteText(f.Reason), f.Since.UnixMilli(), conflict)
-		if err := ExecAll(ctx, c, statement); err != nil {
+		if err := sqltable.ExecAll(ctx, c, statement); err != nil {
 			return err
 		}
 	}
@@ -109,7 +104,7 @@ func (s Store) Mark(ctx context.Context, c sqltable.Conn, broken Broken) error {
 
 // Unmark stores that the views with some results are not broken.
 func (s Store) Unmark(ctx context.Context, c sqltable.Conn, results []string) error {
-	return ExecAll(ctx, c, fmt.Sprintf("DELETE FROM %s WHERE result IN ('%s')", s.Dialect.Quote(s.brokenName()), strings.Join(results, "', '")))
+	return sqltable.ExecAll(ctx, c, fmt.Sprintf("DELETE FROM %s WHERE result IN ('%s')", s.Dialect.Quote(s.brokenName()), strings.Join(results, "', '")))
 }
 
 // forgetRemoved removes the failures of views that a plan no longer has.

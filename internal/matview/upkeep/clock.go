@@ -26,14 +26,14 @@ func (s Store) SelectClock(plan *ivm.Plan) string {
 // Now returns the database's time.
 func (s Store) Now(ctx context.Context, c sqltable.Conn) (time.Time, error) {
 	var now int64
-	err := First(ctx, c, "SELECT "+s.Dialect.Now(), &now)
+	err := sqltable.First(ctx, c, "SELECT "+s.Dialect.Now(), &now)
 	return time.UnixMilli(now).UTC(), err
 }
 
 // Clock returns the time in the table of a clock.
 func (s Store) Clock(ctx context.Context, c sqltable.Conn, table string) (time.Time, error) {
 	var now int64
-	err := First(ctx, c, "SELECT "+s.Dialect.Milliseconds(s.Dialect.Quote("now"))+" FROM "+s.Dialect.Quote(table), &now)
+	err := sqltable.First(ctx, c, "SELECT "+s.Dialect.Milliseconds(s.Dialect.Quote("now"))+" FROM "+s.Dialect.Quote(table), &now)
 	return time.UnixMilli(now).UTC(), err
 }
 
@@ -47,7 +47,7 @@ func (s Store) SetClock(ctx context.Context, c sqltable.Conn, table string, at t
 	if s.Dialect == sqldialect.MySQL {
 		conflict = "ON DUPLICATE KEY UPDATE"
 	}
-	return ExecAll(ctx, c, fmt.Sprintf("INSERT INTO %s (id, %s) VALUES (1, '%s') %s %[2]s = '%[3]s'", s.Dialect.Quote(table), s.Dialect.Quote("now"), text, conflict))
+	return sqltable.ExecAll(ctx, c, fmt.Sprintf("INSERT INTO %s (id, %s) VALUES (1, '%s') %s %[2]s = '%[3]s'", s.Dialect.Quote(table), s.Dialect.Quote("now"), text, conflict))
 }
 
 // Interval returns how often the clock of a plan advances.

@@ -44,7 +44,7 @@ func (s Store) PrepareReads(ctx context.Context, c sqltable.Conn) error {
 	if s.Dialect != sqldialect.PostgreSQL {
 		return nil
 	}
-	return ExecAll(ctx, c, "SELECT "+batchSettings)
+	return sqltable.ExecAll(ctx, c, "SELECT "+batchSettings)
 }
 
 // KeepSettings reads the settings that [Batch.Run] changes for the rest of a transaction. It returns a
@@ -67,5 +67,5 @@ func (s Store) KeepSettings(ctx context.Context, c sqltable.Conn) (restore func(
 		_, err := c.Affected(ctx, "SELECT "+strings.Join(writes, ", "), values...)
 		return err
 	}
-	return restore, First(ctx, c, "SELECT "+strings.Join(reads, ", "), values...)
+	return restore, sqltable.First(ctx, c, "SELECT "+strings.Join(reads, ", "), values...)
 }

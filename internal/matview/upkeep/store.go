@@ -14,26 +14,6 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
-// ExecAll executes statements, and stops at the first error.
-func ExecAll(ctx context.Context, c sqltable.Conn, statements ...string) error {
-	for _, s := range statements {
-		if _, err := c.Affected(ctx, s); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// First scans the first row of a query. It leaves the variables alone if there is none.
-func First(ctx context.Context, c sqltable.Conn, query string, into ...any) error {
-	return c.Query(ctx, query, nil, func(rows sqltable.Scanner) error {
-		if rows.Next() {
-			return rows.Scan(into...)
-		}
-		return rows.Err()
-	})
-}
-
 // Store names the tables of one set of views in a database.
 type Store struct {
 	Dialect sqldialect.Dialect
@@ -98,7 +78,7 @@ func Stamp(plan *ivm.Plan) string {
 // Load returns the stored plan.
 func (s Store) Load(ctx context.Context, c sqltable.Conn) (*ivm.Plan, error) {
 	var text string
-	if err := First(ctx, c, "SELECT plan FROM "+s.Dialect.Quote(s.Prefix)+" WHERE id = 1", &text); err != nil {
+	if err := sqltable.First(ctx, c, "SELECT plan FROM "+s.Dialect.Quote(s.Prefix)+" WHERE id = 1", &text); err != nil {
 		return nil, err
 	}
 	var plan ivm.Plan
@@ -116,7 +96,7 @@ func (s Store) Save(ctx context.Context, c sqltable.Conn, plan *ivm.Plan) error 
 	}
 	table := s.Dialect.Quote(s.Prefix)
 	insert := fmt.Sprintf("INSERT INTO %s (id, plan) VALUES (1, %s)", table, s.Dialect.QuoteText(string(text)))
-	if err := ExecAll(ctx, c, "DELETE FROM "+table+" WHERE id = 1", insert); err != nil {
+	if err := sqltable.ExecAll(ctx, c, "DELETE FROM "+table+" WHERE id = 1", insert); err != nil {
 		return err
 	}
 	return s.forgetRemoved(ctx, c, plan)

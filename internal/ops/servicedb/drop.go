@@ -230,7 +230,7 @@ func (d *dropping) dropTables(ctx context.Context) error {
 		statements = append(statements, "DROP TABLE IF EXISTS "+strings.Join(tables, ", "))
 	}
 	err := sqlviews.Briefly(ctx, d.Pool, d.Dialect, statements)
-	if sqlviews.SQLState(err) == "2BP01" {
+	if sqltable.SQLState(err) == "2BP01" {
 		return fmt.Errorf("a view or another object of yours reads them: drop that first: %w", err)
 	}
 	return err
@@ -269,11 +269,6 @@ func (d *dropping) deleteRows(ctx context.Context) error {
 				return err
 			}
 		}
-		for _, statement := range viewstate.Forget(d.Dialect, d.view) {
-			if err := tx.Exec(ctx, statement); err != nil {
-				return err
-			}
-		}
-		return nil
+		return sqltable.ExecAll(ctx, tx, viewstate.Forget(d.Dialect, d.view)...)
 	})
 }

@@ -86,11 +86,7 @@ func (db DB) State() viewstate.Store { return viewstate.On(sqltable.Standard(db.
 
 // Snapshot calls read with one state of Waltz's tables.
 func (db DB) Snapshot(ctx context.Context, read func(viewstate.Store) error) error {
-	o := &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true}
-	if db.Dialect == sqldialect.SQLite {
-		o.Isolation = sql.LevelDefault // every read transaction sees one state there
-	}
-	tx, err := db.Pool.BeginTx(ctx, o)
+	tx, err := sqltable.BeginSnapshot(ctx, db.Pool, db.Dialect)
 	if err != nil {
 		return err
 	}

@@ -147,11 +147,7 @@ func (db *database) attempt(ctx context.Context, do func(context.Context, snapsh
 	if err != nil {
 		return err
 	}
-	o := &sql.TxOptions{ReadOnly: true}
-	if db.dialect != sqldialect.SQLite { // every read transaction sees one state there
-		o.Isolation = sql.LevelRepeatableRead
-	}
-	tx, err := pool.BeginTx(ctx, o)
+	tx, err := sqltable.BeginSnapshot(ctx, pool, db.dialect)
 	if err != nil {
 		return err
 	}

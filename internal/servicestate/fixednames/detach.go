@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
@@ -18,7 +19,7 @@ func inTheWay(d sqldialect.Dialect, err error) bool {
 	if errors.Is(err, sqlviews.ErrNeeded) { // elsewhere, only a reader's own view causes this error
 		return d == sqldialect.PostgreSQL
 	}
-	state := sqlviews.SQLState(err)
+	state := sqltable.SQLState(err)
 	return state == "2BP01" || state == "0A000" || err != nil && strings.Contains(err.Error(), "error in view")
 }
 

@@ -1,7 +1,6 @@
 package primary
 
 import (
-	"cmp"
 	"sync/atomic"
 	"time"
 )
@@ -39,7 +38,9 @@ func (c *Conn) Identify(s Server) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c.server = s
-	w.current = cmp.Or(w.current, s.ID)
+	if w.current == "" {
+		w.current = s.ID
+	}
 	w.returns.connected(s)
 	if s.Primary && s.ID != w.current && !w.returns.frequent() {
 		select {

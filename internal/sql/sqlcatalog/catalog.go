@@ -35,6 +35,15 @@ func (c Catalog) strings(ctx context.Context, columns int, query string, args ..
 	return rows, nil
 }
 
+// value returns the first value of a query with one column, or "" if there are no rows.
+func (c Catalog) value(ctx context.Context, query string, args ...any) (string, error) {
+	rows, err := c.strings(ctx, 1, query, args...)
+	if len(rows) == 0 {
+		return "", err
+	}
+	return rows[0][0], nil
+}
+
 // Exists reports whether the database has a table, a view, or anything else that takes such a name.
 func (c Catalog) Exists(ctx context.Context, name string) (bool, error) {
 	rows, err := c.strings(ctx, 1, byDialect{
@@ -62,28 +71,20 @@ func (c Catalog) MissingUsage(ctx context.Context, name string) (string, error) 
 	if c.dialect != sqldialect.PostgreSQL {
 		return "", nil
 	}
-	rows, err := c.strings(ctx, 1, `SELECT format('GRANT USAGE ON SCHEMA %I TO %I', n.nspname, current_user)
+	return c.value(ctx, `SELECT format('GRANT USAGE ON SCHEMA %I TO %I', n.nspname, current_user)
 		FROM pg_namespace n JOIN pg_class t ON t.relnamespace = n.oid
 		WHERE t.relname = $1 AND NOT has_schema_privilege(n.oid, 'USAGE')
 		AND ARRAY[n.nspname::text, '"' || n.nspname || '"'] && regexp_split_to_array(current_setting('search_path'), ' *, *')`, name)
-	if len(rows) == 0 {
-		return "", err
-	}
-	return rows[0][0], nil
 }
 
 // Schema returns the schema in which new tables are created. On MariaDB and MySQL, that is the
 // database. It is "" if there is none.
 func (c Catalog) Schema(ctx context.Context) (string, error) {
-	rows, err := c.strings(ctx, 1, byDialect{
+	return c.value(ctx, byDialect{
 		sqldialect.SQLite:     `SELECT 'main'`,
 		sqldialect.PostgreSQL: `SELECT coalesce(current_schema()::text, '')`,
 		sqldialect.MySQL:      `SELECT COALESCE(DATABASE(), '')`,
 	}[c.dialect])
-	if err != nil {
-		return "", err
-	}
-	return rows[0][0], nil
 }
 
 // Schemas returns the names of all schemas. On MariaDB and MySQL, they are the databases.
@@ -176,9 +177,5 @@ func (c Catalog) Identifier(ctx context.Context, name string) (string, error) {
 	if c.dialect != sqldialect.PostgreSQL {
 		return c.dialect.Quote(name), nil
 	}
-	rows, err := c.strings(ctx, 1, `SELECT quote_ident($1)`, name)
-	if err != nil {
-		return "", err
-	}
-	return rows[0][0], nil
+	return c.value(ctx, `SELECT quote_ident($1)`, name)
 }

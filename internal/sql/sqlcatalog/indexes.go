@@ -50,12 +50,8 @@ func (c Catalog) IndexBuild(ctx context.Context, table string) (string, error) {
 	if c.dialect != sqldialect.PostgreSQL {
 		return "", nil
 	}
-	rows, err := c.strings(ctx, 1, `SELECT concat(phase, ', ' || 100 * blocks_done / nullif(blocks_total, 0) || '%', ', for process ' || nullif(current_locker_pid, 0))
+	return c.value(ctx, `SELECT concat(phase, ', ' || 100 * blocks_done / nullif(blocks_total, 0) || '%', ', for process ' || nullif(current_locker_pid, 0))
 		FROM pg_stat_progress_create_index WHERE datname = current_database() AND relid = to_regclass(quote_ident($1))`, table)
-	if len(rows) == 0 {
-		return "", err
-	}
-	return rows[0][0], err
 }
 
 // InvalidIndexes returns what concurrent builds have left on PostgreSQL.

@@ -42,15 +42,11 @@ func (c Catalog) Orders(ctx context.Context, table string) ([]Order, error) {
 // Definition returns SQL that ends with the query of a view, as the database writes it. It is "" if there is
 // no such view, and on MariaDB and MySQL if the user lacks the privilege SHOW VIEW.
 func (c Catalog) Definition(ctx context.Context, view string) (string, error) {
-	rows, err := c.strings(ctx, 1, byDialect{
+	return c.value(ctx, byDialect{
 		sqldialect.SQLite:     `SELECT sql FROM sqlite_schema WHERE type = 'view' AND name = ?`,
 		sqldialect.PostgreSQL: `SELECT coalesce(pg_get_viewdef(to_regclass(quote_ident($1))), '')`,
 		sqldialect.MySQL:      `SELECT view_definition FROM information_schema.views WHERE table_schema = DATABASE() AND table_name = ?`,
 	}[c.dialect], view)
-	if len(rows) == 0 {
-		return "", err
-	}
-	return rows[0][0], err
 }
 
 // InSnapshot reports whether some tables are still those that the snapshot of the transaction has. PostgreSQL

@@ -47,3 +47,13 @@ func (d Dialect) QuoteAll(names []string) []string {
 
 // List quotes names, and puts commas between them.
 func (d Dialect) List(names ...string) string { return strings.Join(d.QuoteAll(names), ", ") }
+
+// FoldPostgreSQL returns a name without quotes as PostgreSQL reads it. Only ASCII letters become lower case.
+func FoldPostgreSQL(name string) string {
+	return strings.Map(func(r rune) rune {
+		if 'A' <= r && r <= 'Z' {
+			return r + 'a' - 'A'
+		}
+		return r
+	}, name)
+}

@@ -3,7 +3,10 @@ package sqltable
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"slices"
+
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Scanner has the rows of a query.
@@ -60,6 +63,26 @@ func (s standard) Query(ctx context.Context, query string, args []any, read func
 	return rows.Err()
 }
 
+// ExecAll executes statements, and stops at the first error.
+func ExecAll(ctx context.Context, c Conn, statements ...string) error {
+	for _, s := range statements {
+		if _, err := c.Affected(ctx, s); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// First scans the first row of a query. It leaves the variables alone if there is none.
+func First(ctx context.Context, c Conn, query string, into ...any) error {
+	return c.Query(ctx, query, nil, func(rows Scanner) error {
+		if rows.Next() {
+			return rows.Scan(into...)
+		}
+		return rows.Err()
+	})
+}
+
 // Each scans every row of a query into the same variables, and calls row after each. row may be nil.
 func Each(ctx context.Context, c Conn, query string, args, into []any, row func()) error {
 	return c.Query(ctx, query, args, func(rows Scanner) error {
@@ -98,4 +121,25 @@ func InTransaction(ctx context.Context, db *sql.DB, do func(Conn) error) error {
 		return err
 	}
 	return tx.Commit()
+}
+
+// BeginSnapshot begins a read-only transaction that sees one state of the database.
+func BeginSnapshot(ctx context.Context, db *sql.DB, d sqldialect.Dialect) (*sql.Tx, error) {
+	o := &sql.TxOptions{ReadOnly: true}
+	if d != sqldialect.SQLite { // every read transaction sees one state there
+		o.Isolation = sql.LevelRepeatableRead
+	}
+	return db.BeginTx(ctx, o)
+}
+
+// SQLState returns the code of an error of PostgreSQL, or "".
+func SQLState(err error) string {
+	type coded interface {
+		error
+		SQLState() string
+	}
+	if e, is := errors.AsType[coded](err); is {
+		return e.SQLState()
+	}
+	return ""
 }

@@ -37,10 +37,10 @@ func Briefly(ctx context.Context, db *sql.DB, d sqldialect.Dialect, statements [
 		return brieflyMySQL(ctx, db, statements, guards...)
 	case d == sqldialect.PostgreSQL: // statements that are sent together are one transaction
 		_, err := db.ExecContext(ctx, fmt.Sprintf(limitLocks, LockWait.Milliseconds())+requirePostgreSQL(guards)+strings.Join(statements, ";\n"))
-		if SQLState(err) == codeChanged {
+		if sqltable.SQLState(err) == codeChanged {
 			return ErrChanged
 		}
-		if state := SQLState(err); state == "55P03" || state == "40P01" {
+		if state := sqltable.SQLState(err); state == "55P03" || state == "40P01" {
 			return fmt.Errorf("%w: %w", ErrInUse, err)
 		}
 		return err

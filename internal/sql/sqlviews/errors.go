@@ -33,15 +33,3 @@ func Denied(err error) bool { return hasNumber(err, 1044, 1142, 1143, 1227) }
 func hasNumber(err error, numbers ...int) bool {
 	return err != nil && slices.ContainsFunc(numbers, func(n int) bool { return strings.Contains(err.Error(), fmt.Sprintf("Error %d (", n)) })
 }
-
-// SQLState returns the code of an error of PostgreSQL, or "".
-func SQLState(err error) string {
-	type coded interface {
-		error
-		SQLState() string
-	}
-	if e, is := errors.AsType[coded](err); is {
-		return e.SQLState()
-	}
-	return ""
-}

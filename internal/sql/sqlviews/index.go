@@ -52,7 +52,7 @@ func BuildIndex(ctx context.Context, h sqltable.Handle, table, name, create stri
 	if state, _ := catalog.Index(ctx, table, name); state == sqlcatalog.IndexValid {
 		return nil // somebody else was faster
 	}
-	if SQLState(err) == queryCanceled {
+	if sqltable.SQLState(err) == queryCanceled {
 		if heldUp, _ := catalog.IndexHeldUp(ctx, name); heldUp { // otherwise, err says enough
 			return fmt.Errorf("%w: %w", ErrInUse, err)
 		}

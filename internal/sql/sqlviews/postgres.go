@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 //go:embed postgres.sql
@@ -27,7 +28,7 @@ func publishPostgreSQL(ctx context.Context, db *sql.DB, c *Change) error {
 	text, _ := json.Marshal(Change{Version: c.Version, Own: c.Own, Stale: c.Stale, Gone: c.Gone, Locks: c.Locks}) // its types can't fail
 	views := []string{"SELECT set_config('waltz.change', " + sqldialect.PostgreSQL.QuoteText(string(text)) + ", true)", block}
 	err := Briefly(ctx, db, sqldialect.PostgreSQL, slices.Concat(c.Record, views, c.Then), c.Guards...)
-	switch SQLState(err) {
+	switch sqltable.SQLState(err) {
 	case codeWrongSQL:
 		return WrongSQL(raised(err))
 	case codeNeeded:

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
-	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Rebuild is a request to copy all tables again. Its zero value has not been made yet.
@@ -20,7 +20,7 @@ func (s *Store) request(ctx context.Context, r *Rebuild) error {
 	if _, err := s.exec(ctx, s.pool(), "UPDATE "+s.control+" SET rebuilds = rebuilds + 1"); err != nil {
 		return err
 	}
-	return upkeep.First(ctx, s.pool(), "SELECT rebuilds FROM "+s.control, &r.number)
+	return sqltable.First(ctx, s.pool(), "SELECT rebuilds FROM "+s.control, &r.number)
 }
 
 // checkViews returns [ErrOtherViews] if a process runs the sink with other views than those of the file.

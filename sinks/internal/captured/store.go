@@ -117,7 +117,7 @@ func (s *Store) read(ctx context.Context) (*state, error) {
 	var text string
 	var now int64
 	query := fmt.Sprintf("SELECT rebuilds, report, reported_at, %s FROM %s", s.dialect.Now(), s.control)
-	if err := upkeep.First(ctx, s.pool(), query, &st.rebuilds, &text, &st.reportedAt, &now); err != nil {
+	if err := sqltable.First(ctx, s.pool(), query, &st.rebuilds, &text, &st.reportedAt, &now); err != nil {
 		return nil, err
 	}
 	st.running = now-st.reportedAt < viewstate.CaptureSilenceMax.Milliseconds()
@@ -212,7 +212,7 @@ func (s *Store) unlessChanged(ctx context.Context, before *state, err error) err
 func (s *Store) load(ctx context.Context, p *position) (*version, error) {
 	var defined, manifest string
 	query := fmt.Sprintf("SELECT definition, manifest FROM %s WHERE version = %d", s.versions, p.Version)
-	if err := upkeep.First(ctx, s.pool(), query, &defined, &manifest); err != nil {
+	if err := sqltable.First(ctx, s.pool(), query, &defined, &manifest); err != nil {
 		return nil, err
 	}
 	if defined == "" {
@@ -283,7 +283,7 @@ func (s *Store) seed(ctx context.Context, p *position, statements []string) erro
 			_, err := s.exec(ctx, c, "UPDATE "+s.positions+" SET seeded = 0, ended = 1 WHERE version = ?", p.Version)
 			return err
 		}
-		return upkeep.ExecAll(ctx, c, statements...)
+		return sqltable.ExecAll(ctx, c, statements...)
 	})
 }
 
@@ -316,7 +316,7 @@ func (s *Store) hasPosition(p *position, condition string) sqlviews.Guard {
 // pending reads the tables of a version whose copies have not ended.
 func (s *Store) pending(ctx context.Context, c sqltable.Conn, version int) (ids []int64, err error) {
 	var text string
-	if err := upkeep.First(ctx, c, fmt.Sprintf("SELECT pending FROM %s WHERE version = %d", s.positions, version), &text); err != nil {
+	if err := sqltable.First(ctx, c, fmt.Sprintf("SELECT pending FROM %s WHERE version = %d", s.positions, version), &text); err != nil {
 		return nil, err
 	}
 	err = s.decode(text, &ids)

@@ -203,7 +203,7 @@ func (s *Session) configure(ctx context.Context) error {
 	case sqldialect.MySQL:
 		statements = append(statements, "SET SESSION wait_timeout = 2000000 /*M! , idle_transaction_timeout = 0, idle_readonly_transaction_timeout = 0 */")
 	}
-	return upkeep.ExecAll(ctx, sqltable.Standard(s.Target), statements...)
+	return sqltable.ExecAll(ctx, sqltable.Standard(s.Target), statements...)
 }
 
 // shapeQuery describes some tables and their partitions, by what the catalog has in the query's snapshot.

@@ -3,7 +3,6 @@ package crosscheck
 import (
 	"context"
 	"crypto/rand"
-	"database/sql"
 	"errors"
 	"fmt"
 	"maps"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // SQLSTATE codes.
@@ -24,13 +24,6 @@ const (
 	codeLimit       = "53400"
 	codeTooMany     = "53300"
 )
-
-func codeOf(err error) string {
-	if e, is := errors.AsType[*pgconn.PgError](err); is {
-		return e.Code
-	}
-	return ""
-}
 
 // checkOrigin refuses another database than the one that the sink has copied. Its positions would mean nothing.
 func (s *Session) checkOrigin(ctx context.Context) error {
@@ -51,7 +44,7 @@ func (s *Session) checkOrigin(ctx context.Context) error {
 // replicating calls do with a connection for replication.
 func (s *Session) replicating(ctx context.Context, do func(*pgconn.PgConn) error) error {
 	conn, err := s.o.Source.ConnectReplication(ctx)
-	if codeOf(err) == codeTooMany {
+	if sqltable.SQLState(err) == codeTooMany {
 		return fmt.Errorf("%w: a verification needs a replication connection for a moment: end one, or raise max_wal_senders", err)
 	}
 	if err != nil {
@@ -65,7 +58,7 @@ func (s *Session) replicating(ctx context.Context, do func(*pgconn.PgConn) error
 func (s *Session) snapshotSource(ctx context.Context) error {
 	s.o.Progress("taking a snapshot of the source")
 	err := s.replicating(ctx, func(conn *pgconn.PgConn) error { return s.importSnapshot(ctx, conn) })
-	switch codeOf(err) {
+	switch sqltable.SQLState(err) {
 	case codeLimit:
 		return errors.New("the source has no free replication slot, and a verification needs one for a moment: " +
 			"drop one that is not used (see pg_replication_slots), or raise max_replication_slots")
@@ -96,7 +89,7 @@ func (s *Session) importSnapshot(ctx context.Context, conn *pgconn.PgConn) error
 	if err != nil {
 		return err
 	}
-	s.source, err = s.pool.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelRepeatableRead, ReadOnly: true})
+	s.source, err = sqltable.BeginSnapshot(ctx, s.pool, postgres)
 	if err != nil {
 		return err
 	}
@@ -134,20 +127,13 @@ func (s *Session) writers(ctx context.Context) (map[string]string, error) {
 	const query = `SELECT l.transactionid::text, coalesce('process ' || l.pid, 'prepared transaction ' || l.transactionid::text) ||
 		coalesce(' of user ' || quote_ident(a.usename), '')
 		FROM pg_locks l LEFT JOIN pg_stat_activity a USING (pid) WHERE l.locktype = 'transactionid' AND l.mode = 'ExclusiveLock' AND l.granted`
-	rows, err := s.pool.QueryContext(ctx, query)
+	open := map[string]string{}
+	var id, who string
+	err := sqltable.Each(ctx, sqltable.Standard(s.pool), query, nil, []any{&id, &who}, func() { open[id] = who })
 	if err != nil {
 		return nil, fmt.Errorf("list the open transactions of the source: %w", err)
 	}
-	defer rows.Close()
-	open := map[string]string{}
-	for rows.Next() {
-		var id, who string
-		if err := rows.Scan(&id, &who); err != nil {
-			return nil, err
-		}
-		open[id] = who
-	}
-	return open, rows.Err()
+	return open, nil
 }
 
 func describeWriters(open map[string]string) string {

@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/matview/verify"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sqldb"
 )
 
@@ -44,7 +45,7 @@ func (s *Session) View(ctx context.Context, v View) (Result, error) {
 // refused reports whether an error of the source is due to the query. The classes are: unsupported feature,
 // cardinality, data, and syntax or access.
 func refused(err error) bool {
-	return slices.ContainsFunc([]string{"0A", "21", "22", "42"}, func(class string) bool { return strings.HasPrefix(codeOf(err), class) })
+	return slices.ContainsFunc([]string{"0A", "21", "22", "42"}, func(class string) bool { return strings.HasPrefix(sqltable.SQLState(err), class) })
 }
 
 func (s *Session) view(ctx context.Context, v View) (out Result, err error) {

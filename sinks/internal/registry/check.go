@@ -10,7 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
-	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
 // Check returns an error if the database can't take the sink: if its rules have changed without a new
@@ -167,7 +167,7 @@ const noDefault = 1364
 func (in Installer) missingRights(ctx context.Context, table, column string) (missing []string, err error) {
 	for _, statement := range []string{"SELECT 1 FROM %[1]s", "INSERT INTO %s (%s) SELECT NULL", "UPDATE %s SET %s = NULL", "DELETE FROM %[1]s"} {
 		_, err := in.Registry.DB.ExecContext(ctx, "EXPLAIN "+fmt.Sprintf(statement, in.Dialect.Quote(table), in.Dialect.Quote(column)))
-		if sqlviews.SQLState(err) == "42501" || hasNumber(err, 1142) {
+		if sqltable.SQLState(err) == "42501" || hasNumber(err, 1142) {
 			missing = append(missing, strings.Fields(statement)[0])
 		} else if err != nil && !hasNumber(err, noDefault) {
 			return nil, err

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
@@ -27,12 +28,12 @@ func (e *InUseError) Error() string {
 // blocked reports whether a statement did not get a lock: its time was over, it was in a deadlock, or
 // [sqlviews.Briefly] has ended it.
 func blocked(err error) bool {
-	state := sqlviews.SQLState(err)
+	state := sqltable.SQLState(err)
 	return errors.Is(err, sqlviews.ErrInUse) || state == "55P03" || state == "40P01" || hasNumber(err, 1205, 1213, 1317)
 }
 
 // Refused reports whether the user lacks a privilege.
-func Refused(err error) bool { return sqlviews.SQLState(err) == "42501" || sqlviews.Denied(err) }
+func Refused(err error) bool { return sqltable.SQLState(err) == "42501" || sqlviews.Denied(err) }
 
 // hasNumber reports whether an error of MySQL has one of some numbers.
 func hasNumber(err error, numbers ...uint16) bool {

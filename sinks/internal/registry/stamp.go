@@ -60,7 +60,7 @@ func (r *Registry) Fence(ctx context.Context, v Version) error {
 
 // SaveStamp stores the stamp of a plan in the transaction that stores the plan. plan may be nil.
 func (v *Version) SaveStamp(ctx context.Context, tx sqltable.Conn, plan *ivm.Plan) error {
-	return upkeep.ExecAll(ctx, tx, v.setStamp(unsweptStamp(plan)))
+	return sqltable.ExecAll(ctx, tx, v.setStamp(unsweptStamp(plan)))
 }
 
 // MarkSwept records that a version has no steps left but those of a plan.
@@ -116,7 +116,7 @@ func Published(ctx context.Context, tx *sql.Tx, l tables.Layout) (bool, error) {
 	v := Version{}
 	show := "[]"
 	query := fmt.Sprintf("SELECT show_sql FROM waltz_sinks WHERE name = '%s' AND version = %d", l.Sink.Name, l.Sink.Version)
-	if err := upkeep.First(ctx, sqltable.Standard(tx), query, &show); err != nil {
+	if err := sqltable.First(ctx, sqltable.Standard(tx), query, &show); err != nil {
 		return false, err
 	}
 	err := json.Unmarshal([]byte(show), &v.show)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Problem says what is wrong in a SELECT, and what to do.
@@ -103,7 +104,7 @@ func (q *Query) name(i int) string {
 	if strings.HasPrefix(text, `"`) {
 		return truncated(strings.ReplaceAll(text[1:len(text)-1], `""`, `"`))
 	}
-	return truncated(strings.Map(lowerASCII, text))
+	return truncated(sqldialect.FoldPostgreSQL(text))
 }
 
 // nameBytesMax is the length to which PostgreSQL shortens a name.
@@ -111,14 +112,6 @@ const nameBytesMax = 63
 
 func truncated(name string) string {
 	return strings.ToValidUTF8(name[:min(len(name), nameBytesMax)], "")
-}
-
-// lowerASCII folds a character as PostgreSQL does in a name without quotes.
-func lowerASCII(r rune) rune {
-	if r >= 'A' && r <= 'Z' {
-		return r + 'a' - 'A'
-	}
-	return r
 }
 
 // nesting says how a token changes the number of open brackets.

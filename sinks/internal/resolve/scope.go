@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
 
@@ -191,7 +192,7 @@ func suggestion(name string, choices []string) string {
 	if near == "" || hint == "" {
 		return ""
 	}
-	if near != strings.Map(lowerASCII, near) {
+	if near != sqldialect.FoldPostgreSQL(near) {
 		hint += " A name with capitals needs double quotes"
 	}
 	return hint

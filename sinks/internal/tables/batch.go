@@ -67,7 +67,7 @@ func (b Batch) Unlimit(ctx context.Context) error {
 	if b.Dialect != sqldialect.PostgreSQL {
 		return nil
 	}
-	return upkeep.ExecAll(ctx, b.Conn(), "SELECT set_config(name, '0', true) FROM pg_settings WHERE name IN ('statement_timeout', 'transaction_timeout')")
+	return sqltable.ExecAll(ctx, b.Conn(), "SELECT set_config(name, '0', true) FROM pg_settings WHERE name IN ('statement_timeout', 'transaction_timeout')")
 }
 
 // applyPiece applies changes that concern one row each.

@@ -41,7 +41,7 @@ func ReadStamp(ctx context.Context, c sqltable.Conn, sink string, version int) f
 // ReadFingerprint reads the fingerprint of a version as it is stored, with the stamp.
 func ReadFingerprint(ctx context.Context, c sqltable.Conn, sink string, version int) (fingerprint string, err error) {
 	query := fmt.Sprintf("SELECT fingerprint FROM waltz_sinks WHERE name = '%s' AND version = %d", sink, version)
-	err = upkeep.First(ctx, c, query, &fingerprint)
+	err = sqltable.First(ctx, c, query, &fingerprint)
 	return fingerprint, err
 }
 

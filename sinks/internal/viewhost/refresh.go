@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
-	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
@@ -165,7 +164,7 @@ func (c change) beforePromotion(ctx context.Context, all []registry.Version) err
 		}
 		statements = append(statements, "ANALYZE (SKIP_LOCKED) "+c.Dialect.Quote(c.Table(v)))
 	}
-	return c.registry.Transaction(ctx, func(tx *sql.Tx) error { return upkeep.ExecAll(ctx, sqltable.Standard(tx), statements...) })
+	return c.registry.Transaction(ctx, func(tx *sql.Tx) error { return sqltable.ExecAll(ctx, sqltable.Standard(tx), statements...) })
 }
 
 // publishFilled publishes only while the batches keep all steps of the file.

@@ -130,7 +130,7 @@ func (k *keeper) needsJob(ctx context.Context) (needs bool, _ error) {
 			return false, nil
 		}
 		var some int
-		if err := upkeep.First(ctx, sqltable.Standard(k.db), "SELECT 1 FROM "+quoted+" LIMIT 1", &some); err != nil {
+		if err := sqltable.First(ctx, sqltable.Standard(k.db), "SELECT 1 FROM "+quoted+" LIMIT 1", &some); err != nil {
 			return false, err
 		}
 		needs = needs || some > 0

@@ -2,7 +2,6 @@ package materialize
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"slices"
@@ -15,7 +14,6 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/matview/verify"
-	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
@@ -128,17 +126,13 @@ func (k *keeper) Verify(ctx context.Context, r *model.Report) error {
 		return err
 	}
 	defer db.Close()
-	options := &sql.TxOptions{ReadOnly: true}
-	if k.Dialect != sqldialect.SQLite {
-		options.Isolation = sql.LevelRepeatableRead
-	}
-	tx, err := db.BeginTx(ctx, options)
+	tx, err := sqltable.BeginSnapshot(ctx, db, k.Dialect)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = tx.Rollback() }() // it has only read
 	c := sqltable.Standard(tx)
-	if err := upkeep.ExecAll(ctx, c, upkeep.Unlimited(k.Dialect)...); err != nil {
+	if err := sqltable.ExecAll(ctx, c, upkeep.Unlimited(k.Dialect)...); err != nil {
 		return err
 	}
 	if err := k.readable(ctx, c, k.State(sqltable.Standard(tx)), r.Name); err != nil {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -296,7 +297,7 @@ func (p *partition[Tx, S]) addWaiter(id waltz.ID) (*waiter, State) {
 	w := &waiter{id, make(chan struct{})}
 	p.waiters = append(p.waiters, w)
 	p.wantedAt = time.Now()
-	notify(p.wanted)
+	parallel.Wake(p.wanted)
 	return w, p.status.State
 }
 

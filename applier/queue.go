@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -46,13 +47,6 @@ func newQueue[Tx any](o Options, filling *batch[Tx], mark waltz.ID) *queue[Tx] {
 	}
 }
 
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // read puts everything from the feed into the queue, until ctx or the feed ends.
 func (q *queue[Tx]) read(ctx context.Context, view string, feed driver.Feed) {
 	for {
@@ -64,7 +58,7 @@ func (q *queue[Tx]) read(ctx context.Context, view string, feed driver.Feed) {
 			q.mu.Lock()
 			q.err = err
 			q.mu.Unlock()
-			notify(q.news)
+			parallel.Wake(q.news)
 			return
 		}
 	}
@@ -83,7 +77,7 @@ func (q *queue[Tx]) put(ctx context.Context, view string, in waltz.Batch) error 
 			return err
 		}
 		in.Transactions = in.Transactions[n:]
-		notify(q.news)
+		parallel.Wake(q.news)
 		if len(in.Transactions) > 0 {
 			select {
 			case <-q.space:
@@ -131,7 +125,7 @@ func (q *queue[Tx]) pass(view string, in waltz.Batch) error {
 	q.report(in.Committed)
 	q.last, q.filling.mark, q.filling.stamp = in.HighWaterMark, in.HighWaterMark, in.Stamp
 	q.mu.Unlock()
-	notify(q.news)
+	parallel.Wake(q.news)
 	return nil
 }
 
@@ -153,7 +147,7 @@ func (q *queue[Tx]) take(empty *batch[Tx]) (*batch[Tx], error) {
 	empty.mark, empty.stamp = b.mark, b.stamp
 	q.filling = empty
 	q.report(waltz.None)
-	notify(q.space)
+	parallel.Wake(q.space)
 	return b, nil
 }
 

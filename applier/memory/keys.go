@@ -8,6 +8,7 @@ import (
 
 	"github.com/bits-and-blooms/bloom/v3"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -202,10 +203,7 @@ func (p *partition[S]) done(ctx context.Context, key string) (waltz.ID, error) {
 			return id, nil
 		}
 		p.lookups.Add(1)
-		select {
-		case p.lookedUp <- struct{}{}:
-		default:
-		}
+		parallel.Wake(p.lookedUp)
 		// The window does not have the key. So the tables must know everything below the window.
 		at, err := p.ofTables(ctx, key)
 		if err != nil || at.Done != waltz.None || at.Mark >= floor {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -192,15 +193,11 @@ const notRunningMax = 5 * time.Second
 
 // begin waits until the partition follows the log.
 func (p *partition[S]) begin(ctx context.Context) error {
-	select {
-	case <-p.v.ended:
+	if parallel.Closed(p.v.ended) {
 		return ErrEnded
-	default:
 	}
-	select {
-	case <-p.begun:
+	if parallel.Closed(p.begun) {
 		return nil
-	default:
 	}
 	late := time.NewTimer(notRunningMax)
 	defer late.Stop()

@@ -4,6 +4,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/base/convert"
 )
 
 // ofReports are the metrics that each report of a service has.
@@ -14,21 +15,14 @@ var ofReports = []struct {
 }{
 	{
 		ofService("report_broken", "1 while the report is broken, or its fill fails.", "report"), prometheus.GaugeValue,
-		func(s service.ReportStats) float64 { return oneIf(s.Broken != "") },
+		func(s service.ReportStats) float64 { return convert.OneIf(s.Broken != "") },
 	},
 	{
 		ofService("report_filling", "1 until a new or changed report is filled.", "report"), prometheus.GaugeValue,
-		func(s service.ReportStats) float64 { return oneIf(s.Filling) },
+		func(s service.ReportStats) float64 { return convert.OneIf(s.Filling) },
 	},
 	{
 		ofService("report_seconds_total", "Time of the report's statements in the batches of this instance.", "report"), prometheus.CounterValue,
 		func(s service.ReportStats) float64 { return s.Took.Seconds() },
 	},
-}
-
-func oneIf(condition bool) float64 {
-	if condition {
-		return 1
-	}
-	return 0
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
@@ -18,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/project"
 	"github.com/waltz-log/waltz/applier/service/internal/store"
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -176,15 +176,12 @@ func (t *tables) checkBatch(ctx context.Context, tx model.View, _ []*model.Trans
 
 // Run applies transactions and looks after the indexes, until ctx ends or the applier stops.
 func (t *tables) Run(ctx context.Context) error {
-	var keeping sync.WaitGroup
-	defer keeping.Wait()
-	keep, cancel := context.WithCancel(ctx)
-	defer cancel()
-	keeping.Go(func() {
+	stopKeeping := parallel.Start(ctx, func(keep context.Context) {
 		if reason, is := errors.AsType[*model.Stop](t.indexes.Run(keep)); is {
 			_ = t.stop(reason) // the instance returns it
 		}
 	})
+	defer stopKeeping()
 	if !t.indexes.MayApply(ctx) {
 		return nil
 	}

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 )
 
 // writer owns the connection that writes. Only the goroutine that has taken it from
@@ -96,12 +97,7 @@ func (w *writer) apply(ctx context.Context, step *driver.Step[Tx]) (*group, erro
 }
 
 func closed(g *group) bool {
-	select {
-	case <-g.ended:
-		return true
-	default:
-		return false
-	}
+	return parallel.Closed(g.ended)
 }
 
 // take waits for the connection, and opens it if necessary.

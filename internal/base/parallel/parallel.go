@@ -48,3 +48,13 @@ func Wake(c chan<- struct{}) {
 	default:
 	}
 }
+
+// Closed reports whether a channel is closed, without waiting. Nobody may send on the channel.
+func Closed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

@@ -1,23 +1,17 @@
-// Package xslices has the functions on slices that the standard package slices lacks.
+// Package xslices has the functions on slices that the standard package slices lacks. To map the
+// elements of a slice, use [convert.Slice].
 package xslices
 
 import (
 	"slices"
 	"strings"
-)
 
-// Map returns the result of f for each element. It never returns nil.
-func Map[T, R any](all []T, f func(T) R) []R {
-	out := make([]R, len(all))
-	for i, x := range all {
-		out[i] = f(x)
-	}
-	return out
-}
+	"github.com/waltz-log/waltz/internal/base/convert"
+)
 
 // Join formats each element, and puts a separator between the strings.
 func Join[T any](all []T, separator string, format func(T) string) string {
-	return strings.Join(Map(all, format), separator)
+	return strings.Join(convert.Slice(all, format), separator)
 }
 
 // Find returns the first element that matches, or the zero value.

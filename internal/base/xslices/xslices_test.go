@@ -11,7 +11,6 @@ func even(n int) bool { return n%2 == 0 }
 
 func TestResultsKeepTheOrderAndLeaveTheInputAlone(t *testing.T) {
 	all := []int{3, 4, 1, 2}
-	require.Equal(t, []bool{false, true, false, true}, Map(all, even))
 	require.Equal(t, "3, 4, 1, 2", Join(all, ", ", strconv.Itoa))
 	require.Equal(t, 4, Find(all, even))
 	require.Same(t, &all[1], FindPointer(all, even))
@@ -19,9 +18,7 @@ func TestResultsKeepTheOrderAndLeaveTheInputAlone(t *testing.T) {
 	require.Equal(t, []int{3, 4, 1, 2}, all)
 }
 
-// JSON tells nil from an empty slice.
-func TestEmptyResults(t *testing.T) {
-	require.Equal(t, []bool{}, Map(nil, even))
+func TestNoMatchGivesTheZeroValue(t *testing.T) {
 	require.Zero(t, Find([]int{1}, even))
 	require.Nil(t, FindPointer([]int{1}, even))
 }

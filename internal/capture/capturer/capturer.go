@@ -3,9 +3,9 @@ package capturer
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
@@ -45,10 +45,7 @@ func (c *Capturer) Run(ctx context.Context) error {
 	source, unfollow := c.source.Follow(c.options.Logger)
 	defer unfollow()
 	observer := &observer{source: source, board: c.board}
-	observing, stop := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	running.Go(func() { observer.run(observing) })
-	defer running.Wait()
+	stop := parallel.Start(ctx, observer.run)
 	defer stop()
 	start := opener{Options: &c.options, source: source, board: c.board, observer: observer}
 	pauses := retry.Backoff{Min: pauseMin, Max: c.options.Poll}

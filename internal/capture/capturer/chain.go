@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -130,12 +131,7 @@ func (l *link) weight() int64 {
 }
 
 func (l *link) answered() bool {
-	select {
-	case <-l.done:
-		return true
-	default:
-		return false
-	}
+	return parallel.Closed(l.done)
 }
 
 func (l *link) wait(ctx context.Context) (waltz.ID, error) {

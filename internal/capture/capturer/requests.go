@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -73,10 +74,7 @@ func (in *inbox) put(requests []capture.Request, mark waltz.ID) {
 		if request.Position != 0 {
 			in.asked.positions = append(in.asked.positions, request.Position)
 		}
-		select {
-		case in.arrived <- struct{}{}:
-		default:
-		}
+		parallel.Wake(in.arrived)
 	}
 }
 

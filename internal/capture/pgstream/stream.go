@@ -21,6 +21,7 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/capture"
 )
 
@@ -126,10 +127,7 @@ func (s *Stream) Confirm(position capture.LSN) { s.confirmed.Store(uint64(positi
 
 // Ask makes the server report its position.
 func (s *Stream) Ask() {
-	select {
-	case s.urgent <- struct{}{}:
-	default:
-	}
+	parallel.Wake(s.urgent)
 }
 
 func (s *Stream) receive(ctx context.Context) error {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -292,24 +294,12 @@ const reportEvery = 5 * time.Second
 
 // report logs a message now and then, until stop is called.
 func (f *Filler) report(message string, args ...any) (stop func()) {
-	done := make(chan struct{})
-	ended := make(chan struct{})
 	began := time.Now()
-	go func() {
-		defer close(ended)
-		for pause := time.Second; ; pause = reportEvery {
-			select {
-			case <-done:
-				return
-			case <-time.After(pause):
-				f.Log.Info(message, append(slices.Clip(args), "seconds", int(time.Since(began).Seconds()))...)
-			}
+	return parallel.Start(context.Background(), func(ctx context.Context) {
+		for pause := time.Second; retry.Sleep(ctx, pause) == nil; pause = reportEvery {
+			f.Log.Info(message, append(slices.Clip(args), "seconds", int(time.Since(began).Seconds()))...)
 		}
-	}()
-	return func() {
-		close(done)
-		<-ended
-	}
+	})
 }
 
 func (f *Filler) reportStep(steps []*ivm.Step, i int) (stop func()) {

@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/pace"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
@@ -46,12 +46,9 @@ const cleanUpMax = 5 * time.Second
 // Run does the work. Afterwards the database keeps the views of the plan, beside those that it has
 // kept before. If it fails, the views are as they were.
 func (j *Job) Run(ctx context.Context) error {
-	beating, stop := context.WithCancel(ctx)
-	var beater sync.WaitGroup
-	beater.Go(func() { j.beat(beating) })
+	stop := parallel.Start(ctx, j.beat)
 	err := j.onConnection(ctx)
 	stop()
-	beater.Wait()
 	if ctx.Err() != nil {
 		var cancel func()
 		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), cleanUpMax)

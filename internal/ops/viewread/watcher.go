@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/parallel"
 )
 
 // How often the watcher asks the database.
@@ -45,10 +47,7 @@ func (w *watcher) join(hurry bool) (leave func()) {
 	defer w.mu.Unlock()
 	w.members++
 	if w.members == 1 || hurry && time.Now().After(w.hurry) {
-		select {
-		case w.nudge <- struct{}{}:
-		default:
-		}
+		parallel.Wake(w.nudge)
 	}
 	if hurry {
 		w.hurry = time.Now().Add(hurryFor)

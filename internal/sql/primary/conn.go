@@ -3,6 +3,8 @@ package primary
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/parallel"
 )
 
 // Lifetime is the age after which a pool no longer uses a connection. It limits the harm of a change
@@ -43,10 +45,7 @@ func (c *Conn) Identify(s Server) {
 	}
 	w.returns.connected(s)
 	if s.Primary && s.ID != w.current && !w.returns.frequent() {
-		select {
-		case w.wake <- struct{}{}:
-		default:
-		}
+		parallel.Wake(w.wake)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -27,7 +28,7 @@ func (f *follower) openApplier(ctx context.Context, w *writer) (tables.Applier, 
 		o.Logger = slog.New(warnings{o.Logger.Handler()})
 	}
 	o.Hooks.Applied = func(p waltz.Partition, transactions int, mark waltz.ID, took time.Duration) {
-		notify(f.batches)
+		parallel.Wake(f.batches)
 		if hook := f.Applier.Hooks.Applied; hook != nil {
 			hook(p, transactions, mark, took)
 		}

@@ -81,13 +81,6 @@ func (f *follower) open(ctx context.Context) error {
 	return nil
 }
 
-func notify(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // obstacles returns a function that says why the version can't continue with a manifest, or returns "".
 func (f *follower) obstacles() func(*capture.Manifest) string {
 	v := f.version

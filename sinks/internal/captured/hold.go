@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -66,11 +67,10 @@ const holdFor = 30 * time.Second
 type Hold struct {
 	Version int // that readers see
 
-	store   *Store
-	holder  string
-	limit   capture.LSN
-	stop    context.CancelFunc
-	renewer chan struct{} // is closed when the renewals have ended
+	store  *Store
+	holder string
+	limit  capture.LSN
+	stop   func() // ends the renewals, and waits for that
 }
 
 // Hold makes the sink stand still. When it returns, no batch is running. The hold is renewed until ctx ends, or
@@ -83,7 +83,7 @@ func (s *Store) Hold(ctx context.Context) (*Hold, error) {
 	if err := st.following(); err != nil {
 		return nil, err
 	}
-	h := &Hold{Version: st.shown().Version, store: s, holder: rand.Text(), renewer: make(chan struct{})}
+	h := &Hold{Version: st.shown().Version, store: s, holder: rand.Text()}
 	statement := fmt.Sprintf("UPDATE %s SET holder = ?, hold_lsn = 0, hold_answer = 0, hold_until = %s + %d WHERE version = ? AND hold_until <= %[2]s",
 		s.positions, s.dialect.Now(), holdFor.Milliseconds())
 	got, err := s.exec(ctx, s.pool(), statement, h.holder, h.Version)
@@ -93,8 +93,7 @@ func (s *Store) Hold(ctx context.Context) (*Hold, error) {
 	if !got {
 		return nil, ErrHeld
 	}
-	ctx, h.stop = context.WithCancel(ctx)
-	go h.renew(ctx)
+	h.stop = parallel.Start(ctx, h.renew)
 	return h, nil
 }
 
@@ -118,7 +117,6 @@ func (s *state) following() error {
 
 // renew extends the hold until ctx ends. If that fails, the hold expires, and [Hold.Check] notices the effect.
 func (h *Hold) renew(ctx context.Context) {
-	defer close(h.renewer)
 	for retry.Sleep(ctx, holdFor/6) == nil {
 		_, _ = h.update(ctx, fmt.Sprintf("hold_until = %s + %d", h.store.dialect.Now(), holdFor.Milliseconds()))
 	}
@@ -185,7 +183,6 @@ func (h *Hold) Check(ctx context.Context, tx sqltable.Handle) error {
 // Release lets the sink continue, even if ctx has ended. It may be called again.
 func (h *Hold) Release(ctx context.Context) error {
 	h.stop()
-	<-h.renewer
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), holdFor)
 	defer cancel()
 	_, err := h.update(ctx, "hold_until = 0")

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"log/slog"
 	"time"
+
+	"github.com/waltz-log/waltz/internal/base/parallel"
 )
 
 // report is what a running sink tells the commands. It is stored as JSON.
@@ -35,7 +37,7 @@ func (r *Runner) tell(state State, detail string) {
 	if !r.Monitor.set(report{State: state, Detail: detail}) {
 		return
 	}
-	notify(r.news)
+	parallel.Wake(r.news)
 	if detail == "" {
 		r.Logger.Info("sink is " + string(state))
 	} else {
@@ -50,7 +52,7 @@ func (r *Runner) fail(problem error) {
 		stopped.CapturerProblem = cause.Error()
 	}
 	if r.Monitor.set(stopped) {
-		notify(r.news)
+		parallel.Wake(r.news)
 		r.Logger.Error("sink can't continue; readers keep the last consistent state", "problem", problem.Error())
 	}
 }

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
@@ -114,10 +114,7 @@ func (r *Runner) mistake(err error) error {
 // a problem ends the run, too.
 func (r *Runner) runUntil(ctx context.Context, done func(*position) bool) error {
 	r.done = done
-	reporting, stop := context.WithCancel(ctx)
-	var reporter sync.WaitGroup
-	reporter.Go(func() { r.keepReporting(reporting) })
-	defer reporter.Wait()
+	stop := parallel.Start(ctx, r.keepReporting)
 	defer stop()
 	pauses := retry.Backoff{Min: waitMin, Max: waitMax}
 	for {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 )
@@ -72,7 +73,7 @@ func (w *writer) source(log string, t table, kinds, leftOut []*kind) {
 	}
 	w.comment("  ", "Transactions of other kinds are left out. If the log gets a new kind, add it here.")
 	if len(leftOut) > 0 {
-		names := xslices.Map(leftOut[:min(len(leftOut), kindsMax)], (*kind).String)
+		names := convert.Slice(leftOut[:min(len(leftOut), kindsMax)], (*kind).String)
 		w.comment("  ", "These kinds are left out because they are rare or not JSON: %s.", listed(names))
 	}
 	w.line("  kinds:")
@@ -157,7 +158,7 @@ func (w *writer) table(t table, kinds []*kind) {
 	w.line("views:")
 	w.line("  - table: %s", scalar(t.name))
 	if len(t.textKeys) > 0 { // MySQL needs a limit for them
-		w.line("    columns: { %s: text(255) }", strings.Join(xslices.Map(t.textKeys, scalar), ": text(255), "))
+		w.line("    columns: { %s: text(255) }", xslices.Join(t.textKeys, ": text(255), ", scalar))
 	}
 	first := t.rules[0]
 	if len(t.rules) == 1 {
@@ -166,7 +167,7 @@ func (w *writer) table(t table, kinds []*kind) {
 	}
 	ownKeys := slices.ContainsFunc(t.rules, func(r rule) bool { return !slices.Equal(r.key, first.key) })
 	if ownKeys {
-		names := xslices.Map(first.key, func(column [2]string) string { return scalar(column[0]) })
+		names := convert.Slice(first.key, func(column [2]string) string { return scalar(column[0]) })
 		w.line("    key: [%s]", strings.Join(names, ", "))
 	} else {
 		w.line("    key: %s", pairs(first.key))
@@ -181,7 +182,7 @@ func (w *writer) table(t table, kinds []*kind) {
 }
 
 func (w *writer) rule(indent string, r rule, kinds []*kind, key bool) {
-	names := xslices.Map(r.kinds, (*kind).scalar)
+	names := convert.Slice(r.kinds, (*kind).scalar)
 	switch {
 	case len(names) == len(kinds):
 	case len(names) == 1:

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -90,16 +91,13 @@ func (f Fetcher) Fetch(ctx context.Context, p waltz.Partition, ids []waltz.ID) (
 	}
 	w := f.waits
 	n := need{f.purpose, p}
-	reading, stop := context.WithCancel(ctx)
-	var watching sync.WaitGroup
-	watching.Go(func() {
+	stop := parallel.Start(ctx, func(reading context.Context) {
 		for retry.Sleep(reading, stalledAfter) == nil {
 			w.look(reading, n, ids[0])
 		}
 	})
 	all, err := w.log.Fetch(ctx, p, ids)
 	stop()
-	watching.Wait()
 	if err == nil {
 		w.end(n, ids[0])
 	} else if errors.Is(err, waltz.ErrTrimmed) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/txcontext"
 )
 
@@ -29,12 +30,7 @@ func newState() *state { return &state{ready: make(chan struct{}), changed: make
 func (s *state) setReady() { s.readyOnce.Do(func() { close(s.ready) }) }
 
 func (s *state) isReady() bool {
-	select {
-	case <-s.ready:
-		return true
-	default:
-		return false
-	}
+	return parallel.Closed(s.ready)
 }
 
 // work says what the keeper is doing.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -19,7 +20,7 @@ var errArchive = errors.New("only the log's archive has the transaction")
 // readOld calls read, which needs transactions from first on. While requests wait for the start, the
 // error is errArchive if the archive fails or takes too long.
 func (p *partition) readOld(ctx context.Context, first waltz.ID, read func(context.Context) error) error {
-	if closed(p.started) || first >= p.localStart {
+	if parallel.Closed(p.started) || first >= p.localStart {
 		return read(ctx)
 	}
 	limited, cancel := context.WithDeadline(ctx, p.archiveUntil)
@@ -52,14 +53,5 @@ func (p *partition) startLate(ctx context.Context, l *lane, end waltz.ID) error 
 			return err
 		}
 		awaitChange(ctx, unchanged, p.Lease)
-	}
-}
-
-func closed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
 	}
 }

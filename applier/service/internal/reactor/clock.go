@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/timeline"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
@@ -90,7 +91,7 @@ func (c *clock) observe(b *waltz.Batch) {
 		}
 	}
 	if c.through < c.awaited && c.awaited <= b.HighWaterMark || c.timeline.Unrecorded() && !c.unrecorded {
-		signal(c.wake)
+		parallel.Wake(c.wake)
 	}
 	c.unrecorded = c.timeline.Unrecorded()
 	c.through = b.HighWaterMark
@@ -281,7 +282,7 @@ func (c *clock) noteWaiting(waiting bool) {
 		return
 	}
 	c.timers.Add(1)
-	signal(c.wake)
+	parallel.Wake(c.wake)
 }
 
 // Due returns when the task was due: the time of its cause plus the delay. A time that is known to

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
@@ -20,7 +21,7 @@ func (a *Attempt) noteFailure(err error) {
 	}
 	a.l.failureStored.Store(now)
 	a.store(&reaction.Failure{At: time.Now(), Attempts: a.Number, Error: err.Error()})
-	signal(a.l.r.tidy)
+	parallel.Wake(a.l.r.tidy)
 }
 
 // tidyFailures deletes the errors of tasks that have ended, until ctx ends. The instance that has
@@ -34,7 +35,7 @@ func (r *Reactor) tidyFailures(ctx context.Context) {
 		}
 		began := time.Now()
 		if r.deleteEnded(ctx) {
-			signal(r.tidy)
+			parallel.Wake(r.tidy)
 		}
 		if retry.Sleep(ctx, max(r.Lease, 20*time.Since(began))) != nil {
 			return

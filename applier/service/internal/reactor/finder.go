@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -50,7 +51,7 @@ func newFinder(r *Reactor, s *shared) *finder {
 func (f *finder) noteChange(p waltz.Partition, id waltz.ID) {
 	f.changes[p].Store(int64(id))
 	if !f.changed.Swap(true) {
-		signal(f.wake)
+		parallel.Wake(f.wake)
 	}
 }
 

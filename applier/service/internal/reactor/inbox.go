@@ -3,6 +3,7 @@ package reactor
 import (
 	"sync"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -69,7 +70,7 @@ func (in *inbox) offer(b *waltz.Batch, causes reaction.Causes) {
 	}
 	if in.through = b.HighWaterMark; added || in.through-in.woken >= checkpointEvery {
 		in.woken = in.through
-		signal(in.wake)
+		parallel.Wake(in.wake)
 	}
 }
 
@@ -98,7 +99,7 @@ func (in *inbox) tell(change func(*news)) {
 	in.mu.Lock()
 	change(&in.news)
 	in.mu.Unlock()
-	signal(in.wake)
+	parallel.Wake(in.wake)
 }
 
 // end returns the last transaction that the feed has brought.

@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -177,7 +178,7 @@ func (l *lane) adopt(c reaction.Claim) {
 	default:
 		l.heard = l.asked
 		l.beginTrial()
-		signal(l.r.tidy) // the last owner may have left errors
+		parallel.Wake(l.r.tidy) // the last owner may have left errors
 	}
 	l.asked = time.Time{}
 	settled := l.settledBy(&c)

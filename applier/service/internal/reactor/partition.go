@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
@@ -72,7 +73,7 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 	close(p.begun)
 	for _, f := range p.finders {
 		f.changed.Store(true)
-		signal(f.wake)
+		parallel.Wake(f.wake)
 	}
 	var lanes sync.WaitGroup
 	following, stop := context.WithCancel(cut) // a lane that is ending must still learn of claims
@@ -110,12 +111,12 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 func (p *partition) probed() {
 	wake(p.lanes)
 	for _, f := range p.finders {
-		signal(f.wake)
+		parallel.Wake(f.wake)
 	}
 }
 
 // hasBegun reports whether the view has caught up, and the log has the beginning of each lane.
-func (p *partition) hasBegun() bool { return closed(p.begun) }
+func (p *partition) hasBegun() bool { return parallel.Closed(p.begun) }
 
 // begin prepares the lanes, and returns up to where they know the log. If the host refuses the first
 // claim of a reaction, begin tries again later, with the same position.
@@ -186,7 +187,7 @@ func (p *partition) start(ctx context.Context, end waltz.ID) error {
 	if err != nil {
 		return err
 	}
-	if !closed(p.started) {
+	if !parallel.Closed(p.started) {
 		p.localStart = bounds.LocalStart
 		p.archiveUntil = time.Now().Add(archiveWait)
 	}
@@ -268,7 +269,7 @@ func (p *partition) firstClaim(ctx context.Context, l *lane) (reaction.Claim, er
 
 func wake(lanes []*lane) {
 	for _, l := range lanes {
-		signal(l.inbox.wake)
+		parallel.Wake(l.inbox.wake)
 	}
 }
 
@@ -354,7 +355,7 @@ func (p *partition) deliver(c *waltz.Committed) {
 	}
 	switch l := p.lanes[i]; {
 	case r.Step == reaction.SetAside:
-		signal(p.recount)
+		parallel.Wake(p.recount)
 		if r.ByOperator {
 			l.inbox.requested(request{id: c.ID, deadLettered: true})
 		}

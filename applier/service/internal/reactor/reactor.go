@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier/service/internal/calendar"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
@@ -159,10 +160,8 @@ func New(ctx context.Context, o Options) *Reactor {
 // Started waits until the log has the beginning of each reaction in a partition. What is committed from then on gets its reactions.
 func (r *Reactor) Started(ctx context.Context, p waltz.Partition, ended <-chan struct{}) error {
 	started := r.byNumber[p].started
-	select {
-	case <-started:
+	if parallel.Closed(started) {
 		return nil
-	default:
 	}
 	select {
 	case <-started:
@@ -247,11 +246,4 @@ func (t *throttle) due() bool {
 	last := t.last.Load()
 	recent := now >= last && now-last < int64(stepMax/time.Second)
 	return !recent && t.last.CompareAndSwap(last, now)
-}
-
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

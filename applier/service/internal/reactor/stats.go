@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
@@ -61,7 +62,7 @@ func (r *Reactor) countAside(ctx context.Context) {
 		}
 		for _, s := range r.all {
 			if s.aside.Store(counts[s.Name]); counts[s.Name] > 0 {
-				signal(r.recount)
+				parallel.Wake(r.recount)
 			}
 		}
 		if retry.Sleep(ctx, max(r.Lease/4, 20*took)) != nil {

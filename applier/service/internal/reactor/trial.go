@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -114,7 +115,7 @@ func (l *lane) name(t *task) {
 	if t != nil {
 		c.Task = t.cause.ID
 	}
-	signal(l.inbox.wake)
+	parallel.Wake(l.inbox.wake)
 }
 
 // trialStarted is called for each attempt. It returns an error if the task must be dead-lettered

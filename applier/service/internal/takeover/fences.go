@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
@@ -174,8 +175,5 @@ func (f *Fences) extend(p *partition, h *fence.History) {
 }
 
 func (f *Fences) notify() {
-	select {
-	case f.changed <- struct{}{}:
-	default:
-	}
+	parallel.Wake(f.changed)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -47,8 +48,5 @@ func (f *Fences) adopt(p *partition, r *horizon.Record) {
 		return
 	}
 	p.horizon.Store(r)
-	select {
-	case f.moved <- struct{}{}:
-	default:
-	}
+	parallel.Wake(f.moved)
 }

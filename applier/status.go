@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -94,7 +94,7 @@ func (s PartitionStatus) Lag(now time.Time) Lag {
 // Status returns the status of the view's partitions, in order. With Options.Partitions, the index
 // of one need not be its number.
 func (a *Applier[Tx, S]) Status() []PartitionStatus {
-	return convert.Slice(a.partitions, (*partition[Tx, S]).snapshotStatus)
+	return xslices.Map(a.partitions, (*partition[Tx, S]).snapshotStatus)
 }
 
 // Lag returns how far a partition is behind the log, as far as this instance knows.

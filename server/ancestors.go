@@ -3,7 +3,7 @@ package server
 import (
 	"context"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/proto/clientpb"
 )
 
@@ -14,7 +14,7 @@ func (s *service) Ancestors(ctx context.Context, r *clientpb.AncestorsRequest) (
 		all, err := s.cluster.ancestors(ctx)
 		for _, a := range all {
 			sent := &clientpb.Ancestor{ClusterKey: a.Key, RestoredAtUs: a.RestoredAt.UnixMicro(), Backup: a.Backup}
-			sent.Cuts = convert.Integers[int64](a.Cuts)
+			sent.Cuts = xslices.Integers[int64](a.Cuts)
 			answer.Ancestors = append(answer.Ancestors, sent)
 		}
 		return err

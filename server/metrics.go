@@ -5,7 +5,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/gauges"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/server/internal/partition"
 	"github.com/waltz-log/waltz/server/internal/retention"
@@ -49,14 +50,14 @@ func catalogue() []metric {
 	const counter, gauge = prometheus.CounterValue, prometheus.GaugeValue
 	return []metric{
 		perPartition("high_water_mark", "ID of the last committed transaction.", gauge, func(p *PartitionStats) float64 { return float64(p.HighWaterMark) }),
-		perPartition("open", "1 if the partition has a store session, 0 if not.", gauge, func(p *PartitionStats) float64 { return convert.OneIf(p.Open) }),
-		perPartition("damaged", "1 if the partition stays closed, since the storages that could open it are damaged, 0 if not.", gauge, func(p *PartitionStats) float64 { return convert.OneIf(p.Damaged) }),
-		perPartition("stalled", "1 if the partition refuses appends, since its storages are full, 0 if not.", gauge, func(p *PartitionStats) float64 { return convert.OneIf(p.Stalled) }),
+		perPartition("open", "1 if the partition has a store session, 0 if not.", gauge, func(p *PartitionStats) float64 { return gauges.OneIf(p.Open) }),
+		perPartition("damaged", "1 if the partition stays closed, since the storages that could open it are damaged, 0 if not.", gauge, func(p *PartitionStats) float64 { return gauges.OneIf(p.Damaged) }),
+		perPartition("stalled", "1 if the partition refuses appends, since its storages are full, 0 if not.", gauge, func(p *PartitionStats) float64 { return gauges.OneIf(p.Stalled) }),
 		perPartition("session", "ID of the open store session.", gauge, func(p *PartitionStats) float64 { return float64(p.Session) }),
 		perPartition("replicas_counting", "Replicas that take appends and count towards a majority.", gauge, func(p *PartitionStats) float64 { return float64(p.Replicas.Counting) }),
 		perPartition("replicas_catching_up", "Replicas that take appends and lack some that the others were sent.", gauge, func(p *PartitionStats) float64 { return float64(p.Replicas.CatchingUp) }),
 		perPartition("replicas_away", "Replicas that do not take part in the open store session.", gauge, func(p *PartitionStats) float64 { return float64(p.Replicas.Away) }),
-		perReplica("replica_counting", "1 if the storage's replica takes appends and counts towards a majority, 0 if it is away or catching up.", func(r *partition.Replica) (float64, bool) { return convert.OneIf(r.Counting), true }),
+		perReplica("replica_counting", "1 if the storage's replica takes appends and counts towards a majority, 0 if it is away or catching up.", func(r *partition.Replica) (float64, bool) { return gauges.OneIf(r.Counting), true }),
 		perReplica("replica_lag_transactions", "Committed transactions that the storage's replica has not answered; missing while the replica is away.", func(r *partition.Replica) (float64, bool) { return float64(r.Lag), !r.Away }),
 		perPartition("replica_copied_bytes", "Bytes copied to replicas that were behind, in the open store session.", gauge, func(p *PartitionStats) float64 { return float64(p.Replicas.CopiedBytes) }),
 		perPartition("in_flight_transactions", "Transactions sequenced and not committed yet.", gauge, func(p *PartitionStats) float64 { return float64(p.InFlight) }),
@@ -116,7 +117,7 @@ func trimWaiting(s *Stats) map[string]int {
 
 // Metrics lists all metrics that the Collector exports.
 func Metrics() []Metric {
-	all := convert.Slice(catalogue(), func(m metric) Metric { return m.Metric })
+	all := xslices.Map(catalogue(), func(m metric) Metric { return m.Metric })
 	return append(all, Metric{Name: latencyName, Help: latencyHelp, Labels: []string{"partition"}})
 }
 

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/metadata"
@@ -107,10 +107,10 @@ func (s *service) Retention(ctx context.Context, r *clientpb.RetentionRequest) (
 		Discard: setting.Discard,
 		Archive: setting.Archive,
 	}
-	answer.First = convert.Integers[int64](setting.First)
+	answer.First = xslices.Integers[int64](setting.First)
 	for _, e := range setting.Earlier {
 		sent := &clientpb.EarlierArchive{Address: e.Address, ClusterKey: e.ClusterKey}
-		sent.Cuts = convert.Integers[int64](e.Cuts)
+		sent.Cuts = xslices.Integers[int64](e.Cuts)
 		answer.Earlier = append(answer.Earlier, sent)
 	}
 	return answer, nil

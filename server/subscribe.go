@@ -6,8 +6,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/proto/clientpb"
 	"github.com/waltz-log/waltz/server/internal/budget"
@@ -67,7 +67,7 @@ func feedOptions(r *clientpb.SubscribeRequest) (feed.Options, error) {
 	case len(r.GetHeaders()) > headersMax:
 		return o, wire.Refuse(wire.Invalid, "%d headers, at most %d are allowed", len(r.GetHeaders()), headersMax)
 	}
-	o.Headers = convert.Integers[txn.Header](r.GetHeaders())
+	o.Headers = xslices.Integers[txn.Header](r.GetHeaders())
 	switch r.GetData() {
 	case clientpb.DataMode_DATA_MODE_ALL:
 		o.Mode = feed.All

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/storage/internal/journal"
@@ -68,10 +69,7 @@ func (s *Storage) enqueueLocked(r *replica, e journal.Entry, done func(session.A
 }
 
 func (s *Storage) wakeCommitterLocked() {
-	select {
-	case s.mu.wake <- struct{}{}:
-	default:
-	}
+	parallel.Wake(s.mu.wake)
 }
 
 // commitLoop writes the queue to the journal. Each group has everything that arrived while

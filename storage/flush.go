@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -21,10 +22,7 @@ import (
 )
 
 func (s *Storage) wakeFlusher() {
-	select {
-	case s.flushWake <- struct{}{}:
-	default:
-	}
+	parallel.Wake(s.flushWake)
 }
 
 func (s *Storage) requestCheckpoint() {

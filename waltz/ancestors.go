@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/proto/clientpb"
 )
 
@@ -38,7 +38,7 @@ func (c *Client) Ancestors(ctx context.Context) ([]Ancestor, error) {
 			return nil, fmt.Errorf("wrong answer from the server: an ancestor has %d partitions, but the log has %d", len(sent.GetCuts()), c.Partitions())
 		}
 		a := Ancestor{LogID: sent.GetClusterKey(), RestoredAt: time.UnixMicro(sent.GetRestoredAtUs()).UTC(), Backup: sent.GetBackup()}
-		a.Cuts = convert.Integers[ID](sent.GetCuts())
+		a.Cuts = xslices.Integers[ID](sent.GetCuts())
 		all = append(all, a)
 	}
 	return all, nil

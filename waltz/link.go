@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/proto/clientpb"
 	"github.com/waltz-log/waltz/waltz/internal/monitor"
 )
@@ -97,7 +97,7 @@ func (l *link) subscribe(ctx context.Context, o *SubscribeOptions, mark ID, stam
 		r.Data = clientpb.DataMode_DATA_MODE_NONE
 	case o.Headers != nil:
 		r.Data = clientpb.DataMode_DATA_MODE_FILTERED
-		r.Headers = convert.Integers[int32](slices.Compact(slices.Sorted(slices.Values(o.Headers))))
+		r.Headers = xslices.Integers[int32](slices.Compact(slices.Sorted(slices.Values(o.Headers))))
 	}
 	return l.openStream(ctx, clientpb.Waltz_Subscribe_FullMethodName, r)
 }

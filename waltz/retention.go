@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/proto/clientpb"
 )
 
@@ -53,14 +53,14 @@ func (c *Client) Retention(ctx context.Context) (Retention, error) {
 	if n := len(sent.GetFirst()); n != 0 && n != c.Partitions() {
 		return Retention{}, fmt.Errorf("wrong answer from the server: %d first transactions for %d partitions", n, c.Partitions())
 	}
-	r.First = convert.Integers[ID](sent.GetFirst())
+	r.First = xslices.Integers[ID](sent.GetFirst())
 	for _, e := range sent.GetEarlier() {
 		if len(e.GetCuts()) != c.Partitions() {
 			return Retention{}, fmt.Errorf("wrong answer from the server: an earlier archive has %d partitions, but the log has %d",
 				len(e.GetCuts()), c.Partitions())
 		}
 		earlier := EarlierArchive{Address: e.GetAddress(), LogID: e.GetClusterKey()}
-		earlier.Cuts = convert.Integers[ID](e.GetCuts())
+		earlier.Cuts = xslices.Integers[ID](e.GetCuts())
 		r.Earlier = append(r.Earlier, earlier)
 	}
 	return r, nil

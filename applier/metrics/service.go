@@ -5,7 +5,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/memory"
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/gauges"
 )
 
 // ForServices returns a collector for services: for their decisions, their reactions, their memory, and their tables as [New] has
@@ -61,7 +61,7 @@ var ofReactions = []struct {
 	{ofService("reaction_held", "1 if this instance does not run the reaction, because it is held or fenced.", "reaction"), prometheus.GaugeValue, held},
 }
 
-func held(s service.ReactionStats) float64 { return convert.OneIf(s.Held) }
+func held(s service.ReactionStats) float64 { return gauges.OneIf(s.Held) }
 
 // Describe implements prometheus.Collector.
 func (c *services) Describe(to chan<- *prometheus.Desc) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/atomicfile"
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/gauges"
 )
 
 // verification is the result of the last backup verify. The zero value means that there was none.
@@ -54,6 +54,6 @@ func verificationMetrics(file string, store backup.Store) prometheus.Collector {
 	return prometheus.CollectorFunc(func(to chan<- prometheus.Metric) {
 		v := lastVerification(file, store)
 		to <- prometheus.MustNewConstMetric(ended, prometheus.GaugeValue, float64(max(0, v.EndedAt.Unix())))
-		to <- prometheus.MustNewConstMetric(failed, prometheus.GaugeValue, convert.OneIf(v.Failed))
+		to <- prometheus.MustNewConstMetric(failed, prometheus.GaugeValue, gauges.OneIf(v.Failed))
 	})
 }

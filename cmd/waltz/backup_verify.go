@@ -13,7 +13,7 @@ import (
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/backup/retention"
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 type backupVerifyFlags struct {
@@ -77,7 +77,7 @@ type damagedObject struct {
 type damagedObjects []damagedObject
 
 func (all damagedObjects) String() string {
-	lines := convert.Slice(all, func(d damagedObject) string { return d.Object + " " + d.Problem })
+	lines := xslices.Map(all, func(d damagedObject) string { return d.Object + " " + d.Problem })
 	return cmp.Or(strings.Join(lines, "\n\t"), "none")
 }
 
@@ -135,7 +135,7 @@ func verifyBackup(ctx context.Context, cmd *invocation, store backup.Store) erro
 	r := backupReport{
 		Destination: store.String(), ClusterKey: s.ClusterKey, ClusterName: s.Name, Partitions: s.Partitions, Objects: found.Objects,
 		Packs: found.Packs, DependsOn: earlierBackup{found.Needs},
-		HighWaterMarks: convert.Slice(s.Ends, func(e backup.End) int64 { return int64(e.Last) }),
+		HighWaterMarks: xslices.Map(s.Ends, func(e backup.End) int64 { return int64(e.Last) }),
 		CompleteUntil:  completeUntil(s), Damage: damagedObjects{},
 	}
 	r.Transactions, r.Bytes = s.Size()

@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
@@ -63,7 +63,7 @@ func (flags *clusterUpdateFlags) run(ctx context.Context, cmd *invocation, _ []s
 
 // wantedPartitions returns the partitions that --partition names. If it returns none, the
 // command is for all partitions.
-func wantedPartitions(wanted []int32) []txn.Partition { return convert.Integers[txn.Partition](wanted) }
+func wantedPartitions(wanted []int32) []txn.Partition { return xslices.Integers[txn.Partition](wanted) }
 
 // updated is what update-metadata prints.
 type updated struct {

@@ -14,7 +14,7 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
 	"github.com/waltz-log/waltz/internal/backup/retention"
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
 
@@ -156,7 +156,7 @@ func (flags *devFlags) run(ctx context.Context, cmd *invocation, _ []string) (er
 // damaged returns the partitions that stay closed.
 func damaged(w *embedded.Waltz) []int {
 	if d := w.Damaged(); d != nil {
-		return convert.Integers[int](d.Partitions)
+		return xslices.Integers[int](d.Partitions)
 	}
 	return nil
 }

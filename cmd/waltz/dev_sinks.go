@@ -14,7 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/sinkfolder"
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/gateway/reports"
 	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
@@ -102,7 +102,7 @@ func (p *httpProcess) setSinks(all []*sinks.Sink) {
 	if p == nil {
 		return
 	}
-	served := convert.Slice(all, func(s *sinks.Sink) reports.Sink { return s })
+	served := xslices.Map(all, func(s *sinks.Sink) reports.Sink { return s })
 	p.reports.SetSinks(served)
 }
 

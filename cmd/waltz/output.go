@@ -15,7 +15,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/text/plural"
 )
 
@@ -65,7 +65,7 @@ func fieldText(v any) string {
 		}
 		return strings.Join(all, ", ")
 	case []damageRow:
-		lines := convert.Slice(v, damageRow.String)
+		lines := xslices.Map(v, damageRow.String)
 		return cmp.Or(strings.Join(lines, "\n\t"), "none")
 	}
 	return fmt.Sprint(v)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
@@ -200,7 +200,7 @@ func serveCluster(ctx context.Context, cmd *invocation, l net.Listener, id *secu
 func awaitReady(ctx context.Context, cmd *invocation, s *server.Server, r *serverReady) error {
 	err := s.Ready(ctx)
 	if d, ok := errors.AsType[*server.DamagedError](err); ok {
-		r.Damaged = convert.Integers[int](d.Partitions)
+		r.Damaged = xslices.Integers[int](d.Partitions)
 		err = nil
 	}
 	if ctx.Err() != nil {

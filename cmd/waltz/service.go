@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
@@ -56,7 +56,7 @@ func checkVersion(cmd *invocation, version int) error {
 }
 
 func relationNames(all []sqlcatalog.Relation) []string {
-	return convert.Slice(all, func(r sqlcatalog.Relation) string { return r.Name })
+	return xslices.Map(all, func(r sqlcatalog.Relation) string { return r.Name })
 }
 
 // jsonList returns a list that is [] in JSON, and not null.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 )
 
@@ -76,7 +76,7 @@ func replicaRowOf(r storageclient.ReplicaReport) replicaRow {
 }
 
 func printReplicas(cmd *invocation, who storageclient.Storage, all []storageclient.ReplicaReport) error {
-	list := replicaList{who.Name, who.ClusterKey, who.Full, who.Failed, convert.Slice(all, replicaRowOf)}
+	list := replicaList{who.Name, who.ClusterKey, who.Full, who.Failed, xslices.Map(all, replicaRowOf)}
 	if cmd.wantsJSON() {
 		return printObject(cmd, list)
 	}

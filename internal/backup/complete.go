@@ -5,9 +5,9 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
@@ -70,7 +70,7 @@ func (r *Reader) belowTime(ctx context.Context, t txn.Timestamp, early func(*Sta
 
 // Next returns the first IDs after a cut.
 func Next(cut []txn.ID) []txn.ID {
-	return convert.Slice(cut, func(last txn.ID) txn.ID { return last + 1 })
+	return xslices.Map(cut, func(last txn.ID) txn.ID { return last + 1 })
 }
 
 // window has the transactions that were committed while a recovery point was taken: those above

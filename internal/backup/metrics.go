@@ -3,7 +3,7 @@ package backup
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/gauges"
 )
 
 // Collectors returns the metrics of the backup.
@@ -40,6 +40,6 @@ func (m *Monitor) Collectors() []prometheus.Collector {
 		counter("waltz_backup_pruned_objects_total", "Small objects that this process has deleted.",
 			func(s Status) int64 { return s.Pruned }),
 		gauge("waltz_backup_needs_earlier", "1 while the beginning of the log is only in an earlier backup.",
-			func(s Status) float64 { return convert.OneIf(s.NeedsEarlier) }),
+			func(s Status) float64 { return gauges.OneIf(s.NeedsEarlier) }),
 	}
 }

@@ -5,9 +5,9 @@ import (
 	"math"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/metadata"
 )
 
@@ -84,7 +84,7 @@ type State struct {
 
 // Last returns the last ID of each partition.
 func (s *State) Last() []txn.ID {
-	return convert.Slice(s.Ends, func(e End) txn.ID { return e.Last })
+	return xslices.Map(s.Ends, func(e End) txn.ID { return e.Last })
 }
 
 // Complete returns the time up to which all partitions are complete. See [End].

@@ -44,10 +44,10 @@ func (g *gateway) serveAppend(c *call, arrays bool) error {
 	}
 	memory.Shrink(bodyWeight(cap(raw), len(b.transactions)))
 	if b.array && !arrays {
-		return invalid("this call takes one transaction: send an array to /v1/partitions/%d/transactions", c.partition)
+		return problem.Invalid("this call takes one transaction: send an array to /v1/partitions/%d/transactions", c.partition)
 	}
 	if err := g.names.Check(c.r.Context(), slices.Collect(maps.Keys(b.kinds))...); err != nil {
-		return invalid("kind: %v", err)
+		return problem.Invalid("kind: %v", err)
 	}
 
 	results := g.commit(c, b.transactions)

@@ -35,11 +35,11 @@ func (g *gateway) checkHeaders(c *call) (int64, error) {
 		return 0, problem.New(http.StatusUnsupportedMediaType, "unsupported-media-type", "send the body uncompressed, with the header Content-Type: application/json")
 	}
 	if h.Get("Idempotency-Key") != "" {
-		return 0, invalid("the header Idempotency-Key would have no effect: give the fields request_id and high_water_mark")
+		return 0, problem.Invalid("the header Idempotency-Key would have no effect: give the fields request_id and high_water_mark")
 	}
 	for _, condition := range []string{"If-Match", "If-None-Match", "If-Unmodified-Since"} {
 		if h.Get(condition) != "" {
-			return 0, invalid("the header %s would have no effect: give locks and the field high_water_mark", condition)
+			return 0, problem.Invalid("the header %s would have no effect: give locks and the field high_water_mark", condition)
 		}
 	}
 	switch size, most := c.r.ContentLength, g.bodyBytesMax(); {
@@ -59,7 +59,7 @@ func bodyTooLarge(most int64) error {
 // charge waits until an append holds weight.
 func (g *gateway) charge(c *call, memory *share.Hold, weight int64) error {
 	if !g.admit(c, memory, weight) {
-		return busy("the gateway has too many appends in memory: try again")
+		return problem.Busy("the gateway has too many appends in memory: try again")
 	}
 	return nil
 }
@@ -114,5 +114,5 @@ func (c *call) bodyProblem(err error, size int64) error {
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return problem.New(http.StatusRequestTimeout, "too-slow", "the body has not arrived within %v: send smaller requests", c.transferTimeout)
 	}
-	return invalid("the body is incomplete: %v", err)
+	return problem.Invalid("the body is incomplete: %v", err)
 }

@@ -41,16 +41,16 @@ func (c *call) parse(known []string, partitions int) (err error) {
 		}
 	}
 	if c.query, err = url.ParseQuery(c.r.URL.RawQuery); err != nil {
-		return invalid("the query is malformed: %v: percent-encode its values", err)
+		return problem.Invalid("the query is malformed: %v: percent-encode its values", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.query)) {
 		switch {
 		case len(known) == 0:
-			return invalid("unknown parameter %.60q: this call takes none", name)
+			return problem.Invalid("unknown parameter %.60q: this call takes none", name)
 		case !slices.Contains(known, name):
-			return invalid("unknown parameter %.60q%s", name, problem.Choices(name, known))
+			return problem.Invalid("unknown parameter %.60q%s", name, problem.Choices(name, known))
 		case len(c.query[name]) > 1 && !slices.Contains(listParameters, name):
-			return invalid("the parameter %s is given %d times: give it once", name, len(c.query[name]))
+			return problem.Invalid("the parameter %s is given %d times: give it once", name, len(c.query[name]))
 		}
 	}
 	return nil
@@ -75,7 +75,7 @@ func partitionNumber(text string, partitions int) (waltz.Partition, error) {
 		return 0, err
 	}
 	if p >= int64(partitions) {
-		return 0, notFound("there is no partition %d: the log has 0 to %d", p, partitions-1)
+		return 0, problem.NotFound("there is no partition %d: the log has 0 to %d", p, partitions-1)
 	}
 	return waltz.Partition(p), nil
 }
@@ -89,9 +89,9 @@ func wholeNumber(name, text string, least, most int64) (int64, error) {
 	case err == nil && n >= least && n <= most:
 		return n, nil
 	case most == maxID && n <= most:
-		return 0, invalid("%s %.60q: want a whole number, at least %d", name, text, least)
+		return 0, problem.Invalid("%s %.60q: want a whole number, at least %d", name, text, least)
 	}
-	return 0, invalid("%s %.60q: want a whole number from %d to %d", name, text, least, most)
+	return 0, problem.Invalid("%s %.60q: want a whole number from %d to %d", name, text, least, most)
 }
 
 // number returns a parameter that is a whole number.
@@ -108,7 +108,7 @@ func (c *call) oneOf(name string, words ...string) (string, error) {
 		return words[0], nil
 	}
 	if word := c.query.Get(name); !slices.Contains(words, word) {
-		return "", invalid("%s %.60q: want one of %s", name, word, strings.Join(words, ", "))
+		return "", problem.Invalid("%s %.60q: want one of %s", name, word, strings.Join(words, ", "))
 	}
 	return c.query.Get(name), nil
 }

@@ -75,14 +75,14 @@ func decodeBody(raw []byte, limits waltz.Limits, own KindNames) (*body, error) {
 	}
 	p, is := errors.AsType[*problem.Problem](err)
 	if !is {
-		return nil, invalid("the body is not JSON: %s", strings.TrimPrefix(err.Error(), "jsontext: "))
+		return nil, problem.Invalid("the body is not JSON: %s", strings.TrimPrefix(err.Error(), "jsontext: "))
 	}
 	return nil, p
 }
 
 func (b *body) all() error {
 	if len(bytes.TrimSpace(b.raw)) == 0 {
-		return invalid(`the body is empty: want a transaction such as {"kind":"booked","data":{}}, or an array of them`)
+		return problem.Invalid(`the body is empty: want a transaction such as {"kind":"booked","data":{}}, or an array of them`)
 	}
 	read := b.transaction
 	if b.array = b.d.PeekKind() == '['; b.array {
@@ -93,7 +93,7 @@ func (b *body) all() error {
 	}
 	end := b.d.InputOffset()
 	if _, err := b.d.ReadToken(); !errors.Is(err, io.EOF) {
-		return invalid("the body goes on after byte %d: send several transactions as an array", end)
+		return problem.Invalid("the body goes on after byte %d: send several transactions as an array", end)
 	}
 	return nil
 }
@@ -112,7 +112,7 @@ func (b *body) many() error {
 		return nil
 	})
 	if err == nil && len(b.transactions) == 0 {
-		return invalid("the array is empty: want at least one transaction")
+		return problem.Invalid("the array is empty: want at least one transaction")
 	}
 	return err
 }
@@ -148,7 +148,7 @@ func (b *body) unwanted(want string) error {
 	if err != nil {
 		return err
 	}
-	return invalid("want %s, not %.60s", want, v)
+	return problem.Invalid("want %s, not %.60s", want, v)
 }
 
 // text reads a string. The result is valid for as long as the body.
@@ -198,11 +198,11 @@ func (b *body) transaction() error {
 		}
 		i := slices.IndexFunc(fieldNames, func(known string) bool { return known == string(name) })
 		if i < 0 {
-			return invalid("unknown field %.60q%s", name, problem.Choices(string(name), fieldNames))
+			return problem.Invalid("unknown field %.60q%s", name, problem.Choices(string(name), fieldNames))
 		}
 		f := field(i)
 		if seen.has(f) {
-			return invalid("the field %s is given twice", name)
+			return problem.Invalid("the field %s is given twice", name)
 		}
 		if seen |= 1 << f; f != fieldData && b.d.PeekKind() == 'n' { // null is the same as no field
 			return b.d.SkipValue()
@@ -263,19 +263,19 @@ func (b *body) check(tx *waltz.Transaction, given fields) error {
 	const remedy = "give the ID of the last transaction that you knew when you decided, or -1 for none"
 	switch {
 	case given.several(1<<fieldKind | 1<<fieldHeader):
-		return invalid("give either kind or header")
+		return problem.Invalid("give either kind or header")
 	case given.several(1<<fieldData | 1<<fieldDataText | 1<<fieldDataBase64):
-		return invalid("give only one of data, data_text and data_base64")
+		return problem.Invalid("give only one of data, data_text and data_base64")
 	case b.limits.DataBytesMax > 0 && int64(len(tx.Data)) > b.limits.DataBytesMax:
 		return tooLarge("the data has %d bytes, and the log takes %d", len(tx.Data), b.limits.DataBytesMax)
 	case given.has(fieldMark):
 		return nil
 	case len(tx.Locks) > 0:
-		return invalid("locks need high_water_mark: %s", remedy)
+		return problem.Invalid("locks need high_water_mark: %s", remedy)
 	case tx.Key != "":
-		return invalid("key is a lock, and needs high_water_mark: %s", remedy)
+		return problem.Invalid("key is a lock, and needs high_water_mark: %s", remedy)
 	case tx.Request != "":
-		return invalid("request_id needs high_water_mark, above which a repeat is looked for: give a recent one of the partition, and the same in each repeat")
+		return problem.Invalid("request_id needs high_water_mark, above which a repeat is looked for: give a recent one of the partition, and the same in each repeat")
 	}
 	return nil
 }
@@ -283,7 +283,7 @@ func (b *body) check(tx *waltz.Transaction, given fields) error {
 func (b *body) shortText(least, most int) (string, error) {
 	text, err := b.text()
 	if err == nil && (len(text) < least || len(text) > most) {
-		return "", invalid("it has %d bytes, want %d to %d", len(text), least, most)
+		return "", problem.Invalid("it has %d bytes, want %d to %d", len(text), least, most)
 	}
 	return string(text), err
 }
@@ -295,14 +295,14 @@ func (b *body) base64() ([]byte, error) {
 	}
 	data, err := base64.StdEncoding.AppendDecode(nil, text)
 	if err != nil {
-		return nil, invalid("%v: want the standard alphabet, with padding", err)
+		return nil, problem.Invalid("%v: want the standard alphabet, with padding", err)
 	}
 	return data, nil
 }
 
 func (b *body) readKind() (waltz.Header, error) {
 	if b.d.PeekKind() == '0' {
-		return 0, invalid("want a name: a number goes into the field header")
+		return 0, problem.Invalid("want a name: a number goes into the field header")
 	}
 	name, err := b.text()
 	if err != nil {
@@ -314,7 +314,7 @@ func (b *body) readKind() (waltz.Header, error) {
 	h, known := b.kinds[string(name)]
 	if !known {
 		if err := txn.CheckKind(string(name)); err != nil {
-			return 0, invalid("%v", err)
+			return 0, problem.Invalid("%v", err)
 		}
 		h = txn.HeaderOf(string(name))
 		b.kinds[string(name)] = h
@@ -352,7 +352,7 @@ func (b *body) lock() (waltz.LockID, error) {
 		}
 		id, err := notation.Lock(string(text))
 		if err != nil {
-			return id, invalid("%v", err)
+			return id, problem.Invalid("%v", err)
 		}
 		return id, nil
 	}
@@ -381,7 +381,7 @@ func (b *body) lockObject() (id waltz.LockID, err error) {
 			id.ID, err = b.lockNumber()
 			ids++
 		default:
-			return invalid("a lock has the unknown field %.60q: want %s", member, lockObjects)
+			return problem.Invalid("a lock has the unknown field %.60q: want %s", member, lockObjects)
 		}
 		if err != nil {
 			return at(err, "%s: ", member)
@@ -389,7 +389,7 @@ func (b *body) lockObject() (id waltz.LockID, err error) {
 		return nil
 	})
 	if err == nil && (names != 1 || ids != 1 || id.Name == "") {
-		return id, invalid("want a lock as %s", lockObjects)
+		return id, problem.Invalid("want a lock as %s", lockObjects)
 	}
 	return id, err
 }
@@ -405,7 +405,7 @@ func (b *body) lockNumber() (uint64, error) {
 	}
 	n, err := notation.LockNumber(string(text))
 	if err != nil {
-		return 0, invalid("%v", err)
+		return 0, problem.Invalid("%v", err)
 	}
 	return n, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -72,7 +73,7 @@ func (g *gateway) kinds(c *call) error {
 
 func (g *gateway) partitionOf(c *call) error {
 	if !c.query.Has("key") {
-		return invalid("the parameter key is missing: write /v1/partition-of?key=account:42")
+		return problem.Invalid("the parameter key is missing: write /v1/partition-of?key=account:42")
 	}
 	return c.answer(map[string]waltz.Partition{"partition": g.client.PartitionFor(c.query.Get("key"))})
 }

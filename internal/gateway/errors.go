@@ -8,24 +8,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-func invalid(format string, args ...any) *problem.Problem {
-	return problem.New(http.StatusBadRequest, "invalid", format, args...)
-}
-
-func notFound(format string, args ...any) *problem.Problem {
-	return problem.New(http.StatusNotFound, "not-found", format, args...)
-}
-
 func tooLarge(format string, args ...any) *problem.Problem {
 	return problem.New(http.StatusRequestEntityTooLarge, "too-large", format, args...)
-}
-
-func busy(format string, args ...any) *problem.Problem {
-	return problem.New(http.StatusServiceUnavailable, "busy", format, args...)
-}
-
-func unavailable(format string, args ...any) *problem.Problem {
-	return problem.New(http.StatusServiceUnavailable, "unavailable", format, args...)
 }
 
 func diverged(cause any) *problem.Problem {
@@ -72,9 +56,9 @@ func problemOf(err error) *problem.Problem {
 	case errors.Is(err, waltz.ErrTooLarge), errors.Is(err, waltz.ErrTooManyLocks):
 		return tooLarge("%v", err)
 	case errors.Is(err, waltz.ErrInvalid):
-		return invalid("%v", err)
+		return problem.Invalid("%v", err)
 	case errors.Is(err, waltz.ErrOutOfRange):
-		return notFound("%v", err)
+		return problem.NotFound("%v", err)
 	case errors.Is(err, waltz.ErrDiverged):
 		return diverged(err)
 	case errors.Is(err, waltz.ErrTrimmed):
@@ -82,5 +66,5 @@ func problemOf(err error) *problem.Problem {
 	case errors.Is(err, waltz.ErrCorrupt):
 		return problem.New(http.StatusInternalServerError, "damaged", "%v: waltz cluster status says what to do", err)
 	}
-	return unavailable("%v: try again", err)
+	return problem.Unavailable("%v: try again", err)
 }

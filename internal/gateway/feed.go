@@ -237,7 +237,7 @@ func (f *feed) reportCutOff(partitions []waltz.Partition, why error) {
 		f.stream.Online()
 		return
 	}
-	f.offline = unavailable("the feed is cut off from the log, and continues when that is back: %v", why).With("partitions", partitions)
+	f.offline = problem.Unavailable("the feed is cut off from the log, and continues when that is back: %v", why).With("partitions", partitions)
 	f.stream.Offline(f.offline)
 }
 

@@ -7,7 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/gateway/tail"
 	"github.com/waltz-log/waltz/internal/rpc/policy"
 	"github.com/waltz-log/waltz/waltz"
@@ -28,9 +29,9 @@ func (g *gateway) followAll(c *call) error {
 		return err
 	}
 	if len(starts) > feedPartitionsMax {
-		return invalid("the feed would carry %d partitions: name at most %d with the parameter partition", len(starts), feedPartitionsMax)
+		return problem.Invalid("the feed would carry %d partitions: name at most %d with the parameter partition", len(starts), feedPartitionsMax)
 	}
-	needs := convert.Slice(starts, func(s start) policy.Need { return policy.Read.In(s.partition) })
+	needs := xslices.Map(starts, func(s start) policy.Need { return policy.Read.In(s.partition) })
 	if err := c.caller.Require(needs...); err != nil {
 		return err
 	}
@@ -64,7 +65,7 @@ func (c *call) starts(format *allPartitions) ([]start, error) {
 	}
 	for p := range after {
 		if !slices.Contains(partitions, p) {
-			return nil, invalid("after has a mark for partition %d, which you have not named or may not read", p)
+			return nil, problem.Invalid("after has a mark for partition %d, which you have not named or may not read", p)
 		}
 	}
 	starts := make([]start, len(partitions))
@@ -113,7 +114,7 @@ func (c *call) marks(count int) (map[waltz.Partition]waltz.ID, error) {
 	for _, text := range c.list("after") {
 		partition, id, found := strings.Cut(text, ":")
 		if !found {
-			return nil, invalid("after %.60q: want PARTITION:ID, as in 0:4711", text)
+			return nil, problem.Invalid("after %.60q: want PARTITION:ID, as in 0:4711", text)
 		}
 		p, err := partitionNumber(partition, count)
 		if err != nil {
@@ -124,7 +125,7 @@ func (c *call) marks(count int) (map[waltz.Partition]waltz.ID, error) {
 			return nil, err
 		}
 		if _, twice := marks[p]; twice {
-			return nil, invalid("after has two marks for partition %d: give one", p)
+			return nil, problem.Invalid("after has two marks for partition %d: give one", p)
 		}
 		marks[p] = waltz.ID(mark)
 	}
@@ -160,7 +161,7 @@ func (a *allPartitions) appendID(b []byte, sources []*source) []byte {
 
 // resume returns the starts in a cursor. If partitions are named, they must be those of the cursor.
 func (a *allPartitions) resume(cursor string, named []waltz.Partition) (starts []start, _ error) {
-	malformed := invalid("Last-Event-ID %.60q: want the whole id of an event of /v1/feed", cursor)
+	malformed := problem.Invalid("Last-Event-ID %.60q: want the whole id of an event of /v1/feed", cursor)
 	raw, err := base64.RawURLEncoding.DecodeString(cursor)
 	end := len(raw) - crc32.Size
 	if err != nil || end <= 1+crc32.Size || raw[0] != cursorVersion || binary.BigEndian.Uint32(raw[end:]) != crc32.ChecksumIEEE(raw[:end]) {
@@ -189,7 +190,7 @@ func (a *allPartitions) resume(cursor string, named []waltz.Partition) (starts [
 		starts = append(starts, start{&source{partition: waltz.Partition(partition), at: at}, fromPosition})
 	}
 	if named != nil && !slices.EqualFunc(starts, named, func(s start, p waltz.Partition) bool { return s.partition == p }) {
-		return nil, invalid("Last-Event-ID is from a feed of other partitions: name the same ones, or begin a new feed with the parameter after")
+		return nil, problem.Invalid("Last-Event-ID is from a feed of other partitions: name the same ones, or begin a new feed with the parameter after")
 	}
 	return starts, nil
 }

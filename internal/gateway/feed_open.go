@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/gateway/sse"
 	"github.com/waltz-log/waltz/internal/gateway/tail"
 	"github.com/waltz-log/waltz/waltz"
@@ -41,7 +42,7 @@ func (g *gateway) serveFeed(c *call, selection *selection, format feedFormat, st
 	place := g.feeds.Hold(c.caller.Key)
 	defer place.Release()
 	if !place.TryGrow(1) {
-		return busy("the gateway has %d feeds open, which is its limit: try again, use another gateway, or read in pages", g.o.FeedsMax)
+		return problem.Busy("the gateway has %d feeds open, which is its limit: try again, use another gateway, or read in pages", g.o.FeedsMax)
 	}
 
 	f := &feed{g: g, caller: c.caller.Key, selection: selection, format: format, wake: make(chan struct{}, 1)}
@@ -98,7 +99,7 @@ func (f *feed) locate(ctx context.Context, s *source, from origin) error {
 	memory := f.g.lookups.Hold(f.caller)
 	defer memory.Release()
 	if memory.Grow(ctx, 1) != nil {
-		return busy("the gateway is opening too many feeds: try again")
+		return problem.Busy("the gateway is opening too many feeds: try again")
 	}
 	stamp, err := tail.StampOf(ctx, f.g.client, s.partition, s.at.ID)
 	switch {
@@ -114,7 +115,7 @@ func (f *feed) locate(ctx context.Context, s *source, from origin) error {
 // lastEventID returns the id after which a feed resumes, or "".
 func (c *call) lastEventID() (string, error) {
 	if n := len(c.r.Header.Values("Last-Event-ID")); n > 1 {
-		return "", invalid("the header Last-Event-ID is given %d times: give it once", n)
+		return "", problem.Invalid("the header Last-Event-ID is given %d times: give it once", n)
 	}
 	return sse.LastEventID(c.r), nil
 }
@@ -146,7 +147,7 @@ func (g *gateway) follow(c *call) error {
 	case c.query.Has("from"):
 		s.at = tail.Position{ID: waltz.ID(from - 1), Stamp: waltz.Stamp(stamp)}
 	case c.query.Has("stamp"):
-		return invalid("stamp needs from: it is the stamp of the transaction before that one")
+		return problem.Invalid("stamp needs from: it is the stamp of the transaction before that one")
 	default:
 		s.origin = fromEnd
 	}
@@ -162,7 +163,7 @@ func parseEventID(text string) (tail.Position, error) {
 	id, idErr := strconv.ParseInt(idText, 10, 54)
 	stamp, stampErr := strconv.ParseInt(stampText, 10, 64)
 	if idErr != nil || stampErr != nil || id < int64(waltz.None) {
-		return tail.Position{}, invalid("Last-Event-ID %.60q: want the id of an event of this feed, which is ID-STAMP", text)
+		return tail.Position{}, problem.Invalid("Last-Event-ID %.60q: want the id of an event of this feed, which is ID-STAMP", text)
 	}
 	return tail.Position{ID: waltz.ID(id), Stamp: waltz.Stamp(stamp)}, nil
 }

@@ -127,7 +127,7 @@ func New(client *waltz.Client, o Options) http.Handler {
 		})
 	}
 	mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		notFound("there is no path %.100q: /v1/openapi.json lists all", r.URL.Path).Write(w)
+		problem.NotFound("there is no path %.100q: /v1/openapi.json lists all", r.URL.Path).Write(w)
 	})
 	return mux
 }

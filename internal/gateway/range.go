@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/ops/notation"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -51,12 +52,12 @@ func (s *scan) readRange() error {
 		return err
 	}
 	if to < from {
-		return invalid("from is %d and to is %d: from is the lowest ID and to the highest, also with order=desc", from, to)
+		return problem.Invalid("from is %d and to is %d: from is the lowest ID and to the highest, also with order=desc", from, to)
 	}
 	s.from, s.to = waltz.ID(from), waltz.ID(to)
 
 	if c.query.Get("since") == "0" {
-		return invalid("since=0 would mean now: leave it out to read from the beginning")
+		return problem.Invalid("since=0 would mean now: leave it out to read from the beginning")
 	}
 	now := time.Now()
 	if s.since, err = c.time("since", now); err != nil {
@@ -68,7 +69,7 @@ func (s *scan) readRange() error {
 	// A fixed time and a duration may cross while a caller polls. That is an empty range.
 	fixed := func(name string) bool { return strings.Contains(c.query.Get(name), "-") }
 	if s.since != nil && s.until != nil && s.until.Before(*s.since) && fixed("since") == fixed("until") {
-		return invalid("since is %s and until is %s: since is the earlier time, also with order=desc",
+		return problem.Invalid("since is %s and until is %s: since is the earlier time, also with order=desc",
 			s.since.UTC().Format(time.RFC3339Nano), s.until.UTC().Format(time.RFC3339Nano))
 	}
 	return nil
@@ -85,7 +86,7 @@ func (c *call) time(name string, now time.Time) (*time.Time, error) {
 	}
 	t, err := notation.Time(text, now)
 	if err != nil {
-		return nil, invalid("%s %v", name, err)
+		return nil, problem.Invalid("%s %v", name, err)
 	}
 	return &t, nil
 }
@@ -110,7 +111,7 @@ func (s *scan) applyCursor(cursor string) error {
 	rest, whole := strings.CutSuffix(rest, ".")
 	from, to, _ := strings.Cut(rest, ":")
 	if _, notNumber := strconv.ParseUint(to, 10, 63); err != nil || !fits || !whole || notNumber != nil {
-		return invalid("cursor %.60q: want the cursor of a page with the same partition and order, or none for the first page", cursor)
+		return problem.Invalid("cursor %.60q: want the cursor of a page with the same partition and order, or none for the first page", cursor)
 	}
 	s.setRange(from, to)
 	return nil

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/gateway/tail"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -43,7 +44,7 @@ func (g *gateway) withPage(c *call, fill func(context.Context, []byte) ([]byte, 
 	place := g.pages.Hold(c.caller.Key)
 	defer place.Release()
 	if !g.admit(c, place, 1) {
-		return busy("the gateway is sending %d other pages: try again", pagesMax)
+		return problem.Busy("the gateway is sending %d other pages: try again", pagesMax)
 	}
 	ctx, cancel := g.waiting(c)
 	defer cancel()

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/ops/notation"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -57,16 +58,16 @@ func (g *gateway) selection(c *call, internal string) (s *selection, err error) 
 	}
 	s.hideInternal = internal == hideInternal && s.headers == nil
 	if c.query.Has("key") && s.key == "" {
-		return nil, invalid("key is empty: give an idempotency key, or leave the parameter out")
+		return nil, problem.Invalid("key is empty: give an idempotency key, or leave the parameter out")
 	}
 	if c.query.Has("lock") {
 		text := c.query.Get("lock")
 		lock, err := notation.Lock(text)
 		if err != nil {
-			return nil, invalid("lock %v", err)
+			return nil, problem.Invalid("lock %v", err)
 		}
 		if looksLikeLocks(text) {
-			return nil, invalid(`lock %.100q: want one lock: send a request for each, or write NAME:"TEXT" if this is one`, text)
+			return nil, problem.Invalid(`lock %.100q: want one lock: send a request for each, or write NAME:"TEXT" if this is one`, text)
 		}
 		s.lock = &lock
 	}
@@ -98,7 +99,7 @@ func (s *selection) addKinds(ctx context.Context, values []string) error {
 		}
 	}
 	if count > kindsMax {
-		return invalid("%d kinds are asked for: want at most %d", count, kindsMax)
+		return problem.Invalid("%d kinds are asked for: want at most %d", count, kindsMax)
 	}
 	return nil
 }
@@ -106,7 +107,7 @@ func (s *selection) addKinds(ctx context.Context, values []string) error {
 func (s *selection) addKind(text string) error {
 	h, name, err := notation.Kind(text)
 	if err != nil {
-		return invalid("kind %v", err)
+		return problem.Invalid("kind %v", err)
 	}
 	if own, ok := s.own.headers[name]; ok {
 		h = own

@@ -6,9 +6,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/proto/storagepb"
@@ -27,7 +27,7 @@ func (s *adminService) ListReplicas(ctx context.Context, r *storagepb.ListReplic
 	if err != nil {
 		return nil, status(err)
 	}
-	only := convert.Integers[txn.Partition](r.GetPartitions())
+	only := xslices.Integers[txn.Partition](r.GetPartitions())
 	for _, p := range only {
 		if r.GetWithdraw() != 0 {
 			s.leaving.withdraw(p, r.GetWithdraw())
@@ -73,7 +73,7 @@ func replicaProto(d *storage.ReplicaReport) *storagepb.ReplicaReport {
 }
 
 func damages(all []*storage.DamagedError) []*storagepb.Damage {
-	return convert.Slice(all, func(d *storage.DamagedError) *storagepb.Damage { return damageOf(d).Proto() })
+	return xslices.Map(all, func(d *storage.DamagedError) *storagepb.Damage { return damageOf(d).Proto() })
 }
 
 // CreateReplica implements the gRPC service.

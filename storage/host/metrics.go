@@ -3,7 +3,7 @@ package host
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/gauges"
 	"github.com/waltz-log/waltz/storage"
 )
 
@@ -36,7 +36,7 @@ func Metrics() []Metric {
 		{"waltz_storage_journal_files_recycled_total", "Journal files that were used again.", counter, func(s *sample) float64 { return float64(s.Journal.FilesRecycled) }},
 		{"waltz_storage_journal_file_waits_total", "How often appends waited for a prepared journal file.", counter, func(s *sample) float64 { return float64(s.Journal.WaitsForFile) }},
 		{"waltz_storage_journal_state_bytes", "Size of the state of all replicas, with which each journal file begins. It grows with the number of replicas, and by 16 bytes for each session that a partition has had.", gauge, func(s *sample) float64 { return float64(s.Journal.StateBytes) }},
-		{"waltz_storage_journal_cached", "1 if the journal is written through the page cache, because the file system takes no direct writes. Appends take longer then.", gauge, func(s *sample) float64 { return convert.OneIf(s.Journal.Cached) }},
+		{"waltz_storage_journal_cached", "1 if the journal is written through the page cache, because the file system takes no direct writes. Appends take longer then.", gauge, func(s *sample) float64 { return gauges.OneIf(s.Journal.Cached) }},
 		{"waltz_storage_servers", "Servers that are connected to append. It is 0 for a storage that runs in its server's process.", gauge, func(s *sample) float64 { return float64(s.servers) }},
 		{"waltz_storage_appends_total", "Frames written to the journal, with those copied from other replicas.", counter, func(s *sample) float64 { return float64(s.Appends) }},
 		{"waltz_storage_append_waits_total", "Messages of servers that had to wait for room in the queue. If it keeps growing, the servers send more than the disk can write.", counter, func(s *sample) float64 { return float64(s.Waits) }},
@@ -53,10 +53,10 @@ func Metrics() []Metric {
 		{"waltz_storage_disk_size_bytes", "Size of the disk. 0 if the file system does not tell.", gauge, func(s *sample) float64 { return float64(s.disk.SizeBytes) }},
 		{"waltz_storage_disk_free_bytes", "Free space on the disk, with the reserve.", gauge, func(s *sample) float64 { return float64(s.disk.FreeBytes) }},
 		{"waltz_storage_disk_reserve_bytes", "Appends are refused when no more than this is free, so that the log can still be read and moved.", gauge, func(s *sample) float64 { return float64(s.disk.ReserveBytes) }},
-		{"waltz_storage_disk_low", "1 if the log has nine tenths of the space that it can get, or more. Enlarge the disk.", gauge, func(s *sample) float64 { return convert.OneIf(s.disk.Low) }},
+		{"waltz_storage_disk_low", "1 if the log has nine tenths of the space that it can get, or more. Enlarge the disk.", gauge, func(s *sample) float64 { return gauges.OneIf(s.disk.Low) }},
 		{"waltz_storage_log_bytes", "Size of the segments of all replicas.", gauge, func(s *sample) float64 { return float64(s.disk.LogBytes) }},
 		{"waltz_storage_trimmed_transactions", "Transactions below the local starts of all replicas. With a retention, it grows with the log.", gauge, func(s *sample) float64 { return float64(s.Trimmed) }},
-		{"waltz_storage_full", "1 while the disk is full, or only its reserve is left, and appends are refused.", gauge, func(s *sample) float64 { return convert.OneIf(s.Full) }},
+		{"waltz_storage_full", "1 while the disk is full, or only its reserve is left, and appends are refused.", gauge, func(s *sample) float64 { return gauges.OneIf(s.Full) }},
 	}
 }
 

@@ -6,13 +6,13 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 )
 
 // Check examines the set-up, and changes nothing.
 func (c *Conn) Check(ctx context.Context, needs []capture.Need) (*Report, error) {
-	names := convert.Slice(needs, func(need capture.Need) capture.TableName { return need.Table })
+	names := xslices.Map(needs, func(need capture.Need) capture.TableName { return need.Table })
 	state, err := c.Inspect(ctx, names)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
@@ -56,7 +55,7 @@ func (c *Conn) readPublication(ctx context.Context) (publication, error) {
 
 // tables returns the OIDs of the members' tables.
 func (p publication) tables() []uint32 {
-	return convert.Slice(p.Members, func(m member) uint32 { return m.Table })
+	return xslices.Map(p.Members, func(m member) uint32 { return m.Table })
 }
 
 // member returns the entry of a table, or the zero value.

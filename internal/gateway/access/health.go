@@ -44,7 +44,7 @@ func (h *health) serve(w http.ResponseWriter, r *http.Request) *problem.Problem 
 	}
 	if !h.isWell(r.Context()) {
 		w.Header().Set("Retry-After", "1")
-		return problem.New(http.StatusServiceUnavailable, "unavailable", "the gateway can't reach its log")
+		return problem.Unavailable("the gateway can't reach its log")
 	}
 	w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 	_, _ = io.WriteString(w, "ok\n") // it fails only if the caller has gone

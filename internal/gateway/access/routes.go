@@ -105,5 +105,5 @@ func wrongMethod(answer http.Header, allow string) *problem.Problem {
 }
 
 func noPath() *problem.Problem {
-	return problem.New(http.StatusNotFound, "not-found", "there is no such path: /v1/openapi.json lists those of the HTTP interface")
+	return problem.NotFound("there is no such path: /v1/openapi.json lists those of the HTTP interface")
 }

@@ -35,11 +35,11 @@ func (g *gate) issueTicket(w http.ResponseWriter, r *http.Request, c policy.Call
 	case r.Method != http.MethodPost:
 		return wrongMethod(w.Header(), "POST")
 	case g.tickets == nil:
-		return problem.New(http.StatusNotFound, "not-found", "this gateway gives no tickets: start it with --ticket-key")
+		return problem.NotFound("this gateway gives no tickets: start it with --ticket-key")
 	case r.URL.RawQuery != "":
-		return problem.New(http.StatusBadRequest, "invalid", "this call takes no parameters")
+		return problem.Invalid("this call takes no parameters")
 	case g.policy != nil && c.TokenHash() == nil:
-		return problem.New(http.StatusBadRequest, "invalid", "a ticket stands for a token: send one as Authorization: Bearer TOKEN")
+		return problem.Invalid("a ticket stands for a token: send one as Authorization: Bearer TOKEN")
 	}
 	if refusal := problem.UnusedBody(r, "a ticket has all roles of its token, and its lifetime is fixed: send none"); refusal != nil {
 		return refusal

@@ -62,7 +62,7 @@ func (read reader) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		p, is := errors.AsType[*problem.Problem](err)
 		if !is {
-			p = problem.New(http.StatusServiceUnavailable, "unavailable", "%v", err)
+			p = problem.Unavailable("%v", err)
 		}
 		p.Write(w)
 		return

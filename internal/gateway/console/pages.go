@@ -61,7 +61,7 @@ func servePages(mux *http.ServeMux) {
 }
 
 func noPath() *problem.Problem {
-	return problem.New(http.StatusNotFound, "not-found", "there is no such path: the console is at /, and /v1/openapi.json lists the paths of the HTTP interface")
+	return problem.NotFound("there is no such path: the console is at /, and /v1/openapi.json lists the paths of the HTTP interface")
 }
 
 // index returns the page. It names all modules, so that the browser need not find one after the other.

@@ -26,7 +26,7 @@ func (c *console) rows(ctx context.Context, r *http.Request) (any, error) {
 		return nil, err
 	}
 	if source.Sink == "" {
-		return nil, problem.New(http.StatusNotFound, "not-found", "only a sink file has reports")
+		return nil, problem.NotFound("only a sink file has reports")
 	}
 	sink, err := source.Load()
 	if err != nil {

@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"strconv"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/ops/health"
 )
@@ -16,7 +16,7 @@ type sourceJSON struct {
 }
 
 func (c *console) sources(context.Context, *http.Request) (any, error) {
-	return convert.Slice(c.Monitor.Sources(), func(s health.Source) sourceJSON { return sourceJSON{s.Kind(), s.Title()} }), nil
+	return xslices.Map(c.Monitor.Sources(), func(s health.Source) sourceJSON { return sourceJSON{s.Kind(), s.Title()} }), nil
 }
 
 // source returns the source that the path of a request names.
@@ -24,7 +24,7 @@ func (c *console) source(r *http.Request) (health.Source, error) {
 	all := c.Monitor.Sources()
 	i, err := strconv.Atoi(r.PathValue("source"))
 	if err != nil || i < 0 || i >= len(all) {
-		return health.Source{}, problem.New(http.StatusNotFound, "not-found", "the gateway has no such database or sink file")
+		return health.Source{}, problem.NotFound("the gateway has no such database or sink file")
 	}
 	return all[i], nil
 }

@@ -65,3 +65,23 @@ func (p *Problem) Write(w http.ResponseWriter) {
 	w.WriteHeader(p.Status)
 	_, _ = w.Write(append(body, '\n')) // it fails only if the caller has gone
 }
+
+// Invalid returns the problem for a mistake in the request.
+func Invalid(format string, args ...any) *Problem {
+	return New(http.StatusBadRequest, "invalid", format, args...)
+}
+
+// NotFound returns the problem for something that does not exist.
+func NotFound(format string, args ...any) *Problem {
+	return New(http.StatusNotFound, "not-found", format, args...)
+}
+
+// Busy returns the problem for a limit that is reached for now.
+func Busy(format string, args ...any) *Problem {
+	return New(http.StatusServiceUnavailable, "busy", format, args...)
+}
+
+// Unavailable returns the problem for a log or database that does not answer.
+func Unavailable(format string, args ...any) *Problem {
+	return New(http.StatusServiceUnavailable, "unavailable", format, args...)
+}

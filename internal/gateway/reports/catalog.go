@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/ops/viewread"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -138,7 +139,7 @@ func (c *catalog) find(ctx context.Context, name, view string) (*source, error) 
 	loading := c.selected.moreSinks && !c.loaded.Load() // read first, or the entries could be older
 	e, has := c.all()[name]
 	if !has && loading { // a follower that comes back after a restart must try again
-		return nil, unavailable("the gateway is still loading its sinks: try again")
+		return nil, problem.Unavailable("the gateway is still loading its sinks: try again")
 	}
 	if !has {
 		return nil, noReport(name, view)

@@ -9,22 +9,6 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/viewread"
 )
 
-func invalid(format string, args ...any) *problem.Problem {
-	return problem.New(http.StatusBadRequest, "invalid", format, args...)
-}
-
-func notFound(format string, args ...any) *problem.Problem {
-	return problem.New(http.StatusNotFound, "not-found", format, args...)
-}
-
-func busy(format string, args ...any) *problem.Problem {
-	return problem.New(http.StatusServiceUnavailable, "busy", format, args...)
-}
-
-func unavailable(format string, args ...any) *problem.Problem {
-	return problem.New(http.StatusServiceUnavailable, "unavailable", format, args...)
-}
-
 func behind(view viewread.Status, format string, args ...any) *problem.Problem {
 	return problem.New(http.StatusServiceUnavailable, "behind", format, args...).With("marks", view.Marks)
 }
@@ -36,7 +20,7 @@ func notForDecisions(cause error) *problem.Problem {
 // noReport is the same for a view that is missing and one that is not served. It suggests no name,
 // because the caller may lack the role for that.
 func noReport(source, view string) *problem.Problem {
-	return notFound("the gateway serves no report %.150q: %s lists those that you may read, and the gateway's flag --report adds one", source+"/"+view, Path)
+	return problem.NotFound("the gateway serves no report %.150q: %s lists those that you may read, and the gateway's flag --report adds one", source+"/"+view, Path)
 }
 
 func problemOf(err error) *problem.Problem {
@@ -57,7 +41,7 @@ func (s *source) explain(err error, view string) *problem.Problem {
 	case errors.Is(err, viewread.ErrNoView):
 		return noReport(name, view)
 	case errors.Is(err, viewread.ErrQuery), errors.Is(err, viewread.ErrCursor):
-		return invalid("%v", err)
+		return problem.Invalid("%v", err)
 	case errors.Is(err, viewread.ErrTooLarge):
 		return problem.New(http.StatusRequestEntityTooLarge, "too-large", "%v", err)
 	case errors.Is(err, viewread.ErrNoVersion) && s.from.Service:
@@ -73,11 +57,11 @@ func (s *source) explain(err error, view string) *problem.Problem {
 	case errors.Is(err, viewread.ErrBehind):
 		return problem.New(http.StatusServiceUnavailable, "behind", "%v", err)
 	case errors.Is(err, viewread.ErrClosed), errors.Is(err, context.Canceled):
-		return unavailable("the gateway has closed the database of %s: try again", name)
+		return problem.Unavailable("the gateway has closed the database of %s: try again", name)
 	}
 	s.warnings.Do(func() { s.log.Warn("a report can't be read", "name", name, "error", err) })
 	if errors.Is(err, viewread.ErrSlow) || errors.Is(err, context.DeadlineExceeded) {
-		return unavailable("the read of %s has taken too long: try again, or filter by columns that have an index", name)
+		return problem.Unavailable("the read of %s has taken too long: try again, or filter by columns that have an index", name)
 	}
-	return unavailable("the reports of %s can't be read now: try again; the gateway's log output has the cause", name)
+	return problem.Unavailable("the reports of %s can't be read now: try again; the gateway's log output has the cause", name)
 }

@@ -18,7 +18,7 @@ func knownToFeeds(name string) error {
 	if name == sse.LastEventIDParameter || name == sse.ProblemsParameter {
 		return nil
 	}
-	return invalid("unknown parameter %.60q: a report's feed has no filters and no position; it says when to read the report again", name)
+	return problem.Invalid("unknown parameter %.60q: a report's feed has no filters and no position; it says when to read the report again", name)
 }
 
 func (s *Server) follow(w http.ResponseWriter, r *http.Request) error {
@@ -33,12 +33,12 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request) error {
 		return err
 	}
 	if text := query.Get(sse.ProblemsParameter); query.Has(sse.ProblemsParameter) && text != "events" && text != "status" {
-		return invalid("%s %.60q: want events or status", sse.ProblemsParameter, text)
+		return problem.Invalid("%s %.60q: want events or status", sse.ProblemsParameter, text)
 	}
 	hold := s.feeds.Hold(who.Key)
 	defer hold.Release()
 	if !hold.TryGrow(1) {
-		return busy("the gateway has %d feeds of reports open, which is its limit: try again, use another gateway, or raise --report-feeds", s.o.FeedsMax)
+		return problem.Busy("the gateway has %d feeds of reports open, which is its limit: try again, use another gateway, or raise --report-feeds", s.o.FeedsMax)
 	}
 	ctx, cancel := s.waiting(r)
 	defer cancel()

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/waltz-log/waltz/internal/gateway/caller"
+	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/ops/viewread"
 	"github.com/waltz-log/waltz/internal/rpc/policy"
 )
@@ -40,7 +41,7 @@ type listedProblem struct {
 }
 
 func (s *Server) list(w http.ResponseWriter, r *http.Request) error {
-	_, err := parameters(r, func(name string) error { return invalid("unknown parameter %.60q: this call takes none", name) })
+	_, err := parameters(r, func(name string) error { return problem.Invalid("unknown parameter %.60q: this call takes none", name) })
 	if err != nil {
 		return err
 	}

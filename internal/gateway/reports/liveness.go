@@ -62,7 +62,7 @@ func (l *liveness) probe(ctx context.Context) *problem.Problem {
 			if why := replaced(ctx, l.client); why != nil {
 				return why
 			}
-			return unavailable("the gateway is cut off from partition %d of the log, so it can't tell whether %s is up to date", p, l.name)
+			return problem.Unavailable("the gateway is cut off from partition %d of the log, so it can't tell whether %s is up to date", p, l.name)
 		case *mark < end:
 			l.behind[p] = *mark
 			if old, was := before[p]; was && old == *mark {

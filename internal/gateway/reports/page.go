@@ -178,7 +178,7 @@ func (s *Server) send(w http.ResponseWriter, who caller.Caller, fields any, rows
 	if size > writeBytes && len(rows) > 0 {
 		leave, admitted := s.sending.tryEnter(who.Key, sentPage{who.Key, &rows[0]}, size)
 		if !admitted {
-			return busy("too many large pages are being sent: try again, read the earlier answers faster, or lower the limit")
+			return problem.Busy("too many large pages are being sent: try again, read the earlier answers faster, or lower the limit")
 		}
 		defer leave()
 	}

@@ -25,14 +25,14 @@ func parameters(r *http.Request, known func(name string) error) (url.Values, err
 	}
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
-		return nil, invalid("the query is malformed: %v: percent-encode its values", err)
+		return nil, problem.Invalid("the query is malformed: %v: percent-encode its values", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		if err := known(name); err != nil {
 			return nil, err
 		}
 		if n := len(query[name]); n > 1 && !slices.Contains(repeatedParameters, name) {
-			return nil, invalid("the parameter %.60q is given %d times: give it once", name, n)
+			return nil, problem.Invalid("the parameter %.60q is given %d times: give it once", name, n)
 		}
 	}
 	return query, nil
@@ -51,9 +51,9 @@ func knownToPages(name string) error {
 		return nil
 	}
 	if len(name) < 100 && mistake.Nearest(name, pageParameters) != "" {
-		return invalid("unknown parameter %q%s A filter is written where.COLUMN=VALUE", name, mistake.Suggestion(name, pageParameters))
+		return problem.Invalid("unknown parameter %q%s A filter is written where.COLUMN=VALUE", name, mistake.Suggestion(name, pageParameters))
 	}
-	return invalid("unknown parameter %.60q: want where.COLUMN for a filter, or one of %s", name, strings.Join(pageParameters, ", "))
+	return problem.Invalid("unknown parameter %.60q: want where.COLUMN for a filter, or one of %s", name, strings.Join(pageParameters, ", "))
 }
 
 // parseQuery reads the parameters of a page. The reader checks columns and values.
@@ -74,16 +74,16 @@ func parseQuery(view string, query url.Values, partitions int) (q viewread.Query
 	if query.Has("limit") {
 		q.Limit, err = strconv.Atoi(query.Get("limit"))
 		if err != nil || q.Limit < 1 || q.Limit > viewread.LimitMax {
-			return q, invalid("limit %.60q: want a whole number from 1 to %d", query.Get("limit"), viewread.LimitMax)
+			return q, problem.Invalid("limit %.60q: want a whole number from 1 to %d", query.Get("limit"), viewread.LimitMax)
 		}
 	}
 	q.Cursor = query.Get("cursor")
 	if query.Has("cursor") && q.Cursor == "" {
-		return q, invalid("the cursor is empty: the first page needs none, and after the last one there is none")
+		return q, problem.Invalid("the cursor is empty: the first page needs none, and after the last one there is none")
 	}
 	q.Decision = query.Has("for")
 	if q.Decision && query.Get("for") != "decision" {
-		return q, invalid("for %.60q: want decision", query.Get("for"))
+		return q, problem.Invalid("for %.60q: want decision", query.Get("for"))
 	}
 	return q, nil
 }
@@ -92,14 +92,14 @@ func parseAfter(texts []string, partitions int) (all []viewread.Position, _ erro
 	for _, text := range texts {
 		positions, err := viewread.ParsePositions(text)
 		if err != nil {
-			return nil, invalid("after: %v", err)
+			return nil, problem.Invalid("after: %v", err)
 		}
 		for _, p := range positions {
 			if int(p.Partition) >= partitions {
-				return nil, invalid("after %s: there is no partition %d: the log has 0 to %d", p, p.Partition, partitions-1)
+				return nil, problem.Invalid("after %s: there is no partition %d: the log has 0 to %d", p, p.Partition, partitions-1)
 			}
 			if p.ID >= 1<<53 {
-				return nil, invalid("after %s: no log gets that long: give the position that an append has returned", p)
+				return nil, problem.Invalid("after %s: no log gets that long: give the position that an append has returned", p)
 			}
 		}
 		all = append(all, positions...)
@@ -120,10 +120,10 @@ func parseFilters(query url.Values) (all []viewread.Filter, _ error) {
 	slices.SortFunc(all, func(a, b viewread.Filter) int { return strings.Compare(a.Column, b.Column) })
 	for i, f := range all {
 		if f.Column == "" {
-			return nil, invalid("a filter has no column: write where.COLUMN=VALUE, or null=COLUMN")
+			return nil, problem.Invalid("a filter has no column: write where.COLUMN=VALUE, or null=COLUMN")
 		}
 		if i > 0 && all[i-1].Column == f.Column {
-			return nil, invalid("the column %.60q has two filters: give it one", f.Column)
+			return nil, problem.Invalid("the column %.60q has two filters: give it one", f.Column)
 		}
 	}
 	return all, nil
@@ -134,7 +134,7 @@ func parseOrder(text string) (order []viewread.Sort, _ error) {
 	for part := range strings.SplitSeq(text, ",") {
 		column, descending := strings.CutPrefix(part, "-")
 		if column == "" || seen[column] {
-			return nil, invalid("order %.60q: want each column once, with a minus for a descending one, such as -sold,name", text)
+			return nil, problem.Invalid("order %.60q: want each column once, with a minus for a descending one, such as -sold,name", text)
 		}
 		seen[column] = true
 		order = append(order, viewread.Sort{Column: column, Descending: descending})

@@ -100,7 +100,7 @@ func New(client *waltz.Client, selected *Selection, o Options) *Server {
 	s.handle(Path+"/{source}/{view}", s.page, refuse)
 	s.handle(Path+"/{source}/{view}/feed", s.follow, sse.Refuse)
 	s.mux.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
-		notFound("there is no path %.100q: a report is at %s/SINK/VIEW, and %[2]s lists them", r.URL.Path, Path).Write(w)
+		problem.NotFound("there is no path %.100q: a report is at %s/SINK/VIEW, and %[2]s lists them", r.URL.Path, Path).Write(w)
 	})
 	return s
 }
@@ -139,7 +139,7 @@ func (s *Server) admitRead(who caller.Caller) (release func(), _ error) {
 	hold := s.reads.Hold(who.Key)
 	if !hold.TryGrow(1) {
 		hold.Release()
-		return nil, busy("the gateway has %d requests for reports under way, which is its limit: try again", s.o.ReadsMax)
+		return nil, problem.Busy("the gateway has %d requests for reports under way, which is its limit: try again", s.o.ReadsMax)
 	}
 	return hold.Release, nil
 }

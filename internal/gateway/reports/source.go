@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/ops/viewread"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -73,7 +74,7 @@ func (s *source) read(ctx context.Context, caller string, q viewread.Query) (*vi
 		key := fmt.Sprintf("%q %#v %#v %d %q %t", q.View, q.Where, q.Order, q.Limit, q.Cursor, q.Decision)
 		leave, admitted := s.connections.enter(ctx, caller, key, 1)
 		if !admitted {
-			return nil, busy("all connections to the database of %s that this caller may use are busy: try again", s.from.Name)
+			return nil, problem.Busy("all connections to the database of %s that this caller may use are busy: try again", s.from.Name)
 		}
 		return leave, nil
 	}

@@ -15,6 +15,8 @@ import (
 	"runtime"
 	"strings"
 	"syscall"
+
+	"github.com/waltz-log/waltz/internal/base/parallel"
 )
 
 // Options say how a command is started.
@@ -122,14 +124,7 @@ func (c *Child) Pid() int { return c.cmd.Process.Pid }
 func (c *Child) Ended() <-chan struct{} { return c.ended }
 
 // Alive reports whether the child has not ended. A paused child is alive.
-func (c *Child) Alive() bool {
-	select {
-	case <-c.ended:
-		return false
-	default:
-		return true
-	}
-}
+func (c *Child) Alive() bool { return !parallel.Closed(c.ended) }
 
 // Wait waits until the child has ended, and returns what [exec.Cmd.Wait] returned. If ctx ends
 // first, it returns the cause of that.

@@ -2,9 +2,9 @@ package fill
 
 import (
 	"context"
-	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
@@ -27,12 +27,9 @@ type Loop[S any] struct {
 
 // Run returns the error of Work, or nil when ctx has ended.
 func (l Loop[S]) Run(ctx context.Context) error {
-	var watcher sync.WaitGroup
-	defer watcher.Wait()
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
 	states := make(chan S) // without a buffer, so that no state waits while Work runs
-	watcher.Go(func() { l.watch(ctx, states) })
+	stop := parallel.Start(ctx, func(ctx context.Context) { l.watch(ctx, states) })
+	defer stop()
 	for {
 		select {
 		case <-ctx.Done():

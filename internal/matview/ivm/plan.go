@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -310,7 +309,7 @@ func find[T any](all []*T, is func(*T) bool) *T { return xslices.Find(all, is) }
 // union appends those elements that a list lacks.
 func union[T comparable](list []T, more ...T) []T { return xslices.AppendNew(list, more...) }
 
-func mapped[T, R any](all []T, f func(T) R) []R { return convert.Slice(all, f) }
+func mapped[T, R any](all []T, f func(T) R) []R { return xslices.Map(all, f) }
 
 // only returns the elements for which keep is true, in a new list.
 func only[T any](all []T, keep func(T) bool) []T {

@@ -13,7 +13,7 @@ import (
 	"github.com/sqlc-dev/oliphant/parser"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -155,7 +155,7 @@ func rotate(q *Select) {
 
 // with reads a WITH clause, which may be nil.
 func (r *reader) with(clause *ast.WithClause) (all []Named) {
-	names := convert.Slice(clause.GetCtes(), func(n *ast.Node) string { return r.name(n.GetCommonTableExpr().Ctename) })
+	names := xslices.Map(clause.GetCtes(), func(n *ast.Node) string { return r.name(n.GetCommonTableExpr().Ctename) })
 	outer := slices.DeleteFunc(slices.Clone(r.pending), func(name string) bool { return slices.Contains(names, name) })
 	for i, n := range clause.GetCtes() {
 		with := n.GetCommonTableExpr()

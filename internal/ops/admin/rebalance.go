@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/core/placement"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/metadata"
@@ -58,7 +58,7 @@ func (c *Cluster) Rebalance(ctx context.Context, r Rebalance) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	targets := convert.Slice(states, func(m metadata.PartitionState) []string { return m.Target })
+	targets := xslices.Map(states, func(m metadata.PartitionState) []string { return m.Target })
 	moves, err := placement.Plan(places(storages), replicas, targets)
 	if err != nil {
 		return Plan{}, refusef("%w", err)

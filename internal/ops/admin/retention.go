@@ -9,8 +9,8 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup/retention"
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/metadata"
@@ -37,7 +37,7 @@ func DescribeRetention(r metadata.Retention) *Retention {
 	for _, e := range r.Earlier {
 		d.Earlier = append(d.Earlier, e.Address)
 	}
-	d.First = convert.Integers[int64](r.First)
+	d.First = xslices.Integers[int64](r.First)
 	return d
 }
 

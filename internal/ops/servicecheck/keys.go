@@ -3,8 +3,8 @@ package servicecheck
 import (
 	"context"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/extsort"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -111,7 +111,7 @@ func (k *keyCheck) repeat(first waltz.ID, again use) {
 
 // lookUp compares the page with the database, and empties it.
 func (k *keyCheck) lookUp(ctx context.Context) error {
-	keys := convert.Slice(k.page, func(u use) string { return u.key })
+	keys := xslices.Map(k.page, func(u use) string { return u.key })
 	var stored map[string]waltz.ID
 	err := k.snapshot(ctx, func(ctx context.Context, state viewstate.Store) (err error) {
 		stored, err = state.FindKeys(ctx, []viewstate.Number{k.mark.Number}, keys)

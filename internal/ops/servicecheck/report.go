@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/text/plural"
 	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/waltz"
@@ -120,7 +120,7 @@ func (p *Partition) addRepeat(r Repeat) {
 
 // describeLists adds the findings for the missing and the repeated transactions.
 func (p *Partition) describeLists() {
-	ids := convert.Slice(p.MissingIDs[:min(len(p.MissingIDs), namedMax)], func(id waltz.ID) string { return fmt.Sprint(id) })
+	ids := xslices.Map(p.MissingIDs[:min(len(p.MissingIDs), namedMax)], func(id waltz.ID) string { return fmt.Sprint(id) })
 	if p.Missing > namedMax {
 		ids = append(ids, "and more")
 	}

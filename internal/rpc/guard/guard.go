@@ -20,7 +20,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/gauges"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/rpc/policy"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
@@ -85,7 +85,7 @@ func PolicyCollectors(file *policy.File, denials *atomic.Uint64) []prometheus.Co
 		}, func() float64 { return float64(denials.Load()) }),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "waltz_policy_file_broken", Help: "1 if the file of --policy can't be used, so that an older policy counts, 0 if not.",
-		}, func() float64 { return convert.OneIf(file.Broken()) }),
+		}, func() float64 { return gauges.OneIf(file.Broken()) }),
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/text/textfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
@@ -38,7 +38,7 @@ func (t Token) line() string {
 		}
 	}
 	if len(t.Reports) > 0 {
-		quoted := convert.Slice(t.Reports, strconv.Quote)
+		quoted := xslices.Map(t.Reports, strconv.Quote)
 		line += fmt.Sprintf(", reports: [%s]", strings.Join(quoted, ", "))
 	}
 	if t.Admin {

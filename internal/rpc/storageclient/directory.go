@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/metadata"
 )
 
@@ -70,11 +71,7 @@ func (d *Directory) Close() error {
 }
 
 func closeAll(clients []*Client) error {
-	var errs []error
-	for _, c := range clients {
-		errs = append(errs, c.Close())
-	}
-	return errors.Join(errs...)
+	return errors.Join(xslices.Map(clients, (*Client).Close)...)
 }
 
 func (d *Directory) watch(ctx context.Context) {

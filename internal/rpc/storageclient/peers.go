@@ -3,8 +3,8 @@ package storageclient
 import (
 	"context"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/proto/storagepb"
 )
@@ -61,7 +61,7 @@ func (c *Client) Withdraw(ctx context.Context, p txn.Partition, a Announcement) 
 }
 
 func (c *Client) list(ctx context.Context, m *storagepb.ListReplicasRequest, partitions ...txn.Partition) (Holdings, error) {
-	m.Partitions = convert.Integers[int32](partitions)
+	m.Partitions = xslices.Integers[int32](partitions)
 	r, err := c.admin().ListReplicas(c.calling(ctx), m)
 	if err != nil {
 		return Holdings{}, c.problem(err)

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -51,11 +52,7 @@ type change struct {
 }
 
 func namesOf(rows []viewstate.Name) []string {
-	var all []string
-	for _, r := range rows {
-		all = append(all, r.Name)
-	}
-	return all
+	return xslices.Map(rows, func(r viewstate.Name) string { return r.Name })
 }
 
 // Show gives the names to a version, and reports whether that has changed anything. It does nothing if

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
@@ -50,23 +51,14 @@ func (p *Publisher) Publish(ctx context.Context, fenced bool) {
 	if p.Prefix == "" || p.attempt(ctx, fenced) {
 		return
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	var retrying sync.WaitGroup
-	retrying.Go(func() {
+	p.stop = parallel.Start(ctx, func(ctx context.Context) {
 		pauses := retry.Backoff{Min: pauseMin, Max: pauseMax}
-		for {
-			if pauses.Wait(ctx) != nil {
-				return
-			}
+		for pauses.Wait(ctx) == nil {
 			if p.attempt(ctx, fenced) {
 				return
 			}
 		}
 	})
-	p.stop = func() {
-		cancel()
-		retrying.Wait()
-	}
 }
 
 // Close ends the attempts in the background. It may be called twice.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // Kind is a type without its details.
@@ -138,5 +138,5 @@ func (t Type) Field(name string) (Field, bool) {
 
 // FieldNames returns the names of a record's fields, in their order.
 func (t Type) FieldNames() []string {
-	return convert.Slice(t.Fields, func(f Field) string { return f.Name })
+	return xslices.Map(t.Fields, func(f Field) string { return f.Name })
 }

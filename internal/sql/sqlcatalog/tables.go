@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
@@ -26,7 +26,7 @@ var cascading = byDialect{
 
 // Cascades calls found for each foreign key by which a delete in a parent changes the rows of one of some tables.
 func (c Catalog) Cascades(ctx context.Context, tables []string, found func(child, parent string)) error {
-	queries := convert.Slice(tables, func(table string) string { return fmt.Sprintf(cascading[c.dialect], table) })
+	queries := xslices.Map(tables, func(table string) string { return fmt.Sprintf(cascading[c.dialect], table) })
 	var key [2]string
 	return sqltable.Each(ctx, c.conn, strings.Join(queries, " UNION ALL "), nil, []any{&key[0], &key[1]}, func() { found(key[0], key[1]) })
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // Dialect is a kind of database.
@@ -42,7 +42,7 @@ func (d Dialect) Quote(name string) string {
 
 // QuoteAll quotes each of the names.
 func (d Dialect) QuoteAll(names []string) []string {
-	return convert.Slice(names, d.Quote)
+	return xslices.Map(names, d.Quote)
 }
 
 // List quotes names, and puts commas between them.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -18,11 +19,7 @@ type View = plain.View
 
 // Names returns the names of some views.
 func Names(views []View) []string {
-	names := make([]string, len(views))
-	for i, v := range views {
-		names[i] = v.Name
-	}
-	return names
+	return xslices.Map(views, func(v View) string { return v.Name })
 }
 
 // Publisher changes the views of one owner: a sink, a service's reports, or its fixed names. The owner

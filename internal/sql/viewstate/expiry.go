@@ -4,8 +4,8 @@ import (
 	"context"
 	"strconv"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // LastKey returns the transaction with the greatest idempotency key between from and to in one
@@ -28,7 +28,7 @@ func (s Store) ExpireKeys(ctx context.Context, n Number, keys []string) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	args := convert.Slice(keys, s.key)
+	args := xslices.Map(keys, s.key)
 	remove := `DELETE FROM waltz_keys WHERE number = ` + strconv.FormatInt(int64(n), 10)
 	return s.exec(ctx, KeysTable, remove+` AND business_key IN (`+list(len(keys))+`)`, args...)
 }

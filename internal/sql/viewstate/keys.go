@@ -5,8 +5,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -87,7 +87,7 @@ func (s Store) FindKeys(ctx context.Context, numbers []Number, keys []string) (m
 	if len(numbers) == 0 || len(keys) == 0 {
 		return has, nil
 	}
-	args := convert.Slice(keys, s.key)
+	args := xslices.Map(keys, s.key)
 	query := `SELECT business_key, transaction_id FROM waltz_keys WHERE ` + among(numbers) + ` AND business_key IN (` + list(len(keys)) + `)`
 	var key []byte
 	var id int64
@@ -98,7 +98,7 @@ func (s Store) FindKeys(ctx context.Context, numbers []Number, keys []string) (m
 // among returns the condition for some numbers. They are literals, because MySQL uses no range of an
 // index behind a column that comes from a join.
 func among(numbers []Number) string {
-	all := convert.Slice(numbers, func(n Number) string { return strconv.FormatInt(int64(n), 10) })
+	all := xslices.Map(numbers, func(n Number) string { return strconv.FormatInt(int64(n), 10) })
 	return "number IN (" + strings.Join(all, ",") + ")"
 }
 

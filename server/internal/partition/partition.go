@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -229,14 +230,7 @@ func (p *Partition) end(ctx context.Context, why *wire.Error) error {
 	return fmt.Errorf("close partition %d: %w: what was in flight may be committed or not", p.o.Partition, ctx.Err())
 }
 
-func (p *Partition) isClosing() bool {
-	select {
-	case <-p.closing:
-		return true
-	default:
-		return false
-	}
-}
+func (p *Partition) isClosing() bool { return parallel.Closed(p.closing) }
 
 // own is the owner goroutine. It opens sessions and serves them until the partition is
 // closed.

@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/server/internal/reservations"
 )
@@ -39,14 +40,7 @@ func newReserveCall(connection string, by txn.Contender, locks []txn.Lock) *rese
 	}
 }
 
-func (r *reserveCall) isSuspended() bool {
-	select {
-	case <-r.suspended:
-		return true
-	default:
-		return false
-	}
-}
+func (r *reserveCall) isSuspended() bool { return parallel.Closed(r.suspended) }
 
 // reserving admits the calls of [Partition.Reserve], and passes them to the owner.
 type reserving struct {

@@ -8,7 +8,6 @@ package binding
 import (
 	"errors"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -40,7 +39,7 @@ func (b *Binding) Mirror(name string) *Mirror {
 
 // Sources returns the source's columns that the mirror has, in the mirror's order.
 func (m *Mirror) Sources() []*capture.Column {
-	return convert.Slice(m.Columns, m.Table.Numbered)
+	return xslices.Map(m.Columns, m.Table.Numbered)
 }
 
 // Compiled is a mirror in a target.

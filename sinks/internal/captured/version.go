@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
@@ -127,7 +126,7 @@ func (d *definition) exactAt(p *position) bool {
 
 // continues reports whether the log has every change of the mirror up to a manifest.
 func (m *mirror) continues(manifest *capture.Manifest) bool {
-	numbers := convert.Slice(m.Columns, func(c column) int { return c.Number })
+	numbers := xslices.Map(m.Columns, func(c column) int { return c.Number })
 	return manifest.Continues(m.Table, m.FilledBy, numbers)
 }
 

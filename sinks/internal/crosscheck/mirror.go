@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/matview/verify"
@@ -23,7 +23,7 @@ type Mirror struct {
 }
 
 func (m *Mirror) names() []string {
-	return convert.Slice(m.Columns, func(c *capture.Column) string { return c.Name })
+	return xslices.Map(m.Columns, func(c *capture.Column) string { return c.Name })
 }
 
 // Result is the verdict on a mirror or a view.

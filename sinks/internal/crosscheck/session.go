@@ -24,7 +24,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
@@ -219,7 +219,7 @@ FROM tree JOIN pg_catalog.pg_class c ON c.oid = tree.id WHERE c.relpersistence <
 // hide that from a snapshot, so the differences that were found may be none. Locks would prevent it, but
 // they would also stop the application's migrations, and all writers behind them.
 func (s *Session) Disturbed(ctx context.Context) (bool, error) {
-	names := convert.Slice(s.o.Mirrors, func(m Mirror) string { return m.Table.Name })
+	names := xslices.Map(s.o.Mirrors, func(m Mirror) string { return m.Table.Name })
 	var then, now string
 	if err := s.source.QueryRowContext(ctx, shapeQuery, names).Scan(&then); err != nil {
 		return false, err

@@ -13,7 +13,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // call compiles an operator or a function.
@@ -120,14 +120,14 @@ func (c *compiler) misfit(x ast.Expr, name string, args ...*node) *node {
 // text. It returns nil if no overload fits.
 func (c *compiler) standard(x ast.Expr, name string, member bool, args []*node) *node {
 	if name == "format" || name == overloads.TypeConvertDyn { // their parameters take any type
-		args = convert.Slice(args, c.asText)
+		args = xslices.Map(args, c.asText)
 	}
 	t, id, ok := c.overload(name, member, args)
 	if !ok && slices.ContainsFunc(args, func(n *node) bool { return n.holds(DecimalType) }) {
 		if name == operators.Index {
 			args = []*node{args[0], c.asText(args[1])}
 		} else {
-			args = convert.Slice(args, c.asText)
+			args = xslices.Map(args, c.asText)
 		}
 		if t, id, ok = c.overload(name, member, args); ok {
 			c.warn(x, TextWarning, usedAsText)

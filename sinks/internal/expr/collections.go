@@ -10,7 +10,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // Lists, maps, and the loops over them.
@@ -37,7 +37,7 @@ func (c *compiler) alike(items []*node) ([]*node, *static) {
 	if t, ok := joinAll(same); ok {
 		return same, &t
 	}
-	return convert.Slice(items, c.asText), &static{cel: types.DynType}
+	return xslices.Map(items, c.asText), &static{cel: types.DynType}
 }
 
 func joinAll(nodes []*node) (t static, ok bool) {
@@ -82,7 +82,7 @@ func (c *compiler) mapping(x ast.Expr) *node {
 	if !keysOK || !valuesOK {
 		return nil
 	}
-	keys, key := c.alike(convert.Slice(keys, c.asText))
+	keys, key := c.alike(xslices.Map(keys, c.asText))
 	if key == nil {
 		key = &static{cel: types.DynType}
 	}

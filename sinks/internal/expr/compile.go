@@ -9,7 +9,7 @@ import (
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
@@ -99,7 +99,7 @@ func (c *compiler) compile(x ast.Expr) *node {
 
 // all compiles several expressions. It returns false if one has a mistake.
 func (c *compiler) all(xs []ast.Expr) ([]*node, bool) {
-	nodes := convert.Slice(xs, c.compile)
+	nodes := xslices.Map(xs, c.compile)
 	return nodes, !slices.Contains(nodes, nil)
 }
 

@@ -10,7 +10,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
 // The conversions that happen by themselves: of numbers that meet a decimal, and of a decimal that
@@ -27,7 +27,7 @@ func (c *compiler) together(values []*node) []*node {
 		return values
 	}
 	for _, conversion := range []func(*node) *node{asDecimal, asDouble, c.asText} {
-		converted := convert.Slice(values, conversion)
+		converted := xslices.Map(values, conversion)
 		if _, ok := joinAll(converted); ok && slices.ContainsFunc(values, func(n *node) bool { return n.holds(DecimalType) || n.is(types.DoubleType) }) {
 			return converted
 		}
@@ -39,7 +39,7 @@ func (c *compiler) together(values []*node) []*node {
 func (c *compiler) operands(x ast.Expr, a, b *node) []*node {
 	both := c.together([]*node{a, b})
 	if (a.uuid || b.uuid) && a.is(types.StringType) && b.is(types.StringType) {
-		return convert.Slice(both, inSmallLetters)
+		return xslices.Map(both, inSmallLetters)
 	}
 	if (a.is(DecimalType) || b.is(DecimalType)) && both[0].is(types.StringType) && both[1].is(types.StringType) {
 		c.warn(x, TextWarning, usedAsText)
@@ -80,7 +80,7 @@ func (c *compiler) asText(n *node) *node {
 	case !n.holds(DecimalType) || n.kind() == types.MapKind:
 		return n
 	case n.items != nil:
-		return c.listOf(c.alike(convert.Slice(n.items, c.asText)))
+		return c.listOf(c.alike(xslices.Map(n.items, c.asText)))
 	case n.is(DecimalType):
 		out := strict1(static{cel: types.StringType}, n, func(v ref.Val) ref.Val { return v.ConvertToType(types.StringType) })
 		out.path = n.path
@@ -106,7 +106,7 @@ func exactly(values []*node) ([]*node, bool) {
 	if len(doubles) == 0 || slices.ContainsFunc(doubles, func(n *node) bool { return n.exact == nil }) {
 		return nil, false
 	}
-	return convert.Slice(values, func(n *node) *node {
+	return xslices.Map(values, func(n *node) *node {
 		if n.is(types.DoubleType) {
 			return n.exact
 		}

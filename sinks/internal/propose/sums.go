@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
@@ -226,7 +226,7 @@ func (s *sum) settle() {
 
 func (s *sum) table() table {
 	s.settle()
-	kinds := convert.Slice(s.places, func(p place) *kind { return p.kind })
+	kinds := xslices.Map(s.places, func(p place) *kind { return p.kind })
 	measure, thing := s.measure.words, strings.TrimSuffix(s.thing.words, "_id")
 	if s.side != "" {
 		measure = "balance"

@@ -8,7 +8,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 )
@@ -73,7 +72,7 @@ func (w *writer) source(log string, t table, kinds, leftOut []*kind) {
 	}
 	w.comment("  ", "Transactions of other kinds are left out. If the log gets a new kind, add it here.")
 	if len(leftOut) > 0 {
-		names := convert.Slice(leftOut[:min(len(leftOut), kindsMax)], (*kind).String)
+		names := xslices.Map(leftOut[:min(len(leftOut), kindsMax)], (*kind).String)
 		w.comment("  ", "These kinds are left out because they are rare or not JSON: %s.", listed(names))
 	}
 	w.line("  kinds:")
@@ -167,7 +166,7 @@ func (w *writer) table(t table, kinds []*kind) {
 	}
 	ownKeys := slices.ContainsFunc(t.rules, func(r rule) bool { return !slices.Equal(r.key, first.key) })
 	if ownKeys {
-		names := convert.Slice(first.key, func(column [2]string) string { return scalar(column[0]) })
+		names := xslices.Map(first.key, func(column [2]string) string { return scalar(column[0]) })
 		w.line("    key: [%s]", strings.Join(names, ", "))
 	} else {
 		w.line("    key: %s", pairs(first.key))
@@ -182,7 +181,7 @@ func (w *writer) table(t table, kinds []*kind) {
 }
 
 func (w *writer) rule(indent string, r rule, kinds []*kind, key bool) {
-	names := convert.Slice(r.kinds, (*kind).scalar)
+	names := xslices.Map(r.kinds, (*kind).scalar)
 	switch {
 	case len(names) == len(kinds):
 	case len(names) == 1:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
@@ -57,11 +58,7 @@ func (r *Registry) DropAll(ctx context.Context, sink string) error {
 
 // tables returns the names that the tables of a version have in the database.
 func (v *Version) tables() []string {
-	names := make([]string, len(v.Tables))
-	for i, t := range v.Tables {
-		names[i] = viewstate.SinkTable(t, v.Version)
-	}
-	return names
+	return xslices.Map(v.Tables, func(table string) string { return viewstate.SinkTable(table, v.Version) })
 }
 
 // removal returns the statements that remove a version. Its row in the registry is the last to go,

@@ -7,7 +7,7 @@ import (
 
 	"github.com/sqlc-dev/oliphant/ast"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 )
 
@@ -142,7 +142,7 @@ func (r *resolver) noTable(t *Table) {
 		r.refuse(t.At, "the source has no table %q, and a view reads only the views before it: move %s up", name.Name, name.Name)
 		return
 	}
-	known := convert.Slice(r.Views, func(v View) string { return v.Name })
+	known := xslices.Map(r.Views, func(v View) string { return v.Name })
 	hint := ""
 	for _, other := range r.Catalog.Tables {
 		known = append(known, other.Name)

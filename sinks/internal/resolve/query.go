@@ -19,7 +19,7 @@ import (
 	"github.com/sqlc-dev/oliphant/ast"
 	"github.com/sqlc-dev/oliphant/parser"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/sqltree"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
@@ -145,5 +145,5 @@ func (q *Query) closing(open int) int {
 
 // names returns the strings of a list, and "" for a *.
 func names(nodes []*ast.Node) []string {
-	return convert.Slice(nodes, func(n *ast.Node) string { return n.GetString_().GetSval() })
+	return xslices.Map(nodes, func(n *ast.Node) string { return n.GetString_().GetSval() })
 }

@@ -13,7 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
@@ -169,7 +169,7 @@ func (c *compiler) mirrorColumns(f *file.View) (all yamlfile.Pairs[file.Column])
 	if len(f.Key.Exprs) > 0 {
 		c.list.Add(f.Key.Exprs[0].At, codeKey, "the key of a mirror is a list of columns, such as [%s]", f.Key.Exprs[0].Key)
 	}
-	names := convert.Slice(f.Columns, func(column yamlfile.Pair[file.Column]) string { return column.Key })
+	names := xslices.Map(f.Columns, func(column yamlfile.Pair[file.Column]) string { return column.Key })
 	for _, k := range f.Key.Names {
 		if _, twice := all.Get(k.Value); twice {
 			c.list.Add(k.At, yamlfile.CodeDuplicate, "column %s is in the key twice", k)

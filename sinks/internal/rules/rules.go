@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/sinks/internal/expr"
 	"github.com/waltz-log/waltz/sinks/internal/protobuf"
@@ -173,7 +173,7 @@ func (v *View) Column(name string) int {
 
 // Names returns the names of all columns.
 func (v *View) Names() []string {
-	return convert.Slice(v.Columns, func(c Column) string { return c.Name })
+	return xslices.Map(v.Columns, func(c Column) string { return c.Name })
 }
 
 // KeyNames returns the names of the columns in the key.
@@ -300,7 +300,7 @@ func (r *Rule) Describe() (when, does string) {
 
 // TableNames returns the names of the tables.
 func (s *Sink) TableNames() []string {
-	return convert.Slice(s.Views, func(v *View) string { return v.Table })
+	return xslices.Map(s.Views, func(v *View) string { return v.Table })
 }
 
 // DerivedNames returns the names of the SQL views.

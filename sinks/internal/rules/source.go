@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
@@ -38,7 +38,7 @@ func (s *Sink) Header(text string) (int32, error) {
 	if err != nil || s.Headers == nil || slices.Contains(s.Headers, header) {
 		return header, err
 	}
-	names := convert.Slice(s.Headers, s.kinds.Name)
+	names := xslices.Map(s.Headers, s.kinds.Name)
 	return header, fmt.Errorf("the source has no kind %q%s", text, mistake.Suggestion(text, names))
 }
 

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/sinks/internal/pgtree"
 )
@@ -49,7 +49,7 @@ func (c *checker) otherZone(s Select) string {
 
 // kept reports whether a view is materialized, or is a part of one that is.
 func (c *checker) kept(s Select) bool {
-	all := convert.Slice(c.Selects, func(other Select) plain.View { return plain.View{Name: other.View, SQL: other.Rewritten} })
+	all := xslices.Map(c.Selects, func(other Select) plain.View { return plain.View{Name: other.View, SQL: other.Rewritten} })
 	isIt := func(v plain.View) bool { return v.Name == s.View }
 	for i, other := range c.Selects {
 		if other.Materialized && (isIt(all[i]) || slices.ContainsFunc(all[i].Reads(all[:i]), isIt)) {

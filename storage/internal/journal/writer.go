@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/storage/internal/damage"
 )
@@ -360,10 +361,7 @@ func (w *Writer) Stats() Stats {
 func (w *Writer) Prepared() bool { return len(w.prepared) > 0 }
 
 func (w *Writer) wakeKeeper() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	parallel.Wake(w.wake)
 }
 
 func (w *Writer) closing() bool { return w.ctx.Err() != nil }

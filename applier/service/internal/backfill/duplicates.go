@@ -8,7 +8,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -148,7 +148,7 @@ func (k *Keeper) confirm(ctx context.Context, read reader, ix *lookup, hashes []
 
 // hasDuplicate reports whether the value of one of some entries is in several rows.
 func (ix *lookup) hasDuplicate(ctx context.Context, v model.View, entries []index.Stored) (bool, error) {
-	hashes := convert.Slice(entries, func(e index.Stored) uint64 { return e.Hash })
+	hashes := xslices.Map(entries, func(e index.Stored) uint64 { return e.Hash })
 	slices.Sort(hashes)
 	found, err := ix.duplicatesAt(ctx, v, slices.Compact(hashes))
 	return len(found) > 0, err

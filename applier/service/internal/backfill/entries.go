@@ -10,7 +10,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/index"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -38,7 +38,7 @@ func eachRowOf(ctx context.Context, v model.View, t *model.Table, keys []string,
 	if len(keys) == 0 {
 		return nil
 	}
-	wanted := convert.Slice(keys, func(key string) []schema.Value { return t.Rows.Cells(nil, key, rowtype.Missing) })
+	wanted := xslices.Map(keys, func(key string) []schema.Value { return t.Rows.Cells(nil, key, rowtype.Missing) })
 	err := t.In(v.Dialect).Load(ctx, v.Conn(), wanted, func(cells []schema.Value) error {
 		found(t.Rows.OfCells(cells))
 		return nil
@@ -117,7 +117,7 @@ func missingEntries(ctx context.Context, v model.View, wanted map[index.Stored]b
 
 // cellsOf returns entries as rows of their table, in its order.
 func cellsOf(entries []index.Stored) [][]schema.Value {
-	rows := convert.Slice(entries, index.Stored.Cells)
+	rows := xslices.Map(entries, index.Stored.Cells)
 	slices.SortFunc(rows, func(a, b []schema.Value) int { return strings.Compare(a[0].Text, b[0].Text) })
 	return rows
 }
@@ -146,7 +146,7 @@ type member struct {
 // skips the entries of other indexes.
 func (ix *lookup) verify(ctx context.Context, v model.View, entries []index.Stored) (members []member, wrong []index.Stored, _ error) {
 	entries = slices.DeleteFunc(slices.Clone(entries), func(e index.Stored) bool { return e.Index != ix.ID })
-	keys := convert.Slice(entries, func(e index.Stored) string { return e.Key })
+	keys := xslices.Map(entries, func(e index.Stored) string { return e.Key })
 	slices.Sort(keys)
 	values := map[index.Stored]string{}
 	err := eachRowOf(ctx, v, ix.Table, slices.Compact(keys), func(key string, row row) {

@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -110,16 +110,13 @@ func (d *deployment) patiently(ctx context.Context, t *model.Table, what string,
 	logger := d.Logger.With("table", t.Name, "adding", what)
 	logger.Info("changing a table")
 	began := time.Now()
-	var reporter sync.WaitGroup
-	defer reporter.Wait()
-	reporting, stop := context.WithCancel(ctx)
-	defer stop()
-	reporter.Go(func() {
+	stop := parallel.Start(ctx, func(reporting context.Context) {
 		for retry.Sleep(reporting, progressEvery) == nil {
 			phase, _ := d.catalog().IndexBuild(reporting, t.Name) // the line is useful without it
 			logger.Info("still changing a table", "for", time.Since(began).Round(time.Second), "phase", phase)
 		}
 	})
+	defer stop()
 	pauses := retry.Backoff{Min: alterPauseMin, Max: alterPauseMax}
 	for {
 		err := attempt()

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -286,12 +287,8 @@ func (t *Ticket) settle(ctx context.Context, lock lineID) error {
 	pause, c := l.pause(), l.last(t.at)
 	t.p.mu.Unlock()
 	if pause > 0 {
-		over := time.NewTimer(pause)
-		defer over.Stop()
-		select {
-		case <-over.C:
-		case <-ctx.Done():
-			return context.Cause(ctx)
+		if err := retry.Sleep(ctx, pause); err != nil {
+			return err
 		}
 	}
 	if c == nil || c.Known && !t.unknown {

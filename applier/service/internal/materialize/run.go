@@ -6,9 +6,9 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/ivm"
@@ -31,11 +31,7 @@ func (k *keeper) Run(ctx context.Context) {
 
 // leased renews the lease of the instance while work runs.
 func (k *keeper) leased(ctx context.Context, work func(context.Context) error) error {
-	var renewer sync.WaitGroup
-	defer renewer.Wait()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	renewer.Go(func() {
+	stop := parallel.Start(ctx, func(ctx context.Context) {
 		for {
 			_ = k.renew(ctx) // if the lease runs out, others may remove the reports, and they are filled again
 			if retry.Sleep(ctx, viewstate.ReportsLease/4) != nil {
@@ -43,6 +39,7 @@ func (k *keeper) leased(ctx context.Context, work func(context.Context) error) e
 			}
 		}
 	})
+	defer stop()
 	return work(ctx)
 }
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -32,7 +32,7 @@ func (p *Program) AddTimerColumn(t *Table, name string) (*TimerColumn, error) {
 	if kind := c.kind(); kind != schema.Timestamp && kind != schema.Date {
 		return nil, fmt.Errorf("the column %s has the type %s: want a time.Time or a *time.Time", c, kind)
 	}
-	columns := convert.Slice(c.Sorted(sqldialect.MySQL).Columns, func(column sqltable.Column) string { return column.Name })
+	columns := xslices.Map(c.Sorted(sqldialect.MySQL).Columns, func(column sqltable.Column) string { return column.Name })
 	widest := t.In(sqldialect.MySQL)
 	widest.Indexes = [][]string{columns}
 	if len(widest.Refusals()) > 0 { // the key leaves no room

@@ -1,6 +1,7 @@
 package portable
 
 import (
+	"slices"
 	"strconv"
 	"strings"
 
@@ -28,12 +29,7 @@ type token struct {
 
 // is reports whether the token is one of some keywords or symbols.
 func (t *token) is(keys ...string) bool {
-	for _, key := range keys {
-		if t.key == key && (t.kind == sqllex.Word || t.kind == sqllex.Symbol) {
-			return true
-		}
-	}
-	return false
+	return (t.kind == sqllex.Word || t.kind == sqllex.Symbol) && slices.Contains(keys, t.key)
 }
 
 func (t *token) isName() bool { return t.kind == sqllex.Word || t.kind == sqllex.Quoted }

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -44,7 +44,7 @@ func (r *Reactor) waitFor(ctx context.Context, p waltz.Partition, id waltz.ID) e
 // index calls read with an index that has all that was waited for. A snapshot may lack that,
 // although the view has had it. Then a settled task would look open, and a claim missing.
 func (r *Reactor) index(ctx context.Context, read func(context.Context, *reaction.Index) error) error {
-	want := convert.Slice(r.partitions, func(p *partition) waltz.ID { return waltz.ID(p.waited.Load()) })
+	want := xslices.Map(r.partitions, func(p *partition) waltz.ID { return waltz.ID(p.waited.Load()) })
 	for {
 		behind := -1
 		err := r.Host.Index(ctx, func(ctx context.Context, x *reaction.Index) error {

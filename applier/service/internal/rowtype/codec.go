@@ -15,7 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/waltz-log/waltz/applier/service/internal/shape"
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
@@ -114,7 +114,7 @@ func plainCodec(t reflect.Type) (c codec, others []schema.Kind, _ error) {
 }
 
 func innerOf(t reflect.Type) string {
-	all := convert.Slice(shape.Of(t, true).Fields, func(f shape.Field) string { return f.Path + ":" + f.Type })
+	all := xslices.Map(shape.Of(t, true).Fields, func(f shape.Field) string { return f.Path + ":" + f.Type })
 	slices.Sort(all)
 	return shape.TypeName(t) + " {" + strings.Join(all, " ") + "}"
 }

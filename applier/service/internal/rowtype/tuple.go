@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
@@ -58,7 +58,7 @@ func isString(t reflect.Type) bool {
 
 // String returns the types of the parts. Values of tuples with the same string are stored alike.
 func (t *Tuple) String() string {
-	all := convert.Slice(t.parts, func(p part) string { return p.column.String() })
+	all := xslices.Map(t.parts, func(p part) string { return p.column.String() })
 	return "(" + strings.Join(all, ", ") + ")"
 }
 

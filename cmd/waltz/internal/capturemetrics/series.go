@@ -5,7 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/gauges"
 )
 
 // series sends metrics that share the beginning of their names, and their labels.
@@ -35,7 +35,7 @@ func (s series) counter(name, help string, value int64) {
 }
 
 func (s series) flag(name, help string, set bool) {
-	s.gauge(name, help, convert.OneIf(set))
+	s.gauge(name, help, gauges.OneIf(set))
 }
 
 // Copies sums up the unfinished copies of tables.

@@ -21,7 +21,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
@@ -114,7 +114,7 @@ func (s *Settings) keys() (keys []string) {
 // Mistyped returns a sentence for each environment variable that is probably meant for this
 // command and has a name that it does not know.
 func (s *Settings) Mistyped() (all []string) {
-	known := convert.Slice(append(s.keys(), fileFlag), Variable)
+	known := xslices.Map(append(s.keys(), fileFlag), Variable)
 	for _, entry := range os.Environ() {
 		name, _, _ := strings.Cut(entry, "=")
 		if !strings.HasPrefix(name, prefix) || s.flags.Lookup(strings.ToLower(strings.ReplaceAll(name[len(prefix):], "_", "-"))) != nil {

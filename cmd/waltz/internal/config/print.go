@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
@@ -72,7 +72,7 @@ func secret(f *pflag.Flag, value string) bool {
 
 func yamlOf(f *pflag.Flag) string {
 	if list, is := f.Value.(pflag.SliceValue); is {
-		all := convert.Slice(list.GetSlice(), quoted)
+		all := xslices.Map(list.GetSlice(), quoted)
 		return "[" + strings.Join(all, ", ") + "]"
 	}
 	if f.Value.Type() != "string" {

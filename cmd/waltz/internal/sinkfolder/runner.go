@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/text/shell"
 	"github.com/waltz-log/waltz/sinks"
@@ -28,8 +29,8 @@ type runner struct {
 	o       *Options
 	speaker *speaker
 
-	build *task // brings wanted to the end of the log, and then starts run
-	run   *task // applies good; it belongs to build while that exists
+	build task // brings wanted to the end of the log, and then starts run
+	run   task // applies good; it belongs to build while that exists
 
 	mu       sync.Mutex
 	wanted   *sinks.Sink // the last version without mistakes
@@ -84,7 +85,7 @@ func (r *runner) accept(ctx context.Context, s *sinks.Sink) {
 	r.buildErr = nil
 	r.said = ""
 	r.mu.Unlock()
-	r.build = start(ctx, func(building context.Context) {
+	r.build = parallel.Start(ctx, func(building context.Context) {
 		repeat(building, func() bool {
 			ready, err := r.prepare(building, s)
 			if ready {
@@ -157,7 +158,7 @@ func (r *runner) switchTo(ctx context.Context, s *sinks.Sink) {
 	r.buildErr = nil
 	r.runErr = nil
 	r.mu.Unlock()
-	r.run = start(ctx, func(ctx context.Context) {
+	r.run = parallel.Start(ctx, func(ctx context.Context) {
 		repeat(ctx, func() bool {
 			err := r.onLog(ctx, s, func(c *waltz.Client) error {
 				return s.Run(ctx, applier.FromClient(c), r.applierOptions(), func(sinks.View) { r.runFailed(nil) })
@@ -242,23 +243,12 @@ func repeat(ctx context.Context, attempt func() (done bool)) {
 	}
 }
 
-// task is a goroutine that can be stopped.
-type task struct {
-	cancel context.CancelFunc
-	ended  sync.WaitGroup
-}
+// task is the stop function of a goroutine, or nil.
+type task func()
 
-func start(ctx context.Context, do func(context.Context)) *task {
-	t := &task{}
-	ctx, t.cancel = context.WithCancel(ctx)
-	t.ended.Go(func() { do(ctx) })
-	return t
-}
-
-// stop returns when the task has ended. It does nothing for nil.
-func (t *task) stop() {
+// stop returns when the task has ended.
+func (t task) stop() {
 	if t != nil {
-		t.cancel()
-		t.ended.Wait()
+		t()
 	}
 }

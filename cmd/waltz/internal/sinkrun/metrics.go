@@ -7,7 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/metrics"
 	"github.com/waltz-log/waltz/cmd/waltz/internal/capturemetrics"
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/gauges"
 	"github.com/waltz-log/waltz/internal/capture/capturer"
 	"github.com/waltz-log/waltz/sinks"
 )
@@ -46,7 +46,7 @@ func sinkMetrics(r *runningSink) prometheus.Collector {
 	folded := prometheus.NewDesc("waltz_sink_folded_rows_total", "Rows into which these changes were folded before they were written.", []string{"view"}, nil)
 	kept := prometheus.NewDesc("waltz_sink_materialized_seconds_total", "Time of the statements that keep a materialized view up to date.", []string{"view", "materialized"}, nil)
 	return prometheus.CollectorFunc(func(to chan<- prometheus.Metric) {
-		to <- prometheus.MustNewConstMetric(up, prometheus.GaugeValue, convert.OneIf(r.up()), r.Name())
+		to <- prometheus.MustNewConstMetric(up, prometheus.GaugeValue, gauges.OneIf(r.up()), r.Name())
 		for name, took := range r.latest().MaterializedTimes() {
 			to <- prometheus.MustNewConstMetric(kept, prometheus.CounterValue, took.Seconds(), r.Name(), name)
 		}
@@ -65,8 +65,8 @@ func viewMetrics(r *runningSink) prometheus.Collector {
 	return prometheus.CollectorFunc(func(to chan<- prometheus.Metric) {
 		status := r.latest().MaterializedStatus()
 		for _, v := range status.Views {
-			to <- prometheus.MustNewConstMetric(broken, prometheus.GaugeValue, convert.OneIf(v.State == sinks.ViewBroken), r.Name(), v.Name)
-			to <- prometheus.MustNewConstMetric(filling, prometheus.GaugeValue, convert.OneIf(v.State == sinks.ViewFilling), r.Name(), v.Name)
+			to <- prometheus.MustNewConstMetric(broken, prometheus.GaugeValue, gauges.OneIf(v.State == sinks.ViewBroken), r.Name(), v.Name)
+			to <- prometheus.MustNewConstMetric(filling, prometheus.GaugeValue, gauges.OneIf(v.State == sinks.ViewFilling), r.Name(), v.Name)
 		}
 		if !status.Clock.IsZero() {
 			late := max(0, time.Since(status.Clock)-status.Tick)

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
@@ -102,10 +103,7 @@ func runOnLog(ctx context.Context, c *waltz.Client, together []*runningSink, log
 	}
 	shared := sinks.Share(c, sinksOf(together)...)
 
-	watching, stopWatching := context.WithCancel(ctx)
-	var watcher sync.WaitGroup
-	watcher.Go(func() { watchLog(watching, c, together, logProbeEvery, log) })
-	defer watcher.Wait()
+	stopWatching := parallel.Start(ctx, func(ctx context.Context) { watchLog(ctx, c, together, logProbeEvery, log) })
 	defer stopWatching()
 
 	var running sync.WaitGroup

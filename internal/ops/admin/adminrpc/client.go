@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/waltz-log/waltz/internal/backup/retention"
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/metadata"
@@ -29,12 +29,12 @@ func NewClient(c grpc.ClientConnInterface) *Client { return &Client{api: adminpb
 
 // Status implements [admin.Operator].
 func (c *Client) Status(ctx context.Context, partitions []txn.Partition) (admin.Status, error) {
-	return c.status(ctx, &adminpb.StatusRequest{Partitions: convert.Integers[int32](partitions)})
+	return c.status(ctx, &adminpb.StatusRequest{Partitions: xslices.Integers[int32](partitions)})
 }
 
 // Survey implements [admin.Operator].
 func (c *Client) Survey(ctx context.Context, partitions []txn.Partition) (admin.Status, error) {
-	return c.status(ctx, &adminpb.StatusRequest{Partitions: convert.Integers[int32](partitions), WithoutMetadata: true})
+	return c.status(ctx, &adminpb.StatusRequest{Partitions: xslices.Integers[int32](partitions), WithoutMetadata: true})
 }
 
 func (c *Client) status(ctx context.Context, request *adminpb.StatusRequest) (admin.Status, error) {
@@ -81,16 +81,16 @@ func (c *Client) Move(ctx context.Context, p txn.Partition, to []string) (admin.
 // Rebalance implements [admin.Operator].
 func (c *Client) Rebalance(ctx context.Context, r admin.Rebalance) (admin.Plan, error) {
 	plan, err := c.api.Rebalance(ctx, &adminpb.RebalanceRequest{DryRun: r.DryRun, Replicas: int32(r.Replicas), AtOnce: int32(r.AtOnce)})
-	return admin.Plan{Changes: convert.Slice(plan.GetChanges(), changeFrom), UnderWay: int(plan.GetUnderWay())}, fromStatus(err)
+	return admin.Plan{Changes: xslices.Map(plan.GetChanges(), changeFrom), UnderWay: int(plan.GetUnderWay())}, fromStatus(err)
 }
 
 // UpdateMetadata implements [admin.Operator].
 func (c *Client) UpdateMetadata(ctx context.Context, u admin.Update) ([]admin.Updated, error) {
-	r, err := c.api.UpdateMetadata(ctx, &adminpb.UpdateMetadataRequest{Partitions: convert.Integers[int32](u.Partitions), AcceptDataLoss: u.Accept, Lost: u.Lost})
+	r, err := c.api.UpdateMetadata(ctx, &adminpb.UpdateMetadataRequest{Partitions: xslices.Integers[int32](u.Partitions), AcceptDataLoss: u.Accept, Lost: u.Lost})
 	if err != nil {
 		return nil, fromStatus(err)
 	}
-	all := convert.Slice(r.GetPartitions(), updatedFrom)
+	all := xslices.Map(r.GetPartitions(), updatedFrom)
 	if slices.ContainsFunc(all, func(one admin.Updated) bool { return !one.Done }) {
 		return all, fmt.Errorf("%w: some partitions were not changed: read what may be lost, and accept it", admin.ErrRefused)
 	}

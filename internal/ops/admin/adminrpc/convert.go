@@ -8,8 +8,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/core/session"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/internal/rpc/version"
@@ -73,8 +73,8 @@ func statusTo(s admin.Status) *adminpb.StatusResponse {
 	return &adminpb.StatusResponse{
 		Protocol: int32(s.Server.Protocol), Release: s.Server.Release,
 		ClusterKey: s.ClusterKey, ClusterName: s.ClusterName, Partitions: int32(s.Partitions), Replicas: int32(s.Replicas),
-		Storages: convert.Slice(s.Storages, storageTo), States: convert.Slice(s.States, stateTo), Servers: convert.Slice(s.Servers, serverTo),
-		StoppedServers: convert.Slice(s.Stopped, serverTo), MetadataProblem: s.MetadataProblem, MetadataLost: s.MetadataLost,
+		Storages: xslices.Map(s.Storages, storageTo), States: xslices.Map(s.States, stateTo), Servers: xslices.Map(s.Servers, serverTo),
+		StoppedServers: xslices.Map(s.Stopped, serverTo), MetadataProblem: s.MetadataProblem, MetadataLost: s.MetadataLost,
 		Retention: retentionTo(s.Retention),
 	}
 }
@@ -83,8 +83,8 @@ func statusFrom(s *adminpb.StatusResponse) admin.Status {
 	return admin.Status{
 		Server:     version.OfSender(s),
 		ClusterKey: s.GetClusterKey(), ClusterName: s.GetClusterName(), Partitions: int(s.GetPartitions()), Replicas: int(s.GetReplicas()),
-		Storages: convert.Slice(s.GetStorages(), storageFrom), States: convert.Slice(s.GetStates(), stateFrom), Servers: convert.Slice(s.GetServers(), serverFrom),
-		Stopped: convert.Slice(s.GetStoppedServers(), serverFrom), MetadataProblem: s.GetMetadataProblem(), MetadataLost: s.GetMetadataLost(),
+		Storages: xslices.Map(s.GetStorages(), storageFrom), States: xslices.Map(s.GetStates(), stateFrom), Servers: xslices.Map(s.GetServers(), serverFrom),
+		Stopped: xslices.Map(s.GetStoppedServers(), serverFrom), MetadataProblem: s.GetMetadataProblem(), MetadataLost: s.GetMetadataLost(),
 		Retention: retentionFrom(s.GetRetention()),
 	}
 }
@@ -156,10 +156,10 @@ func accessFrom(a *adminpb.Access) admin.Access {
 func stateTo(s admin.PartitionState) *adminpb.Partition {
 	p := &adminpb.Partition{
 		Partition: int32(s.Partition), Generation: s.Generation, Session: int64(s.Session), Opened: int64(s.Opened), Target: s.Target,
-		Replicas: convert.Slice(s.Replicas, replicaTo), Health: s.Health, LocalStart: int64(s.Start),
+		Replicas: xslices.Map(s.Replicas, replicaTo), Health: s.Health, LocalStart: int64(s.Start),
 	}
 	p.Old, p.Owner, p.Prefer = s.Old, s.Owner, s.Prefer
-	p.Recoveries = convert.Slice(s.Recoveries, recoveryTo)
+	p.Recoveries = xslices.Map(s.Recoveries, recoveryTo)
 	if l := s.Leader; l != nil {
 		p.Leader = &adminpb.Leader{Open: l.Open, Session: int64(l.Session), HighWaterMark: int64(l.HighWaterMark), Problem: l.Problem, Server: l.Server}
 		p.Leader.TrimWaitsFor = l.TrimWaitsFor
@@ -171,7 +171,7 @@ func stateTo(s admin.PartitionState) *adminpb.Partition {
 func stateFrom(p *adminpb.Partition) admin.PartitionState {
 	s := admin.PartitionState{
 		Partition: txn.Partition(p.GetPartition()), Generation: p.GetGeneration(), Session: txn.SessionID(p.GetSession()),
-		Opened: txn.SessionID(p.GetOpened()), Target: p.GetTarget(), Replicas: convert.Slice(p.GetReplicas(), replicaFrom), Health: p.GetHealth(),
+		Opened: txn.SessionID(p.GetOpened()), Target: p.GetTarget(), Replicas: xslices.Map(p.GetReplicas(), replicaFrom), Health: p.GetHealth(),
 		Start: txn.ID(p.GetLocalStart()),
 	}
 	s.Old, s.Owner, s.Prefer = p.GetOld(), p.GetOwner(), p.GetPrefer()
@@ -227,14 +227,14 @@ func changeFrom(c *adminpb.Change) admin.Change {
 
 func reportTo(r admin.Report) *adminpb.ForceRecoverResponse {
 	return &adminpb.ForceRecoverResponse{
-		Partition: int32(r.Partition), Done: r.Done, Recovery: recoveryTo(r.Recovery), Replicas: convert.Slice(r.Replicas, replicaTo), Losses: r.Losses,
+		Partition: int32(r.Partition), Done: r.Done, Recovery: recoveryTo(r.Recovery), Replicas: xslices.Map(r.Replicas, replicaTo), Losses: r.Losses,
 	}
 }
 
 func reportFrom(r *adminpb.ForceRecoverResponse) admin.Report {
 	return admin.Report{
 		Partition: txn.Partition(r.GetPartition()), Done: r.GetDone(), Recovery: recoveryFrom(r.GetRecovery()),
-		Replicas: convert.Slice(r.GetReplicas(), replicaFrom), Losses: r.GetLosses(),
+		Replicas: xslices.Map(r.GetReplicas(), replicaFrom), Losses: r.GetLosses(),
 	}
 }
 

@@ -7,8 +7,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/internal/backup/retention"
-	"github.com/waltz-log/waltz/internal/base/convert"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/metadata"
@@ -31,7 +31,7 @@ func (s *service) Status(ctx context.Context, r *adminpb.StatusRequest) (*adminp
 	if r.GetWithoutMetadata() {
 		ask = s.o.Survey
 	}
-	st, err := ask(ctx, convert.Integers[txn.Partition](r.GetPartitions()))
+	st, err := ask(ctx, xslices.Integers[txn.Partition](r.GetPartitions()))
 	st.Server = version.Own()
 	return statusTo(st), toStatus(err)
 }
@@ -67,17 +67,17 @@ func (s *service) Move(ctx context.Context, r *adminpb.MoveRequest) (*adminpb.Mo
 // Rebalance implements the contract.
 func (s *service) Rebalance(ctx context.Context, r *adminpb.RebalanceRequest) (*adminpb.RebalanceResponse, error) {
 	plan, err := s.o.Rebalance(ctx, admin.Rebalance{DryRun: r.GetDryRun(), Replicas: int(r.GetReplicas()), AtOnce: int(r.GetAtOnce())})
-	return &adminpb.RebalanceResponse{Changes: convert.Slice(plan.Changes, changeTo), UnderWay: int32(plan.UnderWay)}, toStatus(err)
+	return &adminpb.RebalanceResponse{Changes: xslices.Map(plan.Changes, changeTo), UnderWay: int32(plan.UnderWay)}, toStatus(err)
 }
 
 // UpdateMetadata implements the contract. If transactions may be lost, it returns an
 // answer and not an error, because a gRPC error can't carry the details.
 func (s *service) UpdateMetadata(ctx context.Context, r *adminpb.UpdateMetadataRequest) (*adminpb.UpdateMetadataResponse, error) {
-	all, err := s.o.UpdateMetadata(ctx, admin.Update{Partitions: convert.Integers[txn.Partition](r.GetPartitions()), Accept: r.GetAcceptDataLoss(), Lost: r.GetLost()})
+	all, err := s.o.UpdateMetadata(ctx, admin.Update{Partitions: xslices.Integers[txn.Partition](r.GetPartitions()), Accept: r.GetAcceptDataLoss(), Lost: r.GetLost()})
 	if slices.ContainsFunc(all, func(one admin.Updated) bool { return !one.Done && len(one.Losses) > 0 }) && !r.GetAcceptDataLoss() {
 		err = nil
 	}
-	return &adminpb.UpdateMetadataResponse{Partitions: convert.Slice(all, updatedTo)}, toStatus(err)
+	return &adminpb.UpdateMetadataResponse{Partitions: xslices.Map(all, updatedTo)}, toStatus(err)
 }
 
 // ForceRecover implements the contract. If the operator must accept the losses first, it

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -13,7 +13,7 @@ import (
 func (r *Relation) Orders() [][]string {
 	var all [][]string
 	for _, fields := range r.orders() {
-		names := convert.Slice(fields, func(i int) string { return r.Fields[i].Name })
+		names := xslices.Map(fields, func(i int) string { return r.Fields[i].Name })
 		begins := func(other []string) bool { return len(other) >= len(names) && slices.Equal(other[:len(names)], names) }
 		if len(names) > 0 && !slices.ContainsFunc(all, begins) {
 			all = append(all, names)

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/waltz-log/waltz/internal/base/convert"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -139,6 +139,6 @@ func (r *Relation) column(name string) (int, error) {
 	if i := slices.IndexFunc(r.Fields, func(f Field) bool { return f.Name == name }); i >= 0 && name != "" {
 		return i, nil
 	}
-	names := convert.Slice(r.Columns(), func(c Column) string { return c.Name })
+	names := xslices.Map(r.Columns(), func(c Column) string { return c.Name })
 	return 0, fmt.Errorf("%w: %s has no column %.70q, only %s", ErrQuery, r.Name, name, strings.Join(names, ", "))
 }

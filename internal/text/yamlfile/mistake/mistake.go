@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/text/textfile"
 )
 
@@ -158,11 +159,7 @@ type Error []Mistake
 
 // Error returns all mistakes with their lines.
 func (e Error) Error() string {
-	shown := make([]string, len(e))
-	for i, m := range e {
-		shown[i] = m.Show()
-	}
-	return strings.Join(shown, "\n")
+	return xslices.Join(e, "\n", Mistake.Show)
 }
 
 // sqlTypes are names of types in SQL, and ours. A size that ours can't have belongs to the name.

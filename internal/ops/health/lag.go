@@ -25,21 +25,23 @@ const (
 )
 
 // history is what the checks of one source leave for the next.
-type history struct {
-	samples  map[viewKey]sample
-	counters map[viewKey]*backlog.Counter
-	fits     map[viewKey]*viewfit.Watch
+type history struct{ views map[viewKey]*viewHistory }
+
+// viewHistory is what the checks have learned of one view.
+type viewHistory struct {
+	sample sample
+	tasks  backlog.Counter
+	fit    viewfit.Watch // what the log has confirmed
 }
 
-// fitOf returns what the log has confirmed of a view.
-func (h *history) fitOf(v *View) *viewfit.Watch {
-	if h.fits == nil {
-		h.fits = map[viewKey]*viewfit.Watch{}
+func (h *history) of(v *View) *viewHistory {
+	if h.views == nil {
+		h.views = map[viewKey]*viewHistory{}
 	}
-	if h.fits[v.key()] == nil {
-		h.fits[v.key()] = new(viewfit.Watch)
+	if h.views[v.key()] == nil {
+		h.views[v.key()] = new(viewHistory)
 	}
-	return h.fits[v.key()]
+	return h.views[v.key()]
 }
 
 type viewKey struct {
@@ -60,17 +62,14 @@ type sample struct {
 
 // keep forgets the views that are gone.
 func (h *history) keep(views []View) {
-	gone := func(key viewKey) bool {
+	maps.DeleteFunc(h.views, func(key viewKey, _ *viewHistory) bool {
 		return !slices.ContainsFunc(views, func(v View) bool { return v.key() == key })
-	}
-	maps.DeleteFunc(h.samples, func(key viewKey, _ sample) bool { return gone(key) })
-	maps.DeleteFunc(h.fits, func(key viewKey, _ *viewfit.Watch) bool { return gone(key) })
-	maps.DeleteFunc(h.counters, func(key viewKey, _ *backlog.Counter) bool { return gone(key) })
+	})
 }
 
 // observe stores a sample of a view, and returns it with the one before.
-func (h *history) observe(v *View, now time.Time) (s, before sample) {
-	before = h.samples[v.key()]
+func (h *viewHistory) observe(v *View, now time.Time) (s, before sample) {
+	before = h.sample
 	s = sample{at: now, applied: v.Applied, since: now, next: map[waltz.Partition]waltz.ID{}}
 	for _, l := range v.Lagging {
 		s.next[l.Partition] = l.Next
@@ -81,10 +80,7 @@ func (h *history) observe(v *View, now time.Time) (s, before sample) {
 		s.since = before.since
 		s.moved = before.moved
 	}
-	if h.samples == nil {
-		h.samples = map[viewKey]sample{}
-	}
-	h.samples[v.key()] = s
+	h.sample = s
 	return s, before
 }
 
@@ -113,7 +109,7 @@ func (in *inspector) judgeLag(ctx context.Context, v *View) {
 
 func (in *inspector) judgeProgress(ctx context.Context, v *View) {
 	now := in.o.now()
-	s, before := in.history.observe(v, now)
+	s, before := in.history.of(v).observe(v, now)
 	still := now.Sub(s.since)
 	moving := s.moved && still < stillMax
 	if *v.Behind == 0 || v.Stopped || v.Paused || v.Role == Building && moving {

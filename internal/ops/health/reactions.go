@@ -127,16 +127,9 @@ func (t *tally) countOpen(ctx context.Context) error {
 	if t.view.Behind == nil {
 		return nil
 	}
-	h := t.history
-	if h.counters == nil {
-		h.counters = map[viewKey]*backlog.Counter{}
-	}
-	if h.counters[t.view.key()] == nil {
-		h.counters[t.view.key()] = &backlog.Counter{}
-	}
 	ctx, cancel := context.WithTimeout(ctx, t.o.Timeout/3) // so that the failing ones are still counted
 	defer cancel()
-	lanes, err := h.counters[t.view.key()].Count(ctx, t.o.Client, t.versions[0], t.view.Name)
+	lanes, err := t.history.of(t.view).tasks.Count(ctx, t.o.Client, t.versions[0], t.view.Name)
 	t.settled = map[reaction.Lane]waltz.ID{}
 	for i := range lanes {
 		l := &lanes[i]

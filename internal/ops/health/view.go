@@ -96,7 +96,7 @@ func (in *inspector) checkFit(ctx context.Context, v *View) viewfit.Result {
 	ctx, cancel := context.WithTimeout(ctx, in.o.Timeout/2-in.fitTime)
 	defer cancel()
 	began := time.Now()
-	results := in.history.fitOf(v).Check(ctx, in.o.Client, v.rows, in.ends)
+	results := in.history.of(v).fit.Check(ctx, in.o.Client, v.rows, in.ends)
 	in.fitTime += time.Since(began)
 	if misfit, found := viewfit.Misfit(results); found {
 		return misfit

@@ -35,6 +35,12 @@ func (c Catalog) strings(ctx context.Context, columns int, query string, args ..
 	return rows, nil
 }
 
+// values returns all values of a query with one column.
+func (c Catalog) values(ctx context.Context, query string, args ...any) ([]string, error) {
+	rows, err := c.strings(ctx, 1, query, args...)
+	return slices.Concat(rows...), err
+}
+
 // value returns the first value of a query with one column, or "" if there are no rows.
 func (c Catalog) value(ctx context.Context, query string, args ...any) (string, error) {
 	rows, err := c.strings(ctx, 1, query, args...)
@@ -89,12 +95,11 @@ func (c Catalog) Schema(ctx context.Context) (string, error) {
 
 // Schemas returns the names of all schemas. On MariaDB and MySQL, they are the databases.
 func (c Catalog) Schemas(ctx context.Context) ([]string, error) {
-	rows, err := c.strings(ctx, 1, byDialect{
+	return c.values(ctx, byDialect{
 		sqldialect.SQLite:     `SELECT 'main'`,
 		sqldialect.PostgreSQL: `SELECT nspname::text FROM pg_namespace`,
 		sqldialect.MySQL:      `SELECT schema_name FROM information_schema.schemata`,
 	}[c.dialect])
-	return slices.Concat(rows...), err
 }
 
 // Relation is a table or a view.
@@ -125,16 +130,14 @@ func (c Catalog) Sequences(ctx context.Context, table string) ([]string, error) 
 	if c.dialect != sqldialect.PostgreSQL {
 		return nil, nil
 	}
-	rows, err := c.strings(ctx, 1, `SELECT DISTINCT format('%s.%I', s.relnamespace::regnamespace, s.relname)
+	return c.values(ctx, `SELECT DISTINCT format('%s.%I', s.relnamespace::regnamespace, s.relname)
 		FROM pg_attrdef a JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass AND d.objid = a.oid AND d.refclassid = 'pg_class'::regclass
 		JOIN pg_class s ON s.oid = d.refobjid AND s.relkind = 'S' WHERE a.adrelid = to_regclass(quote_ident($1)) ORDER BY 1`, table)
-	return slices.Concat(rows...), err
 }
 
 // ViewsOwnedBy returns the views of the current schema that a role of PostgreSQL owns.
 func (c Catalog) ViewsOwnedBy(ctx context.Context, role string) ([]string, error) {
-	rows, err := c.strings(ctx, 1, `SELECT viewname::text FROM pg_views WHERE schemaname = current_schema() AND viewowner = $1`, role)
-	return slices.Concat(rows...), err
+	return c.values(ctx, `SELECT viewname::text FROM pg_views WHERE schemaname = current_schema() AND viewowner = $1`, role)
 }
 
 // UniqueKeys returns the columns of each unique key of a table, in alphabetical order. The primary
@@ -160,7 +163,7 @@ func (c Catalog) UniqueKeys(ctx context.Context, table string) ([][]string, erro
 // Referrers returns the tables that have a foreign key to a table. Those of other schemas have the
 // name of their schema in front.
 func (c Catalog) Referrers(ctx context.Context, table string) ([]string, error) {
-	rows, err := c.strings(ctx, 1, byDialect{
+	return c.values(ctx, byDialect{
 		sqldialect.SQLite: `SELECT DISTINCT t.name FROM sqlite_schema t, pragma_foreign_key_list(t.name) k
 			WHERE t.type = 'table' AND lower(k."table") = lower(?)`,
 		sqldialect.PostgreSQL: `SELECT DISTINCT concat(nullif(n.nspname, current_schema()) || '.', t.relname)
@@ -169,7 +172,6 @@ func (c Catalog) Referrers(ctx context.Context, table string) ([]string, error) 
 		sqldialect.MySQL: `SELECT DISTINCT IF(constraint_schema = DATABASE(), table_name, CONCAT(constraint_schema, '.', table_name))
 			FROM information_schema.referential_constraints WHERE unique_constraint_schema = DATABASE() AND referenced_table_name = ?`,
 	}[c.dialect], table)
-	return slices.Concat(rows...), err
 }
 
 // Identifier returns a name as SQL for people. PostgreSQL leaves out the quotes where it needs none.

@@ -75,8 +75,7 @@ func (c Catalog) AllColumns(ctx context.Context) ([]Column, error) {
 	if err != nil {
 		return nil, err
 	}
-	rows, err := c.strings(ctx, 1, mysqlPermanent)
-	permanent := slices.Concat(rows...)
+	permanent, err := c.values(ctx, mysqlPermanent)
 	for i := range all {
 		all[i].Permanent = slices.Contains(permanent, all[i].Table)
 	}

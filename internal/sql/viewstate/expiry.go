@@ -11,15 +11,13 @@ import (
 // LastKey returns the transaction with the greatest idempotency key between from and to in one
 // partition of a view, or txn.None.
 func (s Store) LastKey(ctx context.Context, v View, p txn.Partition, from, to string) (txn.ID, error) {
-	const numberQuery = `SELECT number FROM waltz_high_water_marks WHERE name = ? AND version = ? AND {partition} = ?`
-	r := KeyRange{From: from, To: to, Limit: 1, Descending: true}
-	var number int64
-	found := func() { r.Numbers = []Number{Number(number)} }
-	if err := s.each(ctx, MarksTable, numberQuery, []any{v.Name, v.Version, int64(p)}, []any{&number}, found); err != nil {
+	number, exists, err := s.number(ctx, v, p)
+	if err != nil || !exists {
 		return txn.None, err
 	}
+	r := KeyRange{Numbers: []Number{number}, From: from, To: to, Limit: 1, Descending: true}
 	last := txn.None
-	err := s.Keys(ctx, r, func(_ string, id txn.ID) { last = id })
+	err = s.Keys(ctx, r, func(_ string, id txn.ID) { last = id })
 	return last, err
 }
 

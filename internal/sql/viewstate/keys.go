@@ -21,14 +21,13 @@ func (s Store) Key(ctx context.Context, v View, p txn.Partition, key string) (tx
 
 // KeysAfter returns up to limit idempotency keys of one partition that sort after a key, in byte order.
 func (s Store) KeysAfter(ctx context.Context, v View, p txn.Partition, after string, limit int) (all []string, _ error) {
-	const numberQuery = `SELECT number FROM waltz_high_water_marks WHERE name = ? AND version = ? AND {partition} = ?`
-	var number int64
-	if err := s.each(ctx, MarksTable, numberQuery, []any{v.Name, v.Version, int64(p)}, []any{&number}, nil); err != nil {
+	number, _, err := s.number(ctx, v, p)
+	if err != nil {
 		return nil, err
 	}
 	query := `SELECT business_key FROM waltz_keys WHERE number = ? AND business_key > ? ORDER BY business_key LIMIT ` + strconv.Itoa(limit)
 	var key []byte
-	err := s.each(ctx, KeysTable, query, []any{number, s.key(after)}, []any{&key}, func() { all = append(all, string(key)) })
+	err = s.each(ctx, KeysTable, query, []any{int64(number), s.key(after)}, []any{&key}, func() { all = append(all, string(key)) })
 	return all, err
 }
 

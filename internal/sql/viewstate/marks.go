@@ -68,6 +68,13 @@ func (s Store) marks(ctx context.Context, where string, args ...any) ([]Mark, er
 	return all, err
 }
 
+// number returns the number of one mark, and whether the mark exists.
+func (s Store) number(ctx context.Context, v View, p txn.Partition) (n Number, exists bool, _ error) {
+	const query = `SELECT number FROM waltz_high_water_marks WHERE name = ? AND version = ? AND {partition} = ?`
+	err := s.each(ctx, MarksTable, query, []any{v.Name, v.Version, int64(p)}, []any{(*int64)(&n)}, func() { exists = true })
+	return n, exists, err
+}
+
 // LockMarks locks all marks of a view until the connection's transaction ends. It waits for the
 // batches that are being applied, and no other batch begins.
 func (s Store) LockMarks(ctx context.Context, v View) error { return s.lockMarks(ctx, v, "") }

@@ -44,7 +44,7 @@ func (k *Keeper) Compare(ctx context.Context) error {
 	if len(k.indexes) == 0 {
 		return nil
 	}
-	return k.read(ctx, func(ctx context.Context, v model.View) error {
+	return k.Tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
 		r, err := k.Metadata.Read(ctx, v)
 		if err != nil {
 			return err

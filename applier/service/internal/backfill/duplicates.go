@@ -32,7 +32,7 @@ func (k *Keeper) requireNoDuplicates(ctx context.Context, ix *lookup) error {
 	if err := k.mayWork(); err != nil {
 		return err
 	}
-	found, err := k.confirm(ctx, k.read, ix, ix.duplicates)
+	found, err := k.confirm(ctx, k.Tables.AnySnapshot, ix, ix.duplicates)
 	if err == nil && len(found) == 0 {
 		found, err = k.search(ctx, ix)
 	}
@@ -55,7 +55,7 @@ func (k *Keeper) requireNoDuplicates(ctx context.Context, ix *lookup) error {
 func (k *Keeper) search(ctx context.Context, ix *lookup) ([]duplicate, error) {
 	k.state.work(fmt.Errorf("the index %s is being searched for duplicates", ix))
 	var marks []waltz.ID
-	err := k.read(ctx, func(ctx context.Context, v model.View) (err error) {
+	err := k.Tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) (err error) {
 		marks, err = k.covered(ctx, v, ix)
 		return err
 	})
@@ -87,7 +87,7 @@ func (k *Keeper) covered(ctx context.Context, v model.View, ix *lookup) ([]waltz
 // after a failover.
 func (k *Keeper) covering(ix *lookup, marks []waltz.ID) reader {
 	return func(ctx context.Context, do func(context.Context, model.View) error) error {
-		return k.read(ctx, func(ctx context.Context, v model.View) error {
+		return k.Tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
 			covered, err := k.covered(ctx, v, ix)
 			if err != nil {
 				return err

@@ -52,7 +52,7 @@ func eachRowOf(ctx context.Context, v model.View, t *model.Table, keys []string,
 // lostEntries reports whether the table of the entries is known not to exist. Only a start creates it.
 func (k *Keeper) lostEntries(ctx context.Context) bool {
 	var exists bool
-	err := k.read(ctx, func(ctx context.Context, v model.View) (err error) {
+	err := k.Tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) (err error) {
 		exists, err = sqlcatalog.On(v.Conn(), v.Dialect).Exists(ctx, index.TableName)
 		return err
 	})

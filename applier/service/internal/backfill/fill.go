@@ -156,7 +156,7 @@ func (k *Keeper) tryRows(ctx context.Context, ix *lookup) error {
 	for done := 0; ix.failures < failuresMax; done += page.Limit {
 		var n int
 		var last string
-		err := k.read(ctx, func(ctx context.Context, v model.View) (err error) {
+		err := k.Tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) (err error) {
 			n, last, err = eachRow(ctx, v, ix.Table, page, k.collect(ix, new([]index.Stored)))
 			return err
 		})

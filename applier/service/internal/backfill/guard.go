@@ -3,6 +3,7 @@ package backfill
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -33,7 +34,7 @@ const verifiedFor = time.Second
 
 // rely makes sure that the indexes are complete, and begins to check snapshots.
 func (k *Keeper) rely(ctx context.Context) error {
-	return k.read(ctx, func(ctx context.Context, v model.View) error {
+	return k.Tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
 		r, err := k.Metadata.Read(ctx, v)
 		if err != nil {
 			return err
@@ -60,7 +61,7 @@ func (k *Keeper) rely(ctx context.Context) error {
 }
 
 func (k *Keeper) currentMarks(ctx context.Context) (marks []waltz.ID, err error) {
-	err = k.read(ctx, func(ctx context.Context, v model.View) error {
+	err = k.Tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
 		marks, err = k.marks(ctx, v)
 		return err
 	})
@@ -70,10 +71,7 @@ func (k *Keeper) currentMarks(ctx context.Context) (marks []waltz.ID, err error)
 // marks returns the high-water mark of each partition.
 func (k *Keeper) marks(ctx context.Context, v model.View) ([]waltz.ID, error) {
 	stored, err := viewstate.On(v.Conn(), v.Dialect).Marks(ctx, viewstate.Service(k.Service))
-	marks := make([]waltz.ID, k.Partitions)
-	for p := range marks {
-		marks[p] = waltz.None
-	}
+	marks := slices.Repeat([]waltz.ID{waltz.None}, k.Partitions)
 	for _, m := range stored {
 		if int(m.Partition) < len(marks) {
 			marks[m.Partition] = m.HighWaterMark

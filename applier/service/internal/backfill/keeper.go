@@ -300,14 +300,9 @@ func (k *Keeper) edit(ctx context.Context, change func(ctx context.Context, tx m
 // reader calls do with a snapshot.
 type reader func(ctx context.Context, do func(ctx context.Context, v model.View) error) error
 
-// read is a [reader] of any snapshot.
-func (k *Keeper) read(ctx context.Context, do func(ctx context.Context, v model.View) error) error {
-	return k.Tables.AnySnapshot(ctx, do)
-}
-
 // record returns the deploy metadata as it is now.
 func (k *Keeper) record(ctx context.Context) (r *registry.Record, err error) {
-	err = k.read(ctx, func(ctx context.Context, v model.View) error {
+	err = k.Tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
 		r, err = k.Metadata.Read(ctx, v)
 		return err
 	})

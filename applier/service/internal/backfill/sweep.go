@@ -35,14 +35,14 @@ func (k *Keeper) tidy(ctx context.Context) error {
 	if !k.Fence.Admitted() {
 		return errLater
 	}
-	if err := k.walk(ctx, k.read, "still deleting superfluous entries of indexes", func(page []index.Stored) (bool, error) { return true, s.visit(ctx, page) }); err != nil {
+	if err := k.walk(ctx, k.Tables.AnySnapshot, "still deleting superfluous entries of indexes", func(page []index.Stored) (bool, error) { return true, s.visit(ctx, page) }); err != nil {
 		return err
 	}
 	for _, ix := range s.unswept {
 		if !ix.Unique {
 			continue
 		}
-		found, err := k.findDuplicates(ctx, k.read, ix)
+		found, err := k.findDuplicates(ctx, k.Tables.AnySnapshot, ix)
 		if err != nil {
 			return err
 		}
@@ -62,7 +62,7 @@ type sweep struct {
 // visit looks for entries to delete in a snapshot. Only if there are some does it hold up batches.
 func (s *sweep) visit(ctx context.Context, page []index.Stored) error {
 	var suspects []index.Stored
-	err := s.read(ctx, func(ctx context.Context, v model.View) (err error) {
+	err := s.Tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) (err error) {
 		suspects, err = s.superfluous(ctx, v, page)
 		return err
 	})

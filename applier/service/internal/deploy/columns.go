@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/nullcheck"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
@@ -61,8 +62,8 @@ func (d *deployment) checkColumns(ctx context.Context, r *registry.Record) error
 	}
 	d.added.used = make([]atomic.Bool, len(d.added.all))
 	o := nullcheck.Options{
-		Program: d.Program, Signature: d.signature, Columns: d.added.all, Log: d.Log,
-		Understand: d.understand, Observe: d.observe, BytesMax: replayBytesMax / len(partitions), Logger: d.Logger,
+		Program: d.Program, Signature: d.Signature, Columns: d.added.all, Log: d.Log,
+		Understand: d.Understand, Observe: d.Observe, BytesMax: replayBytesMax / len(partitions), Logger: d.Logger,
 	}
 	for _, p := range partitions {
 		d.added.replays = append(d.added.replays, nullcheck.New(o, p))
@@ -190,8 +191,6 @@ func (a applied) Excuses(k *model.Kind, c nullcheck.Column) bool {
 	if !k.FromNowOn || a.excused == nil {
 		return false
 	}
-	if !slices.Contains(*a.excused, recorded(c)) {
-		*a.excused = append(*a.excused, recorded(c))
-	}
+	*a.excused = xslices.AppendNew(*a.excused, recorded(c))
 	return true
 }

@@ -72,7 +72,7 @@ func (d *deployment) migrate(ctx context.Context) error {
 	}
 	needed := false
 	for _, table := range d.usedTables() {
-		exists, err := d.exists(ctx, table)
+		exists, err := d.catalog().Exists(ctx, table)
 		if err != nil {
 			return err
 		}

@@ -95,11 +95,7 @@ func (m *Metadata) update(ctx context.Context, tx model.View, change func(*regis
 	if err := viewstate.On(tx.Conn(), tx.Dialect).LockMarks(ctx, viewstate.Service(m.Service)); err != nil {
 		return err
 	}
-	text, err := m.read(ctx, tx.Conn())
-	if err != nil {
-		return err
-	}
-	return m.amend(ctx, tx.Conn(), text, func(p *registry.Passage) error {
+	return m.amendNow(ctx, tx, func(p *registry.Passage) error {
 		change(p)
 		return nil
 	})

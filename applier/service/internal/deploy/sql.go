@@ -54,8 +54,3 @@ func (d *deployment) state() viewstate.Store { return viewstate.On(sqltable.Stan
 func (d *deployment) catalog() sqlcatalog.Catalog {
 	return sqlcatalog.On(sqltable.Standard(d.DB), d.Dialect)
 }
-
-// exists reports whether the database has a table or a view.
-func (d *deployment) exists(ctx context.Context, name string) (bool, error) {
-	return d.catalog().Exists(ctx, name)
-}

@@ -47,14 +47,8 @@ type Tables interface {
 // deployment is the start of an instance.
 type deployment struct {
 	*Metadata
-	DB     *sql.DB
-	Log    Log
-	Tables Tables
-
-	understand func(c waltz.Committed) (*model.Transaction, error)
-	observe    func(c *waltz.Committed) error
-	signature  model.Signature
-	past       past
+	Site
+	past past
 
 	lacks     map[*model.Table]lack
 	unchecked []registry.Column // added columns with values, which this start checks for the last time
@@ -75,7 +69,7 @@ type plan struct {
 // missing. Several instances may start at the same time. applied reports whether the tables have had
 // any transaction.
 func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
-	d := &deployment{Metadata: m, DB: s.DB, Log: s.Log, Tables: s.Tables, understand: s.Understand, observe: s.Observe, signature: s.Signature}
+	d := &deployment{Metadata: m, Site: s}
 	d.past = past{options: &m.Options, log: s.Log, tables: s.Tables}
 	if err := d.openSchema(ctx); err != nil {
 		return false, err
@@ -194,7 +188,7 @@ func (d *deployment) checkPlacement(ctx context.Context, r *registry.Record) err
 		slices.Sort(ids)
 		all, _ := d.Log.Fetch(ctx, p, ids)
 		for _, c := range all {
-			if _, err := d.understand(c); err != nil {
+			if _, err := d.Understand(c); err != nil {
 				return err
 			}
 		}

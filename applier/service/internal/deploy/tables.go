@@ -3,13 +3,13 @@ package deploy
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/zeebo/xxh3"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 )
 
@@ -20,16 +20,12 @@ func (d *deployment) checkTables(ctx context.Context, p plan) error {
 		return err
 	}
 	for _, t := range d.Program.Tables {
-		has, err := d.exists(ctx, t.Name)
+		has, err := d.catalog().Exists(ctx, t.Name)
 		if err != nil {
 			return err
 		}
 		// It is read after the table was looked for, because another instance records a table before it creates it.
-		text, err := d.read(ctx, sqltable.Standard(d.DB))
-		if err != nil {
-			return err
-		}
-		now, err := registry.Parse(text)
+		now, err := d.load(ctx, sqltable.Standard(d.DB))
 		switch {
 		case err != nil:
 			return err
@@ -120,9 +116,7 @@ func (d *deployment) makeTables(ctx context.Context, r *registry.Record) error {
 func (d *deployment) recordMade(record *registry.Table, t *model.Table) {
 	record.Made = true
 	for _, columns := range d.Program.SQLIndexes(t) {
-		if name := indexName(t, columns); !slices.Contains(record.Indexes, name) {
-			record.Indexes = append(record.Indexes, name)
-		}
+		record.Indexes = xslices.AppendNew(record.Indexes, indexName(t, columns))
 	}
 }
 
@@ -132,9 +126,7 @@ func (d *deployment) createTable(ctx context.Context, t *model.Table) error {
 	statements := []string{"DROP TABLE IF EXISTS " + d.Dialect.Quote(t.Name), in.Create()}
 	for _, columns := range d.Program.SQLIndexes(t) {
 		// An index may be declared twice.
-		if statement := in.CreateIndex(indexName(t, columns), columns); !slices.Contains(statements, statement) {
-			statements = append(statements, statement)
-		}
+		statements = xslices.AppendNew(statements, in.CreateIndex(indexName(t, columns), columns))
 	}
 	for _, statement := range statements {
 		if _, err := d.DB.ExecContext(ctx, statement); err != nil {

@@ -23,7 +23,8 @@ func newWatcher(m *Metadata, tables map[waltz.Header][]string) *watcher {
 
 func (w *watcher) Watch(tx model.View, h waltz.Header) model.View {
 	if len(w.tables[h]) > 0 {
-		tx.SQL = watched{tx.SQL, w, h}
+		kind := watched{tx.SQL, w, h}
+		tx.SQL = model.Noting(kind, kind.noteIn)
 	}
 	return tx
 }
@@ -60,21 +61,6 @@ func (w watched) note(uses func(table string) bool) {
 
 func (w watched) noteIn(query string) {
 	w.note(func(table string) bool { return slices.Contains(sqllex.Words(query), table) })
-}
-
-func (w watched) Exec(ctx context.Context, query string, args ...any) error {
-	w.noteIn(query)
-	return w.SQL.Exec(ctx, query, args...)
-}
-
-func (w watched) QueryRow(ctx context.Context, query string, args ...any) model.Row {
-	w.noteIn(query)
-	return w.SQL.QueryRow(ctx, query, args...)
-}
-
-func (w watched) Query(ctx context.Context, query string, args ...any) (model.Rows, error) {
-	w.noteIn(query)
-	return w.SQL.Query(ctx, query, args...)
 }
 
 func (w watched) Native() any {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
@@ -107,10 +108,7 @@ func (s *sweep) delete(ctx context.Context, p waltz.Partition, keys reaction.Key
 		if err != nil || len(page) == 0 {
 			return err
 		}
-		all := make([]string, len(page))
-		for i := range page {
-			all[i] = page[i].key
-		}
+		all := xslices.Map(page, func(r row) string { return r.key })
 		began := time.Now()
 		err = s.Tables.Aside(ctx, true, s.checked(func(ctx context.Context, tx model.View, n numbers) error {
 			return viewstate.On(tx.Conn(), tx.Dialect).ExpireKeys(ctx, n[p], all)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
@@ -170,10 +171,7 @@ const fetchMax = 32
 func (s *sweep) provenRequests(ctx context.Context, rows []row) (proven []row, _ error) {
 	slices.SortFunc(rows, func(a, b row) int { return cmp.Compare(a.id, b.id) })
 	for some := range slices.Chunk(rows, fetchMax) {
-		ids := make([]waltz.ID, len(some))
-		for i := range some {
-			ids[i] = some[i].id
-		}
+		ids := xslices.Map(some, func(r row) waltz.ID { return r.id })
 		all, err := s.Log.Fetch(ctx, s.partition, ids)
 		if err != nil {
 			return nil, err

@@ -72,7 +72,7 @@ type batchRun struct {
 
 func (b *batchRun) run(ctx context.Context) error {
 	partition := b.batch[0].Committed.Partition
-	state := b.State(b.tx.Conn())
+	state := b.State(b.conn)
 	mark, err := state.Mark(ctx, partition)
 	if err != nil {
 		return err
@@ -86,7 +86,7 @@ func (b *batchRun) run(ctx context.Context) error {
 		return err
 	}
 	if slices.ContainsFunc(b.batch, func(t *model.Transaction) bool { return t.Kind != nil && t.Kind.Apply != nil }) {
-		b.own = &ownSQL{SQL: b.tx.SQL, dialect: b.Dialect, reads: program.Reads}
+		b.own = &ownSQL{dialect: b.Dialect, reads: program.Reads}
 	}
 	changes, err := b.changes(program)
 	if err != nil {
@@ -106,7 +106,7 @@ func (b *batchRun) run(ctx context.Context) error {
 func (b *batchRun) writeTables() error {
 	own := b.tx
 	if b.own != nil {
-		own.SQL = b.own
+		own.SQL = model.Noting(own.SQL, b.own.note)
 	}
 	err := b.write(own)
 	b.failed = err != nil

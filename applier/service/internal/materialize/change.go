@@ -53,7 +53,7 @@ func (k *keeper) postpone(ctx context.Context) error {
 
 // complete fills the reports that the database lacks or that are outdated, and settles them.
 func (k *keeper) complete(ctx context.Context) error {
-	seen, err := k.look(ctx, sqltable.Standard(k.db), k.state())
+	seen, err := k.look(ctx, sqltable.Standard(k.db))
 	if err != nil {
 		return err
 	}
@@ -178,7 +178,7 @@ func (k *keeper) settle(ctx context.Context) error {
 
 // unsettled reports whether settle has something to do, and whether no other program is running.
 func (k *keeper) unsettled(ctx context.Context) (due, alone bool, _ error) {
-	seen, err := k.look(ctx, sqltable.Standard(k.db), k.state())
+	seen, err := k.look(ctx, sqltable.Standard(k.db))
 	if err != nil || seen.stamp == k.stamp || !seen.keepsAll(k.plan) {
 		return false, false, err
 	}

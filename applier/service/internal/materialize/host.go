@@ -28,7 +28,7 @@ func (h host) lock(ctx context.Context, tx *sql.Tx, marks func(viewstate.Store, 
 	if err := marks(state.Store, ctx, viewstate.Service(h.Service)); err != nil {
 		return nil, err
 	}
-	return h.look(ctx, sqltable.Standard(tx), state)
+	return h.look(ctx, sqltable.Standard(tx))
 }
 
 // Lock locks all marks, and aligns those of the reports. Outdated reports become broken ones.
@@ -80,7 +80,7 @@ func (h host) Save(ctx context.Context, tx *sql.Tx, plan *ivm.Plan) error {
 // SamePlan compares the stamp in the marks of the reports.
 func (h host) SamePlan(ctx context.Context, tx *sql.Tx) (sqlviews.Guard, error) {
 	state := h.State(sqltable.Standard(tx))
-	seen, err := h.look(ctx, sqltable.Standard(tx), state)
+	seen, err := h.look(ctx, sqltable.Standard(tx))
 	if err != nil {
 		return "", err
 	}

@@ -58,7 +58,7 @@ func (Query) Open(ctx context.Context, s *report.Site) (report.Keeper, error) {
 
 // prepare compiles the reports, and lets the database check their SELECTs. It changes nothing.
 func (k *keeper) prepare(ctx context.Context) error {
-	schema, err := k.catalog().Schema(ctx)
+	schema, err := sqlcatalog.On(sqltable.Standard(k.db), k.Dialect).Schema(ctx)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (k *keeper) start(ctx context.Context) error {
 	if err != nil && (ctx.Err() != nil || !k.passes(err)) {
 		return err
 	}
-	seen, err := k.look(ctx, sqltable.Standard(k.db), k.state())
+	seen, err := k.look(ctx, sqltable.Standard(k.db))
 	if err != nil {
 		return err
 	}
@@ -138,10 +138,6 @@ func (k *keeper) install(ctx context.Context) error {
 func (k *keeper) renew(ctx context.Context) error { return k.state().Renew(ctx, k.instance, k.stamp) }
 
 func (k *keeper) state() viewstate.Reports { return k.State(sqltable.Standard(k.db)) }
-
-func (k *keeper) catalog() sqlcatalog.Catalog {
-	return sqlcatalog.On(sqltable.Standard(k.db), k.Dialect)
-}
 
 // passes reports whether work has only given way to others, or has met trouble that passes.
 func (k *keeper) passes(err error) bool {

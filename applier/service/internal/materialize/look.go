@@ -15,7 +15,6 @@ import (
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/matview/verify"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
-	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // outdatedReason says why reports are broken that lack changes of their tables.
@@ -30,11 +29,11 @@ type look struct {
 	unaligned bool // the marks of the reports differ from those of the tables in any way
 }
 
-// look reads the state of the reports. c and state use the same handle.
-func (k *keeper) look(ctx context.Context, c sqltable.Conn, state viewstate.Reports) (*look, error) {
+// look reads the state of the reports.
+func (k *keeper) look(ctx context.Context, c sqltable.Conn) (*look, error) {
 	var seen look
 	program, err := k.batches.Program(ctx, k.filler.Store, c, func() (string, error) {
-		marks, err := state.Marks(ctx)
+		marks, err := k.State(c).Marks(ctx)
 		seen = look{unaligned: len(marks) != k.Partitions}
 		for _, m := range marks {
 			seen.stamp = m.Stamp
@@ -96,8 +95,8 @@ func (k *keeper) Stats() []report.Stats {
 }
 
 // readable returns a [report.ErrUnavailable] unless a report has the rows of its SELECT in a snapshot.
-func (k *keeper) readable(ctx context.Context, c sqltable.Conn, state viewstate.Reports, name string) error {
-	seen, err := k.look(ctx, c, state)
+func (k *keeper) readable(ctx context.Context, c sqltable.Conn, name string) error {
+	seen, err := k.look(ctx, c)
 	if err != nil {
 		return err
 	}
@@ -116,7 +115,7 @@ func (k *keeper) readable(ctx context.Context, c sqltable.Conn, state viewstate.
 
 // Source implements [report.Keeper].
 func (k *keeper) Source(ctx context.Context, v model.View, r *model.Report) (string, error) {
-	return k.plan.View(r.Name).Select, k.readable(ctx, v.Conn(), k.State(v.Conn()), r.Name)
+	return k.plan.View(r.Name).Select, k.readable(ctx, v.Conn(), r.Name)
 }
 
 // Verify implements [report.Keeper].
@@ -135,7 +134,7 @@ func (k *keeper) Verify(ctx context.Context, r *model.Report) error {
 	if err := sqltable.ExecAll(ctx, c, upkeep.Unlimited(k.Dialect)...); err != nil {
 		return err
 	}
-	if err := k.readable(ctx, c, k.State(sqltable.Standard(tx)), r.Name); err != nil {
+	if err := k.readable(ctx, c, r.Name); err != nil {
 		return err
 	}
 	v := k.plan.View(r.Name)

@@ -50,7 +50,7 @@ type watcher struct {
 }
 
 func (w *watcher) poll(ctx context.Context) (*look, error) {
-	seen, err := w.look(ctx, sqltable.Standard(w.db), w.state())
+	seen, err := w.look(ctx, sqltable.Standard(w.db))
 	if w.refused(err) { // a program without reports may have removed their tables
 		err = errors.Join(err, w.install(ctx))
 	}

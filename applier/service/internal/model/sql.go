@@ -64,3 +64,26 @@ func (c conn) Query(ctx context.Context, query string, args []any, read func(sql
 	}
 	return rows.Err()
 }
+
+// Noting returns a handle that calls note with each statement before running the statement.
+func Noting(inner SQL, note func(query string)) SQL { return noting{inner, note} }
+
+type noting struct {
+	SQL
+	note func(query string)
+}
+
+func (n noting) Exec(ctx context.Context, query string, args ...any) error {
+	n.note(query)
+	return n.SQL.Exec(ctx, query, args...)
+}
+
+func (n noting) QueryRow(ctx context.Context, query string, args ...any) Row {
+	n.note(query)
+	return n.SQL.QueryRow(ctx, query, args...)
+}
+
+func (n noting) Query(ctx context.Context, query string, args ...any) (Rows, error) {
+	n.note(query)
+	return n.SQL.Query(ctx, query, args...)
+}

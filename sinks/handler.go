@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/waltz"
@@ -61,9 +62,4 @@ func asTransaction(c waltz.Committed) rules.Transaction {
 }
 
 // headersOf returns the headers of the transactions that the rules read. nil means all.
-func headersOf(s *rules.Sink) (headers []waltz.Header) {
-	for _, h := range s.Headers {
-		headers = append(headers, waltz.Header(h))
-	}
-	return headers
-}
+func headersOf(s *rules.Sink) []waltz.Header { return xslices.Integers[waltz.Header](s.Headers) }

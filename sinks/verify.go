@@ -309,10 +309,8 @@ func (v *verifier) compareViews(ctx context.Context, plan *ivm.Plan, filled []*i
 	if plan == nil {
 		return nil, nil
 	}
-	for _, statement := range upkeep.Unlimited(v.layout.Dialect) {
-		if _, err := v.tx.ExecContext(ctx, statement); err != nil {
-			return nil, err
-		}
+	if err := sqltable.ExecAll(ctx, sqltable.Standard(v.tx), upkeep.Unlimited(v.layout.Dialect)...); err != nil {
+		return nil, err
 	}
 	for _, view := range plan.Views {
 		out := Verified{Check: "view " + view.Name, Wrong: []string{}}

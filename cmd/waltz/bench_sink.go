@@ -75,28 +75,6 @@ func (flags *benchSinkFlags) run(ctx context.Context, cmd *invocation, _ []strin
 		if err != nil {
 			return err
 		}
-		return printObject(cmd, struct {
-			Database      string  `json:"database"`
-			Partitions    int     `json:"partitions"`
-			Transactions  int     `json:"transactions"`
-			PerSec        float64 `json:"tx_per_sec"`
-			HandPerSec    float64 `json:"hand_tx_per_sec"`
-			Ratio         float64 `json:"ratio"`
-			Allocs        float64 `json:"allocs_per_tx"`
-			HandAllocs    float64 `json:"hand_allocs_per_tx"`
-			CPU           float64 `json:"cpu_us_per_tx"`
-			HandCPU       float64 `json:"hand_cpu_us_per_tx"`
-			DecodeMicro   float64 `json:"decode_us_per_tx"`
-			EvaluateMicro float64 `json:"evaluate_us_per_tx"`
-			FoldMicro     float64 `json:"fold_us_per_tx"`
-			WriteMicro    float64 `json:"write_us_per_tx"`
-			SplitPerSec   float64 `json:"split_tx_per_sec,omitempty"`
-			Idle          float64 `json:"idle_applied_p50_ms"`
-			HandIdle      float64 `json:"hand_idle_applied_p50_ms"`
-		}{
-			f.Database, c.Partitions(), f.Transactions, f.Sink.PerSec, f.Hand.PerSec, f.Sink.PerSec / f.Hand.PerSec, f.Sink.Allocs, f.Hand.Allocs,
-			f.Sink.CPU, f.Hand.CPU, f.Decode, f.Evaluate, f.Fold, f.Write,
-			f.Split.PerSec, bench.Millis(f.Idle), bench.Millis(f.HandIdle),
-		})
+		return printObject(cmd, f)
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/lab/bench/viewsbench"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -77,11 +78,8 @@ the changes.`,
 	return cmd
 }
 
-func benchModes() (names []string) {
-	for _, m := range viewsbench.Modes() {
-		names = append(names, string(m))
-	}
-	return names
+func benchModes() []string {
+	return xslices.Map(viewsbench.Modes(), func(m viewsbench.Mode) string { return string(m) })
 }
 
 func checkBenchViews(o viewsbench.Options, modes []string) error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"net"
 	"os"
@@ -102,7 +103,7 @@ func (flags *certsFlags) run(_ context.Context, cmd *invocation, _ []string) err
 	if err := createFiles(flags.dir, files); err != nil {
 		return err
 	}
-	return r.print(cmd)
+	return printResult(cmd, r, r.print)
 }
 
 var hostName = regexp.MustCompile(`^(\*\.)?[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62}(\.[a-zA-Z0-9_][a-zA-Z0-9_-]{0,62})*$`)
@@ -216,11 +217,8 @@ func (f newFile) create() error {
 	return nil
 }
 
-func (r *certsResult) print(cmd *invocation) error {
-	if cmd.wantsJSON() {
-		return printObject(cmd, r)
-	}
-	w := newTable(cmd.stdout)
+func (r *certsResult) print(out io.Writer) error {
+	w := newTable(out)
 	fmt.Fprintln(w, "NAME\tROLES\tTLS-CERT\tTLS-KEY")
 	for _, p := range r.Certificates {
 		roles := cmp.Or(strings.Join(p.Roles, ", "), "none")

@@ -116,8 +116,7 @@ func (flags *clusterCreateFlags) run(ctx context.Context, cmd *invocation, _ []s
 func setFirstRetention(ctx context.Context, cmd *invocation, log retention.Log, r retention.Request) error {
 	changed, err := log.Change(ctx, r)
 	if err != nil {
-		return fmt.Errorf("the cluster was created, but perhaps without its retention: see %s: %w",
-			"waltz cluster retention "+metadataArgs(metadataAddress(cmd))+sameTLS(cmd), err)
+		return fmt.Errorf("the cluster was created, but perhaps without its retention: see %s: %w", clusterCommand(cmd, "retention"), err)
 	}
 	warnings := changed.Warnings
 	if changed.Retention.Discard {

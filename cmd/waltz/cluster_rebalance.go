@@ -104,13 +104,10 @@ func goOn(ctx context.Context, o admin.Operator, r admin.Rebalance, args string)
 				err = failed
 			}
 		}
-		switch {
-		case ctx.Err() != nil:
-			return left(ctx, plan, seen, args)
-		case err != nil:
+		if err != nil && ctx.Err() == nil {
 			return err
 		}
-		if retry.Sleep(ctx, rebalancePoll) != nil {
+		if ctx.Err() != nil || retry.Sleep(ctx, rebalancePoll) != nil {
 			return left(ctx, plan, seen, args)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -57,7 +58,8 @@ func (flags *clusterUpdateFlags) run(ctx context.Context, cmd *invocation, _ []s
 		if err != nil && !how.Accept {
 			err = fmt.Errorf("%w: --accept-data-loss", err)
 		}
-		return errors.Join(err, printUpdated(cmd, all))
+		result := updated{all}
+		return errors.Join(err, printResult(cmd, result, result.print))
 	})
 }
 
@@ -70,15 +72,11 @@ type updated struct {
 	Partitions []admin.Updated `json:"partitions"`
 }
 
-func printUpdated(cmd *invocation, all []admin.Updated) error {
-	if cmd.wantsJSON() {
-		return printObject(cmd, updated{all})
-	}
-	out := cmd.stdout
-	if len(all) == 0 {
+func (u updated) print(out io.Writer) error {
+	if len(u.Partitions) == 0 {
 		fmt.Fprintln(out, "the metadata is up to date: nothing was changed")
 	}
-	for _, one := range all {
+	for _, one := range u.Partitions {
 		if one.Done {
 			fmt.Fprintf(out, "partition %d: up to date; it goes on after transaction %d with the replicas of %s\n", one.Partition, one.Last, names(one.Members))
 		} else {

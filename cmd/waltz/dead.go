@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -161,18 +162,15 @@ func theOne(rows []driver.Row) (driver.Row, error) {
 
 // telling returns the flags that tell rows apart.
 func telling(rows []driver.Row) string {
-	names, versions, partitions := map[string]bool{}, map[int]bool{}, map[waltz.Partition]bool{}
-	for i := range rows {
-		names[rows[i].Name], versions[rows[i].Version], partitions[rows[i].Partition] = true, true, true
-	}
 	var flags []string
-	for _, f := range []struct {
-		name    string
-		choices int
-	}{{"--view", len(names)}, {"--version", len(versions)}, {"--partition", len(partitions)}} {
-		if f.choices > 1 {
-			flags = append(flags, f.name)
-		}
+	if slices.ContainsFunc(rows, func(r driver.Row) bool { return r.Name != rows[0].Name }) {
+		flags = append(flags, "--view")
+	}
+	if slices.ContainsFunc(rows, func(r driver.Row) bool { return r.Version != rows[0].Version }) {
+		flags = append(flags, "--version")
+	}
+	if slices.ContainsFunc(rows, func(r driver.Row) bool { return r.Partition != rows[0].Partition }) {
+		flags = append(flags, "--partition")
 	}
 	return strings.Join(flags, " and ")
 }

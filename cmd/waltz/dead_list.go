@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -105,7 +106,7 @@ func (flags *deadListFlags) run(ctx context.Context, cmd *invocation, _ []string
 				return err
 			}
 		}
-		return printDead(cmd, out)
+		return printResult(cmd, out, out.print)
 	})
 }
 
@@ -120,11 +121,8 @@ func toViewJSON(r driver.Row) viewJSON {
 	return v
 }
 
-func printDead(cmd *invocation, out deadResult) error {
-	if cmd.wantsJSON() {
-		return printObject(cmd, out)
-	}
-	w := newTable(cmd.stdout)
+func (out deadResult) print(to io.Writer) error {
+	w := newTable(to)
 	for _, v := range out.Views {
 		state := "complete"
 		if v.IncompleteSince != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -35,14 +36,12 @@ func (flags *deadFlags) runDeadShow(ctx context.Context, cmd *invocation, _ []st
 		if !found {
 			return servicedb.NoLetter(ctx, db, r, id)
 		}
-		return printLetter(cmd, toLetterJSON(r.Ref, &l, true))
+		letter := toLetterJSON(r.Ref, &l, true)
+		return printResult(cmd, letter, letter.print)
 	})
 }
 
-func printLetter(cmd *invocation, l letterJSON) error {
-	if cmd.wantsJSON() {
-		return printObject(cmd, l)
-	}
+func (l letterJSON) print(out io.Writer) error {
 	record := l.recordJSON
 	data := record.DataBase64
 	if record.Data != nil {
@@ -66,7 +65,7 @@ func printLetter(cmd *invocation, l letterJSON) error {
 	} {
 		// Further lines of a value are indented, so that they can't pass for other fields.
 		value := strings.ReplaceAll(fmt.Sprint(line.value), "\n", fmt.Sprintf("\n%12s ", ""))
-		if _, err := fmt.Fprintf(cmd.stdout, "%-12s %s\n", line.name, value); err != nil {
+		if _, err := fmt.Fprintf(out, "%-12s %s\n", line.name, value); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"slices"
 	"text/tabwriter"
 
@@ -81,14 +82,11 @@ func allHWMs(ctx context.Context, cmd *invocation, c *waltz.Client) error {
 		all.Firsts = nil
 		all.LocalStarts = nil
 	}
-	return printHWMs(cmd, all)
+	return printResult(cmd, all, all.print)
 }
 
-func printHWMs(cmd *invocation, all hwmsResult) error {
-	if cmd.wantsJSON() {
-		return printObject(cmd, all)
-	}
-	w := tabwriter.NewWriter(cmd.stdout, 0, 0, 2, ' ', tabwriter.AlignRight)
+func (all hwmsResult) print(out io.Writer) error {
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', tabwriter.AlignRight)
 	fmt.Fprint(w, "partition\thigh_water_mark\t")
 	if all.LocalStarts != nil {
 		fmt.Fprint(w, "first\tlocal_start\t")

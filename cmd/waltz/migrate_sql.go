@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -76,17 +77,13 @@ func versionFlags(cmd *invocation, from, to int64) string {
 }
 
 func printSQL(cmd *invocation, files []migrations.File) error {
-	r := sqlResult{Files: []sqlFile{}}
+	if cmd.wantsJSON() {
+		return printObject(cmd, sqlResult{xslices.Map(files, func(f migrations.File) sqlFile { return sqlFile(f) })})
+	}
 	for _, file := range files {
-		r.Files = append(r.Files, sqlFile(file))
-		if cmd.output == "table" {
-			fmt.Fprintf(cmd.stdout, "-- %s\n%s\n", file.Name, file.SQL)
-		}
+		fmt.Fprintf(cmd.stdout, "-- %s\n%s\n", file.Name, file.SQL)
 	}
-	if cmd.output == "table" {
-		return nil
-	}
-	return printObject(cmd, r)
+	return nil
 }
 
 // writeSQL writes the files. It fails if one of them exists.

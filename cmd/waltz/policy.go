@@ -5,7 +5,6 @@ import (
 	"io/fs"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
-	"github.com/waltz-log/waltz/internal/rpc/guard"
 	"github.com/waltz-log/waltz/internal/rpc/policy"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/waltz"
@@ -39,13 +38,4 @@ func checkPolicy(cmd *invocation) error {
 		return nil
 	}
 	return usagef("--policy: %w", err)
-}
-
-// newGuard returns the guard of the process, with the policy that the flags name.
-func newGuard(cmd *invocation) (*guard.Guard, error) {
-	g, err := guard.New(cmd.process.policy, cmd.logger)
-	if err != nil {
-		return nil, usagef("--policy: %w", err)
-	}
-	return g, nil
 }

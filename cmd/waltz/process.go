@@ -133,9 +133,9 @@ func newGRPC(cmd *invocation, id *secure.Identity, options []grpc.ServerOption) 
 	if err != nil {
 		return nil, err
 	}
-	g, err := newGuard(cmd)
+	g, err := guard.New(cmd.process.policy, cmd.logger)
 	if err != nil {
-		return nil, err
+		return nil, usagef("--policy: %w", err)
 	}
 	options = append(options, grpc.Creds(id.Credentials(allow...)))
 	return &grpcServer{grpc.NewServer(append(options, g.ServerOptions()...)...), g}, nil

@@ -83,8 +83,10 @@ func runServiceStatus(ctx context.Context, cmd *invocation, args []string) error
 	if cmd.log == "" {
 		err = out.addFits(ctx, cmd, nil, versions)
 	} else {
-		err = onLog(ctx, cmd, func(c *waltz.Client) error {
-			if err := out.addEnds(ctx, cmd, c); err != nil {
+		err = onLog(ctx, cmd, func(c *waltz.Client) (err error) {
+			limited, cancel := cmd.withTimeout(ctx)
+			defer cancel()
+			if out.LogEnds, err = logEnds(limited, c); err != nil {
 				return err
 			}
 			return out.addFits(ctx, cmd, c, versions)
@@ -108,20 +110,6 @@ func toServiceVersionJSON(v *servicedb.Version) serviceVersionJSON {
 		})
 	}
 	return out
-}
-
-// addEnds fills in where the partitions end.
-func (out *serviceStatus) addEnds(ctx context.Context, cmd *invocation, c *waltz.Client) error {
-	ctx, cancel := cmd.withTimeout(ctx)
-	defer cancel()
-	for p := range waltz.Partition(c.Partitions()) {
-		end, err := c.HighWaterMark(ctx, p)
-		if err != nil {
-			return err
-		}
-		out.LogEnds = append(out.LogEnds, end)
-	}
-	return nil
 }
 
 // addFits fills in whether the versions fit the log, and how far they are behind. c may be nil.

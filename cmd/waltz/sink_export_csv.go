@@ -4,12 +4,12 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"io"
 	"regexp"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/sinks"
 )
 
@@ -18,7 +18,7 @@ func exportCSV(ctx context.Context, cmd *invocation, s *sinks.Sink, table string
 	if spreadsheet {
 		out = cmd.stdout
 	}
-	w := newCSVWriter(out, spreadsheet)
+	w := &csvWriter{out: bufio.NewWriter(out), spreadsheet: spreadsheet}
 	err := s.Each(ctx, table, w.header, w.row)
 	if flushed := w.out.Flush(); err == nil {
 		err = flushed
@@ -42,16 +42,9 @@ type csvWriter struct {
 	firstFormula string
 }
 
-func newCSVWriter(out io.Writer, spreadsheet bool) *csvWriter {
-	return &csvWriter{out: bufio.NewWriter(out), spreadsheet: spreadsheet}
-}
-
 func (w *csvWriter) header(columns []string) error {
 	w.columns = columns
-	cells := make([]sinks.Cell, len(columns))
-	for i, name := range columns {
-		cells[i].Text = name
-	}
+	cells := xslices.Map(columns, func(name string) sinks.Cell { return sinks.Cell{Text: name} })
 	if w.spreadsheet {
 		if _, err := w.out.WriteRune('\ufeff'); err != nil { // without it, Excel does not read UTF-8
 			return err

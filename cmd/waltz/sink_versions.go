@@ -75,13 +75,10 @@ func (out *sinkStatus) askLog(ctx context.Context, cmd *invocation, s *sinks.Sin
 		return err
 	}
 	defer func() { err = errors.Join(err, c.Close()) }()
-	ends := make([]waltz.ID, c.Partitions())
-	for p := range ends {
-		if ends[p], err = c.HighWaterMark(ctx, waltz.Partition(p)); err != nil {
-			return err
-		}
+	if out.LogEnds, err = logEnds(ctx, c); err != nil {
+		return err
 	}
-	out.LogEnds, out.Unfit = ends, map[int]string{}
+	out.Unfit = map[int]string{}
 	for _, v := range out.Versions {
 		switch err := s.CheckFit(ctx, c, &v); {
 		case viewfit.Of(err).Unfit():

@@ -110,7 +110,7 @@ func (flags *storageInspectFlags) run(ctx context.Context, cmd *invocation, _ []
 	if slices.ContainsFunc(found.Replicas, func(r replicaRow) bool { return r.problem() != "" }) {
 		unread = errors.Join(unread, errors.New("transactions are damaged: check the disk"))
 	}
-	return errors.Join(printInspected(cmd, found), unread)
+	return errors.Join(printResult(cmd, found, found.print), unread)
 }
 
 func inspectReplicas(ctx context.Context, stderr io.Writer, in *storage.Inspection, only []txn.Partition, quick bool) ([]replicaRow, error) {
@@ -197,11 +197,8 @@ func readStored(ctx context.Context, in *storage.Inspection, p txn.Partition, ne
 	return rows[:min(len(rows), count)], nil
 }
 
-func printInspected(cmd *invocation, found inspected) error {
-	if cmd.wantsJSON() {
-		return printObject(cmd, found)
-	}
-	out, read := cmd.stdout, "all records were read"
+func (found inspected) print(out io.Writer) error {
+	read := "all records were read"
 	if !found.Verified {
 		read = "segments were not verified"
 	}

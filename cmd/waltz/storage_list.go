@@ -34,7 +34,8 @@ func runStorageList(ctx context.Context, cmd *invocation, _ []string) error {
 		if err != nil {
 			return err
 		}
-		return printReplicas(cmd, who, all)
+		list := replicaList{who.Name, who.ClusterKey, who.Full, who.Failed, xslices.Map(all, replicaRowOf)}
+		return printResult(cmd, list, list.print)
 	})
 }
 
@@ -75,12 +76,7 @@ func replicaRowOf(r storageclient.ReplicaReport) replicaRow {
 	return row
 }
 
-func printReplicas(cmd *invocation, who storageclient.Storage, all []storageclient.ReplicaReport) error {
-	list := replicaList{who.Name, who.ClusterKey, who.Full, who.Failed, xslices.Map(all, replicaRowOf)}
-	if cmd.wantsJSON() {
-		return printObject(cmd, list)
-	}
-	out := cmd.stdout
+func (list replicaList) print(out io.Writer) error {
 	if list.Full {
 		fmt.Fprintln(out, "the disk is full: enlarge it, or move the replicas to a larger one")
 	}

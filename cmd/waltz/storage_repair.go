@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
 	"github.com/waltz-log/waltz/internal/rpc/storagewire"
 	"github.com/waltz-log/waltz/waltz"
@@ -48,11 +48,9 @@ func damageLeft(all []storagewire.Damage) error {
 	var partitions []txn.Partition
 	n := 0
 	for _, d := range all {
-		if !d.LostRecords() {
-			continue
-		}
-		if n++; !slices.Contains(partitions, d.Partition) {
-			partitions = append(partitions, d.Partition)
+		if d.LostRecords() {
+			n++
+			partitions = xslices.AppendNew(partitions, d.Partition)
 		}
 	}
 	if n == 0 {

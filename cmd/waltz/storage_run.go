@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"slices"
 
@@ -106,7 +107,7 @@ func (flags *storageRunFlags) run(ctx context.Context, cmd *invocation, _ []stri
 	if s := h.Storage(); s != nil {
 		r.ClusterKey = s.ClusterKey()
 	}
-	if err := printStorageReady(cmd, r); err != nil {
+	if err := printResult(cmd, r, r.print); err != nil {
 		return err
 	}
 	select {
@@ -134,10 +135,7 @@ func (flags *storageRunFlags) storageOptions(cmd *invocation) (o host.Options, e
 	return o, err
 }
 
-func printStorageReady(cmd *invocation, r storageReady) error {
-	if cmd.wantsJSON() {
-		return printObject(cmd, r)
-	}
+func (r storageReady) print(out io.Writer) error {
 	cluster := "; it belongs to no cluster yet"
 	if r.ClusterKey != "" {
 		cluster = ", in cluster " + r.ClusterKey
@@ -146,6 +144,6 @@ func printStorageReady(cmd *invocation, r storageReady) error {
 	if name != "" {
 		name = " " + name
 	}
-	_, err := fmt.Fprintf(cmd.stdout, "serving storage%s on %s: folder %s%s\n", name, r.Address, r.Dir, cluster)
+	_, err := fmt.Fprintf(out, "serving storage%s on %s: folder %s%s\n", name, r.Address, r.Dir, cluster)
 	return err
 }

@@ -57,16 +57,21 @@ func (s *Store) isLocked(err error) bool {
 	return fault.Locked
 }
 
-// Shown returns the version that readers see, and the catalog with which a file gives its mirrors.
-func (s *Store) Shown(ctx context.Context, bind Binder) (_ *capture.Catalog, version int, _ error) {
+// loadShown reads the version that readers see, or returns [ErrNotShown].
+func (s *Store) loadShown(ctx context.Context) (*version, error) {
 	st, err := s.readIfAny(ctx)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
 	if st.shown() == nil {
-		return nil, 0, ErrNotShown
+		return nil, ErrNotShown
 	}
-	v, err := s.load(ctx, st.shown())
+	return s.load(ctx, st.shown())
+}
+
+// Shown returns the version that readers see, and the catalog with which a file gives its mirrors.
+func (s *Store) Shown(ctx context.Context, bind Binder) (_ *capture.Catalog, version int, _ error) {
+	v, err := s.loadShown(ctx)
 	if err != nil {
 		return nil, 0, err
 	}

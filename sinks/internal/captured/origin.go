@@ -9,14 +9,7 @@ import (
 // Origin returns a position of the source from which the version that readers see was made. It names that
 // source's system and database. The errors include [ErrNotShown].
 func (s *Store) Origin(ctx context.Context) (capture.Position, error) {
-	st, err := s.readIfAny(ctx)
-	if err != nil {
-		return capture.Position{}, err
-	}
-	if st.shown() == nil {
-		return capture.Position{}, ErrNotShown
-	}
-	v, err := s.load(ctx, st.shown())
+	v, err := s.loadShown(ctx)
 	if err != nil {
 		return capture.Position{}, err
 	}

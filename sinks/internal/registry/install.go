@@ -61,9 +61,7 @@ func (in Installer) installed(ctx context.Context) ([]Version, *Version, error) 
 // VersionOf returns the version that a layout describes.
 func VersionOf(l tables.Layout) Version {
 	v := Version{Sink: l.Sink.Name, Version: l.Sink.Version, Fingerprint: l.Sink.Fingerprint(), show: l.Show(), copied: l.Automatic}
-	for _, view := range l.Sink.Views {
-		v.Tables = append(v.Tables, view.Table)
-	}
+	v.Tables = l.Sink.TableNames()
 	if l.ViewPlan() != nil {
 		v.Stamp = noPlan
 	}

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/plain"
@@ -195,12 +196,7 @@ func (r *Registry) Find(ctx context.Context, sink string, version int) (Version,
 
 // ShownOf returns the version of a sink that readers see. Its number is 0 if there is none.
 func ShownOf(all []Version, sink string) Version {
-	for _, v := range all {
-		if v.Sink == sink && v.Shown {
-			return v
-		}
-	}
-	return Version{}
+	return xslices.Find(all, func(v Version) bool { return v.Sink == sink && v.Shown })
 }
 
 // Pick returns a version of a sink. If it is missing, the error ends with remedy.

@@ -2,9 +2,11 @@ package registry
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
@@ -87,10 +89,7 @@ func (p *Publication) try(ctx context.Context, tables []sqlView, which []sqlView
 			}
 		}
 		columns, err := plain.Probe(ctx, p.registry.DB, plain.Bind(p.registry.Dialect, schema, v.Reads(known), v))
-		var names []string
-		for _, column := range columns {
-			names = append(names, column.Name())
-		}
+		names := xslices.Map(columns, (*sql.ColumnType).Name)
 		switch {
 		case err != nil:
 		case slices.Contains(names, absent):

@@ -22,7 +22,7 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// Options of a benchmark. All must be set, except Decimals and Progress.
+// Options of a benchmark. All must be set, except Decimals.
 type Options struct {
 	Client       *waltz.Client
 	Database     string
@@ -32,22 +32,29 @@ type Options struct {
 	Progress     func(string)
 }
 
-// Figures are the results. The parts are the time for one transaction, in microseconds. Decode and
-// Evaluate happen while the batch before is being written.
+// Figures is what waltz bench sink prints. Decode and Evaluate happen while the batch before is being written.
 type Figures struct {
-	Database               string
-	Transactions           int
-	Sink, Hand             bench.Speed
-	Decode, Evaluate, Fold float64
-	Write                  float64 // all that happens in the SQL transaction but Fold
-
-	// Split is the sink if each partition writes rows of its own, which are merged when they are read.
+	Database     string  `json:"database"`
+	Partitions   int     `json:"partitions"`
+	Transactions int     `json:"transactions"`
+	PerSec       float64 `json:"tx_per_sec"`
+	HandPerSec   float64 `json:"hand_tx_per_sec"`
+	Ratio        float64 `json:"ratio"`
+	Allocs       float64 `json:"allocs_per_tx"`
+	HandAllocs   float64 `json:"hand_allocs_per_tx"`
+	CPU          float64 `json:"cpu_us_per_tx"`
+	HandCPU      float64 `json:"hand_cpu_us_per_tx"`
+	Decode       float64 `json:"decode_us_per_tx"`
+	Evaluate     float64 `json:"evaluate_us_per_tx"`
+	Fold         float64 `json:"fold_us_per_tx"`
+	Write        float64 `json:"write_us_per_tx"` // all that happens in the SQL transaction but Fold
+	// SplitPerSec is the rate if each partition writes rows of its own, which are merged when they are read.
 	// Otherwise, the partitions change the same rows. With one partition, it is zero.
-	Split bench.Speed
-
+	SplitPerSec float64 `json:"split_tx_per_sec,omitempty"`
 	// Idle and HandIdle are the median time from the answer to an append until the tables show the
 	// transaction, while nothing else happens.
-	Idle, HandIdle time.Duration
+	Idle     float64 `json:"idle_applied_p50_ms"`
+	HandIdle float64 `json:"hand_idle_applied_p50_ms"`
 }
 
 // header is the header of the benchmark's transactions.
@@ -100,14 +107,10 @@ views:
 
 // Run fills the log and measures. It leaves nothing in the database.
 func Run(ctx context.Context, o Options) (f Figures, err error) {
-	if o.Progress == nil {
-		o.Progress = func(string) {}
-	}
 	dialect, err := sqldb.DialectOf(o.Database)
 	if err != nil {
 		return f, err
 	}
-	f = Figures{Database: string(dialect), Transactions: o.Transactions}
 	o.Progress(fmt.Sprintf("appending %d transactions", o.Transactions))
 	err = bench.Fill(ctx, o.Transactions, func(ctx context.Context, i int) error {
 		_, err := o.put(ctx, i%o.Client.Partitions(), i)
@@ -120,16 +123,22 @@ func Run(ctx context.Context, o Options) (f Figures, err error) {
 	if o.Decimals {
 		hand = handOf[cents](dialect, "decimal(38,2)")
 	}
+	var ofSink, ofHand, ofSplit bench.Speed
 	runs := []func() error{
-		func() error { return o.run(ctx, sink, &f.Sink) },
-		func() error { return o.run(ctx, hand, &f.Hand) },
+		func() error { return o.run(ctx, sink, &ofSink) },
+		func() error { return o.run(ctx, hand, &ofHand) },
 	}
 	if o.Client.Partitions() > 1 {
 		split := o.sinkOf(strings.ReplaceAll(file, "partitions: shared", "partitions: split"), nil)
-		runs = append(runs, func() error { return o.run(ctx, split, &f.Split) })
+		runs = append(runs, func() error { return o.run(ctx, split, &ofSplit) })
 	}
 	if err := bench.Turns(o.Rounds, o.Progress, runs...); err != nil {
 		return f, err
+	}
+	f = Figures{
+		Database: string(dialect), Partitions: o.Client.Partitions(), Transactions: o.Transactions,
+		PerSec: ofSink.PerSec, HandPerSec: ofHand.PerSec, Ratio: ofSink.PerSec / ofHand.PerSec, SplitPerSec: ofSplit.PerSec,
+		Allocs: ofSink.Allocs, HandAllocs: ofHand.Allocs, CPU: ofSink.CPU, HandCPU: ofHand.CPU,
 	}
 	o.Progress("measuring the parts")
 	if err := f.measureParts(ctx, o); err != nil {
@@ -213,13 +222,13 @@ func (o Options) run(ctx context.Context, w writer, best *bench.Speed) error {
 const idleCount = 180
 
 // idle appends transactions one by one, and measures how soon the tables show them.
-func (o Options) idle(ctx context.Context, w writer) (median time.Duration, err error) {
+func (o Options) idle(ctx context.Context, w writer) (medianMillis float64, err error) {
 	err = o.onView(ctx, w, func(log applier.Log, v bench.View, _ string) error {
 		lags, _, err := bench.Lags(ctx, log, v, idleCount, func(ctx context.Context, i int) (waltz.ID, error) { return o.put(ctx, 0, i) }, nil)
-		median = bench.Quantile(lags, 50)
+		medianMillis = bench.Millis(bench.Quantile(lags, 50))
 		return err
 	})
-	return median, err
+	return medianMillis, err
 }
 
 // put appends a transfer to a partition.

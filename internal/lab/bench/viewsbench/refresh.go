@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -38,10 +39,8 @@ func (p *place) refresh(ctx context.Context, db *sql.DB) error {
 	if err != nil {
 		return err
 	}
-	for _, s := range statements {
-		if _, err := tx.ExecContext(ctx, s); err != nil {
-			return errors.Join(fmt.Errorf("refresh %s: %w", v.name, err), tx.Rollback())
-		}
+	if err := sqltable.ExecAll(ctx, sqltable.Standard(tx), statements...); err != nil {
+		return errors.Join(fmt.Errorf("refresh %s: %w", v.name, err), tx.Rollback())
 	}
 	return tx.Commit()
 }

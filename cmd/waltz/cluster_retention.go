@@ -103,7 +103,7 @@ func statusAfter(ctx context.Context, o admin.Operator, r retention.Request) (ad
 			return s, err
 		}
 		if retry.Sleep(ctx, 100*time.Millisecond) != nil {
-			return s, nil
+			return s, nil //nolint:nilerr // the change is made, and the last status will do
 		}
 	}
 }

@@ -99,7 +99,7 @@ func (m *Maintainer) try(ctx context.Context, message string, attempt func() err
 // lasting returns err, or nil if the error passes by itself.
 func (m *Maintainer) lasting(ctx context.Context, err error) error {
 	if err == nil || ctx.Err() != nil || m.Waits(err) || m.Transient(err) {
-		return nil
+		return nil //nolint:nilerr // the loop tries again, or has been stopped
 	}
 	return err
 }

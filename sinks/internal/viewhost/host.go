@@ -116,7 +116,7 @@ func (h Host) unlessUpgrade(ctx context.Context, err error) error {
 	var remedy string
 	switch {
 	case err == nil:
-		return err
+		return nil
 	case errors.Is(err, errStepsMissing):
 		remedy = "run the migration, start the sink, and run waltz sink promote"
 	case errors.Is(err, sqlviews.ErrNeeded):

@@ -377,7 +377,7 @@ func TestADuplicateOfAnotherProgramIsNamedAndCanBeRepaired(t *testing.T) {
 	r.put(tagged{1, "x", ""})
 	s.raw(0, "tagged", `{"ID":2,"Tag":"x"}`, tagRow(2), tagLock("x"))
 	_, err := byTag.Get(t.Context(), r.Service, "x")
-	require.ErrorContains(t, err, `tags.tag "x" is not unique: the rows "1" and "2" have it`)
+	require.ErrorContains(t, err, `tags.tag "x" is not unique: the rows "1" and "2" have this value`)
 	r.put(tagged{1, "x", "a"}, tagged{1, "y", ""})
 	e, err := byTag.Get(t.Context(), r.Service, "x")
 	require.NoError(t, err)

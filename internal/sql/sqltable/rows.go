@@ -31,6 +31,15 @@ func (t *Table) Insert(ctx context.Context, c Conn, rows [][]schema.Value) error
 	return t.insert(ctx, c, rows, "")
 }
 
+// Update overwrites rows that exist. It is the same as Put, because a server finds the row of an upsert
+// by its primary key, whatever its statistics say. So it does not notice a row that is missing.
+func (t *Table) Update(ctx context.Context, c Conn, rows [][]schema.Value) error {
+	if t.Keys == len(t.Columns) {
+		return nil
+	}
+	return t.Put(ctx, c, rows)
+}
+
 // Put inserts rows, or overwrites them if they exist.
 func (t *Table) Put(ctx context.Context, c Conn, rows [][]schema.Value) error {
 	return t.insert(ctx, c, rows, t.overwrite())

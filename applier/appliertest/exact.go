@@ -201,7 +201,7 @@ func (s *suite[Tx, S]) unknownOutcome() {
 	i.wait(0, s.post(0, 1))
 	s.exact()
 	require.Equal(s, uint64(2), i.Status()[0].Retries)
-	require.Equal(s, uint64(5), i.Status()[0].Applied)
+	i.awaitApplied(5)
 }
 
 func (s *suite[Tx, S]) gap() {

@@ -130,11 +130,11 @@ func (s *suite[Tx, S]) quarantine() {
 	i.wait(0, end)
 	dead, held := s.followed(bad...)
 	require.Positive(s, held)
+	i.awaitApplied(uint64(300 - dead - held)) // other keys continue
 	st := i.Status()[0]
 	require.Equal(s, int(dead+held), st.Open)
 	require.Equal(s, int(held), st.Held)
 	require.Equal(s, waltz.ID(20), st.IncompleteSince)
-	require.Equal(s, uint64(300-dead-held), st.Applied, "other keys go on")
 
 	i.stop() // the quarantine is stored, so it survives a restart
 	i = s.open(o, handlers...).start()

@@ -275,6 +275,14 @@ func (i *instance[Tx, S]) wait(p waltz.Partition, id waltz.ID) {
 	require.NoError(i.s, i.WaitFor(ctx, p, id))
 }
 
+// awaitApplied waits until partition 0 has counted exactly n transactions. A waiter's own poll can
+// see a commit before the worker has counted it.
+func (i *instance[Tx, S]) awaitApplied(n uint64) {
+	i.s.Helper()
+	i.s.eventually("the transactions are counted", func() bool { return i.Status()[0].Applied >= n })
+	require.Equal(i.s, n, i.Status()[0].Applied)
+}
+
 // mark reads a mark from the database.
 func (s *suite[Tx, S]) mark(p waltz.Partition) waltz.ID {
 	s.Helper()

@@ -105,7 +105,7 @@ func (r runner) blameReplacement(ctx context.Context, err error) error {
 	return err
 }
 
-// warnIfUndone logs a warning if only earlier tables have replaced those of this version.
+// warnIfUndone logs a warning if this version is gone and no later version exists, as when a failover has lost a rebuild.
 func (r runner) warnIfUndone(ctx context.Context) {
 	all, err := r.registry.Presences(ctx, r.rules.Name)
 	if err == nil && !slices.ContainsFunc(all, func(p registry.Presence) bool { return p.Version > r.rules.Version }) {

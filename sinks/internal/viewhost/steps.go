@@ -32,7 +32,7 @@ func (o owner) Lock(ctx context.Context, tx *sql.Tx) (*ivm.Plan, error) {
 	return o.lock(ctx, tx, viewstate.Store.LockMarks)
 }
 
-// Hold locks one mark. Whoever changes the plan needs them all.
+// Hold locks the first high-water mark. The plan then stays as it is, because a change of the plan locks all marks.
 func (o owner) Hold(ctx context.Context, tx *sql.Tx) (*ivm.Plan, error) {
 	return o.lock(ctx, tx, viewstate.Store.HoldFirstMark)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
 	"github.com/waltz-log/waltz/waltz"
@@ -18,6 +19,9 @@ type Options struct {
 	// Name is the name of the service, of up to 64 letters, digits, '.', '_' and '-'. All
 	// instances have the same. Two services can use one database if their names differ.
 	Name string
+	// Edition chooses the defaults, and which mistakes are refused. Set it to 2, as package app does: see
+	// docs/reference/editions.md. Default 1, which behaves as the releases before editions, and only warns.
+	Edition int
 	// Log is the address of the log, such as waltz://host:port.
 	Log string
 	// Schemes are further forms of addresses for Log. With embedded.Scheme, the address
@@ -118,6 +122,7 @@ func (o Options) filled() (Options, error) {
 		o.Now, o.lookEvery = time.Now, time.Second
 	}
 	var m options.Mistakes
+	options.Between(&m, "Edition", &o.Edition, edition.First, edition.First, edition.Latest)
 	options.AtLeast(&m, "RequestMax", &o.RequestMax, 10*time.Second, time.Millisecond)
 	options.AtLeast(&m, "ReactionLease", &o.ReactionLease, 5*time.Second, 100*time.Millisecond)
 	m.Want(o.RequestKeysFor == 0 || o.RequestKeysFor >= time.Second, "RequestKeysFor is %v: want at least 1s, or 0 for keys that never expire", o.RequestKeysFor)
@@ -125,6 +130,10 @@ func (o Options) filled() (Options, error) {
 	m.Want(fixednames.ValidPrefix(o.ReaderPrefix), "ReaderPrefix must have up to 30 lower-case letters, digits and '_', and begin with a letter, but not with waltz_ or sqlite_")
 	options.Between(&m, "Fence", &o.Fence, 0, 0, 1<<30)
 	m.Want(o.Database != nil, "Database is missing: use sqlite.At, postgres.At or mysql.At")
+	if o.Edition >= edition.Second {
+		o.StableEffectKeys = true
+		o.BlockUnknownKinds = true
+	}
 	return o, m.Err("open service " + o.Name)
 }
 

@@ -38,6 +38,7 @@ type instance struct {
 // environment is what all parts of a service share. Nothing changes it after Open.
 type environment struct {
 	name        string
+	edition     int
 	program     *model.Program
 	signature   model.Signature
 	log         *waltz.Client
@@ -87,7 +88,7 @@ func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
 		return nil, errors.Join(fmt.Errorf("open service %s: %w", o.Name, err), log.Close())
 	}
 	s := &Service{&instance{environment: &environment{
-		name: o.Name, program: program, signature: model.NewSignature(o.Name, o.Version),
+		name: o.Name, edition: o.Edition, program: program, signature: model.NewSignature(o.Name, o.Version),
 		log: log, partitioner: model.Partitioner{Count: log.Partitions(), ForKey: log.PartitionFor},
 		opened: time.Now(), ends: make([]freshness.Partition, log.Partitions()),
 		logger: warnings.New(o.Logger.With("service", o.Name)), tracer: newTracer(&o, log.Partitions()),

@@ -1,0 +1,82 @@
+// Package findings collects what the checks of a release have found. Open fails with the refusals and logs the
+// warnings, and a plan prints everything. So both give the same verdict.
+package findings
+
+import (
+	"errors"
+
+	"github.com/waltz-log/waltz/internal/base/edition"
+)
+
+// Level says what a finding means for the release.
+type Level string
+
+// The levels.
+const (
+	Change    Level = "change"    // the release will do this
+	Warning   Level = "warning"   // the release starts all the same
+	Refusal   Level = "refusal"   // the release does not start
+	Unchecked Level = "unchecked" // a mistake here would not be noticed
+)
+
+// Part is the type of thing that a finding is about.
+type Part string
+
+// The parts.
+const (
+	Service  Part = "service"
+	Table    Part = "table"
+	Index    Part = "index"
+	Report   Part = "report"
+	Reaction Part = "reaction"
+	Kind     Part = "kind"
+	Function Part = "function"
+	Route    Part = "route"
+	Fence    Part = "fence"
+)
+
+// Finding is one result of a check.
+type Finding struct {
+	Level Level
+	Part  Part
+	Name  string // of the table, index and so on
+	Text  string // is clear without Part and Name. For a refusal or a warning, it ends with the remedy
+	// Edition is the edition that would refuse what is now a warning, or 0.
+	Edition int
+
+	err error // of a refusal
+}
+
+// List collects the findings of one release. It is not safe for concurrent use.
+type List struct {
+	Edition int // of the program
+	All     []Finding
+}
+
+// Add records a finding that is no refusal.
+func (l *List) Add(level Level, part Part, name, text string) {
+	l.All = append(l.All, Finding{Level: level, Part: part, Name: name, Text: text})
+}
+
+// Refuse records why the release must not start, in any edition.
+func (l *List) Refuse(part Part, name string, reason error) {
+	l.All = append(l.All, Finding{Level: Refusal, Part: part, Name: name, Text: reason.Error(), err: reason})
+}
+
+// Rule records that the release breaks a rule of edition 2: a refusal there, and a warning in edition 1.
+func (l *List) Rule(part Part, name string, reason error) {
+	if l.Edition >= edition.Second {
+		l.Refuse(part, name, reason)
+		return
+	}
+	l.All = append(l.All, Finding{Level: Warning, Part: part, Name: name, Text: reason.Error(), Edition: edition.Second})
+}
+
+// Err joins the refusals. It is nil if the release may start.
+func (l *List) Err() error {
+	var reasons []error
+	for _, f := range l.All {
+		reasons = append(reasons, f.err)
+	}
+	return errors.Join(reasons...)
+}

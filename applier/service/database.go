@@ -8,7 +8,10 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/store"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -18,6 +21,7 @@ import (
 type Database interface {
 	dialect() sqldialect.Dialect
 	openDB() (*sql.DB, error)
+	existing(ctx context.Context, alone bool) (map[int]*sql.DB, error)
 	beside(ctx context.Context, suffix string) (Database, string, error)
 	open(ctx context.Context, log *waltz.Client, o applier.Options, h handler) (*store.Store, error)
 }
@@ -34,6 +38,9 @@ type Driver[W, R any] struct {
 	// Beside returns a database for other tables with the same names, and creates it if need be. The new name is this
 	// database's name with suffix. place describes the new database for people. See [Options.Version].
 	Beside func(ctx context.Context, suffix string) (_ Database, place string, _ error)
+	// Existing opens this database, as version 1, and those that Beside has created, by their versions. It skips
+	// what does not exist, and creates nothing. The caller closes the pools. Default: ask the catalog for its schemas.
+	Existing func(ctx context.Context) (map[int]*sql.DB, error)
 }
 
 // Database returns the database.
@@ -49,6 +56,75 @@ func (b database[W, R]) beside(ctx context.Context, suffix string) (Database, st
 		return nil, "", errors.New("the driver has no function Beside")
 	}
 	return b.d.Beside(ctx, suffix)
+}
+
+// existing implements [Driver.Existing]. With alone, the caller needs no later versions.
+func (b database[W, R]) existing(ctx context.Context, alone bool) (map[int]*sql.DB, error) {
+	if b.d.Existing != nil {
+		return b.d.Existing(ctx)
+	}
+	first, err := b.openDB()
+	if err != nil {
+		return nil, err
+	}
+	pools := map[int]*sql.DB{1: first}
+	if alone || b.d.Beside == nil {
+		return pools, nil
+	}
+	if err := b.addLaterVersions(ctx, pools); err != nil {
+		closePools(pools)
+		return nil, err
+	}
+	return pools, nil
+}
+
+func (b database[W, R]) addLaterVersions(ctx context.Context, pools map[int]*sql.DB) error {
+	catalog := sqlcatalog.On(sqltable.Standard(pools[1]), b.dialect())
+	first, err := catalog.Schema(ctx)
+	if err != nil {
+		return err
+	}
+	names, err := catalog.Schemas(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		version, is := viewstate.LaterVersion(b.dialect(), first, name)
+		if !is {
+			continue
+		}
+		later, _, err := b.beside(ctx, viewstate.VersionSuffix(version))
+		if err != nil {
+			return err
+		}
+		db, err := later.openDB()
+		if err != nil {
+			return err
+		}
+		pools[version] = db
+	}
+	return nil
+}
+
+// existingVersions returns a pool for each version of a service whose file, schema or database exists.
+func existingVersions(ctx context.Context, o *Options) (map[int]*sql.DB, error) {
+	pools, err := o.Database.existing(ctx, o.OwnDatabase)
+	if err != nil || !o.OwnDatabase {
+		return pools, err
+	}
+	own := map[int]*sql.DB{}
+	if db := pools[1]; db != nil {
+		own[o.Version] = db
+		delete(pools, 1)
+	}
+	closePools(pools)
+	return own, nil
+}
+
+func closePools(pools map[int]*sql.DB) {
+	for _, db := range pools {
+		_ = db.Close() // nothing was written
+	}
 }
 
 // handler applies transactions with any driver. It gets all of them, because their locks tell whether

@@ -40,9 +40,12 @@ type tables struct {
 
 // openTables opens the database of a version, checks that the program fits it, and creates what is
 // missing.
-func openTables(ctx context.Context, e *environment, o *Options, decoder *project.Decoder, fences *takeover.Fences, hasReactions bool) (*tables, error) {
+func openTables(ctx context.Context, e *environment, o *Options, decoder *project.Decoder, fences *takeover.Fences, checks *startChecks) (*tables, error) {
+	if err := checks.beforeWrites(ctx); err != nil {
+		return nil, withGrants(err, "")
+	}
 	if o.Version == 1 || o.OwnDatabase {
-		t, err := openTablesIn(ctx, o.Database, e, o, decoder, fences, hasReactions)
+		t, err := openTablesIn(ctx, o.Database, e, o, decoder, fences, checks)
 		return t, withGrants(err, "")
 	}
 	database, place, err := o.Database.beside(ctx, viewstate.VersionSuffix(o.Version))
@@ -51,7 +54,7 @@ func openTables(ctx context.Context, e *environment, o *Options, decoder *projec
 		return nil, withGrants(fmt.Errorf("make room for version %d beside the database: %w; or give the version a Database of its own, and set OwnDatabase", o.Version, err), later)
 	}
 	e.logger.Info("the tables of this version are beside the database", "version", o.Version, "in", place)
-	t, err := openTablesIn(ctx, database, e, o, decoder, fences, hasReactions)
+	t, err := openTablesIn(ctx, database, e, o, decoder, fences, checks)
 	if err != nil {
 		return nil, withGrants(fmt.Errorf("version %d in %s: %w", o.Version, place, err), later)
 	}
@@ -71,11 +74,8 @@ func withGrants(err error, flags string) error {
 	return fmt.Errorf("%w; if the tables are new or changed, call service.Migrate as their owner first; to see the privileges that the service needs: waltz migrate grants --db ADDRESS --user USER%s", err, flags)
 }
 
-func openTablesIn(ctx context.Context, database Database, e *environment, o *Options, decoder *project.Decoder, fences *takeover.Fences, hasReactions bool) (_ *tables, err error) {
-	t := &tables{metadata: deploy.New(deploy.Options{
-		Service: o.Name, Version: o.Version, Fence: o.Fence, Partitions: e.partitioner.Count, Set: e.set, Program: e.program, Statements: o.Tables,
-		Reactions: hasReactions, Dialect: database.dialect(), Logger: e.logger.Logger,
-	})}
+func openTablesIn(ctx context.Context, database Database, e *environment, o *Options, decoder *project.Decoder, fences *takeover.Fences, checks *startChecks) (_ *tables, err error) {
+	t := &tables{metadata: checks.metadata}
 	t.names = &fixednames.Publisher{
 		Service: o.Name, Version: o.Version, Prefix: o.ReaderPrefix, Dialect: database.dialect(),
 		OpenFirst: o.Database.openDB, OpenOwn: database.openDB, Logger: e.logger.Logger,
@@ -94,6 +94,9 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 	}
 	if err != nil {
 		return nil, err
+	}
+	if err := checks.beforeDeploy(ctx); err != nil {
+		return nil, errors.Join(err, t.Close())
 	}
 	fences.ReadFrom(t.Store)
 	t.stop = decoder.Stop
@@ -126,8 +129,8 @@ func withDB(database Database, use func(*sql.DB) error) error {
 	if err != nil {
 		return err
 	}
-	err = use(db)
-	return errors.Join(err, db.Close())
+	defer db.Close()
+	return use(db)
 }
 
 func (t *tables) deploy(ctx context.Context, e *environment, db *sql.DB, decoder *project.Decoder) error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/archived"
+	"github.com/waltz-log/waltz/applier/service/internal/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/freshness"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/project"
@@ -24,6 +25,7 @@ type Service struct{ *instance } // a pointer, so that the type stays comparable
 // instance holds the parts of a service. Each part knows only those above it.
 type instance struct {
 	*environment
+	checks    *startChecks
 	decoder   *project.Decoder
 	tables    *tables
 	takeover  *takeover.Controller
@@ -68,48 +70,77 @@ func (e *environment) usedPartitions() int {
 // tells the log the names of the kinds. It does not apply or serve anything yet: call [Service.Serve] or [Service.Run]
 // for that. Decisions wait until one of them was called.
 func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
-	o, err := o.filled()
+	c, err := newCandidate(ctx, o, all)
 	if err != nil {
 		return nil, err
+	}
+	s := &Service{&instance{environment: c.environment, checks: &startChecks{candidate: c}}}
+	if s.whole, err = checkWholeLogSoon(ctx, s.log); err != nil {
+		return nil, errors.Join(fmt.Errorf("open service %s: %w", o.Name, err), s.log.Close())
+	}
+	s.life, s.end = context.WithCancel(context.Background())
+	untie := context.AfterFunc(ctx, s.end)
+	err = s.openParts(ctx, c.options, c.reactions)
+	if !untie() && err == nil {
+		return nil, errors.Join(context.Cause(ctx), s.Close())
+	}
+	if err != nil {
+		s.end()
+		return nil, errors.Join(err, s.log.Close())
+	}
+	declaring, cancel := context.WithTimeout(ctx, declareWait)
+	defer cancel()
+	s.declared = s.declare(declaring)
+	return s, nil
+}
+
+// programError is a mistake in the options or the declarations. No database is needed to find it.
+type programError struct{ error }
+
+func (e programError) Unwrap() error { return e.error }
+
+// newCandidate checks the options and the declarations, and connects to the log. The caller closes the log.
+func newCandidate(ctx context.Context, o Options, all []Event) (candidate, error) {
+	o, err := o.filled()
+	if err != nil {
+		return candidate{}, programError{err}
 	}
 	program, reactions, err := newProgram(all)
 	if err == nil {
 		err = program.CheckRules(o.Fence)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("open service %s: %w", o.Name, err)
+		return candidate{}, fmt.Errorf("open service %s: %w", o.Name, programError{err})
 	}
 	log, err := waltz.Dial(ctx, o.Log, waltz.Options{Schemes: o.Schemes, Logger: o.Logger})
 	if err != nil {
-		return nil, err
+		return candidate{}, err
 	}
-	whole, err := checkWholeLogSoon(ctx, log)
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open service %s: %w", o.Name, err), log.Close())
-	}
-	s := &Service{&instance{environment: &environment{
+	e := &environment{
 		name: o.Name, edition: o.Edition, program: program, signature: model.NewSignature(o.Name, o.Version),
 		log: log, partitioner: model.Partitioner{Count: log.Partitions(), ForKey: log.PartitionFor},
 		opened: time.Now(), ends: make([]freshness.Partition, log.Partitions()),
 		logger: warnings.New(o.Logger.With("service", o.Name)), tracer: newTracer(&o, log.Partitions()),
 		now: o.Now, requestMax: o.RequestMax,
-	}}}
-	s.whole = whole
-	s.archived = archived.New(log, s.logger.Logger)
-	s.life, s.end = context.WithCancel(context.Background())
-	untie := context.AfterFunc(ctx, s.end)
-	err = s.openParts(ctx, &o, reactions)
-	if !untie() && err == nil {
-		return nil, errors.Join(context.Cause(ctx), s.Close())
 	}
-	if err != nil {
-		s.end()
-		return nil, errors.Join(err, log.Close())
+	e.archived = archived.New(log, e.logger.Logger)
+	if e.set, err = partset.New(o.Partitions, log.Partitions()); err != nil {
+		return candidate{}, errors.Join(fmt.Errorf("open service %s: %w", o.Name, programError{err}), log.Close())
 	}
-	declaring, cancel := context.WithTimeout(ctx, declareWait)
-	defer cancel()
-	s.declared = s.declare(declaring)
-	return s, nil
+	metadata := deploy.New(deploy.Options{
+		Service: o.Name, Version: o.Version, Fence: o.Fence, Partitions: log.Partitions(), Set: e.set, Program: program, Statements: o.Tables,
+		Reactions: len(reactions) > 0, Dialect: o.Database.dialect(), Logger: e.logger.Logger,
+	})
+	return candidate{environment: e, options: &o, reactions: reactions, metadata: metadata}, nil
+}
+
+// newDecoder returns a decoder. observe returns the terms under which a transaction was committed.
+func (e *environment) newDecoder(o *Options, observe func(*waltz.Committed) (*fence.Terms, error)) *project.Decoder {
+	return project.NewDecoder(project.DecoderOptions{
+		Program: e.program, Signature: e.signature, Partitioner: e.partitioner, Recent: new(model.Recent), Logger: e.logger,
+		Terms: newTerms(o, e.program), BlockUnknownKinds: o.BlockUnknownKinds, KindName: e.kindName,
+		Observe: observe,
+	})
 }
 
 // Migrate creates and changes the tables as [Open] does, and returns. It applies nothing, and takes over
@@ -125,22 +156,13 @@ func Migrate(ctx context.Context, o Options, all ...Event) error {
 }
 
 func (s *Service) openParts(ctx context.Context, o *Options, reactions []*reaction) (err error) {
-	s.set, err = partset.New(o.Partitions, s.partitioner.Count)
-	if err != nil {
-		return fmt.Errorf("open service %s: %w", o.Name, err)
-	}
-	terms := newTerms(o, s.program)
-	fences := takeover.NewFences(o.Name, terms, s.archived.To("read the records of its fence and of expiring keys"), s.partitioner.Count)
+	fences := takeover.NewFences(o.Name, newTerms(o, s.program), s.archived.To("read the records of its fence and of expiring keys"), s.partitioner.Count)
 	fences.Limit(s.set)
-	s.decoder = project.NewDecoder(project.DecoderOptions{
-		Program: s.program, Signature: s.signature, Partitioner: s.partitioner, Recent: new(model.Recent), Logger: s.logger,
-		Terms: terms, BlockUnknownKinds: o.BlockUnknownKinds, KindName: s.kindName,
-		Observe: func(c *waltz.Committed) (*fence.Terms, error) {
-			s.ends[c.Partition].Note(c.ID, c.Time)
-			return fences.Observe(s.life, c)
-		},
+	s.decoder = s.newDecoder(o, func(c *waltz.Committed) (*fence.Terms, error) {
+		s.ends[c.Partition].Note(c.ID, c.Time)
+		return fences.Observe(s.life, c)
 	})
-	s.tables, err = openTables(ctx, s.environment, o, s.decoder, fences, len(reactions) > 0)
+	s.tables, err = openTables(ctx, s.environment, o, s.decoder, fences, s.checks)
 	if err != nil {
 		return fmt.Errorf("open service %s: %w", o.Name, err)
 	}

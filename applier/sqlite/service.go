@@ -3,8 +3,12 @@ package sqlite
 import (
 	"context"
 	"database/sql"
+	"errors"
+	"net/url"
 	"os"
 	"path/filepath"
+
+	sqlite3 "modernc.org/sqlite"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
@@ -36,6 +40,7 @@ func At(file string) service.Database {
 			path = viewstate.WithSuffix(sqldialect.SQLite, path, suffix)
 			return At(path), "the file " + path, err
 		},
+		Existing: func(context.Context) (map[int]*sql.DB, error) { return existing(file) },
 	}.Database()
 }
 
@@ -45,4 +50,37 @@ func createFolder(file string) error {
 		return err
 	}
 	return os.MkdirAll(filepath.Dir(path), 0o755)
+}
+
+// existing implements service.Driver.Existing. Its connections neither create a file nor change its journal mode.
+func existing(file string) (map[int]*sql.DB, error) {
+	path, err := Path(file)
+	if err != nil {
+		return nil, err
+	}
+	folder := filepath.Dir(path)
+	paths := map[int]string{}
+	if _, err := os.Stat(path); !errors.Is(err, os.ErrNotExist) {
+		paths[1] = path
+	}
+	entries, _ := os.ReadDir(folder) // a folder that can't be listed may still have the first version
+	for _, entry := range entries {
+		if version, is := viewstate.LaterVersion(sqldialect.SQLite, filepath.Base(path), entry.Name()); is {
+			paths[version] = filepath.Join(folder, entry.Name())
+		}
+	}
+	// With mode=ro, SQLite would leave the files of its write-ahead log behind.
+	settings := url.Values{"mode": {"rw"}, "_pragma": {"busy_timeout(5000)", "temp_store(memory)"}, "_time_format": {"sqlite"}}
+	pools := map[int]*sql.DB{}
+	for version, path := range paths {
+		c, err := sqlite3.NewConnector((&url.URL{Scheme: "file", Path: path, RawQuery: settings.Encode()}).String())
+		if err != nil {
+			for _, db := range pools {
+				err = errors.Join(err, db.Close())
+			}
+			return nil, err
+		}
+		pools[version] = sql.OpenDB(connector{c, folder})
+	}
+	return pools, nil
 }

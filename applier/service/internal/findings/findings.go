@@ -26,6 +26,8 @@ type Part string
 const (
 	Service  Part = "service"
 	Table    Part = "table"
+	Column   Part = "column"
+	Field    Part = "field"
 	Index    Part = "index"
 	Report   Part = "report"
 	Reaction Part = "reaction"
@@ -33,6 +35,17 @@ const (
 	Function Part = "function"
 	Route    Part = "route"
 	Fence    Part = "fence"
+)
+
+// Action says what a change does to a part.
+type Action string
+
+// The actions.
+const (
+	Create Action = "create"
+	Fill   Action = "fill" // from the existing rows, or from the log
+	Alter  Action = "alter"
+	Drop   Action = "drop"
 )
 
 // Finding is one result of a check.
@@ -43,6 +56,8 @@ type Finding struct {
 	Text  string // is clear without Part and Name. For a refusal or a warning, it ends with the remedy
 	// Edition is the edition that would refuse what is now a warning, or 0.
 	Edition int
+	Action  Action // of a change
+	Edit    Edit   // of a refusal
 
 	err error // of a refusal
 }
@@ -58,9 +73,14 @@ func (l *List) Add(level Level, part Part, name, text string) {
 	l.All = append(l.All, Finding{Level: level, Part: part, Name: name, Text: text})
 }
 
+// Will records a change.
+func (l *List) Will(action Action, part Part, name, text string) {
+	l.All = append(l.All, Finding{Level: Change, Action: action, Part: part, Name: name, Text: text})
+}
+
 // Refuse records why the release must not start, in any edition.
 func (l *List) Refuse(part Part, name string, reason error) {
-	l.All = append(l.All, Finding{Level: Refusal, Part: part, Name: name, Text: reason.Error(), err: reason})
+	l.All = append(l.All, Finding{Level: Refusal, Part: part, Name: name, Text: reason.Error(), Edit: editOf(reason), err: reason})
 }
 
 // Rule records that the release breaks a rule of edition 2: a refusal there, and a warning in edition 1.

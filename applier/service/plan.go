@@ -1,0 +1,40 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+)
+
+// Plan says what a release would do if it were started now, and why [Open] would refuse it. It runs the checks of
+// Open, and also those that read the whole log. It writes nothing, so a user who may only read is enough.
+//
+// A refusal is part of the plan: see [DeployPlan.OK]. An error means that Plan could not check.
+func Plan(ctx context.Context, o Options, all ...Event) (*DeployPlan, error) {
+	var plan *DeployPlan
+	err := withPreflight(ctx, o, all, func(f *preflight) error {
+		if _, err := f.run(ctx, preflightChecks()); err != nil {
+			return fmt.Errorf("plan service %s: %w", o.Name, err)
+		}
+		plan = newDeployPlan(f.options, f.found)
+		return nil
+	})
+	return plan, err
+}
+
+// withPreflight connects to the log and reads the databases, for a caller that starts no instance.
+func withPreflight(ctx context.Context, o Options, all []Event, use func(*preflight) error) error {
+	c, err := newCandidate(ctx, o, all)
+	if err != nil {
+		return err
+	}
+	c.life = ctx
+	f, err := newPreflight(ctx, c)
+	if err != nil {
+		return errors.Join(fmt.Errorf("read the database of service %s: %w", o.Name, err), c.log.Close())
+	}
+	defer f.close()
+	f.thorough = true
+	f.patient = true
+	return errors.Join(use(f), c.log.Close())
+}

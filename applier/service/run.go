@@ -61,6 +61,7 @@ const drainMax = 10 * time.Second
 func (s *Service) run(ctx context.Context, work func(context.Context) error) error {
 	working, stopWork := context.WithCancel(ctx)
 	defer stopWork()
+	context.AfterFunc(working, s.takeover.Retire)
 	applying, stopApplying := context.WithCancel(context.WithoutCancel(ctx))
 	defer stopApplying()
 	applied := make(chan error, 1)

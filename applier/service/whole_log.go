@@ -15,9 +15,11 @@ func checkWholeLog(ctx context.Context, log *waltz.Client) error {
 	if err != nil || !r.Discard {
 		return err
 	}
-	return errors.New("the log has a retention and no archive, so it deletes transactions that a rebuild of the tables needs: " +
-		"give it an archive or the retention none, which is possible until something is trimmed, or use another log")
+	return errLogDiscards
 }
+
+var errLogDiscards = errors.New("the log has a retention and no archive, so it deletes transactions that a rebuild of the tables needs: " +
+	"give it an archive or the retention none, which is possible until something is trimmed, or use another log")
 
 // wholeLogWait is how long Open waits for the retention. The owner of partition 0 tells it, and an
 // instance must be able to start while that is away.

@@ -152,3 +152,19 @@ func joined(names []string, between string, text func(i int, name string) string
 	}
 	return strings.Join(all, between)
 }
+
+// TryWrites runs an INSERT, an UPDATE and a DELETE that match no row. It fails if the user lacks a privilege for the table.
+func (t *Table) TryWrites(ctx context.Context, c Conn) error {
+	name := t.Dialect.Quote(t.Name)
+	columns := t.Dialect.List(t.names()...)
+	last := t.Dialect.Quote(t.Columns[len(t.Columns)-1].Name)
+	const none = " WHERE 1 = 0"
+	err := ExecAll(ctx, c,
+		"INSERT INTO "+name+" ("+columns+") SELECT "+columns+" FROM "+name+none,
+		"UPDATE "+name+" SET "+last+" = "+last+none,
+		"DELETE FROM "+name+none)
+	if err != nil {
+		return err
+	}
+	return First(ctx, c, "SELECT 1", new(int)) // a driver may queue statements until the next query
+}

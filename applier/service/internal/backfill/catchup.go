@@ -31,7 +31,7 @@ func (k *Keeper) seal(ctx context.Context) error {
 	if !k.fresh && len(k.removed)+len(unique) == 0 || !k.Tables.HasAside() {
 		return nil
 	}
-	err := k.catchUp(ctx, k.indexes, unique, func(r *registry.Record) {
+	err := k.catchUp(ctx, k.indexes, unique, func(ctx context.Context, tx model.View, r *registry.Record) error {
 		for _, had := range k.removed {
 			if slices.Contains(r.Guarded(), had) {
 				r.Unseal(had)
@@ -44,6 +44,11 @@ func (k *Keeper) seal(ctx context.Context) error {
 				r.SetProgress(ix.recorded.Name, registry.Progress{SealedBy: k.build()})
 			}
 		}
+		// A refusal here undoes the seal, so the serving release continues.
+		if err := k.checkBuild(r); err != nil {
+			return err
+		}
+		return k.compareAll(ctx, tx, r)
 	})
 	if err != nil {
 		return err
@@ -59,9 +64,9 @@ func (k *Keeper) seal(ctx context.Context) error {
 	return nil
 }
 
-// catchUp writes the entries of the rows that have changed since the fills began. It calls reached
+// catchUp writes the entries of the rows that have changed since the fills began. It calls reached, if not nil,
 // within the step that gets all of them to the marks. It fails at a new duplicate in one of unique.
-func (k *Keeper) catchUp(ctx context.Context, indexes, unique []*lookup, reached func(*registry.Record)) error {
+func (k *Keeper) catchUp(ctx context.Context, indexes, unique []*lookup, reached func(context.Context, model.View, *registry.Record) error) error {
 	progress := k.newProgress()
 	var before int64
 	for limit := stepWorkMin; ; {
@@ -78,8 +83,8 @@ func (k *Keeper) catchUp(ctx context.Context, indexes, unique []*lookup, reached
 				}
 				behind += n
 			}
-			if behind == 0 {
-				reached(r)
+			if behind == 0 && reached != nil {
+				return reached(ctx, tx, r)
 			}
 			return nil
 		})

@@ -36,7 +36,7 @@ func (k *Keeper) fill(ctx context.Context, ix *lookup) error {
 	if err := k.scan(ctx, ix); err != nil {
 		return err
 	}
-	return k.catchUp(ctx, []*lookup{ix}, nil, func(*registry.Record) {})
+	return k.catchUp(ctx, []*lookup{ix}, nil, nil)
 }
 
 // adopt resumes the fill of this build. That of another build may have used another function, so it

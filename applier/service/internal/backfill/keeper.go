@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/store"
+	"github.com/waltz-log/waltz/applier/service/internal/takeover"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
@@ -66,6 +67,9 @@ type Log interface {
 // concurrently.
 type Keeper struct {
 	Options
+	// MayTakeOver returns an error while the instance must not stop the serving release. Set it before Run.
+	MayTakeOver func(context.Context) error
+
 	indexes []*lookup
 	state   *state
 	guard   atomic.Pointer[guard] // nil until the instance relies on the indexes
@@ -75,7 +79,8 @@ type Keeper struct {
 	leftovers bool             // entries of a removed index wait to be deleted
 	fresh     bool             // an index was not complete at the start
 
-	build func() string // of this program
+	build        func() string // of this program
+	checksFailed bool          // MayTakeOver has returned an error
 }
 
 // lookup is an index of the program, with what Run knows about it.
@@ -188,6 +193,11 @@ func (k *Keeper) prepare(ctx context.Context) error {
 	if k.established() { // a rebuild has reached the fence
 		return k.rely(ctx)
 	}
+	if k.checksFailed { // a search for duplicates costs much more than the checks
+		if err := k.MayTakeOver(ctx); err != nil {
+			return k.waitForChecks(err)
+		}
+	}
 	for _, ix := range k.indexes {
 		if err := k.fill(ctx, ix); err != nil {
 			return err
@@ -207,6 +217,9 @@ func (k *Keeper) prepare(ctx context.Context) error {
 	if err := k.mayWork(); err != nil {
 		return err
 	}
+	if err := k.MayTakeOver(ctx); err != nil {
+		return k.waitForChecks(err)
+	}
 	if err := k.giveNotice(ctx); err != nil {
 		return err
 	}
@@ -221,6 +234,16 @@ func (k *Keeper) prepare(ctx context.Context) error {
 		return err
 	}
 	return k.rely(ctx)
+}
+
+// waitForChecks makes the error of a check the reason why the instance is not ready.
+func (k *Keeper) waitForChecks(err error) error {
+	k.checksFailed = true
+	if reason, is := errors.AsType[takeover.NotReady](err); is {
+		k.state.work(reason)
+		return errLater
+	}
+	return fmt.Errorf("check the release before its takeover: %w", err)
 }
 
 // giveNotice stops the instances that don't know the fence. None runs beside an index that is removed.

@@ -12,8 +12,9 @@ import (
 // retryEvery is how often a step that has failed is tried again.
 const retryEvery = time.Second
 
-// Run takes over without waiting for a decision, and follows the fence until ctx ends.
+// Run takes over without waiting for a decision, and follows the fence until ctx ends. Call it once.
 func (c *Controller) Run(ctx context.Context, hooks Hooks) {
+	close(c.running)
 	r := runner{Controller: c, hooks: hooks}
 	for ctx.Err() == nil {
 		var retry <-chan time.Time
@@ -50,7 +51,7 @@ func (r *runner) step(ctx context.Context) error {
 	}
 	err := r.advance(ctx)
 	standing, p := r.Fences.standing()
-	r.hooks.Pause(standing != fence.Admitted)
+	r.hooks.Pause(standing != fence.Admitted || !r.isChecked())
 	history := r.Fences.History(p)
 	if standing == fence.Fenced && !r.fenced {
 		r.Logger.Warn("the instance no longer decides or runs reactions, and is not ready", "reason", r.Fences.refusal(history))
@@ -61,7 +62,7 @@ func (r *runner) step(ctx context.Context) error {
 		r.deactivate()
 		r.deactivate = nil
 	}
-	if err != nil || standing != fence.Admitted || r.deactivate != nil {
+	if err != nil || standing != fence.Admitted || !r.isChecked() || r.deactivate != nil {
 		return err
 	}
 	var active context.Context
@@ -87,5 +88,9 @@ func (r *runner) logFailure(ctx context.Context, err error) {
 		return
 	}
 	r.failure = err.Error()
+	if reason, is := errors.AsType[NotReady](err); is {
+		r.Logger.Info("the instance is not ready", "reason", reason)
+		return
+	}
 	r.Logger.Warn("the instance could not become active, and tries again", "error", err)
 }

@@ -7,6 +7,9 @@
 //	                                                                 another's record ▼   │ rollback
 //	                                                                                 fenced
 //
+// Each [Check] passes before the first step that stops the serving release: the notice, the seal of an index,
+// or a record.
+//
 // The log is the authority: package internal/servicestate/fence says why no transaction of a fenced instance can
 // commit. What this package knows only spares attempts, and moves requests and reactions away.
 package takeover
@@ -15,6 +18,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
@@ -24,6 +28,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -58,6 +64,8 @@ type Options struct {
 	Tables Tables
 	Logger *slog.Logger
 	Life   context.Context // ends when the instance no longer follows the log
+	Checks []Check
+	Stop   func(*model.Stop) error // ends the instance that a check refuses
 
 	CatchUpFirst bool // decisions must wait until the tables have caught up once
 	Building     bool // the version had not served when the instance started
@@ -78,6 +86,10 @@ type Controller struct {
 	behind   atomic.Bool // the tables have not caught up yet
 	building atomic.Bool // the version has not served yet
 	settled  atomic.Bool // decisions need not wait for anything here
+	retired  atomic.Bool // the instance is shutting down
+
+	running chan struct{} // is closed when Run begins
+	checked chan struct{} // is closed when the checks have passed
 
 	reached atomic.Pointer[[]waltz.ID] // the ends of the partitions that catchUp has waited for
 
@@ -89,11 +101,13 @@ type Controller struct {
 
 // New returns the controller of an instance.
 func New(o Options) *Controller {
-	c := &Controller{Options: o, turn: make(chan struct{}, 1)}
+	c := &Controller{Options: o, turn: make(chan struct{}, 1), running: make(chan struct{}), checked: make(chan struct{})}
 	c.behind.Store(o.CatchUpFirst || o.Building || c.Raises())
 	c.building.Store(o.Building)
 	return c
 }
+
+func (c *Controller) isChecked() bool { return parallel.Closed(c.checked) }
 
 // Raises reports whether the program has terms of its own, so that it can't decide before it knows
 // the fence.
@@ -111,13 +125,21 @@ func (c *Controller) Await(ctx context.Context) error {
 	defer cancel(nil)
 	defer context.AfterFunc(c.Life, func() { cancel(txcontext.ErrClosed) })()
 	err := c.advance(ctx)
+	if _, is := errors.AsType[checkError](err); is {
+		select {
+		case <-c.checked: // Run repeats the checks
+			err = c.advance(ctx)
+		case <-ctx.Done():
+			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
+		}
+	}
 	if _, is := errors.AsType[*unservedError](err); is && !c.Raises() {
 		err = nil // without a fence, the dead letters block only their own rows
 	}
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
-	c.settled.Store(true)
+	c.settled.Store(c.isChecked()) // an instance that has started fenced is checked after a rollback
 	return nil
 }
 
@@ -137,14 +159,14 @@ func (c *Controller) Readmitted(ctx context.Context, p waltz.Partition) bool {
 	ctx, cancel := context.WithTimeout(ctx, askMax)
 	defer cancel()
 	end, err := c.Log.HighWaterMark(ctx, p)
-	return err == nil && c.Fences.Reach(ctx, p, end) == nil && c.Admit(p) == nil
+	return err == nil && c.Fences.Reach(ctx, p, end) == nil && c.Admit(p) == nil && c.Await(ctx) == nil
 }
 
 // Check returns nil if the instance is active. Call it when the tables have nearly caught up. marks are
 // theirs. The error may be shown to anybody.
 func (c *Controller) Check(ctx context.Context, marks []waltz.ID) error {
 	err := c.learn(ctx, marks)
-	if standing, _ := c.Fences.standing(); err == nil && (c.building.Load() || standing == fence.Raising) {
+	if standing, _ := c.Fences.standing(); err == nil && (c.building.Load() || standing == fence.Raising || standing == fence.Admitted && !c.isChecked()) {
 		err = c.advance(ctx)
 	}
 	if err == nil {
@@ -152,6 +174,9 @@ func (c *Controller) Check(ctx context.Context, marks []waltz.ID) error {
 	}
 	if _, is := errors.AsType[*unservedError](err); is {
 		return err
+	}
+	if reason, is := errors.AsType[NotReady](err); is {
+		return reason
 	}
 	if err != nil {
 		c.Logger.Debug("could not check the fence", "error", err)
@@ -189,14 +214,21 @@ func (c *Controller) advance(ctx context.Context) error {
 	if err := c.awaitIndexes(ctx); err != nil {
 		return err
 	}
-	select {
-	case c.turn <- struct{}{}:
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	if err := c.awaitPartitions(ctx); err != nil {
+		return err
 	}
-	defer func() { <-c.turn }()
+	return c.inTurn(ctx, c.takeOver)
+}
+
+func (c *Controller) takeOver(ctx context.Context) error {
+	if err := c.runChecks(ctx); err != nil {
+		return err
+	}
 	if err := c.qualify(ctx); err != nil {
 		return err
+	}
+	if !c.isChecked() { // the instance was fenced a moment ago
+		return nil
 	}
 	return c.raise(ctx)
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -33,6 +34,7 @@ type site struct {
 	served  bool
 	waits   int    // calls of WaitFor
 	waiting func() // is called by each of them; may be nil
+	away    bool   // partition 1 does not answer
 	unnamed bool   // the dead letters are gone when they are listed
 }
 
@@ -49,6 +51,9 @@ func (s *site) all(p waltz.Partition) []waltz.Committed {
 }
 
 func (s *site) HighWaterMark(_ context.Context, p waltz.Partition) (waltz.ID, error) {
+	if s.away && p == 1 {
+		return waltz.None, waltz.ErrUnavailable
+	}
 	return waltz.ID(len(s.all(p)) - 1), nil
 }
 
@@ -106,7 +111,14 @@ func (s *site) WaitFor(context.Context, waltz.Partition, waltz.ID) error {
 	return nil
 }
 
+// instance returns a controller that may take over without a call of Run.
 func (s *site) instance(number int, building bool) *Controller {
+	c := s.opened(number, building)
+	close(c.running)
+	return c
+}
+
+func (s *site) opened(number int, building bool) *Controller {
 	f := NewFences("shop", fence.Terms{Number: number, Version: number}, s, len(s.log))
 	f.ReadFrom(s)
 	return New(Options{Fences: f, Log: s, Tables: s, Logger: slog.New(slog.DiscardHandler), Life: s.t.Context(), Building: building})
@@ -211,7 +223,7 @@ func TestObserveAsksTheTablesAboutWhatItHasMissed(t *testing.T) {
 func TestRunFollowsTheFence(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite(t)
-		c := s.instance(0, false)
+		c := s.opened(0, false)
 		var paused, restored bool
 		var active context.Context
 		busy := make(chan struct{})
@@ -242,4 +254,52 @@ func TestRunFollowsTheFence(t *testing.T) {
 		move(0)
 		require.True(t, restored && !paused && active.Err() == nil)
 	})
+}
+
+func TestTheFenceWaitsForRunAndForTheChecks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite(t)
+		c := s.opened(1, false)
+		var filled atomic.Bool
+		c.Checks = []Check{func(_ context.Context, raises bool) error {
+			assert.True(t, raises)
+			if filled.Load() {
+				return nil
+			}
+			return NotReady("filling")
+		}}
+		filled.Store(true)
+		decided := make(chan error, 1)
+		go func() { decided <- c.Await(t.Context()) }()
+		synctest.Wait()
+		require.Empty(t, s.all(0))
+
+		filled.Store(false)
+		go c.Run(t.Context(), Hooks{Pause: func(bool) {}, Active: func(context.Context, bool) {}})
+		synctest.Wait()
+		require.EqualError(t, c.Check(t.Context(), []waltz.ID{waltz.None, waltz.None}), "filling")
+		require.Empty(t, s.all(0))
+
+		filled.Store(true)
+		require.NoError(t, <-decided)
+		require.Len(t, s.all(1), 1)
+	})
+}
+
+func TestAnInstanceThatCannotServeFencesNobody(t *testing.T) {
+	for want, prepare := range map[string]func(*site, *Controller){
+		"partition 1":   func(s *site, _ *Controller) { s.away = true },
+		"shutting down": func(_ *site, c *Controller) { c.Retire() },
+		"wrong release": func(_ *site, c *Controller) {
+			c.Stop = func(reason *model.Stop) error { return reason }
+			c.Checks = []Check{func(context.Context, bool) error { return &model.Stop{Text: "wrong release"} }}
+		},
+	} {
+		s := newSite(t)
+		c := s.instance(1, true)
+		prepare(s, c)
+		require.ErrorContains(t, c.Await(t.Context()), want)
+		require.Empty(t, s.all(0), want)
+		require.False(t, s.served, want)
+	}
 }

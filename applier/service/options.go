@@ -98,8 +98,8 @@ type Options struct {
 	// switch in the log. The switch applies to later causes in all instances, and can't be undone. Releases of Waltz
 	// without this option run no reactions after the switch.
 	StableEffectKeys bool
-	// HoldReactions keeps this instance from running reactions, such as after a restore. Their tasks stay open,
-	// and other instances may run them.
+	// HoldReactions keeps this instance from running reactions. Their tasks stay open, and other instances may run
+	// them. In edition 1, set it after a restore. Edition 2 then holds the reactions by itself.
 	HoldReactions bool
 	// Tune may change the options of the applier that writes the tables, such as Mode, Migrate or Hooks. Name, Version,
 	// Partitions, NoKeys and UnknownHeaders stay as they are.

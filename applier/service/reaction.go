@@ -179,8 +179,10 @@ type ReactionStats struct {
 	Running  int
 	SetAside int           // tasks that wait for an operator, in the whole log; it is counted every few seconds
 	Late     time.Duration // how long the oldest open task has been due, in the partitions that this instance runs
-	Held     bool          // this instance runs no tasks, because of Options.HoldReactions or because it is fenced
+	Held     bool          // this instance runs no tasks, because of Options.HoldReactions, the fence or a restore
 	// Hung is the number of calls that have not returned, although their context has ended. They
 	// count as Running. At ReactionOptions.Concurrency, the reaction stops in this instance.
 	Hung int
+	// AwaitsRelease says that the log was restored, and that no task runs before waltz reaction release.
+	AwaitsRelease bool
 }

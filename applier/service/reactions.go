@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/expiry"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reactor"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
@@ -47,6 +48,7 @@ func openReactions(ctx context.Context, by *decider, o *Options, all []*reaction
 	ro := reactor.Options{Service: by.name, Log: by.log, Host: r, Lease: o.ReactionLease, Now: by.now, LookEvery: o.lookEvery, Logger: by.logger.Logger}
 	ro.StableKeys = o.StableEffectKeys
 	ro.Held = o.HoldReactions
+	ro.HoldRestored = by.edition >= edition.Second
 	ro.Set = by.set
 	for _, d := range all {
 		ro.Reactions = append(ro.Reactions, r.describe(d))
@@ -54,6 +56,7 @@ func openReactions(ctx context.Context, by *decider, o *Options, all []*reaction
 	ctx, cancel := context.WithTimeout(ctx, logWait)
 	defer cancel()
 	r.Reactor = reactor.New(ctx, ro)
+	by.expiry.Paused = r.AwaitsRelease
 	return r, nil
 }
 

@@ -25,7 +25,7 @@ The commands also find the later versions of a service, and read the one that ha
 transactions. If the versions follow different logs, as after a restore, only those count
 that follow --log, or without it the log of the highest version.`,
 		Example: "  waltz reaction list --db postgres://app@localhost/app",
-	}, newReactionList(), newReactionRetry(), newReactionDiscard(), newReactionDeadLetter())
+	}, newReactionList(), newReactionRetry(), newReactionDiscard(), newReactionDeadLetter(), newReactionRelease())
 }
 
 // taskFlags are the flags that select tasks.

@@ -53,6 +53,8 @@ type tasksResult struct {
 	More  bool       `json:"more"` // there are more than the limit
 	// Failing has the reactions whose tasks have failed, and will be tried again.
 	Failing []failingJSON `json:"failing,omitempty"`
+	// Held has the services whose reactions wait for their release after a restore.
+	Held []string `json:"held,omitempty"`
 }
 
 type taskJSON struct {
@@ -103,6 +105,10 @@ func (flags *reactionListFlags) run(ctx context.Context, cmd *invocation, _ []st
 		if err != nil {
 			return err
 		}
+		if out.Held, err = t.Held(ctx); err != nil {
+			return err
+		}
+		warnOfHeld(cmd, out.Held)
 		return flags.printTasks(cmd, out)
 	})
 }
@@ -190,6 +196,7 @@ func listOpenTasks(ctx context.Context, cmd *invocation, c *waltz.Client, t *tas
 	if err != nil {
 		return err
 	}
+	warnOfHeld(cmd, out.Held)
 	if out.Behind > 0 {
 		fmt.Fprintf(cmd.stderr, "the database lacks %d transactions, so the list may be out of date: let an instance catch up, also one with HoldReactions\n", out.Behind)
 	}

@@ -38,6 +38,9 @@ metadata with --zk or --metadata. Start the servers afterwards. No log is overwr
 Transactions keep their IDs, stamps, times, keys and locks. The log gets a new cluster
 key, so restart all applications. A view continues, unless it has more than was restored.
 
+Providers remember effects that the backup lacks. So services of edition 2 run no
+reactions in the new log before waltz reaction release. Start others with HoldReactions.
+
 The partitions of a backup may end at different moments. --until complete restores the
 latest state that is consistent across them, and --until end all that the backup has. If
 the two differ, the command says what each loses. Without --until, it restores all. But if
@@ -77,6 +80,10 @@ finished, nobody can use the new log.
 	need(cmd, "from")
 	return cmd
 }
+
+const effectsAdvice = `If services with effects use this log: providers may have done tasks that are open again.
+Edition 2 holds all reactions until you have checked that: see waltz reaction release --help.
+Edition 1 runs them at once, unless you start it with HoldReactions.`
 
 // restoredLog is what restore prints.
 type restoredLog struct {
@@ -136,6 +143,9 @@ func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string)
 	}
 	if o.Adopt != nil {
 		warnf(cmd, "the log has no retention and no archive of its own yet: set both, with a new destination as the archive")
+	}
+	if !cmd.wantsJSON() {
+		defer fmt.Fprintln(cmd.stderr, effectsAdvice)
 	}
 	return printObject(cmd, out)
 }

@@ -358,6 +358,13 @@ groups:
         annotations:
           summary: "No instance of {{ $labels.service }} runs the reaction {{ $labels.reaction }}: all are held."
           runbook_url: *manual
+      - alert: WaltzReactionsAwaitRelease
+        expr: max by (job, service) (waltz_service_reaction_awaits_release) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The log of {{ $labels.service }} was restored, and its reactions wait for waltz reaction release."
+          runbook_url: *manual
   - name: waltz-capture
     rules:
       - alert: WaltzCaptureDown

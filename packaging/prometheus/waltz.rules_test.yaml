@@ -293,6 +293,16 @@ tests:
             exp_annotations: { summary: "No instance of shop runs the reaction charge: all are held.", runbook_url: *manual }
   - interval: 1m
     input_series:
+      - { series: 'waltz_service_reaction_awaits_release{job="app",instance="a",service="shop",reaction="charge"}', values: 1x19 0x30 }
+    alert_rule_test:
+      - { alertname: WaltzReactionsAwaitRelease, eval_time: 30m }
+      - alertname: WaltzReactionsAwaitRelease
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: { job: app, service: shop, severity: warning }
+            exp_annotations: { summary: "The log of shop was restored, and its reactions wait for waltz reaction release.", runbook_url: *manual }
+  - interval: 1m
+    input_series:
       - { series: 'waltz_applier_lag_seconds{job="app",instance="a",view="bank",partition="0"}', values: 1x9 90x40 }
     alert_rule_test:
       - { alertname: WaltzViewBehind, eval_time: 10m }

@@ -23,6 +23,8 @@ type Reaction struct {
 	Last       *Task     `json:"last"`       // with the last error, or null
 	Tasks      []Task    `json:"tasks"`      // the first dead ones
 	Findings   []Finding `json:"advice"`
+	// AwaitsRelease says that the log was restored, and that the reaction waits for an operator.
+	AwaitsRelease bool `json:"awaits_release,omitempty"`
 
 	db      string // the flag that names its database
 	overdue time.Duration
@@ -68,7 +70,10 @@ func (r *Reaction) judge(o *Options) {
 		lastError = fmt.Sprintf(" The last error: %.300q.", r.Last.Error)
 	}
 	withLog := r.db + " " + o.LogFlags + " " + r.selection()
-	if r.Unattended > 0 {
+	if r.AwaitsRelease {
+		const text = "The log was restored, so the reaction is held. Unless this is a trial, compare the open tasks with what providers have done. Then:"
+		add(Bad, text, "waltz reaction release "+r.db+" "+o.LogFlags+" --service "+shell.Quote(r.Service))
+	} else if r.Unattended > 0 {
 		text := fmt.Sprintf("No instance runs it in %s, where a task has been due for %s. Start an instance without HoldReactions. "+
 			"If the service no longer has this reaction, add --dropped-reactions %s/%s. To see the tasks:", counted(r.Unattended, "partition"), roughly(r.overdue), r.Service, r.Name)
 		add(Bad, text, "waltz reaction list --open "+withLog)

@@ -73,14 +73,15 @@ func (t *tally) count(ctx context.Context) error {
 	if err != nil || len(names) == 0 {
 		return err
 	}
+	hold, holdErr := x.Hold(ctx, t.view.rows[0].LogID, x.Set()...)
 	for _, name := range names {
 		if name != reaction.StableMarker {
-			t.reaction(name)
+			t.reaction(name).AwaitsRelease = holdErr == nil && hold.Applies()
 		}
 	}
 	deadErr := t.countDead(ctx)
 	openErr := t.countOpen(ctx)
-	return cmp.Or(deadErr, t.countFailing(ctx), openErr)
+	return cmp.Or(holdErr, deadErr, t.countFailing(ctx), openErr)
 }
 
 // tasksShown limits the dead-lettered tasks that a reaction names.

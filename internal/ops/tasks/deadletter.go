@@ -7,7 +7,6 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -61,8 +60,7 @@ func (t *Set) lastClaim(ctx context.Context, c *waltz.Client, l reaction.Lane) (
 	if t.logs[l.Service] != c.LogID() {
 		return nil, none, fmt.Errorf("the service %s of this database follows the log %s, and --log is %s: name that one", l.Service, t.logs[l.Service], c.LogID())
 	}
-	db := t.versions[l.Service][0]
-	x, err := reaction.OpenIndex(ctx, sqltable.Standard(db.Pool), db.Dialect, l.Service)
+	x, err := t.index(ctx, l.Service)
 	if err != nil {
 		return nil, none, err
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -19,6 +18,8 @@ type OpenList struct {
 	More  bool       `json:"more"` // there are more than the limit
 	// Behind is the most transactions that a service's database lacks. The list ignores their outcomes.
 	Behind int64 `json:"behind"`
+	// Held has the services whose reactions wait for their release after a restore.
+	Held []string `json:"held,omitempty"`
 }
 
 // OpenTask has the position, time and idempotency key of a task's cause.
@@ -50,6 +51,9 @@ func (t *Set) FindOpen(ctx context.Context, c *waltz.Client, limit int, status f
 	}
 	s := &openSearch{log: c, tasks: t, limit: limit, status: status, out: OpenList{Tasks: []OpenTask{}}}
 	err := s.run(ctx)
+	if err == nil {
+		s.out.Held, err = t.Held(ctx)
+	}
 	return s.out, err
 }
 
@@ -70,8 +74,7 @@ func (s *openSearch) run(ctx context.Context) error {
 
 // searchService searches the lanes of a service that the options select, and returns their number.
 func (s *openSearch) searchService(ctx context.Context, service string) (lanes int, _ error) {
-	db := s.tasks.versions[service][0]
-	x, err := reaction.OpenIndex(ctx, sqltable.Standard(db.Pool), db.Dialect, service)
+	x, err := s.tasks.index(ctx, service)
 	if err != nil {
 		return 0, err
 	}

@@ -66,6 +66,12 @@ func (t *Set) open(places []*taskPlace, do func(*Set) error) error {
 	})
 }
 
+// index returns the index of the version of a service that has the most transactions.
+func (t *Set) index(ctx context.Context, service string) (*reaction.Index, error) {
+	db := t.versions[service][0]
+	return reaction.OpenIndex(ctx, sqltable.Standard(db.Pool), db.Dialect, service)
+}
+
 // KeepFollowers leaves out the services that follow another log, and says so. It fails if none is left.
 func (t *Set) KeepFollowers(c *waltz.Client) error {
 	for _, service := range t.Services() {

@@ -11,6 +11,8 @@
 //	waltz.clock:SERVICE:STEP:NEXT:UNIQUE                     a reading of the clocks, before the transaction NEXT
 //	waltz.due:SERVICE:REACTION:PARTITION:WHAT                a timer, an instant or a row of a fan-out is due; this is a cause
 //	waltz.schedule:SERVICE:REACTION:PARTITION:NUMBER         the expression of a schedule, and since when it applies
+//	waltz.ask:SERVICE::held:LOG:                             the reactions wait in the restored log with the ID LOG; in each partition
+//	waltz.ask:SERVICE::released:LOG:TIME                     an operator has ended that wait; in each partition
 //
 // PARTITION, ID and STAMP are those of the cause. ID, NUMBER, ROUND, TIME and NEXT have 16 hexadecimal digits. The outcome of a follow-up can
 // be in any partition. All else is in the partition of the cause.
@@ -51,6 +53,8 @@ const (
 	Clocked   Step = "clocked"
 	BecameDue Step = "due"
 	Scheduled Step = "scheduled"
+	Held      Step = "held"     // the log was restored, and the service's reactions wait
+	Released  Step = "released" // an operator lets them run
 )
 
 // Record is the data of a record. Readers leave out steps and fields that they don't know.

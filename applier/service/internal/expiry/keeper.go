@@ -60,6 +60,9 @@ type Fence interface {
 // Keeper looks after the expiry of keys in one instance. All methods may be called concurrently.
 type Keeper struct {
 	Options
+	// Paused reports whether the horizon must not move for now. It may be nil. Set it before Run.
+	Paused func() bool
+
 	intact []atomic.Pointer[intact] // for each partition
 }
 

@@ -58,7 +58,7 @@ func (m *mover) look(ctx context.Context, p waltz.Partition) {
 		step := m.move
 		if !m.rests[p].known {
 			step = m.noteRestore
-		} else if m.Held || !m.due(p, m.Horizons.Horizon(p), m.trusted(m.Now())) {
+		} else if m.Held || m.Paused != nil && m.Paused() || !m.due(p, m.Horizons.Horizon(p), m.trusted(m.Now())) {
 			return
 		}
 		limited, cancel := context.WithTimeout(ctx, moveMax)

@@ -55,6 +55,9 @@
 // therefore go over all their causes once more, but for those whose keys have expired. Package expiry
 // says why no task runs twice without its key.
 //
+// Providers remember what a restore has lost. So with [Options.HoldRestored], all lanes wait in a restored log
+// until an operator's record releases them. [reaction.Hold] has the rule.
+//
 // # A task that ends the process
 //
 // Attempts are counted in memory, since a record for each would double the log. Only takeovers are

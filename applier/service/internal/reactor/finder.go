@@ -63,7 +63,7 @@ func (f *finder) run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		paused, unchanged := f.r.pause.get()
 		wait := forever
-		if paused && !f.r.Held || !f.chooseClock() {
+		if paused && f.r.pause.has(byHost) || !f.chooseClock() {
 			f.noteWaiting(false)
 		} else {
 			wait = f.plan()

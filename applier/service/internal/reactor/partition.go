@@ -57,6 +57,9 @@ func newPartition(r *Reactor, number waltz.Partition) *partition {
 
 func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 	end, err := p.begin(ctx)
+	if err == nil {
+		err = p.reportLanes(ctx, slices.DeleteFunc(slices.Clone(p.lanes), func(l *lane) bool { return l.postponed != waltz.None })...)
+	}
 	if ctx.Err() != nil {
 		return nil
 	} else if err != nil {
@@ -85,6 +88,9 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 			if l.postponed != waltz.None {
 				if err := p.startLate(ctx, l, end); err != nil {
 					fail(err)
+					return
+				}
+				if p.reportLanes(ctx, l) != nil {
 					return
 				}
 				close(l.begun)
@@ -349,6 +355,9 @@ func (p *partition) askForClaims() {
 // deliver passes a record to its lane.
 func (p *partition) deliver(c *waltz.Committed) {
 	r, err := reaction.Parse(c.Data)
+	if r.Step == reaction.Released && r.Service == p.Service {
+		p.noteRelease()
+	}
 	i := slices.IndexFunc(p.lanes, func(l *lane) bool { return l.Name == r.Reaction })
 	if err != nil || r.Service != p.Service || i < 0 {
 		return

@@ -18,25 +18,44 @@ var ErrPaused = errors.New("reactions are paused in this instance")
 // A paused instance starts no attempt and takes no lane. It gives up its lanes as at an orderly
 // stop: each one as soon as its running attempts have ended. It still records where a new reaction
 // begins, so [Reactor.Started] returns and no cause is missed.
-func (r *Reactor) SetPaused(paused bool) { r.pause.set(paused || r.Held) }
+func (r *Reactor) SetPaused(paused bool) { r.pause.set(byHost, paused) }
+
+// reasons is a set of reasons for a pause.
+type reasons uint8
+
+const (
+	byHost    reasons = 1 << iota // Reactor.SetPaused
+	byOption                      // Options.Held
+	byRestore                     // Options.HoldRestored
+)
 
 // pauseSwitch says whether reactions are paused. The zero value is not paused.
 type pauseSwitch struct {
-	mu     sync.Mutex
-	paused bool
-	// unchanged ends when paused changes. It is nil until somebody asks for it.
+	mu      sync.Mutex
+	reasons reasons
+	// unchanged ends when the reasons change. It is nil until somebody asks for it.
 	unchanged context.Context
 	change    context.CancelFunc
 }
 
-func (s *pauseSwitch) set(paused bool) {
+func (s *pauseSwitch) set(reason reasons, applies bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if paused != s.paused && s.unchanged != nil {
+	next := s.reasons &^ reason
+	if applies {
+		next |= reason
+	}
+	if next != s.reasons && s.unchanged != nil {
 		s.change()
 		s.unchanged = nil
 	}
-	s.paused = paused
+	s.reasons = next
+}
+
+func (s *pauseSwitch) has(reason reasons) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.reasons&reason != 0
 }
 
 // get returns the state, and a context that ends when it changes.
@@ -46,7 +65,7 @@ func (s *pauseSwitch) get() (paused bool, unchanged context.Context) {
 	if s.unchanged == nil {
 		s.unchanged, s.change = context.WithCancel(context.Background())
 	}
-	return s.paused, s.unchanged
+	return s.reasons != 0, s.unchanged
 }
 
 // awaitResume waits until reactions are not paused, or ctx ends. It returns a context that ends at

@@ -81,6 +81,8 @@ type Options struct {
 
 	StableKeys bool // switch all lanes to stable keys at the start
 	Held       bool // stay paused, whatever SetPaused says
+	// HoldRestored pauses the reactions in a restored log, until an operator releases them.
+	HoldRestored bool
 }
 
 // Reactor runs reactions. All methods may be called concurrently.
@@ -93,6 +95,7 @@ type Reactor struct {
 	recount    chan struct{} // has a token if other tasks may be set aside now
 	tidy       chan struct{} // has a token if stored errors may be those of tasks that have ended
 	pause      pauseSwitch
+	hold       restoreHold
 	gate       gate
 	lineage    lineage
 	finders    []*finder
@@ -128,7 +131,9 @@ func New(ctx context.Context, o Options) *Reactor {
 	r := &Reactor{Options: o, name: rand.Text()[:13], recount: make(chan struct{}, 1), began: time.Now()}
 	r.tidy = make(chan struct{}, 1)
 	r.settingMax.Store(r.moment().Wall)
-	r.SetPaused(false)
+	r.pause.set(byOption, o.Held)
+	r.hold.complete = make(chan struct{})
+	r.hold.missing = len(o.Reactions) * len(o.Set.In(o.Log.Partitions()))
 	r.openedAt = o.Now()
 	for _, d := range o.Reactions {
 		s := &shared{Reaction: d, slots: make(chan struct{}, d.Concurrency)}
@@ -200,6 +205,7 @@ func (r *Reactor) Run(ctx, life context.Context, drain time.Duration) error {
 	}
 	g.Go(func() error { r.countAside(ctx); return nil })
 	g.Go(func() error { r.tidyFailures(ctx); return nil })
+	g.Go(func() error { r.announceHold(ctx); return nil })
 	return g.Wait()
 }
 

@@ -17,6 +17,7 @@ type Stats struct {
 	Late               time.Duration // since the oldest open task of this instance's lanes is due
 	Held               bool          // the instance is paused
 	Hung               int           // calls that ignore their context
+	AwaitsRelease      bool          // the log was restored
 }
 
 // Stats returns the state of all reactions.
@@ -26,7 +27,7 @@ func (r *Reactor) Stats() []Stats {
 	for i, s := range r.all {
 		all[i] = Stats{
 			Name: s.Name, Outcomes: s.outcomes.Load(), Failures: s.failures.Load(), Running: len(s.slots),
-			SetAside: int(s.aside.Load()), Held: paused, Hung: int(s.hung.Load()),
+			SetAside: int(s.aside.Load()), Held: paused, Hung: int(s.hung.Load()), AwaitsRelease: r.AwaitsRelease(),
 		}
 		for _, l := range s.lanes {
 			if due := l.oldestDue.Load(); due != 0 {

@@ -1,0 +1,129 @@
+package reactor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+)
+
+// restoreHold collects what the lanes know about a restore of the log. Each lane reports before it
+// runs, so a partition that is away delays no other partition of an ordinary log.
+type restoreHold struct {
+	complete chan struct{} // closed when all lanes have reported
+
+	mu      sync.Mutex
+	state   reaction.Hold
+	missing int // lanes that have not reported
+}
+
+// learn changes what is known about a restore, and pauses or resumes the reactions.
+func (r *Reactor) learn(change func(*restoreHold)) {
+	h := &r.hold
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	change(h)
+	r.pause.set(byRestore, r.HoldRestored && h.state.Applies())
+}
+
+// AwaitsRelease reports whether the reactions wait for an operator, because the log was restored.
+func (r *Reactor) AwaitsRelease() bool { return r.pause.has(byRestore) }
+
+// reportLanes adds the last claims of some lanes, and the partition's records of a hold. It fails only
+// if ctx has ended.
+func (p *partition) reportLanes(ctx context.Context, lanes ...*lane) error {
+	var found reaction.Hold
+	err := p.Persist(ctx, fmt.Sprint("look for a restore in partition ", p.number), func(ctx context.Context) error {
+		return p.index(ctx, func(ctx context.Context, x *reaction.Index) (err error) {
+			found, err = x.Hold(ctx, p.Log.LogID(), p.number)
+			return err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	p.learn(func(h *restoreHold) {
+		h.state.Recorded = h.state.Recorded || found.Recorded
+		h.state.Released = h.state.Released || found.Released
+		for _, l := range lanes {
+			h.state.Note(&l.claim, p.Log.LogID())
+			h.missing--
+			if h.missing == 0 {
+				close(h.complete)
+			}
+		}
+	})
+	return nil
+}
+
+// noteRelease is called for an operator's release that the feed has brought.
+func (r *Reactor) noteRelease() {
+	if r.AwaitsRelease() {
+		r.Logger.Info("an operator has released the reactions")
+	}
+	r.learn(func(h *restoreHold) { h.state.Released = true })
+}
+
+// remindEvery is how often an instance logs that its reactions wait for their release.
+const remindEvery = time.Minute
+
+// announceHold tells operators of a hold, until the hold or ctx ends.
+func (r *Reactor) announceHold(ctx context.Context) {
+	reminder := time.NewTicker(remindEvery)
+	defer reminder.Stop()
+	for complete := r.hold.complete; complete != nil || r.AwaitsRelease(); {
+		select {
+		case <-complete:
+			complete = nil
+			r.warnOfRestore()
+			r.recordHold(ctx)
+		case <-reminder.C:
+			r.warnOfRestore()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (r *Reactor) warnOfRestore() {
+	r.hold.mu.Lock()
+	applies := r.hold.state.Applies()
+	r.hold.mu.Unlock()
+	switch {
+	case applies && r.HoldRestored:
+		r.Logger.Warn("the log was restored, so no effect, timer or follow-up runs: unless this is a trial, compare the open tasks "+
+			"with what providers have done, and then release the reactions", "command", reaction.ReleaseCommand(r.Service))
+	case applies && !r.Held && parallel.Closed(r.hold.complete):
+		r.Logger.Warn("the log was restored, and its open tasks run now, although providers may have done them: " +
+			"with Options.Edition 2, reactions wait for waltz reaction release")
+	}
+}
+
+// recordHold lets the operator's tools see a hold. They don't know the program's edition.
+func (r *Reactor) recordHold(ctx context.Context) {
+	record := &reaction.Record{Step: reaction.Held, Service: r.Service}
+	for _, p := range r.partitions {
+		r.whenAdmitted(ctx, "record that reactions are held", func(ctx context.Context) error {
+			if !r.AwaitsRelease() {
+				return nil
+			}
+			_, _, err := r.Host.Commit(ctx, p.number, reaction.HoldKey(r.Service, r.Log.LogID()), record)
+			return err
+		})
+	}
+}
+
+// whenAdmitted is like [Reactor.Persist], but also waits while the host refuses commits.
+func (r *Reactor) whenAdmitted(ctx context.Context, what string, step func(context.Context) error) {
+	for ctx.Err() == nil {
+		_, unchanged := r.pause.get()
+		if !errors.Is(r.Persist(ctx, what, step), ErrPaused) {
+			return
+		}
+		awaitChange(ctx, unchanged, r.Lease)
+	}
+}

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier/service"
+)
+
+// says runs a command on a database and a log, and returns all its output.
+func (log payoutLog) says(t *testing.T, db string, wantCode int, args ...string) string {
+	t.Helper()
+	stdout, stderr, code := runHere(append(args, "--db", db, "--log", log.address))
+	require.Equal(t, wantCode, code, stdout+stderr)
+	return stdout + stderr
+}
+
+func awaitHold(t *testing.T, db string) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		_, stderr, _ := runHere([]string{"reaction", "list", "--db", db})
+		return strings.Contains(stderr, "waltz reaction release --db "+db)
+	}, time.Minute, 20*time.Millisecond)
+}
+
+// restoredWithOpenTask returns a restored log with a request whose reactions have not run.
+func restoredWithOpenTask(t *testing.T) (*payouts, payoutLog) {
+	p := &payouts{t: t, done: map[string]string{}}
+	log := p.serveLog(t.TempDir())
+	s, stop := p.start(log, sqliteFile(t), service.Options{Edition: 2, HoldReactions: true})
+	p.ask(s, "invoice 1", 1)
+	stop()
+	return p, p.restore(backUpLog(t, log.Client))
+}
+
+func TestReactionsWaitInARestoredLogUntilTheirRelease(t *testing.T) {
+	t.Parallel()
+	p, log := restoredWithOpenTask(t)
+	db := sqliteFile(t)
+	s, stop := p.start(log, db, service.Options{Edition: 2})
+	p.ask(s, "invoice 2", 2)
+	awaitHold(t, db)
+	require.True(t, s.Stats().Reactions[0].AwaitsRelease)
+	require.Contains(t, log.says(t, db, 1, "status"), "waltz reaction release")
+	require.Equal(t, 2, strings.Count(log.says(t, db, 0, "reaction", "list", "--open"), "approve"))
+
+	require.JSONEq(t, `{"released":["pay"],"were_held":["pay"]}`, log.says(t, db, 0, "reaction", "release", "-o", "json"))
+	p.awaitCalls(4)
+	require.NoError(t, s.CatchUp(t.Context()))
+	require.NotContains(t, log.says(t, db, 0, "reaction", "list"), "release")
+	stop()
+
+	// A rebuild keeps the release, and the next restore does not.
+	s, stop = p.start(log, sqliteFile(t), service.Options{Edition: 2})
+	p.ask(s, "invoice 3", 3)
+	p.awaitCalls(6)
+	stop()
+	p.start(p.restore(backUpLog(t, log.Client)), db, service.Options{Edition: 2})
+	awaitHold(t, db)
+}
+
+func TestRestoredLogInWhichReactionsHaveRunCountsAsReleased(t *testing.T) {
+	t.Parallel()
+	p, log := restoredWithOpenTask(t)
+	db := sqliteFile(t)
+	_, stop := p.start(log, db, service.Options{})
+	p.awaitCalls(2)
+	stop()
+	s, _ := p.start(log, db, service.Options{Edition: 2})
+	for account := range 4 { // also in the lanes that have been idle
+		p.ask(s, "", account)
+	}
+	p.awaitCalls(10)
+}
+
+func TestNewServiceInARestoredLogIsNotHeld(t *testing.T) {
+	t.Parallel()
+	p := &payouts{t: t, done: map[string]string{}}
+	s, _ := p.start(p.restore(backUpLog(t, p.serveLog(t.TempDir()).Client)), sqliteFile(t), service.Options{Edition: 2})
+	p.ask(s, "invoice 1", 1)
+	p.awaitCalls(2)
+}

@@ -1,0 +1,83 @@
+package tasks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Held returns the services whose reactions wait for their release.
+func (t *Set) Held(ctx context.Context) (services []string, _ error) {
+	for _, service := range t.Services() {
+		x, err := t.index(ctx, service)
+		if err != nil {
+			return nil, err
+		}
+		hold, err := x.Hold(ctx, t.logs[service], x.Set()...)
+		if err != nil {
+			return nil, err
+		}
+		if hold.Applies() {
+			services = append(services, service)
+		}
+	}
+	return services, nil
+}
+
+// Release releases the services that have reactions, in the partitions of their databases, and returns
+// their names. Call [Set.KeepFollowers] first.
+func (t *Set) Release(ctx context.Context, c *waltz.Client) (services []string, _ error) {
+	for _, service := range t.Services() {
+		x, err := t.index(ctx, service)
+		if err != nil {
+			return services, err
+		}
+		names, err := x.Names(ctx, x.Set().First())
+		if err != nil {
+			return services, err
+		}
+		if len(names) == 0 {
+			continue
+		}
+		limited, cancel := t.o.Limit(ctx)
+		err = Release(limited, c, service, x.Set())
+		cancel()
+		if err != nil {
+			return services, err
+		}
+		services = append(services, service)
+	}
+	return services, nil
+}
+
+// Release lets the reactions of a service run in a restored log. Each of some partitions gets a record, so
+// that an instance can start while another partition is away. A second call does no harm.
+func Release(ctx context.Context, c *waltz.Client, service string, partitions []waltz.Partition) error {
+	record := &reaction.Record{Step: reaction.Released, Service: service}
+	key := reaction.ReleaseKey(service, c.LogID(), time.Now())
+	errs := make([]error, len(partitions))
+	var appending sync.WaitGroup
+	for i, p := range partitions {
+		appending.Go(func() {
+			if _, err := appendRecord(ctx, c, p, key, record); err != nil {
+				errs[i] = fmt.Errorf("release the reactions of %s in partition %d: %w; they may run already, but repeat the command", service, p, err)
+			}
+		})
+	}
+	appending.Wait()
+	return errors.Join(errs...)
+}
+
+// appendRecord appends a record whose idempotency key is new.
+func appendRecord(ctx context.Context, c *waltz.Client, p waltz.Partition, key string, r *reaction.Record) (waltz.ID, error) {
+	end, err := c.HighWaterMark(ctx, p)
+	if err != nil {
+		return waltz.None, err
+	}
+	return c.Append(ctx, p, waltz.Transaction{Header: reaction.Header, Data: r.Data(), Key: key, Unseen: end + 1})
+}

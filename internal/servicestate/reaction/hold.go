@@ -1,0 +1,70 @@
+package reaction
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+)
+
+// Hold is what is known about whether a service's reactions must wait, because their log was restored.
+//
+// Each claim names the log in which it was made, and a restored log has a new ID. So the claims alone show
+// a restore, and no instance depends on the log's metadata, which may be unreachable.
+type Hold struct {
+	Inherited bool // the last claim of some lane is from an ancestor of the log
+	Ran       bool // some lane has had an owner in this log
+	Recorded  bool // the log has a record with the step Held, and with its own ID
+	Released  bool // likewise, with the step Released
+}
+
+// Note adds what the last claim of a lane says.
+func (h *Hold) Note(c *Claim, logID string) {
+	if c.Log != logID {
+		h.Inherited = true
+	} else if c.Owner != "" || c.Settled > c.Start {
+		h.Ran = true
+	}
+}
+
+// Applies reports whether the reactions must wait. A log in which reactions have run counts as released,
+// unless a hold was recorded first.
+func (h Hold) Applies() bool { return !h.Released && (h.Recorded || h.Inherited && !h.Ran) }
+
+// ReleaseCommand returns the command that ends a hold, for messages that don't know the addresses.
+func ReleaseCommand(service string) string {
+	return "waltz reaction release --service " + service + " --db <database> --log <log>"
+}
+
+// serviceKeys begins the keys of records that belong to no lane. Earlier releases reserve these keys, too.
+func serviceKeys(service string, step Step, of string) string {
+	return askPrefix + service + "::" + string(step) + ":" + of + ":"
+}
+
+// HoldKey returns the idempotency key of the record with the step Held.
+func HoldKey(service, logID string) string { return serviceKeys(service, Held, logID) }
+
+// ReleaseKey returns the idempotency key of a record with the step Released.
+func ReleaseKey(service, logID string, at time.Time) string {
+	return fmt.Sprintf("%s%016x", serviceKeys(service, Released, logID), max(0, at.UnixMicro()))
+}
+
+// Hold returns whether any of some partitions has the records of a hold and of its release.
+func (x *Index) Hold(ctx context.Context, logID string, partitions ...txn.Partition) (h Hold, err error) {
+	var keys viewstate.KeyRange
+	for _, p := range partitions {
+		keys.Numbers = append(keys.Numbers, x.numbers[p]...)
+	}
+	has := func(step Step, found *bool) error {
+		keys.From = serviceKeys(x.service, step, logID)
+		keys.To = keys.From + beyond
+		return x.store.Keys(ctx, keys, func(string, txn.ID) { *found = true })
+	}
+	if err := has(Held, &h.Recorded); err != nil {
+		return h, err
+	}
+	err = has(Released, &h.Released)
+	return h, err
+}

@@ -16,7 +16,7 @@ import (
 // Event is a kind of transaction, with everything that the service needs to know about it. [Apply], [On], [Follow]
 // and [Ignore] return an Event. [Then] and [Effect] return an Event that is a reaction to a kind.
 type Event struct {
-	reaction *reaction // if it is set, nothing else counts
+	reaction *reaction // if it is set, only kind.FromNowOn counts, too
 
 	kind model.Declaration
 }
@@ -56,6 +56,7 @@ func newProgram(all []Event) (_ *model.Program, reactions []*reaction, _ error) 
 		if err != nil {
 			return nil, nil, err
 		}
+		r.fromNowOn = e.kind.FromNowOn
 		reactions = append(reactions, r)
 		program.Spread = program.Spread || r.cause != nil && r.cause.Follows // its outcomes are beside their causes
 	}
@@ -156,6 +157,9 @@ func (e Event) Ignoring(names ...string) Event {
 
 // FromNowOn returns a kind that does not need the transactions which the tables have passed already. Without it,
 // Open refuses a kind, a field or a table that comes too late. A rebuild applies the past all the same.
+//
+// For a new reaction, FromNowOn says that it does not continue a reaction with the same causes that [Ignore] drops.
+// Without it, edition 2 refuses the pair as a renamed reaction.
 func (e Event) FromNowOn() Event {
 	e.kind.FromNowOn = true
 	return e

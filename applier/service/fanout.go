@@ -20,6 +20,8 @@ import (
 // outcome. decide gets the row under the row's lock, and is not called if the row has left the group by then. A row
 // that joins meanwhile gets one outcome or none.
 //
+// Keep name when you change to another index of the same table. Open fan-outs continue with that index.
+//
 // Each row is a task of its own, so a failing row delays no other row. The tasks run concurrently, in no
 // certain order. [Decision.Now] is when the row was listed. [Then] says what name is, and what
 // happens after a decline or an error.
@@ -29,7 +31,7 @@ func ForEach[T any, K comparable, R, V any](name string, g *Group[K, R, V, K], v
 	f := &fanOut{index: ix, value: func(cause any) (model.Use, error) { return g.of.use(value(cause.(T))) }}
 	r := &reaction{name: name, value: reflect.TypeFor[T](), fanOut: f}
 	r.bind = func(r *reaction, p *model.Program) error {
-		r.source = "the rows of " + ix.String()
+		r.source = records.FanOutSource + ix.String()
 		if ix.OrderType != nil {
 			return fmt.Errorf("the index %s is sorted, so a row could move behind the cursor: use one of NewGroup or NewKeyGroup", ix)
 		}

@@ -90,8 +90,8 @@ type Options struct {
 	// when this clock and the log's agree on that. So in a test, use the method Now of the waltztest.Log. Default: time.Now.
 	Now func() time.Time
 	// ReactionLease is how long a reaction may be due without a sign of life from the instance that runs it, before
-	// another instance takes over. If an instance pauses for more than half of the lease, effects may run twice. All
-	// instances need the same lease. Default 5s, at least 100ms.
+	// another instance takes over. If an instance pauses for more than half of the lease, effects may run twice. In
+	// edition 1, all instances need the same lease. Default 5s, at least 100ms.
 	ReactionLease time.Duration
 	// StableEffectKeys derives the idempotency key of an [Effect], and [Decision.NewID] in a follow-up, from what
 	// survives a restore: the idempotency key of the chain's first cause. The first instance with the option records a

@@ -29,7 +29,8 @@ import (
 // [Options.StableEffectKeys]. One wrong clock, of the log or of an instance, fires no timer early.
 //
 // name has up to 64 letters, digits, '.', '_' and '-'. The log keeps the reaction's state under the name, so never
-// rename a reaction. A new name begins with the transactions that are committed after its first instance was opened.
+// rename a reaction. A new name begins at its release's takeover, or else when the first instance begins to serve. In
+// edition 1, it begins when the first instance is opened.
 func Then[T any](name string, delay time.Duration, decide func(d *Decision, cause T) error) Event {
 	return Event{reaction: &reaction{
 		name: name, value: reflect.TypeFor[T](), delay: delay,
@@ -93,6 +94,8 @@ type reaction struct {
 	delay  time.Duration
 	decide func(d *Decision, j *job) error
 	call   func(ctx context.Context, key string, cause any) (any, error)
+
+	fromNowOn bool // it does not continue an ignored reaction
 
 	// bind completes a reaction whose tasks are recorded when they are due. It sets source.
 	bind     func(r *reaction, p *model.Program) error

@@ -50,6 +50,8 @@ func openReactions(ctx context.Context, by *decider, o *Options, all []*reaction
 	ro.Held = o.HoldReactions
 	ro.HoldRestored = by.edition >= edition.Second
 	ro.Set = by.set
+	ro.AwaitServe = by.edition >= edition.Second
+	ro.OwnersLease = by.edition >= edition.Second
 	for _, d := range all {
 		ro.Reactions = append(ro.Reactions, r.describe(d))
 	}
@@ -91,10 +93,26 @@ func (r *reactions) close() error {
 	return r.runner.Close()
 }
 
-// started waits until what is committed in a partition gets its reactions.
+// serve lets the reactions begin, because the instance is active.
+func (r *reactions) serve() {
+	if r != nil {
+		r.Serve()
+	}
+}
+
+// started waits until what is committed in a partition gets its reactions. Call it when only the fence
+// could keep the instance from deciding.
 func (r *reactions) started(ctx context.Context, p waltz.Partition) error {
 	if r == nil {
 		return nil
+	}
+	if !r.Serves() {
+		if !r.by.takeover.Readmitted(ctx, p) { // or the log is slow
+			if err := r.by.takeover.Admit(p); err != nil {
+				return err
+			}
+		}
+		r.Serve()
 	}
 	return r.Started(ctx, p, r.by.life.Done())
 }
@@ -168,6 +186,11 @@ func (r *reactions) Horizon(p waltz.Partition) *horizon.Record { return r.by.hor
 // Expired implements reactor.Host.
 func (r *reactions) Expired(ctx context.Context, l records.Lane, through waltz.ID) (waltz.ID, error) {
 	return r.by.expiry.Settled(ctx, l, through)
+}
+
+// Takeover implements reactor.Host.
+func (r *reactions) Takeover(p waltz.Partition) waltz.ID {
+	return r.by.takeover.Fences.History(p).Takeover(&r.by.decoder.Terms)
 }
 
 // Lacks implements reactor.Host. It only warns, because a rollback must be able to start.

@@ -5,13 +5,14 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/calendar"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 
 // Every declares a schedule: a decision is made once for each instant of a cron expression, however
 // many instances run. expression has minute, hour, day, month and weekday, such as "0 3 1 * *". zone
 // is a name such as "Europe/Berlin" or "UTC". decide gets the instant in that zone.
 //
-// A new schedule begins when its first instance is opened. Instants that were missed while no
+// A new schedule begins when a new [Then] would. Instants that were missed while no
 // instance ran are made up, the oldest first. [Decision.Now] is when an instant was found to be due,
 // so decide can skip a late one with [Unchanged]. docs/services/time.md has the rules for daylight
 // saving time and for a changed expression.
@@ -20,7 +21,7 @@ import (
 // [Then] says what name is, and what happens after a decline or an error.
 func Every(name, expression, zone string, decide func(d *Decision, at time.Time) error) Event {
 	return Event{reaction: &reaction{name: name, bind: func(r *reaction, _ *model.Program) (err error) {
-		r.source = "a schedule"
+		r.source = records.ScheduleSource
 		r.calendar, err = calendar.Parse(expression, zone)
 		r.decide = func(d *Decision, j *job) error { return decide(d, j.due.At.In(r.calendar.Zone)) }
 		return err

@@ -75,6 +75,7 @@ func (t *tables) MarkServed(ctx context.Context) error {
 
 // activate tells the operator's tools and SQL readers that the instance has become active.
 func (s *Service) activate(ctx context.Context, restored bool) {
+	s.reactions.serve()
 	if records := len(s.takeover.Fences.History(s.set.First()).Entries); records > 0 && s.tables.HasAside() {
 		err := s.tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {
 			return s.tables.metadata.MarkAdmitted(ctx, tx, records)

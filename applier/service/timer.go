@@ -31,7 +31,7 @@ func At[K comparable, R any](name string, t *Table[K, R], column string, decide 
 		if err != nil {
 			return err
 		}
-		r.source = "the timers in " + timers.String()
+		r.source = records.TimerSource + timers.String()
 		r.timers = &timerColumn{TimerColumn: timers, use: t.useText}
 		r.decide = func(d *Decision, j *job) error {
 			j.fired = false

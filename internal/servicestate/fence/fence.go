@@ -127,6 +127,18 @@ func (h *History) Standing(program *Terms) Standing {
 	return Admitted
 }
 
+// Takeover returns the last record if a program was not admitted before that record, and otherwise None.
+func (h *History) Takeover(program *Terms) waltz.ID {
+	last := len(h.Entries) - 1
+	if last < 0 {
+		return waltz.None
+	}
+	if before := (History{Entries: h.Entries[:last]}); before.Standing(program) == Admitted {
+		return waltz.None
+	}
+	return h.Entries[last].ID
+}
+
 func (h *History) key(n int) string { return keyPrefix + h.Service + ":" + strconv.Itoa(n) }
 
 // With returns the history after a transaction. That is h itself, unless it is the next record.

@@ -2,17 +2,26 @@ package reaction
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
+// ErrForeign means that another program has used an idempotency key of a reaction.
+var ErrForeign = errors.New("is not its record")
+
+// Foreign returns [ErrForeign] for a transaction, with the remedy.
+func (l Lane) Foreign(id txn.ID) error {
+	return fmt.Errorf("transaction %d of partition %d has an idempotency key of the reaction %s, and %w: give the reaction a new name", id, l.Partition, l.Reaction, ErrForeign)
+}
+
 // ParseClaim returns the claim of a lane that is in a transaction. It may be [Claim.Partial].
 func (l Lane) ParseClaim(id txn.ID, key string, data []byte) (Claim, error) {
 	r, err := Parse(data)
 	if err != nil || r.Claim == nil || key != l.ClaimKey(max(0, r.Claim.Number)) {
-		return Claim{}, fmt.Errorf("transaction %d of partition %d has an idempotency key of the reaction %s, and is not its record: give the reaction a new name", id, l.Partition, l.Reaction)
+		return Claim{}, l.Foreign(id)
 	}
 	return r.Claim.Placed(id), nil
 }

@@ -107,14 +107,14 @@ type Claim struct {
 	// Source names what makes the lane's records with a [Due], such as a column of timers. It is ""
 	// if the lane has none.
 	Source string `json:"source,omitempty"`
-	// Pace lets operators see that nobody runs the lane. No instance reads it, and those of earlier
-	// releases drop it.
+	// Pace lets operators and standbys see that nobody runs the lane. Instances of earlier releases
+	// drop it.
 	Pace Pace `json:"pace,omitzero"`
 
 	ID txn.ID `json:"-"` // of its transaction; [Claim.Placed] sets it
 }
 
-// Pace has the options of the instance that has made a claim.
+// Pace has the options of a lane's owner, or without one, of the instance that has made the claim.
 type Pace struct {
 	DelayMS int64 `json:"delay_ms,omitempty"` // from a cause until its task is due
 	LeaseMS int64 `json:"lease_ms"`           // while a task is due, the owner claims twice in this time

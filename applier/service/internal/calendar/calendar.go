@@ -37,7 +37,7 @@ func Parse(expression, zone string) (*Calendar, error) {
 	if c.spec, err = parseSpec(c.Expression); err != nil {
 		return nil, fmt.Errorf(`the expression %.100q: %w: want minute, hour, day, month and weekday, such as "0 3 1 * *"`, expression, err)
 	}
-	if c.spec.Next(time.Unix(0, 0).UTC()).IsZero() {
+	if never(c.spec) {
 		return nil, fmt.Errorf("the expression %.100q names a day that no year has: for the last day of a month, write L", expression)
 	}
 	return c, nil

@@ -86,3 +86,38 @@ func TestRefusals(t *testing.T) {
 		require.ErrorContains(t, err, c.want, c.expression)
 	}
 }
+
+func TestCheckFindsTimesThatDoNotExist(t *testing.T) {
+	for expression, want := range map[string]string{
+		"0 25-3 * * *":      `no hour "25": want 0 to 23`,
+		"0 24/2 * * *":      `no hour "24"`,
+		"5,61-10 * * * *":   `no minute "61"`,
+		"0 0 32-2 * *":      `no day "32"`,
+		"0 0 5-0 * *":       `no day "0"`,
+		"0 0 1 13-feb *":    `no month "13"`,
+		"0 0 1 NOV-0 *":     `no month "0"`,
+		"0 0 * * 9-2":       `no weekday "9"`,
+		"0 *-5 * * *":       `no hour "*"`,
+		"0 1,,2 * * *":      `no hour ""`,
+		"0 0 * * FRI-TUE/2": "counts Sunday twice",
+		"0 0 15,30 2 *":     "none of the months has a day 30",
+		"0 0 30 FEB MON":    "none of the months has a day 30",
+		"0 0 31 3,6,9,12 *": "June has none of the days",
+
+		"@daily":                   "",
+		"*/7 22-3/2 ? * fri-MON":   "",
+		"0-59 0-23 1-31 1-12 0-7":  "",
+		"0 0 29 2 *":               "",
+		"0 0 31 * *":               "",
+		"0 0 30,31 3,6 *":          "",
+		"5/10 0 L,l-2 2,NOV-JAN *": "",
+	} {
+		c, err := Parse(expression, "UTC")
+		require.NoError(t, err, expression)
+		if want == "" {
+			require.NoError(t, c.Check(), expression)
+		} else {
+			require.ErrorContains(t, c.Check(), want, expression)
+		}
+	}
+}

@@ -166,6 +166,8 @@ func (in *instance) Index(ctx context.Context, read func(context.Context, *react
 	return read(ctx, x)
 }
 
+func (*instance) Takeover(waltz.Partition) waltz.ID { return waltz.None }
+
 func (*instance) Lacks(string) {}
 
 func (*instance) StoreFailure(context.Context, reaction.Task, *reaction.Failure) error { return nil }

@@ -217,7 +217,7 @@ func (l *lane) plan() (time.Duration, step) {
 	l.oldestDue.Store(int64(due))
 	plan := l.planOwner
 	if !l.owned() {
-		if rest := l.r.Lease/2 - s.quiet; rest > 0 && l.claim.Owner != "" {
+		if rest := l.standbyLease()/2 - s.quiet; rest > 0 && l.claim.Owner != "" {
 			return rest, nil // the owner lives, and its next claim will spare most of the work
 		}
 		plan = l.planStandby

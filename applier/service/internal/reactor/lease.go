@@ -59,8 +59,16 @@ func (l *lane) planOwner(s *standing) (wait time.Duration, _ step) {
 	return wait, nil
 }
 
+// standbyLease returns how long the lane's owner may be silent while a task is due.
+func (l *lane) standbyLease() time.Duration {
+	if ms := l.claim.Pace.LeaseMS; l.r.OwnersLease && l.claim.Owner != "" && ms > 0 {
+		return time.Duration(ms) * time.Millisecond
+	}
+	return l.r.Lease
+}
+
 func (l *lane) planStandby(s *standing) (time.Duration, step) {
-	lease, far := l.r.Lease, s.unrecorded >= 10*checkpointEvery // nobody has recorded that
+	lease, far := l.standbyLease(), s.unrecorded >= 10*checkpointEvery // nobody has recorded that
 	switch {
 	case l.claim.Owner == "" && (s.due || far), s.quiet >= lease && (far || s.due && s.now.Sub(s.first.seen) >= lease):
 		return 0, func(ctx context.Context) error { return l.takeOver(ctx, far) }
@@ -140,7 +148,9 @@ func (l *lane) allowForSlowClaims() {
 // commit appends a claim. It returns the one that has its number.
 func (l *lane) commit(ctx context.Context, c reaction.Claim) (reaction.Claim, waltz.ID, error) {
 	c.FollowUp = l.Anywhere
-	c.Pace = reaction.Pace{DelayMS: l.Delay.Milliseconds(), LeaseMS: l.r.Lease.Milliseconds()}
+	if c.Owner == "" || c.Owner == l.r.name { // the switch to stable keys leaves the lane to its owner
+		c.Pace = reaction.Pace{DelayMS: l.Delay.Milliseconds(), LeaseMS: l.r.Lease.Milliseconds()}
+	}
 	record := &reaction.Record{Step: reaction.Claimed, Service: l.Service, Reaction: l.Name, Claim: &c}
 	id, already, err := l.r.Host.Commit(ctx, l.Partition, l.ClaimKey(c.Number), record)
 	if err == nil && already {

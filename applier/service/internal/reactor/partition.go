@@ -1,7 +1,6 @@
 package reactor
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,6 +23,7 @@ type partition struct {
 	lanes       []*lane
 	opened      waltz.ID // where the log ended when the service was opened
 	openedKnown bool
+	newAfter    *waltz.ID     // the last transaction before new reactions; nil until it is chosen
 	started     chan struct{} // closed when each lane has a claim
 	begun       chan struct{} // like started, but it stays open while the host refuses a claim
 	present     waltz.ID      // where the log ended when the view had caught up; fixed once begun
@@ -56,6 +56,11 @@ func newPartition(r *Reactor, number waltz.Partition) *partition {
 }
 
 func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
+	select {
+	case <-p.serving.begun:
+	case <-ctx.Done():
+		return nil
+	}
 	end, err := p.begin(ctx)
 	if err == nil {
 		err = p.reportLanes(ctx, slices.DeleteFunc(slices.Clone(p.lanes), func(l *lane) bool { return l.postponed != waltz.None })...)
@@ -159,9 +164,7 @@ func (p *partition) begin(ctx context.Context) (end waltz.ID, _ error) {
 
 // start gives each lane its last claim up to end. If it has none, the reaction begins here.
 func (p *partition) start(ctx context.Context, end waltz.ID) error {
-	if !p.openedKnown {
-		p.opened, p.openedKnown = end, true
-	}
+	p.chooseStart(end)
 	if err := p.waitFor(ctx, p.number, end); err != nil {
 		return err
 	}
@@ -236,15 +239,13 @@ func (p *partition) startLane(ctx context.Context, l *lane, last, end waltz.ID) 
 	if err == nil {
 		c, err = l.complete(ctx, c)
 	}
-	if err == nil && c.Source != l.Source {
-		const plain = "a kind of transaction"
-		err = Final(fmt.Errorf("the reaction %s was declared for %s, and is now declared for %s: give it a new name",
-			l.Name, cmp.Or(c.Source, plain), cmp.Or(l.Source, plain)))
+	if err != nil {
+		return err
 	}
-	if err == nil && c.Header != l.Header {
-		err = Final(errors.New("the reaction " + l.Name + " has had another kind as its cause, and would react to the past of this one: give it a new name"))
+	if err := c.Fits(l.Name, l.Header, l.Source); err != nil {
+		return Final(err)
 	}
-	if err == nil && p.StableKeys {
+	if p.StableKeys {
 		c, err = l.stabilize(ctx, c)
 	}
 	if err == nil && l.Anywhere && c.Log != p.Log.LogID() {
@@ -261,13 +262,13 @@ func (p *partition) startLane(ctx context.Context, l *lane, last, end waltz.ID) 
 
 // firstClaim records where a new reaction begins.
 func (p *partition) firstClaim(ctx context.Context, l *lane) (reaction.Claim, error) {
-	c := reaction.Claim{Header: l.Header, Source: l.Source, Start: p.opened, Settled: p.opened, Log: p.Log.LogID()}
+	c := reaction.Claim{Header: l.Header, Source: l.Source, Start: *p.newAfter, Settled: *p.newAfter, Log: p.Log.LogID()}
 	if p.StableKeys {
 		stable, err := p.switchToStable(ctx)
 		if err != nil {
 			return c, err
 		}
-		c.Stable = &reaction.Stable{After: p.opened, Log: stable.Log} // no task can have run
+		c.Stable = &reaction.Stable{After: c.Start, Log: stable.Log} // no task can have run
 	}
 	c, _, err := l.commit(ctx, c)
 	return c, err

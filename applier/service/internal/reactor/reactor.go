@@ -60,6 +60,8 @@ type Host interface {
 	// Expired returns up to which cause the settled tasks of a lane may have lost their keys, or None. It
 	// knows of all expiry up to a transaction.
 	Expired(ctx context.Context, l reaction.Lane, through waltz.ID) (waltz.ID, error)
+	// Takeover returns the last record of a partition's fence if that record has admitted the program, and otherwise None.
+	Takeover(p waltz.Partition) waltz.ID
 	// Lacks is told of a reaction that the log has, and Options.Reactions does not.
 	Lacks(name string)
 	// StoreFailure is reaction.StoreFailure.
@@ -78,6 +80,11 @@ type Options struct {
 	Logger    *slog.Logger
 
 	Set partset.Set // the partitions whose lanes it runs; nil: all
+
+	// AwaitServe makes the reactions begin at [Reactor.Serve], and not at [New].
+	AwaitServe bool
+	// OwnersLease makes a standby wait for the lease in the owner's claim, and not for Lease.
+	OwnersLease bool
 
 	StableKeys bool // switch all lanes to stable keys at the start
 	Held       bool // stay paused, whatever SetPaused says
@@ -99,7 +106,7 @@ type Reactor struct {
 	gate       gate
 	lineage    lineage
 	finders    []*finder
-	openedAt   time.Time // by Now
+	serving    serving
 
 	began       time.Time    // monotonic time counts from it
 	settingMax  atomic.Int64 // the most by which the instance's clock has been ahead of that, in microseconds
@@ -126,7 +133,7 @@ func (s *shared) laneIn(p waltz.Partition) *lane {
 	return s.lanes[i]
 }
 
-// New returns a reactor. A new reaction begins where the log ends now, in the partitions that answer before ctx ends.
+// New returns a reactor. It notes where the log ends now, in the partitions that answer before ctx ends.
 func New(ctx context.Context, o Options) *Reactor {
 	r := &Reactor{Options: o, name: rand.Text()[:13], recount: make(chan struct{}, 1), began: time.Now()}
 	r.tidy = make(chan struct{}, 1)
@@ -134,7 +141,10 @@ func New(ctx context.Context, o Options) *Reactor {
 	r.pause.set(byOption, o.Held)
 	r.hold.complete = make(chan struct{})
 	r.hold.missing = len(o.Reactions) * len(o.Set.In(o.Log.Partitions()))
-	r.openedAt = o.Now()
+	r.serving.begun = make(chan struct{})
+	if !o.AwaitServe {
+		r.Serve()
+	}
 	for _, d := range o.Reactions {
 		s := &shared{Reaction: d, slots: make(chan struct{}, d.Concurrency)}
 		r.all = append(r.all, s)

@@ -2,11 +2,12 @@ package reactor
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/calendar"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -38,13 +39,13 @@ func (s *scheduleSearch) step(ctx context.Context, now time.Time) error {
 	return nil
 }
 
-// opened returns when the instance was opened. It counts back from now, because the instance's clock
+// opened returns when the reactions were allowed to begin. It counts back from now, because the instance's clock
 // may have been wrong then.
 func (s *scheduleSearch) opened(now time.Time) time.Time {
 	if own := s.r.Now(); own.Sub(now).Abs() < time.Second { // a test may have advanced both clocks
-		return own.Add(-own.Sub(s.r.openedAt)).UTC()
+		return own.Add(-own.Sub(s.r.serving.at)).UTC()
 	}
-	return now.Add(-time.Since(s.r.began))
+	return now.Add(-time.Since(s.r.serving.monotonic))
 }
 
 func (s *scheduleSearch) record(ctx context.Context, at time.Time) error {
@@ -53,7 +54,7 @@ func (s *scheduleSearch) record(ctx context.Context, at time.Time) error {
 }
 
 // begin finds out where the schedule continues. If the log has another expression or none, it records
-// that this one applies from when the instance was opened, and must be called again.
+// that this one applies from the time opened, and must be called again.
 func (s *scheduleSearch) begin(ctx context.Context, opened time.Time) error {
 	was, err := s.load(ctx)
 	if err != nil {
@@ -129,14 +130,9 @@ func (s *scheduleSearch) applies(logged *reaction.Schedule) bool {
 }
 
 func (s *scheduleSearch) fetch(ctx context.Context, id waltz.ID, step reaction.Step) (reaction.Record, error) {
-	all, err := s.r.Log.Fetch(ctx, 0, []waltz.ID{id})
-	if err != nil {
-		return reaction.Record{}, err
+	r, err := backlog.FetchSchedule(ctx, s.r.Log, s.lanes[0].Lane, id, step)
+	if errors.Is(err, reaction.ErrForeign) {
+		err = Final(err)
 	}
-	r, err := reaction.Parse(all[0].Data)
-	complete := step == reaction.Scheduled && r.Schedule != nil || step == reaction.BecameDue && r.Due != nil
-	if err != nil || !complete {
-		return reaction.Record{}, Final(fmt.Errorf("transaction %d of partition 0 has an idempotency key of the reaction %s, and is not its record: give the reaction a new name", id, s.Name))
-	}
-	return r, nil
+	return r, err
 }

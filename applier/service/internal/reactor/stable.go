@@ -37,6 +37,13 @@ func (r *Reactor) ancestors(ctx context.Context) ([]waltz.Ancestor, error) {
 	return all, nil
 }
 
+// PrepareStableKeys learns what a switch to stable keys needs of the log's metadata. Decisions wait for
+// that switch, so a release calls this before it takes over.
+func (r *Reactor) PrepareStableKeys(ctx context.Context) error {
+	_, err := r.switchToStable(ctx)
+	return err
+}
+
 // switchToStable returns the switch for a lane's claim.
 func (r *Reactor) switchToStable(ctx context.Context) (*reaction.Stable, error) {
 	ancestors, err := r.ancestors(ctx)

@@ -27,6 +27,8 @@ type preflightCheck func(ctx context.Context, f *preflight) error
 func preflightChecks() []preflightCheck {
 	return []preflightCheck{
 		checkOtherVersions,
+		checkSchedules,
+		checkRecordedReactions,
 	}
 }
 

@@ -414,8 +414,7 @@ func TestReactionMistakes(t *testing.T) {
 	r.put(lent{"c"})
 	require.Empty(t, r.logged())
 	require.NoError(t, r.stop())
-	r = s.start(withLibrary(service.Then("fine", 0, func(*service.Decision, returned) error { return errNo }))...)
-	require.ErrorContains(t, r.ends(), "has had another kind as its cause")
+	s.refuses("has had another kind as its cause", withLibrary(service.Then("fine", 0, func(*service.Decision, returned) error { return errNo }))...)
 }
 
 func TestSandboxAdvances(t *testing.T) {

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -100,21 +101,31 @@ func (r *reactions) serve() {
 	}
 }
 
-// started waits until what is committed in a partition gets its reactions. Call it when only the fence
-// could keep the instance from deciding.
+// started waits until what is committed in a partition gets its reactions. A first decision lets them begin.
 func (r *reactions) started(ctx context.Context, p waltz.Partition) error {
 	if r == nil {
 		return nil
 	}
 	if !r.Serves() {
-		if !r.by.takeover.Readmitted(ctx, p) { // or the log is slow
-			if err := r.by.takeover.Admit(p); err != nil {
-				return err
-			}
+		if err := r.mayServe(ctx, p); err != nil {
+			return err
 		}
 		r.Serve()
 	}
 	return r.Started(ctx, p, r.by.life.Done())
+}
+
+// mayServe returns an error unless the fence admits the instance, and its checks have passed.
+func (r *reactions) mayServe(ctx context.Context, p waltz.Partition) error {
+	end, err := r.by.log.HighWaterMark(ctx, p)
+	if err == nil {
+		err = r.by.takeover.Fences.Reach(ctx, p, end)
+	}
+	// An instance that is fenced may have stopped applying.
+	if err := cmp.Or(r.by.takeover.Admit(p), err); err != nil {
+		return err
+	}
+	return r.by.takeover.Await(ctx)
 }
 
 func (r *reactions) stats() (all []ReactionStats) {

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
 	"github.com/waltz-log/waltz/applier/service/internal/warnings"
 	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -130,6 +131,7 @@ func newCandidate(ctx context.Context, o Options, all []Event) (candidate, error
 	metadata := deploy.New(deploy.Options{
 		Service: o.Name, Version: o.Version, Fence: o.Fence, Partitions: log.Partitions(), Set: e.set, Program: program, Statements: o.Tables,
 		Reactions: len(reactions) > 0, Dialect: o.Database.dialect(), Logger: e.logger.Logger,
+		ReactionNames: xslices.Map(reactions, func(r *reaction) string { return r.name }),
 	})
 	return candidate{environment: e, options: &o, reactions: reactions, metadata: metadata}, nil
 }

@@ -22,6 +22,7 @@ func (s *Service) takeoverChecks() []takeover.Check {
 		s.checkRetention,
 		s.checkSnapshots,
 		s.checkWritable,
+		s.recheckReactions,
 	}
 }
 

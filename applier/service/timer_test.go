@@ -290,6 +290,6 @@ func TestMistakesInTimersAndSchedules(t *testing.T) {
 	s.refuses(`reaction "ring": the expression "daily"`, onFunded, service.Every("ring", "daily", "UTC", nil))
 
 	s.after(withAlarms(ring), s.alarmIn(week, "a", 1))
-	err := s.start(withAlarms(service.Every("ring", "@daily", "UTC", nil))...).ends()
+	_, err := s.try(withAlarms(service.Every("ring", "@daily", "UTC", nil))...)
 	require.ErrorContains(t, err, "was declared for the timers in alarms.rings_at, and is now declared for a schedule")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -15,6 +16,13 @@ var ErrForeign = errors.New("is not its record")
 // Foreign returns [ErrForeign] for a transaction, with the remedy.
 func (l Lane) Foreign(id txn.ID) error {
 	return fmt.Errorf("transaction %d of partition %d has an idempotency key of the reaction %s, and %w: give the reaction a new name", id, l.Partition, l.Reaction, ErrForeign)
+}
+
+// ClaimedReaction returns the name of the reaction if an idempotency key is that of a service's claim.
+func ClaimedReaction(key, service string) (name string, is bool) {
+	rest, is := strings.CutPrefix(key, claimPrefix+service+":")
+	name, _, _ = strings.Cut(rest, ":")
+	return strings.Clone(name), is
 }
 
 // ParseClaim returns the claim of a lane that is in a transaction. It may be [Claim.Partial].

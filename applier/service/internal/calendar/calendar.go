@@ -96,6 +96,11 @@ func (c *Calendar) Next(after time.Time) time.Time {
 	}
 }
 
+// Is reports whether the calendar has an expression and a zone.
+func (c *Calendar) Is(expression, zone string) bool {
+	return c.Expression == expression && c.Zone.String() == zone
+}
+
 // Has reports whether a time is one of the instants.
 func (c *Calendar) Has(at time.Time) bool { return c.Next(at.Add(-time.Second)).Equal(at) }
 

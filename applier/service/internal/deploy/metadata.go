@@ -27,6 +27,8 @@ type Options struct {
 	Reactions  bool     // it has some
 	Dialect    sqldialect.Dialect
 	Logger     *slog.Logger
+
+	ReactionNames []string
 }
 
 // Metadata is the deploy metadata as one instance sees it. After [Metadata.Start], all methods may

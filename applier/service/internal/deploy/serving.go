@@ -20,7 +20,13 @@ const emptyWait = time.Second
 func (d *deployment) planServing(ctx context.Context, p *plan) {
 	if d.stored && p.was == "" && !p.applied {
 		p.record.Building = !d.logIsEmpty(ctx)
+		if !p.record.Building && d.Version == 1 {
+			p.record.OriginalReactions = slices.Clone(d.ReactionNames)
+		}
 	}
+	p.record.OriginalReactions = slices.DeleteFunc(p.record.OriginalReactions, func(name string) bool {
+		return !slices.Contains(d.ReactionNames, name)
+	})
 	d.building = p.record.Building
 }
 

@@ -3,6 +3,9 @@ package reactor
 import (
 	"context"
 	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
@@ -27,4 +30,31 @@ func TestTasksRunAlthoughEveryClaimIsSlow(t *testing.T) {
 	}).start()
 	cause(t, log)
 	awaitRecords(t, log, reaction.Done, 1)
+}
+
+func TestStandbyGoesByTheLeaseOfTheOwner(t *testing.T) {
+	t.Parallel()
+	log := waltztest.New(t, 1).Client()
+	dying := newInstance(t, log, nil, func(o *Options) { o.Lease = shortLease }).start()
+	cause(t, log)
+	awaitRecords(t, log, reaction.Done, 1)
+	dying.kill()
+
+	// The standby's own lease is an hour, and its switch to stable keys must keep the owner's.
+	newInstance(t, log, nil, func(o *Options) {
+		o.OwnersLease = true
+		o.StableKeys = true
+	}).start()
+	cause(t, log)
+	awaitRecords(t, log, reaction.Done, 2)
+
+	hasty := newInstance(t, log, nil, func(o *Options) {
+		o.OwnersLease = true
+		o.Lease = shortLease
+	}).partitions[0].lanes[0]
+	claims := records(t, log, reaction.Claimed)
+	hasty.begin(*claims[len(claims)-1].Claim)
+	now := time.Now()
+	_, step := hasty.planStandby(&standing{now: now, quiet: time.Minute, due: true, first: &task{seen: now.Add(-time.Minute)}})
+	require.Nil(t, step, "the owner has an hour")
 }

@@ -2,12 +2,10 @@ package reactor
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/calendar"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
-	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -98,26 +96,35 @@ func (s *scheduleSearch) recordShared(ctx context.Context, was *reaction.Schedul
 	return err
 }
 
-// load returns the log's last schedule, or nil. Its After is moved to the last instant.
+// load returns the log's last schedule, or nil.
 func (s *scheduleSearch) load(ctx context.Context) (*reaction.Schedule, error) {
 	var schedule, instant waltz.ID
 	err := s.r.index(ctx, func(ctx context.Context, x *reaction.Index) (err error) {
 		schedule, instant, err = x.LastSchedule(ctx, s.lanes[0].Lane)
 		return err
 	})
-	if err != nil || schedule == waltz.None {
+	if err != nil {
 		return nil, err
 	}
-	last, err := s.fetch(ctx, schedule, reaction.Scheduled)
+	return LoadSchedule(ctx, s.r.Log, s.lanes[0].Lane, s.Calendar, schedule, instant)
+}
+
+// LoadSchedule reads what [reaction.Index.LastSchedule] has found. It returns nil, or the schedule with its After
+// moved to the last instant.
+func LoadSchedule(ctx context.Context, log *waltz.Client, l reaction.Lane, c *calendar.Calendar, schedule, instant waltz.ID) (*reaction.Schedule, error) {
+	if schedule == waltz.None {
+		return nil, nil
+	}
+	last, err := fetchSchedule(ctx, log, l, schedule, reaction.Scheduled)
 	if err != nil || instant == waltz.None {
 		return last.Schedule, err
 	}
-	due, err := s.fetch(ctx, instant, reaction.BecameDue)
+	due, err := fetchSchedule(ctx, log, l, instant, reaction.BecameDue)
 	if err != nil {
 		return nil, err
 	}
 	// An instance with an earlier expression may still run. Its instants say nothing about this one's.
-	foreign := s.applies(last.Schedule) && !s.Calendar.Has(due.Due.At)
+	foreign := c.Is(last.Schedule.Expression, last.Schedule.Zone) && !c.Has(due.Due.At)
 	if !foreign && due.Due.At.After(last.Schedule.After) {
 		last.Schedule.After = due.Due.At
 	}
@@ -126,13 +133,18 @@ func (s *scheduleSearch) load(ctx context.Context) (*reaction.Schedule, error) {
 
 // applies reports whether a schedule of the log is this instance's.
 func (s *scheduleSearch) applies(logged *reaction.Schedule) bool {
-	return logged.Expression == s.Calendar.Expression && logged.Zone == s.Calendar.Zone.String()
+	return s.Calendar.Is(logged.Expression, logged.Zone)
 }
 
-func (s *scheduleSearch) fetch(ctx context.Context, id waltz.ID, step reaction.Step) (reaction.Record, error) {
-	r, err := backlog.FetchSchedule(ctx, s.r.Log, s.lanes[0].Lane, id, step)
-	if errors.Is(err, reaction.ErrForeign) {
-		err = Final(err)
+func fetchSchedule(ctx context.Context, log *waltz.Client, l reaction.Lane, id waltz.ID, step reaction.Step) (reaction.Record, error) {
+	all, err := log.Fetch(ctx, 0, []waltz.ID{id})
+	if err != nil {
+		return reaction.Record{}, err
 	}
-	return r, err
+	r, err := reaction.Parse(all[0].Data)
+	complete := step == reaction.Scheduled && r.Schedule != nil || step == reaction.BecameDue && r.Due != nil
+	if err != nil || !complete {
+		return reaction.Record{}, Final(l.Foreign(id))
+	}
+	return r, nil
 }

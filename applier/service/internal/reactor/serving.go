@@ -1,10 +1,13 @@
 package reactor
 
 import (
+	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -29,6 +32,16 @@ func (r *Reactor) Serve() {
 
 // Serves reports whether the reactions may begin.
 func (r *Reactor) Serves() bool { return parallel.Closed(r.serving.begun) }
+
+// HasNew reports whether the view lacks the beginning of a reaction in the first partition.
+func (r *Reactor) HasNew(ctx context.Context) (hasNew bool, err error) {
+	err = r.Host.Index(ctx, func(ctx context.Context, x *reaction.Index) error {
+		known, err := x.Names(ctx, r.Set.First())
+		hasNew = slices.ContainsFunc(r.all, func(s *shared) bool { return !slices.Contains(known, s.Name) })
+		return err
+	})
+	return hasNew, err
+}
 
 // chooseStart sets where new reactions begin. end is the end of the partition, where the instance has
 // not decided yet. Only the first call counts.

@@ -62,6 +62,9 @@ type Record struct {
 	Kinds    map[waltz.Header]*Kind `json:"kinds"`
 	Tables   map[string]*Table      `json:"tables"`
 	Zones    []string               `json:"zones,omitempty"` // of the instances that have started
+	// OriginalReactions are the reactions that every program has had since the log was empty. Earlier releases
+	// drop the field, which only weakens the check for a missing reaction.
+	OriginalReactions []string `json:"original_reactions,omitempty"`
 	// Indexes has the work on the entries of indexes, by their names.
 	Indexes map[string]Progress `json:"indexes,omitempty"`
 }

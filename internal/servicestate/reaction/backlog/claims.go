@@ -41,20 +41,6 @@ func FetchClaim(ctx context.Context, c *waltz.Client, l reaction.Lane, id waltz.
 	return l.ParseClaim(id, all[0].Key, all[0].Data)
 }
 
-// FetchSchedule reads a record that [reaction.Index.LastSchedule] has found. step is Scheduled or BecameDue.
-func FetchSchedule(ctx context.Context, c *waltz.Client, l reaction.Lane, id waltz.ID, step reaction.Step) (reaction.Record, error) {
-	all, err := c.Fetch(ctx, l.Partition, []waltz.ID{id})
-	if err != nil {
-		return reaction.Record{}, err
-	}
-	r, err := reaction.Parse(all[0].Data)
-	complete := step == reaction.Scheduled && r.Schedule != nil || step == reaction.BecameDue && r.Due != nil
-	if err != nil || !complete {
-		return reaction.Record{}, l.Foreign(id)
-	}
-	return r, nil
-}
-
 // Expired returns up to which cause the settled tasks of a lane may have lost their keys, or None.
 func Expired(ctx context.Context, c *waltz.Client, x *reaction.Index, l reaction.Lane) (waltz.ID, error) {
 	records := horizon.Reader{Service: l.Service, View: viewstate.On(x.Conn, x.Dialect), Log: c}

@@ -1,0 +1,134 @@
+package reactioncheck
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/reactor"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// ErrBehind means that the tables lack more of the log than a quick check may search.
+var ErrBehind = errors.New("the tables are far behind the log")
+
+// quickSearchMax is how many transactions a quick check searches in a partition.
+const quickSearchMax = 10_000
+
+// Source says where the records of a service's reactions are.
+type Source struct {
+	Service string
+	Log     *waltz.Client
+	Index   *reaction.Index // nil if no tables follow the log
+	Quick   bool            // return ErrBehind instead of searching for long
+}
+
+// Recorded has the reactions that have begun in one partition. It reads a claim only when that is needed, because the
+// claims of dropped reactions may be only in the archive.
+type Recorded struct {
+	Source
+	partition waltz.Partition
+	indexed   []string            // the names that the index has
+	later     map[string]waltz.ID // the first claims of the other reactions
+	claims    map[string]*reaction.Claim
+}
+
+// Read finds the reactions of a partition in the index, and in the part of the log that the index lacks.
+func (s Source) Read(ctx context.Context, p waltz.Partition) (*Recorded, error) {
+	r := &Recorded{Source: s, partition: p, later: map[string]waltz.ID{}, claims: map[string]*reaction.Claim{}}
+	end, err := s.Log.HighWaterMark(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	if r.mark() > end { // the log has lost transactions, so the keys are no index of it
+		r.Index = nil
+	}
+	if r.mark() != waltz.None {
+		if r.indexed, err = s.Index.Names(ctx, p); err != nil {
+			return nil, err
+		}
+	}
+	if s.Quick && end-r.mark() > quickSearchMax {
+		return nil, ErrBehind
+	}
+	return r, r.search(ctx, r.mark(), end)
+}
+
+// mark returns the last transaction that the index has.
+func (r *Recorded) mark() waltz.ID {
+	if r.Index == nil {
+		return waltz.None
+	}
+	return r.Index.Mark(r.partition)
+}
+
+func (r *Recorded) search(ctx context.Context, after, end waltz.ID) error {
+	if after >= end {
+		return nil
+	}
+	feed, err := r.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: r.partition, From: after + 1, HeadersOnly: true, BufferBytes: 256 << 10})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = feed.Close() }() // it can't fail
+	for after < end {
+		b, err := feed.Next(ctx, 0)
+		if err != nil {
+			return err
+		}
+		for _, c := range b.Transactions {
+			if name, is := reaction.ClaimedReaction(c.Key, r.Service); is && !r.has(name) {
+				r.later[name] = c.ID
+			}
+		}
+		after = b.HighWaterMark
+	}
+	return nil
+}
+
+func (r *Recorded) has(name string) bool {
+	_, has := r.later[name]
+	return has || slices.Contains(r.indexed, name)
+}
+
+func (r *Recorded) names() []string {
+	all := slices.Concat(r.indexed, slices.Sorted(maps.Keys(r.later)))
+	return slices.DeleteFunc(all, func(name string) bool { return name == reaction.StableMarker })
+}
+
+func (r *Recorded) lane(name string) reaction.Lane {
+	return reaction.Lane{Service: r.Service, Reaction: name, Partition: r.partition}
+}
+
+// claim returns a claim of a reaction that has begun. All its claims have the same causes and start.
+func (r *Recorded) claim(ctx context.Context, name string) (_ *reaction.Claim, err error) {
+	if known := r.claims[name]; known != nil {
+		return known, nil
+	}
+	var c reaction.Claim
+	if id, is := r.later[name]; is {
+		c, err = backlog.FetchClaim(ctx, r.Log, r.lane(name), id)
+	} else {
+		c, err = backlog.CompleteClaim(ctx, r.Log, r.Index, r.lane(name))
+	}
+	if err != nil {
+		return nil, err
+	}
+	r.claims[name] = &c
+	return &c, nil
+}
+
+// schedule returns the last schedule of a reaction that the index has, or nil.
+func (r *Recorded) schedule(ctx context.Context, d *Declared) (*reaction.Schedule, error) {
+	if d.Calendar == nil || r.partition != 0 || r.mark() == waltz.None {
+		return nil, nil
+	}
+	schedule, instant, err := r.Index.LastSchedule(ctx, r.lane(d.Name))
+	if err != nil {
+		return nil, err
+	}
+	return reactor.LoadSchedule(ctx, r.Log, r.lane(d.Name), d.Calendar, schedule, instant)
+}

@@ -131,7 +131,8 @@ func (s site) withoutIndexes(names ...string) {
 func (s site) unseal(names ...string) {
 	survey, err := servicedb.Find(s.t.Context(), s.address)
 	require.NoError(s.t, err)
-	require.NoError(s.t, servicedb.RemoveIndexes(s.t.Context(), &survey.Of(s.Name)[0], names))
+	named := func(feature string) bool { return slices.Contains(names, fence.IndexName(feature)) }
+	require.NoError(s.t, servicedb.RemoveIndexes(s.t.Context(), &survey.Of(s.Name)[0], named))
 }
 
 // awaitDuplicates waits until an instance has refused to take over.

@@ -205,7 +205,7 @@ func (c *call) execute(ctx context.Context, from source, b *txcontext.Builder) (
 		return err
 	}
 	b.AppendWith(func(ctx context.Context, tx waltz.Transaction) (waltz.ID, error) {
-		if err := c.by.tables.metadata.Announce(ctx, c.by.tables.Store, c.partition, d.put.Rows); err != nil {
+		if err := c.by.tables.metadata.Announce(ctx, c.by.tables.Store, c.partition, d.put.Rows, c.by.admitAtEnd); err != nil {
 			return waltz.None, err
 		}
 		return c.append(ctx, tx, changes)

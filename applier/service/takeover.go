@@ -84,7 +84,16 @@ func (s *Service) activate(ctx context.Context, restored bool) {
 			s.logger.Warn("waltz service status may show another version as the active one", "error", err)
 		}
 	}
+	if err := s.remember(ctx); err != nil && ctx.Err() == nil {
+		s.logger.Warn("waltz service fence can't check a rollback to this release until an instance starts again", "error", err)
+	}
 	s.tables.names.Publish(ctx, restored)
+}
+
+// remember stores the release for the check of a later rollback.
+func (s *Service) remember(ctx context.Context) error {
+	metadata := s.tables.metadata
+	return metadata.Remember(ctx, s.tables.Store, metadata.Release(s.takeover.Fences.Program(), s.edition))
 }
 
 // admit returns an error unless the fence lets the instance append on what a source has.
@@ -93,6 +102,10 @@ func (d *decider) admit(ctx context.Context, p waltz.Partition, from source) err
 		return err
 	}
 	return d.takeover.Admit(p)
+}
+
+func (d *decider) admitAtEnd(ctx context.Context, p waltz.Partition) error {
+	return d.takeover.Fences.AdmitAtEnd(ctx, d.log, p)
 }
 
 // learnFence waits until the records of the fence and of the horizon that a source has are known.

@@ -20,9 +20,11 @@ import (
 func (s *Service) takeoverChecks() []takeover.Check {
 	return []takeover.Check{
 		s.checkRetention,
+		s.finishPreflight,
 		s.checkSnapshots,
 		s.checkWritable,
 		s.recheckReactions,
+		s.rememberFirst, // must be last
 	}
 }
 
@@ -36,6 +38,15 @@ func (s *Service) checkRetention(ctx context.Context, raises bool) error {
 		return &model.Stop{Text: err.Error()}
 	}
 	return err
+}
+
+// finishPreflight repeats the checks that the log has not answered during Open. An ordinary restart does not wait for them.
+func (s *Service) finishPreflight(ctx context.Context, raises bool) error {
+	newVersion := s.takeover.Building && s.tables.metadata.Version > 1
+	if !raises && !newVersion {
+		return nil
+	}
+	return s.checks.finish(ctx)
 }
 
 // checkSnapshots reads each partition as a decision would. That ends the instance if the serving release has
@@ -76,4 +87,12 @@ func (s *Service) checkWritable(ctx context.Context, _ bool) error {
 		}
 	}
 	return nil
+}
+
+// rememberFirst stores the release before it has any effect, so that a rollback is also checked after a kill.
+func (s *Service) rememberFirst(ctx context.Context, raises bool) error {
+	if !raises && s.edition < edition.Second {
+		return nil
+	}
+	return s.remember(ctx)
 }

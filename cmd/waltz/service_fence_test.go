@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"log/slog"
 	"sync"
 	"testing"
@@ -32,6 +33,17 @@ func TestAFenceIsShownAndRolledBack(t *testing.T) {
 	require.Regexp(t, `\n0 +5 +5 +0\n`, fence(0))
 	require.Contains(t, fence(2, "--to", "6"), "has only been at [0 5]")
 
-	require.JSONEq(t, `{"service":"opera","partitions":[{"partition":0,"fence":0,"highest":5,"since":2}]}`, fence(0, "--to", "0", "-o", "json"))
+	require.Contains(t, fence(2, "--back", "--to", "0"), "leave out --to")
+	require.Contains(t, fence(2, "--dry-run"), "need a move")
+	require.Contains(t, fence(2, "--with", "seats.buyer"), "fence 5 has never had")
+	require.Contains(t, fence(1, "--back"), "knows no release with these terms")
+	require.Regexp(t, `"refused":\s*\[\s*"this database knows no`, fence(1, "--back", "-o", "json"))
+	require.Contains(t, fence(0, "--back", "--force", "--dry-run"), "To undo it then:\n  waltz service fence opera --to 5 --db ")
+
+	var moved fenceStatus
+	require.NoError(t, json.Unmarshal([]byte(fence(0, "--to", "0", "-o", "json")), &moved))
+	require.Len(t, moved.Move.Warnings, 1, "edition 1 only warns")
+	require.JSONEq(t, `{"service":"opera","partitions":[{"partition":0,"fence":0,"highest":5,"since":2}]}`, fence(0, "-o", "json"))
+	require.Regexp(t, `\n0 +5 +5 +3\n`, th.waltz(0, append(moved.Move.Undo[1:], "--log", th.log)...))
 	require.Contains(t, th.waltz(1, "service", "fence", "ballet", "--log", th.log), `no service "ballet"`)
 }

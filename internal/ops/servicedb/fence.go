@@ -3,11 +3,10 @@ package servicedb
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
+	"time"
 
-	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
@@ -23,6 +22,8 @@ type Fence struct {
 	Versions []Version // of the service; at least one
 	Limit    Limit
 	Status   func(line string) // is told how far a search has come
+	// ApplyWait is how long a move waits for the tables to apply the transactions that its check needs.
+	ApplyWait time.Duration
 
 	Partitions []*PartitionFence // set by Read
 }
@@ -82,97 +83,5 @@ func (f *Fence) catchUp(ctx context.Context, p *PartitionFence) error {
 	}
 	p.History = history
 	p.seen = end
-	return nil
-}
-
-// Move gives all partitions the last terms that had a number, or for nil the current terms, without some
-// indexes. Call [Fence.Read] first. After an error, the same move can be repeated.
-func (f *Fence) Move(ctx context.Context, number *int, without []string) error {
-	if err := f.checkIndexNames(without); err != nil {
-		return err
-	}
-	terms, err := f.wantedTerms(number)
-	if err != nil {
-		return err
-	}
-	terms = f.Partitions[0].History.Without(terms, without)
-	for _, p := range f.Partitions {
-		if err := f.move(ctx, p, terms); err != nil {
-			return fmt.Errorf("move the fence in partition %d: %w; some partitions may have moved, so run the command again", p.Partition, err)
-		}
-	}
-	for i := 0; len(without) > 0 && i < len(f.Versions); i++ {
-		limited, cancel := f.Limit(ctx)
-		err := RemoveIndexes(limited, &f.Versions[i], without)
-		cancel()
-		if err != nil {
-			return fmt.Errorf("remove the indexes from version %d: %w; the fence has moved, so run the command again", f.Versions[i].Version, err)
-		}
-	}
-	return nil
-}
-
-// checkIndexNames returns an error for a name that neither the fence nor the tables have ever had.
-func (f *Fence) checkIndexNames(names []string) error {
-	var had []string
-	for _, v := range f.Versions {
-		had = append(had, v.Indexes...)
-	}
-	for _, p := range f.Partitions {
-		for _, e := range p.History.Entries {
-			for _, feature := range e.Features {
-				had = append(had, fence.IndexName(feature))
-			}
-		}
-	}
-	slices.Sort(had)
-	for _, name := range names {
-		if !slices.Contains(had, name) {
-			return usage.Errorf("--without %s: the service has had no such index; it has had %q", safeurl.Show(name), slices.Compact(had))
-		}
-	}
-	return nil
-}
-
-// wantedTerms returns the last terms with a number, or for nil the current terms.
-func (f *Fence) wantedTerms(number *int) (terms fence.Terms, _ error) {
-	if number == nil {
-		terms = *f.Partitions[0].History.Current()
-		if slices.ContainsFunc(f.Partitions, func(p *PartitionFence) bool { return p.History.Current().Number != terms.Number }) {
-			return terms, usage.Errorf("the partitions have different fences: choose one with --to")
-		}
-		return terms, nil
-	}
-	had := []int{0}
-	for _, p := range f.Partitions {
-		for _, e := range p.History.Entries {
-			had = append(had, e.Number)
-			if e.Number == *number {
-				terms = e.Terms
-			}
-		}
-	}
-	slices.Sort(had)
-	if had = slices.Compact(had); !slices.Contains(had, *number) {
-		return terms, usage.Errorf("--to %d: the fence has only been at %v; a release raises it with Options.Fence, when its tables have caught up", *number, had)
-	}
-	return terms, nil
-}
-
-// move appends records until the partition has some terms.
-func (f *Fence) move(ctx context.Context, p *PartitionFence, to fence.Terms) error {
-	for t := p.History.Current(); t.Number != to.Number || !slices.Equal(t.Features, to.Features); t = p.History.Current() {
-		limited, cancel := f.Limit(ctx)
-		_, err := f.Log.Append(limited, p.Partition, p.History.Next(to, p.seen))
-		cancel()
-		_, conflict := errors.AsType[*waltz.LockConflictError](err)
-		_, stale := errors.AsType[*waltz.StaleError](err)
-		if err != nil && !conflict && !stale {
-			return err
-		}
-		if err := f.catchUp(ctx, p); err != nil {
-			return err
-		}
-	}
 	return nil
 }

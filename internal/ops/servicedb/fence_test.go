@@ -13,6 +13,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -52,7 +53,8 @@ func TestAFenceIsRolledBackAndForward(t *testing.T) {
 		if err := f.Read(t.Context()); err != nil {
 			return err
 		}
-		return f.Move(t.Context(), &to, nil)
+		_, err := f.Move(t.Context(), Move{Target: fence.Target{To: &to}})
+		return err
 	}
 	old := start(1, 0)
 	require.NoError(t, sell(old))

@@ -37,7 +37,7 @@ func (h *History) Without(t Terms, indexes []string) Terms {
 		return slices.Contains(indexes, IndexName(feature))
 	})
 	for _, e := range slices.Backward(slices.Concat([]Entry{{}}, h.Entries)) {
-		if e.Number == t.Number && slices.Equal(e.Features, t.Features) {
+		if e.Same(&t) {
 			return e.Terms
 		}
 	}

@@ -17,7 +17,9 @@ import (
 // Announce is called before a decision appends a transaction. If that gives an added column its first
 // value, Announce stops the instances without the column. They may know all kinds and fields of the
 // transaction, and be the first to apply it.
-func (m *Metadata) Announce(ctx context.Context, tables *store.Store, p waltz.Partition, rows []model.ChangedRow) error {
+//
+// admit is called while the metadata is locked. So a decision that a rollback has overtaken can't lock out the admitted release.
+func (m *Metadata) Announce(ctx context.Context, tables *store.Store, p waltz.Partition, rows []model.ChangedRow, admit func(context.Context, waltz.Partition) error) error {
 	for i, c := range m.added.all {
 		sets := func(r model.ChangedRow) bool { return c.In(r.Of, r.After) }
 		if m.added.used[i].Load() || !slices.ContainsFunc(rows, sets) || !tables.HasAside() {
@@ -29,7 +31,10 @@ func (m *Metadata) Announce(ctx context.Context, tables *store.Store, p waltz.Pa
 			return err
 		}
 		err = tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {
-			return m.amendNow(ctx, tx, func(p *registry.Passage) error { return p.Use(recorded(c)) })
+			if err := m.amendNow(ctx, tx, func(p *registry.Passage) error { return p.Use(recorded(c)) }); err != nil {
+				return err
+			}
+			return admit(ctx, p)
 		})
 		if err != nil {
 			return fmt.Errorf("record the first value of the column %s: %w", recorded(c), err)

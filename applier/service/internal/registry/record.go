@@ -25,6 +25,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/servicestate/release"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -67,6 +68,8 @@ type Record struct {
 	OriginalReactions []string `json:"original_reactions,omitempty"`
 	// Indexes has the work on the entries of indexes, by their names.
 	Indexes map[string]Progress `json:"indexes,omitempty"`
+	// Releases are the last programs that have served on these tables.
+	Releases release.List `json:"releases,omitempty"`
 }
 
 // Kind is the record of a kind of transaction.

@@ -62,35 +62,32 @@ func (f *Fences) Refusal() error {
 func (f *Fences) refusal(h *fence.History) error {
 	own := f.program.Number
 	current := h.Current()
-	lacked := featuresBeyond(current, &f.program)
-	without := ""
-	if len(lacked) > 0 {
-		without = " --without " + strings.Join(lacked, ",")
-	}
+	lacked := current.Beyond(&f.program)
+	command := strings.Join(fence.TargetFor(&f.program, h).Command(h.Service), " ")
 	switch {
 	case own > h.Highest():
 		return fmt.Errorf("%w: it has not raised the fence to %d yet", ErrFenced, own)
 	case own != current.Number:
-		return fmt.Errorf("%w: it has Options.Fence %d, and the service's fence is at %d: to go back to this release, run waltz service fence %s --to %[2]d%[5]s; to take over with it, set Options.Fence to %d",
-			ErrFenced, own, current.Number, h.Service, without, h.Highest()+1)
+		return fmt.Errorf("%w: it has Options.Fence %d, and the service's fence is at %d: to go back to this release, run %s; to take over with it, set Options.Fence to %d",
+			ErrFenced, own, current.Number, command, h.Highest()+1)
 	case len(lacked) > 0:
 		back := ""
 		if f.mayBeEarlier(h) {
-			back = fmt.Sprintf("; if it is an earlier one and you roll back, run waltz service fence %s%s, which stops the instances that serve", h.Service, without)
+			back = fmt.Sprintf("; if it is an earlier one and you roll back, run waltz service fence %s --without %s, which stops the instances that serve", h.Service, strings.Join(lacked, ","))
 		}
 		return fmt.Errorf("%w: %s: if this is a new release, set Options.Fence to %d%s",
 			ErrFenced, describe(lacked, "it does not take the locks of the index", "it lacks the option"), h.Highest()+1, back)
 	}
-	added := describe(featuresBeyond(&f.program, current), "the index", "the option")
+	added := describe(f.program.Beyond(current), "the index", "the option")
 	if h.Standing(&f.program) == fence.Raising {
 		return fmt.Errorf("%w: it has not added %s to the fence yet", ErrFenced, added)
 	}
-	return fmt.Errorf("%w: %s was rolled back: to add it again, set Options.Fence to %d", ErrFenced, added, h.Highest()+1)
+	return fmt.Errorf("%w: %s was rolled back: to add it again, set Options.Fence to %d; or undo the rollback with %s", ErrFenced, added, h.Highest()+1, command)
 }
 
 // mayBeEarlier reports whether the fence has had all of the program's features at one time.
 func (f *Fences) mayBeEarlier(h *fence.History) bool {
-	return slices.ContainsFunc(h.Entries, func(e fence.Entry) bool { return len(featuresBeyond(&f.program, &e.Terms)) == 0 })
+	return slices.ContainsFunc(h.Entries, func(e fence.Entry) bool { return len(f.program.Beyond(&e.Terms)) == 0 })
 }
 
 // describe names some features in a message. index and option introduce the two sorts.
@@ -106,12 +103,20 @@ func describe(names []string, index, option string) string {
 	return strings.Join(parts, " and ")
 }
 
-// featuresBeyond returns the names of the features that some terms have, and others have not.
-func featuresBeyond(t, other *fence.Terms) (names []string) {
-	for _, feature := range t.Features {
-		if !other.Has(feature) {
-			names = append(names, fence.IndexName(feature))
-		}
+// Program returns the terms of the program.
+func (f *Fences) Program() fence.Terms { return f.program }
+
+// AdmitAtEnd is like [Controller.Admit], but asks the log for records that the instance has not seen. It does
+// not use the tables, so the caller may hold their locks.
+func (f *Fences) AdmitAtEnd(ctx context.Context, log *waltz.Client, p waltz.Partition) error {
+	end, err := log.HighWaterMark(ctx, p)
+	if err != nil {
+		return err
 	}
-	return names
+	known := waltz.ID(f.partitions[p].through.Load())
+	h, err := f.History(p).Scan(ctx, log, p, known, end, func(waltz.ID) {})
+	if err != nil || h.Standing(&f.program) == fence.Admitted {
+		return err
+	}
+	return f.refusal(h)
 }

@@ -1,0 +1,43 @@
+package service
+
+import (
+	"context"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/servicestate/release"
+)
+
+// wayBack says how the serving release can return after the checked release has taken over.
+type wayBack struct {
+	command []string // nil if the fence does not move
+	until   []string // the parts whose first use closes the way
+	known   bool     // the metadata has the serving release, so until is complete
+}
+
+// wayBack applies the rules of waltz service fence in advance. f.serving must not be nil.
+func (f *preflight) wayBack(ctx context.Context) (way wayBack, _ error) {
+	h, err := f.history(ctx, f.set.First())
+	if err != nil {
+		return way, err
+	}
+	if h.Standing(&f.terms) == fence.Raising {
+		raised := &fence.History{Entries: slices.Concat(h.Entries, []fence.Entry{{Terms: f.terms}})}
+		way.command = fence.TargetFor(h.Current(), raised).Command(f.name)
+	}
+	usage, err := release.ReadUsage(f.serving.Record.String())
+	if err != nil {
+		return way, err
+	}
+	next := f.metadata.Release(f.terms, f.edition)
+	// The last release may have been an abandoned canary, so each release that can still run may be the serving one.
+	for _, r := range usage.Releases.Admitted(h.Current()) {
+		if len(r.Obstacles(usage)) == 0 {
+			way.known = true
+			way.until = append(way.until, r.Until(next, f.metadata.Parts(), usage)...)
+		}
+	}
+	slices.Sort(way.until)
+	way.until = slices.Compact(way.until)
+	return way, nil
+}

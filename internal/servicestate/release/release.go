@@ -1,0 +1,100 @@
+// Package release remembers which releases of a service have served, and judges whether one of them could
+// serve again. A plan and the operator's rollback both ask it, so they agree. It does no I/O.
+//
+// A [List] is stored as JSON in the field "releases" of a version's deploy metadata. Each batch reads that
+// metadata, so a release has only a 32-bit hash of each declaration, sorted and big-endian. The names come from
+// the rest of the metadata, or from a program. Waltz 0.4.0 ignores the field, and erases it when it stores the
+// metadata. So a release that is not in the list may still have served.
+package release
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/zeebo/xxh3"
+
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
+)
+
+// Release is a program of a service.
+type Release struct {
+	fence.Terms
+	Edition  int    `json:"edition"`
+	Build    string `json:"build"` // tells executables with the same declarations apart
+	Declares []byte `json:"declares"`
+}
+
+const hashBytes = 4
+
+func hashOf(p Part) []byte {
+	if p.Sort == Field { // as in encoding/json
+		p.Name = strings.ToLower(p.Name)
+	}
+	text := fmt.Sprintf("%s\n%d\n%s\n%s\n%s", p.Sort, int64(p.Kind), p.Table, p.Name, p.Type)
+	return binary.BigEndian.AppendUint32(nil, uint32(xxh3.HashString(text)))
+}
+
+// Hashes returns the Declares of a release with some parts.
+func Hashes(parts []Part) []byte {
+	var all [][]byte
+	for _, p := range parts {
+		all = append(all, hashOf(p))
+	}
+	slices.SortFunc(all, bytes.Compare)
+	return slices.Concat(slices.CompactFunc(all, bytes.Equal)...)
+}
+
+func (r *Release) declares(p Part) bool { return r.hasHash(hashOf(p)) }
+
+func (r *Release) hasHash(hash []byte) bool {
+	for own := range slices.Chunk(r.Declares, hashBytes) {
+		if bytes.Equal(own, hash) {
+			return true
+		}
+	}
+	return false
+}
+
+// Covers reports whether r declares everything that another release does.
+func (r *Release) Covers(other *Release) bool {
+	for hash := range slices.Chunk(other.Declares, hashBytes) {
+		if !r.hasHash(hash) {
+			return false
+		}
+	}
+	return true
+}
+
+func (r *Release) equal(other *Release) bool {
+	return r.Same(&other.Terms) && r.Edition == other.Edition && r.Build == other.Build && bytes.Equal(r.Declares, other.Declares)
+}
+
+// List has releases that have served or begun a takeover. The last one has done so last.
+type List []*Release
+
+// Limits of a [List].
+const (
+	listMax      = 8
+	sameTermsMax = 3
+)
+
+// EndsWith reports whether [List.With] would change nothing.
+func (l List) EndsWith(r *Release) bool { return len(l) > 0 && l[len(l)-1].equal(r) }
+
+// With returns the list with a release at its end, and without the oldest releases.
+func (l List) With(r *Release) List {
+	l = slices.DeleteFunc(slices.Clone(l), r.equal)
+	if same := l.Admitted(&r.Terms); len(same) >= sameTermsMax {
+		l = slices.DeleteFunc(l, same[0].equal)
+	}
+	l = append(l, r)
+	return l[max(0, len(l)-listMax):]
+}
+
+// Admitted returns the releases that decide under some terms.
+func (l List) Admitted(t *fence.Terms) List {
+	return slices.DeleteFunc(slices.Clone(l), func(r *Release) bool { return !r.Same(t) })
+}

@@ -8,11 +8,7 @@
 //
 // # Memory
 //
-// What an Update does depends on the row, so the replay needs the rows. If they don't fit into its
-// memory, it keeps only those in a range of hashes, and reads the log again for the next range. That
-// is exact, because what a transaction does to a row depends on no other row. Which transactions
-// have failed does depend on others, and the dead letters of the tables tell that.
-//
+// If the rows don't fit into the memory, the log is read once for each range of rows: see package replay.
 // Afterwards, the replay has the rows of the last range. It still checks each Insert and Put, but
 // an Update of another row is left to the next start.
 package nullcheck

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/replay"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -40,7 +41,7 @@ type Partition struct {
 	checked atomic.Int64 // the last transaction that was checked
 
 	turn    chan struct{} // has a token while somebody uses the fields below
-	replay  *replay
+	pass    *pass
 	feed    *waltz.Subscription // nil: not open
 	queue   []waltz.Committed   // what has arrived, and is not checked yet
 	arrived waltz.ID
@@ -49,14 +50,14 @@ type Partition struct {
 // New returns the replay of a partition. It reads nothing yet.
 func New(o Options, number waltz.Partition) *Partition {
 	p := &Partition{Options: o, number: number, turn: make(chan struct{}, 1)}
-	p.restart(0)
+	p.restart(replay.NewRows(o.BytesMax))
 	return p
 }
 
-// restart begins a pass for the rows from a hash on.
-func (p *Partition) restart(hash uint64) {
+// restart begins a pass for a range of rows.
+func (p *Partition) restart(rows *replay.Rows) {
 	p.closeFeed()
-	p.replay = &replay{Options: &p.Options, open: slices.Clone(p.Columns), rows: newRows(hash, p.BytesMax)}
+	p.pass = &pass{Options: &p.Options, open: slices.Clone(p.Columns), rows: rows}
 	p.arrived = waltz.None
 	p.checked.Store(int64(waltz.None))
 }
@@ -76,14 +77,15 @@ func (p *Partition) closeFeed() {
 // lack a value, the error is a [*Missed]. Call it once, before [Partition.Follow].
 func (p *Partition) Start(ctx context.Context, t Tables, last waltz.ID) error {
 	for {
-		r := p.replay
+		r := p.pass
 		if err := p.Follow(ctx, t, last); err != nil {
 			return err
 		}
-		if r.rows.last == math.MaxUint64 || !r.updates {
+		next := r.rows.Next()
+		if next == nil || !r.updates {
 			return nil
 		}
-		p.restart(r.rows.last + 1)
+		p.restart(next)
 	}
 }
 
@@ -105,9 +107,9 @@ func (p *Partition) Follow(ctx context.Context, t Tables, last waltz.ID) error {
 	if err := p.advance(ctx, &letters{Tables: t}, last); err != nil {
 		return err
 	}
-	if len(p.replay.open) == 0 {
+	if len(p.pass.open) == 0 {
 		p.closeFeed()
-		p.replay = nil
+		p.pass = nil
 		last = math.MaxInt64
 	}
 	p.checked.Store(int64(last))
@@ -121,17 +123,17 @@ func (p *Partition) advance(ctx context.Context, t *letters, last waltz.ID) erro
 	told := time.Now()
 	for {
 		for len(p.queue) > 0 && p.queue[0].ID <= last {
-			if err := p.replay.apply(ctx, t, p.queue[0]); err != nil {
+			if err := p.pass.apply(ctx, t, p.queue[0]); err != nil {
 				return err
 			}
 			p.queue = p.queue[1:]
 		}
-		if p.arrived >= last || len(p.replay.open) == 0 {
+		if p.arrived >= last || len(p.pass.open) == 0 {
 			return nil
 		}
 		if time.Since(told) > progressEvery {
 			told = time.Now()
-			done := fmt.Sprintf("%.0f%%", 100*float64(p.replay.rows.first)/math.MaxUint64)
+			done := fmt.Sprintf("%d%%", p.pass.rows.PercentBefore())
 			p.Logger.Info("checking that the log leaves new columns null", "partition", p.number, "at", p.arrived, "of", last, "rows_of_earlier_passes", done)
 		}
 		if err := p.receive(ctx); err != nil {

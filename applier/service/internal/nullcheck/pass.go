@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/replay"
 	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -70,11 +71,11 @@ func (l *letters) has(ctx context.Context, c *waltz.Committed) (_ bool, err erro
 	return l.next == c.ID, nil
 }
 
-// replay is one pass over a partition.
-type replay struct {
+// pass reads a partition once, for one range of rows.
+type pass struct {
 	*Options
 	open    []Column // those that the tables may still have been written without
-	rows    *rows
+	rows    *replay.Rows
 	updates bool // a write has depended on the value of a row
 }
 
@@ -86,7 +87,7 @@ type effect struct {
 }
 
 // apply checks one transaction. After an error, it may be called again with the same one.
-func (r *replay) apply(ctx context.Context, tables *letters, c waltz.Committed) error {
+func (r *pass) apply(ctx context.Context, tables *letters, c waltz.Committed) error {
 	if !r.changedBy(r.Program.ByHeader[c.Header]) {
 		return r.Observe(&c)
 	}
@@ -114,18 +115,18 @@ func (r *replay) apply(ctx context.Context, tables *letters, c waltz.Committed) 
 		}
 	}
 	for _, row := range e.rows {
-		r.rows.set(row.ID(), row.After)
+		r.rows.Set(row.ID(), row.After)
 	}
 	return nil
 }
 
 // changedBy reports whether a kind changes the table of an open column. k may be nil.
-func (r *replay) changedBy(k *model.Kind) bool {
+func (r *pass) changedBy(k *model.Kind) bool {
 	return k != nil && slices.ContainsFunc(r.open, func(c Column) bool { return slices.Contains(k.Subjects, &c.Table.Subject) })
 }
 
 // judge decides about a transaction that sets a column, or fails.
-func (r *replay) judge(ctx context.Context, tables Tables, t *model.Transaction, e *effect, column Column) error {
+func (r *pass) judge(ctx context.Context, tables Tables, t *model.Transaction, e *effect, column Column) error {
 	if tables.Excuses(t.Kind, column) {
 		e.clear(column)
 		return nil
@@ -143,40 +144,18 @@ func (r *replay) judge(ctx context.Context, tables Tables, t *model.Transaction,
 }
 
 // evaluate computes the rows after a transaction, as far as they can be known.
-func (r *replay) evaluate(t *model.Transaction) (e effect) {
+func (r *pass) evaluate(t *model.Transaction) effect {
 	if t.Failed != nil {
 		return effect{failed: t.Kind.Subjects, failure: t.Failed}
 	}
-	for i := range t.Writes {
-		w := &t.Writes[i]
-		if !slices.ContainsFunc(r.open, func(c Column) bool { return c.Table == w.Of.Table }) {
-			continue
-		}
-		old, known := r.rows.get(w.ID())
-		at := slices.IndexFunc(e.rows, func(row model.ChangedRow) bool { return row.ID() == w.ID() })
-		if at >= 0 {
-			old = e.rows[at].After
-			known = true
-		}
-		update := w.Needs == model.NeedsAny || w.Needs == model.NeedsExisting
-		r.updates = r.updates || update
-		switch {
-		case update && !known:
-			continue
-		case w.Needs == model.NeedsExisting && old == rowtype.Missing, w.Needs == model.NeedsMissing && old != rowtype.Missing:
-			return effect{} // that is not because of a column
-		}
-		row, err := w.Apply(old)
-		switch {
-		case err != nil:
-			return effect{failed: []*model.Subject{w.Of}, failure: err}
-		case at >= 0:
-			e.rows[at].After = row
-		default:
-			e.rows = append(e.rows, model.ChangedRow{Use: w.Use, After: row})
-		}
+	e := r.rows.Evaluate(t.Writes, func(table *model.Table) bool {
+		return slices.ContainsFunc(r.open, func(c Column) bool { return c.Table == table })
+	})
+	r.updates = r.updates || e.Updates
+	if e.Failed != nil && !e.Declined { // no column causes a decline
+		return effect{failed: []*model.Subject{e.Failed.Of}, failure: e.Failure}
 	}
-	return e
+	return effect{rows: e.Rows}
 }
 
 // concerns reports whether the transaction sets a column, or fails for a row of its table.

@@ -1,0 +1,23 @@
+// Package replay computes the rows of a service from the log, in memory, and compares them with the
+// tables. It writes nothing. [Rows] is the replay itself, which package nullcheck uses, too.
+//
+// # Memory
+//
+// What an Update does depends on the row, so a replay needs the rows. If the rows don't fit into its
+// memory, it keeps only a range of hashes, and reads the log again for the next range. That is exact,
+// because what a transaction does to a row depends on no other row. Which transactions have failed
+// does depend on other rows, and the dead letters of the tables tell that.
+//
+// # Tables that are being written
+//
+// A pass first replays up to the high-water marks that it has read at its start. Then it opens a
+// snapshot, replays the few transactions up to the snapshot's marks, and reads the tables. So no snapshot
+// is open while the long part of the log is read. If a dead letter was applied meanwhile, or the
+// database has lost commits, the pass begins again.
+//
+// # Excused rows
+//
+// Some declarations allow the tables to differ from a rebuild, such as FromNowOn and Ignoring. Nothing
+// records from which transaction on they have applied. So a row that such a transaction has changed is
+// still compared, but a difference is counted separately, with the reason.
+package replay

@@ -1,0 +1,228 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/replay"
+	"github.com/waltz-log/waltz/applier/service/internal/survey"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/text/plural"
+)
+
+// Verify replays the log in memory, and compares every row and index entry of the program's Version with the
+// result. It finds edited functions, and rows that were changed by hand. It writes nothing, and instances may
+// run meanwhile. It logs its progress. If the rows need more than [Options.MemoryMax], it reads the log several times.
+//
+// Differences are part of the result: see [Verification.OK]. An error means that Verify could not check.
+func Verify(ctx context.Context, o Options, all ...Event) (*Verification, error) {
+	var v *Verification
+	err := withPreflight(ctx, o, all, func(f *preflight) (err error) {
+		if v, err = verify(ctx, f); err != nil {
+			return fmt.Errorf("verify service %s, version %d: %w", o.Name, f.options.Version, err)
+		}
+		return nil
+	})
+	return v, err
+}
+
+func verify(ctx context.Context, f *preflight) (*Verification, error) {
+	if err := f.replayable(f.own); err != nil {
+		return nil, err
+	}
+	result, err := replay.Run(ctx, f.replayOf(f.own))
+	if err != nil {
+		return nil, err
+	}
+	v := &Verification{
+		Service: f.name, Version: f.options.Version, DeadLetters: result.Letters,
+		Tables: []VerifiedTable{}, Indexes: []VerifiedIndex{}, Unchecked: []string{},
+	}
+	for _, table := range f.program.Tables {
+		was := f.own.Record.Tables[table.Name]
+		switch t := xslices.Find(result.Tables, func(t *replay.Table) bool { return t.Table == table }); {
+		case t != nil:
+			v.addTable(t)
+		case was != nil && was.Written:
+			return nil, fmt.Errorf("the table %s has other columns than this build: verify with the build that serves", table.Name)
+		default:
+			v.Unchecked = append(v.Unchecked, fmt.Sprintf("the table %s: this build has not created it yet", table.Name))
+		}
+	}
+	for _, k := range f.program.Kinds {
+		v.addKind(k, result.Of(k))
+	}
+	if len(f.program.Reports) > 0 {
+		v.Unchecked = append(v.Unchecked, "reports: waltz service verify compares them with the tables")
+	}
+	v.Equal = len(v.differences()) == 0
+	return v, nil
+}
+
+// replayable returns why the transactions of a version can't be replayed, or nil.
+func (f *preflight) replayable(v *survey.Version) error {
+	switch {
+	case !v.Opened():
+		return errors.New("the database has no tables of this version: check the address and Options.Version, or start the service first")
+	case v.Record.Format == 0:
+		return errors.New("the database has no deploy metadata that this user may read: start the service once, and see waltz migrate grants")
+	case !v.Follows(f.log.LogID()):
+		return errors.New("the tables were built from another log: check the addresses; after a restore, start the service first")
+	}
+	return nil
+}
+
+// replayOf describes a replay of the transactions that a version has applied.
+func (f *preflight) replayOf(v *survey.Version) replay.Options {
+	o := replay.Options{
+		Service: f.name, Program: f.program, Fence: f.options.Fence, Version: v.Number, Rebuild: v != f.own,
+		Log: f.log, BytesMax: memoryMax, Logger: f.logger.Logger,
+		Snapshot: func(ctx context.Context, read func(context.Context, model.View) error) error {
+			return f.snapshot(ctx, v, read)
+		},
+	}
+	if f.options.MemoryMax > 0 {
+		o.BytesMax = f.options.MemoryMax
+	}
+	return o
+}
+
+// Verification is the result of [Verify].
+type Verification struct {
+	Service     string          `json:"service"`
+	Version     int             `json:"version"`
+	Equal       bool            `json:"ok"`
+	DeadLetters int             `json:"dead_letters"` // open or discarded; the replay skips them, as the tables have
+	Tables      []VerifiedTable `json:"tables"`
+	Indexes     []VerifiedIndex `json:"indexes"`
+	Kinds       []VerifiedKind  `json:"kinds"`
+	Unchecked   []string        `json:"unchecked"` // what Verify can't judge, with the reason
+}
+
+// VerifiedTable counts the rows of a table that differ from the replay.
+type VerifiedTable struct {
+	Name      string          `json:"name"`
+	Rows      int64           `json:"rows"`    // in the database
+	Missing   int64           `json:"missing"` // only the replay has them
+	Surplus   int64           `json:"surplus"` // only the database has them
+	Differing int64           `json:"differing"`
+	Examples  []RowDifference `json:"examples,omitempty"` // at most 10
+}
+
+// RowDifference names a row that differs from the replay.
+type RowDifference struct {
+	Key     string   `json:"key"`
+	Problem string   `json:"problem"`           // missing, surplus or differing
+	Columns []string `json:"columns,omitempty"` // of a differing row
+}
+
+// VerifiedIndex counts the entries of an index that don't fit the rows in the database.
+type VerifiedIndex struct {
+	Name    string `json:"name"`
+	Missing int64  `json:"missing"`
+	Surplus int64  `json:"surplus"`
+}
+
+// VerifiedKind counts the transactions of a kind that the tables have applied, and a rebuild would not apply.
+type VerifiedKind struct {
+	Name         string `json:"name"`
+	Transactions int64  `json:"transactions"` // all that were replayed
+	Undecodable  int64  `json:"undecodable"`
+	Refused      int64  `json:"refused"`
+	OtherKeys    int64  `json:"other_keys"`      // the function names other rows than the transaction has locked
+	First        string `json:"first,omitempty"` // of those three, as PARTITION:ID
+}
+
+func (v *Verification) addTable(t *replay.Table) {
+	v.Tables = append(v.Tables, VerifiedTable{
+		Name: t.Name, Rows: t.Stored, Missing: t.Wrong[replay.Missing], Surplus: t.Wrong[replay.Surplus], Differing: t.Wrong[replay.Differing],
+		Examples: xslices.Map(t.Examples, func(e replay.Example) RowDifference { return RowDifference{e.Key, string(e.Mismatch), e.Columns} }),
+	})
+	for _, excuse := range slices.Sorted(maps.Keys(t.Excused)) {
+		v.Unchecked = append(v.Unchecked, excusedRows(t, excuse))
+	}
+	for _, ix := range t.Lookups {
+		if e := xslices.Find(t.Entries, func(e *replay.Entries) bool { return e.Index == ix }); e != nil {
+			v.Indexes = append(v.Indexes, VerifiedIndex{ix.String(), e.Missing, e.Surplus})
+		} else {
+			v.Unchecked = append(v.Unchecked, fmt.Sprintf("the index %s: it is not filled yet", ix))
+		}
+	}
+}
+
+func (v *Verification) addKind(k *model.Kind, calls replay.Calls) {
+	kind := VerifiedKind{Name: k.Name, Transactions: calls.Transactions, Undecodable: calls.Undecodable.N, Refused: calls.Refused.N, OtherKeys: calls.OtherKeys.N}
+	if calls.Edited() {
+		all := calls.Undecodable
+		all.Add(calls.Refused)
+		all.Add(calls.OtherKeys)
+		kind.First = all.First.String()
+	}
+	v.Kinds = append(v.Kinds, kind)
+	if k.Apply != nil {
+		v.Unchecked = append(v.Unchecked, ownSQLUnchecked(k))
+	}
+}
+
+func ownSQLUnchecked(k *model.Kind) string {
+	return fmt.Sprintf("the own SQL of the kind %q and its tables: a replay runs no SQL", k.Name)
+}
+
+func excusedRows(t *replay.Table, excuse replay.Excuse) string {
+	return fmt.Sprintf("a rebuild would change %s of the table %s; such rows are not judged, because %s", plural.Count(t.Excused[excuse], "row"), t.Name, excuse)
+}
+
+// OK reports whether everything that was checked equals the replay.
+func (v *Verification) OK() bool { return v.Equal }
+
+// String returns the result for a terminal. It has keys of rows, and no other values.
+func (v *Verification) String() string {
+	var rows, transactions int64
+	for _, t := range v.Tables {
+		rows += t.Rows
+	}
+	for _, k := range v.Kinds {
+		transactions += k.Transactions
+	}
+	lines := []string{fmt.Sprintf("service %s, version %d: compared %s in %s with a replay of %s",
+		v.Service, v.Version, plural.Count(rows, "row"), plural.Count(len(v.Tables), "table"), plural.Count(transactions, "transaction"))}
+	if v.DeadLetters > 0 {
+		lines = append(lines, "skipped, as in the tables: "+plural.Count(v.DeadLetters, "dead letter"))
+	}
+	lines = append(lines, v.differences()...)
+	for _, text := range v.Unchecked {
+		lines = append(lines, "not checked: "+text)
+	}
+	verdict := "no differences"
+	if !v.OK() {
+		verdict = "the tables differ from the log: if a function was edited, run plan for the remedy; otherwise raise Options.Version, which builds new tables"
+	}
+	return strings.Join(append(lines, verdict), "\n") + "\n"
+}
+
+func (v *Verification) differences() (lines []string) {
+	for _, t := range v.Tables {
+		if t.Missing+t.Surplus+t.Differing > 0 {
+			lines = append(lines, fmt.Sprintf("table %s: %d missing, %d surplus, %d differing", t.Name, t.Missing, t.Surplus, t.Differing))
+		}
+		for _, e := range t.Examples {
+			lines = append(lines, strings.TrimRight(fmt.Sprintf("  %.100q: %s %s", e.Key, e.Problem, strings.Join(e.Columns, ", ")), " "))
+		}
+	}
+	for _, ix := range v.Indexes {
+		if ix.Missing != 0 || ix.Surplus != 0 {
+			lines = append(lines, fmt.Sprintf("index %s: %d missing, %d surplus", ix.Name, ix.Missing, ix.Surplus))
+		}
+	}
+	for _, k := range v.Kinds {
+		if k.First != "" {
+			lines = append(lines, fmt.Sprintf("kind %q: %d undecodable, %d refused, %d with other keys, first %s", k.Name, k.Undecodable, k.Refused, k.OtherKeys, k.First))
+		}
+	}
+	return lines
+}

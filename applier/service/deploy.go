@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/project"
 	"github.com/waltz-log/waltz/applier/service/internal/store"
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -79,6 +80,7 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 	t.names = &fixednames.Publisher{
 		Service: o.Name, Version: o.Version, Prefix: o.ReaderPrefix, Dialect: database.dialect(),
 		OpenFirst: o.Database.openDB, OpenOwn: database.openDB, Logger: e.logger.Logger,
+		KeepReaders: e.edition >= edition.Second,
 	}
 	projector := &project.Projector{Signature: e.signature, Partitions: e.partitioner.Count, Gate: t.metadata, Context: e.tracer.within}
 	if _, bytes := o.memoryShares(e.program); bytes > 0 {

@@ -8,6 +8,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/project"
 	"github.com/waltz-log/waltz/applier/service/internal/report"
+	"github.com/waltz-log/waltz/internal/base/edition"
 )
 
 // reporting is the part of a service that has its reports. The zero value has none.
@@ -25,6 +26,7 @@ func (t *tables) openReports(ctx context.Context, e *environment, o *Options, da
 	site := &report.Site{
 		Service: e.name, Program: e.program, Partitions: e.partitioner.Count, Dialect: t.Dialect, OpenDB: database.openDB, Migrating: o.migrating,
 		Tables: t.Store, Rename: t.names.Around, ReaderPrefix: o.ReaderPrefix, Logger: e.logger, LookEvery: max(o.lookEvery, reportsLookMin),
+		KeepReaders: e.edition >= edition.Second,
 	}
 	if len(e.program.Reports) == 0 {
 		has, err := site.HasReports(ctx, db)

@@ -26,6 +26,8 @@ type Publisher struct {
 	// OpenFirst opens the database that the service's options name, and OpenOwn that of the version.
 	OpenFirst, OpenOwn func() (*sql.DB, error)
 	Logger             *slog.Logger
+	// KeepReaders refuses a change that would break a reader's own view, in every database.
+	KeepReaders bool
 
 	mu   sync.Mutex
 	stop func() // ends the retries, and waits for that; nil if there are none
@@ -144,7 +146,11 @@ func (p *Publisher) with(use func(Names, Source) error) error {
 		return err
 	}
 	defer own.Close()
-	return use(Names{DB: first, Dialect: p.Dialect, Service: p.Service, Logger: p.Logger}, Source{DB: own, Version: p.Version, Prefix: p.Prefix})
+	names := Names{DB: first, Dialect: p.Dialect, Service: p.Service}
+	if !p.KeepReaders {
+		names.Logger = p.Logger
+	}
+	return use(names, Source{DB: own, Version: p.Version, Prefix: p.Prefix})
 }
 
 var prefixes = regexp.MustCompile(`^([a-z][a-z0-9_]{0,29})?$`)

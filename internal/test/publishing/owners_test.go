@@ -115,6 +115,7 @@ func (s *site) shownVersion() int {
 func (s *site) deployReports(ctx context.Context, address string, e edition) error {
 	type row struct{ N int64 }
 	o := service.Options{Name: serviceName, Log: waltztest.Address, Schemes: []waltz.Scheme{s.log.Scheme()}, ReaderPrefix: "current_", Logger: s.logger}
+	o.Edition = s.serviceEdition
 	switch s.dialect {
 	case sqldialect.SQLite:
 		o.Database = sqlite.At(address)

@@ -256,3 +256,17 @@ func TestFailedChangeOfAFileIsFinished(t *testing.T) {
 		require.Equal(s, 2, s.seen())
 	})
 }
+
+func TestEditionTwoRefusesAReportThatBreaksAReadersView(t *testing.T) {
+	forEach(t, []owner{ofReports}, []string{"sqlite", "mariadb"}, func(s *site) {
+		s.serviceEdition = 2
+		s.publish(s.address, first)
+		s.exec("CREATE VIEW chart AS SELECT x FROM pub_main")
+		next := edition{2, "new", []string{"added", "n"}}
+		require.ErrorIs(s, s.try(s.address, next), sqlviews.ErrNeeded)
+		require.Equal(s, 1, s.seen())
+		s.exec("DROP VIEW chart")
+		s.publish(s.address, next)
+		require.Equal(s, 2, s.seen())
+	})
+}

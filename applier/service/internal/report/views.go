@@ -119,5 +119,9 @@ func (s *Site) Renew(ctx context.Context, db *sql.DB, views []sqlviews.View) err
 
 func (s *Site) publisher(db *sql.DB) sqlviews.Publisher {
 	staging := sqlviews.Staging{New: "waltz_report_new_", Old: "waltz_report_old_", Marker: "waltz_report_new_marker", Numbered: true}
-	return sqlviews.Publisher{DB: db, Dialect: s.Dialect, Staging: staging, Breakage: s.Logger.Logger}
+	p := sqlviews.Publisher{DB: db, Dialect: s.Dialect, Staging: staging}
+	if !s.KeepReaders {
+		p.Breakage = s.Logger.Logger
+	}
+	return p
 }

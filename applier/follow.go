@@ -26,9 +26,19 @@ func (p *partition[Tx, S]) run(ctx context.Context) error {
 			return nil
 		case errors.Is(err, errAgain):
 			continue
+		case p.a.o.Retired != nil && p.retired(ctx):
+			p.setState(StateIdle, Fault{}, nil)
+			return err
 		}
 		return p.stop(ctx, p.explainMissing(ctx, err))
 	}
+}
+
+// retired calls [Options.Retired], also if the error of another partition has ended ctx.
+func (p *partition[Tx, S]) retired(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.a.o.StopGrace)
+	defer cancel()
+	return p.a.o.Retired(ctx)
 }
 
 // mustReturn reports whether Run must return this error even if the context has ended.

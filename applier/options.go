@@ -2,6 +2,7 @@ package applier
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"fmt"
 	"log/slog"
@@ -159,6 +160,10 @@ type Options struct {
 	// Hooks are functions that the applier calls when something happens, for metrics and
 	// alarms.
 	Hooks Hooks
+	// Retired is called before an error stops a partition. It reports whether the view was
+	// removed on purpose. Run then returns the error, but no stop is logged or stored.
+	// Partitions may call it concurrently. Default: the view is never retired.
+	Retired func(ctx context.Context) bool
 
 	// HA counts if Mode is not set.
 	//

@@ -56,6 +56,9 @@ func (s *Sink) Captured() bool { return s.source.capture().selects != nil }
 // Postgres returns the address of the captured database, or "". It may have a secret.
 func (s *Sink) Postgres() string { return s.source.capture().postgres }
 
+// WrittenPostgres is like [Sink.Written], for the captured database.
+func (s *Sink) WrittenPostgres() string { return s.spec.file.Source.Postgres.Value }
+
 // Capture returns the name of the capture that the sink reads, or "".
 func (s *Sink) Capture() string { return string(s.source.capture().name) }
 

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
@@ -167,18 +168,13 @@ func (p promoter) complete(ctx context.Context, start []int64) error {
 	if err != nil {
 		return err
 	}
+	if err := (logRange{next.Version, next.set(), start}).includes(logRange{shown.Version, shown.set(), old.Start}); err != nil {
+		return err
+	}
 	for _, was := range shown.Partitions {
-		i := was.Partition
-		own, has := next.partition(i)
-		if !has && len(next.Partitions) > 0 {
-			return fmt.Errorf("%w: version %d has %s, and version %d has %s", ErrIncomplete, next.Version, next.set(), shown.Version, shown.set())
-		}
+		own, has := next.partition(was.Partition)
 		if !has {
 			continue
-		}
-		if start[i] > old.Start[i] {
-			return fmt.Errorf("%w: in partition %d, version %d starts at transaction %d, and version %d at %d",
-				ErrIncomplete, own.Partition, next.Version, start[i]+1, shown.Version, old.Start[i]+1)
 		}
 		if skipped := was.Skipped; own.Skipped > skipped { // which ones is not stored
 			return fmt.Errorf("%w: in partition %d, version %d has skipped %d transactions, and version %d has skipped %d: correct the rules in a new version",
@@ -194,6 +190,28 @@ func (p promoter) complete(ctx context.Context, start []int64) error {
 		if n > 0 {
 			return fmt.Errorf("%w: in partition %d, version %d has dead letters that are none in version %d (%d, from transaction %d on): waltz dead list shows them; retry or discard them, or correct the rules in a new version",
 				ErrIncomplete, own.Partition, next.Version, shown.Version, n, first)
+		}
+	}
+	return nil
+}
+
+// logRange is the part of the log that a version applies.
+type logRange struct {
+	version int
+	set     partset.Set // nil if the version has not run yet
+	start   []int64     // the marks after which it begins
+}
+
+// includes returns an [ErrIncomplete] if a version lacks a partition of an old version, or starts later.
+func (r logRange) includes(old logRange) error {
+	for _, p := range old.set {
+		switch {
+		case r.set == nil:
+		case !slices.Contains(r.set, p):
+			return fmt.Errorf("%w: version %d has %s, and version %d has %s", ErrIncomplete, r.version, r.set, old.version, old.set)
+		case r.start[p] > old.start[p]:
+			return fmt.Errorf("%w: in partition %d, version %d starts at transaction %d, and version %d at %d",
+				ErrIncomplete, p, r.version, r.start[p]+1, old.version, old.start[p]+1)
 		}
 	}
 	return nil

@@ -47,21 +47,21 @@ func (s *Sink) CheckFit(ctx context.Context, log *waltz.Client, v *Version) erro
 
 // planReplacement chooses the version to build, and drops what earlier attempts have left.
 func planReplacement(ctx context.Context, s *spec, log *waltz.Client, o BuildOptions) (replacement, error) {
-	r := &replacer{spec: *s, log: log, build: o, states: map[int]*Version{}}
+	var r *replacer
 	err := s.db.withRegistry(func(opened *registry.Registry) error {
-		r.registry = opened
+		if err := opened.Migrate(ctx, s.layout(opened.Dialect, log.Partitions())); err != nil {
+			return err
+		}
+		r = newReplacer(s, opened, log, o)
 		return r.choose(ctx)
 	})
 	if err != nil {
-		return r.plan, err
-	}
-	if s.external() && len(r.plan.old)+len(r.abandoned) > 0 {
-		return r.plan, fmt.Errorf("sink %s has tables: external, so it can't replace them: raise version in the file, and run the migration of waltz sink plan --format goose", s.rules.Name)
+		return replacement{}, err
 	}
 	return r.plan, s.db.discard(ctx, r.abandoned)
 }
 
-// replacer plans a [replacement].
+// replacer plans a [replacement]. It changes nothing.
 type replacer struct {
 	spec      // a copy, which keepRange changes
 	registry  *registry.Registry
@@ -73,11 +73,12 @@ type replacer struct {
 	abandoned []int // replacements that readers have never seen
 }
 
+func newReplacer(s *spec, r *registry.Registry, log *waltz.Client, o BuildOptions) *replacer {
+	return &replacer{spec: *s, registry: r, log: log, build: o, states: map[int]*Version{}}
+}
+
 func (r *replacer) choose(ctx context.Context) error {
 	l := r.layout(r.registry.Dialect, r.log.Partitions())
-	if err := r.registry.Migrate(ctx, l); err != nil {
-		return err
-	}
 	if err := r.readStates(ctx); err != nil {
 		return err
 	}
@@ -102,6 +103,9 @@ func (r *replacer) choose(ctx context.Context) error {
 		default:
 			r.plan.old = append(r.plan.old, v.Version)
 		}
+	}
+	if err == nil && r.external() && len(r.plan.old)+len(r.abandoned) > 0 {
+		return fmt.Errorf("sink %s has tables: external, so it can't replace them: raise version in the file, and run the migration of waltz sink plan --format goose", r.rules.Name)
 	}
 	return err
 }
@@ -187,17 +191,10 @@ func (r *replacer) chooseVersion(ctx context.Context, l tables.Layout) (int, err
 
 // canContinue reports whether a version with the file's rules has what a new one would have.
 func (r *replacer) canContinue(ctx context.Context, v registry.Version, state *Version) (bool, error) {
-	if err := r.db.checkFit(ctx, r.log, state); viewfit.Of(err).Unfit() {
+	if err := r.checkContinues(ctx, r.log, state); cannotContinue(err) {
 		return false, nil
 	} else if err != nil {
 		return false, err
-	}
-	set, err := partset.New(r.options.Partitions, r.log.Partitions())
-	if err != nil {
-		return false, fmt.Errorf("sink %s: %w", r.rules.Name, err)
-	}
-	if stored := state.set(); stored != nil && !slices.Equal(stored, set.In(r.log.Partitions())) {
-		return false, nil
 	}
 	if v.Shown { // start applies only to new versions
 		return true, nil
@@ -211,6 +208,27 @@ func (r *replacer) canContinue(ctx context.Context, v registry.Version, state *V
 	if r.start.id == latest && r.start.latestMarks == nil {
 		return true, nil
 	}
+	set, _ := partset.New(r.options.Partitions, r.log.Partitions()) // checkContinues has checked the set
 	start, err := r.start.marks(ctx, applier.FromClient(r.log), set)
 	return slices.Equal(start, v.Start), err
+}
+
+// checkContinues returns an error unless a version fits the log, and has the file's set of partitions.
+func (s *spec) checkContinues(ctx context.Context, log *waltz.Client, state *Version) error {
+	if err := s.db.checkFit(ctx, log, state); err != nil {
+		return err
+	}
+	set, err := partset.New(s.options.Partitions, log.Partitions())
+	if err != nil {
+		return fmt.Errorf("sink %s: %w", s.rules.Name, err)
+	}
+	if stored := state.set(); stored != nil && !slices.Equal(stored, set.In(log.Partitions())) {
+		return fmt.Errorf("%w: version %d has %s", applier.ErrOtherSet, state.Version, stored)
+	}
+	return nil
+}
+
+// cannotContinue reports whether an error of checkContinues means that the file needs new tables.
+func cannotContinue(err error) bool {
+	return viewfit.Of(err).Unfit() || errors.Is(err, applier.ErrOtherSet)
 }

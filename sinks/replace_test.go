@@ -6,7 +6,9 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
@@ -299,4 +301,20 @@ func TestRunWarnsOfARebuildThatTheDatabaseHasLost(t *testing.T) {
 	goBack := func(View) { r.exec("UPDATE waltz_sinks SET version = 1") }
 	require.ErrorIs(t, r.sink(1, tenfold).Run(t.Context(), applier.FromClient(c), o, goBack), ErrReplaced)
 	require.Contains(t, output.String(), "the database has lost a rebuild")
+}
+
+func TestAReplacedSinkLogsNoStop(t *testing.T) {
+	onReports(t, func(r report) {
+		log := waltztest.New(r.T, 1)
+		c := log.Client()
+		sell(log, `{"shop":"north","n":1}`)
+		var output strings.Builder
+		o := applier.Options{Logger: slog.New(slog.NewTextHandler(&output, &slog.HandlerOptions{Level: slog.LevelError}))}
+		o.Hooks.Applied = func(waltz.Partition, int, waltz.ID, time.Duration) { // the next batch finds no tables
+			assert.NoError(r, r.replace(c, r.sink(1, tenfold)))
+			sell(log, `{"shop":"north","n":1}`)
+		}
+		require.ErrorIs(r, r.sink(1, plainSum).Run(r.Context(), applier.FromClient(c), o, nil), ErrReplaced)
+		require.Empty(r, output.String())
+	})
 }

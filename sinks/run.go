@@ -30,6 +30,7 @@ const pauseEvery = time.Second
 // source.capture. The log must be that of [applier.FromClient] or [Share]. Mistakes of the file and of the
 // source's set-up end Run at its start. Later it retries, and [Sink.CaptureStatus] says why.
 func (s *Sink) Run(ctx context.Context, log applier.Log, o applier.Options, opened func(View)) error {
+	s.logEdition(o.Logger)
 	return s.source.run(ctx, log, o, opened)
 }
 
@@ -40,6 +41,7 @@ type runner struct {
 }
 
 func (r runner) run(ctx context.Context, opened func(View)) error {
+	r.given.Retired = r.replaced
 	l := r.layout(r.registry.Dialect, r.log.Partitions())
 	m := r.maintainer(l, r.log, r.db.waiter(r.given.Logger))
 	var v tables.Applier
@@ -94,12 +96,17 @@ func (r runner) standing(ctx context.Context) (paused, replaced bool) {
 	return paused, registry.Replaced(all, r.rules.Version)
 }
 
+func (r runner) replaced(ctx context.Context) bool {
+	_, replaced := r.standing(ctx)
+	return replaced
+}
+
 // blameReplacement returns [ErrReplaced] instead of an error, if that is why the tables are gone.
 func (r runner) blameReplacement(ctx context.Context, err error) error {
 	if err == nil {
 		return nil
 	}
-	if _, replaced := r.standing(ctx); replaced {
+	if r.replaced(ctx) {
 		return ErrReplaced
 	}
 	return err

@@ -35,6 +35,7 @@ type source interface {
 	check(ctx context.Context, partitions int) error
 	run(ctx context.Context, log applier.Log, o applier.Options, opened func(View)) error
 	rebuild(ctx context.Context, connect func() (*waltz.Client, error), o applier.Options) (version int, err error)
+	planBuild(ctx context.Context, connect func() (*waltz.Client, error), o BuildOptions, plan *BuildPlan) error
 	verify(ctx context.Context, client *waltz.Client, o VerifyOptions, bytesMax int) ([]Verified, error)
 	hold(p waltz.Partition) waltz.ID
 	pause(ctx context.Context, paused bool) error

@@ -54,6 +54,8 @@ type live struct {
 	keeper   atomic.Pointer[upkeep.Keeper] // of the version that readers see
 	monitor  captured.Monitor
 	capturer atomic.Pointer[capturer.Capturer] // nil until it is made
+
+	editionLogged atomic.Bool
 }
 
 // capturerStatus implements [Sink.CapturerStatus].

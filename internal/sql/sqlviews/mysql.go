@@ -219,8 +219,6 @@ func (p Publisher) checkDependents(ctx context.Context, schema string, c *Change
 		return fmt.Errorf("look for readers' views: %w", err)
 	}
 	qualifier := p.Dialect.Quote(schema) + "."
-	// MySQL 9 writes the schema even before an alias, and a WITH clause has none.
-	qualifiedColumn := regexp.MustCompile(regexp.QuoteMeta(qualifier) + "(`[^`]+`\\.`)")
 	for _, row := range all {
 		local := row[0] == schema
 		v := View{Name: row[1], SQL: row[2]}
@@ -243,7 +241,7 @@ func (p Publisher) checkDependents(ctx context.Context, schema string, c *Change
 		if i := slices.IndexFunc(c.Gone, reads); i >= 0 {
 			refusal = p.breaks(row[0]+"."+v.Name, "it reads "+c.Gone[i])
 		} else {
-			v.SQL = qualifiedColumn.ReplaceAllString(v.SQL, "$1")
+			v.SQL = withoutColumnSchemas(schema, v.SQL)
 			if _, err := plain.Probe(ctx, p.DB, plain.Bind(p.Dialect, schema, v.Reads(c.Stale), v)); hasNumber(err, noColumn) {
 				refusal = p.breaks(row[0]+"."+v.Name, err)
 			}
@@ -253,4 +251,11 @@ func (p Publisher) checkDependents(ctx context.Context, schema string, c *Change
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// withoutColumnSchemas removes a schema from the columns of a stored query. MySQL 9 writes the schema even before
+// an alias, and a WITH clause has none.
+func withoutColumnSchemas(schema, query string) string {
+	qualified := regexp.MustCompile(regexp.QuoteMeta(sqldialect.MySQL.Quote(schema)+".") + "(`[^`]+`\\.`)")
+	return qualified.ReplaceAllString(query, "$1")
 }

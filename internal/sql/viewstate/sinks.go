@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
@@ -64,12 +65,13 @@ const PartitionColumn = "waltz_partition"
 
 // ShownVersion is the version of a sink that readers see.
 type ShownVersion struct {
-	Version    int    // 0 if there is none
-	Stamp      string // of the plan of its materialized views; "" if it has none
-	Created    int64  // Unix time in milliseconds
-	ShownAt    int64  // it grows with each change of the SQL views
-	Paused     bool
-	Superseded bool // the sink has a higher version
+	Version     int    // 0 if there is none
+	Fingerprint string // of its rules
+	Stamp       string // of the plan of its materialized views; "" if it has none
+	Created     int64  // Unix time in milliseconds
+	ShownAt     int64  // it grows with each change of the SQL views
+	Paused      bool
+	Superseded  bool // the sink has a higher version
 }
 
 // Shown returns the version of a sink that readers see.
@@ -85,11 +87,19 @@ func (s Store) Shown(ctx context.Context, sink string) (ShownVersion, error) {
 		}
 		found = row
 		found.Paused = Paused.In(paused)
-		if _, stamp := SplitStamp(fingerprint); stamp != NoPlan {
-			found.Stamp = stamp
+		found.Fingerprint, found.Stamp = SplitStamp(fingerprint)
+		if found.Stamp == NoPlan {
+			found.Stamp = ""
 		}
 	})
 	return found, err
+}
+
+// Coverage says which kinds of transactions a sink file accounts for. The database has only the fingerprint.
+type Coverage struct {
+	Fingerprint string       // of the file's rules
+	Kinds       []txn.Header // have a rule, or are ignored; nil means all
+	ReadsOthers bool         // the marks may count transactions of other kinds as applied
 }
 
 // Publication is what a version of a sink shows to readers.

@@ -31,6 +31,7 @@ func checkKeys(f *file.File, l *mistake.List) {
 	refuse(f.Version.At, "version", "remove it; each new copy of the tables gets the next number by itself")
 	refuse(source.Start.At, "start", "remove it; the sink begins with a copy of the tables")
 	refuse(first(source.Partitions), "partitions", "remove it; a capture uses only partition 0")
+	refuse(first(source.Ignore), "ignore", "remove it; no decision can depend on captured rows")
 	const described = "remove it; the source's catalog describes the data"
 	refuse(first(source.Headers), "headers", described)
 	refuse(source.Record.At, "record", described)

@@ -88,3 +88,32 @@ func (r *Runner) Rebuild(ctx context.Context, rebuild *Rebuild) error {
 	err := r.runUntil(ctx, func(p *position) bool { return p.Rebuilds >= rebuild.number })
 	return errors.Join(err, context.Cause(ctx))
 }
+
+// Outlook is the state from which a rebuild would begin.
+type Outlook struct {
+	Shown   int  // the version that readers see, or 0
+	Fits    bool // that version has the mirrors that the file needs
+	Running bool
+}
+
+// CheckRebuild returns the error with which [Store.AwaitRebuild] would refuse to begin. It changes nothing.
+func (s *Store) CheckRebuild(ctx context.Context, bind Binder) (Outlook, error) {
+	st, err := s.look(ctx)
+	if err != nil {
+		return Outlook{}, err
+	}
+	o := Outlook{Running: st.running}
+	if shown := st.shown(); shown != nil {
+		v, err := s.load(ctx, shown)
+		if err != nil {
+			return o, err
+		}
+		b, err := bind(&v.catalog.Catalog, v.Version)
+		o.Shown = v.Version
+		o.Fits = err == nil && v.fits(b)
+	}
+	if st.paused() {
+		return o, errPaused
+	}
+	return o, s.checkViews(ctx)
+}

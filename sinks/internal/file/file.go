@@ -3,6 +3,7 @@
 package file
 
 import (
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/text/yamlfile"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
 )
@@ -18,6 +19,7 @@ type (
 type File struct {
 	At mistake.Place
 
+	Edition number    `key:"edition" default:"1" doc:"set of defaults and checks; write 2"`
 	Sink    text      `key:"sink" need:"yes" doc:"name of the sink; it appears in the database, in metrics and in log output"`
 	Version number    `key:"version" default:"1" doc:"generation of the tables; raise it to build new ones beside the old, and promote them; rebuild --replace needs none"`
 	Source  Source    `key:"source" need:"yes" doc:"the log, and what is in it"`
@@ -32,6 +34,9 @@ type File struct {
 	Tests   []Test    `key:"tests" doc:"transactions, and the rows that they must give"`
 }
 
+// SecondEdition reports whether the rules of edition 2 apply.
+func (f *File) SecondEdition() bool { return f.Edition.Value >= edition.Second }
+
 // Source says where transactions come from.
 type Source struct {
 	_  struct{} `short:"log"`
@@ -43,8 +48,9 @@ type Source struct {
 	Headers    []text                 `key:"headers" default:"those of kinds or of the schema file, or all" doc:"the transactions that are read, by their headers or the names of their kinds"`
 	Record     Record                 `key:"record" doc:"schema of the data, if it is JSON: its fields, or a file with them"`
 	Kinds      yamlfile.Pairs[Record] `key:"kinds" doc:"instead of record: the name or the header of each kind of transaction, with its own fields"`
+	Ignore     []text                 `key:"ignore" doc:"kinds without a rule whose locks protect none of the rows; any other such kind with locks makes a gateway refuse reads for a decision"`
 	Protobuf   *Protobuf              `key:"protobuf" doc:"message of the data, if it is encoded with Protocol Buffers"`
-	Changes    *Changes               `key:"changes" doc:"says that the data is a change of a row, which mirrors copy: true, debezium, maxwell, or where its parts are"`
+	Changes    *Changes               `key:"changes" doc:"says that the data is a change of a row, which mirrors copy, and in which format"`
 	Partitions []text                 `key:"partitions" default:"all" doc:"the set of partitions that this database has, such as 0-3,8; another set needs a new version; --partition-set overrides it"`
 	Start      text                   `key:"start" default:"earliest" doc:"where a new version begins: earliest, latest, a transaction ID, or a time such as 2026-03-01T10:00:00Z"`
 }
@@ -79,7 +85,7 @@ type Errors struct {
 	Data    text   `key:"data" values:"stop,dead_letter,quarantine_key,skip" default:"stop" doc:"stop before it, keep it as a dead letter, keep it together with later transactions of the same keys, or skip it"`
 	Loss    flag   `key:"i_know_this_loses_data" doc:"needed for skip"`
 	DeadMax number `key:"dead_max" default:"100" doc:"largest number of dead letters in an hour; one more stops the sink"`
-	Views   text   `key:"views" values:"fail,mark_broken" default:"fail; if the source is captured, mark_broken" doc:"if the SELECT of a materialized view fails: the transaction can't be applied, or only that view is marked as broken"`
+	Views   text   `key:"views" values:"fail,mark_broken" default:"mark_broken; in edition 1, fail, unless the source is captured" doc:"if the SELECT of a materialized view fails: the transaction can't be applied, or only that view is marked as broken"`
 }
 
 // View is a table. Its own rule can stand beside the name of the table.

@@ -145,9 +145,8 @@ func (f *mirrorFile) changes(w *writer) {
 	case f.name == "plain" || f.updatesLack():
 		w.warn("  ", "The source seems to leave out nulls, so an update that lacks a field erases the old value. If it leaves out unchanged values, write missing: keep.")
 		options = append(options, "missing: erase")
-	case len(options) == 1:
-		w.line("  changes: %s", f.name)
-		return
+	default: // the updates have all fields
+		options = append(options, "missing: erase")
 	}
 	w.line("  changes: { %s }", strings.Join(options, ", "))
 }

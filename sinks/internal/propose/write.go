@@ -42,19 +42,18 @@ func (w *writer) comment(indent, format string, args ...any) {
 func (w *writer) head(db string, t table) {
 	w.comment("", "%s", t.why)
 	w.line("# Check it with \"waltz sink test FILE\", and start it with \"waltz sink run FILE\".")
+	w.line("edition: 2")
 	w.line("sink: %s", scalar(strings.ReplaceAll(t.name, "_", "-")))
 	w.line("target: %s", scalar(db))
 }
 
 // errors writes what happens after errors. unreadable is the number of transactions without JSON.
 func (w *writer) errors(unreadable int) {
-	w.comment("", "A materialized view whose SELECT fails is marked as broken, and everything else continues.")
 	if unreadable == 0 {
-		w.line("errors: { views: mark_broken }")
 		return
 	}
 	w.comment("", "Not all data in the log is a JSON object. Such transactions are set aside as dead letters.")
-	w.line("errors: { views: mark_broken, data: dead_letter, dead_max: %d }", max(100, 2*unreadable))
+	w.line("errors: { data: dead_letter, dead_max: %d }", max(100, 2*unreadable))
 }
 
 func (w *writer) source(log string, t table, kinds, leftOut []*kind) {

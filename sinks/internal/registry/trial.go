@@ -37,22 +37,9 @@ func (p *Publication) toTry(ctx context.Context) []sqlView {
 // tryLayout is like try, for a layout whose tables may not exist yet.
 func (p *Publication) tryLayout(ctx context.Context, l tables.Layout, which []sqlView) error {
 	v := VersionOf(l)
-	found, err := p.registry.publisher().Objects(ctx, v.tables())
-	if err != nil {
+	missing, possible, err := p.standIns(ctx, l)
+	if !possible {
 		return err
-	}
-	var missing []sqlView
-	for _, view := range l.Sink.Views {
-		if _, exists := found[l.Table(view)]; exists {
-			continue
-		}
-		if slices.ContainsFunc(view.Columns, hasOwnType) { // it needs DDL, with which package sourcetypes has tried the views
-			return nil
-		}
-		missing = append(missing, l.StandIn(view))
-	}
-	if l.ViewPlan().Clock() != "" {
-		missing = append(missing, sqlView{Name: l.ClockView(), SQL: "SELECT CURRENT_TIMESTAMP AS " + l.Dialect.Quote("now")})
 	}
 	// The SQL of a table's own view is known to be right. Of a materialized view, the user's SELECT is tried.
 	tried := *p
@@ -60,6 +47,37 @@ func (p *Publication) tryLayout(ctx context.Context, l tables.Layout, which []sq
 	return tried.try(ctx, missing, slices.DeleteFunc(slices.Clone(tried.views), func(w sqlView) bool {
 		return slices.Contains(v.Tables, w.Name) || !slices.Contains(sqlviews.Names(which), w.Name)
 	}))
+}
+
+// standIns returns queries with the columns of those tables of a layout that don't exist yet.
+func (p *Publication) standIns(ctx context.Context, l tables.Layout) (missing []sqlView, possible bool, _ error) {
+	v := VersionOf(l)
+	found, err := p.registry.publisher().Objects(ctx, v.tables())
+	if err != nil {
+		return nil, false, err
+	}
+	for _, view := range l.Sink.Views {
+		if _, exists := found[l.Table(view)]; exists {
+			continue
+		}
+		if slices.ContainsFunc(view.Columns, hasOwnType) { // it needs DDL, with which package sourcetypes has tried the views
+			return nil, false, nil
+		}
+		missing = append(missing, l.StandIn(view))
+	}
+	if l.ViewPlan().Clock() != "" {
+		missing = append(missing, sqlView{Name: l.ClockView(), SQL: "SELECT CURRENT_TIMESTAMP AS " + l.Dialect.Quote("now")})
+	}
+	return missing, true, nil
+}
+
+// CheckReaders returns an error if the publication of a layout would break a reader's own view. It changes nothing.
+func (p *Publication) CheckReaders(ctx context.Context, l tables.Layout) error {
+	missing, possible, err := p.standIns(ctx, l)
+	if !possible {
+		return err
+	}
+	return p.registry.publisher().CheckReaders(ctx, &p.Change, slices.Concat(missing, l.Plain().SQLViews()))
 }
 
 // hasOwnType reports whether the type of a column is created together with its table.

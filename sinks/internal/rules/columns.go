@@ -1,6 +1,8 @@
 package rules
 
 import (
+	"slices"
+
 	"cel.dev/cel-go/common/types"
 
 	"github.com/waltz-log/waltz/internal/sql/schema"
@@ -55,6 +57,7 @@ func (b *builder) cell(r *Rule, scope *expr.Scope, column int, e yamlfile.Expr) 
 // the expression, the column may exist, and only what does no harm to that table is changed: see wider.
 func (b *builder) infer(column int, p *expr.Program, at mistake.Place) {
 	c, value, wider := &b.view.Columns[column], p.Column(), b.wider[column]
+	name := b.view.Table + "." + c.Name
 	stated, existed := p.Stated()
 	existed = existed && len(p.Corrected) == 0 && b.sink.inputs[0].headers == nil
 	if existed && value.Kind == schema.Decimal && stated.Kind == schema.Text && c.Type.Kind != schema.Decimal {
@@ -65,8 +68,16 @@ func (b *builder) infer(column int, p *expr.Program, at mistake.Place) {
 		case RoleAdd:
 			existed = false
 		default:
-			b.list.Warn(at, codeDecimal, "column %s is a text, as it was in earlier releases: write decimal(…) around the value for a number, or string(…) to keep it", c.Name)
+			if c.Type.Kind == 0 {
+				b.sink.DecimalChoices = append(b.sink.DecimalChoices, name)
+			}
+			if !b.secondEdition {
+				b.list.Warn(at, codeDecimal, "column %s is a text, as it was in earlier releases: write decimal(…) around the value for a number, or string(…) to keep it", c.Name)
+			}
 		}
+	}
+	if b.secondEdition && slices.Contains(b.sink.DecimalChoices, name) { // later rules may add digits, too
+		existed = false
 	}
 	if p.IsUUID() && value.Kind == schema.Text && c.Role == RoleKey {
 		b.list.Warn(at, codeType, "column %s is a text, so a UUID in capitals is another key: give it the type uuid under columns", c.Name)

@@ -127,6 +127,10 @@ type Sink struct {
 	NaN bool
 	// Corrected says for what earlier releases gave these rules other results, which were wrong.
 	Corrected []string
+	// DecimalChoices has the columns, as table.column, that are text in edition 1 and decimal in edition 2.
+	DecimalChoices []string
+	// Ignored has the kinds of source.ignore.
+	Ignored []int32
 
 	inputs  []*input
 	kinds   expr.Kinds

@@ -171,3 +171,35 @@ func (c *compiler) rulesOf(f *file.Rule, number int) (all []*Rule) {
 	}
 	return all
 }
+
+// Ruled returns the kinds for which the sink has a rule, in ascending order. nil means all.
+func (s *Sink) Ruled() []int32 {
+	var all []int32
+	for _, v := range s.Views {
+		for _, r := range v.Rules {
+			if r.headers == nil {
+				return slices.Sorted(slices.Values(s.Headers))
+			}
+			all = append(all, r.headers...)
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all)
+}
+
+// ignore compiles source.ignore. The names stay out of Sink.kinds, which can be a part of the fingerprint.
+func (c *compiler) ignore(kinds []yamlfile.Text) {
+	ruled := c.sink.Ruled()
+	for _, kind := range kinds {
+		header, err := expr.Kinds{}.Add(kind.Value)
+		switch {
+		case err != nil:
+			c.list.Add(kind.At, yamlfile.CodeType, "%s", err)
+		case !c.secondEdition:
+			c.list.Add(kind.At, yamlfile.CodeMissing, "ignore needs edition: 2")
+		case ruled == nil || slices.Contains(ruled, header):
+			c.list.Add(kind.At, codeRule, "a rule applies the kind %q: remove the kind from ignore, or limit the rules with kind or source.headers", kind.Value)
+		}
+		c.sink.Ignored = append(c.sink.Ignored, header)
+	}
+}

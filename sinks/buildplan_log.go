@@ -1,0 +1,183 @@
+package sinks
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
+	"github.com/waltz-log/waltz/sinks/internal/viewhost"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+func (src logSource) planBuild(ctx context.Context, connect func() (*waltz.Client, error), o BuildOptions, plan *BuildPlan) (err error) {
+	missing, err := src.db.missingFile()
+	if err != nil {
+		return err
+	}
+	log, err := connect()
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, log.Close()) }()
+	p := buildPlanner{next: src.spec, log: log, options: o, plan: plan}
+	if missing != "" { // a connection would create the file
+		plan.describeFirst(src.spec)
+		_, err := p.nextRange(ctx)
+		return errors.Join(err, src.check(ctx, log.Partitions()))
+	}
+	return src.db.withRegistry(func(r *registry.Registry) error {
+		p.registry = r
+		return p.run(ctx)
+	})
+}
+
+// buildPlanner makes the [BuildPlan] of a sink with rules.
+type buildPlanner struct {
+	next     *spec // after choose, the version to build
+	log      *waltz.Client
+	registry *registry.Registry
+	options  BuildOptions
+	plan     *BuildPlan
+	stored   []registry.Version
+	states   []Version
+}
+
+func (p *buildPlanner) replaces() bool { return p.options.Replace || p.options.Force }
+
+// state returns how far a version is, or nil if the database lacks the version.
+func (p *buildPlanner) state(version int) *Version {
+	return xslices.FindPointer(p.states, func(v Version) bool { return v.Version == version })
+}
+
+func (p *buildPlanner) run(ctx context.Context) (err error) {
+	if p.stored, err = p.registry.Versions(ctx); err != nil {
+		return err
+	}
+	if p.states, err = versionsOf(ctx, p.registry, p.plan.Sink, nil); err != nil {
+		return err
+	}
+	shown := registry.ShownOf(p.stored, p.plan.Sink)
+	p.plan.ActiveVersion = shown.Version
+	if shown.Version == 0 {
+		p.plan.describeFirst(p.next)
+	} else if err := p.explain(ctx, shown); err != nil {
+		return err
+	}
+	if err := p.choose(ctx); err != nil {
+		return err
+	}
+	p.plan.Version = p.next.rules.Version
+	l := p.next.layout(p.registry.Dialect, p.log.Partitions())
+	if err := viewhost.New(p.registry, l).Installer().Check(ctx); err != nil {
+		return err
+	}
+	next, err := p.nextRange(ctx)
+	if err != nil || shown.Version == 0 {
+		return err
+	}
+	promotes := p.replaces() && next.version != shown.Version
+	if promotes && !p.options.AllowIncomplete {
+		if err := next.includes(logRange{shown.Version, p.state(shown.Version).set(), shown.Start}); err != nil {
+			return err
+		}
+	}
+	p.describe(shown.HasViews(l))
+	if promotes || next.version == shown.Version && !l.External {
+		return p.plan.compareViews(ctx, p.registry, l)
+	}
+	return nil
+}
+
+// choose finds the version that the build would use.
+func (p *buildPlanner) choose(ctx context.Context) (err error) {
+	if !p.replaces() {
+		p.next, err = p.next.current(ctx)
+		return err
+	}
+	r := newReplacer(p.next, p.registry, p.log, p.options)
+	if err := r.choose(ctx); err != nil {
+		return err
+	}
+	p.next = r.plan.next
+	p.plan.DroppedVersions = slices.Concat(r.plan.old, r.abandoned)
+	return nil
+}
+
+// nextRange returns the part of the log that the build would apply, or why an applier would refuse the version.
+func (p *buildPlanner) nextRange(ctx context.Context) (logRange, error) {
+	set, err := partset.New(p.next.options.Partitions, p.log.Partitions())
+	if err != nil {
+		return logRange{}, fmt.Errorf("sink %s: %w", p.plan.Sink, err)
+	}
+	next := logRange{version: p.next.rules.Version, set: set.In(p.log.Partitions())}
+	state := p.state(next.version)
+	if state == nil {
+		next.start, err = p.next.start.marks(ctx, applier.FromClient(p.log), set)
+		return next, err
+	}
+	stored, err := registry.Pick(p.stored, p.plan.Sink, next.version, "")
+	next.start = stored.Start
+	return next, errors.Join(err, p.next.checkContinues(ctx, p.log, state))
+}
+
+// explain says whether the active version can stay.
+func (p *buildPlanner) explain(ctx context.Context, shown registry.Version) error {
+	rules := p.next.rules
+	unfit := p.next.checkContinues(ctx, p.log, p.state(shown.Version))
+	if unfit != nil && !cannotContinue(unfit) {
+		return unfit
+	}
+	changed := shown.Fingerprint != rules.Fingerprint()
+	p.plan.NeedsRebuild = true
+	switch {
+	case registry.Written(shown.Version) != registry.Written(rules.Version):
+		p.plan.Reason = fmt.Sprintf("the file has version %d, and readers see version %d", rules.Version, shown.Version)
+	case changed && shown.Fingerprint == p.next.firstEditionFingerprint():
+		p.plan.Reason = "edition 2 changes the type of " + strings.Join(rules.DecimalChoices, ", ") + " from text to decimal"
+	case changed:
+		p.plan.Reason = "the rules have changed"
+	case unfit != nil:
+		p.plan.Reason = unfit.Error()
+	case p.options.Force:
+		p.plan.Reason = "it is forced"
+	default:
+		p.plan.NeedsRebuild = false
+		p.plan.Reason = "the tables have the file's rules, and fit the log"
+	}
+	return nil
+}
+
+// describe says what others notice of the build. sameViews means that the active version has the file's SQL views.
+func (p *buildPlanner) describe(sameViews bool) {
+	plan := p.plan
+	keeps := plan.Version == plan.ActiveVersion
+	plan.Readers = readersSwitch
+	plan.Instances = "continue"
+	switch {
+	case keeps && sameViews:
+		plan.Readers = "notice nothing"
+		plan.WayBack = "none is needed"
+	case keeps:
+		plan.Readers = "see the old views until the changed ones are filled"
+		if p.next.external() {
+			plan.Readers = "see the old views until waltz sink promote"
+		}
+		plan.Instances = "continue; give them this file, because a start with the old file restores the old views"
+		plan.WayBack = "this command with the old file; the tables stay"
+	case !p.replaces():
+		plan.Readers = fmt.Sprintf("see version %d until waltz sink promote", plan.ActiveVersion)
+		plan.WayBack = fmt.Sprintf("waltz sink drop --version %d", plan.Version)
+	case slices.Contains(plan.DroppedVersions, plan.ActiveVersion):
+		plan.Instances = "read their file again, and continue with the new tables; an instance whose file has other rules stops"
+		plan.WayBack = "only another rebuild with the old file, from what the log has then; to keep the old tables, raise version in the file"
+	default:
+		plan.Instances = fmt.Sprintf("continue with version %d, which readers no longer see: start them with this file", plan.ActiveVersion)
+		plan.WayBack = "waltz sink promote --back"
+	}
+}

@@ -1,0 +1,78 @@
+package sinks
+
+import (
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
+	"github.com/waltz-log/waltz/sinks/internal/rules"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Edition returns the edition of the file. Without the key edition, it is 1.
+func (s *Sink) Edition() int { return max(edition.First, int(s.spec.file.Edition.Value)) }
+
+// EditionChanges says what edition: 2 would change for this file. It returns nil if the file has that edition.
+func (s *Sink) EditionChanges() (changes []string) {
+	f := &s.spec.file
+	if f.SecondEdition() {
+		return nil
+	}
+	compiled := s.spec.rules
+	for _, column := range compiled.DecimalChoices {
+		changes = append(changes, "column "+column+" becomes a decimal, which needs a rebuild")
+	}
+	if compiled.Materializes() && !compiled.MarkBroken && f.Errors.Views.Value == "" {
+		changes = append(changes, "a failing SELECT breaks only its materialized view, and the tables continue")
+	}
+	if f.Source.Changes != nil && f.Source.Changes.Missing.Value == "" {
+		changes = append(changes, "changes must say missing: erase, as now, or missing: keep")
+	}
+	if f.Source.Log.Value+f.Source.Postgres.Value+f.Target.DB.Value != "" {
+		changes = append(changes, "an environment variable with another address than the file's is refused")
+	}
+	if !s.Captured() {
+		changes = append(changes, "for=decision is refused after a skipped kind with locks, or if the gateway's file is outdated")
+	}
+	return changes
+}
+
+// logEdition logs the result of [Sink.EditionChanges], once for each loaded file.
+func (s *Sink) logEdition(log *slog.Logger) {
+	if changes := s.EditionChanges(); changes != nil && !s.spec.live.editionLogged.Swap(true) {
+		s.spec.db.logger(log).Info("the sink file has edition 1: add edition: 2", "sink", s.Name(), "changes", strings.Join(changes, "; "))
+	}
+}
+
+// firstEditionFingerprint returns the fingerprint that the rules would have without the key edition.
+func (s *spec) firstEditionFingerprint() string {
+	f := s.file
+	f.Edition.Value = edition.First
+	return rules.Compile(&f, filepath.Dir(s.path), mistake.In(s.path, s.text)).Fingerprint()
+}
+
+// Coverage says which kinds of transactions a sink accounts for.
+type Coverage = viewstate.Coverage
+
+// Coverage returns what a gateway needs to check a read for a decision. It is nil in edition 1, and for a captured sink.
+func (s *Sink) Coverage() *Coverage {
+	if !s.spec.file.SecondEdition() || s.Captured() {
+		return nil
+	}
+	compiled := s.spec.rules
+	c := &Coverage{Fingerprint: compiled.Fingerprint()}
+	ruled := compiled.Ruled()
+	if ruled == nil {
+		return c
+	}
+	known := slices.Concat(ruled, compiled.Ignored)
+	unknown := func(header int32) bool { return !slices.Contains(known, header) }
+	c.Kinds = xslices.Integers[waltz.Header](known)
+	c.ReadsOthers = compiled.Headers == nil || slices.ContainsFunc(compiled.Headers, unknown)
+	return c
+}

@@ -53,7 +53,7 @@ the exit code is 1.
 	f.StringVar(&flags.to, "to", "", "where the backup is: a folder or s3://BUCKET/PREFIX")
 	f.BoolVar(&flags.options.Follow, "follow", false, "keep copying new transactions until the process is stopped")
 	f.DurationVar(&flags.options.Interval, "interval", time.Second, "with --follow, the longest time between two copies; each makes an object if there are new transactions")
-	f.BoolVar(&flags.options.Packs, "packs", false, "keep the transactions in large packs for each partition, from now on")
+	f.BoolVar(&flags.options.Packs, "packs", false, "keep the transactions in large packs for each partition, from now on; edition 2 switches this on")
 	f.DurationVar(&flags.options.PackAge, "pack-age", backup.DefaultPackAge, "with packs, the time after which all partitions are packed, however little they have")
 	f.DurationVar(&flags.options.PruneAfter, "prune-after", 0, "with packs, delete small objects this long after they were packed, as waltz backup prune does (default: never)")
 	f.BoolVar(&flags.options.Check, "repair", false, "with packs, check the whole backup now, and repair it")

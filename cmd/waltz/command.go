@@ -67,6 +67,9 @@ func (cmd *command) prepare(*cobra.Command, []string) (err error) {
 	if err := cmd.checkFlags(); err != nil {
 		return cmd.settings.Explain(err)
 	}
+	if err := cmd.applyEdition(); err != nil {
+		return cmd.settings.Explain(err)
+	}
 	for _, sentence := range cmd.settings.Mistyped() {
 		cmd.logger.Warn(sentence)
 	}

@@ -112,7 +112,7 @@ func (d *devSinks) check(s *sinks.Sink) error {
 	case s.DB() == "":
 		return sinks.ErrNoDatabase
 	case d.reads(s) || s.OwnsCapture() && strings.HasPrefix(s.Log(), "file:"):
-		return nil
+		return checkFilledFlags(d.cmd, "the file", s, "db")
 	}
 	return fmt.Errorf("it names the log %s, and this is waltz://%s: remove source.log from the file, or run it with waltz sink run", safeurl.Show(s.Log()), d.addr)
 }

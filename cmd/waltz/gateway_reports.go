@@ -56,3 +56,12 @@ func (s savedSink) SavedColumnTypes() map[string]map[string]string {
 	}
 	return saved.ColumnTypes()
 }
+
+// SavedCoverage implements viewread.File.
+func (s savedSink) SavedCoverage() *sinks.Coverage {
+	saved, err := sinks.Load(s.path, sinkDefaults())
+	if err != nil || saved.Name() != s.Name() {
+		return nil
+	}
+	return saved.Coverage()
+}

@@ -69,6 +69,9 @@ func loadSink(cmd *invocation, file string) (_ *sinks.Sink, err error) {
 	}
 	s, err := readSink(file, o)
 	if err == nil {
+		err = checkFilledFlags(cmd, file, s, "log", "db", "postgres")
+	}
+	if err == nil {
 		explainSinkVariables(cmd, file, s)
 	}
 	return s, err
@@ -93,13 +96,14 @@ func loadPreview(ctx context.Context, cmd *invocation, file string, partitions i
 	return s, inFile(file, err)
 }
 
-// readSink is [sinks.Load] with the file's name in front of its mistakes.
+// readSink is [sinks.Load] with the file's name in front of its mistakes. The default addresses of o come from
+// the environment.
 func readSink(file string, o sinks.Options) (*sinks.Sink, error) {
 	s, err := sinks.Load(file, o)
 	if err != nil {
 		return nil, inFile(file, err)
 	}
-	return s, nil
+	return s, errors.Join(checkVariable(file, s, "log", o.DefaultLog), checkVariable(file, s, "db", o.DefaultDB))
 }
 
 // inFile puts the name of a file in front of its mistakes. It returns other errors as they are.

@@ -13,7 +13,10 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-type sinkRebuildFlags struct{ options sinks.BuildOptions }
+type sinkRebuildFlags struct {
+	options sinks.BuildOptions
+	dryRun  bool
+}
 
 func newSinkRebuild() *command {
 	var flags sinkRebuildFlags
@@ -33,14 +36,23 @@ transactions that the log has lost, as after a restore, it needs --allow-incompl
 --force is like --replace, but builds new tables even if nothing has changed. That repairs
 the wrong rows that waltz sink verify finds.
 
+--dry-run changes nothing, and takes several files or folders. For each sink, it says
+whether a rebuild is needed, what readers and running instances would notice, and the way
+back. The exit code is 1 if the same command without --dry-run would be refused.
+
 If the command is stopped, the next one continues from there. It also fills materialized
 views that were added or changed, and fails if one of them is broken.
 
 If the source is PostgreSQL, it copies all tables again, and exits when readers see the
 result. A running sink does that work, and finishes it even if the command is stopped.
 It does not read the file again: after an edit, start waltz sink run again instead.`,
-		Example: "  waltz sink rebuild balances.yaml\n  waltz sink rebuild balances.yaml --replace\n  waltz sink rebuild balances.yaml --force",
-		Args:    cobra.ExactArgs(1),
+		Example: "  waltz sink rebuild balances.yaml\n  waltz sink rebuild balances.yaml --replace\n  waltz sink rebuild balances.yaml --force\n  waltz sink rebuild reports/ --replace --dry-run",
+		Args: func(c *cobra.Command, args []string) error {
+			if flags.dryRun {
+				return cobra.MinimumNArgs(1)(c, args)
+			}
+			return cobra.ExactArgs(1)(c, args)
+		},
 	})
 	sinkFlags(cmd, true)
 	postgresFlag(cmd)
@@ -49,6 +61,7 @@ It does not read the file again: after an edit, start waltz sink run again inste
 	cmd.Flags().BoolVar(&flags.options.Replace, "replace", false, "if the rules have changed or the tables don't fit the log, build new tables, promote them, and drop the old ones")
 	cmd.Flags().BoolVar(&flags.options.Force, "force", false, "like --replace, even if the rules are unchanged and the tables fit the log")
 	cmd.Flags().BoolVar(&flags.options.AllowIncomplete, "allow-incomplete", false, "with --replace or --force, accept new tables that lack transactions that readers can see")
+	cmd.Flags().BoolVar(&flags.dryRun, "dry-run", false, "only check, and say what the command would do")
 	return cmd
 }
 
@@ -56,6 +69,9 @@ func (flags *sinkRebuildFlags) run(ctx context.Context, cmd *invocation, args []
 	o := flags.options
 	if o.AllowIncomplete && !o.Replace && !o.Force {
 		return usagef("--allow-incomplete needs --replace or --force")
+	}
+	if flags.dryRun {
+		return planRebuilds(ctx, cmd, args, o)
 	}
 	s, err := loadSink(cmd, args[0])
 	if err != nil {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/sinks"
 )
@@ -22,7 +24,8 @@ import (
 //   - They are the defaults of a sink file: see [sinkDefaults].
 //   - Benchmarks ignore them, because they write a lot.
 //
-// A command with --config reads every flag from a variable, before all this.
+// A command with --config reads every flag from a variable, before all this. So for waltz sink run, a
+// variable overrides a sink file of edition 1. In edition 2, they must agree: see [checkVariable].
 
 const (
 	wantsVariable = "waltz_wants_variable" // annotation of a flag that its variable fills
@@ -151,4 +154,30 @@ func explainSinkVariables(cmd *invocation, file string, s *sinks.Sink) {
 				file, safeurl.Show(a.written), cmd.path, safeurl.Show(a.used), config.Variable(a.name), a.name)
 		}
 	}
+}
+
+// checkVariable refuses a sink file of edition 2 if the variable of a flag has another address than the file.
+// Either address may be "".
+func checkVariable(file string, s *sinks.Sink, flag, variable string) error {
+	log, db := s.Written()
+	written := map[string]string{"log": log, "db": db, "postgres": s.WrittenPostgres()}[flag]
+	variable, _ = sqlite.Absolute(variable, ".") // other addresses stay as they are
+	if s.Edition() < edition.Second || written == "" || variable == "" || written == variable {
+		return nil
+	}
+	other := safeurl.Show(variable)
+	if other == safeurl.Show(written) {
+		other += " with another user, password or parameter"
+	}
+	return usagef("%s names %s, but %s names %s: unset %[3]s, or remove the address from the file", file, safeurl.Show(written), config.Variable(flag), other)
+}
+
+// checkFilledFlags calls [checkVariable] for those of some flags that their variables have filled.
+func checkFilledFlags(cmd *invocation, file string, s *sinks.Sink, flags ...string) (err error) {
+	for _, name := range flags {
+		if config.FromVariable(cmd.flagSet.Lookup(name)) {
+			err = errors.Join(err, checkVariable(file, s, name, os.Getenv(config.Variable(name))))
+		}
+	}
+	return err
 }

@@ -327,7 +327,8 @@ paths:
         "404": { $ref: "#/components/responses/NoReport" }
         "409":
           description: |
-            `not-for-decisions`: the sink has dead letters, or the view is incomplete or broken. `stopped`: an error has stopped
+            `not-for-decisions`: the sink has dead letters, or the view is incomplete or broken. In edition 2, also: the sink has
+            skipped a kind with locks, or the gateway has another file than the active version's. `stopped`: an error has stopped
             the view before the position of `after`. `diverged`: the view was made from another log.
           content: { application/problem+json: { schema: { $ref: "#/components/schemas/Problem" } } }
         "413":

@@ -98,7 +98,7 @@ func (c *catalog) change(edit func()) {
 	sinks := byName(slices.Concat(c.selected.sinks, c.moreSinks))
 	for name, files := range sinks {
 		if views := c.selected.viewsOfSink(name); len(views) > 0 {
-			add(viewread.OfSink(files[0]), entry{views: views, declared: declared(files)})
+			add(viewread.OfSink(files[0], files[1:]...), entry{views: views, declared: declared(files)})
 		}
 	}
 	for name, database := range c.services {

@@ -32,13 +32,14 @@ func (s snapshot) schema() sqlcatalog.Catalog {
 
 // catalog has the views of one version, for as long as their SQL and their plan stay the same.
 type catalog struct {
-	identity string // changes with all of that
-	version  int
-	store    upkeep.Store
-	plan     *ivm.Plan // nil without materialized views
-	entries  map[string]*entry
-	start    []int64 // the marks before which it lacks all transactions; nil for none
-	captured bool    // the database has the sink's [viewstate.CaptureTable]
+	identity    string // changes with all of that
+	version     int
+	fingerprint string // of a sink's rules
+	store       upkeep.Store
+	plan        *ivm.Plan // nil without materialized views
+	entries     map[string]*entry
+	start       []int64 // the marks before which it lacks all transactions; nil for none
+	captured    bool    // the database has the sink's [viewstate.CaptureTable]
 }
 
 // entry is a table or a view of a catalog.

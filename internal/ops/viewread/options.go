@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // Source names a sink or a service in a database.
@@ -21,12 +22,17 @@ type Source struct {
 	// File is asked for the types of each version that becomes active, because a rebuild can change them.
 	// It may be nil.
 	File File
+	// Coverages has an element for each of the sink's files with edition 2. If there is one, a read for a
+	// decision is refused after a skipped kind with locks.
+	Coverages []viewstate.Coverage
 }
 
 // File is a sink file that can be read again.
 type File interface {
 	// SavedColumnTypes returns the types that the file has now, or nil if it can't be used.
 	SavedColumnTypes() map[string]map[string]string
+	// SavedCoverage returns the coverage that the file has now, or nil.
+	SavedCoverage() *viewstate.Coverage
 }
 
 // Sink is what [OfSink] needs of a sinks.Sink.
@@ -35,12 +41,20 @@ type Sink interface {
 	DB() string
 	Captured() bool
 	ColumnTypes() map[string]map[string]string
+	Coverage() *viewstate.Coverage
 }
 
-// OfSink returns the source for a sink file. s may also be a [File].
-func OfSink(s Sink) Source {
-	file, _ := s.(File)
-	return Source{Name: s.Name(), DB: s.DB(), Captured: s.Captured(), Types: s.ColumnTypes(), File: file}
+// OfSink returns the source for a sink file. s may also be a [File]. versions has the files of the sink's
+// other versions.
+func OfSink[S Sink](s S, versions ...S) Source {
+	file, _ := any(s).(File)
+	source := Source{Name: s.Name(), DB: s.DB(), Captured: s.Captured(), Types: s.ColumnTypes(), File: file}
+	for _, version := range append([]S{s}, versions...) {
+		if c := version.Coverage(); c != nil {
+			source.Coverages = append(source.Coverages, *c)
+		}
+	}
+	return source
 }
 
 // OfService returns the source for a service.

@@ -21,6 +21,7 @@ type Reader struct {
 	flights *flights
 	recent  recent
 	fit     *fit
+	skips   *skips
 
 	ctx      context.Context // ends with Close
 	stop     context.CancelCauseFunc
@@ -51,6 +52,7 @@ func Open(s Source, o Options) (*Reader, error) {
 	r.ctx, r.stop = context.WithCancelCause(context.Background())
 	r.flights = &flights{ctx: r.ctx, next: map[string]*flight{}}
 	r.fit = &fit{log: o.Log, verified: map[txn.Partition]verdict{}}
+	r.skips = &skips{source: s, log: o.Log, turn: make(chan struct{}, 1)}
 	r.watching.Go(func() { r.watcher.run(r.ctx) })
 	return r, nil
 }

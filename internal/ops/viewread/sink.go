@@ -46,7 +46,7 @@ func (k *sink) look(ctx context.Context, s snapshot) (*head, error) {
 	}
 	view := viewstate.View{Name: k.Name, Version: shown.Version}
 	if identity := fmt.Sprintln(shown.Version, shown.Stamp, shown.Created, shown.ShownAt); c == nil || c.identity != identity {
-		c = &catalog{identity: identity, version: shown.Version, entries: map[string]*entry{}}
+		c = &catalog{identity: identity, version: shown.Version, fingerprint: shown.Fingerprint, entries: map[string]*entry{}}
 		if err := k.load(ctx, s, c, view, shown.Stamp); err != nil {
 			return nil, err
 		}

@@ -97,9 +97,19 @@ func (s *Settings) loadVariables(names []string) (wrong []error) {
 		}
 		f.Changed = true
 		s.from[name] = source{place: Variable(name)}
+		_ = s.flags.SetAnnotation(name, fromVariable, []string{"true"}) // the flag exists
 	}
 	return wrong
 }
+
+// fromVariable is the annotation of a flag whose value comes from the environment.
+const fromVariable = "waltz_from_variable"
+
+// FromVariable reports whether the value of a flag comes from the environment. f may be nil.
+func FromVariable(f *pflag.Flag) bool { return f != nil && f.Annotations[fromVariable] != nil }
+
+// Stored reports whether the value of a flag comes from the environment or from the file.
+func (s *Settings) Stored(flag string) bool { return s.from[flag].place != "" }
 
 // keys returns the names of all flags that are settings.
 func (s *Settings) keys() (keys []string) {

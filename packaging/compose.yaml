@@ -4,6 +4,7 @@ name: waltz
 
 x-waltz: &waltz
   build: { context: .., dockerfile: packaging/Dockerfile }
+  environment: { WALTZ_EDITION: "2" }
   restart: on-failure
 
 services:

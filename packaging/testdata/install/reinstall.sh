@@ -5,3 +5,4 @@ dpkg --purge waltz
 package new
 want "$(setting waltz User)" waltz
 can waltz -r /etc/waltz/sinks
+want "$(grep -ril edition /etc/waltz || true)" ""

@@ -1,4 +1,5 @@
 # The tables on which seats.mjs decides, and the report on its page.
+edition: 2
 sink: theatre
 target: ${env:REPORTS_DB:-sqlite:///var/tmp/theatre.db}
 source:

@@ -1,4 +1,5 @@
 # What has become of each item. A third reader of the shop's log, without any Go.
+edition: 2
 sink: shop-report
 target: ${env:REPORTS_DB:-sqlite:///tmp/waltz/report.db}
 source:

@@ -15,6 +15,12 @@ import (
 // builtin is the scheme that Dial knows without [Options.Schemes].
 const builtin = "waltz"
 
+// missingSchemes has the remedy for each scheme that another package of Waltz provides.
+var missingSchemes = map[string]string{
+	"zk":   "; for zk://, add zk.Scheme of github.com/waltz-log/waltz/metadata/zk to Options.Schemes",
+	"file": "; for file://, add embedded.Scheme of github.com/waltz-log/waltz/embedded to Options.Schemes",
+}
+
 // openTransport opens an address by its scheme. Each scheme checks its own addresses.
 // It also decides what to say if the slashes after the colon are missing.
 func openTransport(ctx context.Context, addr string, schemes []Scheme) (Transport, error) {
@@ -33,7 +39,7 @@ func openTransport(ctx context.Context, addr string, schemes []Scheme) (Transpor
 	case !slashes:
 		return Transport{}, fmt.Errorf("%w: %q has no scheme: want %s", ErrAddress, shown, known(schemes))
 	case name != builtin:
-		return Transport{}, fmt.Errorf("%w: %q has an unknown scheme: want %s", ErrAddress, shown, known(schemes))
+		return Transport{}, fmt.Errorf("%w: %q has an unknown scheme: want %s%s", ErrAddress, shown, known(schemes), missingSchemes[name])
 	}
 	all, err := parseServers(servers)
 	if err != nil {

@@ -214,3 +214,10 @@ func TestClientFindsServersAgain(t *testing.T) {
 	_, err = Dial(short, "find://x", Options{Schemes: []Scheme{none}})
 	require.ErrorIs(t, err, context.DeadlineExceeded, "the context has ended before any server was found")
 }
+
+func TestAMissingSchemeIsNamed(t *testing.T) {
+	for addr, want := range map[string]string{"zk://h:2181/waltz": "add zk.Scheme", "FILE:///x": "add embedded.Scheme"} {
+		_, err := openTransport(t.Context(), addr, nil)
+		require.ErrorContains(t, err, want)
+	}
+}

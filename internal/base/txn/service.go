@@ -3,3 +3,11 @@ package txn
 // ServiceLock is the name of the lock with which a service signs its transactions. The ID of the lock
 // is the hash of the service's name.
 const ServiceLock = "waltz.service"
+
+// BookkeepingLock is the name of the lock with which Waltz's own tools say that no lock of a
+// transaction guards a row. A service that does not know the transaction's kind may skip it. The ID of
+// the lock is 0, and its mode is append.
+//
+// The tools don't sign as a service that changes nothing. A service that applies an imported kind would
+// then refuse all decisions on the entities which the kind changes.
+const BookkeepingLock = "waltz.bookkeeping"

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -72,6 +73,9 @@ func (c *chain) append(ctx context.Context, header waltz.Header, data []byte, po
 		}
 	}
 	tx := waltz.Transaction{Header: header, Data: data, Locks: []waltz.Lock{c.lock.Write()}, Unseen: waltz.ID(c.lastID.Load()) + 1}
+	if c.log.Limits().LocksMax != 1 {
+		tx.Locks = append(tx.Locks, waltz.LockName(txn.BookkeepingLock).ID(0).Append())
+	}
 	var err error
 	if l.pending, err = c.log.Start(capture.Partition, tx, after...); err != nil {
 		return nil, fmt.Errorf("append to the log: %w", err)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
@@ -53,7 +54,7 @@ func (d *Decoder) rowLocks(c *waltz.Committed) []uint64 {
 	markers, _ := model.Markers(c)
 	others := []uint64{
 		d.Signature.Service.Hash(), d.Signature.Version.Hash(), model.CountLock(markers).Hash(),
-		model.EntriesMarker().Hash(), uint64(txn.HashKey([]byte(c.Key))),
+		model.EntriesMarker().Hash(), bookkeeping().Hash(), uint64(txn.HashKey([]byte(c.Key))),
 	}
 	for name := range d.Program.Subjects {
 		others = append(others, model.Marker(name).Hash())
@@ -69,22 +70,68 @@ var errUnknownKind = errors.New("the kind is neither declared nor ignored")
 func (d *Decoder) checkUnsigned(t *model.Transaction) {
 	c := &t.Committed
 	retried := c.Stamp == 0 // a dead letter has lost its locks
-	if len(d.Program.Subjects) == 0 || !retried && len(d.rowLocks(c)) == 0 {
+	if len(d.Program.Subjects) == 0 || !retried && !d.mayLockRows(c) {
 		return
 	}
 	if d.BlockUnknownKinds {
 		d.blockUnknown(t)
 		return
 	}
-	if d.Logger.First(warnings.Topic{What: "unsigned kind", About: strconv.Itoa(int(c.Header))}) {
+	if d.Logger.First(warnings.Topic{What: "unsigned kind", About: strconv.Itoa(int(c.Header))}) && !isCapture(d.kindName(c.Header)) {
 		d.Logger.Warn("a kind that the service does not know takes locks, and is skipped: if those are the locks of its rows, decisions on them are wrong; declare the kind, name it in Ignore, or set Options.BlockUnknownKinds",
-			"kind", d.KindName(c.Header), "header", c.Header, "partition", c.Partition, "transaction_id", c.ID)
+			"kind", d.kindName(c.Header), "header", c.Header, "partition", c.Partition, "transaction_id", c.ID)
 	}
 }
 
+func bookkeeping() waltz.LockID { return waltz.LockName(txn.BookkeepingLock).ID(0) }
+
+// mayLockRows reports whether an unsigned transaction has a lock that is not known to be Waltz's own.
+func (d *Decoder) mayLockRows(c *waltz.Committed) bool {
+	if c.Took(bookkeeping()) {
+		return false
+	}
+	unknown := len(d.rowLocks(c))
+	if trace, traced := c.TraceContext(); traced {
+		unknown -= len(trace.Locks())
+	}
+	return unknown > 0
+}
+
+// isCapture reports whether a kind belongs to a capture. Before 0.5.0, its records lacked the bookkeeping lock.
+func isCapture(kind string) bool { return strings.HasPrefix(kind, "waltz.capture.") }
+
+// kindName is KindName with a cache. A log has at most 1,000 names, and never changes one.
+func (d *Decoder) kindName(h waltz.Header) string {
+	if name, known := d.names.Load(h); known {
+		return name.(string)
+	}
+	name := d.KindName(h)
+	if name != "" {
+		d.names.Store(h, name)
+	}
+	return name
+}
+
+// Blocks reports whether BlockUnknownKinds makes a dead letter of a transaction. It needs no data.
+func (d *Decoder) Blocks(c *waltz.Committed) bool {
+	if d.Program.ByHeader[c.Header] != nil || d.Program.Ignored[c.Header] || len(d.Program.Subjects) == 0 {
+		return false
+	}
+	for name := range d.Program.Subjects {
+		if c.Took(model.Marker(name)) {
+			return true
+		}
+	}
+	return !d.Signature.OtherService(c) && d.mayLockRows(c) && !isCapture(d.kindName(c.Header))
+}
+
 func (d *Decoder) blockUnknown(t *model.Transaction) {
+	name := d.kindName(t.Committed.Header)
+	if isCapture(name) {
+		return
+	}
 	kind := fmt.Sprint("header ", t.Committed.Header)
-	if name := d.KindName(t.Committed.Header); name != "" {
+	if name != "" {
 		kind = strconv.Quote(name)
 	}
 	err := fmt.Errorf("%s: %w, and it takes locks that may be those of the service's rows: declare it with Apply, or name it in Ignore; then retry it", kind, errUnknownKind)
@@ -104,7 +151,7 @@ func (d *Decoder) Guard(open func(waltz.Partition) int) Step {
 			if t.Superseded {
 				return d.Stop(model.Outdated(c, "it was committed under fence %d, by a release that has the same Version and may apply it in another way: start that release", t.Fence))
 			}
-			if t.Failed != nil && errors.Is(t.Failed, errUnknownKind) && open(c.Partition) >= unknownLettersMax {
+			if !d.ManyUnknown && t.Failed != nil && errors.Is(t.Failed, errUnknownKind) && open(c.Partition) >= unknownLettersMax {
 				reason := model.Outdated(c, "%v, and the partition has %d dead letters already: declare the kind with Apply, or name it in Ignore", errUnknownKind, unknownLettersMax)
 				reason.Header = c.Header
 				return d.Stop(reason)

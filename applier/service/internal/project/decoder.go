@@ -27,6 +27,8 @@ type DecoderOptions struct {
 	KindName func(waltz.Header) string
 	// BlockUnknownKinds makes dead letters of unknown kinds that may change the service's rows.
 	BlockUnknownKinds bool
+	// ManyUnknown keeps the instance running although there are many such dead letters.
+	ManyUnknown bool
 }
 
 // Decoder reads committed transactions, and judges whether the instance understands them. All
@@ -38,6 +40,7 @@ type Decoder struct {
 	features    map[*model.Index]string
 	stopped     chan *model.Stop
 	stopOnce    sync.Once
+	names       sync.Map // of unknown kinds, by header
 }
 
 // NewDecoder returns a decoder.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/rowfile"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -177,10 +178,16 @@ func (p *partition) send(ctx context.Context, rows []*row) (trouble, err error) 
 
 func (p *partition) transactions(rows []*row) []waltz.Transaction {
 	names := &p.im.locks
-	txs, locks := make([]waltz.Transaction, len(rows)), make([][3]waltz.Lock, len(rows))
+	txs := make([]waltz.Transaction, len(rows))
+	locks := make([][4]waltz.Lock, len(rows))
+	bookkeeping := waltz.LockName(txn.BookkeepingLock).ID(0).Append()
+	taken := 4
+	if p.im.log.Limits().LocksMax == 3 { // the import works without the last lock
+		taken = 3
+	}
 	for i, r := range rows {
-		locks[i] = [...]waltz.Lock{names.member.ID(0).Append(), names.row.Int(r.number).Write(), names.hash.ID(r.chain).Append()}
-		txs[i] = waltz.Transaction{Header: r.Header, Key: r.Key, Data: r.Data, Locks: locks[i][:], Unseen: p.mark + 1}
+		locks[i] = [...]waltz.Lock{names.member.ID(0).Append(), names.row.Int(r.number).Write(), names.hash.ID(r.chain).Append(), bookkeeping}
+		txs[i] = waltz.Transaction{Header: r.Header, Key: r.Key, Data: r.Data, Locks: locks[i][:taken], Unseen: p.mark + 1}
 	}
 	return txs
 }

@@ -7,13 +7,16 @@
 //
 // # What the log remembers
 //
-// A row's transaction takes three locks. They are stored with it, and readers don't notice them.
+// A row's transaction takes four locks. They are stored with it, and readers don't notice them.
 // Their names and numbers are part of the stored data, and must never change.
 //
 //	name                    number                                   mode
 //	"waltz import ID"       0                                        append   it is of this import
 //	"waltz import row ID"   the row's number in its partition        write    it is there once
 //	"waltz import hash ID"  a hash of all rows up to it, see chain   append   it is of this file
+//	"waltz.bookkeeping"     0                                        append   services may skip it
+//
+// Releases before 0.5.0 did not take the last lock.
 //
 // # Once
 //

@@ -121,7 +121,7 @@ func TestTheLocksOfARowNeverChange(t *testing.T) {
 	must(t, 2, c, numbered(2), Options{ID: "x", Rows: rowfile.Options{Kind: "7", KeyField: "k"}})
 	txs, err := c.Fetch(t.Context(), 0, []waltz.ID{1})
 	require.NoError(t, err)
-	for name, id := range map[waltz.LockName]uint64{"waltz import x": 0, "waltz import row x": 1, "waltz import hash x": 15298136313502103411} {
+	for name, id := range map[waltz.LockName]uint64{"waltz.bookkeeping": 0, "waltz import x": 0, "waltz import row x": 1, "waltz import hash x": 15298136313502103411} {
 		require.True(t, txs[0].Took(name.ID(id)), name)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/lab/bench"
 	"github.com/waltz-log/waltz/internal/lab/bench/measure"
 	"github.com/waltz-log/waltz/waltz"
@@ -129,12 +130,15 @@ func (l Log) meterFlushes(dir string) (perSec func() *float64) {
 // appender returns the call of one worker. seen has the highest ID that is known to be committed, by partition.
 func (l Log) appender(a Appends, seen []atomic.Int64) bench.Call {
 	tx := waltz.Transaction{Data: make([]byte, a.Size), Locks: make([]waltz.Lock, a.Locks)}
+	if a.Locks > 0 && a.Locks < l.Client.Limits().LocksMax {
+		tx.Locks = append(tx.Locks, waltz.LockName(txn.BookkeepingLock).ID(0).Append())
+	}
 	for i := range tx.Data {
 		tx.Data[i] = byte(rand.Uint32())
 	}
 	return func(ctx context.Context) error {
 		p := rand.IntN(l.Partitions)
-		for i := range tx.Locks {
+		for i := range a.Locks {
 			tx.Locks[i] = waltz.Lock{LockID: lock.ID(rand.Uint64N(a.LockSpace)), Mode: waltz.LockWrite}
 		}
 		tx.Unseen = waltz.ID(seen[p].Load()) + 1

@@ -45,7 +45,8 @@ type call struct {
 	caughtUp  bool       // it was repeated once, after it had failed on an outdated list
 	last      *model.Put // the last one that was prepared
 
-	refuseOnly error // if not nil, the call was moved into the set, and ends with this instead of committing
+	refuseOnly error    // if not nil, the call was moved into the set, and ends with this instead of committing
+	violations []string // warnings that are not stored yet
 }
 
 // Decide calls decide, and commits the transaction that it puts. Result has the transaction's
@@ -58,6 +59,8 @@ type call struct {
 // key is an idempotency key of at most 255 bytes, or "" for none. In each partition, only one transaction with the
 // same key commits, forever, also with [Options.RequestKeysFor]. So a caller that had no answer can repeat its
 // request with the same key. If ctx has a caller ([WithCaller]), the key applies only to that caller.
+// Decide does not compare requests: another request with a used key succeeds, and commits nothing. So use [Do] for
+// keys that callers choose. In edition 2, a key that another service has used gives [ErrKeyReused].
 //
 // [Service.CodeOf] and txcontext.OutcomeOf say what the error means for the caller.
 func (s *Service) Decide(ctx context.Context, key string, decide func(d *Decision) error) (txcontext.Result, error) {
@@ -67,6 +70,9 @@ func (s *Service) Decide(ctx context.Context, key string, decide func(d *Decisio
 	defer c.leaveTrace()
 	c.place(ctx)
 	res, err := c.run(ctx)
+	if err == nil {
+		res, err = s.decider.checkKeyOwner(ctx, res)
+	}
 	c.endTrace(res, err)
 	s.decider.count(res, err, began)
 	return res, err
@@ -116,6 +122,7 @@ func (d *Decision) execute() (err error) {
 // run executes the decision until it ends.
 func (c *call) run(ctx context.Context) (_ txcontext.Result, err error) {
 	defer func() { err = c.by.explainWait(err) }()
+	defer c.storeViolations(ctx)
 	nothing := txcontext.Result{Partition: c.partition, ID: waltz.None, Mark: waltz.None}
 	if len(c.key) > keyMax || !utf8.ValidString(c.key) {
 		return nothing, model.Refusal{Reason: fmt.Errorf("%w: the key must be UTF-8, and have at most %d bytes", waltz.ErrInvalid, keyMax)}

@@ -32,7 +32,8 @@ type decider struct {
 	takeover  *takeover.Controller
 	expiry    *expiry.Keeper
 	fenceLock waltz.LockID
-	locksMax  int // of a transaction
+	locksMax  int      // of a transaction
+	sandbox   *Sandbox // nil in a service
 
 	memory     *memory.View[model.View] // nil if decisions read the tables
 	inFlight   []*inflight.Partition    // by number; nil in the same case, and outside of the set

@@ -20,20 +20,22 @@ import (
 // function returns.
 type Decision struct {
 	*call
-	ctx     context.Context
-	source  source
-	placing bool         // this execution only finds out the partition
-	home    model.Use    // the first row that it has used
-	reads   []model.Read // what it depends on
-	put     *model.Put
-	answer  answerState
-	ids     uint64 // number of new IDs
-	err     error  // the first error; it counts whatever the function returns
+	ctx      context.Context
+	source   source
+	placing  bool         // this execution only finds out the partition
+	home     model.Use    // the first row that it has used
+	reads    []model.Read // what it depends on
+	put      *model.Put
+	putReads int // how many of the reads Put has made
+	answer   answerState
+	ids      uint64 // number of new IDs
+	err      error  // the first error; it counts whatever the function returns
 
-	shared  sync.Mutex // for those who reach it through its context
-	ended   bool
-	queried bool // it has called Service.Read
-	adopted bool // it has taken a lock for a read with another context than its own
+	shared   sync.Mutex // for those who reach it through its context
+	ended    bool
+	queried  bool // it has called Service.Read
+	adopted  bool // it has taken a lock for a read with another context than its own
+	unlocked unlockedReads
 }
 
 // Now returns the time of the request, in UTC and in microseconds. It is the same in each execution. If a row needs

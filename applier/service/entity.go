@@ -93,7 +93,7 @@ func (e *Entity[K, V]) Read(d *Decision, key K) (value V, err error) {
 // With the context of a decision in the same partition, Get does the same as [Entity.Read].
 func (e *Entity[K, V]) Get(ctx context.Context, s *Service, key K) (value V, err error) {
 	u := e.use(e.normal(key))
-	if s.decider.within(ctx, &u, func(d *Decision) { value, err = e.Read(d, key) }) {
+	if s.decider.within(ctx, "Entity.Get", &u, func(d *Decision) { value, err = e.Read(d, key) }) {
 		return value, err
 	}
 	v, err := s.decider.getEntity(ctx, &u)

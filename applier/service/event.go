@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/patterns"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
@@ -39,6 +40,7 @@ func newEvent[T any](kind waltz.Kind[T]) Event {
 // newProgram checks what a service declares.
 func newProgram(all []Event) (_ *model.Program, reactions []*reaction, _ error) {
 	kinds := []model.Declaration{{Header: records.Header, Ignored: true}, {Header: fence.Header, Ignored: true}, {Header: horizon.Header, Ignored: true}}
+	kinds = append(kinds, Ignore(patterns.Kind).kind)
 	for _, e := range all {
 		if e.reaction == nil {
 			kinds = append(kinds, e.kind)
@@ -138,8 +140,8 @@ func OnKind[T any](kind waltz.Kind[T], apply func(ctx context.Context, tx Tx, va
 
 // Ignore says that the service skips a kind of transaction on purpose. Ignore is needed for a kind that the service
 // itself has appended or applied, and for a kind with which another service changes a table that both services have.
-// All other undeclared kinds are skipped anyway, unless [Options.BlockUnknownKinds] is set. Ignore also takes the name
-// of a reaction that the service has dropped.
+// All other undeclared kinds are skipped anyway, unless they take locks and the service has edition 2 or
+// [Options.BlockUnknownKinds]. Ignore also takes the name of a reaction that the service has dropped.
 func Ignore(kind string) Event { return IgnoreHeader(txn.HeaderOf(kind)) }
 
 // IgnoreHeader is like [Ignore], for a kind whose header does not come from its name.

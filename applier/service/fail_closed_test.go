@@ -167,6 +167,9 @@ func TestDeadLettersOfUnknownKindsAreBounded(t *testing.T) {
 	}
 	require.ErrorContains(t, s.start(onSale).ends(), "has 1000 dead letters already")
 	require.Equal(t, []string{"1000"}, s.sql(`SELECT count(*) FROM waltz_dead_letters`))
+
+	s.withRules().start(onSale).put(sale{"A1", 1})
+	require.Equal(t, []string{"1001"}, s.sql(`SELECT count(*) FROM waltz_dead_letters`), "edition 2 continues")
 }
 
 func TestANewVersionWithDeadLettersIsNotReady(t *testing.T) {

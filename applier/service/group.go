@@ -101,7 +101,7 @@ func (g *Group[K, R, V, O]) First(d *Decision, value V, r Range[O]) (e Entry[K, 
 // everything that was committed before the call. Otherwise it is like [Table.Get].
 func (g *Group[K, R, V, O]) Get(ctx context.Context, s *Service, value V, r Range[O]) (page Page[K, R], _ error) {
 	q, err := g.query(value, &r)
-	if err != nil || s.decider.within(ctx, &q.Value, func(d *Decision) { page, err = g.List(d, value, r) }) {
+	if err != nil || s.decider.within(ctx, "Group.Get", &q.Value, func(d *Decision) { page, err = g.List(d, value, r) }) {
 		return page, err
 	}
 	found, err := s.decider.getList(ctx, q)

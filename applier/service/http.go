@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"reflect"
+	"strings"
 
 	"github.com/waltz-log/waltz/applier/service/internal/fingerprint"
 	"github.com/waltz-log/waltz/waltz"
@@ -24,12 +25,14 @@ const bodyMax = 1 << 20
 // If a request has the header Idempotency-Key, it is done only once, however often it is sent. The key applies to
 // one service, one caller ([WithCaller]), one pattern of a ServeMux and one partition. If the key was already used
 // with a different body, method, path or query, the answer is 422. Keys are kept forever, or for
-// [Options.RequestKeysFor].
+// [Options.RequestKeysFor]. They stay valid if a wildcard of the pattern is renamed.
 //
 // To compare requests, the log keeps a hash of each request. A reader of the log could test guesses against the
 // hash. So give each field of T that has a password or another secret the tag `waltz:"secret"`. The hash skips such
-// fields.
+// fields. In edition 2, [Service.Run] and [Service.Serve] refuse to start if the name of a field looks like a secret,
+// and the field has neither that tag nor `waltz:"notsecret"`. So call Handle before them.
 func Handle[T any](s *Service, decide func(d *Decision, request T) error) http.Handler {
+	s.handlers.addRequest(s.environment, reflect.TypeFor[T]())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		once, request, err := readRequest[T](s, w, r)
 		if err != nil {
@@ -44,6 +47,7 @@ func Handle[T any](s *Service, decide func(d *Decision, request T) error) http.H
 // Respond is like [Handle], but the answer is what decide returns, as with [Do]. The answer to a
 // repeated request has the header Idempotent-Replayed: true.
 func Respond[T, Answer any](s *Service, decide func(d *Decision, request T) (Answer, error)) http.Handler {
+	s.handlers.addRequest(s.environment, reflect.TypeFor[T]())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		once, request, err := readRequest[T](s, w, r)
 		if err != nil {
@@ -68,12 +72,22 @@ func readRequest[T any](s *Service, w http.ResponseWriter, r *http.Request) (_ *
 	if err != nil {
 		return nil, nil, Invalid(fmt.Errorf("the body is not the JSON that is expected here: %w", err))
 	}
-	once := &keyed{call: func(c *call) { c.request = r }}
+	once := new(keyed)
 	if key := r.Header.Get("Idempotency-Key"); key != "" {
-		f := fingerprint.Of(body, unused)
-		f.AddRoute(r, reflect.TypeFor[T]())
-		once.identify(s.environment, r.Pattern, key, f)
+		decoded := unused
+		under := func(pattern string) *keyed {
+			f := fingerprint.Of(body, decoded)
+			f.AddRoute(r, pattern, reflect.TypeFor[T]())
+			request := new(keyed)
+			request.identify(s.environment, pattern, key, f)
+			return request
+		}
+		once = under(r.Pattern)
+		if strings.Contains(r.Pattern, "{") {
+			once.wildcards = &wildcardRequest{by: s.decider, request: r, under: under}
+		}
 	}
+	once.call = func(c *call) { c.request = r }
 	return once, func() (value T) {
 		if unused != nil {
 			value, unused = *unused, nil
@@ -169,6 +183,7 @@ func (s *Service) Ready(w http.ResponseWriter, r *http.Request) {
 //
 // Like Serve, it takes nil for http.DefaultServeMux, and hides the debug pages of that mux.
 func (s *Service) Limit(handler http.Handler) http.Handler {
+	s.handlers.addRouter(handler)
 	handler = withoutDebugPages(handler)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), s.requestMax)

@@ -23,6 +23,9 @@ func newTranslator(p *model.Program, d sqldialect.Dialect) *portable.Translator 
 // portable returns the View that the function of [Service.Read] gets.
 func (t *tables) portable(v model.View) View { return View{t.queries.Over(v.SQL), v.Dialect} }
 
+// sessionIsUTC is a condition for PostgreSQL.
+const sessionIsUTC = `timestamptz '2025-01-01' = '2025-01-01 00:00Z' AND timestamptz '2025-07-01' = '2025-07-01 00:00Z'`
+
 // checkSessionZone warns if PostgreSQL takes dates in another zone than the other databases do.
 // It does not set the zone, because the application may rely on it.
 func (t *tables) checkSessionZone(ctx context.Context, e *environment, db *sql.DB) error {
@@ -33,8 +36,7 @@ func (t *tables) checkSessionZone(ctx context.Context, e *environment, db *sql.D
 	if t.Dialect != sqldialect.PostgreSQL || !hasSQL && !hasTimes {
 		return nil
 	}
-	const query = `SELECT current_setting('TimeZone'),
-		timestamptz '2025-01-01' = '2025-01-01 00:00Z' AND timestamptz '2025-07-01' = '2025-07-01 00:00Z'`
+	const query = `SELECT current_setting('TimeZone'), ` + sessionIsUTC
 	var zone string
 	var isUTC bool
 	if err := db.QueryRowContext(ctx, query).Scan(&zone, &isUTC); err != nil {

@@ -29,6 +29,10 @@ func preflightChecks() []preflightCheck {
 		checkOtherVersions,
 		checkSchedules,
 		checkRecordedReactions,
+		checkNullTypes,
+		checkServerZone,
+		checkSkippedKinds,
+		checkObserved,
 	}
 }
 

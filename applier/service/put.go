@@ -15,8 +15,8 @@ import (
 // with [Invalid] if encoding and decoding would change it, or if a new row does not fit its columns. The decision
 // must return the error.
 //
-// A decision commits one transaction. With kinds of On, the last call of Put wins, unless the decision has read more
-// since the previous call, as a loop over a cart would.
+// A decision commits one transaction. A second Put fails. Only in edition 1 and with kinds of On, the last call wins,
+// unless the decision has read more since the previous call, as a loop over a cart would.
 func (d *Decision) Put(value any) error {
 	if d.err != nil {
 		return d.err
@@ -25,6 +25,7 @@ func (d *Decision) Put(value any) error {
 	if err != nil {
 		return d.fail(err)
 	}
+	reads := len(d.reads)
 	var p *model.Put
 	if was := d.last; was != nil && was.Kind == k && k.Plain && value == was.Value { // most executions put the same as the one before
 		p = &model.Put{Parsed: was.Parsed, Data: was.Data}
@@ -49,6 +50,7 @@ func (d *Decision) Put(value any) error {
 		return d.fail(err)
 	}
 	p.Reads = len(d.reads)
+	d.putReads += p.Reads - reads
 	d.put = p
 	return nil
 }
@@ -64,10 +66,7 @@ func (d *Decision) mayReplace(next *model.Put) error {
 	if d.put.Kind.Write != nil || next.Kind.Write != nil || dropped && len(d.reads) > d.put.Reads {
 		return fmt.Errorf("the decision has put a %q already, and can commit only one transaction: put a transaction that has all parts in a list", d.put.Kind.Name)
 	}
-	if dropped {
-		d.by.logger.Once("second put", next.Kind.Name, "a decision has called Put twice, and only the last transaction is committed", "kind", next.Kind.Name)
-	}
-	return nil
+	return d.violates(fmt.Errorf("a decision has called Put twice, and only one transaction can be committed, so its %q is lost: put one transaction that has all parts in a list", d.put.Kind.Name))
 }
 
 // changeRows computes the rows after the transaction. So it depends on each row that it needs for that. Once it is
@@ -141,6 +140,9 @@ func (d *Decision) build(b *txcontext.Builder) ([]inflight.Change, error) {
 	p := d.put
 	if p == nil {
 		return nil, txcontext.ErrNothingPut
+	}
+	if err := d.checkUnlockedReads(); err != nil {
+		return nil, err
 	}
 	changes := d.entityChanges(make([]inflight.Change, 0, len(p.Rows)+len(p.Entities)+len(p.Moves)))
 	for i := range p.Rows {

@@ -26,11 +26,12 @@ func (s *Service) CatchUp(ctx context.Context) error {
 //
 // Read takes no locks. So a decision may depend on its result only if it also reads a row that every change
 // of that result changes: lock the parent, and query its children. Such a decision may use ReadIncomplete.
+// In edition 2, a decision fails if it puts a transaction after Read, and has read no row itself.
 //
 // If the tables lack dead letters, read is still called, and then Read returns a *txcontext.IncompleteError.
 // See [Service.ReadIncomplete]. While the log can't be reached, Read waits: see [AllowStale].
 func (s *Service) Read(ctx context.Context, read func(ctx context.Context, view View) error) error {
-	incomplete, err := s.read(ctx, read)
+	incomplete, err := s.read(ctx, "Service.Read", read)
 	if err == nil && len(incomplete) > 0 {
 		return incomplete[0]
 	}
@@ -41,15 +42,15 @@ func (s *Service) Read(ctx context.Context, read func(ctx context.Context, view 
 // although there are dead letters. missing is the number of transactions that the tables lack: the rows
 // that these transactions change are missing or out of date, and all others are right.
 func (s *Service) ReadIncomplete(ctx context.Context, read func(ctx context.Context, view View) error) (missing int, _ error) {
-	incomplete, err := s.read(ctx, read)
+	incomplete, err := s.read(ctx, "Service.ReadIncomplete", read)
 	for _, p := range incomplete {
 		missing += p.Open
 	}
 	return missing, err
 }
 
-func (s *Service) read(ctx context.Context, read func(context.Context, View) error) ([]*txcontext.IncompleteError, error) {
-	s.decider.noteQuery(ctx)
+func (s *Service) read(ctx context.Context, method string, read func(context.Context, View) error) ([]*txcontext.IncompleteError, error) {
+	s.decider.noteQuery(ctx, method)
 	read = s.decider.guardFollowed(ctx, read)
 	return s.decider.readAll(ctx, func(ctx context.Context, v model.View) error {
 		return read(ctx, s.tables.portable(v))

@@ -78,10 +78,15 @@ func (c *call) doneElsewhere(ctx context.Context, r *keyed, res txcontext.Result
 		}
 	}
 	if d.set != nil && d.codeOf(declined) == CodeDeclined {
-		d.logger.Once("decline in a set", "", "a request with an idempotency key was declined before it has read a row, so it is not known whether another set of partitions has done it before: read a row first")
+		if err := c.violates(errEarlyDecline); err != nil {
+			return res, &waltz.UnknownError{Partition: c.partition, Err: err}
+		}
+		c.storeViolations(ctx)
 	}
 	return res, declined
 }
+
+var errEarlyDecline = errors.New("a request with an idempotency key was declined before it has read a row, so it is not known whether another set of partitions has done it before: read a row first")
 
 // doneIn looks whether a partition has the same request under a key, and in which generation.
 func (d *decider) doneIn(ctx context.Context, p waltz.Partition, key string, r *keyed) (_ txcontext.Result, generation int64, _ error) {

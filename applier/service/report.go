@@ -52,8 +52,14 @@ func (r *Report[R]) Event() Event { return Event{kind: model.Declaration{Report:
 // They are SQL as in [Service.Read], so pass values in args. Only ORDER BY gives the rows an order.
 //
 // Get takes no locks, and waits at most for [Options.RequestMax]. If the tables lack dead letters, it
-// returns the rows together with a *txcontext.IncompleteError.
+// returns the rows together with a *txcontext.IncompleteError. In a decision, the rules of [Service.Read] apply.
+// With the context of a decision in a [Sandbox], s may be nil.
 func (r *Report[R]) Get(ctx context.Context, s *Service, clauses string, args ...any) ([]R, error) {
+	method := "Report.Get of " + r.report.Name
+	if in, _ := decisionOf(ctx); s == nil && in != nil && in.by.sandbox != nil {
+		defer in.noteQuery(method)
+		return r.In(in.by.sandbox, clauses, args...)
+	}
 	if err := r.declaredIn(s.program); err != nil {
 		return nil, err
 	}
@@ -62,7 +68,7 @@ func (r *Report[R]) Get(ctx context.Context, s *Service, clauses string, args ..
 			return nil, err
 		}
 	}
-	s.decider.noteQuery(ctx)
+	s.decider.noteQuery(ctx, method)
 	ctx, cancel := context.WithTimeout(ctx, s.requestMax)
 	defer cancel()
 	rows := []R{}
@@ -111,6 +117,9 @@ func (r *Report[R]) declaredIn(p *model.Program) error {
 func (r *Report[R]) In(b *Sandbox, clauses string, args ...any) ([]R, error) {
 	if b.err != nil {
 		return nil, b.err
+	}
+	if b.deciding != nil {
+		b.deciding.noteQuery("Report.In of " + r.report.Name)
 	}
 	program := b.decider.program
 	if err := r.declaredIn(program); err != nil {

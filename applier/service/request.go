@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/waltz-log/waltz/applier/service/internal/fingerprint"
+	"github.com/waltz-log/waltz/applier/service/internal/patterns"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -136,12 +137,13 @@ type keyed struct {
 	answers     bool                 // the caller gets a value
 	separate    bool                 // that value is not the transaction
 	call        func(*call)          // completes the call; may be nil
+	wildcards   *wildcardRequest     // nil unless its key has a pattern with wildcards
 }
 
 // identify gives a request the key of its caller. route is its pattern or its method, so that two
 // kinds of requests never share a key.
 func (r *keyed) identify(e *environment, route, key string, f *fingerprint.Request) {
-	r.key = e.name + " " + route + ":" + key
+	r.key = patterns.Key(e.name, route, key)
 	r.fingerprint = f
 	if len(f.Suspects) > 0 {
 		e.logger.Once("unmarked secret", route, "a request seems to have a secret, and the log keeps a hash that confirms a guess of it: give the request's type a field of that name with the tag `waltz:\"secret\"`, or `waltz:\"notsecret\"` if it is none; in protobuf, set debug_redact", "request", route, "names", f.Suspects)
@@ -158,6 +160,11 @@ func (d *decider) once(ctx context.Context, r *keyed, decide func(*Decision) err
 	defer func() { d.count(res, err, began) }()
 	ctx, cancel := context.WithTimeout(ctx, d.requestMax)
 	defer cancel()
+	if r.wildcards != nil {
+		if err := r.wildcards.resolve(ctx, r, decide); err != nil {
+			return notDone(0), nil, d.explainWait(err)
+		}
+	}
 	c := d.newCall(ctx, r.key, decide)
 	if r.fingerprint != nil {
 		c.fingerprint = r.fingerprint.Locks
@@ -192,7 +199,7 @@ func (c *call) once(ctx context.Context, r *keyed) (res txcontext.Result, value 
 	if before, is := errors.AsType[*doneBefore](err); is {
 		return before.Result, nil, nil
 	}
-	if declined && c.key != "" && c.first.Of == nil && c.by.usedPartitions() > 1 {
+	if declined && c.key != "" && c.first.Of == nil && c.by.program.Spread && c.by.partitioner.Count > 1 {
 		res, err = c.doneElsewhere(ctx, r, res, err)
 	}
 	switch {

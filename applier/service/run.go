@@ -33,8 +33,9 @@ func (s *Service) Serve(ctx context.Context, address string, handler http.Handle
 	if err != nil {
 		return errors.Join(fmt.Errorf("serve HTTP: %w", err), s.Close())
 	}
+	defer listener.Close() // the instance may be refused before it serves
+	server := &http.Server{Handler: s.Limit(handler), ReadHeaderTimeout: s.requestMax}
 	return s.run(ctx, func(ctx context.Context) error {
-		server := &http.Server{Handler: s.Limit(handler), ReadHeaderTimeout: s.requestMax}
 		served := make(chan error, 1)
 		go func() { served <- server.Serve(listener) }()
 		s.logger.Info("serving HTTP", "address", "http://"+listener.Addr().String())
@@ -59,6 +60,9 @@ const drainMax = 10 * time.Second
 // run applies the log while work runs. work ends when its context does. That is when ctx ends or
 // when the view stops.
 func (s *Service) run(ctx context.Context, work func(context.Context) error) error {
+	if err := s.handlers.close(); err != nil {
+		return errors.Join(err, s.Close())
+	}
 	working, stopWork := context.WithCancel(ctx)
 	defer stopWork()
 	context.AfterFunc(working, s.takeover.Retire)
@@ -111,6 +115,7 @@ func (s *Service) follow(ctx context.Context) error {
 	})
 	others.Go(func() { s.takeover.Run(ctx, takeover.Hooks{Pause: s.pauseReactions, Active: s.activate}) })
 	others.Go(func() { s.tables.reports.run(ctx) })
+	others.Go(func() { s.handlers.warnOfGoneRoutes(ctx, s.decider) })
 	others.Go(func() { s.decider.expiry.Run(ctx) })
 	others.Go(func() { s.archived.Watch(ctx, s.Status) })
 	if !s.whole {

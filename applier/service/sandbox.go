@@ -34,6 +34,7 @@ type Sandbox struct {
 	RequestKeysFor time.Duration
 
 	decider   *decider
+	deciding  *Decision // the last decision that has begun, or nil
 	reactions []*reaction
 	err       error // of the declarations
 	state     sandboxSource
@@ -61,7 +62,7 @@ func NewSandbox(all ...Event) *Sandbox {
 		e.program = program
 	}
 	decoder := project.NewDecoder(project.DecoderOptions{Program: e.program, Recent: new(model.Recent)})
-	b.decider = &decider{environment: e, decoder: decoder, locksMax: defaultLocksMax}
+	b.decider = &decider{environment: e, decoder: decoder, locksMax: defaultLocksMax, sandbox: b}
 	b.reactions = reactions
 	b.err = err
 	return b
@@ -92,6 +93,7 @@ func (b *Sandbox) When(decide func(d *Decision) error) (transaction any, _ error
 
 func (b *Sandbox) decide(ctx context.Context, c *call) (transaction any, _ error) {
 	d := &Decision{call: c, ctx: ctx, source: &b.state}
+	b.deciding = d
 	err := d.execute()
 	if err == nil {
 		_, err = d.build(new(txcontext.Builder))

@@ -11,9 +11,11 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/freshness"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/patterns"
 	"github.com/waltz-log/waltz/applier/service/internal/project"
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
 	"github.com/waltz-log/waltz/applier/service/internal/warnings"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
@@ -32,6 +34,7 @@ type instance struct {
 	takeover  *takeover.Controller
 	decider   *decider
 	reactions *reactions // nil: none
+	handlers  handlerChecks
 
 	end      context.CancelFunc // ends life
 	declared bool               // Open has told the log the names of the kinds
@@ -50,6 +53,7 @@ type environment struct {
 	opened      time.Time
 	ends        []freshness.Partition // where each partition of the log has ended lately
 	archived    *archived.Waits       // nil in a sandbox
+	patterns    *patterns.Registry
 
 	logger     *warnings.Log
 	tracer     *tracer // nil: none
@@ -124,6 +128,7 @@ func newCandidate(ctx context.Context, o Options, all []Event) (candidate, error
 		logger: warnings.New(o.Logger.With("service", o.Name)), tracer: newTracer(&o, log.Partitions()),
 		now: o.Now, requestMax: o.RequestMax,
 	}
+	e.patterns = &patterns.Registry{Service: o.Name}
 	e.archived = archived.New(log, e.logger.Logger)
 	if e.set, err = partset.New(o.Partitions, log.Partitions()); err != nil {
 		return candidate{}, errors.Join(fmt.Errorf("open service %s: %w", o.Name, programError{err}), log.Close())
@@ -141,7 +146,7 @@ func (e *environment) newDecoder(o *Options, observe func(*waltz.Committed) (*fe
 	return project.NewDecoder(project.DecoderOptions{
 		Program: e.program, Signature: e.signature, Partitioner: e.partitioner, Recent: new(model.Recent), Logger: e.logger,
 		Terms: newTerms(o, e.program), BlockUnknownKinds: o.BlockUnknownKinds, KindName: e.kindName,
-		Observe: observe,
+		ManyUnknown: e.edition >= edition.Second, Observe: observe,
 	})
 }
 
@@ -162,6 +167,7 @@ func (s *Service) openParts(ctx context.Context, o *Options, reactions []*reacti
 	fences.Limit(s.set)
 	s.decoder = s.newDecoder(o, func(c *waltz.Committed) (*fence.Terms, error) {
 		s.ends[c.Partition].Note(c.ID, c.Time)
+		s.patterns.Observe(c.Key)
 		return fences.Observe(s.life, c)
 	})
 	s.tables, err = openTables(ctx, s.environment, o, s.decoder, fences, s.checks)

@@ -130,7 +130,7 @@ func (t *Table[K, R]) Get(ctx context.Context, s *Service, key K) (row R, _ erro
 		return row, err
 	}
 	u, err := t.use(key)
-	if err != nil || s.decider.within(ctx, &u, func(d *Decision) { row, err = t.Read(d, key) }) {
+	if err != nil || s.decider.within(ctx, "Table.Get", &u, func(d *Decision) { row, err = t.Read(d, key) }) {
 		return row, err
 	}
 	packed, err := s.decider.getRow(ctx, &u)

@@ -36,31 +36,35 @@ var errRepeat = txcontext.Again(func(context.Context) error { return nil })
 // enclosing returns the decision of this service that a read belongs to, or nil. explicit says that ctx
 // comes from [Decision.Context].
 func (d *decider) enclosing(ctx context.Context) (in *Decision, explicit bool) {
-	switch named := ctx.Value(decisionKey{}).(type) {
-	case *Decision:
-		in = named
-		explicit = true
-	case adopting:
-		in = named.Decision
-	}
+	in, explicit = decisionOf(ctx)
 	if in != nil && in.by == d {
 		return in, explicit
 	}
 	in, foreign := d.running.Find()
 	if foreign {
-		d.warnUnlocked()
+		d.logger.Once("unlocked read", "", "a decision of another service reads from this service: no lock protects that read, so the decision must not depend on it")
 	}
 	return in, false
 }
 
-func (d *decider) warnUnlocked() {
-	d.logger.Once("unlocked read", "", "a decision reads with Get from another partition or service, or more rows than it can lock: no lock protects that, so it must not decide on it")
+// decisionOf returns the decision that a context names, of any service, or nil.
+func decisionOf(ctx context.Context) (in *Decision, explicit bool) {
+	switch named := ctx.Value(decisionKey{}).(type) {
+	case *Decision:
+		return named, true
+	case adopting:
+		return named.Decision, false
+	}
+	return nil, false
 }
 
 // within calls read if a decision encloses the caller and can take the lock of a row. It reports whether
-// it has.
-func (d *decider) within(ctx context.Context, u *model.Use, read func(*Decision)) bool {
+// it has. method is what the program has called.
+func (d *decider) within(ctx context.Context, method string, u *model.Use, read func(*Decision)) bool {
 	in, explicit := d.enclosing(ctx)
+	if in == nil {
+		in, _ = decisionOf(ctx)
+	}
 	if in == nil {
 		return false
 	}
@@ -69,13 +73,21 @@ func (d *decider) within(ctx context.Context, u *model.Use, read func(*Decision)
 	switch {
 	case in.ended:
 		return false
+	case in.by != d:
+		if in.by.sandbox == nil { // a sandbox may stand in for this service
+			in.noteGet(method, u, "in another service")
+		}
+		return false
 	case explicit && u.Of.Table != nil:
 		read(in)
 		return true
 	case in.placing:
 		return false
-	case d.partitioner.Of(u) != in.partition, !explicit && in.crowded:
-		d.warnUnlocked()
+	case d.partitioner.Of(u) != in.partition:
+		in.noteGet(method, u, "in another partition")
+		return false
+	case !explicit && in.crowded:
+		in.noteGet(method, u, "for more rows than a transaction can lock")
 		return false
 	}
 	home := in.home
@@ -89,19 +101,35 @@ func (d *decider) within(ctx context.Context, u *model.Use, read func(*Decision)
 	return true
 }
 
-// noteQuery tells the decision that encloses the caller, if any, that it reads the tables with SQL.
-func (d *decider) noteQuery(ctx context.Context) {
+// noteGet records a Get that has taken no lock. Reads after PutOnce are only for the answer.
+func (d *Decision) noteGet(method string, u *model.Use, reason string) {
+	if !d.answer.begun && d.unlocked.get == "" {
+		d.unlocked.get = method + " of " + u.Of.Name() + " " + reason
+	}
+}
+
+// noteQuery tells the decision that encloses the caller, if any, that it reads the tables with SQL. method
+// is what the program has called.
+func (d *decider) noteQuery(ctx context.Context, method string) {
 	in, _ := d.enclosing(ctx)
 	if in == nil {
+		in, _ = decisionOf(ctx)
+	}
+	if in != nil {
+		in.noteQuery(method)
+	}
+}
+
+func (d *Decision) noteQuery(method string) {
+	d.shared.Lock()
+	defer d.shared.Unlock()
+	if d.ended {
 		return
 	}
-	in.shared.Lock()
-	defer in.shared.Unlock()
-	if in.ended {
-		return
+	d.queried = true
+	if !d.answer.begun {
+		d.unlocked.query = method
 	}
-	in.queried = true
-	d.logger.Once("query", "", "a decision reads with Service.Read or ReadIncomplete: no lock protects the result, unless the decision also reads a row that changes whenever the result does, such as the parent of the rows")
 }
 
 // end ends what the decision's context may do.

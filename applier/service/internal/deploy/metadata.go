@@ -35,6 +35,9 @@ type Options struct {
 // be called concurrently.
 type Metadata struct {
 	Options
+	// Checked is what the checks before a start have learnt. Start stores its Patterns and KindsChecked.
+	Checked registry.Observed
+
 	declared *registry.Program
 	warnings *warnings.Log
 

@@ -133,6 +133,8 @@ func (d *deployment) plan(ctx context.Context, from sqltable.Conn) (p plan, err 
 		return p, err
 	}
 	d.planServing(ctx, &p)
+	p.record.AddPatterns(d.Checked.Patterns...)
+	p.record.KindsChecked = d.Checked.KindsChecked
 	var failed error
 	p.warnings, err = p.record.Admit(d.declared, registry.Start{
 		Applied: p.applied, Before: d.before(p.progress),

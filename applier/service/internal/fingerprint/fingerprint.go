@@ -53,8 +53,9 @@ func bodyLock(tree any) waltz.LockID {
 }
 
 // AddRoute adds the method, the path and the query of an HTTP request whose body has a type. It
-// skips each parameter and wildcard that has the name of a secret field of that type.
-func (r *Request) AddRoute(request *http.Request, body reflect.Type) {
+// skips each parameter and wildcard that has the name of a secret field of that type. stored is the
+// pattern in the request's key, whose wildcards may have other names.
+func (r *Request) AddRoute(request *http.Request, stored string, body reflect.Type) {
 	path := strings.Split(request.URL.EscapedPath(), "/")
 	query := request.URL.Query()
 	lock := func() waltz.LockID {
@@ -80,7 +81,7 @@ func (r *Request) AddRoute(request *http.Request, body reflect.Type) {
 			continue
 		}
 		r.secrets = append(r.secrets, path[i])
-		path[i] = segment
+		path[i] = strings.Split(stored, "/")[i]
 		if takesRest {
 			path = path[:i+1]
 		}

@@ -54,6 +54,7 @@ func fieldsOf(t reflect.Type, above []reflect.Type) (all []field) {
 		for _, inner := range fieldsOf(f.Type, append(above, t)) {
 			inner.index = slices.Concat(f.Index, inner.index)
 			inner.secret = inner.secret || own.secret
+			inner.notSecret = inner.notSecret || own.notSecret
 			all = append(all, inner)
 		}
 	}

@@ -152,9 +152,6 @@ func (p *Program) addTable(t *Table) error {
 		return err
 	}
 	p.Tables = append(p.Tables, t)
-	for _, text := range t.Rows.Warnings {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("table %s: %s", t.Name, text))
-	}
 	return nil
 }
 

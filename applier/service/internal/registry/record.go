@@ -50,6 +50,8 @@ const (
 
 // Record is what is known about the tables of one service.
 type Record struct {
+	Observed
+
 	Format  int `json:"format"`
 	Version int `json:"version"`
 	// Partial means that kinds may have been skipped which are not in Kinds.

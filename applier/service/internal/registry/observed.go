@@ -1,0 +1,48 @@
+package registry
+
+import (
+	"slices"
+
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// Observed is what instances have learnt from requests, because no declaration shows it. It may be
+// incomplete: releases before 0.5.0 drop it when they store the record.
+type Observed struct {
+	// Patterns are the routes with wildcards, as idempotency keys contain them.
+	Patterns []string `json:"patterns,omitempty"`
+	// Violations has the message of each rule of edition 2 that a decision has broken, with the last date
+	// on which an instance has reported it.
+	Violations map[string]string `json:"violations,omitempty"`
+	// KindsChecked means that a start in edition 2 has found no skipped kind that would block a rebuild.
+	KindsChecked bool `json:"kinds_checked,omitempty"`
+}
+
+// violationsMax keeps the record small, because each batch reads it.
+const violationsMax = 16
+
+// AddViolation records a broken rule, if there is room.
+func (o *Observed) AddViolation(message, date string) {
+	if len(o.Violations) < violationsMax || o.Violations[message] != "" {
+		put(&o.Violations, message, date)
+	}
+}
+
+// AddPatterns records the patterns that are new.
+func (o *Observed) AddPatterns(patterns ...string) {
+	for _, pattern := range patterns {
+		if !slices.Contains(o.Patterns, pattern) {
+			o.Patterns = append(o.Patterns, pattern)
+		}
+	}
+}
+
+// Skipped returns the kinds whose transactions the tables have skipped. If complete is false, there may be others.
+func (r *Record) Skipped() (kinds []waltz.Header, complete bool) {
+	for h, k := range r.Kinds {
+		if k.State == skipped {
+			kinds = append(kinds, h)
+		}
+	}
+	return kinds, r.Format > 0 && !r.Partial
+}

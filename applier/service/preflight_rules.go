@@ -1,0 +1,80 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/patterns"
+	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+)
+
+// checkNullTypes reports the columns that store a type such as sql.NullTime as text, without a tag that says so.
+func checkNullTypes(_ context.Context, f *preflight) error {
+	for _, t := range f.program.Tables {
+		for _, text := range t.Rows.Warnings {
+			f.found.Rule(findings.Table, t.Name, fmt.Errorf("table %s: %s", t.Name, text))
+		}
+	}
+	return nil
+}
+
+// checkServerZone reports own SQL whose dates depend on a setting of the PostgreSQL server. A rebuild on
+// another server would give other rows. In edition 1, checkSessionZone warns at the start.
+func checkServerZone(ctx context.Context, f *preflight) error {
+	hasSQL := slices.ContainsFunc(f.program.Kinds, func(k *model.Kind) bool { return k.Apply != nil })
+	db := cmp.Or(f.own.DB, f.pools[1])
+	if f.dialect != sqldialect.PostgreSQL || !hasSQL || db == nil || f.edition < edition.Second && !f.thorough {
+		return nil
+	}
+	const query = `SELECT setting, source IN ('client', 'session') OR ` + sessionIsUTC + ` FROM pg_settings WHERE name = 'TimeZone'`
+	var zone string
+	var chosen bool
+	if err := db.QueryRowContext(ctx, query).Scan(&zone, &chosen); err != nil {
+		return fmt.Errorf("read the time zone of PostgreSQL: %w", err)
+	}
+	if !chosen {
+		f.found.Rule(findings.Service, f.name, fmt.Errorf("the service's own SQL takes dates in the PostgreSQL server's time zone %s, so another server would give other rows: "+
+			"add timezone=UTC to the address, or timezone=%[1]s if the tables rely on that zone", zone))
+	}
+	return nil
+}
+
+// checkObserved passes the patterns of routes on to a new version. For a plan, it lists what only requests show.
+func checkObserved(ctx context.Context, f *preflight) error {
+	if f.thorough && f.edition >= edition.Second {
+		f.found.Add(findings.Unchecked, findings.Route, "", "a plan sees no routes: the start refuses a request with an untagged secret, before the takeover")
+	}
+	if f.serving == nil {
+		return nil
+	}
+	observed := &f.serving.Record.Observed
+	f.metadata.Checked.Patterns = observed.Patterns
+	if !f.thorough {
+		return nil
+	}
+	if !observed.KindsChecked { // edition 1 has started last
+		for _, message := range slices.Sorted(maps.Keys(observed.Violations)) {
+			text := fmt.Sprintf("unless it was corrected since %s, this fails in edition 2: %s", observed.Violations[message], message)
+			f.found.Add(findings.Warning, findings.Function, "", text)
+		}
+	}
+	samples, err := patterns.Keys{State: f.serving.State(), Service: f.name}.Samples(ctx)
+	routes := slices.Clone(observed.Patterns)
+	for _, text := range samples {
+		route, _, _ := strings.Cut(text, ":")
+		routes = append(routes, route)
+	}
+	if len(routes) > 0 {
+		slices.Sort(routes)
+		f.found.Add(findings.Unchecked, findings.Route, "", fmt.Sprintf("idempotency keys belong to %q: "+
+			"keep these patterns and methods, apart from the names of wildcards, or a repeated request commits again", slices.Compact(routes)))
+	}
+	return err
+}

@@ -34,17 +34,18 @@ var transferred = service.Apply("transferred", func(w *service.Writes, t Transfe
 	transfers.Put(w, t.ID, t)
 }, accounts, transfers)
 
-// Pay pays once, however often it is called with the same idempotency key.
+// Pay pays once, however often it is called with the same idempotency key. Another payment with that key fails.
 func Pay(ctx context.Context, s *service.Service, key string, from, to, amount int64) error {
-	_, err := s.Decide(ctx, key, func(d *service.Decision) error {
+	request := service.Request{Method: "pay", Key: key, Body: []int64{from, to, amount}}
+	_, _, err := service.Do(ctx, s, request, func(d *service.Decision) (Transfer, error) {
 		payer, err := accounts.Read(d, from)
 		if err != nil {
-			return err
+			return Transfer{}, err
 		}
 		if amount < 1 || amount > payer.Balance {
-			return service.Decline(errors.New("this amount can't be paid"))
+			return Transfer{}, service.Decline(errors.New("this amount can't be paid"))
 		}
-		return d.Put(Transfer{d.NewID(), from, to, amount})
+		return Transfer{d.NewID(), from, to, amount}, nil
 	})
 	return err
 }
@@ -61,6 +62,7 @@ var opened = service.Apply("opened", func(w *service.Writes, o Opened) {
 
 // Open opens the bank.
 func Open(ctx context.Context, o service.Options) (*service.Service, error) {
+	o.Edition = 2
 	return service.Open(ctx, o, opened, transferred, withdrawn)
 }
 

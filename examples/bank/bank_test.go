@@ -72,6 +72,14 @@ func TestPay(t *testing.T) {
 	}
 }
 
+func TestAUsedKeyDoesNotConfirmAnotherPayment(t *testing.T) {
+	s := start(t, waltztest.New(t, 1))
+	openAccount(t, s, "u1", Cash{1, 100})
+	openAccount(t, s, "u2", Cash{2, 100})
+	require.NoError(t, Pay(t.Context(), s, "invoice", 1, 2, 10))
+	require.ErrorIs(t, Pay(t.Context(), s, "invoice", 2, 1, 5000), service.ErrKeyReused)
+}
+
 func TestWithdraw(t *testing.T) {
 	box := service.NewSandbox(opened, withdrawn)
 	box.Caller, box.Now = "u1", time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)

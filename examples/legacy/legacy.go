@@ -30,10 +30,11 @@ var imported = service.Apply("account.imported", func(w *service.Writes, i Impor
 
 // Open opens the service.
 func Open(ctx context.Context, o service.Options) (*service.Service, error) {
+	o.Edition = 2
 	return service.Open(ctx, o, imported)
 }
 
-// Import commits one transaction for each row. It can be killed, and run again.
+// Import commits one transaction for each row. It can be killed, and run again. It fails if an imported row has changed.
 func Import(ctx context.Context, s *service.Service, old *sql.DB, progress func(rows int)) error {
 	rows, err := old.QueryContext(ctx, `SELECT id, balance, note FROM accounts ORDER BY id`)
 	if err != nil {
@@ -48,8 +49,9 @@ func Import(ctx context.Context, s *service.Service, old *sql.DB, progress func(
 			return errors.Join(fmt.Errorf("read row %d: %w", n, err), all.Wait())
 		}
 		all.Go(func() error {
-			key := fmt.Sprint("import:accounts:", a.ID)
-			if _, err := s.Decide(running, key, func(d *service.Decision) error { return d.Put(Imported{a}) }); err != nil {
+			request := service.Request{Method: "import account", Key: fmt.Sprint(a.ID), Body: a}
+			_, _, err := service.Do(running, s, request, func(*service.Decision) (Imported, error) { return Imported{a}, nil })
+			if err != nil {
 				return fmt.Errorf("import account %d: %w", a.ID, err)
 			}
 			return nil

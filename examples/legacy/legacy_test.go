@@ -135,6 +135,10 @@ func TestARowThatDoesNotFitIsNamed(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, Import(t.Context(), s, old, func(int) {}))
 	require.Equal(t, dump(t, old), dump(t, openDB(t, dir, "new.db")))
+
+	_, err = old.ExecContext(t.Context(), `UPDATE accounts SET note = 'changed' WHERE id = 5`)
+	require.NoError(t, err)
+	require.ErrorIs(t, Import(t.Context(), s, old, func(int) {}), service.ErrKeyReused)
 }
 
 func TestOldTablesInPlaceAreLostInARebuild(t *testing.T) {

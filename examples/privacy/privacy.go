@@ -21,6 +21,7 @@ var sold = service.Apply("sold", func(w *service.Writes, t Ticket) { tickets.Ins
 
 // Open opens the service.
 func Open(ctx context.Context, o service.Options) (*service.Service, error) {
+	o.Edition = 2
 	return service.Open(ctx, o, sold)
 }
 

@@ -96,7 +96,7 @@ func TestTheReportIsLive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := waltztest.New(t, 1)
 		s, err := service.Open(t.Context(), service.Options{
-			Name: "subscriptions", Log: waltztest.Address, Schemes: []waltz.Scheme{log.Scheme()},
+			Name: "subscriptions", Edition: 2, Log: waltztest.Address, Schemes: []waltz.Scheme{log.Scheme()},
 			Database: sqlite.At(filepath.Join(t.TempDir(), "subscriptions.db")), Logger: slog.New(slog.DiscardHandler),
 		}, Events...)
 		require.NoError(t, err)

@@ -36,7 +36,7 @@ func (o *options) driver() driver {
 
 func (o *options) openService(ctx context.Context) (*service.Service, error) {
 	return service.Open(ctx, service.Options{
-		Name: "tpcc", Log: o.log, Schemes: []waltz.Scheme{embedded.Scheme}, Database: o.driver().at(o.db),
+		Name: "tpcc", Edition: 2, Log: o.log, Schemes: []waltz.Scheme{embedded.Scheme}, Database: o.driver().at(o.db),
 		MemoryMax: 1 << 30,
 	}, wholesale.Events()...)
 }

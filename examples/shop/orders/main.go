@@ -30,8 +30,8 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	s, err := service.Open(ctx, service.Options{
-		Name: "orders", Log: *address, Database: database(*db),
-		ReactionLease: *lease, StableEffectKeys: true, HoldReactions: *held,
+		Name: "orders", Edition: 2, Log: *address, Database: database(*db),
+		ReactionLease: *lease, HoldReactions: *held,
 	}, events(provider(*payments), *hold)...)
 	if err != nil {
 		log.Fatal(err)

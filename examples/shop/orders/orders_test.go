@@ -63,7 +63,7 @@ func TestLateChargeIsRefunded(t *testing.T) {
 func TestOlderShopOpens(t *testing.T) {
 	log := waltztest.New(t, 2)
 	o := service.Options{
-		Name: "orders", Log: waltztest.Address, Schemes: []waltz.Scheme{log.Scheme()},
+		Name: "orders", Edition: 2, Log: waltztest.Address, Schemes: []waltz.Scheme{log.Scheme()},
 		Database: sqlite.At(filepath.Join(t.TempDir(), "orders.db")),
 	}
 	leftAfter := func(events []service.Event, transactions ...any) int64 {

@@ -65,7 +65,7 @@ func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	s, err := service.Open(ctx, service.Options{Name: "warehouse", Log: *address, Database: mysql.At(*db)}, events...)
+	s, err := service.Open(ctx, service.Options{Name: "warehouse", Edition: 2, Log: *address, Database: mysql.At(*db)}, events...)
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -44,7 +44,7 @@ func TestARenamedWildcardKeepsItsKeys(t *testing.T) {
 		require.Equal(t, old("a:1"), renamed("a:1"))
 		require.Equal(t, renamed("b"), old("b"))
 		require.Len(t, s.logged("test POST /to/{old}/parcels:send:"), 2)
-		require.Len(t, append(s.log.All(0), s.log.All(1)...), 2)
+		require.Empty(t, s.logged("waltz.route:"))
 	})
 }
 

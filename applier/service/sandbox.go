@@ -32,6 +32,8 @@ type Sandbox struct {
 	Partition waltz.Partition
 	// RequestKeysFor is [Options.RequestKeysFor]. In a sandbox, a key expires exactly after that time.
 	RequestKeysFor time.Duration
+	// Edition is [Options.Edition], for the rules on decisions. NewSandbox of package app sets it.
+	Edition int
 
 	decider   *decider
 	deciding  *Decision // the last decision that has begun, or nil
@@ -92,6 +94,7 @@ func (b *Sandbox) When(decide func(d *Decision) error) (transaction any, _ error
 }
 
 func (b *Sandbox) decide(ctx context.Context, c *call) (transaction any, _ error) {
+	b.decider.edition = b.Edition
 	d := &Decision{call: c, ctx: ctx, source: &b.state}
 	b.deciding = d
 	err := d.execute()

@@ -33,6 +33,7 @@ func preflightChecks() []preflightCheck {
 		checkServerZone,
 		checkSkippedKinds,
 		checkObserved,
+		checkReports,
 	}
 }
 

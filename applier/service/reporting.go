@@ -15,7 +15,7 @@ import (
 type reporting struct {
 	keeper  report.Keeper // nil if the program has no reports
 	readers map[*model.Report]*report.Reader
-	remains *report.Site // not nil if the program has no reports, and the database has some
+	site    *report.Site // nil if neither the program nor the database has reports
 }
 
 // reportsLookMin is the shortest time between two looks at the state of the reports.
@@ -28,10 +28,12 @@ func (t *tables) openReports(ctx context.Context, e *environment, o *Options, da
 		Tables: t.Store, Rename: t.names.Around, ReaderPrefix: o.ReaderPrefix, Logger: e.logger, LookEvery: max(o.lookEvery, reportsLookMin),
 		KeepReaders: e.edition >= edition.Second,
 	}
+	site.OnlyActive = e.edition >= edition.Second && !o.migrating
+	site.Building = t.metadata.Building()
 	if len(e.program.Reports) == 0 {
 		has, err := site.HasReports(ctx, db)
 		if has {
-			t.reports.remains = site
+			t.reports.site = site
 		}
 		return err
 	}
@@ -39,7 +41,7 @@ func (t *tables) openReports(ctx context.Context, e *environment, o *Options, da
 	if err != nil {
 		return err
 	}
-	t.reports = reporting{keeper: keeper, readers: map[*model.Report]*report.Reader{}}
+	t.reports = reporting{site: site, keeper: keeper, readers: map[*model.Report]*report.Reader{}}
 	for _, r := range e.program.Reports {
 		t.reports.readers[r] = report.NewReader(r, t.Dialect)
 	}
@@ -52,9 +54,25 @@ func (r *reporting) run(ctx context.Context) {
 	switch {
 	case r.keeper != nil:
 		r.keeper.Run(ctx)
-	case r.remains != nil:
-		r.remains.Remove(ctx)
+	case r.site != nil:
+		r.site.Remove(ctx)
 	}
+}
+
+// activate lets the instance publish and remove reports until ctx ends.
+func (r *reporting) activate(ctx context.Context) {
+	if r.site != nil {
+		r.site.Activate(ctx)
+	}
+}
+
+// awaited says for which report a new instance must wait, or returns "".
+func (r *reporting) awaited(ctx context.Context, raises bool) (string, error) {
+	keeper, is := r.keeper.(report.Readiness)
+	if !is || !r.site.OnlyActive {
+		return "", nil
+	}
+	return keeper.Awaited(ctx, raises)
 }
 
 // fill returns when the reports are filled.

@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
+	"github.com/waltz-log/waltz/internal/servicestate/release"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -87,13 +88,17 @@ func (s *Service) activate(ctx context.Context, restored bool) {
 	if err := s.remember(ctx); err != nil && ctx.Err() == nil {
 		s.logger.Warn("waltz service fence can't check a rollback to this release until an instance starts again", "error", err)
 	}
+	s.tables.reports.activate(ctx)
 	s.tables.names.Publish(ctx, restored)
 }
 
 // remember stores the release for the check of a later rollback.
 func (s *Service) remember(ctx context.Context) error {
-	metadata := s.tables.metadata
-	return metadata.Remember(ctx, s.tables.Store, metadata.Release(s.takeover.Fences.Program(), s.edition))
+	return s.tables.metadata.Remember(ctx, s.tables.Store, s.ownRelease())
+}
+
+func (s *Service) ownRelease() *release.Release {
+	return s.tables.metadata.Release(s.takeover.Fences.Program(), s.edition)
 }
 
 // admit returns an error unless the fence lets the instance append on what a source has.

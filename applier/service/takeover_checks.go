@@ -21,6 +21,7 @@ func (s *Service) takeoverChecks() []takeover.Check {
 	return []takeover.Check{
 		s.checkRetention,
 		s.finishPreflight,
+		s.checkReadable,
 		s.checkSnapshots,
 		s.checkWritable,
 		s.recheckReactions,
@@ -47,6 +48,20 @@ func (s *Service) finishPreflight(ctx context.Context, raises bool) error {
 		return nil
 	}
 	return s.checks.finish(ctx)
+}
+
+// checkReadable keeps a new release from serving until its reports can be read. A release that resumes does not
+// wait, because nobody would decide meanwhile.
+func (s *Service) checkReadable(ctx context.Context, raises bool) error {
+	reason, err := s.tables.reports.awaited(ctx, raises)
+	if reason == "" {
+		return err
+	}
+	served, err := s.tables.metadata.Releases(ctx, s.tables.Store)
+	if err != nil || !raises && served.Resumes(s.ownRelease()) {
+		return err
+	}
+	return takeover.NotReady(reason)
 }
 
 // checkSnapshots reads each partition as a decision would. That ends the instance if the serving release has

@@ -23,7 +23,7 @@ import (
 type Release struct {
 	fence.Terms
 	Edition  int    `json:"edition"`
-	Build    string `json:"build"` // tells executables with the same declarations apart
+	Build    string `json:"build"` // tells programs with the same declarations apart
 	Declares []byte `json:"declares"`
 }
 
@@ -81,8 +81,17 @@ const (
 	sameTermsMax = 3
 )
 
+// Contains reports whether the list has a release.
+func (l List) Contains(r *Release) bool { return slices.ContainsFunc(l, r.equal) }
+
 // EndsWith reports whether [List.With] would change nothing.
 func (l List) EndsWith(r *Release) bool { return len(l) > 0 && l[len(l)-1].equal(r) }
+
+// Resumes reports whether a release has served, and no later release can serve beside it. That holds for a restart,
+// and after a rollback of the fence.
+func (l List) Resumes(r *Release) bool {
+	return l.EndsWith(r) || l.Contains(r) && !l[len(l)-1].Same(&r.Terms)
+}
 
 // With returns the list with a release at its end, and without the oldest releases.
 func (l List) With(r *Release) List {

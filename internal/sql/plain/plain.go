@@ -52,6 +52,21 @@ func AsNumber(d sqldialect.Dialect, column string, t *schema.Type) string {
 	return "CAST(" + column + " AS NUMERIC)"
 }
 
+// Null returns a NULL that stands in for a column with a declared type.
+func Null(d sqldialect.Dialect, kind schema.Kind, declared string) string {
+	if d == sqldialect.MySQL { // its CAST knows other types than its tables
+		switch kind {
+		case schema.Int64, schema.Int32, schema.Bool:
+			return "CAST(NULL AS SIGNED)"
+		case schema.Bytes:
+			return "CAST(NULL AS BINARY)"
+		case schema.Text, schema.UUID, schema.JSON:
+			return "CAST(NULL AS CHAR) COLLATE utf8mb4_bin"
+		}
+	}
+	return "CAST(NULL AS " + declared + ")"
+}
+
 // Mentions reports whether the SQL of a view has a name as a word. If not, it does not read that view.
 func (v View) Mentions(name string) bool {
 	return slices.Contains(sqllex.Words(v.SQL), name)

@@ -155,7 +155,19 @@ const ReportsLease = 20 * time.Second
 
 // Renew takes or renews the lease of an instance. program identifies its reports.
 func (r Reports) Renew(ctx context.Context, instance, program string) error {
-	upsert := fmt.Sprintf("INSERT INTO %s (id, program, started, seen) VALUES (?, ?, %s, %[2]s) %s seen = %[2]s", r.InstancesTable, r.dialect.Now(), r.orUpdate("id"))
+	now := r.dialect.Now()
+	return r.lease(ctx, instance, program, now, fmt.Sprintf("coalesce(nullif(%s.started, 0), %s)", r.InstancesTable, now))
+}
+
+// StandBy is like [Reports.Renew], but the instance counts as the first to have started. The next Renew is its start.
+func (r Reports) StandBy(ctx context.Context, instance, program string) error {
+	return r.lease(ctx, instance, program, "0", "0")
+}
+
+// lease stores a lease. first and later are the expressions for the start of a new and of an existing one.
+func (r Reports) lease(ctx context.Context, instance, program, first, later string) error {
+	const format = "INSERT INTO %s (id, program, started, seen) VALUES (?, ?, %s, %s) %s started = %s, seen = %[3]s"
+	upsert := fmt.Sprintf(format, r.InstancesTable, first, r.dialect.Now(), r.orUpdate("id"), later)
 	return r.exec(ctx, r.InstancesTable, upsert, instance, program)
 }
 

@@ -71,17 +71,7 @@ func (l Layout) StandIn(v *rules.View) plain.View {
 	columns := []string{"0 AS " + partitionColumn}
 	for i := range v.Columns {
 		c := &v.Columns[i]
-		null := "CAST(NULL AS " + l.columnType(v, i) + ")"
-		if l.Dialect == sqldialect.MySQL { // its CAST knows other types than its tables
-			switch c.Type.Kind {
-			case schema.Int64, schema.Int32, schema.Bool:
-				null = "CAST(NULL AS SIGNED)"
-			case schema.Bytes:
-				null = "CAST(NULL AS BINARY)"
-			case schema.Text, schema.UUID, schema.JSON:
-				null = "CAST(NULL AS CHAR) COLLATE utf8mb4_bin"
-			}
-		}
+		null := plain.Null(l.Dialect, c.Type.Kind, l.columnType(v, i))
 		columns = append(columns, null+" AS "+l.Dialect.Quote(c.Name))
 	}
 	return plain.View{Name: l.Table(v), SQL: "SELECT " + strings.Join(columns, ", ")}

@@ -17,7 +17,12 @@ import (
 
 // Release returns the program as the metadata remembers it.
 func (m *Metadata) Release(terms fence.Terms, edition int) *release.Release {
-	return &release.Release{Terms: terms, Edition: edition, Build: buildID(), Declares: release.Hashes(m.Parts())}
+	identity := executableStart()
+	for _, r := range m.Program.Reports { // their SQL may come from a file
+		identity = fmt.Appendln(identity, r.Name, r.Query.SQL())
+	}
+	build := fmt.Sprintf("%08x", uint32(xxh3.Hash(identity)))
+	return &release.Release{Terms: terms, Edition: edition, Build: build, Declares: release.Hashes(m.Parts())}
 }
 
 // Parts returns what the program declares.
@@ -50,20 +55,32 @@ func (m *Metadata) Parts() (all []release.Part) {
 	return all
 }
 
-// buildID returns a hash of the start of the executable, where the linker puts its build ID. It returns ""
+// executableStart returns the start of the executable, where the linker puts its build ID. It returns nil
 // if the executable can't be read.
-func buildID() string {
+func executableStart() []byte {
 	path, err := os.Executable()
 	if err != nil {
-		return ""
+		return nil
 	}
 	file, err := os.Open(path)
 	if err != nil {
-		return ""
+		return nil
 	}
 	defer file.Close()
 	head, _ := io.ReadAll(io.LimitReader(file, 32<<10)) // a shorter start tells fewer builds apart
-	return fmt.Sprintf("%08x", uint32(xxh3.Hash(head)))
+	return head
+}
+
+// Releases returns the releases that the metadata remembers.
+func (m *Metadata) Releases(ctx context.Context, tables *store.Store) (all release.List, _ error) {
+	err := tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
+		r, err := m.Read(ctx, v)
+		if err == nil {
+			all = r.Releases
+		}
+		return err
+	})
+	return all, err
 }
 
 // Remember stores that a release serves, or is about to. A restart of the last release writes nothing.
@@ -71,12 +88,8 @@ func (m *Metadata) Remember(ctx context.Context, tables *store.Store, r *release
 	if !m.stored || !tables.HasAside() {
 		return nil
 	}
-	var stored *registry.Record
-	err := tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) (err error) {
-		stored, err = m.Read(ctx, v)
-		return err
-	})
-	if err != nil || stored.Releases.EndsWith(r) {
+	stored, err := m.Releases(ctx, tables)
+	if err != nil || stored.EndsWith(r) {
 		return err
 	}
 	return tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {

@@ -182,6 +182,11 @@ func (k *keeper) unsettled(ctx context.Context) (due, alone bool, _ error) {
 	if err != nil || seen.stamp == k.stamp || !seen.keepsAll(k.plan) {
 		return false, false, err
 	}
+	if k.StandsBy() { // it may only publish the first reports, which take nothing from anybody
+		if views, err := k.state().Views(ctx); err != nil || len(views) > 0 {
+			return false, false, err
+		}
+	}
 	programs, err := k.state().Programs(ctx)
 	if err != nil || len(programs) == 0 || programs[0] != k.stamp {
 		return false, false, err

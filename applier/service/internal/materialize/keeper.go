@@ -12,7 +12,9 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/report"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/matview/ivm"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
@@ -38,6 +40,10 @@ type keeper struct {
 	seen    atomic.Pointer[look]
 	failure atomic.Pointer[string] // why the last fill has failed
 	closed  sync.Once
+
+	inherited map[string]string // the digests of the SQL views at the start
+	bypassed  atomic.Bool       // a look has seen that the tables were written without the reports
+	standing  atomic.Bool       // the lease says that the instance stands by
 }
 
 // Open implements report.Query.
@@ -70,9 +76,9 @@ func (k *keeper) prepare(ctx context.Context) error {
 		k.Logger.Warn(text)
 	}
 	k.stamp = upkeep.Stamp(k.plan)
-	store := upkeep.Store{
-		Dialect: k.Dialect, Prefix: viewstate.ReportsPrefix(k.Service), Fault: k.Tables.Fault, Outdated: k.state().Outdated(outdatedReason),
-	}
+	k.views = viewsOf(k.Site, k.plan)
+	store := storeOf(k.Site)
+	store.Fault = k.Tables.Fault
 	k.filler = &fill.Filler{
 		Store: store, DB: k.db, Host: host{k}, Log: k.Logger.Logger, Plan: k.plan, Tables: k.tables, HostTables: k.state().Tables(),
 	}
@@ -80,9 +86,27 @@ func (k *keeper) prepare(ctx context.Context) error {
 		if _, err := plain.Probe(ctx, k.db, k.selects[v.Name]); err != nil {
 			return fmt.Errorf("report %s: the database refuses its SELECT: %w", v.Name, err)
 		}
-		k.views = append(k.views, sqlviews.View{Name: v.Name, SQL: store.Select(v)})
 	}
-	return nil
+	k.inherited, err = k.Published(ctx, k.db)
+	return err
+}
+
+// Views implements [report.Compiler].
+func (Query) Views(s *report.Site, schema string) ([]sqlviews.View, error) {
+	c, err := compile(s.Service, s.Program, s.Dialect, schema)
+	if err != nil {
+		return nil, err
+	}
+	return viewsOf(s, c.plan), nil
+}
+
+func storeOf(s *report.Site) upkeep.Store {
+	return upkeep.Store{Dialect: s.Dialect, Prefix: viewstate.ReportsPrefix(s.Service), Outdated: s.State(nil).Outdated(outdatedReason)}
+}
+
+func viewsOf(s *report.Site, plan *ivm.Plan) []sqlviews.View {
+	store := storeOf(s)
+	return xslices.Map(plan.Views, func(v *ivm.View) sqlviews.View { return sqlviews.View{Name: v.Name, SQL: store.Select(v)} })
 }
 
 // start takes the lease, and fills the reports if their tables are small. What has to wait for others
@@ -135,7 +159,18 @@ func (k *keeper) install(ctx context.Context) error {
 	return k.renew(ctx)
 }
 
-func (k *keeper) renew(ctx context.Context) error { return k.state().Renew(ctx, k.instance, k.stamp) }
+func (k *keeper) renew(ctx context.Context) error {
+	standsBy := k.StandsBy()
+	renew := k.state().Renew
+	if standsBy {
+		renew = k.state().StandBy
+	}
+	err := renew(ctx, k.instance, k.stamp)
+	if err == nil {
+		k.standing.Store(standsBy)
+	}
+	return err
+}
 
 func (k *keeper) state() viewstate.Reports { return k.State(sqltable.Standard(k.db)) }
 

@@ -45,6 +45,9 @@ func (k *keeper) look(ctx context.Context, c sqltable.Conn) (*look, error) {
 	if program == nil {
 		return &seen, err
 	}
+	if seen.outdated {
+		k.bypassed.Store(true)
+	}
 	seen.stored = program.Plan
 	seen.broken, err = k.filler.BrokenIn(ctx, c, seen.stored)
 	return &seen, err
@@ -79,8 +82,10 @@ func (l *look) states(plan *ivm.Plan) *fill.States {
 }
 
 // Stats implements [report.Keeper].
-func (k *keeper) Stats() []report.Stats {
-	states := k.seen.Load().states(k.plan)
+func (k *keeper) Stats() []report.Stats { return k.statsOf(k.seen.Load()) }
+
+func (k *keeper) statsOf(seen *look) []report.Stats {
+	states := seen.states(k.plan)
 	times := k.batches.Times()
 	var all []report.Stats
 	for _, v := range k.plan.Views {

@@ -50,6 +50,9 @@ type watcher struct {
 }
 
 func (w *watcher) poll(ctx context.Context) (*look, error) {
+	if w.standing.Load() != w.StandsBy() {
+		_ = w.renew(ctx) // the next poll tries again
+	}
 	seen, err := w.look(ctx, sqltable.Standard(w.db))
 	if w.refused(err) { // a program without reports may have removed their tables
 		err = errors.Join(err, w.install(ctx))

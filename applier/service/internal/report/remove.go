@@ -47,6 +47,9 @@ func (s *Site) Remove(ctx context.Context) {
 }
 
 func (s *Site) tryToRemove(ctx context.Context, db *sql.DB) (removed bool, _ error) {
+	if s.StandsBy() {
+		return false, nil
+	}
 	has, used, err := s.inspect(ctx, db)
 	if err != nil || !has || used {
 		return !has, err

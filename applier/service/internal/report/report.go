@@ -7,6 +7,7 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
@@ -17,6 +18,9 @@ import (
 
 // ErrUnavailable means that a report is being filled, or is broken.
 var ErrUnavailable = errors.New("the report is not available")
+
+// ErrNameTaken means that the name of a report belongs to something else.
+var ErrNameTaken = errors.New("the database already has a table or a view with this name: give the report another one")
 
 // Query is the SELECT of a report, together with the engine.
 type Query interface {
@@ -63,6 +67,10 @@ type Site struct {
 	Migrating    bool   // the user is an administrator, and not the one that runs the service
 	Logger       *warnings.Log
 	LookEvery    time.Duration // how often the state of the reports is read
+	OnlyActive   bool          // only an active instance publishes and removes reports
+	Building     bool          // the version had not served at the start
+
+	activations atomic.Int32
 }
 
 // Tables is what reports need of the service's store.

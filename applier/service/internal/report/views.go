@@ -48,11 +48,11 @@ func (s *Site) CheckName(ctx context.Context, db *sql.DB, name string) error {
 	if err != nil || !exists {
 		return err
 	}
-	own, err := s.State(conn).Views(ctx) // it is read afterwards, because a view is recorded before it is created
+	own, err := s.Published(ctx, db) // it is read afterwards, because a view is recorded before it is created
 	if _, is := own[name]; err != nil || is {
 		return err
 	}
-	return fmt.Errorf("report %s: the database already has a table or a view with this name: give the report another one", name)
+	return fmt.Errorf("report %s: %w", name, ErrNameTaken)
 }
 
 // Publish replaces the SQL views of the reports. Call it within [Site.Locked]. After a crash, the next

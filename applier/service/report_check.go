@@ -1,0 +1,161 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/report"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+)
+
+// reportCheck compares the reports of a release with those that SQL readers have.
+type reportCheck struct {
+	*preflight
+	site        *report.Site
+	preview     *report.Preview   // nil if no database exists yet
+	was, wanted map[string]string // digests by report, in the serving version and in the program
+}
+
+// checkReports says what a release does to the reports, and refuses a report that can't work.
+func checkReports(ctx context.Context, f *preflight) (err error) {
+	c := &reportCheck{preflight: f}
+	c.site = &report.Site{Service: f.name, Program: f.program, Dialect: f.dialect, ReaderPrefix: f.options.ReaderPrefix}
+	c.was, err = c.site.Published(ctx, cmp.Or(f.serving, f.own).DB)
+	if err != nil || len(c.was)+len(f.program.Reports) == 0 {
+		return err
+	}
+	schema := ""
+	if db := cmp.Or(f.own.DB, f.pools[1]); db != nil {
+		if c.preview, err = c.previewIn(ctx, db); err != nil {
+			return err
+		}
+		schema = c.preview.Schema
+	}
+	if !c.compile(schema) {
+		return nil
+	}
+	c.describe()
+	if err := c.probe(ctx); err != nil {
+		return err
+	}
+	return c.checkReaders(ctx)
+}
+
+func (c *reportCheck) inPlace() bool { return c.serving == nil || c.serving == c.own }
+
+func (c *reportCheck) previewIn(ctx context.Context, db *sql.DB) (*report.Preview, error) {
+	return c.site.Preview(ctx, db, func(t *model.Table) bool {
+		stored := c.own.Record.Tables[t.Name]
+		return db == c.own.DB && stored != nil && stored.Made && stored.Columns == t.Rows.String()
+	})
+}
+
+// compile sets c.wanted, and reports whether that has succeeded.
+func (c *reportCheck) compile(schema string) bool {
+	if len(c.program.Reports) == 0 {
+		return true
+	}
+	compiler, is := c.program.Reports[0].Query.(report.Compiler)
+	if !is { // the application has wrapped the query
+		return false
+	}
+	views, err := compiler.Views(c.site, schema)
+	switch {
+	case err == nil:
+		c.wanted = report.Digests(views)
+	case c.own.DB == nil && !c.thorough: // a SELECT may name the schema, which Open is about to create
+	default:
+		c.found.Refuse(findings.Report, "", err)
+	}
+	return err == nil
+}
+
+func (c *reportCheck) describe() {
+	will := func(action findings.Action, name, text string) {
+		c.found.Will(action, findings.Report, name, fmt.Sprintf(text, name))
+		c.needsOwner = c.needsOwner || c.inPlace()
+	}
+	for _, r := range c.program.Reports {
+		switch digest, exists := c.was[r.Name]; {
+		case !exists:
+			will(findings.Create, r.Name, "the report %s is created, and filled from the tables")
+		case digest != c.wanted[r.Name]:
+			will(findings.Alter, r.Name, "the report %s is filled again with its new SELECT, while old instances read their own")
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.was)) {
+		if c.wanted[name] == "" {
+			will(findings.Drop, name, "the report %s is removed, and SQL readers lose its view")
+		}
+	}
+	if c.thorough && c.serving == c.own && (len(c.was) == 0 || len(c.wanted) == 0) {
+		c.found.Add(findings.Warning, findings.Report, "", "no report can be read while a release without any runs beside a release that has some: "+
+			"send readers to a first report after the deploy, and away from a last report before it")
+	}
+}
+
+// probe asks the database about the new and edited reports.
+func (c *reportCheck) probe(ctx context.Context) error {
+	for i, r := range c.program.Reports {
+		if c.inPlace() && c.was[r.Name] == c.wanted[r.Name] {
+			continue
+		}
+		if c.preview == nil {
+			c.found.Add(findings.Unchecked, findings.Report, r.Name, "no database has checked the SELECT of the report "+r.Name+" yet")
+			continue
+		}
+		switch certain, err := c.preview.Probe(ctx, i); {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case !certain:
+			c.found.Add(findings.Unchecked, findings.Report, r.Name, fmt.Sprintf("%v; that may only be because its tables are yet to be created or changed", err))
+		case err != nil:
+			c.found.Refuse(findings.Report, r.Name, withGrants(err, ""))
+		}
+		if c.own.DB == nil {
+			continue
+		}
+		if err := c.site.CheckName(ctx, c.own.DB, r.Name); errors.Is(err, report.ErrNameTaken) {
+			c.found.Refuse(findings.Report, r.Name, err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkReaders tries the readers' own views over the reports, and over their fixed names.
+func (c *reportCheck) checkReaders(ctx context.Context) (err error) {
+	if len(c.was) == 0 || maps.Equal(c.was, c.wanted) {
+		return nil
+	}
+	if c.inPlace() {
+		err = c.preview.CheckReaders(ctx, "", c.was, c.wanted)
+	}
+	if first := c.pools[1]; err == nil && first != nil && c.site.ReaderPrefix != "" {
+		var named *report.Preview
+		if named, err = c.previewIn(ctx, first); err == nil {
+			err = named.CheckReaders(ctx, c.site.ReaderPrefix, c.was, c.wanted)
+		}
+	}
+	switch {
+	case !errors.Is(err, sqlviews.ErrNeeded):
+		return err
+	case c.own.Record.Releases.Contains(c.metadata.Release(c.terms, c.edition)): // a rollback must be able to start
+		c.found.Add(findings.Warning, findings.Report, "", readerBreaks(err).Error())
+	default:
+		c.found.Rule(findings.Report, "", readerBreaks(err))
+	}
+	return nil
+}
+
+func readerBreaks(err error) error {
+	return fmt.Errorf("the reports of this release don't fit a reader's own SQL view: %w", err)
+}

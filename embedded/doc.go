@@ -15,6 +15,7 @@
 //	LOCK       locked while a process uses the folder
 //	metadata/  the log's identity and the state of each partition's session
 //	storage/   journal and segments
+//	socket/    the Unix socket for other processes, with [Shared]
 //
 // When a log is created, the metadata is written first. Its last entry is the log's
 // identity. The storage's folder is made after that. So if the process crashes in

@@ -82,6 +82,9 @@ type Options struct {
 	// Listen is a TCP address on which other processes can reach the log. Port 0 means
 	// any free port. Default: no TCP.
 	Listen string
+	// Sharing says whether other processes of the same user can use the folder's address at the same time.
+	// Default: Exclusive.
+	Sharing Sharing
 	// TLS names the files with which the log and other processes prove to each other who they
 	// are. They are read again for each new connection. Clients in this process connect
 	// without TLS. Default: Listen serves everybody, without encryption.
@@ -132,6 +135,7 @@ func (o Options) withDefaults() (Options, error) {
 	m.Want(o.Dir != "", "Dir is not set")
 	m.Want(o.Partitions >= 0 && o.Partitions <= o.partitionsMax(), "Partitions is %d: want 1 to %d", o.Partitions, PartitionsMax)
 	m.Want(o.Mode <= CreateNew, "Mode is %d: want OpenOrCreate, OpenExisting or CreateNew", o.Mode)
+	m.Want(o.Sharing <= Guest, "Sharing is %d: want Exclusive, Shared or Guest", o.Sharing)
 	m.Want(o.Policy == "" || o.TLS != waltz.TLS{}, "Policy is set, but TLS is not: roles belong to certificates")
 	options.AtLeast(&m, "ReadyMax", &o.ReadyMax, readyDefault, 0)
 	_, err := o.retentionRequest().Resolve()

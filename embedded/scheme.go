@@ -44,11 +44,7 @@ func openURL(ctx context.Context, u *url.URL, o Options) (waltz.Transport, error
 		return waltz.Transport{}, err
 	}
 	o.unwatched = true
-	w, err := Open(ctx, o)
-	if err != nil {
-		return waltz.Transport{}, err
-	}
-	return w.Transport(), nil
+	return openOrConnect(ctx, o)
 }
 
 // Transport returns a transport for clients in this process. Closing it closes the

@@ -98,7 +98,20 @@ func (w *Waltz) start(ctx context.Context) (err error) {
 		return err
 	}
 	w.serve(id.Credentials(w.o.TLSAllow...))
+	if w.o.Sharing == Shared {
+		w.share(ready)
+	}
 	return w.startArchiver(ready)
+}
+
+// share serves the log on the folder's socket. Some file systems have no sockets, and the log works without one.
+func (w *Waltz) share(ctx context.Context) {
+	socket, err := listenInFolder(ctx, w.o.Dir)
+	if err != nil {
+		w.o.Logger.Warn("other processes can't reach the log by its folder: add ?listen=127.0.0.1:7171 to its address for backups", "dir", w.o.Dir, "error", err)
+		return
+	}
+	w.serveOn(socket)
 }
 
 // startArchiver begins to copy the log to its archive, if it has one.
@@ -191,7 +204,7 @@ func (w *Waltz) serve(outside credentials.TransportCredentials) {
 	}
 }
 
-// inMemory makes connections inside the process without TLS, and all others with the
+// inMemory makes connections inside the process and on the folder's socket without TLS, and all others with the
 // credentials that it holds.
 type inMemory struct {
 	credentials.TransportCredentials
@@ -199,7 +212,8 @@ type inMemory struct {
 
 // ServerHandshake implements credentials.TransportCredentials.
 func (m inMemory) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if _, inside := c.LocalAddr().(memnet.Addr); inside {
+	switch c.LocalAddr().(type) {
+	case memnet.Addr, *net.UnixAddr:
 		return c, guard.Inside{}, nil
 	}
 	return m.TransportCredentials.ServerHandshake(c)

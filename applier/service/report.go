@@ -2,17 +2,12 @@ package service
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"fmt"
 	"reflect"
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/report"
-	"github.com/waltz-log/waltz/applier/service/internal/rowtype"
-	"github.com/waltz-log/waltz/internal/sql/schema"
-	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 )
 
 // Report is a materialized view of a service's tables. R is the type of its rows. A Report keeps no rows
@@ -109,60 +104,4 @@ func (r *Report[R]) declaredIn(p *model.Program) error {
 		return fmt.Errorf("the service does not have the report %s: pass its Event to Open or NewSandbox", r.report.Name)
 	}
 	return nil
-}
-
-// In is like [Report.Get], for a sandbox. It runs the SELECT on a copy of the rows in SQLite's
-// memory, at the time [Sandbox.Now]. So the test must import package applier/sqlite, and the SELECT
-// must be valid for a service on SQLite.
-func (r *Report[R]) In(b *Sandbox, clauses string, args ...any) ([]R, error) {
-	if b.err != nil {
-		return nil, b.err
-	}
-	if b.deciding != nil {
-		b.deciding.noteQuery("Report.In of " + r.report.Name)
-	}
-	program := b.decider.program
-	if err := r.declaredIn(program); err != nil {
-		return nil, err
-	}
-	source, err := r.report.Query.(report.Query).Plain(program, &r.report, b.Now)
-	if err != nil {
-		return nil, err
-	}
-	rows := []R{}
-	ctx := context.Background()
-	err = inMemory(ctx, program, b.state.rows, func(v model.View) error {
-		return report.NewReader(&r.report, v.Dialect).Read(ctx, v, source, clauses, args, reflect.ValueOf(&rows).Elem())
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read report %s: %w", r.report.Name, err)
-	}
-	return rows, nil
-}
-
-// inMemory calls read with a database in SQLite's memory that has the tables of a program, with some rows.
-func inMemory(ctx context.Context, p *model.Program, rows map[model.RowID]rowtype.Row, read func(model.View) error) error {
-	db, err := sql.Open("sqlite", ":memory:?_time_format=sqlite")
-	if err != nil {
-		return errors.New(`a sandbox computes reports with SQLite: add import _ "github.com/waltz-log/waltz/applier/sqlite" to the test`)
-	}
-	defer db.Close()
-	db.SetMaxOpenConns(1) // each connection would have its own database
-	v := model.View{SQL: Standard(db), Dialect: sqldialect.SQLite}
-	for _, t := range p.Tables {
-		var cells [][]schema.Value
-		for id, row := range rows {
-			if id.Of.Table == t && row != rowtype.Missing {
-				cells = append(cells, t.Rows.Cells(nil, id.Key, row))
-			}
-		}
-		table := t.In(v.Dialect)
-		if err := v.SQL.Exec(ctx, table.Create()); err != nil {
-			return err
-		}
-		if err := table.Insert(ctx, v.Conn(), cells); err != nil {
-			return err
-		}
-	}
-	return read(v)
 }

@@ -328,7 +328,7 @@ func TestASandboxChecksOnlyTheReportsThatItComputes(t *testing.T) {
 	monthly := judge("monthly", "SELECT date_trunc('month', paid_at) AS month, count(*) AS n FROM bills GROUP BY 1")
 	box := service.NewSandbox(shopWith(monthly, perPlan, ofReport)...)
 	_, err := monthly.In(box, "")
-	require.ErrorContains(t, err, "test it with a service on that database")
+	require.ErrorContains(t, err, "set Sandbox.Database")
 	rows, err := ofReport.In(box, "")
 	require.NoError(t, err)
 	require.Len(t, rows, 1)

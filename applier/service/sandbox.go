@@ -34,6 +34,10 @@ type Sandbox struct {
 	RequestKeysFor time.Duration
 	// Edition is [Options.Edition], for the rules on decisions. NewSandbox of package app sets it.
 	Edition int
+	// Database is the server on which [Report.In] runs a SELECT. Use the kind of database that the service has, because
+	// functions, LIKE and division differ. Each call creates a schema of PostgreSQL or a database of MySQL beside
+	// Database, and drops it again. Default: SQLite in memory.
+	Database Database
 
 	decider   *decider
 	deciding  *Decision // the last decision that has begun, or nil

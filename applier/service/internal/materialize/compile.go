@@ -23,22 +23,28 @@ type Query string
 func (q Query) SQL() string { return string(q) }
 
 // Plain implements report.Query.
-func (Query) Plain(p *model.Program, r *model.Report, now time.Time) (string, error) {
-	// The others may be written for another database.
-	needed := &model.Program{Tables: p.Tables, Reports: p.Sources(r)}
-	c, err := compile("", needed, sqldialect.SQLite, "main")
+func (q Query) Plain(p *model.Program, r *model.Report, now time.Time) (string, error) {
+	_, query, err := q.PlainIn(sqldialect.SQLite, "main", p, r, now)
 	compiles := func(d sqldialect.Dialect) bool {
-		_, err := compile("", needed, d, "")
+		_, _, err := q.PlainIn(d, "", p, r, now)
 		return err == nil
 	}
 	if err != nil && (compiles(sqldialect.PostgreSQL) || compiles(sqldialect.MySQL)) {
-		return "", fmt.Errorf("%w\na sandbox computes reports with SQLite: if this one is for another database, test it with a service on that database", err)
+		return "", fmt.Errorf("%w\na sandbox computes reports with SQLite: if this report is for another database, set Sandbox.Database", err)
 	}
+	return query, err
+}
+
+// PlainIn implements report.ServerQuery.
+func (Query) PlainIn(d sqldialect.Dialect, schema string, p *model.Program, r *model.Report, now time.Time) (setup, query string, _ error) {
+	// The other reports may be written for another database.
+	needed := &model.Program{Tables: p.Tables, Reports: p.Sources(r)}
+	c, err := compile("", needed, d, schema)
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
-	_, query := verify.At(sqldialect.SQLite, c.selects[r.Name], now)
-	return query, nil
+	setup, query = verify.At(d, c.selects[r.Name], now)
+	return setup, query, nil
 }
 
 // tick is how often the clock of the reports advances.

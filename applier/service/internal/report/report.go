@@ -32,6 +32,12 @@ type Query interface {
 	Plain(p *model.Program, r *model.Report, now time.Time) (string, error)
 }
 
+// ServerQuery is a [Query] that can also be computed on a database server.
+type ServerQuery interface {
+	// PlainIn is like Plain, for the tables in a schema. setup, unless it is "", must be executed first in the same session.
+	PlainIn(d sqldialect.Dialect, schema string, p *model.Program, r *model.Report, now time.Time) (setup, query string, _ error)
+}
+
 // Keeper keeps the reports of one instance. All methods may be called concurrently.
 type Keeper interface {
 	// Around calls write, which writes a batch to the tables, and makes the same change to the reports.

@@ -20,13 +20,13 @@ if [ "${1:-}" = -examples ]; then
 	exit
 fi
 
+version=$(awk -F'"' '/^const Number/ {print $2}' internal/rpc/version/version.go)
 rm -rf dist
 go mod download
 for platform in "$@"; do
 	echo "building for $platform"
 	folder=dist/${platform/\//_}
 	build -o "$folder/" ./cmd/waltz ./examples/ledger
-	version=$(go version -m "$folder"/waltz* | awk '$1 == "mod" {sub(/^v/, "", $3); print $3}')
 	name=waltz_${version}_${folder#dist/}
 	format=tar.gz
 	[ "${platform%/*}" != windows ] || format=zip

@@ -6,10 +6,13 @@ import (
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
+
+	"github.com/waltz-log/waltz/internal/rpc/version"
 )
 
 type versionResult struct {
 	Version   string `json:"version"`
+	Module    string `json:"module"` // the version of the Go module, which may be a pseudo-version
 	Revision  string `json:"revision"`
 	GoVersion string `json:"go_version"`
 	OS        string `json:"os"`
@@ -41,14 +44,14 @@ func addVersionFlag(root *command) {
 	}
 }
 
-// buildVersion returns what the Go linker recorded about this build.
+// buildVersion returns the release's number, and what the Go linker recorded about this build.
 func buildVersion() versionResult {
-	v := versionResult{Version: "unknown", Revision: "unknown", GoVersion: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
+	v := versionResult{Version: version.Own().Release, Module: "unknown", Revision: "unknown", GoVersion: runtime.Version(), OS: runtime.GOOS, Arch: runtime.GOARCH}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return v
 	}
-	v.Version = info.Main.Version
+	v.Module = info.Main.Version
 	for _, s := range info.Settings {
 		if s.Key == "vcs.revision" {
 			v.Revision = s.Value

@@ -7,12 +7,14 @@ package version
 
 import (
 	"context"
-	"runtime/debug"
 	"strconv"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 )
+
+// Number is the version number of this release. CHANGELOG.md has a section for it, and scripts/dist.sh reads it.
+const Number = "0.5.0"
 
 // The versions of the protocol. Raise Protocol whenever a peer must not be sent something new unless
 // it understands it, such as a reason for a refusal.
@@ -29,23 +31,11 @@ const Header = "waltz-protocol-max"
 // Version describes a process. It is zero if the process has not answered.
 type Version struct {
 	Protocol int    `json:"protocol,omitempty"` // the highest version that it speaks
-	Release  string `json:"release,omitempty"`  // its version of the Go module; empty with protocol 1
+	Release  string `json:"release,omitempty"`  // such as v0.5.0, or a pseudo-version before that; empty with protocol 1
 }
 
 // Own returns the version of this process.
-func Own() Version { return Version{Protocol: Protocol, Release: release()} }
-
-// release finds Waltz among the modules of this program, which may be an application.
-func release() string {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, m := range append(info.Deps, &info.Main) {
-			if m.Path == "github.com/waltz-log/waltz" && m.Version != "" {
-				return m.Version
-			}
-		}
-	}
-	return "unknown"
-}
+func Own() Version { return Version{Protocol: Protocol, Release: "v" + Number} }
 
 // Message is a message of a contract that has a version.
 type Message interface {

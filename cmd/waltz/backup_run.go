@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
+	"net/url"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -78,7 +78,7 @@ const intervalMin = 10 * time.Millisecond
 // checkRateMin keeps a forgotten unit from stopping the check.
 const checkRateMin = 64 << 10
 
-func (flags *backupRunFlags) backupOptions(cmd *invocation) (o backup.Options, err error) {
+func (flags *backupRunFlags) backupOptions(ctx context.Context, cmd *invocation) (o backup.Options, err error) {
 	o = flags.options
 	o.Timeout = cmd.timeout
 	o.CheckBytesPerSecond, _ = bytesize.Parse(flags.checkRate)
@@ -93,7 +93,7 @@ func (flags *backupRunFlags) backupOptions(cmd *invocation) (o backup.Options, e
 		return o, usagef("--interval %s: want %s or more", o.Interval, intervalMin)
 	case o.Timeout <= 0:
 		return o, usagef("--timeout %s: want more than 0", o.Timeout)
-	case o.Follow && strings.HasPrefix(strings.ToLower(cmd.log), "file:"):
+	case o.Follow && wouldLockFolder(ctx, cmd.log):
 		return o, usagef("--follow would keep the log's folder locked, so that nothing could append to it. %s", reachEmbedded)
 	}
 	o.Monitor = backup.NewMonitor()
@@ -101,10 +101,10 @@ func (flags *backupRunFlags) backupOptions(cmd *invocation) (o backup.Options, e
 	return o, nil
 }
 
-const reachEmbedded = "To back up the log of a running service, add ?listen=127.0.0.1:7171 to the service's address of the log, and use --log waltz://127.0.0.1:7171"
+const reachEmbedded = "To back up the log of a running service, let the service use package app, and run this command as the same user. Or add ?listen=127.0.0.1:7171 to the service's address of the log, and use --log waltz://127.0.0.1:7171"
 
 func (flags *backupRunFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
-	o, err := flags.backupOptions(cmd)
+	o, err := flags.backupOptions(ctx, cmd)
 	if err != nil {
 		return err
 	}
@@ -198,4 +198,10 @@ func newBackupResult(store backup.Store, r *backup.Result) backupResult {
 		AddedTransactions: r.Added.Records, AddedBytes: r.Added.Bytes, CompleteUntil: completeUntil(&r.State),
 		DependsOn: earlierBackup{r.Needs},
 	}
+}
+
+// wouldLockFolder reports whether an address is that of a folder whose log no other process serves.
+func wouldLockFolder(ctx context.Context, address string) bool {
+	u, err := url.Parse(address)
+	return err == nil && u.Scheme == embedded.Scheme.Name && !embedded.IsShared(ctx, u.Path)
 }

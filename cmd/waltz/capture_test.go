@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -131,7 +132,7 @@ func TestTheLifeOfASinkThatCapturesItsSource(t *testing.T) {
 	stop()
 
 	commandSoonSays(t, 1, "holds more and more WAL", "source", "status", file)
-	client, err := waltz.Dial(t.Context(), "file://"+dir, waltz.Options{Schemes: []waltz.Scheme{embedded.NewScheme(existingFolder())}})
+	client, err := waltz.Dial(t.Context(), "file://"+dir, waltz.Options{Schemes: []waltz.Scheme{embedded.NewScheme(schemes.ExistingFolder())}})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, client.Close()) }()
 	retention, err := client.Retention(t.Context())

@@ -8,9 +8,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/embedded"
-	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
-	"github.com/waltz-log/waltz/internal/rpc/secure"
-	"github.com/waltz-log/waltz/metadata/zk"
+	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -40,40 +38,16 @@ func dial(ctx context.Context, cmd *invocation, more ...grpc.DialOption) (*waltz
 
 // dialLog connects to an existing log. If clusterKey is set, the log must have it.
 func dialLog(ctx context.Context, cmd *invocation, addr, clusterKey string, more ...grpc.DialOption) (*waltz.Client, error) {
-	return dialWith(ctx, cmd, addr, clusterKey, existingFolder(), more...)
-}
-
-// existingFolder returns the options with which a command opens the folder of another program's log.
-func existingFolder() embedded.Options {
-	return embedded.Options{
-		Mode:       embedded.OpenExisting, // a mistyped address must not create a log
-		PruneAfter: -1,                    // that is left to the program that usually has the log
-	}
+	return dialWith(ctx, cmd, addr, clusterKey, schemes.ExistingFolder(), more...)
 }
 
 // dialWith is [dialLog] with the options for a log in a folder.
 func dialWith(ctx context.Context, cmd *invocation, addr, clusterKey string, inFolder embedded.Options, more ...grpc.DialOption) (*waltz.Client, error) {
-	files, _, err := secure.FromAddress(addr) // waltz.Dial reports the error, too
-	if err != nil || files == (waltz.TLS{}) {
-		files = cmd.tls
-	}
-	id, err := secure.Load(files, cmd.logger)
+	all, err := schemes.For(addr, cmd.tls, inFolder, cmd.logger)
 	if err != nil {
 		return nil, usagef("%w", err)
 	}
-	plain := zk.Options{Logger: cmd.logger}
-	plain.User, plain.Password = zkUser()
-	encrypted := plain
-	encrypted.TLS = id.ClientConfig
-	inFolder.Logger = cmd.logger
-	inFolder.Server.OpenArchive = s3.Open
-	return waltz.Dial(ctx, addr, waltz.Options{
-		Schemes: []waltz.Scheme{
-			embedded.NewScheme(inFolder),
-			zk.NewScheme(plain), zk.NewScheme(encrypted),
-		},
-		ClusterKey: clusterKey, TLS: cmd.tls, GRPC: more, Logger: cmd.logger,
-	})
+	return waltz.Dial(ctx, addr, waltz.Options{Schemes: all, ClusterKey: clusterKey, TLS: cmd.tls, GRPC: more, Logger: cmd.logger})
 }
 
 // onLog connects to the log that the flags name, calls do, and closes the connection.

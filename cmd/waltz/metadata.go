@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
+	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/metadata/local"
@@ -42,7 +43,7 @@ func metadataAddress(cmd *invocation) string {
 }
 
 // metadataArgs returns the flag that names metadata at an address, for commands in messages. It has
-// no user and no password. Those can come from [zkAuth].
+// no user and no password. Those can come from [schemes.ZKUser].
 func metadataArgs(address string) string {
 	shown := safeurl.Show(address)
 	if servers, is := strings.CutPrefix(shown, "zk://"); is {
@@ -99,19 +100,10 @@ func openZooKeeper(cmd *invocation, addr string) (metadata.Store, error) {
 		o.TLS = id.ClientConfig
 	}
 	if o.User == "" {
-		o.User, o.Password = zkUser()
+		o.User, o.Password = schemes.ZKUser()
 	}
 	o.Logger = cmd.logger
 	return zk.Open(o)
-}
-
-// zkAuth is the environment variable with user:password for ZooKeeper, for addresses without them.
-// A command line is no place for a password: other users of the machine can read it.
-const zkAuth = "WALTZ_ZK_AUTH"
-
-func zkUser() (user, password string) {
-	user, password, _ = strings.Cut(os.Getenv(zkAuth), ":")
-	return user, password
 }
 
 func isFolder(name string) bool {

@@ -1,15 +1,15 @@
 package main
 
 import (
-	"fmt"
 	"io"
 	"os"
 	"strings"
 	"sync"
-	"unicode"
 	"unicode/utf8"
 
 	"golang.org/x/term"
+
+	"github.com/waltz-log/waltz/internal/text/terminal"
 )
 
 // printable is a writer that shows control characters as escapes, such as \u001b, except for line
@@ -24,7 +24,7 @@ type printable struct {
 }
 
 func (p *printable) Write(b []byte) (int, error) {
-	if _, err := p.raw.Write(escapeControls(p.whole(b))); err != nil {
+	if _, err := p.raw.Write(terminal.Escape(p.whole(b))); err != nil {
 		return 0, err
 	}
 	return len(b), nil
@@ -55,36 +55,9 @@ func (p *printable) flush() error {
 	if len(rest) == 0 {
 		return nil
 	}
-	_, err := p.raw.Write(escapeControls(rest))
+	_, err := p.raw.Write(terminal.Escape(rest))
 	return err
 }
-
-// escapeControls returns text with escapes for control characters, and for bytes that are not UTF-8.
-func escapeControls(text []byte) []byte {
-	var out []byte
-	copied := 0
-	for i := 0; i < len(text); {
-		if c := text[i]; c >= ' ' && c < 0x7f || c == '\n' || c == '\t' {
-			i++
-			continue
-		}
-		r, size := utf8.DecodeRune(text[i:])
-		switch {
-		case r == utf8.RuneError && size == 1:
-			out, copied = fmt.Appendf(append(out, text[copied:i]...), `\x%02x`, text[i]), i+size
-		case unicode.IsControl(r) || reordersText(r):
-			out, copied = fmt.Appendf(append(out, text[copied:i]...), `\u%04x`, r), i+size
-		}
-		i += size
-	}
-	if copied == 0 {
-		return text
-	}
-	return append(out, text[copied:]...)
-}
-
-// reordersText reports whether a character changes the direction of the text after it.
-func reordersText(r rune) bool { return r >= 0x202a && r <= 0x202e || r >= 0x2066 && r <= 0x2069 }
 
 // oneLine returns a value for a line or a cell of a table, with escapes for line feeds and tabs.
 func oneLine(s string) string {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/text/terminal"
 )
 
 // progress keeps one line on stderr up to date while a command works. The line must be ASCII, and is
@@ -26,7 +27,7 @@ func progress(ctx context.Context, stderr io.Writer, line func() string) (stop f
 			if width, _, err := term.GetSize(int(f.Fd())); err == nil && width > 0 {
 				text = text[:min(len(text), width-1)] // a line that wraps can't be drawn again
 			}
-			fmt.Fprintf(f, "\r%s\x1b[K", escapeControls([]byte(text)))
+			fmt.Fprintf(f, "\r%s\x1b[K", terminal.Escape([]byte(text)))
 		}
 		fmt.Fprint(f, "\r\x1b[K")
 	})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -35,7 +36,7 @@ func withLogTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 
 // dialSink connects to the existing log of a sink.
 func dialSink(ctx context.Context, cmd *invocation, s *sinks.Sink) (*waltz.Client, error) {
-	return dialSinkWith(ctx, cmd, s, existingFolder())
+	return dialSinkWith(ctx, cmd, s, schemes.ExistingFolder())
 }
 
 // dialToRun connects to the log of sinks that are about to run together. If one of them captures its source

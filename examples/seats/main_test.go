@@ -1,14 +1,10 @@
 package main
 
 import (
-	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -20,32 +16,10 @@ import (
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
-// build builds the program with some texts of main.go replaced.
-func build(t *testing.T, replaced ...string) string {
-	t.Helper()
-	source, err := os.ReadFile("main.go")
-	require.NoError(t, err)
-	for i := 0; i < len(replaced); i += 2 {
-		require.Contains(t, string(source), replaced[i])
-	}
-	dir := t.TempDir()
-	changed, program := filepath.Join(dir, "main.go"), filepath.Join(dir, "seats")
-	require.NoError(t, os.WriteFile(changed, []byte(strings.NewReplacer(replaced...).Replace(string(source))), 0o600))
-	original, err := filepath.Abs("main.go")
-	require.NoError(t, err)
-	overlay, err := json.Marshal(map[string]map[string]string{"Replace": {original: changed}})
-	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "overlay.json"), overlay, 0o600))
-	args := slices.Concat([]string{"build", "-buildvcs=false", "-overlay", filepath.Join(dir, "overlay.json"), "-o", program}, testrun.ProgramFlags(), []string{"."})
-	out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	return program
-}
-
 // start starts the program, and returns when it serves.
-func start(t *testing.T, program, url string) *exec.Cmd {
+func start(t *testing.T, program []string, url string) *exec.Cmd {
 	t.Helper()
-	c := exec.CommandContext(t.Context(), program)
+	c := exec.CommandContext(t.Context(), program[0], program[1:]...)
 	var log strings.Builder
 	c.Stderr = &log
 	require.NoError(t, c.Start())
@@ -81,11 +55,14 @@ func request(t *testing.T, method, url, key, body string) (int, string) {
 	return answer.StatusCode, strings.TrimSpace(string(text))
 }
 
-// The service as it is, but with files and a port of the test. docs/tutorial.md also runs it with several
-// instances and on PostgreSQL, and its commands are tested.
+// docs/tutorial.md also runs the service with several instances and on PostgreSQL, and its commands are tested.
 func TestSeats(t *testing.T) {
-	dir, port := t.TempDir(), fmt.Sprint("127.0.0.1:", dbtest.FreePort(t))
-	program := build(t, "/var/tmp", dir, "127.0.0.1:8080", port)
+	var programs testrun.Programs
+	defer programs.Remove()
+	file, err := programs.Path("./examples/seats", testrun.ProgramFlags()...)
+	require.NoError(t, err)
+	port := dbtest.FreeAddress(t)
+	program := []string{file, "dev", "--dir", t.TempDir(), "--listen", port}
 	url := "http://" + port
 	killed := start(t, program, url)
 	for _, c := range []struct {
@@ -115,8 +92,8 @@ func TestSeats(t *testing.T) {
 }
 
 // The README promises a whole service on one screen.
-func TestFiftyLines(t *testing.T) {
+func TestFortyLines(t *testing.T) {
 	source, err := os.ReadFile("main.go")
 	require.NoError(t, err)
-	require.LessOrEqual(t, strings.Count(string(source), "\n"), 50)
+	require.LessOrEqual(t, strings.Count(string(source), "\n"), 40)
 }

@@ -88,8 +88,8 @@ func randomExchange(r *rand.Rand) *exchange {
 	return e
 }
 
-// routes are those of main.
-func routes(s *service.Service) http.Handler {
+// allRoutes are those of main.
+func allRoutes(s *service.Service) http.Handler {
 	mux := http.NewServeMux()
 	mux.Handle("POST /bookings", service.Handle(s, book))
 	mux.HandleFunc("GET /seats/{seat}", func(w http.ResponseWriter, r *http.Request) {
@@ -207,7 +207,7 @@ func sendRandom(seed uint64, instances []*service.Service) []*exchange {
 	var running sync.WaitGroup
 	for n := range all {
 		running.Go(func() {
-			to, r := routes(instances[n/callers]), rand.New(rand.NewPCG(seed, uint64(n%callers)))
+			to, r := allRoutes(instances[n/callers]), rand.New(rand.NewPCG(seed, uint64(n%callers)))
 			for range requests {
 				e := randomExchange(r)
 				e.send(to)

@@ -8,9 +8,7 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -72,16 +70,10 @@ func (th *theatre) startGateway(flags ...string) {
 	th.relay = relay.URL
 }
 
-// startGo starts examples/seats, changed to take its addresses as arguments.
+// startGo starts examples/seats.
 func (th *theatre) startGo() {
-	source, err := os.ReadFile("../../../examples/seats/main.go")
-	require.NoError(th, err)
-	moved := strings.NewReplacer(`"file:///var/tmp/seats"`, "os.Args[1]", `"/var/tmp/seats.db"`, "os.Args[2]",
-		`"127.0.0.1:8080"`, "os.Args[3]", `"os/signal"`, `"os"; "os/signal"`)
-	file := filepath.Join(th.dir, "seats.go")
-	require.NoError(th, os.WriteFile(file, []byte(moved.Replace(string(source))), 0o600))
 	address := dbtest.FreeAddress(th)
-	argv := []string{command(th, file), th.log.url(), filepath.Join(th.dir, "seats.db"), address}
+	argv := []string{command(th, "./examples/seats"), "--log", th.log.url(), "--db", "sqlite://" + filepath.Join(th.dir, "seats.db"), "--listen", address}
 	th.service = &instance{t: th, name: "seats", url: "http://" + address, argv: argv}
 	th.service.launch()
 	th.awaitHTTP(th.service)

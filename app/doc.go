@@ -1,0 +1,20 @@
+// Package app makes a whole production program of a service. Declare the tables and decisions with package
+// [applier/service], and call [Main]:
+//
+//	func main() {
+//		app.Main(service.Options{Name: "seats"}, routes, booked)
+//	}
+//
+// The program takes its addresses from the environment, so it runs on every log and database without an edit:
+//
+//	./seats dev                                       # with a log and SQLite in ./seats-data
+//	WALTZ_LOG=zk://… WALTZ_DB=postgres://… ./seats    # in production
+//	./seats plan                                      # what would this build do?
+//	./seats verify                                    # do all rows equal a replay of the log?
+//	./seats migrate                                   # as the owner of the tables
+//
+// Everything in this package uses edition 2, unless the options name a later edition. The package links all
+// databases, ZooKeeper, S3 and Prometheus. For a smaller program, call service.Open with Edition: 2.
+//
+// [applier/service]: https://pkg.go.dev/github.com/waltz-log/waltz/applier/service
+package app

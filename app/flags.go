@@ -1,0 +1,137 @@
+package app
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/usage"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
+)
+
+const help = `Usage: %[1]s [COMMAND] [FLAGS]
+
+Without a command, the service serves HTTP, with the log in WALTZ_LOG and the database in WALTZ_DB.
+
+Commands:
+  dev      serve with a log and a SQLite database in a folder; ignores WALTZ_LOG and WALTZ_DB
+  plan     say what this build would do, and how to roll it back; writes nothing
+  verify   compare every row with a replay of the log; writes nothing
+  migrate  create and change the tables, as their owner
+
+Examples:
+  %[1]s dev
+  export WALTZ_LOG=zk://zk1:2181/waltz WALTZ_DB=postgres://app@db/app
+  %[1]s plan && %[1]s --listen :8080 --metrics-listen :9090
+
+The exit code is 1 if plan refuses the build, if verify finds a difference, and after an error.
+It is 2 after a mistake in the command line.
+
+Flags:
+`
+
+// The commands.
+const (
+	commandServe   = ""
+	commandDev     = "dev"
+	commandPlan    = "plan"
+	commandVerify  = "verify"
+	commandMigrate = "migrate"
+)
+
+// commandLine is what the arguments and the environment ask for.
+type commandLine struct {
+	set *flag.FlagSet
+
+	command       string
+	log, db, dir  string // without their variables, which the options of the program override
+	listen        string
+	metricsListen string
+	output        string
+	logLevel      slog.Level
+	timeout       time.Duration
+	holdReactions bool
+	version       bool
+}
+
+// newCommandLine defines the flags. own has the flags of the program.
+func newCommandLine(own *flag.FlagSet) (*commandLine, error) {
+	set := flag.NewFlagSet("", flag.ContinueOnError)
+	set.SetOutput(io.Discard)
+	c := &commandLine{set: set}
+	set.StringVar(&c.log, "log", "", "`address` of the log: zk://…, waltz://… or file:///…; or set WALTZ_LOG")
+	set.StringVar(&c.db, "db", "", "`address` of the database: postgres://…, mysql://… or sqlite://…; or set WALTZ_DB")
+	set.StringVar(&c.dir, "dir", "", "`folder` with the log and the database of dev, which by default uses NAME-data")
+	set.StringVar(&c.listen, "listen", "127.0.0.1:8080", "`address` for the routes and /readyz; or set WALTZ_LISTEN")
+	set.StringVar(&c.metricsListen, "metrics-listen", "", "`address` for /metrics, /healthz and /readyz; or set WALTZ_METRICS_LISTEN")
+	set.StringVar(&c.output, "output", "text", "`format` of a command's result: text or json")
+	set.TextVar(&c.logLevel, "log-level", slog.LevelInfo, "`level` of the log output: debug, info, warn or error; or set WALTZ_LOG_LEVEL")
+	set.DurationVar(&c.timeout, "timeout", 30*time.Second, "`time` to wait for the log at the start, such as 10s; or set WALTZ_TIMEOUT")
+	set.BoolVar(&c.holdReactions, "hold-reactions", false, "run no reactions in this instance; or set WALTZ_HOLD_REACTIONS=true")
+	set.BoolVar(&c.version, "version", false, "print the versions of the service and of Waltz")
+	var taken error
+	own.VisitAll(func(f *flag.Flag) {
+		if set.Lookup(f.Name) != nil {
+			taken = errors.Join(taken, fmt.Errorf("the program defines the flag --%s, which app.Main has: remove or rename the program's flag", f.Name))
+			return
+		}
+		set.Var(f.Value, f.Name, f.Usage)
+	})
+	return c, taken
+}
+
+// variable returns the name of the environment variable for a flag.
+func variable(name string) string {
+	return "WALTZ_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+}
+
+// setting returns the value of a flag's variable. A value from a file or a secret often ends with a line break.
+func setting(getenv func(string) string, name string) string {
+	return strings.TrimSpace(getenv(variable(name)))
+}
+
+// parse reads the variables, and then the arguments. Flags may stand before and after the command.
+func (c *commandLine) parse(args []string, getenv func(string) string) error {
+	for _, name := range []string{"listen", "metrics-listen", "log-level", "timeout", "hold-reactions"} {
+		value := setting(getenv, name)
+		if value != "" && c.set.Set(name, value) != nil {
+			return usage.Errorf("%s has the invalid value %q: see --help", variable(name), safeurl.Show(value))
+		}
+	}
+	err := c.set.Parse(args)
+	if err == nil && c.set.NArg() > 0 {
+		c.command = c.set.Arg(0)
+		err = c.set.Parse(c.set.Args()[1:])
+	}
+	switch {
+	case errors.Is(err, flag.ErrHelp) || c.command == "help":
+		return flag.ErrHelp
+	case err != nil:
+		return usage.Errorf("%w: see --help", err)
+	case !slices.Contains([]string{commandServe, commandDev, commandPlan, commandVerify, commandMigrate}, c.command):
+		return usage.Errorf("unknown command %q: want dev, plan, verify or migrate, or no command to serve", safeurl.Show(c.command))
+	case c.set.NArg() > 0:
+		return usage.Errorf("unexpected argument %q: see --help", safeurl.Show(c.set.Arg(0)))
+	case c.output != "text" && c.output != "json":
+		return usage.Errorf("--output %q: want text or json", safeurl.Show(c.output))
+	case c.timeout <= 0:
+		return usage.Errorf("--timeout %v: want more than 0", c.timeout)
+	}
+	return nil
+}
+
+func (c *commandLine) printHelp(out io.Writer, program string) {
+	fmt.Fprintf(out, help, program)
+	c.set.VisitAll(func(f *flag.Flag) {
+		value, text := flag.UnquoteUsage(f)
+		if value != "" && f.DefValue != "" {
+			text += " (default " + safeurl.Show(f.DefValue) + ")"
+		}
+		fmt.Fprintf(out, "  --%-23s %s\n", f.Name+" "+strings.ToUpper(value), text)
+	})
+}

@@ -1,0 +1,118 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"log/slog"
+	"net/http"
+	"path/filepath"
+
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/base/usage"
+	"github.com/waltz-log/waltz/internal/schemes"
+	"github.com/waltz-log/waltz/internal/text/terminal"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// program is one call of [Main].
+type program struct {
+	options service.Options
+	routes  func(*service.Service, *http.ServeMux)
+	events  []service.Event
+
+	getenv         func(string) string
+	stdout, stderr io.Writer
+	line           *commandLine
+}
+
+// main runs a command line, and returns the exit code.
+func (p *program) main(ctx context.Context, args []string) int {
+	err := p.run(ctx, args[1:])
+	switch {
+	case err == nil:
+		return 0
+	case errors.Is(err, flag.ErrHelp):
+		p.line.printHelp(p.stdout, args[0])
+		return 0
+	case errors.Is(err, errNoAddress) && p.line.command == commandServe:
+		err = fmt.Errorf("%w\nto try the service on this machine: %s dev", err, args[0])
+	case errors.Is(err, errNoAddress):
+		err = fmt.Errorf("%w\nfor the data of dev: %s %s --dir %s", err, args[0], p.line.command, p.devFolder())
+	}
+	message := fmt.Appendf(nil, "%s: %v\n", filepath.Base(args[0]), err)
+	_, _ = p.stderr.Write(terminal.Escape(message))
+	if usage.Is(err) || errors.Is(err, waltz.ErrAddress) {
+		return 2
+	}
+	return 1
+}
+
+func (p *program) run(ctx context.Context, args []string) (err error) {
+	p.line, err = newCommandLine(flag.CommandLine)
+	if err != nil {
+		return err
+	}
+	if err := p.line.parse(args, p.getenv); err != nil {
+		return err
+	}
+	if p.line.version {
+		return p.print(versionOf(p.options))
+	}
+	if err := p.configure(); err != nil {
+		return err
+	}
+	if p.line.command == commandServe || p.line.command == commandDev {
+		return p.serve(ctx)
+	}
+	if err := reachLog(ctx, p.options, p.line.timeout); err != nil {
+		return err
+	}
+	switch p.line.command {
+	case commandPlan:
+		return p.plan(ctx)
+	case commandVerify:
+		return p.verify(ctx)
+	}
+	return p.migrate(ctx)
+}
+
+func (p *program) devFolder() string { return cmp.Or(p.line.dir, p.options.Name+"-data") }
+
+// configure completes the options. An address comes from the first of these: its flag, the folder of dev, the
+// options of the program, its variable.
+func (p *program) configure() (err error) {
+	o := p.options
+	if o.Name == "" {
+		return errors.New("the service has no name: set Options.Name")
+	}
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.NewTextHandler(p.stderr, &slog.HandlerOptions{Level: p.line.logLevel}))
+	}
+	o.HoldReactions = o.HoldReactions || p.line.holdReactions
+	if p.line.command == commandDev || p.line.dir != "" {
+		dir, err := filepath.Abs(p.devFolder())
+		if err != nil {
+			return err
+		}
+		o.Log = folderAddress(filepath.Join(dir, "log"))
+		o.Database = sqlite.At(filepath.Join(dir, o.Name+".db"))
+	}
+	o.Log = cmp.Or(p.line.log, o.Log)
+	if p.line.db != "" {
+		o.Database, err = databaseAt(p.line.db)
+		if err != nil {
+			return usage.Errorf("--db: %w", err)
+		}
+	}
+	inFolder := sharedFolder()
+	if p.line.command == commandPlan || p.line.command == commandVerify {
+		inFolder = schemes.ExistingFolder()
+	}
+	p.options, err = complete(o, p.getenv, inFolder)
+	return err
+}

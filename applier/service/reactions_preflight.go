@@ -105,10 +105,13 @@ func reactionsOfRelease(f *preflight, tables *survey.Version, history *fence.His
 	for _, r := range f.reactions {
 		d := reactioncheck.Declared{
 			Name: r.name, Header: records.NoHeader, Source: r.source, Delay: r.delay, Calendar: r.calendar,
-			Effect: r.call != nil, Timer: r.timers != nil, FromNowOn: r.fromNowOn,
+			Effect: r.call != nil, FromNowOn: r.fromNowOn,
 		}
 		if r.cause != nil {
 			d.Header = r.cause.Header
+		}
+		if r.timers != nil {
+			d.Timers = r.timers.forReactor(f.environment)
 		}
 		d.NewIndex = r.fanOut != nil && !history.Current().Has(r.fanOut.index.Feature())
 		release.Reactions = append(release.Reactions, d)

@@ -25,6 +25,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/calendar"
 	"github.com/waltz-log/waltz/applier/service/internal/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/reactor"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
@@ -37,9 +38,9 @@ type Declared struct {
 	Source   string       // as in its claims
 	Delay    time.Duration
 	Calendar *calendar.Calendar // nil unless it is a schedule
+	Timers   *reactor.Timers    // nil unless it has timers in a column
 
 	Effect    bool
-	Timer     bool // in a column
 	FromNowOn bool // it does not continue an ignored reaction
 	NewIndex  bool // it is a fan-out whose index the fence does not have yet
 }

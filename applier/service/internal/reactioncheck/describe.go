@@ -1,12 +1,15 @@
 package reactioncheck
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/reactor"
 	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
 )
 
@@ -22,6 +25,7 @@ func (r *Release) Describe(ctx context.Context, in *Recorded, now time.Time) err
 			continue
 		default:
 			r.describeKept(&d, in, open[d.Name])
+			r.describeTimers(ctx, &d, in, now)
 			if err := r.describeSchedule(ctx, &d, in, now); err != nil {
 				return err
 			}
@@ -60,7 +64,7 @@ func (r *Release) beginning() string {
 
 func (r *Release) describeNew(d *Declared) {
 	past := "does nothing for the past"
-	if d.Timer {
+	if d.Timers != nil {
 		past = "fires for all rows that are overdue"
 	}
 	r.tell(findings.Change, d.Name, "is new: it begins %s, and %s", r.beginning(), past)
@@ -87,8 +91,44 @@ func (r *Release) warnOfBacklog(d *Declared, backlog string) {
 		"to skip the backlog, give the reaction another name and .FromNowOn(), and add service.Ignore(%q)", backlog, d.Name)
 }
 
-// instantsMax limits the count of a schedule's missed instants.
-const instantsMax = 1000
+// missedMax limits the count of missed timers and instants.
+const missedMax = 1000
+
+func (r *Release) describeTimers(ctx context.Context, d *Declared, in *Recorded, now time.Time) {
+	if d.Timers == nil || in.Index == nil {
+		return
+	}
+	missed, err := missedTimers(ctx, d, in, now.Add(-unattendedAfter))
+	if err != nil { // the tables of another version may lack the column
+		r.tell(findings.Unchecked, d.Name, "fires for all rows that are overdue, which could not be counted: %v", err)
+	} else if missed.count > 0 {
+		r.tell(findings.Warning, d.Name, "has overdue timers that no instance runs (%s), and this release will fire all of them: to skip a timer, clear or move it first", missed)
+	}
+}
+
+// missedTimers counts the timers before a time that no instance has found.
+func missedTimers(ctx context.Context, d *Declared, in *Recorded, before time.Time) (missed openTasks, _ error) {
+	timers, err := d.Timers.Read(ctx, in.Index, reactor.Timer{}, missedMax)
+	if err != nil {
+		return missed, err
+	}
+	for _, t := range timers {
+		if !t.At.Before(before) {
+			return missed, nil
+		}
+		lane := reaction.Lane{Service: in.Service, Reaction: d.Name, Partition: t.Partition}
+		tasks, _, err := in.Index.TimerTasks(ctx, lane, &reaction.Due{At: t.At, Row: t.Row}, 0)
+		if err != nil {
+			return missed, err
+		}
+		if len(tasks) == 0 {
+			missed.oldest = cmp.Or(missed.oldest, t.At)
+			missed.count++
+		}
+	}
+	missed.more = len(timers) == missedMax
+	return missed, nil
+}
 
 func (r *Release) describeSchedule(ctx context.Context, d *Declared, in *Recorded, now time.Time) error {
 	was, err := in.schedule(ctx, d)
@@ -103,7 +143,7 @@ func (r *Release) describeSchedule(ctx context.Context, d *Declared, in *Recorde
 	missed := openTasks{oldest: d.Calendar.Next(was.After)}
 	for at := missed.oldest; !at.After(now) && !missed.more; at = d.Calendar.Next(at) {
 		missed.count++
-		missed.more = missed.count == instantsMax
+		missed.more = missed.count == missedMax
 	}
 	if now.Sub(missed.oldest) > unattendedAfter {
 		r.warnOfBacklog(d, missed.String())

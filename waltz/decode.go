@@ -34,7 +34,7 @@ func (d *decoder) decode(f record.Frame) ([]Committed, error) {
 		out = append(out, Committed{
 			Partition: r.Partition, ID: r.ID, Stamp: r.Stamp, Header: r.Header, Time: r.Time.Time(),
 			Key:  unsafe.String(unsafe.SliceData(r.Key), len(r.Key)), // safe: nobody changes these bytes of the frame
-			Data: r.Data[:len(r.Data):len(r.Data)], DataLen: r.DataLen, Skipped: r.DataLeftOut, locks: r.Locks(),
+			Data: r.Data[:len(r.Data):len(r.Data)], DataLen: r.DataLen, Skipped: r.DataLeftOut, locks: r.Locks(), request: r.Request,
 		})
 		off += n
 	}

@@ -122,7 +122,12 @@ type Committed struct {
 	DataLen   int  // length of the data in the log, even if Data was left out
 	Skipped   bool // Data was left out, because the subscriber did not ask for it
 	locks     record.Locks
+	request   RequestID
 }
+
+// RequestID returns the ID of the append that has committed the transaction, as [UnknownError] has it. It is zero
+// for a transaction that does not come from the log.
+func (c *Committed) RequestID() RequestID { return c.request }
 
 // Took reports whether the transaction has taken a lock for write or append. The log does not
 // remember who took a lock for read. A transaction that does not come from the log has taken none.

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/ownsql"
 	"github.com/waltz-log/waltz/applier/service/internal/portable"
 	"github.com/waltz-log/waltz/applier/service/internal/project"
+	"github.com/waltz-log/waltz/applier/service/internal/samples"
 	"github.com/waltz-log/waltz/applier/service/internal/store"
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
 	"github.com/waltz-log/waltz/internal/base/edition"
@@ -31,6 +32,7 @@ type tables struct {
 	*store.Store
 	metadata *deploy.Metadata
 	indexes  *backfill.Keeper
+	samples  *samples.Keeper
 	stop     func(*model.Stop) error // ends the instance
 	checker  *ownsql.Checker
 	names    *fixednames.Publisher
@@ -88,7 +90,10 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 	}
 	apply := func(ctx context.Context, tx model.View, batch []*model.Transaction) error {
 		e.tracer.applying(ctx, batch)
-		return projector.Apply(ctx, tx, batch)
+		if err := projector.Apply(ctx, tx, batch); err != nil {
+			return err
+		}
+		return t.samples.Applied(ctx, tx, batch)
 	}
 	t.Store, err = database.open(ctx, e.log, e.tracer.watching(o.applier()), handler{e.program.Names(), decoder.Decode, decoder.QuarantineKeys, apply})
 	if errors.Is(err, applier.ErrImplicitCommit) {
@@ -106,6 +111,9 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 		Service: o.Name, Version: o.Version, Partitions: e.partitioner.Count, Program: e.program,
 		Tables: t.Store, Metadata: t.metadata, Fence: noticing{fences, e.log}, Log: e.log,
 		Understand: decoder.Understand, Logger: e.logger.Logger, Life: e.life,
+	})
+	t.samples = samples.NewKeeper(samples.Options{
+		Release: e.release(o), Service: o.Name, Signature: e.signature, Tables: t.Store, Metadata: t.metadata, Fences: fences, Logger: e.logger.Logger,
 	})
 	t.queries = newTranslator(e.program, t.Dialect)
 	t.checker = ownsql.New(ownsql.Options{
@@ -190,6 +198,8 @@ func (t *tables) Run(ctx context.Context) error {
 	if !t.indexes.MayApply(ctx) {
 		return nil
 	}
+	stopSampling := t.samples.Start(ctx)
+	defer stopSampling()
 	return t.Store.Run(ctx)
 }
 

@@ -34,6 +34,7 @@ func preflightChecks() []preflightCheck {
 		checkSkippedKinds,
 		checkObserved,
 		checkReports,
+		checkFunctions,
 	}
 }
 

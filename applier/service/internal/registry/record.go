@@ -70,6 +70,8 @@ type Record struct {
 	OriginalReactions []string `json:"original_reactions,omitempty"`
 	// Indexes has the work on the entries of indexes, by their names.
 	Indexes map[string]Progress `json:"indexes,omitempty"`
+	// Functions shows whether a program has edited a function.
+	Functions Functions `json:"functions,omitzero"`
 	// Releases are the last programs that have served on these tables.
 	Releases release.List `json:"releases,omitempty"`
 }

@@ -1,0 +1,212 @@
+package service_test
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+func inEdition2(s site) site { return s.with(func(o *service.Options) { o.Edition = 2 }) }
+
+// findingsAt returns the texts of a plan's findings of one level.
+func (s site) findingsAt(level string, events ...service.Event) string {
+	s.t.Helper()
+	plan, err := service.Plan(s.t.Context(), s.Options, events...)
+	require.NoError(s.t, err)
+	var texts []string
+	for _, f := range plan.Findings {
+		if f.Level == level {
+			texts = append(texts, f.Text)
+		}
+	}
+	return strings.Join(texts, "\n")
+}
+
+// functionsFit requires that neither a plan nor Open refuses a program.
+func (s site) functionsFit(events ...service.Event) {
+	s.t.Helper()
+	require.Empty(s.t, s.findingsAt("refusal", events...))
+	require.NoError(s.t, service.Migrate(s.t.Context(), s.Options, events...))
+}
+
+const eraseSamples = `UPDATE waltz_service_records SET record = json_remove(record, '$.functions')`
+
+// sendingWithFee is onSent with a fee for some amounts.
+func sendingWithFee(charged func(amount int32) bool) service.Event {
+	return service.Apply("sent", func(w *service.Writes, s sent) {
+		wallets.Update(w, s.From, func(r *wallet) {
+			r.Balance -= s.Amount
+			if charged(s.Amount) {
+				r.Balance--
+			}
+		})
+		wallets.Update(w, s.To, func(r *wallet) { r.Balance += s.Amount })
+	}, wallets)
+}
+
+func TestAnEditedFunctionIsRefusedAfterTheFirstTransaction(t *testing.T) {
+	t.Parallel()
+	onEachSystem(t, 1, func(t *testing.T, s site) {
+		s = inEdition2(s)
+		old := s.start(signingUp(asTyped))
+		old.put(signedUp{1, "A@x"})
+		s.refuses("to keep the past: Fence: 1, and the old function in Before(1, ...)", signingUp(folded))
+		s.fenced(1).refuses("to correct the past: Fence: 1, Version: 2", signingUp(folded))
+		s.fenced(1).refuses("Before(1, ...) must have the function", signingUp(folded), service.Before(1, folded))
+		s.version(2).refuses("must not decide together: use Fence: 1", signingUp(folded))
+
+		old.put(signedUp{2, "a@x"})
+		require.Equal(t, `the function or codec of the kind "signed.up" has changed: it names other rows for 1 of 2 transactions, first 0:0; `+
+			`it refuses 1 of 2 transactions, first 0:1; it gives another result for 2 rows of the table addresses, first written by transaction 0:0
+  to keep the past: Fence: 1, and the old function in Before(1, ...)
+  to correct the past: Fence: 1, Version: 2; the rebuild would refuse 1 transaction, so also give Before(1, ...) a function that accepts every old transaction
+  if the edited function has already served without a new Fence, only a new Version helps`, s.findingsAt("refusal", signingUp(folded)))
+		require.Contains(t, s.version(2).fenced(1).findingsAt("refusal", signingUp(folded)), "refuses 1 of 2 transactions")
+		s.fenced(1).functionsFit(signingUp(folded), service.Before(1, asTyped))
+		require.Empty(t, s.version(2).findingsAt("refusal", signingUp(asTyped)))
+	})
+}
+
+func TestAnEditIsRefusedAfterAKillBeforeTheFirstBatch(t *testing.T) {
+	t.Parallel()
+	s := inEdition2(onSQLite(t, 1))
+	s.after([]service.Event{signingUp(asTyped)})
+	s.emptied().after([]service.Event{signingUp(asTyped)}, signedUp{1, "A@x"})
+	s.refuses("has changed", signingUp(folded))
+	s.functionsFit(signingUp(asTyped))
+}
+
+func TestANewVersionThatAcceptsMoreNeedsAFence(t *testing.T) {
+	t.Parallel()
+	s := inEdition2(onSQLite(t, 1))
+	s.after([]service.Event{signingUp(asTyped)}, signedUp{1, "a"})
+	replacing := signingUp(func(w *service.Writes, u signedUp) { addresses.Put(w, u.Address, addressOwner{u.User}) })
+	s.version(2).refuses("disagrees with version 1", replacing)
+	s.version(2).fenced(1).functionsFit(replacing)
+	s.fenced(1).functionsFit(replacing) // the past has the same rows
+}
+
+func TestEdition1WarnsOfAnEditAndKeepsTheSamples(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	s.after([]service.Event{signingUp(asTyped)}, signedUp{1, "A@x"})
+	edited := s.start(signingUp(folded))
+	edited.put(signedUp{2, "B@x"})
+	require.NoError(t, edited.stop())
+	require.Contains(t, edited.logged(), "has changed")
+
+	s = inEdition2(s)
+	s.refuses("only a new Version helps", signingUp(folded))
+	s.after([]service.Event{signingUp(asTyped)})
+	s.version(2).fenced(1).functionsFit(signingUp(folded))
+}
+
+func TestAWithdrawnFunctionNeedsBeforeOnlyInTheNextRelease(t *testing.T) {
+	t.Parallel()
+	s := inEdition2(onSQLite(t, 1))
+	first := []service.Event{signingUp(asTyped)}
+	s.after(first, signedUp{1, "A@x"})
+	s.fenced(1).after([]service.Event{signingUp(folded), service.Before(1, asTyped)}, signedUp{2, "B@x"})
+	s.rollBack(fence.Terms{})
+	s.after(first, signedUp{3, "C@x"})
+	s.functionsFit(first...)
+	require.Contains(t, s.findingsAt("warning", first...), "Fence: 2, that release's function in Before(2, ...)")
+
+	s.fenced(2).refuses("put its function in Before(2, ...), and the function before it in Before(1, ...)", first...)
+	next := []service.Event{signingUp(asTyped), service.Before(1, asTyped), service.Before(2, folded)}
+	s.fenced(2).functionsFit(next...)
+	require.Empty(t, s.fenced(2).requireVerified(next...).Unchecked)
+}
+
+func TestSamplesCoverARareBranchAndAPlanCoversAll(t *testing.T) {
+	t.Parallel()
+	s := inEdition2(onSQLite(t, 1))
+	values := []any{funded{"a", 1_000_000}, funded{"b", 1}, funded{"c", 1}}
+	for amount := range int32(50) {
+		values = append(values, sent{"a", "b", amount})
+	}
+	s.after(bank, append(values, sent{"a", "b", 70_000}, sent{"a", "b", 1})...)
+	s.refuses(`kind "sent" has changed`, onFunded, sendingWithFee(func(n int32) bool { return n > 1000 }))
+
+	refusal := s.findingsAt("refusal", onFunded, sendingWithFee(func(n int32) bool { return n == 42 }))
+	require.Contains(t, refusal, `"sent" has changed, or rows were changed by hand: the function gives another result for 1 row of the table wallets, first written by transaction 0:3`)
+	require.NotContains(t, refusal, "funded")
+}
+
+func TestChangesByHandRefuseNoProgram(t *testing.T) {
+	t.Parallel()
+	s := inEdition2(onSQLite(t, 1))
+	s.after(bank, funded{"a", 1})
+	s.changeByHand(`UPDATE wallets SET balance = 7`, `INSERT INTO wallets (id, balance) VALUES ('x', 1)`, `CREATE UNIQUE INDEX mine ON wallets (balance)`)
+	s.functionsFit(bank...)
+	warnings := s.findingsAt("warning", bank...)
+	require.Contains(t, warnings, "changed 2 rows of the table wallets by hand")
+	require.Contains(t, warnings, "a unique key that Waltz has not created")
+	require.Contains(t, s.findingsAt("unchecked", bank...), `"sent": the tables have no such transaction`)
+}
+
+func TestAnExistingServiceGetsSamplesWithoutATransaction(t *testing.T) {
+	t.Parallel()
+	s := inEdition2(onSQLite(t, 1))
+	s.after(bank, funded{"a", 5}, funded{"b", 5}, sent{"a", "b", 1})
+	s.changeByHand(eraseSamples)
+	s.start(bank...)
+	soon(t, "there are samples", func() bool { return strings.Contains(s.sql(`SELECT record FROM waltz_service_records`)[0], `"builds"`) })
+	s.refuses(`kind "sent" has changed`, onFunded, sendingWithFee(func(int32) bool { return true }))
+}
+
+// adjustingCodec reads JSON, and then changes or refuses the value.
+type adjustingCodec struct {
+	waltz.Codec[funded]
+	adjust func(*funded) error
+}
+
+func (c *adjustingCodec) Decode(data []byte, f *funded) error {
+	if err := c.Codec.Decode(data, f); err != nil {
+		return err
+	}
+	return c.adjust(f)
+}
+
+func TestAChangedCodecIsNoticed(t *testing.T) {
+	t.Parallel()
+	reading := func(adjust func(*funded) error) service.Event {
+		kind := waltz.NewKind[funded]("funded")
+		kind.Codec = &adjustingCodec{waltz.JSON[funded](), adjust}
+		return service.ApplyKind(kind, func(w *service.Writes, f funded) { wallets.Put(w, f.Wallet, wallet{f.Amount}) }, wallets)
+	}
+	s := inEdition2(onSQLite(t, 1))
+	s.after([]service.Event{reading(func(*funded) error { return nil })}, funded{"a", 5}, funded{"a", 50})
+	s.refuses(`codec of the kind "funded" has changed`, reading(func(f *funded) error {
+		f.Amount *= 100
+		return nil
+	}))
+	strict := reading(func(f *funded) error {
+		if f.Amount > 9 {
+			return errors.New("too large")
+		}
+		return nil
+	})
+	require.Contains(t, s.findingsAt("refusal", strict), "restore the codec")
+	require.Equal(t, []service.VerifiedKind{{Name: "funded", Transactions: 2, Undecodable: 1, First: "0:1"}}, s.verified(strict).Kinds)
+}
+
+func TestSamplesOfEqualTransactionsHaveNothingInCommon(t *testing.T) {
+	t.Parallel()
+	var stored []string
+	for range 2 {
+		s := onSQLite(t, 1)
+		s.after([]service.Event{onNotedCards}, notedDrawn{Card: "ada@example.com", Note: new("private")})
+		require.NotZero(t, s.log.All(0)[0].RequestID())
+		stored = append(stored, s.sql(`SELECT json_extract(record, '$.functions.samples') FROM waltz_service_records`)...)
+	}
+	require.Regexp(t, `^\[(\{"\d+":\["0 [0-9a-f]{6} [\w-]{24} 0:0@0"\]\} ?){2}\]$`, fmt.Sprint(stored))
+	require.NotEqual(t, stored[0], stored[1])
+}

@@ -1,0 +1,180 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/edits"
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/replay"
+	"github.com/waltz-log/waltz/applier/service/internal/samples"
+	"github.com/waltz-log/waltz/applier/service/internal/survey"
+	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// checkFunctions looks for edited functions: in the samples, and for a plan also in a replay.
+func checkFunctions(ctx context.Context, f *preflight) error {
+	if f.thorough {
+		noteUncheckedFunctions(f)
+	}
+	if len(f.program.Tables) == 0 && !f.thorough {
+		return nil
+	}
+	if f.own.Opened() && f.own.Record.Version == f.options.Version {
+		if err := f.compareFunctions(ctx, f.own); err != nil {
+			return err
+		}
+	}
+	if f.serving != nil && f.serving != f.own && (f.own.Record.Format == 0 || f.own.Record.Building) {
+		return f.compareFunctions(ctx, f.serving)
+	}
+	return nil
+}
+
+func noteUncheckedFunctions(f *preflight) {
+	for _, k := range f.program.Kinds {
+		if k.Apply != nil {
+			f.found.Add(findings.Unchecked, findings.Function, k.Name, ownSQLUnchecked(k))
+		}
+	}
+	if f.serving != nil {
+		f.found.Add(findings.Unchecked, findings.Function, f.name,
+			"decisions, and edits of a function or codec that change only future transactions: after such an edit, raise Options.Fence")
+	}
+}
+
+func (e *environment) release(o *Options) samples.Release {
+	return samples.Release{Program: e.program, Fence: o.Fence, Build: samples.ThisBuild(), Log: e.log}
+}
+
+// compareFunctions compares the program with the functions that have written a version.
+func (f *preflight) compareFunctions(ctx context.Context, v *survey.Version) error {
+	e := &edits.Evidence{Program: f.program, Fence: f.options.Fence, Version: v.Number, NextVersion: f.nextVersion(), Rebuild: v != f.own}
+	err := f.soon(ctx, func(ctx context.Context) (err error) {
+		if e.Rebuild {
+			e.Samples, err = samples.CheckKeys(ctx, f.release(f.options), &v.Record.Functions)
+			return err
+		}
+		if e.Samples, err = samples.Check(ctx, f.release(f.options), &v.Record.Functions); err != nil || len(e.Samples.Edited) > 0 {
+			return err
+		}
+		return f.checkUnapplied(ctx, e.Samples)
+	})
+	if err != nil {
+		return err
+	}
+	if f.thorough {
+		if e.Replay, err = f.replayForPlan(ctx, v, e.Samples); err != nil {
+			return err
+		}
+	}
+	if f.thorough || len(e.Samples.Edited) > 0 {
+		if e.History, err = f.history(ctx, f.set.First()); err != nil { // only the remedy needs it
+			e.History = &fence.History{Entries: []fence.Entry{{Terms: fence.Terms{Number: v.Record.Fence}}}}
+		}
+	}
+	e.Report(f.found)
+	return nil
+}
+
+// replayForPlan returns nil if a replay would say nothing about the functions.
+func (f *preflight) replayForPlan(ctx context.Context, v *survey.Version, sampled *samples.Report) (result *replay.Result, err error) {
+	reason := f.replayable(v)
+	if reason == nil && slices.ContainsFunc(f.found.All, refusesDeclaration) {
+		reason = fmt.Errorf("the declarations don't fit version %d: run the plan again after the edits", v.Number)
+	}
+	if reason == nil {
+		o := f.replayOf(v)
+		o.Sampled = sampled.Matching
+		result, err = replay.Run(ctx, o)
+	} else {
+		f.found.Add(findings.Unchecked, findings.Function, f.name, fmt.Sprint("the log was not replayed, because ", reason))
+	}
+	if result == nil {
+		return nil, err
+	}
+	for _, t := range result.Tables {
+		for _, excuse := range slices.Sorted(maps.Keys(t.Excused)) {
+			f.found.Add(findings.Unchecked, findings.Table, t.Name, excusedRows(t, excuse))
+		}
+		if err := f.checkConstraints(ctx, t.Name); err != nil {
+			return nil, err
+		}
+	}
+	return result, nil
+}
+
+func refusesDeclaration(one findings.Finding) bool {
+	return one.Level == findings.Refusal && (one.Part == findings.Kind || one.Part == findings.Table)
+}
+
+// checkConstraints warns of constraints that somebody has added to a table of Waltz.
+func (f *preflight) checkConstraints(ctx context.Context, table string) error {
+	const danger = "decisions don't check it, so a committed transaction can fail"
+	keys, err := f.own.Catalog().UniqueKeys(ctx, table)
+	if err != nil {
+		return err
+	}
+	if len(keys) > 1 {
+		f.found.Add(findings.Warning, findings.Table, table, fmt.Sprintf("the table %s has a unique key that Waltz has not created; %s: drop the key, and use NewUnique", table, danger))
+	}
+	referrers, err := f.own.Catalog().Referrers(ctx, table)
+	for _, from := range referrers {
+		f.found.Add(findings.Warning, findings.Table, table, fmt.Sprintf("the table %q has a foreign key to the table %s; %s: drop the foreign key", from, table, danger))
+	}
+	return err
+}
+
+// unappliedMax is how many transactions of a partition are read beyond the tables.
+const unappliedMax = 64
+
+// checkUnapplied covers an instance that was killed before it applied the first transaction of a kind. Such a kind
+// has no sample, but the transaction's locks show which rows the function has named.
+func (f *preflight) checkUnapplied(ctx context.Context, report *samples.Report) error {
+	unused := func(k *model.Kind) bool {
+		name, used := f.own.Record.Has(k.Header, "")
+		return name != "" && !used && k.Write != nil
+	}
+	if f.own.Record.Building || !slices.ContainsFunc(f.program.Kinds, unused) {
+		return nil
+	}
+	partitions := f.partitions()[:f.usedPartitions()]
+	const readersMax = 16
+	found, err := parallel.Collect(ctx, len(partitions), readersMax, func(ctx context.Context, i int) ([]samples.Edit, error) {
+		return f.unappliedEdit(ctx, partitions[i], unused)
+	})
+	report.Edited = slices.Concat(found...)
+	return err
+}
+
+func (f *preflight) unappliedEdit(ctx context.Context, p waltz.Partition, wanted func(*model.Kind) bool) ([]samples.Edit, error) {
+	mark := f.own.Marks[p]
+	bounds, err := f.log.Bounds(ctx, p)
+	if err != nil || mark >= bounds.HighWaterMark || mark+1 < bounds.LocalStart {
+		return nil, err
+	}
+	for c, err := range f.log.Read(ctx, p, mark+1, mark+unappliedMax) {
+		if err != nil {
+			return nil, err
+		}
+		k := f.program.ByHeader[c.Header]
+		if k == nil || !wanted(k) || !f.signature.Exact(&c) {
+			continue
+		}
+		terms, err := f.termsOf(ctx, &c)
+		if err != nil {
+			return nil, err
+		}
+		function := replay.Function{Kind: k, Fence: terms.Number}
+		parsed, err := replay.Parse(function, &c)
+		if err == nil && terms.Number <= f.options.Fence && len(parsed.Found.Unknown) == 0 && replay.OtherKeys(&c, parsed) {
+			return []samples.Edit{{Function: function, At: replay.Position{Partition: p, ID: c.ID}}}, nil
+		}
+	}
+	return nil, nil
+}

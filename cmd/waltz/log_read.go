@@ -14,27 +14,40 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
+type logReadFlags struct {
+	rangeFlags
+	row string
+}
+
 func newLogRead() *command {
-	var flags rangeFlags
+	var flags logReadFlags
 	cmd := newCommand(flags.runLogRead, &cobra.Command{
 		Use:   "read",
-		Short: "Print committed transactions of one partition",
+		Short: "Print committed transactions of one partition, or the history of a row",
 		Long: `Print committed transactions of one partition. If the name of a kind was declared, the
 table shows it instead of the header, and JSON has it as "kind".
 
+--row prints the history of one row: the transactions that have taken its lock to change
+it. The command searches all partitions, unless you name one. Write TABLE:KEY, or the
+name of the locks if that is not the table's. Join the parts of a compound key with /,
+and within such a part write %2F for / and %25 for %.
+
 ` + linesHelp,
 		Example: `  waltz log read --log waltz://127.0.0.1:7171 --partition 0 --from 100 --to 199
+  waltz log read --log waltz://127.0.0.1:7171 --row accounts:42
+  waltz log read --log waltz://127.0.0.1:7171 --row seats:hamlet/A1 --output json
   waltz log read --log file:///var/tmp/waltz --kind ordered,paid --output jsonl`,
 		Args: cobra.NoArgs,
 	})
 	logFlags(cmd)
 	partitionFlag(cmd)
 	flags.addRangeFlags(cmd)
+	cmd.Flags().StringVar(&flags.row, "row", "", "only the transactions that have changed this row, as TABLE:KEY")
 	linesFormat(cmd)
 	return cmd
 }
 
-func (flags *rangeFlags) runLogRead(ctx context.Context, cmd *invocation, _ []string) error {
+func (flags *logReadFlags) runLogRead(ctx context.Context, cmd *invocation, _ []string) error {
 	p, err := partition(cmd)
 	if err != nil {
 		return err
@@ -46,6 +59,9 @@ func (flags *rangeFlags) runLogRead(ctx context.Context, cmd *invocation, _ []st
 	filter, err := flags.newKindFilter(cmd)
 	if err != nil {
 		return err
+	}
+	if cmd.given("row") {
+		return printHistory(ctx, cmd, flags.row, first, last, filter)
 	}
 	return onLog(ctx, cmd, func(c *waltz.Client) error {
 		return printRange(ctx, cmd, c, p, first, last, filter)

@@ -53,28 +53,43 @@ func linesFormat(cmd *command) {
 // recordPrinter prints transactions one at a time, so it needs little memory for a log
 // of any length. In JSON, they are elements of one object. close completes it.
 type recordPrinter struct {
-	out   io.Writer
-	json  bool
-	lines bool
-	count int
-	kinds *kindNames
-	width int // of the column with headers and names
+	out     io.Writer
+	json    bool
+	lines   bool
+	count   int
+	kinds   *kindNames
+	width   int  // of the column with headers and names
+	history bool // each transaction has its partition, and the table has more of the data
 }
 
 // The column with headers is as wide as the longest name, within these limits.
 const headerWidth, kindWidthMax = 10, 32
+
+// anyPartition makes a [recordPrinter] for the history of a row.
+const anyPartition waltz.Partition = -1
 
 func newRecordPrinter(cmd *invocation, p waltz.Partition, kinds *kindNames) (_ *recordPrinter, err error) {
 	r := &recordPrinter{out: cmd.stdout, json: cmd.wantsJSON(), lines: cmd.output == "jsonl", kinds: kinds, width: headerWidth}
 	for _, name := range kinds.all {
 		r.width = max(r.width, min(utf8.RuneCountInString(name), kindWidthMax))
 	}
-	if r.json {
+	r.history = p == anyPartition
+	switch {
+	case r.json && r.history:
+		_, err = fmt.Fprint(r.out, `{"transactions":[`)
+	case r.json:
 		_, err = fmt.Fprintf(r.out, `{"partition":%d,"transactions":[`, p)
-	} else if !r.lines {
-		_, err = fmt.Fprintf(r.out, "%12s  %*s  %-27s  %s\n", "id", r.width, "header", "time", "data")
+	case !r.lines:
+		_, err = fmt.Fprintf(r.out, "%s%12s  %*s  %-27s  %s\n", r.partitionCell("partition"), "id", r.width, "header", "time", "data")
 	}
 	return r, err
+}
+
+func (r *recordPrinter) partitionCell(partition any) string {
+	if !r.history {
+		return ""
+	}
+	return fmt.Sprintf("%9v", partition)
 }
 
 func (r *recordPrinter) print(c waltz.Committed) error {
@@ -86,17 +101,26 @@ func (r *recordPrinter) print(c waltz.Committed) error {
 	}
 	if !r.json {
 		header := cmp.Or(kind, strconv.Itoa(int(c.Header)))
-		_, err := fmt.Fprintf(r.out, "%12d  %*s  %-27s  %s\n", c.ID, r.width, header, c.Time.Format("2006-01-02T15:04:05.000000Z"), preview(c))
+		data := preview(c)
+		if r.history {
+			data = previewUpTo(c, historyPreviewMax)
+		}
+		_, err := fmt.Fprintf(r.out, "%s%12d  %*s  %-27s  %s\n", r.partitionCell(int(c.Partition)), c.ID, r.width, header, c.Time.Format("2006-01-02T15:04:05.000000Z"), data)
 		return err
 	}
 	separator := ",\n"
 	if r.count == 1 {
 		separator = "\n"
 	}
+	var partition *waltz.Partition
+	if r.history {
+		partition = &c.Partition
+	}
 	text, err := json.Marshal(struct {
+		Partition *waltz.Partition `json:"partition,omitempty"`
 		recordJSON
 		Kind string `json:"kind,omitempty"`
-	}{toJSON(c), kind})
+	}{partition, toJSON(c), kind})
 	if err != nil {
 		return err
 	}
@@ -115,14 +139,19 @@ func (r *recordPrinter) close() error {
 // previewMax is the number of characters of data in a row. With them, a row has 100.
 const previewMax = 43
 
+// historyPreviewMax is that number for the history of a row, whose reader wants to see what has changed.
+const historyPreviewMax = 500
+
 // preview returns the beginning of the data on one line. It quotes data that is not
 // printable text.
-func preview(c waltz.Committed) string {
+func preview(c waltz.Committed) string { return previewUpTo(c, previewMax) }
+
+func previewUpTo(c waltz.Committed, most int) string {
 	if c.Skipped {
 		return fmt.Sprintf("(%d bytes)", c.DataLen)
 	}
 	text := string(c.Data)
-	if n := utf8.UTFMax * previewMax; len(text) > n {
+	if n := utf8.UTFMax * most; len(text) > n {
 		for range utf8.UTFMax - 1 { // don't cut a character in two
 			if !utf8.RuneStart(text[n]) {
 				n--
@@ -133,8 +162,8 @@ func preview(c waltz.Committed) string {
 	if strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsGraphic(r) || r == utf8.RuneError }) {
 		text = strconv.QuoteToGraphic(text)
 	}
-	if all := []rune(text); len(all) > previewMax || len(text) < len(c.Data) {
-		return string(all[:previewMax-1]) + "…"
+	if all := []rune(text); len(all) > most || len(text) < len(c.Data) {
+		return string(all[:most-1]) + "…"
 	}
 	return text
 }

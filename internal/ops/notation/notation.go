@@ -41,6 +41,24 @@ func Lock(text string) (waltz.LockID, error) {
 	return name.ID(n), nil
 }
 
+// Row reads TABLE:KEY like [Lock], and returns the locks that the row may have. Digits without quotes can be
+// an integer or a string. A table has only one type of key, so both locks are returned.
+func Row(text string) ([]waltz.LockID, error) {
+	table, key, _ := strings.Cut(text, ":")
+	if table == "" || key == "" {
+		return nil, fmt.Errorf("%.100q: want TABLE:KEY, as in seats:A1", text)
+	}
+	lock, err := Lock(text)
+	if !whole(key) {
+		return []waltz.LockID{lock}, err
+	}
+	all := []waltz.LockID{waltz.LockName(table).Text(key)}
+	if err == nil { // otherwise the digits are too many for an integer
+		all = append(all, lock)
+	}
+	return all, nil
+}
+
 // whole reports whether a text is digits, perhaps after a minus sign.
 func whole(text string) bool {
 	digits := strings.TrimPrefix(text, "-")

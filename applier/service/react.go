@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/expiry"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/reactor"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -24,6 +25,9 @@ func (r *reactions) react(ctx context.Context, of *reaction, a *reactor.Attempt)
 	t.due = a.Found
 	t.requested = a.Requested()
 	step, err := t.run(ctx)
+	if step == records.Discarded {
+		err = t.checkDiscard()
+	}
 	if !r.by.set.Has(t.partition) { // such a task can only be discarded
 		t.partition = a.Partition
 	}
@@ -79,6 +83,22 @@ func (t *task) run(ctx context.Context) (records.Step, error) {
 		return t.follow(ctx)
 	}
 	return t.effect(ctx)
+}
+
+// checkDiscard refuses to discard a task that belongs to another set of partitions. Such a task is dead-lettered
+// without a fault of its own, and may be the second half of a transfer.
+func (t *task) checkDiscard() error {
+	by := t.host.by
+	err := by.checkOutcome(t.partition)
+	if err == nil && t.Origin != nil {
+		err = by.checkOutcome(t.Origin.Partition)
+	}
+	if err == nil || by.edition >= edition.Second {
+		return err
+	}
+	by.logger.Warn("a task of another set of partitions is discarded, although it may not have run: edition 2 refuses that",
+		"reaction", t.name, "partition", t.Partition, "transaction_id", t.ID)
+	return nil
 }
 
 // readCause reads the application's transaction that has caused the task, if there is one.

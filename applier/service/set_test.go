@@ -136,6 +136,14 @@ func TestAFollowUpStaysInItsSet(t *testing.T) {
 	s.awaitKeys("waltz.aside:", 1)
 	soon(t, "the reason is logged", func() bool { return strings.Contains(r.logged(), "partition 0 belongs to another database") })
 	require.Empty(t, s.log.All(0))
+	require.NoError(t, r.stop())
+
+	strict := s.only(1, 2).with(func(o *service.Options) { o.Edition = 2 }).start(events...)
+	s.ask(reaction.Discard, "next")
+	s.awaitKeys("waltz.aside:", 2) // edition 2 keeps the task
+	require.NoError(t, strict.stop())
+
+	s.only(1, 2).start(events...)
 	s.ask(reaction.Discard, "next")
 	require.EqualValues(t, 2, s.outcomes("next", 2)[1].Partition)
 }

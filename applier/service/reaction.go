@@ -73,6 +73,12 @@ type ReactionOptions struct {
 	// Concurrency is how many attempts one instance runs at a time. Default 16 for an effect, 1 for a
 	// schedule, and 512 for all others. At most 10,000.
 	Concurrency int
+	// Subject says to whom a task belongs: see [SubjectField]. Default: to nobody. For the operator's commands, a task
+	// of [At] or [ForEach] then belongs to the key of its row.
+	Subject *Subject
+	// SubjectConcurrency is how many attempts of one subject an instance runs at a time, in all partitions. It needs
+	// Subject. Default: a quarter of Concurrency, and at least 1. At most Concurrency.
+	SubjectConcurrency int
 }
 
 // With returns a reaction, such as one of [Then] or [Effect], with other limits.
@@ -95,7 +101,8 @@ type reaction struct {
 	decide func(d *Decision, j *job) error
 	call   func(ctx context.Context, key string, cause any) (any, error)
 
-	fromNowOn bool // it does not continue an ignored reaction
+	fromNowOn bool              // it does not continue an ignored reaction
+	subjects  *reactor.Subjects // nil without Subject
 
 	// bind completes a reaction whose tasks are recorded when they are due. It sets source.
 	bind     func(r *reaction, p *model.Program) error
@@ -158,6 +165,9 @@ func (r reaction) bound(program *model.Program, others []*reaction) (*reaction, 
 	if r.timers != nil && slices.ContainsFunc(others, func(other *reaction) bool { return other.source == r.source }) {
 		return nil, fmt.Errorf("reaction %q: another one has %s, and a timer fires only once: give each reaction its own column", r.name, r.source)
 	}
+	if err := r.bindSubject(); err != nil {
+		return nil, fmt.Errorf("reaction %q: %w", r.name, err)
+	}
 	concurrency := 16
 	if r.calendar != nil {
 		concurrency = 1 // so that missed instants run in their order
@@ -171,6 +181,10 @@ func (r reaction) bound(program *model.Program, others []*reaction) (*reaction, 
 	options.Between(&m, "BackoffMin", &r.BackoffMin, min(time.Second, cmp.Or(r.BackoffMax, day)), time.Millisecond, day)
 	options.Between(&m, "BackoffMax", &r.BackoffMax, max(5*time.Minute, r.BackoffMin), r.BackoffMin, day)
 	options.Between(&m, "Concurrency", &r.Concurrency, concurrency, 1, 10_000)
+	if r.subjects != nil {
+		options.Between(&m, "SubjectConcurrency", &r.SubjectConcurrency, max(r.Concurrency/4, 1), 1, r.Concurrency)
+		r.subjects.Concurrency = r.SubjectConcurrency
+	}
 	return &r, m.Err("reaction " + r.name)
 }
 

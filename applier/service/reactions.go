@@ -68,7 +68,8 @@ func (r *reactions) describe(d *reaction) reactor.Reaction {
 	described := reactor.Reaction{
 		Name: d.name, Header: records.NoHeader, Delay: d.delay, Anywhere: d.decide != nil, Source: d.source, Calendar: d.calendar,
 		Timeout: d.Timeout, Attempts: d.Attempts, BackoffMin: d.BackoffMin, BackoffMax: d.BackoffMax, Concurrency: d.Concurrency,
-		Run: func(ctx context.Context, a *reactor.Attempt) error { return r.react(ctx, d, a) },
+		Subjects: d.subjects,
+		Run:      func(ctx context.Context, a *reactor.Attempt) error { return r.react(ctx, d, a) },
 	}
 	if d.cause != nil {
 		described.Header = d.cause.Header

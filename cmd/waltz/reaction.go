@@ -21,6 +21,9 @@ schedule and a row of a fan-out, that is a record which says that it is due. A t
 keeps failing is dead-lettered, and waits until an operator retries or discards it. Other
 tasks continue.
 
+A task can have a subject, such as a customer: see ReactionOptions.Subject. For a timer
+in a column and a row of a fan-out, the default is the key of the row.
+
 The commands also find the later versions of a service, and read the one that has the most
 transactions. If the versions follow different logs, as after a restore, only those count
 that follow --log, or without it the log of the highest version.`,
@@ -34,6 +37,7 @@ type taskFlags struct {
 	reaction  string
 	partition int
 	id        int64
+	subject   string
 }
 
 func (flags *taskFlags) addTaskFlags(cmd *command) {
@@ -42,10 +46,14 @@ func (flags *taskFlags) addTaskFlags(cmd *command) {
 	f.StringVar(&flags.service, "service", "", "name of the service (default: all)")
 	f.StringVar(&flags.reaction, "reaction", "", "name of the reaction (default: all)")
 	f.IntVar(&flags.partition, "partition", -1, "partition of the cause (default: all)")
+	f.StringVar(&flags.subject, "subject", "", "only the tasks of this subject, such as a customer; needs --log (default: all)")
 }
 
 // onTasks calls do with the tasks that the flags select. id is that of their cause, or -1 for all.
 func (flags *taskFlags) onTasks(ctx context.Context, cmd *invocation, id int64, do func(*tasks.Set) error) error {
+	if cmd.given("subject") && flags.subject == "" { // an unset variable in a script must not select everything
+		return usagef("--subject is empty: name a subject, or leave the flag out")
+	}
 	letters, err := openLetters(ctx, cmd)
 	if err != nil {
 		return err
@@ -54,7 +62,7 @@ func (flags *taskFlags) onTasks(ctx context.Context, cmd *invocation, id int64, 
 	if err = errors.Join(err, letters.Close()); err != nil {
 		return err
 	}
-	o := tasks.Options{Reaction: flags.reaction, Partition: flags.partition, ID: waltz.ID(id), Limit: cmd.withTimeout, Notes: cmd.stderr}
+	o := tasks.Options{Reaction: flags.reaction, Partition: flags.partition, ID: waltz.ID(id), Subject: flags.subject, Limit: cmd.withTimeout, Notes: cmd.stderr}
 	o.LogID = func() (string, error) {
 		if cmd.log == "" {
 			return "", nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -35,9 +36,13 @@ rebuild. A retry shows it again.
 With --open and --log, print the tasks that have no outcome and are not dead-lettered:
 timers that wait, and tasks that are held, running or backing off. Each has the position,
 time and idempotency key of its cause. After a restore, this reads the log from where each
-reaction began.`,
+reaction began.
+
+With --log, the tasks have their subjects. --subject prints the open, the failing and the
+dead-lettered tasks of one subject.`,
 		Example: `  waltz reaction list --db sqlite:///var/tmp/shop.db
   waltz reaction list --db postgres://app@localhost/app --reaction charge --output json
+  waltz reaction list --subject customer-17 --db postgres://app@localhost/app --log waltz://127.0.0.1:7171
   waltz reaction list --open --db postgres://app@localhost/app --log waltz://127.0.0.1:7171`,
 		Args: cobra.NoArgs,
 	})
@@ -55,6 +60,17 @@ type tasksResult struct {
 	Failing []failingJSON `json:"failing,omitempty"`
 	// Held has the services whose reactions wait for their release after a restore.
 	Held []string `json:"held,omitempty"`
+
+	// These are only for --subject. The open tasks include the failing ones.
+	Open     []tasks.OpenTask `json:"open,omitzero"`
+	MoreOpen bool             `json:"more_open,omitempty"`
+	Unknown  []tasks.Unknown  `json:"unknown,omitempty"`
+}
+
+// subjectJSON is the subject of a task. It is missing without the log.
+type subjectJSON struct {
+	Subject string `json:"subject,omitempty"`
+	task    reaction.Task
 }
 
 type taskJSON struct {
@@ -67,13 +83,14 @@ type taskJSON struct {
 	Attempts int       `json:"attempts,omitzero"`
 	FailedAt time.Time `json:"failed_at,omitzero"`
 	Error    string    `json:"error,omitzero"`
+	subjectJSON
 }
 
 func (flags *reactionListFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
 	if flags.limit < 1 {
 		return usagef("--limit %d: want 1 or more", flags.limit)
 	}
-	if flags.open {
+	if flags.open || flags.subject != "" {
 		if err := loadAddress(cmd, "log"); err != nil {
 			return err
 		}
@@ -82,40 +99,83 @@ func (flags *reactionListFlags) run(ctx context.Context, cmd *invocation, _ []st
 	if flags.open && !hasLog {
 		return usagef("--open needs --log: open tasks are only in the log")
 	}
-	return flags.onTasks(ctx, cmd, -1, func(t *tasks.Set) error {
-		if hasLog {
-			err := onLog(ctx, cmd, func(c *waltz.Client) error {
-				if err := t.KeepFollowers(c); err != nil || !flags.open {
-					return err
-				}
-				return listOpenTasks(ctx, cmd, c, t, flags.limit)
-			})
-			if err != nil || flags.open {
+	if flags.subject != "" && !hasLog {
+		return usagef("--subject needs --log: subjects are only in the log")
+	}
+	return flags.onTasks(ctx, cmd, -1, func(t *tasks.Set) (err error) {
+		var out tasksResult
+		switch {
+		case flags.open:
+			return listOpenTasks(ctx, cmd, t, flags.limit)
+		case hasLog:
+			err = searching(ctx, cmd, t, func(c *waltz.Client, status func(string)) (err error) {
+				out, err = flags.findWithSubjects(ctx, cmd, t, c, status)
 				return err
-			}
+			})
+		default:
+			out, err = flags.find(ctx, cmd, t)
 		}
-		out := tasksResult{Tasks: []taskJSON{}, Failing: failingTasks(ctx, cmd.stderr, t)}
-		err := t.Each(ctx, func(l reaction.Listed) bool {
-			if out.More = len(out.Tasks) == flags.limit; !out.More {
-				l.Failure = t.LastFailure(ctx, &l)
-				out.Tasks = append(out.Tasks, taskJSON{l.Service, l.Reaction, l.Partition, l.ID, l.Round, l.Failure.Attempts, l.Failure.At, l.Failure.Error})
-			}
-			return !out.More
-		})
 		if err != nil {
 			return err
 		}
-		if out.Held, err = t.Held(ctx); err != nil {
-			return err
-		}
 		warnOfHeld(cmd, out.Held)
+		warnOfUnknownSubjects(cmd, out.Unknown)
 		return flags.printTasks(cmd, out)
 	})
+}
+
+// find returns what the database alone knows.
+func (flags *reactionListFlags) find(ctx context.Context, cmd *invocation, t *tasks.Set) (tasksResult, error) {
+	out := tasksResult{Tasks: []taskJSON{}, Failing: failingTasks(ctx, cmd.stderr, t)}
+	err := t.Each(ctx, func(l reaction.Listed) bool {
+		if out.More = len(out.Tasks) == flags.limit; !out.More {
+			f := t.LastFailure(ctx, &l)
+			out.Tasks = append(out.Tasks, taskJSON{l.Service, l.Reaction, l.Partition, l.ID, l.Round, f.Attempts, f.At, f.Error, subjectJSON{task: l.Task}})
+		}
+		return !out.More
+	})
+	if err == nil {
+		out.Held, err = t.Held(ctx)
+	}
+	return out, err
+}
+
+// findWithSubjects is like find, and adds what the log knows.
+func (flags *reactionListFlags) findWithSubjects(ctx context.Context, cmd *invocation, t *tasks.Set, c *waltz.Client, status func(string)) (out tasksResult, err error) {
+	var open tasks.OpenList
+	if flags.subject != "" {
+		if open, err = t.Match(ctx, c, status); err != nil {
+			return out, err
+		}
+		warnOfBehind(cmd, open.Behind)
+	}
+	if out, err = flags.find(ctx, cmd, t); err != nil {
+		return out, err
+	}
+	out.Open = open.Tasks[:min(len(open.Tasks), flags.limit)]
+	out.MoreOpen = len(open.Tasks) > flags.limit
+	out.Unknown = t.Unknown()
+	for i := 0; i < len(out.Tasks) && err == nil; i++ {
+		out.Tasks[i].Subject, err = t.SubjectOf(ctx, c, out.Tasks[i].task)
+	}
+	for i := 0; i < len(out.Failing) && err == nil; i++ {
+		out.Failing[i].Subject, err = t.SubjectOf(ctx, c, out.Failing[i].task)
+	}
+	if err != nil { // the list is right without them
+		warnf(cmd, "some subjects are not shown: %v", err)
+	}
+	return out, nil
 }
 
 func (flags *taskFlags) printTasks(cmd *invocation, out tasksResult) error {
 	if cmd.wantsJSON() {
 		return printObject(cmd, out)
+	}
+	if flags.subject != "" {
+		if err := printOpen(cmd.stdout, out.Open, out.MoreOpen); err != nil {
+			return err
+		}
+		fmt.Fprintln(cmd.stdout)
 	}
 	if err := printFailing(cmd.stdout, out.Failing); err != nil {
 		return err
@@ -125,16 +185,20 @@ func (flags *taskFlags) printTasks(cmd *invocation, out tasksResult) error {
 		return err
 	}
 	w := newTable(cmd.stdout)
-	fmt.Fprintln(w, "SERVICE\tREACTION\tPARTITION\tID\tRETRIES\tFAILED\tERROR")
+	subjects := subjectColumn(slices.ContainsFunc(out.Tasks, func(t taskJSON) bool { return t.Subject != "" }))
+	fmt.Fprintln(w, "SERVICE\tREACTION\tPARTITION\tID\tRETRIES\tFAILED\t"+subjects.cell("SUBJECT")+"ERROR")
 	for _, t := range out.Tasks {
 		failed, text := t.FailedAt.Format(time.RFC3339), oneLine(t.Error)
 		if t.FailedAt.IsZero() {
 			failed, text = "-", "(not in this database: a retry shows it)"
 		}
-		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%s\t%s\n", t.Service, t.Reaction, t.Partition, t.TransactionID, t.Retries, failed, text)
+		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%s\t%s%s\n", t.Service, t.Reaction, t.Partition, t.TransactionID, t.Retries, failed, subjects.cell(t.Subject), text)
 	}
 	if out.More {
 		fmt.Fprintln(w, "there are more: raise --limit")
+	}
+	if cmd.log == "" {
+		fmt.Fprintln(w, "to see the subjects of tasks, add --log")
 	}
 	fmt.Fprintf(w, "\nWhen the error is mended: waltz reaction retry%s --log <address>%s --all\n", sameFlag("db", cmd.db), flags.sameSelection(cmd))
 	return w.Flush()
@@ -142,7 +206,7 @@ func (flags *taskFlags) printTasks(cmd *invocation, out tasksResult) error {
 
 // sameSelection repeats the flags that select tasks.
 func (flags *taskFlags) sameSelection(cmd *invocation) string {
-	same := sameFlag("service", flags.service) + sameFlag("reaction", flags.reaction)
+	same := sameFlag("service", flags.service) + sameFlag("reaction", flags.reaction) + sameFlag("subject", flags.subject)
 	if cmd.given("partition") {
 		same += fmt.Sprint(" --partition ", flags.partition)
 	}
@@ -158,6 +222,7 @@ type failingJSON struct {
 	TransactionID waltz.ID        `json:"transaction_id"`
 	FailedAt      time.Time       `json:"failed_at"`
 	Error         string          `json:"error"`
+	subjectJSON
 }
 
 // failingTasks returns the reactions with failing tasks. It only warns of an error, because the list of
@@ -170,7 +235,7 @@ func failingTasks(ctx context.Context, stderr io.Writer, t *tasks.Set) []failing
 			fmt.Fprintf(stderr, "the failing tasks of %s are not known: %v\n", service, err)
 		}
 		for _, f := range found {
-			all = append(all, failingJSON{service, f.Last.Reaction, f.Tasks, f.Last.Partition, f.Last.ID, f.Failure.At, f.Failure.Error})
+			all = append(all, failingJSON{service, f.Last.Reaction, f.Tasks, f.Last.Partition, f.Last.ID, f.Failure.At, f.Failure.Error, subjectJSON{task: f.Last}})
 		}
 	}
 	return all
@@ -181,38 +246,48 @@ func printFailing(out io.Writer, all []failingJSON) error {
 		return nil
 	}
 	w := newTable(out)
-	fmt.Fprintln(w, "SERVICE\tREACTION\tFAILING TASKS\tLAST FAILURE\tERROR")
+	subjects := subjectColumn(slices.ContainsFunc(all, func(f failingJSON) bool { return f.Subject != "" }))
+	fmt.Fprintln(w, "SERVICE\tREACTION\tFAILING TASKS\tLAST FAILURE\t"+subjects.cell("SUBJECT")+"ERROR")
 	for _, f := range all {
-		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s\n", f.Service, f.Reaction, f.Tasks, f.FailedAt.Format(time.RFC3339), oneLine(f.Error))
+		fmt.Fprintf(w, "%s\t%s\t%d\t%s\t%s%s\n", f.Service, f.Reaction, f.Tasks, f.FailedAt.Format(time.RFC3339), subjects.cell(f.Subject), oneLine(f.Error))
 	}
 	fmt.Fprint(w, "The service tries these again by itself, and sets them aside after their last attempt.\n\n")
 	return w.Flush()
 }
 
-func listOpenTasks(ctx context.Context, cmd *invocation, c *waltz.Client, t *tasks.Set, limit int) error {
-	show, stop := statusLine(ctx, cmd.stderr, "searching")
-	out, err := t.FindOpen(ctx, c, limit, show)
-	stop()
+func listOpenTasks(ctx context.Context, cmd *invocation, t *tasks.Set, limit int) error {
+	var out tasks.OpenList
+	err := searching(ctx, cmd, t, func(c *waltz.Client, status func(string)) (err error) {
+		out, err = t.FindOpen(ctx, c, limit, status)
+		return err
+	})
 	if err != nil {
 		return err
 	}
 	warnOfHeld(cmd, out.Held)
-	if out.Behind > 0 {
-		fmt.Fprintf(cmd.stderr, "the database lacks %d transactions, so the list may be out of date: let an instance catch up, also one with HoldReactions\n", out.Behind)
+	warnOfBehind(cmd, out.Behind)
+	warnOfUnknownSubjects(cmd, out.Unknown)
+	return printResult(cmd, out, func(w io.Writer) error { return printOpen(w, out.Tasks, out.More) })
+}
+
+func warnOfBehind(cmd *invocation, behind int64) {
+	if behind > 0 {
+		fmt.Fprintf(cmd.stderr, "the database lacks %d transactions, so the list may be out of date: let an instance catch up, also one with HoldReactions\n", behind)
 	}
-	if cmd.wantsJSON() {
-		return printObject(cmd, out)
-	}
-	if len(out.Tasks) == 0 {
-		_, err := fmt.Fprintln(cmd.stdout, "no task is open")
+}
+
+func printOpen(out io.Writer, all []tasks.OpenTask, more bool) error {
+	if len(all) == 0 {
+		_, err := fmt.Fprintln(out, "no task is open")
 		return err
 	}
-	w := newTable(cmd.stdout)
-	fmt.Fprintln(w, "SERVICE\tREACTION\tPARTITION\tID\tTIME\tKEY OF THE CAUSE")
-	for _, t := range out.Tasks {
-		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%s\n", t.Service, t.Reaction, t.Partition, t.TransactionID, t.Time.Format(time.RFC3339), oneLine(t.Key))
+	w := newTable(out)
+	subjects := subjectColumn(slices.ContainsFunc(all, func(t tasks.OpenTask) bool { return t.Subject != "" }))
+	fmt.Fprintln(w, "SERVICE\tREACTION\tPARTITION\tID\tTIME\t"+subjects.cell("SUBJECT")+"KEY OF THE CAUSE")
+	for _, t := range all {
+		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%s\t%s%s\n", t.Service, t.Reaction, t.Partition, t.TransactionID, t.Time.Format(time.RFC3339), subjects.cell(t.Subject), oneLine(t.Key))
 	}
-	if out.More {
+	if more {
 		fmt.Fprintln(w, "there are more: raise --limit")
 	}
 	return w.Flush()

@@ -22,6 +22,7 @@ idempotency key as before. A task that fails again is dead-lettered again.
 The request goes through the log. If no instance of the service runs, the next one that
 starts answers it. The command waits for the result, and fails if a task is left.`,
 		Example: `  waltz reaction retry --db postgres://app@localhost/app --log waltz://127.0.0.1:7171 --all
+  waltz reaction retry --db postgres://app@localhost/app --log waltz://127.0.0.1:7171 --subject customer-17
   waltz reaction retry --db sqlite:///var/tmp/shop.db --log waltz://127.0.0.1:7171 --reaction charge --partition 0 --id 4711`,
 	})
 }
@@ -29,14 +30,25 @@ starts answers it. The command waits for the result, and fails if a task is left
 func newReactionDiscard() *command {
 	return askingCommand(reaction.Discard, &cobra.Command{
 		Use:   "discard",
-		Short: "Discard dead-lettered tasks",
+		Short: "Discard dead-lettered tasks, or all tasks of a subject",
 		Long: `Discard dead-lettered tasks. The log records that as their outcome, so they never run
 again, and this can't be undone. Find out first what the provider has done: an attempt
 whose answer was lost may have had its effect.
 
 The request goes through the log. If no instance of the service runs, the next one that
-starts answers it. The command waits for the result, and fails if a task is left.`,
-		Example: `  waltz reaction discard --db sqlite:///var/tmp/shop.db --log waltz://127.0.0.1:7171 --reaction mail --partition 0 --id 4711`,
+starts answers it. The command waits for the result, and fails if a task is left.
+
+--subject discards all unfinished tasks of a subject, such as an erased customer: also
+those that are failing, delayed or not yet attempted. The command fails if there are
+tasks whose subject is not known, after it has discarded the others.
+
+--open discards one task that is not dead-lettered, such as one that a provider has done
+before a restore.
+
+With either flag, the command writes the outcomes itself, so it also works while the
+service is stopped or held. An attempt that has already begun is not canceled.`,
+		Example: `  waltz reaction discard --db sqlite:///var/tmp/shop.db --log waltz://127.0.0.1:7171 --subject customer-17
+  waltz reaction discard --db sqlite:///var/tmp/shop.db --log waltz://127.0.0.1:7171 --reaction mail --partition 0 --id 4711`,
 	})
 }
 
@@ -45,6 +57,7 @@ type askingFlags struct {
 	taskFlags
 	step reaction.Step
 	all  bool
+	open bool
 	wait time.Duration
 }
 
@@ -57,6 +70,9 @@ func askingCommand(step reaction.Step, about *cobra.Command) *command {
 	f := cmd.Flags()
 	f.Int64Var(&flags.id, "id", -1, "ID of the cause")
 	f.BoolVar(&flags.all, "all", false, "all tasks that the other flags select")
+	if step == reaction.Discard {
+		f.BoolVar(&flags.open, "open", false, "the task of --id is open, and not dead-lettered")
+	}
 	f.DurationVar(&flags.wait, "wait", time.Minute, "how long to wait for the next result; 0 only asks")
 	return cmd
 }
@@ -65,13 +81,25 @@ func (flags *askingFlags) run(ctx context.Context, cmd *invocation, _ []string) 
 	if err := checkID(cmd, flags.id); err != nil {
 		return err
 	}
+	flags.all = flags.all || cmd.given("subject")
 	switch {
+	case flags.open && flags.all:
+		return usagef("--open is for one task, and needs --id; --subject covers open tasks without it")
 	case flags.all == (flags.id >= 0):
-		return usagef("want either --id or --all; to see the tasks: waltz reaction list%s", sameFlag("db", cmd.db))
+		return usagef("want either --id or --all or --subject; to see the tasks: waltz reaction list%s", sameFlag("db", cmd.db))
 	case flags.wait < 0:
 		return usagef("--wait %s: want 0 or more", flags.wait)
 	}
 	return flags.onTasks(ctx, cmd, flags.id, func(t *tasks.Set) error {
+		switch {
+		case flags.step == reaction.Discard && (flags.open || flags.subject != ""):
+			return flags.discardNow(ctx, cmd, t)
+		case flags.subject != "":
+			err := searching(ctx, cmd, t, func(c *waltz.Client, status func(string)) error { return t.MatchDead(ctx, c, status) })
+			if err != nil {
+				return err
+			}
+		}
 		r, err := t.NewRequest(ctx)
 		switch {
 		case err != nil:
@@ -85,21 +113,21 @@ func (flags *askingFlags) run(ctx context.Context, cmd *invocation, _ []string) 
 			return err
 		}
 		if flags.wait == 0 {
-			return printObject(cmd, r.Result)
+			return printAsked(cmd, r.Result, t.Unknown())
 		}
-		return awaitTasks(ctx, cmd, r, flags.wait)
+		return awaitTasks(ctx, cmd, r, t.Unknown(), flags.wait)
 	})
 }
 
 // awaitTasks prints the result when no task waits any more, or when none has ended for some time.
-func awaitTasks(ctx context.Context, cmd *invocation, r *tasks.Request, most time.Duration) error {
+func awaitTasks(ctx context.Context, cmd *invocation, r *tasks.Request, unknown []tasks.Unknown, most time.Duration) error {
 	show, stop := statusLine(ctx, cmd.stderr, "")
 	err := r.Await(ctx, most, show)
 	stop()
 	if err != nil {
 		return err
 	}
-	switch err := printObject(cmd, r.Result); {
+	switch err := printAsked(cmd, r.Result, unknown); {
 	case err != nil:
 		return err
 	case r.Waiting > 0:

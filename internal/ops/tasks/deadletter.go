@@ -46,11 +46,16 @@ func (t *Set) DeadLetter(ctx context.Context, c *waltz.Client, task reaction.Tas
 	case rounds[task] > 0:
 		return nil
 	}
+	return appendAbout(ctx, c, task, reaction.SetAside, task.AsideKey(0), end)
+}
+
+// appendAbout appends an operator's record about a task. The caller knows that the key is unused up to seen.
+func appendAbout(ctx context.Context, c *waltz.Client, task reaction.Task, step reaction.Step, key string, seen waltz.ID) error {
 	record := reaction.Record{
-		Step: reaction.SetAside, Service: task.Service, Reaction: task.Reaction, ByOperator: true,
+		Step: step, Service: task.Service, Reaction: task.Reaction, ByOperator: true,
 		Cause: &reaction.Position{Partition: task.Partition, ID: task.ID},
 	}
-	_, err = c.Append(ctx, task.Partition, waltz.Transaction{Header: reaction.Header, Data: record.Data(), Key: task.AsideKey(0), Unseen: end + 1})
+	_, err := c.Append(ctx, task.Partition, waltz.Transaction{Header: reaction.Header, Data: record.Data(), Key: key, Unseen: seen + 1})
 	return err
 }
 

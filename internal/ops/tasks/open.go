@@ -19,7 +19,8 @@ type OpenList struct {
 	// Behind is the most transactions that a service's database lacks. The list ignores their outcomes.
 	Behind int64 `json:"behind"`
 	// Held has the services whose reactions wait for their release after a restore.
-	Held []string `json:"held,omitempty"`
+	Held    []string  `json:"held,omitempty"`
+	Unknown []Unknown `json:"unknown,omitempty"`
 }
 
 // OpenTask has the position, time and idempotency key of a task's cause.
@@ -30,6 +31,9 @@ type OpenTask struct {
 	TransactionID waltz.ID        `json:"transaction_id"`
 	Time          time.Time       `json:"time"`
 	Key           string          `json:"key"`
+	Subject       string          `json:"subject,omitempty"`
+
+	task reaction.Task
 }
 
 // openSearch finds open tasks: it reads their causes from the log, and their outcomes from the database.
@@ -54,6 +58,7 @@ func (t *Set) FindOpen(ctx context.Context, c *waltz.Client, limit int, status f
 	if err == nil {
 		s.out.Held, err = t.Held(ctx)
 	}
+	s.out.Unknown = t.unknown
 	return s.out, err
 }
 
@@ -126,7 +131,12 @@ func (s *openSearch) searchLane(ctx context.Context, x *reaction.Index, l reacti
 	if err != nil {
 		return err
 	}
-	for first := max(claim.SettledIn(s.log.LogID()), expired) + 1; first <= end && !s.out.More; first += causesPage {
+	first := max(claim.SettledIn(s.log.LogID()), expired) + 1
+	if id := s.tasks.o.ID; id != waltz.None {
+		first = max(first, id)
+		end = min(end, id)
+	}
+	for ; first <= end && !s.out.More; first += causesPage {
 		s.status(fmt.Sprintf("searching partition %d for %s: at transaction %d of %d", l.Partition, l.Reaction, first, end))
 		if err := s.searchPage(ctx, x, l, l.Causes(claim.Header, claim.Source), reaction.Range{First: first, Last: min(end, first+causesPage-1)}); err != nil {
 			return err
@@ -138,6 +148,11 @@ func (s *openSearch) searchLane(ctx context.Context, x *reaction.Index, l reacti
 func (s *openSearch) searchPage(ctx context.Context, x *reaction.Index, l reaction.Lane, causes reaction.Causes, r reaction.Range) error {
 	ctx, cancel := s.tasks.o.Limit(ctx)
 	defer cancel()
+	source, err := s.tasks.sourceOf(ctx, s.log, l)
+	if err != nil {
+		return err
+	}
+	subjects := map[waltz.ID]subject{}
 	var candidates []reaction.Task
 	rows := map[waltz.ID]OpenTask{}
 	for cause, err := range s.log.Read(ctx, l.Partition, r.First, r.Last) {
@@ -145,12 +160,17 @@ func (s *openSearch) searchPage(ctx context.Context, x *reaction.Index, l reacti
 			return err
 		}
 		if causes.Has(cause.Header, cause.Key) {
-			candidates = append(candidates, reaction.Task{Lane: l, ID: cause.ID, Stamp: cause.Stamp})
-			rows[cause.ID] = OpenTask{l.Service, l.Reaction, l.Partition, cause.ID, cause.Time, cause.Key}
+			task := reaction.Task{Lane: l, ID: cause.ID, Stamp: cause.Stamp}
+			candidates = append(candidates, task)
+			subjects[cause.ID] = source.read(&cause)
+			rows[cause.ID] = OpenTask{l.Service, l.Reaction, l.Partition, cause.ID, cause.Time, cause.Key, subjects[cause.ID].text, task}
 		}
 	}
 	open, err := x.Open(ctx, candidates)
 	for _, t := range open {
+		if !s.tasks.matches(t, subjects[t.ID]) {
+			continue
+		}
 		if len(s.out.Tasks) == s.limit {
 			s.out.More = true
 			break

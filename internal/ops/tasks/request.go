@@ -1,8 +1,10 @@
 package tasks
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/retry"
@@ -28,7 +30,8 @@ type Result struct {
 // asked is the request for one lane.
 type asked struct {
 	reaction.Range
-	id waltz.ID
+	only []waltz.ID // for a subject, whose tasks lie between those of others
+	id   waltz.ID   // of the first record
 }
 
 // NewRequest returns a request for the tasks that are dead-lettered now.
@@ -40,6 +43,9 @@ func (t *Set) NewRequest(ctx context.Context) (*Request, error) {
 			r.lanes[l.Lane] = &asked{Range: reaction.Range{First: l.ID}}
 		}
 		r.lanes[l.Lane].Last = l.ID
+		if t.o.Subject != "" {
+			r.lanes[l.Lane].only = append(r.lanes[l.Lane].only, l.ID)
+		}
 		return true
 	})
 	r.Waiting = r.Asked
@@ -60,14 +66,30 @@ func (r *Request) Send(ctx context.Context, c *waltz.Client, step reaction.Step)
 	}
 	for l, a := range r.lanes {
 		record := reaction.Record{Step: step, Service: l.Service, Reaction: l.Reaction, Range: &a.Range, Stable: stable[l]}
-		ctx, cancel := r.set.o.Limit(ctx)
-		end, err := c.HighWaterMark(ctx, l.Partition)
-		if err == nil {
-			a.id, err = c.Append(ctx, l.Partition, waltz.Transaction{Header: reaction.Header, Data: record.Data(), Key: l.AskKey(time.Now()), Unseen: end + 1})
-		}
-		if cancel(); err != nil {
+		if err := r.send(ctx, c, l, a, record); err != nil {
 			return fmt.Errorf("ask for the tasks of %s in partition %d: %w", l.Reaction, l.Partition, err)
 		}
+	}
+	return nil
+}
+
+// onlyMax is how many causes one record names.
+const onlyMax = 10_000
+
+func (r *Request) send(ctx context.Context, c *waltz.Client, l reaction.Lane, a *asked, record reaction.Record) (err error) {
+	ctx, cancel := r.set.o.Limit(ctx)
+	defer cancel()
+	if a.only == nil {
+		a.id, err = appendRecord(ctx, c, l.Partition, l.AskKey(time.Now()), &record)
+		return err
+	}
+	record.Range = nil
+	for record.Only = range slices.Chunk(a.only, onlyMax) {
+		id, err := appendRecord(ctx, c, l.Partition, l.AskKey(time.Now()), &record)
+		if err != nil {
+			return err
+		}
+		a.id = cmp.Or(a.id, id)
 	}
 	return nil
 }

@@ -1,5 +1,5 @@
 // Package tasks lists, retries, discards and dead-letters the tasks of reactions for an operator. It reads
-// the databases of services, and changes a task only by appending a record that the service then acts on.
+// the databases of services, and changes a task only by appending records to the log.
 package tasks
 
 import (
@@ -25,6 +25,8 @@ type Options struct {
 	Reaction  string   // "" for all
 	Partition int      // of the cause; negative for all
 	ID        waltz.ID // of the cause; waltz.None for all
+	// Subject is "" for all. Otherwise only the tasks that [Set.Match] or [Set.MatchDead] has found are selected.
+	Subject string
 
 	// LogID returns the ID of the log that the operator has named, or "". It is called only if the versions
 	// of a service follow different logs.
@@ -38,6 +40,10 @@ type Set struct {
 	o        Options
 	logs     map[string]string      // the ID of each service's log
 	versions map[string][]viewdb.DB // the databases of each service, the one with the most transactions first
+
+	sources map[[2]string]subjectSource // by service and reaction
+	matched map[reaction.Task]bool      // have Options.Subject
+	unknown []Unknown
 }
 
 // With opens the databases of the services among some rows, calls do, and closes them. letters may be closed.
@@ -47,6 +53,8 @@ func With(letters *servicedb.Letters, rows []driver.Row, o Options, do func(*Set
 		return err
 	}
 	t := &Set{o: o, logs: map[string]string{}, versions: map[string][]viewdb.DB{}}
+	t.sources = map[[2]string]subjectSource{}
+	t.matched = map[reaction.Task]bool{}
 	return t.open(places, do)
 }
 
@@ -100,16 +108,25 @@ func (t *Set) LastFailure(ctx context.Context, l *reaction.Listed) reaction.Fail
 
 // selects reports whether the options select a task.
 func (t *Set) selects(task reaction.Task) bool {
+	return t.inRange(task) && (t.o.Subject == "" || t.matched[task])
+}
+
+// inRange is like selects, for any subject.
+func (t *Set) inRange(task reaction.Task) bool {
 	return (t.o.Reaction == "" || task.Reaction == t.o.Reaction) && (t.o.Partition < 0 || int(task.Partition) == t.o.Partition) && (t.o.ID == waltz.None || task.ID == t.o.ID)
 }
 
 // Each calls visit for the dead-lettered tasks, until visit returns false.
 func (t *Set) Each(ctx context.Context, visit func(reaction.Listed) bool) error {
+	return t.each(ctx, t.selects, visit)
+}
+
+func (t *Set) each(ctx context.Context, selects func(reaction.Task) bool, visit func(reaction.Listed) bool) error {
 	more := true
 	for _, service := range t.Services() {
 		db := t.versions[service][0]
 		err := reaction.List(ctx, db.Pool, db.Dialect, service, func(l reaction.Listed) bool {
-			if t.selects(l.Task) {
+			if selects(l.Task) {
 				more = visit(l)
 			}
 			return more

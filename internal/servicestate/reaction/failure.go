@@ -28,7 +28,7 @@ func (x *Index) Failures(ctx context.Context, page []Aside) (map[Task]Failure, e
 	return all, err
 }
 
-// Failed is a task that has failed, and was never dead-lettered.
+// Failed is a task that has failed, and is not a dead letter.
 type Failed struct {
 	Timed      // with the time of the stored failure
 	Done  bool // it has an outcome by now
@@ -58,8 +58,8 @@ func (x *Index) Failed(ctx context.Context) ([]Failed, error) {
 			return nil, err
 		}
 		for _, f := range page {
-			if !has[f.AsideKey(0)] {
-				f.Done = has[f.DoneKey()]
+			f.Done = has[f.DoneKey()]
+			if f.Done || !has[f.AsideKey(0)] {
 				all = append(all, f)
 			}
 		}

@@ -13,6 +13,7 @@
 //	waltz.schedule:SERVICE:REACTION:PARTITION:NUMBER         the expression of a schedule, and since when it applies
 //	waltz.ask:SERVICE::held:LOG:                             the reactions wait in the restored log with the ID LOG; in each partition
 //	waltz.ask:SERVICE::released:LOG:TIME                     an operator has ended that wait; in each partition
+//	waltz.ask:SERVICE::described:REACTION:NUMBER             the field that has the subjects of tasks; in the first partition of a set
 //
 // PARTITION, ID and STAMP are those of the cause. ID, NUMBER, ROUND, TIME and NEXT have 16 hexadecimal digits. The outcome of a follow-up can
 // be in any partition. All else is in the partition of the cause.
@@ -53,8 +54,9 @@ const (
 	Clocked   Step = "clocked"
 	BecameDue Step = "due"
 	Scheduled Step = "scheduled"
-	Held      Step = "held"     // the log was restored, and the service's reactions wait
-	Released  Step = "released" // an operator lets them run
+	Held      Step = "held"      // the log was restored, and the service's reactions wait
+	Released  Step = "released"  // an operator lets them run
+	Described Step = "described" // where the subjects of tasks are
 )
 
 // Record is the data of a record. Readers leave out steps and fields that they don't know.
@@ -67,14 +69,18 @@ type Record struct {
 	Claim *Claim    `json:"claim,omitempty"`
 	// Range has the causes that a Retry or a Discard is for, if they were set aside before it.
 	Range *Range `json:"range,omitempty"`
+	// Only has the causes of a Retry instead of Range, in their order. Earlier releases ignore such a request.
+	Only []txn.ID `json:"only,omitempty"`
 	// Stable must be set with Range if the lane has stable keys. See [Stable].
 	Stable bool `json:"-"`
 	// ByOperator says that no instance has dead-lettered the task, so the lane's owner does not know.
+	// Without Cause, the record only makes the owner look which tasks an operator has ended.
 	ByOperator bool   `json:"by_operator,omitempty"`
 	Clock      *Clock `json:"clock,omitempty"`
 
-	Due      *Due      `json:"due,omitempty"`
-	Schedule *Schedule `json:"schedule,omitempty"`
+	Due      *Due          `json:"due,omitempty"`
+	Schedule *Schedule     `json:"schedule,omitempty"`
+	Subject  *SubjectField `json:"subject,omitempty"`
 
 	// By is the task whose attempt commits the record, or nil.
 	By *Task `json:"-"`

@@ -28,7 +28,7 @@ type Attempt struct {
 	Origin *waltz.Committed
 
 	l      *lane
-	task   *task // belongs to the lane
+	task   *task // belongs to the lane, but its subject never changes
 	round  int
 	stable *reaction.Stable
 	ctx    context.Context
@@ -103,6 +103,7 @@ func (a *Attempt) Requested() bool { return a.round > 0 }
 func (a *Attempt) Free() {
 	if !a.freed {
 		a.freed = true
+		a.l.quotas.give(a.task.subject)
 		<-a.l.slots
 	}
 }

@@ -28,6 +28,12 @@
 // decision checks. A fan-out is an attempt that records a page of rows, then the next page as a
 // task of its own, and then its outcome. So its cursor is in the log.
 //
+// # Subjects
+//
+// The lanes of a reaction share its slots, and a subject gets only some of them. A due task whose subject
+// has its share moves to that subject's queue, and the lane continues with the next cause. A long queue keeps only
+// its beginning in memory, and a range of the log for the rest. So the window always has room for other subjects.
+//
 // # Who runs a lane
 //
 // Calls to the outside can't be taken back, so only one instance should run a lane, its owner. Instances may have different

@@ -28,7 +28,8 @@ type news struct {
 	requests []request // at most requestsMax
 	results  []result  // at most one for each attempt that runs
 
-	checkpoint bool // the horizon has moved
+	checkpoint bool     // the horizon has moved
+	operated   waltz.ID // the last record with which an operator has settled tasks, or 0
 }
 
 // request is an operator's wish to retry or discard.
@@ -36,8 +37,7 @@ type request struct {
 	reaction.Range
 	id      waltz.ID // of its record
 	discard bool
-	// deadLettered says that the operator has dead-lettered an open task instead.
-	deadLettered bool
+	only    []waltz.ID // sorted; nil: the whole range
 }
 
 // requestsMax limits the requests that wait. Older ones are forgotten, and their tasks stay set aside.
@@ -45,8 +45,11 @@ const requestsMax = 256
 
 func lastRequests(all []request) []request { return all[max(0, len(all)-requestsMax):] }
 
+// taskBytes is the memory for a task without its data.
+const taskBytes = 512
+
 // weight returns the memory for a task.
-func weight(c *waltz.Committed) int { return len(c.Data) + 512 }
+func weight(c *waltz.Committed) int { return len(c.Data) + taskBytes }
 
 // begin says that the inbox gets what is committed after end. Nobody else may use it yet.
 func (in *inbox) begin(end waltz.ID) {

@@ -34,6 +34,11 @@ type lane struct {
 	running   int
 	hasTimers bool // as the clock knows it
 	trial     trial
+	operated  waltz.ID // see news.operated; 0 once the window agrees
+
+	queues           map[subject]*queue
+	refillAt         time.Time // no queue is refilled before
+	subjectSparesMax int
 
 	// The context of attempts outlasts a pause, so that the late result of a hung call still counts.
 	attempts       context.Context
@@ -68,6 +73,9 @@ func newLane(r *Reactor, s *shared, c *clock) *lane {
 	l.expired = waltz.None
 	l.begun = make(chan struct{})
 	l.spares = &s.backingOff
+	l.sparesOf = map[subject]int{}
+	l.subjectSparesMax = max(sparesMax/4/r.Log.Partitions(), 1)
+	l.queues = map[subject]*queue{}
 	l.inbox.wake, l.inbox.bytesMax = make(chan struct{}, 1), l.bytesMax
 	return l
 }
@@ -132,6 +140,8 @@ func (l *lane) work(ctx, cut context.Context) {
 		// A crash repeats the calls whose outcomes are not in the log yet, so they must not run far ahead.
 		ready := step == nil && l.owned() && next != nil && l.running < 2*l.Concurrency && !over
 		switch {
+		case ready && in == 0 && l.enqueue(next):
+			continue
 		case ready && in == 0:
 			if !l.admit(next) {
 				in = trialPoll
@@ -139,7 +149,7 @@ func (l *lane) work(ctx, cut context.Context) {
 		case step == nil:
 			l.admit(nil)
 		}
-		if slot && ready && in == 0 && l.r.gate.enter(l) {
+		if slot && ready && in == 0 && l.enter(next) {
 			l.start(cut, next)
 			slot = false
 			continue
@@ -187,6 +197,7 @@ func (l *lane) hear() {
 		l.adopt(*n.claim)
 	}
 	l.checkpoint = l.checkpoint || n.checkpoint
+	l.operated = max(l.operated, n.operated)
 	l.requests = lastRequests(append(l.requests, n.requests...))
 	for _, r := range n.results {
 		l.refused = l.refused || r.refused || r.offer
@@ -223,10 +234,19 @@ func (l *lane) plan() (time.Duration, step) {
 		plan = l.planStandby
 	}
 	wait, step := plan(&s)
+	drained := l.advanceQueues()
+	if drained != nil && s.now.Before(l.refillAt) {
+		wait = min(wait, l.refillAt.Sub(s.now))
+		drained = nil
+	}
 	switch {
 	case step != nil:
+	case l.operated > 0:
+		step = l.followOperator
 	case len(l.requests) > 0 && l.requested < requestedMax:
 		step = l.loadRequested
+	case drained != nil:
+		step = func(ctx context.Context) error { return l.refill(ctx, drained) }
 	case l.read < begins && (l.bytes <= l.bytesMax/2 || l.fresh == nil && l.bytes < l.bytesMax):
 		step = func(ctx context.Context) error { return l.load(ctx, begins) }
 	}
@@ -239,7 +259,12 @@ func (l *lane) accept(c waltz.Committed) bool {
 	if l.Delay > 0 { // the timeline gets less precise with age
 		committed, _ = l.clock.committed(&c)
 	}
-	return l.add(c, committed)
+	if !l.add(c, committed) {
+		return false
+	}
+	t := l.open.Back().Value.(*task)
+	t.subject = l.subjectOf(&t.cause)
+	return true
 }
 
 // settled returns up to where all causes are settled.

@@ -183,6 +183,7 @@ func (l *lane) adopt(c reaction.Claim) {
 	switch {
 	case !l.owned():
 		l.endTrial()
+		l.dropGaps()
 	case wasOwned:
 		l.heard = l.asked
 	default:

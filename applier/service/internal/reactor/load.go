@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -16,31 +17,39 @@ const loadMax = 50 * time.Millisecond
 
 // load reads causes from the log into the window, up to a transaction.
 func (l *lane) load(ctx context.Context, last waltz.ID) error {
-	feed, err := l.r.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: l.Partition, From: l.read + 1, Headers: l.causes.Headers(), BufferBytes: feedBytes})
-	if err != nil {
+	before := l.serial
+	var err error
+	l.read, err = l.scan(ctx, l.read+1, last, func(c *waltz.Committed) bool { return l.accept(c.Clone()) })
+	if err != nil || l.owned() {
 		return err
 	}
+	return l.sweep(ctx, before)
+}
+
+// scan passes the causes of a range to take, until take refuses one or loadMax has passed. It returns up to where
+// take has all causes, also with an error.
+func (l *lane) scan(ctx context.Context, first, last waltz.ID, take func(*waltz.Committed) bool) (waltz.ID, error) {
+	end := first - 1
+	feed, err := l.r.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: l.Partition, From: first, Headers: l.causes.Headers(), BufferBytes: feedBytes})
+	if err != nil {
+		return end, err
+	}
 	defer func() { _ = feed.Close() }() // it can't fail
-	before := l.serial
 	for began := time.Now(); ; {
 		b, err := feed.Next(ctx, 0)
 		if err != nil {
-			return err
+			return end, err
 		}
-		end := min(b.HighWaterMark, last)
+		end = min(b.HighWaterMark, last)
 		for i := 0; i < len(b.Transactions) && b.Transactions[i].ID <= end; i++ {
-			if c := &b.Transactions[i]; l.causes.Has(c.Header, c.Key) && !l.accept(c.Clone()) {
-				end = c.ID - 1
+			if c := &b.Transactions[i]; l.causes.Has(c.Header, c.Key) && !take(c) {
+				return c.ID - 1, nil
 			}
 		}
-		if l.read = end; end == last || end < b.HighWaterMark || time.Since(began) > loadMax {
-			break
+		if end == last || time.Since(began) > loadMax {
+			return end, nil
 		}
 	}
-	if l.owned() {
-		return nil
-	}
-	return l.sweep(ctx, before)
 }
 
 // catchUp waits until the index has all that is committed about the lane.
@@ -58,9 +67,20 @@ func (l *lane) catchUp(ctx context.Context) error {
 // gapMax is how many settled tasks may lie between two open ones in one range of the index.
 const gapMax = 256
 
+// near reports whether one range of the index should have two tasks.
+func near(a, b *task) bool {
+	switch {
+	case a.round > 0 || b.round > 0:
+		return false
+	case a.reread || b.reread:
+		return b.cause.ID-a.cause.ID <= gapMax
+	}
+	return b.serial-a.serial <= gapMax
+}
+
 // sweep removes the tasks after a serial number that the index shows as settled.
 func (l *lane) sweep(ctx context.Context, after int) error {
-	all := l.since(after)
+	all := slices.DeleteFunc(l.since(after), func(t *task) bool { return t.gap })
 	slices.SortFunc(all, func(a, b *task) int { return cmp.Compare(a.cause.ID, b.cause.ID) })
 	if len(all) == 0 {
 		return nil
@@ -68,7 +88,7 @@ func (l *lane) sweep(ctx context.Context, after int) error {
 	err := l.r.index(ctx, func(ctx context.Context, x *reaction.Index) error {
 		for rest := all; len(rest) > 0; {
 			n := 1
-			for n < len(rest) && rest[n].round == 0 && rest[n-1].round == 0 && rest[n].serial-rest[n-1].serial <= gapMax {
+			for n < len(rest) && near(rest[n-1], rest[n]) {
 				n++
 			}
 			rounds, err := x.Rounds(ctx, l.Lane, reaction.Range{First: rest[0].cause.ID, Last: rest[n-1].cause.ID}, l.Anywhere)
@@ -106,14 +126,6 @@ func (l *lane) loadRequested(ctx context.Context) error {
 	if err := l.catchUp(ctx); err != nil { // an earlier request may have been for the same tasks
 		return err
 	}
-	if r.deadLettered {
-		l.foreign = max(l.foreign, r.id)
-		err := l.sweep(ctx, 0)
-		if err == nil {
-			l.requests = l.requests[1:]
-		}
-		return err
-	}
 	var page []reaction.Aside
 	err := l.r.index(ctx, func(ctx context.Context, x *reaction.Index) error {
 		return x.AsideIn(ctx, l.Lane, r.Range, func(first []reaction.Aside) bool {
@@ -124,10 +136,18 @@ func (l *lane) loadRequested(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	fetching, cancel := context.WithCancel(ctx)
+	defer cancel()
+	late := time.AfterFunc(subjectWait, cancel)
+	defer late.Stop()
 	for _, a := range page {
+		late.Reset(subjectWait)
+		if _, named := slices.BinarySearch(r.only, a.ID); r.only != nil && !named {
+			continue
+		}
 		if a.Record < r.id { // otherwise it has failed again since
 			cause := waltz.Committed{Partition: l.Partition, ID: a.ID, Stamp: a.Stamp, Skipped: true}
-			l.ask(&task{cause: cause, committed: math.MaxInt64, round: a.Round + 1, discard: r.discard})
+			l.ask(&task{cause: cause, committed: math.MaxInt64, round: a.Round + 1, discard: r.discard, subject: l.fetchSubject(fetching, a.ID)})
 		}
 	}
 	if len(page) == 0 || page[len(page)-1].ID >= r.Last {
@@ -135,5 +155,36 @@ func (l *lane) loadRequested(ctx context.Context) error {
 	} else {
 		r.First = page[len(page)-1].ID + 1
 	}
+	return nil
+}
+
+// subjectWait limits the wait for the cause of a dead letter, which may be in an archive. After it, the
+// rest of the page gets no subjects either.
+const subjectWait = time.Second
+
+// fetchSubject reads the subject of a task that an operator has asked for. After an error, the task runs
+// without one, and its attempt reports the error.
+func (l *lane) fetchSubject(ctx context.Context, id waltz.ID) subject {
+	if l.Subjects == nil {
+		return nobody
+	}
+	all, err := l.r.Log.Fetch(ctx, l.Partition, []waltz.ID{id})
+	if err != nil {
+		return nobody
+	}
+	return l.subjectOf(&all[0])
+}
+
+// followOperator removes the tasks that an operator has dead-lettered or discarded.
+func (l *lane) followOperator(ctx context.Context) error {
+	if err := l.catchUp(ctx); err != nil {
+		return err
+	}
+	l.foreign = max(l.foreign, l.operated)
+	if err := l.sweep(ctx, 0); err != nil {
+		return err
+	}
+	l.operated = 0
+	parallel.Wake(l.r.tidy)
 	return nil
 }

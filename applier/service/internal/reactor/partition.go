@@ -367,8 +367,10 @@ func (p *partition) deliver(c *waltz.Committed) {
 	case r.Step == reaction.SetAside:
 		parallel.Wake(p.recount)
 		if r.ByOperator {
-			l.inbox.requested(request{id: c.ID, deadLettered: true})
+			l.inbox.tell(func(n *news) { n.operated = c.ID })
 		}
+	case r.Step == reaction.Retry && len(r.Only) > 0 && r.Only[0] >= 0 && slices.IsSorted(r.Only):
+		l.inbox.requested(request{Range: reaction.Range{First: r.Only[0], Last: r.Only[len(r.Only)-1]}, id: c.ID, only: r.Only})
 	case r.Claim != nil && c.Key == l.ClaimKey(max(0, r.Claim.Number)):
 		l.inbox.claimed(r.Claim.Placed(c.ID))
 	case r.Range != nil && r.Range.First >= 0 && r.Range.Last >= r.Range.First && (r.Step == reaction.Retry || r.Step == reaction.Discard):

@@ -39,6 +39,7 @@ type Reaction struct {
 	Attempts               int
 	BackoffMin, BackoffMax time.Duration
 	Concurrency            int
+	Subjects               *Subjects // nil: tasks have none
 
 	// Run makes an attempt. It returns nil when the outcome is in the log. It must call the application only within [Attempt.Limit].
 	Run func(ctx context.Context, a *Attempt) error
@@ -117,8 +118,9 @@ type Reactor struct {
 type shared struct {
 	Reaction
 	slots  chan struct{} // has a token for each attempt that runs
-	lanes  []*lane       // of the partitions in the set
-	finder *finder       // nil without timers and without a calendar
+	quotas *quotas
+	lanes  []*lane // of the partitions in the set
+	finder *finder // nil without timers and without a calendar
 
 	outcomes, failures, aside, backingOff      atomic.Int64
 	hung                                       atomic.Int64 // calls that ignore their context, and keep their slots
@@ -146,7 +148,7 @@ func New(ctx context.Context, o Options) *Reactor {
 		r.Serve()
 	}
 	for _, d := range o.Reactions {
-		s := &shared{Reaction: d, slots: make(chan struct{}, d.Concurrency)}
+		s := &shared{Reaction: d, slots: make(chan struct{}, d.Concurrency), quotas: newQuotas(d.Subjects)}
 		r.all = append(r.all, s)
 		if d.Calendar != nil && !o.Set.Has(0) {
 			o.Logger.Info("a schedule runs only in the database that has partition 0, and not here", "reaction", d.Name)
@@ -216,6 +218,7 @@ func (r *Reactor) Run(ctx, life context.Context, drain time.Duration) error {
 	g.Go(func() error { r.countAside(ctx); return nil })
 	g.Go(func() error { r.tidyFailures(ctx); return nil })
 	g.Go(func() error { r.announceHold(ctx); return nil })
+	g.Go(func() error { r.describeSubjects(ctx); return nil })
 	return g.Wait()
 }
 

@@ -41,7 +41,7 @@ func (r *Reactor) Stats() []Stats {
 // countAside keeps the numbers of the tasks that are set aside up to date, until ctx ends. Outcomes come with any kind, and are not
 // watched for. So it counts again and again while there are such tasks, and uses a twentieth of the time at most.
 func (r *Reactor) countAside(ctx context.Context) {
-	for {
+	for first := true; ; first = false {
 		counts, took := map[string]int64{}, time.Duration(0)
 		err := r.Persist(ctx, "count what is set aside", func(ctx context.Context) error {
 			if err := r.catchUp(ctx); err != nil {
@@ -60,6 +60,9 @@ func (r *Reactor) countAside(ctx context.Context) {
 		})
 		if err != nil {
 			return
+		}
+		if first { // an operator may have discarded tasks while no instance ran
+			r.deleteEnded(ctx)
 		}
 		for _, s := range r.all {
 			if s.aside.Store(counts[s.Name]); counts[s.Name] > 0 {

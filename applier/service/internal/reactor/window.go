@@ -20,6 +20,10 @@ type task struct {
 	spare     bool // it counts against sparesMax, and not against the window
 	serial    int  // its number among the causes that the lane has read
 
+	subject subject
+	gap     bool // it never runs: see queue.gap
+	reread  bool // it comes from a gap, and has the serial number of the task before it
+
 	seen     time.Time // when the lane has first seen that it is due, by the machine's clock
 	attempts int
 	tried    bool          // it was started, even if that does not count as an attempt
@@ -28,7 +32,7 @@ type task struct {
 	element  *list.Element // nil once it is settled
 }
 
-// window has the open tasks of a lane that are in memory. Each is fresh, waits, or runs.
+// window has the open tasks of a lane that are in memory. Each is fresh, waits, runs, or is in a queue.
 type window struct {
 	open      list.List     // those that were asked for, and then the others in the order of the log
 	fresh     *list.Element // the first one that was never started; all after it are fresh, too
@@ -38,8 +42,9 @@ type window struct {
 	// waitingsTurn says which goes first if a fresh task and one that waits are both due. So tasks that keep failing leave slots to the others.
 	waitingsTurn bool
 
-	bytes, bytesMax int           // without those that were asked for, and those that have a spare place
-	spares          *atomic.Int64 // spare places that are taken, in all lanes of the reaction
+	bytes, bytesMax int             // without those that were asked for, and those that have a spare place
+	spares          *atomic.Int64   // spare places that are taken, in all lanes of the reaction
+	sparesOf        map[subject]int // those that each subject has taken in this window
 }
 
 // sparesMax is how many tasks of a reaction may back off without taking room from others.
@@ -57,6 +62,21 @@ func (w *window) add(c waltz.Committed, committed timeline.Micros) bool {
 		w.fresh = t.element
 	}
 	return true
+}
+
+// insert adds a task that is not fresh at its place in the order of the log, which is after another task. It
+// returns the new task.
+func (w *window) insert(t, after *task) *task {
+	e := after.element
+	for e.Next() != nil && e.Next().Value.(*task).cause.ID < t.cause.ID {
+		e = e.Next()
+	}
+	t.reread = true
+	t.serial = e.Value.(*task).serial
+	t.weight = weight(&t.cause)
+	t.element = w.open.InsertAfter(t, e)
+	w.bytes += t.weight
+	return t
 }
 
 // ask adds a task that an operator has asked for, unless it is there.
@@ -88,19 +108,27 @@ func (w *window) wait(t *task, until time.Time) {
 	w.waiting = slices.Insert(w.waiting, at, t)
 }
 
-// backOff lets a task wait for its next attempt. That reads the data again, so that a large task does not take the room of many.
+// backOff lets a task wait for its next attempt.
 func (w *window) backOff(t *task, until time.Time) {
-	t.cause.Data, t.cause.Skipped = nil, true
 	if !t.spare && w.spares.Load() < sparesMax {
 		t.spare = true
 		w.spares.Add(1)
+		if t.subject != nobody {
+			w.sparesOf[t.subject]++
+		}
 	}
+	w.shrink(t)
+	w.wait(t, until)
+}
+
+// shrink drops the data of a task, so that a large task does not take the room of many. The attempt reads the data again.
+func (w *window) shrink(t *task) {
+	t.cause.Data, t.cause.Skipped = nil, true
 	w.bytes -= t.weight
 	if t.weight = min(t.weight, weight(&t.cause)); t.spare {
 		t.weight = 0
 	}
 	w.bytes += t.weight
-	w.wait(t, until)
 }
 
 // settle removes a task, unless that was done.
@@ -116,6 +144,9 @@ func (w *window) settle(t *task) {
 	}
 	if w.bytes -= t.weight; t.spare {
 		w.spares.Add(-1)
+		if t.subject != nobody {
+			decrement(w.sparesOf, t.subject)
+		}
 	}
 	w.open.Remove(t.element)
 	t.element = nil

@@ -47,3 +47,19 @@ func Expired(ctx context.Context, c *waltz.Client, x *reaction.Index, l reaction
 	r, err := records.LastIntact(ctx, c, l.Partition)
 	return r.Settled(l.Reaction), err
 }
+
+// FetchSubjectField reads the description that is in a transaction. For None, it returns nil.
+func FetchSubjectField(ctx context.Context, c *waltz.Client, p waltz.Partition, id waltz.ID) (*reaction.SubjectField, error) {
+	if id == waltz.None {
+		return nil, nil
+	}
+	all, err := c.Fetch(ctx, p, []waltz.ID{id})
+	if err != nil {
+		return nil, err
+	}
+	r, err := reaction.Parse(all[0].Data)
+	if err != nil || r.Subject == nil {
+		return nil, fmt.Errorf("transaction %d of partition %d has an idempotency key of a reaction, and is not its record: give the reaction a new name", id, p)
+	}
+	return r.Subject, nil
+}

@@ -1,0 +1,108 @@
+package reactor
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/waltz"
+	"github.com/waltz-log/waltz/waltz/waltztest"
+)
+
+// smallWindow is the number of tasks in the window of an instance of withSubjects.
+const smallWindow = windowBytesMin / taskBytes
+
+// withSubjects returns an instance with four slots, and one for each subject. The data of a cause is its subject.
+func withSubjects(t *testing.T, log *waltz.Client, call func(context.Context, *Attempt) error) *instance {
+	in := newInstance(t, log, call, func(o *Options) {
+		o.Reactions[0].Attempts = 2
+		o.Reactions[0].Subjects = &Subjects{Of: func(c *waltz.Committed) string { return string(c.Data) }, Concurrency: 1}
+	})
+	l := in.partitions[0].lanes[0]
+	l.bytesMax = windowBytesMin
+	l.inbox.bytesMax = windowBytesMin
+	l.subjectSparesMax = 3
+	return in
+}
+
+func causesOf(log *waltztest.Log, subject string, n int) {
+	for range n {
+		log.Append(0, waltz.Transaction{Header: causeHeader, Data: []byte(subject)})
+	}
+}
+
+func TestOtherSubjectsPassABacklogThatExceedsTheWindow(t *testing.T) {
+	t.Parallel()
+	log := waltztest.New(t, 1)
+	c := log.Client()
+	answer := make(chan struct{})
+	in := withSubjects(t, c, func(ctx context.Context, a *Attempt) error {
+		if string(a.Cause.Data) == "slow" {
+			select {
+			case <-answer:
+			case <-ctx.Done():
+			}
+		}
+		return nil
+	}).start()
+	causesOf(log, "slow", 4*smallWindow)
+	causesOf(log, "well", 1)
+	awaitRecords(t, c, reaction.Done, 1)
+	require.LessOrEqual(t, in.calls.Load(), int64(2))
+	close(answer)
+	awaitRecords(t, c, reaction.Done, 4*smallWindow+1)
+	require.EqualValues(t, 4*smallWindow+1, in.calls.Load())
+}
+
+func TestFailingSubjectDoesNotTakeAllSparePlaces(t *testing.T) {
+	t.Parallel()
+	log := waltztest.New(t, 1)
+	in := withSubjects(t, log.Client(), func(_ context.Context, a *Attempt) error {
+		if string(a.Cause.Data) == "failing" {
+			return errors.New("refused")
+		}
+		return nil
+	}).start()
+	causesOf(log, "failing", 2*smallWindow)
+	causesOf(log, "well", smallWindow)
+	awaitRecords(t, in.Log, reaction.Done, smallWindow)
+	require.Less(t, in.all[0].backingOff.Load(), int64(smallWindow/2))
+}
+
+func TestQueuedTasksRunOnceThroughHandOvers(t *testing.T) {
+	t.Parallel()
+	const tasks = 200
+	log := waltztest.New(t, 1)
+	var both [2]*instance
+	var called, running sync.Map
+	var calls atomic.Int64
+	for i := range both {
+		both[i] = withSubjects(t, log.Client(), func(_ context.Context, a *Attempt) error {
+			_, again := called.LoadOrStore(a.ID, true)
+			assert.False(t, again, "task %d runs twice", a.ID)
+			_, busy := running.LoadOrStore(string(a.Cause.Data), true)
+			assert.False(t, busy, "the subject has two slots")
+			defer running.Delete(string(a.Cause.Data))
+			if calls.Add(1)%30 == 0 {
+				both[1-i].SetPaused(false)
+				both[i].SetPaused(true)
+			}
+			return nil
+		})
+		both[i].SetPaused(true)
+		both[i].start()
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	for range tasks {
+		causesOf(log, string("aaaaabbbcd"[random.IntN(10)]), 1)
+	}
+	both[0].SetPaused(false)
+	awaitRecords(t, both[0].Log, reaction.Done, tasks)
+}

@@ -35,6 +35,9 @@ func preflightChecks() []preflightCheck {
 		checkObserved,
 		checkReports,
 		checkFunctions,
+		checkRestore,
+		checkSubjects,
+		checkOtherSets,
 	}
 }
 

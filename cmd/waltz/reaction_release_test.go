@@ -26,6 +26,15 @@ func awaitHold(t *testing.T, db string) {
 	}, time.Minute, 20*time.Millisecond)
 }
 
+// plan returns the text of a plan on one line.
+func (p *payouts) plan(log payoutLog, db string, edition int) string {
+	o := service.Options{Edition: edition}
+	events := p.declare(log, db, &o)
+	plan, err := service.Plan(p.t.Context(), o, events...)
+	require.NoError(p.t, err)
+	return strings.Join(strings.Fields(plan.String()), " ")
+}
+
 // restoredWithOpenTask returns a restored log with a request whose reactions have not run.
 func restoredWithOpenTask(t *testing.T) (*payouts, payoutLog) {
 	p := &payouts{t: t, done: map[string]string{}}
@@ -40,6 +49,8 @@ func TestReactionsWaitInARestoredLogUntilTheirRelease(t *testing.T) {
 	t.Parallel()
 	p, log := restoredWithOpenTask(t)
 	db := sqliteFile(t)
+	require.Contains(t, p.plan(log, db, 2), "waltz reaction release --service pay")
+	require.Contains(t, p.plan(log, db, 1), "will run at once")
 	s, stop := p.start(log, db, service.Options{Edition: 2})
 	p.ask(s, "invoice 2", 2)
 	awaitHold(t, db)
@@ -54,11 +65,14 @@ func TestReactionsWaitInARestoredLogUntilTheirRelease(t *testing.T) {
 	stop()
 
 	// A rebuild keeps the release, and the next restore does not.
+	require.NotContains(t, p.plan(log, sqliteFile(t), 2), "was restored")
 	s, stop = p.start(log, sqliteFile(t), service.Options{Edition: 2})
 	p.ask(s, "invoice 3", 3)
 	p.awaitCalls(6)
 	stop()
-	p.start(p.restore(backUpLog(t, log.Client)), db, service.Options{Edition: 2})
+	log = p.restore(backUpLog(t, log.Client))
+	require.Regexp(t, "use a copy of the database.*waltz reaction release", p.plan(log, db, 2))
+	p.start(log, db, service.Options{Edition: 2})
 	awaitHold(t, db)
 }
 
@@ -69,6 +83,7 @@ func TestRestoredLogInWhichReactionsHaveRunCountsAsReleased(t *testing.T) {
 	_, stop := p.start(log, db, service.Options{})
 	p.awaitCalls(2)
 	stop()
+	require.NotContains(t, p.plan(log, db, 2), "was restored")
 	s, _ := p.start(log, db, service.Options{Edition: 2})
 	for account := range 4 { // also in the lanes that have been idle
 		p.ask(s, "", account)

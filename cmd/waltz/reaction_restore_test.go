@@ -86,8 +86,8 @@ func (p *payouts) restore(backup string) payoutLog {
 	return p.serveLog(dir)
 }
 
-// start runs an instance until stop is called or the test ends.
-func (p *payouts) start(log payoutLog, db string, o service.Options) (s *service.Service, stop func()) {
+// declare completes the options, and returns the service's declarations.
+func (p *payouts) declare(log payoutLog, db string, o *service.Options) []service.Event {
 	use := func(w *service.Writes, account int) {
 		payoutAccounts.Upsert(w, account, func(a *struct{ Uses int }) { a.Uses++ })
 	}
@@ -96,7 +96,7 @@ func (p *payouts) start(log payoutLog, db string, o service.Options) (s *service
 	o.Database = sqlite.At(db)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.ReactionLease = 200 * time.Millisecond
-	s, err := service.Open(p.t.Context(), o,
+	return []service.Event{
 		service.Apply("asked", func(w *service.Writes, a payoutAsked) { use(w, a.From) }, payoutAccounts),
 		service.Apply("due", func(w *service.Writes, d payoutDue) { use(w, d.To) }, payoutAccounts),
 		service.Apply("paid", func(w *service.Writes, d payoutPaid) { use(w, d.To) }, payoutAccounts),
@@ -110,7 +110,14 @@ func (p *payouts) start(log payoutLog, db string, o service.Options) (s *service
 		service.Effect("mail", func(_ context.Context, key string, d payoutPaid) (any, error) {
 			p.provide(key, fmt.Sprint("mail ", d))
 			return nil, nil
-		}))
+		}),
+	}
+}
+
+// start runs an instance until stop is called or the test ends.
+func (p *payouts) start(log payoutLog, db string, o service.Options) (s *service.Service, stop func()) {
+	events := p.declare(log, db, &o)
+	s, err := service.Open(p.t.Context(), o, events...)
 	require.NoError(p.t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

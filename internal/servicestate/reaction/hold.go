@@ -3,6 +3,7 @@ package reaction
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -27,6 +28,12 @@ func (h *Hold) Note(c *Claim, logID string) {
 	} else if c.Owner != "" || c.Settled > c.Start {
 		h.Ran = true
 	}
+}
+
+// NoteKey adds what the idempotency key of a record says.
+func (h *Hold) NoteKey(key, service, logID string) {
+	h.Recorded = h.Recorded || key == HoldKey(service, logID)
+	h.Released = h.Released || strings.HasPrefix(key, serviceKeys(service, Released, logID))
 }
 
 // Applies reports whether the reactions must wait. A log in which reactions have run counts as released,

@@ -34,11 +34,16 @@ type Recorded struct {
 	indexed   []string            // the names that the index has
 	later     map[string]waltz.ID // the first claims of the other reactions
 	claims    map[string]*reaction.Claim
+
+	// These are from the part of the log that the index lacks.
+	latest map[string]waltz.ID // the last claims
+	hold   reaction.Hold
 }
 
 // Read finds the reactions of a partition in the index, and in the part of the log that the index lacks.
 func (s Source) Read(ctx context.Context, p waltz.Partition) (*Recorded, error) {
 	r := &Recorded{Source: s, partition: p, later: map[string]waltz.ID{}, claims: map[string]*reaction.Claim{}}
+	r.latest = map[string]waltz.ID{}
 	end, err := s.Log.HighWaterMark(ctx, p)
 	if err != nil {
 		return nil, err
@@ -80,7 +85,13 @@ func (r *Recorded) search(ctx context.Context, after, end waltz.ID) error {
 			return err
 		}
 		for _, c := range b.Transactions {
-			if name, is := reaction.ClaimedReaction(c.Key, r.Service); is && !r.has(name) {
+			name, is := reaction.ClaimedReaction(c.Key, r.Service)
+			if is {
+				r.latest[name] = c.ID
+			} else if c.Header == reaction.Header {
+				r.hold.NoteKey(c.Key, r.Service, r.Log.LogID())
+			}
+			if is && !r.has(name) {
 				r.later[name] = c.ID
 			}
 		}

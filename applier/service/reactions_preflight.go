@@ -119,22 +119,22 @@ func reactionsOfRelease(f *preflight, tables *survey.Version, history *fence.His
 	return release
 }
 
-// recheckReactions compares the reactions with the log again before a takeover, and in edition 2 before new
+// recheck compares the reactions with the log again before a takeover, and in edition 2 before new
 // reactions begin. Open may not have finished, and another release may have recorded reactions since.
-func (s *Service) recheckReactions(ctx context.Context, raises bool) error {
-	beginsLate := s.reactions != nil && s.reactions.AwaitServe
+func (r *reactions) recheck(ctx context.Context, c candidate, raises bool) error {
+	beginsLate := r != nil && r.AwaitServe
 	switch {
 	case beginsLate && raises:
-		if err := s.reactions.PrepareStableKeys(ctx); err != nil {
+		if err := r.PrepareStableKeys(ctx); err != nil {
 			return err
 		}
 	case beginsLate:
-		if hasNew, err := s.reactions.HasNew(ctx); err != nil || !hasNew {
+		if hasNew, err := r.HasNew(ctx); err != nil || !hasNew {
 			return err
 		}
-	case !raises || s.reactions == nil:
+	case !raises || r == nil:
 		return nil
 	}
-	again := startChecks{candidate: s.checks.candidate, unfinished: []preflightCheck{checkRecordedReactions}}
+	again := startChecks{candidate: c, unfinished: []preflightCheck{checkRecordedReactions}}
 	return again.finish(ctx)
 }

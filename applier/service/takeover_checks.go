@@ -24,7 +24,9 @@ func (s *Service) takeoverChecks() []takeover.Check {
 		s.checkReadable,
 		s.checkSnapshots,
 		s.checkWritable,
-		s.recheckReactions,
+		func(ctx context.Context, raises bool) error {
+			return s.reactions.recheck(ctx, s.checks.candidate, raises)
+		},
 		s.rememberFirst, // must be last
 	}
 }

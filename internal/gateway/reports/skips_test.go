@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/gateway/reports"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/sinks"
@@ -40,14 +41,15 @@ func TestASkippedKindWithLocksRefusesDecisions(t *testing.T) {
 			a := file(2, "", "n").serve(reports.Options{})
 			a.get(after(sold.Header, "", tea))
 			a.get(after(held, "a key", waltz.TraceContext{}.Locks()...))
+			a.get(after(held, "", tea, waltz.LockName(txn.BookkeepingLock).ID(0).Append()))
 			a.get(after(fence.Header, "", tea))
 			a.get(after(sold.Header, "", tea))
 
-			a.refused(after(held, "", tea), "409 not-for-decisions", `kind "77", and transaction 1:4`)
+			a.refused(after(held, "", tea), "409 not-for-decisions", `kind "77", and transaction 1:5`)
 			later := after(sold.Header, "", tea)
 			a.refused(later, "409 not-for-decisions", "source.ignore")
 			a.get(totals)
-			file(2, "", "n").serve(reports.Options{}).refused(later, "409 not-for-decisions", "transaction 1:4")
+			file(2, "", "n").serve(reports.Options{}).refused(later, "409 not-for-decisions", "transaction 1:5")
 			file(1, "", "n").serve(reports.Options{}).get(later)
 			file(2, ", ignore: [77]", "n").serve(reports.Options{}).get(later)
 			file(2, ", ignore: [77]", "other").serve(reports.Options{}).refused(later, "409 not-for-decisions", "other rules")

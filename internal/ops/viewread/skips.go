@@ -196,7 +196,11 @@ func (s *skips) kindName(ctx context.Context, h txn.Header) string {
 }
 
 // takesLocks reports whether a transaction has other locks than those of its idempotency key and its trace context.
+// The locks with which Waltz's tools keep their place, as in an import, don't count.
 func takesLocks(c *waltz.Committed) bool {
+	if c.Took(waltz.LockName(txn.BookkeepingLock).ID(0)) {
+		return false
+	}
 	key := uint64(txn.HashKey([]byte(c.Key)))
 	locks := slices.DeleteFunc(c.LockHashes(), func(hash uint64) bool { return hash == key })
 	if trace, has := c.TraceContext(); has {

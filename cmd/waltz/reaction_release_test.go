@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // says runs a command on a database and a log, and returns all its output.
@@ -77,6 +78,7 @@ func TestReactionsWaitInARestoredLogUntilTheirRelease(t *testing.T) {
 }
 
 func TestRestoredLogInWhichReactionsHaveRunCountsAsReleased(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	p, log := restoredWithOpenTask(t)
 	db := sqliteFile(t)
@@ -92,6 +94,7 @@ func TestRestoredLogInWhichReactionsHaveRunCountsAsReleased(t *testing.T) {
 }
 
 func TestNewServiceInARestoredLogIsNotHeld(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	p := &payouts{t: t, done: map[string]string{}}
 	s, _ := p.start(p.restore(backUpLog(t, p.serveLog(t.TempDir()).Client)), sqliteFile(t), service.Options{Edition: 2})

@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 type (
@@ -49,7 +50,7 @@ func newBilling(t *testing.T, customers ...string) *billing {
 	require.Eventually(t, func() bool {
 		all := b.list()
 		return len(all.Tasks) == 2*len(customers) && len(all.Failing) == 1 && all.Failing[0].Tasks == len(customers) && all.Failing[0].Subject != ""
-	}, time.Minute, 20*time.Millisecond)
+	}, time.Minute, 100*time.Millisecond)
 	return b
 }
 
@@ -92,6 +93,9 @@ func TestDiscardedSubjectIsNeverCharged(t *testing.T) {
 	t.Parallel()
 	for _, instance := range []string{"running", "stopped"} {
 		t.Run(instance, func(t *testing.T) {
+			if instance == "stopped" {
+				testrun.Long(t)
+			}
 			const erased = "a/d%a\t\x1b[2J"
 			b := newBilling(t, erased, "bob", erased)
 			found := b.list("--subject", erased)
@@ -120,6 +124,7 @@ func TestDiscardedSubjectIsNeverCharged(t *testing.T) {
 }
 
 func TestRetryOfASubjectLeavesOthersAlone(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	b := newBilling(t, "ada", "ada", "ada", "bob", "ada", "ada", "ada")
 	b.mended.Store(true)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -56,9 +57,20 @@ func TestOtherSubjectsPassABacklogThatExceedsTheWindow(t *testing.T) {
 	causesOf(log, "well", 1)
 	awaitRecords(t, c, reaction.Done, 1)
 	require.LessOrEqual(t, in.calls.Load(), int64(2))
+
+	// An operator dead-letters a task that is only in the log.
+	l := in.partitions[0].lanes[0]
+	all := slices.DeleteFunc(log.All(0), func(c waltz.Committed) bool { return c.Header != causeHeader })
+	task := reaction.Task{Lane: l.Lane, ID: all[3*smallWindow].ID, Stamp: all[3*smallWindow].Stamp}
+	record := &reaction.Record{Step: reaction.SetAside, Service: l.Service, Reaction: l.Name, ByOperator: true}
+	id, _, err := in.Commit(t.Context(), 0, task.AsideKey(0), record)
+	require.NoError(t, err)
+	soon(t, "the owner has heard", func() bool { return l.inbox.end() >= id })
 	close(answer)
-	awaitRecords(t, c, reaction.Done, 4*smallWindow+1)
-	require.EqualValues(t, 4*smallWindow+1, in.calls.Load())
+	for _, done := range awaitRecords(t, c, reaction.Done, 4*smallWindow) {
+		require.NotEqual(t, task.ID, done.Cause.ID)
+	}
+	require.EqualValues(t, 4*smallWindow, in.calls.Load())
 }
 
 func TestFailingSubjectDoesNotTakeAllSparePlaces(t *testing.T) {

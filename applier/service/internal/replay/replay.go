@@ -64,7 +64,6 @@ func Run(ctx context.Context, o Options) (*Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		r.Passes++
 		r.Calls = last.calls
 		r.Letters = len(last.state.letters)
 		r.refused = last.refused

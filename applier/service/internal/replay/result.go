@@ -153,7 +153,6 @@ type Result struct {
 	Calls   map[Function]*Calls
 	Tables  []*Table // that were compared
 	Letters int      // transactions that the tables lack, so that the replay has skipped them
-	Passes  int
 }
 
 // Of returns the sum of the calls of a kind.

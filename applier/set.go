@@ -56,18 +56,12 @@ func (a *Applier[Tx, S]) checkSet(rows []driver.Row) error {
 	for _, row := range rows {
 		stored = append(stored, row.Partition)
 	}
-	count := a.log.Partitions()
-	if slices.Equal(stored, a.set.In(count)) {
+	switch text, sameLog := partset.Mismatch(a.o.Name, stored, a.set, a.log.Partitions()); {
+	case text == "":
 		return nil
+	case sameLog:
+		return &worded{text, []error{ErrOtherSet}}
+	default:
+		return errors.New(text)
 	}
-	if len(stored) == 0 || int(stored[len(stored)-1]) >= count {
-		return fmt.Errorf("view %s has %d partitions, but the log has %d: open the view with its own log, or start a new version of it", a.o.Name, len(rows), count)
-	}
-	remedy := "give it the set " + stored.Text()
-	if len(stored) == count {
-		stored = nil
-		remedy = "give it no set"
-	}
-	return &worded{fmt.Sprintf("view %s was built with %s, and is now opened with %s: nothing was written; %s, or rebuild it with the new set in an empty database or as a higher version",
-		a.o.Name, stored, a.set, remedy), []error{ErrOtherSet}}
 }

@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"io"
 	"testing"
 	"time"
 
@@ -34,4 +35,22 @@ func TestBatchBeyondATimeout(t *testing.T) {
 	killtest.ExactHits(t, db, 1)
 	require.Positive(t, view.Status()[0].SizeMax)
 	require.NotEmpty(t, view.Status()[0].SizeFault.Code)
+}
+
+// The server ends a connection that is idle for longer than wait_timeout.
+func TestClosingAnEndedConnectionIsNoError(t *testing.T) {
+	t.Parallel()
+	db, err := OpenDB(servers.MariaDB(t).NewDatabase(t))
+	require.NoError(t, err)
+	conn, err := db.Conn(t.Context())
+	require.NoError(t, err)
+	_, err = conn.ExecContext(t.Context(), "SET SESSION wait_timeout = 1")
+	require.NoError(t, err)
+	require.NoError(t, conn.Raw(func(raw any) error {
+		network := raw.(*link).net
+		_, _ = io.Copy(io.Discard, network) // until the server has ended it
+		return network.Close()
+	}))
+	require.NoError(t, conn.Close())
+	require.NoError(t, db.Close())
 }

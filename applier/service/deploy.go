@@ -143,15 +143,23 @@ func withDB(database Database, use func(*sql.DB) error) error {
 	return use(db)
 }
 
-func (t *tables) deploy(ctx context.Context, e *environment, db *sql.DB, decoder *project.Decoder) error {
-	applied, err := t.metadata.Start(ctx, deploy.Site{
-		DB: db, Log: e.log, Tables: t.Store,
-		Understand: decoder.Understand, Signature: e.signature, CheckIndexes: t.indexes.Check,
+// deploySite returns how a start or its preview reads the log.
+func (e *environment) deploySite(decoder *project.Decoder) deploy.Site {
+	return deploy.Site{
+		Log: e.log, Understand: decoder.Understand, Signature: e.signature,
 		Observe: func(c *waltz.Committed) error {
 			_, err := decoder.Observe(c)
 			return err
 		},
-	})
+	}
+}
+
+func (t *tables) deploy(ctx context.Context, e *environment, db *sql.DB, decoder *project.Decoder) error {
+	site := e.deploySite(decoder)
+	site.DB = db
+	site.Tables = t.Store
+	site.CheckIndexes = t.indexes.Check
+	applied, err := t.metadata.Start(ctx, site)
 	if err == nil {
 		err = t.indexes.Compare(ctx)
 	}

@@ -357,9 +357,10 @@ func TestRenamedLocks(t *testing.T) {
 	s := onSQLite(t, 1)
 	s.after([]service.Event{counting(wallets)}, funded{"a", 1})
 	s.refuses(`keep it with LockName("wallets")`, counting(table("wallets").LockName("accounts")))
-	renamed := s.version(2).start(counting(table("accounts")))
+	renamed := s.emptied().start(counting(table("accounts"))) // only the log can tell
 	require.Error(t, renamed.tryPut(funded{"a", 1}))
 	require.ErrorContains(t, renamed.ends(), `has locked it under another name than "accounts"`)
+	s.version(2).refuses(`has locked it under another name than "accounts"`, counting(table("accounts")))
 	s.version(2).after([]service.Event{counting(table("accounts").LockName("wallets"))}, funded{"a", 1})
 	require.Equal(t, []string{"2"}, s.version(3).start(counting(table("accounts")).Ignoring("wallets")).rows(1, `SELECT balance FROM accounts`))
 }

@@ -2,9 +2,11 @@ package service
 
 import (
 	"context"
+	"errors"
 	"reflect"
 	"slices"
 
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/patterns"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -38,7 +40,7 @@ func newEvent[T any](kind waltz.Kind[T]) Event {
 }
 
 // newProgram checks what a service declares.
-func newProgram(all []Event) (_ *model.Program, reactions []*reaction, _ error) {
+func newProgram(all []Event) (_ *model.Program, reactions []*reaction, mistakes error) {
 	kinds := []model.Declaration{{Header: records.Header, Ignored: true}, {Header: fence.Header, Ignored: true}, {Header: horizon.Header, Ignored: true}}
 	kinds = append(kinds, Ignore(patterns.Kind).kind)
 	for _, e := range all {
@@ -56,13 +58,14 @@ func newProgram(all []Event) (_ *model.Program, reactions []*reaction, _ error) 
 		}
 		r, err := e.reaction.bound(program, reactions)
 		if err != nil {
-			return nil, nil, err
+			mistakes = errors.Join(mistakes, findings.About(findings.Reaction, e.reaction.name, err))
+			continue
 		}
 		r.fromNowOn = e.kind.FromNowOn
 		reactions = append(reactions, r)
 		program.Spread = program.Spread || r.cause != nil && r.cause.Follows // its outcomes are beside their causes
 	}
-	return program, reactions, nil
+	return program, reactions, mistakes
 }
 
 // Apply declares a kind of transaction, and what it does to the rows of some tables. Its data is a T, as JSON.

@@ -71,11 +71,10 @@ func TestWhatHasTransactionsCannotMove(t *testing.T) {
 	s.refuses("was placed by PartitionBy, and would now be placed together", bank...)
 	moved := spreadBank(strings.ToUpper)
 	s.refuses("what has transactions can't move", moved...)
-	for _, fresh := range []site{s.emptied(), s.version(2)} { // only the log can tell
-		r := fresh.start(moved...)
-		require.Error(t, r.tryPut(funded{"new", 1}))
-		require.ErrorContains(t, r.ends(), "what has transactions can't move")
-	}
+	s.version(2).refuses("what has transactions can't move", moved...)
+	fresh := s.emptied().start(moved...) // only the log can tell
+	require.Error(t, fresh.tryPut(funded{"new", 1}))
+	require.ErrorContains(t, fresh.ends(), "what has transactions can't move")
 	require.Len(t, s.start(spreadBank(tenantOf)...).rows(2, allWallets), 20)
 
 	one := onSQLite(t, 1) // nothing moves there

@@ -2,8 +2,6 @@ package service
 
 import (
 	"cmp"
-	"fmt"
-	"strings"
 
 	"github.com/waltz-log/waltz/applier/service/internal/findings"
 )
@@ -62,7 +60,7 @@ type OldInstances struct {
 	//   - "fenced": they stop deciding when the first new instance takes over.
 	//   - "unknown": the plan can't read their tables.
 	Fate string `json:"fate"`
-	// FirstUse has what the old instances lack, such as "kind cancelled", "field booked.Price" or "column seats.price".
+	// FirstUse has what the old instances lack, such as "the column seats.price".
 	FirstUse []string `json:"first_use,omitempty"`
 }
 
@@ -73,14 +71,14 @@ type Rollback struct {
 	//   - "none": no release has served.
 	//   - "restart": stop the new instances, and start the old build.
 	//   - "command": run Command, and start the old build.
-	//   - "impossible": see Reason.
 	//   - "unknown": the plan can't read the tables of the old release.
 	Way string `json:"way"`
 	// Command has the words of a command line, without the addresses of the log and the database.
 	Command []string `json:"command,omitempty"`
 	// Until has the parts whose first use ends the way back, named as in [OldInstances.FirstUse].
-	Until  []string `json:"until,omitempty"`
-	Reason string   `json:"reason,omitempty"`
+	Until []string `json:"until,omitempty"`
+	// Reason is a remark for people, such as why the way is unknown.
+	Reason string `json:"reason,omitempty"`
 }
 
 func newDeployPlan(o *Options, found *findings.List) *DeployPlan {
@@ -101,12 +99,3 @@ func newDeployPlan(o *Options, found *findings.List) *DeployPlan {
 
 // OK reports whether the release can be started as it is.
 func (p *DeployPlan) OK() bool { return p.Accepted }
-
-// String returns the plan for a terminal.
-func (p *DeployPlan) String() string {
-	var out strings.Builder
-	for _, f := range p.Findings {
-		fmt.Fprintf(&out, "%s: %s\n", f.Level, f.Text)
-	}
-	return out.String()
-}

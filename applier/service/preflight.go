@@ -27,6 +27,13 @@ type preflightCheck func(ctx context.Context, f *preflight) error
 func preflightChecks() []preflightCheck {
 	return []preflightCheck{
 		checkOtherVersions,
+		checkDeclarations,
+		checkSuccession,
+		checkPlacement,
+		checkIndexes,
+		checkStanding,
+		checkReaders,
+		checkLockout,
 		checkSchedules,
 		checkRecordedReactions,
 		checkNullTypes,
@@ -38,6 +45,7 @@ func preflightChecks() []preflightCheck {
 		checkRestore,
 		checkSubjects,
 		checkOtherSets,
+		nameLimits,
 	}
 }
 

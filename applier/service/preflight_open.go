@@ -3,10 +3,13 @@ package service
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/waltz-log/waltz/applier/service/internal/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -57,6 +60,7 @@ func (c *startChecks) runAll(ctx context.Context, f *preflight) (err error) {
 		return err
 	}
 	c.warn(f.found)
+	c.adviseEdition(f.found)
 	return nil
 }
 
@@ -91,4 +95,35 @@ func (c *startChecks) warn(found *findings.List) {
 			c.logger.Once("preflight", one.Text, one.Text)
 		}
 	}
+}
+
+// adviseEdition logs, in one line, what edition 2 would change for a program of edition 1.
+func (c *startChecks) adviseEdition(found *findings.List) {
+	if c.edition >= edition.Second || c.options.migrating {
+		return
+	}
+	changes := []string{"a decision fails if it appends after a read without a lock"}
+	if len(c.program.Tables) > 0 {
+		changes = append(changes, "an edited function is refused")
+	}
+	if !c.options.BlockUnknownKinds {
+		changes = append(changes, "unknown kinds block the rows that they lock")
+	}
+	if !c.options.StableEffectKeys && slices.ContainsFunc(c.reactions, func(r *reaction) bool { return r.call != nil }) {
+		changes = append(changes, "effects keep their idempotency keys after a restore")
+	}
+	if len(c.reactions) > 0 {
+		changes = append(changes, "new reactions begin at the takeover", "reactions wait after a restore")
+	}
+	details := []any{"would_change", strings.Join(changes, "; ")}
+	var refused []string
+	for _, one := range found.All {
+		if one.Edition > 0 {
+			refused = xslices.AppendNew(refused, string(one.Part)+" "+one.Name)
+		}
+	}
+	if len(refused) > 0 {
+		details = append(details, "would_refuse", strings.Join(refused, ", "))
+	}
+	c.logger.Info("the service has edition 1: for the safe defaults, set Edition: 2 in its options, and run its plan", details...)
 }

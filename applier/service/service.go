@@ -134,7 +134,7 @@ func newCandidate(ctx context.Context, o Options, all []Event) (candidate, error
 		return candidate{}, errors.Join(fmt.Errorf("open service %s: %w", o.Name, programError{err}), log.Close())
 	}
 	metadata := deploy.New(deploy.Options{
-		Service: o.Name, Version: o.Version, Fence: o.Fence, Partitions: log.Partitions(), Set: e.set, Program: program, Statements: o.Tables,
+		Service: o.Name, Edition: o.Edition, Version: o.Version, Fence: o.Fence, Partitions: log.Partitions(), Set: e.set, Program: program, Statements: o.Tables,
 		Reactions: len(reactions) > 0, Dialect: o.Database.dialect(), Logger: e.logger.Logger,
 		ReactionNames: xslices.Map(reactions, func(r *reaction) string { return r.name }),
 	})

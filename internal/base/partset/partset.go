@@ -121,3 +121,21 @@ func (s Set) String() string {
 	}
 	return "partitions " + s.Text()
 }
+
+// Mismatch says why a view with the stored partitions can't be opened with the wanted set, on a log with count
+// partitions. The text is "" if it can. sameLog is false if the log can't be the view's.
+func Mismatch(view string, stored, wanted Set, count int) (text string, sameLog bool) {
+	if slices.Equal(stored, wanted.In(count)) {
+		return "", true
+	}
+	if len(stored) == 0 || int(stored[len(stored)-1]) >= count {
+		return fmt.Sprintf("view %s has %d partitions, but the log has %d: open the view with its own log, or start a new version of it", view, len(stored), count), false
+	}
+	remedy := "give it the set " + stored.Text()
+	if len(stored) == count {
+		stored = nil
+		remedy = "give it no set"
+	}
+	return fmt.Sprintf("view %s was built with %s, and is now opened with %s: nothing was written; %s, or rebuild it with the new set in an empty database or as a higher version",
+		view, stored, wanted, remedy), true
+}

@@ -31,7 +31,7 @@ type Index struct {
 // OpenIndex returns the index of a service.
 func OpenIndex(ctx context.Context, c sqltable.Conn, d sqldialect.Dialect, service string) (*Index, error) {
 	x := &Index{Conn: c, Dialect: d, store: viewstate.On(c, d), service: service, numbers: map[txn.Partition][]viewstate.Number{}}
-	marks, err := x.store.Marks(ctx, viewstate.Service(service))
+	marks, err := x.store.Positions(ctx, viewstate.Service(service))
 	if err == nil && len(marks) == 0 {
 		err = fmt.Errorf("the database has no service %q", service)
 	}

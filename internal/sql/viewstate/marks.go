@@ -38,13 +38,13 @@ func (s Store) Marks(ctx context.Context, v View) ([]Mark, error) {
 	return s.marks(ctx, "WHERE name = ? AND version = ?", v.Name, v.Version)
 }
 
-// Positions is like [Store.Marks], but sets only Partition, HighWaterMark and LogID. It also works before the
-// migrations of a newer release have run.
+// Positions is like [Store.Marks], but sets only Number, Partition, HighWaterMark, Skipped and LogID. It also works
+// before the migrations of a newer release have run.
 func (s Store) Positions(ctx context.Context, v View) (all []Mark, _ error) {
-	const query = `SELECT {partition}, high_water_mark, log_id FROM waltz_high_water_marks WHERE name = ? AND version = ? ORDER BY {partition}`
+	const query = `SELECT number, {partition}, high_water_mark, skipped, log_id FROM waltz_high_water_marks WHERE name = ? AND version = ? ORDER BY {partition}`
 	var m Mark
 	var partition int64
-	err := s.each(ctx, MarksTable, query, []any{v.Name, v.Version}, []any{&partition, (*int64)(&m.HighWaterMark), &m.LogID}, func() {
+	err := s.each(ctx, MarksTable, query, []any{v.Name, v.Version}, []any{(*int64)(&m.Number), &partition, (*int64)(&m.HighWaterMark), &m.Skipped, &m.LogID}, func() {
 		if m.LogID != Placeholder {
 			m.Partition = txn.Partition(partition)
 			all = append(all, m)

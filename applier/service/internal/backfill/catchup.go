@@ -132,7 +132,7 @@ func (k *Keeper) catchUpStep(ctx context.Context, tx model.View, r *registry.Rec
 		f.Letters = nil
 	}
 	var entries []index.Stored
-	if err := eachRowOf(ctx, tx, ix.Table, slices.Sorted(maps.Keys(changed.keys)), k.collect(ix, &entries)); err != nil {
+	if err := eachRowOf(ctx, tx, ix, slices.Sorted(maps.Keys(changed.keys)), k.collect(ix, &entries)); err != nil {
 		return 0, err
 	}
 	if err := putEntries(ctx, tx, entries); err != nil {

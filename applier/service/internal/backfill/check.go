@@ -16,9 +16,7 @@ import (
 // Check returns an error if the program's indexes don't fit the tables. Call it at the start, with
 // the deploy metadata that the start is about to store. A start may be repeated.
 func (k *Keeper) Check(ctx context.Context, planned *registry.Record) error {
-	k.removed = slices.DeleteFunc(planned.Guarded(), func(had registry.Index) bool {
-		return slices.ContainsFunc(k.indexes, func(ix *lookup) bool { return ix.recorded == had })
-	})
+	k.removed = Removed(k.Program, planned)
 	for _, ix := range k.indexes {
 		ix.untried = !planned.Complete(ix.recorded)
 	}
@@ -95,14 +93,26 @@ func (k *Keeper) checkRemoved(ctx context.Context) error {
 	}
 	var all []error
 	for _, had := range k.removed {
-		at := slices.IndexFunc(k.indexes, func(ix *lookup) bool { return ix.recorded.Name == had.Name })
-		if at < 0 {
-			all = append(all, fmt.Errorf("the index %s is missing, and this program would leave it incomplete", had.Name))
-		} else {
-			all = append(all, fmt.Errorf("the index %s has changed: it was %q, and is now %q", had.Name, had.Shape, k.indexes[at].Shape))
-		}
+		all = append(all, Lacks(k.Program, had))
 	}
 	return errors.Join(append(all, refusal)...)
+}
+
+// Removed returns the indexes that the tables have, and a program has not.
+func Removed(p *model.Program, r *registry.Record) []registry.Index {
+	return slices.DeleteFunc(r.Guarded(), func(had registry.Index) bool {
+		return slices.ContainsFunc(p.Indexes(), func(ix *model.Index) bool { return ix.Recorded() == had })
+	})
+}
+
+// Lacks says why a program can't keep a removed index.
+func Lacks(p *model.Program, had registry.Index) error {
+	for _, ix := range p.Indexes() {
+		if ix.Recorded().Name == had.Name {
+			return fmt.Errorf("the index %s has changed: it was %q, and is now %q", had.Name, had.Shape, ix.Shape)
+		}
+	}
+	return fmt.Errorf("the index %s is missing, and this program would leave it incomplete", had.Name)
 }
 
 // sampleSize is how many rows are compared at each end of a table, and how many entries.
@@ -115,32 +125,48 @@ func (k *Keeper) compareAll(ctx context.Context, v model.View, r *registry.Recor
 		if !r.Complete(ix.recorded) {
 			continue
 		}
-		key, differs, err := ix.compareRows(ctx, v)
-		if err == nil && !differs && r.Progress(ix.recorded.Name).Swept {
-			key, differs, err = ix.compareEntries(ctx, v)
-		}
+		key, differs, err := ix.compareSample(ctx, v, r)
 		if err != nil {
 			return err
 		}
 		if differs {
-			const text = "the function of the index %s has changed: it gives another entry for the key %.100q than the database has. " +
-				"Other instances and the log have the locks of the old function, so give the index a new name, and raise Options.Fence, which removes the old one. " +
-				"If somebody has changed the tables by hand, %s"
-			return &model.Stop{Text: fmt.Sprintf(text, ix, key, registry.Rebuild(k.Version))}
+			return ix.changed(key, registry.Rebuild(k.Version))
 		}
 	}
 	return nil
+}
+
+// changed says that the function gives another entry for a row than the database has.
+func (ix *lookup) changed(key, rebuild string) *model.Stop {
+	const text = "the function of the index %s has changed: it gives another entry for the key %.100q than the database has. " +
+		"Other instances and the log have the locks of the old function, so give the index a new name, and raise Options.Fence, which removes the old one. " +
+		"If somebody has changed the tables by hand, %s"
+	return &model.Stop{Text: fmt.Sprintf(text, ix, key, rebuild)}
+}
+
+// compareSample looks for a row whose entry differs, in both directions.
+func (ix *lookup) compareSample(ctx context.Context, v model.View, r *registry.Record) (key string, differs bool, err error) {
+	key, differs, err = ix.compareRows(ctx, v)
+	if err == nil && !differs && r.Progress(ix.recorded.Name).Swept {
+		key, differs, err = ix.compareEntries(ctx, v)
+	}
+	return key, differs, err
+}
+
+// addTo returns a function that adds the entry of a row to a set.
+func (ix *lookup) addTo(entries map[index.Stored]bool) func(key string, row row) {
+	return func(key string, row row) {
+		if e, _ := ix.Entry(key, row); e.Member() { // a row that fails is no member
+			entries[index.Of(&e, key)] = true
+		}
+	}
 }
 
 // compareRows looks for a row without its entry, among the first and the last rows.
 func (ix *lookup) compareRows(ctx context.Context, v model.View) (key string, differs bool, _ error) {
 	wanted := map[index.Stored]bool{}
 	for _, descending := range []bool{false, true} {
-		_, _, err := eachRow(ctx, v, ix.Table, sqltable.Page{Descending: descending, Limit: sampleSize}, func(key string, row row) {
-			if e, _ := ix.Entry(key, row); e.Member() { // a row that fails is no member
-				wanted[index.Of(&e, key)] = true
-			}
-		})
+		_, _, err := eachRow(ctx, v, ix, sqltable.Page{Descending: descending, Limit: sampleSize}, ix.addTo(wanted))
 		if err != nil {
 			return "", false, err
 		}

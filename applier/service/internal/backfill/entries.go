@@ -19,9 +19,10 @@ import (
 type row = rowtype.Row
 
 // eachRow calls found for the rows of a page. It returns their number, and the last key.
-func eachRow(ctx context.Context, v model.View, t *model.Table, p sqltable.Page, found func(string, row)) (n int, last string, _ error) {
-	err := t.In(v.Dialect).LoadPage(ctx, v.Conn(), p, func(cells []schema.Value) error {
-		key, row := t.Rows.OfCells(cells)
+func eachRow(ctx context.Context, v model.View, ix *lookup, p sqltable.Page, found func(string, row)) (n int, last string, _ error) {
+	t := ix.stored(v)
+	err := t.LoadPage(ctx, v.Conn(), p, func(cells []schema.Value) error {
+		key, row := ix.rowOf(cells)
 		found(key, row)
 		n++
 		last = key
@@ -33,14 +34,32 @@ func eachRow(ctx context.Context, v model.View, t *model.Table, p sqltable.Page,
 	return n, last, nil
 }
 
+// stored returns the table of the index without its absent columns.
+func (ix *lookup) stored(v model.View) *sqltable.Table {
+	t := ix.Table.In(v.Dialect)
+	t.Columns = slices.DeleteFunc(slices.Clone(t.Columns), func(c sqltable.Column) bool { return slices.Contains(ix.absent, c.Name) })
+	return t
+}
+
+// rowOf converts a row of [lookup.stored]. The absent columns are null.
+func (ix *lookup) rowOf(cells []schema.Value) (key string, _ row) {
+	for i, c := range ix.Table.Rows.Columns {
+		if slices.Contains(ix.absent, c.Name) {
+			cells = slices.Insert(slices.Clip(cells), i, schema.Value{Null: true})
+		}
+	}
+	return ix.Table.Rows.OfCells(cells)
+}
+
 // eachRowOf calls found for the rows with some keys that exist. No key may come twice.
-func eachRowOf(ctx context.Context, v model.View, t *model.Table, keys []string, found func(string, row)) error {
+func eachRowOf(ctx context.Context, v model.View, ix *lookup, keys []string, found func(string, row)) error {
 	if len(keys) == 0 {
 		return nil
 	}
-	wanted := xslices.Map(keys, func(key string) []schema.Value { return t.Rows.Cells(nil, key, rowtype.Missing) })
-	err := t.In(v.Dialect).Load(ctx, v.Conn(), wanted, func(cells []schema.Value) error {
-		found(t.Rows.OfCells(cells))
+	wanted := xslices.Map(keys, func(key string) []schema.Value { return ix.Table.Rows.Cells(nil, key, rowtype.Missing) })
+	t := ix.stored(v)
+	err := t.Load(ctx, v.Conn(), wanted, func(cells []schema.Value) error {
+		found(ix.rowOf(cells))
 		return nil
 	})
 	if err != nil {
@@ -149,7 +168,7 @@ func (ix *lookup) verify(ctx context.Context, v model.View, entries []index.Stor
 	keys := xslices.Map(entries, func(e index.Stored) string { return e.Key })
 	slices.Sort(keys)
 	values := map[index.Stored]string{}
-	err := eachRowOf(ctx, v, ix.Table, slices.Compact(keys), func(key string, row row) {
+	err := eachRowOf(ctx, v, ix, slices.Compact(keys), func(key string, row row) {
 		if e, _ := ix.Entry(key, row); e.Member() { // a row that fails is no member
 			values[index.Of(&e, key)] = e.Key
 		}

@@ -121,7 +121,7 @@ func (k *Keeper) scanStep(ctx context.Context, tx model.View, ix *lookup, f *reg
 		page.After = ix.Table.Rows.Cells(nil, string(f.After), rowtype.Missing)
 	}
 	var entries []index.Stored
-	n, last, err := eachRow(ctx, tx, ix.Table, page, k.collect(ix, &entries))
+	n, last, err := eachRow(ctx, tx, ix, page, k.collect(ix, &entries))
 	if err != nil {
 		return err
 	}
@@ -157,7 +157,7 @@ func (k *Keeper) tryRows(ctx context.Context, ix *lookup) error {
 		var n int
 		var last string
 		err := k.Tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) (err error) {
-			n, last, err = eachRow(ctx, v, ix.Table, page, k.collect(ix, new([]index.Stored)))
+			n, last, err = eachRow(ctx, v, ix, page, k.collect(ix, new([]index.Stored)))
 			return err
 		})
 		if err != nil || n < page.Limit {

@@ -87,6 +87,7 @@ type Keeper struct {
 type lookup struct {
 	*model.Index
 	recorded   registry.Index
+	absent     []string // the columns that a preview must not read
 	untried    bool     // it was not complete at the start, so no sample has tested the function
 	adopted    bool     // this instance has begun or resumed its fill
 	duplicates []uint64 // the hashes of those that were found last

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/nullcheck"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
@@ -68,7 +69,7 @@ func (d *deployment) checkColumns(ctx context.Context, r *registry.Record) error
 	for _, p := range partitions {
 		d.added.replays = append(d.added.replays, nullcheck.New(o, p))
 	}
-	if len(d.unchecked) > 0 {
+	if len(d.unchecked) > 0 && d.preview == nil {
 		// This waits for the batches that were admitted before the first value. So all that were
 		// applied without these columns are below the marks.
 		if err := d.locked(ctx, func(sqltable.Conn) error { return nil }); err != nil {
@@ -84,7 +85,7 @@ func (d *deployment) replay(ctx context.Context, step func(*nullcheck.Partition,
 	own := d.Set.In(d.Partitions)
 	for i, replay := range d.added.replays {
 		p := own[i]
-		mark, err := d.Tables.HighWaterMark(ctx, p)
+		mark, err := d.markOf(ctx, p)
 		if err != nil {
 			return err
 		}
@@ -93,7 +94,7 @@ func (d *deployment) replay(ctx context.Context, step func(*nullcheck.Partition,
 			err = step(replay, ctx, tables, min(mark, end))
 		}
 		if missed, is := errors.AsType[*nullcheck.Missed](err); is {
-			return d.remedy(missed)
+			return findings.About(findings.Kind, missed.Kind.Name, d.remedy(missed))
 		}
 		if err != nil {
 			return err
@@ -103,13 +104,14 @@ func (d *deployment) replay(ctx context.Context, step func(*nullcheck.Partition,
 }
 
 func (m *Metadata) remedy(missed *nullcheck.Missed) error {
-	switch rebuild := registry.Rebuild(m.Version); {
+	switch rebuild := registry.Rebuild(m.declared.Next() - 1); {
 	case missed.Kind.FromNowOn:
 		return fmt.Errorf("%w: start this instance again, which stops those without the column", missed)
 	case missed.Failure != nil:
 		return fmt.Errorf("%w: the column is null in old rows, and old transactions must change the same rows as before", missed)
 	default:
-		return fmt.Errorf("%w: %s; or set the column only from a new field or kind; or, if the past does not matter, declare the kind with FromNowOn", missed, rebuild)
+		reason := fmt.Errorf("%w: %s; or set the column only from a new field or kind; or, if the past does not matter, declare the kind with FromNowOn", missed, rebuild)
+		return findings.WithEdit(reason, findings.Edit{Version: m.declared.Next()})
 	}
 }
 

@@ -6,6 +6,8 @@
 // metadata only while it has locked all high-water marks, and each batch reads it after it has locked
 // its own. So no instance applies a batch by old metadata.
 //
+// [Metadata.Preview] runs the checks of a start without any write, also where no table exists yet.
+//
 // Nullable columns and indexes are added in place. Other instances may write the table without a new
 // column until its first value, which [Metadata.Announce] or a batch records. The start and
 // [Metadata.CheckSnapshot] verify that they have left no value out: see package nullcheck.

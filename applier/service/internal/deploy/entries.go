@@ -13,7 +13,7 @@ func (d *deployment) lacksEntries(ctx context.Context) (bool, error) {
 	if len(d.Program.Indexes()) == 0 {
 		return false, nil
 	}
-	exists, err := d.catalog().Exists(ctx, index.TableName)
+	exists, err := d.exists(ctx, index.TableName)
 	return !exists, err
 }
 

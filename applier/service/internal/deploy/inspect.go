@@ -10,7 +10,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/internal/sql/columnlist"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 )
 
@@ -27,7 +26,7 @@ func (d *deployment) inspectTables(ctx context.Context) error {
 	if len(d.Program.Tables) == 0 {
 		return nil
 	}
-	r, err := d.load(ctx, sqltable.Standard(d.DB))
+	r, err := d.current(ctx)
 	if err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 // Options describe the program that is deployed.
 type Options struct {
 	Service    string
+	Edition    int
 	Version    int
 	Fence      int
 	Partitions int         // of its log
@@ -40,6 +41,7 @@ type Metadata struct {
 
 	declared *registry.Program
 	warnings *warnings.Log
+	searches map[question]*search // a preview begins them, and the start continues them
 
 	// Start sets these.
 	stored      bool // the database has the metadata
@@ -54,7 +56,7 @@ type Metadata struct {
 
 // New returns the metadata of a service. It reads nothing yet.
 func New(o Options) *Metadata {
-	return &Metadata{Options: o, declared: declared(&o), warnings: warnings.New(o.Logger)}
+	return &Metadata{Options: o, declared: declared(&o), warnings: warnings.New(o.Logger), searches: map[question]*search{}}
 }
 
 // OwnTables returns the tables that the program's own statements create, in lower case.

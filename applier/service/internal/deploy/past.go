@@ -2,6 +2,7 @@ package deploy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/shape"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -17,7 +19,8 @@ import (
 type past struct {
 	options  *Options
 	log      Log
-	tables   Tables
+	state    viewstate.Store
+	markOf   func(ctx context.Context, p waltz.Partition) (waltz.ID, error)
 	marks    []waltz.ID
 	searches map[question]*search
 }
@@ -36,11 +39,30 @@ type search struct {
 	undecodable *registry.Undecodable
 }
 
+func (d *deployment) newPast() past {
+	return past{options: &d.Options, log: d.Log, state: d.state(), markOf: d.markOf, searches: d.searches}
+}
+
+// answering returns s with the functions that search the log. They add their errors to failed.
+func (p *past) answering(ctx context.Context, s registry.Start, failed *error) registry.Start {
+	s.Undecodable = func(h waltz.Header) *registry.Undecodable {
+		found, err := p.undecodable(ctx, h)
+		*failed = errors.Join(*failed, err)
+		return found
+	}
+	s.Passed = func(h waltz.Header, path string) bool {
+		found, err := p.has(ctx, h, path)
+		*failed = errors.Join(*failed, err)
+		return found
+	}
+	return s
+}
+
 // readMarks reads the high-water marks, and reports whether there is one.
 func (p *past) readMarks(ctx context.Context) (applied bool, _ error) {
 	p.marks = slices.Repeat([]waltz.ID{waltz.None}, p.options.Partitions)
 	for _, n := range p.options.Set.In(p.options.Partitions) {
-		mark, err := p.tables.HighWaterMark(ctx, n)
+		mark, err := p.markOf(ctx, n)
 		if err != nil {
 			return false, err
 		}
@@ -59,9 +81,6 @@ func (p *past) has(ctx context.Context, h waltz.Header, path string) (bool, erro
 }
 
 func (p *past) searchFor(q question) *search {
-	if p.searches == nil {
-		p.searches = map[question]*search{}
-	}
 	if p.searches[q] == nil {
 		p.searches[q] = &search{next: make([]waltz.ID, len(p.marks))}
 	}

@@ -8,16 +8,22 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqllex"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // checkRenamed returns an error if a service that begins at the start of the log would write into tables which have
 // the same kinds already, under another name.
 func (d *deployment) checkRenamed(ctx context.Context) error {
+	if migrated, err := d.migrated(ctx, viewstate.StatementsTable, viewstate.KindsTable); err != nil || !migrated {
+		return err
+	}
 	statements, err1 := d.state().Statements(ctx)
 	kinds, err2 := d.state().Kinds(ctx)
 	schema, err3 := d.catalog().Schema(ctx)
@@ -45,6 +51,63 @@ func (d *deployment) checkRenamed(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// checkRenamedElsewhere looks, in the preview of a service that has never served, for the same service under another
+// name and Version. The two would share neither their idempotency keys nor their fence.
+func (d *deployment) checkRenamedElsewhere(ctx context.Context) error {
+	versions := d.preview.Versions
+	if versions.Serving != nil {
+		return nil
+	}
+	for _, v := range versions.Others {
+		records, statements, err := d.previewOn(v, d.preview).services(ctx)
+		if err != nil {
+			d.preview.Found.Add(findings.Unchecked, findings.Service, d.Service, fmt.Sprintf("the other services in the place of version %d: %v", v.Number, err))
+		}
+		for _, other := range slices.Sorted(maps.Keys(records)) {
+			if table := d.sharedTable(records[other], statements[other]); table != "" && other != d.Service {
+				const text = "the table %s belongs to the service %q, which has the same kinds: under a new name, repeated requests would commit again: keep that Name; or, for another service, use another database"
+				d.preview.Found.Rule(findings.Service, d.Service, fmt.Errorf(text, table, other))
+				return nil
+			}
+		}
+	}
+	return context.Cause(ctx)
+}
+
+// services returns the metadata and the statements of all services of the database.
+func (d *deployment) services(ctx context.Context) (records map[string]string, statements map[string][]string, err error) {
+	if migrated, err := d.migrated(ctx, viewstate.MetadataTable); err != nil || !migrated {
+		return nil, nil, err
+	}
+	if records, err = d.state().AllMetadata(ctx); err != nil {
+		return nil, nil, err
+	}
+	statements, err = d.executed(ctx)
+	return records, statements, err
+}
+
+// sharedTable returns a table that the program has in common with a service that has one of its kinds, or "".
+func (d *deployment) sharedTable(metadata string, statements []string) string {
+	other, err := registry.Parse(metadata)
+	shared := func(k *model.Kind) bool {
+		return !k.Follows && other.Kinds[k.Header].DecidedOn()
+	}
+	if err != nil || !slices.ContainsFunc(d.Program.Kinds, shared) {
+		return ""
+	}
+	for _, t := range d.Program.Tables {
+		if other.Tables[t.Name] != nil {
+			return t.Name
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(createdBy(d.Dialect, statements))) {
+		if d.declared.Own[name] {
+			return name
+		}
+	}
+	return ""
 }
 
 // mayCreate returns what some statements create, and those existing tables of a schema that they may
@@ -83,5 +146,6 @@ func (d *deployment) hasRows(ctx context.Context, table sqlcatalog.Definition) (
 }
 
 func renamed(table, owner string) error {
-	return fmt.Errorf("the table %s belongs to the service %q, and under a new name the whole log would be applied to it again: keep that Name; or use another table, or another database", table, owner)
+	reason := fmt.Errorf("the table %s belongs to the service %q, and under a new name the whole log would be applied to it again: keep that Name; or use another table, or another database", table, owner)
+	return findings.About(findings.Table, table, reason)
 }

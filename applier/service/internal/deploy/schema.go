@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/migrations"
 )
@@ -14,7 +15,7 @@ import (
 var ErrNeedsOwner = errors.New(`as the owner of the database, run "waltz migrate up --services", and what "waltz migrate grants" prints`)
 
 // openSchema makes sure that the program can use the tables of services. A service with only its own SQL
-// and its own migrations may lack the privileges, and then runs without some checks.
+// and its own migrations may lack the privileges, and in edition 1 then runs without some checks.
 func (d *deployment) openSchema(ctx context.Context) error {
 	failed := d.migrate(ctx)
 	if e, is := errors.AsType[*migrations.SchemaError](failed); is && e.Database > e.Known {
@@ -30,7 +31,7 @@ func (d *deployment) openSchema(ctx context.Context) error {
 	_, err := d.state().Metadata(ctx, d.Service)
 	err = probe(viewstate.MetadataTable, err)
 	d.stored = err == nil
-	if err != nil && len(d.Program.Tables) > 0 {
+	if err != nil && (len(d.Program.Tables) > 0 || d.Edition >= edition.Second) {
 		return fmt.Errorf("%w; %w", err, ErrNeedsOwner)
 	}
 	if err := d.runWithout(ctx, err, "deploys are not checked against the tables, because the service can't use the table "+viewstate.MetadataTable); err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -18,7 +19,7 @@ const emptyWait = time.Second
 
 // planServing notes that new tables must catch up with the log before their version serves.
 func (d *deployment) planServing(ctx context.Context, p *plan) {
-	if d.stored && p.was == "" && !p.applied {
+	if d.preview == nil && d.stored && p.was == "" && !p.applied {
 		p.record.Building = !d.logIsEmpty(ctx)
 		if !p.record.Building && d.Version == 1 {
 			p.record.OriginalReactions = slices.Clone(d.ReactionNames)
@@ -123,12 +124,13 @@ func (d *deployment) planRules(p *plan) (refusals error) {
 			switch {
 			case !used || rule.Before > r.Fence || slices.Contains(was.Before, rule.Before):
 			case rule.Before > r.FirstFence: // an older release has applied most of them, probably with this function
-				p.warnings = append(p.warnings, fmt.Sprintf("the kind %q now has a function for Before(%d), and a release without it has used these tables: "+
+				p.warn(findings.Function, k.Name, fmt.Sprintf("the kind %q now has a function for Before(%d), and a release without it has used these tables: "+
 					"if that was behind at its start, it has applied some earlier transactions in another way; then raise Options.Version", k.Name, rule.Before))
 			default:
-				refusals = errors.Join(refusals, fmt.Errorf("the kind %q now has a function for Before(%d), and these tables have applied such transactions without it: "+
+				reason := fmt.Errorf("the kind %q now has a function for Before(%d), and these tables have applied such transactions without it: "+
 					"set Options.Version to %d, which builds new tables from the log; or, if version %d has never served, remove it with waltz service drop",
-					k.Name, rule.Before, r.Version+1, r.Version))
+					k.Name, rule.Before, d.declared.Next(), r.Version)
+				refusals = errors.Join(refusals, d.rebuildFor(findings.Function, k.Name, reason))
 			}
 		}
 		for _, before := range was.Before {
@@ -138,7 +140,7 @@ func (d *deployment) planRules(p *plan) (refusals error) {
 				rules = append(rules, before)
 			case used:
 				rules = append(rules, before)
-				p.warnings = append(p.warnings, fmt.Sprintf("the kind %q has had a function for Before(%d), which this program lacks: a rebuild would give other rows, so keep it", k.Name, before))
+				p.warn(findings.Function, k.Name, fmt.Sprintf("the kind %q has had a function for Before(%d), which this program lacks: a rebuild would give other rows, so keep it", k.Name, before))
 			}
 		}
 		slices.Sort(rules)

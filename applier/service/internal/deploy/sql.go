@@ -54,3 +54,20 @@ func (d *deployment) state() viewstate.Store { return viewstate.On(sqltable.Stan
 func (d *deployment) catalog() sqlcatalog.Catalog {
 	return sqlcatalog.On(sqltable.Standard(d.DB), d.Dialect)
 }
+
+// readIfMigrated is like read, and also returns "" if the database lacks the table of the metadata.
+func (d *deployment) readIfMigrated(ctx context.Context, from sqltable.Conn) (string, error) {
+	if migrated, err := d.migrated(ctx, viewstate.MetadataTable); err != nil || !migrated {
+		return "", err
+	}
+	return d.read(ctx, from)
+}
+
+// current returns the metadata as it is stored now.
+func (d *deployment) current(ctx context.Context) (*registry.Record, error) {
+	text, err := d.readIfMigrated(ctx, sqltable.Standard(d.DB))
+	if err != nil {
+		return nil, err
+	}
+	return registry.Parse(text)
+}

@@ -4,10 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"slices"
-	"time"
 
-	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -39,7 +37,6 @@ type Log interface {
 // Tables is what a start needs of the service's store.
 type Tables interface {
 	HighWaterMark(ctx context.Context, p waltz.Partition) (waltz.ID, error)
-	Letters(ctx context.Context, p waltz.Partition, q applier.LetterQuery) ([]applier.Letter, error)
 	Contended(err error) bool
 	Retryable(ctx context.Context, err error) error
 }
@@ -48,7 +45,11 @@ type Tables interface {
 type deployment struct {
 	*Metadata
 	Site
-	past past
+	past   past
+	markOf func(ctx context.Context, p waltz.Partition) (waltz.ID, error) // of the tables
+
+	preview  *Preview // nil in a real start
+	existing []string // the tables of Waltz that a preview has found
 
 	lacks     map[*model.Table]lack
 	unchecked []registry.Column // added columns with values, which this start checks for the last time
@@ -62,25 +63,28 @@ type plan struct {
 	noEntries bool // the table for the entries of indexes must be created
 	was       string
 	record    *registry.Record
-	warnings  []string
+	warnings  []findings.Finding
 }
 
 // Start checks that the program fits the tables, records what it declares, and creates what is
 // missing. Several instances may start at the same time. applied reports whether the tables have had
 // any transaction.
 func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
-	d := &deployment{Metadata: m, Site: s}
-	d.past = past{options: &m.Options, log: s.Log, tables: s.Tables}
+	d := &deployment{Metadata: m, Site: s, markOf: s.Tables.HighWaterMark}
+	d.past = d.newPast()
 	if err := d.openSchema(ctx); err != nil {
 		return false, err
 	}
 	if err := d.inspectTables(ctx); err != nil {
 		return false, err
 	}
-	// This takes no lock, and does the long searches in the log.
+	// This takes no lock, and does the long searches in the log that no preview has done.
 	p, err := d.plan(ctx, sqltable.Standard(d.DB))
 	if err == nil {
-		err = d.check(ctx, p)
+		err = d.check(ctx, &p)
+	}
+	if err == nil {
+		err = d.checkColumns(ctx, p.record)
 	}
 	if err == nil && s.CheckIndexes != nil {
 		err = s.CheckIndexes(ctx, p.record)
@@ -88,8 +92,10 @@ func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	for _, text := range slices.Concat(m.Program.Warnings, p.warnings) {
-		m.Logger.Warn(text)
+	for _, w := range d.warningsOf(p) {
+		if w.Edition == 0 { // the preview has reported the others
+			m.Logger.Warn(w.Text)
+		}
 	}
 	if err := d.carryOut(ctx, p); err != nil {
 		return false, err
@@ -97,9 +103,31 @@ func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
 	return p.applied, d.finishColumns(ctx)
 }
 
+// warningsOf returns the warnings about the program's types, and those of a plan.
+func (d *deployment) warningsOf(p plan) (all []findings.Finding) {
+	for _, text := range d.Program.Warnings {
+		all = append(all, findings.Finding{Level: findings.Warning, Part: findings.Service, Text: text})
+	}
+	return append(all, p.warnings...)
+}
+
+func (p *plan) warn(part findings.Part, name, text string) {
+	p.warnings = append(p.warnings, findings.Finding{Level: findings.Warning, Part: part, Name: name, Text: text})
+}
+
+// rebuildFor returns a refusal that a new Version ends.
+func (d *deployment) rebuildFor(part findings.Part, name string, reason error) error {
+	return findings.About(part, name, findings.WithEdit(reason, findings.Edit{Version: d.declared.Next()}))
+}
+
+// changesTables reports whether a plan needs the privileges of the tables' owner.
+func (d *deployment) changesTables(p plan) bool {
+	return p.done < len(d.Statements) || len(d.missingKinds(p.progress)) > 0 || len(d.unmade(p.record)) > 0 || p.noEntries
+}
+
 // carryOut changes the metadata and the database as planned.
 func (d *deployment) carryOut(ctx context.Context, p plan) error {
-	if p.done == len(d.Statements) && len(d.missingKinds(p.progress)) == 0 && len(d.unmade(p.record)) == 0 && !p.noEntries {
+	if !d.changesTables(p) {
 		_, err := d.commit(ctx, p) // this needs neither the lock of migrations nor the privilege to create tables
 		return err
 	}
@@ -116,7 +144,7 @@ func (d *deployment) plan(ctx context.Context, from sqltable.Conn) (p plan, err 
 		return p, err
 	}
 	if d.stored {
-		if p.was, err = d.read(ctx, from); err != nil {
+		if p.was, err = d.readIfMigrated(ctx, from); err != nil {
 			return p, err
 		}
 	}
@@ -135,67 +163,24 @@ func (d *deployment) plan(ctx context.Context, from sqltable.Conn) (p plan, err 
 	d.planServing(ctx, &p)
 	p.record.AddPatterns(d.Checked.Patterns...)
 	p.record.KindsChecked = d.Checked.KindsChecked
-	var failed error
-	p.warnings, err = p.record.Admit(d.declared, registry.Start{
+	start := registry.Start{
 		Applied: p.applied, Before: d.before(p.progress),
 		New: newTables(d.Dialect, d.Statements[p.done:]), Migrated: len(d.Statements) == 0,
-		Undecodable: func(h waltz.Header) *registry.Undecodable {
-			found, err := d.past.undecodable(ctx, h)
-			failed = errors.Join(failed, err)
-			return found
-		},
-		Passed: func(h waltz.Header, path string) bool {
-			found, err := d.past.has(ctx, h, path)
-			failed = errors.Join(failed, err)
-			return found
-		},
-	})
-	if err == nil {
-		err = d.planRules(&p)
 	}
-	return p, errors.Join(failed, err)
+	var failed error
+	p.warnings, err = p.record.Admit(d.declared, d.past.answering(ctx, start, &failed))
+	if p.record.Version == d.Version {
+		err = errors.Join(err, d.planRules(&p))
+	}
+	return p, errors.Join(failed, p.edited, err)
 }
 
-// check looks for what the metadata alone does not show.
-func (d *deployment) check(ctx context.Context, p plan) error {
+// check looks in the database for what the metadata alone does not show.
+func (d *deployment) check(ctx context.Context, p *plan) (err error) {
 	if !p.applied && p.done == 0 && len(d.Statements) > 0 {
-		if err := d.checkRenamed(ctx); err != nil {
-			return err
-		}
+		err = d.checkRenamed(ctx)
 	}
-	if err := d.checkTables(ctx, p); err != nil {
-		return err
-	}
-	if err := d.checkPlacement(ctx, p.record); err != nil {
-		return err
-	}
-	return d.checkColumns(ctx, p.record)
-}
-
-// samplesWait is how long a start waits for the transactions that show the placement. If a partition is away, the
-// service starts, and still stops at a transaction that is misplaced.
-const samplesWait = 2 * time.Second
-
-// checkPlacement returns an error if the program would place transactions elsewhere than where they are.
-func (d *deployment) checkPlacement(ctx context.Context, r *registry.Record) error {
-	ctx, cancel := context.WithTimeout(ctx, samplesWait)
-	defer cancel()
-	samples := map[waltz.Partition][]waltz.ID{}
-	for _, k := range d.Program.Kinds {
-		for p, id := range r.Kinds[k.Header].Samples {
-			samples[p] = append(samples[p], id)
-		}
-	}
-	for p, ids := range samples {
-		slices.Sort(ids)
-		all, _ := d.Log.Fetch(ctx, p, ids)
-		for _, c := range all {
-			if _, err := d.Understand(c); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
+	return errors.Join(err, d.checkTables(ctx, p))
 }
 
 // commit stores the metadata of a plan. It makes the plan again while no batch can be applied.

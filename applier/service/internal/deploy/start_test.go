@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/service/internal/deploy"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
@@ -51,10 +50,6 @@ func newSite(t *testing.T) *site {
 	s.exec(`INSERT INTO waltz_high_water_marks (name, version, partition, high_water_mark, epoch, owner, lease_until, log_id, meaning_hash,
 		state, updated_at, applied, open_letters, skipped, last_error_code) VALUES ('shop', 1, 0, -1, 3, '', 0, '', '', '', 0, 0, 0, 0, '')`)
 	return s
-}
-
-func (*site) Letters(context.Context, waltz.Partition, applier.LetterQuery) ([]applier.Letter, error) {
-	return nil, nil
 }
 
 func (s *site) exec(statement string) {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -15,14 +16,17 @@ import (
 
 // progress is how far the database is with Options.Tables.
 type progress struct {
-	done  int      // number of statements
-	kinds []string // in waltz_service_kinds
+	done   int      // number of statements
+	kinds  []string // in waltz_service_kinds
+	edited error    // refuses the statements that have changed since they were executed
 }
 
-// readProgress fails if a statement has changed since it was executed.
 func (d *deployment) readProgress(ctx context.Context) (p progress, _ error) {
 	if len(d.Statements) == 0 {
 		return p, nil
+	}
+	if migrated, err := d.migrated(ctx, viewstate.StatementsTable, viewstate.KindsTable); err != nil || !migrated {
+		return p, err
 	}
 	statements, err := d.state().Statements(ctx)
 	if err != nil {
@@ -32,7 +36,8 @@ func (d *deployment) readProgress(ctx context.Context) (p progress, _ error) {
 	p.done = min(len(executed), len(d.Statements))
 	for n, was := range executed[:p.done] {
 		if was != d.Statements[n] {
-			return p, fmt.Errorf("statement %d of Tables has changed since it was executed: leave it as it was, and add a statement that changes the table; or raise Options.Version, which builds new tables from the log. It was:\n%s", n+1, was)
+			reason := fmt.Errorf("statement %d of Tables has changed since it was executed: leave it as it was, and add a statement that changes the table; or raise Options.Version to %d, which builds new tables from the log. It was:\n%s", n+1, d.declared.Next(), was)
+			p.edited = errors.Join(p.edited, d.rebuildFor(findings.Service, d.Service, reason))
 		}
 	}
 	kinds, err := d.state().Kinds(ctx)

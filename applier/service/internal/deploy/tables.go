@@ -2,51 +2,62 @@ package deploy
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
-	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
 // checkTables returns an error if a table that Waltz keeps is somebody else's, or has lost its rows.
-func (d *deployment) checkTables(ctx context.Context, p plan) error {
+func (d *deployment) checkTables(ctx context.Context, p *plan) (all error) {
 	owners, err := d.owners(ctx, p)
 	if err != nil {
 		return err
 	}
 	for _, t := range d.Program.Tables {
-		has, err := d.catalog().Exists(ctx, t.Name)
-		if err != nil {
-			return err
+		if owner := owners[t.Name]; owner != "" {
+			all = errors.Join(all, renamed(t.Name, owner))
+		} else {
+			all = errors.Join(all, d.checkTable(ctx, t, p.record.Tables[t.Name].Made))
 		}
-		// It is read after the table was looked for, because another instance records a table before it creates it.
-		now, err := d.load(ctx, sqltable.Standard(d.DB))
-		switch {
-		case err != nil:
-			return err
-		case owners[t.Name] != "":
-			return renamed(t.Name, owners[t.Name])
-		case has && now.Tables[t.Name] == nil:
-			return fmt.Errorf("the database has a table %s that Waltz has not made: give the Table another name; or raise Options.Version, which builds new tables from the log", t.Name)
-		case !has && p.record.Tables[t.Name].Made:
-			return fmt.Errorf("the table %s was dropped: raise Options.Version, which builds new tables from the log; or start with an empty database", t.Name)
-		case p.record.Tables[t.Name].Made && d.lacks[t].conflict != nil:
-			return d.lacks[t].conflict
-		}
+	}
+	return all
+}
+
+func (d *deployment) checkTable(ctx context.Context, t *model.Table, made bool) error {
+	has, err := d.catalog().Exists(ctx, t.Name)
+	if err != nil {
+		return err
+	}
+	// It is read after the table was looked for, because another instance records a table before it creates it.
+	now, err := d.current(ctx)
+	switch {
+	case err != nil:
+		return err
+	case has && now.Tables[t.Name] == nil:
+		const text = "the database has a table %s that Waltz has not made: give the Table another name; or raise Options.Version to %d, which builds new tables from the log"
+		return d.rebuildFor(findings.Table, t.Name, fmt.Errorf(text, t.Name, d.declared.Next()))
+	case !has && made:
+		const text = "the table %s was dropped: raise Options.Version to %d, which builds new tables from the log; or start with an empty database"
+		return d.rebuildFor(findings.Table, t.Name, fmt.Errorf(text, t.Name, d.declared.Next()))
+	case made:
+		return findings.About(findings.Table, t.Name, d.lacks[t].conflict)
 	}
 	return nil
 }
 
 // owners returns the tables of other services. It warns of one that looks like this service under another name.
-func (d *deployment) owners(ctx context.Context, p plan) (map[string]string, error) {
+func (d *deployment) owners(ctx context.Context, p *plan) (map[string]string, error) {
 	owners := map[string]string{}
-	if !d.stored {
-		return owners, nil
+	if migrated, err := d.migrated(ctx, viewstate.MetadataTable); err != nil || !migrated || !d.stored {
+		return owners, err
 	}
 	all, err := d.state().AllMetadata(ctx)
 	delete(all, d.Service)
@@ -59,7 +70,7 @@ func (d *deployment) owners(ctx context.Context, p plan) (map[string]string, err
 			owners[name] = service
 		}
 		if p.was == "" && !p.applied && len(d.Statements)+len(d.Program.Tables) == 0 && other.Applies(d.declared) {
-			d.Logger.Warn("another service applies the same kinds in this database: if this one is that service with a new Name, the whole log is now applied to its tables again", "other", service)
+			p.warn(findings.Service, d.Service, "another service applies the same kinds in this database: if this one is "+service+" with a new Name, the whole log is now applied to its tables again")
 		}
 	}
 	return owners, err

@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 
-	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -25,12 +25,21 @@ func (p *past) undecodable(ctx context.Context, h waltz.Header) (*registry.Undec
 			return false, nil
 		}
 		// It has failed before, so this program is not the cause.
-		all, err := p.tables.Letters(ctx, c.Partition, applier.LetterQuery{From: c.ID, Limit: 1, Discarded: true})
-		if err != nil || len(all) > 0 && all[0].ID == c.ID && (!own || all[0].State == applier.LetterDiscarded) {
+		if failed, err := p.hasFailed(ctx, c, own); err != nil || failed {
 			return false, err
 		}
 		s.undecodable = &registry.Undecodable{Err: fmt.Errorf("transaction %d of partition %d: %w", c.ID, c.Partition, reason), Own: own}
 		return own, nil
 	})
 	return s.undecodable, err
+}
+
+// hasFailed reports whether a transaction is a dead letter. One of the service itself must also be discarded.
+func (p *past) hasFailed(ctx context.Context, c *waltz.Committed, own bool) (bool, error) {
+	view := viewstate.Service(p.options.Service)
+	if own {
+		return p.state.Discarded(ctx, view, c.Partition, c.ID)
+	}
+	next, err := p.state.NextLetter(ctx, view, c.Partition, c.ID)
+	return next == c.ID, err
 }

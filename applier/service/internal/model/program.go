@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -37,13 +38,17 @@ func NewProgram(all []Declaration) (*Program, error) {
 		Subjects: map[waltz.LockName][]*Subject{},
 		Followed: map[*Table]bool{},
 	}
+	var mistakes []error
 	var earlier []Declaration
 	for _, d := range all {
 		if d.Earlier {
 			earlier = append(earlier, d)
 		} else if err := p.add(d); err != nil {
-			return nil, err
+			mistakes = append(mistakes, findings.About(findings.Kind, d.Name, err))
 		}
+	}
+	if len(mistakes) > 0 {
+		return nil, errors.Join(mistakes...)
 	}
 	if len(p.Kinds) == 0 {
 		return nil, errors.New("there is no kind of transaction: make them with Apply or On")
@@ -52,9 +57,13 @@ func NewProgram(all []Declaration) (*Program, error) {
 		return nil, err
 	}
 	for _, k := range p.Kinds {
-		if err := p.check(k); err != nil {
-			return nil, err
+		// Several kinds may change a table that has a mistake.
+		if err := p.check(k); err != nil && !errors.Is(errors.Join(mistakes...), err) {
+			mistakes = append(mistakes, findings.About(findings.Kind, k.Name, err))
 		}
+	}
+	if len(mistakes) > 0 {
+		return nil, errors.Join(mistakes...)
 	}
 	if err := p.checkReports(); err != nil {
 		return nil, err

@@ -57,7 +57,7 @@ const visitsMax = 1000
 type visitor func(text string, id waltz.ID) (n int)
 
 func (k Keys) scan(ctx context.Context, visit visitor) error {
-	marks, err := k.State.Marks(ctx, viewstate.Service(k.Service))
+	marks, err := k.State.Positions(ctx, viewstate.Service(k.Service))
 	if err != nil {
 		return err
 	}

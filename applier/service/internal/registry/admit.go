@@ -1,11 +1,15 @@
 package registry
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -34,18 +38,24 @@ type admission struct {
 	newKinds bool
 	checked  []*Declared // the kinds whose transactions were decoded
 	refusals []error
-	warnings []string
+	warnings []findings.Finding
+
+	rebuilding bool          // the program has another Version, so it lacks no past
+	part       findings.Part // that is being checked
+	name       string
 }
 
 // Admit declares the parts of a program. If it returns an error, the program must not start, and the record must
 // not be stored.
-func (r *Record) Admit(p *Program, s Start) (warnings []string, _ error) {
+func (r *Record) Admit(p *Program, s Start) (warnings []findings.Finding, _ error) {
 	a := &admission{Record: r, Start: s, program: p, adopting: r.Format == 0 && s.Applied}
 	if r.Format == 0 {
 		r.Format, r.Version, r.Partial = format, p.Version, s.Applied
 	}
 	if r.Version != p.Version {
-		return nil, fmt.Errorf("these tables are those of Version %d, and the program has Version %d: give it a database of its own, or leave out OwnDatabase", r.Version, p.Version)
+		a.about(findings.Service, "")
+		a.refuse("these tables are those of Version %d, and the program has Version %d: give it a database of its own, or leave out OwnDatabase", r.Version, p.Version)
+		return nil, a.refusals[0]
 	}
 	for h, name := range s.Before {
 		if r.Kinds[h] == nil {
@@ -58,10 +68,11 @@ func (r *Record) Admit(p *Program, s Start) (warnings []string, _ error) {
 		a.kind(k)
 	}
 	a.recordChecked()
+	a.about(findings.Service, "")
 	a.zone()
 	for _, h := range slices.Sorted(maps.Keys(r.Kinds)) {
 		if was := r.Kinds[h]; p.Kind(h) == nil && !p.Ignored[h] && !a.withdraw(&was.State, h, "") {
-			a.refuse("the kind %q is missing: this service has had it, and the tables have such transactions: declare it under its old name, or leave it out on purpose with Ignore(%[1]q)", was.Name)
+			a.missingKind(was)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Tables)) {
@@ -71,8 +82,30 @@ func (r *Record) Admit(p *Program, s Start) (warnings []string, _ error) {
 	return a.warnings, errors.Join(a.refusals...)
 }
 
+// about names the part that the next refusals and warnings are about.
+func (a *admission) about(part findings.Part, name string) {
+	a.part = part
+	a.name = name
+}
+
+// newVersion is the remedy of a refusal that a rebuild ends. Its value is the Version to set.
+type newVersion int
+
+func (v newVersion) String() string { return Rebuild(int(v) - 1) }
+
+func (a *admission) rebuild() newVersion { return newVersion(a.program.Next()) }
+
+// refuse adds a refusal. If one of args is a [newVersion], that is its edit.
 func (a *admission) refuse(format string, args ...any) {
-	a.refusals = append(a.refusals, fmt.Errorf(format, args...))
+	var edit findings.Edit
+	for _, arg := range args {
+		if version, is := arg.(newVersion); is {
+			edit.Version = int(version)
+		}
+	}
+	if edit.Version == 0 || !a.rebuilding {
+		a.refusals = append(a.refusals, findings.About(a.part, a.name, findings.WithEdit(fmt.Errorf(format, args...), edit)))
+	}
 }
 
 // object refuses what is wrong for certain, and otherwise warns.
@@ -80,7 +113,7 @@ func (a *admission) object(certain bool, format string, args ...any) {
 	if certain {
 		a.refuse(format, args...)
 	} else {
-		a.warnings = append(a.warnings, fmt.Sprintf(format, args...))
+		a.warnings = append(a.warnings, findings.Finding{Level: findings.Warning, Part: a.part, Name: a.name, Text: fmt.Sprintf(format, args...)})
 	}
 }
 
@@ -107,6 +140,7 @@ func (a *admission) withdraw(state *State, h waltz.Header, path string) bool {
 }
 
 func (a *admission) kind(k *Declared) {
+	a.about(findings.Kind, k.Name)
 	was := a.Kinds[k.Header]
 	switch {
 	case was == nil && a.adopting && a.Before == nil:
@@ -134,6 +168,7 @@ func (a *admission) kind(k *Declared) {
 	refused := len(a.refusals)
 	a.fields(k, was, first)
 	if len(a.refusals) == refused {
+		a.about(findings.Kind, k.Name)
 		a.decodable(k, doubt)
 	}
 	a.changes(k, was, first)
@@ -142,6 +177,7 @@ func (a *admission) kind(k *Declared) {
 // fields compares the fields of a kind with the record. first is the state of new ones.
 func (a *admission) fields(k *Declared, was *Kind, first State) {
 	for _, f := range k.Fields {
+		a.about(findings.Field, k.Name+"."+f.Path)
 		part := was.field(f.Path)
 		switch {
 		case part == nil:
@@ -156,10 +192,15 @@ func (a *admission) fields(k *Declared, was *Kind, first State) {
 		}
 		part.Type = f.Type
 	}
+	missing := ""
 	for _, path := range slices.Sorted(maps.Keys(was.Fields)) {
+		if strings.HasPrefix(path, missing+".") {
+			continue
+		}
+		a.about(findings.Field, k.Name+"."+path)
 		if !k.hasField(path) && !k.Ignores(path) && !a.withdraw(&was.Fields[path].State, k.Header, path) {
 			a.refuse("the field %s of the kind %q is missing, and the log has transactions with it: if it was renamed, keep its old name in a json tag; to leave it out on purpose, declare the kind with Ignoring(%[1]q)", path, k.Name)
-			return // what is below it would be named, too
+			missing = path
 		}
 	}
 }
@@ -169,6 +210,7 @@ func (a *admission) changes(k *Declared, was *Kind, first State) {
 	past := func() bool { return a.used(&was.State, k.Header, "") }
 	var gained []Subject
 	for _, s := range k.Changes {
+		a.about(findings.Table, s.Name)
 		part := was.Changes[s.ID()]
 		switch {
 		case part == nil && first == inherited && s.Sort == Entity:
@@ -209,6 +251,7 @@ func (a *admission) changes(k *Declared, was *Kind, first State) {
 // gained checks what a kind with a past has not changed before.
 func (a *admission) gained(k *Declared, gained []Subject) {
 	for _, s := range gained {
+		a.about(findings.Table, s.Name)
 		if s.Sort == Kept {
 			a.refuse("the kind %q now changes the %s, which lacks the transactions that have passed: %s; or, if the past does not matter, declare the kind with FromNowOn", k.Name, s.ID(), a.rebuild())
 			continue
@@ -219,7 +262,8 @@ func (a *admission) gained(k *Declared, gained []Subject) {
 			}
 		}
 		if a.Migrated {
-			a.object(false, "the kind %q now changes the %s: if that reads a new table, fill it with what the earlier transactions would have written", k.Name, s.ID())
+			a.object(false, "the kind %q now changes the %s: if that reads a new table, fill it with what the earlier transactions would have written; then declare the kind with FromNowOn", k.Name, s.ID())
+			a.warnings[len(a.warnings)-1].Edition = edition.Second
 		}
 	}
 }
@@ -227,9 +271,18 @@ func (a *admission) gained(k *Declared, gained []Subject) {
 // lost handles something that a kind has changed, and that the program lacks.
 func (a *admission) lost(k *Declared, was *Kind, id string, renamed bool) {
 	part := was.Changes[id]
-	_, name := split(id)
+	sort, name := split(id)
+	a.about(findings.Table, name)
+	keepsLocks := slices.ContainsFunc(k.Changes, func(s Subject) bool { return cmp.Or(s.Lock, s.Name) == cmp.Or(part.Lock, name) })
 	switch {
 	case k.Ignores(name), part.State == skipped:
+	case sort == Kept && part.State != used: // of a release that was abandoned
+		part.State = withdrawn
+	case a.rebuilding && (!renamed || sort == ownTable):
+	case renamed && keepsLocks:
+		a.refuse("the kind %q has changed the %s, and now changes something else with the same locks: %s", k.Name, id, a.rebuild())
+	case renamed && sort == Kept:
+		a.refuse("the kind %q has changed the %s, and now changes something else: a name chooses the locks and the partition, so keep the old one, or give the table LockName(%q) in a new Version; if it is not renamed, declare the kind with Ignoring(%q)", k.Name, id, part.Lock, name)
 	case renamed:
 		a.refuse("the kind %q has changed the %s, and now changes something else: a name chooses the locks and the partition, so keep the old one; if it is not renamed, declare the kind with Ignoring(%q)", k.Name, id, name)
 	case !part.Guards:
@@ -243,6 +296,7 @@ func (a *admission) lost(k *Declared, was *Kind, id string, renamed bool) {
 
 // table checks the columns of a table that Waltz keeps. One without transactions is made again.
 func (a *admission) table(name string) {
+	a.about(findings.Table, name)
 	was, columns := a.Tables[name], a.program.Tables[name]
 	switch {
 	case was != nil && (was.Columns == columns || a.extends(name, was)):

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -22,7 +23,7 @@ func programWith(goType string) *Program {
 }
 
 // start starts a program on a log in which a search finds found.
-func (h *history) start(goType string, found *Undecodable) (searched bool, warnings []string, _ error) {
+func (h *history) start(goType string, found *Undecodable) (searched bool, warnings []findings.Finding, _ error) {
 	r, err := Parse(h.text)
 	require.NoError(h.t, err)
 	warnings, err = r.Admit(programWith(goType), Start{Applied: h.text != "", Undecodable: func(waltz.Header) *Undecodable {

@@ -143,8 +143,9 @@ type Program struct {
 	Indexes    []Index           // that decisions read
 
 	// Its start finds these out.
-	Conflicts map[string]bool // tables in which the database has an added column with another type
-	Added     []Column        // unused columns that the database has, and that the log leaves null
+	NextVersion int             // the lowest Version above all that have tables; 0 if that is unknown
+	Conflicts   map[string]bool // tables in which the database has an added column with another type
+	Added       []Column        // unused columns that the database has, and that the log leaves null
 }
 
 // Declared is a kind of a program.
@@ -184,6 +185,9 @@ const Followed = "followed"
 
 // ID identifies the subject in a record, and names it in messages.
 func (s Subject) ID() string { return s.Sort + " " + s.Name }
+
+// Next returns the Version with which the program would build new tables.
+func (p *Program) Next() int { return max(p.NextVersion, p.Version+1) }
 
 // Kind returns a kind of the program, or nil.
 func (p *Program) Kind(h waltz.Header) *Declared {

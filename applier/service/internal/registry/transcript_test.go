@@ -10,8 +10,10 @@ import (
 	"github.com/cockroachdb/datadriven"
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -92,7 +94,7 @@ func (db *database) start(t *testing.T, d *datadriven.TestData, r *registry.Reco
 	for _, table := range r.Tables {
 		table.Made = true
 	}
-	return warnings, err
+	return xslices.Map(warnings, func(f findings.Finding) string { return f.Text }), err
 }
 
 func (db *database) kind(p *registry.Program, words []string) *registry.Declared {

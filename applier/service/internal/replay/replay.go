@@ -97,7 +97,7 @@ type state struct {
 func (r *run) readState(ctx context.Context, v model.View) (*state, error) {
 	s := &state{marks: map[waltz.Partition]waltz.ID{}, letters: map[Position]bool{}}
 	store := viewstate.On(v.Conn(), v.Dialect)
-	marks, err := store.Marks(ctx, viewstate.Service(r.Service))
+	marks, err := store.Positions(ctx, viewstate.Service(r.Service))
 	if err != nil {
 		return nil, err
 	}

@@ -26,6 +26,8 @@ type Shape struct {
 	GoType string // of the value itself
 	// HasDecoder means that code of the application decodes a part, and may change unnoticed.
 	HasDecoder bool
+	// Omitted has the paths of the fields that the JSON lacks while they are zero.
+	Omitted map[string]bool
 
 	root      *node
 	truncates bool // a node is limited
@@ -47,17 +49,18 @@ type member struct {
 // Of returns the shape of a type. If it has no JSON in the log, fields have the numbers that protobuf gives them,
 // or their names in Go.
 func Of(t reflect.Type, asJSON bool) *Shape {
-	b := builder{asJSON: asJSON, open: map[reflect.Type]*node{}}
+	b := builder{asJSON: asJSON, open: map[reflect.Type]*node{}, omitted: map[string]bool{}}
 	root := b.node(t, "")
-	s := &Shape{Fields: b.fields, GoType: goType(t, false, goTypeDepth), root: root, truncates: b.truncates}
+	s := &Shape{Fields: b.fields, Omitted: b.omitted, GoType: goType(t, false, goTypeDepth), root: root, truncates: b.truncates}
 	s.HasDecoder = !asJSON || isDecoder(s.GoType) || slices.ContainsFunc(s.Fields, func(f Field) bool { return isDecoder(f.GoType) })
 	return s
 }
 
 type builder struct {
-	asJSON bool
-	fields []Field
-	open   map[reflect.Type]*node // types that are being described, so that a tree ends
+	asJSON  bool
+	fields  []Field
+	omitted map[string]bool
+	open    map[reflect.Type]*node // types that are being described, so that a tree ends
 
 	truncates bool
 }
@@ -88,10 +91,17 @@ func (b *builder) node(t reflect.Type, path string) *node {
 		for _, f := range members(t, b.asJSON) {
 			below, index := join(path, f.name), len(b.fields)
 			b.fields = append(b.fields, Field{below, typeName(f.Type, f.quoted, 4), goType(f.Type, f.quoted, goTypeDepth)})
+			b.omitted[below] = b.asJSON && omittedIfZero(f.StructField)
 			n.members[f.name] = member{index, b.node(f.Type, below)}
 		}
 	}
 	return n
+}
+
+func omittedIfZero(f reflect.StructField) bool {
+	options := strings.Split(f.Tag.Get("json"), ",")[1:]
+	canBeEmpty := f.Type.Kind() != reflect.Struct && f.Type.Kind() != reflect.Array
+	return slices.Contains(options, "omitzero") || canBeEmpty && slices.Contains(options, "omitempty")
 }
 
 func join(path, name string) string {

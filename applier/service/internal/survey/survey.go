@@ -59,10 +59,11 @@ func (v *Version) Catalog() sqlcatalog.Catalog {
 // Survey has the versions of a service.
 type Survey struct {
 	Own *Version // of the release
-	// Serving is the highest version that has served, among those that the fence has admitted last. It is nil if
-	// no such version follows the log.
+	// Serving is a version that has served, and that the fence has admitted last: Own if possible, and otherwise
+	// the highest. It is nil if no such version follows the log.
 	Serving *Version
 	All     []*Version // that a release has opened, in ascending order
+	Others  []*Version // all but Own whose file, schema or database exists
 	Skipped []error    // why other versions could not be read
 }
 
@@ -83,17 +84,28 @@ func Read(ctx context.Context, o Options, pools map[int]*sql.DB) (*Survey, error
 		}
 		if own {
 			s.Own = v
+		} else {
+			s.Others = append(s.Others, v)
 		}
 		// A schema may only happen to have the name of a version.
 		if !v.Opened() || !own && max(v.Record.Version, 1) != number {
 			continue
 		}
 		s.All = append(s.All, v)
-		if v.hasServed() && (own || v.Follows(o.LogID)) && (s.Serving == nil || v.Record.Admitted >= s.Serving.Record.Admitted) {
+		if v.hasServed() && (own || v.Follows(o.LogID)) && s.replacesServing(v) {
 			s.Serving = v
 		}
 	}
 	return s, context.Cause(ctx)
+}
+
+// replacesServing reports whether a version counts as serving instead of the lower versions. A version that was
+// started and abandoned must not be the measure for the restart of an earlier version.
+func (s *Survey) replacesServing(v *Version) bool {
+	if s.Serving == s.Own {
+		return v.Record.Admitted > s.Own.Record.Admitted
+	}
+	return s.Serving == nil || v.Record.Admitted >= s.Serving.Record.Admitted
 }
 
 func (v *Version) hasServed() bool {

@@ -58,6 +58,11 @@ func (f *Fences) Refusal() error {
 	return nil
 }
 
+// Refusal says why a history does not admit a program, with the remedy.
+func Refusal(program fence.Terms, h *fence.History) error {
+	return (&Fences{program: program}).refusal(h)
+}
+
 // refusal says why a history does not admit the program.
 func (f *Fences) refusal(h *fence.History) error {
 	own := f.program.Number

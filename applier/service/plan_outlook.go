@@ -1,0 +1,151 @@
+package service
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
+	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/servicestate/release"
+	"github.com/waltz-log/waltz/internal/sql/columnlist"
+)
+
+// The values of [OldInstances.Fate] and [Rollback.Way].
+const (
+	outlookNone    = "none"
+	outlookUnknown = "unknown"
+	fateContinue   = "continue"
+	fateFirstUse   = "stop_at_first_use"
+	fateFenced     = "fenced"
+	wayRestart     = "restart"
+	wayCommand     = "command"
+)
+
+// outlook says what an accepted release does to the release that serves, and how to go back.
+func (f *preflight) outlook(ctx context.Context) (old OldInstances, back Rollback, _ error) {
+	standing, history, err := f.worstStanding(ctx)
+	if err != nil {
+		return old, back, err
+	}
+	if f.serving == nil {
+		elsewhere := f.options.Version > 1 && (f.options.OwnDatabase || len(f.versions.All) > 0)
+		if !elsewhere && len(f.versions.Skipped)+len(history.Entries) == 0 {
+			return OldInstances{Fate: outlookNone}, Rollback{Way: outlookNone}, nil
+		}
+		old.Fate = outlookUnknown
+		if standing == fence.Raising {
+			old.Fate = fateFenced
+		}
+		return old, Rollback{Way: outlookUnknown, Reason: "the plan has found no tables that serve on this log"}, nil
+	}
+	way, err := f.wayBack(ctx)
+	if err != nil {
+		return old, back, err
+	}
+	back = Rollback{Way: wayRestart, Command: way.command, Until: way.until}
+	if way.command != nil {
+		back.Way = wayCommand
+	}
+	if !way.known {
+		back.Until = f.newParts()
+		back.Reason = "the serving release has not recorded what it declares, so it may lack more"
+		if way.command != nil && f.edition >= edition.Second {
+			back.Reason += ", and the command will ask for --force"
+		}
+	} else if f.isNewVersion() {
+		back.Reason = fmt.Sprintf("keep the tables of version %d", f.serving.Number)
+	}
+	switch {
+	case standing == fence.Raising:
+		old.Fate = fateFenced
+	case len(back.Until) > 0:
+		old = OldInstances{Fate: fateFirstUse, FirstUse: back.Until}
+	default:
+		old.Fate = fateContinue
+	}
+	return old, back, nil
+}
+
+// newParts names the kinds, fields and columns that the deploy metadata of the serving version lacks.
+func (f *preflight) newParts() (all []string) {
+	record := f.serving.Record
+	if record.Format == 0 { // the tables are older than deploy metadata
+		return nil
+	}
+	for _, p := range f.metadata.Parts() {
+		kind := record.Kinds[p.Kind]
+		table := record.Tables[p.Table]
+		switch {
+		case p.Sort == release.Kind && !kind.Declares(""),
+			p.Sort == release.Field && kind.Declares("") && !kind.Declares(p.Name),
+			p.Sort == release.Column && f.serving == f.own && table != nil && !columnlist.Has(table.Columns, p.Name):
+			all = append(all, p.String())
+		}
+	}
+	slices.Sort(all)
+	return all
+}
+
+// checkLockout looks for changes that lock the serving release out as soon as this release applies the log. If this
+// release had to fill an index first, nobody would serve meanwhile, and it could not be abandoned.
+func checkLockout(ctx context.Context, f *preflight) error {
+	fills := slices.ContainsFunc(f.found.All, func(c findings.Finding) bool { return c.Part == findings.Index && c.Action == findings.Fill })
+	if f.serving != f.own || f.found.Err() != nil || !fills && !f.thorough {
+		return nil
+	}
+	parts, err := f.usedByApplying()
+	if err != nil || len(parts) == 0 {
+		return err
+	}
+	// A restored database may lack an index with which the release has served already.
+	history, err := f.historyThrough(ctx, f.set.First(), math.MaxInt64)
+	if err != nil {
+		return err
+	}
+	text := "other programs' transactions, even those of the serving release, can be the first use of " + strings.Join(parts, ", ")
+	if fills && history.Standing(&f.terms) == fence.Raising {
+		f.found.Rule(findings.Service, f.name, fmt.Errorf("%s, and nobody would serve until the new index is filled: add the index in a release of its own", text))
+	} else if f.thorough {
+		f.found.Add(findings.Warning, findings.Service, f.name, text+": start enough new instances for the whole load; or raise Version, which leaves the old tables alone")
+	}
+	return nil
+}
+
+// usedByApplying names what the last release lacks or needs, and this release uses without any decision of its own.
+func (f *preflight) usedByApplying() ([]string, error) {
+	record := f.own.Record
+	usage, err := release.ReadUsage(record.String())
+	if err != nil || len(usage.Releases) == 0 {
+		return nil, err
+	}
+	parts := slices.DeleteFunc(f.metadata.Parts(), func(p release.Part) bool {
+		_, used := record.Has(p.Kind, "")
+		followed := p.Followed && (p.Sort == release.Kind || p.Sort == release.Field)
+		return !followed && (p.Sort != release.Change || !used)
+	})
+	last := usage.Releases[len(usage.Releases)-1]
+	return slices.Sorted(slices.Values(last.Until(f.metadata.Release(f.terms, f.edition), parts, usage))), nil
+}
+
+// nameLimits names what no check can see.
+func nameLimits(_ context.Context, f *preflight) error {
+	if !f.thorough || f.serving == nil {
+		return nil
+	}
+	f.found.Add(findings.Unchecked, findings.Service, f.name, "whether a field has changed its meaning, and what other services and sinks need")
+	ownSQL := false
+	for _, k := range f.program.Kinds {
+		ownSQL = ownSQL || k.Apply != nil
+		if k.Shape.HasDecoder {
+			f.found.Add(findings.Unchecked, findings.Kind, k.Name, fmt.Sprintf("whether a codec or a MarshalJSON method of the kind %q writes something new", k.Name))
+		}
+	}
+	if ownSQL && len(f.options.Tables) == 0 {
+		f.found.Add(findings.Unchecked, findings.Table, f.name, "whether your migrations fill what they add, as the earlier transactions would have")
+	}
+	return nil
+}

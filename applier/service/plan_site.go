@@ -1,0 +1,90 @@
+package service
+
+import (
+	"context"
+	"errors"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
+	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/viewfit"
+	"github.com/waltz-log/waltz/migrations"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// checkSite asks whether the log and the database can be used together. In Open, the applier asks that.
+func checkSite(ctx context.Context, f *preflight) error {
+	if err := checkWholeLog(ctx, f.log); errors.Is(err, errLogDiscards) {
+		f.found.Refuse(findings.Service, f.name, err)
+	} else if err != nil {
+		return err
+	}
+	current, err := f.checkMigrations(ctx)
+	if err != nil || !f.own.Opened() {
+		return err
+	}
+	rebuild := findings.Edit{Version: f.nextVersion()}
+	stored := xslices.Map(f.own.Rows, func(m viewstate.Mark) waltz.Partition { return m.Partition })
+	if text, _ := partset.Mismatch(f.name, stored, f.set, f.partitioner.Count); text != "" {
+		f.found.Refuse(findings.Service, f.name, findings.WithEdit(errors.New(text), rebuild))
+		return nil
+	}
+	rows := xslices.Map(f.own.Rows, func(m viewstate.Mark) driver.Row {
+		m.View = viewstate.Service(f.name)
+		return viewfit.Row(&viewstate.StampedMark{Mark: m})
+	})
+	if current { // earlier migrations lack the stamps
+		if rows, err = viewfit.Rows(ctx, f.own.State(), viewstate.Service(f.name)); err != nil {
+			return err
+		}
+	}
+	worst := viewfit.Worst(viewfit.Check(ctx, f.log, rows))
+	if !worst.Verdict.Unfit() {
+		return worst.Err
+	}
+	if worst.Verdict != viewfit.OtherLog && worst.Verdict != viewfit.Trimmed { // another log is usually a wrong address
+		worst.Err = findings.WithEdit(worst.Err, rebuild)
+	}
+	f.found.Refuse(findings.Service, f.name, worst.Err)
+	return nil
+}
+
+// checkMigrations reports whether the applier's tables are those of this release of Waltz.
+func (f *preflight) checkMigrations(ctx context.Context) (current bool, _ error) {
+	if f.own.DB == nil {
+		return false, nil
+	}
+	services, err := f.own.Catalog().Readable(ctx, migrations.ServicesVersionTable)
+	if err != nil {
+		return false, err
+	}
+	sets := []migrations.Options{{}}
+	if services {
+		sets = append(sets, migrations.Options{Services: true})
+	}
+	current = true
+	for _, set := range sets {
+		migrator, err := migrations.New(f.own.DB, migrations.Dialect(f.dialect.ID()), set)
+		if err != nil {
+			return false, err
+		}
+		err = migrator.Check(ctx)
+		differs, is := errors.AsType[*migrations.SchemaError](err)
+		switch {
+		case err == nil:
+			continue
+		case !is:
+			return false, err
+		case differs.Database > differs.Known, !set.Services && f.options.applier().Migrate == applier.MigrateCheck:
+			f.found.Refuse(findings.Service, f.name, err)
+		case f.own.Opened():
+			f.found.Will(findings.Alter, findings.Service, f.name, "Waltz's own tables are migrated")
+		}
+		current = false
+		f.needsOwner = true
+	}
+	return current, nil
+}

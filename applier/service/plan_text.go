@@ -1,0 +1,107 @@
+package service
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/text/shell"
+)
+
+// String returns the plan for a terminal. Its last line says what to do.
+func (p *DeployPlan) String() string {
+	var out strings.Builder
+	fmt.Fprintf(&out, "%s: edition %d, Version %d, Fence %d\n", p.Service, p.Edition, p.Version, p.Fence)
+	if p.Accepted {
+		p.writeAccepted(&out)
+	} else {
+		p.writeRefused(&out)
+	}
+	return strings.Map(func(r rune) rune {
+		if r != '\n' && r != '\t' && !unicode.IsGraphic(r) { // names and keys come from the log and the database
+			return unicode.ReplacementChar
+		}
+		return r
+	}, out.String())
+}
+
+func (p *DeployPlan) writeAccepted(out *strings.Builder) {
+	if !p.writeList(out, "changes", findings.Change) {
+		out.WriteString("\nchanges: none found\n")
+	}
+	p.writeList(out, "warnings", findings.Warning)
+	p.writeList(out, "not checked", findings.Unchecked)
+	out.WriteString("\n")
+	if p.Migrate {
+		out.WriteString("migrate:       first, as the owner, if the service's user may not change tables\n")
+	}
+	fmt.Fprintf(out, "old instances: %s\n", p.OldInstances.text())
+	if p.Rollback.Way != outlookNone {
+		fmt.Fprintf(out, "way back:      %s\n", strings.Join(p.Rollback.lines(), "\n               "))
+	}
+	out.WriteString("\nOK: start this build.\n")
+}
+
+func (p *DeployPlan) writeRefused(out *strings.Builder) {
+	p.writeList(out, "warnings", findings.Warning)
+	p.writeList(out, "refused", findings.Refusal)
+	var edits []string
+	if p.Edit.Version > 0 {
+		edits = append(edits, fmt.Sprint("Version: ", p.Edit.Version))
+	}
+	if p.Edit.Fence > 0 {
+		edits = append(edits, fmt.Sprint("Fence: ", p.Edit.Fence))
+	}
+	if len(edits) > 0 {
+		fmt.Fprintf(out, "\nset in the options: %s\n", strings.Join(edits, ", "))
+	}
+	out.WriteString("\nNOT OK: make these edits, and run the plan again.\n")
+}
+
+// writeList writes the findings of a level, with a line for each alternative remedy. It reports whether there are any.
+func (p *DeployPlan) writeList(out *strings.Builder, title string, level findings.Level) (written bool) {
+	indent := strings.NewReplacer("\n", "\n    ", "; or", "\n    or", "; if ", "\n    if ", "; to ", "\n    to ")
+	for _, f := range p.Findings {
+		if f.Level != string(level) {
+			continue
+		}
+		if !written {
+			fmt.Fprintf(out, "\n%s:\n", title)
+		}
+		written = true
+		fmt.Fprintf(out, "  - %s\n", indent.Replace(f.Text))
+		if f.Edition > 0 {
+			fmt.Fprintf(out, "    (edition %d refuses this)\n", f.Edition)
+		}
+	}
+	return written
+}
+
+func (o OldInstances) text() string {
+	switch o.Fate {
+	case fateFirstUse:
+		return "stop at the first use of " + strings.Join(o.FirstUse, " or ")
+	case fateFenced:
+		return "stop deciding when the first new instance is ready"
+	}
+	return o.Fate
+}
+
+func (r Rollback) lines() []string {
+	lines := []string{r.Way}
+	switch r.Way {
+	case wayRestart:
+		lines = []string{"stop this build, and start the old build"}
+	case wayCommand:
+		lines = []string{strings.Join(xslices.Map(r.Command, shell.Quote), " "), "then start the old build"}
+	}
+	if len(r.Until) > 0 {
+		lines = append(lines, "only until the first use of "+strings.Join(r.Until, " or "))
+	}
+	if r.Reason != "" {
+		lines = append(lines, r.Reason)
+	}
+	return lines
+}

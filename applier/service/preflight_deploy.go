@@ -1,0 +1,154 @@
+package service
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/backfill"
+	"github.com/waltz-log/waltz/applier/service/internal/deploy"
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
+	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/survey"
+	"github.com/waltz-log/waltz/applier/service/internal/takeover"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+func (f *preflight) preview() deploy.Preview {
+	return deploy.Preview{Site: f.deploySite(f.decoder), Versions: f.versions, NextVersion: f.nextVersion(), Found: f.found, Thorough: f.thorough}
+}
+
+// isNewVersion reports whether the release has a higher Version than the release that serves.
+func (f *preflight) isNewVersion() bool { return f.serving != nil && f.serving.Number < f.own.Number }
+
+// checkDeclarations compares the program with the deploy metadata and the tables of its version.
+func checkDeclarations(ctx context.Context, f *preflight) error {
+	changes, err := f.metadata.Preview(ctx, f.preview())
+	f.needsOwner = f.needsOwner || changes
+	return err
+}
+
+// checkSuccession compares a new version with the version that serves. A plan also compares an old version with the
+// later versions, whose transactions it would have to apply.
+func checkSuccession(ctx context.Context, f *preflight) error {
+	for _, other := range f.versions.All {
+		later := f.thorough && other.Number > f.own.Number && other.Follows(f.log.LogID())
+		if !later && (other != f.serving || !f.isNewVersion()) {
+			continue
+		}
+		err := f.soon(ctx, func(ctx context.Context) error { return f.metadata.CompareWith(ctx, other, f.preview()) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkPlacement reads the transactions that the deploy metadata names as samples. These show whether the
+// program decodes and places transactions as its predecessors did.
+func checkPlacement(ctx context.Context, f *preflight) error {
+	if f.found.Err() != nil { // a refusal of the declarations names the cause better
+		return nil
+	}
+	from := f.own
+	if f.isNewVersion() {
+		from = f.serving
+	}
+	ids := f.firstTransactions(from)
+	return f.soon(ctx, func(ctx context.Context) error {
+		for _, p := range slices.Sorted(maps.Keys(ids)) {
+			all, err := f.log.Fetch(ctx, p, slices.Compact(slices.Sorted(slices.Values(ids[p]))))
+			if ctx.Err() != nil || errors.Is(err, waltz.ErrUnavailable) {
+				return errors.Join(err, ctx.Err())
+			}
+			if err != nil { // the log has lost them
+				f.found.Add(findings.Unchecked, findings.Service, f.name, fmt.Sprintf("the placement of rows in partition %d: %v", p, err))
+			}
+			for _, c := range all {
+				_, err := f.decoder.Understand(c)
+				if reason, stops := errors.AsType[*model.Stop](err); stops {
+					f.found.Refuse(findings.Kind, from.Record.Kinds[c.Header].Name, f.named(reason))
+					return nil
+				}
+				if err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+func (f *preflight) firstTransactions(v *survey.Version) map[waltz.Partition][]waltz.ID {
+	ids := map[waltz.Partition][]waltz.ID{}
+	for header, k := range v.Record.Kinds {
+		// Existing tables have passed a kind that the program lacks. New tables would stop there.
+		if f.program.Ignored[header] || v == f.own && f.program.ByHeader[header] == nil {
+			continue
+		}
+		for p, id := range k.Samples {
+			if f.set.Has(p) {
+				ids[p] = append(ids[p], id)
+			}
+		}
+	}
+	return ids
+}
+
+// checkIndexes compares the indexes that decisions read with their entries.
+func checkIndexes(ctx context.Context, f *preflight) error {
+	if f.own.Record.Format == 0 || len(f.program.Indexes())+len(f.own.Record.Guarded()) == 0 {
+		return nil
+	}
+	preview := backfill.Preview{Program: f.program, NextVersion: f.nextVersion(), Thorough: f.thorough, Found: f.found, Logger: f.logger.Logger}
+	return f.snapshot(ctx, f.own, func(ctx context.Context, v model.View) error {
+		record, err := f.metadata.Read(ctx, v)
+		if err != nil {
+			return err
+		}
+		return f.found.Collect(preview.Run(ctx, v, record))
+	})
+}
+
+// checkStanding refuses a release that the fence would not admit. Open lets an old release start and wait, because
+// an operator may be about to roll back.
+func checkStanding(ctx context.Context, f *preflight) error {
+	removed := backfill.Removed(f.program, f.own.Record)
+	building := f.isNewVersion() && (f.own.Record.Building || !f.own.Opened())
+	if !f.thorough && len(removed) == 0 && !building {
+		return nil
+	}
+	standing, h, err := f.worstStanding(ctx)
+	if err != nil || standing != fence.Fenced {
+		return err
+	}
+	edit := findings.Edit{Fence: h.Highest() + 1}
+	refusal := findings.WithEdit(takeover.Refusal(f.terms, h), edit)
+	for _, had := range removed {
+		f.found.Refuse(findings.Index, had.Name, findings.WithEdit(backfill.Lacks(f.program, had), edit))
+	}
+	if f.thorough || len(removed) > 0 {
+		f.found.Refuse(findings.Fence, f.name, refusal)
+	} else {
+		f.found.Rule(findings.Fence, f.name, refusal)
+	}
+	return nil
+}
+
+// worstStanding returns the worst standing of the program in any partition, and that partition's history.
+func (f *preflight) worstStanding(ctx context.Context) (worst fence.Standing, in *fence.History, _ error) {
+	for _, p := range f.partitions() {
+		h, err := f.history(ctx, p)
+		if err != nil {
+			return worst, nil, err
+		}
+		if standing := h.Standing(&f.terms); in == nil || standing > worst {
+			worst = standing
+			in = h
+		}
+	}
+	return worst, in, nil
+}

@@ -1,0 +1,49 @@
+package service
+
+import (
+	"maps"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
+	"github.com/waltz-log/waltz/internal/sql/sqllex"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+)
+
+// checkReaders says what a new version means for SQL readers.
+func checkReaders(ctx context.Context, f *preflight) error {
+	prefix := f.options.ReaderPrefix
+	if !f.isNewVersion() || f.pools[1] == nil {
+		return nil
+	}
+	if prefix == "" {
+		if f.thorough && f.serving.Number == 1 {
+			const text = `SQL readers stay on the tables of version 1, which fall behind once it stops: if there are such readers, set ReaderPrefix: "current_", and let them read the views with that prefix`
+			f.found.Add(findings.Warning, findings.Service, f.name, text)
+		}
+		return nil
+	}
+	// The columns of own tables and of reports are known only when they exist. The switch checks those.
+	views := map[string][]string{}
+	for _, word := range slices.Concat(xslices.Map(f.options.Tables, sqllex.Words)...) {
+		views[prefix+word] = nil
+	}
+	for _, r := range f.program.Reports {
+		views[prefix+r.Name] = nil
+	}
+	for _, t := range f.program.Tables {
+		views[prefix+t.Name] = xslices.Map(t.Rows.Columns, func(c sqltable.Column) string { return c.Name })
+	}
+	broken, err := fixednames.Names{DB: f.pools[1], Dialect: f.dialect, Service: f.name}.WouldBreak(ctx, views)
+	if err != nil {
+		f.found.Add(findings.Unchecked, findings.Service, f.name, "the views of SQL readers: "+err.Error())
+	}
+	for _, name := range slices.Sorted(maps.Keys(broken)) {
+		f.found.Rule(findings.Table, name, fmt.Errorf("version %d changes the fixed name %s: %w", f.own.Number, name, broken[name]))
+	}
+	f.found.Will(findings.Alter, findings.Service, f.name, fmt.Sprintf("the fixed names with the prefix %s show version %d from its takeover on", prefix, f.own.Number))
+	return context.Cause(ctx)
+}

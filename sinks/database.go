@@ -70,11 +70,12 @@ func (db database) withRegistry(do func(r *registry.Registry) error) error {
 	if err != nil {
 		return err
 	}
+	defer pool.Close()
 	r, err := registry.Open(pool, d, db.logger(nil))
 	if err == nil {
 		err = do(r)
 	}
-	return errors.Join(err, pool.Close())
+	return err
 }
 
 // patiently is like withRegistry, for a change that readers can be in the way of.

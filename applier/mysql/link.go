@@ -64,14 +64,12 @@ func dial(ctx context.Context, config *mysql.Config) (*link, error) {
 	return l, nil
 }
 
-// Close implements driver.Conn.
+// Close implements driver.Conn. It never fails. The driver's only error is that the connection had ended already,
+// as after the server's wait_timeout, and that says nothing about the work that was done.
 func (l *link) Close() error {
 	l.closing.Do(func() { close(l.closed) })
-	err := l.driverConn.Close()
-	if l.tracked.Retired() { // the watcher may have closed the network connection
-		return nil
-	}
-	return err
+	_ = l.driverConn.Close()
+	return nil
 }
 
 // interrupt closes the network connection. A call that is waiting gets an error.

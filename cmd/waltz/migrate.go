@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -59,11 +58,12 @@ func (flags *migrateFlags) onMigrations(cmd *invocation, do func(m *migrations.M
 	if err != nil {
 		return err
 	}
+	defer db.Close()
 	m, err := flags.newMigrator(cmd, db, dialect)
 	if err == nil {
 		err = do(m)
 	}
-	return errors.Join(err, db.Close())
+	return err
 }
 
 func printMigrations(ctx context.Context, cmd *invocation, m *migrations.Migrator, list []migrations.Migration) error {

@@ -87,7 +87,8 @@ func With(address string, do func(*sql.DB) error) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(do(db), db.Close())
+	defer db.Close() // with TLS, that fails if the server has ended an idle connection
+	return do(db)
 }
 
 // Exec executes statements in a database, and stops at the first error.

@@ -3,7 +3,6 @@ package tables
 import (
 	"context"
 	"database/sql"
-	"errors"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/migrations"
@@ -11,14 +10,15 @@ import (
 
 // Migrate creates or updates Waltz's tables, or only checks them, as the options say. It closes db.
 func Migrate(ctx context.Context, db *sql.DB, d migrations.Dialect, o applier.Options) error {
+	defer db.Close()
 	m, err := migrations.New(db, d, migrations.Options{Logger: o.Logger})
 	if err != nil {
-		return errors.Join(err, db.Close())
+		return err
 	}
 	if o.Migrate == applier.MigrateCheck {
 		err = m.Check(ctx)
 	} else {
 		_, err = m.Up(ctx)
 	}
-	return errors.Join(err, db.Close())
+	return err
 }

@@ -44,7 +44,13 @@ type Tables struct {
 }
 
 // Close closes the pool.
-func (t *Tables) Close() error { return t.DB.Close() }
+func (t *Tables) Close() error {
+	err := t.DB.Close()
+	if t.Dialect == sqldialect.SQLite {
+		return err
+	}
+	return nil // with TLS, closing fails if the server has ended an idle connection
+}
 
 func (t *Tables) mark(err error) error {
 	if err == nil || t.Mark == nil {

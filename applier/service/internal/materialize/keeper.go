@@ -187,12 +187,12 @@ func (k *keeper) passes(err error) bool {
 const releaseMax = time.Second
 
 // Close implements [report.Keeper].
-func (k *keeper) Close() (err error) {
+func (k *keeper) Close() error {
 	k.closed.Do(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), releaseMax)
 		defer cancel()
 		_ = k.state().Release(ctx, k.instance)
-		err = k.db.Close()
+		_ = k.db.Close() // the server may have ended an idle connection
 	})
-	return err
+	return nil
 }

@@ -32,6 +32,7 @@ func (r *running) requireTotal(report judged, want int64) {
 }
 
 func TestAReleaseTakesOverOnlyWithReadableReports(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	onEachSystem(t, 2, func(t *testing.T, s site) {
 		s = s.forReportDeploys()

@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -112,6 +113,7 @@ func TestARollbackIsRefusedIfTheOldReleaseCannotRun(t *testing.T) {
 }
 
 func TestTheRollbackOfAnIndexIsUndone(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	onAnySystem(t, 2, func(t *testing.T, s site) {
 		s.Edition = 2

@@ -21,6 +21,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
+	"github.com/waltz-log/waltz/internal/servicestate/release"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
@@ -32,6 +33,7 @@ type tables struct {
 	*store.Store
 	metadata *deploy.Metadata
 	indexes  *backfill.Keeper
+	release  *release.Release // the program, as the metadata remembers it
 	samples  *samples.Keeper
 	stop     func(*model.Stop) error // ends the instance
 	checker  *ownsql.Checker
@@ -107,6 +109,7 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 	}
 	fences.ReadFrom(t.Store)
 	t.stop = decoder.Stop
+	t.release = t.metadata.Release(decoder.Terms, e.edition)
 	t.indexes = backfill.New(backfill.Options{
 		Service: o.Name, Version: o.Version, Partitions: e.partitioner.Count, Program: e.program,
 		Tables: t.Store, Metadata: t.metadata, Fence: noticing{fences, e.log}, Log: e.log,

@@ -177,7 +177,7 @@ func (s *Service) openParts(ctx context.Context, o *Options, reactions []*reacti
 	s.takeover = takeover.New(takeover.Options{
 		Fences: fences, Log: s.log, Tables: s.tables, Logger: s.logger.Logger, Life: s.life, Building: s.tables.metadata.Building(),
 		CatchUpFirst: s.tables.empty && s.partitioner.Count > 1 || o.Version > 1 || len(s.program.Tables) > 0,
-		Checks:       s.takeoverChecks(), Stop: s.decoder.Stop,
+		Checks:       takeoverChecks(s), Stop: s.decoder.Stop,
 	})
 	s.tables.indexes.MayTakeOver = s.takeover.MayTakeOver
 	s.decider, err = newDecider(s.environment, o, s.decoder, s.tables, s.takeover)

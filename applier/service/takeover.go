@@ -9,7 +9,6 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
-	"github.com/waltz-log/waltz/internal/servicestate/release"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -85,7 +84,7 @@ func (s *Service) activate(ctx context.Context, restored bool) {
 			s.logger.Warn("waltz service status may show another version as the active one", "error", err)
 		}
 	}
-	if err := s.remember(ctx); err != nil && ctx.Err() == nil {
+	if err := s.tables.remember(ctx); err != nil && ctx.Err() == nil {
 		s.logger.Warn("waltz service fence can't check a rollback to this release until an instance starts again", "error", err)
 	}
 	s.tables.reports.activate(ctx)
@@ -93,12 +92,8 @@ func (s *Service) activate(ctx context.Context, restored bool) {
 }
 
 // remember stores the release for the check of a later rollback.
-func (s *Service) remember(ctx context.Context) error {
-	return s.tables.metadata.Remember(ctx, s.tables.Store, s.ownRelease())
-}
-
-func (s *Service) ownRelease() *release.Release {
-	return s.tables.metadata.Release(s.takeover.Fences.Program(), s.edition)
+func (t *tables) remember(ctx context.Context) error {
+	return t.metadata.Remember(ctx, t.Store, t.release)
 }
 
 // admit returns an error unless the fence lets the instance append on what a source has.

@@ -17,26 +17,35 @@ import (
 )
 
 // takeoverChecks returns the checks that Open can't finish, in their order.
-func (s *Service) takeoverChecks() []takeover.Check {
+func takeoverChecks(s *Service) []takeover.Check {
+	c := &instanceChecks{environment: s.environment, tables: s.tables, whole: s.whole, finish: s.checks.finish}
 	return []takeover.Check{
-		s.checkRetention,
-		s.finishPreflight,
-		s.checkReadable,
-		s.checkSnapshots,
-		s.checkWritable,
+		c.checkRetention,
+		c.finishPreflight,
+		c.checkReadable,
+		c.checkSnapshots,
+		c.checkWritable,
 		func(ctx context.Context, raises bool) error {
 			return s.reactions.recheck(ctx, s.checks.candidate, raises)
 		},
-		s.rememberFirst, // must be last
+		c.rememberFirst, // must be last
 	}
 }
 
+// instanceChecks checks an open instance against its log and its tables.
+type instanceChecks struct {
+	*environment
+	tables *tables
+	whole  bool                        // Open has learnt that the log discards nothing
+	finish func(context.Context) error // repeats the unfinished checks of Open
+}
+
 // checkRetention refuses a log that discards, if the log has not answered Open in time.
-func (s *Service) checkRetention(ctx context.Context, raises bool) error {
-	if s.whole || !raises {
+func (c *instanceChecks) checkRetention(ctx context.Context, raises bool) error {
+	if c.whole || !raises {
 		return nil
 	}
-	err := checkWholeLog(ctx, s.log)
+	err := checkWholeLog(ctx, c.log)
 	if errors.Is(err, errLogDiscards) {
 		return &model.Stop{Text: err.Error()}
 	}
@@ -44,23 +53,23 @@ func (s *Service) checkRetention(ctx context.Context, raises bool) error {
 }
 
 // finishPreflight repeats the checks that the log has not answered during Open. An ordinary restart does not wait for them.
-func (s *Service) finishPreflight(ctx context.Context, raises bool) error {
-	newVersion := s.takeover.Building && s.tables.metadata.Version > 1
+func (c *instanceChecks) finishPreflight(ctx context.Context, raises bool) error {
+	newVersion := c.tables.metadata.Building() && c.tables.metadata.Version > 1
 	if !raises && !newVersion {
 		return nil
 	}
-	return s.checks.finish(ctx)
+	return c.finish(ctx)
 }
 
 // checkReadable keeps a new release from serving until its reports can be read. A release that resumes does not
 // wait, because nobody would decide meanwhile.
-func (s *Service) checkReadable(ctx context.Context, raises bool) error {
-	reason, err := s.tables.reports.awaited(ctx, raises)
+func (c *instanceChecks) checkReadable(ctx context.Context, raises bool) error {
+	reason, err := c.tables.reports.awaited(ctx, raises)
 	if reason == "" {
 		return err
 	}
-	served, err := s.tables.metadata.Releases(ctx, s.tables.Store)
-	if err != nil || !raises && served.Resumes(s.ownRelease()) {
+	served, err := c.tables.metadata.Releases(ctx, c.tables.Store)
+	if err != nil || !raises && served.Resumes(c.tables.release) {
 		return err
 	}
 	return takeover.NotReady(reason)
@@ -68,12 +77,12 @@ func (s *Service) checkReadable(ctx context.Context, raises bool) error {
 
 // checkSnapshots reads each partition as a decision would. That ends the instance if the serving release has
 // left out a value of a new column since Open.
-func (s *Service) checkSnapshots(ctx context.Context, raises bool) error {
+func (c *instanceChecks) checkSnapshots(ctx context.Context, raises bool) error {
 	if !raises {
 		return nil
 	}
-	for _, p := range s.partitions() {
-		err := s.tables.Snapshot(ctx, p, "", func(context.Context, model.View, txcontext.State) error { return nil })
+	for _, p := range c.partitions() {
+		err := c.tables.Snapshot(ctx, p, "", func(context.Context, model.View, txcontext.State) error { return nil })
 		if err != nil {
 			return err
 		}
@@ -83,20 +92,20 @@ func (s *Service) checkSnapshots(ctx context.Context, raises bool) error {
 
 // checkWritable refuses a user who may not write a table. The instance would end at the table's first
 // transaction, which no earlier release can apply either.
-func (s *Service) checkWritable(ctx context.Context, _ bool) error {
-	d := s.tables.Dialect
-	if s.edition < edition.Second || d == sqldialect.SQLite || !s.tables.HasAside() {
+func (c *instanceChecks) checkWritable(ctx context.Context, _ bool) error {
+	d := c.tables.Dialect
+	if c.edition < edition.Second || d == sqldialect.SQLite || !c.tables.HasAside() {
 		return nil
 	}
-	all := xslices.Map(s.program.Tables, func(t *model.Table) *sqltable.Table { return t.In(d) })
-	if len(s.program.Indexes()) > 0 {
+	all := xslices.Map(c.program.Tables, func(t *model.Table) *sqltable.Table { return t.In(d) })
+	if len(c.program.Indexes()) > 0 {
 		all = append(all, index.Table(d))
 	}
 	for _, t := range all {
-		err := s.tables.Aside(ctx, false, func(ctx context.Context, tx model.View) error {
+		err := c.tables.Aside(ctx, false, func(ctx context.Context, tx model.View) error {
 			return t.TryWrites(ctx, tx.Conn())
 		})
-		if fault, known := s.tables.Fault(err); known && fault.Class == applier.ClassConfiguration {
+		if fault, known := c.tables.Fault(err); known && fault.Class == applier.ClassConfiguration {
 			return &model.Stop{Text: withGrants(fmt.Errorf("the service can't write the table %s: %w", t.Name, err), "").Error()}
 		}
 		if err != nil {
@@ -107,9 +116,9 @@ func (s *Service) checkWritable(ctx context.Context, _ bool) error {
 }
 
 // rememberFirst stores the release before it has any effect, so that a rollback is also checked after a kill.
-func (s *Service) rememberFirst(ctx context.Context, raises bool) error {
-	if !raises && s.edition < edition.Second {
+func (c *instanceChecks) rememberFirst(ctx context.Context, raises bool) error {
+	if !raises && c.edition < edition.Second {
 		return nil
 	}
-	return s.remember(ctx)
+	return c.tables.remember(ctx)
 }

@@ -108,9 +108,6 @@ func describe(names []string, index, option string) string {
 	return strings.Join(parts, " and ")
 }
 
-// Program returns the terms of the program.
-func (f *Fences) Program() fence.Terms { return f.program }
-
 // AdmitAtEnd is like [Controller.Admit], but asks the log for records that the instance has not seen. It does
 // not use the tables, so the caller may hold their locks.
 func (f *Fences) AdmitAtEnd(ctx context.Context, log *waltz.Client, p waltz.Partition) error {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // settingIn declares the kind funded, which sets a row in each of some tables.
@@ -172,8 +173,10 @@ func plannedChanges() map[string]plannedChange {
 	return all
 }
 
-// A refused release leaves nothing behind, and the edit that its plan prints is enough.
+// A refused release leaves nothing behind, and the edit that its plan prints is enough. A release that is abandoned
+// after Open lets the serving release start again.
 func TestPlanAndOpenAgree(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	for name, c := range plannedChanges() {
 		t.Run(name, func(t *testing.T) {
@@ -185,6 +188,7 @@ func TestPlanAndOpenAgree(t *testing.T) {
 			}
 			s := onSQLite(t, cmp.Or(c.partitions, 1)).inEdition(2)
 			s.after(c.old, funded{"a", 1}, funded{"b", 1000})
+			serving := s
 			if c.site != nil {
 				s = c.site(s)
 			}
@@ -203,6 +207,11 @@ func TestPlanAndOpenAgree(t *testing.T) {
 			s = s.version(cmp.Or(p.Edit.Version, s.Version)).fenced(p.Edit.Fence)
 			edited := s.deployPlan(c.next...)
 			require.Equal(t, c.fate, edited.OldInstances.Fate, "%v\n%v", p, edited)
+			abandoned, err := service.Open(t.Context(), s.Options, c.next...)
+			require.NoError(t, err)
+			require.NoError(t, abandoned.Close())
+			serving.after(c.old, funded{"c", 2})
+
 			next := s.start(c.next...)
 			s.eventually(func() bool { return next.readiness() == nil })
 		})
@@ -214,4 +223,14 @@ func TestAPlanNamesDuplicatesOfANewIndex(t *testing.T) {
 	s := onSQLite(t, 1)
 	s.after([]service.Event{settingIn(wallets)}, funded{"a", 1}, funded{"b", 2}, funded{"c", 1})
 	require.Contains(t, s.deployPlan(settingNoted(true)).String(), `rows such as "a" and "c" share a value`)
+}
+
+func TestAPlanSaysThatAStartUsesAColumn(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	s.after([]service.Event{settingIn(wallets)}, funded{"a", 1})
+	next := settingFrom(service.NewTable[string, walletWithNote]("wallets"), func(f funded) (string, walletWithNote) {
+		return f.Wallet, walletWithNote{f.Amount, &f.Wallet}
+	})
+	require.Contains(t, headings(s.deployPlan(next.FromNowOn())), "warning column wallets.note")
 }

@@ -125,7 +125,7 @@ func (f *preflight) usedByApplying() ([]string, error) {
 	parts := slices.DeleteFunc(f.metadata.Parts(), func(p release.Part) bool {
 		_, used := record.Has(p.Kind, "")
 		followed := p.Followed && (p.Sort == release.Kind || p.Sort == release.Field)
-		return !followed && (p.Sort != release.Change || !used)
+		return !followed && p.Sort != release.Layout && (p.Sort != release.Change || !used)
 	})
 	last := usage.Releases[len(usage.Releases)-1]
 	return slices.Sorted(slices.Values(last.Until(f.metadata.Release(f.terms, f.edition), parts, usage))), nil

@@ -87,7 +87,7 @@ func pages(t *testing.T) []string {
 //	<!-- on DATABASE -->       the SQL block is run there as who may do everything
 //
 // A text block is what the shell block before it prints, with its errors if it fails;
-// … stands for anything.
+// … stands for anything. A shell block that is one export also applies to the blocks after it.
 type event struct {
 	page      string
 	line      int
@@ -135,7 +135,10 @@ func TestListings(t *testing.T) {
 }
 
 // sequels has, for a page, the one that continues with its files and processes.
-var sequels = map[string]string{"sinks/tutorial.md": "sinks/versions.md"}
+var sequels = map[string]string{
+	"sinks/tutorial.md":     "sinks/versions.md",
+	"production/running.md": "production/backup-and-restore.md",
+}
 
 // Every command of the README does what it says.
 func TestCommands(t *testing.T) {
@@ -174,6 +177,7 @@ func testCommands(t *testing.T, pages []string) {
 var moved = []string{
 	"services/errors.md", "services/idempotency.md", "services/low-level-api.md",
 	"services/own-sql-checks.md", "services/projections.md",
+	"services/adding-indexes.md", "services/columns.md", "services/corrections.md",
 }
 
 // The index links to every page of the manual, and to no former path.
@@ -241,7 +245,7 @@ func newReader(t *testing.T) *reader {
 	gateway := dbtest.FreeAddress(t)
 	r.replaced = []string{
 		"127.0.0.1:8080", dbtest.FreeAddress(t), "127.0.0.1:8081", dbtest.FreeAddress(t), "127.0.0.1:7171", dbtest.FreeAddress(t),
-		"127.0.0.1:8082", dbtest.FreeAddress(t),
+		"127.0.0.1:8082", dbtest.FreeAddress(t), "127.0.0.1:9090", dbtest.FreeAddress(t),
 		"127.0.0.1:7180", gateway, "localhost:7180", strings.Replace(gateway, "127.0.0.1", "localhost", 1),
 		"/tmp/waltz", files, "/var/tmp", files, "bin/waltz", r.tools + "/waltz", "bin/ledger", r.tools + "/ledger",
 	}
@@ -257,6 +261,12 @@ func newReader(t *testing.T) *reader {
 func (r *reader) read(all []event) {
 	if slices.ContainsFunc(all, func(e event) bool { return strings.Contains(e.text, "127.0.0.1:5432") }) {
 		r.startDatabases()
+	}
+	for _, address := range []string{"127.0.0.1:3306/billing_restored", "127.0.0.1:3306/billing"} { // the longer one must match first
+		if slices.ContainsFunc(all, func(e event) bool { return strings.Contains(e.text, address) }) {
+			url := servers.MariaDB(r.T).NewDatabase(r.T)
+			r.replaced = append(r.replaced, "billing:secret@"+address, dbtest.User+":"+dbtest.Password+"@"+place(url))
+		}
 	}
 	for _, e := range all {
 		r.follow(e)
@@ -283,6 +293,9 @@ func place(url string) string {
 
 func database(url string) string { return place(url)[strings.Index(place(url), "/")+1:] }
 
+// oneExport matches a block that only sets variables to plain values.
+var oneExport = regexp.MustCompile(`^export( \w+=[\w:/@.-]+)+\n$`)
+
 func (r *reader) follow(e event) {
 	replace := strings.NewReplacer(r.replaced...).Replace
 	text := replace(e.text)
@@ -294,6 +307,8 @@ func (r *reader) follow(e event) {
 		r.run(e, "cd -P "+e.directive[2]+"\n"+text)
 	case e.language == "sh" && slices.Equal(e.directive, []string{"fails"}):
 		r.fail(e, text)
+	case e.language == "sh" && oneExport.MatchString(text):
+		r.env = append(r.env, strings.Fields(text)[1:]...)
 	case e.language == "sh":
 		r.run(e, text)
 	case e.language == "text":
@@ -399,7 +414,7 @@ func (r *reader) execute(text string) (printed, logged string, err error) {
 }
 
 func (r *reader) start(e event, text, name, url string) {
-	c := r.bash(context.Background(), "exec "+strings.TrimSpace(text))
+	c := r.bash(context.Background(), "exec env "+strings.TrimSpace(text))
 	var logged bytes.Buffer
 	c.Stdout, c.Stderr = &logged, &logged
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

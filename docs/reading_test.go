@@ -1,0 +1,41 @@
+package docs
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// The index numbers the pages that a service's author reads before production. Words are counted
+// as by wc -w, with listings and with the index itself.
+func TestTheReadingBeforeProductionIsShort(t *testing.T) {
+	const wordsMax = 15_000
+	index := readFile(t, "README.md")
+	words := map[string]int{"README.md": len(strings.Fields(index))}
+	for _, item := range regexp.MustCompile(`(?m)^\d+\. \[.+?\]\((.+?)\)`).FindAllStringSubmatch(index, -1) {
+		page := item[1]
+		words[page] = len(strings.Fields(readFile(t, page)))
+	}
+	for _, page := range []string{readme, "services/deploys.md", "production/checklist.md"} {
+		require.Contains(t, words, page)
+	}
+	sum := 0
+	for _, n := range words {
+		sum += n
+	}
+	require.LessOrEqual(t, sum, wordsMax, "move rare cases to docs/reference: %v", words)
+}
+
+// Each version in the changelog has the same three lists.
+func TestTheChangelogHasThreeListsForEachVersion(t *testing.T) {
+	versions := strings.Split(readFile(t, "../CHANGELOG.md"), "\n## ")[1:]
+	require.NotEmpty(t, versions)
+	heading := regexp.MustCompile(`(?m)^#.*`)
+	for _, text := range versions {
+		number, lists, _ := strings.Cut(text, "\n")
+		require.Regexp(t, `^\d+\.\d+\.\d+$`, number)
+		require.Equal(t, []string{"### Do this", "### Corrected results", "### New"}, heading.FindAllString(lists, -1), number)
+	}
+}

@@ -415,6 +415,9 @@ func (r *reader) execute(text string) (printed, logged string, err error) {
 
 func (r *reader) start(e event, text, name, url string) {
 	c := r.bash(context.Background(), "exec env "+strings.TrimSpace(text))
+	if usual := strings.NewReplacer(r.replaced...).Replace("127.0.0.1:8080"); strings.Contains(url, usual) {
+		c.Env = append(c.Env, "WALTZ_LISTEN="+usual) // instead of the default of app.Main
+	}
 	var logged bytes.Buffer
 	c.Stdout, c.Stderr = &logged, &logged
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}

@@ -58,7 +58,7 @@ func verify(ctx context.Context, f *preflight) (*Verification, error) {
 		v.addKind(k, result.Of(k))
 	}
 	if len(f.program.Reports) > 0 {
-		v.Unchecked = append(v.Unchecked, "reports: waltz service verify compares them with the tables")
+		v.Unchecked = append(v.Unchecked, "reports: Report.Verify compares a report with the tables")
 	}
 	v.Equal = len(v.differences()) == 0
 	return v, nil

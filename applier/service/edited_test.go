@@ -125,6 +125,30 @@ func TestAWithdrawnFunctionNeedsBeforeOnlyInTheNextRelease(t *testing.T) {
 	require.Empty(t, s.fenced(2).requireVerified(next...).Unchecked)
 }
 
+func TestAPlanHasTheFenceThatAnEditedFunctionNeeds(t *testing.T) {
+	t.Parallel()
+	requireFence := func(s site, want int) {
+		t.Helper()
+		plan, err := service.Plan(t.Context(), s.Options, signingUp(folded))
+		require.NoError(t, err)
+		require.Equal(t, service.Edit{Fence: want}, plan.Edit, plan)
+		require.Contains(t, plan.String(), fmt.Sprintf("Fence: %d, and the old function in Before(%[1]d, ...)", want))
+		for _, f := range plan.Findings {
+			require.True(t, f.Level != "refusal" || f.Edit == plan.Edit, f)
+		}
+		require.Empty(t, s.fenced(want).findingsAt("refusal", signingUp(folded), service.Before(want, asTyped)))
+	}
+	s := inEdition2(onSQLite(t, 1))
+	unedited := []service.Event{signingUp(asTyped)}
+	s.after(unedited, signedUp{1, "A@x"})
+	requireFence(s, 1)
+	s.fenced(1).after(unedited, signedUp{2, "B@x"})
+	requireFence(s, 2) // the fence refuses this release, too
+	s.rollBack(fence.Terms{})
+	s.fenced(2).after(unedited, signedUp{3, "C@x"})
+	requireFence(s.fenced(2), 3)
+}
+
 func TestSamplesCoverARareBranchAndAPlanCoversAll(t *testing.T) {
 	t.Parallel()
 	s := inEdition2(onSQLite(t, 1))

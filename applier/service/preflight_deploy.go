@@ -145,7 +145,7 @@ func (f *preflight) worstStanding(ctx context.Context) (worst fence.Standing, in
 		if err != nil {
 			return worst, nil, err
 		}
-		if standing := h.Standing(&f.terms); in == nil || standing > worst {
+		if standing := h.Standing(&f.terms); in == nil || standing > worst || standing == worst && h.Highest() > in.Highest() {
 			worst = standing
 			in = h
 		}

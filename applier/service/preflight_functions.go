@@ -74,12 +74,26 @@ func (f *preflight) compareFunctions(ctx context.Context, v *survey.Version) err
 		}
 	}
 	if f.thorough || len(e.Samples.Edited) > 0 {
-		if e.History, err = f.history(ctx, f.set.First()); err != nil { // only the remedy needs it
-			e.History = &fence.History{Entries: []fence.Entry{{Terms: fence.Terms{Number: v.Record.Fence}}}}
-		}
+		e.History = f.highestHistory(ctx, v)
 	}
 	e.Report(f.found)
 	return nil
+}
+
+// highestHistory returns the history of the partition whose fence has been highest. Partitions differ after an
+// interrupted takeover. Only remedies need the result, so the search ends at a partition that is away.
+func (f *preflight) highestHistory(ctx context.Context, v *survey.Version) *fence.History {
+	highest := &fence.History{Entries: []fence.Entry{{Terms: fence.Terms{Number: v.Record.Fence}}}}
+	for i, p := range f.partitions() {
+		h, err := f.history(ctx, p)
+		if err != nil {
+			break
+		}
+		if i == 0 || h.Highest() > highest.Highest() {
+			highest = h
+		}
+	}
+	return highest
 }
 
 // replayForPlan returns nil if a replay would say nothing about the functions.

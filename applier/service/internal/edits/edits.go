@@ -155,10 +155,18 @@ func (e *Evidence) refusal(k *model.Kind, c *charge) error {
 	}
 	remedies, needsFence := e.remedies(k, c)
 	err := errors.New(strings.Join(slices.Concat(lines, remedies), "\n  "))
-	if needsFence && e.nextFence() > e.Fence {
-		return findings.WithEdit(err, findings.Edit{Fence: e.nextFence()})
+	if needsFence {
+		return e.withNextFence(err)
 	}
 	return err
+}
+
+// withNextFence attaches the next Fence to a refusal, unless the program has that Fence already.
+func (e *Evidence) withNextFence(reason error) error {
+	if e.nextFence() == e.Fence {
+		return reason
+	}
+	return findings.WithEdit(reason, findings.Edit{Fence: e.nextFence()})
 }
 
 func (e *Evidence) remedies(k *model.Kind, c *charge) (lines []string, needsFence bool) {
@@ -190,8 +198,9 @@ func (e *Evidence) remedies(k *model.Kind, c *charge) (lines []string, needsFenc
 // keepPast returns the edit with which the program gives the rows that the tables have.
 func (e *Evidence) keepPast(k *model.Kind, fences []int) (_ string, needsFence bool) {
 	last := slices.Max(fences)
-	if i := slices.IndexFunc(fences, e.withdrawn); i >= 0 && fences[i] < e.Fence {
-		return fmt.Sprintf("the release with Fence %d was rolled back, and its rows stay: put its function in Before(%d, ...), and the function before it in Before(%[1]d, ...)", fences[i], fences[i]+1), false
+	// A function that also differs under another fence was edited, whatever a withdrawn release has done.
+	if last < e.Fence && !slices.ContainsFunc(fences, func(number int) bool { return !e.withdrawn(number) }) {
+		return fmt.Sprintf("the release with Fence %d was rolled back, and its rows stay: put its function in Before(%d, ...), and the function before it in Before(%[1]d, ...)", last, last+1), false
 	}
 	if i := slices.IndexFunc(k.Rules, func(r model.Rule) bool { return last < r.Before }); i >= 0 {
 		return fmt.Sprintf("Before(%d, ...) must have the function that has applied those transactions, unchanged; keep every earlier Before, too", k.Rules[i].Before), false
@@ -222,8 +231,9 @@ func (e *Evidence) reportTable(found *findings.List, t *replay.Table) {
 		found.Add(findings.Warning, findings.Table, t.Name, fmt.Sprintf("somebody has changed %s of the table %s by hand, and decisions read such rows: verify lists them, and %s",
 			plural.Count(t.ByHand, "row"), t.Name, rebuild))
 	case unexplained && t.WrongRows() > 0:
-		found.Rule(findings.Table, t.Name, fmt.Errorf("no function of the program writes %s of the table %s, so a function has changed, or rows were inserted by hand: %s",
-			plural.Count(t.WrongRows(), "row"), t.Name, rebuild))
+		err := fmt.Errorf("no function of the program writes %s of the table %s, so a function has changed, or rows were inserted by hand: %s",
+			plural.Count(t.WrongRows(), "row"), t.Name, rebuild)
+		found.Rule(findings.Table, t.Name, findings.WithEdit(err, findings.Edit{Version: e.NextVersion}))
 	}
 	if n := t.Excused[replay.Withdrawn]; n > 0 {
 		found.Add(findings.Warning, findings.Table, t.Name, fmt.Sprintf("the table %s keeps %s of a release with a higher Fence, and a rebuild would differ: "+
@@ -239,6 +249,6 @@ func (e *Evidence) reportTable(found *findings.List, t *replay.Table) {
 		}
 		err := fmt.Errorf("the function of the index %s has changed: the database lacks %d of its entries, and has %d too many: give the index a new name, and use Fence: %d; if rows were changed by hand, %s",
 			name, entries.Missing, entries.Surplus, e.nextFence(), rebuild)
-		found.Refuse(findings.Index, name, err)
+		found.Refuse(findings.Index, name, e.withNextFence(err))
 	}
 }

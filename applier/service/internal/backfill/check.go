@@ -59,11 +59,7 @@ func (k *Keeper) CheckBatch(ctx context.Context, tx model.View) error {
 	if k.state.isReady() || !slices.ContainsFunc(k.indexes, isUntried) {
 		return nil
 	}
-	r, err := k.Metadata.Read(ctx, tx)
-	if err != nil {
-		return err
-	}
-	return k.checkBuild(r)
+	return k.Metadata.Inspect(ctx, tx, k.checkBuild)
 }
 
 // checkBuild returns a *model.Stop if another build has completed an index that this instance has

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
@@ -90,10 +91,14 @@ func (k *Keeper) CheckSnapshot(ctx context.Context, v model.View, p waltz.Partit
 	if last := g.last[p].Load(); last != nil && last.mark == at.Mark && last.epoch == at.Epoch && began.Sub(last.at) < verifiedFor {
 		return nil
 	}
-	r, err := k.Metadata.Read(ctx, v)
-	if err != nil {
+	if err := k.Metadata.Inspect(ctx, v, k.requireComplete); err != nil {
 		return err
 	}
+	g.last[p].Store(&verified{at.Mark, at.Epoch, began})
+	return nil
+}
+
+func (k *Keeper) requireComplete(r *registry.Record) error {
 	for _, ix := range k.indexes {
 		if !r.Complete(ix.recorded) {
 			const text = "the index %s is no longer complete, because it was removed or rolled back, or the database was restored: if this release is to serve, start it again; " +
@@ -101,6 +106,5 @@ func (k *Keeper) CheckSnapshot(ctx context.Context, v model.View, p waltz.Partit
 			return &model.Stop{Text: fmt.Sprintf(text, ix), Outdated: true}
 		}
 	}
-	g.last[p].Store(&verified{at.Mark, at.Epoch, began})
 	return nil
 }

@@ -39,6 +39,8 @@ type Options struct {
 type Metadata interface {
 	// Read returns the metadata of a snapshot. The caller owns it.
 	Read(ctx context.Context, v model.View) (*registry.Record, error)
+	// Inspect is a cheaper Read, for each batch or snapshot. look must neither change nor keep the record.
+	Inspect(ctx context.Context, v model.View, look func(*registry.Record) error) error
 	// Edit locks all high-water marks, and stores what change makes of the metadata.
 	Edit(ctx context.Context, tx model.View, change func(*registry.Record) error) error
 }

@@ -136,11 +136,8 @@ func (m *Metadata) amend(ctx context.Context, tx sqltable.Conn, text string, cha
 func (m *Metadata) passage(text string, change func(*registry.Passage) error) (_ *registry.Passage, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.parsed == nil || m.text != text {
-		if m.parsed, err = registry.Parse(text); err != nil {
-			return nil, applier.WithClass(applier.ClassConfiguration, err)
-		}
-		m.text = text
+	if err := m.parseLocked(text); err != nil {
+		return nil, applier.WithClass(applier.ClassConfiguration, err)
 	}
 	p := &registry.Passage{Record: m.parsed, Program: m.declared}
 	err = change(p)
@@ -148,4 +145,13 @@ func (m *Metadata) passage(text string, change func(*registry.Passage) error) (_
 		m.parsed = nil
 	}
 	return p, applier.WithClass(applier.ClassConfiguration, err)
+}
+
+// parseLocked makes m.parsed the record of a text.
+func (m *Metadata) parseLocked(text string) (err error) {
+	if m.parsed == nil || m.text != text {
+		m.text = text
+		m.parsed, err = registry.Parse(text)
+	}
+	return err
 }

@@ -50,6 +50,21 @@ func (m *Metadata) Read(ctx context.Context, v model.View) (*registry.Record, er
 	return m.load(ctx, v.Conn())
 }
 
+// Inspect calls look with the metadata of a snapshot, and parses the metadata only if it has changed. look must
+// neither change nor keep the record.
+func (m *Metadata) Inspect(ctx context.Context, v model.View, look func(*registry.Record) error) error {
+	text, err := m.read(ctx, v.Conn())
+	if err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if err := m.parseLocked(text); err != nil {
+		return err
+	}
+	return look(m.parsed)
+}
+
 // Edit locks all high-water marks until tx ends, and stores what change makes of the metadata.
 func (m *Metadata) Edit(ctx context.Context, tx model.View, change func(*registry.Record) error) error {
 	state := viewstate.On(tx.Conn(), tx.Dialect)

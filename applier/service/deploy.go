@@ -109,7 +109,7 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 	}
 	fences.ReadFrom(t.Store)
 	t.stop = decoder.Stop
-	t.release = t.metadata.Release(decoder.Terms, e.edition)
+	t.release = t.metadata.Release(decoder.Terms)
 	t.indexes = backfill.New(backfill.Options{
 		Service: o.Name, Version: o.Version, Partitions: e.partitioner.Count, Program: e.program,
 		Tables: t.Store, Metadata: t.metadata, Fence: noticing{fences, e.log}, Log: e.log,

@@ -128,7 +128,7 @@ func (f *preflight) usedByApplying() ([]string, error) {
 		return !followed && p.Sort != release.Layout && (p.Sort != release.Change || !used)
 	})
 	last := usage.Releases[len(usage.Releases)-1]
-	return slices.Sorted(slices.Values(last.Until(f.metadata.Release(f.terms, f.edition), parts, usage))), nil
+	return slices.Sorted(slices.Values(last.Until(f.metadata.Release(f.terms), parts, usage))), nil
 }
 
 // nameLimits names what no check can see.

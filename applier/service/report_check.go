@@ -148,7 +148,7 @@ func (c *reportCheck) checkReaders(ctx context.Context) (err error) {
 	switch {
 	case !errors.Is(err, sqlviews.ErrNeeded):
 		return err
-	case c.own.Record.Releases.Contains(c.metadata.Release(c.terms, c.edition)): // a rollback must be able to start
+	case c.own.Record.Releases.Contains(c.metadata.Release(c.terms)): // a rollback must be able to start
 		c.found.Add(findings.Warning, findings.Report, "", readerBreaks(err).Error())
 	default:
 		c.found.Rule(findings.Report, "", readerBreaks(err))

@@ -71,6 +71,13 @@ func TestARollbackIsRefusedIfTheOldReleaseCannotRun(t *testing.T) {
 		wallets.Upsert(w, f.Wallet, func(r *wallet) { r.Balance += f.Amount })
 		latest.Put(w, f.Wallet, wallet{f.Amount})
 	}, wallets, latest).FromNowOn()
+	type fundedWidely struct {
+		Wallet string
+		Amount int64
+	}
+	widened := service.Apply("funded", func(w *service.Writes, f fundedWidely) {
+		wallets.Upsert(w, f.Wallet, func(r *wallet) { r.Balance += int32(f.Amount) })
+	}, wallets)
 	type events = []service.Event
 	for name, c := range map[string]struct {
 		old      service.Event
@@ -85,6 +92,8 @@ func TestARollbackIsRefusedIfTheOldReleaseCannotRun(t *testing.T) {
 		"unused field":              {onFunded, 1, events{withField}, fundedWithNote{"a", 1, ""}, ""},
 		"field":                     {onFunded, 1, events{withField}, fundedWithNote{"a", 1, "x"}, `the field "Note" of the kind "funded"`},
 		"ignored field":             {onFunded.Ignoring("Note"), 1, events{withField}, fundedWithNote{"a", 1, "x"}, ""},
+		"wider type":                {onFunded, 1, events{widened}, fundedWidely{"a", 1 << 40}, `the Go type int64 in the field "Amount"`},
+		"type of another version":   {onFunded, 2, events{widened}, fundedWidely{"a", 1 << 40}, "the Go type int64"},
 		"unused column":             {onFunded, 1, events{withColumn}, funded{"a", 1}, ""},
 		"column":                    {onFunded, 1, events{withColumn}, funded{"a", 500}, "the column wallets.large"},
 		"column of another version": {onFunded, 2, events{withColumn}, funded{"a", 500}, ""},
@@ -138,6 +147,25 @@ func TestTheRollbackOfAnIndexIsUndone(t *testing.T) {
 		require.Equal(t, service.CodeDeclined, now.CodeOf(now.tryPut(enrol(3, "BOB", "t0"))))
 		require.Equal(t, []string{"--to", "0", "--without", "players.nick,players.team"}, again.Flags())
 	})
+}
+
+func TestTheRollbackOfExpiringKeysIsUndone(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1).inEdition(2)
+	old := s.start(onFunded)
+	old.put(funded{"a", 1})
+	s.refusesMove("has never had", servicedb.Move{Target: fence.Target{With: []string{"expiring-keys"}}})
+	next := s.expiring().start(onFunded)
+	next.put(funded{"a", 1})
+
+	undo := s.requireMove(backOnce)
+	require.Equal(t, []string{"--to", "0", "--with", "expiring-keys"}, undo.Flags())
+	old.put(funded{"a", 1})
+	require.ErrorIs(t, next.tryPut(funded{"a", 1}), service.ErrFenced)
+
+	s.requireMove(undo)
+	next.put(funded{"a", 1})
+	require.ErrorIs(t, old.tryPut(funded{"a", 1}), service.ErrFenced)
 }
 
 func TestARollbackWaitsForTheTransactionsOfTheNewerFunction(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/patterns"
 	"github.com/waltz-log/waltz/applier/service/internal/project"
+	"github.com/waltz-log/waltz/applier/service/internal/samples"
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
 	"github.com/waltz-log/waltz/applier/service/internal/warnings"
 	"github.com/waltz-log/waltz/internal/base/edition"
@@ -135,7 +136,7 @@ func newCandidate(ctx context.Context, o Options, all []Event) (candidate, error
 	}
 	metadata := deploy.New(deploy.Options{
 		Service: o.Name, Edition: o.Edition, Version: o.Version, Fence: o.Fence, Partitions: log.Partitions(), Set: e.set, Program: program, Statements: o.Tables,
-		Reactions: len(reactions) > 0, Dialect: o.Database.dialect(), Logger: e.logger.Logger,
+		Build: samples.ThisBuild(), Reactions: len(reactions) > 0, Dialect: o.Database.dialect(), Logger: e.logger.Logger,
 		ReactionNames: xslices.Map(reactions, func(r *reaction) string { return r.name }),
 	})
 	return candidate{environment: e, options: &o, reactions: reactions, metadata: metadata}, nil

@@ -29,7 +29,7 @@ func (f *preflight) wayBack(ctx context.Context) (way wayBack, _ error) {
 	if err != nil {
 		return way, err
 	}
-	next := f.metadata.Release(f.terms, f.edition)
+	next := f.metadata.Release(f.terms)
 	// The last release may have been an abandoned canary, so each release that can still run may be the serving one.
 	for _, r := range usage.Releases.Admitted(h.Current()) {
 		if len(r.Obstacles(usage)) == 0 {

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/servicestate/gotype"
 	"github.com/waltz-log/waltz/internal/sql/columnlist"
 )
 
@@ -15,6 +16,7 @@ type Sort string
 const (
 	Kind     Sort = "kind"      // Kind
 	Field    Sort = "field"     // Kind, Name
+	GoType   Sort = "go type"   // the field Name of Kind has the Go type Type
 	Change   Sort = "change"    // Kind changes the table or entity Name; Type says which of the two
 	OwnTable Sort = "own table" // Name; in the metadata also the Kind that writes it
 	Table    Sort = "table"     // Table
@@ -41,6 +43,8 @@ func (p Part) String() string {
 	switch p.Sort {
 	case Field:
 		return fmt.Sprintf("the field %q of the kind %q", p.Name, p.KindName)
+	case GoType:
+		return fmt.Sprintf("the Go type %s in %s", p.Type, p.Of(Field, p.Name, ""))
 	case Change:
 		return fmt.Sprintf("the %s %s as changed by the kind %q", p.Type, p.Name, p.KindName)
 	case OwnTable:
@@ -78,7 +82,7 @@ func TableParts(table, columns string) []Part {
 // lacks reports whether the release can't run once the tables of a version have used a part. It is false for
 // the parts of a kind or table that the release lacks altogether.
 func (r *Release) lacks(p Part, version int) bool {
-	inLog := !p.Followed && (p.Sort == Kind || p.Sort == Field)
+	inLog := !p.Followed && (p.Sort == Kind || p.Sort == Field || p.Sort == GoType)
 	if version != r.Version && !inLog {
 		return false
 	}
@@ -87,6 +91,9 @@ func (r *Release) lacks(p Part, version int) bool {
 		return !r.declares(p) && !r.ignores(p)
 	case Field, Change:
 		return r.declares(p.Of(Kind, "", "")) && !r.declares(p) && !r.ignores(p)
+	case GoType: // the release has decoded all transactions of earlier versions
+		own := r.goTypeOf(p.Of(Field, p.Name, ""))
+		return version >= r.Version && own != "" && !gotype.Reads(own, p.Type)
 	case OwnTable:
 		return !r.declares(Part{Sort: OwnTable, Name: p.Name}) && !r.ignores(p)
 	case Layout, Column:

@@ -16,6 +16,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 )
 
@@ -25,6 +26,8 @@ type Release struct {
 	Edition  int    `json:"edition"`
 	Build    string `json:"build"` // tells programs with the same declarations apart
 	Declares []byte `json:"declares"`
+	// GoTypes has, for each Go type, the hashes of the fields with that type.
+	GoTypes map[string][]byte `json:"go_types,omitempty"`
 }
 
 const hashBytes = 4
@@ -37,39 +40,62 @@ func hashOf(p Part) []byte {
 	return binary.BigEndian.AppendUint32(nil, uint32(xxh3.HashString(text)))
 }
 
-// Hashes returns the Declares of a release with some parts.
-func Hashes(parts []Part) []byte {
-	var all [][]byte
+// Declare sets the declarations of the release.
+func (r *Release) Declare(parts []Part) {
+	var declared []Part
+	fields := map[string][]Part{}
 	for _, p := range parts {
-		all = append(all, hashOf(p))
+		if p.Sort == GoType {
+			fields[p.Type] = append(fields[p.Type], p.Of(Field, p.Name, ""))
+		} else {
+			declared = append(declared, p)
+		}
 	}
+	r.Declares = hashesOf(declared)
+	r.GoTypes = map[string][]byte{}
+	for goType, all := range fields {
+		r.GoTypes[goType] = hashesOf(all)
+	}
+}
+
+func hashesOf(parts []Part) []byte {
+	all := xslices.Map(parts, hashOf)
 	slices.SortFunc(all, bytes.Compare)
 	return slices.Concat(slices.CompactFunc(all, bytes.Equal)...)
 }
 
-func (r *Release) declares(p Part) bool { return r.hasHash(hashOf(p)) }
+// containsAll reports whether a list of hashes has all hashes of another list. Both are sorted.
+func containsAll(hashes, wanted []byte) bool {
+	for hash := range slices.Chunk(hashes, hashBytes) {
+		wanted = bytes.TrimPrefix(wanted, hash)
+	}
+	return len(wanted) == 0
+}
 
-func (r *Release) hasHash(hash []byte) bool {
-	for own := range slices.Chunk(r.Declares, hashBytes) {
-		if bytes.Equal(own, hash) {
-			return true
+func (r *Release) declares(p Part) bool { return containsAll(r.Declares, hashOf(p)) }
+
+// goTypeOf returns "" if the release lacks the field.
+func (r *Release) goTypeOf(field Part) string {
+	for goType, hashes := range r.GoTypes {
+		if containsAll(hashes, hashOf(field)) {
+			return goType
 		}
 	}
-	return false
+	return ""
 }
 
 // Covers reports whether r declares everything that another release does.
 func (r *Release) Covers(other *Release) bool {
-	for hash := range slices.Chunk(other.Declares, hashBytes) {
-		if !r.hasHash(hash) {
+	for goType, hashes := range other.GoTypes {
+		if !containsAll(r.GoTypes[goType], hashes) {
 			return false
 		}
 	}
-	return true
+	return containsAll(r.Declares, other.Declares)
 }
 
 func (r *Release) equal(other *Release) bool {
-	return r.Same(&other.Terms) && r.Edition == other.Edition && r.Build == other.Build && bytes.Equal(r.Declares, other.Declares)
+	return r.Same(&other.Terms) && r.Edition == other.Edition && r.Build == other.Build && r.Covers(other) && other.Covers(r)
 }
 
 // List has releases that have served or begun a takeover. The last one has done so last.

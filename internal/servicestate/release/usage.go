@@ -50,6 +50,7 @@ type storedKind struct {
 	Fields, Changes map[string]struct {
 		State, Type, Lock string
 		Guards            bool
+		GoTypes           []string `json:"go_types"`
 	}
 }
 
@@ -64,6 +65,11 @@ func (u *Usage) addKind(header txn.Header, k storedKind) {
 	}
 	for path, f := range k.Fields {
 		u.add(kind.Of(Field, path, ""), f.State)
+		for _, goType := range f.GoTypes {
+			if f.State == "used" {
+				u.used = append(u.used, kind.Of(GoType, path, goType))
+			}
+		}
 	}
 	for id, c := range k.Changes {
 		sort, name, _ := strings.Cut(id, " ")
@@ -94,7 +100,11 @@ func (u *Usage) add(p Part, state string) {
 func (r *Release) Obstacles(versions ...*Usage) (all []string) {
 	for _, u := range versions {
 		for _, p := range u.used {
-			if r.lacks(p, u.Version) {
+			switch {
+			case !r.lacks(p, u.Version):
+			case p.Sort == GoType:
+				all = append(all, "transactions have used "+p.String()+", whose values may not fit that release: they fit if its plan refuses nothing but the fence")
+			default:
 				all = append(all, "transactions have used "+p.String()+", which that release lacks")
 			}
 		}

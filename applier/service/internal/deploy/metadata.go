@@ -18,6 +18,7 @@ import (
 // Options describe the program that is deployed.
 type Options struct {
 	Service    string
+	Build      string // names the executable
 	Edition    int
 	Version    int
 	Fence      int

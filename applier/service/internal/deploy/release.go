@@ -3,8 +3,6 @@ package deploy
 import (
 	"context"
 	"fmt"
-	"io"
-	"os"
 
 	"github.com/zeebo/xxh3"
 
@@ -16,13 +14,15 @@ import (
 )
 
 // Release returns the program as the metadata remembers it.
-func (m *Metadata) Release(terms fence.Terms, edition int) *release.Release {
-	identity := executableStart()
+func (m *Metadata) Release(terms fence.Terms) *release.Release {
+	identity := []byte(m.Build)
 	for _, r := range m.Program.Reports { // their SQL may come from a file
 		identity = fmt.Appendln(identity, r.Name, r.Query.SQL())
 	}
 	build := fmt.Sprintf("%08x", uint32(xxh3.Hash(identity)))
-	return &release.Release{Terms: terms, Edition: edition, Build: build, Declares: release.Hashes(m.Parts())}
+	r := &release.Release{Terms: terms, Edition: m.Edition, Build: build}
+	r.Declare(m.Parts())
+	return r
 }
 
 // Parts returns what the program declares.
@@ -31,7 +31,7 @@ func (m *Metadata) Parts() (all []release.Part) {
 		kind := release.Part{Sort: release.Kind, Kind: k.Header, KindName: k.Name, Followed: k.Follows}
 		all = append(all, kind)
 		for _, f := range k.Fields {
-			all = append(all, kind.Of(release.Field, f.Path, ""))
+			all = append(all, kind.Of(release.Field, f.Path, ""), kind.Of(release.GoType, f.Path, f.GoType))
 		}
 		for _, s := range k.Changes {
 			all = append(all, kind.Of(release.Change, s.Name, s.Sort))
@@ -53,22 +53,6 @@ func (m *Metadata) Parts() (all []release.Part) {
 		all = append(all, release.TableParts(name, columns)...)
 	}
 	return all
-}
-
-// executableStart returns the start of the executable, where the linker puts its build ID. It returns nil
-// if the executable can't be read.
-func executableStart() []byte {
-	path, err := os.Executable()
-	if err != nil {
-		return nil
-	}
-	file, err := os.Open(path)
-	if err != nil {
-		return nil
-	}
-	defer file.Close()
-	head, _ := io.ReadAll(io.LimitReader(file, 32<<10)) // a shorter start tells fewer builds apart
-	return head
 }
 
 // Releases returns the releases that the metadata remembers.

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/shape"
+	"github.com/waltz-log/waltz/internal/servicestate/gotype"
 )
 
 // GoTypes are the Go types of a field or a kind. Each transaction that the tables have applied fits
@@ -32,7 +33,7 @@ func (g GoTypes) doubt(goType string, sameJSON bool) doubt {
 	switch {
 	case len(g) == 0 && (!sameJSON || !shape.ReadsAny(goType)):
 		return unrecorded
-	case slices.ContainsFunc(g, func(earlier string) bool { return !shape.Reads(goType, earlier) }):
+	case slices.ContainsFunc(g, func(earlier string) bool { return !gotype.Reads(goType, earlier) }):
 		return narrowed
 	}
 	return noDoubt
@@ -83,7 +84,7 @@ func (p *Passage) decoded(types *GoTypes, state State, goType string) {
 	if len(*types) == 0 && hasPast(state) {
 		return // those of earlier transactions are unknown
 	}
-	if !slices.ContainsFunc(*types, func(known string) bool { return shape.Reads(known, goType) }) {
+	if !slices.ContainsFunc(*types, func(known string) bool { return gotype.Reads(known, goType) }) {
 		*types = append(*types, goType)
 		p.Changed = true
 	}

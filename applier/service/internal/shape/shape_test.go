@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/apd/v3"
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
+	"github.com/waltz-log/waltz/internal/servicestate/gotype"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 )
@@ -130,8 +131,8 @@ func TestReads(t *testing.T) {
 		{goTypeOf[string](), goTypeOf[any]()},
 		{goTypeOf[time.Time](), goTypeOf[json.RawMessage]()},
 	} {
-		require.True(t, Reads(wider[1], wider[0]), wider)
-		require.False(t, Reads(wider[0], wider[1]), wider)
+		require.True(t, gotype.Reads(wider[1], wider[0]), wider)
+		require.False(t, gotype.Reads(wider[0], wider[1]), wider)
 	}
 	unrelated := []string{
 		goTypeOf[int64](), goTypeOf[uint64](), goTypeOf[float64](), goTypeOf[string](), goTypeOf[[]byte](), goTypeOf[json.Number](),
@@ -140,7 +141,7 @@ func TestReads(t *testing.T) {
 	}
 	for i, a := range unrelated {
 		for j, b := range unrelated {
-			require.Equal(t, i == j, Reads(a, b), "%s reads %s", a, b)
+			require.Equal(t, i == j, gotype.Reads(a, b), "%s reads %s", a, b)
 		}
 	}
 }

@@ -31,6 +31,7 @@ import (
 // tables are the parts of a service that have to do with its database.
 type tables struct {
 	*store.Store
+	database Database
 	metadata *deploy.Metadata
 	indexes  *backfill.Keeper
 	release  *release.Release // the program, as the metadata remembers it
@@ -80,7 +81,7 @@ func withGrants(err error, flags string) error {
 }
 
 func openTablesIn(ctx context.Context, database Database, e *environment, o *Options, decoder *project.Decoder, fences *takeover.Fences, checks *startChecks) (_ *tables, err error) {
-	t := &tables{metadata: checks.metadata}
+	t := &tables{database: database, metadata: checks.metadata}
 	t.names = &fixednames.Publisher{
 		Service: o.Name, Version: o.Version, Prefix: o.ReaderPrefix, Dialect: database.dialect(),
 		OpenFirst: o.Database.openDB, OpenOwn: database.openDB, Logger: e.logger.Logger,

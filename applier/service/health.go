@@ -42,7 +42,7 @@ func (s *Service) Check(ctx context.Context) error {
 }
 
 func (s *Service) check(ctx context.Context) error {
-	if err := s.tables.indexes.Problem(); err != nil {
+	if err := cmp.Or(s.takeover.Problem(), s.tables.indexes.Problem()); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, min(checkMax, s.requestMax))

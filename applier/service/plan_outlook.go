@@ -94,11 +94,12 @@ func (f *preflight) newParts() (all []string) {
 // release had to fill an index first, nobody would serve meanwhile, and it could not be abandoned.
 func checkLockout(ctx context.Context, f *preflight) error {
 	fills := slices.ContainsFunc(f.found.All, func(c findings.Finding) bool { return c.Part == findings.Index && c.Action == findings.Fill })
-	if f.serving != f.own || f.found.Err() != nil || !fills && !f.thorough {
+	if f.serving != f.own || f.found.Err() != nil {
 		return nil
 	}
 	parts, err := f.usedByApplying()
-	if err != nil || len(parts) == 0 {
+	f.metadata.Displaces = len(parts) > 0
+	if err != nil || len(parts) == 0 || !fills && !f.thorough {
 		return err
 	}
 	// A restored database may lack an index with which the release has served already.

@@ -129,10 +129,15 @@ func (s *Service) follow(ctx context.Context) error {
 	if s.decider.memory != nil {
 		others.Go(func() {
 			defer cancel()
-			remembered = s.decider.memory.Run(ctx)
+			if s.takeover.MayApply(ctx) {
+				remembered = s.decider.memory.Run(ctx)
+			}
 		})
 	}
-	err := s.tables.Run(ctx)
+	var err error
+	if s.takeover.MayApply(ctx) {
+		err = s.tables.Run(ctx)
+	}
 	s.tracer.stopped(err)
 	cancel()
 	others.Wait()

@@ -175,10 +175,14 @@ func (s *Service) openParts(ctx context.Context, o *Options, reactions []*reacti
 	if err != nil {
 		return fmt.Errorf("open service %s: %w", o.Name, err)
 	}
+	var readToEnd func(context.Context) error
+	if s.tables.metadata.Deferred() {
+		readToEnd = func(ctx context.Context) error { return fences.ReadToEnd(ctx, s.log) }
+	}
 	s.takeover = takeover.New(takeover.Options{
 		Fences: fences, Log: s.log, Tables: s.tables, Logger: s.logger.Logger, Life: s.life, Building: s.tables.metadata.Building(),
 		CatchUpFirst: s.tables.empty && s.partitioner.Count > 1 || o.Version > 1 || len(s.program.Tables) > 0,
-		Checks:       takeoverChecks(s), Stop: s.decoder.Stop,
+		Checks:       takeoverChecks(s), Stop: s.decoder.Stop, ReadToEnd: readToEnd,
 	})
 	s.tables.indexes.MayTakeOver = s.takeover.MayTakeOver
 	s.decider, err = newDecider(s.environment, o, s.decoder, s.tables, s.takeover)
@@ -189,7 +193,7 @@ func (s *Service) openParts(ctx context.Context, o *Options, reactions []*reacti
 		return errors.Join(err, s.tables.Close())
 	}
 	s.decider.started = s.reactions.started
-	s.pauseReactions(s.takeover.Raises())
+	s.pauseReactions(s.takeover.Raises() || s.tables.metadata.Deferred())
 	return nil
 }
 

@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 
@@ -28,6 +29,7 @@ func takeoverChecks(s *Service) []takeover.Check {
 		func(ctx context.Context, raises bool) error {
 			return s.reactions.recheck(ctx, s.checks.candidate, raises)
 		},
+		c.completeStart,
 		c.rememberFirst, // must be last
 	}
 }
@@ -113,6 +115,14 @@ func (c *instanceChecks) checkWritable(ctx context.Context, _ bool) error {
 		}
 	}
 	return nil
+}
+
+// completeStart ends a deferred start. That may stop the serving release, so no check that can refuse follows.
+func (c *instanceChecks) completeStart(ctx context.Context, _ bool) error {
+	if !c.tables.metadata.Deferred() {
+		return nil
+	}
+	return withDB(c.tables.database, func(db *sql.DB) error { return c.tables.metadata.Complete(ctx, db) })
 }
 
 // rememberFirst stores the release before it has any effect, so that a rollback is also checked after a kill.

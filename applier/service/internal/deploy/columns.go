@@ -162,7 +162,7 @@ func (m *Metadata) CheckSnapshot(ctx context.Context, v model.View, p waltz.Part
 	if m.Set != nil {
 		i = slices.Index(m.Set, p)
 	}
-	if i >= len(m.added.replays) {
+	if m.Deferred() || i >= len(m.added.replays) {
 		return nil
 	}
 	err := m.added.replays[i].Follow(ctx, applied{metadata: m, conn: v.Conn()}, mark)

@@ -20,8 +20,8 @@ func (d *deployment) describe(p plan) {
 	for _, t := range d.unmade(p.record) {
 		d.describeTable(t, p.record.Tables[t.Name].Made)
 	}
-	for _, c := range d.excused {
-		text := fmt.Sprintf("old transactions would set the column %s, so the start itself is its first use, which stops old instances and ends the way back: a new Version avoids that", c)
+	for _, c := range d.firstUses() {
+		text := fmt.Sprintf("old transactions would set the column %s, so the deploy itself is its first use, which stops old instances and ends the way back: a new Version avoids that", c)
 		found.Add(findings.Warning, findings.Column, c.String(), text)
 	}
 	for n := p.done; n < len(d.Statements); n++ {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
@@ -39,6 +40,9 @@ type Metadata struct {
 	Options
 	// Checked is what the checks before a start have learnt. Start stores its Patterns and KindsChecked.
 	Checked registry.Observed
+	// Displaces means that the program can lock the serving release out by only applying the log. The checks before
+	// a start set it. See [Metadata.Deferred].
+	Displaces bool
 
 	declared *registry.Program
 	warnings *warnings.Log
@@ -49,6 +53,7 @@ type Metadata struct {
 	building    bool // the version has not served yet
 	keepsErrors bool // it has the table for the errors of reactions
 	added       addedColumns
+	deferred    atomic.Pointer[deployment]
 
 	mu     sync.Mutex
 	text   string           // as it was last read

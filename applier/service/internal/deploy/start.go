@@ -8,6 +8,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/migrations"
 	"github.com/waltz-log/waltz/waltz"
@@ -46,6 +47,7 @@ type deployment struct {
 	*Metadata
 	Site
 	past   past
+	phase  registry.Phase
 	markOf func(ctx context.Context, p waltz.Partition) (waltz.ID, error) // of the tables
 
 	preview  *Preview // nil in a real start
@@ -72,6 +74,9 @@ type plan struct {
 func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
 	d := &deployment{Metadata: m, Site: s, markOf: s.Tables.HighWaterMark}
 	d.past = d.newPast()
+	if m.Edition >= edition.Second && m.Displaces {
+		d.phase = registry.Deferring
+	}
 	if err := d.openSchema(ctx); err != nil {
 		return false, err
 	}
@@ -99,6 +104,10 @@ func (m *Metadata) Start(ctx context.Context, s Site) (applied bool, _ error) {
 	}
 	if err := d.carryOut(ctx, p); err != nil {
 		return false, err
+	}
+	if m.Edition >= edition.Second && (m.Displaces || len(d.firstUses()) > 0) {
+		m.deferred.Store(d)
+		return p.applied, nil
 	}
 	return p.applied, d.finishColumns(ctx)
 }
@@ -164,7 +173,7 @@ func (d *deployment) plan(ctx context.Context, from sqltable.Conn) (p plan, err 
 	p.record.AddPatterns(d.Checked.Patterns...)
 	p.record.KindsChecked = d.Checked.KindsChecked
 	start := registry.Start{
-		Applied: p.applied, Before: d.before(p.progress),
+		Phase: d.phase, Applied: p.applied, Before: d.before(p.progress),
 		New: newTables(d.Dialect, d.Statements[p.done:]), Migrated: len(d.Statements) == 0,
 	}
 	var failed error

@@ -13,8 +13,18 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
+// Phase is the step of a start that has two steps. It is zero in any other start.
+type Phase int
+
+// The phases differ in a table that a kind with FromNowOn gains.
+const (
+	Deferring  Phase = iota + 1 // programs without the table may continue
+	Completing                  // they stop at the kind's next transaction
+)
+
 // Start describes the circumstances in which a program starts.
 type Start struct {
+	Phase   Phase
 	Applied bool // the tables have a high-water mark
 	// Before are the names of the kinds that a release without a record has declared. Nil means that nobody knows.
 	Before map[waltz.Header]string
@@ -217,12 +227,18 @@ func (a *admission) changes(k *Declared, was *Kind, first State) {
 			part = &Part{State: declared}
 		case part == nil, part.State == skipped:
 			part, gained = &Part{State: declared, Guards: s.Sort == Kept || a.Migrated}, append(gained, s)
+			if a.Phase == Deferring && k.FromNowOn && s.Sort == Kept {
+				part.State = withdrawn
+			}
 		case (part.Type == Followed) != (s.Placement == Followed) && past():
 			a.refuse("the %s has transactions of the kind %q, and would change between Apply and Follow: %s", s.ID(), k.Name, a.rebuild())
 		case part.Type != s.Placement && a.program.Partitions > 1 && past():
 			a.refuse("the %s was placed %s, and would now be placed %s. It has transactions, and those can't move to other partitions: keep its placement", s.ID(), part.Type, s.Placement)
 		case part.Lock != s.Lock && !k.Ignores(part.Lock) && past():
 			a.refuse("the locks of the %s have the name %q, and other instances use them: keep it with LockName(%[2]q)", s.ID(), part.Lock)
+		}
+		if a.Phase == Completing && part.State == withdrawn {
+			part.State = declared
 		}
 		part.Type, part.Lock = s.Placement, s.Lock
 		put(&was.Changes, s.ID(), part)

@@ -1,6 +1,7 @@
 package takeover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,8 +14,8 @@ import (
 // Check must succeed once before the instance decides or is ready. raises says that the instance is about
 // to stop the serving release. A *model.Stop ends the instance. After any other error, all checks run again.
 //
-// With raises, a check must not wait for the applier: a release that removes an index applies nothing before its
-// takeover. It may read snapshots.
+// With raises, a check must not wait for the applier: some releases apply nothing before their checks have
+// passed. A check may read snapshots.
 type Check func(ctx context.Context, raises bool) error
 
 // NotReady is an error of a [Check] that may be shown to anybody.
@@ -41,6 +42,48 @@ func (c *Controller) MayTakeOver(ctx context.Context) error {
 	return c.inTurn(ctx, c.runChecks)
 }
 
+func (c *Controller) checksFirst() bool { return c.ReadToEnd != nil }
+
+// MayApply waits until the instance may apply transactions. The result is false if ctx or the instance has ended first.
+func (c *Controller) MayApply(ctx context.Context) bool {
+	if !c.checksFirst() {
+		return true
+	}
+	select {
+	case <-c.checked:
+		return true
+	case <-ctx.Done():
+	case <-c.Life.Done():
+	}
+	return false
+}
+
+// Problem returns why the instance may not apply transactions yet, or nil. The error may be shown to anybody.
+func (c *Controller) Problem() error {
+	if problem := c.problem.Load(); problem != nil && !c.isChecked() {
+		return *problem
+	}
+	return nil
+}
+
+// checkFirst runs the checks of an instance that applies nothing before they have passed.
+func (c *Controller) checkFirst(ctx context.Context) error {
+	if !c.checksFirst() || c.isChecked() {
+		return nil
+	}
+	if err := c.ReadToEnd(ctx); err != nil {
+		return checkError{err}
+	}
+	err := c.inTurn(ctx, c.runChecks)
+	if err == nil && !c.isChecked() {
+		err = cmp.Or(c.Fences.Refusal(), ErrFenced)
+	}
+	if _, is := errors.AsType[NotReady](err); is || errors.Is(err, ErrFenced) {
+		c.problem.Store(&err)
+	}
+	return err
+}
+
 // inTurn calls do while no other goroutine checks the instance or raises the fence.
 func (c *Controller) inTurn(ctx context.Context, do func(context.Context) error) error {
 	select {
@@ -55,7 +98,7 @@ func (c *Controller) inTurn(ctx context.Context, do func(context.Context) error)
 // runChecks runs the checks, unless they have passed or the instance is fenced. The caller has the turn.
 func (c *Controller) runChecks(ctx context.Context) error {
 	standing, _ := c.Fences.standing()
-	raises := standing == fence.Raising
+	raises := standing == fence.Raising || c.checksFirst() && !c.isChecked()
 	if raises && c.retired.Load() {
 		return errRetired
 	}

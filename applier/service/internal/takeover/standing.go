@@ -111,14 +111,33 @@ func describe(names []string, index, option string) string {
 // AdmitAtEnd is like [Controller.Admit], but asks the log for records that the instance has not seen. It does
 // not use the tables, so the caller may hold their locks.
 func (f *Fences) AdmitAtEnd(ctx context.Context, log *waltz.Client, p waltz.Partition) error {
-	end, err := log.HighWaterMark(ctx, p)
-	if err != nil {
-		return err
-	}
-	known := waltz.ID(f.partitions[p].through.Load())
-	h, err := f.History(p).Scan(ctx, log, p, known, end, func(waltz.ID) {})
+	h, err := f.historyAtEnd(ctx, log, p)
 	if err != nil || h.Standing(&f.program) == fence.Admitted {
 		return err
 	}
 	return f.refusal(h)
+}
+
+// ReadToEnd learns all records of the fence, also if nobody applies the log.
+func (f *Fences) ReadToEnd(ctx context.Context, log *waltz.Client) error {
+	if err := f.Refresh(ctx); err != nil {
+		return err
+	}
+	for _, p := range f.set {
+		h, err := f.historyAtEnd(ctx, log, p)
+		if err != nil {
+			return err
+		}
+		f.extend(&f.partitions[p], h)
+	}
+	return nil
+}
+
+func (f *Fences) historyAtEnd(ctx context.Context, log *waltz.Client, p waltz.Partition) (*fence.History, error) {
+	end, err := log.HighWaterMark(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	known := waltz.ID(f.partitions[p].through.Load())
+	return f.History(p).Scan(ctx, log, p, known, end, func(waltz.ID) {})
 }

@@ -66,6 +66,9 @@ type Options struct {
 	Life   context.Context // ends when the instance no longer follows the log
 	Checks []Check
 	Stop   func(*model.Stop) error // ends the instance that a check refuses
+	// ReadToEnd learns all records of the fence without the applier. If it is not nil, the checks come first, because
+	// the instance would stop the serving release by only applying the log. See [Controller.MayApply].
+	ReadToEnd func(context.Context) error
 
 	CatchUpFirst bool // decisions must wait until the tables have caught up once
 	Building     bool // the version had not served when the instance started
@@ -91,6 +94,7 @@ type Controller struct {
 	running chan struct{} // is closed when Run begins
 	checked chan struct{} // is closed when the checks have passed
 
+	problem atomic.Pointer[error]      // why the checks that come first have not passed
 	reached atomic.Pointer[[]waltz.ID] // the ends of the partitions that catchUp has waited for
 
 	turn chan struct{} // has a token while somebody qualifies the version or raises the fence
@@ -102,7 +106,7 @@ type Controller struct {
 // New returns the controller of an instance.
 func New(o Options) *Controller {
 	c := &Controller{Options: o, turn: make(chan struct{}, 1), running: make(chan struct{}), checked: make(chan struct{})}
-	c.behind.Store(o.CatchUpFirst || o.Building || c.Raises())
+	c.behind.Store(o.CatchUpFirst || o.Building || c.Raises() || c.checksFirst())
 	c.building.Store(o.Building)
 	return c
 }
@@ -251,6 +255,9 @@ const roundMax = 2 * askMax
 // places and locks rows as their transactions have. Before a takeover, it also waits for what other
 // instances have committed meanwhile.
 func (c *Controller) catchUp(ctx context.Context) error {
+	if err := c.checkFirst(ctx); err != nil {
+		return err
+	}
 	for {
 		began := time.Now()
 		before := c.reached.Load()

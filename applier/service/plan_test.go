@@ -275,3 +275,27 @@ func TestAMigrationMustSayThatItHasFilledATable(t *testing.T) {
 	require.Contains(t, s.deployPlan(next.FromNowOn()).String(), "whether your migrations fill what they add")
 	s.start(next.FromNowOn())
 }
+
+func TestANewVersionOfEdition1NeedsNothingOfTheOldVersion(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	s.after(bank, funded{"a", 1})
+	s.execAll("DROP TABLE waltz_keys")
+	s.version(2).fenced(1).after(bank, funded{"a", 1})
+}
+
+func TestAVersionIsNotRefusedForTransactionsThatItHasPassed(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	s.after(bank, funded{"a", 1}, sent{"a", "a", 1})
+	next := s.version(2).fenced(1)
+	next.after([]service.Event{onFunded, service.Ignore("sent")}, funded{"a", 1})
+	undo := s.requireMove(backOnce)
+	old := s.start(bank...)
+	s.eventually(func() bool {
+		return strings.Contains(s.sql("SELECT record FROM waltz_service_records")[0], `"admitted":2`)
+	})
+	require.NoError(t, old.stop())
+	s.requireMove(undo)
+	next.after([]service.Event{onFunded}, funded{"a", 1})
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/project"
 	"github.com/waltz-log/waltz/applier/service/internal/survey"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -97,7 +98,7 @@ func newPreflight(ctx context.Context, c candidate) (_ *preflight, err error) {
 
 func (f *preflight) close() { closePools(f.pools) }
 
-// run runs checks, and returns those that the log has not answered in time.
+// run runs checks, and returns those that could not be finished.
 func (f *preflight) run(ctx context.Context, checks []preflightCheck) (unfinished []preflightCheck, _ error) {
 	for _, check := range checks {
 		switch err := check(ctx, f); {
@@ -106,12 +107,17 @@ func (f *preflight) run(ctx context.Context, checks []preflightCheck) (unfinishe
 			unfinished = append(unfinished, check)
 		case f.found.Err() != nil && ctx.Err() == nil: // the verdict is known, and may be the cause
 			f.found.Add(findings.Unchecked, findings.Service, f.name, "a check has failed, so run the plan again after the edits: "+err.Error())
+		case f.edition < edition.Second && !f.patient && ctx.Err() == nil: // the start itself fails for what it needs
+			unfinished = append(unfinished, check)
+			f.logger.Warn(uncheckedRelease, "error", err)
 		default:
 			return nil, err
 		}
 	}
 	return unfinished, nil
 }
+
+const uncheckedRelease = "a check of the release could not be finished, and edition 1 continues without it"
 
 // errUnfinished means that a check needs a part of the log that is away. The instance starts, and repeats the check
 // before it takes over.

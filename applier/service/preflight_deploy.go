@@ -85,12 +85,15 @@ func checkPlacement(ctx context.Context, f *preflight) error {
 func (f *preflight) firstTransactions(v *survey.Version) map[waltz.Partition][]waltz.ID {
 	ids := map[waltz.Partition][]waltz.ID{}
 	for header, k := range v.Record.Kinds {
-		// Existing tables have passed a kind that the program lacks. New tables would stop there.
-		if f.program.Ignored[header] || v == f.own && f.program.ByHeader[header] == nil {
+		if f.program.Ignored[header] {
 			continue
 		}
 		for p, id := range k.Samples {
-			if f.set.Has(p) {
+			if !f.set.Has(p) || int(p) >= len(f.own.Marks) {
+				continue
+			}
+			// Tables stop at a kind that the program lacks, unless they have passed the transaction.
+			if passed := v == f.own || id <= f.own.Marks[p]; !passed || f.program.ByHeader[header] != nil {
 				ids[p] = append(ids[p], id)
 			}
 		}

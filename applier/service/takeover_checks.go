@@ -27,7 +27,7 @@ func takeoverChecks(s *Service) []takeover.Check {
 		c.checkSnapshots,
 		c.checkWritable,
 		func(ctx context.Context, raises bool) error {
-			return s.reactions.recheck(ctx, s.checks.candidate, raises)
+			return c.asEditionWaits(ctx, func(ctx context.Context) error { return s.reactions.recheck(ctx, s.checks.candidate, raises) })
 		},
 		c.completeStart,
 		c.rememberFirst, // must be last
@@ -47,11 +47,13 @@ func (c *instanceChecks) checkRetention(ctx context.Context, raises bool) error 
 	if c.whole || !raises {
 		return nil
 	}
-	err := checkWholeLog(ctx, c.log)
-	if errors.Is(err, errLogDiscards) {
-		return &model.Stop{Text: err.Error()}
-	}
-	return err
+	return c.asEditionWaits(ctx, func(ctx context.Context) error {
+		err := checkWholeLog(ctx, c.log)
+		if errors.Is(err, errLogDiscards) {
+			return &model.Stop{Text: err.Error()}
+		}
+		return err
+	})
 }
 
 // finishPreflight repeats the checks that the log has not answered during Open. An ordinary restart does not wait for them.
@@ -60,7 +62,23 @@ func (c *instanceChecks) finishPreflight(ctx context.Context, raises bool) error
 	if !raises && !newVersion {
 		return nil
 	}
-	return c.finish(ctx)
+	return c.asEditionWaits(ctx, c.finish)
+}
+
+// asEditionWaits runs a check that needs the log. Edition 1 takes over without the result, if ZooKeeper or
+// the archive is away.
+func (c *instanceChecks) asEditionWaits(ctx context.Context, check func(context.Context) error) error {
+	if c.edition >= edition.Second {
+		return check(ctx)
+	}
+	limited, cancel := context.WithTimeout(ctx, preflightWait)
+	defer cancel()
+	err := check(limited)
+	if _, stops := errors.AsType[*model.Stop](err); err == nil || stops || ctx.Err() != nil {
+		return err
+	}
+	c.logger.Warn(uncheckedRelease, "error", err)
+	return nil
 }
 
 // checkReadable keeps a new release from serving until its reports can be read. A release that resumes does not

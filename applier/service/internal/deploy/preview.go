@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/registry"
 	"github.com/waltz-log/waltz/applier/service/internal/survey"
 	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
@@ -170,9 +171,9 @@ func (m *Metadata) CompareWith(ctx context.Context, other *survey.Version, v Pre
 	return err
 }
 
-// refuseAtStop refuses the program if it would stop at a transaction of a kind.
+// refuseAtStop refuses the program if it would stop at a transaction of a kind that its tables have yet to apply.
 func (d *deployment) refuseAtStop(ctx context.Context, h waltz.Header, name string) error {
-	s := &search{next: make([]waltz.ID, d.Partitions)}
+	s := &search{next: xslices.Map(d.preview.Versions.Own.Marks, func(mark waltz.ID) waltz.ID { return mark + 1 })}
 	return d.past.resume(ctx, s, h, func(c *waltz.Committed) (bool, error) {
 		_, err := d.Understand(*c)
 		reason, stops := errors.AsType[*model.Stop](err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 )
 
@@ -84,7 +85,8 @@ func (r *runner) restored(h *fence.History) bool {
 
 func (r *runner) logFailure(ctx context.Context, err error) {
 	_, logged := errors.AsType[*unservedError](err)
-	if logged || ctx.Err() != nil || r.Life.Err() != nil || err.Error() == r.failure {
+	_, ends := errors.AsType[*model.Stop](err) // the instance returns the reason
+	if logged || ends || ctx.Err() != nil || r.Life.Err() != nil || err.Error() == r.failure {
 		return
 	}
 	r.failure = err.Error()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -302,4 +303,17 @@ func TestAnInstanceThatCannotServeFencesNobody(t *testing.T) {
 		require.Empty(t, s.all(0), want)
 		require.False(t, s.served, want)
 	}
+}
+
+func TestARefusalIsNotLoggedAsARetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logged strings.Builder
+		c := newSite(t).opened(1, false)
+		c.Logger = slog.New(slog.NewTextHandler(&logged, nil))
+		c.Stop = func(reason *model.Stop) error { return reason }
+		c.Checks = []Check{func(context.Context, bool) error { return &model.Stop{Text: "wrong release"} }}
+		go c.Run(t.Context(), Hooks{Pause: func(bool) {}})
+		synctest.Wait()
+		require.Empty(t, logged.String())
+	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/patterns"
 	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 )
 
@@ -39,6 +40,9 @@ func (h *handlerChecks) addRequest(e *environment, t reflect.Type) {
 	}
 }
 
+// muxesMax limits the known muxes, because a program may make a mux for each request.
+const muxesMax = 16
+
 // addRouter remembers a handler if it is a mux. Other handlers don't tell their routes.
 func (h *handlerChecks) addRouter(handler http.Handler) {
 	if handler == nil {
@@ -46,9 +50,23 @@ func (h *handlerChecks) addRouter(handler http.Handler) {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if mux, is := handler.(*http.ServeMux); is && !h.closed {
-		h.muxes = append(h.muxes, mux)
+	if mux, is := handler.(*http.ServeMux); is && len(h.muxes) < muxesMax {
+		h.muxes = xslices.AppendNew(h.muxes, mux)
 	}
+}
+
+// routes reports whether a known mux passes a request to a pattern.
+func (h *handlerChecks) routes(r *http.Request, pattern string) bool {
+	return slices.ContainsFunc(h.knownMuxes(), func(mux *http.ServeMux) bool {
+		_, matched := mux.Handler(r)
+		return matched == pattern
+	})
+}
+
+func (h *handlerChecks) knownMuxes() []*http.ServeMux {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.muxes
 }
 
 // close ends the checks, and returns why the instance must not run.
@@ -59,9 +77,10 @@ func (h *handlerChecks) close() error {
 	return errors.Join(h.refusals...)
 }
 
-// warnOfGoneRoutes logs the patterns that have idempotency keys, and that no mux serves. Call it after close.
+// warnOfGoneRoutes logs the patterns that have idempotency keys, and that no mux serves.
 func (h *handlerChecks) warnOfGoneRoutes(ctx context.Context, d *decider) {
-	if len(h.muxes) == 0 || d.takeover.Await(ctx) != nil {
+	muxes := h.knownMuxes()
+	if len(muxes) == 0 || d.takeover.Await(ctx) != nil {
 		return
 	}
 	var samples []string
@@ -74,7 +93,7 @@ func (h *handlerChecks) warnOfGoneRoutes(ctx context.Context, d *decider) {
 		samples = append(samples, pattern+":")
 	}
 	for _, text := range samples {
-		if !slices.ContainsFunc(h.muxes, func(mux *http.ServeMux) bool { return !patterns.Gone(mux, text) }) {
+		if !slices.ContainsFunc(muxes, func(mux *http.ServeMux) bool { return !patterns.Gone(mux, text) }) {
 			pattern, _, _ := strings.Cut(text, ":")
 			d.logger.Once("gone route", pattern, "a pattern with idempotency keys is not in the mux: if another route has replaced the pattern, "+
 				"a request that is repeated there commits again; keep the old route until its callers have stopped retrying", "pattern", pattern)

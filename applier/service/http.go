@@ -84,7 +84,7 @@ func readRequest[T any](s *Service, w http.ResponseWriter, r *http.Request) (_ *
 		}
 		once = under(r.Pattern)
 		if strings.Contains(r.Pattern, "{") {
-			once.wildcards = &wildcardRequest{by: s.decider, request: r, under: under}
+			once.wildcards = &wildcardRequest{by: s.decider, muxes: &s.handlers, request: r, under: under}
 		}
 	}
 	once.call = func(c *call) { c.request = r }

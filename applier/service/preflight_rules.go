@@ -74,7 +74,8 @@ func checkObserved(ctx context.Context, f *preflight) error {
 	if len(routes) > 0 {
 		slices.Sort(routes)
 		f.found.Add(findings.Unchecked, findings.Route, "", fmt.Sprintf("idempotency keys belong to %q: "+
-			"keep these patterns and methods, apart from the names of wildcards, or a repeated request commits again", slices.Compact(routes)))
+			"keep these patterns and methods, apart from the names of wildcards, or a repeated request commits again; "+
+			"if a route with WithCaller is older than Waltz 0.5.0 and not in this list, keep the names of its wildcards, too", slices.Compact(routes)))
 	}
 	return err
 }

@@ -21,6 +21,7 @@ import (
 // wildcardRequest is an HTTP request with a key, whose pattern has wildcards. See package patterns.
 type wildcardRequest struct {
 	by      *decider
+	muxes   *handlerChecks
 	request *http.Request
 	under   func(pattern string) *keyed // returns the request with the key and fingerprint of an alias
 }
@@ -28,12 +29,15 @@ type wildcardRequest struct {
 // resolve gives r the alias under which it was done before, or else the alias for new keys.
 func (w *wildcardRequest) resolve(ctx context.Context, r *keyed, decide func(*Decision) error) error {
 	own := w.request.Pattern
-	mounted := isMounted(w.request)
-	route, err := w.by.patterns.Route(ctx, patternStore{w.by}, own, mounted)
+	store := patternStore{w.by, func() waltz.Partition { return w.placed(ctx, r, decide).partition }}
+	route, err := w.by.patterns.Route(ctx, store, own, func(alias string) bool { return isMounted(w.request) || w.isOtherRoute(alias) })
 	if err != nil {
 		return err
 	}
 	aliases := route.Aliases()
+	if len(aliases) > 1 {
+		aliases = slices.DeleteFunc(slices.Clone(aliases), func(alias string) bool { return alias != route.Stored && w.isOtherRoute(alias) })
+	}
 	several := len(aliases) > 1
 	chosen := r
 	if route.Stored != own {
@@ -51,7 +55,7 @@ func (w *wildcardRequest) resolve(ctx context.Context, r *keyed, decide func(*De
 		}
 	}
 	for _, alias := range aliases {
-		if alias == route.Stored || mounted && w.by.patterns.Serves(alias) {
+		if alias == route.Stored {
 			continue
 		}
 		earlier := w.under(alias)
@@ -67,6 +71,14 @@ func (w *wildcardRequest) resolve(ctx context.Context, r *keyed, decide func(*De
 	r.key = chosen.key
 	r.fingerprint = chosen.fingerprint
 	return nil
+}
+
+// isOtherRoute reports whether an alias is known to be another route of the program, and so has keys of its own.
+func (w *wildcardRequest) isOtherRoute(alias string) bool {
+	if alias == w.request.Pattern {
+		return false
+	}
+	return w.muxes.routes(w.request, alias) || isMounted(w.request) && w.by.patterns.Serves(alias)
 }
 
 // isMounted reports whether a handler such as http.StripPrefix has changed the path. An alias may then
@@ -124,17 +136,47 @@ func (w *wildcardRequest) record(ctx context.Context, route *patterns.Route, p w
 }
 
 // patternStore implements patterns.Store.
-type patternStore struct{ *decider }
+type patternStore struct {
+	*decider
+	partition func() waltz.Partition // of the request
+}
 
+// Aliases waits for the tables only if they have no key of the pattern itself.
 func (s patternStore) Aliases(ctx context.Context, pattern string) (found map[string]waltz.ID, _ error) {
 	if err := s.takeover.Await(ctx); err != nil {
 		return nil, &txcontext.ExpiredError{Partition: s.set.First(), Cause: err}
 	}
-	_, err := s.tables.AtLeast(ctx, s.reachableEnds(ctx), func(ctx context.Context, v model.View) (err error) {
+	search := func(ctx context.Context, v model.View) (err error) {
 		found, err = patterns.Keys{State: viewstate.On(v.Conn(), v.Dialect), Service: s.name}.Aliases(ctx, pattern)
 		return err
-	})
+	}
+	err := s.tables.AnySnapshot(ctx, search)
+	if _, used := found[pattern]; used && err == nil {
+		return found, nil
+	}
+	err = s.caughtUp(ctx, search)
 	return found, err
+}
+
+// caughtUp calls read with tables that have caught up. In edition 1, tables that lag must not fail a request. So after
+// a while, read gets the tables as they are, once the instance has seen the request's own partition.
+func (s patternStore) caughtUp(ctx context.Context, read func(context.Context, model.View) error) error {
+	ends := s.reachableEnds(ctx)
+	if s.edition >= edition.Second {
+		_, err := s.tables.AtLeast(ctx, ends, read)
+		return err
+	}
+	limited, cancel := context.WithTimeout(ctx, s.requestMax/8)
+	defer cancel()
+	if _, err := s.tables.AtLeast(limited, ends, read); err == nil || ctx.Err() != nil {
+		return err
+	}
+	if p := s.partition(); s.set.Has(p) {
+		if err := s.current(ctx, p); err != nil {
+			return err
+		}
+	}
+	return s.tables.AnySnapshot(ctx, read)
 }
 
 // reachableEnds returns the last transaction of each partition. A partition that is down must not stop

@@ -11,6 +11,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
 // parcelRoute returns a function that sends a parcel through a route whose secret wildcard has a name.
@@ -100,6 +101,55 @@ func TestRoutesUnderDifferentPrefixesKeepTheirOwnKeys(t *testing.T) {
 		send(http.StripPrefix("/"+name, mux), "POST /"+name+"/1", "{}", "Idempotency-Key", "a")
 	}
 	require.Equal(t, "2", r.parcelCount())
+}
+
+func TestRoutesOfTwoMuxesKeepTheirOwnKeys(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	for range 2 { // the second instance gets repeats
+		r := s.start(onParcelSent)
+		var servers []http.Handler
+		for _, name := range []string{"user", "shop"} {
+			mux := http.NewServeMux()
+			mux.Handle("POST /{"+name+"}", service.Respond(r.Service, newParcel))
+			servers = append(servers, r.Limit(mux))
+		}
+		for _, h := range servers {
+			require.Contains(t, send(h, "POST /1", "{}", "Idempotency-Key", "a"), "200 {")
+		}
+		require.Equal(t, "2", r.parcelCount())
+	}
+}
+
+// withStalledTables returns an instance whose tables lack a transaction, and can't be written.
+func (s site) withStalledTables() *running {
+	r := s.start(onParcelSent)
+	r.sendParcel("", "applied")
+	require.NoError(s.t, r.CatchUp(s.t.Context()))
+	db, err := sqldb.Open(s.address)
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() { _ = db.Close() })
+	tx, err := db.BeginTx(s.t.Context(), nil)
+	require.NoError(s.t, err)
+	_, err = tx.ExecContext(s.t.Context(), `DELETE FROM parcels`)
+	require.NoError(s.t, err)
+	r.sendParcel("", "stalled")
+	return r
+}
+
+func TestARouteWithKeysDoesNotWaitForTheTables(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1).withRules()
+	first := s.start(onParcelSent)
+	first.parcelRoute("old", "")("a")
+	require.NoError(t, first.stop())
+	s.withStalledTables().parcelRoute("old", "")("b")
+}
+
+func TestStalledTablesFailNoRouteInEdition1(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	onSQLite(t, 1).withStalledTables().parcelRoute("old", "")("a")
 }
 
 func TestAPatternWithKeysThatHasGoneIsReported(t *testing.T) {

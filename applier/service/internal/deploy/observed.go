@@ -32,7 +32,11 @@ func (m *Metadata) Note(ctx context.Context, tables *store.Store, change func(*r
 	if r.String() == was || !tables.HasAside() {
 		return nil
 	}
-	limited, cancel := context.WithTimeout(ctx, noteWait)
+	wait := noteWait
+	if deadline, has := ctx.Deadline(); has { // the request needs the rest of its time
+		wait = min(wait, time.Until(deadline)/4)
+	}
+	limited, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	err = tables.Aside(limited, true, func(ctx context.Context, tx model.View) error {
 		return m.Edit(ctx, tx, func(r *registry.Record) error {

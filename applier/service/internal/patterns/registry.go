@@ -14,7 +14,7 @@ import (
 
 // Store is what a [Registry] needs of the service's database.
 type Store interface {
-	// Aliases is [Keys.Aliases], in tables that have caught up.
+	// Aliases is [Keys.Aliases], in tables that have caught up as far as that is needed.
 	Aliases(ctx context.Context, pattern string) (map[string]waltz.ID, error)
 	// Note calls choose with the patterns in the deploy metadata, and tries to add its result to them
 	// atomically. It calls choose at least once, unless it fails. The last call counts.
@@ -42,9 +42,9 @@ type Route struct {
 	aliases []string
 }
 
-// Route returns the route of a pattern. The first call for a pattern reads the database. With keepOwn,
-// new keys get the pattern itself.
-func (g *Registry) Route(ctx context.Context, from Store, pattern string, keepOwn bool) (*Route, error) {
+// Route returns the route of a pattern. The first call for a pattern reads the database. New keys
+// don't get an alias for which foreign reports that it may be another route of the program.
+func (g *Registry) Route(ctx context.Context, from Store, pattern string, foreign func(alias string) bool) (*Route, error) {
 	found, has := g.routes.Load(pattern)
 	if !has {
 		// From here on, Observe adds what the database does not show yet.
@@ -63,12 +63,12 @@ func (g *Registry) Route(ctx context.Context, from Store, pattern string, keepOw
 	if r.loaded.Load() {
 		return r, nil
 	}
-	return r, r.load(ctx, from, pattern, keepOwn)
+	return r, r.load(ctx, from, pattern, foreign)
 }
 
 // load chooses the stored pattern. A program whose own pattern is in use keeps it, as earlier releases do.
 // Otherwise it takes the alias that was noted last, or else the alias with the later keys.
-func (r *Route) load(ctx context.Context, from Store, own string, keepOwn bool) error {
+func (r *Route) load(ctx context.Context, from Store, own string, foreign func(alias string) bool) error {
 	ids, err := from.Aliases(ctx, own)
 	if err != nil {
 		return err
@@ -83,8 +83,8 @@ func (r *Route) load(ctx context.Context, from Store, own string, keepOwn bool) 
 			}
 		}
 		r.Stored = own
-		if len(known) > 0 && !keepOwn && !slices.Contains(known, own) {
-			r.Stored = known[len(known)-1]
+		if former := slices.DeleteFunc(slices.Clone(known), foreign); len(former) > 0 && !slices.Contains(known, own) {
+			r.Stored = former[len(former)-1]
 		}
 		return r.Stored
 	})

@@ -125,6 +125,36 @@ func TestAWithdrawnFunctionNeedsBeforeOnlyInTheNextRelease(t *testing.T) {
 	require.Empty(t, s.fenced(2).requireVerified(next...).Unchecked)
 }
 
+func TestARebuildDoesNotSilentlyChangeTheRowsOfAWithdrawnRelease(t *testing.T) {
+	t.Parallel()
+	s := inEdition2(onSQLite(t, 1))
+	old := []service.Event{signingUp(asTyped)}
+	withdrawn := []service.Event{signingUp(folded), service.Before(1, asTyped)}
+	s.after(old, signedUp{1, "A@x"})
+	s.fenced(1).after(withdrawn, signedUp{2, "B@x"})
+	s.rollBack(fence.Terms{})
+	s.after(old, signedUp{3, "C@x"})
+
+	s.version(2).refuses("to correct the past: Fence: 2, Version: 2", old...)
+	next := s.version(2).fenced(2)
+	require.Contains(t, next.findingsAt("change", old...), "the past changes")
+	require.NotContains(t, next.findingsAt("change", signingUp(asTyped), service.Before(1, asTyped), service.Before(2, folded)), "the past changes")
+
+	const remedy = "run it until the tables have caught up"
+	lost := s.emptied()
+	require.Contains(t, lost.findingsAt("refusal", old...), remedy)
+	stopped, err := lost.try(old...)
+	if err == nil {
+		err = stopped.ends()
+	}
+	require.ErrorContains(t, err, remedy)
+	lost.fenced(1).after(withdrawn)
+	lost.functionsFit(old...)
+	const query = `SELECT id FROM addresses ORDER BY id`
+	require.Equal(t, s.sql(query), lost.sql(query))
+	lost.after(old, signedUp{4, "D@x"})
+}
+
 func TestAPlanHasTheFenceThatAnEditedFunctionNeeds(t *testing.T) {
 	t.Parallel()
 	requireFence := func(s site, want int) {

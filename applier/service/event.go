@@ -75,7 +75,8 @@ func newProgram(all []Event) (_ *model.Program, reactions []*reaction, mistakes 
 // write calls methods such as [Table.Insert] and [Table.Update]. It is called before the append, to find the locks
 // and to check the new rows, and again on each instance and in each rebuild. So which rows write names must depend
 // only on the transaction. What write does to a row must depend only on the transaction and on that row. It must not
-// change value. A [Sandbox] looks for violations.
+// change value. A [Sandbox] looks for violations. To notice an edit, Open and running instances also call write for
+// some old transactions, with any row that the program has made, and discard the results.
 //
 // A transaction that still can't be applied becomes a dead letter, whatever [Options.Policy] is. Only another
 // program can append such a transaction. None of its changes are made. Its rows are blocked, and all other rows stay

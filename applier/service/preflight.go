@@ -43,6 +43,7 @@ func preflightChecks() []preflightCheck {
 		checkObserved,
 		checkReports,
 		checkFunctions,
+		checkWithdrawn,
 		checkRestore,
 		checkSubjects,
 		checkOtherSets,

@@ -9,9 +9,11 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/edits"
 	"github.com/waltz-log/waltz/applier/service/internal/findings"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/project"
 	"github.com/waltz-log/waltz/applier/service/internal/replay"
 	"github.com/waltz-log/waltz/applier/service/internal/samples"
 	"github.com/waltz-log/waltz/applier/service/internal/survey"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
@@ -36,6 +38,36 @@ func checkFunctions(ctx context.Context, f *preflight) error {
 	return nil
 }
 
+// checkWithdrawn tells a plan that the instance would stop at a transaction of a release that was rolled back. The
+// tables lack such a transaction after a restore, or in a new database.
+func checkWithdrawn(ctx context.Context, f *preflight) error {
+	if !f.thorough {
+		return nil
+	}
+	for _, p := range f.partitions() {
+		h, err := f.history(ctx, p)
+		if err != nil {
+			return err
+		}
+		for i := 0; i+1 < len(h.Entries) && h.Current().Number <= f.terms.Number; i++ {
+			entry := &h.Entries[i]
+			if entry.Number <= f.terms.Number || entry.Version != f.terms.Version {
+				continue
+			}
+			for c, err := range f.log.Read(ctx, p, max(entry.ID, f.own.Marks[p])+1, h.Entries[i+1].ID) {
+				if err != nil {
+					return err
+				}
+				if f.program.ByHeader[c.Header] != nil {
+					f.found.Refuse(findings.Fence, f.name, project.Superseded(&c, entry.Number))
+					return nil
+				}
+			}
+		}
+	}
+	return nil
+}
+
 func noteUncheckedFunctions(f *preflight) {
 	for _, k := range f.program.Kinds {
 		if k.Apply != nil {
@@ -54,7 +86,7 @@ func (e *environment) release(o *Options) samples.Release {
 
 // compareFunctions compares the program with the functions that have written a version.
 func (f *preflight) compareFunctions(ctx context.Context, v *survey.Version) error {
-	e := &edits.Evidence{Program: f.program, Fence: f.options.Fence, Version: v.Number, NextVersion: f.nextVersion(), Rebuild: v != f.own}
+	e := &edits.Evidence{Program: f.program, Fence: f.options.Fence, OwnVersion: f.options.Version, Version: v.Number, NextVersion: f.nextVersion(), Rebuild: v != f.own}
 	err := f.soon(ctx, func(ctx context.Context) (err error) {
 		if e.Rebuild {
 			e.Samples, err = samples.CheckKeys(ctx, f.release(f.options), &v.Record.Functions)
@@ -65,6 +97,9 @@ func (f *preflight) compareFunctions(ctx context.Context, v *survey.Version) err
 		}
 		return f.checkUnapplied(ctx, e.Samples)
 	})
+	if err != nil && !f.thorough && f.edition < edition.Second { // a warning is no reason to fail or to wait
+		return context.Cause(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -73,7 +108,7 @@ func (f *preflight) compareFunctions(ctx context.Context, v *survey.Version) err
 			return err
 		}
 	}
-	if f.thorough || len(e.Samples.Edited) > 0 {
+	if f.thorough || len(e.Samples.Edited)+len(e.Samples.Corrected) > 0 {
 		e.History = f.highestHistory(ctx, v)
 	}
 	e.Report(f.found)

@@ -23,13 +23,14 @@ import (
 type Evidence struct {
 	Program     *model.Program
 	Fence       int  // of the program
+	OwnVersion  int  // of the program
 	Version     int  // of the tables
 	NextVersion int  // the lowest number for new tables
 	Rebuild     bool // the program builds tables of its own, while these tables serve
 
 	Samples *samples.Report
 	Replay  *replay.Result // nil in Open
-	History *fence.History // may be nil if there is neither a replay nor an edit
+	History *fence.History // may be nil if there is no replay, and no sample differs
 }
 
 // charge is what speaks against the functions of one kind.
@@ -41,8 +42,10 @@ type charge struct {
 }
 
 func (c *charge) add(fence int, format string, args ...any) {
-	c.facts = append(c.facts, fmt.Sprintf(format, args...))
 	c.fences = append(c.fences, fence)
+	if fence == c.fences[0] { // the same facts for each further fence would hide the remedy
+		c.facts = append(c.facts, fmt.Sprintf(format, args...))
+	}
 }
 
 // Report adds the findings.
@@ -59,6 +62,9 @@ func (e *Evidence) Report(found *findings.List) {
 			found.Add(findings.Unchecked, findings.Function, k.Name, fmt.Sprintf("the function of the kind %q: the tables have no such transaction", k.Name))
 		}
 	}
+	if e.OwnVersion > e.Version {
+		e.reportCorrected(found)
+	}
 	for _, edit := range e.Samples.Disputed {
 		found.Add(findings.Warning, findings.Function, edit.Kind.Name, fmt.Sprintf("another build has applied transaction %s of the kind %q with another function, "+
 			"so the tables differ from a rebuild: run plan for the remedy", edit.At, edit.Kind.Name))
@@ -68,6 +74,28 @@ func (e *Evidence) Report(found *findings.List) {
 			e.reportTable(found, t)
 		}
 	}
+}
+
+// reportCorrected names the kinds for which a new version gets other rows. That is the purpose of most new versions.
+// But after a rollback it also happens to a program in which nobody has edited a function.
+func (e *Evidence) reportCorrected(found *findings.List) {
+	for _, k := range e.Program.Kinds {
+		all := slices.DeleteFunc(slices.Clone(e.Samples.Corrected), func(edit samples.Edit) bool { return edit.Kind != k })
+		i := slices.IndexFunc(all, func(edit samples.Edit) bool { return edit.Fence > e.Fence && e.withdrawn(edit.Fence) })
+		switch {
+		case i >= 0:
+			err := fmt.Errorf("the new tables would differ from version %d, where a release that was rolled back has applied transaction %s of the kind %q with another function\n"+
+				"  to keep the past: Fence: %d; %s\n  to correct the past: Fence: %[4]d, Version: %[6]d", e.Version, all[i].At, k.Name, e.nextFence(), keepWithdrawn(all[i].Fence), e.OwnVersion)
+			found.Rule(findings.Function, k.Name, e.withNextFence(err))
+		case len(all) > 0:
+			found.Add(findings.Change, findings.Function, k.Name, fmt.Sprintf("the past changes: transactions of the kind %q, such as %s, give other rows than in version %d", k.Name, all[0].At, e.Version))
+		}
+	}
+}
+
+// keepWithdrawn returns the edit that keeps the rows of a release which was rolled back.
+func keepWithdrawn(fence int) string {
+	return fmt.Sprintf("the release with Fence %d was rolled back, and its rows stay: put its function in Before(%d, ...), and the function before it in Before(%[1]d, ...)", fence, fence+1)
 }
 
 func (e *Evidence) charges() map[*model.Kind]*charge {
@@ -141,6 +169,9 @@ func (e *Evidence) nextFence() int { return max(e.Fence, e.History.Highest()+1) 
 
 func (e *Evidence) refusal(k *model.Kind, c *charge) error {
 	facts := strings.Join(c.facts, "; it ")
+	if fences := slices.Compact(slices.Sorted(slices.Values(c.fences))); len(fences) > 1 {
+		facts += fmt.Sprintf(" (under Fence %d alone; it differs under %s)", c.fences[0], xslices.Join(fences, ", ", strconv.Itoa))
+	}
 	var lines []string
 	switch {
 	case e.Rebuild:
@@ -200,7 +231,7 @@ func (e *Evidence) keepPast(k *model.Kind, fences []int) (_ string, needsFence b
 	last := slices.Max(fences)
 	// A function that also differs under another fence was edited, whatever a withdrawn release has done.
 	if last < e.Fence && !slices.ContainsFunc(fences, func(number int) bool { return !e.withdrawn(number) }) {
-		return fmt.Sprintf("the release with Fence %d was rolled back, and its rows stay: put its function in Before(%d, ...), and the function before it in Before(%[1]d, ...)", last, last+1), false
+		return keepWithdrawn(last), false
 	}
 	if i := slices.IndexFunc(k.Rules, func(r model.Rule) bool { return last < r.Before }); i >= 0 {
 		return fmt.Sprintf("Before(%d, ...) must have the function that has applied those transactions, unchanged; keep every earlier Before, too", k.Rules[i].Before), false

@@ -142,6 +142,12 @@ func (d *Decoder) blockUnknown(t *model.Transaction) {
 // stops the instance. So a busy kind of another service does not fill the database.
 const unknownLettersMax = 1000
 
+// Superseded returns why an instance must not apply a transaction of a release with a higher Fence and the same tables.
+func Superseded(c *waltz.Committed, fence int) *model.Stop {
+	return model.Outdated(c, "it was committed under fence %d, by a release that has the same Version and may apply it in another way: start that release; "+
+		"if that release was rolled back, it decides nothing: run it until the tables have caught up, and then start this release again", fence)
+}
+
 // Guard returns the step that stops the instance before a transaction that it must not apply. open
 // returns the number of a partition's dead letters.
 func (d *Decoder) Guard(open func(waltz.Partition) int) Step {
@@ -149,7 +155,7 @@ func (d *Decoder) Guard(open func(waltz.Partition) int) Step {
 		for _, t := range batch {
 			c := &t.Committed
 			if t.Superseded {
-				return d.Stop(model.Outdated(c, "it was committed under fence %d, by a release that has the same Version and may apply it in another way: start that release", t.Fence))
+				return d.Stop(Superseded(c, t.Fence))
 			}
 			if !d.ManyUnknown && t.Failed != nil && errors.Is(t.Failed, errUnknownKind) && open(c.Partition) >= unknownLettersMax {
 				reason := model.Outdated(c, "%v, and the partition has %d dead letters already: declare the kind with Apply, or name it in Ignore", errUnknownKind, unknownLettersMax)

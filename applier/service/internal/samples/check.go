@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 
@@ -43,8 +44,10 @@ type Report struct {
 	Edited []Edit
 	// Disputed has the samples of other executables that the release contradicts, although it has run before.
 	Disputed []Edit
-	Unstable []*model.Kind // their functions are not deterministic
-	Matching map[replay.Position]bool
+	// Corrected has the functions that give other rows than another version has. Only [CheckKeys] finds some.
+	Corrected []Edit
+	Unstable  []*model.Kind // their functions are not deterministic
+	Matching  map[replay.Position]bool
 
 	all []*checked
 }
@@ -65,23 +68,25 @@ const confirmations = 64
 
 // Check compares a release with the samples of its own tables. It reads nothing from the log's archive.
 func Check(ctx context.Context, r Release, stored *registry.Functions) (*Report, error) {
-	return r.check(ctx, stored, func(c *checked) bool {
-		return c.digests.contradicts(&c.now, required) || c.digests.contradicts(&c.now, nullable) || r.otherKeys(c)
-	})
+	return r.check(ctx, stored, r.Fence, func(c *checked) bool { return c.otherValues() || r.otherKeys(c) })
 }
 
 // CheckKeys compares a release with the samples of another version. Versions may write other values. But
 // under one Fence they must name the same rows, and accept the same transactions.
 func CheckKeys(ctx context.Context, r Release, stored *registry.Functions) (*Report, error) {
-	return r.check(ctx, stored, r.otherKeys)
+	return r.check(ctx, stored, math.MaxInt, r.otherKeys)
+}
+
+func (c *checked) otherValues() bool {
+	return c.digests.contradicts(&c.now, required) || c.digests.contradicts(&c.now, nullable)
 }
 
 func (r *Release) otherKeys(c *checked) bool {
 	return c.fence == r.Fence && c.last().fence == r.Fence && c.digests.contradicts(&c.now, keys)
 }
 
-func (r *Release) check(ctx context.Context, stored *registry.Functions, differs func(*checked) bool) (*Report, error) {
-	all, unread := r.load(ctx, stored)
+func (r *Release) check(ctx context.Context, stored *registry.Functions, fenceMax int, differs func(*checked) bool) (*Report, error) {
+	all, unread := r.load(ctx, stored, fenceMax)
 	report := &Report{Matching: map[replay.Position]bool{}, all: all}
 	for _, k := range r.Program.Kinds {
 		if stored.IsUnstable(k.Header, r.Fence) {
@@ -99,7 +104,11 @@ func (r *Release) check(ctx context.Context, stored *registry.Functions, differs
 		blind := slices.ContainsFunc(c.outcome.changes, (*change).lacksRow)
 		report.Matching[c.last().Position] = c.now == c.digests && !blind
 		switch {
-		case !c.differs || slices.ContainsFunc(c.chain, report.explains):
+		case slices.ContainsFunc(c.chain, report.explains):
+		case !c.differs:
+			if c.otherValues() {
+				report.Corrected = append(report.Corrected, c.edit())
+			}
 		case c.chain.readsClock():
 			clocked = append(clocked, c.chain.last().kind)
 		case c.chain.varies(c.now, confirmations):
@@ -138,13 +147,13 @@ func (c *checked) edit() Edit {
 	return e
 }
 
-// load returns the samples that apply to the release. Short chains come first, because they show best
+// load returns the samples of programs up to a Fence. Short chains come first, because they show best
 // which function differs. After an error, the samples of some partitions lack their chains.
-func (r *Release) load(ctx context.Context, stored *registry.Functions) (all []*checked, _ error) {
+func (r *Release) load(ctx context.Context, stored *registry.Functions, fenceMax int) (all []*checked, _ error) {
 	wanted := map[waltz.Partition][]waltz.ID{}
 	for _, k := range r.Program.Kinds {
 		for _, s := range xslices.Map(stored.Samples[k.Header], parseSample) {
-			if s == nil || s.fence > r.Fence {
+			if s == nil || s.fence > fenceMax {
 				continue
 			}
 			all = append(all, &checked{sample: s, header: k.Header})

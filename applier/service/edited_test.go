@@ -69,6 +69,7 @@ func TestAnEditedFunctionIsRefusedAfterTheFirstTransaction(t *testing.T) {
   to correct the past: Fence: 1, Version: 2; the rebuild would refuse 1 transaction, so also give Before(1, ...) a function that accepts every old transaction
   if the edited function has already served without a new Fence, only a new Version helps`, s.findingsAt("refusal", signingUp(folded)))
 		require.Contains(t, s.version(2).fenced(1).findingsAt("refusal", signingUp(folded)), "refuses 1 of 2 transactions")
+		require.Contains(t, s.fenced(1).findingsAt("change", signingUp(folded), service.Before(1, asTyped)), "its new function at the takeover")
 		s.fenced(1).functionsFit(signingUp(folded), service.Before(1, asTyped))
 		require.Empty(t, s.version(2).findingsAt("refusal", signingUp(asTyped)))
 	})

@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/reports"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -157,6 +158,7 @@ func TestAnUntaggedNullTypeIsRefusedAndCanKeepItsColumn(t *testing.T) {
 }
 
 func TestOwnSQLMustNotDependOnTheZoneOfTheServer(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	s := newSite(t, "postgresql", 1).withRules()
 	alter := fmt.Sprintf(`ALTER DATABASE %q SET timezone = 'Asia/Tokyo'`, s.sql(`SELECT current_database()`)[0])

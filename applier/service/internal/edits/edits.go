@@ -60,6 +60,8 @@ func (e *Evidence) Report(found *findings.List) {
 			found.Rule(findings.Function, k.Name, e.refusal(k, c))
 		case e.Replay != nil && k.Write != nil && e.Replay.Of(k).Transactions == 0:
 			found.Add(findings.Unchecked, findings.Function, k.Name, fmt.Sprintf("the function of the kind %q: the tables have no such transaction", k.Name))
+		case e.Replay != nil && e.replacesFunction(k):
+			found.Will(findings.Alter, findings.Function, k.Name, fmt.Sprintf("the kind %q gets its new function at the takeover, and earlier transactions get Before(%d, ...)", k.Name, e.Fence))
 		}
 	}
 	if e.OwnVersion > e.Version {
@@ -74,6 +76,11 @@ func (e *Evidence) Report(found *findings.List) {
 			e.reportTable(found, t)
 		}
 	}
+}
+
+// replacesFunction reports whether a kind has a Before for a Fence that has not taken over yet.
+func (e *Evidence) replacesFunction(k *model.Kind) bool {
+	return e.Fence > e.History.Highest() && slices.ContainsFunc(k.Rules, func(r model.Rule) bool { return r.Before == e.Fence })
 }
 
 // reportCorrected names the kinds for which a new version gets other rows. That is the purpose of most new versions.

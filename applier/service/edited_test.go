@@ -178,6 +178,12 @@ func TestAPlanHasTheFenceThatAnEditedFunctionNeeds(t *testing.T) {
 	s.rollBack(fence.Terms{})
 	s.fenced(2).after(unedited, signedUp{3, "C@x"})
 	requireFence(s.fenced(2), 3)
+
+	s = inEdition2(onSQLite(t, 1))
+	s.fenced(1).after(unedited, signedUp{1, "A@x"}) // only the withdrawn release uses the kind
+	s.rollBack(fence.Terms{})
+	require.NoError(t, s.fenced(2).start(unedited...).do(func(*service.Decision) error { return service.Unchanged() }))
+	requireFence(s.fenced(2), 3)
 }
 
 func TestSamplesCoverARareBranchAndAPlanCoversAll(t *testing.T) {

@@ -180,6 +180,18 @@ func TestTheLocksOfWaltzsOwnToolsBlockNothing(t *testing.T) {
 	require.Equal(t, []string{"a|1"}, r.rows(2, allWallets))
 }
 
+func TestAKindThatIsSkippedLaterRefusesNoRestart(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	old := s.start(bank...)
+	s = s.withRules()
+	s.after(bank)
+	s.raw(0, "held", "{}", waltz.LockName("wallets").Text("a"))
+	old.put(funded{"b", 1})
+	s.functionsFit(bank...)
+	require.Contains(t, s.findingsAt("warning", bank...), "have skipped")
+}
+
 func TestEditionTwoAsksAboutSkippedKindsOnce(t *testing.T) {
 	t.Parallel()
 	onAnySystem(t, 2, func(t *testing.T, s site) {

@@ -236,8 +236,9 @@ func (e *Evidence) remedies(k *model.Kind, c *charge) (lines []string, needsFenc
 // keepPast returns the edit with which the program gives the rows that the tables have.
 func (e *Evidence) keepPast(k *model.Kind, fences []int) (_ string, needsFence bool) {
 	last := slices.Max(fences)
-	// A function that also differs under another fence was edited, whatever a withdrawn release has done.
-	if last < e.Fence && !slices.ContainsFunc(fences, func(number int) bool { return !e.withdrawn(number) }) {
+	// Only the next Fence after a rollback needs the withdrawn function. In other cases, the function was edited.
+	followsRollback := e.History.Current().Number < last && last < e.Fence
+	if followsRollback && !slices.ContainsFunc(fences, func(number int) bool { return !e.withdrawn(number) }) {
 		return keepWithdrawn(last), false
 	}
 	if i := slices.IndexFunc(k.Rules, func(r model.Rule) bool { return last < r.Before }); i >= 0 {

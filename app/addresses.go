@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/url"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -49,7 +50,7 @@ func complete(o service.Options, getenv func(string) string, inFolder embedded.O
 		return o, err
 	}
 	o.Log = withTLS(o.Log, getenv)
-	builtIn, err := schemes.For(o.Log, waltz.TLS{}, inFolder, o.Logger)
+	builtIn, err := schemes.For(o.Log, waltz.TLS{}, inFolder, cmp.Or(inFolder.Logger, o.Logger))
 	o.Schemes = slices.Concat(builtIn, o.Schemes) // the last scheme with a name counts
 	return o, err
 }
@@ -82,7 +83,7 @@ func databaseAt(address string) (service.Database, error) {
 
 // folderAddress returns the address of the log in a folder with an absolute path.
 func folderAddress(dir string) string {
-	address := url.URL{Scheme: embedded.Scheme.Name, Path: filepath.ToSlash(dir)}
+	address := url.URL{Scheme: embedded.Scheme.Name, Path: path.Join("/", filepath.ToSlash(dir))} // on Windows, dir begins with a drive
 	return address.String()
 }
 

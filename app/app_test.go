@@ -1,7 +1,9 @@
 package app
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -15,6 +17,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/waltz"
@@ -54,7 +57,8 @@ func exits(t *testing.T, want int, p *program, args ...string) (stdout, stderr s
 // serving returns when a program is ready. signal is like SIGTERM, and wait returns the exit code.
 func serving(t *testing.T, p *program, args ...string) (url string, signal func(), wait func() int) {
 	address := dbtest.FreeAddress(t)
-	p.stdout, p.stderr = io.Discard, t.Output()
+	p.stdout = io.Discard
+	p.stderr = cmp.Or(p.stderr, t.Output())
 	ctx, signal := context.WithCancel(t.Context())
 	code, ended := -1, make(chan struct{})
 	go func() {
@@ -132,6 +136,7 @@ func TestCommandsWorkBesideTheRunningService(t *testing.T) {
 	require.NoDirExists(t, production)
 	require.Contains(t, call("POST", url+"/notes", `{"ID":1,"Text":"a"}`), "200 OK")
 	require.Contains(t, call("GET", "http://"+metrics+"/metrics", ""), "waltz_service_decisions_total")
+	require.Contains(t, call("GET", "http://"+metrics+"/metrics", ""), "waltz_storage_")
 	require.Contains(t, call("GET", "http://"+metrics+"/readyz", ""), "200 OK")
 	require.Contains(t, call("GET", url+"/metrics", ""), "404")
 	require.Contains(t, call("GET", url+"/debug/vars", ""), "404")
@@ -178,4 +183,20 @@ func TestASignalLetsAcceptedRequestsDecide(t *testing.T) {
 	close(proceed)
 	require.Contains(t, <-answer, "200 OK")
 	require.Zero(t, wait())
+}
+
+func TestAFailedSyncOfTheLogEndsTheProgram(t *testing.T) {
+	t.Parallel()
+	disk := vfs.NewMem()
+	var logged strings.Builder
+	p := notes(nil, strings.Clone)
+	p.disk = disk
+	p.stderr = &logged
+	p.options.RequestMax = 100 * time.Millisecond
+	url, _, wait := serving(t, p, "dev", "--dir", t.TempDir())
+	disk.Inject(vfs.Rule{Op: vfs.OpDatasync, Err: errors.New("the disk is broken")})
+	require.Eventually(t, func() bool { return strings.Contains(call("POST", url+"/notes", `{"ID":1}`), "connection refused") }, time.Minute, 5*time.Millisecond)
+	require.Equal(t, 1, wait())
+	require.Regexp(t, "notes: storage in .* failed: .*the disk is broken", logged.String())
+	require.Equal(t, 1, strings.Count(logged.String(), "level=INFO"), "dev logs only its address:\n%s", &logged)
 }

@@ -125,6 +125,12 @@ func (c *commandLine) parse(args []string, getenv func(string) string) error {
 	return nil
 }
 
+// given reports whether the command line or a variable has set a flag.
+func (c *commandLine) given(name string) (is bool) {
+	c.set.Visit(func(f *flag.Flag) { is = is || f.Name == name })
+	return is
+}
+
 func (c *commandLine) printHelp(out io.Writer, program string) {
 	fmt.Fprintf(out, help, program)
 	c.set.VisitAll(func(f *flag.Flag) {

@@ -13,7 +13,9 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/base/quiet"
 	"github.com/waltz-log/waltz/internal/base/usage"
+	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/internal/text/terminal"
 	"github.com/waltz-log/waltz/waltz"
@@ -27,7 +29,11 @@ type program struct {
 
 	getenv         func(string) string
 	stdout, stderr io.Writer
-	line           *commandLine
+	disk           vfs.FS // of a log in a folder; nil means that of the operating system
+
+	line   *commandLine
+	logger *slog.Logger // for the program's own lines; the service's may be quieter
+	folder *folderLog
 }
 
 // main runs a command line, and returns the exit code.
@@ -112,6 +118,17 @@ func (p *program) configure() (err error) {
 	inFolder := sharedFolder()
 	if p.line.command == commandPlan || p.line.command == commandVerify {
 		inFolder = schemes.ExistingFolder()
+	}
+	p.folder = newFolderLog()
+	inFolder.Opened = p.folder.opened
+	inFolder.FS = p.disk
+	p.logger = o.Logger
+	// A person at a terminal needs warnings, and the progress of a command.
+	if p.options.Logger == nil && p.line.command != commandServe && !p.line.given("log-level") {
+		inFolder.Logger = quiet.Logger(o.Logger)
+		if p.line.command == commandDev {
+			o.Logger = inFolder.Logger
+		}
 	}
 	p.options, err = complete(o, p.getenv, inFolder)
 	return err

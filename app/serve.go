@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/embedded"
 )
 
 const (
@@ -20,18 +22,31 @@ const (
 	drainMin  = 10 * time.Second // for the requests that were accepted before a signal
 )
 
-// serve runs the service until ctx ends. It binds its ports first, so a port that is in use changes nothing.
+// serve runs the service until ctx ends, or until the log in its folder fails. Such a log does not recover, and
+// no other instance can open the folder before this process has closed it.
 func (p *program) serve(ctx context.Context) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	parts, ctx := errgroup.WithContext(ctx)
+	parts.Go(func() error { return p.folder.awaitFailure(ctx) })
+	err := p.listenAndServe(ctx)
+	stop()
+	return cmp.Or(parts.Wait(), err)
+}
+
+// listenAndServe binds the ports first, so a port that is in use changes nothing.
+func (p *program) listenAndServe(ctx context.Context) error {
 	listener, err := listen(ctx, "listen", p.line.listen)
 	if err != nil {
 		return err
 	}
 	defer listener.Close()
-	monitor, err := startMonitor(ctx, p.line.metricsListen, p.options.Logger)
+	monitor, err := startMonitor(ctx, p.line.metricsListen, p.logger)
 	if err != nil {
 		return err
 	}
 	defer monitor.stop()
+	monitor.registry.MustRegister(p.folder)
 
 	s, err := p.open(ctx)
 	if ctx.Err() != nil && s == nil {
@@ -42,7 +57,7 @@ func (p *program) serve(ctx context.Context) error {
 	}
 	server := newServer(p.handler(s), p.options.Logger)
 	monitor.watch(s)
-	p.options.Logger.Info("serving HTTP", "service", s.Name(), "address", "http://"+listener.Addr().String())
+	p.logger.Info("serving HTTP", "service", s.Name(), "address", "http://"+listener.Addr().String())
 	return run(ctx, s, server, listener, max(drainMin, p.options.RequestMax))
 }
 
@@ -51,7 +66,8 @@ func (p *program) open(ctx context.Context) (*service.Service, error) {
 		return nil, err
 	}
 	s, err := service.Open(ctx, p.options, p.events...)
-	if err != nil && p.line.command == commandDev && p.line.db == "" {
+	_, inUse := errors.AsType[*embedded.LockedError](err)
+	if err != nil && !inUse && p.line.command == commandDev && p.line.db == "" && p.line.log == "" {
 		return nil, fmt.Errorf("%w\nto begin again without data, delete the folder %s", err, p.devFolder())
 	}
 	return s, err

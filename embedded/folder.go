@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"os"
 	"path"
 
 	"github.com/waltz-log/waltz/internal/base/vfs"
@@ -80,6 +81,9 @@ func (f *folder) take(o Options) (err error) {
 		if _, err := o.FS.Stat(path.Join(o.Dir, metadataDir)); errors.Is(err, fs.ErrNotExist) {
 			return &NoLogError{Dir: o.Dir}
 		}
+	}
+	if err := checkOwner(o.Dir, os.Geteuid()); err != nil {
+		return err
 	}
 	if err := o.FS.MkdirAll(o.Dir); err != nil {
 		return fmt.Errorf("make folder %s: %w", o.Dir, err)

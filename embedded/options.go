@@ -85,6 +85,9 @@ type Options struct {
 	// Sharing says whether other processes of the same user can use the folder's address at the same time.
 	// Default: Exclusive.
 	Sharing Sharing
+	// Opened is called when this process has opened the folder. With Shared, that may be long after the client
+	// was made. It gives the user of a scheme [Waltz.Done] and [Waltz.Collectors], and must not block. It may be nil.
+	Opened func(*Waltz)
 	// TLS names the files with which the log and other processes prove to each other who they
 	// are. They are read again for each new connection. Clients in this process connect
 	// without TLS. Default: Listen serves everybody, without encryption.

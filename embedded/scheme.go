@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -72,6 +73,9 @@ func (o Options) withURL(u *url.URL) (Options, error) {
 	}
 	if !strings.HasPrefix(u.Path, "/") || u.Path == "/" {
 		return o, fmt.Errorf("%w: want an absolute folder, as in file:///var/lib/ledger", waltz.ErrAddress)
+	}
+	if volume := filepath.VolumeName(u.Path[1:]); strings.HasSuffix(volume, ":") { // file:///C:/ledger on Windows
+		o.Dir = u.Path[1:]
 	}
 	if u.User != nil || u.Fragment != "" {
 		return o, fmt.Errorf("%w: a folder has neither user nor fragment", waltz.ErrAddress)

@@ -19,6 +19,12 @@ const (
 	socketPathMax = 103
 )
 
+// wasShared reports whether a process has ever shared a log's folder.
+func wasShared(dir string) bool {
+	info, err := os.Stat(filepath.Join(dir, socketDir))
+	return err == nil && info.IsDir()
+}
+
 // listenInFolder listens on the Unix socket of a log's folder. The caller has locked the folder.
 func listenInFolder(ctx context.Context, dir string) (net.Listener, error) {
 	private := filepath.Join(dir, socketDir)

@@ -66,6 +66,9 @@ func Open(ctx context.Context, o Options) (*Waltz, error) {
 		return nil, errors.Join(fmt.Errorf("open embedded Waltz in %s: %w", o.Dir, err), w.abandon())
 	}
 	w.serving.Go(w.watch)
+	if o.Opened != nil {
+		o.Opened(w)
+	}
 	return w, nil
 }
 
@@ -98,10 +101,13 @@ func (w *Waltz) start(ctx context.Context) (err error) {
 		return err
 	}
 	w.serve(id.Credentials(w.o.TLSAllow...))
-	if w.o.Sharing == Shared {
+	if err := w.startArchiver(ready); err != nil {
+		return err
+	}
+	if w.o.shares() { // last, so that no process connects to a log whose start fails
 		w.share(ready)
 	}
-	return w.startArchiver(ready)
+	return nil
 }
 
 // share serves the log on the folder's socket. Some file systems have no sockets, and the log works without one.

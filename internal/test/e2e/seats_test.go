@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -53,14 +54,22 @@ func TestTheReadmesServiceIsBackedUpAndReplacedWhileItRuns(t *testing.T) {
 	second := seatsOn(t, log, db)
 	require.Equal(t, http.StatusOK, bookSeat(t, first, "A1", 1))
 	succeeds("status", "--log", log, "--db", db)
+	backup := filepath.Join(dir, "backup")
+	start(t, "backup", nil, command(t, "./cmd/waltz"), "backup", "run", "--follow", "--interval", "10ms", "--log", log, "--to", backup)
+	var copied string
+	backupHas := func(seat string) bool {
+		copied = filepath.Join(t.TempDir(), "log")
+		output(t, command(t, "./cmd/waltz"), "restore", "--from", backup, "--until", "complete", "--dir", copied)
+		stdout, _, _ := output(t, command(t, "./cmd/waltz"), "log", "read", "--log", "file://"+copied)
+		return strings.Contains(stdout, `"`+seat+`"`)
+	}
+	eventually(t, "the backup follows the first instance", func() bool { return backupHas("A1") })
 
 	first.process.kill()
 	require.Equal(t, http.StatusConflict, bookSeat(t, second, "A1", 2))
 	require.Equal(t, http.StatusOK, bookSeat(t, second, "A2", 2))
-	backup := filepath.Join(dir, "backup")
-	succeeds("backup", "run", "--log", log, "--to", backup)
-	succeeds("restore", "--from", backup, "--until", "complete", "--dir", dir+"/restored")
-	restored := seatsOn(t, "file://"+dir+"/restored", "sqlite://"+dir+"/rebuilt.db")
+	eventually(t, "the backup follows the second instance", func() bool { return backupHas("A2") })
+	restored := seatsOn(t, "file://"+copied, "sqlite://"+dir+"/rebuilt.db")
 	require.Equal(t, http.StatusConflict, bookSeat(t, restored, "A2", 3))
 	terminate(t, second, restored)
 }

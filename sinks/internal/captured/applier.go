@@ -2,7 +2,6 @@ package captured
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
@@ -10,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/base/quiet"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -25,7 +25,7 @@ func (f *follower) openApplier(ctx context.Context, w *writer) (tables.Applier, 
 	o.Policy = applier.PolicyStop
 	o.NoKeys = true
 	if o.Logger != nil {
-		o.Logger = slog.New(warnings{o.Logger.Handler()})
+		o.Logger = quiet.Logger(o.Logger)
 	}
 	o.Hooks.Applied = func(p waltz.Partition, transactions int, mark waltz.ID, took time.Duration) {
 		parallel.Wake(f.batches)
@@ -46,20 +46,3 @@ func (f *follower) openApplier(ctx context.Context, w *writer) (tables.Applier, 
 	a, err := mysql.OpenLog(ctx, f.gate, f.DB, o, handler(w, l.InMySQL))
 	return tables.Begin(ctx, a, err, start)
 }
-
-// warnings passes only warnings and errors. The runner starts and stops appliers often, and logs the sink's
-// state itself.
-type warnings struct{ slog.Handler }
-
-// Enabled implements slog.Handler.
-func (w warnings) Enabled(ctx context.Context, level slog.Level) bool {
-	return level >= slog.LevelWarn && w.Handler.Enabled(ctx, level)
-}
-
-// WithAttrs implements slog.Handler.
-func (w warnings) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return warnings{w.Handler.WithAttrs(attrs)}
-}
-
-// WithGroup implements slog.Handler.
-func (w warnings) WithGroup(name string) slog.Handler { return warnings{w.Handler.WithGroup(name)} }

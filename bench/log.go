@@ -70,7 +70,7 @@ func (o options) measureLogs(ctx context.Context, stdout, stderr io.Writer) erro
 func (o options) measureLog(ctx context.Context, c *localcluster.Cluster, partitions int, p *printer, stderr io.Writer) error {
 	// The client is the binary, too, so that -waltz measures all of another build.
 	waltzBench := func(figures any, args ...string) error {
-		cmd := exec.CommandContext(ctx, c.Servers[0].Program, slices.Concat([]string{"bench"}, args, []string{"--log", c.Address, "--output", "json"})...)
+		cmd := exec.CommandContext(ctx, c.Servers[0].Program, slices.Concat([]string{"bench"}, args, []string{"--log", c.Address, "--output", "json", "--log-level", "error"})...)
 		cmd.Stderr = stderr
 		out, err := cmd.Output()
 		if err != nil {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -93,7 +93,7 @@ func (flags *backupRunFlags) backupOptions(ctx context.Context, cmd *invocation)
 		return o, usagef("--interval %s: want %s or more", o.Interval, intervalMin)
 	case o.Timeout <= 0:
 		return o, usagef("--timeout %s: want more than 0", o.Timeout)
-	case o.Follow && wouldLockFolder(ctx, cmd.log):
+	case o.Follow && strings.HasPrefix(strings.ToLower(cmd.log), "file:") && !isSharedFolder(ctx, cmd.log):
 		return o, usagef("--follow would keep the log's folder locked, so that nothing could append to it. %s", reachEmbedded)
 	}
 	o.Monitor = backup.NewMonitor()
@@ -198,10 +198,4 @@ func newBackupResult(store backup.Store, r *backup.Result) backupResult {
 		AddedTransactions: r.Added.Records, AddedBytes: r.Added.Bytes, CompleteUntil: completeUntil(&r.State),
 		DependsOn: earlierBackup{r.Needs},
 	}
-}
-
-// wouldLockFolder reports whether an address is that of a folder whose log no other process serves.
-func wouldLockFolder(ctx context.Context, address string) bool {
-	u, err := url.Parse(address)
-	return err == nil && u.Scheme == embedded.Scheme.Name && !embedded.IsShared(ctx, u.Path)
 }

@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/lab/bench"
 	"github.com/waltz-log/waltz/internal/lab/bench/logbench"
 	"github.com/waltz-log/waltz/waltz"
@@ -26,13 +30,55 @@ func newBench() *command {
 func benchLogFlags(cmd *command) {
 	optionalLogFlags(cmd)
 	cmd.Flag("log").Usage += " (default: a temporary log)"
+	disposableFlags(cmd)
+}
+
+// disposableFlags adds the flags of [checkDisposable].
+func disposableFlags(cmd *command) {
+	cmd.Flags().Bool("disposable", false, "confirm that nobody needs the log of --log, although it has transactions")
+	editionFlag(cmd)
+	cmd.Flag("edition").Usage = "with 2, a log that has transactions needs --disposable; or set WALTZ_EDITION"
+}
+
+// checkDisposable protects a log that somebody may need. A benchmark's transactions can't be removed, and their
+// headers may be those of an application. Edition 1 only warns, except for the folder of a service with package app.
+func checkDisposable(ctx context.Context, cmd *invocation, c *waltz.Client) error {
+	if err := config.LoadVariables(cmd.flagSet, "edition"); err != nil {
+		return usagef("%w", err)
+	}
+	if disposable, _ := cmd.flagSet.GetBool("disposable"); disposable {
+		return nil
+	}
+	refuses := cmd.process.edition >= edition.Second || isSharedFolder(ctx, cmd.log)
+	ctx, cancel := withLogTimeout(ctx)
+	defer cancel()
+	ends, err := logEnds(ctx, c)
+	if err == nil && slices.Max(ends) >= 0 {
+		err = errors.New("the log has transactions, and would keep those of the benchmark forever: remove --log to use a temporary log, or add --disposable if nobody needs this log")
+	}
+	if err != nil && !refuses {
+		cmd.logger.Warn("edition 2 would refuse this benchmark", "reason", err)
+		return nil
+	}
+	return err
+}
+
+// isSharedFolder reports whether an address is that of a folder whose log is served on its socket.
+func isSharedFolder(ctx context.Context, address string) bool {
+	u, err := url.Parse(address)
+	return err == nil && u.Scheme == embedded.Scheme.Name && embedded.IsShared(ctx, u.Path)
 }
 
 // onBenchLog calls do with the log that --log names. If there is none, it uses a
 // temporary log in the folder.
 func onBenchLog(ctx context.Context, cmd *invocation, folder string, partitions int, do func(c *waltz.Client) error) error {
 	if cmd.log != "" {
-		return onLog(ctx, cmd, do)
+		return onLog(ctx, cmd, func(c *waltz.Client) error {
+			if err := checkDisposable(ctx, cmd, c); err != nil {
+				return err
+			}
+			return do(c)
+		})
 	}
 	return bench.WithLog(folder, partitions, func(addr string) error {
 		c, err := waltz.Dial(ctx, addr, waltz.Options{Schemes: []waltz.Scheme{embedded.NewScheme(embedded.Options{Mode: embedded.OpenOrCreate})}})

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -52,7 +53,8 @@ Your tables are not touched. A log that --log names keeps the transfers.`,
 	})
 	f := cmd.Flags()
 	dbFlags(cmd)
-	f.StringVar(&flags.options.Log, "log", "", "address of the log: zk://host:port,.../path or waltz://host:port,... (default: a temporary log in this process)")
+	disposableFlags(cmd)
+	f.StringVar(&cmd.log, "log", "", "address of the log: zk://host:port,.../path or waltz://host:port,... (default: a temporary log in this process)")
 	f.StringVar(&flags.options.Dir, "dir", os.TempDir(), "folder for the temporary log")
 	f.StringSliceVar(&flags.cases, "cases", []string{"spread", "crowded", "hot"}, "the loads to measure")
 	f.StringVar(&flags.way, "way", string(transferbench.Tables), "how the service is written: tables, changes or updates")
@@ -103,6 +105,16 @@ func (flags *benchServiceFlags) run(ctx context.Context, cmd *invocation, _ []st
 	o.Database = cmd.db
 	if err := connectDB(ctx, cmd.stderr, o.Database); err != nil {
 		return err
+	}
+	o.Log = cmd.log
+	if o.Log != "" {
+		c, err := waltz.Dial(ctx, o.Log, waltz.Options{Schemes: o.Schemes})
+		if err != nil {
+			return err
+		}
+		if err := errors.Join(checkDisposable(ctx, cmd, c), c.Close()); err != nil {
+			return err
+		}
 	}
 	var rows []serviceCase
 	err := bench.Profile(cmd.process.profile, func() error {

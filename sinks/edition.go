@@ -1,15 +1,20 @@
 package sinks
 
 import (
+	"context"
 	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/skipped"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/text/yamlfile/mistake"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/rules"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -64,7 +69,11 @@ func (s *Sink) Coverage() *Coverage {
 	if !s.spec.file.SecondEdition() || s.Captured() {
 		return nil
 	}
-	compiled := s.spec.rules
+	return s.spec.coverage()
+}
+
+func (s *spec) coverage() *Coverage {
+	compiled := s.rules
 	c := &Coverage{Fingerprint: compiled.Fingerprint()}
 	ruled := compiled.Ruled()
 	if ruled == nil {
@@ -75,4 +84,21 @@ func (s *Sink) Coverage() *Coverage {
 	c.Kinds = xslices.Integers[waltz.Header](known)
 	c.ReadsOthers = compiled.Headers == nil || slices.ContainsFunc(compiled.Headers, unknown)
 	return c
+}
+
+// maySkip reports whether a gateway has to search the log for kinds that the sink has skipped.
+func (s *spec) maySkip() bool {
+	return s.file.SecondEdition() && !s.file.Source.Captured() && s.rules.Ruled() != nil
+}
+
+// storeCheckpoints spares gateways most of that search. It returns when ctx ends, or at once.
+func (s *spec) storeCheckpoints(ctx context.Context, r *registry.Registry, log applier.Log, logger *slog.Logger) {
+	if !s.maySkip() {
+		return
+	}
+	recorder := skipped.Recorder{
+		View: viewstate.View{Name: s.rules.Name, Version: s.rules.Version}, Coverage: *s.coverage(), External: s.external(),
+		Log: unshared(log), State: viewstate.On(sqltable.Standard(r.DB), r.Dialect), Logger: logger,
+	}
+	recorder.Run(ctx)
 }

@@ -75,13 +75,13 @@ func (op opener) openPublished(ctx context.Context) (tables.Applier, error) {
 			return w.retry(ctx, func() error { return m.Publish(ctx, r) })
 		})
 	})
-	if err != nil || !op.rules.Materializes() {
+	if err != nil || !op.rules.Materializes() && !op.maySkip() {
 		return v, err
 	}
 	return &maintained{v, op.db, m}, nil
 }
 
-// maintained is the view of a sink whose materialized views need work beside the batches.
+// maintained is the view of a sink whose materialized views or checkpoints need work beside the batches.
 type maintained struct {
 	tables.Applier
 	db         database

@@ -4,51 +4,28 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/txn"
-	"github.com/waltz-log/waltz/internal/servicestate/fence"
-	"github.com/waltz-log/waltz/internal/servicestate/horizon"
-	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/skipped"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
-	"github.com/waltz-log/waltz/waltz"
 )
 
-const (
-	// rereadEvery limits how often refused reads load the sink's file again.
-	rereadEvery = 250 * time.Millisecond
-	// namesWait limits the wait for the names of kinds. A log works while its metadata is unreachable.
-	namesWait = time.Second
-)
+// rereadEvery limits how often refused reads load the sink's file again.
+const rereadEvery = 250 * time.Millisecond
 
-// skips finds the transactions with locks that a sink has passed without a rule. Such a transaction is below the
-// mark, so the log would accept a decision that has not seen it.
-//
-// It searches the log, and the sink records nothing. So the answer also covers what was skipped before the file had
-// edition 2, or by an older instance. The marks count the applied transactions, so a partition is searched only if
-// the sink has passed some since the last search.
+// skips refuses decisions on a sink that has passed a transaction with locks without a rule. See package skipped.
 type skips struct {
 	source Source
 	log    applier.Log
+	db     *database
+	life   context.Context // ends when the reader is closed
 
-	turn     chan struct{} // guards the fields below
-	coverage viewstate.Coverage
-	reread   time.Time
-	version  string // identifies the tables for which searches is valid
-	searches map[txn.Partition]*search
-	internal []txn.Header // kinds whose names show that they are Waltz's own
-}
-
-// search is what is known of one partition.
-type search struct {
-	next      txn.ID     // no transaction below it is a reason to refuse
-	unapplied int64      // the transactions that the sink had passed when a search last reached its mark
-	epoch     int64      // of the dead letters at that time
-	found     string     // describes the kind of the transaction next, if that is a reason to refuse
-	header    txn.Header // of that kind
+	turn    chan struct{} // guards the fields below
+	search  skipped.Search
+	version string // identifies the tables for which search is valid
+	reread  time.Time
 }
 
 // check returns an [ErrUnfit] if the sink has skipped a transaction with locks, or if its rules are unknown. If ctx
@@ -57,6 +34,9 @@ func (s *skips) check(ctx context.Context, h *head) error {
 	if len(s.source.Coverages) == 0 {
 		return nil
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.life, cancel)()
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
@@ -69,17 +49,21 @@ func (s *skips) check(ctx context.Context, h *head) error {
 }
 
 func (s *skips) checkLocked(ctx context.Context, h *head) error {
+	if s.life.Err() != nil {
+		return ErrClosed
+	}
 	if version := fmt.Sprintln(h.version, h.fingerprint, h.whole.LogID); version != s.version {
 		s.version = version
-		s.searches = map[txn.Partition]*search{}
+		s.search.Close()
+		s.search = skipped.Search{Log: s.log, Checkpoint: s.checkpoint, Coverage: s.search.Coverage}
 		s.reread = time.Time{}
 	}
-	if s.coverage.Fingerprint != h.fingerprint && !s.load(h) {
+	if s.search.Coverage.Fingerprint != h.fingerprint && !s.load(h) {
 		return refuse(ErrUnfit, "no decision can depend on %s: the gateway's file has other rules than the active version %d: give the gateway that version's file, with edition: 2",
 			s.source.title(), h.version)
 	}
 	for _, m := range h.marks {
-		if m == nil || s.coverage.Kinds == nil {
+		if m == nil {
 			continue
 		}
 		if err := s.checkPartition(ctx, h, m); err != nil {
@@ -91,7 +75,7 @@ func (s *skips) checkLocked(ctx context.Context, h *head) error {
 
 // load takes the coverage from a file with the active version's rules, and reports whether there is such a file.
 func (s *skips) load(h *head) bool {
-	candidates := append([]viewstate.Coverage{s.coverage}, s.source.Coverages...)
+	candidates := append([]viewstate.Coverage{s.search.Coverage}, s.source.Coverages...)
 	if s.source.File != nil && time.Since(s.reread) >= rereadEvery {
 		if saved := s.source.File.SavedCoverage(); saved != nil {
 			candidates = slices.Insert(candidates, 0, *saved)
@@ -100,111 +84,35 @@ func (s *skips) load(h *head) bool {
 	}
 	i := slices.IndexFunc(candidates, func(c viewstate.Coverage) bool { return c.Fingerprint == h.fingerprint })
 	if i >= 0 {
-		s.coverage = candidates[i]
+		s.search.Coverage = candidates[i]
 	}
 	return i >= 0
 }
 
 func (s *skips) checkPartition(ctx context.Context, h *head, m *viewstate.StampedMark) error {
-	at := s.searches[m.Partition]
-	if at == nil {
-		at = &search{}
-		s.searches[m.Partition] = at
+	found, err := s.search.First(ctx, m)
+	if found != nil && s.load(h) { // the file may ignore the kind by now
+		found, err = s.search.First(ctx, m)
 	}
-	if m.HighWaterMark < at.next {
-		return nil
-	}
-	if at.found != "" && s.load(h) && s.covers(at.header) {
-		at.found = ""
-	}
-	unapplied := int64(m.HighWaterMark) + 1 - m.Applied
-	passedNone := unapplied == 0 || unapplied == at.unapplied && m.Epoch == at.epoch
-	if at.found == "" && (s.coverage.ReadsOthers || !passedNone) {
-		if err := s.advance(ctx, at, m); err != nil {
-			return fmt.Errorf("search partition %d for the transactions that %s has skipped: %w", m.Partition, s.source.title(), err)
-		}
-	}
-	if at.found != "" {
-		return refuse(ErrUnfit, "no decision can depend on %s: it has no rule for the kind %s, and transaction %d:%d of that kind takes locks: "+
-			"add a rule and run waltz sink rebuild --replace, or name the kind in source.ignore if its locks protect none of these rows",
-			s.source.title(), at.found, m.Partition, at.next)
-	}
-	*at = search{next: m.HighWaterMark + 1, unapplied: unapplied, epoch: m.Epoch}
-	return nil
-}
-
-// describedLog has further methods of the log that [applier.FromClient] returns.
-type describedLog interface {
-	Bounds(context.Context, txn.Partition) (waltz.Bounds, error)
-	Kinds(context.Context) (map[txn.Header]string, error)
-}
-
-// advance searches up to a mark, or up to the first reason to refuse. It can't search what the log has discarded.
-func (s *skips) advance(ctx context.Context, at *search, m *viewstate.StampedMark) error {
-	if log, is := s.log.(describedLog); is {
-		bounds, err := log.Bounds(ctx, m.Partition)
-		if err != nil {
-			return err
-		}
-		at.next = max(at.next, bounds.First)
-	}
-	feed, err := s.log.Subscribe(ctx, waltz.SubscribeOptions{Partition: m.Partition, From: at.next}) // without data, it would have no locks
-	if err != nil {
+	if found == nil {
 		return err
 	}
-	defer feed.Close()
-	for at.next <= m.HighWaterMark {
-		batch, err := feed.Next(ctx, 0)
-		if err != nil {
-			return err
-		}
-		for i := range batch.Transactions {
-			c := &batch.Transactions[i]
-			if c.ID > m.HighWaterMark || s.covers(c.Header) || !takesLocks(c) {
-				continue
-			}
-			name := s.kindName(ctx, c.Header)
-			if strings.HasPrefix(name, "waltz.") {
-				s.internal = append(s.internal, c.Header)
-				continue
-			}
-			at.next = c.ID
-			at.found = strconv.Quote(name)
-			at.header = c.Header
-			return nil
-		}
-		at.next = min(batch.HighWaterMark, m.HighWaterMark) + 1
-	}
-	return nil
+	return refuse(ErrUnfit, "no decision can depend on %s: it has no rule for the kind %q, and transaction %d:%d of that kind takes locks: "+
+		"add a rule and run waltz sink rebuild --replace, or name the kind in source.ignore if its locks protect none of these rows",
+		s.source.title(), found.Kind, m.Partition, found.ID)
 }
 
-// covers reports whether a kind has a rule, is ignored, or is one of Waltz's own.
-func (s *skips) covers(h txn.Header) bool {
-	return slices.Contains(s.coverage.Kinds, h) || h == fence.Header || h == horizon.Header || h == reaction.Header || slices.Contains(s.internal, h)
+func (s *skips) checkpoint(ctx context.Context, p txn.Partition) (c *viewstate.Checkpoint, err error) {
+	err = s.db.read(ctx, func(ctx context.Context, in snapshot, _ *head) (err error) {
+		c, err = in.state().Checkpoints(s.source.Name).Load(ctx, p)
+		return err
+	})
+	return c, err
 }
 
-// kindName returns the name of a kind, or else its header. A sink file takes both.
-func (s *skips) kindName(ctx context.Context, h txn.Header) string {
-	ctx, cancel := context.WithTimeout(ctx, namesWait)
-	defer cancel()
-	if log, is := s.log.(describedLog); is {
-		if names, err := log.Kinds(ctx); err == nil && names[h] != "" {
-			return names[h]
-		}
-	}
-	return strconv.Itoa(int(h))
-}
-
-// takesLocks reports whether a transaction has other locks than those of its idempotency key and its trace context.
-// The locks with which Waltz's tools keep their place, as in an import, don't count.
-func takesLocks(c *waltz.Committed) bool {
-	if c.Took(waltz.LockName(txn.BookkeepingLock).ID(0)) {
-		return false
-	}
-	key := uint64(txn.HashKey([]byte(c.Key)))
-	locks := slices.DeleteFunc(c.LockHashes(), func(hash uint64) bool { return hash == key })
-	if trace, has := c.TraceContext(); has {
-		return len(locks) > len(trace.Locks())
-	}
-	return len(locks) > 0
+// close waits for a running check, and closes the feeds. life has ended.
+func (s *skips) close() {
+	s.turn <- struct{}{}
+	s.search.Close()
+	<-s.turn
 }

@@ -211,8 +211,8 @@ func (r Reports) ForgetView(name string) string {
 }
 
 // orUpdate returns the words before the assignments of an upsert.
-func (r Reports) orUpdate(key string) string {
-	if r.dialect == sqldialect.MySQL {
+func (s Store) orUpdate(key string) string {
+	if s.dialect == sqldialect.MySQL {
 		return "ON DUPLICATE KEY UPDATE"
 	}
 	return "ON CONFLICT (" + key + ") DO UPDATE SET"

@@ -38,6 +38,8 @@ type Maintainer struct {
 	Frozen time.Time
 	// Seen gets the states of the materialized views after each poll.
 	Seen *atomic.Pointer[fill.States]
+	// Checkpoints stores the checkpoints for gateways until ctx ends. It may be nil.
+	Checkpoints func(context.Context, *registry.Registry)
 
 	pending  bool     // the file's SQL views are yet to be published
 	known    baseline // what the registry had after the last change
@@ -59,6 +61,9 @@ func (m *Maintainer) Run(ctx context.Context, r *registry.Registry, a tables.App
 		failed = loop.Run(running)
 		stop()
 	})
+	if m.Checkpoints != nil {
+		maintenance.Go(func() { m.Checkpoints(running, r) })
+	}
 	err := a.Run(running)
 	stop()
 	maintenance.Wait()

@@ -52,6 +52,12 @@ func (r *Registry) DropAll(ctx context.Context, sink string) error {
 		if p.Then == nil {
 			return fmt.Errorf("the database has no sink %s", sink)
 		}
+		checkpoints := viewstate.CheckpointsTable(sink)
+		if exists, err := r.Catalog().Exists(ctx, checkpoints); err != nil {
+			return err
+		} else if exists {
+			p.Then = append(dropTables(r.Dialect, []string{checkpoints}), p.Then...)
+		}
 		return p.Publish(ctx)
 	})
 }

@@ -1,0 +1,258 @@
+// Package skipped finds the transactions with locks that a sink has passed without a rule. Such a transaction is
+// below the sink's mark, so the log would accept a decision that has not seen it.
+//
+// The gateway searches the log before it answers a read for a decision. So the answer also covers what was skipped
+// before the file had edition 2, or by an older instance. The gateway can't write to the database. So the running
+// sink makes the same search, and stores checkpoints, from which a gateway continues: see [Recorder] and
+// [viewstate.Checkpoint]. A missing checkpoint costs only time.
+package skipped
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/servicestate/horizon"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/viewfit"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+const (
+	// namesWait limits the wait for the names of kinds. A log works while its metadata is unreachable.
+	namesWait = time.Second
+	// resumeEvery limits how often a search asks for a newer checkpoint of a partition.
+	resumeEvery = time.Minute
+	// feedBytes limits what the feed of one partition reads ahead.
+	feedBytes = 256 << 10
+	// feedLagMax is the number of transactions that a feed may be behind the search before it is replaced.
+	feedLagMax = 1000
+)
+
+// Transaction is a transaction with locks of a kind that a sink does not cover.
+type Transaction struct {
+	ID     txn.ID
+	Kind   string // its name, or else its header; a sink file takes both
+	header txn.Header
+}
+
+// Search follows the marks of one version of a sink. It keeps its feeds open, so the transactions up to a new
+// mark have usually arrived already. It is for one caller at a time.
+type Search struct {
+	Log applier.Log
+	// Coverage may be replaced between calls, by that of a file with the same rules.
+	Coverage viewstate.Coverage
+	// Checkpoint returns the stored checkpoint of a partition, or nil.
+	Checkpoint func(context.Context, txn.Partition) (*viewstate.Checkpoint, error)
+
+	partitions map[txn.Partition]*partition
+	internal   []txn.Header // kinds whose names show that they are Waltz's own
+}
+
+// partition is the state of the search in one partition.
+type partition struct {
+	next      txn.ID       // the sink covers all transactions with locks below it
+	found     *Transaction // the transaction next, if the sink does not cover it
+	unapplied int64        // the transactions that the sink had passed when the search last reached its mark
+	epoch     int64        // of the dead letters at that time
+	resumed   time.Time    // when the search last asked for a checkpoint
+
+	feed    driver.Feed       // nil if it is closed
+	stamp   int64             // of the mark for which feed was opened
+	read    txn.ID            // the high-water mark of the feed's last batch
+	pending []waltz.Committed // the rest of that batch
+}
+
+func (p *partition) closeFeed() {
+	if p.feed != nil {
+		_ = p.feed.Close() // it has only read
+	}
+	p.feed = nil
+	p.pending = nil
+}
+
+// Close closes the feeds. A later call of First opens them again.
+func (s *Search) Close() {
+	for _, p := range s.partitions {
+		p.closeFeed()
+	}
+}
+
+// First returns the first transaction up to a mark that takes locks and is not covered, or nil. It can't search what
+// the log has discarded. If ctx ends, the next call continues the search.
+func (s *Search) First(ctx context.Context, m *viewstate.StampedMark) (*Transaction, error) {
+	p := s.partition(m.Partition)
+	if s.Coverage.Kinds == nil || m.HighWaterMark < p.next {
+		return nil, nil
+	}
+	if p.found != nil && !s.covers(p.found.header) {
+		return p.found, nil
+	}
+	p.found = nil
+	passedMore := unapplied(m) != 0 && (unapplied(m) != p.unapplied || m.Epoch != p.epoch)
+	if s.Coverage.ReadsOthers || passedMore {
+		s.resume(ctx, p, m)
+		if err := s.advance(ctx, p, m); err != nil {
+			p.closeFeed()
+			return nil, fmt.Errorf("search partition %d for skipped transactions: %w", m.Partition, err)
+		}
+	}
+	if p.found != nil {
+		p.closeFeed()
+		return p.found, nil
+	}
+	p.next = m.HighWaterMark + 1
+	p.unapplied = unapplied(m)
+	p.epoch = m.Epoch
+	return nil, nil
+}
+
+func (s *Search) partition(number txn.Partition) *partition {
+	if s.partitions == nil {
+		s.partitions = map[txn.Partition]*partition{}
+	}
+	if s.partitions[number] == nil {
+		s.partitions[number] = &partition{}
+	}
+	return s.partitions[number]
+}
+
+// unapplied returns the number of transactions up to a mark that the sink has not read.
+func unapplied(m *viewstate.StampedMark) int64 { return int64(m.HighWaterMark) + 1 - m.Applied }
+
+// resume skips what the sink has searched already. After an error, the search reads that part itself.
+func (s *Search) resume(ctx context.Context, p *partition, m *viewstate.StampedMark) {
+	if time.Since(p.resumed) < resumeEvery {
+		return
+	}
+	p.closeFeed() // a feed that nobody has read for long may have ended
+	c, err := s.Checkpoint(ctx, m.Partition)
+	if err == nil && c != nil && c.HighWaterMark >= p.next && s.holds(ctx, c, m) {
+		p.next = min(c.HighWaterMark, m.HighWaterMark) + 1
+	}
+	if ctx.Err() == nil {
+		p.resumed = time.Now()
+	}
+}
+
+// holds reports whether a checkpoint is true for this coverage and this log. It may be that of an earlier version.
+func (s *Search) holds(ctx context.Context, c *viewstate.Checkpoint, m *viewstate.StampedMark) bool {
+	if slices.ContainsFunc(c.Kinds, func(h txn.Header) bool { return !s.covers(h) }) {
+		return false
+	}
+	then := *m
+	then.HighWaterMark = c.HighWaterMark
+	then.Stamp = c.Stamp
+	then.LogID = c.LogID
+	_, err := applier.Fits(ctx, s.Log, viewfit.Row(&then))
+	return err == nil
+}
+
+// advance searches up to a mark, or until it finds a transaction.
+func (s *Search) advance(ctx context.Context, p *partition, m *viewstate.StampedMark) error {
+	// With a new store session, the log may have lost what the feed has read ahead.
+	if p.stamp != m.Stamp || p.next-p.read > feedLagMax {
+		p.closeFeed()
+	}
+	if p.feed == nil && p.next <= m.HighWaterMark {
+		if err := s.subscribe(ctx, p, m); err != nil {
+			return err
+		}
+	}
+	for p.next <= m.HighWaterMark {
+		if len(p.pending) == 0 {
+			batch, err := p.feed.Next(ctx, 0)
+			if err != nil {
+				return err
+			}
+			p.pending = batch.Transactions
+			p.read = batch.HighWaterMark
+			continue
+		}
+		if c := &p.pending[0]; c.ID >= p.next {
+			if p.found = s.uncovered(ctx, c); p.found != nil {
+				return nil
+			}
+			p.next = c.ID + 1
+		}
+		p.pending = p.pending[1:]
+	}
+	return nil
+}
+
+// describedLog has further methods of the log that [applier.FromClient] returns.
+type describedLog interface {
+	Bounds(context.Context, txn.Partition) (waltz.Bounds, error)
+	Kinds(context.Context) (map[txn.Header]string, error)
+}
+
+// subscribe opens a feed with data, because a feed without data has no locks.
+func (s *Search) subscribe(ctx context.Context, p *partition, m *viewstate.StampedMark) error {
+	if log, is := s.Log.(describedLog); is {
+		bounds, err := log.Bounds(ctx, m.Partition)
+		if err != nil {
+			return err
+		}
+		p.next = max(p.next, bounds.First)
+	}
+	feed, err := s.Log.Subscribe(context.WithoutCancel(ctx), waltz.SubscribeOptions{Partition: m.Partition, From: p.next, BufferBytes: feedBytes})
+	if err != nil {
+		return err
+	}
+	p.feed = feed
+	p.stamp = m.Stamp
+	p.read = p.next - 1
+	return nil
+}
+
+// uncovered returns nil if a transaction is no reason to refuse a decision.
+func (s *Search) uncovered(ctx context.Context, c *waltz.Committed) *Transaction {
+	if s.covers(c.Header) || !takesLocks(c) {
+		return nil
+	}
+	name := s.kindName(ctx, c.Header)
+	if strings.HasPrefix(name, "waltz.") {
+		s.internal = append(s.internal, c.Header)
+		return nil
+	}
+	return &Transaction{ID: c.ID, Kind: name, header: c.Header}
+}
+
+// covers reports whether a kind has a rule, is ignored, or is one of Waltz's own.
+func (s *Search) covers(h txn.Header) bool {
+	return slices.Contains(s.Coverage.Kinds, h) || h == fence.Header || h == horizon.Header || h == reaction.Header || slices.Contains(s.internal, h)
+}
+
+// kindName returns the name of a kind, or else its header.
+func (s *Search) kindName(ctx context.Context, h txn.Header) string {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), namesWait) // the result outlives the caller
+	defer cancel()
+	if log, is := s.Log.(describedLog); is {
+		if names, err := log.Kinds(ctx); err == nil && names[h] != "" {
+			return names[h]
+		}
+	}
+	return strconv.Itoa(int(h))
+}
+
+// takesLocks reports whether a transaction has other locks than those of its idempotency key and its trace context.
+// The locks with which Waltz's tools keep their place, as in an import, don't count.
+func takesLocks(c *waltz.Committed) bool {
+	if c.Took(waltz.LockName(txn.BookkeepingLock).ID(0)) {
+		return false
+	}
+	key := uint64(txn.HashKey([]byte(c.Key)))
+	locks := slices.DeleteFunc(c.LockHashes(), func(hash uint64) bool { return hash == key })
+	if trace, has := c.TraceContext(); has {
+		return len(locks) > len(trace.Locks())
+	}
+	return len(locks) > 0
+}

@@ -20,6 +20,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
@@ -186,6 +187,7 @@ func TestASignalLetsAcceptedRequestsDecide(t *testing.T) {
 }
 
 func TestAFailedSyncOfTheLogEndsTheProgram(t *testing.T) {
+	testrun.Long(t)
 	t.Parallel()
 	disk := vfs.NewMem()
 	var logged strings.Builder

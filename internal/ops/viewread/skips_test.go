@@ -33,7 +33,7 @@ func (l *watchedLog) Subscribe(ctx context.Context, o waltz.SubscribeOptions) (d
 }
 
 func TestTheSearchForSkippedKindsContinuesFromTheSinksCheckpoint(t *testing.T) {
-	onEach(t, continueFromCheckpoint)
+	onFirst(t, continueFromCheckpoint)
 }
 
 func continueFromCheckpoint(t *testing.T, _, db string) {

@@ -187,6 +187,9 @@ func (f *Filler) fillLocked(ctx context.Context, tx *sql.Tx, stored *ivm.Plan, a
 	steps := f.Stale(stored, broken)
 	if again {
 		steps = f.Plan.Steps
+		if err := f.ForgetSettings(ctx, c); err != nil {
+			return err
+		}
 	}
 	if err := f.startClock(ctx, c, stored); err != nil {
 		return err

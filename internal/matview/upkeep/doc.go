@@ -5,7 +5,7 @@
 //
 // The names of all tables of one set of views begin with a prefix:
 //
-//	PREFIX          the plan, as JSON
+//	PREFIX          the plan, as JSON, and the server's settings for a [Drift]
 //	PREFIX_HASH     a step, and PREFIX_HASH_changes its changes
 //	PREFIX_broken   a row for each broken view, if the plan isolates failures
 //	PREFIX_clock    the time that now() stands for, if a view reads it

@@ -13,6 +13,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/matview/upkeep"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/sinks/internal/viewhost"
@@ -53,6 +54,7 @@ func (m *Maintainer) Run(ctx context.Context, r *registry.Registry, a tables.App
 	defer stop()
 	m.cleanUp = fill.NewChore(pollEvery)
 	w := &watcher{Maintainer: m, registry: r}
+	w.drift = upkeep.Drift{Store: m.Layout.Store(), Plan: m.Layout.ViewPlan(), Log: m.Log, Remedy: "restart the sink, and run waltz sink rebuild --refill"}
 	work := func(ctx context.Context, seen look) error { return m.lasting(ctx, m.step(ctx, r, a, seen)) }
 	loop := fill.Loop[look]{First: firstPoll, Every: pollEvery, Poll: w.poll, Tick: w.tick, Work: work}
 	var failed error

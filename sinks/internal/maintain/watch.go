@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 )
@@ -24,6 +26,7 @@ type watcher struct {
 	registry *registry.Registry
 	before   fill.States // of the last poll
 	reminded time.Time
+	drift    upkeep.Drift
 }
 
 // poll logs no error, because the applier reports a database that does not answer.
@@ -36,6 +39,7 @@ func (w *watcher) poll(ctx context.Context) (seen look, err error) {
 	if err != nil {
 		return seen, err
 	}
+	w.drift.Check(ctx, sqltable.Standard(w.registry.DB))
 	w.Seen.Store(new(seen.states))
 	seen.states.LogChanges(w.Log, &w.before)
 	w.before = seen.states

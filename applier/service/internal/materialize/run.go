@@ -20,6 +20,7 @@ import (
 // Run implements [report.Keeper].
 func (k *keeper) Run(ctx context.Context) {
 	watch := &watcher{keeper: k, before: &fill.States{Broken: map[string]upkeep.Failure{}}}
+	watch.drift = upkeep.Drift{Store: k.filler.Store, Plan: k.plan, Log: k.Logger.Logger, Remedy: "raise Options.Version"}
 	work := &worker{keeper: k, fills: fill.NewChore(k.LookEvery), settling: fill.NewChore(k.LookEvery)}
 	loop := fill.Loop[*look]{First: k.LookEvery, Every: k.LookEvery, Poll: watch.poll, Tick: k.tick}
 	loop.Work = func(ctx context.Context, seen *look) error {
@@ -47,6 +48,7 @@ func (k *keeper) leased(ctx context.Context, work func(context.Context) error) e
 type watcher struct {
 	*keeper
 	before *fill.States // of the last poll
+	drift  upkeep.Drift
 }
 
 func (w *watcher) poll(ctx context.Context) (*look, error) {
@@ -63,6 +65,7 @@ func (w *watcher) poll(ctx context.Context) (*look, error) {
 	}
 	w.seen.Store(seen)
 	w.logChanges(seen.states(w.plan))
+	w.drift.Check(ctx, sqltable.Standard(w.db))
 	return seen, nil
 }
 

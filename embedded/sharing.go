@@ -115,7 +115,7 @@ func checkRunning(ctx context.Context, t waltz.Transport, o Options) error {
 	if err != nil {
 		return fmt.Errorf("reach the process that serves the log in %s: %w", o.Dir, err)
 	}
-	defer log.Close()
+	defer func() { _ = log.Close() }() // it has only asked
 	if o.Partitions != 0 && o.Partitions != log.Partitions() {
 		return &PartitionsError{Dir: o.Dir, Have: log.Partitions(), Asked: o.Partitions}
 	}

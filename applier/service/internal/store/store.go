@@ -5,6 +5,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
@@ -52,6 +53,7 @@ type Store struct {
 	aside    func(ctx context.Context, keep bool, work Work) error // nil if the driver can't
 	fault    func(err error) (applier.Fault, bool)
 	slots    chan struct{} // has a token for each connection that is borrowed from the applier
+	closed   atomic.Bool
 }
 
 // borrowedMax limits the connections that checks and reactions borrow from the applier.
@@ -75,13 +77,17 @@ func New[W, R any](name string, log Log, a *applier.Applier[W, R], h Handles[W, 
 	s.slots = make(chan struct{}, borrowedMax)
 	s.snapshot = func(ctx context.Context, p waltz.Partition, key string, read Reader) error {
 		began := time.Now()
-		return a.Snapshot(ctx, p, key, func(ctx context.Context, r R, at txcontext.State) error {
+		err := a.Snapshot(ctx, p, key, func(ctx context.Context, r R, at txcontext.State) error {
 			v := model.View{SQL: h.Read(r), Dialect: h.Dialect}
 			if err := s.check(ctx, v, p, at, began); err != nil {
 				return err
 			}
 			return read(ctx, v, at)
 		})
+		if err != nil && s.closed.Load() { // database/sql does not export its error for a closed pool
+			return fmt.Errorf("%w: %w", txcontext.ErrClosed, err)
+		}
+		return err
 	}
 	if db, has := a.Database().(asider[W]); has {
 		s.aside = func(ctx context.Context, keep bool, work Work) error {
@@ -91,6 +97,12 @@ func New[W, R any](name string, log Log, a *applier.Applier[W, R], h Handles[W, 
 		}
 	}
 	return s
+}
+
+// Close closes the database. From then on, snapshots fail with txcontext.ErrClosed.
+func (s *Store) Close() error {
+	s.closed.Store(true)
+	return s.Applier.Close()
 }
 
 func (s *Store) check(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State, began time.Time) error {

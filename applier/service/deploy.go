@@ -77,7 +77,7 @@ func withGrants(err error, flags string) error {
 	if !denied && !errors.Is(err, viewstate.ErrNoSchema) {
 		return err
 	}
-	return fmt.Errorf("%w; if the tables are new or changed, call service.Migrate as their owner first; to see the privileges that the service needs: waltz migrate grants --db ADDRESS --user USER%s", err, flags)
+	return fmt.Errorf("%w; if the tables are new or changed, call service.Migrate as their owner first, which is the command migrate of app.Main; to see the privileges that the service needs: waltz migrate grants --db ADDRESS --user USER%s", err, flags)
 }
 
 func openTablesIn(ctx context.Context, database Database, e *environment, o *Options, decoder *project.Decoder, fences *takeover.Fences, checks *startChecks) (_ *tables, err error) {

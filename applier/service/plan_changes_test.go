@@ -100,6 +100,7 @@ func plannedChanges() map[string]plannedChange {
 		"new table for an old kind": {next: events{settingIn(wallets, copies)}, finding: "refusal table copies", fate: "continue"},
 		"new table from now on":     {next: events{settingIn(wallets, copies).FromNowOn()}, finding: "warning service test", fate: "stop_at_first_use"},
 		"new table and new index":   {next: events{settingIn(indexedWallets(sameBalance), copies).FromNowOn()}, finding: "refusal service test"},
+		"removed unused kind":       {old: events{plain, nothing[sent]("sent")}, finding: "warning kind sent", fate: "continue"},
 		"nullable column":           {next: events{settingNoted(false)}, finding: "change column wallets.note", fate: "stop_at_first_use"},
 		"column beside an index":    {old: indexed, next: events{settingNoted(true)}, finding: "change column wallets.note", fate: "stop_at_first_use"},
 		"other column":              {next: events{settingWide()}, finding: "refusal table wallets", fate: "continue"},

@@ -58,6 +58,9 @@ func (f *preflight) outlook(ctx context.Context) (old OldInstances, back Rollbac
 		}
 	} else if f.isNewVersion() {
 		back.Reason = fmt.Sprintf("keep the tables of version %d", f.serving.Number)
+	} else if f.serving == f.own {
+		serving := fence.Terms{Number: history.Current().Number, Version: f.own.Number}
+		back.Reason = release.RebuildWarning(&serving, &f.terms, f.terms.Number+1)
 	}
 	switch {
 	case standing == fence.Raising:
@@ -138,6 +141,9 @@ func nameLimits(_ context.Context, f *preflight) error {
 		return nil
 	}
 	f.found.Add(findings.Unchecked, findings.Service, f.name, "whether a field has changed its meaning, and what other services and sinks need")
+	if slices.ContainsFunc(f.found.All, func(c findings.Finding) bool { return c.Part == findings.Report && c.Level == findings.Change }) {
+		f.found.Add(findings.Unchecked, findings.Service, f.name, "whether a report's SELECT fails for some rows, which shows when the report is filled")
+	}
 	ownSQL := false
 	for _, k := range f.program.Kinds {
 		ownSQL = ownSQL || k.Apply != nil

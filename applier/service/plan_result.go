@@ -40,7 +40,7 @@ type Finding struct {
 	Text string `json:"text"`
 	// Edition is the edition that would refuse what is now a warning.
 	Edition int `json:"edition,omitempty"`
-	// Edit ends a refusal. It is zero if only the remedy in Text helps.
+	// Edit ends a refusal, except that an edited function also needs a remedy from Text. It is zero if no option helps.
 	Edit Edit `json:"edit,omitzero"`
 }
 

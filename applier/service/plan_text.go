@@ -2,6 +2,7 @@ package service
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -28,7 +29,11 @@ func (p *DeployPlan) String() string {
 }
 
 func (p *DeployPlan) writeAccepted(out *strings.Builder) {
-	if !p.writeList(out, "changes", findings.Change) {
+	switch {
+	case p.writeList(out, "changes", findings.Change):
+	case p.OldInstances.Fate == fateFenced:
+		out.WriteString("\nchanges: the fence moves\n")
+	default:
 		out.WriteString("\nchanges: none found\n")
 	}
 	p.writeList(out, "warnings", findings.Warning)
@@ -56,8 +61,17 @@ func (p *DeployPlan) writeRefused(out *strings.Builder) {
 	}
 	if len(edits) > 0 {
 		fmt.Fprintf(out, "\nset in the options: %s\n", strings.Join(edits, ", "))
+		if slices.ContainsFunc(p.Findings, needsMoreThanOptions) {
+			out.WriteString("that alone may not be enough: also choose a remedy for each refusal above\n")
+		}
 	}
 	out.WriteString("\nNOT OK: make these edits, and run the plan again.\n")
+}
+
+// needsMoreThanOptions reports whether a finding is a refusal that its edit does not end. For an edited function,
+// the author must also choose between a new Version and [Before].
+func needsMoreThanOptions(f Finding) bool {
+	return f.Level == string(findings.Refusal) && (f.Edit == Edit{} || f.Part == string(findings.Function) && f.Edit.Version == 0)
 }
 
 // writeList writes the findings of a level, with a line for each alternative remedy. It reports whether there are any.

@@ -35,6 +35,8 @@ func preflightChecks() []preflightCheck {
 		checkStanding,
 		checkReaders,
 		checkLockout,
+		checkReturn,
+		checkUnusedKinds,
 		checkSchedules,
 		checkRecordedReactions,
 		checkNullTypes,

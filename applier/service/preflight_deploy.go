@@ -31,6 +31,22 @@ func checkDeclarations(ctx context.Context, f *preflight) error {
 	return err
 }
 
+// checkUnusedKinds warns, in a plan, of a kind that the program lacks, and that the log may get at any moment.
+func checkUnusedKinds(_ context.Context, f *preflight) error {
+	if !f.thorough || f.serving == nil {
+		return nil
+	}
+	record := f.serving.Record
+	for _, header := range slices.Sorted(maps.Keys(record.Kinds)) {
+		name, used := record.Has(header, "")
+		if !used && record.Kinds[header].Declares("") && f.program.ByHeader[header] == nil && !f.program.Ignored[header] {
+			const text = "the kind %q is missing, and this build stops if a running release appends that kind: if the kind was renamed, keep its old name"
+			f.found.Add(findings.Warning, findings.Kind, name, fmt.Sprintf(text, name))
+		}
+	}
+	return nil
+}
+
 // checkSuccession compares a new version with the version that serves. A plan also compares an old version with the
 // later versions, whose transactions it would have to apply.
 func checkSuccession(ctx context.Context, f *preflight) error {

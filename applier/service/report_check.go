@@ -87,7 +87,7 @@ func (c *reportCheck) describe() {
 		case !exists:
 			will(findings.Create, r.Name, "the report %s is created, and filled from the tables")
 		case digest != c.wanted[r.Name]:
-			will(findings.Alter, r.Name, "the report %s is filled again with its new SELECT, while old instances read their own")
+			will(findings.Alter, r.Name, "the report %s differs from its SQL view, as after an edit, and is filled while old instances read their own")
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.was)) {

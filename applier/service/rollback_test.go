@@ -3,6 +3,7 @@ package service_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 
@@ -251,6 +252,31 @@ func TestGoingBackDoesNotSkipARelease(t *testing.T) {
 	s.fenced(1).after([]service.Event{onFunded}, funded{"a", 1})
 	s.fenced(1).after(bank, funded{"a", 1})
 	s.refusesMove("to undo the earlier takeover, use --to 0", backOnce)
+	s.fenced(1).after(bank, sent{"a", "a", 1})
+	s.refusesMove(`the previous release can't return, because transactions have used the kind "sent"`, backOnce)
+	require.Contains(t, s.fenced(1).deployPlan(onFunded).String(), "roll forward")
+}
+
+func TestGoingBackFromAReleaseThatNeverTookOverMovesNothing(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1).inEdition(2)
+	s.after(bank, funded{"a", 1})
+	s.fenced(1).after(bank, funded{"a", 1})
+	require.NoError(t, service.Migrate(t.Context(), s.fenced(2).Options, bank...))
+	s.refusesMove("has not taken over", backOnce)
+}
+
+func TestARollbackWithinAVersionAsksForTheNextFence(t *testing.T) {
+	t.Parallel()
+	const advice = "soon deploy its logic with Fence 2"
+	s := onSQLite(t, 1).inEdition(2)
+	s.after(bank, funded{"a", 1})
+	require.Contains(t, s.fenced(1).deployPlan(bank...).Rollback.Reason, advice)
+	s.fenced(1).after(bank, funded{"a", 1})
+	out, err := s.operatorsFence().Move(t.Context(), backOnce)
+	require.NoError(t, err)
+	require.Contains(t, strings.Join(out.Warnings, "\n"), advice)
+	require.Contains(t, s.deployPlan(bank...).String(), advice)
 }
 
 func TestEitherReleaseServesAfterHalfATakeover(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/waltz-log/waltz/applier/service/internal/findings"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/release"
 )
@@ -40,4 +41,31 @@ func (f *preflight) wayBack(ctx context.Context) (way wayBack, _ error) {
 	slices.Sort(way.until)
 	way.until = slices.Compact(way.until)
 	return way, nil
+}
+
+// checkReturn tells the plan of an earlier build what later releases mean for that build.
+func checkReturn(ctx context.Context, f *preflight) error {
+	if !f.thorough {
+		return nil
+	}
+	usage, err := release.ReadUsage(f.own.Record.String())
+	if err != nil {
+		return err
+	}
+	own := f.metadata.Release(f.terms)
+	if f.found.Err() != nil && usage.Releases.Contains(own) && len(own.Obstacles(usage)) > 0 {
+		f.found.Add(findings.Warning, findings.Service, f.name, "this build has served before, and a later release has used parts that it lacks: "+
+			"to keep their data, roll forward: deploy this logic with the current kinds, fields and tables")
+	}
+	h, err := f.history(ctx, f.set.First())
+	if err != nil || h.Standing(&f.terms) != fence.Admitted {
+		return err
+	}
+	for _, e := range slices.Backward(h.Entries) {
+		if text := release.RebuildWarning(&f.terms, &e.Terms, h.Highest()+1); text != "" {
+			f.found.Add(findings.Warning, findings.Fence, f.name, text)
+			break
+		}
+	}
+	return nil
 }

@@ -94,6 +94,11 @@ func (all versionStates) admitted(t *fence.Terms) (releases release.List) {
 	return releases
 }
 
+// obstacles returns why a release can no longer start or follow the log.
+func (all versionStates) obstacles(r *release.Release) []string {
+	return r.Obstacles(xslices.Map(all, func(v *versionState) *release.Usage { return v.usage })...)
+}
+
 func (all versionStates) of(r *release.Release) *versionState {
 	return xslices.Find(all, func(v *versionState) bool { return slices.Contains(v.usage.Releases, r) })
 }
@@ -142,8 +147,7 @@ func (a *admission) run(ctx context.Context) ([]string, error) {
 
 func (a *admission) conclude(v verdict) ([]string, error) {
 	if a.strict && len(v.obstacles) > 0 {
-		highest := slices.Max(xslices.Map(a.histories(), (*fence.History).Highest))
-		return nil, &RefusedError{Obstacles: v.obstacles, NextFence: highest + 1}
+		return nil, &RefusedError{Obstacles: v.obstacles, NextFence: a.nextFence()}
 	}
 	for _, text := range v.obstacles {
 		v.warnings = append(v.warnings, "the admitted release may be unable to serve: "+text)
@@ -172,8 +176,10 @@ func (a *admission) judge(ctx context.Context) (best verdict, err error) {
 		if len(v.obstacles) == 0 || len(best.obstacles) > 0 && (v.passing || !best.passing) {
 			best = v
 		}
-		if len(v.obstacles) > 0 && !v.passing {
-			others = xslices.AppendNew(others, "several releases have had these terms, and one of them can't serve: "+v.obstacles[0])
+		if len(v.obstacles) == 0 {
+			others = nil
+		} else if !v.passing {
+			others = xslices.AppendNew(others, "an earlier release with these terms can serve, but the last one can't: "+v.obstacles[0])
 		}
 	}
 	if len(best.obstacles) == 0 {
@@ -187,7 +193,10 @@ func (a *admission) judge(ctx context.Context) (best verdict, err error) {
 
 func (a *admission) judgeRelease(ctx context.Context, r *release.Release) (v verdict, _ error) {
 	own := a.versions.of(r)
-	v.obstacles = r.Obstacles(xslices.Map(a.versions, func(v *versionState) *release.Usage { return v.usage })...)
+	if text := release.RebuildWarning(&r.Terms, &a.from, a.nextFence()); text != "" {
+		v.warnings = append(v.warnings, text)
+	}
+	v.obstacles = a.versions.obstacles(r)
 	if leaving := a.versions.admitted(&a.from); len(leaving) > 0 {
 		a.compareVersions(own, a.versions.of(leaving[len(leaving)-1]), &v)
 	}

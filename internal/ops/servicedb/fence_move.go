@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/servicestate/release"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -102,6 +103,10 @@ func (f *Fence) histories() []*fence.History {
 	return xslices.Map(f.Partitions, func(p *PartitionFence) *fence.History { return p.History })
 }
 
+func (f *Fence) nextFence() int {
+	return slices.Max(xslices.Map(f.histories(), (*fence.History).Highest)) + 1
+}
+
 // undo returns the target that leads back after a move.
 func (f *Fence) undo(from, to *fence.Terms) *fence.Target {
 	moved := xslices.Map(f.histories(), func(h *fence.History) *fence.History {
@@ -187,24 +192,38 @@ func (f *Fence) featureAt(number int, name string) (last string) {
 // previousTerms returns the terms before the last takeover, which has begun in the first partition. It fails if a
 // later release has come, because the operator probably wants to undo only that release.
 func (f *Fence) previousTerms(versions versionStates) (fence.Terms, error) {
-	const unmoved = "--back: the last release has not moved the fence: to roll it back, start the previous release and stop the last one"
 	h := f.Partitions[0].History
 	before, after := h.LastTakeover()
-	if before == nil {
-		return fence.Terms{}, errors.New(unmoved)
-	}
-	interrupted := slices.ContainsFunc(versions, func(v *versionState) bool {
-		all := v.usage.Releases
-		return len(all) > 0 && h.Standing(&all[len(all)-1].Terms) == fence.Raising
-	})
 	switch current := h.Current(); {
-	case current.Same(before):
-	case !current.Same(after):
+	case before != nil && current.Same(before):
+		return *before, nil
+	case before != nil && !current.Same(after):
 		return fence.Terms{}, errors.New("--back: the last takeover is undone already, and the fence has moved further: name a release with --to")
-	case interrupted || len(versions.admitted(after)) > 1:
-		return fence.Terms{}, fmt.Errorf("%s; to undo the earlier takeover, use %s", unmoved, f.flags(before))
 	}
-	return *before, nil
+	advice := "to roll it back, start the previous release and stop the last one"
+	switch served := versions.admitted(h.Current()); {
+	case slices.ContainsFunc(versions, func(v *versionState) bool { return v.awaitsTakeover(h) }):
+		advice = "it has started, but has not taken over, so only stop its instances"
+	case len(served) > 1:
+		if obstacles := versions.obstacles(served[len(served)-2]); len(obstacles) > 0 {
+			advice = "the previous release can't return, because " + obstacles[0] + "; deploy the earlier logic with the current kinds, fields and tables"
+		}
+	case before != nil:
+		return *before, nil
+	}
+	canServe := func(r *release.Release) bool { return len(versions.obstacles(r)) == 0 }
+	if before != nil && slices.ContainsFunc(versions.admitted(before), canServe) {
+		advice += "; to undo the earlier takeover, use " + f.flags(before)
+	}
+	return fence.Terms{}, errors.New("--back: the last release has not moved the fence: " + advice)
+}
+
+// awaitsTakeover reports whether a release has started on the version, and has not taken over.
+func (v *versionState) awaitsTakeover(h *fence.History) bool {
+	all := v.usage.Releases
+	checked := len(all) > 0 && h.Standing(&all[len(all)-1].Terms) == fence.Raising
+	preparing := v.usage.Preparing && v.usage.Version >= h.Current().Version
+	return checked || preparing || v.usage.Fence > h.Highest()
 }
 
 // checkIndexNames returns an error for a name that neither the fence nor the tables have ever had.

@@ -133,3 +133,13 @@ func (l List) With(r *Release) List {
 func (l List) Admitted(t *fence.Terms) List {
 	return slices.DeleteFunc(slices.Clone(l), func(r *Release) bool { return !r.Same(t) })
 }
+
+// RebuildWarning returns "" unless a release returns to tables that a higher Fence has used. next is the Fence
+// with which a further release takes over.
+func RebuildWarning(returning, withdrawn *fence.Terms, next int) string {
+	if withdrawn.Number <= returning.Number || withdrawn.Version != returning.Version {
+		return ""
+	}
+	const text = "after the rollback, the old build can't apply the transactions of Fence %d again, as a rebuild or a restore of the database needs: soon deploy its logic with Fence %d"
+	return fmt.Sprintf(text, withdrawn.Number, next)
+}

@@ -12,9 +12,11 @@ import (
 
 // Usage is what has gone into the tables of one version.
 type Usage struct {
-	Version  int
-	Releases List
-	Indexes  []string // the features of the sealed indexes; may have repeats
+	Version   int
+	Releases  List
+	Indexes   []string // the features of the sealed indexes; may have repeats
+	Fence     int      // the highest of the programs that have started
+	Preparing bool     // the version has not served yet, or an index is not filled yet
 
 	used, skipped, pending []Part
 }
@@ -23,6 +25,9 @@ type Usage struct {
 func ReadUsage(metadata string) (*Usage, error) {
 	var stored struct {
 		Version  int
+		Fence    int
+		Building bool
+		Indexes  map[string]struct{ Fill *struct{} }
 		Releases List
 		Kinds    map[txn.Header]storedKind
 		Tables   map[string]struct {
@@ -33,7 +38,10 @@ func ReadUsage(metadata string) (*Usage, error) {
 	if err := json.Unmarshal([]byte(cmp.Or(metadata, "{}")), &stored); err != nil {
 		return nil, fmt.Errorf("the deploy metadata is damaged: %w", err)
 	}
-	u := &Usage{Version: stored.Version, Releases: stored.Releases}
+	u := &Usage{Version: stored.Version, Releases: stored.Releases, Fence: stored.Fence, Preparing: stored.Building}
+	for _, progress := range stored.Indexes {
+		u.Preparing = u.Preparing || progress.Fill != nil
+	}
 	for header, k := range stored.Kinds {
 		u.addKind(header, k)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/waltz-log/waltz/applier"
@@ -26,6 +27,7 @@ func (src logSource) planBuild(ctx context.Context, connect func() (*waltz.Clien
 	}
 	defer func() { err = errors.Join(err, log.Close()) }()
 	p := buildPlanner{next: src.spec, log: log, options: o, plan: plan}
+	p.noteSkippedKinds(ctx)
 	if missing != "" { // a connection would create the file
 		plan.describeFirst(src.spec)
 		_, err := p.nextRange(ctx)
@@ -92,6 +94,27 @@ func (p *buildPlanner) run(ctx context.Context) (err error) {
 		return p.plan.compareViews(ctx, p.registry, l)
 	}
 	return nil
+}
+
+// noteSkippedKinds names the kinds that may end reads for a decision. Only a search of the whole log could tell
+// which of them take locks.
+func (p *buildPlanner) noteSkippedKinds(ctx context.Context) {
+	covered := p.next.coverage().Kinds
+	if covered == nil {
+		return
+	}
+	var names []string
+	for header, name := range declaredKinds(ctx, p.log) {
+		if !slices.Contains(covered, header) && !strings.HasPrefix(name, "waltz.") {
+			names = append(names, strconv.Quote(name))
+		}
+	}
+	slices.Sort(names)
+	note := "whether kinds without a rule take locks: edition 2 then refuses for=decision, until each has a rule or is in source.ignore"
+	if len(names) > 0 {
+		note += "; the log names " + strings.Join(names, ", ")
+	}
+	p.plan.Unchecked = append(p.plan.Unchecked, note)
 }
 
 // choose finds the version that the build would use.

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/waltz"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
@@ -92,4 +93,19 @@ func TestEditionMistakes(t *testing.T) {
 	first := r.parsed("source: { changes: true }" + mirror)
 	second := r.parsed("edition: 2\nsource: { changes: { missing: erase }, ignore: [held] }" + mirror)
 	require.Equal(t, first.spec.rules.Fingerprint(), second.spec.rules.Fingerprint())
+}
+
+func TestThePlanNamesTheKindsThatMayEndDecisions(t *testing.T) {
+	t.Parallel()
+	const text = secondEdition + `sink: sales
+source: { kinds: { sold: { n: int64 } }, ignore: [sent] }
+views: [{ table: numbers, kind: sold, key: { n: d.n } }]
+`
+	s, err := Parse("sales.yaml", []byte(text), Options{DB: "sqlite://" + t.TempDir() + "/sales.db"})
+	require.NoError(t, err)
+	client := waltztest.New(t, 1).Client()
+	require.NoError(t, client.DeclareKinds(t.Context(), "sold", "sent", "held", "closed"))
+	plan, err := s.PlanBuild(t.Context(), func() (*waltz.Client, error) { return client, nil }, BuildOptions{})
+	require.NoError(t, err)
+	require.Regexp(t, `the log names "closed", "held"$`, strings.Join(plan.Unchecked, "; "))
 }

@@ -1,6 +1,7 @@
 package calendar
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -118,6 +119,25 @@ func TestCheckFindsTimesThatDoNotExist(t *testing.T) {
 			require.NoError(t, c.Check(), expression)
 		} else {
 			require.ErrorContains(t, c.Check(), want, expression)
+		}
+	}
+}
+
+func TestOnlyWrongStepsInWeekdaysAreRefused(t *testing.T) {
+	for first := 1; first < 7; first++ {
+		for last := range first {
+			for step := 1; step <= last+7-first; step++ {
+				c, err := Parse(fmt.Sprintf("0 0 * * %d-%d/%d", first, last, step), "UTC")
+				require.NoError(t, err)
+				var want, got [7]bool
+				for day := first; day <= last+7; day += step {
+					want[day%7] = true
+				}
+				for day := range got { // from a Sunday on
+					got[day] = c.Has(time.Date(2023, time.January, 1+day, 0, 0, 0, 0, time.UTC))
+				}
+				require.Equal(t, want == got, c.Check() == nil, c.Expression)
+			}
 		}
 	}
 }

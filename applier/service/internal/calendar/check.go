@@ -69,10 +69,24 @@ func (f field) check(item string) error {
 		}
 		ends = append(ends, n)
 	}
-	if f == fields[weekdayField] && !slices.IsSorted(ends) && step != "" && step != "1" {
+	if f == fields[weekdayField] && countsSundayTwice(ends, step) {
 		return fmt.Errorf("the step in %q counts Sunday twice: list the weekdays", item)
 	}
 	return nil
+}
+
+// countsSundayTwice reports whether a step goes wrong in a range of weekdays that wraps. The library's week
+// has both 7 and 0, so each value after 7 is a day early.
+func countsSundayTwice(ends []int, step string) bool {
+	stride, _ := strconv.Atoi(step) // Parse has checked it
+	if slices.IsSorted(ends) || stride <= 1 {
+		return false
+	}
+	day := ends[0]
+	for day <= 7 {
+		day += stride
+	}
+	return day-8 <= ends[1]
 }
 
 // checkDates finds a single day that is in none of the months, and a single month that has none of the days.
@@ -86,7 +100,7 @@ func (c *Calendar) checkDates(texts []string) error {
 			return err
 		}
 		if never(spec) {
-			return fmt.Errorf("none of the months has a day %s: for the last day of a month, write L", item)
+			return fmt.Errorf("none of the months has a day %s: remove the day; for the last day of a month, write L", item)
 		}
 	}
 	for item := range strings.SplitSeq(texts[monthField], ",") {
@@ -97,7 +111,7 @@ func (c *Calendar) checkDates(texts []string) error {
 		spec := *c.spec
 		spec.Month = 1 << month
 		if never(&spec) {
-			return errors.New(time.Month(month).String() + " has none of the days: for the last day of a month, write L")
+			return errors.New(time.Month(month).String() + " has none of the days, so nothing would run in that month: remove the month; for the last day of a month, write L")
 		}
 	}
 	return nil

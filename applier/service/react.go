@@ -33,7 +33,10 @@ func (r *reactions) react(ctx context.Context, of *reaction, a *reactor.Attempt)
 	}
 	if a.Free(); err == nil && step != "" {
 		err = r.Persist(ctx, "record the outcome of "+of.name, func(ctx context.Context) error {
-			_, _, err := r.Commit(ctx, t.partition, a.DoneKey(), a.Record(step))
+			id, already, err := r.Commit(ctx, t.partition, a.DoneKey(), a.Record(step))
+			if already && step == records.Done {
+				t.warnIfDiscarded(ctx, id)
+			}
 			return err
 		})
 	}
@@ -99,6 +102,22 @@ func (t *task) checkDiscard() error {
 	by.logger.Warn("a task of another set of partitions is discarded, although it may not have run: edition 2 refuses that",
 		"reaction", t.name, "partition", t.Partition, "transaction_id", t.ID)
 	return nil
+}
+
+// warnIfDiscarded is for an attempt that has succeeded, and has found that its task has an outcome. If an operator
+// has discarded an effect during its call, the log does not show what the provider has done.
+func (t *task) warnIfDiscarded(ctx context.Context, outcome waltz.ID) {
+	if t.call == nil {
+		return
+	}
+	all, err := t.host.by.log.Fetch(ctx, t.Partition, []waltz.ID{outcome})
+	if err != nil || all[0].Header != records.Header { // the task has ended in any case
+		return
+	}
+	if r, _ := records.Parse(all[0].Data); r.Step == records.Discarded {
+		t.host.by.logger.Error("an effect has succeeded after its task was discarded, so its result is not committed: "+
+			"undo the effect at the provider, or commit the result by hand", "reaction", t.name, "partition", t.Partition, "transaction_id", t.ID)
+	}
 }
 
 // readCause reads the application's transaction that has caused the task, if there is one.
@@ -268,6 +287,9 @@ func (t *task) commit(ctx context.Context, prepare func(context.Context, *call))
 		err = nil
 	}
 	c.endTrace(res, err)
+	if res.AlreadyDone {
+		t.warnIfDiscarded(ctx, res.ID)
+	}
 	switch {
 	case err == nil && res.ID == waltz.None:
 		return false, Unchanged()

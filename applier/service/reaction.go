@@ -77,7 +77,8 @@ type ReactionOptions struct {
 	// of [At] or [ForEach] then belongs to the key of its row.
 	Subject *Subject
 	// SubjectConcurrency is how many attempts of one subject an instance runs at a time, in all partitions. It needs
-	// Subject. Default: a quarter of Concurrency, and at least 1. At most Concurrency.
+	// Subject. Default: a quarter of Concurrency, and at least 1. At most Concurrency. After a call that has timed
+	// out, the subject gets one attempt at a time, until a call returns in time.
 	SubjectConcurrency int
 }
 

@@ -3,6 +3,7 @@ package service_test
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -10,6 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 type hookFired struct {
@@ -65,4 +69,28 @@ func TestWrongSubjectsAreRefused(t *testing.T) {
 	}
 	schedule := service.Every("noon", "0 12 * * *", "UTC", func(*service.Decision, time.Time) error { return nil })
 	s.refuses("have no subject", onHookFired, schedule.With(service.ReactionOptions{Subject: hookCustomer}))
+}
+
+func TestAnEffectThatSucceedsAfterItsDiscardIsLogged(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	discarded, discard := context.WithCancel(t.Context())
+	defer discard()
+	post := postOffice{reply: func(_ context.Context, l lent) (any, error) {
+		<-discarded.Done()
+		return map[string]any{"with a result": announced(l)}[l.Book], nil
+	}}
+	r := s.start(withLibrary(post.effect())...)
+	r.put(lent{"with a result"}, lent{"without"})
+	soon(t, "both calls run", func() bool { return len(post.calls()) == 2 })
+	record := reaction.Record{Step: reaction.Discarded, Service: s.Name, Reaction: "announce", ByOperator: true}
+	for _, c := range s.log.All(0) {
+		if c.Header == txn.HeaderOf("lent") {
+			task := reaction.Task{Lane: reaction.Lane{Service: s.Name, Reaction: "announce"}, ID: c.ID, Stamp: c.Stamp}
+			s.log.Append(0, waltz.Transaction{Header: reaction.Header, Key: task.DoneKey(), Data: record.Data()})
+		}
+	}
+	discard()
+	require.NoError(t, r.stop())
+	require.Equal(t, 2, strings.Count(r.logged(), "has succeeded after its task was discarded"))
 }

@@ -73,7 +73,7 @@ func (t *Set) discardPage(ctx context.Context, c *waltz.Client, l reaction.Lane,
 		})
 	}
 	err = g.Wait()
-	// The lane's owner does not watch outcomes, and may have a retry of these tasks in memory.
+	// An owner of Waltz 0.4.0 does not watch outcomes, and may have a retry of these tasks in memory.
 	_, untold := appendRecord(ctx, c, l.Partition, "", &reaction.Record{Step: reaction.SetAside, Service: l.Service, Reaction: l.Reaction, ByOperator: true})
 	return int(done.Load()), cmp.Or(err, untold)
 }

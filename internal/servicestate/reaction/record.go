@@ -22,6 +22,7 @@
 package reaction
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -73,7 +74,7 @@ type Record struct {
 	Only []txn.ID `json:"only,omitempty"`
 	// Stable must be set with Range if the lane has stable keys. See [Stable].
 	Stable bool `json:"-"`
-	// ByOperator says that no instance has dead-lettered the task, so the lane's owner does not know.
+	// ByOperator says that no instance has dead-lettered or discarded the task, so the lane's owner does not know.
 	// Without Cause, the record only makes the owner look which tasks an operator has ended.
 	ByOperator bool   `json:"by_operator,omitempty"`
 	Clock      *Clock `json:"clock,omitempty"`
@@ -153,6 +154,9 @@ func Parse(data []byte) (Record, error) {
 	}
 	return s.reveal(), nil
 }
+
+// MayBeByOperator is a quick test of a record's data for [Record.ByOperator].
+func MayBeByOperator(data []byte) bool { return bytes.Contains(data, []byte(`"by_operator"`)) }
 
 // Lane is one reaction to the transactions of one partition.
 type Lane struct {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"runtime/debug"
 	"sync"
 	"time"
@@ -151,8 +152,15 @@ func (a *Attempt) Limit(ctx context.Context, call func(context.Context) error) (
 		if v := recover(); v != nil {
 			err = &PanicError{v, debug.Stack()}
 		}
+		a.l.quotas.noteCall(a.task.subject, isTimeout(err) || isTimeout(ctx.Err()))
 	}()
 	return call(ctx)
+}
+
+// isTimeout is true for the deadline of a context, of a connection and of an HTTP client.
+func isTimeout(err error) bool {
+	failed, is := errors.AsType[net.Error](err)
+	return is && failed.Timeout()
 }
 
 // stalled reports whether calls that don't return have all slots. Then the lanes are given up, so

@@ -33,6 +33,7 @@
 // The lanes of a reaction share its slots, and a subject gets only some of them. A due task whose subject
 // has its share moves to that subject's queue, and the lane continues with the next cause. A long queue keeps only
 // its beginning in memory, and a range of the log for the rest. So the window always has room for other subjects.
+// A subject whose last call has timed out gets only one slot.
 //
 // # Who runs a lane
 //

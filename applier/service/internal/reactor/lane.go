@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/timeline"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
@@ -203,6 +204,9 @@ func (l *lane) hear() {
 		l.refused = l.refused || r.refused || r.offer
 		l.offering = l.offering || r.offer
 		l.trialEnded(r)
+		if r.task.element == nil { // the attempt may have stored an error after an operator's discard
+			parallel.Wake(l.r.tidy)
+		}
 		if l.running--; r.settled {
 			l.settle(r.task)
 		} else if r.task.element != nil {

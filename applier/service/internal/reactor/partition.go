@@ -330,7 +330,7 @@ func (p *partition) follow(ctx context.Context, at waltz.ID) {
 			}
 			p.clock.observe(&b)
 			for i := range b.Transactions { // claims come first, so that nobody starts what belongs to the next owner
-				if c := &b.Transactions[i]; c.Header == reaction.Header && !reaction.IsOutcome(c.Key) && !reaction.IsDue(c.Key) {
+				if c := &b.Transactions[i]; steersLanes(c) {
 					p.deliver(c)
 				} else if horizon.Is(p.Service, c.Header, c.Key) {
 					p.askForClaims()
@@ -343,6 +343,15 @@ func (p *partition) follow(ctx context.Context, at waltz.ID) {
 			at = b.HighWaterMark
 		}
 	})
+}
+
+// steersLanes reports whether a transaction is a record for [partition.deliver]. It parses nothing, because
+// most records are outcomes.
+func steersLanes(c *waltz.Committed) bool {
+	if c.Header != reaction.Header || reaction.IsDue(c.Key) {
+		return false
+	}
+	return !reaction.IsOutcome(c.Key) || reaction.MayBeByOperator(c.Data)
 }
 
 // askForClaims makes the owners of the lanes record how far they are. Only the keys of tasks that a
@@ -364,7 +373,7 @@ func (p *partition) deliver(c *waltz.Committed) {
 		return
 	}
 	switch l := p.lanes[i]; {
-	case r.Step == reaction.SetAside:
+	case r.Step == reaction.SetAside || r.Step == reaction.Discarded:
 		parallel.Wake(p.recount)
 		if r.ByOperator {
 			l.inbox.tell(func(n *news) { n.operated = c.ID })

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"net/url"
+	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -117,4 +120,64 @@ func TestQueuedTasksRunOnceThroughHandOvers(t *testing.T) {
 	}
 	both[0].SetPaused(false)
 	awaitRecords(t, both[0].Log, reaction.Done, tasks)
+}
+
+func TestSubjectHasOneSlotFromATimeoutToAnAnswer(t *testing.T) {
+	t.Parallel()
+	log := waltztest.New(t, 1)
+	answers := make(chan error, 1)
+	in := withSubjects(t, log.Client(), func(ctx context.Context, a *Attempt) (err error) {
+		if string(a.Cause.Data) == "slow" {
+			select {
+			case err = <-answers:
+			case <-ctx.Done():
+			}
+		}
+		return err
+	})
+	in.all[0].quotas.limit = 3
+	in.start()
+	causesOf(log, "slow", 1)
+	answers <- &url.Error{Err: os.ErrDeadlineExceeded}
+	soon(t, "the task backs off", func() bool { return in.all[0].backingOff.Load() == 1 })
+
+	causesOf(log, "slow", 4)
+	causesOf(log, "well", 1)
+	awaitRecords(t, in.Log, reaction.Done, 1)
+	require.LessOrEqual(t, in.calls.Load(), int64(3))
+	answers <- nil
+	soon(t, "the subject has three slots", func() bool { return in.calls.Load() == 6 })
+}
+
+func TestDiscardStopsARetryThatWaitsForASlot(t *testing.T) {
+	t.Parallel()
+	log := waltztest.New(t, 1)
+	answered, answer := context.WithCancel(t.Context())
+	defer answer()
+	started := make(chan reaction.Task, 8)
+	in := withSubjects(t, log.Client(), func(_ context.Context, a *Attempt) error {
+		if !a.Requested() {
+			return Final(errors.New("refused"))
+		}
+		started <- a.Task
+		<-answered.Done()
+		return nil
+	}).start()
+	causesOf(log, "ada", 3)
+	dead := awaitRecords(t, in.Log, reaction.SetAside, 3)
+	l := in.partitions[0].lanes[0]
+	operate := func(key string, r reaction.Record) {
+		r.Service = l.Service
+		r.Reaction = l.Name
+		id, _, err := in.Commit(t.Context(), 0, key, &r)
+		require.NoError(t, err)
+		soon(t, "the owner has heard", func() bool { return l.inbox.end() >= id })
+	}
+	operate(l.AskKey(time.Now()), reaction.Record{Step: reaction.Retry, Range: &reaction.Range{Last: 1000}})
+	slices.SortFunc(dead, func(a, b reaction.Record) int { return int(a.Cause.ID - b.Cause.ID) })
+	second := <-started
+	second.ID = dead[1].Cause.ID
+	operate(second.DoneKey(), reaction.Record{Step: reaction.Discarded, ByOperator: true})
+	answer()
+	require.Equal(t, dead[2].Cause.ID, (<-started).ID)
 }

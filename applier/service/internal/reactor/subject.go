@@ -43,20 +43,49 @@ type quotas struct {
 	mu      sync.Mutex
 	running map[subject]int
 	waiting map[subject]map[*lane]bool // only for subjects at the limit
+	slow    map[subject]bool           // the last call has timed out, so the limit is 1
 }
+
+// slowMax limits the subjects that are remembered as slow. At the limit, all are forgotten.
+const slowMax = 10_000
 
 func newQuotas(s *Subjects) *quotas {
 	if s == nil {
 		return nil // all tasks are nobody's
 	}
-	return &quotas{seed: maphash.MakeSeed(), limit: s.Concurrency, running: map[subject]int{}, waiting: map[subject]map[*lane]bool{}}
+	return &quotas{
+		seed: maphash.MakeSeed(), limit: s.Concurrency,
+		running: map[subject]int{}, waiting: map[subject]map[*lane]bool{}, slow: map[subject]bool{},
+	}
+}
+
+// noteCall records whether a call of the application has timed out. The caller still has its slot, so
+// give will wake the lanes.
+func (q *quotas) noteCall(s subject, timedOut bool) {
+	if s == nobody {
+		return
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !timedOut {
+		delete(q.slow, s)
+		return
+	}
+	if len(q.slow) == slowMax {
+		clear(q.slow)
+	}
+	q.slow[s] = true
+}
+
+func (q *quotas) fullLocked(s subject) bool {
+	return q.running[s] >= q.limit || q.running[s] > 0 && q.slow[s]
 }
 
 // full reports whether a subject is at its limit. If so, the lane is woken when that changes.
 func (q *quotas) full(s subject, l *lane) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.running[s] < q.limit {
+	if !q.fullLocked(s) {
 		return false
 	}
 	if q.waiting[s] == nil {
@@ -73,7 +102,7 @@ func (q *quotas) take(s subject) bool {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.running[s] >= q.limit {
+	if q.fullLocked(s) {
 		return false
 	}
 	q.running[s]++

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/expiry"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/reactioncheck"
 	"github.com/waltz-log/waltz/applier/service/internal/reactor"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -208,7 +209,8 @@ func (r *reactions) Takeover(p waltz.Partition) waltz.ID {
 // Lacks implements reactor.Host. It only warns, because a rollback must be able to start.
 func (r *reactions) Lacks(name string) {
 	if !r.by.program.Ignored[txn.HeaderOf(name)] {
-		r.by.logger.Once("missing reaction", name, "the service has had a reaction that this program lacks, so its open tasks wait: if it was renamed, keep the old name; to drop it on purpose, name it in Ignore", "reaction", name)
+		text := reactioncheck.Missing(name)
+		r.by.logger.Once("preflight", text, text) // unless Open has warned
 	}
 }
 

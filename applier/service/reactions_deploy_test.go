@@ -258,7 +258,31 @@ func TestAMissingReactionIsRefusedButEarlierReleasesStart(t *testing.T) {
 	dropping := withLibrary(mail, service.Ignore("fine"))
 	require.Contains(t, rebuilt.plannedReactions(dropping...), "fine is dropped by Ignore, and no task of it runs (open tasks: 4,")
 	rebuilt.after(dropping, lent{"dropped"})
+	require.NotContains(t, rebuilt.plannedReactions(dropping...), "fine")
 	s.reactingIn(1).after(withLibrary(mail), lent{"only a warning"})
+}
+
+func TestTheServingReleaseRestartsWhateverAnotherHasRecorded(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1).reactingIn(2)
+	s.after(library, lent{"a"})
+	s.after(withLibrary(fine), lent{"b"})
+	// An instance of edition 1 records where the log ended at its Open, however late it runs.
+	late := reaction.Record{Step: reaction.Claimed, Service: s.Name, Reaction: "mail", Claim: &reaction.Claim{}}
+	key := reaction.Lane{Service: s.Name, Reaction: "mail"}.ClaimKey(0)
+	s.log.Append(0, waltz.Transaction{Header: reaction.Header, Key: key, Data: late.Data()})
+	s.after(withLibrary(fine), lent{"c"})
+}
+
+func TestAnUnreadableClaimOfADroppedReactionPreventsNoRestart(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1)
+	s.after(withLibrary(fine), lent{"a"})
+	partial := reaction.Record{Step: reaction.Claimed, Service: s.Name, Reaction: "mail", Claim: &reaction.Claim{Number: 5, Start: 1 << 62}}
+	key := reaction.Lane{Service: s.Name, Reaction: "mail"}.ClaimKey(5)
+	s.log.Append(0, waltz.Transaction{Header: reaction.Header, Key: key, Data: partial.Data()})
+	s.after(withLibrary(fine), lent{"b"})
+	s.after(withLibrary(fine), lent{"c"})
 }
 
 func TestThePlanTellsOfTheBacklogSinceARollback(t *testing.T) {

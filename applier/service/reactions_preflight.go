@@ -2,7 +2,6 @@ package service
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -36,7 +35,7 @@ func checkRecordedReactions(ctx context.Context, f *preflight) error {
 		return nil
 	}
 	err := f.soon(ctx, func(ctx context.Context) error { return compareReactions(ctx, f) })
-	if errors.Is(err, reactioncheck.ErrBehind) {
+	if err != nil && !f.patient && ctx.Err() == nil { // a claim that can't be read must not prevent a restart
 		return fmt.Errorf("%w: %w", errUnfinished, err)
 	}
 	return err
@@ -99,6 +98,8 @@ func reactionsOfRelease(f *preflight, tables *survey.Version, history *fence.His
 		Ignored: f.program.Ignored, StableKeys: f.options.StableEffectKeys, Found: f.found,
 		TakesOver: history.Standing(&f.terms) == fence.Raising, Original: tables.Record.OriginalReactions,
 	}
+	release.Dropped = tables.Record.Releases.Ignores
+	release.Served = f.edition >= edition.Second && f.own.Record.Releases.Contains(f.metadata.Release(f.terms))
 	release.NewKind = tables.Record.Format > 0 && slices.ContainsFunc(f.program.Kinds, func(k *model.Kind) bool {
 		return tables.Record.Kinds[k.Header] == nil && f.own.Record.Kinds[k.Header] == nil
 	})

@@ -32,6 +32,11 @@ func checkRestore(ctx context.Context, f *preflight) error {
 	_, index := reactionIndex(ctx, f)
 	source := reactioncheck.Source{Service: f.name, Log: f.log, Index: index}
 	hold, err := source.FindHold(ctx, xslices.Map(f.reactions, func(r *reaction) string { return r.name }), f.partitions())
+	if len(ancestors) > 0 {
+		for _, r := range f.reactions {
+			hold.NoteNew(r.source)
+		}
+	}
 	switch {
 	case err != nil || !hold.Applies():
 	case f.edition >= edition.Second:

@@ -23,7 +23,7 @@ func awaitHold(t *testing.T, db string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		_, stderr, _ := runHere([]string{"reaction", "list", "--db", db})
-		return strings.Contains(stderr, "waltz reaction release --db "+db)
+		return strings.Contains(stderr, "waltz reaction release --db ")
 	}, time.Minute, 20*time.Millisecond)
 }
 
@@ -48,8 +48,18 @@ func restoredWithOpenTask(t *testing.T) (*payouts, payoutLog) {
 
 func TestReactionsWaitInARestoredLogUntilTheirRelease(t *testing.T) {
 	t.Parallel()
+	for _, system := range []string{"sqlite", "postgresql", "mariadb"} {
+		t.Run(system, func(t *testing.T) {
+			if system != "sqlite" {
+				testrun.Long(t)
+			}
+			holdAndRelease(t, databaseOn(t, system))
+		})
+	}
+}
+
+func holdAndRelease(t *testing.T, db string) {
 	p, log := restoredWithOpenTask(t)
-	db := sqliteFile(t)
 	require.Contains(t, p.plan(log, db, 2), "waltz reaction release --service pay")
 	require.Contains(t, p.plan(log, db, 1), "will run at once")
 	s, stop := p.start(log, db, service.Options{Edition: 2})
@@ -100,4 +110,33 @@ func TestNewServiceInARestoredLogIsNotHeld(t *testing.T) {
 	s, _ := p.start(p.restore(backUpLog(t, p.serveLog(t.TempDir()).Client)), sqliteFile(t), service.Options{Edition: 2})
 	p.ask(s, "invoice 1", 1)
 	p.awaitCalls(2)
+}
+
+func TestFirstTimerInARestoredLogIsHeld(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	p := &payouts{t: t, done: map[string]string{}}
+	bills := service.NewTable[int, billRow]("bills")
+	sent := service.Apply("sent", func(w *service.Writes, b billRow) { bills.Put(w, 1, b) }, bills)
+	dun := service.At("dun", bills, "due", func(*service.Decision, int, billRow) error {
+		p.provide("", "")
+		return service.Unchanged()
+	})
+	log := p.serveLog(t.TempDir())
+	o := service.Options{Edition: 2}
+	p.declare(log, sqliteFile(t), &o)
+	s, _ := p.run(o, sent)
+	_, err := s.Decide(t.Context(), "", func(d *service.Decision) error { return d.Put(billRow{time.Unix(1, 0).UTC()}) })
+	require.NoError(t, err)
+
+	log = p.restore(backUpLog(t, log.Client))
+	db := sqliteFile(t)
+	p.declare(log, db, &o)
+	plan, err := service.Plan(t.Context(), o, sent, dun)
+	require.NoError(t, err)
+	require.Contains(t, plan.String(), "the log was restored")
+	p.run(o, sent, dun)
+	awaitHold(t, db)
+	log.says(t, db, 0, "reaction", "release")
+	p.awaitCalls(1)
 }

@@ -3,11 +3,9 @@ package main
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
@@ -51,16 +49,11 @@ func TestTimersSchedulesAndFanOutsKeepTheirKeysThroughARestore(t *testing.T) {
 	lastYear := time.Date(time.Now().UTC().Year()-1, time.June, 1, 0, 0, 0, 0, time.UTC)
 	serve := func(log payoutLog, calls int) {
 		o := service.Options{Name: "club", Log: log.address, Database: sqlite.At(sqliteFile(t)), StableEffectKeys: true, Logger: slog.New(slog.DiscardHandler)}
-		s, err := service.Open(t.Context(), o, events...)
+		s, stop := p.run(o, events...)
+		defer stop()
+		_, err := s.Decide(t.Context(), "join", func(d *service.Decision) error { return d.Put(joined{lastYear}) })
 		require.NoError(t, err)
-		ctx, cancel := context.WithCancel(t.Context())
-		var running sync.WaitGroup
-		defer running.Wait()
-		defer cancel()
-		running.Go(func() { assert.NoError(t, s.Run(ctx)) })
-		_, err = s.Decide(ctx, "join", func(d *service.Decision) error { return d.Put(joined{lastYear}) })
-		require.NoError(t, err)
-		_, err = s.Decide(ctx, "close", func(d *service.Decision) error { return d.Put(closed{}) })
+		_, err = s.Decide(t.Context(), "close", func(d *service.Decision) error { return d.Put(closed{}) })
 		require.NoError(t, err)
 		p.awaitCalls(calls)
 	}

@@ -16,7 +16,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/test/testrun"
@@ -93,7 +92,7 @@ func (p *payouts) declare(log payoutLog, db string, o *service.Options) []servic
 	}
 	o.Name = "pay"
 	o.Log = log.address
-	o.Database = sqlite.At(db)
+	o.Database = databaseAt(db)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.ReactionLease = 200 * time.Millisecond
 	return []service.Event{
@@ -117,6 +116,11 @@ func (p *payouts) declare(log payoutLog, db string, o *service.Options) []servic
 // start runs an instance until stop is called or the test ends.
 func (p *payouts) start(log payoutLog, db string, o service.Options) (s *service.Service, stop func()) {
 	events := p.declare(log, db, &o)
+	return p.run(o, events...)
+}
+
+// run is like start, for any service.
+func (p *payouts) run(o service.Options, events ...service.Event) (s *service.Service, stop func()) {
 	s, err := service.Open(p.t.Context(), o, events...)
 	require.NoError(p.t, err)
 	ctx, cancel := context.WithCancel(context.Background())

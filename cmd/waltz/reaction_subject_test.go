@@ -15,8 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
-	"github.com/waltz-log/waltz/applier/sqlite"
-	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
@@ -39,8 +37,8 @@ type billing struct {
 	mended atomic.Bool
 }
 
-func newBilling(t *testing.T, customers ...string) *billing {
-	b := &billing{payouts: &payouts{t: t, done: map[string]string{}}, db: sqliteFile(t)}
+func newBilling(t *testing.T, system string, customers ...string) *billing {
+	b := &billing{payouts: &payouts{t: t, done: map[string]string{}}, db: databaseOn(t, system)}
 	b.log = b.serveLog(t.TempDir())
 	b.open()
 	for n, customer := range customers {
@@ -64,18 +62,14 @@ func (b *billing) open() {
 		b.provide(key, s.Customer)
 		return nil, nil
 	}
-	o := service.Options{Name: "billing", Edition: 2, Log: b.log.address, Database: sqlite.At(b.db), Logger: slog.New(slog.DiscardHandler)}
-	s, err := service.Open(b.t.Context(), o,
+	o := service.Options{Name: "billing", Edition: 2, Log: b.log.address, Database: databaseAt(b.db), Logger: slog.New(slog.DiscardHandler)}
+	b.Service, b.stop = b.run(o,
 		service.Apply("sent", func(w *service.Writes, s billSent) { bills.Insert(w, billKey(s), billRow{time.Unix(1, 0).UTC()}) }, bills),
 		service.At("dun", bills, "due", func(*service.Decision, billKey, billRow) error { return service.Unchanged() }).
 			With(service.ReactionOptions{Subject: service.SubjectField(func(k *billKey) *string { return &k.Customer })}),
 		service.Then("remind", time.Hour, func(*service.Decision, billSent) error { return nil }).With(service.ReactionOptions{Subject: customer}),
 		service.Effect("charge", call).With(service.ReactionOptions{Subject: customer, Attempts: 1}),
 		service.Effect("mail", call).With(service.ReactionOptions{Subject: customer, BackoffMin: time.Hour}))
-	require.NoError(b.t, err)
-	b.Service = s
-	b.stop = parallel.Start(context.Background(), func(ctx context.Context) { assert.NoError(b.t, s.Run(ctx)) })
-	b.t.Cleanup(b.stop)
 }
 
 func (b *billing) says(code int, args ...string) string {
@@ -91,13 +85,13 @@ func (b *billing) list(args ...string) (out tasksResult) {
 
 func TestDiscardedSubjectIsNeverCharged(t *testing.T) {
 	t.Parallel()
-	for _, instance := range []string{"running", "stopped"} {
-		t.Run(instance, func(t *testing.T) {
-			if instance == "stopped" {
+	for system, instance := range map[string]string{"sqlite": "running", "postgresql": "stopped", "mariadb": "running"} {
+		t.Run(system+" "+instance, func(t *testing.T) {
+			if system != "sqlite" {
 				testrun.Long(t)
 			}
 			const erased = "a/d%a\t\x1b[2J"
-			b := newBilling(t, erased, "bob", erased)
+			b := newBilling(t, system, erased, "bob", erased)
 			found := b.list("--subject", erased)
 			require.Len(t, found.Tasks, 4)
 			require.Len(t, found.Open, 4)
@@ -126,7 +120,7 @@ func TestDiscardedSubjectIsNeverCharged(t *testing.T) {
 func TestRetryOfASubjectLeavesOthersAlone(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
-	b := newBilling(t, "ada", "ada", "ada", "bob", "ada", "ada", "ada")
+	b := newBilling(t, "mariadb", "ada", "ada", "ada", "bob", "ada", "ada", "ada")
 	b.mended.Store(true)
 	require.Contains(t, b.says(0, "retry", "--subject", "ada", "--reaction", "charge", "-o", "json"), `"asked":6,"done":6`)
 	b.stop()
@@ -151,4 +145,20 @@ func TestTasksWithUnknownSubjectsAreNamed(t *testing.T) {
 	require.NoError(t, s.CatchUp(t.Context()))
 	require.Contains(t, log.says(t, db, 1, discard...), "no task of transaction")
 	require.Contains(t, log.says(t, db, 0, "reaction", "retry", "--all", "-o", "json"), `"asked":0`)
+}
+
+func TestDroppedReactionHasNoUnknownSubjects(t *testing.T) {
+	t.Parallel()
+	p := &payouts{t: t}
+	log := p.serveLog(t.TempDir())
+	db := sqliteFile(t)
+	o := service.Options{Edition: 2, HoldReactions: true}
+	events := p.declare(log, db, &o)
+	for _, exitCode := range []int{1, 0} {
+		s, stop := p.run(o, events...)
+		p.ask(s, "", 1)
+		stop()
+		log.says(t, db, exitCode, "reaction", "discard", "--subject", "1")
+		events[3] = service.Ignore("approve")
+	}
 }

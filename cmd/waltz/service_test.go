@@ -62,28 +62,36 @@ func newTheatre(t *testing.T, system string) theatre {
 	node, err := embedded.Open(t.Context(), embedded.Options{Dir: t.TempDir(), Listen: "127.0.0.1:0"})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, node.Close(context.Background())) })
-	th := theatre{T: t, log: "waltz://" + node.Addr().String(), db: sqliteFile(t)}
+	return theatre{T: t, log: "waltz://" + node.Addr().String(), db: databaseOn(t, system)}
+}
+
+// databaseOn returns the address of a new database.
+func databaseOn(t *testing.T, system string) string {
 	switch system {
 	case "postgresql":
-		th.db = servers.PostgreSQL(t).NewDatabase(t)
+		return servers.PostgreSQL(t).NewDatabase(t)
 	case "mariadb":
-		th.db = servers.MariaDB(t).NewDatabase(t)
+		return servers.MariaDB(t).NewDatabase(t)
 	}
-	return th
+	return sqliteFile(t)
+}
+
+func databaseAt(address string) service.Database {
+	switch {
+	case postgres.IsURL(address):
+		return postgres.At(address)
+	case mysql.IsURL(address):
+		return mysql.At(address)
+	}
+	return sqlite.At(address)
 }
 
 // open opens a service with a table that Waltz keeps, two of its own and a reaction that fails. A note
 // without a text becomes a dead letter.
 func (th theatre) open(name string, version int, more ...string) (*service.Service, error) {
-	at := sqlite.At
-	if postgres.IsURL(th.db) {
-		at = postgres.At
-	} else if mysql.IsURL(th.db) {
-		at = mysql.At
-	}
 	seats := service.NewTable[string, seatRow](name + "_seats")
 	return service.Open(th.Context(), service.Options{
-		Name: name, Version: version, Log: th.log, Database: at(th.db), Logger: slog.New(slog.DiscardHandler),
+		Name: name, Version: version, Log: th.log, Database: databaseAt(th.db), Logger: slog.New(slog.DiscardHandler),
 		Policy: applier.PolicyDeadLetter, NoRehearsals: true,
 		Tables: append([]string{
 			"CREATE TABLE IF NOT EXISTS " + name + "_drafts (id INTEGER PRIMARY KEY, text VARCHAR(20) NOT NULL)",

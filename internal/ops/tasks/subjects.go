@@ -11,6 +11,8 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/notation"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
+	"github.com/waltz-log/waltz/internal/servicestate/release"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -41,6 +43,7 @@ type subject struct {
 type subjectSource struct {
 	field    *reaction.SubjectField // nil if no program has named one
 	recorded bool                   // the tasks are for rows or instants
+	dropped  bool                   // no task runs, so an unknown subject does not matter
 }
 
 func (t *Set) sourceOf(ctx context.Context, c *waltz.Client, l reaction.Lane) (s subjectSource, _ error) {
@@ -57,6 +60,7 @@ func (t *Set) sourceOf(ctx context.Context, c *waltz.Client, l reaction.Lane) (s
 		return s, err
 	}
 	s.recorded = claim.Source != ""
+	s.dropped = dropped(ctx, x, l)
 	id, err := x.LastSubjectField(ctx, l.Reaction)
 	if err != nil {
 		return s, err
@@ -66,6 +70,17 @@ func (t *Set) sourceOf(ctx context.Context, c *waltz.Client, l reaction.Lane) (s
 	}
 	t.sources[name] = s
 	return s, nil
+}
+
+// dropped reports whether the last release that has served is known to ignore a reaction. The operator may lack
+// the grant for the deploy metadata.
+func dropped(ctx context.Context, x *reaction.Index, l reaction.Lane) bool {
+	metadata, err := viewstate.On(x.Conn, x.Dialect).Metadata(ctx, l.Service)
+	if err != nil {
+		return false
+	}
+	usage, err := release.ReadUsage(metadata)
+	return err == nil && usage.Releases.Ignores(l.Reaction)
 }
 
 func (s subjectSource) read(cause *waltz.Committed) subject {
@@ -89,7 +104,7 @@ func (t *Set) fetchSubject(ctx context.Context, c *waltz.Client, task reaction.T
 	ctx, cancel := t.o.Limit(ctx)
 	defer cancel()
 	source, err := t.sourceOf(ctx, c, task.Lane)
-	if err != nil || source == (subjectSource{}) {
+	if err != nil || source.field == nil && !source.recorded {
 		return subject{unknown: noField}, err
 	}
 	all, err := c.Fetch(ctx, task.Partition, []waltz.ID{task.ID})
@@ -127,6 +142,9 @@ func (t *Set) matches(task reaction.Task, s subject) bool {
 }
 
 func (t *Set) countUnknown(l reaction.Lane, reason string) {
+	if t.sources[[2]string{l.Service, l.Reaction}].dropped {
+		return
+	}
 	i := slices.IndexFunc(t.unknown, func(u Unknown) bool {
 		return u.Service == l.Service && u.Reaction == l.Reaction && u.Reason == reason
 	})

@@ -15,7 +15,7 @@ import (
 // Each claim names the log in which it was made, and a restored log has a new ID. So the claims alone show
 // a restore, and no instance depends on the log's metadata, which may be unreachable.
 type Hold struct {
-	Inherited bool // the last claim of some lane is from an ancestor of the log
+	Inherited bool // some lane may repeat what was done in an ancestor of the log
 	Ran       bool // some lane has had an owner in this log
 	Recorded  bool // the log has a record with the step Held, and with its own ID
 	Released  bool // likewise, with the step Released
@@ -23,10 +23,21 @@ type Hold struct {
 
 // Note adds what the last claim of a lane says.
 func (h *Hold) Note(c *Claim, logID string) {
-	if c.Log != logID {
+	switch {
+	case c.Log != logID:
 		h.Inherited = true
-	} else if c.Owner != "" || c.Settled > c.Start {
+	case c.Owner != "" || c.Settled > c.Start:
 		h.Ran = true
+	case c.Stable != nil && c.Stable.Log != logID: // stable keys name the oldest ancestor
+		h.NoteNew(c.Source)
+	}
+}
+
+// NoteNew adds a reaction that begins in a restored log. Timers and schedules act on the restored rows
+// without a request, and may have done so in the part of the log that is lost.
+func (h *Hold) NoteNew(source string) {
+	if source == ScheduleSource || strings.HasPrefix(source, TimerSource) {
+		h.Inherited = true
 	}
 }
 

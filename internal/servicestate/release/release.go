@@ -16,6 +16,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 )
@@ -109,6 +110,11 @@ const (
 
 // Contains reports whether the list has a release.
 func (l List) Contains(r *Release) bool { return slices.ContainsFunc(l, r.equal) }
+
+// Ignores reports whether the last release names a kind or a reaction in Ignore.
+func (l List) Ignores(name string) bool {
+	return len(l) > 0 && l[len(l)-1].declares(Part{Sort: Ignored, Kind: txn.HeaderOf(name)})
+}
 
 // EndsWith reports whether [List.With] would change nothing.
 func (l List) EndsWith(r *Release) bool { return len(l) > 0 && l[len(l)-1].equal(r) }

@@ -19,6 +19,7 @@ func (m *Metadata) Release(terms fence.Terms) *release.Release {
 	for _, r := range m.Program.Reports { // their SQL may come from a file
 		identity = fmt.Appendln(identity, r.Name, r.Query.SQL())
 	}
+	identity = fmt.Appendln(identity, m.ReactionNames) // they may depend on settings
 	build := fmt.Sprintf("%08x", uint32(xxh3.Hash(identity)))
 	r := &release.Release{Terms: terms, Edition: m.Edition, Build: build}
 	r.Declare(m.Parts())

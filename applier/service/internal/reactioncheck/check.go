@@ -12,8 +12,8 @@
 //   - The release raises the fence, or has a kind that the tables have never known.
 //   - The service has had the missing reaction since its first start.
 //
-// A list of the releases that have served would be exact. But a rebuild or a failover can lose the list, and
-// then the serving release could not restart.
+// A release that the deploy metadata lists as having served is never refused for a missing reaction. That list
+// can't replace the proofs, because a rebuild or a failover can lose the list.
 package reactioncheck
 
 import (
@@ -53,6 +53,9 @@ type Release struct {
 	TakesOver  bool     // it will raise the fence
 	NewKind    bool     // it has a kind that the tables of [Source.Index] have never known
 	Original   []string // the reactions that every release of the service has had
+	Served     bool     // it has served in edition 2
+	// Dropped reports whether the last release that has served ignores a reaction, too.
+	Dropped func(name string) bool
 
 	Found *findings.List
 }
@@ -111,18 +114,25 @@ func (r *Release) checkMissing(ctx context.Context, in *Recorded, name string) e
 	if err != nil {
 		return err
 	}
-	lack := fmt.Sprintf("the service has the reaction %s, and this release lacks it", name)
-	remedy := fmt.Sprintf("declare the reaction under that name; or, to drop it with its open tasks, add service.Ignore(%q)", name)
 	if earlier {
-		r.Found.Add(findings.Warning, findings.Reaction, name, lack+", so its tasks wait for a release that has it. Unless this is an earlier release, "+remedy)
+		r.Found.Add(findings.Warning, findings.Reaction, name, Missing(name))
 	} else {
-		r.Found.Rule(findings.Reaction, name, errors.New(lack+": "+remedy))
+		r.Found.Rule(findings.Reaction, name, errors.New(Missing(name)))
 	}
 	return nil
 }
 
+// Missing returns the message about a reaction that a release lacks.
+func Missing(name string) string {
+	return fmt.Sprintf("the service has the reaction %s, and this release lacks it, so its tasks wait for a release that has it: "+
+		"in a new release, declare the reaction under that name; or, to drop it with its open tasks, add service.Ignore(%[1]q)", name)
+}
+
 // mayPrecede reports whether the release may be from before a reaction. See the package comment.
 func (r *Release) mayPrecede(ctx context.Context, in *Recorded, name string) (bool, error) {
+	if r.Served {
+		return true, nil
+	}
 	if r.TakesOver || slices.Contains(r.Original, name) {
 		return false, nil
 	}

@@ -35,6 +35,9 @@ func (r *Release) Describe(ctx context.Context, in *Recorded, now time.Time) err
 		}
 	}
 	for _, name := range r.undeclared(in) {
+		if r.ignores(name) && r.Dropped(name) {
+			continue
+		}
 		fate := "does not run in this release, and its later causes wait, too"
 		if r.ignores(name) {
 			fate = "is dropped by Ignore, and no task of it runs"

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
-	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -32,15 +31,10 @@ func (r *Recorded) addHold(ctx context.Context, hold *reaction.Hold, names []str
 	hold.Recorded = hold.Recorded || indexed.Recorded || r.hold.Recorded
 	hold.Released = hold.Released || indexed.Released || r.hold.Released
 	for _, name := range names {
-		var claim reaction.Claim
-		switch id, isLater := r.latest[name]; {
-		case isLater:
-			claim, err = backlog.FetchClaim(ctx, r.Log, r.lane(name), id)
-		case r.has(name):
-			claim, err = backlog.CompleteClaim(ctx, r.Log, r.Index, r.lane(name))
-		default:
+		if !r.has(name) {
 			continue
 		}
+		claim, err := r.fetchClaim(ctx, name, r.latest)
 		if err != nil {
 			return err
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// ErrBehind means that the tables lack more of the log than a quick check may search.
-var ErrBehind = errors.New("the tables are far behind the log")
+// errBehind means that the tables lack more of the log than a quick check may search.
+var errBehind = errors.New("the tables are far behind the log")
 
 // quickSearchMax is how many transactions a quick check searches in a partition.
 const quickSearchMax = 10_000
@@ -23,7 +23,7 @@ type Source struct {
 	Service string
 	Log     *waltz.Client
 	Index   *reaction.Index // nil if no tables follow the log
-	Quick   bool            // return ErrBehind instead of searching for long
+	Quick   bool            // fail instead of searching for long
 }
 
 // Recorded has the reactions that have begun in one partition. It reads a claim only when that is needed, because the
@@ -57,7 +57,7 @@ func (s Source) Read(ctx context.Context, p waltz.Partition) (*Recorded, error) 
 		}
 	}
 	if s.Quick && end-r.mark() > quickSearchMax {
-		return nil, ErrBehind
+		return nil, errBehind
 	}
 	return r, r.search(ctx, r.mark(), end)
 }
@@ -115,21 +115,24 @@ func (r *Recorded) lane(name string) reaction.Lane {
 }
 
 // claim returns a claim of a reaction that has begun. All its claims have the same causes and start.
-func (r *Recorded) claim(ctx context.Context, name string) (_ *reaction.Claim, err error) {
+func (r *Recorded) claim(ctx context.Context, name string) (*reaction.Claim, error) {
 	if known := r.claims[name]; known != nil {
 		return known, nil
 	}
-	var c reaction.Claim
-	if id, is := r.later[name]; is {
-		c, err = backlog.FetchClaim(ctx, r.Log, r.lane(name), id)
-	} else {
-		c, err = backlog.CompleteClaim(ctx, r.Log, r.Index, r.lane(name))
-	}
+	c, err := r.fetchClaim(ctx, name, r.later)
 	if err != nil {
 		return nil, err
 	}
 	r.claims[name] = &c
 	return &c, nil
+}
+
+// fetchClaim reads the claim of a reaction that a search has found, or else the last claim in the index.
+func (r *Recorded) fetchClaim(ctx context.Context, name string, found map[string]waltz.ID) (reaction.Claim, error) {
+	if id, is := found[name]; is {
+		return backlog.FetchClaim(ctx, r.Log, r.lane(name), id)
+	}
+	return backlog.CompleteClaim(ctx, r.Log, r.Index, r.lane(name))
 }
 
 // schedule returns the last schedule of a reaction that the index has, or nil.

@@ -298,6 +298,8 @@ func TestThePlanTellsOfTheBacklogSinceARollback(t *testing.T) {
 	require.Empty(t, s.plannedReactions(second...))
 	require.NoError(t, r.stop())
 	s.after(first, lent{"a"}, lent{"b"}, s.alarmIn(week, "a", 1), s.alarmIn(50*week, "a", 2))
+	s.log.Advance(2 * time.Second)
+	require.Contains(t, s.plannedReactions(second...), "change: the reaction mail continues with the tasks")
 	s.advanceTo(time.March, 2, 0)
 
 	plan := s.plannedReactions(second...)

@@ -157,8 +157,11 @@ func TestDroppedReactionHasNoUnknownSubjects(t *testing.T) {
 	for _, exitCode := range []int{1, 0} {
 		s, stop := p.run(o, events...)
 		p.ask(s, "", 1)
-		stop()
+		require.NoError(t, s.CatchUp(t.Context()))
 		log.says(t, db, exitCode, "reaction", "discard", "--subject", "1")
+		status, _, _ := runHere([]string{"status", "-o", "json", "--db", db, "--log", log.address})
+		require.Equal(t, exitCode == 0, strings.Contains(status, `"dropped":true`), status)
+		stop()
 		events[3] = service.Ignore("approve")
 	}
 }

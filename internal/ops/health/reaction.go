@@ -19,7 +19,7 @@ type Reaction struct {
 	Failing    int       `json:"failing"`    // they will be tried again
 	Dead       int       `json:"dead"`       // they wait for an operator
 	Unattended int       `json:"unattended"` // lanes that nobody runs
-	Dropped    bool      `json:"dropped"`    // the operator says that the service no longer has it
+	Dropped    bool      `json:"dropped"`    // the last release ignores it, or the operator says so
 	Last       *Task     `json:"last"`       // with the last error, or null
 	Tasks      []Task    `json:"tasks"`      // the first dead ones
 	Findings   []Finding `json:"advice"`
@@ -59,7 +59,8 @@ func (r *Reaction) addTask(t reaction.Task, f reaction.Failure, logFlags string)
 }
 
 func (r *Reaction) judge(o *Options) {
-	if r.Dropped = slices.Contains(o.Dropped, r.Service+"/"+r.Name); r.Dropped {
+	r.Dropped = r.Dropped || slices.Contains(o.Dropped, r.Service+"/"+r.Name)
+	if r.Dropped {
 		return
 	}
 	add := func(level Level, text, command string) {

@@ -73,10 +73,12 @@ func (t *tally) count(ctx context.Context) error {
 	if err != nil || len(names) == 0 {
 		return err
 	}
+	releases := backlog.Releases(ctx, x, t.view.Name)
 	hold, holdErr := x.Hold(ctx, t.view.rows[0].LogID, x.Set()...)
 	for _, name := range names {
 		if name != reaction.StableMarker {
 			t.reaction(name).AwaitsRelease = holdErr == nil && hold.Applies()
+			t.reaction(name).Dropped = releases.Ignores(name)
 		}
 	}
 	deadErr := t.countDead(ctx)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
@@ -77,6 +78,10 @@ func (s *openSearch) run(ctx context.Context) error {
 	return nil
 }
 
+// catchUpMax is how long the search for a subject waits for the database, which always lags under load. The
+// wait is short, because the service may be stopped.
+const catchUpMax = 3 * time.Second
+
 // searchService searches the lanes of a service that the options select, and returns their number.
 func (s *openSearch) searchService(ctx context.Context, service string) (lanes int, _ error) {
 	x, err := s.tasks.index(ctx, service)
@@ -87,8 +92,14 @@ func (s *openSearch) searchService(ctx context.Context, service string) (lanes i
 	if p := waltz.Partition(s.tasks.o.Partition); p >= 0 && !x.Set().Has(p) {
 		return 0, &applier.MisdirectedError{Partition: p, Set: x.Set()}
 	}
+	waitUntil := time.Now().Add(catchUpMax)
 	for _, p := range x.Set() {
 		end, err := s.end(ctx, p)
+		for err == nil && s.tasks.o.Subject != "" && x.Mark(p) < end && time.Now().Before(waitUntil) {
+			if err = retry.Sleep(ctx, catchUpMax/100); err == nil {
+				x, err = s.tasks.index(ctx, service)
+			}
+		}
 		if err != nil {
 			return 0, err
 		}

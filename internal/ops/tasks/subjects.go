@@ -11,8 +11,6 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/notation"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
-	"github.com/waltz-log/waltz/internal/servicestate/release"
-	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -60,7 +58,7 @@ func (t *Set) sourceOf(ctx context.Context, c *waltz.Client, l reaction.Lane) (s
 		return s, err
 	}
 	s.recorded = claim.Source != ""
-	s.dropped = dropped(ctx, x, l)
+	s.dropped = backlog.Releases(ctx, x, l.Service).Ignores(l.Reaction)
 	id, err := x.LastSubjectField(ctx, l.Reaction)
 	if err != nil {
 		return s, err
@@ -70,17 +68,6 @@ func (t *Set) sourceOf(ctx context.Context, c *waltz.Client, l reaction.Lane) (s
 	}
 	t.sources[name] = s
 	return s, nil
-}
-
-// dropped reports whether the last release that has served is known to ignore a reaction. The operator may lack
-// the grant for the deploy metadata.
-func dropped(ctx context.Context, x *reaction.Index, l reaction.Lane) bool {
-	metadata, err := viewstate.On(x.Conn, x.Dialect).Metadata(ctx, l.Service)
-	if err != nil {
-		return false
-	}
-	usage, err := release.ReadUsage(metadata)
-	return err == nil && usage.Releases.Ignores(l.Reaction)
 }
 
 func (s subjectSource) read(cause *waltz.Committed) subject {

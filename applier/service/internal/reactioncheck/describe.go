@@ -86,12 +86,14 @@ func (r *Release) describeKept(d *Declared, in *Recorded, open openTasks) {
 	}
 	if open.unattended {
 		r.warnOfBacklog(d, open.String())
+	} else if open.ownerless {
+		r.tell(findings.Change, d.Name, "continues with the tasks that no instance has begun yet (%s)", open)
 	}
 }
 
 func (r *Release) warnOfBacklog(d *Declared, backlog string) {
 	r.tell(findings.Warning, d.Name, "has a backlog that no instance runs (%s), and this release will run all of it: "+
-		"to skip the backlog, give the reaction another name and .FromNowOn(), and add service.Ignore(%q)", backlog, d.Name)
+		"only if those tasks must never run, give the reaction another name and .FromNowOn(), and add service.Ignore(%q)", backlog, d.Name)
 }
 
 // missedMax limits the count of missed timers and instants.
@@ -160,6 +162,7 @@ type openTasks struct {
 	more       bool
 	oldest     time.Time
 	unattended bool // some are due, and no instance runs them
+	ownerless  bool // some are due in a lane without an owner, if only since a moment
 }
 
 func (o openTasks) String() string {
@@ -205,6 +208,7 @@ func (r *Release) countOpen(ctx context.Context, in *Recorded, now time.Time) ma
 		open.count += l.Open
 		open.more = open.more || l.More
 		open.unattended = open.unattended || l.Open > 0 && unattended(&l, now)
+		open.ownerless = open.ownerless || l.Open > 0 && l.Claim.Owner == "" && overdueBy(&l, now) >= 0
 		all[l.Reaction] = open
 	}
 	return all
@@ -213,9 +217,14 @@ func (r *Release) countOpen(ctx context.Context, in *Recorded, now time.Time) ma
 // unattended reports whether a lane's oldest open task is due, and the lane has no owner that lives.
 func unattended(l *backlog.State, now time.Time) bool {
 	pace := l.Claim.Pace
-	overdue := now.Sub(l.OldestAt) - time.Duration(pace.DelayMS)*time.Millisecond
-	if l.Claim.Owner == "" { // any instance with the reaction would take the lane at once
-		return overdue > time.Second
+	overdue := overdueBy(l, now)
+	if l.Claim.Owner == "" { // any instance with the reaction would take the lane without waiting for a lease
+		return overdue > unattendedAfter
 	}
 	return min(overdue, now.Sub(l.ClaimedAt)) > unattendedAfter+time.Duration(pace.LeaseMS)*time.Millisecond
+}
+
+// overdueBy returns for how long the oldest open task of a lane has been due.
+func overdueBy(l *backlog.State, now time.Time) time.Duration {
+	return now.Sub(l.OldestAt) - time.Duration(l.Claim.Pace.DelayMS)*time.Millisecond
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/release"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -62,4 +63,18 @@ func FetchSubjectField(ctx context.Context, c *waltz.Client, p waltz.Partition, 
 		return nil, fmt.Errorf("transaction %d of partition %d has an idempotency key of a reaction, and is not its record: give the reaction a new name", id, p)
 	}
 	return r.Subject, nil
+}
+
+// Releases returns the releases that have served, which tell the dropped reactions. The list is empty if the deploy
+// metadata can't be read, because an operator needs no grant for it.
+func Releases(ctx context.Context, x *reaction.Index, service string) release.List {
+	metadata, err := viewstate.On(x.Conn, x.Dialect).Metadata(ctx, service)
+	if err != nil {
+		return nil
+	}
+	usage, err := release.ReadUsage(metadata)
+	if err != nil {
+		return nil
+	}
+	return usage.Releases
 }

@@ -274,7 +274,7 @@ func TestTheServingReleaseRestartsWhateverAnotherHasRecorded(t *testing.T) {
 	s.after(withLibrary(fine), lent{"c"})
 }
 
-func TestAnUnreadableClaimOfADroppedReactionPreventsNoRestart(t *testing.T) {
+func TestAnUnreadableClaimOfADroppedReactionPreventsNoStart(t *testing.T) {
 	t.Parallel()
 	s := onSQLite(t, 1)
 	s.after(withLibrary(fine), lent{"a"})
@@ -282,7 +282,7 @@ func TestAnUnreadableClaimOfADroppedReactionPreventsNoRestart(t *testing.T) {
 	key := reaction.Lane{Service: s.Name, Reaction: "mail"}.ClaimKey(5)
 	s.log.Append(0, waltz.Transaction{Header: reaction.Header, Key: key, Data: partial.Data()})
 	s.after(withLibrary(fine), lent{"b"})
-	s.after(withLibrary(fine), lent{"c"})
+	s.reactingIn(2).after(withLibrary(fine), lent{"c"})
 }
 
 func TestThePlanTellsOfTheBacklogSinceARollback(t *testing.T) {

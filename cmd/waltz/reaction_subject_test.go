@@ -147,7 +147,7 @@ func TestTasksWithUnknownSubjectsAreNamed(t *testing.T) {
 	require.Contains(t, log.says(t, db, 0, "reaction", "retry", "--all", "-o", "json"), `"asked":0`)
 }
 
-func TestDroppedReactionHasNoUnknownSubjects(t *testing.T) {
+func TestDroppedReactionFailsNeitherDiscardNorStatus(t *testing.T) {
 	t.Parallel()
 	p := &payouts{t: t}
 	log := p.serveLog(t.TempDir())
@@ -156,11 +156,13 @@ func TestDroppedReactionHasNoUnknownSubjects(t *testing.T) {
 	events := p.declare(log, db, &o)
 	for _, exitCode := range []int{1, 0} {
 		s, stop := p.run(o, events...)
-		p.ask(s, "", 1)
+		partition, id := p.ask(s, "", 1)
+		require.NoError(t, s.CatchUp(t.Context()))
+		log.says(t, db, 0, "reaction", "dead-letter", "--service", "pay", "--reaction", "approve", "--partition", fmt.Sprint(partition), "--id", fmt.Sprint(id))
 		require.NoError(t, s.CatchUp(t.Context()))
 		log.says(t, db, exitCode, "reaction", "discard", "--subject", "1")
 		status, _, _ := runHere([]string{"status", "-o", "json", "--db", db, "--log", log.address})
-		require.Equal(t, exitCode == 0, strings.Contains(status, `"dropped":true`), status)
+		require.Equal(t, exitCode == 1, strings.Contains(status, "pay/approve"), status)
 		stop()
 		events[3] = service.Ignore("approve")
 	}

@@ -16,9 +16,19 @@ import (
 	"github.com/waltz-log/waltz/internal/test/testrun"
 )
 
-var servers dbtest.Servers
+var (
+	servers  dbtest.Servers
+	programs testrun.Programs
+)
 
-func TestMain(m *testing.M) { os.Exit(servers.Run(m)) }
+func TestMain(m *testing.M) {
+	if text := os.Getenv(sourceVariable); text != "" {
+		runClub(text)
+	}
+	code := servers.Run(m)
+	programs.Remove()
+	os.Exit(code)
+}
 
 var (
 	firstSeed = flag.Uint64("seed", 0, "the first seed")

@@ -12,4 +12,7 @@
 //
 // The judge shares no code with the service. It has the callers' receipts, the provider's records,
 // the operator's notes, the raw log and plain SQL.
+//
+// TestSeriesOfReleases runs a second service, a club, as real processes of package app. A seed draws edits and
+// mistakes. The test sets only the numbers that plan prints, and then deploys, kills, abandons or rolls back each release.
 package deploys

@@ -58,7 +58,7 @@ type eventLog struct {
 
 func openLog(t *testing.T, files vfs.FS, partitions int, c *clock) *eventLog {
 	node, err := embedded.Open(t.Context(), embedded.Options{
-		Dir: "/log", FS: files, Partitions: partitions,
+		Dir: "/log", FS: files, Partitions: partitions, Listen: "127.0.0.1:0",
 		Server: server.Options{Now: c.now}, Storage: storage.Options{JournalFileBytes: journalBytes},
 	})
 	require.NoError(t, err)

@@ -57,13 +57,18 @@ const waitMax = 40 * time.Second
 // await waits until a check passes.
 func (w *world) await(what string, check func() error) {
 	w.t.Helper()
+	await(w.t, what, check)
+}
+
+func await(t *testing.T, what string, check func() error) {
+	t.Helper()
 	began := time.Now()
 	for err := check(); err != nil; err = check() {
-		if w.t.Failed() {
-			w.t.FailNow()
+		if t.Failed() {
+			t.FailNow()
 		}
 		waited := time.Since(began)
-		require.Less(w.t, waited, waitMax, "waiting until %s: %v", what, err)
+		require.Less(t, waited, waitMax, "waiting until %s: %v", what, err)
 		<-time.After(2*time.Millisecond + waited/8)
 	}
 }

@@ -117,8 +117,16 @@ type Claim struct {
 	// Pace lets operators and standbys see that nobody runs the lane. Instances of earlier releases
 	// drop it.
 	Pace Pace `json:"pace,omitzero"`
+	// Draining has the calls that earlier owners may still run. Instances of earlier releases drop it.
+	Draining []Call `json:"draining,omitempty"`
 
 	ID txn.ID `json:"-"` // of its transaction; [Claim.Placed] sets it
+}
+
+// Call is an attempt that continues after its instance has given up the lane.
+type Call struct {
+	Task   txn.ID `json:"task"`    // its cause
+	RestMS int64  `json:"rest_ms"` // from the claim until the attempt has ended
 }
 
 // Pace has the options of a lane's owner, or without one, of the instance that has made the claim.

@@ -35,6 +35,9 @@
 // its beginning in memory, and a range of the log for the rest. So the window always has room for other subjects.
 // A subject whose last call has timed out gets only one slot.
 //
+// An owner that stops does not keep the lane for a subject's slow call. Its last claim names the calls that
+// it still runs, and later owners leave those tasks alone until the calls must have ended.
+//
 // # Who runs a lane
 //
 // Calls to the outside can't be taken back, so only one instance should run a lane, its owner. Instances may have different

@@ -35,6 +35,8 @@ type instance struct {
 	calls  atomic.Int64
 	kill   func()
 
+	takeover waltz.ID
+
 	mu      sync.Mutex
 	db      *sql.DB
 	indexed waltz.ID
@@ -55,7 +57,7 @@ func newInstance(t *testing.T, log *waltz.Client, call func(context.Context, *At
 		CREATE TABLE waltz_keys (number, business_key, transaction_id, PRIMARY KEY (number, business_key))`)
 	require.NoError(t, err)
 
-	in := &instance{t: t, db: db, indexed: waltz.None, keys: map[string]waltz.ID{}}
+	in := &instance{t: t, db: db, takeover: waltz.None, indexed: waltz.None, keys: map[string]waltz.ID{}}
 	run := func(ctx context.Context, a *Attempt) error {
 		in.calls.Add(1)
 		if call != nil {
@@ -166,7 +168,7 @@ func (in *instance) Index(ctx context.Context, read func(context.Context, *react
 	return read(ctx, x)
 }
 
-func (*instance) Takeover(waltz.Partition) waltz.ID { return waltz.None }
+func (in *instance) Takeover(waltz.Partition) waltz.ID { return in.takeover }
 
 func (*instance) Lacks(string) {}
 

@@ -35,6 +35,7 @@ type lane struct {
 	running   int
 	hasTimers bool // as the clock knows it
 	trial     trial
+	draining  draining
 	operated  waltz.ID // see news.operated; 0 once the window agrees
 
 	queues           map[subject]*queue
@@ -76,6 +77,7 @@ func newLane(r *Reactor, s *shared, c *clock) *lane {
 	l.spares = &s.backingOff
 	l.sparesOf = map[subject]int{}
 	l.subjectSparesMax = max(sparesMax/4/r.Log.Partitions(), 1)
+	l.draining = draining{}
 	l.queues = map[subject]*queue{}
 	l.inbox.wake, l.inbox.bytesMax = make(chan struct{}, 1), l.bytesMax
 	return l
@@ -84,6 +86,7 @@ func newLane(r *Reactor, s *shared, c *clock) *lane {
 // begin sets the last claim.
 func (l *lane) begin(c reaction.Claim) {
 	l.claim, l.heard, l.read = c, time.Now(), l.settledBy(&c)
+	l.noteDraining(&c)
 }
 
 // step is something for which a lane has to ask the log or the database.
@@ -121,7 +124,10 @@ func (l *lane) serve(ctx, resumed, cut context.Context, drain time.Duration) {
 
 	l.noteTimers(false)
 	overdue := time.AfterFunc(l.Timeout+drain, l.cancelAttempts)
-	l.end(cut)
+	l.end(cut, func() bool {
+		paused, _ := l.r.pause.get()
+		return resumed.Err() != nil && !paused && ctx.Err() == nil
+	})
 	overdue.Stop()
 	l.noteOffer()
 	l.endTrial()
@@ -141,7 +147,7 @@ func (l *lane) work(ctx, cut context.Context) {
 		// A crash repeats the calls whose outcomes are not in the log yet, so they must not run far ahead.
 		ready := step == nil && l.owned() && next != nil && l.running < 2*l.Concurrency && !over
 		switch {
-		case ready && in == 0 && l.enqueue(next):
+		case ready && in == 0 && (l.deferDraining(next) || l.enqueue(next)):
 			continue
 		case ready && in == 0:
 			if !l.admit(next) {
@@ -204,6 +210,7 @@ func (l *lane) hear() {
 		l.refused = l.refused || r.refused || r.offer
 		l.offering = l.offering || r.offer
 		l.trialEnded(r)
+		r.task.runningSince = time.Time{}
 		if r.task.element == nil { // the attempt may have stored an error after an operator's discard
 			parallel.Wake(l.r.tidy)
 		}

@@ -51,6 +51,9 @@ func (l *lane) planOwner(s *standing) (wait time.Duration, _ step) {
 	if wait <= 0 || l.interrupted || l.checkpoint && s.unrecorded > 0 || l.trial.crashes != l.claim.Crashes {
 		return 0, l.renew
 	}
+	if l.drained() {
+		return 0, l.sweepDrained
+	}
 	if l.fresh != nil {
 		if t := l.fresh.Value.(*task); t.serial > l.checked && t.cause.ID <= l.foreign {
 			return 0, func(ctx context.Context) error { return l.sweep(ctx, l.checked) }
@@ -109,6 +112,7 @@ func (l *lane) claimFor(ctx context.Context, owner string) error {
 	}
 	next := l.claim
 	next.Number, next.Owner, next.Settled, next.Log = next.Number+1, owner, l.settled(), l.r.Log.LogID()
+	next.Draining = l.drainingCalls(owner == "")
 	switch {
 	case owner == "":
 		next.Crashes = reaction.Crashes{}
@@ -178,6 +182,7 @@ func (l *lane) adopt(c reaction.Claim) {
 		l.touched = touchedBefore(&c, &l.claim)
 	}
 	l.claim = c
+	l.noteDraining(&c)
 	l.checkpoint = false
 	l.heard = time.Now()
 	switch {
@@ -217,43 +222,4 @@ func (l *lane) settledBy(c *reaction.Claim) waltz.ID {
 		return max(c.Start, l.expired)
 	}
 	return c.Settled
-}
-
-// releaseMax limits the wait for the log when an instance stops. Without the claim, the next owner has to wait for the lease.
-const releaseMax = 2 * time.Second
-
-// end waits for the attempts that run, and keeps the lease for them. Then it gives the lane up.
-func (l *lane) end(cut context.Context) {
-	tick := time.NewTicker(l.r.Lease / 8)
-	defer tick.Stop()
-	claim := func(owner string) {
-		ctx, cancel := context.WithTimeout(cut, releaseMax)
-		defer cancel()
-		_ = l.claimFor(ctx, owner) // the lease only runs out
-	}
-	for l.hear(); l.running > 0 && cut.Err() == nil; l.hear() {
-		if l.owned() && time.Since(l.heard) >= l.r.Lease/2 {
-			claim(l.r.name)
-		}
-		select {
-		case <-l.inbox.wake:
-		case <-tick.C:
-		case <-cut.Done():
-		}
-	}
-	for range 2 { // a claim whose answer was lost may have the next number
-		if (l.owned() || !l.asked.IsZero()) && cut.Err() == nil {
-			claim("")
-		}
-	}
-	// The attempts are canceled. One that does not notice can't be ended, and is left behind.
-	over := time.NewTimer(time.Second)
-	defer over.Stop()
-	for ; l.running > 0; l.hear() {
-		select {
-		case <-l.inbox.wake:
-		case <-over.C:
-			return
-		}
-	}
 }

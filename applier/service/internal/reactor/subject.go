@@ -77,6 +77,16 @@ func (q *quotas) noteCall(s subject, timedOut bool) {
 	q.slow[s] = true
 }
 
+// isSlow reports whether the last call of a subject has timed out.
+func (q *quotas) isSlow(s subject) bool {
+	if s == nobody {
+		return false
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.slow[s]
+}
+
 func (q *quotas) fullLocked(s subject) bool {
 	return q.running[s] >= q.limit || q.running[s] > 0 && q.slow[s]
 }

@@ -34,7 +34,8 @@ const (
 func (l *lane) crashesAtTakeover() reaction.Crashes {
 	c := l.claim.Crashes
 	oldest := l.first()
-	if l.claim.Owner == "" || oldest == nil {
+	fenced := l.claim.ID < l.r.Host.Takeover(l.Partition) // an outdated instance ends without a last claim
+	if l.claim.Owner == "" || oldest == nil || fenced {
 		return reaction.Crashes{}
 	}
 	if c.Oldest != oldest.cause.ID {
@@ -144,6 +145,9 @@ func (l *lane) trialEnded(r result) {
 		return
 	}
 	l.trial.running = nil
+	if l.quotas.isSlow(r.task.subject) { // all other subjects have waited, so the call counts as a whole first trial
+		l.trial.left -= 2 * l.Concurrency
+	}
 	l.name(nil)
 	if c := &l.trial.crashes; r.settled && c.Suspect == r.task.cause.ID { // otherwise a retry may still crash
 		c.Suspect = 0

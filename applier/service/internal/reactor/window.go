@@ -30,6 +30,8 @@ type task struct {
 	offered  bool          // the lane was given up while it was due: see [Elsewhere]
 	again    time.Time     // when it may be tried, if it waits
 	element  *list.Element // nil once it is settled
+
+	runningSince time.Time // zero unless this instance runs an attempt
 }
 
 // window has the open tasks of a lane that are in memory. Each is fresh, waits, runs, or is in a queue.

@@ -1,0 +1,134 @@
+package reactor
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// releaseMax limits the wait for the log when an instance stops. Without the claim, the next owner has to wait for the lease.
+const releaseMax = 2 * time.Second
+
+// end waits for the attempts that run, and keeps the lease for them. Then it gives the lane up. An effect with
+// subjects keeps the lease only briefly, and no longer waits once resumes is true.
+func (l *lane) end(cut context.Context, resumes func() bool) {
+	tick := time.NewTicker(l.r.Lease / 8)
+	defer tick.Stop()
+	claim := func(owner string) {
+		ctx, cancel := context.WithTimeout(cut, releaseMax)
+		defer cancel()
+		_ = l.claimFor(ctx, owner) // the lease only runs out
+	}
+	began := time.Now()
+	for l.hear(); l.running > 0 && cut.Err() == nil; l.hear() {
+		leaves := l.Subjects != nil && !l.Anywhere && time.Since(began) >= l.r.Lease/4
+		switch {
+		case leaves && l.owned():
+			claim("")
+		case leaves && resumes():
+			return
+		case l.owned() && time.Since(l.heard) >= l.r.Lease/2:
+			claim(l.r.name)
+		}
+		select {
+		case <-l.inbox.wake:
+		case <-tick.C:
+		case <-cut.Done():
+		}
+	}
+	for range 2 { // a claim whose answer was lost may have the next number
+		if (l.owned() || !l.asked.IsZero()) && cut.Err() == nil {
+			claim("")
+		}
+	}
+	// The attempts are canceled. One that does not notice can't be ended, and is left behind.
+	over := time.NewTimer(time.Second)
+	defer over.Stop()
+	for ; l.running > 0; l.hear() {
+		select {
+		case <-l.inbox.wake:
+		case <-over.C:
+			return
+		}
+	}
+}
+
+// draining has the tasks that earlier owners may still run, and when their calls will have ended.
+type draining map[waltz.ID]time.Time
+
+// drainingCalls returns what the next claim must say. An owner that leaves adds its own calls.
+func (l *lane) drainingCalls(leaves bool) (all []reaction.Call) {
+	now := l.r.backoffTime()
+	ends := maps.Clone(l.draining)
+	if leaves && l.running > 0 {
+		for _, t := range l.since(0) {
+			if !t.runningSince.IsZero() {
+				rest := max(l.Timeout-time.Since(t.runningSince), 0)
+				ends[t.cause.ID] = now.Add(rest + l.r.Lease) // the outcome must commit, too
+			}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(ends)) {
+		if rest := ends[id].Sub(now); rest > 0 {
+			all = append(all, reaction.Call{Task: id, RestMS: rest.Milliseconds()})
+		}
+	}
+	return all
+}
+
+// noteDraining learns the calls of a claim.
+func (l *lane) noteDraining(c *reaction.Claim) {
+	if l.owned() { // the claim only repeats what the lane knows
+		return
+	}
+	now := l.r.backoffTime()
+	l.draining.expire(now) // a takeover looks for outcomes anyway
+	for _, call := range c.Draining {
+		l.draining[call.Task] = now.Add(time.Duration(call.RestMS) * time.Millisecond)
+	}
+}
+
+func (d draining) expire(now time.Time) {
+	maps.DeleteFunc(d, func(_ waltz.ID, end time.Time) bool { return !end.After(now) })
+}
+
+// deferDraining lets the window's next task wait, if an earlier owner may still run that task.
+func (l *lane) deferDraining(t *task) bool {
+	end, is := l.draining[t.cause.ID]
+	if !is {
+		return false
+	}
+	if q := l.queues[t.subject]; q != nil && q.head == t {
+		q.head = nil
+	}
+	l.started(t)
+	l.backOff(t, end)
+	return true
+}
+
+// drained reports whether a call of an earlier owner must have ended.
+func (l *lane) drained() bool {
+	for _, end := range l.draining {
+		if !end.After(l.r.backoffTime()) {
+			return true
+		}
+	}
+	return false
+}
+
+// sweepDrained settles the tasks that earlier owners have finished, and lets the others run.
+func (l *lane) sweepDrained(ctx context.Context) error {
+	now := l.r.backoffTime()
+	if err := l.catchUp(ctx); err != nil {
+		return err
+	}
+	if err := l.sweep(ctx, 0); err != nil {
+		return err
+	}
+	l.draining.expire(now)
+	return nil
+}

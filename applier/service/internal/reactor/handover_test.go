@@ -1,0 +1,107 @@
+package reactor
+
+import (
+	"context"
+	"os"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/waltz"
+	"github.com/waltz-log/waltz/waltz/waltztest"
+)
+
+func TestHangingCallDoesNotDelayOtherSubjectsInADeploy(t *testing.T) {
+	t.Parallel()
+	for name, answer := range map[string]error{"succeeds": nil, "fails": os.ErrClosed} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			log := waltztest.New(t, 1)
+			c := log.Client()
+			answers := make(chan error, 2)
+			var slowCalls, skipped atomic.Int64
+			call := func(ctx context.Context, a *Attempt) (err error) {
+				if string(a.Cause.Data) == "slow" {
+					slowCalls.Add(1)
+					select {
+					case err = <-answers:
+					case <-ctx.Done():
+					}
+				}
+				return err
+			}
+			launch := func() *instance {
+				in := withSubjects(t, c, call)
+				in.Lease = shortLease
+				in.Now = func() time.Time { return time.Now().Add(time.Duration(skipped.Load())) }
+				return in.start()
+			}
+			first := launch()
+			causesOf(log, "slow", 1)
+			soon(t, "the call hangs", func() bool { return slowCalls.Load() == 1 })
+
+			// A rollback resumes the instance, and two deploys follow.
+			serving := first
+			resume := func() *instance { first.SetPaused(false); return first }
+			for i, next := range []func() *instance{resume, launch, launch} {
+				serving.SetPaused(true)
+				soon(t, "the lane is free", func() bool { return owner(t, c) == "" })
+				serving = next()
+				causesOf(log, "well", 1)
+				awaitRecords(t, c, reaction.Done, i+1)
+			}
+			require.EqualValues(t, 1, slowCalls.Load(), "the task runs in one instance at a time")
+
+			answers <- answer
+			soon(t, "the call has ended", func() bool { return first.gate.attempts.Load() == 0 })
+			answers <- nil
+			skipped.Store(int64(2 * time.Hour))
+			soon(t, "the owner has no open task", func() bool { return serving.all[0].backingOff.Load() == 0 })
+			awaitRecords(t, c, reaction.Done, 4)
+			require.Equal(t, answer != nil, slowCalls.Load() == 2)
+		})
+	}
+}
+
+func TestOwnerThatADeployHasEndedCountsAsNoCrash(t *testing.T) {
+	t.Parallel()
+	in := withSubjects(t, waltztest.New(t, 1).Client(), nil)
+	l := in.partitions[0].lanes[0]
+	l.add(waltz.Committed{ID: 3}, 0)
+	l.claim = reaction.Claim{ID: 8, Owner: "old", Crashes: reaction.Crashes{Takeovers: 1, Oldest: 3}}
+	in.takeover = 7
+	require.Equal(t, 2, l.crashesAtTakeover().Takeovers)
+	in.takeover = 9
+	require.Zero(t, l.crashesAtTakeover())
+}
+
+func TestSubjectThatTimesOutEndsAFirstTrial(t *testing.T) {
+	t.Parallel()
+	log := waltztest.New(t, 1)
+	var slowCalls atomic.Int64
+	for crashes := range int64(takeoversMin + 1) {
+		in := withSubjects(t, log.Client(), func(ctx context.Context, a *Attempt) error {
+			if string(a.Cause.Data) == "well" {
+				return nil
+			}
+			if slowCalls.Add(1) != takeoversMin+1 {
+				<-ctx.Done()
+			}
+			return os.ErrDeadlineExceeded
+		})
+		in.Lease = shortLease
+		causesOf(log, "slow", 1)
+		if crashes == takeoversMin {
+			causesOf(log, "well", 3)
+			awaitRecords(t, in.start().Log, reaction.Done, 3)
+			break
+		}
+		in.start()
+		soon(t, "a call hangs", func() bool { return slowCalls.Load() > crashes })
+		in.frozen.Store(true)
+		in.kill()
+	}
+}

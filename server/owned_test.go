@@ -26,6 +26,10 @@ func TestRelease(t *testing.T) {
 	subscribed, err := b.client.Subscribe(b.ctx, &clientpb.SubscribeRequest{Partition: 0, HighWaterMark: -1})
 	require.NoError(t, err)
 	s := b.stream()
+	s.append(tx(0, 5))
+	_, err = subscribed.Recv() // the server has the subscription
+	require.NoError(t, err)
+	s = b.stream()
 	b.logs[0].Hold(true)
 	inFlight := s.send(tx(0, 1))
 	require.Eventually(t, func() bool { return b.logs[0].InFlight() == 1 }, waitMax, tick)
@@ -42,7 +46,7 @@ func TestRelease(t *testing.T) {
 
 	m, err := subscribed.Recv()
 	require.NoError(t, err)
-	require.Equal(t, int64(0), m.GetHighWaterMark(), "it gets what was committed")
+	require.Equal(t, int64(1), m.GetHighWaterMark(), "it gets what was committed")
 	_, err = subscribed.Recv()
 	require.Equal(t, wire.NotOwner, reasonOf(t, err))
 	_, no = s.append(tx(0, 3))
@@ -55,7 +59,7 @@ func TestRelease(t *testing.T) {
 	b.ready()
 	id, no = s.append(tx(0, 4))
 	require.Nil(t, no)
-	require.Equal(t, int64(1), int64(id))
+	require.Equal(t, int64(2), int64(id))
 }
 
 // If a partition without a session is released, what was in flight is answered, too. It may be

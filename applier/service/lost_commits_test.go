@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -15,6 +16,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/test/lossydb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/migrations"
@@ -160,5 +162,25 @@ func TestAFailoverDuringTheSearchForDuplicates(t *testing.T) {
 			settle()
 		}))
 		now.awaitDuplicates()
+	})
+}
+
+func TestAnActiveInstanceRepeatsWhatAFailoverHasLostOfItsTakeover(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		s := onSQLite(t, 1).inEdition(2)
+		s.after(shopWith(), clientSet{1, "pro"})
+		goBack := lossydb.Open(t, s.address).Save()
+		s.ReaderPrefix = "current_"
+		s.fenced(1).start(shopWith()...).put(clientSet{2, "pro"})
+		settle()
+		const query = "SELECT json_array_length(record, '$.releases'), json_extract(record, '$.admitted') FROM waltz_service_records"
+		stored := s.sql(query)
+
+		goBack()
+		require.NotEqual(t, stored, s.sql(query))
+		time.Sleep(30 * time.Second) // of the test's clock
+		require.Equal(t, stored, s.sql(query))
+		require.NotEmpty(t, s.sql("SELECT * FROM "+viewstate.NamesTable))
 	})
 }

@@ -113,7 +113,9 @@ func (s *Service) follow(ctx context.Context) error {
 		case <-ctx.Done():
 		}
 	})
-	others.Go(func() { s.takeover.Run(ctx, takeover.Hooks{Pause: s.pauseReactions, Active: s.activate}) })
+	active := activation{environment: s.environment, tables: s.tables, reactions: s.reactions, fences: s.takeover.Fences}
+	hooks := takeover.Hooks{Pause: s.pauseReactions, Active: active.begin, Confirm: active.confirm}
+	others.Go(func() { s.takeover.Run(ctx, hooks) })
 	others.Go(func() { s.tables.reports.run(ctx) })
 	others.Go(func() { s.handlers.warnOfGoneRoutes(ctx, s.decider) })
 	others.Go(func() { s.decider.expiry.Run(ctx) })

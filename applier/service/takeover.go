@@ -73,24 +73,6 @@ func (t *tables) MarkServed(ctx context.Context) error {
 	return t.Aside(ctx, true, t.metadata.MarkServed)
 }
 
-// activate tells the operator's tools and SQL readers that the instance has become active.
-func (s *Service) activate(ctx context.Context, restored bool) {
-	s.reactions.serve()
-	if records := len(s.takeover.Fences.History(s.set.First()).Entries); records > 0 && s.tables.HasAside() {
-		err := s.tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {
-			return s.tables.metadata.MarkAdmitted(ctx, tx, records)
-		})
-		if err != nil && ctx.Err() == nil {
-			s.logger.Warn("waltz service status may show another version as the active one", "error", err)
-		}
-	}
-	if err := s.tables.remember(ctx); err != nil && ctx.Err() == nil {
-		s.logger.Warn("waltz service fence can't check a rollback to this release until an instance starts again", "error", err)
-	}
-	s.tables.reports.activate(ctx)
-	s.tables.names.Publish(ctx, restored)
-}
-
 // remember stores the release for the check of a later rollback.
 func (t *tables) remember(ctx context.Context) error {
 	return t.metadata.Remember(ctx, t.Store, t.release)

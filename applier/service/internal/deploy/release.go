@@ -84,3 +84,17 @@ func (m *Metadata) Remember(ctx context.Context, tables *store.Store, r *release
 		})
 	})
 }
+
+// Lacks reports whether the metadata should say that a release serves under a fence with some records, and does not.
+func (m *Metadata) Lacks(ctx context.Context, tables *store.Store, serving *release.Release, records int) (lacks bool, _ error) {
+	if !m.stored || !tables.HasAside() {
+		return false, nil
+	}
+	err := tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
+		return m.Inspect(ctx, v, func(r *registry.Record) error {
+			lacks = r.Format > 0 && (r.Building || r.Admitted < records || !r.Releases.Contains(serving))
+			return nil
+		})
+	})
+	return lacks, err
+}

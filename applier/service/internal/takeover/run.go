@@ -13,6 +13,9 @@ import (
 // retryEvery is how often a step that has failed is tried again.
 const retryEvery = time.Second
 
+// confirmEvery is the time between two calls of [Hooks.Confirm].
+const confirmEvery = 20 * time.Second
+
 // Run takes over without waiting for a decision, and follows the fence until ctx ends. Call it once.
 func (c *Controller) Run(ctx context.Context, hooks Hooks) {
 	close(c.running)
@@ -23,7 +26,13 @@ func (c *Controller) Run(ctx context.Context, hooks Hooks) {
 			r.logFailure(ctx, err)
 			retry = time.After(retryEvery)
 		}
+		var confirm <-chan time.Time
+		if r.deactivate != nil && hooks.Confirm != nil {
+			confirm = time.After(confirmEvery)
+		}
 		select {
+		case <-confirm:
+			r.confirm()
 		case <-c.Fences.changed:
 		case <-retry:
 		case <-ctx.Done():
@@ -38,6 +47,7 @@ type runner struct {
 	caughtUp   bool
 	fenced     bool
 	deactivate context.CancelFunc // ends the context of Hooks.Active; nil unless the instance is active
+	confirm    func()             // calls Hooks.Confirm for the last activation
 	records    int                // in the first partition, when the instance became active
 	failure    string             // the last one that was logged
 }
@@ -69,7 +79,9 @@ func (r *runner) step(ctx context.Context) error {
 	var active context.Context
 	active, r.deactivate = context.WithCancel(ctx)
 	r.records = len(history.Entries)
-	r.hooks.Active(active, r.restored(history))
+	restored := r.restored(history)
+	r.confirm = func() { r.hooks.Confirm(active, restored) }
+	r.hooks.Active(active, restored)
 	if len(history.Entries) > 0 {
 		r.Logger.Info("the fence admits this instance", "fence", history.Current().Number)
 	}

@@ -81,6 +81,8 @@ type Hooks struct {
 	// Active is called when the instance has become active. ctx ends when it no longer is. restored says
 	// that the fence has come back from a higher version.
 	Active func(ctx context.Context, restored bool)
+	// Confirm is called now and then while the instance is active, with the arguments of Active. It may be nil.
+	Confirm func(ctx context.Context, restored bool)
 }
 
 // Controller takes one instance through the states. All methods may be called concurrently.

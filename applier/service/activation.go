@@ -1,0 +1,57 @@
+package service
+
+import (
+	"context"
+	"time"
+
+	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/takeover"
+)
+
+// activation tells the operator's tools and SQL readers that an instance is active.
+type activation struct {
+	*environment
+	tables    *tables
+	reactions *reactions
+	fences    *takeover.Fences
+}
+
+// confirmMax limits the check of an activation, because the instance does not follow the fence meanwhile.
+const confirmMax = 2 * time.Second
+
+// begin is takeover.Hooks.Active.
+func (a activation) begin(ctx context.Context, restored bool) {
+	a.reactions.serve()
+	a.store(ctx)
+	a.tables.reports.activate(ctx)
+	a.tables.names.Publish(ctx, restored)
+}
+
+// confirm is takeover.Hooks.Confirm. It repeats an activation that a failover has lost.
+func (a activation) confirm(ctx context.Context, restored bool) {
+	limited, cancel := context.WithTimeout(ctx, confirmMax)
+	defer cancel()
+	t := a.tables
+	lost, err := t.metadata.Lacks(limited, t.Store, t.release, a.fenceRecords())
+	if err != nil || !lost || t.MarkServed(limited) != nil {
+		return // the applier reports trouble with the database
+	}
+	a.store(limited)
+	t.names.Publish(ctx, restored)
+}
+
+func (a activation) fenceRecords() int { return len(a.fences.History(a.set.First()).Entries) }
+
+func (a activation) store(ctx context.Context) {
+	if records := a.fenceRecords(); records > 0 && a.tables.HasAside() {
+		err := a.tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {
+			return a.tables.metadata.MarkAdmitted(ctx, tx, records)
+		})
+		if err != nil && ctx.Err() == nil {
+			a.logger.Warn("waltz service status may show another version as the active one", "error", err)
+		}
+	}
+	if err := a.tables.remember(ctx); err != nil && ctx.Err() == nil {
+		a.logger.Warn("waltz service fence can't check a rollback to this release yet", "error", err)
+	}
+}

@@ -235,3 +235,18 @@ func TestAPlanSaysThatAStartUsesAColumn(t *testing.T) {
 	})
 	require.Contains(t, headings(s.deployPlan(next.FromNowOn())), "warning column wallets.note")
 }
+
+// The column would stop the serving release before the index has found its duplicates.
+func TestAColumnFromNowOnIsRefusedBesideANewIndex(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1).inEdition(2)
+	old := s.start(settingIn(wallets))
+	old.put(funded{"a", 1}, funded{"b", 1})
+	noted := service.NewTable[string, walletWithNote]("wallets")
+	service.NewUnique(noted, "balance", func(_ string, w walletWithNote) (int32, bool) { return w.Balance, true })
+	next := settingFrom(noted, func(f funded) (string, walletWithNote) { return f.Wallet, walletWithNote{f.Amount, &f.Wallet} })
+	const remedy = "add the index in a release of its own"
+	s.refuses(remedy, next.FromNowOn())
+	old.put(funded{"b", 2})
+	require.Contains(t, s.deployPlan(next.FromNowOn()).String(), remedy)
+}

@@ -102,6 +102,11 @@ func checkLockout(ctx context.Context, f *preflight) error {
 	}
 	parts, err := f.usedByApplying()
 	f.metadata.Displaces = len(parts) > 0
+	if fills {
+		for _, c := range f.metadata.FirstUses {
+			parts = append(parts, "the column "+c.String())
+		}
+	}
 	if err != nil || len(parts) == 0 || !fills && !f.thorough {
 		return err
 	}
@@ -133,6 +138,19 @@ func (f *preflight) usedByApplying() ([]string, error) {
 	})
 	last := usage.Releases[len(usage.Releases)-1]
 	return slices.Sorted(slices.Values(last.Until(f.metadata.Release(f.terms), parts, usage))), nil
+}
+
+// checkEmptyDatabase warns if the log knows the service and the database does not, as with a wrong address.
+func checkEmptyDatabase(ctx context.Context, f *preflight) error {
+	if !f.thorough || f.serving != nil || f.options.OwnDatabase {
+		return nil
+	}
+	history, err := f.history(ctx, f.set.First())
+	if err == nil && len(history.Entries) > 0 {
+		f.found.Add(findings.Warning, findings.Service, f.name, "the service has run on this log, but not with this database, so all tables are built anew: "+
+			"unless you are restoring, check the database's address, which stays the same for all versions")
+	}
+	return err
 }
 
 // nameLimits names what no check can see.

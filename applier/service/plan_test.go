@@ -299,3 +299,12 @@ func TestAVersionIsNotRefusedForTransactionsThatItHasPassed(t *testing.T) {
 	s.requireMove(undo)
 	next.after([]service.Event{onFunded}, funded{"a", 1})
 }
+
+func TestAPlanWarnsOfADatabaseThatHasNeverServed(t *testing.T) {
+	t.Parallel()
+	s := onSQLite(t, 1).fenced(1)
+	s.after([]service.Event{settingIn(wallets)}, funded{"a", 1})
+	const remedy = "check the database's address"
+	require.NotContains(t, s.deployPlan(settingIn(wallets)).String(), remedy)
+	require.Contains(t, s.emptied().deployPlan(settingIn(wallets)).String(), remedy)
+}

@@ -36,6 +36,7 @@ func preflightChecks() []preflightCheck {
 		checkReaders,
 		checkLockout,
 		checkReturn,
+		checkEmptyDatabase,
 		checkUnusedKinds,
 		checkSchedules,
 		checkRecordedReactions,

@@ -1,9 +1,9 @@
 package service
 
 import (
-	"maps"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/waltz-log/waltz/applier/service/internal/findings"

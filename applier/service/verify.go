@@ -102,6 +102,8 @@ type Verification struct {
 	Indexes     []VerifiedIndex `json:"indexes"`
 	Kinds       []VerifiedKind  `json:"kinds"`
 	Unchecked   []string        `json:"unchecked"` // what Verify can't judge, with the reason
+
+	excused int64 // rows that differ, and are not judged
 }
 
 // VerifiedTable counts the rows of a table that differ from the replay.
@@ -145,6 +147,7 @@ func (v *Verification) addTable(t *replay.Table) {
 	})
 	for _, excuse := range slices.Sorted(maps.Keys(t.Excused)) {
 		v.Unchecked = append(v.Unchecked, excusedRows(t, excuse))
+		v.excused += t.Excused[excuse]
 	}
 	for _, ix := range t.Lookups {
 		if e := xslices.Find(t.Entries, func(e *replay.Entries) bool { return e.Index == ix }); e != nil {
@@ -199,6 +202,9 @@ func (v *Verification) String() string {
 		lines = append(lines, "not checked: "+text)
 	}
 	verdict := "no differences"
+	if v.excused > 0 {
+		verdict = "no differences, except in " + plural.Count(v.excused, "row") + " that a rebuild would change"
+	}
 	if !v.OK() {
 		verdict = "the tables differ from the log: if a function was edited, run plan for the remedy; otherwise raise Options.Version, which builds new tables"
 	}

@@ -141,10 +141,6 @@ func (s *series) followPlan(code source) (source, service.DeployPlan) {
 			if strings.Contains(f.Text, fmt.Sprintf("Ignore(%q)", f.Name)) {
 				code.Ignored = slices.Concat(code.Ignored, []string{f.Name})
 			}
-			if _, remedy, found := strings.Cut(f.Text, "to keep the past: "); found {
-				_, err := fmt.Sscanf(remedy, "Fence: %d", &code.Fence)
-				require.NoError(s.t, err, remedy)
-			}
 			if _, remedy, found := strings.Cut(f.Text, "to correct the past: "); found && correctPast {
 				_, err := fmt.Sscanf(remedy, "Fence: %d, Version: %d", &code.Fence, &code.Version)
 				require.NoError(s.t, err, remedy)

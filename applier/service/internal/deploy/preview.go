@@ -61,8 +61,11 @@ func (m *Metadata) Preview(ctx context.Context, v Preview) (changes bool, _ erro
 	if d.DB != nil {
 		refusals = errors.Join(refusals, d.check(ctx, &p), d.checkOldRows(ctx, p))
 	}
-	if refusals == nil && v.Thorough {
+	fromNowOn := slices.ContainsFunc(m.Program.Kinds, func(k *model.Kind) bool { return k.FromNowOn })
+	mayLockOut := m.Edition >= edition.Second && fromNowOn && len(m.Program.Indexes()) > 0
+	if refusals == nil && (v.Thorough || mayLockOut) {
 		refusals = d.checkColumns(ctx, p.record)
+		m.FirstUses = d.firstUses()
 	}
 	if err := errors.Join(v.Found.Collect(refusals), d.checkRenamedElsewhere(ctx)); err != nil {
 		return false, err

@@ -45,7 +45,8 @@ func (d *deployment) checkTable(ctx context.Context, t *model.Table, made bool) 
 		const text = "the database has a table %s that Waltz has not made: give the Table another name; or raise Options.Version to %d, which builds new tables from the log"
 		return d.rebuildFor(findings.Table, t.Name, fmt.Errorf(text, t.Name, d.declared.Next()))
 	case !has && made:
-		const text = "the table %s was dropped: raise Options.Version to %d, which builds new tables from the log; or start with an empty database"
+		const text = "the table %s was dropped: raise Options.Version to %d, which builds new tables from the log; or start with an empty database; " +
+			"or, if waltz service drop was interrupted, run that command again"
 		return d.rebuildFor(findings.Table, t.Name, fmt.Errorf(text, t.Name, d.declared.Next()))
 	case made:
 		return findings.About(findings.Table, t.Name, d.lacks[t].conflict)

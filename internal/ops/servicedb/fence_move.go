@@ -242,7 +242,7 @@ func (f *Fence) checkIndexNames(names []string) error {
 	slices.Sort(had)
 	for _, name := range names {
 		if !slices.Contains(had, name) {
-			return usage.Errorf("--without %s: the service has had no such index; it has had %q", safeurl.Show(name), slices.Compact(had))
+			return usage.Errorf("--without %s: the service has had no such index; it has had %q; if a new release with that index has never taken over, just stop that release", safeurl.Show(name), slices.Compact(had))
 		}
 	}
 	return nil

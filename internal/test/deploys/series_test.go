@@ -189,6 +189,7 @@ func (s *series) launch(code source) *clubProcess {
 	if s.bonuses[code.Version] == nil {
 		s.bonuses[code.Version] = map[int]int64{}
 	}
+	s.bonuses[s.current.Version][code.Fence] = s.current.Bonus // another version applies everything in its own way
 	s.bonuses[code.Version][code.Fence] = code.Bonus
 	s.feeStarted = s.feeStarted || code.Fee
 	return s.start(code)

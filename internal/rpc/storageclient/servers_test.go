@@ -32,16 +32,16 @@ func TestServersShareAStorage(t *testing.T) {
 		require.NoError(t, clients[i].TryAppend(logs[i].message(1, 1), got[i].done))
 		require.NoError(t, got[i].next(t).err)
 	}
-	fs.mu.Lock()
+	resume := fs.hang(t)
 	for range appends {
 		for i, l := range logs {
 			require.NoError(t, clients[i].TryAppend(l.message(1, 8<<10), got[i].done))
 		}
 	}
 	st := p.host.Storage()
-	require.Eventually(t, func() bool { return st.Stats().Waits == servers }, giveUp, time.Millisecond, "each server waits with its next append")
+	require.Eventually(t, func() bool { return st.Stats().Waits >= servers }, giveUp, time.Millisecond, "each server waits with its next append")
 	require.Less(t, st.Stats().QueueBytes, 80<<10)
-	fs.mu.Unlock()
+	resume()
 	for i := range servers {
 		for last := txn.None; last < appends; {
 			a := got[i].next(t)

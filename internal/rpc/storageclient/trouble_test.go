@@ -96,6 +96,14 @@ type stuck struct {
 	mu sync.Mutex
 }
 
+// hang blocks all syncs until resume is called, or the test ends.
+func (s *stuck) hang(t *testing.T) (resume func()) {
+	s.mu.Lock()
+	resume = sync.OnceFunc(s.mu.Unlock)
+	t.Cleanup(resume)
+	return resume
+}
+
 func (s *stuck) Create(name string) (vfs.File, error) {
 	f, err := s.FS.Create(name)
 	return &stuckFile{f, s}, err
@@ -127,7 +135,7 @@ func TestSlowStorageKeepsNobodyWaiting(t *testing.T) {
 	p := start(t, fs, func(o *host.Options) { o.Storage.QueueBytes = 64 << 10 })
 	c := client(t, p, func(o *storageclient.Options) { o.QueueBytes = 256 << 10 })
 	l := open(t, c, 0, 1)
-	fs.mu.Lock()
+	resume := fs.hang(t)
 	got := newAnswers()
 	given := 0
 	for {
@@ -142,7 +150,7 @@ func TestSlowStorageKeepsNobodyWaiting(t *testing.T) {
 	}
 	require.Greater(t, given, 20)
 	require.LessOrEqual(t, given, 32)
-	fs.mu.Unlock()
+	resume()
 	for i := range given {
 		a := got.next(t)
 		require.NoError(t, a.err)

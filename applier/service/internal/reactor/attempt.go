@@ -77,7 +77,7 @@ func (l *lane) start(ctx context.Context, t *task) {
 	a.offered = t.offered
 	a.MayHaveRun = t.tried || t.round > 0 || t.cause.ID <= l.touched
 	t.tried = true
-	t.runningSince = time.Now()
+	t.running = true
 	crashes, verdict := l.trialStarted(t)
 	go func() {
 		err := errExited

@@ -41,7 +41,8 @@ func (l *lane) end(cut context.Context, resumes func() bool) {
 		}
 	}
 	for range 2 { // a claim whose answer was lost may have the next number
-		if (l.owned() || !l.asked.IsZero()) && cut.Err() == nil {
+		outdated := l.claim.Owner == "" && len(l.claim.Draining) > len(l.draining) // it names calls that have ended
+		if (l.owned() || !l.asked.IsZero() || outdated) && cut.Err() == nil {
 			claim("")
 		}
 	}
@@ -66,9 +67,8 @@ func (l *lane) drainingCalls(leaves bool) (all []reaction.Call) {
 	ends := maps.Clone(l.draining)
 	if leaves && l.running > 0 {
 		for _, t := range l.since(0) {
-			if !t.runningSince.IsZero() {
-				rest := max(l.Timeout-time.Since(t.runningSince), 0)
-				ends[t.cause.ID] = now.Add(rest + l.r.Lease) // the outcome must commit, too
+			if t.running {
+				ends[t.cause.ID] = now.Add(l.Timeout + l.r.Lease) // the call may begin only now, and its outcome must commit
 			}
 		}
 	}
@@ -86,14 +86,10 @@ func (l *lane) noteDraining(c *reaction.Claim) {
 		return
 	}
 	now := l.r.backoffTime()
-	l.draining.expire(now) // a takeover looks for outcomes anyway
+	clear(l.draining) // a takeover looks for outcomes anyway
 	for _, call := range c.Draining {
 		l.draining[call.Task] = now.Add(time.Duration(call.RestMS) * time.Millisecond)
 	}
-}
-
-func (d draining) expire(now time.Time) {
-	maps.DeleteFunc(d, func(_ waltz.ID, end time.Time) bool { return !end.After(now) })
 }
 
 // deferDraining lets the window's next task wait, if an earlier owner may still run that task.
@@ -110,10 +106,10 @@ func (l *lane) deferDraining(t *task) bool {
 	return true
 }
 
-// drained reports whether a call of an earlier owner must have ended.
+// drained reports whether a call of an earlier owner must have ended, or may have ended since the last sweep.
 func (l *lane) drained() bool {
 	for _, end := range l.draining {
-		if !end.After(l.r.backoffTime()) {
+		if !end.After(l.r.backoffTime()) || time.Since(l.swept) >= l.r.Lease {
 			return true
 		}
 	}
@@ -129,6 +125,7 @@ func (l *lane) sweepDrained(ctx context.Context) error {
 	if err := l.sweep(ctx, 0); err != nil {
 		return err
 	}
-	l.draining.expire(now)
+	l.swept = time.Now()
+	maps.DeleteFunc(l.draining, func(_ waltz.ID, end time.Time) bool { return !end.After(now) })
 	return nil
 }

@@ -58,12 +58,36 @@ func TestHangingCallDoesNotDelayOtherSubjectsInADeploy(t *testing.T) {
 			answers <- answer
 			soon(t, "the call has ended", func() bool { return first.gate.attempts.Load() == 0 })
 			answers <- nil
-			skipped.Store(int64(2 * time.Hour))
+			if answer != nil {
+				skipped.Store(int64(2 * time.Hour))
+			}
 			soon(t, "the owner has no open task", func() bool { return serving.all[0].backingOff.Load() == 0 })
 			awaitRecords(t, c, reaction.Done, 4)
 			require.Equal(t, answer != nil, slowCalls.Load() == 2)
 		})
 	}
+}
+
+func TestCallThatHasEndedBeforeTheNextOwnerDoesNotDelayItsTask(t *testing.T) {
+	t.Parallel()
+	log := waltztest.New(t, 1)
+	answered, answer := context.WithCancel(t.Context())
+	defer answer()
+	in := withSubjects(t, log.Client(), func(context.Context, *Attempt) error {
+		<-answered.Done()
+		return os.ErrClosed
+	})
+	in.Lease = shortLease
+	in.start()
+	causesOf(log, "slow", 1)
+	soon(t, "the call hangs", func() bool { return in.calls.Load() == 1 })
+	in.SetPaused(true)
+	soon(t, "the lane is free", func() bool { return owner(t, in.Log) == "" })
+	claims := len(records(t, in.Log, reaction.Claimed))
+	answer()
+	awaitRecords(t, in.Log, reaction.Claimed, claims+1)
+	withSubjects(t, log.Client(), nil).start()
+	awaitRecords(t, in.Log, reaction.Done, 1)
 }
 
 func TestOwnerThatADeployHasEndedCountsAsNoCrash(t *testing.T) {

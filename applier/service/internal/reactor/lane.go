@@ -98,6 +98,9 @@ func (l *lane) run(ctx, cut context.Context, drain time.Duration) {
 	for {
 		resumed, ok := l.r.pause.awaitResume(ctx)
 		if !ok {
+			if l.running > 0 && cut.Err() == nil { // a pause has ended just before ctx
+				l.end(cut, func() bool { return false })
+			}
 			return
 		}
 		if l.stalled() {
@@ -210,7 +213,8 @@ func (l *lane) hear() {
 		l.refused = l.refused || r.refused || r.offer
 		l.offering = l.offering || r.offer
 		l.trialEnded(r)
-		r.task.runningSince = time.Time{}
+		r.task.running = false
+		delete(l.draining, r.task.cause.ID)
 		if r.task.element == nil { // the attempt may have stored an error after an operator's discard
 			parallel.Wake(l.r.tidy)
 		}

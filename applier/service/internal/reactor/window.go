@@ -26,12 +26,11 @@ type task struct {
 
 	seen     time.Time // when the lane has first seen that it is due, by the machine's clock
 	attempts int
+	running  bool          // this instance runs an attempt
 	tried    bool          // it was started, even if that does not count as an attempt
 	offered  bool          // the lane was given up while it was due: see [Elsewhere]
 	again    time.Time     // when it may be tried, if it waits
 	element  *list.Element // nil once it is settled
-
-	runningSince time.Time // zero unless this instance runs an attempt
 }
 
 // window has the open tasks of a lane that are in memory. Each is fresh, waits, runs, or is in a queue.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
 )
 
 // activation tells the operator's tools and SQL readers that an instance is active.
@@ -32,7 +33,11 @@ func (a activation) confirm(ctx context.Context, restored bool) {
 	limited, cancel := context.WithTimeout(ctx, confirmMax)
 	defer cancel()
 	t := a.tables
-	lost, err := t.metadata.Lacks(limited, t.Store, t.release, a.fenceRecords())
+	records, admitted := a.fenceRecords()
+	if !admitted {
+		return
+	}
+	lost, err := t.metadata.Lacks(limited, t.Store, t.release, records)
 	if err != nil || !lost || t.MarkServed(limited) != nil {
 		return // the applier reports trouble with the database
 	}
@@ -40,10 +45,14 @@ func (a activation) confirm(ctx context.Context, restored bool) {
 	t.names.Publish(ctx, restored)
 }
 
-func (a activation) fenceRecords() int { return len(a.fences.History(a.set.First()).Entries) }
+// fenceRecords counts the records of the fence. A takeover may have come since the activation.
+func (a activation) fenceRecords() (records int, admitted bool) {
+	history := a.fences.History(a.set.First())
+	return len(history.Entries), history.Standing(&a.tables.release.Terms) == fence.Admitted
+}
 
 func (a activation) store(ctx context.Context) {
-	if records := a.fenceRecords(); records > 0 && a.tables.HasAside() {
+	if records, admitted := a.fenceRecords(); admitted && records > 0 && a.tables.HasAside() {
 		err := a.tables.Aside(ctx, true, func(ctx context.Context, tx model.View) error {
 			return a.tables.metadata.MarkAdmitted(ctx, tx, records)
 		})

@@ -182,5 +182,9 @@ func TestAnActiveInstanceRepeatsWhatAFailoverHasLostOfItsTakeover(t *testing.T) 
 		time.Sleep(30 * time.Second) // of the test's clock
 		require.Equal(t, stored, s.sql(query))
 		require.NotEmpty(t, s.sql("SELECT * FROM "+viewstate.NamesTable))
+
+		s.execAll("UPDATE " + viewstate.NamesTable + " SET shown = 0") // only the last step is lost
+		time.Sleep(2 * time.Minute)
+		require.NotEmpty(t, s.sql("SELECT * FROM "+viewstate.NamesTable+" WHERE shown = 1"))
 	})
 }

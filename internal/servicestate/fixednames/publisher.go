@@ -44,23 +44,40 @@ const (
 const attemptMax = 15 * time.Second
 
 // Publish gives the names to the version, as [Names.Show] does. If that fails, it logs why and returns.
-// It then tries again in the background until ctx ends, or until Publish or Close is called. So ctx
+// In the background, it tries again and then checks the names once a minute, until ctx ends,
+// or until Publish or Close is called. So ctx
 // must end when the version is no longer active.
 func (p *Publisher) Publish(ctx context.Context, fenced bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stopLocked()
-	if p.Prefix == "" || p.attempt(ctx, fenced) {
+	if p.Prefix == "" {
 		return
 	}
+	done := p.attempt(ctx, fenced)
 	p.stop = parallel.Start(ctx, func(ctx context.Context) {
 		pauses := retry.Backoff{Min: pauseMin, Max: pauseMax}
-		for pauses.Wait(ctx) == nil {
-			if p.attempt(ctx, fenced) {
-				return
+		for !done && pauses.Wait(ctx) == nil {
+			done = p.attempt(ctx, fenced)
+		}
+		for retry.Sleep(ctx, pauseMax) == nil {
+			if p.lost(ctx) {
+				p.attempt(ctx, false) // a higher version keeps the names
 			}
 		}
 	})
+}
+
+// lost reports whether the version is known not to have the names, as after a failover that has lost commits.
+func (p *Publisher) lost(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, attemptMax)
+	defer cancel()
+	var has bool
+	err := p.with(func(n Names, _ Source) (err error) {
+		has, err = n.Has(ctx, p.Version)
+		return err
+	})
+	return err == nil && !has
 }
 
 // Close ends the attempts in the background. It may be called twice.

@@ -111,6 +111,11 @@ const (
 // Contains reports whether the list has a release.
 func (l List) Contains(r *Release) bool { return slices.ContainsFunc(l, r.equal) }
 
+// Lacks reports whether a release is missing, although no later releases with its terms can have displaced it.
+func (l List) Lacks(r *Release) bool {
+	return !l.Contains(r) && len(l.Admitted(&r.Terms)) < sameTermsMax
+}
+
 // Ignores reports whether the last release names a kind or a reaction in Ignore.
 func (l List) Ignores(name string) bool {
 	return len(l) > 0 && l[len(l)-1].declares(Part{Sort: Ignored, Kind: txn.HeaderOf(name)})

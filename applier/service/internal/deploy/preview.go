@@ -62,7 +62,8 @@ func (m *Metadata) Preview(ctx context.Context, v Preview) (changes bool, _ erro
 		refusals = errors.Join(refusals, d.check(ctx, &p), d.checkOldRows(ctx, p))
 	}
 	fromNowOn := slices.ContainsFunc(m.Program.Kinds, func(k *model.Kind) bool { return k.FromNowOn })
-	mayLockOut := m.Edition >= edition.Second && fromNowOn && len(m.Program.Indexes()) > 0
+	fills := slices.ContainsFunc(m.Program.Indexes(), func(ix *model.Index) bool { return !p.record.Complete(ix.Recorded()) })
+	mayLockOut := m.Edition >= edition.Second && fromNowOn && fills
 	if refusals == nil && (v.Thorough || mayLockOut) {
 		refusals = d.checkColumns(ctx, p.record)
 		m.FirstUses = d.firstUses()

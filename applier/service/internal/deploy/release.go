@@ -92,7 +92,7 @@ func (m *Metadata) Lacks(ctx context.Context, tables *store.Store, serving *rele
 	}
 	err := tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
 		return m.Inspect(ctx, v, func(r *registry.Record) error {
-			lacks = r.Format > 0 && (r.Building || r.Admitted < records || !r.Releases.Contains(serving))
+			lacks = r.Format > 0 && (r.Building || r.Admitted < records || r.Releases.Lacks(serving))
 			return nil
 		})
 	})

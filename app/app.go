@@ -24,7 +24,7 @@ func Main(o service.Options, routes func(s *service.Service, mux *http.ServeMux)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	p := &program{options: o, routes: routes, events: all, getenv: os.Getenv, stdout: os.Stdout, stderr: os.Stderr}
-	os.Exit(p.main(ctx, os.Args))
+	os.Exit(p.main(ctx, os.Args)) //nolint:forbidigo // this is the main function of a program
 }
 
 // Open is service.Open with [Options], for a program that has a server of its own. Call Run or Serve next.

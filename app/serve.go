@@ -50,7 +50,7 @@ func (p *program) listenAndServe(ctx context.Context) error {
 
 	s, err := p.open(ctx)
 	if ctx.Err() != nil && s == nil {
-		return nil //nolint:nilerr // a signal has ended the start
+		return nil // a signal has ended the start
 	}
 	if err != nil {
 		return err

@@ -98,7 +98,7 @@ func (f *preflight) newParts() (all []string) {
 func checkLockout(ctx context.Context, f *preflight) error {
 	fills := slices.ContainsFunc(f.found.All, func(c findings.Finding) bool { return c.Part == findings.Index && c.Action == findings.Fill })
 	if f.serving != f.own || f.found.Err() != nil {
-		return nil
+		return nil //nolint:nilerr // the findings have the refusal
 	}
 	parts, err := f.usedByApplying()
 	f.metadata.Displaces = len(parts) > 0

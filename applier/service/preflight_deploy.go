@@ -67,7 +67,7 @@ func checkSuccession(ctx context.Context, f *preflight) error {
 // program decodes and places transactions as its predecessors did.
 func checkPlacement(ctx context.Context, f *preflight) error {
 	if f.found.Err() != nil { // a refusal of the declarations names the cause better
-		return nil
+		return nil //nolint:nilerr // the findings have the refusal
 	}
 	from := f.own
 	if f.isNewVersion() {

@@ -127,7 +127,7 @@ func paying[Payment any](s source) []service.Event {
 		}
 	}
 	all := []service.Event{
-		service.Apply(s.unless("renamed kind", "paid", "payed"), adding(s.Bonus), payments),
+		service.Apply(s.unless("renamed kind", "paid", "settled"), adding(s.Bonus), payments),
 		service.Apply("nudged", func(w *service.Writes, n nudged) {
 			payments.Update(w, n.Ref, func(row *Payment) {
 				p := convert[payment](*row)

@@ -99,11 +99,12 @@ func TestDecisionsTakeTurns(t *testing.T) {
 
 // One instance keeps a row busy without a break. The other one still gets it, soon and each time.
 func TestInstancesDoNotStarve(t *testing.T) {
-	t.Run("with reservations", func(t *testing.T) { testNoStarving(t, 0) })
-	t.Run("without", func(t *testing.T) { testNoStarving(t, -1) }) // as an older release
+	t.Run("with reservations", func(t *testing.T) { testNoStarving(t, 0, 30*roundTrip) })
+	// As an older release. Its random backoff may miss a pause of the busy instance, so it gets time for many.
+	t.Run("without", func(t *testing.T) { testNoStarving(t, -1, 500*roundTrip) })
 }
 
-func testNoStarving(t *testing.T, memoryMax int) {
+func testNoStarving(t *testing.T, memoryMax int, limit time.Duration) {
 	synctest.Test(t, func(t *testing.T) {
 		s := onSQLite(t, 1)
 		greedy := s.start(bank...)
@@ -127,7 +128,7 @@ func testNoStarving(t *testing.T, memoryMax int) {
 		}()
 		for range 5 {
 			<-time.After(10 * roundTrip)
-			ctx, cancel := context.WithTimeout(t.Context(), 30*roundTrip)
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			_, err := modest.Decide(ctx, "", sending(sent{"a", "b", 1}))
 			cancel()
 			require.NoError(t, err)

@@ -245,7 +245,7 @@ func (w *worker[Tx, S]) moved(p part, n int, took time.Duration) {
 		s.Batches++
 		s.Owner = w.a.o.Instance
 	})
-	w.setMark(p.new, time.Now())
+	w.setMark(p.new, w.now())
 	w.setState(StateApplying, Fault{}, nil)
 	if hook := w.a.o.Hooks.Applied; hook != nil {
 		hook(w.ref.Partition, n, p.new, took)

@@ -164,7 +164,7 @@ func (w *worker[Tx, S]) acquire(ctx context.Context) (mine bool, err error) {
 	var row driver.Row
 	var began time.Time
 	err = w.retry(ctx, func() (err error) {
-		began = time.Now()
+		began = w.now()
 		row, mine, err = w.a.db.Acquire(ctx, w.ref, w.a.o.Instance, w.a.o.LeaseDuration)
 		if err != nil {
 			return err

@@ -48,7 +48,7 @@ var errSkips = errors.New("a step would move the high-water mark past transactio
 
 // reload reads the row again. It waits as long as the database has trouble.
 func (w *worker[Tx, S]) reload(ctx context.Context) error {
-	began := time.Now()
+	began := w.now()
 	row, err := w.read(ctx, w.retry)
 	if err != nil {
 		return err

@@ -34,6 +34,7 @@ type partition[Tx, S any] struct {
 	mu       sync.Mutex
 	status   PartitionStatus
 	asOf     time.Time  // the database had the mark in status at this time, or later
+	lastNow  time.Time  // the last result of now
 	highest  waltz.ID   // the highest mark that status has ever had
 	queue    *queue[Tx] // nil if there is no feed
 	waiters  []*waiter
@@ -108,6 +109,19 @@ func (p *partition[Tx, S]) setPolled(row driver.Row, asOf time.Time) {
 func (s *PartitionStatus) count(row driver.Row) {
 	s.Open, s.Held, s.IncompleteSince, s.Skipped = row.Open, row.Held, row.FirstOpen, row.Skipped
 	s.Dead = row.Open
+}
+
+// now returns the time for setMark. Each result is later than the one before, so two reads within
+// one tick of the clock keep their order.
+func (p *partition[Tx, S]) now() time.Time {
+	now := time.Now()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !now.After(p.lastNow) {
+		now = p.lastNow.Add(time.Nanosecond)
+	}
+	p.lastNow = now
+	return now
 }
 
 // setMark records a mark that was read from the database, and wakes everyone who waits
@@ -324,7 +338,7 @@ func (p *partition[Tx, S]) poll(ctx context.Context) {
 	if busy {
 		return
 	}
-	began := time.Now()
+	began := p.now()
 	row, err := p.a.db.Read(ctx, p.ref)
 	p.update(func(*PartitionStatus) { p.polling = false })
 	if err == nil {

@@ -74,3 +74,23 @@ func testWaitForReadsTheMark(t *testing.T) {
 	require.Equal(t, waltz.ID(4), wait.HighWaterMark)
 	require.NoError(t, a.Close())
 }
+
+// A caller whose snapshot is too old calls WaitFor, and tries again. It would spin if WaitFor returned at once.
+func TestALowerMarkCountsBeforeTheClockHasTicked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, db := script{}, newMemory()
+		a, err := Open(t.Context(), &log, db, Options{Name: "a"}, handlersOfWorld()...)
+		require.NoError(t, err)
+		row := db.rows[0]
+		row.HighWaterMark, db.state.applied[0] = 9, make([]waltz.ID, 10)
+		db.rows[0] = row
+		require.NoError(t, a.WaitFor(t.Context(), 0, 9))
+
+		db.setBack(4)
+		require.NoError(t, a.Snapshot(t.Context(), 0, "", func(context.Context, *effects, txcontext.State) error { return nil }))
+		soon, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		require.ErrorIs(t, a.WaitFor(soon, 0, 9), context.DeadlineExceeded)
+		require.NoError(t, a.Close())
+	})
+}

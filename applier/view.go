@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/base/retry"
@@ -35,7 +34,7 @@ func (a *Applier[Tx, S]) Snapshot(ctx context.Context, p waltz.Partition, key st
 	if err := part.verify(ctx); err != nil {
 		return err
 	}
-	began := time.Now()
+	began := part.now()
 	return a.db.Snapshot(ctx, part.ref, key, func(ctx context.Context, s S, at txcontext.State) error {
 		part.setMark(at.Mark, began)
 		return read(ctx, s, at)
@@ -93,7 +92,7 @@ func (a *Applier[Tx, S]) HighWaterMark(ctx context.Context, p waltz.Partition) (
 	if err != nil {
 		return waltz.None, err
 	}
-	began := time.Now()
+	began := part.now()
 	row, err := a.db.Read(ctx, part.ref)
 	if err != nil {
 		return waltz.None, fmt.Errorf("view %s: read mark of partition %d: %w", a.o.Name, p, err)

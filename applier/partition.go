@@ -34,7 +34,7 @@ type partition[Tx, S any] struct {
 	mu       sync.Mutex
 	status   PartitionStatus
 	asOf     time.Time  // the database had the mark in status at this time, or later
-	lastNow  time.Time  // the last result of now
+	lastNow  time.Time  // the latest time that the method now has returned
 	highest  waltz.ID   // the highest mark that status has ever had
 	queue    *queue[Tx] // nil if there is no feed
 	waiters  []*waiter

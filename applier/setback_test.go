@@ -53,12 +53,11 @@ func TestMarkSetBackWhileIdle(t *testing.T) {
 	}
 }
 
-// WaitFor must not rely for ever on a mark that was read once.
-func TestWaitForReadsTheMark(t *testing.T) { synctest.Test(t, testWaitForReadsTheMark) }
-
-func testWaitForReadsTheMark(t *testing.T) {
+// openSetBack returns an applier that has read mark 9 from a database that has since gone back to mark 4.
+func openSetBack(t *testing.T, o Options) *Applier[*memoryTx, *effects] {
+	t.Helper()
 	log, db := script{}, newMemory()
-	a, err := Open(t.Context(), &log, db, Options{Name: "a", LettersEvery: time.Nanosecond}, handlersOfWorld()...)
+	a, err := Open(t.Context(), &log, db, o, handlersOfWorld()...)
 	require.NoError(t, err)
 	row := db.rows[0]
 	row.HighWaterMark, db.state.applied[0] = 9, make([]waltz.ID, 10)
@@ -66,6 +65,14 @@ func testWaitForReadsTheMark(t *testing.T) {
 	require.NoError(t, a.WaitFor(t.Context(), 0, 9))
 
 	db.setBack(4)
+	return a
+}
+
+// WaitFor must not rely for ever on a mark that was read once.
+func TestWaitForReadsTheMark(t *testing.T) { synctest.Test(t, testWaitForReadsTheMark) }
+
+func testWaitForReadsTheMark(t *testing.T) {
+	a := openSetBack(t, Options{Name: "a", LettersEvery: time.Nanosecond})
 	time.Sleep(time.Microsecond) // the mark that was read is now too old
 	soon, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
@@ -78,15 +85,7 @@ func testWaitForReadsTheMark(t *testing.T) {
 // A caller whose snapshot is too old calls WaitFor, and tries again. It would spin if WaitFor returned at once.
 func TestALowerMarkCountsBeforeTheClockHasTicked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log, db := script{}, newMemory()
-		a, err := Open(t.Context(), &log, db, Options{Name: "a"}, handlersOfWorld()...)
-		require.NoError(t, err)
-		row := db.rows[0]
-		row.HighWaterMark, db.state.applied[0] = 9, make([]waltz.ID, 10)
-		db.rows[0] = row
-		require.NoError(t, a.WaitFor(t.Context(), 0, 9))
-
-		db.setBack(4)
+		a := openSetBack(t, Options{Name: "a"})
 		require.NoError(t, a.Snapshot(t.Context(), 0, "", func(context.Context, *effects, txcontext.State) error { return nil }))
 		soon, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 		defer cancel()

@@ -100,7 +100,8 @@ func TestDecisionsTakeTurns(t *testing.T) {
 // One instance keeps a row busy without a break. The other one still gets it, soon and each time.
 func TestInstancesDoNotStarve(t *testing.T) {
 	t.Run("with reservations", func(t *testing.T) { testNoStarving(t, 0, 30*roundTrip) })
-	// As an older release. Its random backoff may miss a pause of the busy instance, so it gets time for many.
+	// Older releases make no reservations, and retry after a random backoff. A retry may miss the moment
+	// in which the busy instance yields the row, so the limit allows for many retries.
 	t.Run("without", func(t *testing.T) { testNoStarving(t, -1, 500*roundTrip) })
 }
 

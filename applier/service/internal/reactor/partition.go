@@ -62,9 +62,31 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 		return nil
 	}
 	end, err := p.begin(ctx)
-	if err == nil {
-		err = p.reportLanes(ctx, slices.DeleteFunc(slices.Clone(p.lanes), func(l *lane) bool { return l.postponed != waltz.None })...)
+	if err != nil && ctx.Err() != nil {
+		return nil
+	} else if err != nil {
+		return err
 	}
+	// The instance decides from now on. So the clock must see the causes, even if no lane gets to run.
+	var follower, timing sync.WaitGroup
+	following, stopFollowing := context.WithCancel(cut) // a lane that is ending must still learn of claims
+	follower.Go(func() { p.follow(following, end) })
+	ctx, stopClock := context.WithCancel(ctx)
+	if slices.ContainsFunc(p.all, func(s *shared) bool { return s.Anywhere || s.Delay > 0 }) { // effects need no time
+		timing.Go(func() { p.clock.run(ctx, cut, p.probed) })
+	}
+	err = p.runLanes(ctx, cut, drain, end)
+	stopClock()
+	timing.Wait()
+	stopFollowing()
+	follower.Wait()
+	return err
+}
+
+// runLanes runs the lanes, which know the log up to end, until ctx ends or one of them can't start.
+func (p *partition) runLanes(ctx, cut context.Context, drain time.Duration, end waltz.ID) error {
+	ready := slices.DeleteFunc(slices.Clone(p.lanes), func(l *lane) bool { return l.postponed != waltz.None })
+	err := p.reportLanes(ctx, ready...)
 	if ctx.Err() != nil {
 		return nil
 	} else if err != nil {
@@ -73,10 +95,8 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 	outer := ctx
 	ctx, fail := context.WithCancelCause(outer)
 	defer fail(nil)
-	for _, l := range p.lanes {
-		if l.postponed == waltz.None {
-			close(l.begun)
-		}
+	for _, l := range ready {
+		close(l.begun)
 	}
 	close(p.begun)
 	for _, f := range p.finders {
@@ -84,10 +104,6 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 		parallel.Wake(f.wake)
 	}
 	var lanes sync.WaitGroup
-	following, stop := context.WithCancel(cut) // a lane that is ending must still learn of claims
-	defer stop()
-	var follower sync.WaitGroup
-	follower.Go(func() { p.follow(following, end) })
 	for _, l := range p.lanes {
 		lanes.Go(func() {
 			if l.postponed != waltz.None {
@@ -106,12 +122,7 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 	if p.unrecalled {
 		lanes.Go(func() { _ = p.Persist(ctx, fmt.Sprint("read earlier retries in partition ", p.number), p.recall) })
 	}
-	if slices.ContainsFunc(p.all, func(s *shared) bool { return s.Anywhere || s.Delay > 0 }) { // effects need no time
-		lanes.Go(func() { p.clock.run(ctx, cut, p.probed) })
-	}
 	lanes.Wait()
-	stop()
-	follower.Wait()
 	if !errors.Is(context.Cause(ctx), context.Cause(outer)) {
 		return context.Cause(ctx)
 	}

@@ -100,6 +100,7 @@ func TestAnErrorIsNotBasedOnAListThatLacksAnOwnWrite(t *testing.T) {
 				s := onSQLite(t, 1)
 				r := s.start(onShelved)
 				r.put(oneBook(1, "put", book{Code: "a"}))
+				synctest.Wait() // the memory has a feed of its own
 				s.log.SuspendFeed()
 				require.NoError(t, r.tryPut(oneBook(1, "put", book{Code: "b"})))
 				time.AfterFunc(100*time.Millisecond, s.log.ResumeFeed)

@@ -201,6 +201,7 @@ func TestAKeyWithoutACallerCountsAtOnce(t *testing.T) {
 		r := s.start(bank...)
 		r.put(funded{"a", 1})
 		h := asCaller(service.Handle(r.Service, fundPath))
+		synctest.Wait() // the memory has a feed of its own
 		s.log.SuspendFeed()
 		require.Equal(t, `200 {"partition":0,"id":1}`, send(h, "POST /wallets/a", `{}`, "Idempotency-Key", "k"))
 		time.AfterFunc(time.Second, s.log.ResumeFeed)

@@ -63,7 +63,7 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 	}
 	end, err := p.begin(ctx)
 	if err != nil && ctx.Err() != nil {
-		return nil
+		return nil //nolint:nilerr // a stop is no failure
 	} else if err != nil {
 		return err
 	}

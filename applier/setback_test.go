@@ -68,7 +68,7 @@ func openSetBack(t *testing.T, o Options) *Applier[*memoryTx, *effects] {
 	return a
 }
 
-// WaitFor must not rely for ever on a mark that was read once.
+// WaitFor must not rely forever on a mark that was read once.
 func TestWaitForReadsTheMark(t *testing.T) { synctest.Test(t, testWaitForReadsTheMark) }
 
 func testWaitForReadsTheMark(t *testing.T) {

@@ -67,7 +67,7 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 	} else if err != nil {
 		return err
 	}
-	// The instance decides from now on. So the clock must see the causes, even if no lane gets to run.
+	// Decisions can commit from now on. A wrong clock must be recorded even if the instance stops before its lanes run.
 	var follower, timing sync.WaitGroup
 	following, stopFollowing := context.WithCancel(cut) // a lane that is ending must still learn of claims
 	follower.Go(func() { p.follow(following, end) })

@@ -71,7 +71,7 @@ func (m *Monitor) archivePart(log result[*Log], r result[archive]) Part {
 	case m.o.Client == nil:
 		return Part{Name: PartArchive, Level: Unknown, Summary: "not checked, because the log is unreachable", Findings: []Finding{}}
 	case r.err != nil:
-		return newPart(PartArchive, "not checked", []Finding{{Unknown, "archive", fmt.Sprintf("The log has not told its retention: %v.", r.err), m.askLog()}})
+		return newPart(PartArchive, "not checked", []Finding{{Level: Unknown, About: "archive", Text: fmt.Sprintf("The log has not told its retention: %v.", r.err), Command: m.askLog()}})
 	}
 	a := r.value
 	details := m.askLog()
@@ -81,7 +81,7 @@ func (m *Monitor) archivePart(log result[*Log], r result[archive]) Part {
 	var findings []Finding
 	if a.readErr != nil {
 		text := fmt.Sprintf("An archived transaction can't be read (%v). Bring the archive back, or give the servers access to it.", a.readErr)
-		findings = append(findings, Finding{Bad, "archive", text, "waltz backup verify --from " + shell.Quote(safeurl.Show(a.Archive))})
+		findings = append(findings, Finding{Level: Bad, About: "archive", Text: text, Command: "waltz backup verify --from " + shell.Quote(safeurl.Show(a.Archive))})
 	}
 	if a.Bytes > 0 || a.Age > 0 {
 		findings = append(findings, m.trimming(log, a.Archive, details)...)
@@ -100,7 +100,7 @@ func (m *Monitor) archivePart(log result[*Log], r result[archive]) Part {
 // trimming returns a finding for each reason that holds trimming up.
 func (m *Monitor) trimming(log result[*Log], address, details string) (all []Finding) {
 	if log.err != nil || log.value.Sight == OnlyMarks {
-		return []Finding{{Unknown, "archive", "Only the log's status tells whether trimming keeps up.", details}}
+		return []Finding{{Level: Unknown, About: "archive", Text: "Only the log's status tells whether trimming keeps up.", Command: details}}
 	}
 	waiting := map[string][]string{}
 	for _, p := range log.value.States {
@@ -109,7 +109,7 @@ func (m *Monitor) trimming(log result[*Log], address, details string) (all []Fin
 		}
 	}
 	for _, reason := range slices.Sorted(maps.Keys(waiting)) {
-		f := Finding{Warn, "archive", fmt.Sprintf("Trimming waits in %s: %s.", counted(len(waiting[reason]), "partition"), waiting[reason][0]), details}
+		f := Finding{Level: Warn, About: "archive", Text: fmt.Sprintf("Trimming waits in %s: %s.", counted(len(waiting[reason]), "partition"), waiting[reason][0]), Command: details}
 		switch reason {
 		case "":
 			f.Level = Unknown

@@ -67,7 +67,7 @@ func (in *inspector) captured(ctx context.Context, sink *sinks.Sink, versions []
 		if strings.Contains(status.Problem, text) { // the views have that text
 			text = fmt.Sprintf("It can't capture all that sink %s needs.", sink.Name())
 		}
-		in.captureFindings = []Finding{{Bad, "capture " + sink.Capture(), text, source.sourceCommand("check")}}
+		in.captureFindings = []Finding{{Level: Bad, About: "capture " + sink.Capture(), Text: text, Command: source.sourceCommand("check")}}
 	}
 	for i := range in.Views {
 		v := &in.Views[i]
@@ -176,7 +176,7 @@ func capturePart(seen []sourceResult) Part {
 			findings = append(findings, slices.DeleteFunc(slices.Clone(r.inspection.value.captureFindings), s.explains)...)
 		}
 		if r.slot.err != nil && (r.slot.pending() || s.capture != "") { // a file that can't be read is a problem of the views
-			findings = append(findings, Finding{Unknown, "sink " + r.Title(), fmt.Sprintf("Its slot is not checked: %v.", r.slot.err), r.sourceCommand("status")})
+			findings = append(findings, Finding{Level: Unknown, About: "sink " + r.Title(), Text: fmt.Sprintf("Its slot is not checked: %v.", r.slot.err), Command: r.sourceCommand("status")})
 		}
 		if r.slot.err != nil || s.capture == "" || slots[[2]string{s.capture, s.source}] {
 			continue
@@ -192,7 +192,7 @@ func capturePart(seen []sourceResult) Part {
 			command = cmp.Or(s.start, command)
 		}
 		if level, text := s.problem(); level != OK {
-			findings = append(findings, Finding{level, "capture " + s.capture, text, command})
+			findings = append(findings, Finding{Level: level, About: "capture " + s.capture, Text: text, Command: command})
 		}
 	}
 	switch {

@@ -100,7 +100,7 @@ func (in *inspector) database(ctx context.Context, except []string) error {
 	}
 	for _, p := range beside {
 		if err := in.place(ctx, p, func(string) bool { return true }); err != nil {
-			in.Findings = append(in.Findings, Finding{Unknown, p.Name, err.Error(), "waltz migrate status " + dbFlag(p)})
+			in.Findings = append(in.Findings, Finding{Level: Unknown, About: p.Name, Text: err.Error(), Command: "waltz migrate status " + dbFlag(p)})
 		}
 	}
 	if len(in.Views)+len(in.Findings)+len(except) == 0 {
@@ -120,7 +120,7 @@ func (in *inspector) place(ctx context.Context, p viewdb.Place, wanted func(name
 			return err
 		case has < known:
 			text := "Waltz's tables are those of an earlier release. Stop its programs, and run:"
-			in.Findings = append(in.Findings, Finding{Unknown, p.Name, text, "waltz migrate up " + dbFlag(p)})
+			in.Findings = append(in.Findings, Finding{Level: Unknown, About: p.Name, Text: text, Command: "waltz migrate up " + dbFlag(p)})
 			return nil
 		}
 		letters, err := sqldb.OpenLetters(ctx, p.Address)
@@ -201,7 +201,7 @@ func (in *inspector) names() (all []string) {
 
 // unreadable returns the finding for a source that could not be inspected.
 func (r sourceResult) unreadable() Finding {
-	f := Finding{Bad, r.Kind() + " " + r.Title(), fmt.Sprintf("It can't be read: %v.", r.inspection.err), r.details()}
+	f := Finding{Level: Bad, About: r.Kind() + " " + r.Title(), Text: fmt.Sprintf("It can't be read: %v.", r.inspection.err), Command: r.details()}
 	switch {
 	case r.inspection.pending():
 		f.Level = Unknown

@@ -70,7 +70,7 @@ func (m *Monitor) checkLog(ctx context.Context) (*Log, error) {
 	switch {
 	case err != nil && m.replaced():
 		l := m.fromMarks(marks, err)
-		l.findings = []Finding{{Bad, "log", "Another log answers at its address, as after a restore. Restart this process, and all applications.", m.askLog()}}
+		l.findings = []Finding{{Level: Bad, About: "log", Text: "Another log answers at its address, as after a restore. Restart this process, and all applications.", Command: m.askLog()}}
 		return l, nil
 	case err != nil:
 		return m.fromMarks(marks, err), nil
@@ -98,7 +98,7 @@ func (m *Monitor) fromCluster(s adminrpc.Survey) *Log {
 	}
 	if i := slices.IndexFunc(l.States, func(p admin.PartitionState) bool { return p.Old != "" }); i >= 0 {
 		text := fmt.Sprintf("It is older than the storage nodes (partition %d: %s). If another server works on a copy of it, stop that one. Then:", i, l.States[i].Old)
-		l.findings = append(l.findings, Finding{Bad, "metadata", text, "waltz cluster update-metadata " + l.flags})
+		l.findings = append(l.findings, Finding{Level: Bad, About: "metadata", Text: text, Command: "waltz cluster update-metadata " + l.flags})
 	}
 	for _, problem := range l.Problems {
 		if s := problem.Storage; s != nil && s.Stopped && l.Health != admin.Unavailable { // a replacement needs a majority
@@ -129,7 +129,7 @@ func (l *Log) add(level Level, problem admin.Finding) {
 			return
 		}
 	}
-	f := Finding{level, problem.About, problem.Problem, problem.Command}
+	f := Finding{Level: level, About: problem.About, Text: problem.Problem, Command: problem.Command}
 	if f.Command != "" {
 		f.Text = strings.TrimRight(strings.TrimSuffix(f.Text, f.Command), ": ") + ":"
 	}
@@ -199,13 +199,13 @@ func (m *Monitor) fromMarks(marks []*waltz.ID, why error) *Log {
 	}
 	if silent > 0 {
 		text := fmt.Sprintf("No server answers for %s. Look at the servers' processes and the network.", counted(silent, "partition"))
-		l.findings = append(l.findings, Finding{Bad, "log", text, details})
+		l.findings = append(l.findings, Finding{Level: Bad, About: "log", Text: text, Command: details})
 	}
 	if errors.Is(why, adminrpc.ErrNoRole) {
 		text := "The certificate lacks the role admin, so it sees only where each partition ends. Give it that role in the log's policy file."
 		l.findings = append(l.findings, Finding{Level: Unknown, About: "log", Text: text})
 	} else if silent < len(marks) {
-		l.findings = append(l.findings, Finding{Unknown, "log", fmt.Sprintf("Its status can't be read (%v).", why), details})
+		l.findings = append(l.findings, Finding{Level: Unknown, About: "log", Text: fmt.Sprintf("Its status can't be read (%v).", why), Command: details})
 	}
 	return l
 }
@@ -216,11 +216,11 @@ func (m *Monitor) logPart(r result[*Log]) Part {
 		return newPart(PartLog, "not checked", []Finding{{Level: Unknown, About: "log", Text: fmt.Sprintf("It can't be checked: %v.", m.o.LogError)}})
 	case m.o.LogError != nil:
 		text := fmt.Sprintf("It can't be reached (%v). Check the address, and start its servers.", m.o.LogError)
-		return newPart(PartLog, "unreachable", []Finding{{Bad, "log", text, m.askLog()}})
+		return newPart(PartLog, "unreachable", []Finding{{Level: Bad, About: "log", Text: text, Command: m.askLog()}})
 	case m.o.Client == nil:
 		return notGiven(PartLog, "--log")
 	case r.err != nil:
-		return newPart(PartLog, "not checked", []Finding{{Unknown, "log", fmt.Sprintf("Its status is not known: %v.", r.err), m.askLog()}})
+		return newPart(PartLog, "not checked", []Finding{{Level: Unknown, About: "log", Text: fmt.Sprintf("Its status is not known: %v.", r.err), Command: m.askLog()}})
 	}
 	l := r.value
 	summary := counted(len(l.States), "partition")

@@ -27,7 +27,7 @@ func (in *inspector) services(ctx context.Context) error {
 	db := dbFlag(viewdb.Place{Address: in.source.DB})
 	for _, skipped := range found.Skipped {
 		text := fmt.Sprintf("Its services can't be checked: %v.", skipped.Err)
-		in.Findings = append(in.Findings, Finding{Unknown, skipped.Place.Name, text, "waltz service status " + db})
+		in.Findings = append(in.Findings, Finding{Level: Unknown, About: skipped.Place.Name, Text: text, Command: "waltz service status " + db})
 	}
 	for _, name := range in.names() {
 		versions := found.Of(name)
@@ -38,7 +38,7 @@ func (in *inspector) services(ctx context.Context) error {
 			}
 		}
 		if err := in.addReactions(ctx, name); err != nil {
-			f := Finding{Unknown, "service " + name, fmt.Sprintf("Its reactions can't be checked: %v.", err), "waltz reaction list " + db}
+			f := Finding{Level: Unknown, About: "service " + name, Text: fmt.Sprintf("Its reactions can't be checked: %v.", err), Command: "waltz reaction list " + db}
 			in.ReactionFindings = append(in.ReactionFindings, f)
 		}
 	}

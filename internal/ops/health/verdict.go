@@ -6,12 +6,14 @@
 package health
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/text/plural"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 )
 
 // Level says how serious something is.
@@ -22,15 +24,18 @@ const (
 	Absent  Level = "absent" // the part was not given, or the log has none
 	OK      Level = "ok"
 	Note    Level = "note"    // worth knowing, and no problem
+	Risk    Level = "risk"    // it works, but is not ready for production; only in [Verdict.Risks]
 	Unknown Level = "unknown" // it could not be checked
 	Warn    Level = "warn"    // it works, but needs an operator
 	Bad     Level = "bad"     // it does not work, or readers get wrong results
 )
 
-func (l Level) rank() int { return slices.Index([]Level{Absent, OK, Note, Unknown, Warn, Bad}, l) }
+func (l Level) rank() int {
+	return slices.Index([]Level{Absent, OK, Note, Risk, Unknown, Warn, Bad}, l)
+}
 
 // Problem reports whether the level keeps a verdict from being well.
-func (l Level) Problem() bool { return l.rank() > Note.rank() }
+func (l Level) Problem() bool { return l.rank() > Risk.rank() }
 
 // Finding says what is wrong, and what to type.
 type Finding struct {
@@ -38,6 +43,8 @@ type Finding struct {
 	About   string `json:"about,omitempty"`
 	Text    string `json:"text"`
 	Command string `json:"command,omitempty"` // quoted for a shell
+	// Runbook is the page for the symptom. A problem without one gets that of its part.
+	Runbook runbook.Page `json:"runbook,omitempty"`
 }
 
 // String returns the finding as one line, without its command.
@@ -56,7 +63,22 @@ const (
 	PartReactions = "reactions"
 	PartCapture   = "capture"
 	PartArchive   = "archive"
+	PartServices  = "services"
+	PartBackup    = "backup"
 )
+
+// runbookOf returns the page for the most common symptom of a part.
+func runbookOf(part string) runbook.Page {
+	return map[string]runbook.Page{
+		PartLog:       runbook.LogUnavailable,
+		PartViews:     runbook.ViewBehind,
+		PartReactions: runbook.Reactions,
+		PartCapture:   runbook.Capture,
+		PartArchive:   runbook.ArchiveUnreachable,
+		PartServices:  runbook.ServiceDown,
+		PartBackup:    runbook.BackupBehind,
+	}[part]
+}
 
 // Part is the verdict on one part.
 type Part struct {
@@ -65,6 +87,8 @@ type Part struct {
 	Summary  string    `json:"summary"`
 	Findings []Finding `json:"findings"`        // the most serious first
 	Needs    []string  `json:"needs,omitempty"` // if the part was not given: the flags of which it needs one
+
+	risks []Finding
 }
 
 // Verdict says whether all is well.
@@ -73,6 +97,8 @@ type Verdict struct {
 	Level Level  `json:"level"` // OK, or that of the worst part
 	Title string `json:"title"` // the same for people
 	Parts []Part `json:"parts"`
+	// Risks are the open items of the production checklist.
+	Risks []Finding `json:"risks"`
 	// Provisional means that a check is still under way, so asking again soon tells more.
 	Provisional bool `json:"-"`
 }
@@ -89,11 +115,21 @@ func (v Verdict) Problems() (n int) {
 	return n
 }
 
-// newPart returns a part with the level of its findings.
+// newPart returns a part with the level of its findings. Risks are kept apart, for the verdict.
 func newPart(name, summary string, findings []Finding) Part {
-	p := Part{Name: name, Level: OK, Summary: summary, Findings: append([]Finding{}, findings...)}
+	p := Part{Name: name, Level: OK, Summary: summary, Findings: []Finding{}}
+	for _, f := range findings {
+		if f.Level == Risk {
+			p.risks = append(p.risks, f)
+			continue
+		}
+		if f.Level.Problem() {
+			f.Runbook = cmp.Or(f.Runbook, runbookOf(name))
+		}
+		p.Findings = append(p.Findings, f)
+	}
 	slices.SortStableFunc(p.Findings, func(a, b Finding) int { return b.Level.rank() - a.Level.rank() })
-	if len(findings) > 0 && p.Findings[0].Level.Problem() {
+	if len(p.Findings) > 0 && p.Findings[0].Level.Problem() {
 		p.Level = p.Findings[0].Level
 	}
 	return p
@@ -110,8 +146,9 @@ func notGiven(name string, flags ...string) Part {
 }
 
 func newVerdict(parts ...Part) Verdict {
-	v := Verdict{Level: OK, Parts: parts}
+	v := Verdict{Level: OK, Parts: parts, Risks: []Finding{}}
 	for _, p := range parts {
+		v.Risks = append(v.Risks, p.risks...)
 		if p.Level.rank() > v.Level.rank() {
 			v.Level = p.Level
 		}

@@ -160,7 +160,7 @@ func (v *View) judgeErrors(ctx context.Context) {
 			if v.repair != "" {
 				text += " This tries again, and says why it fails:"
 			}
-			v.Findings = append(v.Findings, Finding{Bad, fmt.Sprint("partition ", r.Partition), text, v.repair})
+			v.Findings = append(v.Findings, Finding{Level: Bad, About: fmt.Sprint("partition ", r.Partition), Text: text, Command: v.repair})
 		}
 	}
 	// The rows themselves show these two, whichever log was given.

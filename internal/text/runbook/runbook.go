@@ -1,0 +1,35 @@
+// Package runbook names the pages of docs/runbooks, to which the status, messages and alerts point.
+package runbook
+
+// Page is the runbook of one symptom. Released programs print its address, so a page keeps its name.
+type Page string
+
+// The pages.
+const (
+	LogUnavailable Page = "log-unavailable"
+	LogDegraded    Page = "log-degraded"
+	DiskFull       Page = "disk-full"
+	ReplicaDamaged Page = "replica-damaged"
+	Metadata       Page = "metadata"
+	LogLost        Page = "log-lost"
+
+	Database     Page = "database"
+	ServiceDown  Page = "service-down"
+	ViewBehind   Page = "view-behind"
+	DeadLetters  Page = "dead-letters"
+	ViewMisfit   Page = "view-misfit"
+	ReportBroken Page = "report-broken"
+	Reactions    Page = "reactions"
+	Capture      Page = "capture"
+	Retrying     Page = "retrying"
+
+	BackupBehind       Page = "backup-behind"
+	ArchiveUnreachable Page = "archive-unreachable"
+	ArchiveDamaged     Page = "archive-damaged"
+	SecondWriter       Page = "second-writer"
+)
+
+// URL returns the address of the page.
+func (p Page) URL() string {
+	return "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/" + string(p) + ".md"
+}

@@ -17,7 +17,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
-//go:embed sqlite/*.sql postgres/*.sql mysql/*.sql sinks/*/*.sql service/*/*.sql
+//go:embed sqlite/*.sql postgres/*.sql mysql/*.sql sinks/*/*.sql service/*/*.sql heartbeats/*/*.sql
 var files embed.FS
 
 // Dialect is a kind of database.
@@ -36,10 +36,11 @@ const (
 	LockTable    = "waltz_schema_lock"
 )
 
-// The version tables of the registry of sinks, and of the tables of services.
+// The version tables of the registry of sinks, of the tables of services, and of the heartbeats.
 const (
-	SinksVersionTable    = "waltz_sinks_version"
-	ServicesVersionTable = "waltz_services_version"
+	SinksVersionTable      = "waltz_sinks_version"
+	ServicesVersionTable   = "waltz_services_version"
+	HeartbeatsVersionTable = "waltz_heartbeats_version"
 )
 
 // Options of a migrator. The zero value works.
@@ -54,6 +55,10 @@ type Options struct {
 	// Services selects the migrations of the tables that package applier/service adds to those of an
 	// applier. They have versions of their own, too. It can't be set together with Sinks.
 	Services bool
+
+	// Heartbeats selects the migrations of waltz_heartbeats, in which services and sinks tell "waltz status"
+	// that they run. They also work without that table. It can't be set together with Sinks or Services.
+	Heartbeats bool
 }
 
 // Migrator migrates one database. Use [New] to make one. Its methods may be called
@@ -92,6 +97,8 @@ func (e *SchemaError) Error() string {
 		what, remedy, table = "the registry of sinks", `run "waltz migrate up --sinks"`, e.table
 	case ServicesVersionTable:
 		what, remedy, table = "the tables of services", `run "waltz migrate up --services"`, e.table
+	case HeartbeatsVersionTable:
+		what, remedy, table = "the heartbeats", `run "waltz migrate up --heartbeats"`, e.table
 	}
 	if e.Database > e.Known {
 		return fmt.Sprintf("the schema of %s is at version %d, newer than the %d that this program knows: upgrade the program, because a schema is never downgraded", what, e.Database, e.Known)
@@ -116,6 +123,10 @@ func New(db *sql.DB, dialect Dialect, o Options) (*Migrator, error) {
 	switch {
 	case o.Sinks && o.Services:
 		return nil, errors.New("migrations: Sinks and Services are both set: use a migrator for each")
+	case o.Heartbeats && (o.Sinks || o.Services):
+		return nil, errors.New("migrations: Heartbeats is set together with Sinks or Services: use a migrator for each")
+	case o.Heartbeats:
+		folder, table = "heartbeats/"+folder, HeartbeatsVersionTable
 	case o.Sinks:
 		folder, table = "sinks/"+folder, SinksVersionTable
 	case o.Services:
@@ -232,10 +243,10 @@ func (m *Migrator) createVersionTable(ctx context.Context) error {
 	return nil
 }
 
-// forgetPending deletes the rows of migrations of services that are pending again, so that goose
+// forgetPending deletes the rows of migrations that are pending again, so that goose
 // repeats them.
 func (m *Migrator) forgetPending(ctx context.Context) error {
-	if m.table != ServicesVersionTable {
+	if m.repeatable() == nil {
 		return nil
 	}
 	version, err := m.Version(ctx)

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -119,23 +120,28 @@ func (m *Migrator) applied(ctx context.Context) (map[int64]bool, error) {
 	if err := sqltable.Each(ctx, sqltable.Standard(m.db), query, nil, []any{&v}, func() { applied[v] = true }); err != nil {
 		return nil, fmt.Errorf("migrations: read %s: %w", m.table, err)
 	}
-	if m.table != ServicesVersionTable {
+	if m.repeatable() == nil {
 		return applied, nil
 	}
-	complete, err := m.hasServiceTables(ctx)
+	complete, err := m.hasTables(ctx)
 	if !complete {
 		maps.DeleteFunc(applied, func(version int64, _ bool) bool { return version <= m.Known() })
 	}
 	return applied, err
 }
 
-// hasServiceTables reports whether the database has all tables of services. If somebody has dropped
-// one, their migrations are pending again. Each of them can be repeated.
-func (m *Migrator) hasServiceTables(ctx context.Context) (bool, error) {
+// repeatable returns the tables of migrations that can be repeated. If somebody has dropped one of
+// these tables, the migrations are pending again.
+func (m *Migrator) repeatable() []string {
+	return map[string][]string{ServicesVersionTable: viewstate.ServiceTables(), HeartbeatsVersionTable: {heartbeat.Table}}[m.table]
+}
+
+// hasTables reports whether the database has all tables of repeatable migrations.
+func (m *Migrator) hasTables(ctx context.Context) (bool, error) {
 	existing, err := sqlcatalog.On(sqltable.Standard(m.db), sqldialect.Of(m.dialect)).Relations(ctx)
 	if err != nil {
 		return false, fmt.Errorf("migrations: %w", err)
 	}
 	missing := func(table string) bool { return !slices.Contains(existing, sqlcatalog.Relation{Name: table}) }
-	return !slices.ContainsFunc(viewstate.ServiceTables(), missing), nil
+	return !slices.ContainsFunc(m.repeatable(), missing), nil
 }

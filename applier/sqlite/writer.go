@@ -189,6 +189,11 @@ func (w *writer) end(s *session) {
 	close(g.ended)
 }
 
+// BetweenBatches lets the writer of heartbeats take turns with the steps.
+func (d *database) BetweenBatches(ctx context.Context, write func() error) error {
+	return d.w.alone(ctx, write)
+}
+
 // alone calls write while no step runs. So write can use another connection without
 // waiting for the file's lock.
 func (w *writer) alone(ctx context.Context, write func() error) error {

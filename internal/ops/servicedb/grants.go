@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -45,9 +46,10 @@ var stepTable = regexp.MustCompile(`^waltz_[0-9a-f]{10}(_|$)`)
 // privilegesOn returns what a user needs on a table of Waltz, or "". known is false for other tables.
 func privilegesOn(table string, o GrantOptions) (privileges string, known bool) {
 	switch table {
-	case viewstate.MarksTable, viewstate.KeysTable, viewstate.LettersTable, viewstate.FailuresTable, viewstate.EntriesTable:
+	case viewstate.MarksTable, viewstate.KeysTable, viewstate.LettersTable, viewstate.FailuresTable, viewstate.EntriesTable, heartbeat.Table:
 		return write, true
-	case migrations.VersionTable, migrations.ServicesVersionTable, migrations.SinksVersionTable, viewstate.StatementsTable, viewstate.KindsTable:
+	case migrations.VersionTable, migrations.ServicesVersionTable, migrations.SinksVersionTable, migrations.HeartbeatsVersionTable,
+		viewstate.StatementsTable, viewstate.KindsTable:
 		return read, true
 	case viewstate.MetadataTable, viewstate.SinksTable:
 		return change, true

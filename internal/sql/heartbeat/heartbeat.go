@@ -1,0 +1,127 @@
+// Package heartbeat lets instances of services and sinks leave evidence that they run. Each has a row
+// in its database, which a [Writer] renews. Ages are measured by the database's clock.
+//
+// Heartbeats are only for operators: no decision depends on them, and a failed write stops nothing.
+// A row stays after its process has ended, until a later process of the same version removes it. So
+// no rows mean that no process has ever reported, and only old rows mean that none reports now.
+package heartbeat
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+)
+
+// Table has the heartbeats. Package migrations creates it.
+const Table = "waltz_heartbeats"
+
+const (
+	// Interval is the time between two heartbeats of a process.
+	Interval = 5 * time.Second
+	// Expiry is the age from which a heartbeat is no evidence that its process runs.
+	Expiry = 20 * time.Second
+)
+
+// Kind is a kind of process.
+type Kind string
+
+// The kinds.
+const (
+	Service Kind = "service"
+	Sink    Kind = "sink"
+)
+
+// Subject is what a process runs.
+type Subject struct {
+	Kind    Kind   `json:"kind"`
+	Name    string `json:"name"`
+	Version int    `json:"version"`
+}
+
+// State is what a process says about itself. It is stored as JSON, so fields may be added, but not changed.
+type State struct {
+	Release string   `json:"release"` // of Waltz
+	Edition int      `json:"edition,omitempty"`
+	Waiting string   `json:"waiting,omitempty"` // why it can't do its job now
+	Risks   []string `json:"risks,omitempty"`
+
+	// The writer sets these.
+	Failures []retry.Failure `json:"failures,omitempty"`
+	Stopped  bool            `json:"stopped,omitempty"` // false after a crash
+	Error    string          `json:"error,omitempty"`   // with which it has stopped
+
+	// Only services set these.
+	Log      string   `json:"log,omitempty"` // its identity
+	Fence    int      `json:"fence,omitempty"`
+	Features []string `json:"features,omitempty"` // of its fence
+	LeaseMS  int64    `json:"lease_ms,omitempty"` // of its reactions
+	Held     bool     `json:"held,omitempty"`     // its options hold the reactions
+	Starting bool     `json:"starting,omitempty"` // it has not been ready yet
+}
+
+// Beat is the last heartbeat of a process.
+type Beat struct {
+	Subject
+	Instance string        `json:"instance"` // host, process ID and a random suffix
+	Age      time.Duration `json:"-"`
+	State
+}
+
+// Alive reports whether the heartbeat is evidence that its process runs.
+func (b Beat) Alive() bool { return !b.Stopped && b.Age < Expiry }
+
+// Read returns the last heartbeat of each process of a subject, the latest first. It returns none if the
+// table is missing, or if the user may not read it.
+func Read(ctx context.Context, c sqltable.Conn, d sqldialect.Dialect, s Subject) ([]Beat, error) {
+	if readable, err := sqlcatalog.On(c, d).Readable(ctx, Table); err != nil || !readable {
+		return nil, err
+	}
+	var all []Beat
+	query := "SELECT instance, " + d.Now() + " - beat_at, state FROM " + Table + ofSubject + " ORDER BY beat_at DESC"
+	err := c.Query(ctx, d.Placeholders(query), s.args(), func(rows sqltable.Scanner) error {
+		for rows.Next() {
+			b := Beat{Subject: s}
+			var ageMS int64
+			var state string
+			if err := rows.Scan(&b.Instance, &ageMS, &state); err != nil {
+				return err
+			}
+			if err := json.Unmarshal([]byte(state), &b.State); err != nil {
+				return err
+			}
+			b.Age = (time.Duration(ageMS) * time.Millisecond).Abs() // the clock may have been set back
+			if !slices.ContainsFunc(all, func(later Beat) bool { return later.Instance == b.Instance }) {
+				all = append(all, b)
+			}
+		}
+		return rows.Err()
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", Table, err)
+	}
+	return all, nil
+}
+
+// Forget deletes the heartbeats of a subject, if [Read] would find them. Processes that run write theirs again.
+func Forget(ctx context.Context, c sqltable.Conn, d sqldialect.Dialect, s Subject) error {
+	if readable, err := sqlcatalog.On(c, d).Readable(ctx, Table); err != nil || !readable {
+		return err
+	}
+	if err := c.Exec(ctx, d.Placeholders("DELETE FROM "+Table+ofSubject), s.args()...); err != nil {
+		return fmt.Errorf("write %s: %w", Table, err)
+	}
+	return nil
+}
+
+const ofSubject = " WHERE kind = ? AND name = ? AND version = ?"
+
+func (s Subject) args(more ...any) []any {
+	return append([]any{string(s.Kind), s.Name, s.Version}, more...)
+}

@@ -1,0 +1,181 @@
+package heartbeat
+
+import (
+	"context"
+	"crypto/rand"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+)
+
+// Remedy says what to do about a missing table or privilege.
+const Remedy = `as the owner of the database, run "waltz migrate up --heartbeats", and what "waltz migrate grants" prints`
+
+const (
+	writeMax    = Expiry / 2
+	stopMax     = 2 * time.Second  // how long Stop waits for the database
+	keptFor     = 10 * time.Minute // a new process removes older rows
+	failuresMax = 10
+	textMax     = 1000
+)
+
+var errNoTable = errors.New("the table " + Table + " is missing, or the user may not read it")
+
+// Options of a [Writer]. All are required.
+type Options struct {
+	Subject
+	DB      *sql.DB // for the writer alone, so that it never waits for a connection; Stop closes it
+	Dialect sqldialect.Dialect
+	Board   *retry.Board
+	Logger  *slog.Logger
+	// State is called before each heartbeat, by one goroutine. It must return soon.
+	State func(context.Context) State
+}
+
+// Writer writes the heartbeats of one process. Its methods may be called concurrently.
+type Writer struct {
+	o        Options
+	instance string
+	wake     chan struct{}
+	stop     chan error
+	cancel   context.CancelFunc
+	running  sync.WaitGroup
+	batches  atomic.Pointer[batcher]
+
+	// Only the goroutine uses these.
+	row     string
+	written time.Time
+	healthy bool // the last write has succeeded
+	warned  bool
+}
+
+// batcher is a database of an applier that has only one writer at a time.
+type batcher interface {
+	BetweenBatches(ctx context.Context, write func() error) error
+}
+
+// Start writes a heartbeat soon, and then one in each [Interval], until Stop is called.
+func Start(o Options) *Writer {
+	host, _ := os.Hostname() // only for people, so an error does not matter
+	ctx, cancel := context.WithCancel(context.Background())
+	w := &Writer{o: o, wake: make(chan struct{}, 1), stop: make(chan error, 1), cancel: cancel}
+	w.instance = fmt.Sprintf("%.200s/%d/%.4s", host, os.Getpid(), rand.Text())
+	w.running.Go(func() { w.run(ctx) })
+	return w
+}
+
+// TakeTurns makes the writer take turns with the batches of an applier's database, if that needs it.
+// SQLite has no queue for its lock, so a busy applier would starve the heartbeats.
+func (w *Writer) TakeTurns(database any) {
+	if b, is := database.(batcher); is {
+		w.batches.Store(&b)
+	}
+}
+
+// Wake asks for a heartbeat now, because the state has changed.
+func (w *Writer) Wake() { parallel.Wake(w.wake) }
+
+// Stop records that the process ends, with an error or without. Only the first call has an effect.
+func (w *Writer) Stop(reason error) {
+	select {
+	case w.stop <- reason:
+	default:
+	}
+	timer := time.AfterFunc(stopMax, w.cancel)
+	defer timer.Stop()
+	w.running.Wait()
+}
+
+func (w *Writer) run(ctx context.Context) {
+	defer w.cancel()
+	defer w.o.DB.Close()
+	ticker := time.NewTicker(Interval)
+	defer ticker.Stop()
+	for {
+		state := w.o.State(ctx)
+		state.Waiting = shortened(state.Waiting)
+		failures := w.o.Board.Failures()
+		for _, f := range failures[:min(len(failures), failuresMax)] {
+			f.Error = shortened(f.Error)
+			state.Failures = append(state.Failures, f)
+		}
+		w.report(ctx, w.write(ctx, state))
+		select {
+		case <-ticker.C:
+		case <-w.wake:
+		case reason := <-w.stop:
+			state.Stopped = true
+			if reason != nil {
+				state.Error = shortened(reason.Error())
+			}
+			_ = w.write(ctx, state) // then the stop looks like a crash
+			return
+		}
+	}
+}
+
+func shortened(text string) string { return fmt.Sprintf("%.*s", textMax, text) }
+
+// report warns once for each period in which the process has no valid heartbeat.
+func (w *Writer) report(ctx context.Context, err error) {
+	w.healthy = err == nil
+	switch {
+	case err == nil:
+		w.written = time.Now()
+		w.warned = false
+	case !w.warned && ctx.Err() == nil && time.Since(w.written) >= Expiry:
+		w.warned = true
+		w.o.Logger.Warn("waltz status can't see this process, because it can't write its heartbeat; if a table or privilege is missing: "+Remedy, "error", err)
+	}
+}
+
+func (w *Writer) write(ctx context.Context, state State) error {
+	ctx, cancel := context.WithTimeout(ctx, writeMax)
+	defer cancel()
+	text, err := json.Marshal(state)
+	if err != nil {
+		return err
+	}
+	if b := w.batches.Load(); b != nil {
+		return (*b).BetweenBatches(ctx, func() error { return w.store(ctx, string(text)) })
+	}
+	return w.store(ctx, string(text))
+}
+
+// store renews the row. If it is missing, a dump that has it may be loading. So a new row gets a new
+// key: with the old one, that load would fail.
+func (w *Writer) store(ctx context.Context, state string) error {
+	c := sqltable.Standard(w.o.DB)
+	d := w.o.Dialect
+	if !w.healthy { // a statement that keeps failing would fill the server's log output
+		if readable, err := sqlcatalog.On(c, d).Readable(ctx, Table); err != nil {
+			return err
+		} else if !readable {
+			return errNoTable
+		}
+	}
+	update := "UPDATE " + Table + " SET beat_at = " + d.Now() + ", state = ? WHERE id = ?"
+	if n, err := c.Affected(ctx, d.Placeholders(update), state, w.row); err != nil || n > 0 {
+		return err
+	}
+	w.row = rand.Text()
+	insert := "INSERT INTO " + Table + " (kind, name, version, id, instance, state, beat_at) VALUES (?, ?, ?, ?, ?, ?, " + d.Now() + ")"
+	if err := c.Exec(ctx, d.Placeholders(insert), w.o.args(w.row, w.instance, state)...); err != nil {
+		return err
+	}
+	prune := fmt.Sprintf("DELETE FROM %s%s AND beat_at < %s - %d", Table, ofSubject, d.Now(), keptFor.Milliseconds())
+	_ = c.Exec(ctx, d.Placeholders(prune), w.o.args()...) // the next process tries again
+	return nil
+}

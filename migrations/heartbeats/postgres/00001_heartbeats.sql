@@ -1,0 +1,17 @@
+-- One row for each process of a service or sink. This file may be run again.
+-- This file may share a transaction with other statements.
+-- +goose Up
+-- +goose StatementBegin
+CREATE TABLE IF NOT EXISTS waltz_heartbeats (
+  id       VARCHAR(64) NOT NULL PRIMARY KEY,
+  kind     VARCHAR(32) NOT NULL,
+  name     VARCHAR(255) NOT NULL,
+  version  INTEGER NOT NULL,
+  instance VARCHAR(255) NOT NULL,
+  beat_at  BIGINT NOT NULL, -- Unix time in milliseconds, by the clock of this database
+  state    TEXT NOT NULL -- JSON
+) WITH (fillfactor = 50);
+-- +goose StatementEnd
+
+-- +goose Down
+DROP TABLE IF EXISTS waltz_heartbeats;

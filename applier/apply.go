@@ -128,6 +128,7 @@ func (w *worker[Tx, S]) commit(ctx context.Context, b *batch[Tx], p part, poison
 // connection.
 func (w *worker[Tx, S]) persist(ctx context.Context, b *batch[Tx], p part, aside *setAside) (at int, err error) {
 	wait, first := w.backOff(), time.Now()
+	defer wait.job.Reset()
 	for interrupted := false; ; {
 		began := time.Now()
 		at, err = w.try(b, p, aside)
@@ -232,6 +233,7 @@ func (w *worker[Tx, S]) committed(b *batch[Tx], p part, aside *setAside, took ti
 // effects.
 func (w *worker[Tx, S]) moved(p part, n int, took time.Duration) {
 	w.blocked = time.Time{}
+	w.blockedJob.Reset()
 	w.overtaken = false
 	if w.size.doubtful {
 		w.size.expire()

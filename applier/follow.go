@@ -85,6 +85,7 @@ func (p *partition[Tx, S]) work(ctx context.Context) error {
 	defer release()
 	w := &worker[Tx, S]{partition: p, late: late, row: p.lastRow}
 	defer func() { p.lastRow = w.row }()
+	defer w.blockedJob.Reset()
 	if err := w.begin(ctx); err != nil {
 		return err
 	}
@@ -110,6 +111,7 @@ type worker[Tx, S any] struct {
 	late        context.Context // context of SQL transactions; it ends later than Run's, by StopGrace
 	size        size
 	blocked     time.Time  // since when this instance loses all SQL transactions although the mark does not move; otherwise zero
+	blockedJob  retry.Job  // reports that, after blockedMax
 	overtaken   bool       // another instance has moved the mark last
 	handlersRan bool       // the last SQL transaction has reached the handlers
 	row         driver.Row // only accept and moved change its mark
@@ -360,13 +362,14 @@ func (w *worker[Tx, S]) lost(ctx context.Context) error {
 	}
 	if w.row.HighWaterMark != mark || w.row.Epoch != epoch {
 		w.blocked = time.Time{}
+		w.blockedJob.Reset()
 	} else if w.blocked.IsZero() {
 		w.blocked = time.Now()
 	} else if retry.Sleep(ctx, w.a.o.RetryMin) != nil { // reads and steps may be reaching different servers
 		return ctx.Err()
 	}
 	if !w.blocked.IsZero() && time.Since(w.blocked) > blockedMax {
-		w.setState(StateRetrying, Fault{Class: ClassBackOff, Code: "locked", Text: "another instance or program keeps the row of the mark locked, or the database file, and the view does not move"}, driver.ErrLost)
+		w.setRetrying(ctx, &w.blockedJob, Fault{Class: ClassBackOff, Code: "locked", Text: "another instance or program keeps the row of the mark locked, or the database file, and the view does not move"}, driver.ErrLost)
 		return nil
 	}
 	w.setState(StateApplying, Fault{}, nil)

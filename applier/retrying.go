@@ -1,6 +1,7 @@
 package applier
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -13,6 +14,7 @@ import (
 // state shows the trouble.
 func (p *partition[Tx, S]) retry(ctx context.Context, do func() error) error {
 	b := p.backOff()
+	defer b.job.Reset()
 	before, troubled := p.snapshotStatus(), false
 	for {
 		err := do()
@@ -56,6 +58,7 @@ func (p *partition[Tx, S]) retryQuietly(ctx context.Context, do func() error) er
 type pauses struct {
 	backOff retry.Backoff
 	tries   int
+	job     retry.Job // only reports: the pause depends on the class, and setState warns
 }
 
 func (p *partition[Tx, S]) backOff() *pauses {
@@ -80,10 +83,18 @@ func (p *pauses) next(c Class, most time.Duration) time.Duration {
 func (p *partition[Tx, S]) trouble(ctx context.Context, b *pauses, f Fault, err error) error {
 	pause := b.next(f.Class, p.a.o.RetryMin)
 	p.update(func(s *PartitionStatus) { s.Retries++ })
-	p.setState(StateRetrying, f, err)
+	p.setRetrying(ctx, &b.job, f, err)
 	if hook := p.a.o.Hooks.Retrying; hook != nil {
 		hook(p.ref.Partition, f, pause)
 	}
 	_ = retry.Sleep(ctx, pause)
 	return ctx.Err()
+}
+
+// setRetrying shows a failure in the partition's state, and on the board of ctx. The board does not get
+// the text of the error, which may have values of rows.
+func (p *partition[Tx, S]) setRetrying(ctx context.Context, job *retry.Job, f Fault, err error) {
+	job.Name = fmt.Sprint("apply the transactions of partition ", p.ref.Partition)
+	job.Failed(ctx, fmt.Errorf("%s (%s)", cmp.Or(f.Text, "an error of the class "+f.Class.String()), f.Code))
+	p.setState(StateRetrying, f, err)
 }

@@ -3,6 +3,7 @@ package memory
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"time"
 
@@ -92,17 +93,21 @@ func (p *partition[S]) collectKeys(ctx context.Context) {
 	if p.begin(ctx) != nil {
 		return
 	}
-	pauses := retry.Backoff{Min: 500 * time.Millisecond, Max: time.Minute, Factor: 1.5} // no jitter, so that a simulation replays
+	pauses := retry.Backoff{Min: 500 * time.Millisecond, Max: 20 * time.Second, Factor: 1.5} // no jitter, so that a simulation replays
+	job := retry.Job{Name: fmt.Sprint("read the idempotency keys of partition ", p.number), Logger: p.v.o.Logger, Pauses: pauses}
+	defer job.Reset()
 	for limit := int64(firstKeys); ctx.Err() == nil; {
 		err := p.collectOnce(ctx, limit)
+		if err != nil && !errors.Is(err, errTooMany) {
+			_ = job.Wait(ctx, err)
+			continue
+		}
+		job.Reset()
 		switch {
 		case errors.Is(err, errTooMany):
 			p.dropKeys()
 			limit *= 4
 			p.awaitKeys(ctx, func() bool { return p.lookups.Load()*keysPerLookup >= limit })
-		case err != nil:
-			p.v.o.Logger.Debug("could not read all business keys, trying again", "partition", p.number, "error", err)
-			_ = pauses.Wait(ctx)
 		case p.keysExceed(1):
 			return
 		default: // when the filter is overfull, many of its keys may have expired

@@ -7,6 +7,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/internal/digest"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -87,12 +88,15 @@ func (v *View[S]) watchLetters(ctx context.Context) {
 	seen := make([]lettersSeen, len(v.byNumber))
 	every := time.NewTicker(lettersEvery)
 	defer every.Stop()
+	job := retry.Job{Name: "read the dead letters", Logger: v.o.Logger, Pauses: retry.Backoff{Min: lettersEvery, Max: time.Second}}
+	defer job.Reset()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-every.C:
 		}
+		var failed error
 		for _, s := range v.tables.Status() {
 			p, was, now := v.byNumber[s.Partition], &seen[s.Partition], lettersSeen{s.Epoch, s.Open, s.Skipped}
 			p.trim(s.HighWaterMark)
@@ -103,10 +107,15 @@ func (v *View[S]) watchLetters(ctx context.Context) {
 				p.mistrustLetters(ctx)
 			}
 			if err := p.readLetters(ctx, txcontext.State{Mark: waltz.None, Epoch: s.Epoch, Open: s.Open}); err != nil {
-				v.o.Logger.Debug("could not read the dead letters, trying again", "partition", s.Partition, "error", err)
+				failed = err
 				continue
 			}
 			*was = now
+		}
+		if failed != nil {
+			_ = job.Wait(ctx, failed)
+		} else {
+			job.Reset()
 		}
 	}
 }

@@ -20,7 +20,12 @@ type Failure struct {
 // and its methods may be called concurrently.
 type Board struct {
 	mu      sync.Mutex
-	failing map[*Job]Failure
+	failing map[*Job]entry
+}
+
+type entry struct {
+	Failure
+	expiry time.Time
 }
 
 type boardKey struct{}
@@ -44,21 +49,21 @@ func (b *Board) Failures() []Failure {
 	defer b.mu.Unlock()
 	var all []Failure
 	for _, f := range b.failing {
-		if time.Since(f.Since) >= persistentAfter {
-			all = append(all, f)
+		if time.Since(f.Since) >= persistentAfter && time.Now().Before(f.expiry) {
+			all = append(all, f.Failure)
 		}
 	}
 	slices.SortFunc(all, func(a, b Failure) int { return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Job, b.Job)) })
 	return all
 }
 
-func (b *Board) set(j *Job, f Failure) {
+func (b *Board) set(j *Job, f Failure, expiry time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.failing == nil {
-		b.failing = map[*Job]Failure{}
+		b.failing = map[*Job]entry{}
 	}
-	b.failing[j] = f
+	b.failing[j] = entry{f, expiry}
 }
 
 func (b *Board) remove(j *Job) {

@@ -10,6 +10,8 @@ const (
 	// A failure is persistent after attemptsMin attempts in a row that span persistentAfter.
 	attemptsMin     = 3
 	persistentAfter = 10 * time.Second
+	// An attempt that has run for recoveredAfter, such as a long fill, hides the failures before it.
+	recoveredAfter = 90 * time.Second
 	// warnEvery is the least time between two warnings about one job.
 	warnEvery = time.Minute
 )
@@ -49,7 +51,7 @@ func (j *Job) Failed(ctx context.Context, err error) time.Duration {
 	if j.attempts < attemptsMin {
 		return pause
 	}
-	j.board.set(j, Failure{Job: j.Name, Error: err.Error(), Attempts: j.attempts, Since: j.since})
+	j.board.set(j, Failure{Job: j.Name, Error: err.Error(), Attempts: j.attempts, Since: j.since}, time.Now().Add(pause+recoveredAfter))
 	if j.Logger != nil && time.Since(j.warnedAt) >= warnEvery {
 		j.warnedAt = time.Now()
 		j.Logger.WarnContext(ctx, "a job keeps failing, and is tried again", "job", j.Name, "attempts", j.attempts, "error", err)

@@ -54,18 +54,24 @@ func (p *Publisher) Publish(ctx context.Context, fenced bool) {
 	if p.Prefix == "" {
 		return
 	}
-	done := p.attempt(ctx, fenced)
+	err := p.attempt(ctx, fenced)
 	p.stop = parallel.Start(ctx, func(ctx context.Context) {
-		pauses := retry.Backoff{Min: pauseMin, Max: pauseMax}
-		for !done && pauses.Wait(ctx) == nil {
-			done = p.attempt(ctx, fenced)
-		}
+		p.repeat(ctx, fenced, err)
 		for retry.Sleep(ctx, pauseMax) == nil {
 			if p.lost(ctx) {
-				p.attempt(ctx, false) // a higher version keeps the names
+				p.repeat(ctx, false, p.attempt(ctx, false)) // a higher version keeps the names
 			}
 		}
 	})
+}
+
+// repeat makes further attempts if the first one has ended with an error.
+func (p *Publisher) repeat(ctx context.Context, fenced bool, err error) {
+	job := retry.Job{Name: "give the fixed names for SQL readers to its version", Pauses: retry.Backoff{Min: pauseMin, Max: pauseMax}}
+	defer job.Reset()
+	for err != nil && job.Wait(ctx, err) == nil {
+		err = p.attempt(ctx, fenced)
+	}
 }
 
 // lost reports whether the version is known not to have the names, as after a failover that has lost commits.
@@ -94,8 +100,8 @@ func (p *Publisher) stopLocked() {
 	}
 }
 
-// attempt reports whether no further attempt is needed.
-func (p *Publisher) attempt(ctx context.Context, fenced bool) bool {
+// attempt logs a failure, and returns it if a further attempt is needed.
+func (p *Publisher) attempt(ctx context.Context, fenced bool) error {
 	err := p.with(func(n Names, from Source) error {
 		ctx, cancel := context.WithTimeout(ctx, attemptMax)
 		defer cancel()
@@ -108,16 +114,16 @@ func (p *Publisher) attempt(ctx context.Context, fenced bool) bool {
 	})
 	switch {
 	case err == nil || ctx.Err() != nil:
-		return true
+		return nil
 	case errors.Is(err, ErrNotRenewed):
 		p.Logger.Warn("the fixed names for SQL readers belong to another database user, and fail if that user is dropped", "prefix", p.Prefix, "error", err)
-		return true
+		return nil
 	case errors.Is(err, sqlviews.ErrInUse):
 		p.Logger.Warn("the fixed names for SQL readers wait for a reader's transaction to end", "prefix", p.Prefix, "version", p.Version)
 	default:
 		p.Logger.Error("the fixed names for SQL readers can't show this version; the service keeps trying", "prefix", p.Prefix, "version", p.Version, "error", err)
 	}
-	return false
+	return err
 }
 
 // detachesMax limits how often [Publisher.Around] frees the tables. Another instance that starts may

@@ -150,7 +150,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return k.repeat(ctx, k.tidy)
 }
 
-// retryEvery is how often work that has failed, or must wait, is tried again.
+// retryEvery is how often work that must wait is tried again, and the first pause after a failure.
 const retryEvery = time.Second
 
 // errLater means that work must wait, and nobody needs to know.
@@ -158,7 +158,8 @@ var errLater = errors.New("not yet")
 
 // repeat calls work until it succeeds, ctx ends, or the instance must end.
 func (k *Keeper) repeat(ctx context.Context, work func(context.Context) error) error {
-	logged := ""
+	job := retry.Job{Name: "fill or tidy the entries of its indexes", Logger: k.Logger, Pauses: retry.Backoff{Min: retryEvery, Max: 10 * retryEvery}}
+	defer job.Reset()
 	for {
 		err := work(ctx)
 		if err == nil || ctx.Err() != nil {
@@ -170,13 +171,17 @@ func (k *Keeper) repeat(ctx context.Context, work func(context.Context) error) e
 		if fault, _ := k.Tables.Fault(err); fault.Class == driver.ClassConfiguration && k.lostEntries(ctx) {
 			return &model.Stop{Text: "the database has lost the table for the entries of indexes, as after a failover: start the instance again", Outdated: true}
 		}
-		if blocked, is := errors.AsType[*blockedError](err); is {
+		blocked, isBlocked := errors.AsType[*blockedError](err)
+		if isBlocked {
 			k.state.block(blocked.error)
-		} else if !errors.Is(err, errLater) && err.Error() != logged {
-			logged = err.Error()
-			k.Logger.Warn("work on the entries of indexes has failed, and is tried again", "error", err)
 		}
-		if retry.Sleep(ctx, retryEvery) != nil {
+		pause := retryEvery
+		if isBlocked || errors.Is(err, errLater) {
+			job.Reset()
+		} else {
+			pause = job.Failed(ctx, err)
+		}
+		if retry.Sleep(ctx, pause) != nil {
 			return nil //nolint:nilerr // as above
 		}
 	}

@@ -117,7 +117,8 @@ func (d *deployment) patiently(ctx context.Context, t *model.Table, what string,
 		}
 	})
 	defer stop()
-	pauses := retry.Backoff{Min: alterPauseMin, Max: alterPauseMax}
+	job := retry.Job{Name: "add the " + what + " to the table " + t.Name, Pauses: retry.Backoff{Min: alterPauseMin, Max: alterPauseMax}}
+	defer job.Reset()
 	for {
 		err := attempt()
 		if err == nil {
@@ -127,7 +128,7 @@ func (d *deployment) patiently(ctx context.Context, t *model.Table, what string,
 			return fmt.Errorf("add the %s: %w", what, err)
 		}
 		logger.Warn("a change of a table gives way to another transaction, and is tried again", "error", err)
-		if stopped := pauses.Wait(ctx); stopped != nil {
+		if stopped := job.Wait(ctx, err); stopped != nil {
 			return fmt.Errorf("add the %s: %w: %w", what, stopped, err)
 		}
 	}

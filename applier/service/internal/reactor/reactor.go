@@ -231,24 +231,22 @@ func (r *Reactor) calling(since time.Duration) bool {
 const stepMax = time.Minute
 
 // Persist calls step until it succeeds, ctx ends, or its error is [Final] or [ErrPaused]. It logs
-// the first of the failures.
+// the first failure, and then one in a minute.
 func (r *Reactor) Persist(ctx context.Context, what string, step func(context.Context) error) error {
-	pauses := retry.Backoff{Min: pauseMin, Max: pauseMax}
+	job := retry.Job{Name: what, Pauses: retry.Backoff{Min: pauseMin, Max: pauseMax}}
+	defer job.Reset()
+	var warning throttle
 	for {
 		limited, cancel := context.WithTimeout(ctx, stepMax)
-		began := time.Now()
 		err := step(limited)
-		if cancel(); time.Since(began) >= stepMax { // after so long, the failure counts as a new one, and is logged
-			pauses.Reset()
-		}
+		cancel()
 		if _, is := errors.AsType[final](err); err == nil || is || errors.Is(err, ErrPaused) || ctx.Err() != nil {
 			return err
 		}
-		pause := pauses.Next()
-		if pause == pauseMin {
+		if warning.due() {
 			r.Logger.Warn("reactions wait for the log or the database", "to", what, "error", err)
 		}
-		if retry.Sleep(ctx, pause) != nil {
+		if job.Wait(ctx, err) != nil {
 			return err
 		}
 	}

@@ -30,15 +30,18 @@ func (s *Site) Remove(ctx context.Context) {
 		return
 	}
 	defer db.Close()
-	afterFailure := retry.Backoff{Min: 2 * s.LookEvery, Max: time.Minute}
-	for pause := s.LookEvery; ; {
+	job := retry.Job{Name: "remove the reports of an earlier program", Logger: s.Logger.Logger, Pauses: retry.Backoff{Min: 2 * s.LookEvery, Max: 20 * time.Second}}
+	defer job.Reset()
+	for {
+		pause := s.LookEvery
 		removed, err := s.tryToRemove(ctx, db)
 		if removed && err == nil || ctx.Err() != nil {
 			return
 		}
 		if err != nil {
-			s.Logger.Once("remove reports", err.Error(), "the reports of an earlier program could not be removed yet", "error", err)
-			pause = afterFailure.Next()
+			pause = job.Failed(ctx, err)
+		} else {
+			job.Reset()
 		}
 		if retry.Sleep(ctx, pause) != nil {
 			return

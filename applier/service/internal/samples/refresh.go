@@ -30,12 +30,16 @@ func (k *Keeper) Start(ctx context.Context) (stop func()) {
 	}
 	record, u, err := k.review(ctx, startWait)
 	return parallel.Start(ctx, func(ctx context.Context) {
+		job := retry.Job{Name: "refresh the samples that show edited functions", Logger: k.Logger, Pauses: retry.Backoff{Min: pauseMin, Max: 10 * pauseMin}}
+		defer job.Reset()
 		for pause := pauseMin; ; pause = min(4*pause, pauseMax) {
 			if u != nil && k.Tables.HasAside() {
 				err = k.complete(ctx, record, u)
 			}
-			if err != nil && ctx.Err() == nil {
-				k.Logger.Info("the samples that show edited functions will be refreshed later", "error", err)
+			if err != nil {
+				pause = job.Failed(ctx, err)
+			} else {
+				job.Reset()
 			}
 			if retry.Sleep(ctx, pause) != nil {
 				return

@@ -23,6 +23,7 @@ const confirmMax = 2 * time.Second
 // begin is takeover.Hooks.Active.
 func (a activation) begin(ctx context.Context, restored bool) {
 	a.reactions.serve()
+	a.reporter.writer.Wake()
 	a.store(ctx)
 	a.tables.reports.activate(ctx)
 	a.tables.names.Publish(ctx, restored)

@@ -21,6 +21,7 @@ func (c *call) violates(reason error) error {
 	message := reason.Error()
 	if c.by.logger.First(warnings.Topic{What: "violation", About: message}) {
 		c.by.logger.Warn(message, "fails_in_edition", edition.Second)
+		c.by.logger.Risk(message)
 		c.violations = append(c.violations, message)
 	}
 	return nil

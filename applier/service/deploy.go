@@ -98,7 +98,8 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 		}
 		return t.samples.Applied(ctx, tx, batch)
 	}
-	t.Store, err = database.open(ctx, e.log, e.tracer.watching(o.applier()), handler{e.program.Names(), decoder.Decode, decoder.QuarantineKeys, apply})
+	applying := o.applier()
+	t.Store, err = database.open(ctx, e.log, e.tracer.watching(applying), handler{e.program.Names(), decoder.Decode, decoder.QuarantineKeys, apply})
 	if errors.Is(err, applier.ErrImplicitCommit) {
 		return nil, fmt.Errorf("%w; or waltz service drop was interrupted: then run it again", err)
 	}
@@ -106,6 +107,9 @@ func openTablesIn(ctx context.Context, database Database, e *environment, o *Opt
 		return nil, err
 	}
 	if err := checks.beforeDeploy(ctx); err != nil {
+		return nil, errors.Join(err, t.Close())
+	}
+	if err := e.reporter.start(ctx, checks.candidate, t, applying); err != nil {
 		return nil, errors.Join(err, t.Close())
 	}
 	fences.ReadFrom(t.Store)

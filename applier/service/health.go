@@ -13,6 +13,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/memory"
+	"github.com/waltz-log/waltz/applier/service/internal/vitals"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -38,6 +39,7 @@ func (s *Service) Check(ctx context.Context) error {
 	if err != nil {
 		return cmp.Or(s.archived.Err(), err) // it may have come up meanwhile
 	}
+	s.reporter.ready()
 	return nil
 }
 
@@ -136,12 +138,15 @@ type counters struct {
 	within    [len(durations) + 1]atomic.Uint64
 	retries   atomic.Uint64
 	took      atomic.Int64
+	streak    vitals.Streak
 }
 
 func (d *decider) count(res txcontext.Result, err error, began time.Time) {
 	took := time.Since(began)
 	bucket, _ := slices.BinarySearch(durations[:], took)
-	d.counters.decisions[d.codeOf(err)].Add(1)
+	code := d.codeOf(err)
+	d.counters.countStreak(code, res, err)
+	d.counters.decisions[code].Add(1)
 	d.counters.within[bucket].Add(1)
 	d.counters.took.Add(int64(took))
 	if res.Attempts > 1 {

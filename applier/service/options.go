@@ -8,9 +8,11 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/applier/service/internal/warnings"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -169,5 +171,9 @@ func (o *Options) applier() applier.Options {
 	}
 	a.Name, a.Version, a.NoKeys, a.UnknownHeaders = o.Name, 1, false, applier.SkipUnknown
 	a.Partitions = o.Partitions
+	a.Instance = cmp.Or(a.Instance, heartbeat.NewInstance())
+	if o.Version > 1 && a.Logger != nil {
+		a.Logger = warnings.WithVersion(a.Logger, o.Version)
+	}
 	return a
 }

@@ -93,6 +93,7 @@ func (c *startChecks) warn(found *findings.List) {
 	for _, one := range found.All {
 		if one.Level == findings.Warning {
 			c.logger.Once("preflight", one.Text, one.Text)
+			c.logger.Risk(one.Text)
 		}
 	}
 }

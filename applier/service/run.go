@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -31,7 +32,7 @@ func (s *Service) Run(ctx context.Context) error {
 func (s *Service) Serve(ctx context.Context, address string, handler http.Handler) error {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
-		return errors.Join(fmt.Errorf("serve HTTP: %w", err), s.Close())
+		return s.closeAfter(fmt.Errorf("serve HTTP: %w", err))
 	}
 	defer listener.Close() // the instance may be refused before it serves
 	server := &http.Server{Handler: s.Limit(handler), ReadHeaderTimeout: s.requestMax}
@@ -61,8 +62,10 @@ const drainMax = 10 * time.Second
 // when the view stops.
 func (s *Service) run(ctx context.Context, work func(context.Context) error) error {
 	if err := s.handlers.close(); err != nil {
-		return errors.Join(err, s.Close())
+		return s.closeAfter(err)
 	}
+	ctx = retry.WithBoard(ctx, &s.reporter.board)
+	s.reporter.describe.Store(new(s.describe))
 	working, stopWork := context.WithCancel(ctx)
 	defer stopWork()
 	context.AfterFunc(working, s.takeover.Retire)
@@ -92,7 +95,7 @@ func (s *Service) run(ctx context.Context, work func(context.Context) error) err
 	defer cancel()
 	err = errors.Join(err, s.decider.runner.Shutdown(drain), <-reacted)
 	stopApplying()
-	return errors.Join(err, <-applied, s.Close())
+	return s.closeAfter(errors.Join(err, <-applied))
 }
 
 // follow brings committed transactions into the tables and into the memory.
@@ -163,7 +166,11 @@ func (s *Service) follow(ctx context.Context) error {
 
 // Close closes a service at once, without waiting for decisions to end. After Run or Serve it does
 // nothing.
-func (s *Service) Close() error {
+func (s *Service) Close() error { return s.closeAfter(nil) }
+
+// closeAfter closes the service, and returns the reason together with its own errors.
+func (s *Service) closeAfter(reason error) error {
 	s.end()
-	return errors.Join(s.decider.runner.Close(), s.reactions.close(), s.tables.Close(), s.log.Close())
+	s.reporter.stop(reason)
+	return errors.Join(reason, s.decider.runner.Close(), s.reactions.close(), s.tables.Close(), s.log.Close())
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/warnings"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/partset"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
@@ -55,6 +56,7 @@ type environment struct {
 	ends        []freshness.Partition // where each partition of the log has ended lately
 	archived    *archived.Waits       // nil in a sandbox
 	patterns    *patterns.Registry
+	reporter    reporter
 
 	logger     *warnings.Log
 	tracer     *tracer // nil: none
@@ -84,7 +86,8 @@ func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
 	if s.whole, err = checkWholeLogSoon(ctx, s.log); err != nil {
 		return nil, errors.Join(fmt.Errorf("open service %s: %w", o.Name, err), s.log.Close())
 	}
-	s.life, s.end = context.WithCancel(context.Background())
+	ctx = retry.WithBoard(ctx, &s.reporter.board)
+	s.life, s.end = context.WithCancel(retry.WithBoard(context.Background(), &s.reporter.board))
 	untie := context.AfterFunc(ctx, s.end)
 	err = s.openParts(ctx, c.options, c.reactions)
 	if !untie() && err == nil {
@@ -92,6 +95,7 @@ func Open(ctx context.Context, o Options, all ...Event) (*Service, error) {
 	}
 	if err != nil {
 		s.end()
+		s.reporter.stop(err)
 		return nil, errors.Join(err, s.log.Close())
 	}
 	declaring, cancel := context.WithTimeout(ctx, declareWait)

@@ -19,14 +19,16 @@ func newMigrate() *command {
 
 // migrateFlags are the flags that say what is migrated.
 type migrateFlags struct {
-	sinks    bool
-	services bool
+	sinks      bool
+	services   bool
+	heartbeats bool
 }
 
 func (flags *migrateFlags) addMigrateFlags(cmd *command) {
 	dbFlags(cmd)
 	cmd.Flags().BoolVar(&flags.sinks, "sinks", false, "take the migrations of waltz_sinks, the registry of sinks, which have versions of their own")
 	cmd.Flags().BoolVar(&flags.services, "services", false, "take the migrations of the tables of services, which have versions of their own")
+	cmd.Flags().BoolVar(&flags.heartbeats, "heartbeats", false, "take the migrations of waltz_heartbeats, which have versions of their own")
 }
 
 // migrationsResult lists the migrations that up has applied, or all that status has

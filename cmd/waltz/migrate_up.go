@@ -23,7 +23,8 @@ The database user needs the privilege to create tables. An applier can run as an
 user, which needs only what waltz migrate grants prints.
 
 Every database needs the migrations without a flag. A service also needs those of
---services, and a sink those of --sinks.`,
+--services, and a sink those of --sinks. Both flags also run those of --heartbeats, with
+which waltz status sees the processes.`,
 		Example: `  waltz migrate up --db postgres://ddl@localhost/app
   waltz migrate up --db postgres://ddl@localhost/app --services
   waltz migrate up --db 'postgres://ddl@localhost/app?search_path=ledger'
@@ -35,12 +36,22 @@ Every database needs the migrations without a flag. A service also needs those o
 }
 
 func (flags *migrateFlags) runMigrateUp(ctx context.Context, cmd *invocation, _ []string) error {
-	return flags.onDatabase(ctx, cmd, func(m *migrations.Migrator) error {
+	err := flags.onDatabase(ctx, cmd, func(m *migrations.Migrator) error {
 		applied, err := m.Up(ctx)
 		if err != nil && len(applied) == 0 {
 			return err
 		}
 		return errors.Join(err, printMigrations(ctx, cmd, m, applied))
+	})
+	if err != nil || !flags.sinks && !flags.services {
+		return err
+	}
+	optional := migrateFlags{heartbeats: true}
+	return optional.onMigrations(cmd, func(m *migrations.Migrator) error {
+		if _, err := m.Up(ctx); err != nil {
+			warn(cmd, "the table of heartbeats was not created: "+err.Error())
+		}
+		return nil
 	})
 }
 
@@ -48,5 +59,8 @@ func (flags *migrateFlags) newMigrator(cmd *invocation, db *sql.DB, dialect migr
 	if flags.sinks && flags.services {
 		return nil, usagef("--sinks and --services select different migrations: run the command once for each")
 	}
-	return migrations.New(db, dialect, migrations.Options{Logger: cmd.logger, Sinks: flags.sinks, Services: flags.services})
+	if flags.heartbeats && (flags.sinks || flags.services) {
+		return nil, usagef("--heartbeats selects other migrations than --sinks and --services: run the command once for each")
+	}
+	return migrations.New(db, dialect, migrations.Options{Logger: cmd.logger, Sinks: flags.sinks, Services: flags.services, Heartbeats: flags.heartbeats})
 }

@@ -30,6 +30,7 @@ type Inspection struct {
 	// ReactionFindings say why reactions could not be checked.
 	ReactionFindings []Finding `json:"reaction_advice"`
 	captureFindings  []Finding
+	fleets           []fleet
 }
 
 // inspector collects the state of a source.

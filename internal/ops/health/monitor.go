@@ -130,7 +130,7 @@ func (m *Monitor) Verdict(ctx context.Context, patience time.Duration) Verdict {
 		}
 	}
 	asking.Wait()
-	v := newVerdict(m.logPart(log), viewsPart(seen), reactionsPart(seen), capturePart(seen), m.archivePart(log, archived))
+	v := newVerdict(m.logPart(log), viewsPart(seen), reactionsPart(seen), capturePart(seen), m.archivePart(log, archived), servicesPart(seen))
 	v.Provisional = log.pending() || archived.pending() || slices.ContainsFunc(seen, sourceResult.provisional)
 	return v
 }

@@ -32,6 +32,7 @@ func (in *inspector) services(ctx context.Context) error {
 	for _, name := range in.names() {
 		versions := found.Of(name)
 		if active := slices.IndexFunc(versions, func(v servicedb.Version) bool { return v.Active }); active >= 0 {
+			in.addFleet(ctx, versions)
 			for _, v := range in.named(name) {
 				v.ofService(versions[active].Version, db)
 				v.details = fmt.Sprintf("waltz service status %s %s %s", shell.Quote(name), db, in.o.LogFlags)

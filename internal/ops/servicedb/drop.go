@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/servicestate/fixednames"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
@@ -255,6 +256,9 @@ func (d *dropping) deleteRows(ctx context.Context) error {
 		if err := d.State().DeleteFailures(ctx, reaction.TaskPrefix(d.version.Service)); err != nil {
 			return err
 		}
+	}
+	if err := heartbeat.Forget(ctx, sqltable.Standard(d.Pool), d.Dialect, d.version.subject()); err != nil {
+		return err
 	}
 	return sqltable.InTransaction(ctx, d.Pool, func(tx sqltable.Conn) error {
 		state := viewstate.On(tx, d.Dialect)

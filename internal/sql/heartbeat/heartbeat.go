@@ -27,6 +27,8 @@ const (
 	Interval = 5 * time.Second
 	// Expiry is the age from which a heartbeat is no evidence that its process runs.
 	Expiry = 20 * time.Second
+	// KeptFor is the age from which a new process removes a heartbeat.
+	KeptFor = 10 * time.Minute
 )
 
 // Kind is a kind of process.
@@ -60,7 +62,7 @@ type State struct {
 	// Only services set these.
 	Log      string   `json:"log,omitempty"` // its identity
 	Fence    int      `json:"fence,omitempty"`
-	Features []string `json:"features,omitempty"` // of its fence
+	Admit    []string `json:"admit,omitempty"`    // if it is fenced: the flags of "waltz service fence" that admit it
 	LeaseMS  int64    `json:"lease_ms,omitempty"` // of its reactions
 	Held     bool     `json:"held,omitempty"`     // its options hold the reactions
 	Starting bool     `json:"starting,omitempty"` // it has not been ready yet

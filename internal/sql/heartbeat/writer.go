@@ -1,6 +1,7 @@
 package heartbeat
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"database/sql"
@@ -9,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,21 +27,22 @@ const Remedy = `as the owner of the database, run "waltz migrate up --heartbeats
 
 const (
 	writeMax    = Expiry / 2
-	stopMax     = 2 * time.Second  // how long Stop waits for the database
-	keptFor     = 10 * time.Minute // a new process removes older rows
+	stopMax     = 2 * time.Second        // how long Stop waits for the database
+	lookMin     = 100 * time.Millisecond // the first pause before a waiting process is asked again
 	failuresMax = 10
 	textMax     = 1000
 )
 
 var errNoTable = errors.New("the table " + Table + " is missing, or the user may not read it")
 
-// Options of a [Writer]. All are required.
+// Options of a [Writer]. All but Instance are required.
 type Options struct {
 	Subject
-	DB      *sql.DB // for the writer alone, so that it never waits for a connection; Stop closes it
-	Dialect sqldialect.Dialect
-	Board   *retry.Board
-	Logger  *slog.Logger
+	Instance string  // default: [NewInstance]
+	DB       *sql.DB // for the writer alone, so that it never waits for a connection; Stop closes it
+	Dialect  sqldialect.Dialect
+	Board    *retry.Board
+	Logger   *slog.Logger
 	// State is called before each heartbeat, by one goroutine. It must return soon.
 	State func(context.Context) State
 }
@@ -56,6 +59,7 @@ type Writer struct {
 
 	// Only the goroutine uses these.
 	row     string
+	text    string // the state that the row has
 	written time.Time
 	healthy bool // the last write has succeeded
 	warned  bool
@@ -66,12 +70,17 @@ type batcher interface {
 	BetweenBatches(ctx context.Context, write func() error) error
 }
 
+// NewInstance returns a name that no other process has.
+func NewInstance() string {
+	host, _ := os.Hostname() // only for people, so an error does not matter
+	return fmt.Sprintf("%.40s:%d:%.8s", cmp.Or(host, "host"), os.Getpid(), rand.Text())
+}
+
 // Start writes a heartbeat soon, and then one in each [Interval], until Stop is called.
 func Start(o Options) *Writer {
-	host, _ := os.Hostname() // only for people, so an error does not matter
 	ctx, cancel := context.WithCancel(context.Background())
 	w := &Writer{o: o, wake: make(chan struct{}, 1), stop: make(chan error, 1), cancel: cancel}
-	w.instance = fmt.Sprintf("%.200s/%d/%.4s", host, os.Getpid(), rand.Text())
+	w.instance = cmp.Or(o.Instance, NewInstance())
 	w.running.Go(func() { w.run(ctx) })
 	return w
 }
@@ -101,8 +110,7 @@ func (w *Writer) Stop(reason error) {
 func (w *Writer) run(ctx context.Context) {
 	defer w.cancel()
 	defer w.o.DB.Close()
-	ticker := time.NewTicker(Interval)
-	defer ticker.Stop()
+	looks := retry.Backoff{Min: lookMin, Max: Interval}
 	for {
 		state := w.o.State(ctx)
 		state.Waiting = shortened(state.Waiting)
@@ -112,9 +120,15 @@ func (w *Writer) run(ctx context.Context) {
 			state.Failures = append(state.Failures, f)
 		}
 		w.report(ctx, w.write(ctx, state))
+		pause := looks.Next()
+		if state.Waiting == "" {
+			looks.Reset()
+			pause = Interval
+		}
 		select {
-		case <-ticker.C:
+		case <-time.After(pause):
 		case <-w.wake:
+			looks.Reset()
 		case reason := <-w.stop:
 			state.Stopped = true
 			if reason != nil {
@@ -133,7 +147,6 @@ func (w *Writer) report(ctx context.Context, err error) {
 	w.healthy = err == nil
 	switch {
 	case err == nil:
-		w.written = time.Now()
 		w.warned = false
 	case !w.warned && ctx.Err() == nil && time.Since(w.written) >= Expiry:
 		w.warned = true
@@ -145,13 +158,19 @@ func (w *Writer) write(ctx context.Context, state State) error {
 	ctx, cancel := context.WithTimeout(ctx, writeMax)
 	defer cancel()
 	text, err := json.Marshal(state)
-	if err != nil {
+	if err != nil || string(text) == w.text && time.Since(w.written) < Interval {
 		return err
 	}
 	if b := w.batches.Load(); b != nil {
-		return (*b).BetweenBatches(ctx, func() error { return w.store(ctx, string(text)) })
+		err = (*b).BetweenBatches(ctx, func() error { return w.store(ctx, string(text)) })
+	} else {
+		err = w.store(ctx, string(text))
 	}
-	return w.store(ctx, string(text))
+	if err == nil {
+		w.text = string(text)
+		w.written = time.Now()
+	}
+	return err
 }
 
 // store renews the row. If it is missing, a dump that has it may be loading. So a new row gets a new
@@ -175,7 +194,18 @@ func (w *Writer) store(ctx context.Context, state string) error {
 	if err := c.Exec(ctx, d.Placeholders(insert), w.o.args(w.row, w.instance, state)...); err != nil {
 		return err
 	}
-	prune := fmt.Sprintf("DELETE FROM %s%s AND beat_at < %s - %d", Table, ofSubject, d.Now(), keptFor.Milliseconds())
-	_ = c.Exec(ctx, d.Placeholders(prune), w.o.args()...) // the next process tries again
+	_ = w.prune(ctx, c) // the next process tries again
 	return nil
+}
+
+// prune removes old rows. It keeps that of the last process that has got beyond its start.
+func (w *Writer) prune(ctx context.Context, c sqltable.Conn) error {
+	d := w.o.Dialect
+	all, err := Read(ctx, c, d, w.o.Subject)
+	if err != nil || len(all) == 0 {
+		return err
+	}
+	kept := all[max(0, slices.IndexFunc(all, func(b Beat) bool { return !b.Starting }))]
+	remove := fmt.Sprintf("DELETE FROM %s%s AND instance <> ? AND beat_at < %s - %d", Table, ofSubject, d.Now(), KeptFor.Milliseconds())
+	return c.Exec(ctx, d.Placeholders(remove), w.o.args(kept.Instance)...)
 }

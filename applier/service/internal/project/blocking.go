@@ -78,6 +78,7 @@ func (d *Decoder) checkUnsigned(t *model.Transaction) {
 		return
 	}
 	if d.Logger.First(warnings.Topic{What: "unsigned kind", About: strconv.Itoa(int(c.Header))}) && !isCapture(d.kindName(c.Header)) {
+		d.Logger.Risk("an unknown kind takes locks, and is skipped: declare it, name it in Ignore, or set Options.BlockUnknownKinds")
 		d.Logger.Warn("a kind that the service does not know takes locks, and is skipped: if those are the locks of its rows, decisions on them are wrong; declare the kind, name it in Ignore, or set Options.BlockUnknownKinds",
 			"kind", d.kindName(c.Header), "header", c.Header, "partition", c.Partition, "transaction_id", c.ID)
 	}

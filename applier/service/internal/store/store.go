@@ -42,6 +42,7 @@ type Work = func(ctx context.Context, tx model.View) error
 type Store struct {
 	Applier
 	Dialect sqldialect.Dialect
+	Driver  any // the applier's driver.Database
 	// Check returns an error if nobody may read a partition in a snapshot, which is not older
 	// than began. It may be nil. Set it before the store is shared.
 	Check func(ctx context.Context, v model.View, p waltz.Partition, at txcontext.State, began time.Time) error
@@ -73,7 +74,7 @@ type asider[W any] interface {
 
 // New returns the store of the service with a name. It owns a.
 func New[W, R any](name string, log Log, a *applier.Applier[W, R], h Handles[W, R]) *Store {
-	s := &Store{Applier: a, Dialect: h.Dialect, name: name, log: log, set: a.Partitions(), fault: a.Database().Fault}
+	s := &Store{Applier: a, Driver: a.Database(), Dialect: h.Dialect, name: name, log: log, set: a.Partitions(), fault: a.Database().Fault}
 	s.slots = make(chan struct{}, borrowedMax)
 	s.snapshot = func(ctx context.Context, p waltz.Partition, key string, read Reader) error {
 		began := time.Now()

@@ -58,6 +58,17 @@ func (f *Fences) Refusal() error {
 	return nil
 }
 
+// AdmitFlags returns the flags of waltz service fence that admit a fenced program. It returns nil if the
+// program is not fenced, or if the fence has never admitted it.
+func (f *Fences) AdmitFlags() []string {
+	standing, p := f.standing()
+	h := f.History(p)
+	if standing != fence.Fenced || h.Last(f.program.Number) == nil || !f.mayBeEarlier(h) {
+		return nil
+	}
+	return fence.TargetFor(&f.program, h).Flags()
+}
+
 // Refusal says why a history does not admit a program, with the remedy.
 func Refusal(program fence.Terms, h *fence.History) error {
 	return (&Fences{program: program}).refusal(h)

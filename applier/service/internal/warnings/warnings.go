@@ -2,7 +2,9 @@
 package warnings
 
 import (
+	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -12,6 +14,9 @@ type Log struct {
 	*slog.Logger
 	given sync.Map // of Topic
 	count atomic.Int32
+
+	mu    sync.Mutex
+	risks []string
 }
 
 // Topic identifies a warning.
@@ -40,4 +45,27 @@ func (l *Log) Once(what, about, text string, args ...any) {
 	if l.First(Topic{what, about}) {
 		l.Warn(text, args...)
 	}
+}
+
+// These limits keep a heartbeat small.
+const (
+	risksMax = 5
+	riskMax  = 400
+)
+
+// Risk remembers a warning for waltz status. It logs nothing.
+func (l *Log) Risk(text string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	text = fmt.Sprintf("%.*s", riskMax, text)
+	if len(l.risks) < risksMax && !slices.Contains(l.risks, text) {
+		l.risks = append(l.risks, text)
+	}
+}
+
+// Risks returns the first risks.
+func (l *Log) Risks() []string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.risks)
 }

@@ -1,0 +1,130 @@
+package service
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/rpc/version"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/migrations"
+	"github.com/waltz-log/waltz/txcontext"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// reporter tells waltz status whether the instance can decide.
+type reporter struct {
+	board    retry.Board
+	writer   *heartbeat.Writer                                       // nil until the database is open, and in Migrate
+	describe atomic.Pointer[func(context.Context, *heartbeat.State)] // nil until the instance runs
+	wasReady atomic.Bool
+}
+
+// start begins the heartbeats. a are the options with which the tables were opened.
+func (r *reporter) start(ctx context.Context, c candidate, t *tables, a applier.Options) error {
+	o := c.options
+	db, err := t.database.openDB()
+	if err != nil {
+		return err
+	}
+	if a.Migrate == applier.MigrateAuto || o.migrating {
+		if err := createHeartbeats(ctx, db, t.Dialect); err != nil {
+			c.logger.Debug("could not create the table of heartbeats", "error", err) // the writer warns
+		}
+	}
+	if o.migrating {
+		return db.Close()
+	}
+	fixed := heartbeat.State{
+		Release: version.Own().Release, Edition: o.Edition, Log: c.log.LogID(), Fence: o.Fence, Held: o.HoldReactions,
+		Waiting: "it is opening its tables, or its program has not called Run or Serve yet",
+	}
+	if len(c.reactions) > 0 {
+		fixed.LeaseMS = o.ReactionLease.Milliseconds()
+	}
+	if !o.StableEffectKeys && slices.ContainsFunc(c.reactions, func(r *reaction) bool { return r.call != nil }) {
+		c.logger.Risk("effects get other idempotency keys after a restore: set Options.StableEffectKeys")
+	}
+	state := func(ctx context.Context) heartbeat.State {
+		state := fixed
+		if describe := r.describe.Load(); describe != nil {
+			(*describe)(ctx, &state)
+		}
+		state.Starting = !r.wasReady.Load()
+		state.Risks = c.logger.Risks()
+		return state
+	}
+	r.writer = heartbeat.Start(heartbeat.Options{
+		Subject:  heartbeat.Subject{Kind: heartbeat.Service, Name: o.Name, Version: o.Version},
+		Instance: a.Instance, DB: db, Dialect: t.Dialect, Board: &r.board, Logger: c.logger.Logger, State: state,
+	})
+	r.writer.TakeTurns(t.Driver)
+	return nil
+}
+
+func createHeartbeats(ctx context.Context, db *sql.DB, d sqldialect.Dialect) error {
+	if exists, err := sqlcatalog.On(sqltable.Standard(db), d).Exists(ctx, heartbeat.Table); err != nil || exists {
+		return err
+	}
+	m, err := migrations.New(db, migrations.Dialect(d.ID()), migrations.Options{Heartbeats: true})
+	if err == nil {
+		_, err = m.Up(ctx)
+	}
+	return err
+}
+
+// ready records that the instance is ready.
+func (r *reporter) ready() {
+	if !r.wasReady.Swap(true) {
+		r.writer.Wake()
+	}
+}
+
+func (r *reporter) stop(reason error) {
+	if r.writer != nil {
+		r.writer.Stop(reason)
+	}
+}
+
+// describe adds to a heartbeat what only a running instance knows.
+func (s *Service) describe(ctx context.Context, state *heartbeat.State) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(s.life, cancel)()
+	state.Waiting = ""
+	state.Admit = s.takeover.Fences.AdmitFlags()
+	if err := s.Check(ctx); err != nil {
+		state.Waiting = err.Error()
+		s.decider.counters.streak.End() // these failures end with their cause
+	} else if err := s.decider.counters.streak.Err(); err != nil {
+		state.Waiting = err.Error()
+	}
+}
+
+// errInternal replaces an error of the application in a heartbeat, because that may quote a request.
+var errInternal = errors.New("there is a mistake in the service, see its log output")
+
+// countStreak records what the end of a decision says about the instance.
+func (c *counters) countStreak(code Code, res txcontext.Result, err error) {
+	if err == nil {
+		if res.ID != waltz.None && !res.AlreadyDone {
+			c.streak.End()
+		}
+		return
+	}
+	_, blocked := errors.AsType[*txcontext.IncompleteError](err)
+	switch {
+	case blocked, errors.Is(err, ErrFenced), errors.Is(err, context.Canceled): // known otherwise, or the caller has left
+	case code == CodeUnavailable, code == CodeUnknown, errors.Is(err, waltz.ErrDenied):
+		c.streak.Failed(err)
+	case code == CodeInternal:
+		c.streak.Failed(errInternal)
+	}
+}

@@ -1,0 +1,217 @@
+package health
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/shell"
+	"github.com/waltz-log/waltz/waltz"
+)
+
+// fleet is the instances of all versions of a service in one database.
+type fleet struct {
+	servicedb.Instances
+	err        error // why they could not be read
+	name       string
+	served     bool // a version has once been ready
+	partitions []waltz.Partition
+	partial    bool   // the log has further partitions
+	logID      string // "" without a log
+	dbFlag     string
+	logFlags   string
+}
+
+// addFleet reads the instances of a service's versions.
+func (in *inspector) addFleet(ctx context.Context, versions []servicedb.Version) {
+	f := fleet{name: versions[0].Service, dbFlag: dbFlag(viewdb.Place{Address: in.source.DB}), logFlags: in.o.LogFlags}
+	f.Instances, f.err = servicedb.InstancesOf(ctx, versions)
+	for _, v := range versions {
+		f.served = f.served || v.Served
+		if v.Active {
+			f.partitions = xslices.Map(v.Marks, func(m viewstate.Mark) waltz.Partition { return m.Partition })
+		}
+	}
+	if log := in.o.Client; log != nil {
+		f.logID = log.LogID()
+		f.partial = len(f.partitions) < log.Partitions()
+	}
+	in.fleets = append(in.fleets, f)
+}
+
+func servicesPart(seen []sourceResult) Part {
+	if len(seen) == 0 {
+		return notGiven(PartServices, "--db")
+	}
+	var fleets []fleet
+	summary := "no service"
+	for _, r := range seen {
+		if r.inspection.err == nil {
+			fleets = append(fleets, r.inspection.value.fleets...)
+		} else if r.Sink == "" {
+			summary = "not checked, because a database was not read" // the views have the finding
+		}
+	}
+	var findings []Finding
+	deciding := 0
+	for _, f := range fleets {
+		deciding += len(f.deciding())
+		summary = counted(len(fleets), "service") + ", " + counted(deciding, "instance") + " known to be ready"
+		if len(f.deciding()) > 0 || !slices.ContainsFunc(fleets, f.replacedBy) {
+			findings = append(findings, within("service "+f.name, f.findings())...)
+		}
+	}
+	p := newPart(PartServices, summary, findings)
+	if p.Level == OK && deciding == 0 {
+		p.Level = Absent
+	}
+	return p
+}
+
+// replacedBy reports whether the service decides in another database, as a version with OwnDatabase does.
+func (f *fleet) replacedBy(other fleet) bool {
+	return other.name == f.name && slices.Equal(other.partitions, f.partitions) && len(other.deciding()) > 0
+}
+
+func (f *fleet) alive() []heartbeat.Beat {
+	return slices.DeleteFunc(slices.Clone(f.Beats), func(b heartbeat.Beat) bool { return !b.Alive() })
+}
+
+func (f *fleet) deciding() []heartbeat.Beat {
+	return slices.DeleteFunc(f.alive(), func(b heartbeat.Beat) bool { return Obstacle(b, f.logID) != "" })
+}
+
+// Obstacle says why an instance of a service can't decide on a log, or returns "". logID may be "".
+func Obstacle(b heartbeat.Beat, logID string) string {
+	switch {
+	case b.Error != "":
+		return fmt.Sprintf("ended %s ago with the error %q", roughly(b.Age), b.Error)
+	case b.Stopped:
+		return fmt.Sprintf("was stopped %s ago", roughly(b.Age))
+	case !b.Alive():
+		return fmt.Sprintf("has not reported for %s: it has crashed, hangs, or can't write %s", roughly(b.Age), heartbeat.Table)
+	case logID != "" && b.Log != logID:
+		return fmt.Sprintf("uses another log, %q", b.Log)
+	case b.Waiting != "":
+		return fmt.Sprintf("reports %q", b.Waiting)
+	}
+	return ""
+}
+
+func (f *fleet) describe(b heartbeat.Beat) string {
+	return fmt.Sprintf("The instance %q of version %d %s.", b.Instance, b.Version, Obstacle(b, f.logID))
+}
+
+func (f *fleet) command(verb string, flags ...string) string {
+	words := xslices.Map(append([]string{"waltz", "service", verb, f.name}, flags...), shell.Quote)
+	return strings.Join(append(words, f.dbFlag, f.logFlags), " ")
+}
+
+func (f *fleet) findings() (all []Finding) {
+	if f.err != nil {
+		return []Finding{{Level: Unknown, Text: fmt.Sprintf("Its instances can't be checked: %v.", f.err), Command: f.command("status")}}
+	}
+	add := func(level Level, text string) { all = xslices.AppendNew(all, Finding{Level: level, Text: text}) }
+	deciding := f.deciding()
+	switch len(deciding) {
+	case 0:
+		all = append(all, f.nobodyDecides())
+		if all[0].Level == Note {
+			add(Risk, "No heartbeat shows that it can decide, so the status would miss an outage.")
+		}
+	case 1:
+		add(Risk, "Only one instance can decide. Start a second one.")
+	}
+	if f.partial {
+		add(Note, fmt.Sprintf("This database has only the partitions %v. Each other set needs a --db, too.", f.partitions))
+	}
+	var leases []time.Duration
+	for _, b := range deciding {
+		if b.Edition < edition.Second {
+			add(Risk, "It has edition 1. Set Edition: 2 in its options, and run its plan.")
+		}
+		if b.Edition < edition.Second && b.LeaseMS > 0 {
+			leases = xslices.AppendNew(leases, time.Duration(b.LeaseMS)*time.Millisecond)
+		}
+		for _, risk := range b.Risks {
+			add(Risk, fmt.Sprintf("It warns %q.", risk))
+		}
+	}
+	if len(leases) > 1 {
+		slices.Sort(leases)
+		text := fmt.Sprintf("Its instances have the leases %v, so effects may run twice. Give all the same Options.ReactionLease.", leases)
+		all = append(all, Finding{Level: Warn, Text: text, Command: f.command("status")})
+	}
+	return append(all, f.troubles()...)
+}
+
+// troubles returns the failing jobs of running instances, and why some can't decide: each cause once.
+func (f *fleet) troubles() (all []Finding) {
+	told := map[string]bool{"": true}
+	add := func(cause string, one Finding) {
+		if !told[cause] {
+			told[cause] = true
+			one.Command = f.command("status")
+			all = append(all, one)
+		}
+	}
+	othersDecide := len(f.deciding()) > 0
+	for _, b := range f.alive() {
+		for _, failure := range b.Failures {
+			add(failure.Job, retrying("", failure))
+		}
+		if othersDecide {
+			add(Obstacle(b, f.logID), Finding{Level: Note, Text: f.describe(b)})
+		}
+	}
+	return all
+}
+
+// nobodyDecides judges a service of which no heartbeat says that it can decide.
+func (f *fleet) nobodyDecides() Finding {
+	const unseen = "Releases before 0.5.0 write no heartbeats. Later ones need the table " + heartbeat.Table + " and privileges on it."
+	switch {
+	case f.Hidden:
+		return Finding{Level: Note, Text: "Its instances are not checked. Grant this user SELECT on " + heartbeat.Table + "."}
+	case len(f.Beats) == 0:
+		return Finding{Level: Note, Text: "No instance has reported. " + unseen}
+	}
+	b := append(f.alive(), f.Beats...)[0]
+	down := Finding{Level: Bad, Text: "No instance can decide. " + f.describe(b), Command: f.command("status")}
+	applies := func(w viewstate.Write) bool { return w.Age < heartbeat.Interval }
+	switch {
+	case f.mayServeUnseen():
+		return Finding{Level: Note, Text: f.describe(b) + " Others may serve without reporting. " + unseen}
+	case !b.Alive() && !b.Stopped && slices.ContainsFunc(f.Writes, applies):
+		text := "Its tables are being written, but its heartbeats have ended. Give its user the privileges that this prints:"
+		return Finding{Level: Warn, Text: text, Command: "waltz migrate grants " + f.dbFlag + " --user USER"}
+	case !b.Alive():
+		down.Text += " Start an instance. If the service was retired, or rolled back to a release before 0.5.0, use waltz service forget."
+	case len(b.Admit) > 0:
+		down.Text += " Start the release that the fence admits, and stop this one. Or, if no other release serves, admit this one:"
+		down.Command = f.command("fence", b.Admit...)
+	}
+	return down
+}
+
+// mayServeUnseen reports whether instances without heartbeats are the last that are known to have
+// run, as during an upgrade from a release before 0.5.0, and after a rollback to one.
+func (f *fleet) mayServeUnseen() bool {
+	ready := slices.IndexFunc(f.Beats, func(b heartbeat.Beat) bool { return !b.Starting })
+	if ready < 0 {
+		return f.served
+	}
+	return slices.ContainsFunc(f.Writes, func(w viewstate.Write) bool {
+		reports := slices.ContainsFunc(f.Beats, func(b heartbeat.Beat) bool { return b.Instance == w.Instance })
+		mayBePruned := w.Age > max(heartbeat.KeptFor, f.Beats[0].Age)
+		return !reports && !mayBePruned && w.Age < max(f.Beats[ready].Age, heartbeat.Expiry)
+	})
+}

@@ -1,0 +1,62 @@
+package servicedb
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+)
+
+// Instances is what a database knows of the processes of some versions.
+type Instances struct {
+	Beats  []heartbeat.Beat // the latest first
+	Writes []viewstate.Write
+	Hidden bool // the user may not read the heartbeats of a version
+}
+
+// InstancesOf returns the instances of some versions.
+func InstancesOf(ctx context.Context, versions []Version) (all Instances, _ error) {
+	err := inPlaces(versions, func(db viewdb.DB, v *Version) error {
+		if _, err := has(ctx, db, heartbeat.Table); errors.Is(err, errHidden) {
+			all.Hidden = true
+		}
+		writes, err1 := db.State().LastWrites(ctx, viewstate.Service(v.Service))
+		beats, err2 := heartbeat.Read(ctx, sqltable.Standard(db.Pool), db.Dialect, v.subject())
+		all.Writes = append(all.Writes, writes...)
+		all.Beats = append(all.Beats, beats...)
+		return cmp.Or(err1, err2)
+	})
+	slices.SortStableFunc(all.Beats, func(a, b heartbeat.Beat) int { return cmp.Compare(a.Age, b.Age) })
+	return all, err
+}
+
+// ForgetInstances deletes the heartbeats of some versions.
+func ForgetInstances(ctx context.Context, versions []Version) error {
+	return inPlaces(versions, func(db viewdb.DB, v *Version) error {
+		if _, err := has(ctx, db, heartbeat.Table); err != nil {
+			return err
+		}
+		return heartbeat.Forget(ctx, sqltable.Standard(db.Pool), db.Dialect, v.subject())
+	})
+}
+
+func inPlaces(versions []Version, do func(viewdb.DB, *Version) error) error {
+	for _, v := range versions {
+		if v.Place.Address == "" {
+			continue
+		}
+		if err := viewdb.With(v.Place.Address, func(db viewdb.DB) error { return do(db, &v) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (v *Version) subject() heartbeat.Subject {
+	return heartbeat.Subject{Kind: heartbeat.Service, Name: v.Service, Version: v.Version}
+}

@@ -46,8 +46,11 @@ func storedErrors(ctx context.Context, t require.TestingT, address string) (task
 func TestReactionsOnMariaDB(t *testing.T) {
 	testrun.Long(t)
 	t.Parallel()
-	db := dbtest.MariaDB(t).NewDatabase(t)
+	server := dbtest.MariaDB(t)
+	db := server.NewDatabase(t)
 	checkReactions(t, db, mysql.At(db))
+	db = server.NewDatabase(t)
+	checkInstances(t, db, mysql.At(db))
 }
 
 func TestOnPostgreSQL(t *testing.T) {
@@ -58,6 +61,10 @@ func TestOnPostgreSQL(t *testing.T) {
 	t.Run("reactions", func(t *testing.T) {
 		db := server.NewDatabase(t)
 		checkReactions(t, db, postgres.At(db))
+	})
+	t.Run("instances", func(t *testing.T) {
+		db := server.NewDatabase(t)
+		checkInstances(t, db, postgres.At(db))
 	})
 	t.Run("capture", func(t *testing.T) { checkCapture(t, server.NewDatabase(t), server.NewDatabase(t)) })
 	t.Run("revoked", func(t *testing.T) { checkRevoked(t, server.NewDatabase(t), server.NewDatabase(t)) })

@@ -1,0 +1,89 @@
+package health
+
+import (
+	"fmt"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+)
+
+func TestInstancesOnSQLite(t *testing.T) {
+	t.Parallel()
+	db := "sqlite://" + filepath.Join(t.TempDir(), "shop.db")
+	checkInstances(t, db, sqlite.At(db))
+}
+
+func checkInstances(t *testing.T, db string, at service.Database) {
+	w := newWorld(t, embedded.Options{}, Source{DB: db})
+	s := w.openShop(service.Options{Database: at, Fence: 1}, new(atomic.Bool), time.Hour)
+	s.order(t, 1)
+	risks := fmt.Sprint(w.await(PartServices, OK, "1 instance").Risks)
+	for _, want := range []string{"Only one instance", "edition 1", "StableEffectKeys"} {
+		require.Contains(t, risks, want)
+	}
+	s.stop()
+	w.await(PartServices, Bad, "No instance can decide")
+
+	fenced := w.openShop(service.Options{Database: at}, new(atomic.Bool), time.Hour)
+	w.await(PartServices, Bad, "\nwaltz service fence shop --to 0 --db")
+	fenced.stop()
+
+	found, err := servicedb.Find(t.Context(), db)
+	require.NoError(t, err)
+	require.NoError(t, servicedb.ForgetInstances(t.Context(), found.Versions))
+	w.await(PartServices, Absent, "No instance has reported")
+}
+
+func TestVerdictsOnInstances(t *testing.T) {
+	t.Parallel()
+	type state = heartbeat.State
+	type beats = []heartbeat.Beat
+	beat := func(age time.Duration, s state) heartbeat.Beat {
+		return heartbeat.Beat{Instance: "new", Age: age, State: s}
+	}
+	filling := beat(0, state{Starting: true, Waiting: "filling"})
+	failing := beat(0, state{Failures: []retry.Failure{{Job: "fill"}}})
+	stopped := beat(time.Hour, state{Stopped: true})
+	crashed := beat(time.Hour, state{})
+	const long = 2 * time.Hour
+	for _, c := range []struct {
+		name    string
+		beats   beats
+		writer  string
+		written time.Duration
+		logID   string
+		level   Level
+		text    string
+	}{
+		{"rolling deploy", beats{filling, beat(0, state{}), stopped}, "new", 0, "", OK, "filling"},
+		{"upgrade", beats{filling}, "old", long, "", Absent, "Others may serve"},
+		{"rollback", beats{stopped}, "old", time.Minute, "", Absent, "Others may serve"},
+		{"stop after an upgrade", beats{stopped}, "old", long, "", Bad, "was stopped"},
+		{"only a fill", beats{filling, stopped}, "new", 0, "", Bad, "filling"},
+		{"pruned writer", beats{filling, stopped}, "pruned", time.Hour / 2, "", Bad, "filling"},
+		{"crash", beats{crashed}, "new", time.Hour, "", Bad, "crashed"},
+		{"revoked grant", beats{crashed}, "new", 0, "", Warn, "privileges"},
+		{"another log", beats{beat(0, state{Log: "a"})}, "new", 0, "b", Bad, "another log"},
+		{"retries", beats{failing, failing}, "new", 0, "", Warn, "can't fill"},
+		{"leases", beats{beat(0, state{LeaseMS: 2000}), beat(0, state{LeaseMS: 1000})}, "new", 0, "", Warn, "[1s 2s]"},
+	} {
+		f := fleet{name: "shop", served: true, logID: c.logID}
+		f.Beats = c.beats
+		f.Writes = []viewstate.Write{{Instance: c.writer, Age: c.written}}
+		p := servicesPart([]sourceResult{{inspection: result[*Inspection]{value: &Inspection{fleets: []fleet{f}}}}})
+		require.Equal(t, c.level, p.Level, c.name)
+		require.Len(t, p.Findings, 1, c.name)
+		require.Contains(t, p.Findings[0].Text, c.text, c.name)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/waltz-log/waltz/internal/base/record"
+	"github.com/waltz-log/waltz/proto/clientpb"
 	"github.com/waltz-log/waltz/waltz/internal/codec"
 )
 
@@ -85,4 +86,15 @@ func (c *Client) ReportedHighWaterMarks(ctx context.Context) map[Partition]ID {
 		c.router.kick() // the others may have moved, or have got an owner
 	}
 	return marks
+}
+
+// ArchiveReport is for the commands waltz backup and waltz status. It returns what the servers know of
+// the log's archives, in a format that is not for applications. Servers before 0.5.0 give nil.
+func (c *Client) ArchiveReport(ctx context.Context, brief bool) ([]byte, error) {
+	var sent *clientpb.ArchiveReportResponse
+	err := c.retry(ctx, 0, func(ctx context.Context, l *link) (err error) {
+		sent, err = l.api.ArchiveReport(ctx, &clientpb.ArchiveReportRequest{ClusterKey: c.cluster.key, Brief: brief})
+		return optionalCallError(err)
+	})
+	return sent.GetJson(), err
 }

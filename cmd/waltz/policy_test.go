@@ -41,6 +41,7 @@ Waltz/Append append
 Waltz/DeclareKinds append
 Waltz/Reserve append
 Waltz/HighWaterMark read append member
+Waltz/ArchiveReport read admin
 Waltz/At read
 Waltz/Read read
 Waltz/Subscribe read

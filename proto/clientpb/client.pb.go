@@ -1947,6 +1947,102 @@ func (x *EarlierArchive) GetCuts() []int64 {
 	return nil
 }
 
+type ArchiveReportRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	Brief         bool                   `protobuf:"varint,2,opt,name=brief,proto3" json:"brief,omitempty"` // only the damage that servers have found; no archive is read
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ArchiveReportRequest) Reset() {
+	*x = ArchiveReportRequest{}
+	mi := &file_clientpb_client_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ArchiveReportRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ArchiveReportRequest) ProtoMessage() {}
+
+func (x *ArchiveReportRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ArchiveReportRequest.ProtoReflect.Descriptor instead.
+func (*ArchiveReportRequest) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *ArchiveReportRequest) GetClusterKey() string {
+	if x != nil {
+		return x.ClusterKey
+	}
+	return ""
+}
+
+func (x *ArchiveReportRequest) GetBrief() bool {
+	if x != nil {
+		return x.Brief
+	}
+	return false
+}
+
+type ArchiveReportResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"` // the type Report of the Go package internal/archive
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ArchiveReportResponse) Reset() {
+	*x = ArchiveReportResponse{}
+	mi := &file_clientpb_client_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ArchiveReportResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ArchiveReportResponse) ProtoMessage() {}
+
+func (x *ArchiveReportResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ArchiveReportResponse.ProtoReflect.Descriptor instead.
+func (*ArchiveReportResponse) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *ArchiveReportResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
 // Asks for a reservation. Without any lock, it is one of the whole partition.
 type ReserveRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1962,7 +2058,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[27]
+	mi := &file_clientpb_client_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1974,7 +2070,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[27]
+	mi := &file_clientpb_client_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1987,7 +2083,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{27}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReserveRequest) GetPartition() int32 {
@@ -2043,7 +2139,7 @@ type ReserveResponse struct {
 
 func (x *ReserveResponse) Reset() {
 	*x = ReserveResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[28]
+	mi := &file_clientpb_client_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2055,7 +2151,7 @@ func (x *ReserveResponse) String() string {
 func (*ReserveResponse) ProtoMessage() {}
 
 func (x *ReserveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[28]
+	mi := &file_clientpb_client_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2068,7 +2164,7 @@ func (x *ReserveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveResponse.ProtoReflect.Descriptor instead.
 func (*ReserveResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{28}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReserveResponse) GetLastId() int64 {
@@ -2227,7 +2323,13 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x1f\n" +
 	"\vcluster_key\x18\x02 \x01(\tR\n" +
 	"clusterKey\x12\x12\n" +
-	"\x04cuts\x18\x03 \x03(\x12R\x04cuts\"\xd0\x01\n" +
+	"\x04cuts\x18\x03 \x03(\x12R\x04cuts\"M\n" +
+	"\x14ArchiveReportRequest\x12\x1f\n" +
+	"\vcluster_key\x18\x01 \x01(\tR\n" +
+	"clusterKey\x12\x14\n" +
+	"\x05brief\x18\x02 \x01(\bR\x05brief\"+\n" +
+	"\x15ArchiveReportResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xd0\x01\n" +
 	"\x0eReserveRequest\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x1f\n" +
 	"\vcluster_key\x18\x02 \x01(\tR\n" +
@@ -2265,7 +2367,7 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\bDataMode\x12\x11\n" +
 	"\rDATA_MODE_ALL\x10\x00\x12\x12\n" +
 	"\x0eDATA_MODE_NONE\x10\x01\x12\x16\n" +
-	"\x12DATA_MODE_FILTERED\x10\x022\x80\a\n" +
+	"\x12DATA_MODE_FILTERED\x10\x022\xe0\a\n" +
 	"\x05Waltz\x12O\n" +
 	"\bDescribe\x12 .waltz.client.v1.DescribeRequest\x1a!.waltz.client.v1.DescribeResponse\x12M\n" +
 	"\x06Append\x12\x1e.waltz.client.v1.AppendRequest\x1a\x1f.waltz.client.v1.AppendResponse(\x010\x01\x12T\n" +
@@ -2276,7 +2378,8 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\fDeclareKinds\x12$.waltz.client.v1.DeclareKindsRequest\x1a%.waltz.client.v1.DeclareKindsResponse\x12F\n" +
 	"\x05Kinds\x12\x1d.waltz.client.v1.KindsRequest\x1a\x1e.waltz.client.v1.KindsResponse\x12R\n" +
 	"\tAncestors\x12!.waltz.client.v1.AncestorsRequest\x1a\".waltz.client.v1.AncestorsResponse\x12R\n" +
-	"\tRetention\x12!.waltz.client.v1.RetentionRequest\x1a\".waltz.client.v1.RetentionResponse\x12N\n" +
+	"\tRetention\x12!.waltz.client.v1.RetentionRequest\x1a\".waltz.client.v1.RetentionResponse\x12^\n" +
+	"\rArchiveReport\x12%.waltz.client.v1.ArchiveReportRequest\x1a&.waltz.client.v1.ArchiveReportResponse\x12N\n" +
 	"\aReserve\x12\x1f.waltz.client.v1.ReserveRequest\x1a .waltz.client.v1.ReserveResponse0\x01B+Z)github.com/waltz-log/waltz/proto/clientpbb\x06proto3"
 
 var (
@@ -2292,7 +2395,7 @@ func file_clientpb_client_proto_rawDescGZIP() []byte {
 }
 
 var file_clientpb_client_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_clientpb_client_proto_goTypes = []any{
 	(Reason)(0),                   // 0: waltz.client.v1.Reason
 	(DataMode)(0),                 // 1: waltz.client.v1.DataMode
@@ -2323,8 +2426,10 @@ var file_clientpb_client_proto_goTypes = []any{
 	(*RetentionRequest)(nil),      // 26: waltz.client.v1.RetentionRequest
 	(*RetentionResponse)(nil),     // 27: waltz.client.v1.RetentionResponse
 	(*EarlierArchive)(nil),        // 28: waltz.client.v1.EarlierArchive
-	(*ReserveRequest)(nil),        // 29: waltz.client.v1.ReserveRequest
-	(*ReserveResponse)(nil),       // 30: waltz.client.v1.ReserveResponse
+	(*ArchiveReportRequest)(nil),  // 29: waltz.client.v1.ArchiveReportRequest
+	(*ArchiveReportResponse)(nil), // 30: waltz.client.v1.ArchiveReportResponse
+	(*ReserveRequest)(nil),        // 31: waltz.client.v1.ReserveRequest
+	(*ReserveResponse)(nil),       // 32: waltz.client.v1.ReserveResponse
 }
 var file_clientpb_client_proto_depIdxs = []int32{
 	4,  // 0: waltz.client.v1.DescribeResponse.limits:type_name -> waltz.client.v1.Limits
@@ -2346,20 +2451,22 @@ var file_clientpb_client_proto_depIdxs = []int32{
 	21, // 16: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
 	23, // 17: waltz.client.v1.Waltz.Ancestors:input_type -> waltz.client.v1.AncestorsRequest
 	26, // 18: waltz.client.v1.Waltz.Retention:input_type -> waltz.client.v1.RetentionRequest
-	29, // 19: waltz.client.v1.Waltz.Reserve:input_type -> waltz.client.v1.ReserveRequest
-	3,  // 20: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
-	8,  // 21: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
-	12, // 22: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
-	14, // 23: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
-	16, // 24: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
-	18, // 25: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
-	20, // 26: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
-	22, // 27: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
-	24, // 28: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
-	27, // 29: waltz.client.v1.Waltz.Retention:output_type -> waltz.client.v1.RetentionResponse
-	30, // 30: waltz.client.v1.Waltz.Reserve:output_type -> waltz.client.v1.ReserveResponse
-	20, // [20:31] is the sub-list for method output_type
-	9,  // [9:20] is the sub-list for method input_type
+	29, // 19: waltz.client.v1.Waltz.ArchiveReport:input_type -> waltz.client.v1.ArchiveReportRequest
+	31, // 20: waltz.client.v1.Waltz.Reserve:input_type -> waltz.client.v1.ReserveRequest
+	3,  // 21: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
+	8,  // 22: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
+	12, // 23: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
+	14, // 24: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
+	16, // 25: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
+	18, // 26: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
+	20, // 27: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
+	22, // 28: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
+	24, // 29: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
+	27, // 30: waltz.client.v1.Waltz.Retention:output_type -> waltz.client.v1.RetentionResponse
+	30, // 31: waltz.client.v1.Waltz.ArchiveReport:output_type -> waltz.client.v1.ArchiveReportResponse
+	32, // 32: waltz.client.v1.Waltz.Reserve:output_type -> waltz.client.v1.ReserveResponse
+	21, // [21:33] is the sub-list for method output_type
+	9,  // [9:21] is the sub-list for method input_type
 	9,  // [9:9] is the sub-list for extension type_name
 	9,  // [9:9] is the sub-list for extension extendee
 	0,  // [0:9] is the sub-list for field type_name
@@ -2376,7 +2483,7 @@ func file_clientpb_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_clientpb_client_proto_rawDesc), len(file_clientpb_client_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   29,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -35,6 +35,7 @@ const (
 	Waltz_Kinds_FullMethodName         = "/waltz.client.v1.Waltz/Kinds"
 	Waltz_Ancestors_FullMethodName     = "/waltz.client.v1.Waltz/Ancestors"
 	Waltz_Retention_FullMethodName     = "/waltz.client.v1.Waltz/Retention"
+	Waltz_ArchiveReport_FullMethodName = "/waltz.client.v1.Waltz/ArchiveReport"
 	Waltz_Reserve_FullMethodName       = "/waltz.client.v1.Waltz/Reserve"
 )
 
@@ -77,6 +78,9 @@ type WaltzClient interface {
 	// Retention returns how much of the log the storage nodes keep, and where the rest is. Older
 	// servers answer with gRPC's status UNIMPLEMENTED, which means that they keep everything.
 	Retention(ctx context.Context, in *RetentionRequest, opts ...grpc.CallOption) (*RetentionResponse, error)
+	// ArchiveReport returns what the servers know of the log's archives. It is for Waltz's own tools.
+	// Older servers answer with gRPC's status UNIMPLEMENTED.
+	ArchiveReport(ctx context.Context, in *ArchiveReportRequest, opts ...grpc.CallOption) (*ArchiveReportResponse, error)
 	// Reserve reserves locks for a contender. The server sends one response when it grants the
 	// reservation. Until the stream ends, transactions of other contenders wait if they would make
 	// one with these locks conflict. The client ends the stream by cancelling it, and the server
@@ -213,6 +217,16 @@ func (c *waltzClient) Retention(ctx context.Context, in *RetentionRequest, opts 
 	return out, nil
 }
 
+func (c *waltzClient) ArchiveReport(ctx context.Context, in *ArchiveReportRequest, opts ...grpc.CallOption) (*ArchiveReportResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ArchiveReportResponse)
+	err := c.cc.Invoke(ctx, Waltz_ArchiveReport_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *waltzClient) Reserve(ctx context.Context, in *ReserveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReserveResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Waltz_ServiceDesc.Streams[3], Waltz_Reserve_FullMethodName, cOpts...)
@@ -271,6 +285,9 @@ type WaltzServer interface {
 	// Retention returns how much of the log the storage nodes keep, and where the rest is. Older
 	// servers answer with gRPC's status UNIMPLEMENTED, which means that they keep everything.
 	Retention(context.Context, *RetentionRequest) (*RetentionResponse, error)
+	// ArchiveReport returns what the servers know of the log's archives. It is for Waltz's own tools.
+	// Older servers answer with gRPC's status UNIMPLEMENTED.
+	ArchiveReport(context.Context, *ArchiveReportRequest) (*ArchiveReportResponse, error)
 	// Reserve reserves locks for a contender. The server sends one response when it grants the
 	// reservation. Until the stream ends, transactions of other contenders wait if they would make
 	// one with these locks conflict. The client ends the stream by cancelling it, and the server
@@ -315,6 +332,9 @@ func (UnimplementedWaltzServer) Ancestors(context.Context, *AncestorsRequest) (*
 }
 func (UnimplementedWaltzServer) Retention(context.Context, *RetentionRequest) (*RetentionResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Retention not implemented")
+}
+func (UnimplementedWaltzServer) ArchiveReport(context.Context, *ArchiveReportRequest) (*ArchiveReportResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ArchiveReport not implemented")
 }
 func (UnimplementedWaltzServer) Reserve(*ReserveRequest, grpc.ServerStreamingServer[ReserveResponse]) error {
 	return status.Error(codes.Unimplemented, "method Reserve not implemented")
@@ -495,6 +515,24 @@ func _Waltz_Retention_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Waltz_ArchiveReport_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ArchiveReportRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaltzServer).ArchiveReport(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waltz_ArchiveReport_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaltzServer).ArchiveReport(ctx, req.(*ArchiveReportRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Waltz_Reserve_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(ReserveRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -540,6 +578,10 @@ var Waltz_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Retention",
 			Handler:    _Waltz_Retention_Handler,
+		},
+		{
+			MethodName: "ArchiveReport",
+			Handler:    _Waltz_ArchiveReport_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

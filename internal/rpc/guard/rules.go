@@ -50,6 +50,7 @@ func rules() map[string]rule {
 	add(rule{roles: policy.Any}, health, "Check", "List", "Watch")
 
 	add(rule{roles: policy.Any}, client, "Describe", "Kinds", "Ancestors", "Retention")
+	add(rule{roles: policy.Read | policy.Admin}, client, "ArchiveReport")
 	add(rule{roles: policy.Read, scope: ofPartition}, client, "Subscribe", "Read", "At")
 	add(rule{roles: policy.Read | policy.Append | policy.Member, scope: ofPartition}, client, "HighWaterMark") // the next owner asks for it
 	add(rule{roles: policy.Append, scope: eachTransaction}, client, "Append")

@@ -32,6 +32,8 @@ type invocation struct {
 	partition                     int32
 	partitionSet                  string
 
+	exitByVerdict bool // --check of a status command
+
 	timeout time.Duration
 	tls     waltz.TLS
 	process processSettings

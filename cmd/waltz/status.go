@@ -1,19 +1,23 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/base/usage"
 	"github.com/waltz-log/waltz/internal/ops/health"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -45,7 +49,7 @@ the command watches it for five seconds, to see whether it moves.`,
 		Args: cobra.NoArgs,
 	})
 	optionalLogFlags(cmd)
-	cmd.Flag("timeout").Usage = "how long to wait for the log, and for each database"
+	statusTimeoutFlag(cmd)
 	flags.addHealthFlags(cmd, "to check")
 	fromVariables(cmd, "log", "db")
 	return cmd
@@ -56,41 +60,76 @@ func (flags *healthFlags) runStatus(ctx context.Context, cmd *invocation, _ []st
 	if err != nil {
 		return err
 	}
-	o.Timeout = cmd.timeout
 	address := statusLog(cmd, o.Sources())
 	if address == "" && len(o.Sources()) == 0 {
 		return usagef("waltz status needs --log, --db or --sink, or the variable WALTZ_LOG; see waltz status --help")
 	}
-	v, err := judge(ctx, cmd, o, address)
-	if err != nil {
+	limited, cancel := cmd.withTimeout(ctx)
+	defer cancel()
+	stop := progress(ctx, cmd.stderr, func() string { return "checking" })
+	v, err := judge(limited, cmd, o, address)
+	stop()
+	if err := cmp.Or(err, context.Cause(ctx)); err != nil {
 		return err
 	}
-	err = printResult(cmd, v, func(w io.Writer) error { return printHealth(w, v) })
-	if err == nil && !v.Well {
-		return fmt.Errorf("%s: %s", strings.ToLower(v.Title), counted(v.Problems(), "problem"))
-	}
-	return err
+	return cmp.Or(printResult(cmd, v, func(w io.Writer) error { return printHealth(w, v) }), v.Err())
 }
 
-// judge connects to the log, if there is an address, and returns the verdict.
+// statusTimeoutFlag adds or adapts --timeout. The default leaves time to see whether a view moves.
+func statusTimeoutFlag(cmd *command) {
+	if cmd.Flag("timeout") == nil {
+		cmd.Flags().DurationVar(&cmd.timeout, "timeout", 0, "")
+	}
+	cmd.timeout = max(cmd.timeout, 20*time.Second)
+	cmd.Flag("timeout").DefValue = cmd.timeout.String()
+	cmd.Flag("timeout").Usage = "how long the command may take"
+}
+
+// closeMax is how long a status command waits for its connections to close. A driver may wait much
+// longer for a frozen server.
+const closeMax = 500 * time.Millisecond
+
+// judge returns the verdict, at the latest when ctx ends. The error is about a wrong address of the log.
 func judge(ctx context.Context, cmd *invocation, o health.Options, address string) (health.Verdict, error) {
-	defer progress(ctx, cmd.stderr, func() string { return "checking" })()
+	m, closeAll, err := openMonitor(ctx, cmd, o, address)
+	v, _ := m.Final(ctx) // the verdict says what was not checked in time
+	closed := make(chan struct{})
+	go func() {
+		defer close(closed)
+		closeAll()
+	}()
+	select {
+	case <-closed:
+	case <-ctx.Done():
+	}
+	select {
+	case <-closed:
+	case <-time.After(closeMax):
+	}
+	return v, err
+}
+
+// openMonitor connects to the log, if there is an address. That may take half of --timeout, and so may
+// each check. The monitor is valid even with an error, which means that the address is wrong.
+func openMonitor(ctx context.Context, cmd *invocation, o health.Options, address string) (m *health.Monitor, closeAll func(), err error) {
+	o.Timeout = cmd.timeout / 2
 	if address != "" {
 		nameLog(cmd, &o, address)
-		ctx, cancel := cmd.withTimeout(ctx)
+		ctx, cancel := context.WithTimeoutCause(ctx, o.Timeout, fmt.Errorf("no answer within %v", o.Timeout))
+		defer cancel()
 		o.Client, o.LogError = dialLog(ctx, cmd, address, cmd.cluster, o.Observer.DialOption())
-		cancel()
 		_, o.LogInUse = errors.AsType[*embedded.LockedError](o.LogError)
 	}
 	if usage.Is(o.LogError) || errors.Is(o.LogError, waltz.ErrAddress) {
-		return health.Verdict{}, usagef("--log: %w", o.LogError)
+		err = usagef("--log: %w", o.LogError)
 	}
-	if o.Client != nil {
-		defer func() { _ = o.Client.Close() }() // it has only read
-	}
-	m := health.NewMonitor(o)
-	defer m.Close()
-	return m.Final(ctx)
+	m = health.NewMonitor(o)
+	return m, func() {
+		m.Close()
+		if o.Client != nil {
+			_ = o.Client.Close() // it has only read
+		}
+	}, err
 }
 
 // checkStatusSink is [checkConsoleSink], but leaves the mistakes of a file to the verdict.
@@ -134,23 +173,30 @@ func printHealth(out io.Writer, v health.Verdict) error {
 	if err := w.Flush(); err != nil {
 		return err
 	}
+	text := findingsText(v.Findings()) + "\n"
+	if v.Well {
+		text += "all is well\n"
+	}
+	_, err := io.WriteString(out, text)
+	return err
+}
+
+// findingsText returns a paragraph for each finding. Only the first finding of a runbook has its address.
+func findingsText(all []health.Finding) string {
 	var text strings.Builder
-	for _, p := range v.Parts {
-		for _, f := range p.Findings {
-			fmt.Fprintf(&text, "\n%s: %s\n", f.Level, f)
-			if f.Command != "" {
-				fmt.Fprintf(&text, "  %s\n", f.Command)
-			}
+	var shown []runbook.Page
+	for _, f := range all {
+		fmt.Fprintf(&text, "\n%s: %s\n", f.Level, f)
+		if f.Command != "" {
+			fmt.Fprintf(&text, "  %s\n", f.Command)
+		}
+		if f.Runbook != "" && !slices.Contains(shown, f.Runbook) {
+			shown = append(shown, f.Runbook)
+			fmt.Fprintf(&text, "runbook: %s\n", f.Runbook.URL())
 		}
 	}
 	if placeholder.MatchString(text.String()) {
 		text.WriteString("\nThe variables in these commands stand for a sink file, or for addresses that may have a password.\n")
 	}
-	if v.Well {
-		text.WriteString("\nall is well\n")
-	} else {
-		text.WriteString("\n")
-	}
-	_, err := io.WriteString(out, text.String())
-	return err
+	return text.String()
 }

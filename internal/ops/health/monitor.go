@@ -24,6 +24,8 @@ type Options struct {
 	Sources func() []Source
 	// Dropped names the reactions that their services no longer have, as SERVICE/REACTION.
 	Dropped []string
+	// Parts names the parts that a verdict has. Default: all.
+	Parts []string
 	// Timeout limits one check of the log, a database or a capture. Default: 10 s.
 	Timeout time.Duration
 
@@ -112,9 +114,9 @@ func (m *Monitor) Inspect(ctx context.Context, s Source, patience time.Duration)
 // Verdict judges everything. It waits as [Monitor.Log] does, for all checks at once.
 func (m *Monitor) Verdict(ctx context.Context, patience time.Duration) Verdict {
 	var asking sync.WaitGroup
-	var log result[*Log]
-	var archived result[archive]
-	if m.o.Client != nil {
+	log := result[*Log]{err: errNotWanted}
+	archived := result[archive]{err: errNotWanted}
+	if m.o.Client != nil && slices.ContainsFunc([]string{PartLog, PartArchive, PartBackup}, m.wants) {
 		asking.Go(func() { log.value, log.err = m.Log(ctx, patience) })
 		asking.Go(func() { archived.value, archived.err = m.archive.get(ctx, m.runner, patience, m.checkArchive) })
 	}
@@ -131,20 +133,28 @@ func (m *Monitor) Verdict(ctx context.Context, patience time.Duration) Verdict {
 	}
 	asking.Wait()
 	v := newVerdict(m.logPart(log), viewsPart(seen), reactionsPart(seen), capturePart(seen), m.archivePart(log, archived), servicesPart(seen))
+	v = newVerdict(slices.DeleteFunc(v.Parts, func(p Part) bool { return !m.wants(p.Name) })...)
 	v.Provisional = log.pending() || archived.pending() || slices.ContainsFunc(seen, sourceResult.provisional)
 	return v
 }
 
+// errNotWanted is the result of a check that no part of the verdict needs.
+var errNotWanted = errors.New("it was not asked for")
+
+func (m *Monitor) wants(part string) bool {
+	return m.o.Parts == nil || slices.Contains(m.o.Parts, part)
+}
+
 // Final is [Monitor.Verdict] for a caller that asks only once. It waits for all checks, and watches
-// the views that are behind until it can tell whether they move.
+// the views that are behind until it can tell whether they move. If ctx ends first, it also returns
+// what it knows by then.
 func (m *Monitor) Final(ctx context.Context) (Verdict, error) {
-	patience := m.o.Timeout + 2*marksMax + time.Second
-	for end := time.Now().Add(patience + stillMax); ; {
-		v := m.Verdict(ctx, patience)
+	for end := time.Now().Add(m.o.Timeout + 2*marksMax + restMin + stillMax); ; {
+		v := m.Verdict(ctx, restMin) // a slow check must not keep the others from being repeated
 		if !v.Provisional || time.Now().After(end) {
 			return v, context.Cause(ctx)
 		}
-		if err := retry.Sleep(ctx, restMin); err != nil {
+		if err := retry.Sleep(ctx, restMin/10); err != nil {
 			return v, err
 		}
 	}

@@ -105,14 +105,45 @@ type Verdict struct {
 
 // Problems returns the number of findings that keep the verdict from being well.
 func (v Verdict) Problems() (n int) {
-	for _, p := range v.Parts {
-		for _, f := range p.Findings {
-			if f.Level.Problem() {
-				n++
-			}
+	for _, f := range v.Findings() {
+		if f.Level.Problem() {
+			n++
 		}
 	}
 	return n
+}
+
+// Findings returns the findings of all parts.
+func (v Verdict) Findings() (all []Finding) {
+	for _, p := range v.Parts {
+		all = append(all, p.Findings...)
+	}
+	return all
+}
+
+// Err sums up a verdict that is not well. Otherwise it returns nil.
+func (v Verdict) Err() error {
+	if v.Well {
+		return nil
+	}
+	return fmt.Errorf("%s: %s", strings.ToLower(v.Title), counted(v.Problems(), "problem"))
+}
+
+// Filter returns the verdict on only some of the findings.
+func (v Verdict) Filter(keep func(Finding) bool) Verdict {
+	parts := slices.Clone(v.Parts)
+	for i, p := range parts {
+		all := slices.Concat(p.Findings, p.risks)
+		kept := slices.DeleteFunc(all, func(f Finding) bool { return !keep(f) })
+		if len(kept) == len(all) {
+			continue
+		}
+		parts[i] = newPart(p.Name, p.Summary, kept)
+		if p.Level == Absent {
+			parts[i].Level = Absent
+		}
+	}
+	return newVerdict(parts...)
 }
 
 // newPart returns a part with the level of its findings. Risks are kept apart, for the verdict.

@@ -3,8 +3,8 @@ package service
 import (
 	"time"
 
-	"github.com/waltz-log/waltz/applier/service/internal/calendar"
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/servicestate/calendar"
 	records "github.com/waltz-log/waltz/internal/servicestate/reaction"
 )
 

@@ -36,7 +36,8 @@ rebuild. A retry shows it again.
 With --open and --log, print the tasks that have no outcome and are not dead-lettered:
 timers that wait, and tasks that are held, running or backing off. Each has the position,
 time and idempotency key of its cause. After a restore, this reads the log from where each
-reaction began.
+reaction began. Above them is a line for each column of timers and each schedule that is
+due and has no task yet.
 
 With --log, the tasks have their subjects. --subject prints the open, the failing and the
 dead-lettered tasks of one subject.`,
@@ -267,7 +268,16 @@ func listOpenTasks(ctx context.Context, cmd *invocation, t *tasks.Set, limit int
 	warnOfHeld(cmd, out.Held)
 	warnOfBehind(cmd, out.Behind)
 	warnOfUnknownSubjects(cmd, out.Unknown)
-	return printResult(cmd, out, func(w io.Writer) error { return printOpen(w, out.Tasks, out.More) })
+	return printResult(cmd, out, func(w io.Writer) error {
+		for _, m := range out.Missed {
+			fmt.Fprintf(w, "%s/%s (%s) has been due since %s, and no instance has recorded its task: see waltz status\n",
+				m.Service, m.Reaction, m.Source, m.Due.Format(time.RFC3339))
+		}
+		if len(out.Missed) > 0 && len(out.Tasks) == 0 {
+			return nil
+		}
+		return printOpen(w, out.Tasks, out.More)
+	})
 }
 
 func warnOfBehind(cmd *invocation, behind int64) {

@@ -26,9 +26,22 @@ type Reaction struct {
 	// AwaitsRelease says that the log was restored, and that the reaction waits for an operator.
 	AwaitsRelease bool `json:"awaits_release,omitempty"`
 
-	db      string // the flag that names its database
-	overdue time.Duration
-	undated bool // a lane has old tasks that may not be due
+	db      string        // the flag that names its database
+	overdue time.Duration // of the oldest task or timer that nobody runs
+	stalled time.Duration // for how long an owner has finished nothing
+	late    time.Duration // of the oldest task or timer in a backlog that moves
+	ran     bool          // some lane has had an owner
+}
+
+// add adds a finding, unless another lane has caused the same one.
+func (r *Reaction) add(level Level, text, command string) {
+	if f := (Finding{Level: level, Text: text, Command: command}); !slices.Contains(r.Findings, f) {
+		r.Findings = append(r.Findings, f)
+	}
+}
+
+func (r *Reaction) listOpen(o *Options) string {
+	return "waltz reaction list --open " + r.db + " " + o.LogFlags + " " + r.selection()
 }
 
 // Task is a task that has failed.
@@ -59,34 +72,25 @@ func (r *Reaction) addTask(t reaction.Task, f reaction.Failure, logFlags string)
 }
 
 func (r *Reaction) judge(o *Options) {
-	r.Dropped = r.Dropped || slices.Contains(o.Dropped, r.Service+"/"+r.Name)
 	if r.Dropped {
 		return
-	}
-	add := func(level Level, text, command string) {
-		r.Findings = append(r.Findings, Finding{Level: level, Text: text, Command: command})
 	}
 	lastError := ""
 	if r.Last != nil {
 		lastError = fmt.Sprintf(" The last error: %.300q.", r.Last.Error)
 	}
 	withLog := r.db + " " + o.LogFlags + " " + r.selection()
-	if r.AwaitsRelease {
-		const text = "The log was restored, so the reaction is held. Unless this is a trial, compare the open tasks with what providers have done. Then:"
-		add(Bad, text, "waltz reaction release "+r.db+" "+o.LogFlags+" --service "+shell.Quote(r.Service))
-	} else if r.Unattended > 0 {
-		text := fmt.Sprintf("No instance runs it in %s, where a task has been due for %s. Start an instance without HoldReactions. "+
-			"If the service no longer has this reaction, add --dropped-reactions %s/%s. To see the tasks:", counted(r.Unattended, "partition"), roughly(r.overdue), r.Service, r.Name)
-		add(Bad, text, "waltz reaction list --open "+withLog)
-	}
 	if r.Dead > 0 {
-		add(Bad, fmt.Sprintf("It has %s.%s When the cause is removed, retry all:", counted(r.Dead, "dead-lettered task"), lastError), "waltz reaction retry "+withLog+" --all")
+		r.add(Bad, fmt.Sprintf("It has %s.%s When the cause is removed, retry all:", counted(r.Dead, "dead-lettered task"), lastError), "waltz reaction retry "+withLog+" --all")
 		lastError = ""
 	}
 	if r.Failing > 0 {
-		add(Warn, fmt.Sprintf("It has %s, which the service tries again.%s", counted(r.Failing, "failing task"), lastError), "waltz reaction list "+r.db+" "+r.selection())
-	}
-	if r.undated {
-		add(Note, "An earlier release has run it last, which does not tell whether its open tasks are due.", "waltz reaction list --open "+withLog)
+		r.add(Warn, fmt.Sprintf("It has %s, which the service tries again.%s", counted(r.Failing, "failing task"), lastError), "waltz reaction list "+r.db+" "+r.selection())
+	} else if r.stalled > 0 {
+		const text = "An instance has claimed it, but has finished no task for %s, which is more than its Timeout. A call may hang: restart that instance. To see the tasks:"
+		r.add(Bad, fmt.Sprintf(text, roughly(r.stalled)), r.listOpen(o))
+	} else if r.late >= lateMax {
+		const text = "It has a backlog, of which the oldest task has been due for %s. If that time keeps growing, raise its Concurrency. To see the tasks:"
+		r.add(Warn, fmt.Sprintf(text, roughly(r.late)), r.listOpen(o))
 	}
 }

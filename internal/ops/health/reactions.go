@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -27,11 +27,19 @@ func (in *inspector) addReactions(ctx context.Context, name string) error {
 			return nil
 		}
 		t := tally{inspector: in, view: views[0], versions: versions, byName: map[string]*Reaction{}}
+		for i, x := range versions {
+			// Without heartbeats, the findings only say less about the cause.
+			beats, _ := heartbeat.Read(ctx, x.Conn, x.Dialect, heartbeat.Subject{Kind: heartbeat.Service, Name: name, Version: views[i].Version})
+			t.beats = append(t.beats, slices.DeleteFunc(beats, func(b heartbeat.Beat) bool { return !b.Alive() })...)
+		}
 		err := t.count(ctx)
+		var all []*Reaction
 		for _, name := range slices.Sorted(maps.Keys(t.byName)) {
 			t.byName[name].judge(in.o)
 			in.Reactions = append(in.Reactions, *t.byName[name])
+			all = append(all, t.byName[name])
 		}
+		t.addStopped(all)
 		return err
 	})
 }
@@ -57,6 +65,7 @@ type tally struct {
 	versions []*reaction.Index
 	byName   map[string]*Reaction
 	settled  map[reaction.Lane]waltz.ID
+	beats    []heartbeat.Beat // of the instances that run, in all versions
 }
 
 func (t *tally) reaction(name string) *Reaction {
@@ -70,6 +79,11 @@ func (t *tally) reaction(name string) *Reaction {
 func (t *tally) count(ctx context.Context) error {
 	x := t.versions[0]
 	names, err := x.Names(ctx, x.Set().First())
+	for _, b := range t.beats {
+		if b.Waiting == "" {
+			names = append(names, b.Reactions...)
+		}
+	}
 	if err != nil || len(names) == 0 {
 		return err
 	}
@@ -78,7 +92,7 @@ func (t *tally) count(ctx context.Context) error {
 	for _, name := range names {
 		if name != reaction.StableMarker {
 			t.reaction(name).AwaitsRelease = holdErr == nil && hold.Applies()
-			t.reaction(name).Dropped = releases.Ignores(name)
+			t.reaction(name).Dropped = releases.Ignores(name) || slices.Contains(t.o.Dropped, t.view.Name+"/"+name)
 		}
 	}
 	deadErr := t.countDead(ctx)
@@ -140,43 +154,16 @@ func (t *tally) countOpen(ctx context.Context) error {
 		r := t.reaction(l.Reaction)
 		r.Open = new(l.Open + *cmp.Or(r.Open, new(0)))
 		r.More = r.More || l.More
-		t.judgeLane(r, l)
 	}
-	return err
-}
-
-const (
-	// leasesMax and unattendedMin say for how long a task may be due without a claim. An owner claims
-	// twice in a lease, and a standby takes over after one.
-	leasesMax, unattendedMin = 3, 15 * time.Second
-	// behindMax is how many transactions a view may lack before its claims say nothing about the present.
-	behindMax = 1000
-)
-
-// judgeLane notes if a task of a lane is due, and no instance runs the lane.
-func (t *tally) judgeLane(r *Reaction, l *backlog.State) {
-	// A follow-up's outcome may be in a partition that the database lacks.
-	blind := l.Claim.FollowUp && len(t.versions[0].Set()) < t.o.Client.Partitions()
-	if l.Open == 0 || blind || *t.view.Behind > behindMax {
-		return
+	if err != nil {
+		return err
 	}
-	now := t.o.now()
-	pace := l.Claim.Pace
-	overdue := now.Sub(l.OldestAt) - time.Duration(pace.DelayMS)*time.Millisecond
-	if min(overdue, now.Sub(l.ClaimedAt)) < max(unattendedMin, leasesMax*time.Duration(pace.LeaseMS)*time.Millisecond) {
-		return
-	}
-	if pace.LeaseMS == 0 && l.Claim.FollowUp { // an earlier release, which does not tell the delay of a timer
-		r.undated = true
-		return
-	}
-	r.Unattended++
-	r.overdue = max(r.overdue, overdue)
+	return t.judgeLanes(ctx, lanes)
 }
 
 func reactionsPart(seen []sourceResult) Part {
 	var findings []Finding
-	var databases, unread, reactions, open, failing, dead int
+	var databases, unread, reactions, open, failing, dead, overdue int
 	openKnown, more := true, ""
 	for _, r := range seen {
 		if r.DB == "" {
@@ -195,6 +182,9 @@ func reactionsPart(seen []sourceResult) Part {
 			failing += one.Failing
 			dead += one.Dead
 			openKnown = openKnown && one.Open != nil
+			if one.Unattended > 0 && !one.Dropped {
+				overdue++
+			}
 			if one.More {
 				more = "at least "
 			}
@@ -211,6 +201,9 @@ func reactionsPart(seen []sourceResult) Part {
 		summary += fmt.Sprintf("%s%d open, ", more, open)
 	}
 	summary += fmt.Sprintf("%d failing, %d dead", failing, dead)
+	if overdue > 0 {
+		summary += "; " + counted(overdue, "reaction") + " overdue"
+	}
 	if reactions == 0 {
 		summary = "not checked"
 	}

@@ -22,6 +22,16 @@ type OpenList struct {
 	// Held has the services whose reactions wait for their release after a restore.
 	Held    []string  `json:"held,omitempty"`
 	Unknown []Unknown `json:"unknown,omitempty"`
+	// Missed has the reactions with timers or instants that are due, and have no task yet.
+	Missed []Missed `json:"missed,omitempty"`
+}
+
+// Missed is the oldest due time of a reaction for which no instance has recorded a task.
+type Missed struct {
+	Service  string    `json:"service"`
+	Reaction string    `json:"reaction"`
+	Source   string    `json:"source"`
+	Due      time.Time `json:"due"`
 }
 
 // OpenTask has the position, time and idempotency key of a task's cause.
@@ -142,6 +152,9 @@ func (s *openSearch) searchLane(ctx context.Context, x *reaction.Index, l reacti
 	if err != nil {
 		return err
 	}
+	if l.Partition == x.Set().First() || s.tasks.o.Partition >= 0 {
+		s.findMissed(ctx, x, l, claim.Source)
+	}
 	first := max(claim.SettledIn(s.log.LogID()), expired) + 1
 	if id := s.tasks.o.ID; id != waltz.None {
 		first = max(first, id)
@@ -154,6 +167,21 @@ func (s *openSearch) searchLane(ctx context.Context, x *reaction.Index, l reacti
 		}
 	}
 	return nil
+}
+
+// findMissed only notes an error, because the list of tasks is right without the result.
+func (s *openSearch) findMissed(ctx context.Context, x *reaction.Index, l reaction.Lane, source string) {
+	ctx, cancel := s.tasks.o.Limit(ctx)
+	defer cancel()
+	if source == "" || s.tasks.o.Subject != "" || s.tasks.o.ID != waltz.None || backlog.Releases(ctx, x, l.Service).Ignores(l.Reaction) {
+		return
+	}
+	due, err := backlog.Missed(ctx, s.log, x, l, source, time.Now())
+	if err != nil {
+		fmt.Fprintf(s.tasks.o.Notes, "reaction %s/%s: %v\n", l.Service, l.Reaction, err)
+	} else if due != nil {
+		s.out.Missed = append(s.out.Missed, Missed{l.Service, l.Reaction, source, due.At})
+	}
 }
 
 func (s *openSearch) searchPage(ctx context.Context, x *reaction.Index, l reaction.Lane, causes reaction.Causes, r reaction.Range) error {

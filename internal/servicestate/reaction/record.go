@@ -133,6 +133,10 @@ type Call struct {
 type Pace struct {
 	DelayMS int64 `json:"delay_ms,omitempty"` // from a cause until its task is due
 	LeaseMS int64 `json:"lease_ms"`           // while a task is due, the owner claims twice in this time
+
+	// These show operators whether the owner makes progress. Earlier releases don't set them.
+	TimeoutMS int64 `json:"timeout_ms,omitempty"` // of an attempt
+	IdleMS    int64 `json:"idle_ms,omitempty"`    // since it has settled a task of the reaction, or taken one of its lanes
 }
 
 // Crashes is what a lane remembers of owners that have died, to find a task that ends the process.

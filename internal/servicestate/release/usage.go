@@ -14,9 +14,10 @@ import (
 type Usage struct {
 	Version   int
 	Releases  List
-	Indexes   []string // the features of the sealed indexes; may have repeats
-	Fence     int      // the highest of the programs that have started
-	Preparing bool     // the version has not served yet, or an index is not filled yet
+	Indexes   []string          // the features of the sealed indexes; may have repeats
+	Fence     int               // the highest of the programs that have started
+	Preparing bool              // the version has not served yet, or an index is not filled yet
+	Columns   map[string]string // of each table, in the format of package columnlist
 
 	used, skipped, pending []Part
 }
@@ -45,7 +46,9 @@ func ReadUsage(metadata string) (*Usage, error) {
 	for header, k := range stored.Kinds {
 		u.addKind(header, k)
 	}
+	u.Columns = map[string]string{}
 	for name, t := range stored.Tables {
+		u.Columns[name] = t.Columns
 		if t.Written {
 			u.used = append(u.used, TableParts(name, t.Columns)...)
 		}

@@ -50,6 +50,16 @@ func Parse(list string) (columns []Column) {
 	return columns
 }
 
+// Key returns the columns of a list's key.
+func Key(list string) []Column {
+	for i := range list {
+		if head := list[:i+1]; list[i] == ')' && strings.Count(head, ")") == strings.Count(head, "(") {
+			return Parse(head)
+		}
+	}
+	return nil
+}
+
 func parseColumn(text string) (c Column) {
 	c.Name, text, _ = strings.Cut(text, " ")
 	c.Type, c.JSON, _ = strings.Cut(text, asJSON)

@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/waltz-log/waltz/applier/service/internal/reactor"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
 	"github.com/waltz-log/waltz/waltz"
@@ -144,5 +143,5 @@ func (r *Recorded) schedule(ctx context.Context, d *Declared) (*reaction.Schedul
 	if err != nil {
 		return nil, err
 	}
-	return reactor.LoadSchedule(ctx, r.Log, r.lane(d.Name), d.Calendar, schedule, instant)
+	return backlog.LoadSchedule(ctx, r.Log, r.lane(d.Name), d.Calendar, schedule, instant)
 }

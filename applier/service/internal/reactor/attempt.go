@@ -47,6 +47,7 @@ type result struct {
 	offer    bool // another instance may be able to run the task
 	attempts int  // that have failed
 	again    time.Time
+	trouble  error // of the log or the database; the lane then chooses the pause
 }
 
 // final is an error after which trying again does not help.
@@ -198,7 +199,8 @@ func (a *Attempt) end(err error) {
 				l.r.Logger.Warn("this instance leaves a reaction to others for a lease, because it can't run a task", a.describe(err)...)
 			}
 		case isTrouble:
-			res.attempts, res.again = a.Number-1, l.r.backoffTime().Add(pauseMax/4+rand.N(pauseMax/4))
+			res.attempts = a.Number - 1
+			res.trouble = err
 			if l.troubleWarning.due() {
 				l.r.Logger.Warn("reactions wait for the log or the database", "reaction", a.Reaction, "error", err)
 			}

@@ -36,7 +36,8 @@ type lane struct {
 	hasTimers bool // as the clock knows it
 	trial     trial
 	draining  draining
-	operated  waltz.ID // see news.operated; 0 once the window agrees
+	trouble   retry.Job // counts the attempts in a row that the log or the database has failed
+	operated  waltz.ID  // see news.operated; 0 once the window agrees
 
 	queues           map[subject]*queue
 	refillAt         time.Time // no queue is refilled before
@@ -73,6 +74,8 @@ func newLane(r *Reactor, s *shared, c *clock) *lane {
 	l.bytesMax = min(max(windowsBytes/r.Log.Partitions(), windowBytesMin), windowBytesMax)
 	l.causes = l.Causes(s.Header, s.Source)
 	l.expired = waltz.None
+	l.trouble.Name = fmt.Sprintf("finish the tasks of %s in partition %d", s.Name, c.partition)
+	l.trouble.Pauses = retry.Backoff{Min: pauseMax / 4, Max: pauseMax / 2, Jitter: 0.3}
 	l.begun = make(chan struct{})
 	l.spares = &s.backingOff
 	l.sparesOf = map[subject]int{}
@@ -132,6 +135,7 @@ func (l *lane) serve(ctx, resumed, cut context.Context, drain time.Duration) {
 		return resumed.Err() != nil && !paused && ctx.Err() == nil
 	})
 	overdue.Stop()
+	l.trouble.Reset()
 	l.noteOffer()
 	l.endTrial()
 	l.oldestDue.Store(0)
@@ -212,6 +216,11 @@ func (l *lane) hear() {
 	for _, r := range n.results {
 		l.refused = l.refused || r.refused || r.offer
 		l.offering = l.offering || r.offer
+		if r.trouble != nil {
+			r.again = l.r.backoffTime().Add(l.trouble.Failed(l.attempts, r.trouble))
+		} else {
+			l.trouble.Reset()
+		}
 		l.trialEnded(r)
 		r.task.running = false
 		delete(l.draining, r.task.cause.ID)
@@ -219,6 +228,7 @@ func (l *lane) hear() {
 			parallel.Wake(l.r.tidy)
 		}
 		if l.running--; r.settled {
+			l.noteProgress()
 			l.settle(r.task)
 		} else if r.task.element != nil {
 			r.task.attempts = r.attempts

@@ -155,6 +155,13 @@ func (l *lane) commit(ctx context.Context, c reaction.Claim) (reaction.Claim, wa
 	if c.Owner == "" || c.Owner == l.r.name { // the switch to stable keys leaves the lane to its owner
 		c.Pace = reaction.Pace{DelayMS: l.Delay.Milliseconds(), LeaseMS: l.r.Lease.Milliseconds()}
 	}
+	if c.Owner == l.r.name {
+		if !l.owned() {
+			l.noteProgress()
+		}
+		c.Pace.TimeoutMS = l.Timeout.Milliseconds()
+		c.Pace.IdleMS = (time.Since(l.r.began) - time.Duration(l.progressed.Load())).Milliseconds()
+	}
 	record := &reaction.Record{Step: reaction.Claimed, Service: l.Service, Reaction: l.Name, Claim: &c}
 	id, already, err := l.r.Host.Commit(ctx, l.Partition, l.ClaimKey(c.Number), record)
 	if err == nil && already {
@@ -162,6 +169,8 @@ func (l *lane) commit(ctx context.Context, c reaction.Claim) (reaction.Claim, wa
 	}
 	return c.Placed(id), id, err
 }
+
+func (l *lane) noteProgress() { l.progressed.Store(int64(time.Since(l.r.began))) }
 
 func (l *lane) fetchClaim(ctx context.Context, id waltz.ID) (reaction.Claim, error) {
 	all, err := l.r.byNumber[l.Partition].fetchOld(ctx, id)
@@ -187,6 +196,7 @@ func (l *lane) adopt(c reaction.Claim) {
 	l.heard = time.Now()
 	switch {
 	case !l.owned():
+		l.trouble.Reset()
 		l.endTrial()
 		l.dropGaps()
 	case wasOwned:

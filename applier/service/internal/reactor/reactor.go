@@ -13,10 +13,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/waltz-log/waltz/applier/service/internal/calendar"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/servicestate/calendar"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
@@ -125,6 +125,7 @@ type shared struct {
 	outcomes, failures, aside, backingOff      atomic.Int64
 	hung                                       atomic.Int64 // calls that ignore their context, and keep their slots
 	failureStored                              atomic.Int64 // when a task that backs off has last stored its error, after Reactor.began
+	progressed                                 atomic.Int64 // from when Pace.IdleMS counts, after Reactor.began
 	troubleWarning, offerWarning, storeWarning throttle
 	slowWarning                                throttle
 }

@@ -2,10 +2,12 @@ package reactor
 
 import (
 	"context"
+	"errors"
 	"time"
 
-	"github.com/waltz-log/waltz/applier/service/internal/calendar"
+	"github.com/waltz-log/waltz/internal/servicestate/calendar"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -106,45 +108,14 @@ func (s *scheduleSearch) load(ctx context.Context) (*reaction.Schedule, error) {
 	if err != nil {
 		return nil, err
 	}
-	return LoadSchedule(ctx, s.r.Log, s.lanes[0].Lane, s.Calendar, schedule, instant)
-}
-
-// LoadSchedule reads what [reaction.Index.LastSchedule] has found. It returns nil, or the schedule with its After
-// moved to the last instant.
-func LoadSchedule(ctx context.Context, log *waltz.Client, l reaction.Lane, c *calendar.Calendar, schedule, instant waltz.ID) (*reaction.Schedule, error) {
-	if schedule == waltz.None {
-		return nil, nil
+	last, err := backlog.LoadSchedule(ctx, s.r.Log, s.lanes[0].Lane, s.Calendar, schedule, instant)
+	if errors.Is(err, reaction.ErrForeign) {
+		return nil, Final(err)
 	}
-	last, err := fetchSchedule(ctx, log, l, schedule, reaction.Scheduled)
-	if err != nil || instant == waltz.None {
-		return last.Schedule, err
-	}
-	due, err := fetchSchedule(ctx, log, l, instant, reaction.BecameDue)
-	if err != nil {
-		return nil, err
-	}
-	// An instance with an earlier expression may still run. Its instants say nothing about this one's.
-	foreign := c.Is(last.Schedule.Expression, last.Schedule.Zone) && !c.Has(due.Due.At)
-	if !foreign && due.Due.At.After(last.Schedule.After) {
-		last.Schedule.After = due.Due.At
-	}
-	return last.Schedule, nil
+	return last, err
 }
 
 // applies reports whether a schedule of the log is this instance's.
 func (s *scheduleSearch) applies(logged *reaction.Schedule) bool {
 	return s.Calendar.Is(logged.Expression, logged.Zone)
-}
-
-func fetchSchedule(ctx context.Context, log *waltz.Client, l reaction.Lane, id waltz.ID, step reaction.Step) (reaction.Record, error) {
-	all, err := log.Fetch(ctx, 0, []waltz.ID{id})
-	if err != nil {
-		return reaction.Record{}, err
-	}
-	r, err := reaction.Parse(all[0].Data)
-	complete := step == reaction.Scheduled && r.Schedule != nil || step == reaction.BecameDue && r.Due != nil
-	if err != nil || !complete {
-		return reaction.Record{}, Final(l.Foreign(id))
-	}
-	return r, nil
 }

@@ -3,13 +3,13 @@ package reactor
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -190,7 +190,8 @@ func (s *timerSearch) read(ctx context.Context, now time.Time, limit int) (page 
 			}
 		}
 		for p, due := range page.unrecorded {
-			if page.unrecorded[p], err = s.laneIn(p).withoutTask(ctx, x, due); err != nil {
+			timers := backlog.Timers{Lane: s.laneIn(p).Lane, Log: s.r.Log}
+			if page.unrecorded[p], err = timers.WithoutTask(ctx, x, s.r.Host.Horizon(p), due); err != nil {
 				return err
 			}
 		}
@@ -205,85 +206,4 @@ func (s *timerSearch) read(ctx context.Context, now time.Time, limit int) (page 
 func (s *timerSearch) current(x *reaction.Index, p waltz.Partition) bool {
 	in := s.r.byNumber[p]
 	return in != nil && in.hasBegun() && x.Mark(p) >= in.present
-}
-
-// withoutTask returns those of some due timers that need a task.
-//
-// A task's transaction moves or clears its timer. So if a snapshot has both the outcome and the
-// timer, the timer was set to that value again, and gets another task. Only a task that an operator
-// has discarded leaves its timer behind.
-func (l *lane) withoutTask(ctx context.Context, x *reaction.Index, timers []reaction.Due) (unrecorded []reaction.Due, _ error) {
-	h := l.r.Host.Horizon(l.Partition)
-	for ; len(timers) > 0 && h.MayHaveForgotten(timers[0].At); timers = timers[1:] { // they are sorted by time
-		t, needed, err := l.oldTimer(ctx, x, timers[0], h.Number)
-		if err != nil {
-			return nil, err
-		}
-		if needed {
-			unrecorded = append(unrecorded, t)
-		}
-	}
-	for len(timers) > 0 {
-		keys := make([]string, len(timers))
-		for i := range timers {
-			keys[i] = l.TimerKey(&timers[i])
-		}
-		causes, err := x.Find(ctx, l.Partition, keys)
-		if err != nil {
-			return nil, err
-		}
-		ended, err := l.ended(ctx, x, causes)
-		if err != nil {
-			return nil, err
-		}
-		var again []reaction.Due
-		for i, t := range timers {
-			switch cause, recorded := causes[keys[i]]; {
-			case !recorded:
-				unrecorded = append(unrecorded, t)
-			case ended[cause]:
-				t.Repeat++
-				again = append(again, t)
-			}
-		}
-		timers = again
-	}
-	return unrecorded, nil
-}
-
-// oldTimer returns the next task of a timer whose earlier tasks may have lost their keys. It needs
-// none while one of those that have a key has not ended.
-func (l *lane) oldTimer(ctx context.Context, x *reaction.Index, t reaction.Due, generation int64) (_ reaction.Due, needed bool, _ error) {
-	causes, repeat, err := x.TimerTasks(ctx, l.Lane, &t, generation)
-	if err != nil {
-		return t, false, err
-	}
-	ended, err := l.ended(ctx, x, causes)
-	for _, cause := range causes {
-		if !ended[cause] {
-			return t, false, err
-		}
-	}
-	t.Generation = generation
-	t.Repeat = repeat
-	return t, err == nil, err
-}
-
-// ended returns those of some causes that have an outcome, and were not discarded.
-func (l *lane) ended(ctx context.Context, x *reaction.Index, causes map[string]waltz.ID) (map[waltz.ID]bool, error) {
-	outcomes, err := x.Outcomes(ctx, l.Lane, slices.Collect(maps.Values(causes)))
-	if err != nil || len(outcomes) == 0 {
-		return nil, err
-	}
-	all, err := l.r.Log.Fetch(ctx, l.Partition, slices.Sorted(maps.Values(outcomes)))
-	ended := map[waltz.ID]bool{}
-	for _, c := range all {
-		cause, _ := reaction.CauseOf(c.Key)
-		ended[cause.ID] = true
-		if c.Header == reaction.Header {
-			r, _ := reaction.Parse(c.Data) // what can't be read is no discard
-			ended[cause.ID] = r.Step != reaction.Discarded
-		}
-	}
-	return ended, err
 }

@@ -4,9 +4,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"reflect"
-	"strconv"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/servicestate/rowkey"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
@@ -28,16 +28,9 @@ const (
 	IndexMax = 2000 // for the texts of the key, and for those of an index
 )
 
-// The parts of a key have a slash between them.
-var (
-	escape   = strings.NewReplacer("%", "%25", "/", "%2F")
-	unescape = strings.NewReplacer("%25", "%", "%2F", "/")
-)
-
 // Most keys and rows fit into these sizes, and are then taken apart and put together on the stack.
 const (
 	usualColumns  = 32
-	usualKeyBytes = 64
 	usualRowBytes = 1024
 )
 
@@ -61,21 +54,7 @@ func (t *Type) Key(key reflect.Value) (string, error) {
 
 // keyOf returns the text of the key with which cells begin.
 func (t *Type) keyOf(cells []schema.Value) string {
-	if t.Keys == 1 {
-		return cells[0].Format(&t.Columns[0].Type)
-	}
-	text := make([]byte, 0, usualKeyBytes)
-	for i := range t.Keys {
-		if i > 0 {
-			text = append(text, '/')
-		}
-		if column := &t.Columns[i].Type; column.Kind == schema.Int32 || column.Kind == schema.Int64 {
-			text = strconv.AppendInt(text, cells[i].Int, 10)
-		} else {
-			text = append(text, escape.Replace(cells[i].Format(column))...)
-		}
-	}
-	return string(text)
+	return rowkey.Text(t.Columns[:t.Keys], cells)
 }
 
 // Cells appends the values of a key's columns, and then those of the row if it is not missing.
@@ -85,7 +64,7 @@ func (t *Type) Cells(to []schema.Value, key string, row Row) []schema.Value {
 		if t.Keys > 1 {
 			part, key, _ = strings.Cut(key, "/")
 			if strings.Contains(part, "%") { // Replace always allocates
-				part = unescape.Replace(part)
+				part = rowkey.Unescape(part)
 			}
 		}
 		v := schema.Value{Text: part}

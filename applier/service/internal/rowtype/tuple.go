@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/servicestate/rowkey"
 	"github.com/waltz-log/waltz/internal/sql/schema"
 )
 
@@ -80,7 +81,7 @@ func (t *Tuple) Text(v reflect.Value) (string, error) {
 		case len(t.parts) == 1 && !p.column.Null:
 			text = cell.Format(&p.column)
 		default:
-			text += escape.Replace(cell.Format(&p.column))
+			text += rowkey.Escape(cell.Format(&p.column))
 		}
 	}
 	return text, nil

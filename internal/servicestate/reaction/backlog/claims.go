@@ -68,13 +68,17 @@ func FetchSubjectField(ctx context.Context, c *waltz.Client, p waltz.Partition, 
 // Releases returns the releases that have served, which tell the dropped reactions. The list is empty if the deploy
 // metadata can't be read, because an operator needs no grant for it.
 func Releases(ctx context.Context, x *reaction.Index, service string) release.List {
-	metadata, err := viewstate.On(x.Conn, x.Dialect).Metadata(ctx, service)
-	if err != nil {
-		return nil
-	}
-	usage, err := release.ReadUsage(metadata)
+	usage, err := readUsage(ctx, x, service)
 	if err != nil {
 		return nil
 	}
 	return usage.Releases
+}
+
+func readUsage(ctx context.Context, x *reaction.Index, service string) (*release.Usage, error) {
+	metadata, err := viewstate.On(x.Conn, x.Dialect).Metadata(ctx, service)
+	if err != nil {
+		return nil, err
+	}
+	return release.ReadUsage(metadata)
 }

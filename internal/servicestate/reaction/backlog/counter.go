@@ -18,7 +18,8 @@ type State struct {
 
 	Open     int       // tasks that have no outcome, and are not dead-lettered
 	More     bool      // there may be more, because the count has reached its limit
-	OldestAt time.Time // of the cause of the oldest open task
+	Oldest   waltz.ID  // the cause of the oldest open task, if there is one
+	OldestAt time.Time // of that cause
 }
 
 // The lanes of a reaction together count about openMax tasks, and each at least openMin.
@@ -134,6 +135,7 @@ func (l *lane) count(ctx context.Context, log *waltz.Client, x *reaction.Index, 
 	l.More = l.read < x.Mark(l.Partition)
 	l.OldestAt = time.Time{}
 	if l.Open > 0 {
+		l.Oldest = l.tasks[0].ID
 		l.OldestAt = l.tasks[0].At
 	}
 	return nil

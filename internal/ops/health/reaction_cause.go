@@ -1,0 +1,60 @@
+package health
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/text/shell"
+)
+
+// addStopped adds one finding for each cause that stops reactions of the service.
+func (t *tally) addStopped(all []*Reaction) {
+	add := func(text, command string) {
+		command = fmt.Sprintf("waltz reaction %s %s %s --service %s", command, all[0].db, t.o.LogFlags, shell.Quote(t.view.Name))
+		t.ReactionFindings = append(t.ReactionFindings, Finding{Level: Bad, About: "service " + t.view.Name, Text: text, Command: command})
+	}
+	if slices.ContainsFunc(all, func(r *Reaction) bool { return r.AwaitsRelease && !r.Dropped }) {
+		add("The log was restored, so its reactions are held. Unless this is a trial, compare the open tasks with what providers have done. Then:", "release")
+	}
+	byCause := map[string][]string{}
+	for _, r := range all {
+		if r.Unattended > 0 {
+			cause := t.causeOf(r)
+			byCause[cause] = append(byCause[cause], fmt.Sprintf("%s (due for %s)", r.Name, roughly(r.overdue)))
+		}
+	}
+	for _, cause := range slices.Sorted(maps.Keys(byCause)) {
+		add(fmt.Sprintf("No instance runs %s. %s To see what is due:", strings.Join(byCause[cause], ", "), cause), "list --open")
+	}
+}
+
+// declaring returns the running instances that have a reaction.
+func (t *tally) declaring(r *Reaction) []heartbeat.Beat {
+	return slices.DeleteFunc(slices.Clone(t.beats), func(b heartbeat.Beat) bool { return !slices.Contains(b.Reactions, r.Name) })
+}
+
+// awaitsStart reports whether only instances that are starting have a reaction.
+func (t *tally) awaitsStart(r *Reaction) bool {
+	all := t.declaring(r)
+	return len(all) > 0 && !slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return !b.Starting })
+}
+
+// causeOf says why no instance runs a reaction, and what to do.
+func (t *tally) causeOf(r *Reaction) string {
+	const drop = " To drop a reaction on purpose, name it in service.Ignore."
+	all := t.declaring(r)
+	switch {
+	case len(t.beats) == 0:
+		return "No instance reports. Start one that declares the reaction, without HoldReactions." + drop
+	case len(all) == 0:
+		return "The running release lacks the reaction, as after a rollback. Deploy one that declares it." + drop
+	case !slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return !b.Held }):
+		return "The running instances hold their reactions. Start one without HoldReactions."
+	case !slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return !b.Held && b.Waiting == "" }):
+		return "The instances that have the reaction are not ready: waltz service status says why."
+	}
+	return "An instance has the reaction, so its clock and the log's may disagree, or its calls may hang. Its log output says which. Correct the clock, or restart the instance."
+}

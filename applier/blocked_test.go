@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/driver"
+	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 // locked is a database in which somebody else keeps the row of the mark locked.
@@ -24,7 +25,8 @@ func TestLockedForTooLong(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, err := Open(t.Context(), severalWithPoison(8), locked{newMemory()}, Options{Name: "a"}, handlersOfWorld()...)
 		require.NoError(t, err)
-		ctx, cancel := context.WithCancel(t.Context())
+		var board retry.Board
+		ctx, cancel := context.WithCancel(retry.WithBoard(t.Context(), &board))
 		ended := make(chan error, 1)
 		go func() { ended <- a.Run(ctx) }()
 		time.Sleep(45 * time.Second)
@@ -32,8 +34,12 @@ func TestLockedForTooLong(t *testing.T) {
 		time.Sleep(45 * time.Second)
 		require.Equal(t, StateRetrying, a.Status()[0].State)
 		require.Equal(t, "locked", a.Status()[0].Fault.Code)
+		time.Sleep(45 * time.Second)
+		require.Len(t, board.Failures(), 1)
+		require.Contains(t, board.Failures()[0].Error, "keeps the row of the mark locked")
 		cancel()
 		require.NoError(t, <-ended)
+		require.Empty(t, board.Failures())
 		require.NoError(t, a.Close())
 	})
 }

@@ -46,7 +46,8 @@ func (r *reporter) start(ctx context.Context, c candidate, t *tables, a applier.
 		Release: version.Own().Release, Edition: o.Edition, Log: c.log.LogID(), Fence: o.Fence, Held: o.HoldReactions,
 		Waiting: "it is opening its tables, or its program has not called Run or Serve yet",
 	}
-	if len(c.reactions) > 0 {
+	for _, r := range c.reactions {
+		fixed.Reactions = append(fixed.Reactions, r.name)
 		fixed.LeaseMS = o.ReactionLease.Milliseconds()
 	}
 	if !o.StableEffectKeys && slices.ContainsFunc(c.reactions, func(r *reaction) bool { return r.call != nil }) {

@@ -35,6 +35,12 @@ func TestJobThatKeepsFailing(t *testing.T) {
 			t.Errorf("want one warning, got:\n%s", &output)
 		}
 
+		time.Sleep(2 * time.Minute)
+		if got := board.Failures(); len(got) != 0 {
+			t.Errorf("during a long attempt, the board has %v", got)
+		}
+
+		job.Failed(ctx, bytes.ErrTooLarge)
 		job.Reset()
 		if got := board.Failures(); len(got) != 0 {
 			t.Errorf("after a success, the board has %v", got)

@@ -405,10 +405,10 @@ func checkReactions(t *testing.T, db string, at service.Database) {
 	// An instance that holds its reactions keeps the view well. The timers are not due yet.
 	s = w.openShop(service.Options{Database: at, HoldReactions: true}, &down, time.Hour)
 	w.advance(time.Hour)
-	v := w.await(PartReactions, Bad, "reaction shop/charge: No instance runs it in 1 partition")
+	v := w.awaitStill("The running instances hold their reactions")
 	require.NotContains(t, fmt.Sprint(partOf(v, PartReactions).Findings), "remind")
 	w.advance(24 * time.Hour)
-	w.await(PartReactions, Bad, "reaction shop/remind: No instance runs it")
+	w.awaitStill("service shop: No instance runs charge (due for 25 hours), remind (due for ")
 	w.o.Dropped = []string{"shop/remind"}
 	require.NotContains(t, fmt.Sprint(partOf(w.now(), PartReactions).Findings), "remind")
 	s.stop()
@@ -419,6 +419,7 @@ func checkReactions(t *testing.T, db string, at service.Database) {
 	w.openShop(service.Options{Database: at}, &down, time.Hour)
 	w.await(PartReactions, OK, "3 open, 0 failing, 0 dead")
 	require.EventuallyWithT(t, func(c *assert.CollectT) { assert.Empty(c, storedErrors(t.Context(), c, db)) }, patience, often)
+	w.checkMissed(at)
 }
 
 func TestAReplacedVersionIsNoProblem(t *testing.T) {

@@ -32,6 +32,8 @@ type viewHistory struct {
 	sample sample
 	tasks  backlog.Counter
 	fit    viewfit.Watch // what the log has confirmed
+
+	suspects suspects
 }
 
 func (h *history) of(v *View) *viewHistory {

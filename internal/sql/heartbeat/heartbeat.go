@@ -66,6 +66,8 @@ type State struct {
 	LeaseMS  int64    `json:"lease_ms,omitempty"` // of its reactions
 	Held     bool     `json:"held,omitempty"`     // its options hold the reactions
 	Starting bool     `json:"starting,omitempty"` // it has not been ready yet
+
+	Reactions []string `json:"reactions,omitempty"` // that its program declares
 }
 
 // Beat is the last heartbeat of a process.

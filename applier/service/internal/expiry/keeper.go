@@ -9,6 +9,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/store"
 	"github.com/waltz-log/waltz/applier/service/internal/warnings"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -122,8 +123,12 @@ func (k *Keeper) reader(v model.View) horizon.Reader {
 	return horizon.Reader{Service: k.Service, View: viewstate.On(v.Conn(), v.Dialect), Log: k.Log}
 }
 
-// retryLooks is after how many times LookEvery failed work is tried again.
+// retryLooks is after how many times LookEvery work that must wait is tried again.
 const retryLooks = 30
+
+func (k *Keeper) newJob(name string) *retry.Job {
+	return &retry.Job{Name: name, Logger: k.Logger.Logger, Pauses: retry.Backoff{Min: 4 * k.LookEvery, Max: retryLooks * k.LookEvery}}
+}
 
 // readAt calls read with a snapshot that has a transaction.
 func (k *Keeper) readAt(ctx context.Context, p waltz.Partition, id waltz.ID, read store.Work) error {

@@ -21,10 +21,15 @@ type mover struct {
 	jumps     jumps
 	postponed map[waltz.Partition]time.Duration // until when, in monotonic time
 	rests     []rest                            // for each partition
+	jobs      []*retry.Job                      // likewise
 }
 
 func newMover(k *Keeper) *mover {
-	return &mover{Keeper: k, began: time.Now(), postponed: map[waltz.Partition]time.Duration{}, rests: make([]rest, k.Log.Partitions())}
+	m := &mover{Keeper: k, began: time.Now(), postponed: map[waltz.Partition]time.Duration{}, rests: make([]rest, k.Log.Partitions())}
+	for p := range k.Log.Partitions() {
+		m.jobs = append(m.jobs, k.newJob(fmt.Sprint("expire the idempotency keys of partition ", p)))
+	}
+	return m
 }
 
 // period is the least time between two records.
@@ -59,6 +64,7 @@ func (m *mover) look(ctx context.Context, p waltz.Partition) {
 		if !m.rests[p].known {
 			step = m.noteRestore
 		} else if m.Held || m.Paused != nil && m.Paused() || !m.due(p, m.Horizons.Horizon(p), m.trusted(m.Now())) {
+			m.jobs[p].Reset()
 			return
 		}
 		limited, cancel := context.WithTimeout(ctx, moveMax)
@@ -67,11 +73,14 @@ func (m *mover) look(ctx context.Context, p waltz.Partition) {
 		if err == nil {
 			continue
 		}
-		m.postponed[p] = time.Since(m.began) + retryLooks*m.LookEvery
+		pause := retryLooks * m.LookEvery
 		_, stale := errors.AsType[*waltz.StaleError](err)
-		if ctx.Err() == nil && !stale && !errors.Is(err, errNotYet) {
-			m.Logger.Warn("idempotency keys don't expire for now, and this is tried again", "partition", p, "error", err)
+		if ctx.Err() != nil || stale || errors.Is(err, errNotYet) {
+			m.jobs[p].Reset()
+		} else {
+			pause = m.jobs[p].Failed(ctx, err)
 		}
+		m.postponed[p] = time.Since(m.began) + pause
 	}
 }
 

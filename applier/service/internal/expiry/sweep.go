@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"time"
@@ -20,8 +21,11 @@ import (
 func (k *Keeper) sweepAll(ctx context.Context) {
 	swept := map[waltz.Partition]int64{} // the oldest generation of each partition's last whole sweep
 	unfinished := map[waltz.Partition]bool{}
+	job := k.newJob("delete expired idempotency keys")
+	defer job.Reset()
 	for ctx.Err() == nil {
 		var again <-chan time.Time
+		var failed error
 		for _, p := range k.Tables.Partitions() {
 			h := k.Horizons.Horizon(p)
 			if h.Oldest() == swept[p] {
@@ -33,12 +37,16 @@ func (k *Keeper) sweepAll(ctx context.Context) {
 			case err == nil:
 				swept[p] = h.First
 			case errors.Is(err, errOthersFirst), ctx.Err() != nil:
-			default:
+			case errors.Is(err, errBehind):
 				again = time.After(retryLooks * k.LookEvery)
-				if !errors.Is(err, errBehind) {
-					k.Logger.Warn("expired idempotency keys could not be deleted, and this is tried again", "partition", p, "error", err)
-				}
+			default:
+				failed = fmt.Errorf("partition %d: %w", p, err)
 			}
+		}
+		if failed != nil {
+			again = time.After(job.Failed(ctx, failed))
+		} else {
+			job.Reset()
 		}
 		select {
 		case <-k.Horizons.Moved():

@@ -7,10 +7,11 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier/service/internal/model"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 )
 
-// retryEvery is how often a step that has failed is tried again.
+// retryEvery is how often a step that must wait is tried again, and the first pause after a failure.
 const retryEvery = time.Second
 
 // confirmEvery is the time between two calls of [Hooks.Confirm].
@@ -20,11 +21,14 @@ const confirmEvery = 20 * time.Second
 func (c *Controller) Run(ctx context.Context, hooks Hooks) {
 	close(c.running)
 	r := runner{Controller: c, hooks: hooks}
+	r.job = retry.Job{Name: "become active", Logger: c.Logger, Pauses: retry.Backoff{Min: retryEvery, Max: 5 * retryEvery}}
+	defer r.job.Reset()
 	for ctx.Err() == nil {
-		var retry <-chan time.Time
+		var again <-chan time.Time
 		if err := r.step(ctx); err != nil {
-			r.logFailure(ctx, err)
-			retry = time.After(retryEvery)
+			again = time.After(r.failed(ctx, err))
+		} else {
+			r.job.Reset()
 		}
 		var confirm <-chan time.Time
 		if r.deactivate != nil && hooks.Confirm != nil {
@@ -34,7 +38,7 @@ func (c *Controller) Run(ctx context.Context, hooks Hooks) {
 		case <-confirm:
 			r.confirm()
 		case <-c.Fences.changed:
-		case <-retry:
+		case <-again:
 		case <-ctx.Done():
 		}
 	}
@@ -49,7 +53,8 @@ type runner struct {
 	deactivate context.CancelFunc // ends the context of Hooks.Active; nil unless the instance is active
 	confirm    func()             // calls Hooks.Confirm for the last activation
 	records    int                // in the first partition, when the instance became active
-	failure    string             // the last one that was logged
+	reason     string             // why the instance is not ready, as last logged
+	job        retry.Job
 }
 
 func (r *runner) step(ctx context.Context) error {
@@ -95,16 +100,19 @@ func (r *runner) restored(h *fence.History) bool {
 	return h.Current().Version <= own && slices.ContainsFunc(h.Entries, higher)
 }
 
-func (r *runner) logFailure(ctx context.Context, err error) {
+// failed reports the error of a step, and returns the pause before the next one.
+func (r *runner) failed(ctx context.Context, err error) time.Duration {
 	_, logged := errors.AsType[*unservedError](err)
 	_, ends := errors.AsType[*model.Stop](err) // the instance returns the reason
-	if logged || ends || ctx.Err() != nil || r.Life.Err() != nil || err.Error() == r.failure {
-		return
-	}
-	r.failure = err.Error()
-	if reason, is := errors.AsType[NotReady](err); is {
+	reason, waits := errors.AsType[NotReady](err)
+	switch {
+	case logged || ends || ctx.Err() != nil || r.Life.Err() != nil:
+	case !waits:
+		return r.job.Failed(ctx, err)
+	case err.Error() != r.reason:
+		r.reason = err.Error()
 		r.Logger.Info("the instance is not ready", "reason", reason)
-		return
 	}
-	r.Logger.Warn("the instance could not become active, and tries again", "error", err)
+	r.job.Reset()
+	return retryEvery
 }

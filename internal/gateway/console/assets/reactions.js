@@ -15,6 +15,7 @@ import { here, param, transactionURL } from "./route.js";
  * @property {number} failing
  * @property {number} dead
  * @property {number} unattended
+ * @property {boolean} [awaits_release]
  * @property {boolean} dropped
  * @property {Task | null} last
  * @property {Task[] | null} tasks
@@ -46,10 +47,14 @@ export function reactions(source, all) {
 /** @param {Reaction} r */
 function stateOf(r) {
   if (r.dropped) return badge("plain", "dropped");
+  if (r.awaits_release) return badge("bad", "held");
   if (r.unattended) return badge("bad", "not running");
   if (r.dead) return badge("bad", "dead tasks");
   if (r.failing) return badge("warn", "failing");
-  return r.open == null ? badge("plain", "not checked") : badge("ok", "ok");
+  const has = (/** @type {string} */ level) => r.advice?.some((a) => a.level === level);
+  if (has("bad")) return badge("bad", "stalled");
+  if (has("warn")) return badge("warn", "late");
+  return r.open == null || has("unknown") ? badge("plain", "not checked") : badge("ok", "ok");
 }
 
 /** @param {Task} t */

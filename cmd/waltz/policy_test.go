@@ -39,6 +39,7 @@ Waltz/Ancestors read append admin member
 Waltz/Retention read append admin member
 Waltz/Append append
 Waltz/DeclareKinds append
+Waltz/ImportIndex append
 Waltz/Reserve append
 Waltz/HighWaterMark read append member
 Waltz/ArchiveReport read admin

@@ -2181,6 +2181,110 @@ func (x *ReserveResponse) GetContended() bool {
 	return false
 }
 
+type ImportIndexRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	Partition     int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	Json          []byte                 `protobuf:"bytes,3,opt,name=json,proto3" json:"json,omitempty"` // the index to store; empty: read it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportIndexRequest) Reset() {
+	*x = ImportIndexRequest{}
+	mi := &file_clientpb_client_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportIndexRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportIndexRequest) ProtoMessage() {}
+
+func (x *ImportIndexRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportIndexRequest.ProtoReflect.Descriptor instead.
+func (*ImportIndexRequest) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *ImportIndexRequest) GetClusterKey() string {
+	if x != nil {
+		return x.ClusterKey
+	}
+	return ""
+}
+
+func (x *ImportIndexRequest) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *ImportIndexRequest) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+type ImportIndexResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportIndexResponse) Reset() {
+	*x = ImportIndexResponse{}
+	mi := &file_clientpb_client_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportIndexResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportIndexResponse) ProtoMessage() {}
+
+func (x *ImportIndexResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportIndexResponse.ProtoReflect.Descriptor instead.
+func (*ImportIndexResponse) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *ImportIndexResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
 var File_clientpb_client_proto protoreflect.FileDescriptor
 
 const file_clientpb_client_proto_rawDesc = "" +
@@ -2342,7 +2446,14 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\fappend_locks\x18\x06 \x03(\x06R\vappendLocks\"H\n" +
 	"\x0fReserveResponse\x12\x17\n" +
 	"\alast_id\x18\x01 \x01(\x12R\x06lastId\x12\x1c\n" +
-	"\tcontended\x18\x02 \x01(\bR\tcontended*\xbf\x03\n" +
+	"\tcontended\x18\x02 \x01(\bR\tcontended\"g\n" +
+	"\x12ImportIndexRequest\x12\x1f\n" +
+	"\vcluster_key\x18\x01 \x01(\tR\n" +
+	"clusterKey\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x12\n" +
+	"\x04json\x18\x03 \x01(\fR\x04json\")\n" +
+	"\x13ImportIndexResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json*\xbf\x03\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14REASON_LOCK_CONFLICT\x10\x01\x12\x10\n" +
@@ -2367,7 +2478,7 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\bDataMode\x12\x11\n" +
 	"\rDATA_MODE_ALL\x10\x00\x12\x12\n" +
 	"\x0eDATA_MODE_NONE\x10\x01\x12\x16\n" +
-	"\x12DATA_MODE_FILTERED\x10\x022\xe0\a\n" +
+	"\x12DATA_MODE_FILTERED\x10\x022\xba\b\n" +
 	"\x05Waltz\x12O\n" +
 	"\bDescribe\x12 .waltz.client.v1.DescribeRequest\x1a!.waltz.client.v1.DescribeResponse\x12M\n" +
 	"\x06Append\x12\x1e.waltz.client.v1.AppendRequest\x1a\x1f.waltz.client.v1.AppendResponse(\x010\x01\x12T\n" +
@@ -2379,7 +2490,8 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x05Kinds\x12\x1d.waltz.client.v1.KindsRequest\x1a\x1e.waltz.client.v1.KindsResponse\x12R\n" +
 	"\tAncestors\x12!.waltz.client.v1.AncestorsRequest\x1a\".waltz.client.v1.AncestorsResponse\x12R\n" +
 	"\tRetention\x12!.waltz.client.v1.RetentionRequest\x1a\".waltz.client.v1.RetentionResponse\x12^\n" +
-	"\rArchiveReport\x12%.waltz.client.v1.ArchiveReportRequest\x1a&.waltz.client.v1.ArchiveReportResponse\x12N\n" +
+	"\rArchiveReport\x12%.waltz.client.v1.ArchiveReportRequest\x1a&.waltz.client.v1.ArchiveReportResponse\x12X\n" +
+	"\vImportIndex\x12#.waltz.client.v1.ImportIndexRequest\x1a$.waltz.client.v1.ImportIndexResponse\x12N\n" +
 	"\aReserve\x12\x1f.waltz.client.v1.ReserveRequest\x1a .waltz.client.v1.ReserveResponse0\x01B+Z)github.com/waltz-log/waltz/proto/clientpbb\x06proto3"
 
 var (
@@ -2395,7 +2507,7 @@ func file_clientpb_client_proto_rawDescGZIP() []byte {
 }
 
 var file_clientpb_client_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
 var file_clientpb_client_proto_goTypes = []any{
 	(Reason)(0),                   // 0: waltz.client.v1.Reason
 	(DataMode)(0),                 // 1: waltz.client.v1.DataMode
@@ -2430,6 +2542,8 @@ var file_clientpb_client_proto_goTypes = []any{
 	(*ArchiveReportResponse)(nil), // 30: waltz.client.v1.ArchiveReportResponse
 	(*ReserveRequest)(nil),        // 31: waltz.client.v1.ReserveRequest
 	(*ReserveResponse)(nil),       // 32: waltz.client.v1.ReserveResponse
+	(*ImportIndexRequest)(nil),    // 33: waltz.client.v1.ImportIndexRequest
+	(*ImportIndexResponse)(nil),   // 34: waltz.client.v1.ImportIndexResponse
 }
 var file_clientpb_client_proto_depIdxs = []int32{
 	4,  // 0: waltz.client.v1.DescribeResponse.limits:type_name -> waltz.client.v1.Limits
@@ -2452,21 +2566,23 @@ var file_clientpb_client_proto_depIdxs = []int32{
 	23, // 17: waltz.client.v1.Waltz.Ancestors:input_type -> waltz.client.v1.AncestorsRequest
 	26, // 18: waltz.client.v1.Waltz.Retention:input_type -> waltz.client.v1.RetentionRequest
 	29, // 19: waltz.client.v1.Waltz.ArchiveReport:input_type -> waltz.client.v1.ArchiveReportRequest
-	31, // 20: waltz.client.v1.Waltz.Reserve:input_type -> waltz.client.v1.ReserveRequest
-	3,  // 21: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
-	8,  // 22: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
-	12, // 23: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
-	14, // 24: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
-	16, // 25: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
-	18, // 26: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
-	20, // 27: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
-	22, // 28: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
-	24, // 29: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
-	27, // 30: waltz.client.v1.Waltz.Retention:output_type -> waltz.client.v1.RetentionResponse
-	30, // 31: waltz.client.v1.Waltz.ArchiveReport:output_type -> waltz.client.v1.ArchiveReportResponse
-	32, // 32: waltz.client.v1.Waltz.Reserve:output_type -> waltz.client.v1.ReserveResponse
-	21, // [21:33] is the sub-list for method output_type
-	9,  // [9:21] is the sub-list for method input_type
+	33, // 20: waltz.client.v1.Waltz.ImportIndex:input_type -> waltz.client.v1.ImportIndexRequest
+	31, // 21: waltz.client.v1.Waltz.Reserve:input_type -> waltz.client.v1.ReserveRequest
+	3,  // 22: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
+	8,  // 23: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
+	12, // 24: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
+	14, // 25: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
+	16, // 26: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
+	18, // 27: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
+	20, // 28: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
+	22, // 29: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
+	24, // 30: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
+	27, // 31: waltz.client.v1.Waltz.Retention:output_type -> waltz.client.v1.RetentionResponse
+	30, // 32: waltz.client.v1.Waltz.ArchiveReport:output_type -> waltz.client.v1.ArchiveReportResponse
+	34, // 33: waltz.client.v1.Waltz.ImportIndex:output_type -> waltz.client.v1.ImportIndexResponse
+	32, // 34: waltz.client.v1.Waltz.Reserve:output_type -> waltz.client.v1.ReserveResponse
+	22, // [22:35] is the sub-list for method output_type
+	9,  // [9:22] is the sub-list for method input_type
 	9,  // [9:9] is the sub-list for extension type_name
 	9,  // [9:9] is the sub-list for extension extendee
 	0,  // [0:9] is the sub-list for field type_name
@@ -2483,7 +2599,7 @@ func file_clientpb_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_clientpb_client_proto_rawDesc), len(file_clientpb_client_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   31,
+			NumMessages:   33,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -36,6 +36,7 @@ const (
 	Waltz_Ancestors_FullMethodName     = "/waltz.client.v1.Waltz/Ancestors"
 	Waltz_Retention_FullMethodName     = "/waltz.client.v1.Waltz/Retention"
 	Waltz_ArchiveReport_FullMethodName = "/waltz.client.v1.Waltz/ArchiveReport"
+	Waltz_ImportIndex_FullMethodName   = "/waltz.client.v1.Waltz/ImportIndex"
 	Waltz_Reserve_FullMethodName       = "/waltz.client.v1.Waltz/Reserve"
 )
 
@@ -81,6 +82,9 @@ type WaltzClient interface {
 	// ArchiveReport returns what the servers know of the log's archives. It is for Waltz's own tools.
 	// Older servers answer with gRPC's status UNIMPLEMENTED.
 	ArchiveReport(ctx context.Context, in *ArchiveReportRequest, opts ...grpc.CallOption) (*ArchiveReportResponse, error)
+	// ImportIndex returns the summary of a partition's imports, or stores a later one. It is for
+	// Waltz's own tools. Older servers answer with gRPC's status UNIMPLEMENTED.
+	ImportIndex(ctx context.Context, in *ImportIndexRequest, opts ...grpc.CallOption) (*ImportIndexResponse, error)
 	// Reserve reserves locks for a contender. The server sends one response when it grants the
 	// reservation. Until the stream ends, transactions of other contenders wait if they would make
 	// one with these locks conflict. The client ends the stream by cancelling it, and the server
@@ -227,6 +231,16 @@ func (c *waltzClient) ArchiveReport(ctx context.Context, in *ArchiveReportReques
 	return out, nil
 }
 
+func (c *waltzClient) ImportIndex(ctx context.Context, in *ImportIndexRequest, opts ...grpc.CallOption) (*ImportIndexResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ImportIndexResponse)
+	err := c.cc.Invoke(ctx, Waltz_ImportIndex_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *waltzClient) Reserve(ctx context.Context, in *ReserveRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[ReserveResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Waltz_ServiceDesc.Streams[3], Waltz_Reserve_FullMethodName, cOpts...)
@@ -288,6 +302,9 @@ type WaltzServer interface {
 	// ArchiveReport returns what the servers know of the log's archives. It is for Waltz's own tools.
 	// Older servers answer with gRPC's status UNIMPLEMENTED.
 	ArchiveReport(context.Context, *ArchiveReportRequest) (*ArchiveReportResponse, error)
+	// ImportIndex returns the summary of a partition's imports, or stores a later one. It is for
+	// Waltz's own tools. Older servers answer with gRPC's status UNIMPLEMENTED.
+	ImportIndex(context.Context, *ImportIndexRequest) (*ImportIndexResponse, error)
 	// Reserve reserves locks for a contender. The server sends one response when it grants the
 	// reservation. Until the stream ends, transactions of other contenders wait if they would make
 	// one with these locks conflict. The client ends the stream by cancelling it, and the server
@@ -335,6 +352,9 @@ func (UnimplementedWaltzServer) Retention(context.Context, *RetentionRequest) (*
 }
 func (UnimplementedWaltzServer) ArchiveReport(context.Context, *ArchiveReportRequest) (*ArchiveReportResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ArchiveReport not implemented")
+}
+func (UnimplementedWaltzServer) ImportIndex(context.Context, *ImportIndexRequest) (*ImportIndexResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ImportIndex not implemented")
 }
 func (UnimplementedWaltzServer) Reserve(*ReserveRequest, grpc.ServerStreamingServer[ReserveResponse]) error {
 	return status.Error(codes.Unimplemented, "method Reserve not implemented")
@@ -533,6 +553,24 @@ func _Waltz_ArchiveReport_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Waltz_ImportIndex_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ImportIndexRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(WaltzServer).ImportIndex(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Waltz_ImportIndex_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(WaltzServer).ImportIndex(ctx, req.(*ImportIndexRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Waltz_Reserve_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(ReserveRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -582,6 +620,10 @@ var Waltz_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ArchiveReport",
 			Handler:    _Waltz_ArchiveReport_Handler,
+		},
+		{
+			MethodName: "ImportIndex",
+			Handler:    _Waltz_ImportIndex_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -54,7 +54,7 @@ func rules() map[string]rule {
 	add(rule{roles: policy.Read, scope: ofPartition}, client, "Subscribe", "Read", "At")
 	add(rule{roles: policy.Read | policy.Append | policy.Member, scope: ofPartition}, client, "HighWaterMark") // the next owner asks for it
 	add(rule{roles: policy.Append, scope: eachTransaction}, client, "Append")
-	add(rule{roles: policy.Append, scope: ofPartition}, client, "Reserve")
+	add(rule{roles: policy.Append, scope: ofPartition}, client, "Reserve", "ImportIndex")
 	add(rule{roles: policy.Append}, client, "DeclareKinds")
 
 	add(rule{roles: policy.Admin, audit: looks}, admin, "Status", "Checksum")

@@ -2,11 +2,13 @@ package server
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"maps"
 	"slices"
 	"sync"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
@@ -22,6 +24,7 @@ type retainer struct {
 	settings *retention.Settings
 	trimmer  *retention.Trimmer
 	cold     *retention.Cold
+	watcher  *retention.Watcher
 
 	ctx     context.Context // ends with stop
 	cancel  context.CancelFunc
@@ -30,9 +33,11 @@ type retainer struct {
 
 func newRetainer(o Options, open func() []retention.Open) *retainer {
 	r := &retainer{settings: retention.NewSettings(o.Metadata, o.ClusterKey, o.OpenArchive)}
-	r.cold = retention.NewCold(r.settings, o.Logger)
+	r.watcher = retention.NewWatcher(r.settings, open, o.Now, o.Logger)
+	r.cold = retention.NewCold(r.settings, r.watcher, o.Logger)
 	r.trimmer = retention.NewTrimmer(retention.Options{
 		Settings:   r.settings,
+		Watcher:    r.watcher,
 		Partitions: o.Partitions,
 		Open:       open,
 		Nodes:      retention.Nodes{Names: slices.Collect(maps.Keys(o.Storages)), Protocol: o.storageProtocol},
@@ -47,6 +52,7 @@ func newRetainer(o Options, open func() []retention.Open) *retainer {
 func (r *retainer) start() {
 	r.running.Go(func() { r.settings.Watch(r.ctx) })
 	r.running.Go(func() { r.trimmer.Run(r.ctx) })
+	r.running.Go(func() { r.watcher.Run(r.ctx) })
 }
 
 func (r *retainer) stop() {
@@ -89,6 +95,20 @@ func (s *Server) openPartitions() (open []retention.Open) {
 		}
 	}
 	return open
+}
+
+// ArchiveBoard is for package embedded. The jobs that write the archive report their failures to it,
+// and waltz status shows them.
+func (s *Server) ArchiveBoard() *retry.Board { return &s.retainer.watcher.Board }
+
+// ArchiveReport implements clientpb.WaltzServer.
+func (s *service) ArchiveReport(ctx context.Context, r *clientpb.ArchiveReportRequest) (*clientpb.ArchiveReportResponse, error) {
+	answer := &clientpb.ArchiveReportResponse{}
+	err := s.onKinds(ctx, r.GetClusterKey(), func(ctx context.Context) (err error) {
+		answer.Json, err = json.Marshal(s.retainer.watcher.Report(ctx, r.GetBrief()))
+		return err
+	})
+	return answer, err
 }
 
 // Retention implements clientpb.WaltzServer.

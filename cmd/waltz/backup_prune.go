@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/backup"
 )
 
@@ -60,10 +61,11 @@ func (flags *backupPruneFlags) run(ctx context.Context, cmd *invocation, _ []str
 		show(fmt.Sprintf("%s verified, %s deleted", counted(int(r.Verified), "pack"), counted(int(r.Deleted), "small object")))
 	}
 	report(backup.PruneResult{})
-	r, err := backup.Prune(ctx, store, backup.PruneOptions{Keep: flags.keep, Progress: report})
+	r, err := backup.Prune(ctx, archive.Tolerant(store), backup.PruneOptions{Keep: flags.keep, Progress: report})
 	stop()
-	switch _, damaged := errors.AsType[*backup.DamageError](err); {
+	switch d, damaged := errors.AsType[*backup.DamageError](err); {
 	case damaged:
+		noteDamage(ctx, cmd, store, false, d)
 		return fmt.Errorf("%w. The small objects from there on are kept. Repair the backup with waltz backup run --repair", err)
 	case errors.Is(err, backup.ErrNoPacks):
 		return fmt.Errorf("%w. Make packs with waltz backup run --packs", err)

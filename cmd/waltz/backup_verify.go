@@ -30,7 +30,8 @@ func newBackupVerify() *command {
 backup may be in use. If an object is damaged or missing, the exit code is 1, and the
 numbers are those of what can still be restored. Small objects whose transactions are in
 packs are not needed, and do not count. With packs, the exit code is also 1 until the
-first copy is finished.
+first copy is finished. If the command may write, it notes the damage in the backup, so
+that waltz backup run repairs it, and waltz status shows it.
 
 With --run-config, the command verifies the backup that waltz backup run makes with that
 configuration file. If the file has the key verification-file, the result is recorded
@@ -127,6 +128,7 @@ func verifyBackup(ctx context.Context, cmd *invocation, store backup.Store) erro
 	if err != nil {
 		return err
 	}
+	noteDamage(ctx, cmd, store, true, found.Damage...)
 	s := &found.Intact
 	warn(cmd, s.ClockWarnings(time.Now())...)
 	if found.Needs != nil {
@@ -160,4 +162,11 @@ func verifyBackup(ctx context.Context, cmd *invocation, store backup.Store) erro
 		return fmt.Errorf("%w: its first copy is not finished. Run waltz backup run, or look at its log output if it runs", backup.ErrIncomplete)
 	}
 	return nil
+}
+
+// noteDamage calls [backup.NoteDamage]. The command needs no right to write, so a failure is a warning.
+func noteDamage(ctx context.Context, cmd *invocation, store backup.Store, whole bool, all ...*backup.DamageError) {
+	if err := backup.NoteDamage(ctx, store, whole, all...); err != nil {
+		warnf(cmd, "the running backup and waltz status don't learn of this result: %v", err)
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
 	"github.com/waltz-log/waltz/internal/gateway/console"
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/ops/health"
@@ -26,6 +27,7 @@ func (flags *httpFlags) addConsoleFlags(cmd *command) {
 type healthFlags struct {
 	databases        []string
 	sinkFiles        []string
+	backups          []string
 	droppedReactions []string
 }
 
@@ -33,6 +35,7 @@ func (flags *healthFlags) addHealthFlags(cmd *command, purpose string) {
 	f := cmd.Flags()
 	f.StringArrayVar(&flags.databases, "db", nil, "database with views and reactions "+purpose+": sqlite://file, postgres://... or mysql://...; repeat it for several")
 	f.StringArrayVar(&flags.sinkFiles, "sink", nil, "sink file "+purpose+"; repeat it for several")
+	f.StringArrayVar(&flags.backups, "backup", nil, "backup of the log to check: a folder or s3://BUCKET/PREFIX; repeat it for several")
 	f.StringSliceVar(&flags.droppedReactions, "dropped-reactions", nil, "reactions that their services no longer have, so that their tasks are no problem: SERVICE/REACTION,...")
 }
 
@@ -44,6 +47,13 @@ func (flags *healthFlags) healthOptions(cmd *invocation, checkSink func(file str
 	for _, name := range o.Dropped {
 		if service, own, _ := strings.Cut(name, "/"); service == "" || !reaction.ValidName(own) {
 			return o, usagef("--dropped-reactions %q: want SERVICE/REACTION, such as shop/charge", name)
+		}
+	}
+	o.Backups = flags.backups
+	o.OpenBackup = s3.Open
+	for _, address := range o.Backups {
+		if err := checkDestination(address); err != nil {
+			return o, usagef("--backup: %w", err)
 		}
 	}
 	var sources []health.Source

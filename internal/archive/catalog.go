@@ -93,10 +93,12 @@ func (a *Archive) entry(ctx context.Context, p txn.Partition, first txn.ID) (ent
 	if errors.Is(err, fs.ErrNotExist) {
 		return entry{}, d
 	}
-	if err != nil {
+	var e entry
+	if err == nil {
+		e, err = decodeEntry(data)
+	} else if !errors.Is(err, ErrUnreadable) {
 		return entry{}, a.unreachable("read", d.Object, err)
 	}
-	e, err := decodeEntry(data)
 	switch {
 	case errors.Is(err, ErrNewerFormat):
 		return entry{}, fmt.Errorf("read %s in %s: %w", d.Object, a, err)
@@ -240,7 +242,7 @@ func (a *Archive) findPack(ctx context.Context, p txn.Partition, from, id txn.ID
 			continue
 		}
 		data, err := a.store.Get(ctx, dir+name)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrUnreadable) {
 			return entry{}, a.unreachable("read", dir+name, err)
 		}
 		if e, ok := describePack(data); ok && a.packName(e.Pack) == dir+name {

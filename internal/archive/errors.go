@@ -11,6 +11,8 @@ var (
 	// ErrUnreachable: the store has failed, or is empty like a folder that is not mounted. Nothing
 	// is known about the records, and a later call may succeed.
 	ErrUnreachable = errors.New("the archive is unreachable")
+	// ErrUnreadable: one object of a [Tolerant] store fails, and others work. It continues the object's name.
+	ErrUnreadable = errors.New("can't be read")
 	// ErrNewerFormat: a newer release has written the archive.
 	ErrNewerFormat = errors.New("the archive has a newer format than this release knows")
 	// ErrOtherHistory: the catalog has other transactions than those that were to be added.

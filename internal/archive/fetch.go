@@ -101,6 +101,8 @@ func (a *Archive) getRange(ctx context.Context, k Pack, offset int64, buf []byte
 		return a.missing(ctx, a.damagedPack(k, reasonMissing))
 	case errors.Is(err, objectstore.ErrShort):
 		return a.damagedPack(k, "is cut short")
+	case errors.Is(err, ErrUnreadable):
+		return a.damagedPack(k, "%v", err)
 	case err != nil:
 		return a.unreachable("read", a.packName(k), err)
 	}

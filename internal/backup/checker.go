@@ -2,54 +2,26 @@ package backup
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
-	"io/fs"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/base/retry"
-	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 const (
-	checkName = "check"
+	checkName = archive.CheckName
 	// saveEvery is how often a running check stores its place.
 	saveEvery = time.Minute
-	// repairEvery is the time after which a repair that has failed is tried again.
+	// repairEvery is the longest time after which a repair that has failed is tried again.
 	repairEvery = 10 * time.Minute
 	// findingsMax bounds the list of damage. The next check finds the rest.
 	findingsMax = 1000
 	// requestBytes is what a small object or pack costs a check at least, against its rate.
 	requestBytes = 64 << 10
 )
-
-// checkState is the object "check". It is only a note: if it is lost, a new check begins.
-type checkState struct {
-	Began time.Time `json:"began"`          // of the running or last check
-	Ended time.Time `json:"ended,omitzero"` // of the last full check
-	// At is the place of the running check, or nil.
-	At     *checkPlace `json:"at,omitempty"`
-	Damage []finding   `json:"damage,omitempty"` // that is not repaired
-}
-
-// checkPlace is what is checked next: packs of a partition, and after the last one small objects.
-type checkPlace struct {
-	Partition txn.Partition `json:"partition"`
-	ID        txn.ID        `json:"id"`
-	Object    int64         `json:"object"`
-}
-
-// finding is a [DamageError] without its store.
-type finding struct {
-	Object string `json:"object"`
-	Reason string `json:"reason"`
-	Range  *Range `json:"range,omitempty"`
-
-	tried time.Time // when its repair has failed
-}
 
 // checker reads all packs and the small objects after the last checkpoint, again and again, and
 // repairs what it finds.
@@ -60,9 +32,14 @@ type checker struct {
 	noted []*DamageError // by other jobs
 
 	// Only step uses these.
-	state   *checkState // nil until it is loaded
-	changed bool        // the findings have changed since the state was stored
-	savedAt time.Time
+	state      *checkState // nil until it is loaded
+	changed    bool        // the findings have changed since the state was stored
+	savedAt    time.Time
+	listenedAt time.Time
+	heard      map[string]bool // the servers' findings that were examined
+	kept       archive.Kept
+
+	sweepAt time.Time // only sweep uses it
 }
 
 // note hands damage to the checker.
@@ -74,16 +51,26 @@ func (c *checker) note(d *DamageError) {
 	}
 }
 
+// found notes damage, unless the whole backup is away: that says nothing about the object.
+func (c *checker) found(ctx context.Context, d *DamageError) error {
+	err := c.checkPresent(ctx)
+	if err == nil {
+		c.note(d)
+	}
+	return err
+}
+
 // unrepaired returns damage that is known, or nil. No job may be running.
 func (c *checker) unrepaired() error {
-	if len(c.noted) > 0 {
-		return c.noted[0]
+	for _, d := range c.noted {
+		if !c.kept.Accepted(findingOf(d).Damage) {
+			return d
+		}
 	}
 	if c.state == nil || len(c.state.Damage) == 0 {
 		return nil
 	}
-	f := c.state.Damage[0]
-	return &DamageError{Store: c.store.String(), Object: f.Object, Reason: f.Reason, Range: f.Range}
+	return c.state.Damage[0].asError(c.store)
 }
 
 // step repairs what is known, and does a check if one is due.
@@ -123,13 +110,9 @@ func (c *checker) load(ctx context.Context) error {
 	if c.state != nil {
 		return nil
 	}
-	data, err := c.store.Get(ctx, checkName)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("read %s in %s: %w", checkName, c.store, err)
-	}
-	c.state = &checkState{}
-	if json.Unmarshal(data, c.state) != nil || !c.state.fits(c.manifest.Partitions) {
-		c.state = &checkState{}
+	var err error
+	if c.state, err = loadCheck(ctx, c.store, c.manifest.Partitions); err != nil {
+		return err
 	}
 	if c.Check {
 		c.begin()
@@ -138,28 +121,14 @@ func (c *checker) load(ctx context.Context) error {
 	return nil
 }
 
-func (s *checkState) fits(partitions int) bool {
-	strange := func(f finding) bool {
-		if f.Range == nil {
-			_, ok := objectNumber(f.Object)
-			return !ok
-		}
-		return f.Range.Partition < 0 || int(f.Range.Partition) >= partitions || f.Range.First < 0
-	}
-	return (s.At == nil || s.At.Partition >= 0) && !slices.ContainsFunc(s.Damage, strange)
-}
-
 func (c *checker) save(ctx context.Context) error {
 	// Some stores take only one write a second to a name.
-	if wait := time.Until(c.savedAt.Add(min(c.Interval, time.Second))); wait > 0 {
+	if wait := time.Until(c.savedAt.Add(c.tick())); wait > 0 {
 		if retry.Sleep(ctx, wait) != nil {
 			return ctx.Err()
 		}
 	}
-	data, err := json.Marshal(c.state)
-	if err == nil {
-		err = replace(ctx, c.store, checkName, data)
-	}
+	err := c.state.save(ctx, c.store)
 	if err == nil {
 		c.changed = false
 		c.savedAt = time.Now()
@@ -247,11 +216,9 @@ func (c *checker) checkObject(ctx context.Context, w *walker, n int64) (size int
 // passed takes the result for one object, and waits as long as the rate demands.
 func (c *checker) passed(ctx context.Context, bytes int64, err error) error {
 	if d := asDamage(err); d != nil {
-		if err := c.checkPresent(ctx); err != nil { // otherwise it says nothing about the object
-			return err
-		}
-		c.note(d)
-	} else if err != nil {
+		err = c.found(ctx, d)
+	}
+	if err != nil {
 		return err
 	}
 	c.Monitor.update(func(s *Status) { s.Checked += bytes })
@@ -267,12 +234,20 @@ func (c *checker) passed(ctx context.Context, bytes int64, err error) error {
 		return nil
 	}
 	seconds := float64(max(bytes, requestBytes)) / float64(c.CheckBytesPerSecond)
-	_ = retry.Sleep(ctx, time.Duration(seconds*float64(time.Second)))
+	end := time.Now().Add(time.Duration(seconds * float64(time.Second)))
+	for time.Now().Before(end) && retry.Sleep(ctx, min(time.Until(end), c.tick())) == nil {
+		if err := c.repairAll(ctx); err != nil { // a slow check delays no repair
+			return err
+		}
+	}
 	return ctx.Err()
 }
 
 // repairAll tries to repair all damage, unless that has failed a short time ago. It stores what is left.
 func (c *checker) repairAll(ctx context.Context) error {
+	if err := c.listen(ctx); err != nil {
+		return err
+	}
 	c.takeNoted()
 	defer c.tell()
 	for i := 0; i < len(c.state.Damage); i++ {
@@ -300,14 +275,14 @@ func (c *checker) takeNoted() {
 	noted := c.noted
 	c.noted = nil
 	c.mu.Unlock()
+	accepted := func(f finding) bool { return c.kept.Accepted(f.Damage) }
+	c.changed = c.changed || slices.ContainsFunc(c.state.Damage, accepted)
+	c.state.Damage = slices.DeleteFunc(c.state.Damage, accepted)
 	for _, d := range noted {
-		known := slices.ContainsFunc(c.state.Damage, func(f finding) bool { return f.Object == d.Object && f.Reason == d.Reason })
-		if known || len(c.state.Damage) >= findingsMax {
-			continue
+		if f := findingOf(d); !accepted(f) && c.state.add(f) {
+			c.Logger.Warn("the backup is damaged, repairing it", "object", d.Object, "problem", d.Reason)
+			c.changed = true
 		}
-		c.Logger.Warn("the backup is damaged, repairing it", "object", d.Object, "problem", d.Reason)
-		c.state.Damage = append(c.state.Damage, finding{Object: d.Object, Reason: d.Reason, Range: d.Range})
-		c.changed = true
 	}
 	c.tell()
 }
@@ -319,14 +294,21 @@ func (c *checker) repairOne(ctx context.Context, f *finding) (repaired bool, err
 		c.packer.require(n)
 		return c.base.Load().objects > n, nil
 	}
-	if time.Since(f.tried) < repairEvery {
+	began := time.Now()
+	if began.Before(f.retryAt) {
 		return false, nil
 	}
-	err = c.packer.repair(ctx, *f.Range)
-	if err == nil || ctx.Err() != nil || stopsAll(err) {
+	ids := Range(*f.Range)
+	ids.First = c.kept(ids.Partition, ids.First)
+	err = c.packer.repair(ctx, ids)
+	if err == nil || ctx.Err() != nil || final(err) && asDamage(err) == nil || c.checkPresent(ctx) != nil {
 		return err == nil, err
 	}
-	f.tried = time.Now()
-	c.Logger.Error("damage in the backup can't be repaired: put back a copy of the object", "object", f.Object, "problem", f.Reason, "error", err)
+	if f.retryAt.IsZero() {
+		c.Logger.Error("damage in the backup can't be repaired: put back a copy of the object", "object", f.Object, "problem", f.Reason, "error", err)
+	}
+	// Trimming waits, so an object that is put back must be seen soon. But a try may fetch a whole pack.
+	pause := min(20*time.Since(began), retryMax) * time.Duration(len(c.state.Damage))
+	f.retryAt = time.Now().Add(min(max(pause, listenTicks*c.tick()), repairEvery))
 	return false, nil
 }

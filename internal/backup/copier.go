@@ -25,7 +25,7 @@ const (
 	confirmMax = 64
 	// quietRounds is the number of rounds between the things that an idle backup does, too: it asks for
 	// the names of kinds and the retention, and compares the last stamps. It is also the number of
-	// intervals between two heads.
+	// ticks between two heads.
 	quietRounds = 10
 )
 
@@ -45,12 +45,14 @@ type copier struct {
 	headAt    time.Time // when the last head was written
 	headDue   bool      // the head must be written at the end of the round
 	headPacks bool      // the last head says that the backup has packs
+	lacked    txn.ID    // how many transactions the last head lacked
 
 	mu         sync.Mutex
 	w          *Writer
 	partitions []progress
 	surveying  bool           // a recovery point is being taken
 	pending    *RecoveryPoint // taken, but the writer lacks some of its records
+	logEnds    []txn.ID       // by the last survey
 	newStamp   bool           // the next object has a stamp that is new in its partition
 	room       chan struct{}  // closed and replaced when an object is sealed
 }
@@ -120,7 +122,7 @@ func (c *copier) once(ctx context.Context) error {
 
 // follow does one round, and returns when the next one is due.
 func (c *copier) follow(ctx context.Context, round int, due <-chan struct{}) error {
-	if time.Since(c.headAt) >= quietRounds*c.r.Interval {
+	if time.Since(c.headAt) >= quietRounds*c.r.tick() {
 		c.headDue = true
 	}
 	if round%quietRounds == 0 {
@@ -188,11 +190,13 @@ func (c *copier) start(ctx context.Context, round int) <-chan struct{} {
 	return done
 }
 
+// surveyEvery returns the number of rounds from one recovery point to the next.
+func (c *copier) surveyEvery() int { return (len(c.partitions) + confirmMax - 1) / confirmMax }
+
 // marks returns the high-water marks for a round. Some or all may be missing.
 func (c *copier) marks(ctx context.Context, round int) (_ map[txn.Partition]txn.ID, confirmed bool) {
 	patience := max(c.r.Interval, time.Second) / 2
-	surveyEvery := (len(c.partitions) + confirmMax - 1) / confirmMax
-	if round%surveyEvery == 0 {
+	if round%c.surveyEvery() == 0 {
 		return c.surveyed(ctx, patience), true
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
@@ -287,7 +291,7 @@ func (c *copier) end(ctx context.Context, t task, err error) {
 	case final(err) || !c.r.Follow:
 		c.fail(err)
 	default:
-		c.r.trouble(err)
+		c.r.trouble(ctx, err)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -323,6 +327,7 @@ func (c *copier) flush(ctx context.Context, endOfRound bool) error {
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	if c.r.Monitor.current(current) {
+		c.r.endTrouble()
 		c.r.Logger.Info("backup has caught up")
 	}
 	return nil
@@ -356,7 +361,8 @@ func (c *copier) store(ctx context.Context, s sealed, newStamp, endOfRound bool)
 	c.headDue = c.headDue || moved && s.records == nil
 	// Packs are made only when the head has their format, which older releases refuse.
 	withHead := endOfRound && c.headDue || s.Packs && !c.headPacks ||
-		s.records != nil && c.w.objects%stateEvery == 0 && time.Since(c.headAt) >= c.r.Interval
+		s.records != nil && c.w.objects%stateEvery == 0 && time.Since(c.headAt) >= c.r.Interval ||
+		!endOfRound && time.Since(c.headAt) >= quietRounds*c.r.tick() // a long round shows that it moves
 	if s.records == nil && !withHead {
 		return nil
 	}
@@ -376,6 +382,7 @@ func (c *copier) store(ctx context.Context, s sealed, newStamp, endOfRound bool)
 	}
 	c.r.count(s)
 	if withHead {
+		s.beat = c.heartbeat(&s.State)
 		if err := c.w.writeHead(ctx, s); err != nil {
 			return err
 		}

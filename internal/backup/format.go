@@ -14,6 +14,7 @@ import (
 
 	"github.com/zeebo/xxh3"
 
+	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
@@ -25,7 +26,7 @@ const (
 	prefixSize    = len(magic) + 4
 	sumSize       = 16
 	suffixSize    = 4 + sumSize
-	headName      = "head"
+	headName      = archive.HeadName
 	prunedName    = "pruned"
 	objectsDir    = "objects/"
 	// stateEvery says which objects are sure to have a state: those whose number it divides. A
@@ -65,6 +66,8 @@ type index struct {
 	// Made and Whole are those of a checkpoint.
 	Made  txn.Timestamp `json:"made,omitempty"`
 	Whole bool          `json:"whole,omitempty"`
+	// Heartbeat is only in the head.
+	Heartbeat *Heartbeat `json:"heartbeat,omitempty"`
 }
 
 // object is an object or the head, verified as far as that is possible without the others.
@@ -98,6 +101,9 @@ func get(ctx context.Context, s Store, name string) (*object, error) {
 	data, err := s.Get(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, damage(s, name, reasonMissing)
+	}
+	if errors.Is(err, archive.ErrUnreadable) {
+		return nil, damage(s, name, "%v", err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read %s in %s: %w", name, s, err)

@@ -24,17 +24,11 @@ type Monitor struct {
 	failedAt time.Time
 	warnedAt time.Time
 
-	discarded int64     // number of records below the backup's first
-	packed    int64     // number of records up to the ends of the packs; -1 without packs
-	dueSince  time.Time // when packs became due that are not made yet; zero if none are
-	checkedAt time.Time // when the last full check ended, or the first began; zero without packs
-	jobs      map[string]*jobTrouble
-}
-
-// jobTrouble is the failure of a job that has not worked since.
-type jobTrouble struct {
-	err      error
-	warnedAt time.Time
+	discarded int64            // number of records below the backup's first
+	packed    int64            // number of records up to the ends of the packs; -1 without packs
+	dueSince  time.Time        // when packs became due that are not made yet; zero if none are
+	checkedAt time.Time        // when the last full check ended, or the first began; zero without packs
+	jobs      map[string]error // the failures of jobs that have not worked since
 }
 
 // Status is what a [Monitor] knows.
@@ -63,7 +57,7 @@ type Status struct {
 
 // NewMonitor returns a monitor for [Options].
 func NewMonitor() *Monitor {
-	return &Monitor{began: time.Now(), packed: -1, jobs: map[string]*jobTrouble{}}
+	return &Monitor{began: time.Now(), packed: -1, jobs: map[string]error{}}
 }
 
 // Status returns how the backup is doing now.
@@ -88,7 +82,7 @@ func (m *Monitor) Status() Status {
 		s.CheckAge = max(0, time.Since(m.checkedAt))
 	}
 	for _, job := range slices.Sorted(maps.Keys(m.jobs)) {
-		s.JobTrouble = errors.Join(s.JobTrouble, fmt.Errorf("%s: %w", job, m.jobs[job].err))
+		s.JobTrouble = errors.Join(s.JobTrouble, fmt.Errorf("%s: %w", job, m.jobs[job]))
 	}
 	return s
 }
@@ -189,23 +183,16 @@ func (m *Monitor) checked(at time.Time) {
 	m.checkedAt = at
 }
 
-// jobEnded notes the result of a job's step, and reports whether to log it.
-func (m *Monitor) jobEnded(job string, err error) (news bool) {
+// jobEnded notes the result of a job's step, and reports whether that ends its trouble.
+func (m *Monitor) jobEnded(job string, err error) (recovered bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	t, failing := m.jobs[job]
 	if err == nil {
+		recovered = m.jobs[job] != nil
 		delete(m.jobs, job)
-		return failing
+		return recovered
 	}
-	if !failing {
-		t = &jobTrouble{}
-		m.jobs[job] = t
-	}
-	t.err = err
+	m.jobs[job] = err
 	m.status.Failures++
-	if news = time.Since(t.warnedAt) >= warnEvery; news {
-		t.warnedAt = time.Now()
-	}
-	return news
+	return false
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -56,6 +57,8 @@ type Options struct {
 
 	// Monitor tells other goroutines how the backup is doing. It may be nil.
 	Monitor *Monitor
+	// Board gets the jobs that keep failing. It may be nil.
+	Board *retry.Board
 	// Logger gets a line when trouble begins and when it ends. Default: no logging.
 	Logger *slog.Logger
 
@@ -85,6 +88,7 @@ func (o Options) withDefaults() (Options, error) {
 	if o.Monitor == nil {
 		o.Monitor = NewMonitor()
 	}
+	o.Board = cmp.Or(o.Board, new(retry.Board))
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o, m.Err("backup options")
 }
@@ -115,7 +119,13 @@ func Run(ctx context.Context, c *waltz.Client, s Store, o Options) (Result, erro
 	if err != nil {
 		return Result{}, err
 	}
-	r := &run{Options: o, client: c, store: s}
+	if o.Check && !o.Follow { // the writer, too, gets past an object that can't be read
+		s = archive.Tolerant(s)
+	}
+	ctx = retry.WithBoard(ctx, o.Board)
+	r := &run{Options: o, client: c, store: s, follows: o.Follow}
+	r.copying = retry.Job{Name: "copy the log", Pauses: retry.Backoff{Min: o.tick(), Max: copyPauseTicks * o.tick()}}
+	defer r.endTrouble()
 	if r.manifest, err = r.describe(ctx); err == nil {
 		r.upkeep = newUpkeep(r)
 		err = r.work(ctx)
@@ -136,6 +146,9 @@ func Run(ctx context.Context, c *waltz.Client, s Store, o Options) (Result, erro
 	return r.result, err
 }
 
+// copyPauseTicks is the longest pause after the copier has failed.
+const copyPauseTicks = 4
+
 // run is one call of Run.
 type run struct {
 	Options
@@ -145,7 +158,11 @@ type run struct {
 	upkeep   *upkeep
 	exists   bool // the store had a backup at the start
 	opened   bool // the backup was open once
+	follows  bool // Follow, as it was at the start
 	result   Result
+
+	mu      sync.Mutex
+	copying retry.Job
 }
 
 // work copies the log, and does the upkeep.
@@ -166,6 +183,7 @@ func (r *run) work(ctx context.Context) error {
 // so it does not matter whether a failed write has happened.
 func (r *run) repeat(ctx context.Context) error {
 	for {
+		pause := r.tick()
 		err := r.attempt(ctx)
 		switch {
 		case err == nil || ctx.Err() != nil || final(err):
@@ -173,11 +191,11 @@ func (r *run) repeat(ctx context.Context) error {
 		case errors.Is(err, ErrOvertaken):
 			r.Logger.Debug("another process writes the same backup", "destination", r.store.String())
 		case r.Follow && r.opened:
-			r.trouble(err)
+			pause = r.trouble(ctx, err)
 		default:
 			return err
 		}
-		if retry.Sleep(ctx, min(r.Interval, time.Second)) != nil {
+		if retry.Sleep(ctx, pause) != nil {
 			return ctx.Err()
 		}
 	}
@@ -247,10 +265,20 @@ func final(err error) bool {
 		func(e error) bool { return errors.Is(err, e) })
 }
 
-func (r *run) trouble(err error) {
+// trouble notes a failure of the copier, and returns the pause before the next attempt.
+func (r *run) trouble(ctx context.Context, err error) time.Duration {
 	if r.Monitor.Failed(err) {
 		r.Logger.Warn("backup is falling behind, trying again", "error", err)
 	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.copying.Failed(ctx, err)
+}
+
+func (r *run) endTrouble() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.copying.Reset()
 }
 
 // copyRecords passes a range of the log's records to take, and perhaps some more. stamp is that of

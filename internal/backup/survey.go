@@ -87,6 +87,7 @@ func (c *copier) endSurvey(point *RecoveryPoint) map[txn.Partition]txn.ID {
 	if point == nil {
 		return nil
 	}
+	c.logEnds = point.High
 	c.reachLocked()
 	if c.pending == nil { // a backup that is behind would never reach the newest point
 		c.pending = point

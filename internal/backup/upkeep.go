@@ -12,10 +12,11 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // retryMax is the longest pause of a job after a failure.
-const retryMax = 30 * time.Second
+const retryMax = 15 * time.Second
 
 // upkeep does the jobs of a backup with packs: it packs, fills, checks and prunes. Each job has a
 // goroutine of its own, and none delays the copier. They only learn from it where the chain ends.
@@ -33,10 +34,10 @@ type upkeep struct {
 }
 
 func newUpkeep(r *run) *upkeep {
-	u := &upkeep{run: r, store: presentStore{r.store}, begun: make(chan struct{})}
+	u := &upkeep{run: r, store: presentStore{archive.Tolerant(r.store)}, begun: make(chan struct{})}
 	u.archive = archive.New(u.store, r.manifest.ClusterKey)
 	u.packer = newPacker(u)
-	u.checker = &checker{upkeep: u}
+	u.checker = &checker{upkeep: u, kept: KeptBy(waltz.Retention{})}
 	return u
 }
 
@@ -56,19 +57,21 @@ func (u *upkeep) follow(ctx context.Context) error {
 		return ctx.Err()
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return u.repeat(ctx, "packing", u.Interval, u.packer.step) })
-	g.Go(func() error { return u.repeat(ctx, "checking", u.Interval, u.checker.step) })
-	g.Go(func() error { return u.repeat(ctx, "copying the earlier backup", u.Interval, u.packer.fill) })
+	g.Go(func() error { return u.repeat(ctx, "write packs", u.Interval, u.packer.step) })
+	g.Go(func() error { return u.repeat(ctx, "check the backup", u.tick(), u.checker.step) })
+	g.Go(func() error { return u.repeat(ctx, "look for deleted objects", u.Interval, u.checker.sweep) })
+	g.Go(func() error { return u.repeat(ctx, "copy the earlier backup", u.Interval, u.packer.fill) })
 	if u.PruneAfter > 0 {
 		every := max(u.Interval, min(u.PruneAfter/4, time.Minute))
-		g.Go(func() error { return u.repeat(ctx, "pruning", every, u.prune) })
+		g.Go(func() error { return u.repeat(ctx, "prune the backup", every, u.prune) })
 	}
 	return g.Wait()
 }
 
 // repeat calls a job again and again, and less often while it fails.
-func (u *upkeep) repeat(ctx context.Context, job string, every time.Duration, step func(context.Context) error) error {
-	afterFailure := retry.Backoff{Min: 2 * every, Max: max(every, retryMax)}
+func (u *upkeep) repeat(ctx context.Context, name string, every time.Duration, step func(context.Context) error) error {
+	job := retry.Job{Name: name, Logger: u.Logger, Pauses: retry.Backoff{Min: 2 * every, Max: max(every, retryMax)}}
+	defer job.Reset()
 	for {
 		pause := every
 		err := step(ctx)
@@ -78,14 +81,12 @@ func (u *upkeep) repeat(ctx context.Context, job string, every time.Duration, st
 		case final(err) && asDamage(err) == nil:
 			return err
 		case err == nil:
-			afterFailure.Reset()
+			job.Reset()
 		default:
-			pause = afterFailure.Next()
+			pause = job.Failed(ctx, err)
 		}
-		if news := u.Monitor.jobEnded(job, err); news && err != nil {
-			u.Logger.Warn("a job of the backup has failed, trying again", "job", job, "error", err)
-		} else if news {
-			u.Logger.Info("a job of the backup works again", "job", job)
+		if u.Monitor.jobEnded(name, err) {
+			u.Logger.Info("a job of the backup works again", "job", name)
 		}
 		if retry.Sleep(ctx, pause) != nil {
 			return ctx.Err()
@@ -104,12 +105,16 @@ func (u *upkeep) once(ctx context.Context) error {
 		return nil
 	}
 	// The packer cures what the checker has found, and the checker then forgets it.
-	steps := []func(context.Context) error{u.packer.step, u.checker.step, u.packer.fill, u.packer.step, u.checker.step}
+	steps := []func(context.Context) error{u.packer.step, u.checker.sweep, u.checker.step, u.packer.fill, u.packer.step, u.checker.step}
 	if u.PruneAfter > 0 {
 		steps = append(steps, u.prune)
 	}
 	for _, step := range steps {
-		if err := step(ctx); err != nil {
+		err := step(ctx)
+		if asDamage(err) != nil && u.checker.step(ctx) == nil { // pruning has handed it to the checker
+			err = step(ctx)
+		}
+		if err != nil {
 			return err
 		}
 	}

@@ -32,7 +32,7 @@ type Report struct {
 // Its error can be [ErrNoBackup] or [ErrNewerFormat], or that of the store. progress may be nil. It
 // counts packs and small objects, and its total grows as they are found.
 func Verify(ctx context.Context, s Store, progress func(objects, total int64)) (Report, error) {
-	v := &verifier{walker: walker{store: s}, progress: progress}
+	v := &verifier{walker: walker{store: archive.Tolerant(s)}, progress: progress}
 	r, err := v.run(ctx)
 	if err != nil {
 		return Report{}, err

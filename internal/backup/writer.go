@@ -248,9 +248,10 @@ func (w *Writer) Flush(ctx context.Context) error {
 // sealed is what one flush stores.
 type sealed struct {
 	State
-	records  []byte // the start of the object; nil if only the head is new
-	withAll  bool   // the object must have the state
-	newPoint bool   // no object has the recovery point yet
+	records  []byte     // the start of the object; nil if only the head is new
+	withAll  bool       // the object must have the state
+	newPoint bool       // no object has the recovery point yet
+	beat     *Heartbeat // for the head; may be nil
 }
 
 // seal ends the next object. While it is stored, another goroutine may add to the one after it.
@@ -313,5 +314,8 @@ func (w *Writer) stored(s sealed) *position {
 
 // writeHead stores the head, after writeObject.
 func (w *Writer) writeHead(ctx context.Context, s sealed) error {
-	return replace(ctx, w.store, headName, w.stored(s).head())
+	x := w.stored(s).index()
+	x.Heartbeat = s.beat
+	data, _ := finish(begin(nil), x, &s.Manifest)
+	return replace(ctx, w.store, headName, data)
 }

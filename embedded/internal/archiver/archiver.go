@@ -44,6 +44,7 @@ type Options struct {
 	Metadata   metadata.Store
 	Dial       func(ctx context.Context, address string) (net.Conn, error) // connects to the log
 	Logger     *slog.Logger
+	Board      *retry.Board  // gets the jobs that keep failing
 	PruneAfter time.Duration // as in [backup.Options]; 0: never
 	Cluster    metadata.Cluster
 	HasEarlier bool // the log has earlier archives
@@ -67,7 +68,7 @@ func Start(ctx context.Context, o Options) (*Archiver, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect the archive's backup to the log: %w", err)
 	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	ctx, cancel := context.WithCancel(retry.WithBoard(context.WithoutCancel(ctx), o.Board))
 	a := &Archiver{o: o, client: client, monitor: backup.NewMonitor(), cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(a.done)
@@ -161,7 +162,7 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	default:
 		return backup.Result{}, err
 	}
-	return backup.Run(ctx, a.client, store, backup.Options{Follow: follow, PruneAfter: a.o.PruneAfter, Monitor: a.monitor, Logger: a.o.Logger})
+	return backup.Run(ctx, a.client, store, backup.Options{Follow: follow, PruneAfter: a.o.PruneAfter, Monitor: a.monitor, Board: a.o.Board, Logger: a.o.Logger})
 }
 
 const begunKey = "archive-begun"

@@ -1,6 +1,7 @@
 package health
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,44 +9,116 @@ import (
 	"slices"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/rpc/status"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/internal/text/shell"
 	"github.com/waltz-log/waltz/waltz"
 )
 
-// archiveRest is the rest between two reads of the archive. A server may fetch a whole pack for one.
-const archiveRest = 30 * time.Second
+const (
+	// archiveRest is the rest between two checks of the archive, or of the backups.
+	archiveRest = 3 * time.Second
+	// partitionsTried limits the partitions that such a check asks.
+	partitionsTried = 8
+)
 
-// archive is what a client sees of a log's archive.
-type archive struct {
+// archiveState is what a client sees of a log's archives.
+type archiveState struct {
 	waltz.Retention
-	trimmed bool  // the partition that was tried has transactions only there
-	readErr error // why one of them can't be read
+	report   *archive.Report // nil from servers before 0.5.0
+	point    time.Time       // of the last recovery point; zero if none is known
+	findings []Finding
 }
 
-// partitionsTried limits the search for a partition that is trimmed.
-const partitionsTried = 8
-
-// checkArchive reads one archived transaction through the log, so it needs no access to the store.
-func (m *Monitor) checkArchive(ctx context.Context) (a archive, err error) {
-	c := m.o.Client
-	a.Retention, err = c.Retention(ctx)
-	if err != nil || a.Archive == "" {
+// checkArchive asks the servers, so it needs no access to the store.
+func (m *Monitor) checkArchive(ctx context.Context) (a archiveState, err error) {
+	ctx, cancel := context.WithTimeout(ctx, m.o.Timeout*3/4)
+	defer cancel()
+	a.Retention, err = m.o.Client.Retention(ctx)
+	if err != nil || a.Archive == "" && len(a.Earlier) == 0 {
 		return a, err
 	}
-	for p := range waltz.Partition(min(c.Partitions(), partitionsTried)) {
-		b, err := c.Bounds(ctx, p)
+	if a.report, err = backup.AskServers(ctx, m.o.Client, false); err != nil {
+		return a, err
+	}
+	if a.report == nil {
+		return a, m.tryArchive(ctx, &a)
+	}
+	c := logCopy{client: m.o.Client, address: a.Archive, run: m.backupRun(a.Archive), now: a.report.Now}
+	a.findings = c.damage(a.report.Damage)
+	for _, text := range a.report.Unreachable {
+		a.unreadable(text)
+	}
+	for _, f := range a.report.Failures {
+		a.findings = append(a.findings, retrying("", f))
+	}
+	if a.report.Head != nil {
+		a.judgeHead(ctx, &c)
+	} else if a.Archive != "" && len(a.report.Unreachable) == 0 && hasTransactions(ctx, c.client) {
+		a.findings = append(a.findings, c.missing())
+	}
+	return a, nil
+}
+
+func hasTransactions(ctx context.Context, c *waltz.Client) bool {
+	return slices.ContainsFunc(Marks(ctx, c), func(mark *waltz.ID) bool { return mark == nil || *mark != waltz.None })
+}
+
+func (a *archiveState) judgeHead(ctx context.Context, c *logCopy) {
+	var err error
+	if c.Outline, err = backup.DecodeOutline(a.report.Head); err != nil {
+		a.findings = append(a.findings, c.damaged(err.Error()))
+		return
+	}
+	if c.Heartbeat != nil && len(a.report.Failures) > 0 {
+		c.Heartbeat.Failures = nil // the server has told newer ones
+	}
+	if c.Complete() != 0 {
+		a.point = c.Complete().Time()
+	}
+	a.findings = append(a.findings, c.judge(ctx)...)
+}
+
+func (a *archiveState) unreadable(why string) {
+	text := fmt.Sprintf("Archived transactions can't be read (%s). Bring the archive back, or give the servers access to it.", why)
+	address := a.Archive
+	if len(a.Earlier) > 0 && (address == "" || a.report != nil && a.report.Head != nil) {
+		address = a.Earlier[0].Address
+	}
+	a.findings = append(a.findings, Finding{Level: Bad, Text: text, Command: verifyCommand(address)})
+}
+
+// tryArchive reads one archived transaction through servers that give no report.
+func (m *Monitor) tryArchive(ctx context.Context, a *archiveState) error {
+	a.findings = []Finding{{Level: Note, Text: "A server of an earlier release tells neither known damage nor the last recovery point. To check those, name the archive with --backup."}}
+	for p := range waltz.Partition(min(m.o.Client.Partitions(), partitionsTried)) {
+		b, err := m.o.Client.Bounds(ctx, p)
 		if err != nil {
-			return a, err
+			return err
 		}
 		if b.LocalStart > b.First {
-			a.readErr = m.readArchived(ctx, p, b.LocalStart-1)
-			a.trimmed = true
+			if err := m.readArchived(ctx, p, b.LocalStart-1); err != nil {
+				a.unreadable(err.Error())
+			}
 			break
 		}
 	}
-	return a, nil
+	return nil
+}
+
+// summary names all places that have a part of the history.
+func (a *archiveState) summary() string {
+	text := cmp.Or(safeurl.Show(a.Archive), "none for new transactions")
+	if !a.point.IsZero() {
+		text += fmt.Sprintf(", last recovery point %s ago", roughly(max(0, a.report.Now.Sub(a.point))))
+	}
+	for _, e := range a.Earlier {
+		text += "; older transactions are in " + safeurl.Show(e.Address)
+	}
+	return text
 }
 
 // readArchived makes a server read a transaction from the archive's store. The server may answer a fetch
@@ -64,7 +137,7 @@ func (m *Monitor) readArchived(ctx context.Context, p waltz.Partition, id waltz.
 	return err
 }
 
-func (m *Monitor) archivePart(log result[*Log], r result[archive]) Part {
+func (m *Monitor) archivePart(log result[*Log], r result[archiveState]) Part {
 	switch {
 	case m.o.Client == nil && m.o.LogError == nil:
 		return notGiven(PartArchive, "--log")
@@ -78,19 +151,21 @@ func (m *Monitor) archivePart(log result[*Log], r result[archive]) Part {
 	if log.err == nil && log.value.flags != "" {
 		details = "waltz cluster retention " + log.value.flags
 	}
-	var findings []Finding
-	if a.readErr != nil {
-		text := fmt.Sprintf("An archived transaction can't be read (%v). Bring the archive back, or give the servers access to it.", a.readErr)
-		findings = append(findings, Finding{Level: Bad, About: "archive", Text: text, Command: "waltz backup verify --from " + shell.Quote(safeurl.Show(a.Archive))})
+	findings := within("archive", a.findings)
+	for i, f := range findings {
+		if log.err == nil && log.value.Sight == OneProcess && f.Runbook == runbook.BackupBehind && f.Level == Warn {
+			findings[i].Command = verifyCommand(a.Archive) // the log's process writes its archive itself
+		}
+	}
+	if a.Discard {
+		findings = append(findings, Finding{Level: Risk, About: "archive", Text: "The log discards old transactions, so a view can't be rebuilt from it."})
 	}
 	if a.Bytes > 0 || a.Age > 0 {
 		findings = append(findings, m.trimming(log, a.Archive, details)...)
 	}
 	switch {
-	case a.Archive != "" && !a.trimmed:
-		return newPart(PartArchive, safeurl.Show(a.Archive)+", not read yet: nothing is trimmed", findings)
-	case a.Archive != "":
-		return newPart(PartArchive, safeurl.Show(a.Archive), findings)
+	case a.Archive != "" || len(a.Earlier) > 0:
+		return newPart(PartArchive, a.summary(), findings)
 	case a.Discard || len(findings) > 0:
 		return newPart(PartArchive, "none: the log discards old transactions", findings)
 	}
@@ -117,8 +192,12 @@ func (m *Monitor) trimming(log result[*Log], address, details string) (all []Fin
 		case "archive_unreachable", "archive_damaged", "archive_differs":
 			f.Level = Bad
 			f.Text += " The disks fill meanwhile."
-			f.Command = "waltz backup verify --from " + shell.Quote(safeurl.Show(address))
+			f.Command = verifyCommand(address)
+			if reason == "archive_damaged" {
+				f.Runbook = runbook.ArchiveDamaged
+			}
 		case "archive_behind":
+			f.Runbook = runbook.BackupBehind
 			f.Text += " The archive does not keep up, so the disks fill."
 			if log.value.Sight == WholeCluster {
 				f.Text += " This must keep running:"

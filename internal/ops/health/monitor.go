@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
 	"github.com/waltz-log/waltz/waltz"
@@ -24,6 +25,9 @@ type Options struct {
 	Sources func() []Source
 	// Dropped names the reactions that their services no longer have, as SERVICE/REACTION.
 	Dropped []string
+	// Backups are the addresses of backups. OpenBackup is required with them.
+	Backups    []string
+	OpenBackup func(address string) (backup.Store, error)
 	// Parts names the parts that a verdict has. Default: all.
 	Parts []string
 	// Timeout limits one check of the log, a database or a capture. Default: 10 s.
@@ -46,7 +50,8 @@ type Monitor struct {
 	o       Options
 	runner  *runner
 	log     probe[*Log]
-	archive probe[archive]
+	archive probe[archiveState]
+	backups probe[[]Finding]
 
 	mu      sync.Mutex
 	watches map[sourceKey]*watch
@@ -71,6 +76,7 @@ func NewMonitor(o Options) *Monitor {
 	o.Timeout = cmp.Or(o.Timeout, 10*time.Second)
 	m := &Monitor{o: o, runner: newRunner(o.Timeout), watches: map[sourceKey]*watch{}}
 	m.archive.rest = archiveRest
+	m.backups.rest = archiveRest
 	return m
 }
 
@@ -115,7 +121,11 @@ func (m *Monitor) Inspect(ctx context.Context, s Source, patience time.Duration)
 func (m *Monitor) Verdict(ctx context.Context, patience time.Duration) Verdict {
 	var asking sync.WaitGroup
 	log := result[*Log]{err: errNotWanted}
-	archived := result[archive]{err: errNotWanted}
+	archived := result[archiveState]{err: errNotWanted}
+	var backups result[[]Finding]
+	if len(m.o.Backups) > 0 {
+		asking.Go(func() { backups.value, backups.err = m.backups.get(ctx, m.runner, patience, m.checkBackups) })
+	}
 	if m.o.Client != nil && slices.ContainsFunc([]string{PartLog, PartArchive, PartBackup}, m.wants) {
 		asking.Go(func() { log.value, log.err = m.Log(ctx, patience) })
 		asking.Go(func() { archived.value, archived.err = m.archive.get(ctx, m.runner, patience, m.checkArchive) })
@@ -132,9 +142,9 @@ func (m *Monitor) Verdict(ctx context.Context, patience time.Duration) Verdict {
 		}
 	}
 	asking.Wait()
-	v := newVerdict(m.logPart(log), viewsPart(seen), reactionsPart(seen), capturePart(seen), m.archivePart(log, archived), servicesPart(seen))
+	v := newVerdict(m.logPart(log), viewsPart(seen), reactionsPart(seen), capturePart(seen), m.archivePart(log, archived), servicesPart(seen), m.backupPart(backups, archived))
 	v = newVerdict(slices.DeleteFunc(v.Parts, func(p Part) bool { return !m.wants(p.Name) })...)
-	v.Provisional = log.pending() || archived.pending() || slices.ContainsFunc(seen, sourceResult.provisional)
+	v.Provisional = log.pending() || archived.pending() || backups.pending() || slices.ContainsFunc(seen, sourceResult.provisional)
 	return v
 }
 

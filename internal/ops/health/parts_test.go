@@ -199,7 +199,7 @@ func TestArchiveThatIsGone(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "archive")
 	w := newWorld(t, embedded.Options{Retention: "16MiB", Archive: dir})
-	w.await(PartArchive, OK, "nothing is trimmed")
+	w.await(PartArchive, OK, "last recovery point")
 	require.EventuallyWithT(t, func(c *assert.CollectT) {
 		w.append(strings.Repeat("x", 512<<10))
 		b, err := w.client.Bounds(t.Context(), 0)
@@ -210,7 +210,6 @@ func TestArchiveThatIsGone(t *testing.T) {
 
 	require.NoError(t, os.Rename(dir, dir+".away"))
 	require.NoError(t, os.WriteFile(dir, nil, 0o600))
-	w.o.Timeout = time.Second // for the read, which is tried again and again
 	require.Equal(t, Bad, partOf(w.now(), PartArchive).Level, "the server has cached what the last check has read")
 	for range 40 {
 		w.append(strings.Repeat("x", 512<<10))
@@ -224,8 +223,8 @@ func TestWaitingForTheNextPackIsNormal(t *testing.T) {
 	for trouble, want := range map[string]Level{status.NoTrouble: OK, "archive_behind": Warn, "upgrade": Warn, "archive_damaged": Bad, "": Unknown} {
 		l := &Log{Sight: WholeCluster}
 		l.States = []admin.PartitionState{{Leader: &admin.Leader{TrimWaitsFor: "a reason", TrimTrouble: trouble}}}
-		a := archive{Retention: waltz.Retention{Bytes: 1 << 30, Archive: "/mnt/archive"}}
-		require.Equal(t, want, m.archivePart(result[*Log]{value: l}, result[archive]{value: a}).Level, trouble)
+		a := archiveState{Retention: waltz.Retention{Bytes: 1 << 30, Archive: "/mnt/archive"}}
+		require.Equal(t, want, m.archivePart(result[*Log]{value: l}, result[archiveState]{value: a}).Level, trouble)
 	}
 }
 

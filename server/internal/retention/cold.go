@@ -26,6 +26,7 @@ const (
 // called concurrently.
 type Cold struct {
 	settings *Settings
+	watcher  *Watcher
 	turns    chan struct{} // has a token for each call that runs
 	failures *failures
 
@@ -33,8 +34,8 @@ type Cold struct {
 }
 
 // NewCold returns a Cold that reads the archives of the settings.
-func NewCold(settings *Settings, logger *slog.Logger) *Cold {
-	return &Cold{settings: settings, turns: make(chan struct{}, coldReadsMax), failures: newFailures(logger, "the archive can't be read")}
+func NewCold(settings *Settings, watcher *Watcher, logger *slog.Logger) *Cold {
+	return &Cold{settings: settings, watcher: watcher, turns: make(chan struct{}, coldReadsMax), failures: newFailures(logger, "the archive can't be read")}
 }
 
 // ColdStats counts what was read from archives.
@@ -70,6 +71,9 @@ func (c *Cold) Read(ctx context.Context, h partition.History, first, last txn.ID
 func (c *Cold) At(ctx context.Context, h partition.History, t txn.Timestamp, last txn.ID) (id txn.ID, err error) {
 	err = c.use(ctx, h.Partition, func(ctx context.Context, r *archive.Reader) error {
 		if id, err = r.At(ctx, h.Partition, t, last); err != nil {
+			if d, damaged := errors.AsType[*archive.DamageError](err); damaged {
+				c.watcher.suspect(h.Partition, d.First)
+			}
 			return archiveError(err)
 		}
 		// The answer is right only if the archive has this log's history there.
@@ -117,6 +121,7 @@ func (c *Cold) outdated(ctx context.Context, used *setting) bool {
 func (c *Cold) read(ctx context.Context, r *archive.Reader, h partition.History, first, last txn.ID, bytesMax int) (record.Frame, error) {
 	frame, err := r.Read(ctx, h.Partition, first, last, bytesMax)
 	if err != nil {
+		c.watcher.suspect(h.Partition, first)
 		return nil, archiveError(err)
 	}
 	if err := checkStamps(h, frame); err != nil {

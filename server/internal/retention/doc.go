@@ -3,7 +3,8 @@
 // is in package session.
 //
 // [Settings] follows the retention in the metadata. [Trimmer] raises the local starts. [Cold] serves
-// reads below them. While a log has no retention, only one watch of the metadata runs.
+// reads below them. [Watcher] finds damage in the archives, and all trimming pauses while some is known.
+// While a log has no retention, only one watch of the metadata sends requests.
 //
 // # Raising a local start
 //

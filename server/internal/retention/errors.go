@@ -17,7 +17,7 @@ const (
 	Upgrade            Reason = "upgrade"             // a server or a storage node can't trim
 	ArchiveBehind      Reason = "archive_behind"      // the archive does not list the next pack yet
 	ArchiveUnreachable Reason = "archive_unreachable" // its store fails
-	ArchiveDamaged     Reason = "archive_damaged"     // the next pack or its entry is damaged
+	ArchiveDamaged     Reason = "archive_damaged"     // a pack or an entry is known to be damaged
 	ArchiveDiffers     Reason = "archive_differs"     // the next pack has another history
 	Cluster            Reason = "cluster"             // the metadata or the storage nodes fail
 	Held               Reason = "held"                // the program that embeds the log still needs the transactions

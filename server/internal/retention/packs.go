@@ -37,6 +37,9 @@ func (s *step) archived(ctx context.Context, start, wanted txn.ID) (txn.ID, erro
 	s.nextPack = moment{}
 	ctx, cancel := context.WithTimeout(ctx, archiveMax)
 	defer cancel()
+	if err := s.o.Watcher.pause(ctx, s.set); err != nil {
+		return start, err
+	}
 	began := time.Now()
 	for l, err := range s.packs(ctx, start) {
 		if err != nil {
@@ -74,13 +77,14 @@ func (s *step) packs(ctx context.Context, next txn.ID) iter.Seq2[listed, error] 
 		// After an archive has given some packs, all are asked again.
 		for i := 0; i < len(s.set.sources) && s.set.store != nil; i++ {
 			source := s.set.sources[i]
-			cut := s.cut(source)
+			cut := cutOf(source, s.Partition)
 			if next > cut {
 				continue
 			}
 			for k, err := range source.Packs(ctx, s.Partition, next) {
 				if d, damaged := errors.AsType[*archive.DamageError](err); err != nil && (!damaged || !d.Unlisted) {
 					failure = archiveError(err)
+					s.o.Watcher.suspect(s.Partition, next)
 				}
 				if err != nil || k.First > next || next > cut {
 					break
@@ -103,15 +107,15 @@ func (s *step) packs(ctx context.Context, next txn.ID) iter.Seq2[listed, error] 
 	}
 }
 
-// cut returns the last transaction of a source that can be of this log.
-func (s *step) cut(source archive.Source) txn.ID {
+// cutOf returns the last transaction of a source that can be of this log.
+func cutOf(source archive.Source, p txn.Partition) txn.ID {
 	switch {
 	case source.Cuts == nil:
 		return math.MaxInt64
-	case int(s.Partition) >= len(source.Cuts):
+	case int(p) >= len(source.Cuts):
 		return txn.None
 	}
-	return source.Cuts[s.Partition]
+	return source.Cuts[p]
 }
 
 // behind returns the error for a transaction that no pack has.
@@ -142,6 +146,7 @@ func (s *step) readBack(ctx context.Context, l listed) error {
 	}
 	sum, err := l.fetch(ctx)
 	if err != nil {
+		s.o.Watcher.suspect(s.Partition, l.first)
 		return archiveError(err)
 	}
 	err = s.Session.Checksums(ctx, l.first, l.last, sum)

@@ -12,7 +12,7 @@ import (
 const (
 	// callMax limits a measurement, and a change of the local start.
 	callMax = 20 * time.Second
-	// pauseMax is the longest pause after a failure. Packs that are wrong get wrongPauseMax, since
+	// pauseMax is the longest pause after a failure. Packs that differ get wrongPauseMax, since
 	// each try fetches one, and reads it from the disks.
 	pauseMax      = 8 * time.Second
 	wrongPauseMax = time.Minute
@@ -117,7 +117,7 @@ func (s *step) conclude(err error, appended bool) {
 		if appended {
 			s.pause = roundEvery / 2
 		}
-	case ArchiveDamaged, ArchiveDiffers:
+	case ArchiveDiffers:
 		s.pause = min(max(2*s.pause, roundEvery), wrongPauseMax)
 	default:
 		s.pause = min(max(2*s.pause, roundEvery/2), pauseMax)

@@ -45,6 +45,7 @@ type Open struct {
 // Options configure a [Trimmer]. All are required.
 type Options struct {
 	Settings   *Settings
+	Watcher    *Watcher
 	Partitions int // of the log
 	Open       func() []Open
 	Nodes      Nodes

@@ -1,0 +1,91 @@
+package archive
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/base/txn"
+)
+
+// Names of objects of the backup around the packs. Package backup writes them.
+const (
+	HeadName  = "head"
+	CheckName = "check"
+	firstName = "objects/000000/0000"
+)
+
+// Report is what a server knows of a log's archives. It travels as JSON, so fields are only added.
+type Report struct {
+	Now time.Time `json:"now"` // by the clock that gives transactions their times, before Head was read
+	// Head is that of the present archive, as it is stored. It is nil if there is none.
+	Head []byte `json:"head"`
+	// Unreachable has the errors of the archives, present or earlier, that are away as a whole.
+	Unreachable []string `json:"unreachable,omitempty"`
+	Damage      []Damage `json:"damage,omitempty"`
+	// Failures are those of a backup in the server's process.
+	Failures []retry.Failure `json:"failures,omitempty"`
+}
+
+// Damage is a damaged object, as it is stored and reported.
+type Damage struct {
+	Store  string    `json:"store,omitempty"` // empty in the object "check"
+	Object string    `json:"object"`
+	Reason string    `json:"reason"`
+	Range  *Range    `json:"range,omitempty"` // nil unless the object is a pack or an entry
+	Found  time.Time `json:"found,omitzero"`  // by a server
+}
+
+// Range is a run of transactions of a partition.
+type Range struct {
+	Partition txn.Partition `json:"partition"`
+	First     txn.ID        `json:"first"`
+	Last      txn.ID        `json:"last"`
+}
+
+// Kept returns the first ID from id on whose loss no operator has accepted.
+type Kept func(p txn.Partition, id txn.ID) txn.ID
+
+// Accepted reports whether an operator has accepted the loss of all that the damage costs.
+func (k Kept) Accepted(d Damage) bool {
+	return d.Range != nil && k(d.Range.Partition, d.Range.First) > d.Range.Last
+}
+
+// NotedDamage returns the damage in a backup's object "check". That is only a note: if it is lost or
+// damaged, the backup begins a new check.
+func NotedDamage(ctx context.Context, s objectstore.Store) ([]Damage, error) {
+	data, err := Tolerant(s).Get(ctx, CheckName)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, ErrUnreadable) {
+		return nil, fmt.Errorf("read %s in %s: %w", CheckName, s, err)
+	}
+	var check struct{ Damage []Damage }
+	_ = json.Unmarshal(data, &check) // see above
+	return slices.DeleteFunc(check.Damage, func(d Damage) bool { return d.Range != nil && d.Range.Partition < 0 }), nil
+}
+
+// Probe returns an error if the archive is away as a whole. It usually reads one byte.
+func (a *Archive) Probe(ctx context.Context) error {
+	err := a.store.GetRange(ctx, HeadName, 0, make([]byte, 1))
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, objectstore.ErrShort) {
+		var names []string
+		if names, err = a.store.List(ctx, a.dir, "", 1); err == nil && len(names) == 0 {
+			err = errors.New("there is no backup: check the address, and that a folder is mounted")
+		}
+	}
+	if err != nil {
+		return a.unreachable("read", HeadName, err)
+	}
+	return nil
+}
+
+// SweepRest returns the pause after a search for deleted packs with [Archive.Reach]. It grows with the
+// time that the search took, so a bucket of any size gets a listing only every few seconds on average.
+func SweepRest(took time.Duration) time.Duration {
+	return min(max(200*took, 10*time.Second), 6*time.Hour)
+}

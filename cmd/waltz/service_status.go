@@ -10,7 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -18,10 +20,11 @@ import (
 func newServiceStatus() *command {
 	cmd := newCommand(runServiceStatus, &cobra.Command{
 		Use:   "status [NAME]",
-		Short: "Print the services of a database, and how far their versions are",
+		Short: "Print the services of a database, with their versions and instances",
 		Long: `Print the versions of a service, or of all services of a database. The command changes
 nothing. With --log, it also prints how many transactions each version lacks, or why
-the version can't continue with that log.
+the version can't continue with that log. Then come the instances that have reported,
+and the findings of waltz status.
 
   ACTIVE   the version has the fixed names for SQL readers. Without such names, it is
            the highest version that has served and that the fence has admitted last
@@ -32,12 +35,21 @@ the version can't continue with that log.
 	})
 	dbFlags(cmd)
 	optionalLogFlags(cmd)
+	detailFlags(cmd)
 	return cmd
 }
 
 type serviceStatus struct {
-	Versions []serviceVersionJSON `json:"versions"`
-	LogEnds  []waltz.ID           `json:"log_ends"` // the last transaction of each partition; null without --log
+	Versions  []serviceVersionJSON `json:"versions"`
+	LogEnds   []waltz.ID           `json:"log_ends"` // the last transaction of each partition; null without --log
+	Instances []instanceJSON       `json:"instances"`
+	Verdict   health.Verdict       `json:"verdict"`
+}
+
+type instanceJSON struct {
+	heartbeat.Beat
+	AgeMS    int64  `json:"age_ms"`
+	Obstacle string `json:"obstacle,omitempty"` // why it can't decide
 }
 
 type serviceVersionJSON struct {
@@ -65,6 +77,17 @@ type serviceMarkJSON struct {
 }
 
 func runServiceStatus(ctx context.Context, cmd *invocation, args []string) error {
+	subject := statusSubject{
+		log: cmd.log, sources: []health.Source{{DB: cmd.db}},
+		parts: []string{health.PartViews, health.PartReactions, health.PartServices},
+		keep:  func(f health.Finding) bool { return f.ConcernsService(strings.Join(args, "")) },
+	}
+	return withVerdict(ctx, cmd, subject, func(ctx context.Context, verdict func() health.Verdict) error {
+		return showServices(ctx, cmd, args, verdict)
+	})
+}
+
+func showServices(ctx context.Context, cmd *invocation, args []string, verdict func() health.Verdict) error {
 	survey, err := findServices(ctx, cmd)
 	if err != nil {
 		return err
@@ -76,17 +99,18 @@ func runServiceStatus(ctx context.Context, cmd *invocation, args []string) error
 			return noService(cmd, args[0])
 		}
 	}
-	out := serviceStatus{Versions: []serviceVersionJSON{}}
+	out := serviceStatus{Versions: []serviceVersionJSON{}, Instances: []instanceJSON{}}
 	for i := range versions {
 		out.Versions = append(out.Versions, toServiceVersionJSON(&versions[i]))
 	}
+	instances, _ := servicedb.InstancesOf(ctx, versions) // the verdict has the error
+	logID := ""
 	if cmd.log == "" {
 		err = out.addFits(ctx, cmd, nil, versions)
 	} else {
 		err = onLog(ctx, cmd, func(c *waltz.Client) (err error) {
-			limited, cancel := cmd.withTimeout(ctx)
-			defer cancel()
-			if out.LogEnds, err = logEnds(limited, c); err != nil {
+			logID = c.LogID()
+			if out.LogEnds, err = logEnds(ctx, c); err != nil {
 				return err
 			}
 			return out.addFits(ctx, cmd, c, versions)
@@ -95,6 +119,10 @@ func runServiceStatus(ctx context.Context, cmd *invocation, args []string) error
 	if err != nil {
 		return err
 	}
+	for _, b := range instances.Beats {
+		out.Instances = append(out.Instances, instanceJSON{Beat: b, AgeMS: b.Age.Milliseconds(), Obstacle: health.Obstacle(b, logID)})
+	}
+	out.Verdict = verdict()
 	return printResult(cmd, out, out.print)
 }
 
@@ -115,9 +143,7 @@ func toServiceVersionJSON(v *servicedb.Version) serviceVersionJSON {
 // addFits fills in whether the versions fit the log, and how far they are behind. c may be nil.
 func (out *serviceStatus) addFits(ctx context.Context, cmd *invocation, c *waltz.Client, versions []servicedb.Version) error {
 	for i := range versions {
-		ctx, cancel := cmd.withTimeout(ctx)
 		results, err := versions[i].Fit(ctx, c)
-		cancel()
 		if err != nil {
 			return err
 		}
@@ -184,6 +210,16 @@ func (out *serviceStatus) print(to io.Writer) error {
 	}
 	for _, note := range notes {
 		fmt.Fprintln(w, note)
+	}
+	if len(out.Instances) > 0 {
+		fmt.Fprintln(w, "\nSERVICE\tVERSION\tINSTANCE\tRELEASE\tEDITION\tFENCE\tSTATE")
+	}
+	for _, i := range out.Instances {
+		state := cmp.Or(i.Obstacle, "ready")
+		if i.Held {
+			state += ", with HoldReactions"
+		}
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%d\t%d\t%s\n", i.Name, i.Version, oneLine(i.Instance), oneLine(i.Release), i.Edition, i.Fence, state)
 	}
 	return w.Flush()
 }

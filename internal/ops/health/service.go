@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
@@ -44,6 +45,19 @@ func (in *inspector) services(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// ConcernsService reports whether a finding of a verdict is about a service, its reactions or its whole
+// database. The name "" stands for any service.
+func (f Finding) ConcernsService(name string) bool {
+	words := strings.FieldsFunc(f.About, func(r rune) bool { return strings.ContainsRune(" ,/", r) })
+	if len(words) < 2 {
+		return true
+	}
+	if words[0] == "service" || words[0] == "reaction" {
+		return name == "" || words[1] == name
+	}
+	return words[0] != "sink" && words[0] != "view"
 }
 
 // ofService sets the role of a service's version. db is the flag that names the service's database.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
@@ -27,6 +28,9 @@ type Retention struct {
 	// First has, for each partition, the first transaction that can be read. It is nil unless an
 	// operator has accepted the loss of archived transactions.
 	First []txn.ID `json:"first,omitempty"`
+	// Holes are further transactions whose loss an operator has accepted. All lie below the local
+	// starts. Releases that don't know the field report them as damage.
+	Holes hole.List `json:"holes,omitempty"`
 	// Revision rises with each change by an operator. Storages keep copies of the retention, and
 	// the one with the highest revision is the latest.
 	Revision int64 `json:"revision,omitempty"`
@@ -51,6 +55,9 @@ func (r Retention) FirstOf(p txn.Partition) txn.ID {
 	}
 	return r.First[p]
 }
+
+// Lost returns all transactions whose loss was accepted: the holes, and those below First.
+func (r Retention) Lost() hole.List { return r.Holes.With(hole.Below(r.First)...) }
 
 // Share returns how many bytes each partition keeps, or 0 if the size has no limit.
 func (r Retention) Share(partitions int) int64 {

@@ -128,6 +128,9 @@ func (s *service) Retention(ctx context.Context, r *clientpb.RetentionRequest) (
 		Archive: setting.Archive,
 	}
 	answer.First = xslices.Integers[int64](setting.First)
+	for _, h := range setting.Holes {
+		answer.Holes = append(answer.Holes, &clientpb.Hole{Partition: int32(h.Partition), First: int64(h.First), Last: int64(h.Last)})
+	}
 	for _, e := range setting.Earlier {
 		sent := &clientpb.EarlierArchive{Address: e.Address, ClusterKey: e.ClusterKey}
 		sent.Cuts = xslices.Integers[int64](e.Cuts)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/proto/clientpb"
 )
@@ -25,7 +26,19 @@ type Retention struct {
 	// First has each partition's first readable transaction, if an operator has accepted the loss
 	// of archived ones. Otherwise it is nil. Reading below it fails with [ErrTrimmed].
 	First []ID
+	// Holes are further archived transactions whose loss an operator has accepted. A read or a feed
+	// ends before a hole with [ErrTrimmed]. Another one can begin after it.
+	Holes Holes
 }
+
+// Hole is a range of lost transactions. Its fields are Partition, First and Last.
+type Hole = hole.Range
+
+// Holes is a slice of [Hole], by partition and ID.
+type Holes = hole.List
+
+// Lost returns all transactions whose loss was accepted: the holes, and those below First.
+func (r Retention) Lost() Holes { return r.Holes.With(hole.Below(r.First)...) }
 
 // EarlierArchive is the archive of an [Ancestor], or of this log before its archive was changed.
 type EarlierArchive struct {
@@ -54,6 +67,9 @@ func (c *Client) Retention(ctx context.Context) (Retention, error) {
 		return Retention{}, fmt.Errorf("wrong answer from the server: %d first transactions for %d partitions", n, c.Partitions())
 	}
 	r.First = xslices.Integers[ID](sent.GetFirst())
+	for _, h := range sent.GetHoles() {
+		r.Holes = append(r.Holes, hole.Of(Partition(h.GetPartition()), ID(h.GetFirst()), ID(h.GetLast())))
+	}
 	for _, e := range sent.GetEarlier() {
 		if len(e.GetCuts()) != c.Partitions() {
 			return Retention{}, fmt.Errorf("wrong answer from the server: an earlier archive has %d partitions, but the log has %d",

@@ -150,6 +150,8 @@ type Row struct {
 	// Digest identifies the open letters. It is 0 if there are none, or if the driver does not
 	// compute it. Such a driver also ignores [Step.Expected].
 	Digest int64
+	// Holes is the number of open letters with [CodeHole]. HolesAhead of them lie above the mark.
+	Holes, HolesAhead int
 }
 
 // Step is one SQL transaction that moves a mark and stores everything that belongs to it.

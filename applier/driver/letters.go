@@ -32,6 +32,17 @@ type Letters interface {
 	Close() error
 }
 
+// CodeHole is the Code of a letter that stands for a hole in the log. Its ID is the hole's last
+// transaction, and its Data the [waltz.Hole] as JSON. It can't be retried or discarded.
+const CodeHole = "hole"
+
+// Crosser is a [Letters] whose views can cross a hole in the log.
+type Crosser interface {
+	// Cross stores an operator's consent as a letter with [CodeHole], and raises the row's epoch. The
+	// letter replaces those for parts of the hole. If the mark is not below the hole, the error is [ErrLost].
+	Cross(ctx context.Context, r Ref, h waltz.Hole, by string) error
+}
+
 // LetterQuery selects letters of a partition.
 type LetterQuery struct {
 	From      waltz.ID // the first transaction to look at; default 0: all

@@ -1810,6 +1810,7 @@ type RetentionResponse struct {
 	Archive       string                 `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"`           // address of the archive that has the older transactions, or empty
 	Earlier       []*EarlierArchive      `protobuf:"bytes,5,rep,name=earlier,proto3" json:"earlier,omitempty"`
 	First         []int64                `protobuf:"varint,6,rep,packed,name=first,proto3" json:"first,omitempty"` // by partition, the first readable transaction; empty unless archived ones are lost
+	Holes         []*Hole                `protobuf:"bytes,7,rep,name=holes,proto3" json:"holes,omitempty"`         // by partition and ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1886,6 +1887,74 @@ func (x *RetentionResponse) GetFirst() []int64 {
 	return nil
 }
 
+func (x *RetentionResponse) GetHoles() []*Hole {
+	if x != nil {
+		return x.Holes
+	}
+	return nil
+}
+
+// Archived transactions whose loss an operator has accepted. Reading one is refused as trimmed.
+type Hole struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Partition     int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	First         int64                  `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
+	Last          int64                  `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Hole) Reset() {
+	*x = Hole{}
+	mi := &file_clientpb_client_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Hole) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Hole) ProtoMessage() {}
+
+func (x *Hole) ProtoReflect() protoreflect.Message {
+	mi := &file_clientpb_client_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Hole.ProtoReflect.Descriptor instead.
+func (*Hole) Descriptor() ([]byte, []int) {
+	return file_clientpb_client_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *Hole) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *Hole) GetFirst() int64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Hole) GetLast() int64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
 // An archive of an ancestor, or of this log before its archive was changed.
 type EarlierArchive struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1898,7 +1967,7 @@ type EarlierArchive struct {
 
 func (x *EarlierArchive) Reset() {
 	*x = EarlierArchive{}
-	mi := &file_clientpb_client_proto_msgTypes[26]
+	mi := &file_clientpb_client_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1910,7 +1979,7 @@ func (x *EarlierArchive) String() string {
 func (*EarlierArchive) ProtoMessage() {}
 
 func (x *EarlierArchive) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[26]
+	mi := &file_clientpb_client_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1923,7 +1992,7 @@ func (x *EarlierArchive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EarlierArchive.ProtoReflect.Descriptor instead.
 func (*EarlierArchive) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{26}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *EarlierArchive) GetAddress() string {
@@ -1957,7 +2026,7 @@ type ArchiveReportRequest struct {
 
 func (x *ArchiveReportRequest) Reset() {
 	*x = ArchiveReportRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[27]
+	mi := &file_clientpb_client_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1969,7 +2038,7 @@ func (x *ArchiveReportRequest) String() string {
 func (*ArchiveReportRequest) ProtoMessage() {}
 
 func (x *ArchiveReportRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[27]
+	mi := &file_clientpb_client_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1982,7 +2051,7 @@ func (x *ArchiveReportRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveReportRequest.ProtoReflect.Descriptor instead.
 func (*ArchiveReportRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{27}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ArchiveReportRequest) GetClusterKey() string {
@@ -2008,7 +2077,7 @@ type ArchiveReportResponse struct {
 
 func (x *ArchiveReportResponse) Reset() {
 	*x = ArchiveReportResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[28]
+	mi := &file_clientpb_client_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2020,7 +2089,7 @@ func (x *ArchiveReportResponse) String() string {
 func (*ArchiveReportResponse) ProtoMessage() {}
 
 func (x *ArchiveReportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[28]
+	mi := &file_clientpb_client_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2033,7 +2102,7 @@ func (x *ArchiveReportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchiveReportResponse.ProtoReflect.Descriptor instead.
 func (*ArchiveReportResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{28}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ArchiveReportResponse) GetJson() []byte {
@@ -2058,7 +2127,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[29]
+	mi := &file_clientpb_client_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2070,7 +2139,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[29]
+	mi := &file_clientpb_client_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2083,7 +2152,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{29}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ReserveRequest) GetPartition() int32 {
@@ -2139,7 +2208,7 @@ type ReserveResponse struct {
 
 func (x *ReserveResponse) Reset() {
 	*x = ReserveResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[30]
+	mi := &file_clientpb_client_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2220,7 @@ func (x *ReserveResponse) String() string {
 func (*ReserveResponse) ProtoMessage() {}
 
 func (x *ReserveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[30]
+	mi := &file_clientpb_client_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2233,7 @@ func (x *ReserveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveResponse.ProtoReflect.Descriptor instead.
 func (*ReserveResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{30}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReserveResponse) GetLastId() int64 {
@@ -2192,7 +2261,7 @@ type ImportIndexRequest struct {
 
 func (x *ImportIndexRequest) Reset() {
 	*x = ImportIndexRequest{}
-	mi := &file_clientpb_client_proto_msgTypes[31]
+	mi := &file_clientpb_client_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2204,7 +2273,7 @@ func (x *ImportIndexRequest) String() string {
 func (*ImportIndexRequest) ProtoMessage() {}
 
 func (x *ImportIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[31]
+	mi := &file_clientpb_client_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2217,7 +2286,7 @@ func (x *ImportIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportIndexRequest.ProtoReflect.Descriptor instead.
 func (*ImportIndexRequest) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{31}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ImportIndexRequest) GetClusterKey() string {
@@ -2250,7 +2319,7 @@ type ImportIndexResponse struct {
 
 func (x *ImportIndexResponse) Reset() {
 	*x = ImportIndexResponse{}
-	mi := &file_clientpb_client_proto_msgTypes[32]
+	mi := &file_clientpb_client_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2262,7 +2331,7 @@ func (x *ImportIndexResponse) String() string {
 func (*ImportIndexResponse) ProtoMessage() {}
 
 func (x *ImportIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_clientpb_client_proto_msgTypes[32]
+	mi := &file_clientpb_client_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2275,7 +2344,7 @@ func (x *ImportIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportIndexResponse.ProtoReflect.Descriptor instead.
 func (*ImportIndexResponse) Descriptor() ([]byte, []int) {
-	return file_clientpb_client_proto_rawDescGZIP(), []int{32}
+	return file_clientpb_client_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ImportIndexResponse) GetJson() []byte {
@@ -2415,14 +2484,19 @@ const file_clientpb_client_proto_rawDesc = "" +
 	"\x06backup\x18\x04 \x01(\tR\x06backup\"3\n" +
 	"\x10RetentionRequest\x12\x1f\n" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
-	"clusterKey\"\xc5\x01\n" +
+	"clusterKey\"\xf2\x01\n" +
 	"\x11RetentionResponse\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x15\n" +
 	"\x06age_us\x18\x02 \x01(\x03R\x05ageUs\x12\x18\n" +
 	"\adiscard\x18\x03 \x01(\bR\adiscard\x12\x18\n" +
 	"\aarchive\x18\x04 \x01(\tR\aarchive\x129\n" +
 	"\aearlier\x18\x05 \x03(\v2\x1f.waltz.client.v1.EarlierArchiveR\aearlier\x12\x14\n" +
-	"\x05first\x18\x06 \x03(\x03R\x05first\"_\n" +
+	"\x05first\x18\x06 \x03(\x03R\x05first\x12+\n" +
+	"\x05holes\x18\a \x03(\v2\x15.waltz.client.v1.HoleR\x05holes\"N\n" +
+	"\x04Hole\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\x03R\x05first\x12\x12\n" +
+	"\x04last\x18\x03 \x01(\x03R\x04last\"_\n" +
 	"\x0eEarlierArchive\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x1f\n" +
 	"\vcluster_key\x18\x02 \x01(\tR\n" +
@@ -2507,7 +2581,7 @@ func file_clientpb_client_proto_rawDescGZIP() []byte {
 }
 
 var file_clientpb_client_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 33)
+var file_clientpb_client_proto_msgTypes = make([]protoimpl.MessageInfo, 34)
 var file_clientpb_client_proto_goTypes = []any{
 	(Reason)(0),                   // 0: waltz.client.v1.Reason
 	(DataMode)(0),                 // 1: waltz.client.v1.DataMode
@@ -2537,13 +2611,14 @@ var file_clientpb_client_proto_goTypes = []any{
 	(*Ancestor)(nil),              // 25: waltz.client.v1.Ancestor
 	(*RetentionRequest)(nil),      // 26: waltz.client.v1.RetentionRequest
 	(*RetentionResponse)(nil),     // 27: waltz.client.v1.RetentionResponse
-	(*EarlierArchive)(nil),        // 28: waltz.client.v1.EarlierArchive
-	(*ArchiveReportRequest)(nil),  // 29: waltz.client.v1.ArchiveReportRequest
-	(*ArchiveReportResponse)(nil), // 30: waltz.client.v1.ArchiveReportResponse
-	(*ReserveRequest)(nil),        // 31: waltz.client.v1.ReserveRequest
-	(*ReserveResponse)(nil),       // 32: waltz.client.v1.ReserveResponse
-	(*ImportIndexRequest)(nil),    // 33: waltz.client.v1.ImportIndexRequest
-	(*ImportIndexResponse)(nil),   // 34: waltz.client.v1.ImportIndexResponse
+	(*Hole)(nil),                  // 28: waltz.client.v1.Hole
+	(*EarlierArchive)(nil),        // 29: waltz.client.v1.EarlierArchive
+	(*ArchiveReportRequest)(nil),  // 30: waltz.client.v1.ArchiveReportRequest
+	(*ArchiveReportResponse)(nil), // 31: waltz.client.v1.ArchiveReportResponse
+	(*ReserveRequest)(nil),        // 32: waltz.client.v1.ReserveRequest
+	(*ReserveResponse)(nil),       // 33: waltz.client.v1.ReserveResponse
+	(*ImportIndexRequest)(nil),    // 34: waltz.client.v1.ImportIndexRequest
+	(*ImportIndexResponse)(nil),   // 35: waltz.client.v1.ImportIndexResponse
 }
 var file_clientpb_client_proto_depIdxs = []int32{
 	4,  // 0: waltz.client.v1.DescribeResponse.limits:type_name -> waltz.client.v1.Limits
@@ -2554,38 +2629,39 @@ var file_clientpb_client_proto_depIdxs = []int32{
 	0,  // 5: waltz.client.v1.Refused.reason:type_name -> waltz.client.v1.Reason
 	1,  // 6: waltz.client.v1.SubscribeRequest.data:type_name -> waltz.client.v1.DataMode
 	25, // 7: waltz.client.v1.AncestorsResponse.ancestors:type_name -> waltz.client.v1.Ancestor
-	28, // 8: waltz.client.v1.RetentionResponse.earlier:type_name -> waltz.client.v1.EarlierArchive
-	2,  // 9: waltz.client.v1.Waltz.Describe:input_type -> waltz.client.v1.DescribeRequest
-	5,  // 10: waltz.client.v1.Waltz.Append:input_type -> waltz.client.v1.AppendRequest
-	11, // 11: waltz.client.v1.Waltz.Subscribe:input_type -> waltz.client.v1.SubscribeRequest
-	13, // 12: waltz.client.v1.Waltz.Read:input_type -> waltz.client.v1.ReadRequest
-	15, // 13: waltz.client.v1.Waltz.HighWaterMark:input_type -> waltz.client.v1.HighWaterMarkRequest
-	17, // 14: waltz.client.v1.Waltz.At:input_type -> waltz.client.v1.AtRequest
-	19, // 15: waltz.client.v1.Waltz.DeclareKinds:input_type -> waltz.client.v1.DeclareKindsRequest
-	21, // 16: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
-	23, // 17: waltz.client.v1.Waltz.Ancestors:input_type -> waltz.client.v1.AncestorsRequest
-	26, // 18: waltz.client.v1.Waltz.Retention:input_type -> waltz.client.v1.RetentionRequest
-	29, // 19: waltz.client.v1.Waltz.ArchiveReport:input_type -> waltz.client.v1.ArchiveReportRequest
-	33, // 20: waltz.client.v1.Waltz.ImportIndex:input_type -> waltz.client.v1.ImportIndexRequest
-	31, // 21: waltz.client.v1.Waltz.Reserve:input_type -> waltz.client.v1.ReserveRequest
-	3,  // 22: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
-	8,  // 23: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
-	12, // 24: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
-	14, // 25: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
-	16, // 26: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
-	18, // 27: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
-	20, // 28: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
-	22, // 29: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
-	24, // 30: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
-	27, // 31: waltz.client.v1.Waltz.Retention:output_type -> waltz.client.v1.RetentionResponse
-	30, // 32: waltz.client.v1.Waltz.ArchiveReport:output_type -> waltz.client.v1.ArchiveReportResponse
-	34, // 33: waltz.client.v1.Waltz.ImportIndex:output_type -> waltz.client.v1.ImportIndexResponse
-	32, // 34: waltz.client.v1.Waltz.Reserve:output_type -> waltz.client.v1.ReserveResponse
-	22, // [22:35] is the sub-list for method output_type
-	9,  // [9:22] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	29, // 8: waltz.client.v1.RetentionResponse.earlier:type_name -> waltz.client.v1.EarlierArchive
+	28, // 9: waltz.client.v1.RetentionResponse.holes:type_name -> waltz.client.v1.Hole
+	2,  // 10: waltz.client.v1.Waltz.Describe:input_type -> waltz.client.v1.DescribeRequest
+	5,  // 11: waltz.client.v1.Waltz.Append:input_type -> waltz.client.v1.AppendRequest
+	11, // 12: waltz.client.v1.Waltz.Subscribe:input_type -> waltz.client.v1.SubscribeRequest
+	13, // 13: waltz.client.v1.Waltz.Read:input_type -> waltz.client.v1.ReadRequest
+	15, // 14: waltz.client.v1.Waltz.HighWaterMark:input_type -> waltz.client.v1.HighWaterMarkRequest
+	17, // 15: waltz.client.v1.Waltz.At:input_type -> waltz.client.v1.AtRequest
+	19, // 16: waltz.client.v1.Waltz.DeclareKinds:input_type -> waltz.client.v1.DeclareKindsRequest
+	21, // 17: waltz.client.v1.Waltz.Kinds:input_type -> waltz.client.v1.KindsRequest
+	23, // 18: waltz.client.v1.Waltz.Ancestors:input_type -> waltz.client.v1.AncestorsRequest
+	26, // 19: waltz.client.v1.Waltz.Retention:input_type -> waltz.client.v1.RetentionRequest
+	30, // 20: waltz.client.v1.Waltz.ArchiveReport:input_type -> waltz.client.v1.ArchiveReportRequest
+	34, // 21: waltz.client.v1.Waltz.ImportIndex:input_type -> waltz.client.v1.ImportIndexRequest
+	32, // 22: waltz.client.v1.Waltz.Reserve:input_type -> waltz.client.v1.ReserveRequest
+	3,  // 23: waltz.client.v1.Waltz.Describe:output_type -> waltz.client.v1.DescribeResponse
+	8,  // 24: waltz.client.v1.Waltz.Append:output_type -> waltz.client.v1.AppendResponse
+	12, // 25: waltz.client.v1.Waltz.Subscribe:output_type -> waltz.client.v1.SubscribeResponse
+	14, // 26: waltz.client.v1.Waltz.Read:output_type -> waltz.client.v1.ReadResponse
+	16, // 27: waltz.client.v1.Waltz.HighWaterMark:output_type -> waltz.client.v1.HighWaterMarkResponse
+	18, // 28: waltz.client.v1.Waltz.At:output_type -> waltz.client.v1.AtResponse
+	20, // 29: waltz.client.v1.Waltz.DeclareKinds:output_type -> waltz.client.v1.DeclareKindsResponse
+	22, // 30: waltz.client.v1.Waltz.Kinds:output_type -> waltz.client.v1.KindsResponse
+	24, // 31: waltz.client.v1.Waltz.Ancestors:output_type -> waltz.client.v1.AncestorsResponse
+	27, // 32: waltz.client.v1.Waltz.Retention:output_type -> waltz.client.v1.RetentionResponse
+	31, // 33: waltz.client.v1.Waltz.ArchiveReport:output_type -> waltz.client.v1.ArchiveReportResponse
+	35, // 34: waltz.client.v1.Waltz.ImportIndex:output_type -> waltz.client.v1.ImportIndexResponse
+	33, // 35: waltz.client.v1.Waltz.Reserve:output_type -> waltz.client.v1.ReserveResponse
+	23, // [23:36] is the sub-list for method output_type
+	10, // [10:23] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_clientpb_client_proto_init() }
@@ -2599,7 +2675,7 @@ func file_clientpb_client_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_clientpb_client_proto_rawDesc), len(file_clientpb_client_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   33,
+			NumMessages:   34,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -6,13 +6,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/applier/service/internal/warnings"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/waltz/waltztest"
 )
 
 func TestHorizonRestsAfterARestore(t *testing.T) {
 	log := waltztest.New(t, 1).Client()
-	m := newMover(New(Options{Log: log, For: time.Hour}))
+	m := newMover(New(Options{Logger: new(warnings.Log), Log: log, For: time.Hour}))
 	began := time.Now()
 	m.rests[0].began = began
 	last := &horizon.Record{Number: 3, At: began.Add(-time.Hour), Log: "ancestor"}

@@ -18,7 +18,7 @@
 //	packs/                    see package archive
 //	checkpoints/000000/0000   a head up to which packs have all records; numbered like objects
 //	pruned                    a copy of the checkpoint below which objects are deleted
-//	check                     the place and findings of the background check (JSON, type checkState)
+//	check                     the place of the background check, and known damage (JSON, type checkState)
 //
 // Objects, the head and checkpoints have the same layout, little endian:
 //

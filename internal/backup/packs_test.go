@@ -466,7 +466,7 @@ func TestCheckKeepsItsRateAndContinuesAfterARestart(t *testing.T) {
 		packs := s.names("/data/")
 		s.flip(packs[0])
 		s.flip(packs[len(packs)-1])
-		s.remove(objectName(open(t, s).objects - 2))
+		s.flip(objectName(open(t, s).objects - 2))
 		o := Options{CheckBytesPerSecond: requestBytes / 8, CheckEvery: time.Hour}
 		f := follow(t, l.client, s, o)
 		time.Sleep(20 * time.Second)

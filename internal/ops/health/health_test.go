@@ -76,6 +76,7 @@ func (w *world) now() Verdict {
 func (w *world) check() Verdict {
 	w.Monitor.log.expire()
 	w.archive.expire()
+	w.backups.expire()
 	for _, s := range w.sources {
 		w.watch(s).inspection.expire()
 		w.watch(s).slot.expire()

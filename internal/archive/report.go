@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/retry"
-	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // Names of objects of the backup around the packs. Package backup writes them.
@@ -35,27 +35,15 @@ type Report struct {
 
 // Damage is a damaged object, as it is stored and reported.
 type Damage struct {
-	Store  string    `json:"store,omitempty"` // empty in the object "check"
-	Object string    `json:"object"`
-	Reason string    `json:"reason"`
-	Range  *Range    `json:"range,omitempty"` // nil unless the object is a pack or an entry
-	Found  time.Time `json:"found,omitzero"`  // by a server
+	Store  string      `json:"store,omitempty"` // empty in the object "check"
+	Object string      `json:"object"`
+	Reason string      `json:"reason"`
+	Range  *hole.Range `json:"range,omitempty"` // nil unless the object is a pack or an entry
+	Found  time.Time   `json:"found,omitzero"`  // by a server
 }
 
-// Range is a run of transactions of a partition.
-type Range struct {
-	Partition txn.Partition `json:"partition"`
-	First     txn.ID        `json:"first"`
-	Last      txn.ID        `json:"last"`
-}
-
-// Kept returns the first ID from id on whose loss no operator has accepted.
-type Kept func(p txn.Partition, id txn.ID) txn.ID
-
-// Accepted reports whether an operator has accepted the loss of all that the damage costs.
-func (k Kept) Accepted(d Damage) bool {
-	return d.Range != nil && k(d.Range.Partition, d.Range.First) > d.Range.Last
-}
+// Within reports whether the damage costs only transactions whose loss was accepted.
+func (d Damage) Within(lost hole.List) bool { return d.Range != nil && lost.Covers(*d.Range) }
 
 // NotedDamage returns the damage in a backup's object "check". That is only a note: if it is lost or
 // damaged, the backup begins a new check.
@@ -86,6 +74,7 @@ func (a *Archive) Probe(ctx context.Context) error {
 
 // SweepRest returns the pause after a search for deleted packs with [Archive.Reach]. It grows with the
 // time that the search took, so a bucket of any size gets a listing only every few seconds on average.
-func SweepRest(took time.Duration) time.Duration {
-	return min(max(200*took, 10*time.Second), 6*time.Hour)
+// One slow search can only double the last pause.
+func SweepRest(last, took time.Duration) time.Duration {
+	return max(min(200*took, 2*last, 6*time.Hour), 10*time.Second)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
@@ -37,9 +38,11 @@ type checker struct {
 	savedAt    time.Time
 	listenedAt time.Time
 	heard      map[string]bool // the servers' findings that were examined
-	kept       archive.Kept
+	lost       hole.List       // the losses that an operator has accepted
 
-	sweepAt time.Time // only sweep uses it
+	// Only sweep uses these.
+	sweepAt   time.Time
+	sweepRest time.Duration
 }
 
 // note hands damage to the checker.
@@ -63,7 +66,7 @@ func (c *checker) found(ctx context.Context, d *DamageError) error {
 // unrepaired returns damage that is known, or nil. No job may be running.
 func (c *checker) unrepaired() error {
 	for _, d := range c.noted {
-		if !c.kept.Accepted(findingOf(d).Damage) {
+		if !findingOf(d).Within(c.lost) {
 			return d
 		}
 	}
@@ -275,7 +278,7 @@ func (c *checker) takeNoted() {
 	noted := c.noted
 	c.noted = nil
 	c.mu.Unlock()
-	accepted := func(f finding) bool { return c.kept.Accepted(f.Damage) }
+	accepted := func(f finding) bool { return f.Within(c.lost) }
 	c.changed = c.changed || slices.ContainsFunc(c.state.Damage, accepted)
 	c.state.Damage = slices.DeleteFunc(c.state.Damage, accepted)
 	for _, d := range noted {
@@ -299,7 +302,7 @@ func (c *checker) repairOne(ctx context.Context, f *finding) (repaired bool, err
 		return false, nil
 	}
 	ids := Range(*f.Range)
-	ids.First = c.kept(ids.Partition, ids.First)
+	ids.First = c.lost.Next(ids.Partition, ids.First)
 	err = c.packer.repair(ctx, ids)
 	if err == nil || ctx.Err() != nil || final(err) && asDamage(err) == nil || c.checkPresent(ctx) != nil {
 		return err == nil, err

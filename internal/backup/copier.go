@@ -191,12 +191,12 @@ func (c *copier) start(ctx context.Context, round int) <-chan struct{} {
 }
 
 // surveyEvery returns the number of rounds from one recovery point to the next.
-func (c *copier) surveyEvery() int { return (len(c.partitions) + confirmMax - 1) / confirmMax }
+func (r *run) surveyEvery() int { return (r.client.Partitions() + confirmMax - 1) / confirmMax }
 
 // marks returns the high-water marks for a round. Some or all may be missing.
 func (c *copier) marks(ctx context.Context, round int) (_ map[txn.Partition]txn.ID, confirmed bool) {
 	patience := max(c.r.Interval, time.Second) / 2
-	if round%c.surveyEvery() == 0 {
+	if round%c.r.surveyEvery() == 0 {
 		return c.surveyed(ctx, patience), true
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)

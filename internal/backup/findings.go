@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
@@ -39,7 +40,7 @@ type finding struct {
 }
 
 func findingOf(d *DamageError) finding {
-	return finding{Damage: archive.Damage{Object: d.Object, Reason: d.Reason, Range: (*archive.Range)(d.Range)}}
+	return finding{Damage: archive.Damage{Object: d.Object, Reason: d.Reason, Range: (*hole.Range)(d.Range)}}
 }
 
 func (f finding) asError(s Store) *DamageError {

@@ -65,11 +65,22 @@ func (c *copier) heartbeat(s *State) *Heartbeat {
 	for p, mark := range c.logEnds {
 		lacks += max(0, mark-s.Ends[p].Last)
 	}
-	h := &Heartbeat{At: c.r.now().UTC(), Failures: c.r.Board.Failures()}
+	h := &Heartbeat{At: c.r.now().UTC(), Period: c.r.period, Failures: c.r.Board.Failures()}
 	h.Nearing = lacks > 0 && (c.headAt.IsZero() || lacks < c.lacked)
 	c.lacked = lacks
-	if c.r.follows {
-		h.Period = quietRounds*c.r.tick() + 2*time.Duration(c.surveyEvery())*c.r.Interval
-	}
 	return h
+}
+
+// choosePeriod returns [Heartbeat.Period]. A single repair keeps it, so that it does not hide that the
+// following backup has stopped.
+func (r *run) choosePeriod(ctx context.Context) time.Duration {
+	if r.Follow {
+		return quietRounds*r.tick() + 2*time.Duration(r.surveyEvery())*r.Interval
+	}
+	if r.Check {
+		if head, err := get(ctx, r.store, headName); err == nil && head.Heartbeat != nil {
+			return head.Heartbeat.Period
+		}
+	}
+	return 0
 }

@@ -123,7 +123,8 @@ func Run(ctx context.Context, c *waltz.Client, s Store, o Options) (Result, erro
 		s = archive.Tolerant(s)
 	}
 	ctx = retry.WithBoard(ctx, o.Board)
-	r := &run{Options: o, client: c, store: s, follows: o.Follow}
+	r := &run{Options: o, client: c, store: s}
+	r.period = r.choosePeriod(ctx)
 	r.copying = retry.Job{Name: "copy the log", Pauses: retry.Backoff{Min: o.tick(), Max: copyPauseTicks * o.tick()}}
 	defer r.endTrouble()
 	if r.manifest, err = r.describe(ctx); err == nil {
@@ -156,9 +157,9 @@ type run struct {
 	store    Store
 	manifest Manifest
 	upkeep   *upkeep
-	exists   bool // the store had a backup at the start
-	opened   bool // the backup was open once
-	follows  bool // Follow, as it was at the start
+	exists   bool          // the store had a backup at the start
+	opened   bool          // the backup was open once
+	period   time.Duration // for the heartbeats
 	result   Result
 
 	mu      sync.Mutex

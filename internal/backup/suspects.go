@@ -9,7 +9,6 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/base/txn"
-	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -28,11 +27,6 @@ func AskServers(ctx context.Context, c *waltz.Client, brief bool) (r *archive.Re
 		err = json.Unmarshal(data, &r)
 	}
 	return r, err
-}
-
-// KeptBy returns the [archive.Kept] of a log.
-func KeptBy(r waltz.Retention) archive.Kept {
-	return func(p txn.Partition, id txn.ID) txn.ID { return max(id, metadata.Retention{First: r.First}.FirstOf(p)) }
 }
 
 // NoteDamage hands damage to the process that writes a backup, to the servers and to the status. If
@@ -95,7 +89,7 @@ func (c *checker) askLog(ctx context.Context) []archive.Damage {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout/2)
 	defer cancel()
 	if r, err := c.client.Retention(ctx); err == nil {
-		c.kept = KeptBy(r)
+		c.lost = r.Lost()
 	}
 	if r, _ := AskServers(ctx, c.client, true); r != nil {
 		return r.Damage
@@ -149,7 +143,8 @@ func (c *checker) sweep(ctx context.Context) error {
 	if err := c.sweepChain(ctx, end); err != nil {
 		return err
 	}
-	c.sweepAt = time.Now().Add(archive.SweepRest(time.Since(began)))
+	c.sweepRest = archive.SweepRest(c.sweepRest, time.Since(began))
+	c.sweepAt = time.Now().Add(c.sweepRest)
 	return nil
 }
 

@@ -90,5 +90,11 @@ func TestRepairsDoNotWaitForTheCheck(t *testing.T) {
 		noted, err := archive.NotedDamage(t.Context(), s)
 		require.NoError(t, err)
 		require.Empty(t, noted)
+
+		require.NoError(t, f.stop())
+		l.backUp(s, Options{Check: true})
+		outline, err := ReadOutline(t.Context(), s)
+		require.NoError(t, err)
+		require.Equal(t, 12*time.Second, outline.Heartbeat.Period, "that of the backup that has stopped")
 	})
 }

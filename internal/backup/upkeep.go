@@ -12,7 +12,6 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/base/retry"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // retryMax is the longest pause of a job after a failure.
@@ -37,7 +36,7 @@ func newUpkeep(r *run) *upkeep {
 	u := &upkeep{run: r, store: presentStore{archive.Tolerant(r.store)}, begun: make(chan struct{})}
 	u.archive = archive.New(u.store, r.manifest.ClusterKey)
 	u.packer = newPacker(u)
-	u.checker = &checker{upkeep: u, kept: KeptBy(waltz.Retention{})}
+	u.checker = &checker{upkeep: u}
 	return u
 }
 

@@ -157,6 +157,9 @@ func (m *Monitor) archivePart(log result[*Log], r result[archiveState]) Part {
 			findings[i].Command = verifyCommand(a.Archive) // the log's process writes its archive itself
 		}
 	}
+	if lost := a.Lost(); len(lost) > 0 && !a.Discard {
+		findings = append(findings, Finding{Level: Note, About: "archive", Text: fmt.Sprintf("An operator has accepted the loss of %s.", lost)})
+	}
 	if a.Discard {
 		findings = append(findings, Finding{Level: Risk, About: "archive", Text: "The log discards old transactions, so a view can't be rebuilt from it."})
 	}
@@ -166,6 +169,8 @@ func (m *Monitor) archivePart(log result[*Log], r result[archiveState]) Part {
 	switch {
 	case a.Archive != "" || len(a.Earlier) > 0:
 		return newPart(PartArchive, a.summary(), findings)
+	case !a.Discard && len(a.Lost()) > 0:
+		return newPart(PartArchive, "none", findings)
 	case a.Discard || len(findings) > 0:
 		return newPart(PartArchive, "none: the log discards old transactions", findings)
 	}

@@ -9,13 +9,13 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/internal/text/shell"
 	"github.com/waltz-log/waltz/metadata"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // checkBackups reads the backups that were given, with this process's own access.
@@ -31,12 +31,12 @@ func (m *Monitor) checkBackups(ctx context.Context) ([]Finding, error) {
 
 func (m *Monitor) checkBackup(ctx context.Context, address string) []Finding {
 	c := logCopy{client: m.o.Client, address: address, run: m.backupRun(address), now: m.o.now()}
-	kept := backup.KeptBy(waltz.Retention{})
+	var lost hole.List
 	if c.client != nil { // if the log does not answer, the comparison says so
 		short, cancel := context.WithTimeout(ctx, m.o.Timeout/4)
 		defer cancel()
 		r, _ := c.client.Retention(short)
-		kept = backup.KeptBy(r)
+		lost = r.Lost()
 		if report, _ := backup.AskServers(short, c.client, true); report != nil {
 			c.now = report.Now
 		}
@@ -52,7 +52,8 @@ func (m *Monitor) checkBackup(ctx context.Context, address string) []Finding {
 	case err != nil:
 		return []Finding{{Level: Unknown, Text: fmt.Sprintf("It can't be read: %v.", err), Command: verifyCommand(address)}}
 	}
-	all := slices.Concat(c.damage(slices.DeleteFunc(damage, kept.Accepted)), c.judge(ctx), m.checkNeeded(ctx, c.Needs))
+	damage = slices.DeleteFunc(damage, func(d archive.Damage) bool { return d.Within(lost) })
+	all := slices.Concat(c.damage(damage), c.judge(ctx), m.checkNeeded(ctx, c.Needs))
 	if !c.Packs {
 		all = append(all, Finding{Level: Risk, Text: "It has no packs, so nothing checks or repairs it.", Command: c.run + " --packs"})
 	}

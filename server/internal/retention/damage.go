@@ -100,10 +100,11 @@ func (set *setting) examine(ctx context.Context, p txn.Partition, id, start txn.
 
 // reach returns the first ID from id on, up to start, for which no archive has the name of a pack.
 func (set *setting) reach(ctx context.Context, p txn.Partition, id, start txn.ID) txn.ID {
+	lost := set.Lost()
 	for before := txn.None; id > before; {
 		before = id
 		for _, source := range set.sources {
-			if id = set.kept(p, id); id < start && id <= cutOf(source, p) {
+			if id = lost.Next(p, id); id < start && id <= cutOf(source, p) {
 				next, _ := source.Reach(ctx, p, id) // examine meets the same error
 				id = min(next-1, cutOf(source, p)) + 1
 			}
@@ -111,6 +112,3 @@ func (set *setting) reach(ctx context.Context, p txn.Partition, id, start txn.ID
 	}
 	return id
 }
-
-// kept is an [archive.Kept].
-func (set *setting) kept(p txn.Partition, id txn.ID) txn.ID { return max(id, set.FirstOf(p)) }

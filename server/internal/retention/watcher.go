@@ -14,6 +14,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -118,7 +119,7 @@ func (w *Watcher) examine(ctx context.Context, o Open, first, last txn.ID) (end 
 	start := o.Session.Start() // before the setting, which then has all archives below it
 	set := w.settings.last()
 	end = first
-	id := set.kept(p, first)
+	id := set.Lost().Next(p, first)
 	for id <= last {
 		if end, err = set.examine(ctx, p, id, start); err != nil {
 			break
@@ -130,7 +131,7 @@ func (w *Watcher) examine(ctx context.Context, o Open, first, last txn.ID) (end 
 		w.failures.add(archiveError(err))
 		end = max(d.Last, id)
 		found = &archive.Damage{
-			Store: d.Store, Object: d.Object, Found: w.now().UTC(), Range: &archive.Range{Partition: p, First: d.First, Last: end},
+			Store: d.Store, Object: d.Object, Found: w.now().UTC(), Range: &hole.Range{Partition: p, First: d.First, Last: end},
 			Reason: fmt.Sprintf("%s (transactions %d to %d of partition %d)", d.Reason, d.First, end, p),
 		}
 	} else if err != nil {
@@ -143,7 +144,7 @@ func (w *Watcher) sweepOften(ctx context.Context) {
 	for rest := roundEvery; retry.Sleep(ctx, rest) == nil; {
 		began := time.Now()
 		err := w.sweep(ctx)
-		if rest = archive.SweepRest(time.Since(began)); err != nil {
+		if rest = archive.SweepRest(rest, time.Since(began)); err != nil {
 			rest = min(rest, 2*probeEvery)
 		}
 		w.mu.Lock()
@@ -183,7 +184,7 @@ func (w *Watcher) pause(ctx context.Context, set *setting) error {
 		return archiveError(err)
 	}
 	for _, d := range slices.Concat(known, noted) {
-		if d.Range != nil && !archive.Kept(set.kept).Accepted(d) {
+		if d.Range != nil && !d.Within(set.Lost()) {
 			return &waitError{ArchiveDamaged, fmt.Errorf("the archive in %s is damaged: %s %s", cmp.Or(d.Store, set.store.String()), d.Object, d.Reason)}
 		}
 	}
@@ -203,7 +204,7 @@ func (w *Watcher) Report(ctx context.Context, brief bool) archive.Report {
 	if !brief {
 		w.readArchives(ctx, set, &r)
 	}
-	r.Damage = slices.DeleteFunc(r.Damage, archive.Kept(set.kept).Accepted)
+	r.Damage = slices.DeleteFunc(r.Damage, func(d archive.Damage) bool { return d.Within(set.Lost()) })
 	return r
 }
 

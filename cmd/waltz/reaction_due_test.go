@@ -15,6 +15,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/ops/tasks"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -51,12 +52,7 @@ func (p *payouts) startRaffles(log payoutLog, db string, held bool) (s *service.
 		ReactionLease: 200 * time.Millisecond, StableEffectKeys: true, HoldReactions: held,
 	}
 	s, err := service.Open(p.t.Context(), o,
-		service.Apply("opened", func(w *service.Writes, o raffleOpened) {
-			raffles.Insert(w, o.Raffle, raffle{o.EndsAt})
-			for n := range ticketsEach {
-				tickets.Insert(w, ticketKey{o.Raffle, n}, struct{ Drawn bool }{})
-			}
-		}, raffles, tickets),
+		raffleOpening(),
 		service.Apply("ended", func(w *service.Writes, e raffleEnded) { raffles.Put(w, e.Raffle, raffle{}) }, raffles),
 		service.Apply("drawn", func(w *service.Writes, d ticketDrawn) { tickets.Put(w, d.Key, struct{ Drawn bool }{true}) }, tickets),
 		service.At("end", raffles, "ends_at", func(d *service.Decision, name string, _ raffle) error { return d.Put(raffleEnded{name}) }),
@@ -128,4 +124,40 @@ func TestTimersAndFanOutsAfterARestore(t *testing.T) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	require.Len(t, p.done, 3*ticketsEach)
+}
+
+func raffleOpening() service.Event {
+	return service.Apply("opened", func(w *service.Writes, o raffleOpened) {
+		raffles.Insert(w, o.Raffle, raffle{o.EndsAt})
+		for n := range ticketsEach {
+			tickets.Insert(w, ticketKey{o.Raffle, n}, struct{ Drawn bool }{})
+		}
+	}, raffles, tickets)
+}
+
+func TestOpenListNamesTimersThatARollbackHasLeft(t *testing.T) {
+	t.Parallel()
+	p := &payouts{t: t}
+	log := p.serveLog(t.TempDir())
+	db := sqliteFile(t)
+	s, stop := p.startRaffles(log, db, false)
+	open := func(name string, end time.Time) {
+		_, err := s.Decide(t.Context(), "", func(d *service.Decision) error { return d.Put(raffleOpened{name, end}) })
+		require.NoError(t, err)
+		require.NoError(t, s.CatchUp(t.Context()))
+	}
+	for _, name := range []string{"a", "b", "c", "d", "e", "f"} { // the reactions begin in each partition
+		open(name, time.Time{})
+	}
+	stop()
+
+	o := service.Options{Name: "raffles", Log: log.address, Database: sqlite.At(db), Logger: slog.New(slog.DiscardHandler)}
+	s, err := service.Open(t.Context(), o, raffleOpening())
+	require.NoError(t, err)
+	t.Cleanup(parallel.Start(t.Context(), func(ctx context.Context) { assert.NoError(t, s.Run(ctx)) }))
+	open("spring", time.Unix(1, 0).UTC())
+	stdout, stderr, code := runHere([]string{"reaction", "list", "--open", "--db", db, "--log", log.address})
+	require.Zero(t, code, stderr)
+	require.Contains(t, stdout, "raffles/end (the timers in raffles.ends_at) has been due since 1970-01-01T00:00:01Z")
+	require.NotContains(t, stdout, "no task is open")
 }

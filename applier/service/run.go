@@ -32,7 +32,9 @@ func (s *Service) Run(ctx context.Context) error {
 func (s *Service) Serve(ctx context.Context, address string, handler http.Handler) error {
 	listener, err := net.Listen("tcp", address)
 	if err != nil {
-		return s.closeAfter(fmt.Errorf("serve HTTP: %w", err))
+		err = fmt.Errorf("serve HTTP: %w", err)
+		s.reporter.stop(err)
+		return errors.Join(err, s.Close())
 	}
 	defer listener.Close() // the instance may be refused before it serves
 	server := &http.Server{Handler: s.Limit(handler), ReadHeaderTimeout: s.requestMax}
@@ -62,7 +64,8 @@ const drainMax = 10 * time.Second
 // when the view stops.
 func (s *Service) run(ctx context.Context, work func(context.Context) error) error {
 	if err := s.handlers.close(); err != nil {
-		return s.closeAfter(err)
+		s.reporter.stop(err)
+		return errors.Join(err, s.Close())
 	}
 	ctx = retry.WithBoard(ctx, &s.reporter.board)
 	s.reporter.describe.Store(new(s.describe))
@@ -95,7 +98,9 @@ func (s *Service) run(ctx context.Context, work func(context.Context) error) err
 	defer cancel()
 	err = errors.Join(err, s.decider.runner.Shutdown(drain), <-reacted)
 	stopApplying()
-	return s.closeAfter(errors.Join(err, <-applied))
+	err = errors.Join(err, <-applied)
+	s.reporter.stop(err)
+	return errors.Join(err, s.Close())
 }
 
 // follow brings committed transactions into the tables and into the memory.
@@ -166,11 +171,8 @@ func (s *Service) follow(ctx context.Context) error {
 
 // Close closes a service at once, without waiting for decisions to end. After Run or Serve it does
 // nothing.
-func (s *Service) Close() error { return s.closeAfter(nil) }
-
-// closeAfter closes the service, and returns the reason together with its own errors.
-func (s *Service) closeAfter(reason error) error {
+func (s *Service) Close() error {
 	s.end()
-	s.reporter.stop(reason)
-	return errors.Join(reason, s.decider.runner.Close(), s.reactions.close(), s.tables.Close(), s.log.Close())
+	s.reporter.stop(nil)
+	return errors.Join(s.decider.runner.Close(), s.reactions.close(), s.tables.Close(), s.log.Close())
 }

@@ -189,6 +189,7 @@ func (w *Waltz) serverOptions() server.Options {
 	o.ClusterKey, o.ClusterName, o.Partitions = w.cluster.Key, w.cluster.Name, w.cluster.Partitions
 	o.Metadata = w.folder.metadata
 	o.Storages = map[string]server.Storage{storageName: w.folder.storage}
+	o.DiskLow = func() bool { return w.folder.storage.Disk().Low }
 	o.Hold = w.folder.origin.hold(w.o)
 	if o.Logger == nil {
 		o.Logger = slog.New(serverLog{w.o.Logger.Handler()})

@@ -3,10 +3,14 @@ package server
 import (
 	"cmp"
 	"context"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/status"
 )
+
+// commitWaitMax is how long a partition may commit none of its waiting transactions, and still be available.
+const commitWaitMax = 10 * time.Second
 
 // Leaders describes the partitions that this server owns, for a server that is alone.
 func (s *Server) Leaders(context.Context) ([]status.Server, map[txn.Partition]*status.Leader, error) {
@@ -29,7 +33,7 @@ func (s *Server) Leader(p txn.Partition) (status.Leader, bool) {
 	}
 	owned := s.mu.owned[p]
 	is := owned.Stats()
-	leader := status.Leader{Open: is.Open, Session: is.Session, HighWaterMark: is.HighWaterMark}
+	leader := status.Leader{Open: is.Open, Session: is.Session, HighWaterMark: is.HighWaterMark, ClockAhead: is.ClockAhead}
 	trim := s.retainer.trimmer.Status(p)
 	leader.TrimWaitsFor = trim.WaitsFor
 	leader.TrimTrouble = cmp.Or(string(s.retainer.trimmer.Trouble(trim)), status.NoTrouble)
@@ -41,7 +45,9 @@ func (s *Server) Leader(p txn.Partition) (status.Leader, bool) {
 	case err != nil:
 		leader.Problem = err.Error()
 	case is.Stalled:
-		leader.Problem = "nothing can be committed, since storages are full"
+		leader.Problem = status.StoragesFull
+	case is.CommitWait > commitWaitMax:
+		leader.Problem = "transactions are waiting, and none was committed for " + commitWaitMax.String() + "; look at the disks of its storages"
 	}
 	return leader, true
 }

@@ -127,6 +127,8 @@ type Options struct {
 	// OpenArchive returns the store at the address of an archive. The server only reads it. If it
 	// fails, the archive counts as unreachable. The default opens folders, but no buckets.
 	OpenArchive func(address string) (ArchiveStore, error)
+	// DiskLow tells waltz status whether the disk of a storage in this process is nearly full. Optional.
+	DiskLow func() bool
 	// Hold returns the lowest ID of a partition that the retention must not trim. It is called about
 	// once a second, and must not block. By default, nothing is held.
 	Hold func(txn.Partition) txn.ID

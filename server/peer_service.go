@@ -44,11 +44,13 @@ func (s *peerService) Leaders(ctx context.Context, r *serverpb.LeadersRequest) (
 	}
 	own := version.Own()
 	all := &serverpb.LeadersResponse{Protocol: int32(own.Protocol), Release: own.Release}
+	all.DiskLow = s.server.o.DiskLow != nil && s.server.o.DiskLow()
 	_, leaders, _ := s.server.Leaders(ctx) // never fails
 	for p, is := range leaders {
 		leader := &serverpb.Leader{Partition: int32(p), Open: is.Open, Session: int64(is.Session), HighWaterMark: int64(is.HighWaterMark), Problem: is.Problem}
 		leader.TrimWaitsFor = strings.ToValidUTF8(is.TrimWaitsFor, "?")
 		leader.TrimTrouble = is.TrimTrouble
+		leader.ClockAheadUs = is.ClockAhead.Microseconds()
 		for storage, why := range is.Unfit {
 			leader.Unfit = append(leader.Unfit, &serverpb.Unfit{Storage: storage, Problem: why.Error(), GivenUp: errors.Is(why, session.ErrGivenUp)})
 		}

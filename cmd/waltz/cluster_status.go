@@ -6,14 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/admin"
+	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/text/bytesize"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 )
 
 type clusterStatusFlags struct{ partitions []int32 }
@@ -46,8 +49,9 @@ The health of a partition:
 
 While ZooKeeper is away, a server tells what it knows: name it with --server.
 
-The exit code is 1 if a partition is unavailable, or if the metadata can't be read. To
-decide whether a process may stop, use waltz cluster can-stop.`,
+The exit code is 1 if a partition is unavailable, or if the metadata can't be read. With
+--check, it is 1 for every problem that waltz status would print. To decide whether a
+process may stop, use waltz cluster can-stop.`,
 		Example: `  waltz cluster status --server 10.0.0.1:7171
   waltz cluster status --server 10.0.0.1:7171 --partition 3 --output json
   waltz cluster status --metadata file:///var/lib/waltz/metadata`,
@@ -55,6 +59,7 @@ decide whether a process may stop, use waltz cluster can-stop.`,
 	})
 	operatorFlags(cmd)
 	cmd.Flags().Int32SliceVar(&flags.partitions, "partition", nil, "partitions to show, from 0 (default: all)")
+	detailFlags(cmd)
 	return cmd
 }
 
@@ -64,11 +69,15 @@ func (flags *clusterStatusFlags) run(ctx context.Context, cmd *invocation, _ []s
 		if err != nil {
 			return err
 		}
-		if err := printStatus(cmd, admin.Diagnose(s, operatorArgs(cmd), time.Now())); err != nil {
+		v := health.OfCluster(s, health.Options{ClusterFlags: operatorArgs(cmd), TLSFlags: sameTLS(cmd)})
+		if err := printStatus(cmd, admin.Diagnose(s, operatorArgs(cmd), time.Now()), v); err != nil {
 			return err
 		}
 		if s.MetadataProblem != "" {
 			return errors.Join(errors.New("the metadata can't be read"), unavailable(s))
+		}
+		if cmd.exitByVerdict {
+			return cmp.Or(unavailable(s), v.Err())
 		}
 		return unavailable(s)
 	})
@@ -87,9 +96,12 @@ func unavailable(s admin.Status) error {
 	return fmt.Errorf("unavailable partitions: %v", all)
 }
 
-func printStatus(cmd *invocation, s admin.Diagnosis) error {
+func printStatus(cmd *invocation, s admin.Diagnosis, v health.Verdict) error {
 	if cmd.wantsJSON() {
-		return printObject(cmd, s)
+		return printObject(cmd, struct {
+			admin.Diagnosis
+			Verdict health.Verdict `json:"verdict"`
+		}{s, v})
 	}
 	out := cmd.stdout
 	fmt.Fprintf(out, "cluster %s (%s): %s, %s each\n", s.ClusterName, s.ClusterKey, counted(s.Partitions, "partition"), counted(s.Replicas, "replica"))
@@ -123,6 +135,14 @@ func printStatus(cmd *invocation, s admin.Diagnosis) error {
 	}
 	for _, warning := range s.Warnings {
 		fmt.Fprintln(out, "warning:", warning)
+	}
+	if !v.Well { // its findings are the lines above
+		fmt.Fprintf(out, "\n%v\n", v.Err())
+	}
+	for _, page := range runbook.All() {
+		if slices.ContainsFunc(v.Findings(), func(f health.Finding) bool { return f.Runbook == page }) {
+			fmt.Fprintln(out, "runbook:", page.URL())
+		}
 	}
 	_, err := fmt.Fprintf(out, "\nhealth: %s\n", s.Health)
 	return err

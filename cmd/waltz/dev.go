@@ -16,6 +16,8 @@ import (
 	"github.com/waltz-log/waltz/internal/backup/retention"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/admin"
+	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/ops/health"
 )
 
 type devFlags struct {
@@ -126,18 +128,23 @@ func (flags *devFlags) run(ctx context.Context, cmd *invocation, _ []string) (er
 			err = failed // ended is the same error
 		}
 	}()
-	folder.showIn(web)
-	stopHTTP, err := web.serveEmbedded(ctx, cmd, w)
+	judged := health.Options{Observer: new(adminrpc.Observer), Sources: func() []health.Source { return nil }}
+	if web != nil {
+		judged = web.console
+	}
+	folder.showIn(&judged)
+	c, err := dialInside(ctx, cmd, w, judged.Observer.DialOption())
 	if err != nil {
 		return errors.Join(err, closeListener(l))
 	}
-	defer func() { err = errors.Join(err, stopHTTP()) }()
+	collectors, stopHTTP := web.serveJudged(ctx, cmd, servedLog{c, "waltz://" + w.Addr().String()}, judged)
+	defer func() { err = errors.Join(err, stopHTTP(), c.Close()) }()
 	stopSinks, err := folder.start(ctx, w, o.Dir, web)
 	if err != nil {
 		return errors.Join(err, closeListener(l))
 	}
 	defer func() { err = errors.Join(err, stopSinks()) }()
-	metrics, stop := serveMetricsOn(l, w.Server().Healthy, slices.Concat(tlsMetrics(id), w.Collectors(), web.collectors())...)
+	metrics, stop := serveMetricsOn(l, w.Server().Healthy, slices.Concat(tlsMetrics(id), w.Collectors(), collectors)...)
 	defer stop()
 	r := ready{"waltz://" + w.Addr().String(), w.Cluster().Partitions, w.Cluster().Key, o.Dir, metrics, web.url(), damaged(w), admin.DescribeRetention(w.Retention())}
 	if err := flags.printReady(cmd, r); err != nil {

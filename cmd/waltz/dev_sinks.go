@@ -76,13 +76,13 @@ func (d *devSinks) start(ctx context.Context, w *embedded.Waltz, dir string, web
 	}, nil
 }
 
-// showIn adds the files of the folder to what the console shows. Call it before that is served.
-func (d *devSinks) showIn(web *httpProcess) {
-	if d == nil || web == nil {
+// showIn adds the files of the folder to what a verdict covers.
+func (d *devSinks) showIn(o *health.Options) {
+	if d == nil {
 		return
 	}
-	named := web.console.Sources()
-	web.console.Sources = func() []health.Source {
+	named := o.Sources()
+	o.Sources = func() []health.Source {
 		all := slices.Clone(named)
 		for _, f := range d.folder.Files() {
 			path, _ := filepath.Abs(f.Path) // it fails only without a working folder

@@ -78,10 +78,10 @@ func (flags *httpFlags) serveGateway(ctx context.Context, cmd *invocation, web *
 		id = web.id // callers see this one expire
 	}
 	log := servedLog{client: c, address: cmd.log}
-	stopHTTP := web.serve(ctx, cmd, log)
+	collectors, stopHTTP := web.serveJudged(ctx, cmd, log, web.console)
 	defer func() { err = errors.Join(err, stopHTTP()) }()
 	healthy := func() error { return logAnswers(ctx, c) }
-	metrics, stop, err := serveMetrics(ctx, cmd, healthy, slices.Concat(tlsMetrics(id), web.collectors(), web.server.PolicyCollectors())...)
+	metrics, stop, err := serveMetrics(ctx, cmd, healthy, slices.Concat(tlsMetrics(id), collectors, web.server.PolicyCollectors())...)
 	if err != nil {
 		return err
 	}

@@ -2,16 +2,15 @@ package main
 
 import (
 	"fmt"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
-	"github.com/waltz-log/waltz/internal/gateway/console"
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
 	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
+	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/internal/text/shell"
@@ -92,21 +91,16 @@ func checkConsoleSink(file string) (string, error) {
 	return filepath.Abs(file)
 }
 
-// nameLog sets the flags with which commands in findings name the log.
+// nameLog sets the flags with which commands in findings name the log, and what else its address tells.
 func nameLog(cmd *invocation, o *health.Options, address string) {
+	o.LogInFolder = strings.HasPrefix(address, "file:")
 	if isShared(address) {
+		user, _ := schemes.ZKUser()
+		o.NoZooKeeperUser = user == "" && !strings.Contains(address, "@")
 		flag, address, _ := strings.Cut(metadataArgs(address), " ")
 		o.ClusterFlags = flag + " " + shell.Quote(address)
 	}
 	if _, plain, err := secure.FromAddress(address); err == nil && safeurl.Show(plain) == plain {
 		o.LogFlags = "--log " + shell.Quote(address) + sameTLS(cmd)
 	}
-}
-
-// consoleHandler returns what serves all paths outside /v1/. Call stop after the last request.
-func consoleHandler(cmd *invocation, o health.Options, log servedLog) (_ http.Handler, stop func()) {
-	o.Client = log.client
-	nameLog(cmd, &o, log.address)
-	m := health.NewMonitor(o)
-	return console.New(console.Options{Client: o.Client, Observer: o.Observer, Monitor: m}), m.Close
 }

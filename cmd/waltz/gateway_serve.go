@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/gateway"
 	"github.com/waltz-log/waltz/internal/gateway/access"
+	"github.com/waltz-log/waltz/internal/gateway/console"
 	"github.com/waltz-log/waltz/internal/gateway/reports"
 	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
@@ -73,7 +73,10 @@ func (flags *httpFlags) listenHTTP(ctx context.Context, cmd *invocation) (*httpP
 }
 
 // serve serves a log until stop is called. stop waits for requests, up to --drain.
-func (p *httpProcess) serve(ctx context.Context, cmd *invocation, log servedLog) (stop func() error) {
+func (p *httpProcess) serve(ctx context.Context, cmd *invocation, log servedLog, m *health.Monitor) (stop func() error) {
+	if p == nil {
+		return func() error { return nil }
+	}
 	// waltz dev lacks --timeout, and gets the default.
 	o := gateway.Options{Stop: p.server.Stopping(), FeedsMax: p.flags.httpFeeds, Timeout: cmd.timeout, Kinds: p.kinds, Logger: cmd.logger}
 	mux := http.NewServeMux()
@@ -83,11 +86,9 @@ func (p *httpProcess) serve(ctx context.Context, cmd *invocation, log servedLog)
 	})
 	mux.Handle(reports.Path, p.reports)
 	mux.Handle(reports.Path+"/", p.reports)
-	pages, stopChecks := consoleHandler(cmd, p.console, log)
-	mux.Handle("/", pages)
+	mux.Handle("/", console.New(console.Options{Client: log.client, Observer: p.console.Observer, Monitor: m}))
 	p.server.Serve(mux, func(ctx context.Context) error { return logAnswers(ctx, log.client) })
 	return func() error {
-		defer stopChecks()
 		return drain(ctx, cmd, func(ctx context.Context) error {
 			p.server.Stop(ctx)
 			return p.reports.Close()
@@ -95,17 +96,18 @@ func (p *httpProcess) serve(ctx context.Context, cmd *invocation, log servedLog)
 	}
 }
 
-// serveEmbedded is serve for the log of this process.
-func (p *httpProcess) serveEmbedded(ctx context.Context, cmd *invocation, w *embedded.Waltz) (stop func() error, err error) {
-	if p == nil {
-		return func() error { return nil }, nil
+// serveJudged is serve with a verdict on the log, which is also exported without --http-listen.
+func (p *httpProcess) serveJudged(ctx context.Context, cmd *invocation, log servedLog, o health.Options) (metrics []prometheus.Collector, stop func() error) {
+	o.Client = log.client
+	nameLog(cmd, &o, log.address)
+	m := health.NewMonitor(o)
+	verdict := health.NewCollector(m.Final)
+	stopHTTP := p.serve(ctx, cmd, log, m)
+	return append(p.collectors(), verdict), func() error {
+		defer m.Close()
+		defer verdict.Close()
+		return stopHTTP()
 	}
-	c, err := dialInside(ctx, cmd, w, p.console.Observer.DialOption())
-	if err != nil {
-		return nil, fmt.Errorf("serve --http-listen: %w", err)
-	}
-	stopHTTP := p.serve(ctx, cmd, servedLog{c, "waltz://" + w.Addr().String()})
-	return func() error { return errors.Join(stopHTTP(), c.Close()) }, nil
 }
 
 // dialInside connects to the log of this process, without the network.

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/migrations"
 )
 
@@ -37,6 +38,7 @@ type migrationsResult struct {
 	SchemaVersion int64           `json:"schema_version"`
 	KnownVersion  int64           `json:"known_version"`
 	Migrations    []migrationJSON `json:"migrations"`
+	Verdict       *health.Verdict `json:"verdict,omitempty"` // only of status
 }
 
 type migrationJSON struct {
@@ -68,12 +70,12 @@ func (flags *migrateFlags) onMigrations(cmd *invocation, do func(m *migrations.M
 	return err
 }
 
-func printMigrations(ctx context.Context, cmd *invocation, m *migrations.Migrator, list []migrations.Migration) error {
+func printMigrations(ctx context.Context, cmd *invocation, m *migrations.Migrator, list []migrations.Migration, v *health.Verdict) error {
 	version, err := m.Version(ctx)
 	if err != nil {
 		return err
 	}
-	r := migrationsResult{SchemaVersion: version, KnownVersion: m.Known(), Migrations: []migrationJSON{}}
+	r := migrationsResult{SchemaVersion: version, KnownVersion: m.Known(), Migrations: []migrationJSON{}, Verdict: v}
 	for _, one := range list {
 		r.Migrations = append(r.Migrations, migrationJSON(one))
 	}

@@ -41,7 +41,7 @@ func (flags *migrateFlags) runMigrateUp(ctx context.Context, cmd *invocation, _ 
 		if err != nil && len(applied) == 0 {
 			return err
 		}
-		return errors.Join(err, printMigrations(ctx, cmd, m, applied))
+		return errors.Join(err, printMigrations(ctx, cmd, m, applied, nil))
 	})
 	if err != nil || !flags.sinks && !flags.services {
 		return err

@@ -14,7 +14,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 )
 
 type alertRule struct {
@@ -40,18 +42,12 @@ func alertRules(t *testing.T) (all []alertRule) {
 
 // scripts/check-alerts.sh runs the tests.
 func TestEveryAlertHasARemedyAndATest(t *testing.T) {
-	var shippedAlerts, explained []string
+	urls := append(xslices.Map(runbook.All(), runbook.Page.URL), runbook.Page("{{ $labels.runbook }}").URL())
 	tests := string(shipped(t, "packaging/prometheus/waltz.rules_test.yaml"))
 	for _, r := range alertRules(t) {
-		shippedAlerts = append(shippedAlerts, r.Alert)
 		require.Contains(t, tests, "- alertname: "+r.Alert+"\n")
+		require.Contains(t, urls, r.Annotations["runbook_url"], r.Alert)
 	}
-	for line := range strings.Lines(string(shipped(t, "docs/operating/monitoring.md"))) {
-		if cells := strings.Split(line, "|"); len(cells) == 4 && strings.TrimSpace(cells[2]) != "" {
-			explained = append(explained, regexp.MustCompile(`Waltz\w+`).FindAllString(cells[1], -1)...)
-		}
-	}
-	require.ElementsMatch(t, shippedAlerts, explained)
 }
 
 // shippedQueries returns the queries of the alerts and of the dashboard, each with the texts that show its labels.
@@ -117,7 +113,7 @@ func TestShippedQueriesMatchARealScrape(t *testing.T) {
 	require.NoError(t, os.WriteFile(sink, []byte("sink: s\ntarget: sqlite://"+dir+"/s.db\nsource: { headers: [0], record: { n: int64 } }\nviews: [{ table: t, key: { n: d.n } }]\n"+
 		"derived: [{ view: coming, materialized: true, sql: \"SELECT n FROM t WHERE n > unixepoch('now')\" }]\n"), 0o600))
 	captured := newShop(t).sinkFile(t, "scraped", "log: "+log, totals)
-	for _, args := range [][]string{{"sink", "run", sink, captured}, {"backup", "run", "--follow", "--to", dir + "/backup", "--verification-file", dir + "/verified"}} {
+	for _, args := range [][]string{{"status"}, {"sink", "run", sink, captured}, {"backup", "run", "--follow", "--to", dir + "/backup", "--verification-file", dir + "/verified"}} {
 		address := dbtest.FreeAddress(t)
 		cmd, err := built.command(as("admin", append(args, "--log", log, "--log-level", "error", "--metrics-listen", address)...)...)
 		require.NoError(t, err)

@@ -22,14 +22,20 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
+type statusFlags struct {
+	healthFlags
+	strict bool
+}
+
 func newStatus() *command {
-	var flags healthFlags
+	var flags statusFlags
 	cmd := newCommand(flags.runStatus, &cobra.Command{
 		Use:   "status",
-		Short: "Say whether log, views, reactions, capture and archive are well",
-		Long: `Say whether the log, its views, reactions, capture and archive are well, as the console's
-overview does. If a command helps with a problem, it is printed. This changes nothing, and
-works for a cluster as well as for a log in one process, such as waltz dev.
+		Short: "Say whether the log and all that follows it are well",
+		Long: `Say whether the log, its views, reactions, capture, archive, services and backup are well,
+as the console's overview does. A problem comes with its runbook, and with a command if one
+helps. Causes come before their consequences. This changes nothing, and works for a cluster
+as well as for a log in one process, such as waltz dev.
 
 It checks what it is given, and says what it was not given. Name the databases of services
 with --db, and sink files with --sink. Without --log, it uses the log of a sink file, or
@@ -43,19 +49,28 @@ The level of a part:
   bad       it does not work, or readers get wrong results
 
 The exit code is 0 only if each part is ok or absent. If a view is ten seconds behind,
-the command watches it for five seconds, to see whether it moves.`,
+the command watches it for five seconds, to see whether it moves. The log and each
+database get half of --timeout to answer. What is not checked in time is unknown.
+
+With --strict, risks count too: what works, but is not ready for production.
+
+With --metrics-listen, the command keeps running, and serves the verdict to Prometheus.`,
 		Example: `  waltz status --log waltz://127.0.0.1:7171
-  waltz status --log zk://10.0.0.1:2181/waltz --db postgres://app@localhost/app --sink sales.yaml --output json`,
+  waltz status --log zk://10.0.0.1:2181/waltz --db postgres://app@localhost/app --sink sales.yaml --output json
+  waltz status --sink sales.yaml --backup /mnt/backup/waltz --strict
+  waltz status --sink sales.yaml --metrics-listen 127.0.0.1:7191`,
 		Args: cobra.NoArgs,
 	})
 	optionalLogFlags(cmd)
 	statusTimeoutFlag(cmd)
 	flags.addHealthFlags(cmd, "to check")
+	cmd.Flags().BoolVar(&flags.strict, "strict", false, "also print risks, such as no backup or no policy, and exit with 1 if there is one")
+	cmd.Flags().StringVar(&cmd.process.metricsListen, "metrics-listen", "", "keep running, and serve the verdict as Prometheus metrics at /metrics, host:port (default: none)")
 	fromVariables(cmd, "log", "db")
 	return cmd
 }
 
-func (flags *healthFlags) runStatus(ctx context.Context, cmd *invocation, _ []string) error {
+func (flags *statusFlags) runStatus(ctx context.Context, cmd *invocation, _ []string) error {
 	o, err := flags.healthOptions(cmd, checkStatusSink)
 	if err != nil {
 		return err
@@ -63,6 +78,12 @@ func (flags *healthFlags) runStatus(ctx context.Context, cmd *invocation, _ []st
 	address := statusLog(cmd, o.Sources())
 	if address == "" && len(o.Sources()) == 0 {
 		return usagef("waltz status needs --log, --db or --sink, or the variable WALTZ_LOG; see waltz status --help")
+	}
+	if listen := cmd.process.metricsListen; listen != "" {
+		if err := checkListen(listen); err != nil {
+			return usagef("--metrics-listen: %w", err)
+		}
+		return exportStatus(ctx, cmd, o, address)
 	}
 	limited, cancel := cmd.withTimeout(ctx)
 	defer cancel()
@@ -72,7 +93,11 @@ func (flags *healthFlags) runStatus(ctx context.Context, cmd *invocation, _ []st
 	if err := cmp.Or(err, context.Cause(ctx)); err != nil {
 		return err
 	}
-	return cmp.Or(printResult(cmd, v, func(w io.Writer) error { return printHealth(w, v) }), v.Err())
+	err = cmp.Or(printResult(cmd, v, func(w io.Writer) error { return printHealth(w, v, flags.strict) }), v.Err())
+	if err == nil && flags.strict && len(v.Risks) > 0 {
+		return fmt.Errorf("it works, but is not ready for production: %s", counted(len(v.Risks), "risk"))
+	}
+	return err
 }
 
 // statusTimeoutFlag adds or adapts --timeout. The default leaves time to see whether a view moves.
@@ -165,7 +190,7 @@ func statusLog(cmd *invocation, sources []health.Source) string {
 // placeholder matches a variable in a finding's command.
 var placeholder = regexp.MustCompile(`"\$(DB|DB_V\d+|LOG|FILE)"`)
 
-func printHealth(out io.Writer, v health.Verdict) error {
+func printHealth(out io.Writer, v health.Verdict, strict bool) error {
 	w := newTable(out)
 	for _, p := range v.Parts {
 		fmt.Fprintf(w, "%s\t%s\t%s\n", p.Name, p.Level, p.Summary)
@@ -174,6 +199,14 @@ func printHealth(out io.Writer, v health.Verdict) error {
 		return err
 	}
 	text := findingsText(v.Findings()) + "\n"
+	switch {
+	case len(v.Risks) == 0:
+	case strict:
+		_, err := fmt.Fprintln(out, findingsText(append(v.Findings(), v.Risks...)))
+		return err
+	default:
+		text += counted(len(v.Risks), "risk") + " for production: see --strict\n"
+	}
 	if v.Well {
 		text += "all is well\n"
 	}

@@ -14,7 +14,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, severity: critical }
-            exp_annotations: { summary: "No server of waltz answers.", runbook_url: &manual "https://github.com/waltz-log/waltz/blob/main/docs/operating/monitoring.md#alerts" }
+            exp_annotations: { summary: "No server of waltz answers.", runbook_url: &log-unavailable "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/log-unavailable.md" }
   - interval: 1m
     input_series:
       - { series: 'waltz_server_open{job="waltz",instance="a",partition="0"}', values: 1x9 0x40 }
@@ -26,7 +26,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, severity: critical }
-            exp_annotations: { summary: "Partitions of waltz that no server can open: 1.", runbook_url: *manual }
+            exp_annotations: { summary: "Partitions of waltz that no server can open: 1.", runbook_url: *log-unavailable }
   - interval: 1m
     input_series:
       - { series: 'waltz_server_cluster_partitions{job="waltz",instance="a"}', values: 2x50 }
@@ -38,7 +38,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, severity: critical }
-            exp_annotations: { summary: "Partitions of waltz that have no server: 2.", runbook_url: *manual }
+            exp_annotations: { summary: "Partitions of waltz that have no server: 2.", runbook_url: *log-unavailable }
   - interval: 1m
     input_series:
       - { series: 'waltz_server_stalled{job="waltz",instance="a",partition="0"}', values: 0x9 1x40 }
@@ -48,7 +48,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, severity: critical }
-            exp_annotations: { summary: "Partitions of waltz that refuse appends, since disks are full: 1.", runbook_url: *manual }
+            exp_annotations: { summary: "Partitions of waltz that refuse appends, since disks are full: 1.", runbook_url: &disk-full "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/disk-full.md" }
   - interval: 1m
     input_series:
       - { series: 'waltz_server_metadata_connected{job="waltz",instance="a"}', values: 1x9 0x40 }
@@ -58,7 +58,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: critical }
-            exp_annotations: { summary: "Server a does not get the metadata from ZooKeeper, so it can take over nothing.", runbook_url: *manual }
+            exp_annotations: { summary: "Server a does not get the metadata from ZooKeeper, so it can take over nothing.", runbook_url: &metadata "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/metadata.md" }
   - interval: 1m
     input_series:
       - { series: 'up{job="waltz",instance="a"}', values: 1x9 0x40 }
@@ -69,7 +69,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "a of waltz does not answer.", runbook_url: *manual }
+            exp_annotations: { summary: "a of waltz does not answer.", runbook_url: &log-degraded "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/log-degraded.md" }
   - interval: 1m
     input_series:
       - { series: 'waltz_server_cluster_stopped_servers{job="waltz",instance="a"}', values: 0x9 2x40 }
@@ -79,7 +79,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, severity: warning }
-            exp_annotations: { summary: "Servers of waltz that are not running: 2.", runbook_url: *manual }
+            exp_annotations: { summary: "Servers of waltz that are not running: 2.", runbook_url: *log-degraded }
   - interval: 1m
     input_series:
       - { series: 'waltz_server_cluster_unable_servers{job="waltz",instance="a"}', values: 0x9 1x40 }
@@ -89,7 +89,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, severity: warning }
-            exp_annotations: { summary: "Servers of waltz that run, but are cut off: 1.", runbook_url: *manual }
+            exp_annotations: { summary: "Servers of waltz that run, but are cut off: 1.", runbook_url: *log-degraded }
   - interval: 1m
     input_series:
       - { series: 'waltz_server_replica_counting{job="waltz",instance="a",partition="0",storage="s3"}', values: 1x9 0x40 }
@@ -100,7 +100,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, storage: s3, severity: warning }
-            exp_annotations: { summary: "Replicas on storage node s3 that do not count: 1. Stop no other storage node.", runbook_url: *manual }
+            exp_annotations: { summary: "Replicas on storage node s3 that do not count: 1. Stop no other storage node.", runbook_url: *log-degraded }
   - interval: 1m
     input_series:
       - { series: 'waltz_server_replica_lag_transactions{job="waltz",instance="a",partition="0",storage="s3"}', values: 10x9 200000x40 }
@@ -113,7 +113,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, storage: s3, severity: warning }
-            exp_annotations: { summary: "Storage node s3 does not keep up with the others.", runbook_url: *manual }
+            exp_annotations: { summary: "Storage node s3 does not keep up with the others.", runbook_url: *log-degraded }
   - interval: 1m
     input_series:
       - { series: 'waltz_server_sessions_lost_total{job="waltz",instance="a",partition="0"}', values: 0x4 1x4 2+1x40 }
@@ -123,7 +123,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "Server a loses its store sessions again and again.", runbook_url: *manual }
+            exp_annotations: { summary: "Server a loses its store sessions again and again.", runbook_url: *log-degraded }
   - interval: 1m
     input_series:
       - { series: 'waltz_server_commit_latency_seconds_bucket{job="waltz",instance="a",partition="0",le="0.25"}', values: 0+100x9 900x40 }
@@ -135,7 +135,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "Commits on server a are slow.", runbook_url: *manual }
+            exp_annotations: { summary: "Commits on server a are slow.", runbook_url: *log-degraded }
   - interval: 1m
     input_series:
       - { series: 'waltz_server_readers_waiting{job="waltz",instance="a"}', values: 0x50 }
@@ -146,7 +146,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "Server a holds up or refuses the feeds of a client.", runbook_url: *manual }
+            exp_annotations: { summary: "Server a holds up or refuses the feeds of a client.", runbook_url: *log-degraded }
   - interval: 1m
     input_series:
       - { series: 'waltz_server_clock_ahead_seconds{job="waltz",instance="a",partition="0"}', values: 1x9 60x40 }
@@ -156,7 +156,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "Transactions on server a get a time in the future.", runbook_url: *manual }
+            exp_annotations: { summary: "Transactions on server a get a time in the future.", runbook_url: *log-degraded }
   - interval: 1m
     input_series:
       - { series: 'waltz_tls_certificate_expiry_timestamp_seconds{job="waltz",instance="a"}', values: 1210200x50 }
@@ -166,7 +166,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "The certificate of a expires in less than 14 days.", runbook_url: *manual }
+            exp_annotations: { summary: "The certificate of a expires in less than 14 days.", runbook_url: *log-degraded }
   - interval: 1m
     input_series:
       - { series: 'waltz_policy_file_broken{job="waltz",instance="a"}', values: 0x9 1x40 }
@@ -176,7 +176,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "The policy file of a has a mistake, so its next start will fail.", runbook_url: *manual }
+            exp_annotations: { summary: "The policy file of a has a mistake, so its next start will fail.", runbook_url: *log-degraded }
   - interval: 1m
     input_series:
       - { series: 'waltz_storage_full{job="waltz",instance="a"}', values: 0x9 1x40 }
@@ -186,7 +186,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: critical }
-            exp_annotations: { summary: "The disk of storage node a is full.", runbook_url: *manual }
+            exp_annotations: { summary: "The disk of storage node a is full.", runbook_url: *disk-full }
   - interval: 1m
     input_series:
       - { series: 'waltz_storage_disk_low{job="waltz",instance="a"}', values: 0x9 1x40 }
@@ -196,7 +196,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "The log has nine tenths of the space that it can get on storage node a.", runbook_url: *manual }
+            exp_annotations: { summary: "The log has nine tenths of the space that it can get on storage node a.", runbook_url: *disk-full }
   - interval: 1m
     input_series:
       - { series: 'waltz_storage_disk_free_bytes{job="waltz",instance="a"}', values: 100000-100x100 }
@@ -209,7 +209,7 @@ tests:
         eval_time: 70m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "At this rate, the disk of storage node a is full within three days.", runbook_url: *manual }
+            exp_annotations: { summary: "At this rate, the disk of storage node a is full within three days.", runbook_url: *disk-full }
   - interval: 1m
     input_series:
       - { series: 'waltz_storage_damaged_replicas{job="waltz",instance="a"}', values: 0x9 1x40 }
@@ -219,7 +219,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: critical }
-            exp_annotations: { summary: "Storage node a has damage that was not repaired.", runbook_url: *manual }
+            exp_annotations: { summary: "Storage node a has damage that was not repaired.", runbook_url: &replica-damaged "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/replica-damaged.md" }
   - interval: 1m
     input_series:
       - { series: 'waltz_backup_lag_seconds{job="waltz",instance="a"}', values: 1x9 90x40 }
@@ -229,7 +229,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "The backup of a is more than a minute behind the log.", runbook_url: *manual }
+            exp_annotations: { summary: "The backup of a is more than a minute behind the log.", runbook_url: &backup-behind "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/backup-behind.md" }
   - interval: 1m
     input_series:
       - { series: 'waltz_applier_needs_somebody{job="app",instance="a",view="bank",partition="0"}', values: 0x9 1x40 }
@@ -239,7 +239,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: app, view: bank, severity: critical }
-            exp_annotations: { summary: "View bank does not go on by itself.", runbook_url: *manual }
+            exp_annotations: { summary: "View bank does not go on by itself.", runbook_url: &dead-letters "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/dead-letters.md" }
   - interval: 1m
     input_series:
       - { series: 'waltz_applier_dead_letters{job="app",instance="a",view="bank",partition="0"}', values: 0x9 3x40 }
@@ -249,7 +249,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: app, view: bank, severity: warning }
-            exp_annotations: { summary: "View bank has dead letters.", runbook_url: *manual }
+            exp_annotations: { summary: "View bank has dead letters.", runbook_url: *dead-letters }
   - interval: 1m
     input_series:
       - { series: 'waltz_service_reactions_set_aside{job="app",instance="a",service="shop",reaction="charge"}', values: 0x9 3x40 }
@@ -259,7 +259,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: app, service: shop, reaction: charge, severity: warning }
-            exp_annotations: { summary: "Reaction charge of shop has tasks that are set aside: see waltz reaction list.", runbook_url: *manual }
+            exp_annotations: { summary: "Reaction charge of shop has tasks that are set aside: see waltz reaction list.", runbook_url: &reactions "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/reactions.md" }
   - interval: 1m
     input_series:
       - { series: 'waltz_service_reaction_hung_calls{job="app",instance="a",service="shop",reaction="charge"}', values: 0x9 3x40 }
@@ -269,7 +269,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: app, instance: a, service: shop, reaction: charge, severity: warning }
-            exp_annotations: { summary: "Reaction charge of shop has calls that don't return in a.", runbook_url: *manual }
+            exp_annotations: { summary: "Reaction charge of shop has calls that don't return in a.", runbook_url: *reactions }
   - interval: 1m
     input_series:
       - { series: 'waltz_service_report_broken{job="app",instance="a",service="shop",report="revenue"}', values: 0x9 1x40 }
@@ -279,7 +279,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: app, service: shop, report: revenue, severity: warning }
-            exp_annotations: { summary: "The report revenue of shop is broken.", runbook_url: *manual }
+            exp_annotations: { summary: "The report revenue of shop is broken.", runbook_url: &report-broken "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/report-broken.md" }
   - interval: 1m
     input_series:
       - { series: 'waltz_service_reaction_held{job="app",instance="a",service="shop",reaction="charge"}', values: 1x50 }
@@ -290,7 +290,7 @@ tests:
         eval_time: 40m
         exp_alerts:
           - exp_labels: { job: app, service: shop, reaction: charge, severity: warning }
-            exp_annotations: { summary: "No instance of shop runs the reaction charge: all are held.", runbook_url: *manual }
+            exp_annotations: { summary: "No instance of shop runs the reaction charge: all are held.", runbook_url: *reactions }
   - interval: 1m
     input_series:
       - { series: 'waltz_service_reaction_awaits_release{job="app",instance="a",service="shop",reaction="charge"}', values: 1x19 0x30 }
@@ -300,7 +300,7 @@ tests:
         eval_time: 10m
         exp_alerts:
           - exp_labels: { job: app, service: shop, severity: warning }
-            exp_annotations: { summary: "The log of shop was restored, and its reactions wait for waltz reaction release.", runbook_url: *manual }
+            exp_annotations: { summary: "The log of shop was restored, and its reactions wait for waltz reaction release.", runbook_url: *reactions }
   - interval: 1m
     input_series:
       - { series: 'waltz_applier_lag_seconds{job="app",instance="a",view="bank",partition="0"}', values: 1x9 90x40 }
@@ -310,7 +310,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: app, view: bank, severity: warning }
-            exp_annotations: { summary: "View bank is more than a minute behind the log.", runbook_url: *manual }
+            exp_annotations: { summary: "View bank is more than a minute behind the log.", runbook_url: &view-behind "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/view-behind.md" }
   # One restart is no loop.
   - interval: 1m
     input_series:
@@ -322,7 +322,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "a of waltz keeps restarting.", runbook_url: *manual }
+            exp_annotations: { summary: "a of waltz keeps restarting.", runbook_url: *log-degraded }
   # It never answers; it exits and has no label; it crashes again and again; it restarts once; it is a server.
   - interval: 1m
     input_series:
@@ -340,11 +340,11 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: never, severity: critical }
-            exp_annotations: { summary: "The backup process never is not running, or keeps restarting.", runbook_url: *manual }
+            exp_annotations: { summary: "The backup process never is not running, or keeps restarting.", runbook_url: *backup-behind }
           - exp_labels: { job: waltz, instance: exited, severity: critical }
-            exp_annotations: { summary: "The backup process exited is not running, or keeps restarting.", runbook_url: *manual }
+            exp_annotations: { summary: "The backup process exited is not running, or keeps restarting.", runbook_url: *backup-behind }
           - exp_labels: { job: waltz, instance: looping, severity: critical }
-            exp_annotations: { summary: "The backup process looping is not running, or keeps restarting.", runbook_url: *manual }
+            exp_annotations: { summary: "The backup process looping is not running, or keeps restarting.", runbook_url: *backup-behind }
   # It never answers; it exits and has no label; it crashes again and again; it restarts once; it is a server.
   - interval: 1m
     input_series:
@@ -362,11 +362,11 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: never, severity: critical }
-            exp_annotations: { summary: "The sink process never is not running, or keeps restarting.", runbook_url: *manual }
+            exp_annotations: { summary: "The sink process never is not running, or keeps restarting.", runbook_url: *view-behind }
           - exp_labels: { job: waltz, instance: exited, severity: critical }
-            exp_annotations: { summary: "The sink process exited is not running, or keeps restarting.", runbook_url: *manual }
+            exp_annotations: { summary: "The sink process exited is not running, or keeps restarting.", runbook_url: *view-behind }
           - exp_labels: { job: waltz, instance: looping, severity: critical }
-            exp_annotations: { summary: "The sink process looping is not running, or keeps restarting.", runbook_url: *manual }
+            exp_annotations: { summary: "The sink process looping is not running, or keeps restarting.", runbook_url: *view-behind }
   # One failover is no reason.
   - interval: 1m
     input_series:
@@ -378,7 +378,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "The backup of a keeps failing to read the log or to write its destination.", runbook_url: *manual }
+            exp_annotations: { summary: "The backup of a keeps failing to read the log or to write its destination.", runbook_url: *backup-behind }
   # The last verification has failed.
   - interval: 1m
     input_series:
@@ -389,7 +389,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: critical }
-            exp_annotations: { summary: "The backup of a is damaged, or could not be read.", runbook_url: *manual }
+            exp_annotations: { summary: "The backup of a is damaged, or could not be read.", runbook_url: &archive-damaged "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/archive-damaged.md" }
   # The tests begin at the time 0, so the last verifications are before it.
   - interval: 1m
     input_series:
@@ -401,7 +401,7 @@ tests:
         eval_time: 7h
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "The backup of a has not been verified in the last nine days.", runbook_url: *manual }
+            exp_annotations: { summary: "The backup of a has not been verified in the last nine days.", runbook_url: *backup-behind }
   # It never starts; one of its two versions ends; it starts after some attempts.
   - interval: 1m
     input_series:
@@ -415,9 +415,9 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, view: never, severity: critical }
-            exp_annotations: { summary: "Sink never on a has not started, has ended, or does not reach its log.", runbook_url: *manual }
+            exp_annotations: { summary: "Sink never on a has not started, has ended, or does not reach its log.", runbook_url: *view-behind }
           - exp_labels: { job: waltz, instance: a, view: ended, severity: critical }
-            exp_annotations: { summary: "Sink ended on a has not started, has ended, or does not reach its log.", runbook_url: *manual }
+            exp_annotations: { summary: "Sink ended on a has not started, has ended, or does not reach its log.", runbook_url: *view-behind }
   # One materialized view breaks, and the clock stops.
   - interval: 1m
     input_series:
@@ -431,12 +431,12 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, view: shop, materialized: shares, severity: critical }
-            exp_annotations: { summary: "The materialized view shares of sink shop is broken.", runbook_url: *manual }
+            exp_annotations: { summary: "The materialized view shares of sink shop is broken.", runbook_url: *report-broken }
       - alertname: WaltzSinkClockStopped
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, view: shop, severity: warning }
-            exp_annotations: { summary: "The clock of the materialized views of sink shop does not advance.", runbook_url: *manual }
+            exp_annotations: { summary: "The clock of the materialized views of sink shop does not advance.", runbook_url: *report-broken }
   # The database goes down while the view runs.
   - interval: 1m
     input_series:
@@ -448,7 +448,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, view: bank, severity: warning }
-            exp_annotations: { summary: "View bank is waiting for its database or its log.", runbook_url: *manual }
+            exp_annotations: { summary: "View bank is waiting for its database or its log.", runbook_url: &database "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/database.md" }
   # The bank does not reach one of the servers. The shop sees a short failover.
   - interval: 1m
     input_series:
@@ -462,7 +462,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: app, service: bank, severity: critical }
-            exp_annotations: { summary: "Decisions of bank end as unavailable or unknown.", runbook_url: *manual }
+            exp_annotations: { summary: "Decisions of bank end as unavailable or unknown.", runbook_url: &service-down "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/service-down.md" }
   # One server has trimming wait for its archive, another fails readers, and a third sees a hiccup.
   - interval: 1m
     input_series:
@@ -480,19 +480,19 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: critical }
-            exp_annotations: { summary: "Server a can't read the archive: old transactions can't be read, and disks fill.", runbook_url: *manual }
+            exp_annotations: { summary: "Server a can't read the archive: old transactions can't be read, and disks fill.", runbook_url: &archive-unreachable "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/archive-unreachable.md" }
           - exp_labels: { job: waltz, instance: b, severity: critical }
-            exp_annotations: { summary: "Server b can't read the archive: old transactions can't be read, and disks fill.", runbook_url: *manual }
+            exp_annotations: { summary: "Server b can't read the archive: old transactions can't be read, and disks fill.", runbook_url: *archive-unreachable }
       - alertname: WaltzArchiveWrong
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: critical }
-            exp_annotations: { summary: "Server a has found damage or another history in the archive.", runbook_url: *manual }
+            exp_annotations: { summary: "Server a has found damage or another history in the archive.", runbook_url: *archive-damaged }
       - alertname: WaltzTrimmingWaits
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, reason: upgrade, severity: warning }
-            exp_annotations: { summary: "Trimming in waltz waits, for the reason upgrade.", runbook_url: *manual }
+            exp_annotations: { summary: "Trimming in waltz waits, for the reason upgrade.", runbook_url: *disk-full }
   # The backup has stopped. Partition 0 outgrows its size and 1 its age, and 2 only waits for a pack.
   - interval: 1m
     input_series:
@@ -507,7 +507,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, severity: warning }
-            exp_annotations: { summary: "Partitions of waltz that are far beyond their retention: 2.", runbook_url: *manual }
+            exp_annotations: { summary: "Partitions of waltz that are far beyond their retention: 2.", runbook_url: *disk-full }
   # The packs of a backup are damaged, late, unchecked and incomplete.
   - interval: 1m
     input_series:
@@ -521,25 +521,25 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: critical }
-            exp_annotations: { summary: "The backup of a has damage that it can't repair.", runbook_url: *manual }
+            exp_annotations: { summary: "The backup of a has damage that it can't repair.", runbook_url: *archive-damaged }
       - { alertname: WaltzBackupPacksBehind, eval_time: 10m }
       - alertname: WaltzBackupPacksBehind
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "Packs of the backup of a have been due for an hour.", runbook_url: *manual }
+            exp_annotations: { summary: "Packs of the backup of a have been due for an hour.", runbook_url: *backup-behind }
       - { alertname: WaltzBackupCheckOverdue, eval_time: 10m }
       - alertname: WaltzBackupCheckOverdue
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "The backup of a has not been checked completely for 30 days.", runbook_url: *manual }
+            exp_annotations: { summary: "The backup of a has not been checked completely for 30 days.", runbook_url: *backup-behind }
       - { alertname: WaltzBackupNeedsEarlier, eval_time: 10m }
       - alertname: WaltzBackupNeedsEarlier
         eval_time: 49h
         exp_alerts:
           - exp_labels: { job: waltz, instance: a, severity: warning }
-            exp_annotations: { summary: "The backup of a still depends on an earlier one.", runbook_url: *manual }
+            exp_annotations: { summary: "The backup of a still depends on an earlier one.", runbook_url: *backup-behind }
   # One capturer ends, one keeps retrying, and a standby takes over from the third.
   - interval: 1m
     input_series:
@@ -557,9 +557,9 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, capture: ended, severity: critical }
-            exp_annotations: { summary: "Nobody reads the slot of capture ended, so its source keeps more and more WAL.", runbook_url: *manual }
+            exp_annotations: { summary: "Nobody reads the slot of capture ended, so its source keeps more and more WAL.", runbook_url: &capture "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/capture.md" }
           - exp_labels: { job: waltz, capture: retrying, severity: critical }
-            exp_annotations: { summary: "Nobody reads the slot of capture retrying, so its source keeps more and more WAL.", runbook_url: *manual }
+            exp_annotations: { summary: "Nobody reads the slot of capture retrying, so its source keeps more and more WAL.", runbook_url: *capture }
   - interval: 1m
     input_series:
       - { series: 'waltz_capture_slot_wal_bytes{job="waltz",instance="a",capture="shop"}', values: 0+400000000x50 }
@@ -574,22 +574,50 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, capture: shop, severity: warning }
-            exp_annotations: { summary: "The slot of capture shop holds more than 4 GiB of WAL.", runbook_url: *manual }
+            exp_annotations: { summary: "The slot of capture shop holds more than 4 GiB of WAL.", runbook_url: *capture }
       - { alertname: WaltzCaptureBehind, eval_time: 10m }
       - alertname: WaltzCaptureBehind
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, capture: shop, severity: warning }
-            exp_annotations: { summary: "Capture shop is more than a minute behind its source.", runbook_url: *manual }
+            exp_annotations: { summary: "Capture shop is more than a minute behind its source.", runbook_url: *capture }
       - { alertname: WaltzSinkCannotFollow, eval_time: 10m }
       - alertname: WaltzSinkCannotFollow
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, view: reports, severity: critical }
-            exp_annotations: { summary: "Sink reports can't follow its source.", runbook_url: *manual }
+            exp_annotations: { summary: "Sink reports can't follow its source.", runbook_url: *capture }
       - { alertname: WaltzSinkBehindSource, eval_time: 10m }
       - alertname: WaltzSinkBehindSource
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: waltz, view: reports, severity: warning }
-            exp_annotations: { summary: "The views of sink reports are more than a minute behind their source.", runbook_url: *manual }
+            exp_annotations: { summary: "The views of sink reports are more than a minute behind their source.", runbook_url: *view-behind }
+  - interval: 1m
+    input_series:
+      - { series: 'waltz_status_problems{job="waltz",instance="a",level="bad",runbook="service-down"}', values: 0x9 1x40 }
+      - { series: 'waltz_status_problems{job="waltz",instance="b",level="bad",runbook="service-down"}', values: 0x50 }
+      - { series: 'waltz_status_problems{job="waltz",instance="a",level="unknown",runbook="database"}', values: 0x9 1x40 }
+      - { series: 'waltz_status_level{job="waltz",instance="a",part="log",level="absent"}', values: 0x9 stale }
+      - { series: 'waltz_status_level{job="waltz",instance="a",part="views",level="absent"}', values: 0x9 stale }
+      - { series: 'waltz_status_level{job="waltz",instance="b",part="log",level="absent"}', values: 0x50 }
+      - { series: 'waltz_status_level{job="waltz",instance="b",part="views",level="absent"}', values: 1x50 }
+    alert_rule_test:
+      - { alertname: WaltzStatusBad, eval_time: 10m }
+      - alertname: WaltzStatusBad
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, runbook: service-down, severity: critical }
+            exp_annotations: { summary: "Something in waltz is broken: service-down. Run waltz status.", runbook_url: *service-down }
+      - { alertname: WaltzStatusNotWell, eval_time: 10m }
+      - alertname: WaltzStatusNotWell
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, runbook: database, severity: warning }
+            exp_annotations: { summary: "Something in waltz needs attention, or can't be checked: database. Run waltz status.", runbook_url: *database }
+      - { alertname: WaltzStatusMissing, eval_time: 10m }
+      - alertname: WaltzStatusMissing
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: { job: waltz, part: views, severity: warning }
+            exp_annotations: { summary: "No process exports the status of the part views of waltz any more.", runbook_url: *log-degraded }

@@ -310,6 +310,7 @@ type Access struct {
 	state                protoimpl.MessageState `protogen:"open.v1"`
 	NoPolicy             bool                   `protobuf:"varint,1,opt,name=no_policy,json=noPolicy,proto3" json:"no_policy,omitempty"`                                       // it runs without a policy file
 	CertificateExpiresUs int64                  `protobuf:"varint,2,opt,name=certificate_expires_us,json=certificateExpiresUs,proto3" json:"certificate_expires_us,omitempty"` // microseconds since 1970 UTC; 0 without TLS
+	PolicyBroken         bool                   `protobuf:"varint,3,opt,name=policy_broken,json=policyBroken,proto3" json:"policy_broken,omitempty"`                           // its policy file can't be used, so an older policy applies
 	unknownFields        protoimpl.UnknownFields
 	sizeCache            protoimpl.SizeCache
 }
@@ -356,6 +357,13 @@ func (x *Access) GetCertificateExpiresUs() int64 {
 		return x.CertificateExpiresUs
 	}
 	return 0
+}
+
+func (x *Access) GetPolicyBroken() bool {
+	if x != nil {
+		return x.PolicyBroken
+	}
+	return false
 }
 
 type Server struct {
@@ -984,10 +992,11 @@ type Leader struct {
 	Open          bool                   `protobuf:"varint,1,opt,name=open,proto3" json:"open,omitempty"`
 	Session       int64                  `protobuf:"varint,2,opt,name=session,proto3" json:"session,omitempty"`
 	HighWaterMark int64                  `protobuf:"zigzag64,3,opt,name=high_water_mark,json=highWaterMark,proto3" json:"high_water_mark,omitempty"`
-	Problem       string                 `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`                                 // why the partition is not open, or can't append now
-	Server        string                 `protobuf:"bytes,5,opt,name=server,proto3" json:"server,omitempty"`                                   // name of the server; empty if it is alone
-	TrimWaitsFor  string                 `protobuf:"bytes,6,opt,name=trim_waits_for,json=trimWaitsFor,proto3" json:"trim_waits_for,omitempty"` // why the local start does not rise; empty if nothing holds it back
-	TrimTrouble   string                 `protobuf:"bytes,7,opt,name=trim_trouble,json=trimTrouble,proto3" json:"trim_trouble,omitempty"`      // why that needs an operator; "none" if it does not; empty from earlier releases
+	Problem       string                 `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"`                                  // why the partition is not open, or can't append now
+	Server        string                 `protobuf:"bytes,5,opt,name=server,proto3" json:"server,omitempty"`                                    // name of the server; empty if it is alone
+	TrimWaitsFor  string                 `protobuf:"bytes,6,opt,name=trim_waits_for,json=trimWaitsFor,proto3" json:"trim_waits_for,omitempty"`  // why the local start does not rise; empty if nothing holds it back
+	TrimTrouble   string                 `protobuf:"bytes,7,opt,name=trim_trouble,json=trimTrouble,proto3" json:"trim_trouble,omitempty"`       // why that needs an operator; "none" if it does not; empty from earlier releases
+	ClockAheadUs  int64                  `protobuf:"varint,8,opt,name=clock_ahead_us,json=clockAheadUs,proto3" json:"clock_ahead_us,omitempty"` // how far the last transaction's time is ahead of the server's clock
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1069,6 +1078,13 @@ func (x *Leader) GetTrimTrouble() string {
 		return x.TrimTrouble
 	}
 	return ""
+}
+
+func (x *Leader) GetClockAheadUs() int64 {
+	if x != nil {
+		return x.ClockAheadUs
+	}
+	return 0
 }
 
 type Recovery struct {
@@ -2519,10 +2535,11 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\adiscard\x18\x03 \x01(\bR\adiscard\x12\x18\n" +
 	"\aarchive\x18\x04 \x01(\tR\aarchive\x12)\n" +
 	"\x10earlier_archives\x18\x05 \x03(\tR\x0fearlierArchives\x12\x14\n" +
-	"\x05first\x18\x06 \x03(\x03R\x05first\"[\n" +
+	"\x05first\x18\x06 \x03(\x03R\x05first\"\x80\x01\n" +
 	"\x06Access\x12\x1b\n" +
 	"\tno_policy\x18\x01 \x01(\bR\bnoPolicy\x124\n" +
-	"\x16certificate_expires_us\x18\x02 \x01(\x03R\x14certificateExpiresUs\"\xa6\x02\n" +
+	"\x16certificate_expires_us\x18\x02 \x01(\x03R\x14certificateExpiresUs\x12#\n" +
+	"\rpolicy_broken\x18\x03 \x01(\bR\fpolicyBroken\"\xa6\x02\n" +
 	"\x06Server\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x18\n" +
@@ -2599,7 +2616,7 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\n" +
 	"\b_command\"$\n" +
 	"\x06Remedy\x12\x1a\n" +
-	"\bcommands\x18\x01 \x03(\tR\bcommands\"\xd9\x01\n" +
+	"\bcommands\x18\x01 \x03(\tR\bcommands\"\xff\x01\n" +
 	"\x06Leader\x12\x12\n" +
 	"\x04open\x18\x01 \x01(\bR\x04open\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x03R\asession\x12&\n" +
@@ -2607,7 +2624,8 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\aproblem\x18\x04 \x01(\tR\aproblem\x12\x16\n" +
 	"\x06server\x18\x05 \x01(\tR\x06server\x12$\n" +
 	"\x0etrim_waits_for\x18\x06 \x01(\tR\ftrimWaitsFor\x12!\n" +
-	"\ftrim_trouble\x18\a \x01(\tR\vtrimTrouble\"\xca\x01\n" +
+	"\ftrim_trouble\x18\a \x01(\tR\vtrimTrouble\x12$\n" +
+	"\x0eclock_ahead_us\x18\b \x01(\x03R\fclockAheadUs\"\xca\x01\n" +
 	"\bRecovery\x12\x13\n" +
 	"\x05at_us\x18\x01 \x01(\x03R\x04atUs\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x03R\asession\x12\x12\n" +

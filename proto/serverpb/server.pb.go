@@ -183,9 +183,10 @@ func (x *LeadersRequest) GetTraffic() bool {
 type LeadersResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Leaders       []*Leader              `protobuf:"bytes,1,rep,name=leaders,proto3" json:"leaders,omitempty"`
-	Protocol      int32                  `protobuf:"varint,2,opt,name=protocol,proto3" json:"protocol,omitempty"` // highest version of the protocol that the server speaks; 0 means 1
-	Release       string                 `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`    // its release, for people
-	Traffic       *Traffic               `protobuf:"bytes,4,opt,name=traffic,proto3" json:"traffic,omitempty"`    // absent if the server's release does not have it
+	Protocol      int32                  `protobuf:"varint,2,opt,name=protocol,proto3" json:"protocol,omitempty"`              // highest version of the protocol that the server speaks; 0 means 1
+	Release       string                 `protobuf:"bytes,3,opt,name=release,proto3" json:"release,omitempty"`                 // its release, for people
+	Traffic       *Traffic               `protobuf:"bytes,4,opt,name=traffic,proto3" json:"traffic,omitempty"`                 // absent if the server's release does not have it
+	DiskLow       bool                   `protobuf:"varint,5,opt,name=disk_low,json=diskLow,proto3" json:"disk_low,omitempty"` // the log runs in one process, and its disk is nearly full
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -246,6 +247,13 @@ func (x *LeadersResponse) GetTraffic() *Traffic {
 		return x.Traffic
 	}
 	return nil
+}
+
+func (x *LeadersResponse) GetDiskLow() bool {
+	if x != nil {
+		return x.DiskLow
+	}
+	return false
 }
 
 // Traffic has sums over the partitions that a server owns now. They only grow as long as those
@@ -319,9 +327,10 @@ type Leader struct {
 	HighWaterMark int64                  `protobuf:"varint,4,opt,name=high_water_mark,json=highWaterMark,proto3" json:"high_water_mark,omitempty"`
 	Problem       string                 `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"` // why nothing can be appended; empty if it can
 	Unfit         []*Unfit               `protobuf:"bytes,6,rep,name=unfit,proto3" json:"unfit,omitempty"`
-	Details       *Details               `protobuf:"bytes,7,opt,name=details,proto3" json:"details,omitempty"`                                 // absent if no session is open, or if the server's release does not have it
-	TrimWaitsFor  string                 `protobuf:"bytes,8,opt,name=trim_waits_for,json=trimWaitsFor,proto3" json:"trim_waits_for,omitempty"` // why the local start does not rise as the retention asks; empty if it does
-	TrimTrouble   string                 `protobuf:"bytes,9,opt,name=trim_trouble,json=trimTrouble,proto3" json:"trim_trouble,omitempty"`      // why that needs an operator; "none" if it does not; empty from earlier releases
+	Details       *Details               `protobuf:"bytes,7,opt,name=details,proto3" json:"details,omitempty"`                                   // absent if no session is open, or if the server's release does not have it
+	TrimWaitsFor  string                 `protobuf:"bytes,8,opt,name=trim_waits_for,json=trimWaitsFor,proto3" json:"trim_waits_for,omitempty"`   // why the local start does not rise as the retention asks; empty if it does
+	TrimTrouble   string                 `protobuf:"bytes,9,opt,name=trim_trouble,json=trimTrouble,proto3" json:"trim_trouble,omitempty"`        // why that needs an operator; "none" if it does not; empty from earlier releases
+	ClockAheadUs  int64                  `protobuf:"varint,10,opt,name=clock_ahead_us,json=clockAheadUs,proto3" json:"clock_ahead_us,omitempty"` // how far the last transaction's time is ahead of the server's clock
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -417,6 +426,13 @@ func (x *Leader) GetTrimTrouble() string {
 		return x.TrimTrouble
 	}
 	return ""
+}
+
+func (x *Leader) GetClockAheadUs() int64 {
+	if x != nil {
+		return x.ClockAheadUs
+	}
+	return 0
 }
 
 // Details is what an open store session knows about its replicas.
@@ -603,16 +619,17 @@ const file_serverpb_server_proto_rawDesc = "" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\x12\x18\n" +
 	"\adetails\x18\x02 \x01(\bR\adetails\x12\x18\n" +
-	"\atraffic\x18\x03 \x01(\bR\atraffic\"\xae\x01\n" +
+	"\atraffic\x18\x03 \x01(\bR\atraffic\"\xc9\x01\n" +
 	"\x0fLeadersResponse\x121\n" +
 	"\aleaders\x18\x01 \x03(\v2\x17.waltz.server.v1.LeaderR\aleaders\x12\x1a\n" +
 	"\bprotocol\x18\x02 \x01(\x05R\bprotocol\x12\x18\n" +
 	"\arelease\x18\x03 \x01(\tR\arelease\x122\n" +
-	"\atraffic\x18\x04 \x01(\v2\x18.waltz.server.v1.TrafficR\atraffic\"m\n" +
+	"\atraffic\x18\x04 \x01(\v2\x18.waltz.server.v1.TrafficR\atraffic\x12\x19\n" +
+	"\bdisk_low\x18\x05 \x01(\bR\adiskLow\"m\n" +
 	"\aTraffic\x12\x1c\n" +
 	"\tconflicts\x18\x01 \x01(\x04R\tconflicts\x12*\n" +
 	"\x11latency_bounds_us\x18\x02 \x03(\x03R\x0flatencyBoundsUs\x12\x18\n" +
-	"\alatency\x18\x03 \x03(\x04R\alatency\"\xc1\x02\n" +
+	"\alatency\x18\x03 \x03(\x04R\alatency\"\xe7\x02\n" +
 	"\x06Leader\x12\x1c\n" +
 	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x12\n" +
 	"\x04open\x18\x02 \x01(\bR\x04open\x12\x18\n" +
@@ -622,7 +639,9 @@ const file_serverpb_server_proto_rawDesc = "" +
 	"\x05unfit\x18\x06 \x03(\v2\x16.waltz.server.v1.UnfitR\x05unfit\x122\n" +
 	"\adetails\x18\a \x01(\v2\x18.waltz.server.v1.DetailsR\adetails\x12$\n" +
 	"\x0etrim_waits_for\x18\b \x01(\tR\ftrimWaitsFor\x12!\n" +
-	"\ftrim_trouble\x18\t \x01(\tR\vtrimTrouble\"G\n" +
+	"\ftrim_trouble\x18\t \x01(\tR\vtrimTrouble\x12$\n" +
+	"\x0eclock_ahead_us\x18\n" +
+	" \x01(\x03R\fclockAheadUs\"G\n" +
 	"\aDetails\x12&\n" +
 	"\x03out\x18\x01 \x03(\v2\x14.waltz.server.v1.OutR\x03out\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\fR\x05state\"9\n" +

@@ -19,17 +19,19 @@ const verdictPatience = 700 * time.Millisecond
 
 func (c *console) verdict(ctx context.Context, _ *http.Request) (any, error) {
 	v := c.Monitor.Verdict(ctx, verdictPatience)
-	if caller.From(ctx).Allows(policy.Read.InAll()) {
-		return v, nil
-	}
-	// Errors of views and reactions may quote data.
-	v.Parts = slices.Clone(v.Parts)
-	for i, p := range v.Parts {
-		if p.Name != health.PartLog && p.Name != health.PartArchive && len(p.Findings) > 0 {
-			v.Parts[i].Findings = []health.Finding{{Level: p.Level, About: p.Name, Text: "The details need the role read for all partitions."}}
+	if !caller.From(ctx).Allows(policy.Read.InAll()) { // errors of views and reactions may quote data
+		v.Parts = slices.Clone(v.Parts)
+		for i, p := range v.Parts {
+			if !slices.Contains([]string{health.PartLog, health.PartArchive, health.PartBackup}, p.Name) && len(p.Findings) > 0 {
+				worst := p.Findings[0]
+				v.Parts[i].Findings = []health.Finding{{Level: worst.Level, About: p.Name, Text: "The details need the role read for all partitions.", Runbook: worst.Runbook}}
+			}
 		}
 	}
-	return v, nil
+	return struct {
+		health.Verdict
+		Findings []health.Finding `json:"findings"`
+	}{v, v.Findings()}, nil
 }
 
 // overview is the state of the log's processes and partitions.

@@ -6,7 +6,9 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/rpc/status"
 	"github.com/waltz-log/waltz/internal/text/plural"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 )
 
 // Finding is something that is not as it should be in a cluster.
@@ -17,15 +19,26 @@ type Finding struct {
 	Command     string         `json:"-"` // the end of Problem, if Problem ends with a command to run
 	Storage     *StorageStatus `json:"-"` // set if the finding is about the process or disk of a storage
 	OfPartition bool           `json:"-"` // the finding is about one partition, or one of its replicas
+	// Runbook is set if the symptom has a page of its own. A warning has one only if it needs an operator.
+	Runbook runbook.Page `json:"-"`
+	Risk    bool         `json:"-"` // the warning is an item of the production checklist
 }
 
 // PartitionFinding returns a finding about a partition.
 func PartitionFinding(p txn.Partition, problem string) Finding {
-	return Finding{About: fmt.Sprint("partition ", p), Problem: problem, OfPartition: true}
+	f := Finding{About: fmt.Sprint("partition ", p), Problem: problem, OfPartition: true}
+	if problem == status.StoragesFull {
+		f.Runbook = runbook.DiskFull
+	}
+	return f
 }
 
 func replicaFinding(p txn.Partition, r Replica) Finding {
-	return Finding{About: fmt.Sprintf("partition %d, storage %s", p, r.Storage), Problem: r.Problem, Command: r.Command, OfPartition: true}
+	f := Finding{About: fmt.Sprintf("partition %d, storage %s", p, r.Storage), Problem: r.Problem, Command: r.Command, OfPartition: true}
+	if strings.Contains(r.Problem, " damaged") { // servers send only the text
+		f.Runbook = runbook.ReplicaDamaged
+	}
+	return f
 }
 
 func findingf(about, format string, args ...any) Finding {
@@ -57,12 +70,16 @@ func (s Status) Findings(flags string) (all []Finding) {
 	case s.MetadataProblem != "":
 		all = append(all, findingf("ZooKeeper", "%s. Open partitions go on, but stop nothing: until it is back, no server can take over, and no restarted storage counts", s.MetadataProblem))
 	}
+	if len(all) > 0 {
+		all[0].Runbook = runbook.Metadata
+	}
 	away := map[string]string{} // problems of whole storages. They are not repeated for each replica
 	for _, one := range s.Storages {
 		away[one.Name] = one.Problem
 		f := Finding{About: "storage " + one.Name, Problem: one.Problem, Storage: &one}
 		if one.Disk.Full {
 			f.Command = retentionHelp
+			f.Runbook = runbook.DiskFull
 		}
 		if one.Problem != "" {
 			all = append(all, f)

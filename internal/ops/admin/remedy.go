@@ -43,8 +43,11 @@ func (o tlsOperator) ForceRecover(ctx context.Context, p txn.Partition, r Recove
 	return report, err
 }
 
-// AddTLS adds TLS flags to the commands of the replicas and of all findings, as [WithTLS] does.
+// AddTLS adds TLS flags to the commands of the replicas and of all findings, as [WithTLS] does, unless they have some.
 func (s *Status) AddTLS(flags string) {
+	if s.tlsFlags != "" {
+		return
+	}
 	s.tlsFlags = flags
 	for _, p := range s.States {
 		addTLS(p.Replicas, flags)

@@ -356,7 +356,7 @@ func (c *Cluster) askOne(ctx context.Context, name string, partitions []txn.Part
 
 // AccessOf returns what a call has shown about the process that answered it.
 func AccessOf(p *secure.Peer) Access {
-	return Access{NoPolicy: !p.HasPolicy(), CertificateExpires: p.Expires()}
+	return Access{NoPolicy: !p.HasPolicy(), PolicyBroken: p.PolicyBroken(), CertificateExpires: p.Expires()}
 }
 
 // describe returns the state of a partition, from the metadata, the storages and the

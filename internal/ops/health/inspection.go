@@ -120,8 +120,7 @@ func (in *inspector) place(ctx context.Context, p viewdb.Place, wanted func(name
 		case err != nil || has == 0:
 			return err
 		case has < known:
-			text := "Waltz's tables are those of an earlier release. Stop its programs, and run:"
-			in.Findings = append(in.Findings, Finding{Level: Unknown, About: p.Name, Text: text, Command: "waltz migrate up " + dbFlag(p)})
+			in.Findings = append(in.Findings, otherSchema(p, has, known))
 			return nil
 		}
 		letters, err := sqldb.OpenLetters(ctx, p.Address)

@@ -7,10 +7,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/internal/ops/admin/adminrpc"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/shell"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -50,7 +52,11 @@ const marksMax = 2 * time.Second
 
 // Marks returns the high-water mark of each partition, or nil for one whose server does not answer.
 func Marks(ctx context.Context, c *waltz.Client) []*waltz.ID {
-	ctx, cancel := context.WithTimeout(ctx, marksMax)
+	wait := marksMax
+	if end, limited := ctx.Deadline(); limited { // leave time for the rest of the check
+		wait = min(wait, time.Until(end)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()
 	all := make([]*waltz.ID, c.Partitions())
 	for p, mark := range c.ReportedHighWaterMarks(ctx) {
@@ -70,14 +76,45 @@ func (m *Monitor) checkLog(ctx context.Context) (*Log, error) {
 	switch {
 	case err != nil && m.replaced():
 		l := m.fromMarks(marks, err)
-		l.findings = []Finding{{Level: Bad, About: "log", Text: "Another log answers at its address, as after a restore. Restart this process, and all applications.", Command: m.askLog()}}
+		l.findings = []Finding{{Level: Bad, About: "log", Text: "Another log answers at its address, as after a restore. Restart this process, and all applications.", Command: m.askLog(), Runbook: runbook.LogLost}}
 		return l, nil
 	case err != nil:
 		return m.fromMarks(marks, err), nil
-	case s.Embedded:
+	}
+	m.confirm(s.States)
+	if s.Embedded {
 		return m.fromEmbedded(s), nil
 	}
 	return m.fromCluster(s), nil
+}
+
+// confirm asks each server for the end of one partition, as an application does. That needs a way from
+// here to the server, and from there to a majority of the replicas. If it fails, the partition is unavailable.
+func (m *Monitor) confirm(states []admin.PartitionState) {
+	ctx, cancel := context.WithTimeout(m.runner.ctx, m.o.Timeout/2)
+	defer cancel()
+	var asking sync.WaitGroup
+	asked := map[string]bool{}
+	for i, p := range states {
+		if p.Leader == nil || p.Leader.Problem != "" || p.Health == admin.Unavailable || asked[p.Leader.Server] {
+			continue
+		}
+		asked[p.Leader.Server] = true
+		asking.Go(func() {
+			if _, err := m.o.Client.HighWaterMark(ctx, p.Partition); err != nil && !errors.Is(err, waltz.ErrDenied) {
+				states[i].Health = admin.Unavailable
+				p.Leader.Problem = fmt.Sprintf("its server has it open, but does not answer this client (%v); look at the network, and at the address that the server advertises", err)
+			}
+		})
+	}
+	asking.Wait()
+}
+
+// OfCluster returns the verdict on the status of a cluster. It uses only the flags of the options.
+func OfCluster(s admin.Status, o Options) Verdict {
+	m := NewMonitor(o)
+	defer m.Close()
+	return newVerdict(m.fromCluster(adminrpc.Survey{Status: s}).part())
 }
 
 // replaced reports whether only servers of another log answer.
@@ -98,7 +135,7 @@ func (m *Monitor) fromCluster(s adminrpc.Survey) *Log {
 	}
 	if i := slices.IndexFunc(l.States, func(p admin.PartitionState) bool { return p.Old != "" }); i >= 0 {
 		text := fmt.Sprintf("It is older than the storage nodes (partition %d: %s). If another server works on a copy of it, stop that one. Then:", i, l.States[i].Old)
-		l.findings = append(l.findings, Finding{Level: Bad, About: "metadata", Text: text, Command: "waltz cluster update-metadata " + l.flags})
+		l.findings = append(l.findings, Finding{Level: Bad, About: "metadata", Text: text, Command: "waltz cluster update-metadata " + l.flags, Runbook: runbook.Metadata})
 	}
 	for _, problem := range l.Problems {
 		if s := problem.Storage; s != nil && s.Stopped && l.Health != admin.Unavailable { // a replacement needs a majority
@@ -110,15 +147,25 @@ func (m *Monitor) fromCluster(s adminrpc.Survey) *Log {
 	if unwell := l.Health == admin.Degraded || l.Health == admin.Unavailable; unwell && len(l.findings) == 0 {
 		l.findings = append(l.findings, Finding{Level: level, About: "cluster", Text: "It is " + l.Health + "."})
 	}
-	for _, warning := range l.Warnings {
-		if warning.Storage != nil && warning.Storage.Disk.Low {
-			l.add(Warn, warning)
-		} else {
-			l.add(Note, warning)
-		}
+	l.addWarnings(l.Warnings)
+	if m.o.NoZooKeeperUser {
+		l.add(Risk, admin.Finding{About: "ZooKeeper", Problem: "The metadata can be read without a user. Set WALTZ_ZK_AUTH for all processes, and protect the nodes that exist."})
 	}
 	l.finish("waltz cluster status " + l.flags)
 	return l
+}
+
+func (l *Log) addWarnings(all []admin.Finding) {
+	for _, warning := range all {
+		switch {
+		case warning.Risk:
+			l.add(Risk, warning)
+		case warning.Runbook != "":
+			l.add(Warn, warning)
+		default:
+			l.add(Note, warning)
+		}
+	}
 }
 
 // add adds a finding of package admin, unless there are too many findings about partitions.
@@ -129,18 +176,21 @@ func (l *Log) add(level Level, problem admin.Finding) {
 			return
 		}
 	}
-	f := Finding{Level: level, About: problem.About, Text: problem.Problem, Command: problem.Command}
+	f := Finding{Level: level, About: problem.About, Text: problem.Problem, Command: problem.Command, Runbook: problem.Runbook}
 	if f.Command != "" {
 		f.Text = strings.TrimRight(strings.TrimSuffix(f.Text, f.Command), ": ") + ":"
 	}
 	l.findings = append(l.findings, f)
 }
 
-// finish gives each problem a command, and mentions the omitted findings. details is a command that prints more.
+// finish gives each problem a command and a runbook, and mentions the omitted findings. details is a command that prints more.
 func (l *Log) finish(details string) {
 	for i, f := range l.findings {
 		if f.Command == "" && f.Level.Problem() {
 			l.findings[i].Command = details
+		}
+		if f.Runbook == "" && f.Level == Warn {
+			l.findings[i].Runbook = runbook.LogDegraded
 		}
 	}
 	if more := l.ofPartitions - partitionFindingsMax; more > 0 {
@@ -169,6 +219,12 @@ func (m *Monitor) fromEmbedded(s adminrpc.Survey) *Log {
 		}
 		l.States = append(l.States, state)
 	}
+	if s.DiskLow {
+		l.add(Warn, admin.Finding{About: "log", Problem: "Its disk is nearly full. Enlarge the disk, or set a retention.", Runbook: runbook.DiskFull})
+	}
+	l.add(Risk, admin.Finding{About: "log", Problem: "It runs in one process, so it is down while that machine is. A cluster has three copies: see waltz cluster create --help."})
+	s.ServerAccess.NoPolicy = s.ServerAccess.NoPolicy && !m.o.LogInFolder
+	l.addWarnings(s.ProcessWarnings(m.o.now()))
 	l.finish(m.askLog())
 	return l
 }
@@ -222,7 +278,10 @@ func (m *Monitor) logPart(r result[*Log]) Part {
 	case r.err != nil:
 		return newPart(PartLog, "not checked", []Finding{{Level: Unknown, About: "log", Text: fmt.Sprintf("Its status is not known: %v.", r.err), Command: m.askLog()}})
 	}
-	l := r.value
+	return r.value.part()
+}
+
+func (l *Log) part() Part {
 	summary := counted(len(l.States), "partition")
 	switch l.Sight {
 	case WholeCluster:

@@ -21,6 +21,10 @@ type Options struct {
 	Observer *adminrpc.Observer // required with Client, which was dialled with its option
 	LogError error              // why a log that was given can't be reached
 	LogInUse bool               // that reason is only that another process has its folder open
+	// LogInFolder means that the log was opened as a folder, so it needs no policy.
+	LogInFolder bool
+	// NoZooKeeperUser means that Client reads the metadata from ZooKeeper without a user.
+	NoZooKeeperUser bool
 	// Sources returns the databases and sink files. It is called for each verdict. Default: none.
 	Sources func() []Source
 	// Dropped names the reactions that their services no longer have, as SERVICE/REACTION.

@@ -58,7 +58,8 @@ func (r *runner) close() {
 // probe shares the result of a check between its callers. It checks only when it is asked, one check
 // at a time, and rests in between. So the load does not depend on the number of callers.
 type probe[T any] struct {
-	rest time.Duration // the least rest after a success, if that is more than restMin
+	rest  time.Duration // the least rest after a success, if that is more than restMin
+	lasts time.Duration // replaces staleAfter, if it is more
 
 	mu     sync.Mutex
 	value  T
@@ -80,7 +81,7 @@ func (p *probe[T]) get(ctx context.Context, r *runner, patience time.Duration, c
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if time.Since(p.expiry) > staleAfter {
+	if time.Since(p.expiry) > max(staleAfter, p.lasts) {
 		var none T
 		return none, ErrPending
 	}

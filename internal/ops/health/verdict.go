@@ -7,6 +7,7 @@ package health
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -45,6 +46,19 @@ type Finding struct {
 	Command string `json:"command,omitempty"` // quoted for a shell
 	// Runbook is the page for the symptom. A problem without one gets that of its part.
 	Runbook runbook.Page `json:"runbook,omitempty"`
+}
+
+// MarshalJSON adds the address of the runbook.
+func (f Finding) MarshalJSON() ([]byte, error) {
+	type fields Finding
+	var url string
+	if f.Runbook != "" {
+		url = f.Runbook.URL()
+	}
+	return json.Marshal(struct {
+		fields
+		URL string `json:"runbook_url,omitempty"`
+	}{fields(f), url})
 }
 
 // String returns the finding as one line, without its command.
@@ -113,11 +127,29 @@ func (v Verdict) Problems() (n int) {
 	return n
 }
 
-// Findings returns the findings of all parts.
+// Findings returns the findings of all parts for people: the most serious first, and causes before their
+// consequences. Findings that differ only in their subject become one.
 func (v Verdict) Findings() (all []Finding) {
+	subjects := map[Finding][]string{}
 	for _, p := range v.Parts {
-		all = append(all, p.Findings...)
+		for _, f := range p.Findings {
+			about := f.About
+			f.About = ""
+			if subjects[f] == nil {
+				all = append(all, f)
+			}
+			if !slices.Contains(subjects[f], about) {
+				subjects[f] = append(subjects[f], about)
+			}
+		}
 	}
+	for i, f := range all {
+		all[i].About = strings.Join(subjects[f], "; ")
+	}
+	pages := runbook.All()
+	slices.SortStableFunc(all, func(a, b Finding) int {
+		return cmp.Or(b.Level.rank()-a.Level.rank(), slices.Index(pages, a.Runbook)-slices.Index(pages, b.Runbook))
+	})
 	return all
 }
 
@@ -173,6 +205,9 @@ func absentPart(name, why string) Part {
 func notGiven(name string, flags ...string) Part {
 	p := absentPart(name, "not given ("+strings.Join(flags, ", ")+")")
 	p.Needs = flags
+	if name == PartLog || name == PartViews { // every deployment has these
+		p.risks = []Finding{{Level: Risk, About: name, Text: "This part was not checked. Add " + strings.Join(flags, " or ") + "."}}
+	}
 	return p
 }
 

@@ -96,7 +96,7 @@ func (g *Guard) unary(ctx context.Context, request any, info *grpc.UnaryServerIn
 	}
 	c := g.newCall(ctx, info.FullMethod, r)
 	if g.file != nil {
-		_ = grpc.SetHeader(ctx, secure.PolicyHeader()) // fails only if the caller has gone
+		_ = grpc.SetHeader(ctx, secure.PolicyHeader(g.file.Broken())) // fails only if the caller has gone
 	}
 	if err := c.admit(r.need(request)); err != nil {
 		return nil, err

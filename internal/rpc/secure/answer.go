@@ -1,6 +1,7 @@
 package secure
 
 import (
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -22,6 +23,9 @@ func (p *Peer) Options() []grpc.CallOption {
 
 // HasPolicy reports whether the process checks roles.
 func (p *Peer) HasPolicy() bool { return HasPolicy(p.header) }
+
+// PolicyBroken reports whether the process can't use its policy file.
+func (p *Peer) PolicyBroken() bool { return slices.Contains(p.header.Get(policyHeader), policyBroken) }
 
 // Expires returns when the certificate that the process has shown in the handshake can't be
 // verified any more, because it has expired, or an authority's has. It is zero without TLS.

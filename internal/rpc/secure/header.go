@@ -10,10 +10,17 @@ import (
 const (
 	policyHeader = "waltz-policy"
 	policyOn     = "on"
+	policyBroken = "broken" // a second value
 )
 
-// PolicyHeader returns the header with which a process says that it checks roles.
-func PolicyHeader() metadata.MD { return metadata.Pairs(policyHeader, policyOn) }
+// PolicyHeader returns the header with which a process says that it checks roles, and whether its
+// policy file is broken.
+func PolicyHeader(broken bool) metadata.MD {
+	if broken {
+		return metadata.Pairs(policyHeader, policyOn, policyHeader, policyBroken)
+	}
+	return metadata.Pairs(policyHeader, policyOn)
+}
 
 // HasPolicy reports whether the process that answered a unary call checks roles. header is
 // what grpc.Header has received in that call.

@@ -13,6 +13,8 @@ import (
 // Access says how a process is protected. It is zero if the process has not answered.
 type Access struct {
 	NoPolicy bool `json:"no_policy,omitempty"` // it runs without a policy file
+	// PolicyBroken means that its policy file can't be used, so an older policy applies.
+	PolicyBroken bool `json:"policy_broken,omitempty"`
 	// CertificateExpires is when its certificate expires, or an authority's on which it rests. It is
 	// zero without TLS.
 	CertificateExpires time.Time `json:"certificate_expires,omitzero"`
@@ -28,6 +30,9 @@ type Server struct {
 	Unable     string `json:"unable,omitempty"`    // why the cluster can't rely on it although it answers
 	Probation  string `json:"probation,omitempty"` // why it gets partitions only if no other server can take them
 }
+
+// StoragesFull is the Problem of a partition that waits for room.
+const StoragesFull = "nothing can be committed, since storages are full"
 
 // NoTrouble is the TrimTrouble of a partition whose trimming needs no operator.
 const NoTrouble = "none"
@@ -45,6 +50,8 @@ type Leader struct {
 	// TrimTrouble is the label of that reason in the metrics if it needs an operator, and otherwise
 	// [NoTrouble]. It is empty if the server's release does not tell it.
 	TrimTrouble string `json:"-"`
+	// ClockAhead is how far the last transaction's time is ahead of the server's clock.
+	ClockAhead time.Duration `json:"-"`
 	// Unfit has the replicas that can't take part until an operator does something about
 	// them: the names of their storages, with the reasons.
 	Unfit map[string]error `json:"-"`

@@ -29,6 +29,14 @@ const (
 	SecondWriter       Page = "second-writer"
 )
 
+// All returns the pages. A symptom comes before those that it may cause.
+func All() []Page {
+	return []Page{
+		LogLost, Metadata, DiskFull, ReplicaDamaged, LogUnavailable, LogDegraded, Database, SecondWriter, ArchiveUnreachable, ArchiveDamaged,
+		ViewMisfit, DeadLetters, ServiceDown, Capture, Retrying, ViewBehind, ReportBroken, Reactions, BackupBehind,
+	}
+}
+
 // URL returns the address of the page.
 func (p Page) URL() string {
 	return "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/" + string(p) + ".md"

@@ -33,6 +33,7 @@ type Stats struct {
 	InboxBytes    int64
 	Subscribers   int
 	ClockAhead    time.Duration // how far the last transaction's time is ahead of this machine's clock
+	CommitWait    time.Duration // for how long transactions have been in flight without any commit
 
 	Sequenced, SequencedBytes uint64 // transactions, and bytes of their records
 	Frames                    uint64
@@ -87,9 +88,13 @@ type counters struct {
 	latency                                                    [len(LatencyBounds) + 1]atomic.Uint64
 	latencyTotal, inFlight                                     atomic.Int64
 	time                                                       atomic.Int64 // timestamp of the last transaction
+	waitingSince                                               atomic.Int64 // start of Stats.CommitWait, on the scale of Frame.Begun
 }
 
 func (c *counters) sequenced(f *sequencer.Frame, inFlight int) {
+	if c.inFlight.Load() == 0 {
+		c.waitingSince.Store(f.Begun)
+	}
 	c.inFlight.Store(int64(inFlight))
 	c.frames.Add(1)
 	c.sequencedN.Add(uint64(f.Last - f.First + 1))
@@ -97,6 +102,7 @@ func (c *counters) sequenced(f *sequencer.Frame, inFlight int) {
 }
 
 func (c *counters) committed(f *sequencer.Frame, inFlight int, took time.Duration) {
+	c.waitingSince.Store(f.Begun + int64(took))
 	c.inFlight.Store(int64(inFlight))
 	c.committedN.Add(uint64(f.Last - f.First + 1))
 	c.committedBytes.Add(uint64(len(f.Records)))
@@ -146,6 +152,9 @@ func (p *Partition) Stats() Stats {
 	}
 	s.Sequenced = c.sequencedN.Load()
 	s.InFlight = c.inFlight.Load()
+	if s.InFlight > 0 {
+		s.CommitWait = p.o.Now().Sub(p.created) - time.Duration(c.waitingSince.Load())
+	}
 	for r := range c.refusals {
 		if n := c.refusals[r].Load(); n > 0 {
 			s.Refused[wire.Reason(r)] = n

@@ -6,10 +6,28 @@ import { here, param } from "./route.js";
 
 /** @typedef {import("./dom.js").Child} Child */
 /** @typedef {"ok" | "warn" | "bad" | "note" | "plain" | "unknown" | "absent"} Level */
-/** @typedef {{level: Level, about?: string, text: string, command?: string}} Advice */
+/** @typedef {{level: Level, about?: string, text: string, command?: string, runbook?: string, runbook_url?: string}} Advice */
 
 /** @param {Level} level @param {string} text */
 export const badge = (level, text) => h(`span.badge.${level}`, null, text);
+
+/** The levels of problems, from the most serious. @type {Level[]} */
+export const problems = ["bad", "warn", "unknown"];
+
+/** @type {Record<string, [sign: string, word: string]>} */
+export const levels = { ok: ["✓", "well"], absent: ["", "none"], unknown: ["?", "not checked"], warn: ["!", "attention"], bad: ["!", "broken"] };
+
+/**
+ * Returns a badge in the colour of the most serious finding, so that it agrees with the verdict.
+ * @param {Advice[] | null} findings
+ * @param {string | false} trouble what is wrong, if the page has a word for it
+ * @param {HTMLElement} well the badge if nothing is wrong
+ */
+export function judged(findings, trouble, well) {
+  const level = problems.find((l) => findings?.some((f) => f.level === l));
+  if (level) return badge(level, trouble || levels[level][1]);
+  return trouble ? badge("plain", trouble) : well;
+}
 
 /** @param {string} title @param {Child} aside @param {...Child} content */
 export const card = (title, aside, ...content) => h("section.card", null, h("header", null, h("h2", null, title), aside), content);
@@ -30,7 +48,8 @@ export function failed(failure, stale = false) {
 export function advice(a) {
   const subject = !!a.about && a.text.startsWith(a.about + " ");
   const text = visible(subject ? a.text.slice(a.about?.length) : a.text);
-  return h(`div.advice.${a.level}`, null, h("p", null, a.about && h("b", null, sentence(visible(a.about)), !subject && ": "), text), a.command && command(a.command));
+  const runbook = a.runbook_url && h("p.hint", null, h("a", { href: a.runbook_url, target: "_blank", rel: "noreferrer" }, `Runbook: ${a.runbook}`));
+  return h(`div.advice.${a.level}`, null, h("p", null, a.about && h("b", null, sentence(visible(a.about)), !subject && ": "), text), a.command && command(a.command), runbook);
 }
 
 /** Shows a command, with a button that copies it. @param {string} text */

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { number, time, visible } from "./format.js";
-import { advice, badge, button, command, entry, table } from "./parts.js";
+import { advice, badge, button, command, entry, judged, table } from "./parts.js";
 import { here, param, transactionURL } from "./route.js";
 
 /** @typedef {{partition: number, id: number, error: string, failed_at?: string, retry: string, discard: string}} Task */
@@ -31,7 +31,7 @@ export function reactions(source, all) {
     selected: r === chosen,
     cells: [
       h("a", { href: here({ reaction: r === chosen ? null : idOf(r), open: null }), "data-row": true }, visible(`${r.service} / ${r.name}`)),
-      stateOf(r),
+      judged(r.advice, troubleOf(r), badge("ok", "ok")),
       count(r.open == null ? "–" : number(r.open) + (r.more ? "+" : ""), "open"),
       count(number(r.failing), "failing", r.failing ? "worry" : ""),
       count(number(r.dead), "dead", r.dead ? "alarm" : ""),
@@ -45,16 +45,13 @@ export function reactions(source, all) {
 }
 
 /** @param {Reaction} r */
-function stateOf(r) {
-  if (r.dropped) return badge("plain", "dropped");
-  if (r.awaits_release) return badge("bad", "held");
-  if (r.unattended) return badge("bad", "not running");
-  if (r.dead) return badge("bad", "dead tasks");
-  if (r.failing) return badge("warn", "failing");
-  const has = (/** @type {string} */ level) => r.advice?.some((a) => a.level === level);
-  if (has("bad")) return badge("bad", "stalled");
-  if (has("warn")) return badge("warn", "late");
-  return r.open == null || has("unknown") ? badge("plain", "not checked") : badge("ok", "ok");
+function troubleOf(r) {
+  if (r.dropped) return "dropped";
+  if (r.awaits_release) return "held";
+  if (r.unattended) return "not running";
+  if (r.dead) return "dead tasks";
+  if (r.failing) return "failing";
+  return r.open == null && "not checked";
 }
 
 /** @param {Task} t */

@@ -40,7 +40,7 @@ export function catchLinks() {
     const target = /** @type {Element} */ (event.target);
     const inRow = getSelection()?.isCollapsed && !target.closest("button") && target.closest("tr")?.querySelector("a[data-row]");
     const to = (target.closest("a") || inRow || null)?.getAttribute("href");
-    if (!to || to.startsWith("#") || event.button || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
+    if (!to || to.startsWith("#") || target.closest("a[target]") || event.button || event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
     event.preventDefault();
     go(to);
   });

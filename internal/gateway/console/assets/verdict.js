@@ -3,18 +3,16 @@
 import { h } from "./dom.js";
 import { counted, number, sentence, visible } from "./format.js";
 import { poll } from "./net.js";
-import { advice, badge, failed, loading } from "./parts.js";
+import { advice, badge, failed, levels, loading, problems } from "./parts.js";
+import { here, param } from "./route.js";
 
 /** @typedef {import("./parts.js").Level} Level */
 /** @typedef {import("./net.js").Failure} Failure */
 /** @typedef {{name: string, level: Level, summary: string, needs?: string[], findings: import("./parts.js").Advice[]}} Part */
-/** @typedef {{well: boolean, level: Level, title: string, parts: Part[]}} Verdict */
+/** @typedef {{well: boolean, level: Level, title: string, parts: Part[], findings: Part["findings"] | null, risks: Part["findings"]}} Verdict */
 
 const findingsMax = 12;
 const onViews = ["views", "reactions"]; // the parts that the page Views shows
-
-/** @type {Record<string, [sign: string, word: string]>} */
-const levels = { ok: ["✓", "well"], absent: ["", "none"], unknown: ["?", "not checked"], warn: ["!", "attention"], bad: ["!", "broken"] };
 
 /** The titles and texts for a log that is not simply ok. @type {Record<string, [string, string]>} */
 const logs = {
@@ -40,13 +38,13 @@ export function watchVerdict(draw) {
 export const onVerdict = (draw, signal) => changes.addEventListener("change", draw, { signal });
 
 /** @param {{level: Level}} one */
-const isProblem = ({ level }) => level === "bad" || level === "warn" || level === "unknown";
+const isProblem = ({ level }) => problems.includes(level);
 
 /** Returns the number of problems that the page Views shows. */
 export function alerts() {
-  const problems = (last?.parts ?? []).filter((p) => onViews.includes(p.name)).flatMap((p) => p.findings).filter(isProblem);
-  const level = ["bad", "warn", "unknown"].find((l) => problems.some((f) => f.level === l));
-  return level && h(`span.alerts.${failure ? "plain" : level}`, null, problems.length, h("span.unseen", null, problems.length === 1 ? " problem" : " problems"));
+  const all = (last?.parts ?? []).filter((p) => onViews.includes(p.name)).flatMap((p) => p.findings).filter(isProblem);
+  const level = problems.find((l) => all.some((f) => f.level === l));
+  return level && h(`span.alerts.${failure ? "plain" : level}`, null, all.length, h("span.unseen", null, all.length === 1 ? " problem" : " problems"));
 }
 
 /** @param {import("./overview.js").Overview | null} log @param {Failure | null} logFailure */
@@ -55,8 +53,7 @@ export function verdict(log, logFailure) {
   if (!last) return trouble ? failed(trouble) : h("section.card", null, loading());
   const [title, text] = failure ? ["Not known", "There is no new answer."] : headline(last, log);
   const level = failure ? "unknown" : last.level;
-  const order = ["bad", "warn", "unknown", "note"];
-  const findings = last.parts.flatMap((p) => p.findings).sort((a, b) => order.indexOf(a.level) - order.indexOf(b.level));
+  const findings = last.findings ?? [];
   return [
     h("div", { hidden: !trouble }, trouble && failed(trouble, true)),
     h(`section.card.verdict.${level}`, null,
@@ -67,8 +64,17 @@ export function verdict(log, logFailure) {
       h("dl.parts", null, last.parts.map(part)),
       findings.length > 0 && h("div.advices", null,
         findings.slice(0, findingsMax).map(withoutRepeat).map(advice),
-        findings.length > findingsMax && h("p.hint", null, `${counted(findings.length - findingsMax, "more finding")}: see the page Views, or run waltz status.`))),
+        findings.length > findingsMax && h("p.hint", null, `${counted(findings.length - findingsMax, "more finding")}: see the page Views, or run waltz status.`)),
+      last.risks.length > 0 && risks(last.risks)),
   ];
+}
+
+/** @param {Part["findings"]} all */
+function risks(all) {
+  const open = !!param("risks");
+  return h("div.advices.risks", null,
+    h("p.hint", null, h("a", { href: here({ risks: open ? null : 1 }), "aria-expanded": String(open) }, `${counted(all.length, "risk")} for production`)),
+    open && all.map((f) => advice({ ...f, level: "note" })));
 }
 
 /** Drops a command that an earlier finding shows, unless the text leads up to it. @param {import("./parts.js").Advice} f @param {number} i @param {import("./parts.js").Advice[]} all */

@@ -3,7 +3,7 @@
 import { chart, record } from "./chart.js";
 import { h } from "./dom.js";
 import { counted, duration, number, short, visible } from "./format.js";
-import { advice, badge, facts } from "./parts.js";
+import { advice, badge, facts, judged } from "./parts.js";
 import { transactionURL } from "./route.js";
 
 /**
@@ -53,15 +53,17 @@ function timeLeft({ lag }) {
 }
 
 /** @param {View} v */
-function stateOf(v) {
-  if (v.stopped) return badge("bad", "stopped");
-  if (v.broken) return badge("bad", "view broken");
-  if (v.paused) return badge("warn", "paused");
-  if (v.dead) return badge("bad", "incomplete");
-  if (v.behind == null) return badge("plain", v.foreign ? "another log" : "lag not known");
-  if (v.still) return badge(v.role === "retired" ? "plain" : v.role === "building" ? "warn" : "bad", "not moving");
-  return v.behind ? badge("note", "behind") : badge("ok", "up to date");
+function troubleOf(v) {
+  if (v.stopped) return "stopped";
+  if (v.broken) return "view broken";
+  if (v.paused) return "paused";
+  if (v.dead) return "incomplete";
+  if (v.behind == null) return v.foreign ? "another log" : "lag not known";
+  return v.still && "not moving";
 }
+
+/** @param {View} v */
+const stateOf = (v) => judged(v.advice, troubleOf(v), v.behind ? badge("note", "behind") : badge("ok", "up to date"));
 
 /** @param {number} source @param {View} v */
 export function view(source, v) {

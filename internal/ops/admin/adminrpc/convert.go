@@ -138,7 +138,7 @@ func serverFrom(s *adminpb.Server) admin.ServerStatus {
 }
 
 func accessTo(a admin.Access) *adminpb.Access {
-	to := &adminpb.Access{NoPolicy: a.NoPolicy}
+	to := &adminpb.Access{NoPolicy: a.NoPolicy, PolicyBroken: a.PolicyBroken}
 	if !a.CertificateExpires.IsZero() {
 		to.CertificateExpiresUs = a.CertificateExpires.UnixMicro()
 	}
@@ -146,7 +146,7 @@ func accessTo(a admin.Access) *adminpb.Access {
 }
 
 func accessFrom(a *adminpb.Access) admin.Access {
-	from := admin.Access{NoPolicy: a.GetNoPolicy()}
+	from := admin.Access{NoPolicy: a.GetNoPolicy(), PolicyBroken: a.GetPolicyBroken()}
 	if us := a.GetCertificateExpiresUs(); us != 0 {
 		from.CertificateExpires = time.UnixMicro(us).UTC()
 	}
@@ -164,6 +164,7 @@ func stateTo(s admin.PartitionState) *adminpb.Partition {
 		p.Leader = &adminpb.Leader{Open: l.Open, Session: int64(l.Session), HighWaterMark: int64(l.HighWaterMark), Problem: l.Problem, Server: l.Server}
 		p.Leader.TrimWaitsFor = l.TrimWaitsFor
 		p.Leader.TrimTrouble = l.TrimTrouble
+		p.Leader.ClockAheadUs = l.ClockAhead.Microseconds()
 	}
 	return p
 }
@@ -182,6 +183,7 @@ func stateFrom(p *adminpb.Partition) admin.PartitionState {
 		s.Leader = &admin.Leader{Open: l.GetOpen(), Session: txn.SessionID(l.GetSession()), HighWaterMark: txn.ID(l.GetHighWaterMark()), Problem: l.GetProblem(), Server: l.GetServer()}
 		s.Leader.TrimWaitsFor = l.GetTrimWaitsFor()
 		s.Leader.TrimTrouble = l.GetTrimTrouble()
+		s.Leader.ClockAhead = time.Duration(l.GetClockAheadUs()) * time.Microsecond
 	}
 	return s
 }

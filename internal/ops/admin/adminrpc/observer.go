@@ -15,6 +15,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/admin"
+	"github.com/waltz-log/waltz/internal/rpc/secure"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
 	"github.com/waltz-log/waltz/proto/adminpb"
@@ -83,6 +84,7 @@ type Survey struct {
 	// Embedded is set for a log whose server and storage node are one process. It takes no
 	// commands of operators, and its status has only the server's version and the partitions' leaders.
 	Embedded bool
+	DiskLow  bool // the disk of such a log is nearly full
 }
 
 // Survey returns the status of all partitions, from the first server that answers.
@@ -100,14 +102,18 @@ func (o *Observer) Survey(ctx context.Context, clusterKey string) (Survey, error
 
 func survey(ctx context.Context, conn *grpc.ClientConn, clusterKey string) (Survey, error) {
 	s := Survey{Address: addressOf(conn)}
-	r, err := adminpb.NewAdminClient(conn).Status(ctx, &adminpb.StatusRequest{WithoutMetadata: true}, grpc.MaxCallRecvMsgSize(answerBytesMax))
+	var peer secure.Peer
+	r, err := adminpb.NewAdminClient(conn).Status(ctx, &adminpb.StatusRequest{WithoutMetadata: true}, append(peer.Options(), grpc.MaxCallRecvMsgSize(answerBytesMax))...)
 	if s.Embedded = status.Code(err) == codes.Unimplemented; !s.Embedded {
 		if s.Status = statusFrom(r); err == nil && s.ClusterKey != clusterKey {
 			err = errors.New("it belongs to another cluster")
 		}
+		s.ServerAccess = admin.AccessOf(&peer)
 		return s, observed(err)
 	}
-	leaders, err := serverpb.NewServerClient(conn).Leaders(ctx, &serverpb.LeadersRequest{ClusterKey: clusterKey})
+	leaders, err := serverpb.NewServerClient(conn).Leaders(ctx, &serverpb.LeadersRequest{ClusterKey: clusterKey}, peer.Options()...)
+	s.ServerAccess = admin.AccessOf(&peer)
+	s.DiskLow = leaders.GetDiskLow()
 	s.Server = version.OfSender(leaders)
 	for _, l := range leaders.GetLeaders() {
 		s.States = append(s.States, admin.PartitionState{Partition: txn.Partition(l.GetPartition()), Leader: leaderFrom("", l)})

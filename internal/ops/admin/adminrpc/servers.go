@@ -84,7 +84,7 @@ func leaderFrom(server string, l *serverpb.Leader) *admin.Leader {
 	leader := &admin.Leader{
 		Server: server, Open: l.GetOpen(), Session: txn.SessionID(l.GetSession()),
 		HighWaterMark: txn.ID(l.GetHighWaterMark()), Problem: l.GetProblem(), Unfit: map[string]error{},
-		TrimWaitsFor: l.GetTrimWaitsFor(), TrimTrouble: l.GetTrimTrouble(),
+		TrimWaitsFor: l.GetTrimWaitsFor(), TrimTrouble: l.GetTrimTrouble(), ClockAhead: time.Duration(l.GetClockAheadUs()) * time.Microsecond,
 	}
 	for _, u := range l.GetUnfit() {
 		leader.Unfit[u.GetStorage()] = &unfitError{u.GetProblem(), u.GetGivenUp()}

@@ -1,0 +1,36 @@
+package health
+
+import (
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/text/runbook"
+	"github.com/waltz-log/waltz/internal/text/safeurl"
+)
+
+// OfSchema returns the verdict on the version of Waltz's tables in a database. flag selects their
+// migrations in a command, and begins with a space.
+func OfSchema(address, flag string, has, known int64) Verdict {
+	var findings []Finding
+	if has != known {
+		f := otherSchema(viewdb.Place{Name: "database " + safeurl.Show(address), Address: address}, has, known)
+		if f.Command != "" {
+			f.Command += flag
+		}
+		findings = append(findings, f)
+	}
+	return newVerdict(newPart(PartViews, "only the migrations were checked", findings))
+}
+
+// otherSchema returns the finding for a place whose tables are not those of this release.
+func otherSchema(p viewdb.Place, has, known int64) Finding {
+	f := Finding{Level: Unknown, About: p.Name, Command: "waltz migrate up " + dbFlag(p), Runbook: runbook.Database}
+	switch {
+	case has == 0:
+		f.Text = "It lacks these tables of Waltz. If the address is right, run:"
+	case has < known:
+		f.Text = "Waltz's tables are those of an earlier release. Stop its programs, and run:"
+	default:
+		f.Text = "Waltz's tables are those of a later release. Use the command waltz of that release."
+		f.Command = ""
+	}
+	return f
+}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/cmd/waltz/internal/config"
 	"github.com/waltz-log/waltz/internal/backup"
-	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 )
 
@@ -52,8 +52,8 @@ const damageRemedy = "If you have a copy of the object, put it back. Otherwise r
 
 // packRemedy is for a backup with packs. It may be an archive, so the log may have no other copy.
 const packRemedy = "If you have a copy of the object, put it back. Otherwise run waltz backup run --repair with the log that has written this backup, " +
-	"which repairs it from that log or from small objects. If that log is gone, waltz restore without --adopt reads the small objects, unless they are pruned. " +
-	"If neither helps, and a log reads its trimmed transactions here, " + retention.LossRemedy
+	"which repairs it from that log or from small objects. If that log is gone, waltz restore without --adopt reads the small objects, and with --allow-holes it keeps all sound packs. " +
+	"If neither helps, and a log reads its trimmed transactions here, give waltz cluster retention or waltz dev --accept-archive-loss 1 --allow-holes, which shows what is lost"
 
 type backupReport struct {
 	Destination    string         `json:"destination"`
@@ -68,6 +68,7 @@ type backupReport struct {
 	HighWaterMarks []int64        `json:"high_water_marks"`
 	CompleteUntil  backupTime     `json:"complete_until"`
 	Damage         damagedObjects `json:"damage"`
+	Holes          hole.List      `json:"holes,omitempty"` // whose loss was accepted
 }
 
 type damagedObject struct {
@@ -138,7 +139,7 @@ func verifyBackup(ctx context.Context, cmd *invocation, store backup.Store) erro
 		Destination: store.String(), ClusterKey: s.ClusterKey, ClusterName: s.Name, Partitions: s.Partitions, Objects: found.Objects,
 		Packs: found.Packs, DependsOn: earlierBackup{found.Needs},
 		HighWaterMarks: xslices.Map(s.Ends, func(e backup.End) int64 { return int64(e.Last) }),
-		CompleteUntil:  completeUntil(s), Damage: damagedObjects{},
+		CompleteUntil:  completeUntil(s), Damage: damagedObjects{}, Holes: s.Holes,
 	}
 	r.Transactions, r.Bytes = s.Size()
 	for _, d := range found.Damage {

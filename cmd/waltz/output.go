@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/text/plural"
 )
@@ -41,6 +42,9 @@ func printResult(cmd *invocation, v any, write func(io.Writer) error) error {
 func printFields(out io.Writer, v reflect.Value) error {
 	w := newTable(out)
 	for field, value := range v.Fields() {
+		if holes, is := value.Interface().(hole.List); is && len(holes) == 0 {
+			continue
+		}
 		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 		fmt.Fprintf(w, "%s\t%s\n", name, fieldText(value.Interface()))
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore/s3"
 	"github.com/waltz-log/waltz/internal/backup/restore"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/admin"
 )
@@ -54,6 +55,9 @@ size. The new log reads the rest from the backup, so keep that until waltz clust
 retention or waltz dev succeeds with --drop-earlier. Neither the command nor the new log
 ever writes to it.
 
+--allow-holes restores a damaged backup with all its sound packs. Readers of the new log
+stop at each hole. The log reads what precedes a hole from the backup, as with --adopt.
+
 If the command is stopped, run it again: it continues where it stopped. Until it has
 finished, nobody can use the new log.
 
@@ -69,6 +73,7 @@ finished, nobody can use the new log.
 	f.StringVar(&flags.until, "until", "", `where to cut the partitions: "complete", "end", or a time such as 2026-01-31T12:00:00Z (default: the end)`)
 	f.StringVar(&flags.clock, "clock", "log", `whose clock a time in --until refers to: "log" or "backup"`)
 	f.BoolVar(&flags.options.AcceptLoss, "accept-data-loss", false, "if the backup is damaged, end each partition before its first lost transaction")
+	f.BoolVar(&flags.options.AllowHoles, "allow-holes", false, "if the backup is damaged, keep what precedes and what follows the lost transactions")
 	f.BoolVar(&flags.options.Adopt, "adopt", false, "leave the packed transactions in the backup, and let the new log read them there")
 	f.StringArrayVar(&flags.options.Earlier, "earlier", nil, "the new address of an earlier backup that this one needs; repeat the flag for each that has moved")
 	f.StringVar(&flags.dir, "dir", "", "folder of the new embedded log")
@@ -102,6 +107,8 @@ type restoredLog struct {
 
 	LocalStarts []txn.ID `json:"local_starts"` // the first transaction of each partition that storage nodes have
 	Adopted     []string `json:"adopted"`      // the backups from which the log reads those before
+
+	Holes hole.List `json:"holes,omitempty"` // they count as lost
 }
 
 func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string) error {
@@ -129,19 +136,20 @@ func (flags *restoreFlags) run(ctx context.Context, cmd *invocation, _ []string)
 	out := restoredLog{
 		ClusterKey: r.Cluster.Key, ClusterName: r.Cluster.Name, RestoredFrom: r.From.Key, Partitions: r.Cluster.Partitions, Cuts: r.From.Cuts,
 		BytesCopied: r.Bytes, Seconds: time.Since(began).Seconds(),
-		Lost: restore.Lost(o.Backup, r.From.Cuts), Choices: plan.Choices, LocalStarts: r.Starts, Adopted: []string{},
+		Lost: plan.Lost(r.From.Cuts, r.Retention.Holes), Holes: r.Retention.Holes,
+		Choices: plan.Choices, LocalStarts: r.Starts, Adopted: []string{},
 	}
 	if plan.Complete != 0 {
 		out.CompleteUntil.at = new(plan.Complete.Time())
 	}
 	for p, first := range o.Backup.First() {
-		out.Transactions += int64(r.From.Cuts[p] + 1 - first)
+		out.Transactions += out.Holes.Outside(hole.Of(txn.Partition(p), first, r.From.Cuts[p])).Count()
 	}
 	for _, e := range r.Retention.Earlier {
 		out.Adopted = append(out.Adopted, e.Address)
 		warnf(cmd, "keep %s: the log reads its older transactions there, until --drop-earlier succeeds", e.Address)
 	}
-	if o.Adopt != nil {
+	if o.Adopt != nil || len(out.Adopted) > 0 {
 		warnf(cmd, "the log has no retention and no archive of its own yet: set both, with a new destination as the archive")
 	}
 	if !cmd.wantsJSON() {

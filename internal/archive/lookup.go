@@ -20,15 +20,24 @@ func (r *Reader) locate(ctx context.Context, p txn.Partition, id txn.ID) (source
 }
 
 // Stamps returns the session map of a partition from ID 0 to last. It reads few entries, and no pack.
+// Where a hole has taken the stamps with it, it gets that of a neighbor. A view that ends there may then
+// be refused, but none is accepted by mistake.
 func (r *Reader) Stamps(ctx context.Context, p txn.Partition, last txn.ID) (session.Map, error) {
 	var all session.Map
 	for last >= 0 {
 		_, e, err := r.locate(ctx, p, last)
+		if h, lost := r.holes.At(p, last); lost && IsDamage(err) {
+			last = h.First - 1
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
 		all = joinStamps(e.stamps.Cut(last), all)
 		last = all[0].First - 1
+	}
+	if len(all) > 0 {
+		all[0].First = 0
 	}
 	return all, nil
 }
@@ -73,10 +82,10 @@ func (r *Reader) probe(ctx context.Context, p txn.Partition, low, high txn.ID) (
 		if above > high {
 			id = below
 		}
-		s, e, err := r.locate(ctx, p, id)
+		s, k, err := r.packAt(ctx, p, id)
 		d, damaged := errors.AsType[*DamageError](err)
 		if !damaged {
-			return s, e.Pack, err
+			return s, k, err
 		}
 		below = min(below, d.First-1)
 		above = max(above, d.Last+1)
@@ -87,6 +96,15 @@ func (r *Reader) probe(ctx context.Context, p txn.Partition, low, high txn.ID) (
 			return nil, Pack{}, err
 		}
 	}
+}
+
+// packAt is like locate, but a hole is damage even if it has an entry.
+func (r *Reader) packAt(ctx context.Context, p txn.Partition, id txn.ID) (*Source, Pack, error) {
+	if h, lost := r.holes.At(p, id); lost {
+		return nil, Pack{}, &DamageError{Store: "no store", Object: "their pack", Reason: reasonMissing, Partition: p, First: h.First, Last: h.Last}
+	}
+	s, e, err := r.locate(ctx, p, id)
+	return s, e.Pack, err
 }
 
 // atInPack returns the first ID of a pack whose time is t or later, or the ID after the pack.

@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
@@ -38,6 +39,8 @@ type ReaderOptions struct {
 	Earlier []Source
 	// First has, for each partition, the ID from which [Reader.At] searches. nil means 0.
 	First []txn.ID
+	// Holes are lost. [Reader.At] searches around them, and [Reader.Stamps] needs no entries for them.
+	Holes hole.List
 	// CacheBytes bounds the indexes and the records read ahead. The default is 64 MiB.
 	CacheBytes int64
 }
@@ -51,12 +54,13 @@ type ReaderOptions struct {
 type Reader struct {
 	sources []*Source // the newest first
 	first   []txn.ID
+	holes   hole.List
 	cache   cache
 }
 
 // NewReader returns a reader. It sends no request.
 func NewReader(o ReaderOptions) *Reader {
-	r := &Reader{first: o.First, cache: cache{bytesMax: cmp.Or(o.CacheBytes, 64<<20)}}
+	r := &Reader{first: o.First, holes: o.Holes, cache: cache{bytesMax: cmp.Or(o.CacheBytes, 64<<20)}}
 	if o.Current != nil {
 		r.sources = append(r.sources, &Source{Archive: o.Current})
 	}

@@ -7,6 +7,8 @@ import (
 	"iter"
 	"slices"
 	"sync"
+
+	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
 // position is a place in the chain of objects.
@@ -54,6 +56,9 @@ func (p *position) advance(s Store, o *object) error {
 		return nil
 	}
 	next := p.clone()
+	if o.State != nil {
+		next.Holes = o.State.Holes
+	}
 	for _, f := range o.frames {
 		if err := next.add(f); err != nil {
 			return damage(s, o.name, "has %v", err)
@@ -83,6 +88,7 @@ func (s *State) adopt(stored *State) error {
 		return errors.New("is of another log")
 	}
 	for p, e := range stored.Ends {
+		s.passHole(txn.Partition(p), e.Last)
 		if e.Last != s.Ends[p].Last || e.Stamp != s.Ends[p].Stamp {
 			return fmt.Errorf("says that partition %d ends at transaction %d with stamp %d, but it ends at %d with stamp %d", p, e.Last, e.Stamp, s.Ends[p].Last, s.Ends[p].Stamp)
 		}

@@ -155,7 +155,7 @@ func (c *checker) check(ctx context.Context) error {
 	first := c.chainEnd().ownFirst()
 	for ; int(at.Partition) < len(first); at.Partition++ {
 		p := at.Partition
-		for k, err := range packsOf(ctx, c.archive, p, max(at.ID, first[p]), c.base.Load().Ends[p].Last) {
+		for k, err := range packsOf(ctx, c.archive, c.end.Load().Holes, p, max(at.ID, first[p]), c.base.Load().Ends[p].Last) {
 			if err == nil {
 				err = verifyPack(ctx, c.archive, k)
 			}

@@ -23,6 +23,11 @@ func (r *Reader) CompleteCut(ctx context.Context) ([]txn.ID, error) {
 	case slices.Equal(point.Low, point.Mark) || slices.Equal(point.Mark, point.High):
 		return slices.Clone(point.Mark), nil
 	}
+	for _, h := range r.Holes {
+		if h.Last > r.Point.Low[h.Partition] && h.First <= r.Point.High[h.Partition] {
+			return slices.Clone(r.Point.Mark), nil
+		}
+	}
 	w := &window{RecoveryPoint: r.Point, entries: make([][]entry, r.Partitions)}
 	if err := r.Read(ctx, ReadOptions{From: Next(r.Point.Low), To: r.Point.High}, w.add); err != nil {
 		return nil, err
@@ -144,6 +149,7 @@ func (r *Reader) AsOf(ctx context.Context, t txn.Timestamp) (*Reader, error) {
 		if p.Point != nil && !passed && AtMost(p.Point.High, last) {
 			found = new(*r)
 			found.position = *p
+			found.Holes = r.Holes
 		}
 		return !passed || !r.Packs // the clock may still be set back
 	}

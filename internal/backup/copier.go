@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/waltz"
@@ -50,6 +51,7 @@ type copier struct {
 	mu         sync.Mutex
 	w          *Writer
 	partitions []progress
+	spared     hole.List      // holes of the log whose transactions this backup has
 	surveying  bool           // a recovery point is being taken
 	pending    *RecoveryPoint // taken, but the writer lacks some of its records
 	logEnds    []txn.ID       // by the last survey
@@ -253,11 +255,20 @@ func (c *copier) read(ctx context.Context, t task) error {
 		c.r.upkeep.packer.saw(f)
 		return c.add(ctx, f)
 	})
-	if errors.Is(err, waltz.ErrTrimmed) {
+	if !errors.Is(err, waltz.ErrTrimmed) {
+		return err
+	}
+	switch end, passed, failed := c.passHole(ctx, t.partition); {
+	case failed != nil:
+		return failed
+	case !passed:
 		return fmt.Errorf("%w: %w. Keep %s, which has the log up to the gap. Back up to a new, empty destination, and often enough for the log's retention",
 			ErrOutrun, err, c.r.store)
+	case end.Last < t.mark:
+		t.end = end
+		return c.read(ctx, t)
 	}
-	return err
+	return nil
 }
 
 // add adds a frame to the next object, as soon as that is not full.
@@ -310,6 +321,7 @@ func (c *copier) addSettings(ctx context.Context) error {
 	defer cancel()
 	retention, retentionErr := c.r.client.Retention(ctx)
 	kinds, err := c.r.client.Kinds(ctx)
+	err = cmp.Or(err, c.addHoles(ctx, retention))
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.w.AddKinds(slices.Collect(maps.Values(kinds)))
@@ -359,6 +371,8 @@ func (c *copier) store(ctx context.Context, s sealed, newStamp, endOfRound bool)
 	moved := s.Point != nil && (before == nil || !slices.Equal(s.Point.Mark, before.Mark))
 	// Without an object, only the head can have the recovery point.
 	c.headDue = c.headDue || moved && s.records == nil
+	// Verify and Prune take the holes from the head.
+	c.headDue = c.headDue || !slices.Equal(s.Holes, c.r.result.Holes)
 	// Packs are made only when the head has their format, which older releases refuse.
 	withHead := endOfRound && c.headDue || s.Packs && !c.headPacks ||
 		s.records != nil && c.w.objects%stateEvery == 0 && time.Since(c.headAt) >= c.r.Interval ||

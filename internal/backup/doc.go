@@ -24,7 +24,7 @@
 //
 //	size
 //	   8  "WALTZBAK"
-//	   4  format version: 2 with packs or if the chain begins above ID 0, otherwise 1
+//	   4  format version: 3 with holes, 2 with packs or if the chain begins above ID 0, otherwise 1
 //	   r  records, as in the log (package record); only objects have any
 //	   n  index, as JSON (type index)
 //	   4  n
@@ -74,6 +74,11 @@
 // [Manifest.Begin] says where the chain begins. The records up to there were discarded by the log,
 // or are in [Manifest.Earlier]. The packer then fills them in from the log, and a checkpoint says
 // when the backup is whole.
+//
+// # Holes
+//
+// [Manifest.Holes] are not damage: reads, checks and the packer skip them. The chain jumps over a hole
+// in an object that has a state. If a partition ends in a hole, its end has no stamp.
 //
 // # One history
 //

@@ -165,7 +165,7 @@ func (r *Reader) readEarlier(ctx context.Context, s *selection) error {
 	if !AtMost(r.earlier.First(), o.From) {
 		return fmt.Errorf("%w: %s lacks the first transactions of the log", ErrNeedsEarlier, r.earlier.store)
 	}
-	err := r.earlier.Read(ctx, o, func(f record.Frame, span record.Span) error { return s.offer(frame{span, f}) })
+	err := r.earlier.Skipping(s.holes).Read(ctx, o, func(f record.Frame, span record.Span) error { return s.offer(frame{span, f}) })
 	for i, last := range o.To {
 		if p := txn.Partition(i); err == nil && s.wants(p, last) { // it has reached Until
 			s.end(p)
@@ -183,7 +183,7 @@ func (r *Reader) belowTimeInEarlier(ctx context.Context, t txn.Timestamp, cut []
 	if r.earlier == nil {
 		return nil, r.needsEarlier()
 	}
-	earlier, err := r.earlier.TimeCut(ctx, t)
+	earlier, err := r.earlier.Skipping(r.Holes).TimeCut(ctx, t)
 	if err != nil {
 		return nil, err
 	}

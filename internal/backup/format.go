@@ -22,7 +22,7 @@ import (
 // The package's comment has the layout.
 const (
 	magic         = "WALTZBAK"
-	formatVersion = 2 // the newest; see Manifest.format
+	formatVersion = 3 // the newest; see Manifest.format
 	prefixSize    = len(magic) + 4
 	sumSize       = 16
 	suffixSize    = 4 + sumSize
@@ -171,12 +171,12 @@ func decode(data []byte) (*object, error) {
 // is wrong, the frame has all the rest, so that its check fails.
 func firstFrame(records record.Frame) int {
 	n := 0
-	for n < len(records) && n < frameBytes {
+	for i := txn.ID(0); n < len(records) && n < frameBytes; i++ {
 		rest := records[n:]
 		if len(rest) < record.HeaderSize || rest.TrustedLen() < record.HeaderSize || rest.TrustedLen() > len(rest) {
 			return len(records)
 		}
-		if [4]byte(rest[8:]) != [4]byte(records[8:]) { // the partitions
+		if [4]byte(rest[8:]) != [4]byte(records[8:]) || rest.TrustedID() > records.TrustedID()+i { // another partition, or a hole
 			break
 		}
 		n += rest.TrustedLen()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -89,7 +90,8 @@ func (r *run) chooseBegin(ctx context.Context, m *Manifest) error {
 		return err
 	}
 	m.Retention = limitsOf(retention)
-	m.Packs = m.Packs || retention.Archive != ""
+	m.Holes = retention.Holes
+	m.Packs = m.Packs || retention.Archive != "" || len(m.Holes) > 0
 	if err := r.requirePacks(ctx, m); err != nil {
 		return err
 	}
@@ -103,7 +105,7 @@ func (r *run) chooseBegin(ctx context.Context, m *Manifest) error {
 	} else if retention.Archive != "" {
 		r.Logger.Warn("this backup is not the log's archive, so trimming does not use it", "destination", r.store.String(), "archive", retention.Archive)
 	}
-	if retention.First != nil { // no earlier backup is whole, so this one depends on none
+	if retention.First != nil || len(m.Holes) > 0 { // no earlier backup is whole, so this one depends on none
 		for _, first := range retention.First {
 			m.Begin = append(m.Begin, End{Last: first - 1})
 		}
@@ -150,13 +152,14 @@ func (r *run) checkNothingTrimmed(ctx context.Context, retention waltz.Retention
 		for _, e := range retention.Earlier {
 			elsewhere = max(elsewhere, e.Cuts[p])
 		}
+		elsewhere = retention.Holes.Next(p, elsewhere+1) - 1
 		bounds, err := r.bounds(ctx, p)
 		if err != nil || bounds.LocalStart <= elsewhere+1 {
 			return err
 		}
 		return fmt.Errorf("%w: %s had the only copy of transactions %d to %d of partition %d. Check that it is mounted, or put it back. "+
-			"If it is lost, follow 'The archive is lost' in the manual's page on retention",
-			ErrEmptyArchive, r.store, elsewhere+1, bounds.LocalStart-1, p)
+			"If it is lost, follow %s",
+			ErrEmptyArchive, r.store, elsewhere+1, bounds.LocalStart-1, p, runbook.ArchiveDamaged.URL())
 	})
 }
 

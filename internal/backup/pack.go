@@ -140,13 +140,16 @@ func (k *packer) repair(ctx context.Context, ids Range) error {
 	if err := k.closeGaps(ctx, ids); err != nil {
 		return err
 	}
-	for listed, err := range packsUpTo(ctx, k.archive, ids) {
+	holes := k.end.Load().Holes
+	for listed, err := range packsUpTo(ctx, k.archive, holes, ids) {
 		if err != nil {
 			return err
 		}
 		if err = verifyPack(ctx, k.archive, listed); asDamage(err) != nil {
-			// The same records give the same pack, which replaces the damaged one.
-			if _, err = k.pack(ctx, Range{ids.Partition, listed.First, listed.Last}, 0, listed.Bytes); err == nil {
+			// The same records give the same pack, which replaces the damaged one. If that begins in a
+			// hole, the rest gets a pack of its own.
+			first := holes.Next(ids.Partition, listed.First)
+			if listed, err = k.pack(ctx, Range{ids.Partition, first, listed.Last}, 0, listed.Bytes); err == nil {
 				err = verifyPack(ctx, k.archive, listed)
 			}
 		}
@@ -159,9 +162,9 @@ func (k *packer) repair(ctx context.Context, ids Range) error {
 
 // closeGaps mends the parts of a range that the catalog lacks.
 func (k *packer) closeGaps(ctx context.Context, ids Range) error {
-	for _, err := range packsUpTo(ctx, k.archive, ids) {
+	for _, err := range packsUpTo(ctx, k.archive, k.end.Load().Holes, ids) {
 		if d := asDamage(err); d != nil {
-			err = k.mend(ctx, Range{ids.Partition, d.Range.First, min(d.Range.Last, ids.Last)})
+			err = k.mend(ctx, Range{ids.Partition, k.end.Load().Holes.Next(ids.Partition, d.Range.First), d.Range.Last})
 		}
 		if err != nil {
 			return err

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
@@ -225,7 +226,7 @@ func (k *packer) packAll(ctx context.Context, end *position) error {
 
 // due reports whether a partition needs a pack.
 func (k *packer) due(end *position, p txn.Partition) bool {
-	switch last := k.tips[p].last; {
+	switch last := end.Holes.Next(p, k.tips[p].last+1) - 1; {
 	case last >= end.Ends[p].Last:
 		return false
 	case k.goal != nil && last < k.goal.Ends[p].Last:
@@ -262,7 +263,11 @@ func (k *packer) catchUp(ctx context.Context, end *position, p txn.Partition) er
 	for k.due(end, p) {
 		// Small packs take little of the memory, so that many are made at a time.
 		size := min(k.packBytes(&end.Manifest), 2*k.unpackedBytes(end, p)+packMemory/packersMax/2)
-		made, err := k.pack(ctx, Range{p, t.last + 1, end.Ends[p].Last}, t.stamp, size)
+		ids := end.Holes.Outside(hole.Of(p, t.last+1, end.Ends[p].Last))[0]
+		if ids.First > t.last+1 {
+			t.stamp = 0
+		}
+		made, err := k.pack(ctx, Range(ids), t.stamp, size)
 		if err != nil {
 			return err
 		}
@@ -297,7 +302,7 @@ func (k *packer) loadTip(ctx context.Context, p txn.Partition) error {
 	if begin := k.end.Load().Begin; begin != nil {
 		first = max(first, begin[p].Last+1)
 	}
-	if first <= t.last {
+	if first = k.end.Load().Holes.Next(p, first); first <= t.last {
 		k.checker.note(lacking(k.store, Range{p, first, t.last}))
 	}
 	if last.Last >= t.last {

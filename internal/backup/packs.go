@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math"
 
 	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
@@ -32,22 +34,37 @@ func eachPartition(ctx context.Context, partitions, limit int, do func(context.C
 
 // packsOf returns the packs of a partition, from the one that has the ID first to the last one. They
 // must reach the ID last. For a gap or a damaged entry, it returns a [*DamageError] and continues.
-// Any other error ends it.
-func packsOf(ctx context.Context, a *archive.Archive, p txn.Partition, first, last txn.ID) iter.Seq2[archive.Pack, error] {
+// Any other error ends it. It skips holes.
+func packsOf(ctx context.Context, a *archive.Archive, holes hole.List, p txn.Partition, first, last txn.ID) iter.Seq2[archive.Pack, error] {
+	return packsWithin(ctx, a, holes.Outside(hole.Of(p, first, math.MaxInt64)), last)
+}
+
+// packsUpTo is like packsOf, but ends with a range.
+func packsUpTo(ctx context.Context, a *archive.Archive, holes hole.List, r Range) iter.Seq2[archive.Pack, error] {
+	return packsWithin(ctx, a, holes.Outside(hole.Range(r)), r.Last)
+}
+
+func packsWithin(ctx context.Context, a *archive.Archive, parts []hole.Range, last txn.ID) iter.Seq2[archive.Pack, error] {
 	return func(yield func(archive.Pack, error) bool) {
-		next := first
-		for k, err := range a.Packs(ctx, p, first) {
-			err = fromArchive(err, last)
-			d := asDamage(err)
-			if !yield(k, err) || err != nil && d == nil {
+		for _, rest := range parts {
+			for k, err := range a.Packs(ctx, rest.Partition, rest.First) {
+				err = fromArchive(err, last)
+				d := asDamage(err)
+				if rest.First = k.Last + 1; d != nil {
+					d.Range.Last = min(d.Range.Last, rest.Last)
+					rest.First = d.Range.Last + 1
+				}
+				if !yield(k, err) || err != nil && d == nil {
+					return
+				}
+				if rest.First > rest.Last {
+					break
+				}
+			}
+			rest.Last = min(rest.Last, last)
+			if rest.First <= rest.Last && !yield(archive.Pack{}, lacking(a, Range(rest))) {
 				return
 			}
-			if next = k.Last + 1; d != nil {
-				next = d.Range.Last + 1
-			}
-		}
-		if next <= last {
-			yield(archive.Pack{}, lacking(a, Range{p, next, last}))
 		}
 	}
 }
@@ -57,24 +74,6 @@ func lacking(store fmt.Stringer, r Range) *DamageError {
 	return &DamageError{
 		Store: store.String(), Object: fmt.Sprintf("the catalog of partition %d", r.Partition),
 		Reason: fmt.Sprintf("lacks transactions %d to %d", r.First, r.Last), Range: &r,
-	}
-}
-
-// packsUpTo is like packsOf, but ends at the ID last.
-func packsUpTo(ctx context.Context, a *archive.Archive, r Range) iter.Seq2[archive.Pack, error] {
-	return func(yield func(archive.Pack, error) bool) {
-		if r.First > r.Last {
-			return
-		}
-		for k, err := range packsOf(ctx, a, r.Partition, r.First, r.Last) {
-			last := k.Last
-			if d := asDamage(err); d != nil {
-				last = d.Range.Last
-			}
-			if !yield(k, err) || last >= r.Last {
-				return
-			}
-		}
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
@@ -45,7 +46,7 @@ func Prune(ctx context.Context, s Store, o PruneOptions) (PruneResult, error) {
 	if !end.Packs {
 		return PruneResult{}, fmt.Errorf("%w: %s has its transactions only in small objects", ErrNoPacks, s)
 	}
-	p := &pruner{PruneOptions: o, store: s, done: end.start()}
+	p := &pruner{PruneOptions: o, store: s, holes: end.Holes, done: end.start()}
 	err = p.run(ctx, &end)
 	p.result.Kept = max(0, end.objects-p.done.objects)
 	return p.result, err
@@ -72,6 +73,7 @@ func roughEnd(ctx context.Context, s Store) (chainEnd, error) {
 type pruner struct {
 	PruneOptions
 	store  Store
+	holes  hole.List
 	done   position // packs are verified up to it
 	result PruneResult
 }
@@ -138,7 +140,7 @@ func (p *pruner) verifyUpTo(ctx context.Context, c *checkpoint) error {
 	turn := make(chan struct{}, 1)
 	return eachPartition(ctx, c.Partitions, packReadsMax, func(ctx context.Context, i txn.Partition) error {
 		end := c.Ends[i]
-		for k, err := range packsUpTo(ctx, a, Range{i, p.done.Ends[i].Last + 1, end.Last}) {
+		for k, err := range packsUpTo(ctx, a, p.holes, Range{i, p.done.Ends[i].Last + 1, end.Last}) {
 			if err == nil {
 				err = verifyPack(ctx, a, k)
 			}

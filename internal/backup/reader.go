@@ -17,7 +17,8 @@ type Reader struct {
 	Damage map[txn.Partition]*DamageError
 
 	store    Store
-	salvaged bool // the state is what OpenIntact has found, and not that after the last object
+	salvaged bool   // the state is what OpenIntact has found, and not that after the last object
+	uncut    *State // if it is salvaged: what the backup is known to have had
 
 	earlier        *Reader
 	earlierAddress string
@@ -45,7 +46,7 @@ type ReadOptions struct {
 }
 
 // Read passes verified records to take, as they are in the log. Each partition's come in order and
-// without gaps. The partitions take turns. take is called for one frame at a time, but not always by
+// without gaps, apart from holes. The partitions take turns. take is called for one frame at a time, but not always by
 // the same goroutine. It may keep a frame, which holds its whole object in memory.
 //
 // Read looks at few objects before the first wanted record. With To or Until, damage after the last

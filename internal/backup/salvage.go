@@ -30,6 +30,12 @@ func (v *verifier) salvage(ctx context.Context, mismatch bool) (*Reader, error) 
 	if err := r.findLosses(ctx, states); err != nil {
 		return nil, err
 	}
+	r.uncut = new(r.clone())
+	for _, s := range states {
+		if s.Partitions == r.Partitions {
+			r.uncut.extend(s)
+		}
+	}
 	last := r.Last()
 	reached := func(s *State) bool { return s.Partitions == r.Partitions && AtMost(s.Last(), last) }
 	for _, s := range slices.Backward(states) {
@@ -78,9 +84,29 @@ func (r *Reader) findLosses(ctx context.Context, had []*State) error {
 }
 
 // takeTimes takes the recovery point and the times of completeness from an earlier state.
-func (r *Reader) takeTimes(s *State) {
-	r.Point = s.Point
-	for p, e := range s.Ends {
-		r.Ends[p].Complete = e.Complete
+func (s *State) takeTimes(from *State) {
+	s.Point = from.Point
+	for p, e := range from.Ends {
+		s.Ends[p].Complete = e.Complete
 	}
+}
+
+// extend raises the ends to those of another state, and takes its times.
+func (s *State) extend(to *State) {
+	for p, e := range to.Ends {
+		if e.Last > s.Ends[p].Last {
+			s.Ends[p] = e
+		}
+	}
+	s.takeTimes(to)
+}
+
+// Uncut returns a reader with the ends that the backup had before [OpenIntact] has cut it.
+func (r *Reader) Uncut() *Reader {
+	other := *r
+	if r.uncut != nil {
+		other.Ends = r.uncut.Ends
+		other.Point = r.uncut.Point
+	}
+	return &other
 }

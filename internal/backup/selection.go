@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
@@ -9,6 +10,7 @@ import (
 type selection struct {
 	take    func(record.Frame, record.Span) error
 	to      []txn.ID
+	holes   hole.List // are skipped
 	until   txn.Timestamp
 	partial bool // the caller has given an end
 	salvage bool // damage ends only the partitions that it hits
@@ -22,7 +24,7 @@ type selection struct {
 
 func newSelection(all *State, o ReadOptions, take func(record.Frame, record.Span) error) *selection {
 	s := &selection{
-		take: take, to: all.Last(), until: o.Until, partial: o.To != nil || o.Until != 0,
+		take: take, to: all.Last(), holes: all.Holes, until: o.Until, partial: o.To != nil || o.Until != 0,
 		next: all.First(), ended: make([]bool, all.Partitions), damage: map[txn.Partition]*DamageError{},
 	}
 	for p := range s.to {
@@ -32,6 +34,7 @@ func newSelection(all *State, o ReadOptions, take func(record.Frame, record.Span
 		if o.To != nil {
 			s.to[p] = min(s.to[p], o.To[p])
 		}
+		s.next[p] = s.holes.Next(txn.Partition(p), s.next[p])
 		s.ended[p] = s.next[p] > s.to[p]
 		if !s.ended[p] {
 			s.open++
@@ -74,13 +77,14 @@ func (s *selection) offer(f frame) error {
 			return r.ID <= s.to[p] && (s.until == 0 || r.Time <= s.until)
 		})
 	}
-	if len(f.bytes) == 0 || f.Last < last || f.Last == s.to[p] {
+	next := s.holes.Next(p, f.Last+1)
+	if len(f.bytes) == 0 || f.Last < last || next > s.to[p] {
 		s.end(p)
 	}
 	if len(f.bytes) == 0 {
 		return nil
 	}
-	s.next[p] = f.Last + 1
+	s.next[p] = next
 	s.frames++
 	delete(s.damage, p)
 	return s.take(f.bytes, f.Span)

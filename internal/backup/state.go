@@ -5,13 +5,14 @@ import (
 	"math"
 	"slices"
 
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/metadata"
 )
 
-// Manifest says which log a backup is of. Only Kinds, Retention and Packs change.
+// Manifest says which log a backup is of. Only Kinds, Retention, Packs and Holes change.
 type Manifest struct {
 	ClusterKey string              `json:"cluster_key"`
 	Name       string              `json:"name"`
@@ -28,10 +29,15 @@ type Manifest struct {
 	// Earlier is the backup that has the transactions up to Begin. If it is nil, the log has
 	// discarded them.
 	Earlier *metadata.EarlierArchive `json:"earlier,omitempty"`
+	// Holes are transactions that the backup lacks, and whose loss the log has accepted.
+	Holes hole.List `json:"holes,omitempty"`
 }
 
 // format returns the format version of the backup.
 func (m *Manifest) format() uint32 {
+	if len(m.Holes) > 0 {
+		return 3
+	}
 	if m.Packs || m.Begin != nil {
 		return 2
 	}
@@ -99,7 +105,7 @@ func (s *State) Complete() txn.Timestamp {
 // Size returns the number of records from [Manifest.First] on, and the bytes of those in the chain.
 func (s *State) Size() (records, bytes int64) {
 	for p, first := range s.First() {
-		records += int64(s.Ends[p].Last + 1 - first)
+		records += s.Holes.Outside(hole.Of(txn.Partition(p), first, s.Ends[p].Last)).Count()
 	}
 	return records, s.Bytes
 }
@@ -125,6 +131,7 @@ func (s *State) add(f frame) error {
 	if f.Partition < 0 || int(f.Partition) >= len(s.Ends) {
 		return fmt.Errorf("records of partition %d, but the log has %d partitions", f.Partition, len(s.Ends))
 	}
+	s.passHole(f.Partition, f.First-1)
 	e := &s.Ends[f.Partition]
 	switch {
 	case f.LeftOut > 0:

@@ -99,7 +99,7 @@ func (c *checker) askLog(ctx context.Context) []archive.Damage {
 
 // examine checks the pack with a transaction. It returns the pack's last ID, or [txn.None] at the end.
 func (c *checker) examine(ctx context.Context, p txn.Partition, id txn.ID) (txn.ID, error) {
-	for k, err := range packsOf(ctx, c.archive, p, id, c.base.Load().Ends[p].Last) {
+	for k, err := range packsOf(ctx, c.archive, c.end.Load().Holes, p, id, c.base.Load().Ends[p].Last) {
 		listed := err == nil
 		if listed {
 			err = verifyPack(ctx, c.archive, k)

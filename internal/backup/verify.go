@@ -155,8 +155,12 @@ func (v *verifier) checkPacks(ctx context.Context) error {
 	a := archive.New(v.store, v.at.ClusterKey)
 	first := (&chainEnd{v.at, v.base}).ownFirst()
 	chainFirst := v.at.chainFirst()
+	holes := v.at.Holes
+	if v.head != nil {
+		holes = holes.With(v.head.Holes...)
+	}
 	err := eachPartition(ctx, v.at.Partitions, packReadsMax, func(ctx context.Context, p txn.Partition) error {
-		for k, err := range packsOf(ctx, a, p, first[p], v.at.Ends[p].Last) {
+		for k, err := range packsOf(ctx, a, holes, p, first[p], v.at.Ends[p].Last) {
 			if err == nil {
 				err = verifyPack(ctx, a, k)
 			}

@@ -176,15 +176,20 @@ func Lost(b *backup.Reader, cut []txn.ID) PerPartition {
 	return lost
 }
 
+func (counts PerPartition) sum() (sum int) {
+	for _, n := range counts {
+		sum += int(n)
+	}
+	return sum
+}
+
 // describe returns the sum and its parts, as in "2 transactions (2 in partition 0)".
 func (counts PerPartition) describe(thing string) string {
-	var sum int
 	var parts []string
 	for p, n := range counts {
 		if n > 0 {
-			sum += int(n)
 			parts = append(parts, fmt.Sprintf("%d in partition %d", n, p))
 		}
 	}
-	return fmt.Sprintf("%s (%s)", plural.Count(sum, thing), strings.Join(parts, ", "))
+	return fmt.Sprintf("%s (%s)", plural.Count(counts.sum(), thing), strings.Join(parts, ", "))
 }

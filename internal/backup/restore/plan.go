@@ -32,6 +32,7 @@ type Request struct {
 	Earlier    []string // the new addresses of earlier backups that have moved
 	Until      Until
 	AcceptLoss bool // end each damaged partition before its first lost transaction
+	AllowHoles bool // keep what follows lost transactions, too; it overrides AcceptLoss
 	Adopt      bool // leave the packed transactions in the backups
 
 	Open   func(address string) (objectstore.Store, error) // required
@@ -46,25 +47,37 @@ type Plan struct {
 	Undecided bool          // the plan was refused, because the operator must pick one of the choices
 	Warnings  []string
 
-	request  Request
-	archives []openArchive // the oldest first; the last one is the backup itself
+	request   Request
+	ends      []txn.ID // where planHoles ends the partitions, or nil
+	shortened bool     // AcceptLoss has ended a partition early
 }
 
 // NewPlan opens the backups, and decides where each partition is cut. It writes nothing. It refuses to cut
 // a log with follow-ups at different moments, unless [UntilEnd] asks for that.
 // After an error, the plan has the warnings and choices that were found so far.
 func NewPlan(ctx context.Context, r Request) (*Plan, error) {
+	r.AcceptLoss = r.AcceptLoss && !r.AllowHoles
 	p := &Plan{request: r}
 	if err := p.openBackups(ctx); err != nil {
+		return p, err
+	}
+	if err := p.planHoles(ctx); err != nil {
 		return p, err
 	}
 	p.Warnings = append(p.Warnings, p.Backup.ClockWarnings(time.Now())...)
 	p.Cut = p.Backup.Last()
 	p.Complete = p.Backup.Complete()
-	if err := p.chooseCut(ctx, r.Until); err != nil || !r.AcceptLoss {
+	if err := p.chooseCut(ctx, r.Until); err != nil {
 		return p, err
 	}
-	return p, p.cutAtEarlierDamage(ctx)
+	p.cutAtLoss()
+	if !r.AcceptLoss {
+		return p, nil
+	}
+	if err := p.cutAtEarlierDamage(ctx); err != nil || !p.shortened {
+		return p, err
+	}
+	return p, p.warnOfNeedlessLoss(ctx)
 }
 
 func (p *Plan) warnf(format string, args ...any) {

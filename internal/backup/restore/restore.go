@@ -22,6 +22,7 @@
 //
 // A log starts above 0 if it discards, or if the restore adopts the backup's packs. Those then become
 // an earlier archive of the new log. A restore never writes to a backup, and neither does its log.
+// Storages can't have a hole, so the packs below the last hole of a partition are always adopted.
 package restore
 
 import (
@@ -74,6 +75,8 @@ type Options struct {
 	Founding metadata.Founding
 	// Progress is called with the number of records that all their replicas have. It may be nil.
 	Progress func(records int64)
+
+	archives []Archive // that a plan has opened, the oldest first; the last one is the backup itself
 }
 
 // Result describes a restored log.

@@ -15,22 +15,16 @@ import (
 	"github.com/waltz-log/waltz/metadata"
 )
 
-// openArchive is one backup at its present address.
-type openArchive struct {
-	metadata.EarlierArchive
-	store objectstore.Store
-}
-
 // open opens an address in a flag, and makes it independent of the working directory.
-func (r Request) open(flag, address string) (openArchive, error) {
+func (r Request) open(flag, address string) (Archive, error) {
 	store, err := r.Open(address)
 	if err != nil {
-		return openArchive{}, usage.Errorf("--%s: %w", flag, err)
+		return Archive{}, usage.Errorf("--%s: %w", flag, err)
 	}
 	if _, isS3, _ := objectstore.Parse(address); !isS3 {
 		address = store.String()
 	}
-	return openArchive{metadata.EarlierArchive{Address: address}, store}, nil
+	return Archive{EarlierArchive: metadata.EarlierArchive{Address: address}, store: store}, nil
 }
 
 // openBackups opens the backup, and the earlier backups that it needs.
@@ -60,17 +54,15 @@ func (p *Plan) openBackups(ctx context.Context) error {
 		return err
 	}
 	for _, e := range p.Backup.Archives() {
-		p.archives = append(p.archives, openArchive{e, opened[e.Address]})
+		p.archives = append(p.archives, Archive{e, archive.New(opened[e.Address], e.ClusterKey), opened[e.Address]})
 	}
 	own.ClusterKey = p.Backup.ClusterKey
-	own.Cuts = p.Backup.Last()
+	own.Cuts = p.Backup.Uncut().Last()
+	own.Packs = archive.New(own.store, own.ClusterKey)
 	p.archives = append(p.archives, own)
 	p.Address = own.Address
 	if p.request.Adopt {
-		p.Adopt = &Adoption{Verify: p.request.AcceptLoss}
-		for _, a := range p.archives {
-			p.Adopt.Archives = append(p.Adopt.Archives, Archive{a.EarlierArchive, archive.New(a.store, a.ClusterKey)})
-		}
+		p.Adopt = &Adoption{Archives: p.archives, Verify: p.request.AcceptLoss || p.request.AllowHoles}
 	}
 	return nil
 }
@@ -79,14 +71,19 @@ func (p *Plan) openBackups(ctx context.Context) error {
 // first unreadable transaction.
 func (p *Plan) openRestored(ctx context.Context, store objectstore.Store) (*backup.Reader, error) {
 	if !p.request.AcceptLoss {
-		return backup.Open(ctx, store)
+		if r, err := backup.Open(ctx, store); !p.request.AllowHoles || !isDamage(err) {
+			return r, err
+		}
 	}
 	r, damage, err := p.findIntact(ctx, store)
 	if err != nil || damage == nil {
 		return r, err
 	}
-	if len(r.Damage) == 0 {
+	if len(r.Damage) == 0 || p.request.AllowHoles {
 		p.warnf("%v; all that can still be read is restored", damage)
+	}
+	if p.request.AllowHoles {
+		return r.Uncut(), nil
 	}
 	for _, part := range slices.Sorted(maps.Keys(r.Damage)) {
 		p.warnOfLoss(r, part)
@@ -100,6 +97,7 @@ func (p *Plan) findIntact(ctx context.Context, store objectstore.Store) (*backup
 }
 
 func (p *Plan) warnOfLoss(intact *backup.Reader, part txn.Partition) {
+	p.shortened = true
 	cause := "the backup is damaged"
 	if d := intact.Damage[part]; d != nil {
 		cause = d.Error()
@@ -120,7 +118,7 @@ func (p *Plan) cutAtEarlierDamage(ctx context.Context) error {
 			}
 			p.warnOfLoss(intact, txn.Partition(part))
 			if p.request.Until.Name != UntilEnd {
-				return usage.Errorf("the partitions would end at different moments, so nothing was written. Choose --until end, "+
+				return usage.Errorf("the partitions would end at different moments, so nothing was written. --allow-holes loses least. Otherwise choose --until end, "+
 					"or for a consistent state restore from %s with --until complete", a.store)
 			}
 			p.Cut[part] = last
@@ -145,8 +143,8 @@ func (p *Plan) Advise(err error) error {
 		return fmt.Errorf("%w. If that backup has moved, give its new address with --earlier", err)
 	case !isDamage(err):
 		return err
-	case p.request.AcceptLoss:
+	case p.request.AcceptLoss || p.request.AllowHoles:
 		return fmt.Errorf("%w: %s", err, putBack)
 	}
-	return fmt.Errorf("%w: %s, or add --accept-data-loss to end each partition before its first lost transaction", err, putBack)
+	return fmt.Errorf("%w: %s, or add --allow-holes to keep as much as possible, or add --accept-data-loss to end each partition before its first lost transaction", err, putBack)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -33,6 +34,17 @@ type Adoption struct {
 type Archive struct {
 	metadata.EarlierArchive
 	Packs *archive.Archive
+
+	store backup.Store
+}
+
+// readerOf returns a reader of the packs in some archives.
+func readerOf(all []Archive, holes hole.List) *archive.Reader {
+	o := archive.ReaderOptions{Holes: holes}
+	for _, s := range all {
+		o.Earlier = append(o.Earlier, archive.Source{Archive: s.Packs, Cuts: s.Cuts})
+	}
+	return archive.NewReader(o)
 }
 
 // start is where the replicas of a partition begin. They get no record below it.
@@ -55,18 +67,21 @@ func (a *attempt) planStarts(ctx context.Context) error {
 		return fmt.Errorf("%w: its log has lost its first transactions", ErrNothingToAdopt)
 	case a.Adopt != nil && !a.Backup.Packs:
 		return fmt.Errorf("%w: it has no packs", ErrNothingToAdopt)
-	case a.Adopt != nil:
-		return a.planAdoption(ctx)
 	case lost:
 		a.retention = metadata.Retention{First: a.Backup.First(), Revision: 1}
-		return a.planAfterDiscarded(ctx)
-	case !discards:
-		return nil
+	case discards:
+		a.retention = metadata.Retention{Discard: true, Bytes: old.Bytes, Age: old.Age, Revision: 1}
 	}
-	a.retention = metadata.Retention{Discard: true, Revision: 1}
-	a.retention.Bytes = old.Bytes
-	a.retention.Age = old.Age
-	return a.planAfterDiscarded(ctx)
+	switch a.retention.Holes = holesUpTo(a.Backup.Holes, a.Cut); {
+	case len(a.retention.Holes) > 0:
+		a.retention.Revision = 1
+		return a.planAdoption(ctx, cmp.Or(a.Adopt, &Adoption{Archives: a.archives}))
+	case a.Adopt != nil:
+		return a.planAdoption(ctx, a.Adopt)
+	case lost || discards:
+		return a.planAfterDiscarded(ctx)
+	}
+	return nil
 }
 
 // planAfterDiscarded lets each partition start at the backup's first record. The stamps below it
@@ -93,33 +108,39 @@ func (a *attempt) planAfterDiscarded(ctx context.Context) error {
 
 // planAdoption lets each partition start at its last packed record before any gap. That record is
 // copied, so a cut at the gap still leaves the next session one from which to read the time.
-func (a *attempt) planAdoption(ctx context.Context) error {
-	var o archive.ReaderOptions
-	for _, s := range a.Adopt.Archives {
-		o.Earlier = append(o.Earlier, archive.Source{Archive: s.Packs, Cuts: s.Cuts})
-	}
-	reader := archive.NewReader(o)
-	needed := make([][]txn.ID, len(a.Adopt.Archives)) // the cuts of each archive in the new log
+//
+// It looks for that gap above the last hole. Without Adopt, the partition starts right after the hole.
+func (a *attempt) planAdoption(ctx context.Context, o *Adoption) error {
+	lost := a.retention.Holes.With(hole.Below(a.Backup.First())...)
+	reader := readerOf(o.Archives, lost)
+	needed := make([][]txn.ID, len(o.Archives)) // the cuts of each archive in the new log
 	for i := range needed {
 		needed[i] = slices.Repeat([]txn.ID{txn.None}, len(a.partitions))
 	}
 	err := parallel.Each(ctx, len(a.partitions), lookupsInFlightMax, func(ctx context.Context, i int) error {
 		p := a.partitions[i]
-		reach, err := a.Adopt.reach(ctx, p.number, a.Cut[p.number]+1, needed)
-		if err != nil {
-			return err
+		p.start.id = lost.End(p.number)
+		if lost.Next(p.number, 0) < p.start.id { // sound packs precede a hole
+			for k, s := range o.Archives {
+				needed[k][i] = min(s.Cuts[i], p.start.id-1)
+			}
 		}
-		p.start.id = max(reach-1, 0)
+		if a.Adopt != nil {
+			reach, err := o.reach(ctx, p.number, p.start.id, a.Cut[i]+1, needed)
+			if err != nil {
+				return err
+			}
+			p.start.id = max(reach-1, p.start.id)
+		}
 		for _, cuts := range needed {
 			cuts[p.number] = min(cuts[p.number], p.start.id-1)
 		}
-		p.start.below, err = reader.Stamps(ctx, p.number, p.start.id-1)
-		return err
+		return a.findStamps(ctx, reader, p)
 	})
 	if err != nil {
 		return err
 	}
-	for i, s := range a.Adopt.Archives {
+	for i, s := range o.Archives {
 		if s.Cuts = needed[i]; slices.Max(s.Cuts) != txn.None {
 			a.retention.Earlier = append(a.retention.Earlier, s.EarlierArchive)
 			a.retention.Revision = 1
@@ -128,13 +149,33 @@ func (a *attempt) planAdoption(ctx context.Context) error {
 	return nil
 }
 
+// findStamps finds the session map below the start of a partition. It begins with the entry at the
+// start, which repeats the stamps of a hole before it.
+func (a *attempt) findStamps(ctx context.Context, packs *archive.Reader, p *partition) error {
+	if p.start.id == 0 {
+		return nil
+	}
+	last := p.start.id - 1
+	stamps, err := packs.Stamps(ctx, p.number, p.start.id)
+	if archive.IsDamage(err) {
+		stamps, err = packs.Stamps(ctx, p.number, last)
+	}
+	if len(stamps) == 0 {
+		stamps = session.Map{{Stamp: 1}}
+	}
+	p.start.below = stamps.Cut(last)
+	if end := a.Backup.Ends[p.number]; end.Last == last && end.Stamp > p.start.stamp() {
+		p.start.below = stamps.Cut(last-1).Extend(end.Stamp, last)
+	}
+	return err
+}
+
 // lookupsInFlightMax is how many partitions look at their packs at the same time.
 const lookupsInFlightMax = 16
 
-// reach returns the first ID of a partition that no archive has, or limit if that is lower. It
+// reach returns the first ID from next on that no archive has, or limit if that is lower. It
 // prefers newer archives, and notes in needed up to which ID it has used each.
-func (o *Adoption) reach(ctx context.Context, p txn.Partition, limit txn.ID, needed [][]txn.ID) (txn.ID, error) {
-	next := txn.ID(0)
+func (o *Adoption) reach(ctx context.Context, p txn.Partition, next, limit txn.ID, needed [][]txn.ID) (txn.ID, error) {
 	for i := len(o.Archives) - 1; i >= 0 && next < limit; i-- {
 		s := o.Archives[i]
 		if s.Cuts[p] < next {

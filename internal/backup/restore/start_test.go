@@ -30,7 +30,7 @@ func (h history) pack(t *testing.T, p txn.Partition, bounds ...txn.ID) {
 }
 
 func (h history) archive(cuts []txn.ID) Archive {
-	return Archive{metadata.EarlierArchive{Address: h.store.String(), ClusterKey: h.ClusterKey, Cuts: cuts}, archive.New(h.store, h.ClusterKey)}
+	return Archive{EarlierArchive: metadata.EarlierArchive{Address: h.store.String(), ClusterKey: h.ClusterKey, Cuts: cuts}, Packs: archive.New(h.store, h.ClusterKey)}
 }
 
 // adopted returns h for a restore that adopts its packs, after those of earlier backups.

@@ -10,8 +10,8 @@
 //     trimmed transactions.
 //   - One survey judges what archives have: packs without a hole up to the local starts. Earlier
 //     archives are dropped only if the present one passes it alone.
-//   - Only an operator gives up transactions that no archive has, by naming their number. The
-//     partition then begins above the last hole, and a new archive begins there.
+//   - Only an operator gives up transactions that no archive has, by naming their number. They
+//     become holes. Or the partition begins above the last of them, and a new archive begins there.
 //   - An earlier archive is never read beyond what it shares with the log.
 //   - Every change of a served log claims a session in each partition. Only a session shows that a
 //     copy of the metadata is old, and servers must not follow an old limit or archive.

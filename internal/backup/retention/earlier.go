@@ -3,18 +3,15 @@ package retention
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/metadata"
 )
-
-// LossRemedy is the way out if trimmed transactions are gone.
-const LossRemedy = "give waltz cluster retention or waltz dev a new, empty --archive together with --accept-archive-loss 1, which shows what is lost"
 
 // NeedsEarlier returns nil if the present archive has all trimmed transactions, so that the earlier
 // ones can be dropped. Otherwise it says what is missing. It changes nothing.
@@ -105,7 +102,7 @@ func (s survey) hasPart(ctx context.Context, r metadata.Retention, i int, addres
 		if part.First > part.Last {
 			continue
 		}
-		if runs, _ := s.runs(ctx, source, p, part.First); len(runs) != 1 || runs[0] != part {
+		if runs, _ := s.runs(ctx, source, p, part.First); !withRuns(r.Holes, p, runs).Covers(hole.Of(p, part.First, part.Last)) {
 			return false
 		}
 	}
@@ -121,44 +118,4 @@ func partOf(r metadata.Retention, i int, p txn.Partition) archive.Run {
 		}
 	}
 	return part
-}
-
-// giveUp raises the first readable IDs above all that the archives of r lack, if those are at most
-// lossMax transactions. It returns what is lost, for people.
-func (s survey) giveUp(ctx context.Context, r *metadata.Retention, lossMax int64) (string, error) {
-	s.verify = true
-	all, err := s.holdings(ctx, *r)
-	if err != nil {
-		return "", fmt.Errorf("read all packs of the archives, which may need a longer --timeout: %w", err)
-	}
-	first := make([]txn.ID, len(all))
-	var lost int64
-	var why error
-	for p, h := range all {
-		first[p] = h.from
-		lost += int64(h.from - r.FirstOf(txn.Partition(p)))
-		if why == nil && h.why != nil {
-			why = fmt.Errorf("transaction %d of partition %d is missing: %w", h.from-1, p, h.why)
-		}
-	}
-	loss := fmt.Sprintf("%d acknowledged transactions, so that the partitions begin at %v", lost, first)
-	switch {
-	case lost == 0:
-		return "", refusef("the archives have all trimmed transactions, so there is no loss to accept: leave that option out")
-	case lost > lossMax:
-		return "", refusef("nothing was changed: this would give up %s. For example, %v. If they can't be put back, repeat with --accept-archive-loss %d", loss, why, lost)
-	}
-	r.First = first
-	r.Earlier = slices.DeleteFunc(slices.Clone(r.Earlier), func(e metadata.EarlierArchive) bool {
-		for p, cut := range e.Cuts {
-			if cut >= r.FirstOf(txn.Partition(p)) {
-				return false
-			}
-		}
-		return true
-	})
-	if len(r.Earlier) == 0 {
-		r.Earlier = nil // as it is loaded
-	}
-	return "the log has given up " + loss + ". A view that needs one of them stops", nil
 }

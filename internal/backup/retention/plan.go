@@ -66,10 +66,14 @@ func (l Log) planArchives(ctx context.Context, old metadata.Retention, r Request
 		}
 	}
 	replaced := next.Archive != "" && next.Archive != old.Archive
-	if r.LossMax > 0 {
-		if _, err := s.openBackup(ctx, next.Archive); !replaced || !errors.Is(err, backup.ErrNoBackup) {
-			return refusef("a loss is accepted only together with a new, empty archive that can be reached from here. If it was accepted before, leave that option out")
-		}
+	empty := false
+	if r.LossMax > 0 && replaced {
+		_, err := s.openBackup(ctx, next.Archive)
+		empty = errors.Is(err, backup.ErrNoBackup)
+	}
+	if r.LossMax > 0 && !empty && !r.AllowHoles {
+		return refusef("add --allow-holes, which gives up only what is damaged or missing. Without it, a loss is accepted only together with a new, empty archive " +
+			"that can be reached from here. If it was accepted before, leave that option out")
 	}
 	if replaced {
 		if err := l.replaceArchive(ctx, s, old.Archive, c, r.LossMax > 0); err != nil {
@@ -77,7 +81,7 @@ func (l Log) planArchives(ctx context.Context, old metadata.Retention, r Request
 		}
 	}
 	if r.LossMax > 0 {
-		loss, err := s.giveUp(ctx, next, r.LossMax)
+		loss, err := s.acceptLoss(ctx, next, r, empty)
 		if err != nil {
 			return err
 		}
@@ -116,7 +120,7 @@ func (l Log) replaceArchive(ctx context.Context, s survey, old string, c *Change
 	}
 	c.Warnings = append(c.Warnings, fmt.Sprintf("keep %s until --drop-earlier succeeds: it stays in use for the trimmed transactions that the new archive lacks", old))
 	if err := s.lacking(ctx, *next); err != nil && ctx.Err() == nil {
-		c.Warnings = append(c.Warnings, fmt.Sprintf("as seen from here, %v. The backup stops there until it is back. If it is lost, %s", err, LossRemedy))
+		c.Warnings = append(c.Warnings, fmt.Sprintf("as seen from here, %v. The backup stops there until it is back. If it is lost, --accept-archive-loss 1 --allow-holes shows what that costs", err))
 	}
 	return nil
 }

@@ -17,8 +17,11 @@ type Request struct {
 	// DropEarlier removes the earlier archives. It is refused while the log needs one.
 	DropEarlier bool
 	// LossMax is how many trimmed transactions may be given up because no archive has them. It
-	// needs a new, empty Archive.
+	// needs a new, empty Archive, or AllowHoles.
 	LossMax int64
+	// AllowHoles gives up only what no sound pack has, and not all that lies below it.
+	AllowHoles bool
+	Review     *Review // may be nil; a pointer keeps requests comparable
 }
 
 // Resolve returns the request with an absolute folder. If it can't be read, the error is an
@@ -31,6 +34,9 @@ func (r Request) Resolve() (Request, error) {
 	}
 	if r.LossMax < 0 {
 		return r, invalidf("a loss of %d transactions can't be accepted: want 1 or more", r.LossMax)
+	}
+	if r.AllowHoles && r.LossMax == 0 {
+		return r, invalidf("--allow-holes needs --accept-archive-loss: with 1, it shows what is lost")
 	}
 	var err error
 	if r.Earlier, err = resolveAddress(r.Earlier); err != nil || r.Archive == None {

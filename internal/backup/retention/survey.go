@@ -9,8 +9,10 @@ import (
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/metadata"
 )
 
@@ -41,7 +43,7 @@ func (s survey) holdings(ctx context.Context, r metadata.Retention) ([]holding, 
 		}
 	}
 	return parallel.Collect(ctx, len(s.states), s.partitionsAtOnce(), func(ctx context.Context, p txn.Partition) (holding, error) {
-		return s.holding(ctx, sources, p, r.FirstOf(p)), ctx.Err()
+		return s.holding(ctx, sources, p, r.FirstOf(p), r.Holes), ctx.Err()
 	})
 }
 
@@ -57,9 +59,9 @@ func (s survey) source(e metadata.EarlierArchive) archive.Source {
 	return archive.Source{Archive: archive.New(store, e.ClusterKey), Cuts: e.Cuts}
 }
 
-func (s survey) holding(ctx context.Context, sources []archive.Source, p txn.Partition, first txn.ID) holding {
+// holding looks at one partition. covered are the accepted holes, which no archive needs to have.
+func (s survey) holding(ctx context.Context, sources []archive.Source, p txn.Partition, first txn.ID, covered hole.List) holding {
 	h := holding{from: s.states[p].Start}
-	var all []archive.Run
 	var reasons []string
 	for _, source := range sources {
 		if h.from <= first {
@@ -69,12 +71,9 @@ func (s survey) holding(ctx context.Context, sources []archive.Source, p txn.Par
 		if err != nil {
 			reasons = append(reasons, err.Error())
 		}
-		all = append(all, runs...)
-		slices.SortFunc(all, func(a, b archive.Run) int { return cmp.Compare(b.Last, a.Last) })
-		for _, run := range all {
-			if run.Last+1 >= h.from {
-				h.from = min(h.from, run.First)
-			}
+		covered = withRuns(covered, p, runs)
+		if run, found := covered.At(p, h.from-1); found {
+			h.from = run.First
 		}
 	}
 	if h.from <= first {
@@ -82,6 +81,10 @@ func (s survey) holding(ctx context.Context, sources []archive.Source, p txn.Par
 	}
 	h.why = errors.New(cmp.Or(strings.Join(reasons, "; "), "no pack has it"))
 	return h
+}
+
+func withRuns(l hole.List, p txn.Partition, runs []archive.Run) hole.List {
+	return l.With(xslices.Map(runs, func(r archive.Run) hole.Range { return hole.Of(p, r.First, r.Last) })...)
 }
 
 // runs returns what one archive has of a partition below its local start, and what it has found wrong.

@@ -31,6 +31,15 @@ const keyPrefix = Kind + ":"
 // Reserved reports whether an idempotency key is one of a record.
 func Reserved(key string) bool { return strings.HasPrefix(key, keyPrefix) }
 
+// ServiceOf returns the service whose fence a transaction belongs to.
+func ServiceOf(h waltz.Header, key []byte) (_ string, found bool) {
+	if h != Header {
+		return "", false
+	}
+	rest, found := strings.CutPrefix(string(key), keyPrefix)
+	return rest[:max(0, strings.LastIndexByte(rest, ':'))], found
+}
+
 // Lock returns the fence lock of a service.
 func Lock(service string) waltz.LockID { return waltz.LockName(Kind).Text(service) }
 

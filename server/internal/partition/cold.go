@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/core/session"
@@ -15,6 +16,8 @@ import (
 type Cold interface {
 	// First returns the first transaction that can be read, at most start. Those below it are gone.
 	First(p txn.Partition, start txn.ID) txn.ID
+	// Holes returns further transactions that are gone.
+	Holes() hole.List
 	// Read is like [Session.Read]. It refuses records that are not of the history.
 	Read(ctx context.Context, h History, first, last txn.ID, bytesMax int) (record.Frame, error)
 	// At returns the first transaction up to last with timestamp t or later, or last + 1.
@@ -60,10 +63,24 @@ func (p *Partition) Bounds() (first, start txn.ID) {
 
 // CheckKept returns a refusal if the log has discarded a transaction.
 func (p *Partition) CheckKept(id txn.ID) error {
-	if first, _ := p.Bounds(); id < first {
+	first, start := p.Bounds()
+	if id >= start {
+		return nil
+	}
+	if h, lost := p.o.Cold.Holes().At(p.o.Partition, id); lost {
+		return HoleError(h)
+	}
+	if id < first {
 		return p.discarded(first, "transaction "+id.String()+" is gone")
 	}
 	return nil
+}
+
+// HoleError returns the refusal of a read in a hole. All clients know its reason, and take it as final.
+func HoleError(h hole.Range) *wire.Error {
+	e := wire.Refuse(wire.Trimmed, "%s are lost from the archive: the log continues with transaction %d", h, h.Last+1)
+	e.TransactionID = h.Last + 1
+	return e
 }
 
 func (p *Partition) discarded(first txn.ID, what string) *wire.Error {
@@ -95,6 +112,9 @@ func (p *Partition) readCold(ctx context.Context, s Session, start, first, last 
 	p.learnStart(start)
 	if err := p.CheckKept(first); err != nil {
 		return nil, err
+	}
+	if ahead := p.o.Cold.Holes().Within(hole.Of(p.o.Partition, first+1, last)); len(ahead) > 0 {
+		last = ahead[0].First - 1
 	}
 	return p.o.Cold.Read(ctx, p.history(s), first, min(last, start-1), bytesMax)
 }

@@ -218,8 +218,12 @@ func (s *scanned) passCold(p *Partition, err error) {
 		s.gap = gap{first - 1, p.discarded(first, "nobody can tell whether this request was committed before")}
 		return
 	}
-	s.end = start
-	s.gap = gap{start - 1, refusal(p.o.Partition, err)}
+	next := start
+	if h, lost := p.o.Cold.Holes().At(p.o.Partition, s.end); lost {
+		next = h.Last + 1
+	}
+	s.end = next
+	s.gap = gap{next - 1, refusal(p.o.Partition, err)}
 }
 
 // conclude ends the search for one attempt, or passes the attempt on to the next search.

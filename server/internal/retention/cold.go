@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/rpc/wire"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/server/internal/partition"
 )
 
@@ -55,8 +57,11 @@ func (c *Cold) First(p txn.Partition, start txn.ID) txn.ID {
 	if set.Discard {
 		return start
 	}
-	return min(set.FirstOf(p), start)
+	return min(set.Holes.Next(p, set.FirstOf(p)), start)
 }
+
+// Holes implements [partition.Cold].
+func (c *Cold) Holes() hole.List { return c.settings.last().Holes }
 
 // Read implements [partition.Cold].
 func (c *Cold) Read(ctx context.Context, h partition.History, first, last txn.ID, bytesMax int) (frame record.Frame, err error) {
@@ -72,6 +77,9 @@ func (c *Cold) At(ctx context.Context, h partition.History, t txn.Timestamp, las
 	err = c.use(ctx, h.Partition, func(ctx context.Context, r *archive.Reader) error {
 		if id, err = r.At(ctx, h.Partition, t, last); err != nil {
 			if d, damaged := errors.AsType[*archive.DamageError](err); damaged {
+				if lost, is := c.Holes().At(h.Partition, d.First); is {
+					return partition.HoleError(lost)
+				}
 				c.watcher.suspect(h.Partition, d.First)
 			}
 			return archiveError(err)
@@ -98,13 +106,13 @@ func (c *Cold) use(ctx context.Context, p txn.Partition, read func(context.Conte
 	if used.reader != nil {
 		err = read(within, used.reader)
 	}
-	switch {
-	case err == nil:
-		return nil
+	switch _, refused := errors.AsType[*wire.Error](err); {
+	case err == nil || refused:
+		return err
 	case ctx.Err() != nil:
 		return ctx.Err()
 	}
-	c.failures.add(err, "partition", p, "remedy", "put it back, or follow 'The archive is lost' in the manual's page on retention")
+	c.failures.add(err, "partition", p, "remedy", "put it back, or follow "+runbook.ArchiveDamaged.URL())
 	if reasonOf(err) == ArchiveUnreachable || c.outdated(within, used) {
 		return wire.Refuse(wire.Unavailable, "read partition %d from the archive: %v", p, err)
 	}

@@ -145,7 +145,7 @@ func (s *Settings) load(ctx context.Context) (*setting, error) {
 
 func (s *Settings) newSetting(r metadata.Retention, encoded []byte) *setting {
 	next := &setting{Retention: r, encoded: encoded}
-	o := archive.ReaderOptions{First: r.First}
+	o := archive.ReaderOptions{First: r.First, Holes: r.Holes}
 	for _, e := range r.Earlier {
 		if len(e.Cuts) > 0 { // a Source without cuts would stand for all transactions
 			o.Earlier = append(o.Earlier, archive.Source{Archive: archive.New(s.openStore(e.Address), e.ClusterKey), Cuts: e.Cuts})

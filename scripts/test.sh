@@ -3,6 +3,10 @@
 # share the build cache of make build.
 set -euo pipefail
 
+# No test may use this machine's credentials for S3, or ask its sources for some.
+unset "${!AWS_@}"
+export AWS_CONFIG_FILE=/dev/null AWS_SHARED_CREDENTIALS_FILE=/dev/null
+
 # The soak measures time and memory, so it runs as users do.
 if [ -z "${WALTZ_SOAK:-}" ]; then
 	# Tests and the compiler have small heaps, which the default would collect all the time.

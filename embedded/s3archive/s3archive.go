@@ -16,6 +16,6 @@ import (
 // Open opens the archive in a folder, or at s3://BUCKET/PREFIX. It sends no request.
 //
 // For a store other than Amazon's, add ?endpoint=https://HOST:PORT, or set AWS_ENDPOINT_URL. The
-// credentials are in AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, and the region
-// is in AWS_REGION.
+// credentials are in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or come from a profile or a role,
+// as for waltz backup. The region is in AWS_REGION.
 func Open(address string) (objectstore.Store, error) { return s3.Open(address) }

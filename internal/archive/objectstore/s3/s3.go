@@ -1,7 +1,8 @@
 // Package s3 keeps objects in a bucket of Amazon S3, or of a compatible store that has conditional
 // writes. It is a package of its own so that only the command waltz links the S3 library.
 //
-// It talks to the store's endpoint and to nothing else. Credentials come from the environment only.
+// It talks to the store's endpoint, and to the source of credentials that the environment names.
+// It never tries a metadata service on its own.
 package s3
 
 import (
@@ -108,12 +109,12 @@ func Open(address string) (objectstore.Store, error) {
 	return s, nil
 }
 
-// New returns the store at an address. It sends no request. getenv gives the credentials, and what the
-// address leaves out, under the names that Amazon's tools use.
+// New returns the store at an address. It sends no request. getenv gives the source of credentials,
+// and what the address leaves out, under the names that Amazon's tools use.
 func New(a Address, getenv func(string) string) (*Store, error) {
-	id, secret := getenv("AWS_ACCESS_KEY_ID"), getenv("AWS_SECRET_ACCESS_KEY")
-	if id == "" || secret == "" {
-		return nil, errors.New("no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
+	provider, err := chooseProvider(getenv)
+	if err != nil {
+		return nil, err
 	}
 	given := cmp.Or(a.Endpoint, getenv("AWS_ENDPOINT_URL_S3"), getenv("AWS_ENDPOINT_URL"))
 	endpoint, err := parseEndpoint(cmp.Or(given, amazon))
@@ -127,7 +128,7 @@ func New(a Address, getenv func(string) string) (*Store, error) {
 	}
 	transport.ResponseHeaderTimeout = answerMax
 	client, err := minio.New(endpoint.Host, &minio.Options{
-		Creds:  credentials.NewStaticV4(id, secret, getenv("AWS_SESSION_TOKEN")),
+		Creds:  credentials.New(provider),
 		Region: cmp.Or(a.Region, getenv("AWS_REGION"), getenv("AWS_DEFAULT_REGION")),
 		Secure: secure, Transport: ownErrors{transport}, MaxRetries: triesMax,
 	})
@@ -180,7 +181,11 @@ func (s *Store) List(ctx context.Context, dir, after string, limit int) ([]strin
 func (s *Store) Delete(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, transferMax)
 	defer cancel()
-	return s.explain(s.client.RemoveObject(ctx, s.address.Bucket, s.key(name), minio.RemoveObjectOptions{}))
+	err := s.client.RemoveObject(ctx, s.address.Bucket, s.key(name), minio.RemoveObjectOptions{})
+	if minio.ToErrorResponse(err).Code == minio.AccessDenied {
+		return fmt.Errorf("%s answers AccessDenied: pruning needs the permission s3:DeleteObject in %s. Grant it, or set prune-after to 0", s.client.EndpointURL(), s)
+	}
+	return s.explain(err)
 }
 
 // Create implements objectstore.Store.
@@ -238,8 +243,10 @@ func (s *Store) explain(err error) error {
 		return objectstore.ErrShort
 	case r.Code == "InvalidObjectState":
 		return fmt.Errorf("the object is in an archival storage class such as Glacier: restore it with the store's own tools, and remove the lifecycle rule of bucket %s that has moved it", s.address.Bucket)
+	case r.Code == "ExpiredToken":
+		return fmt.Errorf("%s answers ExpiredToken: renew the credentials. Those in variables need a restart, unlike a role or AWS_SHARED_CREDENTIALS_FILE", s.client.EndpointURL())
 	case r.StatusCode == http.StatusForbidden || r.StatusCode == http.StatusUnauthorized:
-		return fmt.Errorf("%s answers %s: check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and that they may list the bucket and get and put its objects", s.client.EndpointURL(), r.Code)
+		return fmt.Errorf("%s answers %s: check AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or the profile or role, and that they may list the bucket and get and put its objects", s.client.EndpointURL(), r.Code)
 	}
 	return err
 }

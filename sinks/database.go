@@ -96,13 +96,14 @@ func (db database) waiter(log *slog.Logger) *waiter {
 
 // whileDown calls do again after the errors that a running view would retry.
 func (db database) whileDown(ctx context.Context, log *slog.Logger, do func() error) error {
-	pauses := retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
+	job := retry.Job{Name: "open its tables", Pauses: retry.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}}
+	defer job.Reset()
 	for {
 		err := do()
 		if err == nil || !db.transient(err) {
 			return err
 		}
-		pause := pauses.Next()
+		pause := job.Failed(ctx, err)
 		if ctx.Err() == nil {
 			db.logger(log).Warn("the database does not answer, trying again", "sink", db.sink, "pause", pause, "error", err)
 		}

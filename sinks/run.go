@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -41,6 +43,27 @@ type runner struct {
 }
 
 func (r runner) run(ctx context.Context, opened func(View)) error {
+	var open atomic.Bool
+	describe := func(_ context.Context, state *heartbeat.State) {
+		if !open.Load() {
+			state.Starting = true
+			state.Waiting = "it is opening its tables"
+		}
+	}
+	r.createHeartbeats(ctx)
+	return r.withHeartbeat(ctx, r.given, describe, func(ctx context.Context, w *heartbeat.Writer) error {
+		return r.apply(ctx, func(v View) {
+			open.Store(true)
+			w.TakeTurns(v)
+			w.Wake()
+			if opened != nil {
+				opened(v)
+			}
+		})
+	})
+}
+
+func (r runner) apply(ctx context.Context, opened func(View)) error {
 	r.given.Retired = r.replaced
 	l := r.layout(r.registry.Dialect, r.log.Partitions())
 	m := r.maintainer(l, r.log, r.db.waiter(r.given.Logger))
@@ -52,9 +75,7 @@ func (r runner) run(ctx context.Context, opened func(View)) error {
 	if err != nil {
 		return r.blameReplacement(ctx, err)
 	}
-	if opened != nil {
-		opened(v)
-	}
+	opened(v)
 	for ctx.Err() == nil && err == nil {
 		switch paused, replaced := r.standing(ctx); {
 		case replaced:

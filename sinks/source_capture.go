@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/capturer"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/sinks/internal/binding"
 	"github.com/waltz-log/waltz/sinks/internal/captured"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
@@ -159,7 +160,13 @@ func (src *captureSource) run(ctx context.Context, log applier.Log, o applier.Op
 	if opened != nil {
 		opened(capturedView{&src.live.monitor})
 	}
-	return src.withRunner(ctx, log, o, (*captured.Runner).Run)
+	return src.withRunner(ctx, log, o, func(r *captured.Runner, ctx context.Context) error {
+		src.createHeartbeats(ctx)
+		return src.withHeartbeat(ctx, o, r.Describe, func(ctx context.Context, w *heartbeat.Writer) error {
+			w.TakeTurns(r.Monitor)
+			return r.Run(ctx)
+		})
+	})
 }
 
 func (src *captureSource) rebuild(ctx context.Context, connect func() (*waltz.Client, error), o applier.Options) (version int, err error) {

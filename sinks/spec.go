@@ -56,6 +56,7 @@ type live struct {
 	capturer atomic.Pointer[capturer.Capturer] // nil until it is made
 
 	editionLogged atomic.Bool
+	filling       atomic.Bool // see [maintain.Maintainer.Filling]
 }
 
 // capturerStatus implements [Sink.CapturerStatus].
@@ -68,7 +69,7 @@ func (l *live) capturerStatus() (_ CapturerStatus, found bool) {
 
 func (l *live) capturerProblem() string {
 	status, _ := l.capturerStatus()
-	return status.Problem
+	return cmp.Or(status.Problem, status.Stall)
 }
 
 // withRules returns a copy for the rules of another version.
@@ -130,7 +131,7 @@ func (s *spec) maintainer(l tables.Layout, log applier.Log, w *waiter) *maintain
 	s.live.keeper.Store(l.Keeper)
 	return &maintain.Maintainer{
 		Layout: l, Source: log, Log: w.log,
-		Waits: w.waits, Transient: s.db.transient, Frozen: s.frozen, Seen: &s.live.seen,
+		Waits: w.waits, Transient: s.db.transient, Frozen: s.frozen, Seen: &s.live.seen, Filling: &s.live.filling,
 		Checkpoints: func(ctx context.Context, r *registry.Registry) { s.storeCheckpoints(ctx, r, log, w.log) },
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/sinks/internal/givenlog"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -51,7 +52,13 @@ func (s *Sink) OpenLog(ctx context.Context, log applier.Log, o applier.Options) 
 	if err != nil {
 		return nil, err
 	}
-	return opener{current, log, o}.openPublished(ctx)
+	op := opener{current, log, o}
+	v, err := op.openPublished(ctx)
+	if _, isTest := log.(*givenlog.Log); err != nil || isTest {
+		return v, err
+	}
+	op.createHeartbeats(ctx)
+	return &reporting{v, op}, nil
 }
 
 // opener creates the tables of one version, and opens their applier.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -30,9 +31,9 @@ func rebuildCaptured(ctx context.Context, cmd *invocation, s *sinks.Sink) error 
 	}{s.Name(), version, time.Since(start).Seconds()})
 }
 
-// showCaptured prints the status of a captured sink. It asks only the target, because the running sink may be
+// showCaptured prints the status of a captured sink. It does not ask the log, because the running sink may be
 // the only process that can open the log.
-func showCaptured(ctx context.Context, cmd *invocation, s *sinks.Sink, file string) error {
+func showCaptured(ctx context.Context, cmd *invocation, s *sinks.Sink, file string, verdict func() health.Verdict) error {
 	status, found, err := s.StoredCaptureStatus(ctx)
 	if err != nil {
 		return err
@@ -45,6 +46,7 @@ func showCaptured(ctx context.Context, cmd *invocation, s *sinks.Sink, file stri
 	if err != nil {
 		return err
 	}
+	out.Verdict = verdict()
 	if cmd.wantsJSON() {
 		return printObject(cmd, out)
 	}
@@ -54,7 +56,11 @@ func showCaptured(ctx context.Context, cmd *invocation, s *sinks.Sink, file stri
 
 func printCaptured(w io.Writer, out sinkStatus) {
 	s := out.Source
-	fmt.Fprintf(w, "sink %s is %s", out.Sink, s.State)
+	state := s.State
+	if state == sinks.CaptureFollowing && (out.Verdict.Level == health.Bad || out.Verdict.Level == health.Warn) {
+		state = "running, but has a problem"
+	}
+	fmt.Fprintf(w, "sink %s is %s", out.Sink, state)
 	switch {
 	case s.Detail != "":
 		fmt.Fprintf(w, ": %s", s.Detail)

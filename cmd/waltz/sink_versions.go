@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
@@ -25,11 +26,14 @@ too. Below the table is a line for each partition that an error has stopped, and
 each materialized view that is broken or being filled.
 
 If the source is PostgreSQL, it prints what the sink is doing, which state of the source
-readers see, and how far a copy is. waltz source status shows the lag and the slot.`,
+readers see, and how far a copy is. waltz source status shows the lag and the slot.
+
+The findings of waltz status follow. They change the exit code only with --check.`,
 		Example: "  waltz sink status balances.yaml",
 		Args:    cobra.ExactArgs(1),
 	})
 	sinkFlags(cmd, true)
+	detailFlags(cmd)
 	return cmd
 }
 
@@ -40,7 +44,8 @@ type sinkStatus struct {
 	// Unfit says, by version, why it can't go on with the log.
 	Unfit map[int]string `json:"unfit,omitempty"`
 	// Source is nil unless the source is captured. Then the log is not asked.
-	Source *sinks.CaptureStatus `json:"source,omitempty"`
+	Source  *sinks.CaptureStatus `json:"source,omitempty"`
+	Verdict health.Verdict       `json:"verdict"`
 }
 
 func runSinkStatus(ctx context.Context, cmd *invocation, args []string) error {
@@ -48,21 +53,36 @@ func runSinkStatus(ctx context.Context, cmd *invocation, args []string) error {
 	if err != nil {
 		return err
 	}
+	subject := statusSubject{log: s.Log(), sources: []health.Source{sinkSource(cmd, s, args[0])}, parts: []string{health.PartViews, health.PartCapture}}
+	show := showVersions
 	if s.Captured() {
-		return showCaptured(ctx, cmd, s, args[0])
+		subject.log = "" // its heartbeat has the lag
+		show = showCaptured
 	}
+	return withVerdict(ctx, cmd, subject, func(ctx context.Context, verdict func() health.Verdict) error {
+		return show(ctx, cmd, s, args[0], verdict)
+	})
+}
+
+// sinkSource returns a loaded sink for the verdict, whose commands repeat --db and --log.
+func sinkSource(cmd *invocation, s *sinks.Sink, file string) health.Source {
+	return health.Source{Sink: file, Loaded: s, Options: sinks.Options{DB: cmd.db, Log: cmd.log}}
+}
+
+func showVersions(ctx context.Context, cmd *invocation, s *sinks.Sink, file string, verdict func() health.Verdict) (err error) {
 	out := sinkStatus{Sink: s.Name()}
 	if out.Versions, err = s.Versions(ctx); err != nil {
 		return err
 	}
 	if len(out.Versions) == 0 {
-		return fmt.Errorf("the database has no sink %s: to create it: waltz sink rebuild %s", s.Name(), args[0]+sameFlag("db", cmd.db)+sameFlag("log", cmd.log)+sameTLS(cmd))
+		return fmt.Errorf("the database has no sink %s: to create it: waltz sink rebuild %s", s.Name(), file+sameFlag("db", cmd.db)+sameFlag("log", cmd.log)+sameTLS(cmd))
 	}
 	if s.Log() != "" {
 		if err := out.askLog(ctx, cmd, s); err != nil {
 			fmt.Fprintf(cmd.stderr, "the log did not answer: %s\n", err)
 		}
 	}
+	out.Verdict = verdict()
 	return printResult(cmd, out, func(w io.Writer) error { return printSinkStatus(w, out) })
 }
 

@@ -20,11 +20,13 @@ func newSourceStatus() *command {
 changes the capturer has not confirmed yet. waltz sink status shows how far the views are.
 
 The exit code is 0 only if each slot exists, is valid, and is being read. A slot that
-nobody reads holds more and more WAL.`,
+nobody reads holds more and more WAL. The findings of waltz status follow, such as a
+stream that stands still. They change the exit code only with --check.`,
 		Example: "  waltz source status reports.yaml",
 		Args:    cobra.MinimumNArgs(1),
 	})
 	sourceFlags(cmd)
+	detailFlags(cmd)
 	return cmd
 }
 
@@ -40,6 +42,16 @@ func runSourceStatus(ctx context.Context, cmd *invocation, args []string) error 
 	if err != nil {
 		return err
 	}
+	subject := statusSubject{parts: []string{health.PartCapture}}
+	for _, c := range captures {
+		subject.sources = append(subject.sources, sinkSource(cmd, c.sinks[0], c.files[0]))
+	}
+	return withVerdict(ctx, cmd, subject, func(ctx context.Context, verdict func() health.Verdict) error {
+		return showSlots(ctx, cmd, captures, verdict)
+	})
+}
+
+func showSlots(ctx context.Context, cmd *invocation, captures []*sourceCapture, verdict func() health.Verdict) error {
 	var results []sourceStatusResult
 	var failed []error
 	for _, c := range captures {
@@ -56,6 +68,9 @@ func runSourceStatus(ctx context.Context, cmd *invocation, args []string) error 
 			failed = append(failed, fmt.Errorf("the slot %s %s", c.source.ObjectName(), r.Problem))
 		}
 		results = append(results, r)
+	}
+	if cmd.wantsJSON() && len(results) > 0 {
+		return errors.Join(append(failed, printObject(cmd, map[string]any{"captures": results, "verdict": verdict()}))...)
 	}
 	printed := printCaptures(cmd, results, func(r sourceStatusResult) error { return r.print(cmd) })
 	return errors.Join(append(failed, printed)...)

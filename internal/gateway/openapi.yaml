@@ -648,6 +648,7 @@ components:
         marks: { $ref: "#/components/schemas/ReportMarks" }
         state: { $ref: "#/components/schemas/ReportState" }
         reason: { type: string, description: Why the view is not complete. }
+        stale: { type: string, description: Why the rows may be out of date. }
     ReportEvents:
       description: The text of the stream. The data of each event `changed` in it is a ReportStatus.
       anyOf: [{ type: string }, { $ref: "#/components/schemas/ReportStatus" }]
@@ -659,6 +660,7 @@ components:
         marks: { $ref: "#/components/schemas/ReportMarks" }
         state: { $ref: "#/components/schemas/ReportState" }
         reason: { type: string, description: Why the view is not complete. }
+        stale: { type: string, description: Why the rows may be out of date. }
         rows:
           type: array
           description: An object for each row. An exact number is a string if it has a point, or exceeds 53 bits.

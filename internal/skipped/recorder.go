@@ -31,14 +31,17 @@ func (r Recorder) Run(ctx context.Context) {
 	checkpoints := r.State.Checkpoints(r.View.Name)
 	search := &Search{Log: r.Log, Coverage: r.Coverage, Checkpoint: checkpoints.Load}
 	saved := map[txn.Partition]txn.ID{}
-	failing := false
-	for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; pause = recordEvery {
+	job := retry.Job{Name: "store a checkpoint for gateways", Logger: r.Logger, Pauses: retry.Backoff{Min: time.Second, Max: recordEvery}}
+	defer job.Reset()
+	for pause := time.Duration(0); retry.Sleep(ctx, pause) == nil; {
 		err := r.record(ctx, search, saved)
 		search.Close()
-		if err != nil && ctx.Err() == nil && !failing {
-			r.Logger.Warn("no checkpoint for gateways was stored, so their first read for a decision takes longer", "error", err)
+		if err != nil {
+			pause = job.Failed(ctx, err)
+			continue
 		}
-		failing = err != nil
+		job.Reset()
+		pause = recordEvery
 	}
 }
 

@@ -78,6 +78,17 @@ func (b *board) show(m *capture.Manifest, trouble string) {
 	b.enter(state, lines(m.Problem, trouble))
 }
 
+// stalls sets [Status.Stall], and logs a new one.
+func (b *board) stalls(why string) {
+	b.mu.Lock()
+	was := b.status.Stall
+	b.status.Stall = why
+	b.mu.Unlock()
+	if why != "" && why != was {
+		b.logger.Warn("the capturer does not keep up", "problem", why)
+	}
+}
+
 // looked notes how far the stream is behind the source.
 func (b *board) looked(flushed capture.LSN, lag time.Duration) {
 	b.mu.Lock()

@@ -47,6 +47,8 @@ func (c *Capturer) Run(ctx context.Context) error {
 	observer := &observer{source: source, board: c.board}
 	stop := parallel.Start(ctx, observer.run)
 	defer stop()
+	stopReporting := parallel.Start(ctx, (&reporter{source: source, board: c.board}).run)
+	defer stopReporting()
 	start := opener{Options: &c.options, source: source, board: c.board, observer: observer}
 	pauses := retry.Backoff{Min: pauseMin, Max: c.options.Poll}
 	for {

@@ -24,6 +24,8 @@ type Status struct {
 	State State
 	// Problem says why the capturer is retrying, or why it can't capture all that views need.
 	Problem string
+	// Stall says why the log has no recent position of the source, and is not nearing one. Otherwise it is "".
+	Stall string
 
 	Position capture.LSN // the log has all source transactions up to here
 	LagBytes int64       // the source's WAL above Position

@@ -1,6 +1,7 @@
 package reports
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -71,7 +72,8 @@ type feed struct {
 	stream    *sse.Stream
 	heartbeat time.Duration
 	trouble   *problem.Problem // why the view can't be read or is stale, or nil
-	offline   bool             // the caller has been told so
+	latest    viewread.Status
+	offline   bool // the caller has been told so
 }
 
 // errSilent is the cause when a heartbeat is due.
@@ -117,25 +119,35 @@ func (f *feed) next() (viewread.Status, error) {
 }
 
 func (f *feed) addChange(latest viewread.Status) error {
+	f.latest = latest
+	f.trouble = f.outdated(latest.Stale)
+	latest.Stale = cmp.Or(latest.Stale, f.source.freshness.Stale(f.stream.Context(), 0))
 	data, err := json.Marshal(statusOf(latest))
 	if err != nil {
 		return err
 	}
 	if latest.Stale == "" {
-		f.trouble = nil
 		f.addOnline()
-		f.stream.Event("changed", "", data)
+	}
+	f.stream.Event("changed", "", data)
+	if latest.Stale != "" {
+		f.addOffline(f.outdated(latest.Stale))
+	}
+	return nil
+}
+
+// outdated returns the problem for a reason why the view is stale, or nil for "".
+func (f *feed) outdated(why string) *problem.Problem {
+	if why == "" {
 		return nil
 	}
-	f.trouble = behind(latest, "%s may lack changes of its source, because %s: waltz sink status tells more", f.source.from.Name, latest.Stale)
-	f.stream.Event("changed", "", data)
-	f.addOffline(f.trouble)
-	return nil
+	return behind(f.latest, "%s may lack changes of its source, because %s: waltz status tells more", f.source.from.Name, why)
 }
 
 // addHeartbeat says whether the silence means that nothing is new. It returns a problem that ends the feed.
 func (f *feed) addHeartbeat() *problem.Problem {
-	switch why := f.source.liveness.check(f.stream.Context()); {
+	ctx := f.stream.Context()
+	switch why := cmp.Or(f.source.liveness.check(ctx), f.outdated(f.source.freshness.Stale(ctx, probeMax))); {
 	case why == nil:
 		f.addOnline()
 		f.stream.Heartbeat()

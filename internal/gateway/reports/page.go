@@ -34,9 +34,10 @@ type status struct {
 	Marks  []*waltz.ID    `json:"marks"`
 	State  viewread.State `json:"state"`
 	Reason string         `json:"reason,omitempty"`
+	Stale  string         `json:"stale,omitempty"`
 }
 
-func statusOf(s viewread.Status) status { return status{s.LogID, s.Marks, s.State, s.Reason} }
+func statusOf(s viewread.Status) status { return status{s.LogID, s.Marks, s.State, s.Reason, s.Stale} }
 
 // sentPage identifies the rows that a caller's requests are sending. Callers are kept apart, since a slow
 // one would hold the share of another.
@@ -116,7 +117,9 @@ func (s *Server) read(r *http.Request, name string, q viewread.Query) (*viewread
 	if err != nil {
 		return nil, from.explain(err, q.View)
 	}
-	return page, nil
+	own := *page // equal reads share the page
+	own.Stale = cmp.Or(page.Stale, from.freshness.Stale(ctx, 0))
+	return &own, nil
 }
 
 // await waits for the positions of a query, and holds no connection meanwhile. If they are late, it tries

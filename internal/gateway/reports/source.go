@@ -13,7 +13,9 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/gateway/problem"
+	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/ops/viewread"
+	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -31,6 +33,7 @@ type source struct {
 	unusable    error               // why there is no reader
 	connections *jointLimit[string] // by query
 	liveness    *liveness
+	freshness   *health.Freshness
 
 	describing singleflight.Group
 	described  atomic.Pointer[description]
@@ -57,6 +60,8 @@ func openSource(from viewread.Source, client *waltz.Client, o Options) *source {
 		return s
 	}
 	s.reader, s.unusable = viewread.Open(from, viewread.Options{Log: applier.FromClient(client), Timeout: o.Timeout, Connections: o.Connections})
+	file, _ := from.File.(*sinks.Sink)
+	s.freshness = health.NewFreshness(client, from.DB, from.Name, file)
 	s.liveness = &liveness{name: from.Name, client: client, reader: s.reader, every: o.Heartbeat / 2}
 	return s
 }
@@ -65,6 +70,7 @@ func (s *source) close() error {
 	if s.reader == nil {
 		return nil
 	}
+	s.freshness.Close()
 	return s.reader.Close()
 }
 

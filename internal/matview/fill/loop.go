@@ -2,6 +2,7 @@ package fill
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
@@ -59,24 +60,25 @@ func (l Loop[S]) watch(ctx context.Context, states chan<- S) {
 	}
 }
 
-// Chore is a part of a loop's work that is tried less often while it fails.
+// Chore is a [retry.Job] for a loop that must not sleep through its pauses.
 type Chore struct {
-	pauses retry.Backoff
-	next   time.Time
+	retry.Job
+	next time.Time
 }
 
-// NewChore returns a chore whose pause after a failure grows from first to a minute.
-func NewChore(first time.Duration) *Chore {
-	return &Chore{pauses: retry.Backoff{Min: first, Max: time.Minute}}
+// NewChore returns a chore whose pause after a failure grows from first to half a minute.
+func NewChore(name string, log *slog.Logger, first time.Duration) *Chore {
+	return &Chore{Job: retry.Job{Name: name, Logger: log, Pauses: retry.Backoff{Min: first, Max: 30 * time.Second}}}
 }
 
 // Try calls attempt, unless the pause after the last failure has not ended.
-func (c *Chore) Try(attempt func() error) {
-	switch {
-	case time.Now().Before(c.next):
-	case attempt() == nil:
-		c.pauses.Reset()
-	default:
-		c.next = time.Now().Add(c.pauses.Next())
+func (c *Chore) Try(ctx context.Context, attempt func() error) {
+	if time.Now().Before(c.next) {
+		return
 	}
+	if err := attempt(); err != nil {
+		c.next = time.Now().Add(c.Failed(ctx, err))
+		return
+	}
+	c.Reset()
 }

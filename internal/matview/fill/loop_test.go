@@ -47,10 +47,10 @@ func TestClockAdvancesDuringLongWork(t *testing.T) {
 
 func TestFailingChoreIsTriedLessOften(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		chore := fill.NewChore(time.Second)
+		chore := fill.NewChore("work", nil, time.Second)
 		var tried []int
 		for second := range 12 {
-			chore.Try(func() error {
+			chore.Try(t.Context(), func() error {
 				tried = append(tried, second)
 				if second == 7 {
 					return nil

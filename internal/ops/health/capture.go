@@ -7,9 +7,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
 	"github.com/waltz-log/waltz/internal/capture/pgsource"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/text/bytesize"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/shell"
 	"github.com/waltz-log/waltz/sinks"
 )
@@ -17,7 +20,7 @@ import (
 const (
 	// heldMax is the WAL that a slot may hold, as in the alert WaltzSlotHoldsWAL.
 	heldMax = 4 << 30
-	// slotLagMax is the WAL that a capturer may be behind.
+	// slotLagMax is the WAL that a capturer without heartbeats may be behind.
 	slotLagMax = 256 << 20
 )
 
@@ -63,6 +66,9 @@ func (in *inspector) captured(ctx context.Context, sink *sinks.Sink, versions []
 	case otherViews && !source.Building:
 		in.add(Warn, "Readers see other views than the file has. Stop the sink, and start it again:", source.Command("run"))
 	}
+	for i := range in.Findings {
+		in.Findings[i].Runbook = runbook.Capture
+	}
 	if text := status.CapturerProblem; text != "" {
 		if strings.Contains(status.Problem, text) { // the views have that text
 			text = fmt.Sprintf("It can't capture all that sink %s needs.", sink.Name())
@@ -75,8 +81,7 @@ func (in *inspector) captured(ctx context.Context, sink *sinks.Sink, versions []
 		v.repair = ""
 		v.replace = ""
 		v.Findings = slices.DeleteFunc(v.Findings, func(Finding) bool { return v.Role == Retired }) // the sink drops it
-		// The sink may have a log of its own, which no other process can open.
-		v.selfJudged = v.Behind == nil || v.Role != Active || status.State != sinks.CaptureFollowing || status.NewVersion != 0
+		v.selfJudged = v.Role != Active || status.NewVersion != 0 || status.State != sinks.CaptureFollowing && status.State != sinks.CaptureHeld
 	}
 	return nil
 }
@@ -94,8 +99,9 @@ func (s Source) sourceCommand(name string) string {
 type slot struct {
 	pgsource.Slot
 	capture, source string
-	start           string // the command that creates and reads it, if that is known
-	err             error  // why it can't be read
+	capturer        pgsource.Heartbeat // zero if none reports
+	start           string             // the command that creates and reads it, if that is known
+	err             error              // why it can't be read
 }
 
 func (s Source) checkSlot(ctx context.Context, logFlags string) (slot, error) {
@@ -116,7 +122,11 @@ func (s Source) checkSlot(ctx context.Context, logFlags string) (slot, error) {
 	}
 	found.source = source.String()
 	found.err = source.With(ctx, func(conn *pgsource.Conn) (err error) {
-		found.Slot, err = conn.Slot(ctx)
+		if found.Slot, err = conn.Slot(ctx); err != nil {
+			return err
+		}
+		beats, err := conn.Heartbeats(ctx)
+		found.capturer = xslices.Find(beats, func(h pgsource.Heartbeat) bool { return !h.Standby })
 		return err
 	})
 	if found.err != nil && ctx.Err() != nil {
@@ -148,20 +158,31 @@ func (s slot) problem() (Level, string) {
 		return Unknown, "Its slot can't be checked, because the file does not say where the source is: write source.postgres in it."
 	case s.err != nil:
 		return Bad, fmt.Sprintf("Its source %s can't be asked: %v.", s.source, s.err)
+	case s.capturer.Problem != "" && s.capturer.Age < heartbeat.Expiry:
+		return Bad, "Its capturer reports: " + s.capturer.Problem
 	case problem != "":
 		return Bad, fmt.Sprintf("The slot %s %s.", s.Name, problem)
+	case s.capturer.Age >= heartbeat.Expiry:
+		return Bad, fmt.Sprintf("Its capturer has not reported for %s, but still has the slot. Restart it.", roughly(s.capturer.Age))
 	case s.SafeBytes != nil && *s.SafeBytes < s.HeldBytes/4:
 		return Warn, fmt.Sprintf("Its slot holds %s of WAL, and is lost after another %s.", held, bytesize.Show(max(0, *s.SafeBytes)))
-	case s.LagBytes > slotLagMax:
+	case s.capturer.Release == "" && s.LagBytes > slotLagMax:
 		return Warn, fmt.Sprintf("It is %s of WAL behind its source. The capturer logs its failures. Without any, look for a very large transaction.", bytesize.Show(s.LagBytes))
 	case s.HeldBytes > heldMax:
 		return Warn, fmt.Sprintf("Its slot holds %s of WAL. End the source's oldest open transaction.", held)
+	case s.capturer.Behind:
+		return Note, fmt.Sprintf("It is catching up, and is %s of WAL behind its source.", bytesize.Show(s.LagBytes))
+	case s.capturer.Release == "":
+		return Note, "Its lag in time is not checked. That needs the heartbeat of a capturer from release 0.5.0 on, with the same role."
 	}
 	return OK, ""
 }
 
-// explains reports whether a finding only repeats why the slot can't be read.
+// explains reports whether a finding only repeats why the slot can't be read, or what its capturer reports.
 func (s slot) explains(f Finding) bool {
+	if s.capturer.Problem == f.Text {
+		return true
+	}
 	return s.err != nil && strings.Contains(f.String(), Finding{Text: s.err.Error()}.String())
 }
 
@@ -187,11 +208,17 @@ func capturePart(seen []sourceResult) Part {
 			lag += s.LagBytes
 			held += s.HeldBytes
 		}
+		if s.Exists && !s.Lost && s.SafeBytes == nil {
+			const text = "Its source has no max_slot_wal_keep_size, so the slot can fill that disk. This prints the SQL:"
+			findings = append(findings, Finding{Level: Risk, About: "capture " + s.capture, Text: text, Command: r.sourceCommand("check")})
+		}
 		command := r.sourceCommand("status")
-		if s.err == nil && !s.Active && !s.Foreign {
+		if s.err == nil && !s.Active && !s.Foreign && s.capturer.Release == "" {
 			command = cmp.Or(s.start, command)
 		}
-		if level, text := s.problem(); level != OK {
+		if level, text := s.problem(); level == Note {
+			findings = append(findings, Finding{Level: level, About: "capture " + s.capture, Text: text})
+		} else if level != OK {
 			findings = append(findings, Finding{Level: level, About: "capture " + s.capture, Text: text, Command: command})
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/shell"
 )
 
@@ -38,6 +39,9 @@ func (in *inspector) services(ctx context.Context) error {
 				v.ofService(versions[active].Version, db)
 				v.details = fmt.Sprintf("waltz service status %s %s %s", shell.Quote(name), db, in.o.LogFlags)
 			}
+		}
+		if in.source.Only != "" {
+			continue
 		}
 		if err := in.addReactions(ctx, name); err != nil {
 			f := Finding{Level: Unknown, About: "service " + name, Text: fmt.Sprintf("Its reactions can't be checked: %v.", err), Command: "waltz reaction list " + db}
@@ -87,7 +91,7 @@ func (v *View) addReports(ctx context.Context, db viewdb.DB) error {
 	}
 	if slices.ContainsFunc(marks, func(m viewstate.ReportsMark) bool { return !m.Reports.SameRows(m.Tables) }) {
 		v.Broken = true
-		v.add(Bad, "Its reports are broken, because its tables were written without them. Stop the instances that have no reports.", "")
+		v.addWith(runbook.ReportBroken, Bad, "Its reports are broken, because its tables were written without them. Stop the instances that have no reports.", "")
 	}
 	store := upkeep.Store{Dialect: db.Dialect, Prefix: viewstate.ReportsPrefix(v.Name)}
 	conn := sqltable.Standard(db.Pool)
@@ -99,8 +103,6 @@ func (v *View) addReports(ctx context.Context, db viewdb.DB) error {
 	for _, name := range slices.Sorted(maps.Keys(states.Broken)) {
 		v.addBroken(name, states.Broken[name].Reason)
 	}
-	for _, name := range states.Filling {
-		v.addFilling(name)
-	}
+	v.store = store.Prefix
 	return err
 }

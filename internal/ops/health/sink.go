@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/sinks"
 )
@@ -25,6 +27,7 @@ func (in *inspector) sink(ctx context.Context) error {
 	if source.Building {
 		in.add(Warn, "The file was saved, and its sink is being built. Readers see the result when it is ready.", source.Command("status"))
 	}
+	in.edition = sink.Edition()
 	in.Database = safeurl.Show(sink.DB())
 	err = in.place(ctx, viewdb.Place{Address: sink.DB()}, func(name string) bool { return name == sink.Name() })
 	if err != nil && !errors.Is(err, viewdb.ErrMissing) {
@@ -100,7 +103,7 @@ func (v *View) ofFile(source Source, sink *sinks.Sink, versions []sinks.Version,
 	case otherViews && !slices.ContainsFunc(stored.Materialized, isFilling):
 		const text = "Its SQL views are not those of the file, as after an edit or an upgrade. " +
 			"Stop the sink, and start it again. With tables: external, run the migration before that, and waltz sink promote afterwards."
-		v.add(Warn, text, v.start)
+		v.addWith(runbook.ReportBroken, Warn, text, v.start)
 	case v.Role == Active && len(sink.Materialized()) > 0 && len(stored.Materialized) == 0 && !v.Stopped:
 		v.add(Unknown, "Its materialized views are not built yet, or this user may not read their state.", "")
 	}
@@ -130,11 +133,9 @@ func (v *View) ofSink(source Source, versions []sinks.Version) *sinks.Version {
 		v.Role = Building
 	}
 	for _, view := range stored.Materialized {
-		switch view.State {
-		case sinks.ViewBroken:
+		v.store = viewstate.SinkPrefix(viewstate.View{Name: v.Name, Version: v.Version})
+		if view.State == sinks.ViewBroken {
 			v.addBroken(view.Name, view.Reason)
-		case sinks.ViewFilling:
-			v.addFilling(view.Name)
 		}
 	}
 	if v.Role == Retired {

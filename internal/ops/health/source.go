@@ -15,6 +15,7 @@ import (
 type Source struct {
 	DB   string // the address of a database; it may have a password
 	Sink string // or the absolute path of a sink file, which is read again for each check
+	Only string // with DB: judge only the view with this name, and not its reactions
 
 	Options  sinks.Options // with which the file is read
 	Loaded   *sinks.Sink   // if this process runs the sink, it is used instead of the file
@@ -78,11 +79,11 @@ func (s Source) Command(name string) string {
 // A database with a secret is left to WALTZ_DB.
 func (s Source) withAddresses(sink *sinks.Sink, logFlags string) Source {
 	log, db := sink.Written()
-	if log == "" {
+	if log == "" || s.Options.Log != "" {
 		s.logFlags = " " + logFlags
 	}
-	if db == "" && isPlain(sink.DB()) {
-		s.dbFlags = " --db " + shell.Quote(sink.DB())
+	if db == "" && isPlain(sink.DB()) || s.Options.DB != "" {
+		s.dbFlags = " " + dbFlag(viewdb.Place{Address: sink.DB()})
 	}
 	return s
 }

@@ -9,6 +9,8 @@ import (
 
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/viewfit"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -41,6 +43,7 @@ type View struct {
 	kind  string // for people: "view", "sink" or "service"
 	place viewdb.Place
 	rows  []driver.Row
+	store string                     // the prefix of the tables of its materialized views; "" if it has none
 	codes map[waltz.Partition]string // of the errors that have stopped partitions
 	fit   viewfit.Result             // of its worst partition
 
@@ -53,7 +56,12 @@ type View struct {
 	replacing bool  // it is being built to take the place of the active version
 	successor *View // of the active version: the one that is replacing it, or nil
 
-	selfJudged bool // its sink reports whether it follows its source
+	process heartbeat.Beat // of a sink that runs; otherwise zero
+	stale   string         // see [Freshness.Stale]
+	notices []Finding      // the notes and risks that the verdict shows, too
+
+	captured   bool
+	selfJudged bool // its source has a finding that says why it does not follow the log
 	watching   bool // it is too early to tell whether it moves
 }
 
@@ -68,7 +76,18 @@ type Lagging struct {
 const partitionsShown = 4
 
 func (v *View) add(level Level, text, command string) {
-	v.Findings = append(v.Findings, Finding{Level: level, Text: text, Command: command})
+	v.addWith("", level, text, command)
+}
+
+func (v *View) addWith(page runbook.Page, level Level, text, command string) {
+	v.Findings = append(v.Findings, Finding{Level: level, Text: text, Command: command, Runbook: page})
+}
+
+// notice adds a note that the verdict shows, too.
+func (v *View) notice(about, text string) {
+	f := Finding{Level: Note, About: about, Text: text}
+	v.Findings = append(v.Findings, f)
+	v.notices = append(v.notices, f)
 }
 
 // sumUp adds the rows of a version to its view. stopped has the error codes of rows, by their numbers.
@@ -136,7 +155,11 @@ func (in *inspector) judge(ctx context.Context, v *View) {
 	own := v.Findings
 	v.Findings = nil
 	v.judgeErrors(ctx)
-	in.judgeLag(ctx, v)
+	if v.Role == Retired {
+		in.judgeLag(ctx, v)
+	} else if err := viewdb.With(v.place.Address, func(db viewdb.DB) error { return in.judgeEvidence(ctx, v, db) }); err != nil {
+		v.addWith(runbook.Database, Unknown, fmt.Sprintf("It can't be checked fully: %v.", err), "")
+	}
 	v.Findings = append(v.Findings, own...)
 	v.Lagging = v.Lagging[:min(len(v.Lagging), partitionsShown)]
 	for i := range v.Findings {
@@ -151,6 +174,30 @@ func (in *inspector) judge(ctx context.Context, v *View) {
 			f.Command = v.details
 		}
 	}
+}
+
+// judgeEvidence looks for evidence that a view does its job.
+func (in *inspector) judgeEvidence(ctx context.Context, v *View, db viewdb.DB) error {
+	err := in.judgeProcesses(ctx, v, db)
+	in.judgeLag(ctx, v)
+	return cmp.Or(err, v.judgeUpkeep(ctx, db), in.judgeServer(ctx, v, db), in.judgeReadable(ctx, v, db))
+}
+
+// judgeServer names a read-only server. A replica is no problem while changes and heartbeats reach it.
+func (in *inspector) judgeServer(ctx context.Context, v *View, db viewdb.DB) error {
+	readOnly, err := db.Catalog().ReadOnly(ctx)
+	silent := func(f fleet) bool {
+		return f.name == v.Name && len(f.Beats) > 0 && len(f.alive()) == 0 && !f.mayServeUnseen()
+	}
+	switch {
+	case !readOnly:
+	case v.Still || v.stale == notRunning || slices.ContainsFunc(in.fleets, silent):
+		v.stale = "its database is read-only"
+		v.addWith(runbook.Database, Bad, "Its database is read-only, like a standby or a former primary. Let the address lead to the primary.", "")
+	default:
+		v.notice("", "Its database is a replica, or is read-only.")
+	}
+	return err
 }
 
 func (v *View) judgeErrors(ctx context.Context) {
@@ -168,10 +215,10 @@ func (v *View) judgeErrors(ctx context.Context) {
 	case viewfit.Damaged:
 		v.addUnfit("A batch was committed before its end, so its tables may be wrong.", "")
 	case viewfit.Inconsistent:
-		v.add(Bad, fmt.Sprintf("It can't continue: %v.", misfit.Err), v.replace)
+		v.addWith(runbook.ViewMisfit, Bad, fmt.Sprintf("It can't continue: %v.", misfit.Err), v.replace)
 	}
 	if v.Dead > 0 {
-		v.add(Bad, fmt.Sprintf("It is incomplete: it has %s. To see why:", counted(v.Dead, "dead letter")), "waltz dead list "+v.flags)
+		v.addWith(runbook.DeadLetters, Bad, fmt.Sprintf("It is incomplete: it has %s. To see why:", counted(v.Dead, "dead letter")), "waltz dead list "+v.flags)
 	}
 	if v.Dead > 1 {
 		v.add(Note, "When the cause of its dead letters is removed, retry them all:", "waltz dead retry "+v.flags)
@@ -181,10 +228,10 @@ func (v *View) judgeErrors(ctx context.Context) {
 // addUnfit adds a reason why the view can't continue. flags are those that its replacement needs, after a space.
 func (v *View) addUnfit(why, flags string) {
 	if v.replace == "" {
-		v.add(Bad, why+" Build a higher version.", "")
+		v.addWith(runbook.ViewMisfit, Bad, why+" Build a higher version.", "")
 		return
 	}
-	v.add(Bad, why+" This builds new tables from the log, and drops the old ones:", v.replace+flags)
+	v.addWith(runbook.ViewMisfit, Bad, why+" This builds new tables from the log, and drops the old ones:", v.replace+flags)
 }
 
 // awaitsSuccessor reports whether a replacement of the view is making progress.
@@ -197,10 +244,5 @@ func (v *View) awaitsSuccessor() bool {
 func (v *View) addBroken(name, reason string) {
 	v.Broken = true
 	text := fmt.Sprintf("This materialized view is broken (%s). Its readers get an error. It recovers when its data or its SQL is corrected.", reason)
-	v.Findings = append(v.Findings, Finding{Level: Bad, About: name, Text: text})
-}
-
-// addFilling adds a materialized view that is being filled.
-func (v *View) addFilling(name string) {
-	v.Findings = append(v.Findings, Finding{Level: Note, About: name, Text: "This materialized view is being filled."})
+	v.Findings = append(v.Findings, Finding{Level: Bad, About: name, Text: text, Runbook: runbook.ReportBroken})
 }

@@ -59,6 +59,10 @@ type State struct {
 	Stopped  bool            `json:"stopped,omitempty"` // false after a crash
 	Error    string          `json:"error,omitempty"`   // with which it has stopped
 
+	// Only sinks set these.
+	Filling bool     `json:"filling,omitempty"` // the first fill of its materialized views holds up its batches
+	Backlog *Backlog `json:"backlog,omitempty"`
+
 	// Only services set these.
 	Log      string   `json:"log,omitempty"` // its identity
 	Fence    int      `json:"fence,omitempty"`
@@ -68,6 +72,12 @@ type State struct {
 	Starting bool     `json:"starting,omitempty"` // it has not been ready yet
 
 	Reactions []string `json:"reactions,omitempty"` // that its program declares
+}
+
+// Backlog is what a captured sink has seen of its log, which others may be unable to open.
+type Backlog struct {
+	End      int64 `json:"end"`       // the last transaction
+	WaitedMS int64 `json:"waited_ms"` // the age of the first one that the sink lacks
 }
 
 // Beat is the last heartbeat of a process.

@@ -306,6 +306,7 @@ func (f *follower) askPosition(ctx context.Context, p *position) error {
 func (f *follower) observe(ctx context.Context, st *state) error {
 	p := st.newest()
 	f.release(ctx, p.Record)
+	f.target.Reset()
 	switch {
 	case f.stuck != waltz.None: // the problem stays until the record is applied
 	case f.blocked != nil:

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/waltz"
 )
 
 // report is what a running sink tells the commands. It is stored as JSON.
@@ -30,6 +32,29 @@ const (
 // hasOtherViews reports whether the last report comes from a file with other views than that of this process.
 func (s *Store) hasOtherViews(st *state) bool {
 	return st.report.Views != "" && st.report.Views != s.Views
+}
+
+// Describe adds the runner's state to a heartbeat. It may be called concurrently with Run.
+func (r *Runner) Describe(ctx context.Context, state *heartbeat.State) {
+	ctx, cancel := context.WithTimeout(ctx, waitMax)
+	defer cancel()
+	if latest := r.Monitor.lastReport(); latest.State != Following {
+		state.Waiting = cmp.Or(latest.Problem, latest.Detail, string(latest.State), "it is starting")
+	}
+	for _, p := range r.Monitor.Partitions() {
+		end, err := r.Log.HighWaterMark(ctx, p.Partition)
+		if err != nil {
+			state.Waiting = "its log does not answer"
+			return
+		}
+		state.Backlog = &heartbeat.Backlog{End: int64(end)}
+		if end <= p.HighWaterMark {
+			return
+		}
+		if next, err := r.Log.Fetch(ctx, p.Partition, []waltz.ID{p.HighWaterMark + 1}); err == nil {
+			state.Backlog.WaitedMS = time.Since(next[0].Time).Milliseconds()
+		}
+	}
 }
 
 // tell reports a state.

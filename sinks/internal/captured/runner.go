@@ -72,6 +72,7 @@ type Runner struct {
 	asked   *request          // nil if there is none since the last version began
 	stuck   waltz.ID          // the record that could not be applied, or None
 	done    func(*position) bool
+	target  retry.Job // fails from an error of the target until the next report of progress
 }
 
 // NewRunner returns a runner for a store. It does no I/O.
@@ -79,6 +80,7 @@ func NewRunner(s *Store, o Options) *Runner {
 	return &Runner{
 		Options: o, store: s, reader: capture.Reader{Log: o.Log, Name: o.Capture},
 		needed: &o.Monitor.needed, news: make(chan struct{}, 1), poll: pollEvery, stuck: waltz.None,
+		target: retry.Job{Name: "use its target", Logger: o.Logger},
 	}
 }
 
@@ -129,6 +131,7 @@ func (r *Runner) runUntil(ctx context.Context, done func(*position) bool) error 
 		case waits:
 			r.tell(Waiting, wait.what)
 		case r.Transient(err):
+			r.target.Failed(ctx, err)
 			r.tell(Waiting, "the target does not answer: "+err.Error())
 		case wrong, done != nil:
 			return err

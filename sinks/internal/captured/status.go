@@ -154,11 +154,24 @@ func (m *Monitor) Status() Status {
 	return status
 }
 
+// BetweenBatches is that of the last applier.
+func (m *Monitor) BetweenBatches(ctx context.Context, write func() error) error {
+	if a := m.lastApplier(); a != nil {
+		return a.BetweenBatches(ctx, write)
+	}
+	return write()
+}
+
+// lastApplier returns the last applier, or nil. It may be closed.
+func (m *Monitor) lastApplier() tables.Applier {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.applier
+}
+
 // Partitions returns the status of the last applier, or nil.
 func (m *Monitor) Partitions() []applier.PartitionStatus {
-	m.mu.Lock()
-	a := m.applier
-	m.mu.Unlock()
+	a := m.lastApplier()
 	if a == nil {
 		return nil
 	}

@@ -6,6 +6,7 @@ package maintain
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -14,6 +15,8 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/sinks/internal/viewhost"
@@ -39,23 +42,33 @@ type Maintainer struct {
 	Frozen time.Time
 	// Seen gets the states of the materialized views after each poll.
 	Seen *atomic.Pointer[fill.States]
+	// Filling is set during the first fill of a version, which holds up its batches. It may be nil.
+	Filling *atomic.Bool
 	// Checkpoints stores the checkpoints for gateways until ctx ends. It may be nil.
 	Checkpoints func(context.Context, *registry.Registry)
 
 	pending  bool     // the file's SQL views are yet to be published
 	known    baseline // what the registry had after the last change
 	repairer fill.Repairer
-	cleanUp  *fill.Chore // repairs, and removals of interrupted fills
 }
 
 // Run runs an applier, and maintains its version meanwhile. If one of the two fails, both end.
 func (m *Maintainer) Run(ctx context.Context, r *registry.Registry, a tables.Applier) error {
 	running, stop := context.WithCancel(ctx)
 	defer stop()
-	m.cleanUp = fill.NewChore(pollEvery)
-	w := &watcher{Maintainer: m, registry: r}
+	steps := fill.NewChore("fill or publish its views", m.Log, pollEvery/4)
+	defer steps.Reset()
+	w := &watcher{Maintainer: m, registry: r, ticks: fill.NewChore("advance the clock of its views", m.Log, pollEvery/4)}
+	defer w.ticks.Reset()
 	w.drift = upkeep.Drift{Store: m.Layout.Store(), Plan: m.Layout.ViewPlan(), Log: m.Log, Remedy: "restart the sink, and run waltz sink rebuild --refill"}
-	work := func(ctx context.Context, seen look) error { return m.lasting(ctx, m.step(ctx, r, a, seen)) }
+	work := func(ctx context.Context, seen look) (fatal error) {
+		steps.Try(ctx, func() error {
+			err := m.step(ctx, r, a, seen)
+			fatal = m.lasting(ctx, err)
+			return m.reportable(err)
+		})
+		return fatal
+	}
 	loop := fill.Loop[look]{First: firstPoll, Every: pollEvery, Poll: w.poll, Tick: w.tick, Work: work}
 	var failed error
 	var maintenance sync.WaitGroup
@@ -85,27 +98,39 @@ func (m *Maintainer) step(ctx context.Context, r *registry.Registry, a tables.Ap
 	case m.known.unfilled:
 		return m.fillWhenCaughtUp(ctx, r, a)
 	case len(seen.states.Filling) > 0:
-		m.try(ctx, "the remains of an interrupted fill could not be removed", func() error { return viewhost.New(r, m.Layout).Vacate(ctx, m.known.version) })
+		return m.optional(ctx, "the remains of an interrupted fill could not be removed", viewhost.New(r, m.Layout).Vacate(ctx, m.known.version))
 	case len(seen.states.Broken) > 0:
-		m.try(ctx, "a broken materialized view could not be repaired", func() error { return m.repair(ctx, r, a, seen) })
+		return m.optional(ctx, "a broken materialized view could not be repaired", m.repair(ctx, r, a, seen))
 	}
 	return nil
 }
 
-// try does work that the batches don't depend on. So a failure is only logged, and delays the next attempt.
-func (m *Maintainer) try(ctx context.Context, message string, attempt func() error) {
-	m.cleanUp.Try(func() error {
-		err := m.lasting(ctx, attempt())
-		if err != nil {
-			m.Log.Warn(message, "error", err)
-		}
+// errOptional marks the failure of work that the batches don't depend on.
+var errOptional = errors.New("the sink continues")
+
+// optional logs an error, and keeps it from ending the sink.
+func (m *Maintainer) optional(ctx context.Context, message string, err error) error {
+	if m.lasting(ctx, err) == nil {
 		return err
-	})
+	}
+	m.Log.Warn(message, "error", err)
+	return fmt.Errorf("%w; %w", err, errOptional)
+}
+
+// reportable returns an error without values of rows, or nil if another process is doing the work.
+func (m *Maintainer) reportable(err error) error {
+	if err == nil || errors.Is(err, fill.ErrBusy) {
+		return nil
+	}
+	if fault, known := sqldb.Fault(m.Layout.Dialect, err); known && !errors.Is(err, sqlviews.ErrInUse) {
+		return errors.New(fault.Code + " " + fault.Text)
+	}
+	return err
 }
 
 // lasting returns err, or nil if the error passes by itself.
 func (m *Maintainer) lasting(ctx context.Context, err error) error {
-	if err == nil || ctx.Err() != nil || m.Waits(err) || m.Transient(err) {
+	if err == nil || ctx.Err() != nil || errors.Is(err, errOptional) || m.Waits(err) || m.Transient(err) {
 		return nil //nolint:nilerr // the loop tries again, or has been stopped
 	}
 	return err

@@ -97,6 +97,10 @@ func (m *Maintainer) fillWhenCaughtUp(ctx context.Context, r *registry.Registry,
 		}
 		before = lag
 	}
+	if m.Filling != nil {
+		m.Filling.Store(true)
+		defer m.Filling.Store(false)
+	}
 	return m.publish(ctx, r, viewhost.Options{Fill: true})
 }
 

@@ -17,15 +17,12 @@ type look struct {
 	states  fill.States
 }
 
-// remindEvery is how often a sink logs that its clock stands still.
-const remindEvery = time.Minute
-
 // watcher polls the state of a version, and advances its clock.
 type watcher struct {
 	*Maintainer
 	registry *registry.Registry
 	before   fill.States // of the last poll
-	reminded time.Time
+	ticks    *fill.Chore
 	drift    upkeep.Drift
 }
 
@@ -46,17 +43,13 @@ func (w *watcher) poll(ctx context.Context) (seen look, err error) {
 	return seen, nil
 }
 
-func (w *watcher) tick(ctx context.Context, seen look) time.Duration {
+func (w *watcher) tick(ctx context.Context, seen look) (next time.Duration) {
 	if seen.states.Clock.IsZero() || !w.Frozen.IsZero() {
 		return 0
 	}
-	next, err := viewhost.New(w.registry, w.Layout).Tick(ctx, time.Time{})
-	if err == nil {
-		return next
-	}
-	if ctx.Err() == nil && !w.Transient(err) && time.Since(w.reminded) >= remindEvery {
-		w.Log.Error("the clock of the materialized views can't advance", "clock", seen.states.Clock, "error", err)
-		w.reminded = time.Now()
-	}
-	return 0
+	w.ticks.Try(ctx, func() (err error) {
+		next, err = viewhost.New(w.registry, w.Layout).Tick(ctx, time.Time{})
+		return w.reportable(err)
+	})
+	return next
 }

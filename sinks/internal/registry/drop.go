@@ -7,7 +7,9 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -23,6 +25,7 @@ func (r *Registry) Drop(ctx context.Context, sink string, version int) error {
 		if err != nil {
 			return err
 		}
+		r.forgetHeartbeats(ctx, sink, version)
 		hidden := "NOT " + hasVersion(sink, version, "shown <> 0") // a failover may lose the promotion of its successor
 		return r.Briefly(ctx, v.tables(), removal, hidden)
 	})
@@ -47,11 +50,13 @@ func (r *Registry) DropAll(ctx context.Context, sink string) error {
 			if err != nil {
 				return err
 			}
+			r.forgetHeartbeats(ctx, sink, v.Version)
 			p.Then, p.tables = append(p.Then, removal...), append(p.tables, v.tables()...)
 		}
 		if p.Then == nil {
 			return fmt.Errorf("the database has no sink %s", sink)
 		}
+		r.forgetHeartbeats(ctx, sink, 0) // those of a captured sink
 		checkpoints := viewstate.CheckpointsTable(sink)
 		if exists, err := r.Catalog().Exists(ctx, checkpoints); err != nil {
 			return err
@@ -60,6 +65,11 @@ func (r *Registry) DropAll(ctx context.Context, sink string) error {
 		}
 		return p.Publish(ctx)
 	})
+}
+
+// forgetHeartbeats ignores errors, because a drop must not need privileges on that table.
+func (r *Registry) forgetHeartbeats(ctx context.Context, sink string, version int) {
+	_ = heartbeat.Forget(ctx, sqltable.Standard(r.DB), r.Dialect, heartbeat.Subject{Kind: heartbeat.Sink, Name: sink, Version: version})
 }
 
 // tables returns the names that the tables of a version have in the database.

@@ -17,6 +17,7 @@ import (
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/plain"
 	"github.com/waltz-log/waltz/internal/sql/sqlcatalog"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
@@ -62,6 +63,18 @@ func (r *Registry) Migrate(ctx context.Context, l tables.Layout) error {
 		if exists, failed := r.exists(ctx); exists || failed != nil {
 			return failed
 		}
+	}
+	return err
+}
+
+// CreateHeartbeats creates the table of heartbeats, unless it exists.
+func (r *Registry) CreateHeartbeats(ctx context.Context) error {
+	if exists, err := r.Catalog().Exists(ctx, heartbeat.Table); err != nil || exists {
+		return err
+	}
+	m, err := migrator(r.Dialect, r.DB, migrations.Options{Heartbeats: true})
+	if err == nil {
+		_, err = m.Up(ctx)
 	}
 	return err
 }

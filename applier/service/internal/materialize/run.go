@@ -21,8 +21,13 @@ import (
 func (k *keeper) Run(ctx context.Context) {
 	watch := &watcher{keeper: k, before: &fill.States{Broken: map[string]upkeep.Failure{}}}
 	watch.drift = upkeep.Drift{Store: k.filler.Store, Plan: k.plan, Log: k.Logger.Logger, Remedy: "raise Options.Version"}
-	work := &worker{keeper: k, fills: fill.NewChore(k.LookEvery), settling: fill.NewChore(k.LookEvery)}
-	loop := fill.Loop[*look]{First: k.LookEvery, Every: k.LookEvery, Poll: watch.poll, Tick: k.tick}
+	watch.ticks = fill.NewChore("advance the clock of its reports", k.Logger.Logger, k.LookEvery)
+	work := &worker{
+		keeper:   k,
+		fills:    fill.NewChore("fill its reports", k.Logger.Logger, k.LookEvery),
+		settling: fill.NewChore("publish its reports", k.Logger.Logger, k.LookEvery),
+	}
+	loop := fill.Loop[*look]{First: k.LookEvery, Every: k.LookEvery, Poll: watch.poll, Tick: watch.tick}
 	loop.Work = func(ctx context.Context, seen *look) error {
 		work.step(ctx, seen)
 		return nil // no failure of a report stops a service
@@ -49,6 +54,7 @@ type watcher struct {
 	*keeper
 	before *fill.States // of the last poll
 	drift  upkeep.Drift
+	ticks  *fill.Chore
 }
 
 func (w *watcher) poll(ctx context.Context) (*look, error) {
@@ -82,14 +88,25 @@ func (w *watcher) logChanges(now *fill.States) {
 	w.before = now
 }
 
-func (k *keeper) tick(ctx context.Context, seen *look) time.Duration {
-	due, next, err := k.filler.Due(ctx, sqltable.Standard(k.db), seen.stored, time.Time{})
-	if err == nil && !due.IsZero() {
-		ticker := fill.Ticker{Keeper: &k.batches, Lock: host{k}.lockForTick, Concurrent: k.Partitions > 1}
-		next, err = k.filler.Tick(ctx, ticker, time.Time{})
-	}
-	k.warn(ctx, "the clock of the reports can't advance", err)
+func (w *watcher) tick(ctx context.Context, seen *look) (next time.Duration) {
+	w.ticks.Try(ctx, func() (err error) {
+		var due time.Time
+		due, next, err = w.filler.Due(ctx, sqltable.Standard(w.db), seen.stored, time.Time{})
+		if err == nil && !due.IsZero() {
+			ticker := fill.Ticker{Keeper: &w.batches, Lock: host{w.keeper}.lockForTick, Concurrent: w.Partitions > 1}
+			next, err = w.filler.Tick(ctx, ticker, time.Time{})
+		}
+		return w.reportable(err)
+	})
 	return next
+}
+
+// reportable returns an error without values of rows, or nil if another instance is doing the work.
+func (k *keeper) reportable(err error) error {
+	if err == nil || errors.Is(err, fill.ErrBusy) {
+		return nil
+	}
+	return errors.New(k.reasonOf(err))
 }
 
 // warn logs the error of work that is tried again, once for each reason.
@@ -121,24 +138,20 @@ func (w *worker) step(ctx context.Context, seen *look) {
 		w.warn(ctx, "the remains of an interrupted fill could not be removed", w.filler.Vacate(ctx))
 		return
 	}
-	w.fills.Try(func() error {
+	w.fills.Try(ctx, func() error {
 		err := w.fillOrRepair(ctx, seen)
 		w.warn(ctx, "a report could not be filled", err)
 		w.failure.Store(nil)
-		if err == nil || w.passes(err) {
-			return nil
+		if err != nil && !w.passes(err) {
+			w.failure.Store(new(w.reasonOf(err)))
 		}
-		w.failure.Store(new(w.reasonOf(err)))
-		return err
+		return w.reportable(err)
 	})
-	if seen.stamp == w.stamp {
-		w.settling.Try(func() error { return w.renewViews(ctx) })
-		return
-	}
-	w.settling.Try(func() error {
-		err := w.settle(ctx)
-		w.warn(ctx, "the SQL views of the reports could not be changed, or old reports not removed", err)
-		return err
+	w.settling.Try(ctx, func() error {
+		if seen.stamp == w.stamp {
+			return w.reportable(w.renewViews(ctx))
+		}
+		return w.reportable(w.settle(ctx))
 	})
 }
 

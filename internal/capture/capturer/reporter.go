@@ -1,0 +1,94 @@
+package capturer
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/internal/capture/pgsource"
+	"github.com/waltz-log/waltz/internal/rpc/version"
+)
+
+const (
+	beatEvery = 2 * time.Second
+	beatMax   = 10 * time.Second
+	// stallAfter is well above the default of [Options.Heartbeat], for which the WAL of other databases waits.
+	stallAfter = 20 * time.Second
+	// lagMax is how far a capture may be behind without coming nearer.
+	lagMax = time.Minute
+)
+
+// reporter compares the log's position with the source's, and leaves heartbeats in the source. It has its
+// own connection, so it also works while a session hangs.
+type reporter struct {
+	source  *pgsource.Source
+	board   *board
+	samples []sample // the oldest first; at most one is older than lagMax
+	behind  bool
+}
+
+// sample is how far the source and the log were at some time.
+type sample struct {
+	at                time.Time
+	flushed, position capture.LSN
+	bytes, retries    int64
+}
+
+func (r *reporter) run(ctx context.Context) {
+	for retry.Sleep(ctx, beatEvery) == nil {
+		_ = r.source.With(ctx, func(conn *pgsource.Conn) (err error) { // sessions report a source that does not answer
+			for err == nil {
+				err = cmp.Or(r.beat(ctx, conn), retry.Sleep(ctx, beatEvery))
+			}
+			return err
+		})
+		r.board.stalls("")
+	}
+}
+
+func (r *reporter) beat(ctx context.Context, conn *pgsource.Conn) error {
+	ctx, cancel := context.WithTimeout(ctx, beatMax)
+	defer cancel()
+	s := r.board.read()
+	h := pgsource.Heartbeat{Release: version.Own().Release, Standby: s.State == Standby, Behind: r.behind, Problem: cmp.Or(s.Problem, s.Stall)}
+	flushed, obstacle, err := conn.Beat(ctx, h)
+	if err != nil {
+		return err
+	}
+	if h.Standby {
+		r.samples = nil
+	}
+	stall := r.judge(sample{time.Now(), flushed, s.Position, s.Bytes, s.Retries})
+	if stall != "" {
+		stall += ": " + cmp.Or(obstacle, "check that the log takes appends, and look for a very large transaction or an absent synchronous standby")
+	}
+	r.board.stalls(stall)
+	return nil
+}
+
+// judge adds a sample. It returns "" if the log has a recent position of the source, or is nearing one.
+func (r *reporter) judge(now sample) string {
+	r.samples = append(r.samples, now)
+	for len(r.samples) > 1 && now.at.Sub(r.samples[1].at) >= lagMax {
+		r.samples = r.samples[1:]
+	}
+	first := r.samples[0]
+	r.behind = now.at.Sub(first.at) >= lagMax && now.position < first.flushed
+	stillSince := func(then sample) bool {
+		appends := now.bytes > then.bytes && now.retries == then.retries // parts of a large transaction, or of a copy
+		return now.at.Sub(then.at) >= stallAfter && now.position < then.flushed && now.position == then.position && !appends
+	}
+	nearerThan := func(then sample) bool {
+		return now.at.Sub(then.at) >= stallAfter/2 && int64(now.flushed-now.position) < int64(then.flushed-then.position)
+	}
+	switch {
+	case slices.ContainsFunc(r.samples, stillSince):
+		return "the capture stands still, although its source has moved"
+	case r.behind && !slices.ContainsFunc(r.samples, nearerThan):
+		return "the capture is over a minute behind its source, and comes no nearer"
+	}
+	return ""
+}

@@ -1,0 +1,134 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/waltz-log/waltz/internal/matview/fill"
+	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/plain"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/sqlviews"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/runbook"
+)
+
+// judgeUpkeep judges the fill and the clock of a view's materialized views.
+func (v *View) judgeUpkeep(ctx context.Context, db viewdb.DB) error {
+	if v.store == "" || v.Paused || v.Stopped {
+		return nil
+	}
+	store := upkeep.Store{Dialect: db.Dialect, Prefix: v.store}
+	conn := sqltable.Standard(db.Pool)
+	plan, err := store.Load(ctx, conn)
+	if err != nil {
+		return err
+	}
+	if step := fill.Logging(v.store, plan); step != nil {
+		names := strings.Join(step.Views, ", ")
+		switch commits, silence, err := fill.Progress(ctx, store, conn, step); {
+		case err != nil: // the fill has just ended, or this user may not read its table
+			v.notice(names, "This materialized view is being filled.")
+		case silence < heartbeat.Expiry:
+			v.notice(names, fmt.Sprintf("This materialized view is being filled. It has finished %s.", counted(commits, "step")))
+		default:
+			v.addWith(runbook.ReportBroken, Warn, fmt.Sprintf("No process continues the fill of %s. Start one.", names), v.start)
+		}
+	}
+	session, err := db.Catalog().Blocked(ctx, v.store, heartbeat.Expiry)
+	if session != "" {
+		v.addWith(runbook.ReportBroken, Warn, fmt.Sprintf("The work on its materialized views waits for a lock, in session %s. End the transaction that has it.", session), "")
+	}
+	if err != nil || plan.Clock() == "" || v.Role != Active {
+		return err
+	}
+	now, err1 := store.Now(ctx, conn)
+	clock, err2 := store.Clock(ctx, conn, plan.Clock())
+	if err := cmp.Or(err1, err2); err != nil || now.Sub(clock) < upkeep.Interval(plan)+heartbeat.Expiry {
+		return err
+	}
+	v.stale = cmp.Or(v.stale, "its clock stands still")
+	text := fmt.Sprintf("The clock of its materialized views is %s behind, so those that depend on the time are out of date. Is its process running?", roughly(now.Sub(clock)))
+	v.addWith(runbook.ReportBroken, Warn, text, v.start)
+	return nil
+}
+
+// judgeReadable tries the SQL views of the active version, without reading a row.
+func (in *inspector) judgeReadable(ctx context.Context, v *View, db viewdb.DB) error {
+	if v.Role != Active || v.Broken || in.source.Only != "" {
+		return nil
+	}
+	err := in.tryViews(ctx, v, db, v.published)
+	if err != nil || v.kind != "service" || db.Dialect == sqldialect.SQLite && v.Place != "" {
+		return err
+	}
+	return viewdb.With(in.source.DB, func(first viewdb.DB) error { return in.tryViews(ctx, v, first, v.fixedNames) })
+}
+
+// tryViews adds a finding for the first of some SQL views that fails.
+func (in *inspector) tryViews(ctx context.Context, v *View, db viewdb.DB, list func(context.Context, viewdb.DB) ([]string, error)) error {
+	names, err := list(ctx, db)
+	for _, name := range names {
+		failure := in.tryView(ctx, db, name)
+		if failure == nil {
+			continue
+		}
+		if names, err = list(ctx, db); slices.Contains(names, name) { // otherwise a deploy has just removed it
+			text := fmt.Sprintf("Readers can't read %s: %v. If the SQL view or its definer was dropped, restart the %s.", name, failure, v.kind)
+			v.addWith(runbook.ReportBroken, Bad, text, v.start)
+		}
+		break
+	}
+	return err
+}
+
+// tryView returns why an SQL view fails. It returns nil if this user may not read it.
+func (in *inspector) tryView(ctx context.Context, db viewdb.DB, name string) error {
+	limited, cancel := context.WithTimeout(ctx, in.o.Timeout/4)
+	defer cancel()
+	_, err := plain.Probe(limited, db.Pool, "SELECT * FROM "+db.Dialect.Quote(name))
+	switch {
+	case err == nil, sqlviews.Denied(err), sqltable.SQLState(err) == "42501":
+		return nil
+	case limited.Err() != nil:
+		return errors.New("it does not answer, so look for a transaction that has locked its tables")
+	}
+	return err
+}
+
+// published returns the SQL views of a sink, or those of a service's reports.
+func (v *View) published(ctx context.Context, db viewdb.DB) ([]string, error) {
+	if v.kind == "sink" {
+		p, err := db.State().Publication(ctx, viewstate.View{Name: v.Name, Version: v.Version})
+		return sqlviews.Names(plain.Created(p.Show)), err
+	}
+	reports := db.State().Reports(v.Name)
+	if readable, err := db.Catalog().Readable(ctx, reports.NamesTable); !readable {
+		return nil, err
+	}
+	digests, err := reports.Views(ctx)
+	maps.DeleteFunc(digests, func(_, digest string) bool { return digest == "" })
+	return slices.Sorted(maps.Keys(digests)), err
+}
+
+// fixedNames returns those that show a version of a service.
+func (v *View) fixedNames(ctx context.Context, db viewdb.DB) (names []string, _ error) {
+	if readable, err := db.Catalog().Readable(ctx, viewstate.NamesTable); !readable {
+		return nil, err
+	}
+	all, err := db.State().Names(ctx)
+	for _, n := range all {
+		if n.Service == v.Name && n.Shown == v.Version && n.Pending == 0 {
+			names = append(names, n.Name)
+		}
+	}
+	return names, err
+}

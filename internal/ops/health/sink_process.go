@@ -1,0 +1,97 @@
+package health
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/runbook"
+)
+
+// notRunning is a result of [Freshness.Stale].
+const notRunning = "it is not running"
+
+// judgeProcesses judges the heartbeats of a sink.
+func (in *inspector) judgeProcesses(ctx context.Context, v *View, db viewdb.DB) (err error) {
+	if v.kind != "sink" {
+		return nil
+	}
+	if v.captured, err = db.Catalog().Readable(ctx, viewstate.CaptureTable(v.Name)); err != nil {
+		return err
+	}
+	subject := heartbeat.Subject{Kind: heartbeat.Sink, Name: v.Name}
+	if !v.captured {
+		subject.Version = v.Version
+	}
+	beats, err := heartbeat.Read(ctx, sqltable.Standard(db.Pool), db.Dialect, subject)
+	if err != nil {
+		return err
+	}
+	v.addRunning(beats)
+	if cmp.Or(v.process.Edition, in.edition) == edition.First {
+		v.notices = append(v.notices, Finding{Level: Risk, Text: "It has edition 1. Write edition: 2 in its file. This says what changes:", Command: in.source.Command("lint")})
+	}
+	switch {
+	case v.captured && v.Role == Active && in.source.Sink == "": // with the file, the source has the findings
+		return v.judgeCaptureState(ctx, db)
+	case v.captured, v.process.Instance != "", v.Stopped, v.Paused:
+		return nil
+	}
+	writes, err := db.State().LastWrites(ctx, viewstate.View{Name: v.Name, Version: v.Version})
+	v.addEnded(beats, writes)
+	return err
+}
+
+// addRunning adds the failing jobs of the processes that run, and chooses one of them to speak for the view.
+func (v *View) addRunning(beats []heartbeat.Beat) {
+	told := map[string]bool{}
+	for _, b := range beats {
+		if !b.Alive() {
+			continue
+		}
+		if v.process.Instance == "" || v.process.Waiting != "" {
+			v.process = b
+		}
+		for _, f := range b.Failures {
+			if !told[f.Job] {
+				v.Findings = append(v.Findings, retrying("", f))
+			}
+			told[f.Job] = true
+		}
+	}
+}
+
+// addEnded judges a sink of which no process reports. If that has a harmless reason, only the lag decides.
+func (v *View) addEnded(beats []heartbeat.Beat, writes []viewstate.Write) {
+	last := xslices.Find(beats, func(b heartbeat.Beat) bool { return !b.Starting || !b.Stopped }) // a refused start ends nothing
+	writtenSince := func(w viewstate.Write) bool { return w.Age+2*heartbeat.Interval < last.Age }
+	switch {
+	case last.Instance == "" || slices.ContainsFunc(writes, writtenSince):
+		v.notice("", "No heartbeat shows that it runs. waltz sink run writes them from release 0.5.0 on, if it may use the table "+heartbeat.Table+".")
+	case last.Stopped && last.Error == "":
+		v.notice("", "Its process "+Obstacle(last, "")+".")
+	default:
+		v.stale = notRunning
+		v.add(v.outage(), fmt.Sprintf("Its process %q %s. If it runs, check that this address leads to the primary. Otherwise start it:", last.Instance, Obstacle(last, "")), v.start)
+	}
+}
+
+// judgeCaptureState judges a captured sink whose file was not given.
+func (v *View) judgeCaptureState(ctx context.Context, db viewdb.DB) error {
+	state, err := db.State().CaptureState(ctx, v.Name)
+	switch {
+	case state.Silent:
+		v.stale = notRunning
+		v.add(Bad, "It is not running, so its views don't follow their source.", v.start)
+	case state.Stopped, state.CapturerFails:
+		v.addWith(runbook.Capture, Bad, "It can't follow its source. This says why:", "")
+	}
+	return err
+}

@@ -1,0 +1,79 @@
+package sinks
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/edition"
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/rpc/version"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
+	"github.com/waltz-log/waltz/sinks/internal/tables"
+)
+
+// createMax is how long a start waits to create the table of heartbeats.
+const createMax = 10 * time.Second
+
+// errSeeOutput replaces the error with which a sink has ended, because that may quote its file or a row.
+var errSeeOutput = errors.New("see its log output")
+
+// createHeartbeats creates their table, if the sink may. If that fails, the writer warns.
+func (s *spec) createHeartbeats(ctx context.Context) {
+	if s.external() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, createMax)
+	defer cancel()
+	_ = s.db.withRegistry(func(r *registry.Registry) error { return r.CreateHeartbeats(ctx) })
+}
+
+// withHeartbeat writes heartbeats while run is under way. describe adds to each. Those of a captured sink
+// have the version 0, because its process outlives its versions.
+func (s *spec) withHeartbeat(ctx context.Context, o applier.Options, describe func(context.Context, *heartbeat.State), run func(context.Context, *heartbeat.Writer) error) error {
+	d, err := s.db.dialect()
+	if err != nil {
+		return err
+	}
+	pool, err := sqldb.Open(s.db.address)
+	if err != nil {
+		return err
+	}
+	subject := heartbeat.Subject{Kind: heartbeat.Sink, Name: s.rules.Name}
+	if !s.file.Source.Captured() {
+		subject.Version = s.rules.Version
+	}
+	board := new(retry.Board)
+	w := heartbeat.Start(heartbeat.Options{
+		Subject: subject, Instance: o.Instance, DB: pool, Dialect: d, Board: board, Logger: s.db.waiter(o.Logger).log,
+		State: func(ctx context.Context) heartbeat.State {
+			state := heartbeat.State{Release: version.Own().Release, Edition: max(edition.First, int(s.file.Edition.Value)), Filling: s.live.filling.Load()}
+			describe(ctx, &state)
+			return state
+		},
+	})
+	err = run(retry.WithBoard(ctx, board), w)
+	if err != nil && ctx.Err() == nil && !errors.Is(err, ErrReplaced) {
+		w.Stop(errSeeOutput)
+	} else {
+		w.Stop(nil)
+	}
+	return err
+}
+
+// reporting is a view that writes heartbeats while it runs.
+type reporting struct {
+	tables.Applier
+	opener opener
+}
+
+// Run implements [View].
+func (v reporting) Run(ctx context.Context) error {
+	return v.opener.withHeartbeat(ctx, v.opener.given, func(context.Context, *heartbeat.State) {}, func(ctx context.Context, w *heartbeat.Writer) error {
+		w.TakeTurns(v.Applier)
+		return v.Applier.Run(ctx)
+	})
+}

@@ -70,10 +70,16 @@ func (c *catalog) setSinks(sinks []Sink) {
 
 // search waits until exactly one database has a service.
 func (c *catalog) search(ctx context.Context, name string) {
-	for retry.Sleep(ctx, searchEvery) == nil {
-		if found, _ := findService(ctx, name, c.selected.databases); len(found) == 1 { // Select has logged the errors
+	job := retry.Job{Name: "find the service " + name, Logger: c.o.Logger, Pauses: retry.Backoff{Min: searchEvery, Max: 4 * searchEvery}}
+	defer job.Reset()
+	for pause := searchEvery; retry.Sleep(ctx, pause) == nil; {
+		found, err := findService(ctx, name, c.selected.databases)
+		if len(found) == 1 {
 			c.change(func() { c.services[name] = found[0].database })
 			return
+		}
+		if err != nil {
+			pause = job.Failed(ctx, err)
 		}
 	}
 }

@@ -43,6 +43,21 @@ func TestAFeedSaysWhenItsSinkStandsStill(t *testing.T) {
 	feed.until("heartbeat")
 }
 
+func TestPagesAndFeedsSayThatAnIdleSinkWasKilled(t *testing.T) {
+	s := newShop(t, waltztest.New(t, 1).Client(), sqliteFile(t))
+	s.run()()
+	const killed = "INSERT INTO waltz_heartbeats (kind, name, version, id, instance, state, beat_at) VALUES ('sink', 'sales', 1, 'a', 'a', '{}', 0)"
+	require.NoError(t, sqldb.Exec(t.Context(), s.sink.DB(), "DELETE FROM waltz_heartbeats", killed))
+	a := s.serve(reports.Options{Heartbeat: 20 * time.Millisecond})
+	feed := a.follow(totals)
+	got := feed.until("offline")
+	for got.Code == "unavailable" { // a busy machine has delayed the log's answer
+		got = feed.until("offline")
+	}
+	require.Contains(t, got.Detail, "it is not running")
+	require.Contains(t, a.get(totals).body, `"stale":"it is not running"`)
+}
+
 // The log gets nothing new in either case, so the sink is never behind it.
 func TestAFeedSaysWhenACapturedSinkHasLostItsSourceOrEnded(t *testing.T) {
 	t.Parallel()

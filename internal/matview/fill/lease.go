@@ -59,7 +59,7 @@ func Logging(prefix string, stored *ivm.Plan) *ivm.Step {
 
 // Progress returns how many transactions a job has committed, and the age of its lease. step is a result of [Logging].
 func Progress(ctx context.Context, s upkeep.Store, c sqltable.Conn, step *ivm.Step) (commits int64, silence time.Duration, err error) {
-	table := s.Dialect.Quote(fmt.Sprintf("%.*s", len(jobPrefix(s.Prefix))+tokenLength, step.Name))
+	table := s.Dialect.Quote(step.Name)
 	query := fmt.Sprintf("SELECT c.n, %s - b.n FROM %s c, %[2]s b WHERE c.id = %d AND b.id = %d", s.Dialect.Now(), table, rowCommits, rowBeat)
 	silenceMS := time.Hour.Milliseconds() // if a crash has emptied the table
 	err = sqltable.First(ctx, c, query, &commits, &silenceMS)

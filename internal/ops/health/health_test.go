@@ -241,14 +241,14 @@ func TestEditedViewsAreAWarningUntilTheDatabaseHasThem(t *testing.T) {
 		if i > 0 {
 			views := partOf(w.now(), PartViews)
 			require.Equal(t, Warn, views.Level, derived)
-			require.Len(t, views.Findings, 1)
+			require.Len(t, problems(views.Findings), 1)
 			require.Contains(t, views.Findings[0].Text, "are not those of the file")
 		}
 		sink, err := sinks.Load(file, sinks.Options{})
 		require.NoError(t, err)
 		_, err = sink.Build(t.Context(), w.client, sinks.BuildOptions{})
 		require.NoError(t, err)
-		require.Empty(t, partOf(w.now(), PartViews).Findings, derived)
+		require.Empty(t, problems(partOf(w.now(), PartViews).Findings), derived)
 	}
 }
 

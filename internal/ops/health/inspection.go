@@ -12,6 +12,7 @@ import (
 	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/internal/text/shell"
 	"github.com/waltz-log/waltz/waltz"
@@ -40,6 +41,7 @@ type inspector struct {
 	source  Source
 	history *history
 	ends    []*waltz.ID
+	edition int           // of the sink file, or 0
 	fitTime time.Duration // spent on comparing views with the log
 }
 
@@ -140,7 +142,7 @@ func (in *inspector) addViews(ctx context.Context, p viewdb.Place, db viewdb.DB,
 	}
 	for rows := range byVersion(all) {
 		name, version := rows[0].Name, rows[0].Version
-		if !wanted(name) {
+		if !wanted(name) || in.source.Only != "" && name != in.source.Only {
 			continue
 		}
 		v := View{Name: name, Version: version, Place: p.Name, place: p, rows: rows, kind: "view"}
@@ -201,7 +203,7 @@ func (in *inspector) names() (all []string) {
 
 // unreadable returns the finding for a source that could not be inspected.
 func (r sourceResult) unreadable() Finding {
-	f := Finding{Level: Bad, About: r.Kind() + " " + r.Title(), Text: fmt.Sprintf("It can't be read: %v.", r.inspection.err), Command: r.details()}
+	f := Finding{Level: Bad, About: r.Kind() + " " + r.Title(), Text: fmt.Sprintf("It can't be read: %v.", r.inspection.err), Command: r.details(), Runbook: runbook.Database}
 	switch {
 	case r.inspection.pending():
 		f.Level = Unknown
@@ -209,6 +211,7 @@ func (r sourceResult) unreadable() Finding {
 	case errors.Is(r.inspection.err, errMistakes):
 		f.Text = "The file has mistakes. To see them:"
 		f.Command = r.Command("lint")
+		f.Runbook = runbook.ViewBehind
 	}
 	return f
 }
@@ -228,7 +231,7 @@ func viewsPart(seen []sourceResult) Part {
 		findings = append(findings, within(r.Kind()+" "+r.Title(), problems(r.inspection.value.Findings))...)
 		for _, v := range r.inspection.value.Views {
 			own := problems(v.Findings)
-			findings = append(findings, within(fmt.Sprintf("%s %s, version %d", v.kind, v.Name, v.Version), own)...)
+			findings = append(findings, within(fmt.Sprintf("%s %s, version %d", v.kind, v.Name, v.Version), slices.Concat(own, v.notices))...)
 			if v.Role == Retired {
 				continue
 			}

@@ -176,7 +176,7 @@ func (in *inspector) judgeProgress(ctx context.Context, v *View, longestWait fun
 	}
 	lacks := fmt.Sprintf("It lacks %s, of which the oldest has waited for %s", counted(*v.Behind, "transaction"), roughly(waited))
 	busy := movingWait >= waitMax // then partitions may have to wait for their turn
-	v.stale = "it is behind its log"
+	before := len(v.Findings)
 	switch {
 	case v.Role == Building && v.process.Filling:
 		v.notice("", lacks+". It continues when its materialized views are filled.")
@@ -191,6 +191,9 @@ func (in *inspector) judgeProgress(ctx context.Context, v *View, longestWait fun
 	default:
 		v.watching = true
 		v.add(Unknown, lacks+". It is too early to tell whether it catches up.", "")
+	}
+	if v.Findings[before].Level.Problem() {
+		v.stale = cmp.Or(v.stale, "it is behind its log")
 	}
 }
 

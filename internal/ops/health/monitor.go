@@ -139,7 +139,10 @@ func (m *Monitor) Verdict(ctx context.Context, patience time.Duration) Verdict {
 	for i, s := range sources {
 		r := &seen[i]
 		r.Source = s
-		asking.Go(func() { r.inspection.value, r.inspection.err = m.Inspect(ctx, s, patience) })
+		r.inspection.err = errNotWanted
+		if !slices.Equal(m.o.Parts, []string{PartCapture}) {
+			asking.Go(func() { r.inspection.value, r.inspection.err = m.Inspect(ctx, s, patience) })
+		}
 		if s.Sink != "" {
 			check := func(ctx context.Context) (slot, error) { return s.checkSlot(ctx, m.o.LogFlags) }
 			asking.Go(func() { r.slot.value, r.slot.err = m.watch(s).slot.get(ctx, m.runner, patience, check) })

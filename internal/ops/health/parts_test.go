@@ -48,6 +48,7 @@ func TestReactionsOnMariaDB(t *testing.T) {
 	t.Parallel()
 	server := dbtest.MariaDB(t)
 	db := server.NewDatabase(t)
+	checkEvidence(t, server.NewDatabase(t))
 	checkReactions(t, db, mysql.At(db))
 	db = server.NewDatabase(t)
 	checkInstances(t, db, mysql.At(db))
@@ -67,6 +68,8 @@ func TestOnPostgreSQL(t *testing.T) {
 		checkInstances(t, db, postgres.At(db))
 	})
 	t.Run("capture", func(t *testing.T) { checkCapture(t, server.NewDatabase(t), server.NewDatabase(t)) })
+	t.Run("evidence", func(t *testing.T) { checkEvidence(t, server.NewDatabase(t)) })
+	t.Run("heartbeat", func(t *testing.T) { checkCapturerHeartbeat(t, server.URL("postgres")) })
 	t.Run("revoked", func(t *testing.T) { checkRevoked(t, server.NewDatabase(t), server.NewDatabase(t)) })
 }
 

@@ -36,7 +36,7 @@ func (in *inspector) judgeProcesses(ctx context.Context, v *View, db viewdb.DB) 
 	}
 	v.addRunning(beats)
 	if cmp.Or(v.process.Edition, in.edition) == edition.First {
-		v.notices = append(v.notices, Finding{Level: Risk, Text: "It has edition 1. Write edition: 2 in its file. This says what changes:", Command: in.source.Command("lint")})
+		v.notices = append(v.notices, Finding{Level: Risk, Text: "It has edition 1. Write edition: 2 in its file. Its log output says what that changes."})
 	}
 	switch {
 	case v.captured && v.Role == Active && in.source.Sink == "": // with the file, the source has the findings

@@ -10,7 +10,6 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
-	"github.com/waltz-log/waltz/waltz"
 )
 
 // report is what a running sink tells the commands. It is stored as JSON.
@@ -51,8 +50,10 @@ func (r *Runner) Describe(ctx context.Context, state *heartbeat.State) {
 		if end <= p.HighWaterMark {
 			return
 		}
-		if next, err := r.Log.Fetch(ctx, p.Partition, []waltz.ID{p.HighWaterMark + 1}); err == nil {
-			state.Backlog.WaitedMS = time.Since(next[0].Time).Milliseconds()
+		for next, err := range r.Log.Read(ctx, p.Partition, p.HighWaterMark+1, p.HighWaterMark+1) {
+			if err == nil {
+				state.Backlog.WaitedMS = time.Since(next.Time).Milliseconds()
+			}
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/gateway/problem"
+	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/ops/viewread"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -94,22 +95,23 @@ func (c *catalog) change(edit func()) {
 	edit()
 	old := c.all()
 	entries := map[string]entry{}
-	add := func(from viewread.Source, e entry) {
+	add := func(from viewread.Source, file health.Captured, e entry) {
 		e.source = old[from.Name].source
 		if e.source == nil || !reflect.DeepEqual(e.from, from) {
-			e.source = openSource(from, c.client, c.o)
+			e.source = openSource(from, file, c.client, c.o)
 		}
 		entries[from.Name] = e
 	}
 	sinks := byName(slices.Concat(c.selected.sinks, c.moreSinks))
 	for name, files := range sinks {
 		if views := c.selected.viewsOfSink(name); len(views) > 0 {
-			add(viewread.OfSink(files[0], files[1:]...), entry{views: views, declared: declared(files)})
+			file, _ := files[0].(health.Captured)
+			add(viewread.OfSink(files[0], files[1:]...), file, entry{views: views, declared: declared(files)})
 		}
 	}
 	for name, database := range c.services {
 		if sinks[name] == nil {
-			add(viewread.OfService(name, database), entry{views: c.selected.views[name]})
+			add(viewread.OfService(name, database), nil, entry{views: c.selected.views[name]})
 		}
 	}
 	c.mu.Lock()

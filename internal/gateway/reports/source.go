@@ -15,7 +15,6 @@ import (
 	"github.com/waltz-log/waltz/internal/gateway/problem"
 	"github.com/waltz-log/waltz/internal/ops/health"
 	"github.com/waltz-log/waltz/internal/ops/viewread"
-	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -48,7 +47,7 @@ type description struct {
 	views []viewread.View
 }
 
-func openSource(from viewread.Source, client *waltz.Client, o Options) *source {
+func openSource(from viewread.Source, file health.Captured, client *waltz.Client, o Options) *source {
 	s := &source{
 		from:        from,
 		connections: newJointLimit[string](o.Connections / 2), // the reserve is the other half
@@ -60,7 +59,6 @@ func openSource(from viewread.Source, client *waltz.Client, o Options) *source {
 		return s
 	}
 	s.reader, s.unusable = viewread.Open(from, viewread.Options{Log: applier.FromClient(client), Timeout: o.Timeout, Connections: o.Connections})
-	file, _ := from.File.(*sinks.Sink)
 	s.freshness = health.NewFreshness(client, from.DB, from.Name, file)
 	s.liveness = &liveness{name: from.Name, client: client, reader: s.reader, every: o.Heartbeat / 2}
 	return s

@@ -109,10 +109,22 @@ func (s Source) checkSlot(ctx context.Context, logFlags string) (slot, error) {
 	if err != nil || !sink.Captured() {
 		return slot{}, err
 	}
-	found := slot{capture: sink.Capture()}
+	found, err := readSlot(ctx, sink)
 	if sink.OwnsCapture() {
 		found.start = s.withAddresses(sink, logFlags).Command("run")
 	}
+	return found, err
+}
+
+// Captured is the part of a [sinks.Sink] that names its capture.
+type Captured interface {
+	Capture() string
+	OwnsCapture() bool
+	Postgres() string
+}
+
+func readSlot(ctx context.Context, sink Captured) (slot, error) {
+	found := slot{capture: sink.Capture()}
 	if sink.Postgres() == "" {
 		return found, nil
 	}

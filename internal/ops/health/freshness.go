@@ -6,7 +6,6 @@ import (
 	"errors"
 	"time"
 
-	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -14,16 +13,16 @@ import (
 type Freshness struct {
 	monitor *Monitor
 	source  Source
-	shared  *sinks.Sink // nil unless its capturer is another process
+	shared  Captured // nil unless its capturer is another process
 	history history
 	verdict probe[string]
 }
 
 // NewFreshness does no I/O. sink may be nil. Call Close at the end.
-func NewFreshness(client *waltz.Client, db, name string, sink *sinks.Sink) *Freshness {
+func NewFreshness(client *waltz.Client, db, name string, sink Captured) *Freshness {
 	f := &Freshness{monitor: NewMonitor(Options{Client: client}), source: Source{DB: db, Only: name}}
 	f.verdict.rest = stillMax
-	if sink != nil && sink.Captured() && !sink.OwnsCapture() {
+	if sink != nil && sink.Postgres() != "" && !sink.OwnsCapture() {
 		f.shared = sink
 	}
 	return f
@@ -52,7 +51,7 @@ func (f *Freshness) check(ctx context.Context) (string, error) {
 		}
 	}
 	if f.shared != nil {
-		s, err := Source{Loaded: f.shared}.checkSlot(ctx, "")
+		s, err := readSlot(ctx, f.shared)
 		if level, _ := s.problem(); level == Bad && cmp.Or(err, s.err) == nil {
 			return "its capturer has a problem", nil
 		}

@@ -130,6 +130,9 @@ func (c *checker) sweep(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
+			if id = end.Holes.Next(p, gap); id > gap {
+				continue
+			}
 			last, err := c.examine(ctx, p, gap)
 			if err != nil {
 				return err

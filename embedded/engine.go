@@ -26,7 +26,7 @@ func openStorage(ctx context.Context, o Options, c metadata.Cluster) (*storage.S
 	so.Dir, so.FS, so.ClusterKey = path.Join(o.Dir, storageDir), o.FS, c.Key
 	so.Logger = cmp.Or(so.Logger, o.Logger)
 	so.Remedies = storage.Remedies{
-		Records: "check the disk and restart the log; if the damage stays, restore the folder from a backup; the other transactions are served",
+		Records: "check the disk and restart the log; if the damage stays, keep the folder, and restore a backup that has reached the log's end into a new one; the other transactions are served",
 		Journal: orAccept(o.Dir),
 	}
 	s, err := storage.Open(ctx, so)

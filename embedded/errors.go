@@ -63,7 +63,8 @@ type LostError struct {
 }
 
 func (e *LostError) Error() string {
-	return fmt.Sprintf("files of partition %d were removed or rolled back: restore the whole folder, metadata and storage together, from one backup; "+
+	return fmt.Sprintf("files of partition %d were removed or rolled back: keep a copy of the folder, and restore the whole folder, "+
+		"metadata and storage together, from one backup, which lacks all later transactions; "+
 		"or go on with what is there: waltz dev --dir %s --accept-data-loss", e.Partition, e.Dir)
 }
 

@@ -16,7 +16,7 @@ import (
 
 // orAccept returns what a user can do about a partition that can't be opened.
 func orAccept(dir string) string {
-	return fmt.Sprintf("restore the folder from a backup, or go on with what can still be read: waltz dev --dir %s --accept-data-loss", dir)
+	return fmt.Sprintf("keep the folder and restore a backup into a new one, which lacks all later transactions, or go on with what can still be read: waltz dev --dir %s --accept-data-loss", dir)
 }
 
 // acceptLoss makes it possible to open every partition, with what the storage still

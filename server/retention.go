@@ -101,6 +101,12 @@ func (s *Server) openPartitions() (open []retention.Open) {
 // and waltz status shows them.
 func (s *Server) ArchiveBoard() *retry.Board { return &s.retainer.watcher.Board }
 
+// SetArchiveWriter is for package embedded. It says whether the log is its archive's writer, and
+// otherwise why not, if that is known. Only the writer trims.
+func (s *Server) SetArchiveWriter(writes bool, conflict string) {
+	s.retainer.watcher.SetWriter(writes, conflict)
+}
+
 // ArchiveReport implements clientpb.WaltzServer.
 func (s *service) ArchiveReport(ctx context.Context, r *clientpb.ArchiveReportRequest) (*clientpb.ArchiveReportResponse, error) {
 	answer := &clientpb.ArchiveReportResponse{}

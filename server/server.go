@@ -65,6 +65,7 @@ func New(o Options) (*Server, error) {
 	s.retainer = newRetainer(o, s.openPartitions)
 	if o.Name != "" {
 		s.member = newMember(s)
+		s.retainer.watcher.AskWith(s.member.probeArchive)
 	}
 	return s, nil
 }

@@ -18,13 +18,14 @@ func newBackup() *command {
 		Short: "Copy a running log to a folder or to S3, and verify the copy",
 		Example: `  waltz backup run --log waltz://127.0.0.1:7171 --to /var/backups/waltz
   waltz backup verify --from /var/backups/waltz`,
-	}, newBackupRun(new(backupRunFlags)), newBackupVerify(), newBackupPrune())
+	}, newBackupRun(new(backupRunFlags)), newBackupVerify(), newBackupPrune(), newBackupAssign())
 }
 
 // destinationHelp explains the addresses of backups.
 const destinationHelp = `A backup is in a folder, or at s3://BUCKET/PREFIX. For a store other than Amazon's, add
 ?endpoint=https://HOST:PORT or set AWS_ENDPOINT_URL. The credentials are in
-AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, the region in AWS_REGION.`
+AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or come from an AWS profile or role.
+The region is in AWS_REGION.`
 
 // openDestination returns the store of the backup that a flag names.
 func openDestination(flag, address string) (backup.Store, error) {

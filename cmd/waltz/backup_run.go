@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/backup/writerlock"
 	"github.com/waltz-log/waltz/internal/text/bytesize"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -57,7 +58,7 @@ the exit code is 1.
 	f.DurationVar(&flags.options.PackAge, "pack-age", backup.DefaultPackAge, "with packs, the time after which all partitions are packed, however little they have")
 	f.DurationVar(&flags.options.PruneAfter, "prune-after", 0, "with packs, delete small objects this long after they were packed, as waltz backup prune does (default: never)")
 	f.BoolVar(&flags.options.Check, "repair", false, "with packs, check the whole backup now, and repair it")
-	f.DurationVar(&flags.options.CheckEvery, "check-every", backup.DefaultCheckEvery, "with packs and --follow, the time from the start of one check to that of the next")
+	f.DurationVar(&flags.options.CheckEvery, "check-every", backup.DefaultCheckEvery, "with packs and --follow, the time from the start of one check to that of the next; edition 2 has 720h for S3")
 	f.StringVar(&flags.checkRate, "check-rate", "8MiB", "with packs and --follow, the most that a check reads in a second")
 	f.StringVar(&flags.verificationFile, "verification-file", "", "file in which waltz backup verify records its result; the metrics then show it (default: none)")
 	need(cmd, "to")
@@ -96,6 +97,10 @@ func (flags *backupRunFlags) backupOptions(ctx context.Context, cmd *invocation)
 	case o.Follow && strings.HasPrefix(strings.ToLower(cmd.log), "file:") && !isSharedFolder(ctx, cmd.log):
 		return o, usagef("--follow would keep the log's folder locked, so that nothing could append to it. %s", reachEmbedded)
 	}
+	o.Edition = cmd.process.edition
+	if !cmd.given("check-every") {
+		o.CheckEvery = 0
+	}
 	o.Monitor = backup.NewMonitor()
 	o.Logger = cmd.logger
 	return o, nil
@@ -129,6 +134,9 @@ func (flags *backupRunFlags) run(ctx context.Context, cmd *invocation, _ []strin
 	}
 	var result backup.Result
 	err = onLog(ctx, cmd, func(c *waltz.Client) (err error) {
+		if err := writerlock.CheckClient(ctx, store, c); err != nil {
+			return err
+		}
 		if !o.Follow {
 			defer progress(ctx, cmd.stderr, func() string { return backupProgress(o.Monitor.Status()) })()
 		}

@@ -19,6 +19,7 @@ import (
 type backupVerifyFlags struct {
 	from      string
 	runConfig string
+	edition   int // of that configuration
 }
 
 func newBackupVerify() *command {
@@ -35,7 +36,8 @@ that waltz backup run repairs it, and waltz status shows it.
 
 With --run-config, the command verifies the backup that waltz backup run makes with that
 configuration file. If the file has the key verification-file, the result is recorded
-there, and the metrics of waltz backup run show it.
+there, and the metrics of waltz backup run show it. In edition 2, a backup in S3 is then
+skipped for 30 days after a success, because each verification downloads it.
 
 ` + destinationHelp,
 		Example: `  waltz backup verify --from /var/backups/waltz
@@ -88,6 +90,12 @@ func (flags *backupVerifyFlags) run(ctx context.Context, cmd *invocation, _ []st
 	if err != nil {
 		return err
 	}
+	last := lastVerification(resultFile, store)
+	period := backup.CheckPeriod(flags.edition, store)
+	if period > backup.DefaultCheckEvery && !last.Failed && time.Since(last.EndedAt) < period {
+		warnf(cmd, "the backup was verified lately, and is not downloaded again. To verify it now, use --from")
+		return printObject(cmd, last)
+	}
 	err = verifyBackup(ctx, cmd, store)
 	if resultFile == "" || ctx.Err() != nil { // a verification that was stopped has no result
 		return err
@@ -106,7 +114,8 @@ func (flags *backupVerifyFlags) backupToVerify(cmd *invocation) (store backup.St
 		return store, "", err
 	}
 	var run backupRunFlags
-	keys := newBackupRun(&run).Flags()
+	runCommand := newBackupRun(&run)
+	keys := runCommand.Flags()
 	keys.AddFlag(cmd.flagSet.Lookup("output"))
 	keys.AddFlag(cmd.flagSet.Lookup("log-level"))
 	if err := keys.Set("config", flags.runConfig); err != nil {
@@ -115,6 +124,7 @@ func (flags *backupVerifyFlags) backupToVerify(cmd *invocation) (store backup.St
 	if _, err := config.Load(keys); err != nil {
 		return nil, "", usagef("--run-config: %w", err)
 	}
+	flags.edition = runCommand.process.edition
 	store, err = openDestination("to", run.to)
 	return store, run.verificationFile, cmp.Or(err, cmd.readInherited())
 }

@@ -10,7 +10,7 @@ import (
 
 // editionFlag adds --edition to a command that has --config.
 func editionFlag(cmd *command) {
-	cmd.Flags().IntVar(&cmd.process.edition, "edition", edition.First, "set of defaults and checks: with 2, profiles are off and backups have packs; a sink file has its own edition")
+	cmd.Flags().IntVar(&cmd.process.edition, "edition", edition.First, "set of defaults and checks: with 2, profiles are off, backups have packs, and S3 is checked monthly; a sink file has its own edition")
 	config.Check(cmd.Flag("edition"), between(edition.First, edition.Latest))
 }
 

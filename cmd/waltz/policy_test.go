@@ -61,6 +61,7 @@ Admin/SetRetention admin
 Server/HandOver member
 Server/Leaders admin member
 Contact/Ping member
+Contact/ProbeArchive member
 Storage/Append member
 Storage/Describe admin member
 Storage/Open admin member

@@ -53,7 +53,7 @@ partitions, and each of them has a replica on every storage node of --storages. 
 fewer replicas, use waltz cluster create.
 
 If the cluster has an archive (waltz cluster retention), the server reads it. For S3, it
-needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in its environment.
+needs credentials, as waltz backup run does.
 
 SIGTERM and SIGINT stop the process. It gives its partitions to the other servers,
 answers the requests that it has accepted, and ends with exit code 0.`,

@@ -29,6 +29,10 @@ type Report struct {
 	// Unreachable has the errors of the archives, present or earlier, that are away as a whole.
 	Unreachable []string `json:"unreachable,omitempty"`
 	Damage      []Damage `json:"damage,omitempty"`
+	// Conflict says why an embedded log must not write its archive: that has another writer or history.
+	Conflict string `json:"conflict,omitempty"`
+	// Unasked has the servers whose release does not tell whether they can read the archive.
+	Unasked []string `json:"unasked,omitempty"`
 	// Failures are those of a backup in the server's process.
 	Failures []retry.Failure `json:"failures,omitempty"`
 }

@@ -19,6 +19,7 @@
 //	checkpoints/000000/0000   a head up to which packs have all records; numbered like objects
 //	pruned                    a copy of the checkpoint below which objects are deleted
 //	check                     the place of the background check, and known damage (JSON, type checkState)
+//	writer                    in the archive of an embedded log: see package writerlock
 //
 // Objects, the head and checkpoints have the same layout, little endian:
 //

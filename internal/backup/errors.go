@@ -33,7 +33,7 @@ var (
 	// ErrOtherLog: the backup is of a log with another cluster key.
 	ErrOtherLog = errors.New("the backup is of another log")
 	// ErrOtherHistory: the log has the backup's cluster key, but not all of its transactions.
-	ErrOtherHistory = errors.New("the log has lost transactions that are in the backup")
+	ErrOtherHistory = errors.New("the backup has another history than the log")
 	// ErrOutrun: the log has discarded transactions before they were copied.
 	ErrOutrun = errors.New("the log has discarded transactions that the backup lacks")
 )

@@ -10,6 +10,16 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
+// Fits returns nil if a log can continue the backup. Errors can be [ErrOtherLog] and [ErrOtherHistory].
+func (r *Reader) Fits(ctx context.Context, c *waltz.Client) error {
+	o, _ := Options{}.withDefaults() // they are valid
+	trial := &run{Options: o, client: c, store: r.store}
+	if _, err := trial.describe(ctx); err != nil {
+		return err
+	}
+	return trial.compareAll(ctx, r.Ends)
+}
+
 // compareAll returns an error unless the log has the last transaction of each partition.
 func (r *run) compareAll(ctx context.Context, ends []End) error {
 	return parallel.Each(ctx, len(ends), streamsMax, func(ctx context.Context, p txn.Partition) error {
@@ -46,7 +56,8 @@ func (r *run) explainLoss(p txn.Partition, id txn.ID, err error) error {
 	default:
 		return err
 	}
-	return fmt.Errorf("%w: partition %d %s %d. The log was put back from a copy of its files, or recovered with a loss. "+
-		"Keep %s, from which waltz restore can bring the transactions back. To go on with this log, back it up to a new, empty destination",
+	return fmt.Errorf("%w: partition %d %s %d. A second writer, such as a copy of the log's folder, has written to %s. Or this log was put back "+
+		"from a copy of its files, or recovered with a loss. Keep both, since each may have acknowledged transactions that the other lacks. "+
+		"To continue with this log, give it a new, empty destination: with --archive if this one is its archive",
 		ErrOtherHistory, p, what, id, r.store)
 }

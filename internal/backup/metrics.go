@@ -37,6 +37,8 @@ func (m *Monitor) Collectors() []prometheus.Collector {
 			func(s Status) int64 { return s.Repaired }),
 		gauge("waltz_backup_check_age_seconds", "Time since the last full check ended, or else since the first began. 0 without packs.",
 			func(s Status) float64 { return s.CheckAge.Seconds() }),
+		gauge("waltz_backup_check_period_seconds", "Time from the start of one check to that of the next.",
+			func(s Status) float64 { return s.CheckEvery.Seconds() }),
 		counter("waltz_backup_pruned_objects_total", "Small objects that this process has deleted.",
 			func(s Status) int64 { return s.Pruned }),
 		gauge("waltz_backup_needs_earlier", "1 while the beginning of the log is only in an earlier backup.",

@@ -42,6 +42,8 @@ type Status struct {
 	Failures int64  // number of reads and writes that have failed, and were tried again
 	Trouble  error  // the last failure, until the backup has got past it
 
+	CheckEvery time.Duration // as in [Options]
+
 	// The rest is zero without packs.
 	Packs        int64         // number of packs that this process has made
 	Unpacked     int64         // number of records that are only in small objects

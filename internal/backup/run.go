@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/retry"
@@ -50,8 +51,9 @@ type Options struct {
 	// Check begins a check of the whole backup at once. Without Follow, Run completes it at full speed.
 	Check bool
 	// CheckEvery is the time from the beginning of one check to that of the next, with Follow.
-	// Default: 24 h.
+	// Default: [CheckPeriod] of Edition.
 	CheckEvery time.Duration
+	Edition    int
 	// CheckBytesPerSecond limits a check, with Follow. Default: 8 MiB.
 	CheckBytesPerSecond int64
 
@@ -115,6 +117,8 @@ type Counts struct{ Objects, Records, Bytes int64 }
 // With packs, damage does not stop it. But if some is known and not repaired at the end, Run returns
 // it as a [*DamageError].
 func Run(ctx context.Context, c *waltz.Client, s Store, o Options) (Result, error) {
+	costly := o.CheckEvery == 0 && CheckPeriod(o.Edition, s) < CheckPeriod(edition.Latest, s)
+	o.CheckEvery = cmp.Or(o.CheckEvery, CheckPeriod(o.Edition, s))
 	o, err := o.withDefaults()
 	if err != nil {
 		return Result{}, err
@@ -123,7 +127,8 @@ func Run(ctx context.Context, c *waltz.Client, s Store, o Options) (Result, erro
 		s = archive.Tolerant(s)
 	}
 	ctx = retry.WithBoard(ctx, o.Board)
-	r := &run{Options: o, client: c, store: s}
+	r := &run{Options: o, client: c, store: s, costly: costly}
+	o.Monitor.update(func(s *Status) { s.CheckEvery = o.CheckEvery })
 	r.period = r.choosePeriod(ctx)
 	r.copying = retry.Job{Name: "copy the log", Pauses: retry.Backoff{Min: o.tick(), Max: copyPauseTicks * o.tick()}}
 	defer r.endTrouble()
@@ -160,6 +165,7 @@ type run struct {
 	exists   bool          // the store had a backup at the start
 	opened   bool          // the backup was open once
 	period   time.Duration // for the heartbeats
+	costly   bool          // a later edition would check less often
 	result   Result
 
 	mu      sync.Mutex

@@ -117,6 +117,118 @@ func (x *PingResponse) GetProcess() uint64 {
 	return 0
 }
 
+type ProbeArchiveRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ClusterKey    string                 `protobuf:"bytes,1,opt,name=cluster_key,json=clusterKey,proto3" json:"cluster_key,omitempty"`
+	Revision      int64                  `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // of the retention; the call fails if the server has another one
+	Partition     int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	Id            int64                  `protobuf:"varint,4,opt,name=id,proto3" json:"id,omitempty"` // a transaction whose pack the server must find, or -1
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProbeArchiveRequest) Reset() {
+	*x = ProbeArchiveRequest{}
+	mi := &file_serverpb_contact_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProbeArchiveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProbeArchiveRequest) ProtoMessage() {}
+
+func (x *ProbeArchiveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_serverpb_contact_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProbeArchiveRequest.ProtoReflect.Descriptor instead.
+func (*ProbeArchiveRequest) Descriptor() ([]byte, []int) {
+	return file_serverpb_contact_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ProbeArchiveRequest) GetClusterKey() string {
+	if x != nil {
+		return x.ClusterKey
+	}
+	return ""
+}
+
+func (x *ProbeArchiveRequest) GetRevision() int64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
+func (x *ProbeArchiveRequest) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *ProbeArchiveRequest) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+type ProbeArchiveResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Problem       string                 `protobuf:"bytes,1,opt,name=problem,proto3" json:"problem,omitempty"` // empty if the server can read the archive
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ProbeArchiveResponse) Reset() {
+	*x = ProbeArchiveResponse{}
+	mi := &file_serverpb_contact_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ProbeArchiveResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ProbeArchiveResponse) ProtoMessage() {}
+
+func (x *ProbeArchiveResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_serverpb_contact_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ProbeArchiveResponse.ProtoReflect.Descriptor instead.
+func (*ProbeArchiveResponse) Descriptor() ([]byte, []int) {
+	return file_serverpb_contact_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *ProbeArchiveResponse) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 var File_serverpb_contact_proto protoreflect.FileDescriptor
 
 const file_serverpb_contact_proto_rawDesc = "" +
@@ -127,9 +239,18 @@ const file_serverpb_contact_proto_rawDesc = "" +
 	"\vcluster_key\x18\x01 \x01(\tR\n" +
 	"clusterKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
-	"\aprocess\x18\x03 \x01(\x04R\aprocess2N\n" +
+	"\aprocess\x18\x03 \x01(\x04R\aprocess\"\x80\x01\n" +
+	"\x13ProbeArchiveRequest\x12\x1f\n" +
+	"\vcluster_key\x18\x01 \x01(\tR\n" +
+	"clusterKey\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\x03R\brevision\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12\x0e\n" +
+	"\x02id\x18\x04 \x01(\x03R\x02id\"0\n" +
+	"\x14ProbeArchiveResponse\x12\x18\n" +
+	"\aproblem\x18\x01 \x01(\tR\aproblem2\xab\x01\n" +
 	"\aContact\x12C\n" +
-	"\x04Ping\x12\x1c.waltz.server.v1.PingRequest\x1a\x1d.waltz.server.v1.PingResponseB+Z)github.com/waltz-log/waltz/proto/serverpbb\x06proto3"
+	"\x04Ping\x12\x1c.waltz.server.v1.PingRequest\x1a\x1d.waltz.server.v1.PingResponse\x12[\n" +
+	"\fProbeArchive\x12$.waltz.server.v1.ProbeArchiveRequest\x1a%.waltz.server.v1.ProbeArchiveResponseB+Z)github.com/waltz-log/waltz/proto/serverpbb\x06proto3"
 
 var (
 	file_serverpb_contact_proto_rawDescOnce sync.Once
@@ -143,16 +264,20 @@ func file_serverpb_contact_proto_rawDescGZIP() []byte {
 	return file_serverpb_contact_proto_rawDescData
 }
 
-var file_serverpb_contact_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_serverpb_contact_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
 var file_serverpb_contact_proto_goTypes = []any{
-	(*PingRequest)(nil),  // 0: waltz.server.v1.PingRequest
-	(*PingResponse)(nil), // 1: waltz.server.v1.PingResponse
+	(*PingRequest)(nil),          // 0: waltz.server.v1.PingRequest
+	(*PingResponse)(nil),         // 1: waltz.server.v1.PingResponse
+	(*ProbeArchiveRequest)(nil),  // 2: waltz.server.v1.ProbeArchiveRequest
+	(*ProbeArchiveResponse)(nil), // 3: waltz.server.v1.ProbeArchiveResponse
 }
 var file_serverpb_contact_proto_depIdxs = []int32{
 	0, // 0: waltz.server.v1.Contact.Ping:input_type -> waltz.server.v1.PingRequest
-	1, // 1: waltz.server.v1.Contact.Ping:output_type -> waltz.server.v1.PingResponse
-	1, // [1:2] is the sub-list for method output_type
-	0, // [0:1] is the sub-list for method input_type
+	2, // 1: waltz.server.v1.Contact.ProbeArchive:input_type -> waltz.server.v1.ProbeArchiveRequest
+	1, // 2: waltz.server.v1.Contact.Ping:output_type -> waltz.server.v1.PingResponse
+	3, // 3: waltz.server.v1.Contact.ProbeArchive:output_type -> waltz.server.v1.ProbeArchiveResponse
+	2, // [2:4] is the sub-list for method output_type
+	0, // [0:2] is the sub-list for method input_type
 	0, // [0:0] is the sub-list for extension type_name
 	0, // [0:0] is the sub-list for extension extendee
 	0, // [0:0] is the sub-list for field type_name
@@ -169,7 +294,7 @@ func file_serverpb_contact_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_serverpb_contact_proto_rawDesc), len(file_serverpb_contact_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   4,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

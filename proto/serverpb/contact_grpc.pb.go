@@ -19,17 +19,20 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Contact_Ping_FullMethodName = "/waltz.server.v1.Contact/Ping"
+	Contact_Ping_FullMethodName         = "/waltz.server.v1.Contact/Ping"
+	Contact_ProbeArchive_FullMethodName = "/waltz.server.v1.Contact/ProbeArchive"
 )
 
 // ContactClient is the client API for Contact service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// Contact lets the servers of a cluster find out whether they reach each other.
+// Contact lets the servers of a cluster find out whether they reach each other, and the archive.
 type ContactClient interface {
 	// Ping says who answers at an address. A server that does not know the call is alive, too.
 	Ping(ctx context.Context, in *PingRequest, opts ...grpc.CallOption) (*PingResponse, error)
+	// ProbeArchive says whether the server can read the archive. Releases before 0.5.0 lack it.
+	ProbeArchive(ctx context.Context, in *ProbeArchiveRequest, opts ...grpc.CallOption) (*ProbeArchiveResponse, error)
 }
 
 type contactClient struct {
@@ -50,14 +53,26 @@ func (c *contactClient) Ping(ctx context.Context, in *PingRequest, opts ...grpc.
 	return out, nil
 }
 
+func (c *contactClient) ProbeArchive(ctx context.Context, in *ProbeArchiveRequest, opts ...grpc.CallOption) (*ProbeArchiveResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ProbeArchiveResponse)
+	err := c.cc.Invoke(ctx, Contact_ProbeArchive_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ContactServer is the server API for Contact service.
 // All implementations must embed UnimplementedContactServer
 // for forward compatibility.
 //
-// Contact lets the servers of a cluster find out whether they reach each other.
+// Contact lets the servers of a cluster find out whether they reach each other, and the archive.
 type ContactServer interface {
 	// Ping says who answers at an address. A server that does not know the call is alive, too.
 	Ping(context.Context, *PingRequest) (*PingResponse, error)
+	// ProbeArchive says whether the server can read the archive. Releases before 0.5.0 lack it.
+	ProbeArchive(context.Context, *ProbeArchiveRequest) (*ProbeArchiveResponse, error)
 	mustEmbedUnimplementedContactServer()
 }
 
@@ -70,6 +85,9 @@ type UnimplementedContactServer struct{}
 
 func (UnimplementedContactServer) Ping(context.Context, *PingRequest) (*PingResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Ping not implemented")
+}
+func (UnimplementedContactServer) ProbeArchive(context.Context, *ProbeArchiveRequest) (*ProbeArchiveResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ProbeArchive not implemented")
 }
 func (UnimplementedContactServer) mustEmbedUnimplementedContactServer() {}
 func (UnimplementedContactServer) testEmbeddedByValue()                 {}
@@ -110,6 +128,24 @@ func _Contact_Ping_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Contact_ProbeArchive_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ProbeArchiveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ContactServer).ProbeArchive(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Contact_ProbeArchive_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ContactServer).ProbeArchive(ctx, req.(*ProbeArchiveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Contact_ServiceDesc is the grpc.ServiceDesc for Contact service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -120,6 +156,10 @@ var Contact_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Ping",
 			Handler:    _Contact_Ping_Handler,
+		},
+		{
+			MethodName: "ProbeArchive",
+			Handler:    _Contact_ProbeArchive_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -8,6 +8,7 @@
 package archiver
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,6 +24,7 @@ import (
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/backup/writerlock"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
@@ -30,11 +32,12 @@ import (
 
 const (
 	pauseMin = 250 * time.Millisecond
-	pauseMax = 10 * time.Second
+	pauseMax = 5 * time.Second
 	// earlierPauseMax is the longest pause between two surveys. Each sends two requests for every pack.
 	earlierPauseMax = time.Hour
 	// finishMax limits the last copy, if the backup was not running when it was told to stop.
-	finishMax = 5 * time.Second
+	finishMax  = 5 * time.Second
+	releaseMax = 2 * time.Second
 )
 
 // Options of an [Archiver]. All are required.
@@ -47,6 +50,10 @@ type Options struct {
 	Board      *retry.Board  // gets the jobs that keep failing
 	PruneAfter time.Duration // as in [backup.Options]; 0: never
 	Cluster    metadata.Cluster
+	Dir        string // of the log
+	Edition    int
+	// Tell gets whether the log has become the archive's writer, or else the conflict that prevents it.
+	Tell       func(writes bool, conflict string)
 	HasEarlier bool // the log has earlier archives
 }
 
@@ -55,6 +62,8 @@ type Archiver struct {
 	o       Options
 	client  *waltz.Client
 	monitor *backup.Monitor
+	lock    *writerlock.Lock
+	job     retry.Job
 	cancel  context.CancelFunc
 	done    chan struct{}
 }
@@ -70,6 +79,8 @@ func Start(ctx context.Context, o Options) (*Archiver, error) {
 	}
 	ctx, cancel := context.WithCancel(retry.WithBoard(context.WithoutCancel(ctx), o.Board))
 	a := &Archiver{o: o, client: client, monitor: backup.NewMonitor(), cancel: cancel, done: make(chan struct{})}
+	a.lock = writerlock.New(o.Metadata, o.Dir)
+	a.job = retry.Job{Name: "write the archive", Pauses: retry.Backoff{Min: pauseMin, Max: pauseMax}}
 	go func() {
 		defer close(a.done)
 		var watching sync.WaitGroup
@@ -104,16 +115,19 @@ func (a *Archiver) Close() error {
 }
 
 func (a *Archiver) run(ctx context.Context) {
-	pauses := retry.Backoff{Min: pauseMin, Max: pauseMax}
+	defer a.job.Reset()
 	for ctx.Err() == nil {
 		result, err := a.copy(ctx, true)
 		if err == nil && result.ClusterKey != "" {
 			return // it was stopped, and has copied the rest
 		}
+		if errors.Is(err, writerlock.ErrOtherWriter) || errors.Is(err, backup.ErrOtherHistory) {
+			a.o.Tell(false, err.Error())
+		}
 		if ctx.Err() == nil && a.monitor.Failed(err) {
 			a.o.Logger.Error("the archive can't be written, so nothing is trimmed; trying again", "archive", a.o.Address, "error", err)
 		}
-		_ = pauses.Wait(ctx)
+		_ = a.job.Wait(ctx, err)
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishMax)
 	defer cancel()
@@ -147,7 +161,7 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	if err != nil {
 		return backup.Result{}, err
 	}
-	_, err = backup.Open(ctx, store)
+	found, err := backup.Open(ctx, store)
 	_, damaged := errors.AsType[*backup.DamageError](err) // Run completes an interrupted beginning
 	switch empty := errors.Is(err, backup.ErrNoBackup); {
 	case empty && begun == a.o.Address:
@@ -162,7 +176,38 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	default:
 		return backup.Result{}, err
 	}
-	return backup.Run(ctx, a.client, store, backup.Options{Follow: follow, PruneAfter: a.o.PruneAfter, Monitor: a.monitor, Board: a.o.Board, Logger: a.o.Logger})
+	err = a.lock.Acquire(ctx, store, func() error {
+		if found == nil {
+			return nil
+		}
+		return found.Fits(ctx, a.client)
+	})
+	if err != nil {
+		return backup.Result{}, err
+	}
+	a.o.Tell(true, "")
+	return a.copyLocked(ctx, store, follow)
+}
+
+// copyLocked runs the backup for as long as it keeps the writer's lock.
+func (a *Archiver) copyLocked(ctx context.Context, store objectstore.Store, follow bool) (backup.Result, error) {
+	held, cancel := context.WithCancel(ctx)
+	lost := make(chan error, 1)
+	go func() {
+		defer cancel()
+		lost <- a.lock.Keep(held, store, a.job.Reset)
+	}()
+	result, err := backup.Run(held, a.client, a.lock.Guard(store), backup.Options{
+		Follow: follow, PruneAfter: a.o.PruneAfter, Edition: a.o.Edition, Monitor: a.monitor, Board: a.o.Board, Logger: a.o.Logger,
+	})
+	cancel()
+	if why := <-lost; follow && ctx.Err() == nil {
+		return result, cmp.Or(err, why)
+	}
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), releaseMax)
+	defer stop()
+	_ = a.lock.Release(ctx, store) // otherwise the next start watches first
+	return result, err
 }
 
 const begunKey = "archive-begun"

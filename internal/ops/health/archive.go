@@ -47,10 +47,19 @@ func (m *Monitor) checkArchive(ctx context.Context) (a archiveState, err error) 
 	if a.report == nil {
 		return a, m.tryArchive(ctx, &a)
 	}
+	if a.report.Conflict != "" { // the remedies of other findings would write to the archive
+		text := fmt.Sprintf("New transactions are not archived: %s.", a.report.Conflict)
+		a.findings = []Finding{{Level: Bad, Text: text, Command: verifyCommand(a.Archive), Runbook: runbook.SecondWriter}}
+		return a, nil
+	}
 	c := logCopy{client: m.o.Client, address: a.Archive, run: m.backupRun(a.Archive), now: a.report.Now}
 	a.findings = c.damage(a.report.Damage)
 	for _, text := range a.report.Unreachable {
 		a.unreadable(text)
+	}
+	for _, name := range a.report.Unasked {
+		text := fmt.Sprintf("Server %s is of an earlier release, and does not tell whether it can read the archive. Trimming does not wait for it.", name)
+		a.findings = append(a.findings, Finding{Level: Note, Text: text})
 	}
 	for _, f := range a.report.Failures {
 		a.findings = append(a.findings, retrying("", f))

@@ -78,6 +78,10 @@ func (c *logCopy) judge(ctx context.Context) (all []Finding) {
 		lacks = "Its first copy is not finished"
 	}
 	switch _, refused := errors.AsType[copyMisfit](err); {
+	case errors.Is(err, errForked):
+		text := fmt.Sprintf("It %v. A second writer, such as a copy of the log, has written there, or the log was set back. "+
+			"Keep both: each may have acknowledged transactions that the other lacks.", err)
+		return append(all, Finding{Level: Bad, Text: text, Command: verifyCommand(c.address), Runbook: runbook.SecondWriter})
 	case refused:
 		return add(Bad, verifyCommand(c.address), "It %v. Keep it, and check the address. The runbook says how to continue.", err)
 	case err != nil:
@@ -98,6 +102,8 @@ func (c *logCopy) judge(ctx context.Context) (all []Finding) {
 
 // copyMisfit says why a copy can't become a whole copy of the log. It continues the word "It".
 type copyMisfit string
+
+const errForked = copyMisfit("has another history than the log")
 
 func (e copyMisfit) Error() string { return string(e) }
 
@@ -135,7 +141,7 @@ func (c *logCopy) compare(ctx context.Context) (time.Duration, error) {
 
 func (c *logCopy) comparePartition(ctx context.Context, p waltz.Partition, covered waltz.ID) (time.Duration, error) {
 	end := c.Ends[p]
-	otherHistory := copyMisfit(fmt.Sprintf("has another history than the log, at transaction %d of partition %d", end.Last, p))
+	otherHistory := fmt.Errorf("%w, at transaction %d of partition %d", errForked, end.Last, p)
 	b, err := c.client.Bounds(ctx, p)
 	switch {
 	case err != nil:
@@ -146,7 +152,7 @@ func (c *logCopy) comparePartition(ctx context.Context, p waltz.Partition, cover
 		return 0, copyMisfit(fmt.Sprintf("lacks the transactions below %d of partition %d", c.First()[p], p))
 	case end.Last >= b.LocalStart && end.Stamp != 0:
 		last, err := c.client.Fetch(ctx, p, []waltz.ID{end.Last})
-		if err == nil && last[0].Stamp != end.Stamp {
+		if err == nil && (last[0].Stamp != end.Stamp || !last[0].Time.Equal(end.Time.Time())) {
 			return 0, otherHistory
 		}
 	}

@@ -62,7 +62,7 @@ func rules() map[string]rule {
 		"PutStorage", "DrainStorage", "RemoveStorage", "Move", "Rebalance", "ForceRecover", "UpdateMetadata", "Prefer", "ForgetServer", "SetRetention")
 
 	add(rule{roles: policy.Member}, server, "HandOver")
-	add(rule{roles: policy.Member}, contact, "Ping")
+	add(rule{roles: policy.Member}, contact, "Ping", "ProbeArchive")
 	add(rule{roles: staff}, server, "Leaders")
 
 	add(rule{roles: policy.Member}, storage, "Append")

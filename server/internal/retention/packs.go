@@ -135,6 +135,9 @@ func (s *step) behind(ctx context.Context, id txn.ID) error {
 
 // readBack fetches a pack, and compares it with a majority of the replicas.
 func (s *step) readBack(ctx context.Context, l listed) error {
+	if err := s.o.Watcher.checkAccess(s.set); err != nil {
+		return err
+	}
 	if own := s.Session.StampAt(l.last); l.last == l.pack.Last && own != l.pack.LastStamp {
 		return otherHistory(l.last, l.pack.LastStamp, own)
 	}

@@ -248,11 +248,14 @@ func (s *step) raise(ctx context.Context, start, wanted txn.ID) error {
 	return notArchived
 }
 
-// trim sets the local start, if the setting still holds and no older server has appeared.
+// trim sets the local start, if the setting still holds and all servers can serve what lies below.
 func (s *step) trim(ctx context.Context, start txn.ID) error {
 	ctx, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
 	if err := checkServers(ctx, s.o.Settings.store); err != nil {
+		return err
+	}
+	if err := s.o.Watcher.readers.poll(ctx, s.set, Question{s.set.Revision, s.Partition, start - 1}, true); err != nil {
 		return err
 	}
 	switch current, err := s.o.Settings.load(ctx); {

@@ -222,13 +222,17 @@ type Status struct {
 }
 
 // Status returns the status of a partition.
-func (t *Trimmer) Status(p txn.Partition) Status {
+func (t *Trimmer) Status(p txn.Partition) (s Status) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if one := t.partitions[p]; one != nil {
-		return one.state.Status
+		s = one.state.Status
 	}
-	return Status{}
+	if _, err := t.o.Watcher.readers.trouble(t.o.Settings.last()); err != nil { // also before a trim is due
+		s.Reason = reasonOf(err)
+		s.WaitsFor = err.Error()
+	}
+	return s
 }
 
 // Trouble returns the reason of a status if that needs an operator, and otherwise "". It is normal to

@@ -35,6 +35,7 @@ type Watcher struct {
 	Board retry.Board
 
 	settings  *Settings
+	readers   readers
 	open      func() []Open
 	now       func() time.Time
 	failures  *failures
@@ -44,14 +45,38 @@ type Watcher struct {
 	mu       sync.Mutex
 	suspects map[txn.Partition]txn.ID // transactions whose read has failed
 	sweepErr error
+	barred   bool   // an embedded log is not its archive's writer
+	conflict string // why, if that is known
 }
 
 // NewWatcher returns a watcher. It does nothing before Run.
 func NewWatcher(settings *Settings, open func() []Open, now func() time.Time, logger *slog.Logger) *Watcher {
 	return &Watcher{
 		settings: settings, open: open, now: now, failures: newFailures(logger, "the probe of the archive has failed"),
-		wake: make(chan struct{}, 1), suspects: map[txn.Partition]txn.ID{},
+		wake: make(chan struct{}, 1), suspects: map[txn.Partition]txn.ID{}, readers: readers{store: settings.store},
 	}
+}
+
+// AskWith makes trimming wait for the other servers of a cluster. Call it before Run.
+func (w *Watcher) AskWith(ask AskFunc) { w.readers.ask = ask }
+
+// SetWriter says whether an embedded log is its archive's writer.
+func (w *Watcher) SetWriter(writes bool, conflict string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.barred = !writes
+	w.conflict = conflict
+}
+
+// checkAccess returns an error if the log may not write the archive, or a server can't read it.
+func (w *Watcher) checkAccess(set *setting) error {
+	_, err := w.readers.trouble(set)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.barred {
+		return &waitError{ArchiveBehind, errors.New("this log is not the archive's writer")}
+	}
+	return err
 }
 
 // Run watches until ctx ends.
@@ -61,6 +86,7 @@ func (w *Watcher) Run(ctx context.Context) {
 	sweeping.Go(func() { w.sweepOften(ctx) })
 	for ctx.Err() == nil {
 		if set := w.settings.last(); len(set.sources) > 0 {
+			w.readers.probe(ctx, set, w.open())
 			if err := w.probe(ctx); err != nil && ctx.Err() == nil {
 				w.failures.add(err)
 			}
@@ -198,6 +224,9 @@ func (w *Watcher) Report(ctx context.Context, brief bool) archive.Report {
 	if len(set.sources) == 0 {
 		return r
 	}
+	w.mu.Lock()
+	r.Conflict = w.conflict
+	w.mu.Unlock()
 	short, cancel := context.WithTimeout(ctx, reportMax/2)
 	defer cancel()
 	r.Damage, _, _ = loadDamage(short, w.settings.store) // the log's status tells of unreachable metadata
@@ -221,6 +250,10 @@ func (w *Watcher) readArchives(ctx context.Context, set *setting, r *archive.Rep
 		if err != nil {
 			r.Unreachable = append(r.Unreachable, err.Error())
 		}
+	}
+	var err error
+	if r.Unasked, err = w.readers.trouble(set); err != nil {
+		r.Unreachable = append(r.Unreachable, err.Error())
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package writerlock
+
+func mountOf(string) string { return "" }

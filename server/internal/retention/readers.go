@@ -1,0 +1,157 @@
+package retention
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/metadata"
+)
+
+// Question asks a server whether it can read the archive, and finds a transaction there. That
+// tells the archive from an older copy at the same path.
+type Question struct {
+	Revision  int64 // of the retention
+	Partition txn.Partition
+	ID        txn.ID // or txn.None
+}
+
+// AskFunc has a server call [Settings.Answer]. A release before 0.5.0 gives [errors.ErrUnsupported].
+type AskFunc func(context.Context, metadata.Server, Question) (problem string, err error)
+
+// Answer returns why this server can't read the archive, or "". An error means that it can't tell yet.
+func (s *Settings) Answer(ctx context.Context, q Question) (problem string, err error) {
+	set := s.last()
+	if set.Revision != q.Revision || set.store == nil {
+		return "", errors.New("it has another revision of the retention")
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*reportMax)
+	defer cancel()
+	if err := set.sources[0].Probe(ctx); err != nil {
+		return err.Error(), nil //nolint:nilerr // this is the answer
+	}
+	if q.ID != txn.None && set.reach(ctx, q.Partition, q.ID, q.ID+1) <= q.ID {
+		return fmt.Sprintf("it finds no pack with transaction %d of partition %d in %s, which may be an older copy", q.ID, q.Partition, set.store), nil
+	}
+	return "", nil
+}
+
+// readers knows which servers of a cluster can read the archive. A stopped server does not count,
+// so that a failed machine fills no disks. But one that could not read the archive still counts
+// until two others can: the archive may be a local folder of the last one.
+type readers struct {
+	store metadata.Store
+	ask   AskFunc // nil in an embedded log
+
+	mu       sync.Mutex
+	set      *setting          // to which the rest applies
+	last     Question          // of the last trim that was tried
+	able     []metadata.Server // as of the last poll
+	problems map[string]string // by server
+	old      []string          // servers that can't be asked
+}
+
+// probe polls the servers. It has them look for a transaction only while one of them is new or fails.
+func (r *readers) probe(ctx context.Context, set *setting, open []Open) {
+	q := Question{Revision: set.Revision, ID: txn.None}
+	for _, p := range open {
+		if start := p.Session.Start(); start > 0 {
+			q = Question{set.Revision, p.Partition, start - 1}
+		}
+	}
+	_ = r.poll(ctx, set, q, false) // trouble has the result
+}
+
+// poll asks all running servers, and returns an error unless the log may be trimmed.
+func (r *readers) poll(ctx context.Context, set *setting, q Question, trims bool) error {
+	if r.ask == nil || set.store == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*reportMax)
+	defer cancel()
+	servers, err := metadata.ListServers(ctx, r.store)
+	if err != nil {
+		return fmt.Errorf("list the servers: %w", err)
+	}
+	q = r.choose(set, servers, q, trims)
+	problems := make([]string, len(servers))
+	errs := make([]error, len(servers))
+	var asking sync.WaitGroup
+	for i, s := range servers {
+		if len(servers) > 1 {
+			asking.Go(func() { problems[i], errs[i] = r.ask(ctx, s, q) })
+		}
+	}
+	asking.Wait()
+	err = r.note(servers, problems, errs)
+	_, trouble := r.trouble(set)
+	return cmp.Or(trouble, err)
+}
+
+// choose returns the question for a poll.
+func (r *readers) choose(set *setting, servers []metadata.Server, q Question, trims bool) Question {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.set != set {
+		r.set = set
+		r.last = Question{ID: txn.None}
+		r.able = nil
+		r.problems = map[string]string{}
+	}
+	switch {
+	case trims:
+		r.last = q
+	case slices.Equal(r.able, servers):
+		q.ID = txn.None
+	case r.last.ID != txn.None:
+		return r.last
+	}
+	return q
+}
+
+// note keeps the answers of a poll. It returns an error if one is missing or negative.
+func (r *readers) note(servers []metadata.Server, problems []string, errs []error) (err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.able = nil
+	r.old = nil
+	failing := map[string]string{}
+	for i, s := range servers {
+		switch {
+		case errors.Is(errs[i], errors.ErrUnsupported):
+			r.old = append(r.old, s.Name)
+			delete(r.problems, s.Name)
+		case errs[i] != nil: // that is normal for a while, as during a restart
+			err = &waitError{ArchiveBehind, fmt.Errorf("server %s has not confirmed that it reads the archive: %w", s.Name, errs[i])}
+		case problems[i] != "":
+			failing[s.Name] = problems[i]
+			err = archiveError(errors.New(problems[i]))
+		default:
+			r.able = append(r.able, s)
+			delete(r.problems, s.Name)
+		}
+	}
+	if len(r.able) > 1 {
+		clear(r.problems)
+	}
+	if len(r.able)+len(r.old) > 0 { // otherwise the archive is at fault, and no server
+		maps.Copy(r.problems, failing)
+	}
+	return err
+}
+
+// trouble returns the servers that can't be asked, and an error that names those that can't read.
+func (r *readers) trouble(set *setting) (old []string, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if names := slices.Sorted(maps.Keys(r.problems)); len(names) > 0 && r.set == set {
+		err = archiveError(fmt.Errorf("server %s could not read the archive when last asked: %s", strings.Join(names, " and server "), r.problems[names[0]]))
+	}
+	return r.old, err
+}

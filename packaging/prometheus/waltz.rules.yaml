@@ -189,7 +189,10 @@ groups:
           summary: "The backup of {{ $labels.instance }} is damaged, or could not be read."
           runbook_url: &archive-damaged https://github.com/waltz-log/waltz/blob/main/docs/runbooks/archive-damaged.md
       - alert: WaltzBackupVerificationOverdue
-        expr: time() - max by (job, instance) (waltz_backup_verification_timestamp_seconds) > 9 * 24 * 3600
+        expr: >-
+          time() - max by (job, instance) (waltz_backup_verification_timestamp_seconds) > 9 * 24 * 3600
+          unless time() - max by (job, instance) (waltz_backup_verification_timestamp_seconds)
+          < 2 * max by (job, instance) (waltz_backup_check_period_seconds)
         for: 6h
         labels: { severity: warning }
         annotations:
@@ -210,7 +213,10 @@ groups:
           summary: "Packs of the backup of {{ $labels.instance }} have been due for an hour."
           runbook_url: *backup-behind
       - alert: WaltzBackupCheckOverdue
-        expr: max by (job, instance) (waltz_backup_check_age_seconds) > 30 * 24 * 3600
+        expr: >-
+          max by (job, instance) (waltz_backup_check_age_seconds) > 30 * 24 * 3600
+          unless max by (job, instance) (waltz_backup_check_age_seconds)
+          < 2 * max by (job, instance) (waltz_backup_check_period_seconds)
         for: 10m
         labels: { severity: warning }
         annotations:

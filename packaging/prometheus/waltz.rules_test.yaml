@@ -395,6 +395,8 @@ tests:
     input_series:
       - { series: 'waltz_backup_verification_timestamp_seconds{job="waltz",instance="a"}', values: -777600x450 }
       - { series: 'waltz_backup_verification_timestamp_seconds{job="waltz",instance="b"}', values: -604800x450 }
+      - { series: 'waltz_backup_verification_timestamp_seconds{job="waltz",instance="monthly"}', values: -3024000x450 }
+      - { series: 'waltz_backup_check_period_seconds{job="waltz",instance="monthly"}', values: 2592000x450 }
     alert_rule_test:
       - { alertname: WaltzBackupVerificationOverdue, eval_time: 5h }
       - alertname: WaltzBackupVerificationOverdue
@@ -514,6 +516,8 @@ tests:
       - { series: 'waltz_backup_damaged_objects{job="waltz",instance="a"}', values: 0x9 2x40 }
       - { series: 'waltz_backup_pack_lag_seconds{job="waltz",instance="a"}', values: 3000+60x50 }
       - { series: 'waltz_backup_check_age_seconds{job="waltz",instance="a"}', values: 2591500+60x50 }
+      - { series: 'waltz_backup_check_age_seconds{job="waltz",instance="monthly"}', values: 2591500+60x50 }
+      - { series: 'waltz_backup_check_period_seconds{job="waltz",instance="monthly"}', values: 2592000x50 }
       - { series: 'waltz_backup_needs_earlier{job="waltz",instance="a"}', values: 1x3000 }
     alert_rule_test:
       - { alertname: WaltzBackupDamaged, eval_time: 10m }

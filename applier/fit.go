@@ -82,18 +82,21 @@ func compareStamp(ctx context.Context, log Log, row driver.Row) error {
 	return nil
 }
 
-// checkNext returns an error unless a feed can begin after the mark of a row. The log must have a later
-// transaction, as it has if it has discarded the one at the mark.
+// checkNext returns an error unless a feed can begin after the mark of a row. A hole there is no error
+// if the view may cross it, and neither is one at the end of the log.
 func checkNext(ctx context.Context, log Log, row driver.Row) error {
+	if end, err := log.HighWaterMark(ctx, row.Partition); err != nil || end == row.HighWaterMark {
+		return err
+	}
 	feed, err := log.Subscribe(ctx, waltz.SubscribeOptions{Partition: row.Partition, From: row.HighWaterMark + 1, Stamp: row.Stamp})
 	if err == nil {
 		_, err = feed.Next(ctx, 1)
 		_ = feed.Close() // it has only read
 	}
-	if err != nil {
-		return feedError(row, err)
+	if err == nil || row.HolesAhead > 0 && errors.Is(err, waltz.ErrTrimmed) {
+		return nil
 	}
-	return nil
+	return feedError(row, err)
 }
 
 // feedError explains the error of a feed that a view has needed after the mark of a row.
@@ -117,6 +120,7 @@ func damagedError(row driver.Row) error {
 // trimmedError explains a [waltz.ErrTrimmed], whose text names the log's first transaction.
 func trimmedError(row driver.Row, err error) error {
 	return fmt.Errorf("view %s: partition %d needs transaction %d next, and can't skip it: %w; "+
-		"restore its database from a copy that has the discarded transactions, or give a sink a higher version and a later start",
+		"restore its database from a copy that has the discarded transactions, or give a sink a higher version and a later start; "+
+		"if an archive has lost them, see waltz view cross --help",
 		row.Name, row.Partition, row.HighWaterMark+1, err)
 }

@@ -1,6 +1,7 @@
 package applier
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -101,7 +102,7 @@ func (p *partition[Tx, S]) work(ctx context.Context) error {
 	if w.row.HighWaterMark > began {
 		return errAgain
 	}
-	return err
+	return cmp.Or(w.crossHole(ctx), err)
 }
 
 // worker applies a partition from one mark on, until another instance has taken the

@@ -48,7 +48,7 @@ type retryFunc func(ctx context.Context, do func() error) error
 func (p *partition[Tx, S]) retryLetters(ctx, late context.Context, row driver.Row, repeat retryFunc) (*letterRetry[Tx, S], error) {
 	for {
 		r := p.newLetterRetry(late, row, newQuarantine(), repeat)
-		r.row.Open, r.row.Held, r.row.FirstOpen = 0, 0, waltz.None
+		r.row.Open, r.row.Held, r.row.FirstOpen = row.HolesAhead, 0, waltz.None
 		var err error
 		if row.Open > 0 {
 			err = r.run(ctx, 0)
@@ -101,6 +101,10 @@ func (r *letterRetry[Tx, S]) list(ctx context.Context, q LetterQuery) (page []Le
 // take decides whether a letter stays or is applied.
 func (r *letterRetry[Tx, S]) take(ctx context.Context, l Letter) error {
 	r.taken = l.ID
+	if l.Code == driver.CodeHole {
+		r.stays(&l, nil)
+		return nil
+	}
 	keys, err := decodeKeys(l.ViewKeys)
 	if err != nil {
 		return fmt.Errorf("view %s: letter %d of partition %d: %w", r.a.o.Name, l.ID, r.ref.Partition, err)

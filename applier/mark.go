@@ -33,7 +33,7 @@ func (w *worker[Tx, S]) accept(ctx context.Context, row driver.Row, asOf time.Ti
 
 // checkStep returns an error unless a step may move the mark over a part of a batch. The batch must
 // have everything that the feed gave for that range, and the part must have all of its items there.
-// Every step that moves a mark passes this check, except for that of [Applier.StartAfter].
+// Every step that moves a mark passes this check, except for those of [Applier.StartAfter] and crossHole.
 func (b *batch[Tx]) checkStep(p part) error {
 	covered := b.after <= p.old && p.old < p.new && p.new <= b.mark
 	if covered && p.from == b.above(p.old).from && p.to == b.above(p.new).from {

@@ -109,6 +109,7 @@ func (p *partition[Tx, S]) setPolled(row driver.Row, asOf time.Time) {
 func (s *PartitionStatus) count(row driver.Row) {
 	s.Open, s.Held, s.IncompleteSince, s.Skipped = row.Open, row.Held, row.FirstOpen, row.Skipped
 	s.Dead = row.Open
+	s.Holes = row.Holes
 }
 
 // now returns the time for setMark. Each result is later than the one before, so two reads within

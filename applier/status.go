@@ -48,6 +48,7 @@ type PartitionStatus struct {
 
 	Open            int      // number of letters that are dead, asked for or held
 	Held            int      // number of those that wait behind another letter
+	Holes           int      // number of open letters that stand for a hole in the log
 	IncompleteSince waltz.ID // the first open letter, or waltz.None if the view is complete
 	Skipped         int64    // number of transactions that [PolicySkip] has ever left out
 

@@ -74,8 +74,12 @@ type Options struct {
 	DropEarlierArchives bool
 	// AcceptArchiveLoss is how many trimmed transactions the log may give up for good, because its
 	// archives have lost them or later ones. If there are more, Open fails and says how many. Set it
-	// only for a single start, together with a new, empty Archive.
+	// only for a single start, together with a new, empty Archive, or with AllowHoles.
 	AcceptArchiveLoss int64
+	// AllowHoles makes AcceptArchiveLoss give up only what no sound pack has. See [waltz.Retention].
+	AllowHoles bool
+	// OnArchiveLoss is told first what AcceptArchiveLoss gives up, also if that is too much. It may be nil.
+	OnArchiveLoss func(lost waltz.Holes)
 	// PruneAfter is how long the archive keeps small objects whose transactions are also in packs.
 	// A negative value keeps them forever. It is not stored. Default: 24 h.
 	PruneAfter time.Duration

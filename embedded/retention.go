@@ -20,9 +20,14 @@ func openFolderArchive(address string) (objectstore.Store, error) {
 }
 
 func (o Options) retentionRequest() retention.Request {
-	return retention.Request{
+	r := retention.Request{
 		Limit: o.Retention, Archive: o.Archive, Earlier: o.EarlierArchive, DropEarlier: o.DropEarlierArchives, LossMax: o.AcceptArchiveLoss,
+		AllowHoles: o.AllowHoles,
 	}
+	if o.OnArchiveLoss != nil {
+		r.Review = new(retention.Review(o.OnArchiveLoss))
+	}
+	return r
 }
 
 // checkNewRetention refuses a retention before a log is created for it.

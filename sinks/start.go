@@ -86,6 +86,7 @@ func (s *startPosition) first(ctx context.Context, log applier.Log, p waltz.Part
 func (s *startPosition) checkReadable(ctx context.Context, log applier.Log, p waltz.Partition, first waltz.ID) error {
 	l, can := unshared(log).(interface {
 		Bounds(context.Context, waltz.Partition) (waltz.Bounds, error)
+		Retention(context.Context) (waltz.Retention, error)
 	})
 	if !can {
 		return nil
@@ -93,6 +94,9 @@ func (s *startPosition) checkReadable(ctx context.Context, log applier.Log, p wa
 	b, err := l.Bounds(ctx, p)
 	if err != nil || first >= b.First {
 		return err
+	}
+	if r, err := l.Retention(ctx); err != nil || r.Holes.Next(p, first) > first {
+		return err // the version must exist before an operator can let it cross the hole
 	}
 	return fmt.Errorf("sink %s would begin at transaction %d of partition %d: %w, and begins at %d; nothing was created: "+
 		"write start: latest or a later time in the file's source, if the tables may lack what came before", s.sink, first, p, waltz.ErrTrimmed, b.First)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/driver"
 	"github.com/waltz-log/waltz/applier/internal/digest"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/txcontext"
@@ -205,8 +206,14 @@ func (p *partition[S]) listLetters(ctx context.Context, now *letters) error {
 		if err != nil {
 			return err
 		}
+		var ids []waltz.ID
 		for i := range page {
 			now.add(page[i].ID)
+			if page[i].Code == driver.CodeHole {
+				now.unreadable++
+				continue
+			}
+			ids = append(ids, page[i].ID)
 			changes, err := p.changes(&page[i].Committed)
 			if err != nil {
 				now.unreadable++
@@ -215,7 +222,7 @@ func (p *partition[S]) listLetters(ctx context.Context, now *letters) error {
 				now.entities[c.entity]++
 			}
 		}
-		if err := p.listLocks(ctx, page, now); err != nil {
+		if err := p.listLocks(ctx, ids, now); err != nil {
 			return err
 		}
 		more = len(page) == lettersPage
@@ -224,13 +231,9 @@ func (p *partition[S]) listLetters(ctx context.Context, now *letters) error {
 }
 
 // listLocks adds the locks that some letters have taken.
-func (p *partition[S]) listLocks(ctx context.Context, page []applier.Letter, now *letters) error {
-	if p.v.o.Locks == nil || len(page) == 0 {
+func (p *partition[S]) listLocks(ctx context.Context, ids []waltz.ID, now *letters) error {
+	if p.v.o.Locks == nil || len(ids) == 0 {
 		return nil
-	}
-	ids := make([]waltz.ID, len(page))
-	for i := range page {
-		ids[i] = page[i].ID
 	}
 	hashes, err := p.v.o.Locks(ctx, p.number, ids)
 	for _, hash := range hashes {

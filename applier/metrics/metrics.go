@@ -58,7 +58,7 @@ var catalogue = []metric{
 	gauge("lag_seconds", "Age of the oldest transaction that has arrived and is not applied.", func(s applier.PartitionStatus, now time.Time) float64 { return s.Lag(now).Age.Seconds() }),
 	gauge("state_seconds", "How long the state has lasted.", func(s applier.PartitionStatus, now time.Time) float64 { return now.Sub(s.Since).Seconds() }),
 	gauge("epoch", "Number that grows when another instance takes the lease, and when dead letters are retried or discarded.", func(s applier.PartitionStatus, _ time.Time) float64 { return float64(s.Epoch) }),
-	gauge("dead_letters", "Transactions that the view lacks, because they are dead letters or wait behind one. If it is not 0, the view is incomplete.", func(s applier.PartitionStatus, _ time.Time) float64 { return float64(s.Open) }),
+	gauge("dead_letters", "Transactions that the view lacks, because they are dead letters or wait behind one. If it is not 0, the view is incomplete.", func(s applier.PartitionStatus, _ time.Time) float64 { return float64(s.Open - s.Holes) }),
 	gauge("held_letters", "Transactions that wait behind a dead letter. They are part of dead_letters.", func(s applier.PartitionStatus, _ time.Time) float64 { return float64(s.Held) }),
 	gauge("needs_somebody", "1 if the partition has stopped, or has trouble that does not pass by itself, such as a full disk.", needsSomebody),
 	gauge("sql_transaction_max", "Largest size of an SQL transaction, after a larger one was too much for the database. 0 means that only the options limit it.", func(s applier.PartitionStatus, _ time.Time) float64 { return float64(s.SizeMax) }),

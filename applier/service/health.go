@@ -82,6 +82,9 @@ func (s *Service) check(ctx context.Context) error {
 // checkLetters returns an error if the locks of a partition's dead letters can't be read. Decisions
 // need them once after a start.
 func (d *decider) checkLetters(ctx context.Context, p applier.PartitionStatus) error {
+	if p.Holes > 0 {
+		return fmt.Errorf("partition %d lacks transactions that the log has lost, so it serves no decisions", p.Partition)
+	}
 	if d.memory == nil || p.IncompleteSince == waltz.None || d.knowsLocks[p.Partition].Load() {
 		return nil
 	}

@@ -18,8 +18,13 @@ import (
 	"github.com/waltz-log/waltz/internal/text/shell"
 )
 
+type clusterRetentionFlags struct {
+	retentionFlags
+	healthFlags
+}
+
 func newClusterRetention() *command {
-	var flags retentionFlags
+	var flags clusterRetentionFlags
 	cmd := newCommand(flags.runClusterRetention, &cobra.Command{
 		Use:   "retention",
 		Short: "Show or change how much of the log the storage nodes keep",
@@ -42,12 +47,14 @@ Every server must reach the archive.`,
 		Example: `  waltz cluster retention --zk 10.0.0.1:2181
   waltz cluster retention --zk 10.0.0.1:2181 --retention 500GiB --archive s3://archives/waltz
   waltz cluster retention --zk 10.0.0.1:2181 --retention none
-  waltz cluster retention --zk 10.0.0.1:2181 --drop-earlier`,
+  waltz cluster retention --zk 10.0.0.1:2181 --drop-earlier
+  waltz cluster retention --zk 10.0.0.1:2181 --accept-archive-loss 1 --allow-holes --db postgres://app@localhost/app`,
 		Args: cobra.NoArgs,
 	})
 	operatorFlags(cmd)
 	flags.addRetentionFlags(cmd, "no change")
 	flags.addEarlierFlags(cmd)
+	flags.addSourceFlags(cmd, "that --accept-archive-loss may affect")
 	return cmd
 }
 
@@ -66,10 +73,17 @@ type retainedPartition struct {
 	WaitsFor      string        `json:"trim_waits_for"`
 }
 
-func (flags *retentionFlags) runClusterRetention(ctx context.Context, cmd *invocation, _ []string) error {
+func (flags *clusterRetentionFlags) runClusterRetention(ctx context.Context, cmd *invocation, _ []string) error {
 	r, err := flags.retentionRequest(cmd)
 	if err != nil {
 		return err
+	}
+	if r.LossMax > 0 {
+		review, err := flags.lossReview(ctx, cmd)
+		if err != nil {
+			return err
+		}
+		r.Review = &review
 	}
 	return operate(ctx, cmd, func(ctx context.Context, o admin.Operator) error {
 		var warnings []string
@@ -164,6 +178,9 @@ func (r retentionReport) print(out io.Writer) error {
 	}
 	if len(r.First) > 0 {
 		fmt.Fprintf(w, "lost below\t%v\n", r.First)
+	}
+	for _, h := range r.Holes {
+		fmt.Fprintf(w, "hole\t%s\n", h)
 	}
 	fmt.Fprintln(w, "\npartition\tlocal_start\thigh_water_mark\tsize")
 	var reasons []string

@@ -95,6 +95,11 @@ func (flags *devFlags) run(ctx context.Context, cmd *invocation, _ []string) (er
 	if err != nil {
 		return err
 	}
+	if o.AcceptArchiveLoss > 0 {
+		if o.OnArchiveLoss, err = flags.lossReview(ctx, cmd); err != nil {
+			return err
+		}
+	}
 	id, err := identity(cmd)
 	if err != nil {
 		return err
@@ -185,6 +190,7 @@ func (flags *devFlags) devOptions(cmd *invocation) (o embedded.Options, err erro
 	o.EarlierArchive = r.Earlier
 	o.DropEarlierArchives = r.DropEarlier
 	o.AcceptArchiveLoss = r.LossMax
+	o.AllowHoles = r.AllowHoles
 	o.Server.OpenArchive = s3.Open
 	if o.PruneAfter < 0 {
 		return o, usagef("--prune-after %s: want more than 0, or 0 for never", o.PruneAfter)

@@ -30,10 +30,15 @@ type healthFlags struct {
 	droppedReactions []string
 }
 
-func (flags *healthFlags) addHealthFlags(cmd *command, purpose string) {
+func (flags *healthFlags) addSourceFlags(cmd *command, purpose string) {
 	f := cmd.Flags()
 	f.StringArrayVar(&flags.databases, "db", nil, "database with views and reactions "+purpose+": sqlite://file, postgres://... or mysql://...; repeat it for several")
 	f.StringArrayVar(&flags.sinkFiles, "sink", nil, "sink file "+purpose+"; repeat it for several")
+}
+
+func (flags *healthFlags) addHealthFlags(cmd *command, purpose string) {
+	flags.addSourceFlags(cmd, purpose)
+	f := cmd.Flags()
 	f.StringArrayVar(&flags.backups, "backup", nil, "backup of the log to check: a folder or s3://BUCKET/PREFIX; repeat it for several")
 	f.StringSliceVar(&flags.droppedReactions, "dropped-reactions", nil, "reactions that their services no longer have, so that their tasks are no problem: SERVICE/REACTION,...")
 }

@@ -122,7 +122,7 @@ func checkNoHTTP(cmd *invocation) error {
 		return usagef("--report needs --http-listen")
 	}
 	for _, name := range []string{"db", "sink"} {
-		if name == "db" && cmd.given("run-sinks") {
+		if name == "db" && cmd.given("run-sinks") || cmd.given("accept-archive-loss") {
 			continue
 		}
 		if cmd.given(name) && os.Getenv(config.Variable(name)) == "" {

@@ -109,7 +109,7 @@ func printRange(ctx context.Context, cmd *invocation, c *waltz.Client, p waltz.P
 // readEach calls take with each transaction of a range, up to the high-water mark. Without --from,
 // it begins with the first one that the log has.
 func readEach(ctx context.Context, cmd *invocation, c *waltz.Client, p waltz.Partition, first, last waltz.ID, take func(waltz.Committed) error) error {
-	for {
+	for tried := waltz.None; ; tried = first {
 		limited, cancel := cmd.withTimeout(ctx)
 		bounds, err := c.Bounds(limited, p)
 		cancel()
@@ -130,7 +130,7 @@ func readEach(ctx context.Context, cmd *invocation, c *waltz.Client, p waltz.Par
 				return err
 			}
 		}
-		if !movable || !errors.Is(err, waltz.ErrTrimmed) {
+		if !movable || first == tried || !errors.Is(err, waltz.ErrTrimmed) {
 			return err
 		}
 	}

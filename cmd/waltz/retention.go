@@ -31,7 +31,8 @@ func (flags *retentionFlags) addEarlierFlags(cmd *command) {
 	f := cmd.Flags()
 	f.StringVar(&flags.request.Earlier, "earlier", "", "the new address of an earlier archive that has moved")
 	f.BoolVar(&flags.request.DropEarlier, "drop-earlier", false, "forget the earlier archives, so that you can delete them; refused while the log needs one")
-	f.Int64Var(&flags.request.LossMax, "accept-archive-loss", 0, "with a new, empty --archive: give up at most this many trimmed transactions FOR GOOD, up to the last one that no archive has; 1 shows the number")
+	f.Int64Var(&flags.request.LossMax, "accept-archive-loss", 0, "give up at most this many trimmed transactions FOR GOOD; 1 shows the number. Without --allow-holes: all up to the last one that no archive has, with a new, empty --archive")
+	f.BoolVar(&flags.request.AllowHoles, "allow-holes", false, "with --accept-archive-loss: keep all sound packs, and give up only the holes between them")
 }
 
 // retentionRequest returns what the flags ask for.

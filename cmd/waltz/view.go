@@ -7,5 +7,5 @@ func newView() *command {
 		Use:     "view",
 		Short:   "Check the database of a service, a sink or an applier against a log",
 		Example: "  waltz view check --db sqlite:///var/backups/seats.db --log waltz://127.0.0.1:7171",
-	}, newViewCheck())
+	}, newViewCheck(), newViewCross())
 }

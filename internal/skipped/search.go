@@ -9,6 +9,7 @@ package skipped
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -170,6 +171,9 @@ func (s *Search) advance(ctx context.Context, p *partition, m *viewstate.Stamped
 	for p.next <= m.HighWaterMark {
 		if len(p.pending) == 0 {
 			batch, err := p.feed.Next(ctx, 0)
+			if errors.Is(err, waltz.ErrTrimmed) && s.passHole(ctx, p, m) {
+				return s.advance(ctx, p, m)
+			}
 			if err != nil {
 				return err
 			}
@@ -188,9 +192,25 @@ func (s *Search) advance(ctx context.Context, p *partition, m *viewstate.Stamped
 	return nil
 }
 
+// passHole moves the search over a hole, as over all else that the log no longer has.
+func (s *Search) passHole(ctx context.Context, p *partition, m *viewstate.StampedMark) bool {
+	log, is := s.Log.(describedLog)
+	if !is {
+		return false
+	}
+	r, _ := log.Retention(ctx) // without it, the feed's error stands
+	h, found := r.Holes.At(m.Partition, p.read+1)
+	if found {
+		p.closeFeed()
+		p.next = max(p.next, h.Last+1)
+	}
+	return found
+}
+
 // describedLog has further methods of the log that [applier.FromClient] returns.
 type describedLog interface {
 	Bounds(context.Context, txn.Partition) (waltz.Bounds, error)
+	Retention(context.Context) (waltz.Retention, error)
 	Kinds(context.Context) (map[txn.Header]string, error)
 }
 

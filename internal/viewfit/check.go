@@ -43,6 +43,7 @@ type confirmation struct {
 // partition whose end is nil has not answered, and is not asked again.
 func (w *Watch) Check(ctx context.Context, client *waltz.Client, rows []driver.Row, ends []*waltz.ID) []Result {
 	ancestors := sync.OnceValues(func() ([]waltz.Ancestor, error) { return client.Ancestors(ctx) })
+	retention := sync.OnceValues(func() (waltz.Retention, error) { return client.Retention(ctx) })
 	results := make([]Result, len(rows))
 	var calls errgroup.Group
 	calls.SetLimit(callsMax)
@@ -54,6 +55,7 @@ func (w *Watch) Check(ctx context.Context, client *waltz.Client, rows []driver.R
 		calls.Go(func() error {
 			behind, err := applier.Fits(ctx, log, row)
 			results[i] = Result{Partition: row.Partition, Verdict: Of(err), Behind: behind, Err: err}
+			results[i].checkHoles(row, retention)
 			return nil
 		})
 	}

@@ -54,8 +54,9 @@ func (v Verdict) Foreign() bool { return v == Ahead || v == OtherLog }
 type Result struct {
 	Partition waltz.Partition
 	Verdict   Verdict
-	Behind    int64 // the transactions that it lacks, if it fits
-	Err       error // the reason, unless it fits
+	Behind    int64       // the transactions that it lacks, if it fits
+	Err       error       // the reason, unless it fits
+	Holes     waltz.Holes // the lost transactions that it needs, if it may not cross them
 }
 
 // Worst returns the result that stands for a whole view. A foreign partition comes first, because

@@ -229,6 +229,7 @@ type Retention struct {
 	Archive         string                 `protobuf:"bytes,4,opt,name=archive,proto3" json:"archive,omitempty"`                                        // its address
 	EarlierArchives []string               `protobuf:"bytes,5,rep,name=earlier_archives,json=earlierArchives,proto3" json:"earlier_archives,omitempty"` // addresses of archives with older parts of the log, the oldest first
 	First           []int64                `protobuf:"varint,6,rep,packed,name=first,proto3" json:"first,omitempty"`                                    // by partition, the first readable transaction; empty unless archived ones are lost
+	Holes           []*Hole                `protobuf:"bytes,7,rep,name=holes,proto3" json:"holes,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -305,6 +306,119 @@ func (x *Retention) GetFirst() []int64 {
 	return nil
 }
 
+func (x *Retention) GetHoles() []*Hole {
+	if x != nil {
+		return x.Holes
+	}
+	return nil
+}
+
+// Transactions that the archives have lost.
+type Hole struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Partition     int32                  `protobuf:"varint,1,opt,name=partition,proto3" json:"partition,omitempty"`
+	First         int64                  `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
+	Last          int64                  `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Hole) Reset() {
+	*x = Hole{}
+	mi := &file_adminpb_admin_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Hole) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Hole) ProtoMessage() {}
+
+func (x *Hole) ProtoReflect() protoreflect.Message {
+	mi := &file_adminpb_admin_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Hole.ProtoReflect.Descriptor instead.
+func (*Hole) Descriptor() ([]byte, []int) {
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Hole) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *Hole) GetFirst() int64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *Hole) GetLast() int64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
+// What a SetRetentionRequest gives up, or would. It is in the trailer waltz-loss-bin, also with a refusal.
+type Loss struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Holes         []*Hole                `protobuf:"bytes,1,rep,name=holes,proto3" json:"holes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Loss) Reset() {
+	*x = Loss{}
+	mi := &file_adminpb_admin_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Loss) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Loss) ProtoMessage() {}
+
+func (x *Loss) ProtoReflect() protoreflect.Message {
+	mi := &file_adminpb_admin_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Loss.ProtoReflect.Descriptor instead.
+func (*Loss) Descriptor() ([]byte, []int) {
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Loss) GetHoles() []*Hole {
+	if x != nil {
+		return x.Holes
+	}
+	return nil
+}
+
 // Access says how a process is protected.
 type Access struct {
 	state                protoimpl.MessageState `protogen:"open.v1"`
@@ -317,7 +431,7 @@ type Access struct {
 
 func (x *Access) Reset() {
 	*x = Access{}
-	mi := &file_adminpb_admin_proto_msgTypes[3]
+	mi := &file_adminpb_admin_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -329,7 +443,7 @@ func (x *Access) String() string {
 func (*Access) ProtoMessage() {}
 
 func (x *Access) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[3]
+	mi := &file_adminpb_admin_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -342,7 +456,7 @@ func (x *Access) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Access.ProtoReflect.Descriptor instead.
 func (*Access) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{3}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Access) GetNoPolicy() bool {
@@ -384,7 +498,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_adminpb_admin_proto_msgTypes[4]
+	mi := &file_adminpb_admin_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -396,7 +510,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[4]
+	mi := &file_adminpb_admin_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -409,7 +523,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{4}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Server) GetName() string {
@@ -505,7 +619,7 @@ type Storage struct {
 
 func (x *Storage) Reset() {
 	*x = Storage{}
-	mi := &file_adminpb_admin_proto_msgTypes[5]
+	mi := &file_adminpb_admin_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -517,7 +631,7 @@ func (x *Storage) String() string {
 func (*Storage) ProtoMessage() {}
 
 func (x *Storage) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[5]
+	mi := &file_adminpb_admin_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -530,7 +644,7 @@ func (x *Storage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Storage.ProtoReflect.Descriptor instead.
 func (*Storage) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{5}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Storage) GetName() string {
@@ -659,7 +773,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_adminpb_admin_proto_msgTypes[6]
+	mi := &file_adminpb_admin_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -671,7 +785,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[6]
+	mi := &file_adminpb_admin_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -684,7 +798,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{6}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Partition) GetPartition() int32 {
@@ -802,7 +916,7 @@ type Replica struct {
 
 func (x *Replica) Reset() {
 	*x = Replica{}
-	mi := &file_adminpb_admin_proto_msgTypes[7]
+	mi := &file_adminpb_admin_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -814,7 +928,7 @@ func (x *Replica) String() string {
 func (*Replica) ProtoMessage() {}
 
 func (x *Replica) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[7]
+	mi := &file_adminpb_admin_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -827,7 +941,7 @@ func (x *Replica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replica.ProtoReflect.Descriptor instead.
 func (*Replica) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{7}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Replica) GetStorage() string {
@@ -952,7 +1066,7 @@ type Remedy struct {
 
 func (x *Remedy) Reset() {
 	*x = Remedy{}
-	mi := &file_adminpb_admin_proto_msgTypes[8]
+	mi := &file_adminpb_admin_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -964,7 +1078,7 @@ func (x *Remedy) String() string {
 func (*Remedy) ProtoMessage() {}
 
 func (x *Remedy) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[8]
+	mi := &file_adminpb_admin_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -977,7 +1091,7 @@ func (x *Remedy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Remedy.ProtoReflect.Descriptor instead.
 func (*Remedy) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{8}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Remedy) GetCommands() []string {
@@ -1003,7 +1117,7 @@ type Leader struct {
 
 func (x *Leader) Reset() {
 	*x = Leader{}
-	mi := &file_adminpb_admin_proto_msgTypes[9]
+	mi := &file_adminpb_admin_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1015,7 +1129,7 @@ func (x *Leader) String() string {
 func (*Leader) ProtoMessage() {}
 
 func (x *Leader) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[9]
+	mi := &file_adminpb_admin_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1028,7 +1142,7 @@ func (x *Leader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leader.ProtoReflect.Descriptor instead.
 func (*Leader) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{9}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Leader) GetOpen() bool {
@@ -1103,7 +1217,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_adminpb_admin_proto_msgTypes[10]
+	mi := &file_adminpb_admin_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1115,7 +1229,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[10]
+	mi := &file_adminpb_admin_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1128,7 +1242,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{10}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Recovery) GetAtUs() int64 {
@@ -1199,7 +1313,7 @@ type PutStorageRequest struct {
 
 func (x *PutStorageRequest) Reset() {
 	*x = PutStorageRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[11]
+	mi := &file_adminpb_admin_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1325,7 @@ func (x *PutStorageRequest) String() string {
 func (*PutStorageRequest) ProtoMessage() {}
 
 func (x *PutStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[11]
+	mi := &file_adminpb_admin_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1338,7 @@ func (x *PutStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutStorageRequest.ProtoReflect.Descriptor instead.
 func (*PutStorageRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{11}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PutStorageRequest) GetName() string {
@@ -1263,7 +1377,7 @@ type PutStorageResponse struct {
 
 func (x *PutStorageResponse) Reset() {
 	*x = PutStorageResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[12]
+	mi := &file_adminpb_admin_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1275,7 +1389,7 @@ func (x *PutStorageResponse) String() string {
 func (*PutStorageResponse) ProtoMessage() {}
 
 func (x *PutStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[12]
+	mi := &file_adminpb_admin_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1288,7 +1402,7 @@ func (x *PutStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutStorageResponse.ProtoReflect.Descriptor instead.
 func (*PutStorageResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{12}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{14}
 }
 
 type DrainStorageRequest struct {
@@ -1301,7 +1415,7 @@ type DrainStorageRequest struct {
 
 func (x *DrainStorageRequest) Reset() {
 	*x = DrainStorageRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[13]
+	mi := &file_adminpb_admin_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1313,7 +1427,7 @@ func (x *DrainStorageRequest) String() string {
 func (*DrainStorageRequest) ProtoMessage() {}
 
 func (x *DrainStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[13]
+	mi := &file_adminpb_admin_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1326,7 +1440,7 @@ func (x *DrainStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStorageRequest.ProtoReflect.Descriptor instead.
 func (*DrainStorageRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{13}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DrainStorageRequest) GetName() string {
@@ -1352,7 +1466,7 @@ type DrainStorageResponse struct {
 
 func (x *DrainStorageResponse) Reset() {
 	*x = DrainStorageResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[14]
+	mi := &file_adminpb_admin_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1364,7 +1478,7 @@ func (x *DrainStorageResponse) String() string {
 func (*DrainStorageResponse) ProtoMessage() {}
 
 func (x *DrainStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[14]
+	mi := &file_adminpb_admin_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1377,7 +1491,7 @@ func (x *DrainStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainStorageResponse.ProtoReflect.Descriptor instead.
 func (*DrainStorageResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{14}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DrainStorageResponse) GetReplicas() int32 {
@@ -1396,7 +1510,7 @@ type RemoveStorageRequest struct {
 
 func (x *RemoveStorageRequest) Reset() {
 	*x = RemoveStorageRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[15]
+	mi := &file_adminpb_admin_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1522,7 @@ func (x *RemoveStorageRequest) String() string {
 func (*RemoveStorageRequest) ProtoMessage() {}
 
 func (x *RemoveStorageRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[15]
+	mi := &file_adminpb_admin_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1535,7 @@ func (x *RemoveStorageRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveStorageRequest.ProtoReflect.Descriptor instead.
 func (*RemoveStorageRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{15}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RemoveStorageRequest) GetName() string {
@@ -1439,7 +1553,7 @@ type RemoveStorageResponse struct {
 
 func (x *RemoveStorageResponse) Reset() {
 	*x = RemoveStorageResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[16]
+	mi := &file_adminpb_admin_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1451,7 +1565,7 @@ func (x *RemoveStorageResponse) String() string {
 func (*RemoveStorageResponse) ProtoMessage() {}
 
 func (x *RemoveStorageResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[16]
+	mi := &file_adminpb_admin_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1464,7 +1578,7 @@ func (x *RemoveStorageResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveStorageResponse.ProtoReflect.Descriptor instead.
 func (*RemoveStorageResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{16}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{18}
 }
 
 type MoveRequest struct {
@@ -1477,7 +1591,7 @@ type MoveRequest struct {
 
 func (x *MoveRequest) Reset() {
 	*x = MoveRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[17]
+	mi := &file_adminpb_admin_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1489,7 +1603,7 @@ func (x *MoveRequest) String() string {
 func (*MoveRequest) ProtoMessage() {}
 
 func (x *MoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[17]
+	mi := &file_adminpb_admin_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1502,7 +1616,7 @@ func (x *MoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveRequest.ProtoReflect.Descriptor instead.
 func (*MoveRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{17}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MoveRequest) GetPartition() int32 {
@@ -1529,7 +1643,7 @@ type MoveResponse struct {
 
 func (x *MoveResponse) Reset() {
 	*x = MoveResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[18]
+	mi := &file_adminpb_admin_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1541,7 +1655,7 @@ func (x *MoveResponse) String() string {
 func (*MoveResponse) ProtoMessage() {}
 
 func (x *MoveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[18]
+	mi := &file_adminpb_admin_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1554,7 +1668,7 @@ func (x *MoveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveResponse.ProtoReflect.Descriptor instead.
 func (*MoveResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{18}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *MoveResponse) GetChange() *Change {
@@ -1585,7 +1699,7 @@ type Change struct {
 
 func (x *Change) Reset() {
 	*x = Change{}
-	mi := &file_adminpb_admin_proto_msgTypes[19]
+	mi := &file_adminpb_admin_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1597,7 +1711,7 @@ func (x *Change) String() string {
 func (*Change) ProtoMessage() {}
 
 func (x *Change) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[19]
+	mi := &file_adminpb_admin_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1610,7 +1724,7 @@ func (x *Change) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Change.ProtoReflect.Descriptor instead.
 func (*Change) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{19}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Change) GetPartition() int32 {
@@ -1659,7 +1773,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[20]
+	mi := &file_adminpb_admin_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1671,7 +1785,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[20]
+	mi := &file_adminpb_admin_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1684,7 +1798,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{20}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RebalanceRequest) GetDryRun() bool {
@@ -1718,7 +1832,7 @@ type RebalanceResponse struct {
 
 func (x *RebalanceResponse) Reset() {
 	*x = RebalanceResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[21]
+	mi := &file_adminpb_admin_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1730,7 +1844,7 @@ func (x *RebalanceResponse) String() string {
 func (*RebalanceResponse) ProtoMessage() {}
 
 func (x *RebalanceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[21]
+	mi := &file_adminpb_admin_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1743,7 +1857,7 @@ func (x *RebalanceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceResponse.ProtoReflect.Descriptor instead.
 func (*RebalanceResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{21}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RebalanceResponse) GetChanges() []*Change {
@@ -1772,7 +1886,7 @@ type ForceRecoverRequest struct {
 
 func (x *ForceRecoverRequest) Reset() {
 	*x = ForceRecoverRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[22]
+	mi := &file_adminpb_admin_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1784,7 +1898,7 @@ func (x *ForceRecoverRequest) String() string {
 func (*ForceRecoverRequest) ProtoMessage() {}
 
 func (x *ForceRecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[22]
+	mi := &file_adminpb_admin_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1797,7 +1911,7 @@ func (x *ForceRecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceRecoverRequest.ProtoReflect.Descriptor instead.
 func (*ForceRecoverRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{22}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ForceRecoverRequest) GetPartition() int32 {
@@ -1841,7 +1955,7 @@ type ForceRecoverResponse struct {
 
 func (x *ForceRecoverResponse) Reset() {
 	*x = ForceRecoverResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[23]
+	mi := &file_adminpb_admin_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1853,7 +1967,7 @@ func (x *ForceRecoverResponse) String() string {
 func (*ForceRecoverResponse) ProtoMessage() {}
 
 func (x *ForceRecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[23]
+	mi := &file_adminpb_admin_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1866,7 +1980,7 @@ func (x *ForceRecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForceRecoverResponse.ProtoReflect.Descriptor instead.
 func (*ForceRecoverResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{23}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ForceRecoverResponse) GetPartition() int32 {
@@ -1915,7 +2029,7 @@ type UpdateMetadataRequest struct {
 
 func (x *UpdateMetadataRequest) Reset() {
 	*x = UpdateMetadataRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[24]
+	mi := &file_adminpb_admin_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1927,7 +2041,7 @@ func (x *UpdateMetadataRequest) String() string {
 func (*UpdateMetadataRequest) ProtoMessage() {}
 
 func (x *UpdateMetadataRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[24]
+	mi := &file_adminpb_admin_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1940,7 +2054,7 @@ func (x *UpdateMetadataRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateMetadataRequest.ProtoReflect.Descriptor instead.
 func (*UpdateMetadataRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{24}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *UpdateMetadataRequest) GetPartitions() []int32 {
@@ -1973,7 +2087,7 @@ type UpdateMetadataResponse struct {
 
 func (x *UpdateMetadataResponse) Reset() {
 	*x = UpdateMetadataResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[25]
+	mi := &file_adminpb_admin_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1985,7 +2099,7 @@ func (x *UpdateMetadataResponse) String() string {
 func (*UpdateMetadataResponse) ProtoMessage() {}
 
 func (x *UpdateMetadataResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[25]
+	mi := &file_adminpb_admin_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1998,7 +2112,7 @@ func (x *UpdateMetadataResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateMetadataResponse.ProtoReflect.Descriptor instead.
 func (*UpdateMetadataResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{25}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *UpdateMetadataResponse) GetPartitions() []*UpdatedPartition {
@@ -2022,7 +2136,7 @@ type UpdatedPartition struct {
 
 func (x *UpdatedPartition) Reset() {
 	*x = UpdatedPartition{}
-	mi := &file_adminpb_admin_proto_msgTypes[26]
+	mi := &file_adminpb_admin_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2034,7 +2148,7 @@ func (x *UpdatedPartition) String() string {
 func (*UpdatedPartition) ProtoMessage() {}
 
 func (x *UpdatedPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[26]
+	mi := &file_adminpb_admin_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2047,7 +2161,7 @@ func (x *UpdatedPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdatedPartition.ProtoReflect.Descriptor instead.
 func (*UpdatedPartition) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{26}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *UpdatedPartition) GetPartition() int32 {
@@ -2102,7 +2216,7 @@ type PreferRequest struct {
 
 func (x *PreferRequest) Reset() {
 	*x = PreferRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[27]
+	mi := &file_adminpb_admin_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2114,7 +2228,7 @@ func (x *PreferRequest) String() string {
 func (*PreferRequest) ProtoMessage() {}
 
 func (x *PreferRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[27]
+	mi := &file_adminpb_admin_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2127,7 +2241,7 @@ func (x *PreferRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferRequest.ProtoReflect.Descriptor instead.
 func (*PreferRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{27}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *PreferRequest) GetPartition() int32 {
@@ -2152,7 +2266,7 @@ type PreferResponse struct {
 
 func (x *PreferResponse) Reset() {
 	*x = PreferResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[28]
+	mi := &file_adminpb_admin_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2164,7 +2278,7 @@ func (x *PreferResponse) String() string {
 func (*PreferResponse) ProtoMessage() {}
 
 func (x *PreferResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[28]
+	mi := &file_adminpb_admin_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2177,7 +2291,7 @@ func (x *PreferResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreferResponse.ProtoReflect.Descriptor instead.
 func (*PreferResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{28}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{30}
 }
 
 type ChecksumRequest struct {
@@ -2192,7 +2306,7 @@ type ChecksumRequest struct {
 
 func (x *ChecksumRequest) Reset() {
 	*x = ChecksumRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[29]
+	mi := &file_adminpb_admin_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2204,7 +2318,7 @@ func (x *ChecksumRequest) String() string {
 func (*ChecksumRequest) ProtoMessage() {}
 
 func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[29]
+	mi := &file_adminpb_admin_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2217,7 +2331,7 @@ func (x *ChecksumRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumRequest.ProtoReflect.Descriptor instead.
 func (*ChecksumRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{29}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ChecksumRequest) GetPartition() int32 {
@@ -2258,7 +2372,7 @@ type ChecksumResponse struct {
 
 func (x *ChecksumResponse) Reset() {
 	*x = ChecksumResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[30]
+	mi := &file_adminpb_admin_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2270,7 +2384,7 @@ func (x *ChecksumResponse) String() string {
 func (*ChecksumResponse) ProtoMessage() {}
 
 func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[30]
+	mi := &file_adminpb_admin_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2283,7 +2397,7 @@ func (x *ChecksumResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChecksumResponse.ProtoReflect.Descriptor instead.
 func (*ChecksumResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{30}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ChecksumResponse) GetBytes() int64 {
@@ -2309,7 +2423,7 @@ type ForgetServerRequest struct {
 
 func (x *ForgetServerRequest) Reset() {
 	*x = ForgetServerRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[31]
+	mi := &file_adminpb_admin_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2435,7 @@ func (x *ForgetServerRequest) String() string {
 func (*ForgetServerRequest) ProtoMessage() {}
 
 func (x *ForgetServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[31]
+	mi := &file_adminpb_admin_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2334,7 +2448,7 @@ func (x *ForgetServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetServerRequest.ProtoReflect.Descriptor instead.
 func (*ForgetServerRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{31}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ForgetServerRequest) GetName() string {
@@ -2352,7 +2466,7 @@ type ForgetServerResponse struct {
 
 func (x *ForgetServerResponse) Reset() {
 	*x = ForgetServerResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[32]
+	mi := &file_adminpb_admin_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2364,7 +2478,7 @@ func (x *ForgetServerResponse) String() string {
 func (*ForgetServerResponse) ProtoMessage() {}
 
 func (x *ForgetServerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[32]
+	mi := &file_adminpb_admin_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2377,23 +2491,26 @@ func (x *ForgetServerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetServerResponse.ProtoReflect.Descriptor instead.
 func (*ForgetServerResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{32}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{34}
 }
 
 type SetRetentionRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Limit         string                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`                                 // a size such as 256MiB, an age such as 7d, or none; empty changes nothing
-	Archive       string                 `protobuf:"bytes,2,opt,name=archive,proto3" json:"archive,omitempty"`                             // an absolute folder, s3://BUCKET/PREFIX, or none; empty changes nothing
-	Earlier       string                 `protobuf:"bytes,3,opt,name=earlier,proto3" json:"earlier,omitempty"`                             // the new address of an earlier archive
-	DropEarlier   bool                   `protobuf:"varint,4,opt,name=drop_earlier,json=dropEarlier,proto3" json:"drop_earlier,omitempty"` // remove the earlier archives; refused while the log needs one
-	LossMax       int64                  `protobuf:"varint,5,opt,name=loss_max,json=lossMax,proto3" json:"loss_max,omitempty"`             // how many trimmed transactions that no archive has may be given up
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Limit       string                 `protobuf:"bytes,1,opt,name=limit,proto3" json:"limit,omitempty"`                                 // a size such as 256MiB, an age such as 7d, or none; empty changes nothing
+	Archive     string                 `protobuf:"bytes,2,opt,name=archive,proto3" json:"archive,omitempty"`                             // an absolute folder, s3://BUCKET/PREFIX, or none; empty changes nothing
+	Earlier     string                 `protobuf:"bytes,3,opt,name=earlier,proto3" json:"earlier,omitempty"`                             // the new address of an earlier archive
+	DropEarlier bool                   `protobuf:"varint,4,opt,name=drop_earlier,json=dropEarlier,proto3" json:"drop_earlier,omitempty"` // remove the earlier archives; refused while the log needs one
+	LossMax     int64                  `protobuf:"varint,5,opt,name=loss_max,json=lossMax,proto3" json:"loss_max,omitempty"`             // how many trimmed transactions that no archive has may be given up
+	// Like loss_max, but only the holes are given up. Set loss_max to -1 with it, which a server that
+	// does not know this field refuses.
+	HolesMax      int64 `protobuf:"varint,6,opt,name=holes_max,json=holesMax,proto3" json:"holes_max,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetRetentionRequest) Reset() {
 	*x = SetRetentionRequest{}
-	mi := &file_adminpb_admin_proto_msgTypes[33]
+	mi := &file_adminpb_admin_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2405,7 +2522,7 @@ func (x *SetRetentionRequest) String() string {
 func (*SetRetentionRequest) ProtoMessage() {}
 
 func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[33]
+	mi := &file_adminpb_admin_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2418,7 +2535,7 @@ func (x *SetRetentionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionRequest.ProtoReflect.Descriptor instead.
 func (*SetRetentionRequest) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{33}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetRetentionRequest) GetLimit() string {
@@ -2456,6 +2573,13 @@ func (x *SetRetentionRequest) GetLossMax() int64 {
 	return 0
 }
 
+func (x *SetRetentionRequest) GetHolesMax() int64 {
+	if x != nil {
+		return x.HolesMax
+	}
+	return 0
+}
+
 type SetRetentionResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Warnings      []string               `protobuf:"bytes,1,rep,name=warnings,proto3" json:"warnings,omitempty"`
@@ -2465,7 +2589,7 @@ type SetRetentionResponse struct {
 
 func (x *SetRetentionResponse) Reset() {
 	*x = SetRetentionResponse{}
-	mi := &file_adminpb_admin_proto_msgTypes[34]
+	mi := &file_adminpb_admin_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2477,7 +2601,7 @@ func (x *SetRetentionResponse) String() string {
 func (*SetRetentionResponse) ProtoMessage() {}
 
 func (x *SetRetentionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_adminpb_admin_proto_msgTypes[34]
+	mi := &file_adminpb_admin_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2490,7 +2614,7 @@ func (x *SetRetentionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRetentionResponse.ProtoReflect.Descriptor instead.
 func (*SetRetentionResponse) Descriptor() ([]byte, []int) {
-	return file_adminpb_admin_proto_rawDescGZIP(), []int{34}
+	return file_adminpb_admin_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SetRetentionResponse) GetWarnings() []string {
@@ -2527,7 +2651,7 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	" \x03(\v2\x16.waltz.admin.v1.ServerR\x0estoppedServers\x12)\n" +
 	"\x10metadata_problem\x18\v \x01(\tR\x0fmetadataProblem\x12#\n" +
 	"\rmetadata_lost\x18\f \x01(\bR\fmetadataLost\x127\n" +
-	"\tretention\x18\r \x01(\v2\x19.waltz.admin.v1.RetentionR\tretention\"\xb7\x01\n" +
+	"\tretention\x18\r \x01(\v2\x19.waltz.admin.v1.RetentionR\tretention\"\xe3\x01\n" +
 	"\tRetention\x12\x14\n" +
 	"\x05bytes\x18\x01 \x01(\x03R\x05bytes\x12\x1f\n" +
 	"\vage_seconds\x18\x02 \x01(\x03R\n" +
@@ -2535,7 +2659,14 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\adiscard\x18\x03 \x01(\bR\adiscard\x12\x18\n" +
 	"\aarchive\x18\x04 \x01(\tR\aarchive\x12)\n" +
 	"\x10earlier_archives\x18\x05 \x03(\tR\x0fearlierArchives\x12\x14\n" +
-	"\x05first\x18\x06 \x03(\x03R\x05first\"\x80\x01\n" +
+	"\x05first\x18\x06 \x03(\x03R\x05first\x12*\n" +
+	"\x05holes\x18\a \x03(\v2\x14.waltz.admin.v1.HoleR\x05holes\"N\n" +
+	"\x04Hole\x12\x1c\n" +
+	"\tpartition\x18\x01 \x01(\x05R\tpartition\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\x03R\x05first\x12\x12\n" +
+	"\x04last\x18\x03 \x01(\x03R\x04last\"2\n" +
+	"\x04Loss\x12*\n" +
+	"\x05holes\x18\x01 \x03(\v2\x14.waltz.admin.v1.HoleR\x05holes\"\x80\x01\n" +
 	"\x06Access\x12\x1b\n" +
 	"\tno_policy\x18\x01 \x01(\bR\bnoPolicy\x124\n" +
 	"\x16certificate_expires_us\x18\x02 \x01(\x03R\x14certificateExpiresUs\x12#\n" +
@@ -2711,13 +2842,14 @@ const file_adminpb_admin_proto_rawDesc = "" +
 	"\x03sum\x18\x02 \x01(\fR\x03sum\")\n" +
 	"\x13ForgetServerRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"\x16\n" +
-	"\x14ForgetServerResponse\"\x9d\x01\n" +
+	"\x14ForgetServerResponse\"\xba\x01\n" +
 	"\x13SetRetentionRequest\x12\x14\n" +
 	"\x05limit\x18\x01 \x01(\tR\x05limit\x12\x18\n" +
 	"\aarchive\x18\x02 \x01(\tR\aarchive\x12\x18\n" +
 	"\aearlier\x18\x03 \x01(\tR\aearlier\x12!\n" +
 	"\fdrop_earlier\x18\x04 \x01(\bR\vdropEarlier\x12\x19\n" +
-	"\bloss_max\x18\x05 \x01(\x03R\alossMax\"2\n" +
+	"\bloss_max\x18\x05 \x01(\x03R\alossMax\x12\x1b\n" +
+	"\tholes_max\x18\x06 \x01(\x03R\bholesMax\"2\n" +
 	"\x14SetRetentionResponse\x12\x1a\n" +
 	"\bwarnings\x18\x01 \x03(\tR\bwarnings2\xfd\a\n" +
 	"\x05Admin\x12G\n" +
@@ -2747,89 +2879,93 @@ func file_adminpb_admin_proto_rawDescGZIP() []byte {
 	return file_adminpb_admin_proto_rawDescData
 }
 
-var file_adminpb_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 35)
+var file_adminpb_admin_proto_msgTypes = make([]protoimpl.MessageInfo, 37)
 var file_adminpb_admin_proto_goTypes = []any{
 	(*StatusRequest)(nil),          // 0: waltz.admin.v1.StatusRequest
 	(*StatusResponse)(nil),         // 1: waltz.admin.v1.StatusResponse
 	(*Retention)(nil),              // 2: waltz.admin.v1.Retention
-	(*Access)(nil),                 // 3: waltz.admin.v1.Access
-	(*Server)(nil),                 // 4: waltz.admin.v1.Server
-	(*Storage)(nil),                // 5: waltz.admin.v1.Storage
-	(*Partition)(nil),              // 6: waltz.admin.v1.Partition
-	(*Replica)(nil),                // 7: waltz.admin.v1.Replica
-	(*Remedy)(nil),                 // 8: waltz.admin.v1.Remedy
-	(*Leader)(nil),                 // 9: waltz.admin.v1.Leader
-	(*Recovery)(nil),               // 10: waltz.admin.v1.Recovery
-	(*PutStorageRequest)(nil),      // 11: waltz.admin.v1.PutStorageRequest
-	(*PutStorageResponse)(nil),     // 12: waltz.admin.v1.PutStorageResponse
-	(*DrainStorageRequest)(nil),    // 13: waltz.admin.v1.DrainStorageRequest
-	(*DrainStorageResponse)(nil),   // 14: waltz.admin.v1.DrainStorageResponse
-	(*RemoveStorageRequest)(nil),   // 15: waltz.admin.v1.RemoveStorageRequest
-	(*RemoveStorageResponse)(nil),  // 16: waltz.admin.v1.RemoveStorageResponse
-	(*MoveRequest)(nil),            // 17: waltz.admin.v1.MoveRequest
-	(*MoveResponse)(nil),           // 18: waltz.admin.v1.MoveResponse
-	(*Change)(nil),                 // 19: waltz.admin.v1.Change
-	(*RebalanceRequest)(nil),       // 20: waltz.admin.v1.RebalanceRequest
-	(*RebalanceResponse)(nil),      // 21: waltz.admin.v1.RebalanceResponse
-	(*ForceRecoverRequest)(nil),    // 22: waltz.admin.v1.ForceRecoverRequest
-	(*ForceRecoverResponse)(nil),   // 23: waltz.admin.v1.ForceRecoverResponse
-	(*UpdateMetadataRequest)(nil),  // 24: waltz.admin.v1.UpdateMetadataRequest
-	(*UpdateMetadataResponse)(nil), // 25: waltz.admin.v1.UpdateMetadataResponse
-	(*UpdatedPartition)(nil),       // 26: waltz.admin.v1.UpdatedPartition
-	(*PreferRequest)(nil),          // 27: waltz.admin.v1.PreferRequest
-	(*PreferResponse)(nil),         // 28: waltz.admin.v1.PreferResponse
-	(*ChecksumRequest)(nil),        // 29: waltz.admin.v1.ChecksumRequest
-	(*ChecksumResponse)(nil),       // 30: waltz.admin.v1.ChecksumResponse
-	(*ForgetServerRequest)(nil),    // 31: waltz.admin.v1.ForgetServerRequest
-	(*ForgetServerResponse)(nil),   // 32: waltz.admin.v1.ForgetServerResponse
-	(*SetRetentionRequest)(nil),    // 33: waltz.admin.v1.SetRetentionRequest
-	(*SetRetentionResponse)(nil),   // 34: waltz.admin.v1.SetRetentionResponse
+	(*Hole)(nil),                   // 3: waltz.admin.v1.Hole
+	(*Loss)(nil),                   // 4: waltz.admin.v1.Loss
+	(*Access)(nil),                 // 5: waltz.admin.v1.Access
+	(*Server)(nil),                 // 6: waltz.admin.v1.Server
+	(*Storage)(nil),                // 7: waltz.admin.v1.Storage
+	(*Partition)(nil),              // 8: waltz.admin.v1.Partition
+	(*Replica)(nil),                // 9: waltz.admin.v1.Replica
+	(*Remedy)(nil),                 // 10: waltz.admin.v1.Remedy
+	(*Leader)(nil),                 // 11: waltz.admin.v1.Leader
+	(*Recovery)(nil),               // 12: waltz.admin.v1.Recovery
+	(*PutStorageRequest)(nil),      // 13: waltz.admin.v1.PutStorageRequest
+	(*PutStorageResponse)(nil),     // 14: waltz.admin.v1.PutStorageResponse
+	(*DrainStorageRequest)(nil),    // 15: waltz.admin.v1.DrainStorageRequest
+	(*DrainStorageResponse)(nil),   // 16: waltz.admin.v1.DrainStorageResponse
+	(*RemoveStorageRequest)(nil),   // 17: waltz.admin.v1.RemoveStorageRequest
+	(*RemoveStorageResponse)(nil),  // 18: waltz.admin.v1.RemoveStorageResponse
+	(*MoveRequest)(nil),            // 19: waltz.admin.v1.MoveRequest
+	(*MoveResponse)(nil),           // 20: waltz.admin.v1.MoveResponse
+	(*Change)(nil),                 // 21: waltz.admin.v1.Change
+	(*RebalanceRequest)(nil),       // 22: waltz.admin.v1.RebalanceRequest
+	(*RebalanceResponse)(nil),      // 23: waltz.admin.v1.RebalanceResponse
+	(*ForceRecoverRequest)(nil),    // 24: waltz.admin.v1.ForceRecoverRequest
+	(*ForceRecoverResponse)(nil),   // 25: waltz.admin.v1.ForceRecoverResponse
+	(*UpdateMetadataRequest)(nil),  // 26: waltz.admin.v1.UpdateMetadataRequest
+	(*UpdateMetadataResponse)(nil), // 27: waltz.admin.v1.UpdateMetadataResponse
+	(*UpdatedPartition)(nil),       // 28: waltz.admin.v1.UpdatedPartition
+	(*PreferRequest)(nil),          // 29: waltz.admin.v1.PreferRequest
+	(*PreferResponse)(nil),         // 30: waltz.admin.v1.PreferResponse
+	(*ChecksumRequest)(nil),        // 31: waltz.admin.v1.ChecksumRequest
+	(*ChecksumResponse)(nil),       // 32: waltz.admin.v1.ChecksumResponse
+	(*ForgetServerRequest)(nil),    // 33: waltz.admin.v1.ForgetServerRequest
+	(*ForgetServerResponse)(nil),   // 34: waltz.admin.v1.ForgetServerResponse
+	(*SetRetentionRequest)(nil),    // 35: waltz.admin.v1.SetRetentionRequest
+	(*SetRetentionResponse)(nil),   // 36: waltz.admin.v1.SetRetentionResponse
 }
 var file_adminpb_admin_proto_depIdxs = []int32{
-	5,  // 0: waltz.admin.v1.StatusResponse.storages:type_name -> waltz.admin.v1.Storage
-	6,  // 1: waltz.admin.v1.StatusResponse.states:type_name -> waltz.admin.v1.Partition
-	4,  // 2: waltz.admin.v1.StatusResponse.servers:type_name -> waltz.admin.v1.Server
-	4,  // 3: waltz.admin.v1.StatusResponse.stopped_servers:type_name -> waltz.admin.v1.Server
+	7,  // 0: waltz.admin.v1.StatusResponse.storages:type_name -> waltz.admin.v1.Storage
+	8,  // 1: waltz.admin.v1.StatusResponse.states:type_name -> waltz.admin.v1.Partition
+	6,  // 2: waltz.admin.v1.StatusResponse.servers:type_name -> waltz.admin.v1.Server
+	6,  // 3: waltz.admin.v1.StatusResponse.stopped_servers:type_name -> waltz.admin.v1.Server
 	2,  // 4: waltz.admin.v1.StatusResponse.retention:type_name -> waltz.admin.v1.Retention
-	3,  // 5: waltz.admin.v1.Server.access:type_name -> waltz.admin.v1.Access
-	3,  // 6: waltz.admin.v1.Storage.access:type_name -> waltz.admin.v1.Access
-	7,  // 7: waltz.admin.v1.Partition.replicas:type_name -> waltz.admin.v1.Replica
-	9,  // 8: waltz.admin.v1.Partition.leader:type_name -> waltz.admin.v1.Leader
-	10, // 9: waltz.admin.v1.Partition.recoveries:type_name -> waltz.admin.v1.Recovery
-	19, // 10: waltz.admin.v1.MoveResponse.change:type_name -> waltz.admin.v1.Change
-	19, // 11: waltz.admin.v1.RebalanceResponse.changes:type_name -> waltz.admin.v1.Change
-	10, // 12: waltz.admin.v1.ForceRecoverResponse.recovery:type_name -> waltz.admin.v1.Recovery
-	7,  // 13: waltz.admin.v1.ForceRecoverResponse.replicas:type_name -> waltz.admin.v1.Replica
-	26, // 14: waltz.admin.v1.UpdateMetadataResponse.partitions:type_name -> waltz.admin.v1.UpdatedPartition
-	0,  // 15: waltz.admin.v1.Admin.Status:input_type -> waltz.admin.v1.StatusRequest
-	11, // 16: waltz.admin.v1.Admin.PutStorage:input_type -> waltz.admin.v1.PutStorageRequest
-	13, // 17: waltz.admin.v1.Admin.DrainStorage:input_type -> waltz.admin.v1.DrainStorageRequest
-	15, // 18: waltz.admin.v1.Admin.RemoveStorage:input_type -> waltz.admin.v1.RemoveStorageRequest
-	17, // 19: waltz.admin.v1.Admin.Move:input_type -> waltz.admin.v1.MoveRequest
-	20, // 20: waltz.admin.v1.Admin.Rebalance:input_type -> waltz.admin.v1.RebalanceRequest
-	22, // 21: waltz.admin.v1.Admin.ForceRecover:input_type -> waltz.admin.v1.ForceRecoverRequest
-	24, // 22: waltz.admin.v1.Admin.UpdateMetadata:input_type -> waltz.admin.v1.UpdateMetadataRequest
-	27, // 23: waltz.admin.v1.Admin.Prefer:input_type -> waltz.admin.v1.PreferRequest
-	29, // 24: waltz.admin.v1.Admin.Checksum:input_type -> waltz.admin.v1.ChecksumRequest
-	31, // 25: waltz.admin.v1.Admin.ForgetServer:input_type -> waltz.admin.v1.ForgetServerRequest
-	33, // 26: waltz.admin.v1.Admin.SetRetention:input_type -> waltz.admin.v1.SetRetentionRequest
-	1,  // 27: waltz.admin.v1.Admin.Status:output_type -> waltz.admin.v1.StatusResponse
-	12, // 28: waltz.admin.v1.Admin.PutStorage:output_type -> waltz.admin.v1.PutStorageResponse
-	14, // 29: waltz.admin.v1.Admin.DrainStorage:output_type -> waltz.admin.v1.DrainStorageResponse
-	16, // 30: waltz.admin.v1.Admin.RemoveStorage:output_type -> waltz.admin.v1.RemoveStorageResponse
-	18, // 31: waltz.admin.v1.Admin.Move:output_type -> waltz.admin.v1.MoveResponse
-	21, // 32: waltz.admin.v1.Admin.Rebalance:output_type -> waltz.admin.v1.RebalanceResponse
-	23, // 33: waltz.admin.v1.Admin.ForceRecover:output_type -> waltz.admin.v1.ForceRecoverResponse
-	25, // 34: waltz.admin.v1.Admin.UpdateMetadata:output_type -> waltz.admin.v1.UpdateMetadataResponse
-	28, // 35: waltz.admin.v1.Admin.Prefer:output_type -> waltz.admin.v1.PreferResponse
-	30, // 36: waltz.admin.v1.Admin.Checksum:output_type -> waltz.admin.v1.ChecksumResponse
-	32, // 37: waltz.admin.v1.Admin.ForgetServer:output_type -> waltz.admin.v1.ForgetServerResponse
-	34, // 38: waltz.admin.v1.Admin.SetRetention:output_type -> waltz.admin.v1.SetRetentionResponse
-	27, // [27:39] is the sub-list for method output_type
-	15, // [15:27] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	3,  // 5: waltz.admin.v1.Retention.holes:type_name -> waltz.admin.v1.Hole
+	3,  // 6: waltz.admin.v1.Loss.holes:type_name -> waltz.admin.v1.Hole
+	5,  // 7: waltz.admin.v1.Server.access:type_name -> waltz.admin.v1.Access
+	5,  // 8: waltz.admin.v1.Storage.access:type_name -> waltz.admin.v1.Access
+	9,  // 9: waltz.admin.v1.Partition.replicas:type_name -> waltz.admin.v1.Replica
+	11, // 10: waltz.admin.v1.Partition.leader:type_name -> waltz.admin.v1.Leader
+	12, // 11: waltz.admin.v1.Partition.recoveries:type_name -> waltz.admin.v1.Recovery
+	21, // 12: waltz.admin.v1.MoveResponse.change:type_name -> waltz.admin.v1.Change
+	21, // 13: waltz.admin.v1.RebalanceResponse.changes:type_name -> waltz.admin.v1.Change
+	12, // 14: waltz.admin.v1.ForceRecoverResponse.recovery:type_name -> waltz.admin.v1.Recovery
+	9,  // 15: waltz.admin.v1.ForceRecoverResponse.replicas:type_name -> waltz.admin.v1.Replica
+	28, // 16: waltz.admin.v1.UpdateMetadataResponse.partitions:type_name -> waltz.admin.v1.UpdatedPartition
+	0,  // 17: waltz.admin.v1.Admin.Status:input_type -> waltz.admin.v1.StatusRequest
+	13, // 18: waltz.admin.v1.Admin.PutStorage:input_type -> waltz.admin.v1.PutStorageRequest
+	15, // 19: waltz.admin.v1.Admin.DrainStorage:input_type -> waltz.admin.v1.DrainStorageRequest
+	17, // 20: waltz.admin.v1.Admin.RemoveStorage:input_type -> waltz.admin.v1.RemoveStorageRequest
+	19, // 21: waltz.admin.v1.Admin.Move:input_type -> waltz.admin.v1.MoveRequest
+	22, // 22: waltz.admin.v1.Admin.Rebalance:input_type -> waltz.admin.v1.RebalanceRequest
+	24, // 23: waltz.admin.v1.Admin.ForceRecover:input_type -> waltz.admin.v1.ForceRecoverRequest
+	26, // 24: waltz.admin.v1.Admin.UpdateMetadata:input_type -> waltz.admin.v1.UpdateMetadataRequest
+	29, // 25: waltz.admin.v1.Admin.Prefer:input_type -> waltz.admin.v1.PreferRequest
+	31, // 26: waltz.admin.v1.Admin.Checksum:input_type -> waltz.admin.v1.ChecksumRequest
+	33, // 27: waltz.admin.v1.Admin.ForgetServer:input_type -> waltz.admin.v1.ForgetServerRequest
+	35, // 28: waltz.admin.v1.Admin.SetRetention:input_type -> waltz.admin.v1.SetRetentionRequest
+	1,  // 29: waltz.admin.v1.Admin.Status:output_type -> waltz.admin.v1.StatusResponse
+	14, // 30: waltz.admin.v1.Admin.PutStorage:output_type -> waltz.admin.v1.PutStorageResponse
+	16, // 31: waltz.admin.v1.Admin.DrainStorage:output_type -> waltz.admin.v1.DrainStorageResponse
+	18, // 32: waltz.admin.v1.Admin.RemoveStorage:output_type -> waltz.admin.v1.RemoveStorageResponse
+	20, // 33: waltz.admin.v1.Admin.Move:output_type -> waltz.admin.v1.MoveResponse
+	23, // 34: waltz.admin.v1.Admin.Rebalance:output_type -> waltz.admin.v1.RebalanceResponse
+	25, // 35: waltz.admin.v1.Admin.ForceRecover:output_type -> waltz.admin.v1.ForceRecoverResponse
+	27, // 36: waltz.admin.v1.Admin.UpdateMetadata:output_type -> waltz.admin.v1.UpdateMetadataResponse
+	30, // 37: waltz.admin.v1.Admin.Prefer:output_type -> waltz.admin.v1.PreferResponse
+	32, // 38: waltz.admin.v1.Admin.Checksum:output_type -> waltz.admin.v1.ChecksumResponse
+	34, // 39: waltz.admin.v1.Admin.ForgetServer:output_type -> waltz.admin.v1.ForgetServerResponse
+	36, // 40: waltz.admin.v1.Admin.SetRetention:output_type -> waltz.admin.v1.SetRetentionResponse
+	29, // [29:41] is the sub-list for method output_type
+	17, // [17:29] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_adminpb_admin_proto_init() }
@@ -2837,15 +2973,15 @@ func file_adminpb_admin_proto_init() {
 	if File_adminpb_admin_proto != nil {
 		return
 	}
-	file_adminpb_admin_proto_msgTypes[5].OneofWrappers = []any{}
 	file_adminpb_admin_proto_msgTypes[7].OneofWrappers = []any{}
+	file_adminpb_admin_proto_msgTypes[9].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_adminpb_admin_proto_rawDesc), len(file_adminpb_admin_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   35,
+			NumMessages:   37,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -54,13 +54,13 @@ WHERE name = ? AND version = ? AND {partition} = ?`
 
 // Ask implements [driver.Letters].
 func (t *Tables) Ask(ctx context.Context, r driver.Ref, first, last waltz.ID, by string) (int, error) {
-	return t.change(ctx, r, 0, `UPDATE waltz_dead_letters SET state = 'retry', changed_by = ?`+ofPartition+` AND transaction_id BETWEEN ? AND ? AND state IN ('dead', 'retry')`,
+	return t.change(ctx, r, 0, `UPDATE waltz_dead_letters SET state = 'retry', changed_by = ?`+ofPartition+` AND transaction_id BETWEEN ? AND ? AND state IN ('dead', 'retry')`+notHole,
 		Fit(by, 100), r.Name, r.Version, int(r.Partition), int64(first), int64(last))
 }
 
 // Discard implements [driver.Letters].
 func (t *Tables) Discard(ctx context.Context, r driver.Ref, id waltz.ID, reason, by string) (bool, error) {
-	n, err := t.change(ctx, r, 1, `UPDATE waltz_dead_letters SET state = 'discarded', reason = ?, changed_by = ?`+ofPartition+` AND transaction_id = ? AND state <> 'discarded'`,
+	n, err := t.change(ctx, r, 1, `UPDATE waltz_dead_letters SET state = 'discarded', reason = ?, changed_by = ?`+ofPartition+` AND transaction_id = ? AND state <> 'discarded'`+notHole,
 		Fit(reason, TextMax), Fit(by, 100), r.Name, r.Version, int(r.Partition), int64(id))
 	return n > 0, err
 }

@@ -113,14 +113,17 @@ SELECT number, name, version, {partition}, high_water_mark, epoch, owner, log_id
 	(` + DigestUpTo + `m.high_water_mark),
 	(SELECT count(*) FROM waltz_dead_letters l WHERE l.name = m.name AND l.version = m.version AND l.{partition} = m.{partition} AND l.state <> 'discarded'),
 	(SELECT count(*) FROM waltz_dead_letters l WHERE l.name = m.name AND l.version = m.version AND l.{partition} = m.{partition} AND l.state = 'held'),
-	(SELECT coalesce(min(l.transaction_id), -1) FROM waltz_dead_letters l WHERE l.name = m.name AND l.version = m.version AND l.{partition} = m.{partition} AND l.state <> 'discarded')
+	(SELECT coalesce(min(l.transaction_id), -1) FROM waltz_dead_letters l WHERE l.name = m.name AND l.version = m.version AND l.{partition} = m.{partition} AND l.state <> 'discarded'),
+	(SELECT count(*) FROM waltz_dead_letters l WHERE l.name = m.name AND l.version = m.version AND l.{partition} = m.{partition} AND l.state <> 'discarded' AND ` + isHole + `),
+	(SELECT count(*) FROM waltz_dead_letters l WHERE l.name = m.name AND l.version = m.version AND l.{partition} = m.{partition} AND l.state <> 'discarded' AND ` + isHole + `
+		AND l.transaction_id > m.high_water_mark)
 FROM waltz_high_water_marks m`
 
 func (t *Tables) rows(ctx context.Context, q sqltable.Handle, where string, args ...any) (rows []driver.Row, err error) {
 	err = t.each(ctx, q, selectRows+where, args, func(found *sql.Rows) error {
 		var r driver.Row
 		err := found.Scan(&r.Number, &r.Name, &r.Version, &r.Partition, &r.HighWaterMark, &r.Epoch, &r.Owner, &r.LogID, &r.Skipped, &r.Release,
-			&r.Stamp, &r.Code, &r.Digest, &r.Open, &r.Held, &r.FirstOpen)
+			&r.Stamp, &r.Code, &r.Digest, &r.Open, &r.Held, &r.FirstOpen, &r.Holes, &r.HolesAhead)
 		if r.Stamp < 0 {
 			r.Damaged, r.Stamp = true, 0
 		}

@@ -67,6 +67,7 @@ func (l Log) Change(ctx context.Context, r Request) (Changed, error) {
 	}
 	served := l.Dir == "" && version != metadata.Absent
 	if served && (next.Retention.Archive != old.Archive || next.Retention.Discard != old.Discard) {
+		r.Review = nil // it has been told
 		return l.changePaused(ctx, old, version, r)
 	}
 	if l.Dir == "" {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
@@ -24,13 +25,14 @@ type Retention struct {
 	Archive    string   `json:"archive"`
 	Earlier    []string `json:"earlier_archives"` // the oldest first
 	// First has each partition's first readable transaction, if archived ones are lost.
-	First []int64 `json:"first,omitempty"`
+	First []int64   `json:"first,omitempty"`
+	Holes hole.List `json:"holes,omitempty"`
 }
 
 // DescribeRetention returns the description of a retention, or nil if it keeps everything and has
 // no archive.
 func DescribeRetention(r metadata.Retention) *Retention {
-	if !r.Limited() && !r.Discard && r.Archive == "" && len(r.Earlier) == 0 && r.First == nil {
+	if !r.Limited() && !r.Discard && r.Archive == "" && len(r.Earlier) == 0 && r.First == nil && r.Holes == nil {
 		return nil
 	}
 	d := &Retention{Bytes: r.Bytes, AgeSeconds: int64(r.Age / time.Second), Discard: r.Discard, Archive: r.Archive, Earlier: []string{}}
@@ -38,6 +40,7 @@ func DescribeRetention(r metadata.Retention) *Retention {
 		d.Earlier = append(d.Earlier, e.Address)
 	}
 	d.First = xslices.Integers[int64](r.First)
+	d.Holes = r.Holes
 	return d
 }
 
@@ -62,7 +65,7 @@ func (r Retention) String() string {
 	if len(r.Earlier) > 0 {
 		text += "; older transactions are read from " + strings.Join(r.Earlier, ", ")
 	}
-	if len(r.First) > 0 {
+	if len(r.First)+len(r.Holes) > 0 {
 		text += "; archived transactions are lost"
 	}
 	return text

@@ -133,6 +133,8 @@ func (in *inspector) judgeLag(ctx context.Context, v *View) {
 		v.addUnfit("It has transactions that this log lacks, as after a restore or a forced repair.", " --allow-incomplete")
 	case v.Foreign:
 		v.addWith(runbook.ViewMisfit, Unknown, "It was made from another log than this one, so its lag is not known.", "")
+	case len(v.fit.Holes) > 0:
+		v.addHolesAhead(in.o.LogFlags)
 	case v.fit.Verdict == viewfit.Trimmed:
 		v.addWith(runbook.ViewMisfit, Bad, fmt.Sprintf("It can't continue: %v.", v.fit.Err), "")
 	case v.fit.Verdict.Unfit(): // judgeErrors has reported it

@@ -29,8 +29,9 @@ type View struct {
 	Place    string    `json:"place,omitempty"` // if it is beside the database
 	Role     string    `json:"role,omitempty"`  // "" if it is not known
 	Applied  int64     `json:"applied"`
-	Behind   *int64    `json:"behind"` // null if it is not known
-	Dead     int       `json:"dead"`   // open letters, also those that are held
+	Behind   *int64    `json:"behind"`          // null if it is not known
+	Dead     int       `json:"dead"`            // open letters, also those that are held
+	Holes    int       `json:"holes,omitempty"` // of the log, that it may cross
 	Skipped  int64     `json:"skipped"`
 	Stopped  bool      `json:"stopped"`
 	Paused   bool      `json:"paused"`
@@ -95,7 +96,8 @@ func (in *inspector) sumUp(ctx context.Context, v *View, stopped map[int64]strin
 	v.codes = map[waltz.Partition]string{}
 	for _, r := range v.rows {
 		v.Applied += int64(r.HighWaterMark) + 1
-		v.Dead += r.Open
+		v.Dead += r.Open - r.Holes
+		v.Holes += r.Holes
 		v.Skipped += r.Skipped
 		if code, is := stopped[r.Number]; is {
 			v.Stopped = true
@@ -202,7 +204,7 @@ func (in *inspector) judgeServer(ctx context.Context, v *View, db viewdb.DB) err
 
 func (v *View) judgeErrors(ctx context.Context) {
 	for _, r := range v.rows {
-		if code, is := v.codes[r.Partition]; is && !r.Damaged && len(v.Findings) < partitionsShown {
+		if code, is := v.codes[r.Partition]; is && !r.Damaged && len(v.fit.Holes) == 0 && len(v.Findings) < partitionsShown {
 			text := fmt.Sprintf("It has stopped before transaction %d (%s). The log output of its process has the whole error. Remove the cause, and start it again.", r.HighWaterMark+1, code)
 			if v.repair != "" {
 				text += " This tries again, and says why it fails:"
@@ -217,6 +219,7 @@ func (v *View) judgeErrors(ctx context.Context) {
 	case viewfit.Inconsistent:
 		v.addWith(runbook.ViewMisfit, Bad, fmt.Sprintf("It can't continue: %v.", misfit.Err), v.replace)
 	}
+	v.addHolesCrossed()
 	if v.Dead > 0 {
 		v.addWith(runbook.DeadLetters, Bad, fmt.Sprintf("It is incomplete: it has %s. To see why:", counted(v.Dead, "dead letter")), "waltz dead list "+v.flags)
 	}

@@ -154,6 +154,8 @@ func NoLetter(ctx context.Context, db driver.Letters, r driver.Row, id waltz.ID)
 		return err
 	case found && l.State == applier.LetterDiscarded:
 		return fmt.Errorf("letter %d of view %s, partition %d, was discarded by %s (%s): this can't be undone", id, r.Name, r.Partition, l.ChangedBy, l.Reason)
+	case found && l.Code == driver.CodeHole:
+		return fmt.Errorf("letter %d of view %s can't be retried or discarded: %s", id, r.Name, l.Text)
 	case found && l.State == applier.LetterHeld:
 		return fmt.Errorf("letter %d of view %s, partition %d, waits behind an earlier letter that changes the same data: retry or discard that one", id, r.Name, r.Partition)
 	}

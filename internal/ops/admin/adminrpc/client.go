@@ -7,7 +7,9 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	grpcmetadata "google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/waltz-log/waltz/internal/backup/retention"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -124,9 +126,23 @@ func (c *Client) Checksum(ctx context.Context, p txn.Partition, storage string, 
 
 // SetRetention implements [admin.Operator].
 func (c *Client) SetRetention(ctx context.Context, r retention.Request) ([]string, error) {
-	answer, err := c.api.SetRetention(ctx, &adminpb.SetRetentionRequest{
+	request := &adminpb.SetRetentionRequest{
 		Limit: r.Limit, Archive: r.Archive, Earlier: r.Earlier, DropEarlier: r.DropEarlier, LossMax: r.LossMax,
-	})
+	}
+	if r.AllowHoles {
+		request.HolesMax = r.LossMax
+		request.LossMax = -1
+	}
+	var trailer grpcmetadata.MD
+	answer, err := c.api.SetRetention(ctx, request, grpc.Trailer(&trailer))
+	for _, sent := range trailer.Get(lossTrailer) {
+		if loss := new(adminpb.Loss); r.Review != nil && proto.Unmarshal([]byte(sent), loss) == nil {
+			(*r.Review)(holesFrom(loss.GetHoles()))
+		}
+	}
+	if r.AllowHoles && status.Code(err) == codes.InvalidArgument {
+		return nil, fmt.Errorf("%w (--allow-holes needs a server of release 0.5.0 or later)", fromStatus(err))
+	}
 	if status.Code(err) == codes.Unimplemented {
 		return nil, fmt.Errorf("%w: this is waltz dev, or a server of a release without retention: "+
 			"start waltz dev with --retention and --archive, or upgrade the server", admin.ErrRefused)

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/core/session"
@@ -93,7 +94,10 @@ func retentionTo(r *admin.Retention) *adminpb.Retention {
 	if r == nil {
 		return nil
 	}
-	return &adminpb.Retention{Bytes: r.Bytes, AgeSeconds: r.AgeSeconds, Discard: r.Discard, Archive: r.Archive, EarlierArchives: r.Earlier, First: r.First}
+	return &adminpb.Retention{
+		Bytes: r.Bytes, AgeSeconds: r.AgeSeconds, Discard: r.Discard, Archive: r.Archive, EarlierArchives: r.Earlier, First: r.First,
+		Holes: holesTo(r.Holes),
+	}
 }
 
 func retentionFrom(r *adminpb.Retention) *admin.Retention {
@@ -102,8 +106,24 @@ func retentionFrom(r *adminpb.Retention) *admin.Retention {
 	}
 	return &admin.Retention{
 		Bytes: r.GetBytes(), AgeSeconds: r.GetAgeSeconds(), Discard: r.GetDiscard(), Archive: r.GetArchive(),
-		Earlier: append([]string{}, r.GetEarlierArchives()...), First: r.GetFirst(),
+		Earlier: append([]string{}, r.GetEarlierArchives()...), First: r.GetFirst(), Holes: holesFrom(r.GetHoles()),
 	}
+}
+
+// lossTrailer is the trailer of SetRetention that has an [adminpb.Loss].
+const lossTrailer = "waltz-loss-bin"
+
+func holesTo(all hole.List) []*adminpb.Hole {
+	return xslices.Map(all, func(h hole.Range) *adminpb.Hole {
+		return &adminpb.Hole{Partition: int32(h.Partition), First: int64(h.First), Last: int64(h.Last)}
+	})
+}
+
+func holesFrom(sent []*adminpb.Hole) (all hole.List) {
+	for _, h := range sent {
+		all = append(all, hole.Of(txn.Partition(h.GetPartition()), txn.ID(h.GetFirst()), txn.ID(h.GetLast())))
+	}
+	return all
 }
 
 func storageTo(s admin.StorageStatus) *adminpb.Storage {

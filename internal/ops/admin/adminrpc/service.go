@@ -5,8 +5,11 @@ import (
 	"slices"
 
 	"google.golang.org/grpc"
+	grpcmetadata "google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/ops/admin"
@@ -103,8 +106,19 @@ func (s *service) Checksum(ctx context.Context, r *adminpb.ChecksumRequest) (*ad
 
 // SetRetention implements the contract.
 func (s *service) SetRetention(ctx context.Context, r *adminpb.SetRetentionRequest) (*adminpb.SetRetentionResponse, error) {
-	warnings, err := s.o.SetRetention(ctx, retention.Request{
+	request := retention.Request{
 		Limit: r.GetLimit(), Archive: r.GetArchive(), Earlier: r.GetEarlier(), DropEarlier: r.GetDropEarlier(), LossMax: r.GetLossMax(),
-	})
+	}
+	if r.GetHolesMax() > 0 {
+		request.LossMax = r.GetHolesMax()
+		request.AllowHoles = true
+	}
+	if request.LossMax > 0 {
+		request.Review = new(retention.Review(func(lost hole.List) {
+			sent, _ := proto.Marshal(&adminpb.Loss{Holes: holesTo(lost)})           // numbers can't fail
+			_ = grpc.SetTrailer(ctx, grpcmetadata.Pairs(lossTrailer, string(sent))) // the caller may be gone
+		}))
+	}
+	warnings, err := s.o.SetRetention(ctx, request)
 	return &adminpb.SetRetentionResponse{Warnings: warnings}, toStatus(err)
 }

@@ -1,0 +1,27 @@
+package health
+
+import (
+	"fmt"
+
+	"github.com/waltz-log/waltz/internal/text/runbook"
+)
+
+// addHolesAhead adds that a view needs transactions whose loss was accepted.
+func (v *View) addHolesAhead(logFlags string) {
+	text := fmt.Sprintf("It needs %s, which the log has lost. A copy of its database that has them would be complete. "+
+		"Otherwise, this lets it continue without them. It is then incomplete for good, and serves no decisions:", v.fit.Holes)
+	v.Findings = append(v.Findings, Finding{Level: Bad, Text: text, Command: "waltz view cross " + v.flags + " " + logFlags, Runbook: runbook.ArchiveDamaged})
+}
+
+// addHolesCrossed adds the holes that an operator has let a view cross. Only a service can't do its job then.
+func (v *View) addHolesCrossed() {
+	if v.Holes == 0 {
+		return
+	}
+	f := Finding{Level: Note, Command: "waltz dead list " + v.flags, Runbook: runbook.ArchiveDamaged}
+	f.Text = fmt.Sprintf("It is incomplete for good, and serves no decisions: an operator has let it cross %s in the log. To see what it lacks:", counted(v.Holes, "hole"))
+	if v.kind == "service" {
+		f.Level = Bad
+	}
+	v.Findings = append(v.Findings, f)
+}

@@ -25,12 +25,21 @@ import (
 // Fill implements [report.Keeper].
 func (k *keeper) Fill(ctx context.Context) error {
 	return k.leased(ctx, func(ctx context.Context) error {
+		job := retry.Job{Name: "fill its reports", Logger: k.Logger.Logger, Pauses: retry.Backoff{Min: k.LookEvery, Max: 10 * k.LookEvery}}
+		defer job.Reset()
 		for {
 			err := k.complete(ctx)
 			if errors.Is(err, fill.ErrOvertaken) { // that lasts while an instance without reports is running
 				err = k.postpone(ctx)
 			}
-			if err == nil || !k.passes(err) || retry.Sleep(ctx, k.LookEvery) != nil {
+			if err == nil || !k.passes(err) {
+				return err
+			}
+			pause := k.LookEvery
+			if failure := k.reportable(err); failure != nil {
+				pause = job.Failed(ctx, failure)
+			}
+			if retry.Sleep(ctx, pause) != nil {
 				return err
 			}
 		}

@@ -22,10 +22,12 @@ func (k *keeper) Run(ctx context.Context) {
 	watch := &watcher{keeper: k, before: &fill.States{Broken: map[string]upkeep.Failure{}}}
 	watch.drift = upkeep.Drift{Store: k.filler.Store, Plan: k.plan, Log: k.Logger.Logger, Remedy: "raise Options.Version"}
 	watch.ticks = fill.NewChore("advance the clock of its reports", k.Logger.Logger, k.LookEvery)
+	watch.polls = retry.Job{Name: "read the state of its reports", Logger: k.Logger.Logger, Pauses: retry.Backoff{Min: k.LookEvery / 8, Max: 4 * k.LookEvery}}
 	work := &worker{
-		keeper:   k,
-		fills:    fill.NewChore("fill its reports", k.Logger.Logger, k.LookEvery),
-		settling: fill.NewChore("publish its reports", k.Logger.Logger, k.LookEvery),
+		keeper:    k,
+		preparing: fill.NewChore("prepare its reports for a fill", k.Logger.Logger, k.LookEvery),
+		fills:     fill.NewChore("fill its reports", k.Logger.Logger, k.LookEvery),
+		settling:  fill.NewChore("publish its reports", k.Logger.Logger, k.LookEvery),
 	}
 	loop := fill.Loop[*look]{First: k.LookEvery, Every: k.LookEvery, Poll: watch.poll, Tick: watch.tick}
 	loop.Work = func(ctx context.Context, seen *look) error {
@@ -38,8 +40,15 @@ func (k *keeper) Run(ctx context.Context) {
 // leased renews the lease of the instance while work runs.
 func (k *keeper) leased(ctx context.Context, work func(context.Context) error) error {
 	stop := parallel.Start(ctx, func(ctx context.Context) {
+		job := retry.Job{Name: "renew the lease of its reports", Logger: k.Logger.Logger}
+		defer job.Reset()
 		for {
-			_ = k.renew(ctx) // if the lease runs out, others may remove the reports, and they are filled again
+			// The pause does not grow. If the lease runs out, others may remove the reports.
+			if err := k.reportable(k.renew(ctx)); err != nil {
+				job.Failed(ctx, err)
+			} else {
+				job.Reset()
+			}
 			if retry.Sleep(ctx, viewstate.ReportsLease/4) != nil {
 				return
 			}
@@ -54,6 +63,7 @@ type watcher struct {
 	*keeper
 	before *fill.States // of the last poll
 	drift  upkeep.Drift
+	polls  retry.Job
 	ticks  *fill.Chore
 }
 
@@ -66,9 +76,10 @@ func (w *watcher) poll(ctx context.Context) (*look, error) {
 		err = errors.Join(err, w.install(ctx))
 	}
 	if err != nil {
-		w.warn(ctx, "the state of the reports could not be read", err)
+		_ = w.polls.Wait(ctx, errors.New(w.reasonOf(err)))
 		return nil, err
 	}
+	w.polls.Reset()
 	w.seen.Store(seen)
 	w.logChanges(seen.states(w.plan))
 	w.drift.Check(ctx, sqltable.Standard(w.db))
@@ -123,19 +134,31 @@ type worker struct {
 	repairer        fill.Repairer
 	filled          bool // no table or index is missing
 	fills, settling *fill.Chore
+	preparing       *fill.Chore
 }
 
-func (w *worker) step(ctx context.Context, seen *look) {
+// prepare aligns the marks, and removes the remains of an interrupted fill. It reports whether seen is still valid.
+func (w *worker) prepare(ctx context.Context, seen *look) (valid bool, _ error) {
 	if seen.unaligned && seen.stored != nil {
 		// If they were outdated, the next look shows whether that continues. A fill would then be in vain.
 		err := w.filler.Exclusive(ctx, func(*sql.Tx, *ivm.Plan) error { return nil })
-		w.warn(ctx, "the marks of the reports could not be aligned", err)
 		if err != nil || seen.outdated {
-			return
+			return false, err
 		}
 	}
 	if fill.Logging(w.filler.Prefix, seen.stored) != nil {
-		w.warn(ctx, "the remains of an interrupted fill could not be removed", w.filler.Vacate(ctx))
+		return false, w.filler.Vacate(ctx)
+	}
+	return true, nil
+}
+
+func (w *worker) step(ctx context.Context, seen *look) {
+	valid := false
+	w.preparing.Try(ctx, func() (err error) {
+		valid, err = w.prepare(ctx, seen)
+		return w.reportable(err)
+	})
+	if !valid {
 		return
 	}
 	w.fills.Try(ctx, func() error {

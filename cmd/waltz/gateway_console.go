@@ -40,7 +40,7 @@ func (flags *healthFlags) addHealthFlags(cmd *command, purpose string) {
 	flags.addSourceFlags(cmd, purpose)
 	f := cmd.Flags()
 	f.StringArrayVar(&flags.backups, "backup", nil, "backup of the log to check: a folder or s3://BUCKET/PREFIX; repeat it for several")
-	f.StringSliceVar(&flags.droppedReactions, "dropped-reactions", nil, "reactions that their services no longer have, so that their tasks are no problem: SERVICE/REACTION,...")
+	f.StringSliceVar(&flags.droppedReactions, "dropped-reactions", nil, "deprecated, use service.Ignore; reactions whose tasks are no problem: SERVICE/REACTION,...")
 }
 
 // healthOptions checks the flags of [healthFlags]. It connects to nothing. The log's client must be dialled

@@ -173,7 +173,7 @@ func (in *inspector) judgeProgress(ctx context.Context, v *View, longestWait fun
 	}
 	waited := max(movingWait, otherWait, still) // the log's clock may be ahead
 	if waited < waitMax {
-		v.watching = len(h.samples) == 1 && len(others) > partitionsAsked // the next sample shows which to ask
+		v.watching = v.watching || len(h.samples) == 1 && len(others) > partitionsAsked // the next sample shows which to ask
 		return
 	}
 	lacks := fmt.Sprintf("It lacks %s, of which the oldest has waited for %s", counted(*v.Behind, "transaction"), roughly(waited))

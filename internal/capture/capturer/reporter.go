@@ -15,8 +15,9 @@ import (
 const (
 	beatEvery = 2 * time.Second
 	beatMax   = 10 * time.Second
-	// stallAfter is well above the default of [Options.Heartbeat], for which the WAL of other databases waits.
-	stallAfter = 20 * time.Second
+	// A capture stands still if a position has waited for waitMax, and nothing was appended for stillMax. Both
+	// are above the default of [Options.Heartbeat], for which the WAL of other databases waits.
+	waitMax, stillMax = 20 * time.Second, 14 * time.Second
 	// lagMax is how far a capture may be behind without coming nearer.
 	lagMax = time.Minute
 )
@@ -66,7 +67,11 @@ func (r *reporter) beat(ctx context.Context, conn *pgsource.Conn) error {
 		stall += ": " + cmp.Or(obstacle, "check that the log takes appends, and look for a very large transaction or an absent synchronous standby")
 	}
 	r.board.stalls(stall)
-	return nil
+	if stall != s.Stall {
+		h.Problem = cmp.Or(s.Problem, stall)
+		_, _, err = conn.Beat(ctx, h)
+	}
+	return err
 }
 
 // judge adds a sample. It returns "" if the log has a recent position of the source, or is nearing one.
@@ -77,15 +82,16 @@ func (r *reporter) judge(now sample) string {
 	}
 	first := r.samples[0]
 	r.behind = now.at.Sub(first.at) >= lagMax && now.position < first.flushed
+	lacks := func(then sample) bool { return now.at.Sub(then.at) >= waitMax && now.position < then.flushed }
 	stillSince := func(then sample) bool {
 		appends := now.bytes > then.bytes && now.retries == then.retries // parts of a large transaction, or of a copy
-		return now.at.Sub(then.at) >= stallAfter && now.position < then.flushed && now.position == then.position && !appends
+		return now.at.Sub(then.at) >= stillMax && now.position == then.position && !appends
 	}
 	nearerThan := func(then sample) bool {
-		return now.at.Sub(then.at) >= stallAfter/2 && int64(now.flushed-now.position) < int64(then.flushed-then.position)
+		return now.at.Sub(then.at) >= stillMax && int64(now.flushed-now.position) < int64(then.flushed-then.position)
 	}
 	switch {
-	case slices.ContainsFunc(r.samples, stillSince):
+	case slices.ContainsFunc(r.samples, lacks) && slices.ContainsFunc(r.samples, stillSince):
 		return "the capture stands still, although its source has moved"
 	case r.behind && !slices.ContainsFunc(r.samples, nearerThan):
 		return "the capture is over a minute behind its source, and comes no nearer"

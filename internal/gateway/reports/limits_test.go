@@ -119,13 +119,15 @@ func (d direct) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 func TestUnreadPagesAreBoundedInBytes(t *testing.T) {
-	s := runningShop(t)
-	s.serve(reports.Options{}).get(totals + "?where.pieces=0&after=" + s.append(`{"Item":"tea","Pieces":1,"Shelf":"`+strings.Repeat("x", 40<<10)+`"}`))
 	// Equal requests share a page only for a second, so the clock must stand still.
 	synctest.Test(t, func(t *testing.T) {
+		s := runningShop(t)
+		position := s.append(`{"Item":"tea","Pieces":1,"Shelf":"` + strings.Repeat("x", 40<<10) + `"}`)
 		from := reports.Sources{Reports: []string{"sales/*"}, Sinks: []reports.Sink{s.sink}}
 		server := newServer(t, s.client, from, reports.Options{SendingBytesMax: 100 << 10})
-		checkUnreadPages(t, &api{t: t, server: server, url: "http://localhost", client: &http.Client{Transport: direct{server}}})
+		a := &api{t: t, server: server, url: "http://localhost", client: &http.Client{Transport: direct{server}}}
+		a.get(totals + "?where.pieces=0&after=" + position)
+		checkUnreadPages(t, a)
 	})
 }
 

@@ -125,7 +125,7 @@ func (in *inspector) judgeLag(ctx context.Context, v *View) {
 	case v.Behind == nil && v.process.Backlog != nil:
 		v.measure([]*waltz.ID{capture.Partition: new(waltz.ID(v.process.Backlog.End))})
 		in.judgeProgress(ctx, v, v.reportedWait)
-	case v.Behind == nil && v.captured && v.process.Waiting != "":
+	case v.Behind == nil && v.captured && v.process.Waiting != "" && !v.process.Starting:
 		v.add(Unknown, fmt.Sprintf("Its lag is not known. Its process reports %q.", v.process.Waiting), "")
 	case v.Behind == nil && v.captured && in.source.Sink != "":
 		v.notice("", "Its lag is not checked, because that needs its log or a heartbeat.")

@@ -76,7 +76,7 @@ func (v *View) addEnded(beats []heartbeat.Beat, writes []viewstate.Write) {
 	case last.Instance == "" || slices.ContainsFunc(writes, writtenSince):
 		v.notice("", "No heartbeat shows that it runs. waltz sink run writes them from release 0.5.0 on, if it may use the table "+heartbeat.Table+".")
 	case last.Stopped && last.Error == "":
-		v.notice("", "Its process "+Obstacle(last, "")+".")
+		v.notice("", "Its process was stopped, so it applies no new transactions.")
 	default:
 		v.stale = notRunning
 		v.add(v.outage(), fmt.Sprintf("Its process %q %s. If it runs, check that this address leads to the primary. Otherwise start it:", last.Instance, Obstacle(last, "")), v.start)

@@ -40,7 +40,9 @@ func (r *Runner) Describe(ctx context.Context, state *heartbeat.State) {
 	if latest := r.Monitor.lastReport(); latest.State != Following {
 		state.Waiting = cmp.Or(latest.Problem, latest.Detail, string(latest.State), "it is starting")
 	}
-	for _, p := range r.Monitor.Partitions() {
+	partitions := r.Monitor.Partitions()
+	state.Starting = len(partitions) == 0
+	for _, p := range partitions {
 		end, err := r.Log.HighWaterMark(ctx, p.Partition)
 		if err != nil {
 			state.Waiting = "its log does not answer"

@@ -88,17 +88,6 @@ func (c *Client) ReportedHighWaterMarks(ctx context.Context) map[Partition]ID {
 	return marks
 }
 
-// ArchiveReport is for the commands waltz backup and waltz status. It returns what the servers know of
-// the log's archives, in a format that is not for applications. Servers before 0.5.0 give nil.
-func (c *Client) ArchiveReport(ctx context.Context, brief bool) ([]byte, error) {
-	var sent *clientpb.ArchiveReportResponse
-	err := c.retry(ctx, 0, func(ctx context.Context, l *link) (err error) {
-		sent, err = l.api.ArchiveReport(ctx, &clientpb.ArchiveReportRequest{ClusterKey: c.cluster.key, Brief: brief})
-		return optionalCallError(err)
-	})
-	return sent.GetJson(), err
-}
-
 // ImportIndex is for the command waltz log import. It stores the summary of a partition's imports, or
 // returns it if later is empty. The format is not for applications. Servers before 0.5.0 give nil.
 func (c *Client) ImportIndex(ctx context.Context, p Partition, later []byte) ([]byte, error) {

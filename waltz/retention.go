@@ -109,3 +109,14 @@ func (c *Client) Bounds(ctx context.Context, p Partition) (Bounds, error) {
 	c.learn(p, b.HighWaterMark)
 	return b, nil
 }
+
+// ArchiveReport is for the commands waltz backup and waltz status. It returns what the servers know of
+// the log's archives, in a format that is not for applications. Servers before 0.5.0 give nil.
+func (c *Client) ArchiveReport(ctx context.Context, brief bool) ([]byte, error) {
+	var sent *clientpb.ArchiveReportResponse
+	err := c.retry(ctx, 0, func(ctx context.Context, l *link) (err error) {
+		sent, err = l.api.ArchiveReport(ctx, &clientpb.ArchiveReportRequest{ClusterKey: c.cluster.key, Brief: brief})
+		return optionalCallError(err)
+	})
+	return sent.GetJson(), err
+}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -78,4 +79,64 @@ func TestALogContinuesAfterItsArchiveIsLost(t *testing.T) {
 	first = r.log.Retention().First[0]
 	r.trim()
 	r.requireFrom(first)
+}
+
+func TestALogAndItsBackupsContinuePastAHole(t *testing.T) {
+	testrun.Long(t)
+	t.Parallel()
+	ctx := t.Context()
+	o := embedded.Options{Dir: t.TempDir(), Retention: "1MiB", Archive: t.TempDir()}
+	r := openRetained(t, o)
+	r.trim()
+	var verified int64
+	r.until("the first packs to be the only copy", func() bool {
+		pruned, _ := backup.Prune(ctx, backup.Folder(o.Archive), backup.PruneOptions{})
+		verified += pruned.Verified
+		return verified > 2
+	})
+	r.until("some packs to be trimmed", func() bool { return r.bounds().LocalStart > 20 })
+	sound := backup.Folder(t.TempDir())
+	_, err := backup.Run(ctx, r.Client, sound, backup.Options{})
+	require.NoError(t, err)
+	r.close()
+
+	packs, _ := filepath.Glob(o.Archive + "/packs/*/0/data/*/*")
+	require.NoError(t, os.Remove(packs[1]))
+	o.AcceptArchiveLoss = 10
+	o.AllowHoles = true
+	r = openRetained(t, o)
+	holes := r.log.Retention().Holes
+	require.Len(t, holes, 1)
+
+	feed, err := r.Subscribe(ctx, waltz.SubscribeOptions{Headers: []waltz.Header{7}})
+	reached := waltz.None
+	for err == nil {
+		var b waltz.Batch
+		b, err = feed.Next(ctx, 0)
+		reached = max(reached, b.HighWaterMark)
+	}
+	require.Equal(t, holes[0].First-1, reached)
+	require.ErrorIs(t, err, waltz.ErrTrimmed)
+	require.ErrorContains(t, err, holes.String())
+	after, err := r.Fetch(ctx, 0, []waltz.ID{holes[0].Last + 2})
+	require.NoError(t, err)
+	id, err := r.At(ctx, 0, after[0].Time)
+	require.NoError(t, err)
+	require.Equal(t, after[0].ID, id)
+	r.trim()
+
+	requireBackup := func(s backup.Store, want waltz.Holes) {
+		_, err := backup.Run(ctx, r.Client, s, backup.Options{Packs: true, Check: true})
+		require.NoError(t, err)
+		found, err := backup.Verify(ctx, s, nil)
+		require.NoError(t, err)
+		require.Empty(t, found.Damage)
+		require.Equal(t, want, found.Intact.Holes)
+	}
+	requireBackup(sound, nil)
+	requireBackup(backup.Folder(t.TempDir()), holes)
+	r.close()
+	found, err := backup.Verify(ctx, backup.Folder(o.Archive), nil)
+	require.NoError(t, err)
+	require.Empty(t, found.Damage)
 }

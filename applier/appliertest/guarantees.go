@@ -79,6 +79,7 @@ func guarantees[Tx, S any]() []guarantee[Tx, S] {
 		{"an unknown outcome of a retry is read from the letters", s.retryUnknownOutcome},
 		{"several instances retry and apply, and everything is applied once", s.retriesRace},
 		{"a discarded letter stays, with its reason", s.discarded},
+		{"a view crosses a hole only with consent, and stays incomplete", s.crossed},
 		{"transactions with the keys of a dead letter wait, and a retry applies them in order", s.quarantine},
 		{"after a retry of one letter, the transactions behind others still wait", s.quarantineRetriedInPart},
 		{"after a discard, the transactions behind the letter are applied", s.quarantineDiscarded},

@@ -44,6 +44,7 @@ type state struct {
 type history struct {
 	log    []waltz.Committed
 	states []state // the first one is that before transaction 0
+	code   string  // of all letters
 	fed    atomic.Int64
 	behind int           // the tables lack up to this many transactions
 	turn   chan struct{} // if not nil, the feed waits for it before each batch
@@ -176,7 +177,7 @@ func (h *history) Letters(_ context.Context, _ waltz.Partition, q applier.Letter
 	for _, id := range h.open() {
 		if id >= q.From && len(all) < q.Limit {
 			h.listed.Add(1)
-			all = append(all, applier.Letter{Committed: h.log[id]})
+			all = append(all, applier.Letter{Committed: h.log[id], Code: h.code})
 		}
 	}
 	return all, nil
@@ -332,6 +333,20 @@ func balance(t *testing.T, v *memory.View[tables], account int) (b int, err erro
 
 // Decisions on entities that a dead letter changes are refused, and others go on. If nobody knows what
 // the letter changes, all are refused.
+func TestAHoleBlocksAllEntities(t *testing.T) {
+	h := newHistory(10, 1)
+	h.fed.Store(9)
+	h.code = driver.CodeHole
+	h.setOpen(5)
+	v, err := memory.New(h, h, memory.Options{Changes: changes})
+	require.NoError(t, err)
+	run(t, v)
+	for account := range 3 { // a transfer changes only two
+		_, err := balance(t, v, account)
+		require.ErrorAs(t, err, new(*txcontext.IncompleteError))
+	}
+}
+
 func TestDeadLetters(t *testing.T) {
 	h := newHistory(1000, 1)
 	h.fed.Store(999)

@@ -198,6 +198,10 @@ func (s *scan) newestFirst(ctx context.Context) error {
 		first, read, bytes := s.to-size+1, waltz.ID(0), 0
 		wanted = wanted[:0]
 		for tx, err := range s.client.Read(ctx, s.partition, first, s.to) {
+			if errors.Is(err, waltz.ErrTrimmed) && first+read < s.to { // a smaller chunk may lie above the hole
+				read = size - 1
+				break
+			}
 			if err != nil {
 				return err
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
 
@@ -104,4 +105,33 @@ func TestALossIsAcceptedByItsNumber(t *testing.T) {
 
 func TestAnUnexpandedTildeIsRefused(t *testing.T) {
 	newLog(t, retention.Request{}).refuses(retention.Request{Archive: "~/archive"}, retention.ErrInvalid, "write the whole path")
+}
+
+func TestOnlyTheHolesAreGivenUp(t *testing.T) {
+	l, old := trimmedLog(t)
+	var told hole.List
+	accept := retention.Request{LossMax: 3, AllowHoles: true, Review: new(retention.Review(func(lost hole.List) { told = lost }))}
+	l.refuses(accept, retention.ErrRefused, "no loss to accept")
+
+	away := filepath.Join(t.TempDir(), "away")
+	require.NoError(t, os.Rename(old, away))
+	l.refuses(accept, retention.ErrRefused, "unreachable")
+	require.NoError(t, os.Rename(away, old))
+
+	require.NoError(t, os.Remove(packFile(t, old, 1)))
+	l.refuses(retention.Request{Archive: t.TempDir(), LossMax: 1}, retention.ErrRefused, "Only 4 of these")
+	l.refuses(accept, retention.ErrRefused, "--accept-archive-loss 4")
+	require.Equal(t, hole.List{hole.Of(1, 4, 7)}, told)
+	accept.LossMax = 4
+	got := l.change(accept)
+	require.Equal(t, told, got.Holes)
+	require.Nil(t, got.First)
+	l.refuses(accept, retention.ErrRefused, "no loss to accept")
+
+	next := t.TempDir()
+	l.change(retention.Request{Archive: next})
+	l.pack(next, 8, 11, stamp)
+	l.refuses(retention.Request{DropEarlier: true}, retention.ErrRefused, "transaction 3 of partition 1")
+	l.pack(next, 0, 3, stamp)
+	require.Empty(t, l.change(retention.Request{DropEarlier: true}).Earlier)
 }

@@ -47,13 +47,13 @@ func (s survey) acceptLoss(ctx context.Context, r *metadata.Retention, request R
 		return "", refusef("the archives have all trimmed transactions, so there is no loss to accept: leave that option out")
 	}
 	if unsure == nil && holes.Count() < lost.Count() {
-		advice = fmt.Sprintf(" Only %d of them are damaged or missing, and --allow-holes keeps the others.", holes.Count())
+		advice = fmt.Sprintf(". Only %d of these transactions are damaged or missing, and --allow-holes keeps the others", holes.Count())
 	}
 	if request.Review != nil {
 		(*request.Review)(lost)
 	}
-	loss := fmt.Sprintf("%d acknowledged transactions%s.%s A view or service that has not applied them stops, and none can be rebuilt completely. "+
-		"Services with a fence in the sound packs: %s", lost.Count(), detail, advice, cmp.Or(strings.Join(services, ", "), "none found"))
+	loss := fmt.Sprintf("%d acknowledged transactions%s. A view or service that has not applied them stops, and none can be rebuilt completely. "+
+		"Services with a fence in the sound packs: %s%s", lost.Count(), detail, cmp.Or(strings.Join(services, ", "), "none found"), advice)
 	if lost.Count() > request.LossMax {
 		return "", refusef("nothing was changed: this would give up %s. If the transactions can't be put back, repeat with --accept-archive-loss %d", loss, lost.Count())
 	}

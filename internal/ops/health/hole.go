@@ -10,7 +10,7 @@ import (
 func (v *View) addHolesAhead(logFlags string) {
 	text := fmt.Sprintf("It needs %s, which the log has lost. A copy of its database that has them would be complete. "+
 		"Otherwise, this lets it continue without them. It is then incomplete for good, and serves no decisions:", v.fit.Holes)
-	v.Findings = append(v.Findings, Finding{Level: Bad, Text: text, Command: "waltz view cross " + v.flags + " " + logFlags, Runbook: runbook.ArchiveDamaged})
+	v.addWith(runbook.ArchiveDamaged, Bad, text, "waltz view cross "+v.flags+" "+logFlags)
 }
 
 // addHolesCrossed adds the holes that an operator has let a view cross. Only a service can't do its job then.
@@ -18,10 +18,10 @@ func (v *View) addHolesCrossed() {
 	if v.Holes == 0 {
 		return
 	}
-	f := Finding{Level: Note, Command: "waltz dead list " + v.flags, Runbook: runbook.ArchiveDamaged}
-	f.Text = fmt.Sprintf("It is incomplete for good, and serves no decisions: an operator has let it cross %s in the log. To see what it lacks:", counted(v.Holes, "hole"))
-	if v.kind == "service" {
-		f.Level = Bad
+	text := fmt.Sprintf("It is incomplete for good, and serves no decisions: an operator has let it cross %s in the log.", counted(v.Holes, "hole"))
+	if v.kind != "service" {
+		v.notice("", text)
+		return
 	}
-	v.Findings = append(v.Findings, f)
+	v.addWith(runbook.ArchiveDamaged, Bad, text+" Put back a copy of its database that has what this lists:", "waltz dead list "+v.flags)
 }

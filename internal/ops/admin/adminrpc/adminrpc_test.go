@@ -97,6 +97,7 @@ func (o *operator) Checksum(_ context.Context, p txn.Partition, storage string, 
 }
 
 func (o *operator) SetRetention(_ context.Context, r retention.Request) ([]string, error) {
+	r.Review = nil
 	o.asked = append(o.asked, r)
 	return []string{"keep it"}, o.err
 }

@@ -50,6 +50,7 @@ func complete(o service.Options, getenv func(string) string, inFolder embedded.O
 		return o, err
 	}
 	o.Log = withTLS(o.Log, getenv)
+	inFolder.Edition = o.Edition
 	builtIn, err := schemes.For(o.Log, waltz.TLS{}, inFolder, cmp.Or(inFolder.Logger, o.Logger))
 	o.Schemes = slices.Concat(builtIn, o.Schemes) // the last scheme with a name counts
 	return o, err

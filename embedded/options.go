@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/backup/retention"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/base/options"
 	"github.com/waltz-log/waltz/internal/base/vfs"
 	"github.com/waltz-log/waltz/metadata"
@@ -83,6 +84,9 @@ type Options struct {
 	// PruneAfter is how long the archive keeps small objects whose transactions are also in packs.
 	// A negative value keeps them forever. It is not stored. Default: 24 h.
 	PruneAfter time.Duration
+	// Edition is the set of defaults. With 2, an archive in S3 is checked every 30 days instead of
+	// daily. Default: 1.
+	Edition int
 	// Listen is a TCP address on which other processes can reach the log. Port 0 means
 	// any free port. Default: no TCP.
 	Listen string
@@ -149,6 +153,8 @@ func (o Options) withDefaults() (Options, error) {
 	m.Want(err == nil, "%v", err)
 	_, err = retention.Request{Limit: o.NewRetention}.Resolve()
 	m.Want(err == nil, "NewRetention: %v", err)
+	err = edition.Check(o.Edition)
+	m.Want(err == nil, "%v", err)
 	o.PruneAfter = cmp.Or(o.PruneAfter, pruneDefault)
 	if o.Server.OpenArchive == nil {
 		o.Server.OpenArchive = openFolderArchive

@@ -129,7 +129,7 @@ func (w *Waltz) startArchiver(ctx context.Context) (err error) {
 	}
 	w.archiver, err = archiver.Start(ctx, archiver.Options{
 		Address: address, Open: w.o.Server.OpenArchive, Metadata: w.folder.metadata, Dial: w.Dial, Logger: w.o.Logger,
-		Board: w.server.ArchiveBoard(), Tell: w.server.SetArchiveWriter, Dir: w.o.Dir,
+		Board: w.server.ArchiveBoard(), Tell: w.server.SetArchiveWriter, Dir: w.o.Dir, Edition: w.o.Edition,
 		PruneAfter: max(w.o.PruneAfter, 0), Cluster: w.cluster, HasEarlier: len(w.folder.retention.Earlier) > 0,
 	})
 	return err

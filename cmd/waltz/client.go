@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -43,6 +45,7 @@ func dialLog(ctx context.Context, cmd *invocation, addr, clusterKey string, more
 
 // dialWith is [dialLog] with the options for a log in a folder.
 func dialWith(ctx context.Context, cmd *invocation, addr, clusterKey string, inFolder embedded.Options, more ...grpc.DialOption) (*waltz.Client, error) {
+	inFolder.Edition = cmp.Or(cmd.process.edition, edition.Latest) // a short command begins no check before its time
 	all, err := schemes.For(addr, cmd.tls, inFolder, cmd.logger)
 	if err != nil {
 		return nil, usagef("%w", err)

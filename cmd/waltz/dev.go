@@ -50,7 +50,7 @@ That is only possible for a new log, and services refuse such a log.
 ` + archiveHelp + `
 
 Damage can keep partitions closed. The line on stdout names them, and the others are
-served. Restore the folder from a backup. If there is none, --accept-data-loss opens the
+served. Restore a backup to a new folder. If there is none, --accept-data-loss opens the
 partitions with what can still be read, and the process logs what is lost.
 
 SIGTERM and SIGINT stop the process. It answers the requests that it has accepted, and
@@ -176,6 +176,7 @@ func damaged(w *embedded.Waltz) []int {
 func (flags *devFlags) devOptions(cmd *invocation) (o embedded.Options, err error) {
 	o = flags.options
 	o.Logger = cmd.logger
+	o.Edition = cmd.process.edition
 	if cmd.given("partitions") {
 		if err := checkPartitions(o.Partitions, 1); err != nil {
 			return o, err

@@ -9,8 +9,8 @@ import (
 
 // archiveHelp explains the addresses of archives.
 const archiveHelp = `An archive is a folder on another disk, or s3://BUCKET/PREFIX. For a store other than
-Amazon's, add ?endpoint=https://HOST:PORT. The credentials are in AWS_ACCESS_KEY_ID,
-AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, the region in AWS_REGION.`
+Amazon's, add ?endpoint=https://HOST:PORT. The credentials are in AWS_ACCESS_KEY_ID and
+AWS_SECRET_ACCESS_KEY, or come from an AWS profile or role. The region is in AWS_REGION.`
 
 // retentionFlags say how much of a log is kept, and where.
 type retentionFlags struct{ request retention.Request }

@@ -554,3 +554,24 @@ func TestFrozenFormatWithPacks(t *testing.T) {
 		require.Equal(t, want, data, "%s: other bytes need a new format version", name)
 	}
 }
+
+type inBucket struct{ Store }
+
+func (inBucket) String() string { return "s3://bucket/log" }
+
+func TestEdition2ChecksABucketMonthly(t *testing.T) {
+	t.Parallel()
+	withLog(t, 1, func(t *testing.T, l *testLog) {
+		period := func(s Store, o Options) time.Duration {
+			o.Monitor = NewMonitor()
+			_, err := Run(t.Context(), l.client, s, o)
+			require.NoError(t, err)
+			return o.Monitor.Status().CheckEvery
+		}
+		s := newMemory()
+		require.Equal(t, 24*time.Hour, period(s, Options{Edition: 2}))
+		require.Equal(t, 24*time.Hour, period(inBucket{s}, Options{}))
+		require.Equal(t, 720*time.Hour, period(inBucket{s}, Options{Edition: 2}))
+		require.Equal(t, time.Hour, period(inBucket{s}, Options{Edition: 2, CheckEvery: time.Hour}))
+	})
+}

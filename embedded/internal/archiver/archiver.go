@@ -64,6 +64,7 @@ type Archiver struct {
 	monitor *backup.Monitor
 	lock    *writerlock.Lock
 	job     retry.Job
+	locked  bool // the last attempt got the lock
 	cancel  context.CancelFunc
 	done    chan struct{}
 }
@@ -150,6 +151,8 @@ func (a *Archiver) watchEarlier(ctx context.Context) {
 
 // copy runs the backup once.
 func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error) {
+	wasLocked := a.locked
+	a.locked = false
 	store, err := a.o.Open(a.o.Address)
 	if err != nil {
 		return backup.Result{}, err
@@ -185,6 +188,10 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 	if err != nil {
 		return backup.Result{}, err
 	}
+	if !wasLocked { // the last failure is over
+		a.job.Reset()
+	}
+	a.locked = true
 	a.o.Tell(true, "")
 	return a.copyLocked(ctx, store, follow)
 }

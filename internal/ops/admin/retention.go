@@ -161,6 +161,7 @@ func archiveAhead(r metadata.Retention, last txn.ID) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("the archive %s may have transactions above %d: waltz backup verify shows its end, and waltz restore brings them back. "+
+		"A restored log lacks all that the archive lacks, also in other partitions, so keep this one. "+
 		"If the log continues without them, its backup and its trimming stop until it gets a new archive: waltz cluster retention --archive DEST", r.Archive, last)}
 }
 

@@ -314,6 +314,17 @@ func TestTrimsOnlyWhatItHasReadBack(t *testing.T) {
 	})
 }
 
+func TestOnlyTheArchivesWriterTrims(t *testing.T) {
+	withRetention(t, archived, func(t *testing.T, w *retained) {
+		w.Front().SetArchiveWriter(false, "")
+		w.add(200)
+		w.pack(w.packs, 0, 99)
+		require.Zero(t, w.settled().LocalStart)
+		w.Front().SetArchiveWriter(true, "")
+		require.EqualValues(t, 100, w.settled().LocalStart)
+	})
+}
+
 func TestDamageOnAllReplicasDoesNotStopTrimming(t *testing.T) {
 	withRetention(t, archived, func(t *testing.T, w *retained) {
 		w.add(600)

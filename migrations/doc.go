@@ -60,7 +60,7 @@
 //
 // The tables of services have their own migrations ([Options.Services]) and their own version table
 // (waltz_services_version). So has the table waltz_sinks ([Options.Sinks], waltz_sinks_version), and
-// the optional table waltz_heartbeats ([Options.Heartbeats], waltz_heartbeats_version). A
+// the optional tables waltz_heartbeats and waltz_service_copies ([Options.Heartbeats], waltz_heartbeats_version). A
 // program can therefore share a database with a newer one of another sort. The command
 // "waltz migrate grants" prints the privileges for all of these tables.
 //

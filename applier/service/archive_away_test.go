@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -29,12 +30,13 @@ func newArchivedSite(t *testing.T) archivedSite {
 	t.Parallel()
 	s := archivedSite{site: onSQLite(t, 1), archive: filepath.Join(t.TempDir(), "archive")}
 	s.Log = "file://" + t.TempDir() + "?retention=1MiB&archive=" + s.archive
+	s.ReactionLease = time.Hour // no claim follows the trimming
 	s.Schemes = []waltz.Scheme{embedded.Scheme}
 	return s
 }
 
-// trimAndRemove trims all that is committed, stops the instance, and takes the archive away.
-func (s archivedSite) trimAndRemove(r *running) (putBack func()) {
+// trim trims all that is committed.
+func (s archivedSite) trim(r *running) {
 	ctx := s.t.Context()
 	end, err := r.Log().HighWaterMark(ctx, 0)
 	require.NoError(s.t, err)
@@ -45,7 +47,13 @@ func (s archivedSite) trimAndRemove(r *running) (putBack func()) {
 		b, err := r.Log().Bounds(ctx, 0)
 		return err == nil && b.LocalStart > end
 	})
+}
+
+// trimAndRemove trims, stops the instance, and takes the archive away. The database is left without copies, as by release 0.4.0.
+func (s archivedSite) trimAndRemove(r *running) (putBack func()) {
+	s.trim(r)
 	require.NoError(s.t, r.stop())
+	require.NoError(s.t, sqldb.Exec(s.t.Context(), s.address, "DELETE FROM waltz_service_copies"))
 	require.NoError(s.t, os.Rename(s.archive, s.archive+".away"))
 	return func() { require.NoError(s.t, os.Rename(s.archive+".away", s.archive)) }
 }
@@ -151,4 +159,46 @@ func TestAnInstanceThatNeedsTheArchiveSaysSo(t *testing.T) {
 			r.put(lent{"a"})
 		})
 	}
+}
+
+func TestCurrentTablesNeedNoArchive(t *testing.T) {
+	s := newArchivedSite(t)
+	s.Edition = 2
+	s.Fence = 1
+	s.RequestKeysFor = time.Hour
+	s.ReactionLease = 2 * time.Second
+	var post postOffice
+	events := withLibrary(post.effect(), nothing[order]("ordered"))
+	r := s.start(events...)
+	r.put(order{})
+	_, err := r.Log().Append(t.Context(), 0, waltz.Transaction{Header: txn.HeaderOf("returned"), Data: []byte(`{"Book":"never lent"}`)})
+	require.NoError(t, err)
+	s.trim(r)
+	soon(t, "a new claim has replaced the first one", func() bool {
+		const claims = "SELECT content ->> 'id' > 40 FROM waltz_service_copies WHERE content LIKE '%claim:%:announce:%'"
+		return strings.Join(s.sql(claims), ",") == "1"
+	})
+	require.NoError(t, r.stop())
+	require.NoError(t, os.RemoveAll(s.archive))
+
+	r = s.start(events...)
+	soon(t, "the instance is ready", func() bool { return r.Check(t.Context()) == nil })
+	r.put(lent{"a"})
+	soon(t, "the reaction runs", func() bool { return post.calls()["a"] == 1 })
+}
+
+func TestTheRecordsOfAStartAreCopied(t *testing.T) {
+	onEach(t, 1, func(t *testing.T, s site) {
+		s.Fence = 1
+		s.after(withLibrary(), lent{"a"})
+		for _, statement := range []string{"DELETE FROM waltz_service_copies", `UPDATE waltz_service_copies SET content = replace(content, '"log":"', '"log":"other')`} {
+			require.NoError(t, sqldb.Exec(t.Context(), s.address, statement))
+			r := s.start(withLibrary()...)
+			soon(t, "the fence has one copy, of this log", func() bool {
+				rows := s.sql("SELECT content FROM waltz_service_copies")
+				return len(rows) == 1 && strings.Contains(rows[0], `"log":"`+r.Log().LogID())
+			})
+			require.NoError(t, r.stop())
+		}
+	})
 }

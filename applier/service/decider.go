@@ -18,7 +18,9 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/project"
 	"github.com/waltz-log/waltz/applier/service/internal/takeover"
+	"github.com/waltz-log/waltz/internal/servicestate/copies"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -112,14 +114,22 @@ func (d *decider) memoryChanges(c waltz.Committed) ([]memory.Change, error) {
 // errUnknownChanges tells the memory that only the tables know what a transaction has done.
 var errUnknownChanges = errors.New("the transaction may change anything")
 
-// letterLocks returns the locks that some dead letters have taken. The database does not keep them.
+// letterLocks returns the locks that some dead letters have taken.
 func (d *decider) letterLocks(ctx context.Context, p waltz.Partition, ids []waltz.ID) (hashes []uint64, _ error) {
-	all, err := d.archived.To("read the locks of a dead letter").Fetch(ctx, p, ids)
+	reader := copies.Reader{Log: d.log, Rest: d.archived.To("read the locks of a dead letter")}
+	reader.Rows = func(ctx context.Context, p waltz.Partition) (rows map[string]string, err error) {
+		err = d.tables.AnySnapshot(ctx, func(ctx context.Context, v model.View) error {
+			rows, err = viewstate.On(v.Conn(), v.Dialect).Copies(ctx, d.name, p)
+			return err
+		})
+		return rows, err
+	}
+	all, err := reader.Read(ctx, p, ids)
 	if err == nil {
 		d.knowsLocks[p].Store(true)
 	}
 	for i := range all {
-		hashes = append(hashes, all[i].LockHashes()...)
+		hashes = append(hashes, all[i].Locks...)
 	}
 	return hashes, err
 }

@@ -77,8 +77,9 @@ type preflight struct {
 	thorough bool // for a plan: checks may read the whole log
 	patient  bool // checks wait for a log that is away
 
-	found      *findings.List
-	needsOwner bool // the start creates or changes tables
+	found       *findings.List
+	archiveAway bool // a check has waited for the archive without success
+	needsOwner  bool // the start creates or changes tables
 }
 
 // newPreflight reads the databases. The caller closes the result, and uses it only until ctx ends.

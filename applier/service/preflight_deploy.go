@@ -76,7 +76,7 @@ func checkPlacement(ctx context.Context, f *preflight) error {
 	ids := f.firstTransactions(from)
 	return f.soon(ctx, func(ctx context.Context) error {
 		for _, p := range slices.Sorted(maps.Keys(ids)) {
-			all, err := f.log.Fetch(ctx, p, slices.Compact(slices.Sorted(slices.Values(ids[p]))))
+			all, err := f.fetchSamples(ctx, p, slices.Compact(slices.Sorted(slices.Values(ids[p]))))
 			if ctx.Err() != nil || errors.Is(err, waltz.ErrUnavailable) {
 				return errors.Join(err, ctx.Err())
 			}
@@ -96,6 +96,29 @@ func checkPlacement(ctx context.Context, f *preflight) error {
 		}
 		return nil
 	})
+}
+
+// fetchSamples reads transactions, and gives up on an archive that does not answer. Only a plan waits for it.
+func (f *preflight) fetchSamples(ctx context.Context, p waltz.Partition, ids []waltz.ID) ([]waltz.Committed, error) {
+	bounds, err := f.log.Bounds(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	local, _ := slices.BinarySearch(ids, bounds.LocalStart)
+	if local == 0 || f.thorough {
+		return f.log.Fetch(ctx, p, ids)
+	}
+	if !f.archiveAway {
+		limited, cancel := context.WithTimeout(ctx, 2*preflightWait)
+		defer cancel()
+		all, err := f.log.Fetch(limited, p, ids)
+		if err == nil || ctx.Err() != nil {
+			return all, err
+		}
+		f.archiveAway = limited.Err() != nil
+		f.logger.Warn("the placement of rows is not compared with the transactions in the log's archive", "error", err)
+	}
+	return f.log.Fetch(ctx, p, ids[local:])
 }
 
 func (f *preflight) firstTransactions(v *survey.Version) map[waltz.Partition][]waltz.ID {

@@ -53,7 +53,9 @@ func (s *skippedSearch) run(ctx context.Context) error {
 		if mark == waltz.None {
 			continue
 		}
-		if err := s.searchPartition(ctx, waltz.Partition(p), mark); err != nil {
+		if err := s.searchPartition(ctx, waltz.Partition(p), mark); errors.Is(err, waltz.ErrTrimmed) {
+			s.found.Add(findings.Unchecked, findings.Service, s.name, fmt.Sprintf("the skipped kinds of partition %d: %v", p, err))
+		} else if err != nil {
 			return err
 		}
 	}

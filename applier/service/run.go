@@ -128,6 +128,7 @@ func (s *Service) follow(ctx context.Context) error {
 	others.Go(func() { s.handlers.warnOfGoneRoutes(ctx, s.decider) })
 	others.Go(func() { s.decider.expiry.Run(ctx) })
 	others.Go(func() { s.archived.Watch(ctx, s.Status) })
+	others.Go(func() { s.copier.Run(ctx, s.tables.Store) })
 	if !s.whole {
 		others.Go(func() {
 			if err := checkWholeLog(ctx, s.log); err != nil && ctx.Err() == nil && !errors.Is(err, waltz.ErrClosed) {

@@ -20,7 +20,9 @@ import (
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/servicestate/copies"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -55,6 +57,7 @@ type environment struct {
 	opened      time.Time
 	ends        []freshness.Partition // where each partition of the log has ended lately
 	archived    *archived.Waits       // nil in a sandbox
+	copier      *archived.Copier      // nil in a sandbox
 	patterns    *patterns.Registry
 	reporter    reporter
 
@@ -134,6 +137,7 @@ func newCandidate(ctx context.Context, o Options, all []Event) (candidate, error
 		now: o.Now, requestMax: o.RequestMax,
 	}
 	e.patterns = &patterns.Registry{Service: o.Name}
+	e.copier = archived.NewCopier(o.Name, log, e.logger)
 	e.archived = archived.New(log, e.logger.Logger)
 	if e.set, err = partset.New(o.Partitions, log.Partitions()); err != nil {
 		return candidate{}, errors.Join(fmt.Errorf("open service %s: %w", o.Name, programError{err}), log.Close())
@@ -168,11 +172,17 @@ func Migrate(ctx context.Context, o Options, all ...Event) error {
 }
 
 func (s *Service) openParts(ctx context.Context, o *Options, reactions []*reaction) (err error) {
-	fences := takeover.NewFences(o.Name, newTerms(o, s.program), s.archived.To("read the records of its fence and of expiring keys"), s.partitioner.Count)
+	records := func(state viewstate.Store) fence.Fetcher {
+		reader := copies.In(state, o.Name, s.log)
+		reader.Rest = s.archived.To("read the records of its fence and of expiring keys")
+		return reader
+	}
+	fences := takeover.NewFences(o.Name, newTerms(o, s.program), records, s.partitioner.Count)
 	fences.Limit(s.set)
 	s.decoder = s.newDecoder(o, func(c *waltz.Committed) (*fence.Terms, error) {
 		s.ends[c.Partition].Note(c.ID, c.Time)
 		s.patterns.Observe(c.Key)
+		s.copier.Observe(c)
 		return fences.Observe(s.life, c)
 	})
 	s.tables, err = openTables(ctx, s.environment, o, s.decoder, fences, s.checks)

@@ -22,7 +22,8 @@ import (
 
 type serviceFenceFlags struct {
 	servicedb.Move
-	to int
+	to          int
+	replaceLost int
 }
 
 // fenceApplyWait is how long a move waits for a running instance to apply the last transactions.
@@ -55,6 +56,9 @@ the index afterwards. --with is the inverse: restarted instances fill the index 
 With --without expiring-keys, admit the instances without Options.RequestKeysFor. No
 further key expires then. Releases of Waltz that lack that option still can't start.
 
+With --replace-lost, repair a service that can't start because records of its fence were
+lost with the log's archive. Give the Options.Fence of the release that served last.
+
 The fence is in the log. The service's database knows the releases that have served.`,
 		Example: `  waltz service fence seats --db postgres://app@localhost/app --log waltz://127.0.0.1:7171
   waltz service fence seats --back --dry-run --db postgres://app@localhost/app --log waltz://127.0.0.1:7171
@@ -70,6 +74,7 @@ The fence is in the log. The service's database knows the releases that have ser
 	cmd.Flags().BoolVar(&flags.Back, "back", false, "admit the release that served before the last takeover")
 	cmd.Flags().BoolVar(&flags.DryRun, "dry-run", false, "check the move, and change nothing")
 	cmd.Flags().BoolVar(&flags.Force, "force", false, "move the fence even if no known release can serve afterwards")
+	cmd.Flags().IntVar(&flags.replaceLost, "replace-lost", 0, "replace records that were lost with the archive, for the release with this Options.Fence")
 	return cmd
 }
 
@@ -107,6 +112,8 @@ func (flags *serviceFenceFlags) run(ctx context.Context, cmd *invocation, args [
 	targeted := cmd.given("to") || cmd.given("with") || cmd.given("without")
 	moves := targeted || flags.Back
 	switch {
+	case moves && cmd.given("replace-lost"):
+		return usage.Errorf("--replace-lost is no move: run it first, and move the fence afterwards")
 	case targeted && flags.Back:
 		return usage.Errorf("--back chooses the release itself: leave out --to, --with and --without")
 	case !moves && (flags.DryRun || flags.Force):
@@ -126,7 +133,12 @@ func (flags *serviceFenceFlags) run(ctx context.Context, cmd *invocation, args [
 		show, stop := statusLine(ctx, cmd.stderr, "")
 		defer stop()
 		current := servicedb.Fence{Log: c, Versions: versions, Limit: cmd.withTimeout, Status: show, ApplyWait: fenceApplyWait}
-		err := current.Read(ctx)
+		var err error
+		if cmd.given("replace-lost") {
+			err = current.ReplaceLost(ctx, flags.replaceLost)
+		} else {
+			err = current.Read(ctx)
+		}
 		if err == nil && moves {
 			outcome, err = current.Move(ctx, flags.Move)
 		}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/base/extsort"
 	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/servicestate/copies"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -118,7 +119,7 @@ func (k *keyCheck) lookUp(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		return k.expiry.update(ctx, horizon.Reader{Service: k.version.Service, View: state, Log: k.log}, k.partition)
+		return k.expiry.update(ctx, horizon.Reader{Service: k.version.Service, View: state, Log: copies.In(state, k.version.Service, k.log)}, k.partition)
 	})
 	if err != nil {
 		return err

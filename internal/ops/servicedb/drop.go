@@ -265,7 +265,7 @@ func (d *dropping) deleteRows(ctx context.Context) error {
 		if err := state.LockMarks(ctx, d.view); err != nil {
 			return err
 		}
-		for _, table := range []string{viewstate.MetadataTable, viewstate.StatementsTable, viewstate.KindsTable} {
+		for _, table := range []string{viewstate.MetadataTable, viewstate.StatementsTable, viewstate.KindsTable, viewstate.CopiesTable} {
 			if !d.has(table) {
 				continue
 			}

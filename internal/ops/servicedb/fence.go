@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
+	"github.com/waltz-log/waltz/internal/servicestate/copies"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/waltz"
@@ -35,8 +36,8 @@ type PartitionFence struct {
 	seen      waltz.ID
 }
 
-// Read reads the records from the version that is furthest, and the later ones from the log. Call it once.
-func (f *Fence) Read(ctx context.Context) error {
+// furthest returns the version that has most of the log.
+func (f *Fence) furthest() (Version, error) {
 	applied := func(v Version) (sum int64) {
 		for _, m := range v.Marks {
 			if m.LogID == f.Log.LogID() {
@@ -47,12 +48,21 @@ func (f *Fence) Read(ctx context.Context) error {
 	}
 	furthest := slices.MaxFunc(f.Versions, func(a, b Version) int { return cmp.Compare(applied(a), applied(b)) })
 	if applied(furthest) == 0 {
-		return fmt.Errorf("the service %s of this database does not follow the log %s: name its log with --log", safeurl.Show(furthest.Service), f.Log.LogID())
+		return furthest, fmt.Errorf("the service %s of this database does not follow the log %s: name its log with --log", safeurl.Show(furthest.Service), f.Log.LogID())
 	}
-	err := viewdb.With(furthest.Place.Address, func(db viewdb.DB) error {
+	return furthest, nil
+}
+
+// Read reads the records from the version that is furthest, and the later ones from the log. Call it once.
+func (f *Fence) Read(ctx context.Context) error {
+	furthest, err := f.furthest()
+	if err != nil {
+		return err
+	}
+	err = viewdb.With(furthest.Place.Address, func(db viewdb.DB) error {
 		for _, m := range furthest.Marks {
 			limited, cancel := f.Limit(ctx)
-			history, err := (&fence.History{Service: furthest.Service}).Load(limited, db.State(), f.Log, m.Partition)
+			history, err := (&fence.History{Service: furthest.Service}).Load(limited, db.State(), copies.In(db.State(), furthest.Service, f.Log), m.Partition)
 			cancel()
 			if err != nil {
 				return err

@@ -276,17 +276,22 @@ func (f *Fence) numberedTerms(number *int) (terms fence.Terms, _ error) {
 // move appends records until the partition has some terms.
 func (f *Fence) move(ctx context.Context, p *PartitionFence, to fence.Terms) error {
 	for !p.History.Current().Same(&to) {
-		limited, cancel := f.Limit(ctx)
-		_, err := f.Log.Append(limited, p.Partition, p.History.Next(to, p.seen))
-		cancel()
-		_, conflict := errors.AsType[*waltz.LockConflictError](err)
-		_, stale := errors.AsType[*waltz.StaleError](err)
-		if err != nil && !conflict && !stale {
-			return err
-		}
-		if err := f.catchUp(ctx, p); err != nil {
+		if err := f.tryMove(ctx, p, to); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// tryMove appends a record unless another one comes first, and reads the result.
+func (f *Fence) tryMove(ctx context.Context, p *PartitionFence, to fence.Terms) error {
+	limited, cancel := f.Limit(ctx)
+	_, err := f.Log.Append(limited, p.Partition, p.History.Next(to, p.seen))
+	cancel()
+	_, conflict := errors.AsType[*waltz.LockConflictError](err)
+	_, stale := errors.AsType[*waltz.StaleError](err)
+	if err != nil && !conflict && !stale {
+		return err
+	}
+	return f.catchUp(ctx, p)
 }

@@ -79,6 +79,6 @@ func (t *Set) lastClaim(ctx context.Context, c *waltz.Client, l reaction.Lane) (
 	if id == waltz.None {
 		return nil, none, fmt.Errorf("the service %s has no reaction %q in partition %d", l.Service, l.Reaction, l.Partition)
 	}
-	claim, err := backlog.FetchClaim(ctx, c, l, id)
+	claim, err := backlog.FetchClaim(ctx, backlog.Records(c, x), l, id)
 	return x, claim, err
 }

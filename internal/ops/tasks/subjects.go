@@ -63,7 +63,7 @@ func (t *Set) sourceOf(ctx context.Context, c *waltz.Client, l reaction.Lane) (s
 	if err != nil {
 		return s, err
 	}
-	if s.field, err = backlog.FetchSubjectField(ctx, c, x.Set().First(), id); err != nil {
+	if s.field, err = backlog.FetchSubjectField(ctx, backlog.Records(c, x), x.Set().First(), id); err != nil {
 		return s, err
 	}
 	t.sources[name] = s

@@ -2,6 +2,7 @@ package fence
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -13,8 +14,17 @@ type Fetcher interface {
 	Fetch(ctx context.Context, p waltz.Partition, ids []waltz.ID) ([]waltz.Committed, error)
 }
 
-// Load returns the history with all further records of a partition that a view of the service has.
-func (h *History) Load(ctx context.Context, view viewstate.Store, log Fetcher, p waltz.Partition) (*History, error) {
+// WithRemedy adds the remedy to an error, if it says that a record of a service's fence or horizon is lost.
+func WithRemedy(err error, service string) error {
+	if !errors.Is(err, waltz.ErrTrimmed) {
+		return err
+	}
+	return fmt.Errorf("%w; the database has no copy of it: run waltz service fence %s --replace-lost N, "+
+		"where N is the Options.Fence of the release that served last", err, service)
+}
+
+// Further returns the transactions with the further records of a partition that a view of the service has.
+func (h *History) Further(ctx context.Context, view viewstate.Store, p waltz.Partition) ([]waltz.ID, error) {
 	var ids []waltz.ID
 	last := waltz.None
 	if len(h.Entries) > 0 {
@@ -27,17 +37,22 @@ func (h *History) Load(ctx context.Context, view viewstate.Store, log Fetcher, p
 			return nil, err
 		}
 		if id <= last { // there is none, or the key was used before its turn
-			break
+			return ids, nil
 		}
 		ids = append(ids, id)
 		last = id
 	}
-	if len(ids) == 0 {
-		return h, nil
+}
+
+// Load returns the history with all further records of a partition that a view of the service has.
+func (h *History) Load(ctx context.Context, view viewstate.Store, log Fetcher, p waltz.Partition) (*History, error) {
+	ids, err := h.Further(ctx, view, p)
+	if err != nil || len(ids) == 0 {
+		return h, err
 	}
 	records, err := log.Fetch(ctx, p, ids)
 	if err != nil {
-		return nil, fmt.Errorf("read the fence of partition %d: %w", p, err)
+		return nil, fmt.Errorf("read the fence of partition %d: %w", p, WithRemedy(err, h.Service))
 	}
 	for i := range records {
 		h = h.With(&records[i])

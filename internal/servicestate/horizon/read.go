@@ -4,7 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -53,9 +56,21 @@ func (r Reader) last(ctx context.Context, p waltz.Partition, from, to int64) (*R
 	}
 	all, err := r.Log.Fetch(ctx, p, []waltz.ID{id})
 	if err != nil {
-		return nil, fmt.Errorf("read the horizon of partition %d: %w", p, err)
+		return nil, fmt.Errorf("read the horizon of partition %d: %w", p, fence.WithRemedy(err, r.Service))
 	}
 	return Parse(r.Service, &all[0])
+}
+
+// Indexed returns the transactions with the records that a view has in a partition, by their numbers.
+func Indexed(ctx context.Context, view viewstate.Store, service string, p waltz.Partition) (map[int64]waltz.ID, error) {
+	all := map[int64]waltz.ID{}
+	keys := viewstate.KeyRange{From: Key(service, 0), To: Key(service, numberMax)}
+	err := view.KeysIn(ctx, viewstate.Service(service), p, keys, func(key string, id waltz.ID) {
+		if n, err := strconv.ParseInt(strings.TrimPrefix(key, RecordPrefix+service+":"), 16, 64); err == nil {
+			all[n] = id
+		}
+	})
+	return all, err
 }
 
 // Lineage tells from which logs one was restored, as a *waltz.Client does.

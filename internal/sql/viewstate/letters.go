@@ -2,6 +2,7 @@ package viewstate
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 )
@@ -21,6 +22,15 @@ func (s Store) EachLetter(ctx context.Context, v View, found func(Letter)) error
 	return s.each(ctx, LettersTable, query, []any{v.Name, v.Version}, []any{&partition, &id, &state}, func() {
 		found(Letter{Partition: txn.Partition(partition), ID: txn.ID(id), Discarded: state == "discarded"})
 	})
+}
+
+// OpenLetterIDs returns the first letters of a partition that are not discarded.
+func (s Store) OpenLetterIDs(ctx context.Context, v View, p txn.Partition, limit int) (all []txn.ID, _ error) {
+	query := `SELECT transaction_id FROM waltz_dead_letters WHERE name = ? AND version = ? AND {partition} = ? AND state <> 'discarded'
+		ORDER BY transaction_id LIMIT ` + strconv.Itoa(limit)
+	var id int64
+	err := s.each(ctx, LettersTable, query, []any{v.Name, v.Version, int64(p)}, []any{&id}, func() { all = append(all, txn.ID(id)) })
+	return all, err
 }
 
 // CountLetters returns the number of letters of a partition, in any state.

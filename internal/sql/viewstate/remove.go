@@ -63,7 +63,7 @@ func (s Store) DeleteFailures(ctx context.Context, prefix string) error {
 	return s.exec(ctx, FailuresTable, fmt.Sprintf(`DELETE FROM waltz_reaction_errors WHERE substr(task, 1, %d) = ?`, len(prefix)), prefix)
 }
 
-// DeleteService deletes the rows of a service in [MetadataTable], [StatementsTable] or [KindsTable].
+// DeleteService deletes the rows of a service in [MetadataTable], [StatementsTable], [CopiesTable] or [KindsTable].
 func (s Store) DeleteService(ctx context.Context, table, service string) error {
 	return s.exec(ctx, table, `DELETE FROM `+table+` WHERE service = ?`, service)
 }

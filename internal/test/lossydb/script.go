@@ -12,7 +12,7 @@ import (
 
 // objects is the FROM clause for what a failover takes back. Tables of leases stay as they are, so
 // that no test has to wait for the end of one.
-const objects = ` FROM sqlite_schema AS s WHERE name NOT LIKE 'sqlite%' AND name NOT LIKE 'waltz%instances' AND name NOT LIKE 'waltz_heartbeats%' AND name <> '` + migrations.LockTable + `'`
+const objects = ` FROM sqlite_schema AS s WHERE name NOT LIKE 'sqlite%' AND name NOT LIKE 'waltz%instances' AND name NOT LIKE 'waltz_heartbeats%' AND name <> 'waltz_service_copies' AND name <> '` + migrations.LockTable + `'`
 
 // Queries whose rows are statements.
 const (

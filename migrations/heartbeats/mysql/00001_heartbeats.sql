@@ -1,4 +1,4 @@
--- One row for each process of a service or sink. This file may be run again.
+-- The optional tables: heartbeats of processes, and copies of transactions. This file may be run again.
 -- DDL commits by itself, so this file can't share a transaction.
 -- +goose NO TRANSACTION
 -- +goose Up
@@ -14,5 +14,16 @@ CREATE TABLE IF NOT EXISTS waltz_heartbeats (
 ) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 /*M! COLLATE=utf8mb4_nopad_bin */ /*!80017 COLLATE=utf8mb4_0900_bin */;
 -- +goose StatementEnd
 
+-- +goose StatementBegin
+CREATE TABLE IF NOT EXISTS waltz_service_copies (
+  service     VARCHAR(64) NOT NULL,
+  `partition` INTEGER NOT NULL,
+  id          VARCHAR(64) NOT NULL,
+  content     LONGTEXT NOT NULL, -- JSON: a transaction that the service reads at its start
+  PRIMARY KEY (service, `partition`, id)
+) ENGINE=InnoDB DEFAULT CHARSET=utf8mb4 /*M! COLLATE=utf8mb4_nopad_bin */ /*!80017 COLLATE=utf8mb4_0900_bin */;
+-- +goose StatementEnd
+
 -- +goose Down
+DROP TABLE IF EXISTS waltz_service_copies;
 DROP TABLE IF EXISTS waltz_heartbeats;

@@ -1,4 +1,4 @@
--- One row for each process of a service or sink. This file may be run again.
+-- The optional tables: heartbeats of processes, and copies of transactions. This file may be run again.
 -- This file may share a transaction with other statements.
 -- +goose Up
 -- +goose StatementBegin
@@ -13,5 +13,16 @@ CREATE TABLE IF NOT EXISTS waltz_heartbeats (
 );
 -- +goose StatementEnd
 
+-- +goose StatementBegin
+CREATE TABLE IF NOT EXISTS waltz_service_copies (
+  service     VARCHAR(64) NOT NULL,
+  "partition" INTEGER NOT NULL,
+  id          VARCHAR(64) NOT NULL,
+  content     TEXT NOT NULL, -- JSON: a transaction that the service reads at its start
+  PRIMARY KEY (service, "partition", id)
+);
+-- +goose StatementEnd
+
 -- +goose Down
+DROP TABLE IF EXISTS waltz_service_copies;
 DROP TABLE IF EXISTS waltz_heartbeats;

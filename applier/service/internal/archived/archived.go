@@ -1,8 +1,8 @@
-// Package archived notices when an instance can't decide, because it waits for a transaction that
-// only the log's archive has. It explains the wait, and does not end it: the archive may be slow,
-// or come back.
+// Package archived deals with the transactions that only the log's archive has. A [Copier] keeps those that a
+// start needs in the database. [Waits] notices when an instance can't decide, because it waits for another one.
+// It explains the wait, and does not end it: the archive may be slow, or come back.
 //
-// It asks for a local start only after a read has stalled. So it costs nothing otherwise.
+// Waits asks for a local start only after a read has stalled. So it costs nothing otherwise.
 package archived
 
 import (

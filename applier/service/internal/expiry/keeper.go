@@ -10,6 +10,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/store"
 	"github.com/waltz-log/waltz/applier/service/internal/warnings"
 	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/servicestate/copies"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
@@ -120,7 +121,8 @@ func (k *Keeper) lastIntact(ctx context.Context, p waltz.Partition) (*horizon.Re
 }
 
 func (k *Keeper) reader(v model.View) horizon.Reader {
-	return horizon.Reader{Service: k.Service, View: viewstate.On(v.Conn(), v.Dialect), Log: k.Log}
+	state := viewstate.On(v.Conn(), v.Dialect)
+	return horizon.Reader{Service: k.Service, View: state, Log: copies.In(state, k.Service, k.Log)}
 }
 
 // retryLooks is after how many times LookEvery work that must wait is tried again.

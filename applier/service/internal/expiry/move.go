@@ -11,6 +11,7 @@ import (
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -252,7 +253,7 @@ func (m *mover) lanes(ctx context.Context, v model.View, p waltz.Partition, pres
 			continue
 		}
 		l := reaction.Lane{Service: m.Service, Reaction: name, Partition: p}
-		claim, err := m.lastClaim(ctx, x, l)
+		claim, err := backlog.CompleteClaim(ctx, m.Log, x, l)
 		if err != nil {
 			return nil, err
 		}
@@ -269,32 +270,13 @@ func (m *mover) lanes(ctx context.Context, v model.View, p waltz.Partition, pres
 	return all, nil
 }
 
-// lastClaim returns the last claim of a lane that is not partial.
-func (m *mover) lastClaim(ctx context.Context, x *reaction.Index, l reaction.Lane) (c reaction.Claim, _ error) {
-	id, err := x.LastClaim(ctx, l)
-	for err == nil && id != waltz.None {
-		var all []waltz.Committed
-		if all, err = m.Log.Fetch(ctx, l.Partition, []waltz.ID{id}); err != nil {
-			break
-		}
-		if c, err = l.ParseClaim(id, all[0].Key, all[0].Data); err != nil || !c.Partial() {
-			return c, err
-		}
-		if c.Number <= 0 {
-			break
-		}
-		id, err = x.Claim(ctx, l, c.Number-1)
-	}
-	return c, errors.Join(fmt.Errorf("find the last claim of the reaction %s", l.Reaction), err)
-}
-
 // lastInstant returns the last instant of a lane that is recorded. It is zero without a schedule.
 func (m *mover) lastInstant(ctx context.Context, x *reaction.Index, l reaction.Lane) (time.Time, error) {
 	schedule, instant, err := x.LastSchedule(ctx, l)
 	if err != nil || schedule == waltz.None || instant == waltz.None {
 		return time.Time{}, err
 	}
-	all, err := m.Log.Fetch(ctx, l.Partition, []waltz.ID{instant})
+	all, err := backlog.Records(m.Log, x).Fetch(ctx, l.Partition, []waltz.ID{instant})
 	if err != nil {
 		return time.Time{}, err
 	}

@@ -143,5 +143,5 @@ func (r *Recorded) schedule(ctx context.Context, d *Declared) (*reaction.Schedul
 	if err != nil {
 		return nil, err
 	}
-	return backlog.LoadSchedule(ctx, r.Log, r.lane(d.Name), d.Calendar, schedule, instant)
+	return backlog.LoadSchedule(ctx, backlog.Records(r.Log, r.Index), r.lane(d.Name), d.Calendar, schedule, instant)
 }

@@ -7,6 +7,9 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/servicestate/copies"
+	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -35,7 +38,7 @@ func (p *partition) readOld(ctx context.Context, first waltz.ID, read func(conte
 // fetchOld is like readOld, for transactions by their IDs.
 func (p *partition) fetchOld(ctx context.Context, ids ...waltz.ID) (all []waltz.Committed, err error) {
 	err = p.readOld(ctx, ids[0], func(ctx context.Context) error {
-		all, err = p.Log.Fetch(ctx, p.number, ids)
+		all, err = p.records().Fetch(ctx, p.number, ids)
 		return err
 	})
 	return all, err
@@ -53,5 +56,37 @@ func (p *partition) startLate(ctx context.Context, l *lane, end waltz.ID) error 
 			return err
 		}
 		awaitChange(ctx, unchanged, p.Lease)
+	}
+}
+
+// records returns a reader of records that needs no archive for those with a copy.
+func (r *Reactor) records() copies.Reader {
+	rows := func(ctx context.Context, p waltz.Partition) (all map[string]string, err error) {
+		err = r.Host.Index(ctx, func(ctx context.Context, x *reaction.Index) error {
+			all, err = x.Copies(ctx, p)
+			return err
+		})
+		return all, err
+	}
+	return copies.Reader{Log: r.Log, Rows: rows, Rest: r.Log}
+}
+
+// watchTrimming tells the lanes the local start, until ctx ends.
+func (p *partition) watchTrimming(ctx context.Context) {
+	for retry.Sleep(ctx, max(p.Lease/2, time.Second)) == nil {
+		if b, err := p.Log.Bounds(ctx, p.number); err == nil && b.LocalStart > 0 { // the feed reports a log that is away
+			p.trimmed.Store(int64(b.LocalStart))
+			wake(p.lanes)
+		}
+	}
+}
+
+// noteTrimming notes since when only a new claim can spare the next owner a search for causes in the archive.
+func (l *lane) noteTrimming(now time.Time) {
+	last := waltz.ID(l.r.byNumber[l.Partition].trimmed.Load()) - 1
+	if l.settledBy(&l.claim) >= last || l.settled() < last {
+		l.trimmedAt = time.Time{}
+	} else if l.trimmedAt.IsZero() {
+		l.trimmedAt = now
 	}
 }

@@ -53,6 +53,8 @@ type lane struct {
 	slow        bool // the lane's last claim has taken nearly half a lease, or more
 	checkpoint  bool // the horizon has moved since the last claim
 
+	trimmedAt time.Time // see noteTrimming; zero while the last claim will do
+
 	claim   reaction.Claim // the last one
 	heard   time.Time      // when this instance learnt of that claim, or when it sent it if it is its own
 	asked   time.Time      // when this instance has first tried to make the next one
@@ -245,6 +247,7 @@ func (l *lane) plan() (time.Duration, step) {
 		l.read, begins = l.inbox.take(l.read, l.accept)
 	}
 	s := l.standing()
+	l.noteTrimming(s.now)
 	l.noteTimers(s.oldest != nil)
 	var due time.Duration
 	if s.oldest != nil && l.owned() {

@@ -45,7 +45,7 @@ func (l *lane) planOwner(s *standing) (wait time.Duration, _ step) {
 		late := max(s.now.Sub(s.first.seen), s.overdue) // a standby may have seen it long before
 		wait = l.r.Lease/2 - min(late, s.quiet)
 	}
-	if s.unrecorded >= checkpointEvery {
+	if s.unrecorded >= checkpointEvery || !l.trimmedAt.IsZero() {
 		wait = min(wait, l.r.Lease/4-s.quiet)
 	}
 	if wait <= 0 || l.interrupted || l.checkpoint && s.unrecorded > 0 || l.trial.crashes != l.claim.Crashes {
@@ -71,7 +71,10 @@ func (l *lane) standbyLease() time.Duration {
 }
 
 func (l *lane) planStandby(s *standing) (time.Duration, step) {
-	lease, far := l.standbyLease(), s.unrecorded >= 10*checkpointEvery // nobody has recorded that
+	lease, far := l.standbyLease(), s.unrecorded >= 10*checkpointEvery                                        // nobody has recorded that
+	if !l.trimmedAt.IsZero() && (l.claim.Owner == "" || s.now.Sub(l.trimmedAt) > max(lease, 2*time.Second)) { // an owner comes first
+		far = true
+	}
 	switch {
 	case l.claim.Owner == "" && (s.due || far), s.quiet >= lease && (far || s.due && s.now.Sub(s.first.seen) >= lease):
 		return 0, func(ctx context.Context) error { return l.takeOver(ctx, far) }

@@ -30,6 +30,7 @@ type partition struct {
 	recording   chan struct{} // has a token for each record of a due task that is being appended
 	clock       *clock
 	waited      atomic.Int64 // the highest transaction that the view has had
+	trimmed     atomic.Int64 // the last local start that is known
 
 	// These are fixed once started is closed.
 	localStart   waltz.ID
@@ -72,6 +73,7 @@ func (p *partition) run(ctx, cut context.Context, drain time.Duration) error {
 	following, stopFollowing := context.WithCancel(cut) // a lane that is ending must still learn of claims
 	follower.Go(func() { p.follow(following, end) })
 	ctx, stopClock := context.WithCancel(ctx)
+	timing.Go(func() { p.watchTrimming(ctx) })
 	if slices.ContainsFunc(p.all, func(s *shared) bool { return s.Anywhere || s.Delay > 0 }) { // effects need no time
 		timing.Go(func() { p.clock.run(ctx, cut, p.probed) })
 	}
@@ -291,16 +293,13 @@ func wake(lanes []*lane) {
 	}
 }
 
-// recalledMax is how many requests of a lane are read at a start.
-const recalledMax = 32
-
 // recall passes the last requests of operators to the lanes, in case nobody has answered them. One that was answered finds no task.
 func (p *partition) recall(ctx context.Context) error {
 	var ids []waltz.ID
 	err := p.index(ctx, func(ctx context.Context, x *reaction.Index) error {
 		ids = nil
 		for _, l := range p.lanes {
-			last, err := x.LastRequests(ctx, l.Lane, recalledMax)
+			last, err := x.LastRequests(ctx, l.Lane, reaction.RecalledMax)
 			if ids = append(ids, last...); err != nil {
 				return err
 			}

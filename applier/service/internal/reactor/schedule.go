@@ -108,7 +108,7 @@ func (s *scheduleSearch) load(ctx context.Context) (*reaction.Schedule, error) {
 	if err != nil {
 		return nil, err
 	}
-	last, err := backlog.LoadSchedule(ctx, s.r.Log, s.lanes[0].Lane, s.Calendar, schedule, instant)
+	last, err := backlog.LoadSchedule(ctx, s.r.records(), s.lanes[0].Lane, s.Calendar, schedule, instant)
 	if errors.Is(err, reaction.ErrForeign) {
 		return nil, Final(err)
 	}

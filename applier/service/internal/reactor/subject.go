@@ -164,7 +164,7 @@ func (p *partition) describe(ctx context.Context, s *shared) error {
 	if err != nil {
 		return err
 	}
-	last, err := backlog.FetchSubjectField(ctx, p.Log, p.number, id)
+	last, err := backlog.FetchSubjectField(ctx, p.records(), p.number, id)
 	if err != nil {
 		return err
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 
+	"github.com/waltz-log/waltz/internal/servicestate/copies"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -81,7 +82,7 @@ func (f *Fences) load(ctx context.Context, p waltz.Partition, known *knownFence)
 		if v == nil || v.Marks[p] <= known.through {
 			continue
 		}
-		history, err := known.history.Load(ctx, v.State(), f.log, p)
+		history, err := known.history.Load(ctx, v.State(), copies.In(v.State(), known.history.Service, f.log), p)
 		if err != nil && f.ahead(ctx, v, p) {
 			continue
 		}

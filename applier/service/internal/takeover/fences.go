@@ -23,13 +23,16 @@ import (
 // the tables only about those that it has not seen. All methods may be called concurrently.
 type Fences struct {
 	program    fence.Terms
-	log        fence.Fetcher
+	log        Records
 	tables     Snapshots
 	partitions []partition
 	set        partset.Set   // never nil
 	changed    chan struct{} // has a token after a new record of the fence
 	moved      chan struct{} // has a token after a new record of the horizon
 }
+
+// Records returns the reader of the records that a snapshot names.
+type Records func(viewstate.Store) fence.Fetcher
 
 // Snapshots is what [Fences] needs of the service's store.
 type Snapshots interface {
@@ -48,7 +51,7 @@ type partition struct {
 
 // NewFences returns the fences of a service as one of its programs sees them. Call [Fences.ReadFrom]
 // before any other method.
-func NewFences(service string, program fence.Terms, log fence.Fetcher, partitions int) *Fences {
+func NewFences(service string, program fence.Terms, log Records, partitions int) *Fences {
 	f := &Fences{program: program, log: log, partitions: make([]partition, partitions), changed: make(chan struct{}, 1)}
 	f.Limit(nil)
 	f.moved = make(chan struct{}, 1)
@@ -148,12 +151,13 @@ func pause(ctx context.Context) error { return retry.Sleep(ctx, 50*time.Millisec
 // Load reads the records of a partition from a snapshot, whose mark is given.
 func (f *Fences) Load(ctx context.Context, v model.View, n waltz.Partition, mark waltz.ID) error {
 	p := &f.partitions[n]
-	history, err := p.history.Load().Load(ctx, viewstate.On(v.Conn(), v.Dialect), f.log, n)
+	state := viewstate.On(v.Conn(), v.Dialect)
+	history, err := p.history.Load().Load(ctx, state, f.log(state), n)
 	if err != nil {
 		return err
 	}
 	f.extend(p, history)
-	if err := f.loadHorizon(ctx, v, n, history); err != nil {
+	if err := f.loadHorizon(ctx, state, n, history); err != nil {
 		return err
 	}
 	for {

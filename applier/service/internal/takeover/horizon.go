@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/internal/base/parallel"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
@@ -30,11 +29,11 @@ func (f *Fences) observeHorizon(p *partition, c *waltz.Committed) error {
 }
 
 // loadHorizon reads the last record from a snapshot. Only a fence with the feature admits records.
-func (f *Fences) loadHorizon(ctx context.Context, v model.View, p waltz.Partition, h *fence.History) error {
+func (f *Fences) loadHorizon(ctx context.Context, state viewstate.Store, p waltz.Partition, h *fence.History) error {
 	if !slices.ContainsFunc(h.Entries, func(e fence.Entry) bool { return e.Has(horizon.Feature) }) {
 		return nil
 	}
-	reader := horizon.Reader{Service: h.Service, View: viewstate.On(v.Conn(), v.Dialect), Log: f.log}
+	reader := horizon.Reader{Service: h.Service, View: state, Log: f.log(state)}
 	r, err := reader.Newer(ctx, p, f.Horizon(p))
 	f.adopt(&f.partitions[p], r)
 	return err

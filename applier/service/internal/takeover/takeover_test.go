@@ -18,6 +18,7 @@ import (
 	"github.com/waltz-log/waltz/applier/service/internal/model"
 	"github.com/waltz-log/waltz/applier/service/internal/modeltest"
 	"github.com/waltz-log/waltz/internal/servicestate/fence"
+	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/txcontext"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -120,7 +121,7 @@ func (s *site) instance(number int, building bool) *Controller {
 }
 
 func (s *site) opened(number int, building bool) *Controller {
-	f := NewFences("shop", fence.Terms{Number: number, Version: number}, s, len(s.log))
+	f := NewFences("shop", fence.Terms{Number: number, Version: number}, func(viewstate.Store) fence.Fetcher { return s }, len(s.log))
 	f.ReadFrom(s)
 	return New(Options{Fences: f, Log: s, Tables: s, Logger: slog.New(slog.DiscardHandler), Life: s.t.Context(), Building: building})
 }

@@ -6,6 +6,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/waltz-log/waltz/internal/servicestate/copies"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/servicestate/release"
@@ -13,12 +15,17 @@ import (
 	"github.com/waltz-log/waltz/waltz"
 )
 
+// Records returns a reader of the records that an index names. It needs no archive for those with a copy.
+func Records(c *waltz.Client, x *reaction.Index) copies.Reader {
+	return copies.Reader{Log: c, Rows: x.Copies, Rest: c}
+}
+
 // CompleteClaim returns the last claim of a lane that is not partial.
 func CompleteClaim(ctx context.Context, c *waltz.Client, x *reaction.Index, l reaction.Lane) (reaction.Claim, error) {
 	id, err := x.LastClaim(ctx, l)
 	for err == nil && id != waltz.None {
 		var claim reaction.Claim
-		claim, err = FetchClaim(ctx, c, l, id)
+		claim, err = FetchClaim(ctx, Records(c, x), l, id)
 		if err != nil || !claim.Partial() {
 			return claim, err
 		}
@@ -34,7 +41,7 @@ func CompleteClaim(ctx context.Context, c *waltz.Client, x *reaction.Index, l re
 }
 
 // FetchClaim reads the claim of a lane that is in a transaction.
-func FetchClaim(ctx context.Context, c *waltz.Client, l reaction.Lane, id waltz.ID) (reaction.Claim, error) {
+func FetchClaim(ctx context.Context, c fence.Fetcher, l reaction.Lane, id waltz.ID) (reaction.Claim, error) {
 	all, err := c.Fetch(ctx, l.Partition, []waltz.ID{id})
 	if err != nil {
 		return reaction.Claim{}, err
@@ -44,13 +51,13 @@ func FetchClaim(ctx context.Context, c *waltz.Client, l reaction.Lane, id waltz.
 
 // Expired returns up to which cause the settled tasks of a lane may have lost their keys, or None.
 func Expired(ctx context.Context, c *waltz.Client, x *reaction.Index, l reaction.Lane) (waltz.ID, error) {
-	records := horizon.Reader{Service: l.Service, View: viewstate.On(x.Conn, x.Dialect), Log: c}
+	records := horizon.Reader{Service: l.Service, View: viewstate.On(x.Conn, x.Dialect), Log: Records(c, x)}
 	r, err := records.LastIntact(ctx, c, l.Partition)
 	return r.Settled(l.Reaction), err
 }
 
 // FetchSubjectField reads the description that is in a transaction. For None, it returns nil.
-func FetchSubjectField(ctx context.Context, c *waltz.Client, p waltz.Partition, id waltz.ID) (*reaction.SubjectField, error) {
+func FetchSubjectField(ctx context.Context, c fence.Fetcher, p waltz.Partition, id waltz.ID) (*reaction.SubjectField, error) {
 	if id == waltz.None {
 		return nil, nil
 	}

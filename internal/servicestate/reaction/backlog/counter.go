@@ -98,7 +98,7 @@ func (l *lane) readClaim(ctx context.Context, log *waltz.Client, x *reaction.Ind
 	if err != nil || id == l.claimID || id == waltz.None {
 		return err
 	}
-	last, err := log.Fetch(ctx, l.Partition, []waltz.ID{id})
+	last, err := Records(log, x).Fetch(ctx, l.Partition, []waltz.ID{id})
 	if err != nil {
 		return err
 	}

@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/servicestate/calendar"
+	"github.com/waltz-log/waltz/internal/servicestate/fence"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 // LoadSchedule reads what [reaction.Index.LastSchedule] has found. It returns nil, or the schedule with its After
 // moved to the last instant.
-func LoadSchedule(ctx context.Context, log *waltz.Client, l reaction.Lane, c *calendar.Calendar, schedule, instant waltz.ID) (*reaction.Schedule, error) {
+func LoadSchedule(ctx context.Context, log fence.Fetcher, l reaction.Lane, c *calendar.Calendar, schedule, instant waltz.ID) (*reaction.Schedule, error) {
 	if schedule == waltz.None {
 		return nil, nil
 	}
@@ -32,7 +33,7 @@ func LoadSchedule(ctx context.Context, log *waltz.Client, l reaction.Lane, c *ca
 	return last.Schedule, nil
 }
 
-func fetchSchedule(ctx context.Context, log *waltz.Client, l reaction.Lane, id waltz.ID, step reaction.Step) (reaction.Record, error) {
+func fetchSchedule(ctx context.Context, log fence.Fetcher, l reaction.Lane, id waltz.ID, step reaction.Step) (reaction.Record, error) {
 	all, err := log.Fetch(ctx, 0, []waltz.ID{id})
 	if err != nil {
 		return reaction.Record{}, err
@@ -54,7 +55,7 @@ func nextInstant(ctx context.Context, log *waltz.Client, x *reaction.Index, l re
 	if schedule == waltz.None {
 		return time.Time{}, fmt.Errorf("%w: no instance has recorded the schedule yet", ErrUnchecked)
 	}
-	record, err := fetchSchedule(ctx, log, l, schedule, reaction.Scheduled)
+	record, err := fetchSchedule(ctx, Records(log, x), l, schedule, reaction.Scheduled)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -62,7 +63,7 @@ func nextInstant(ctx context.Context, log *waltz.Client, x *reaction.Index, l re
 	if err != nil {
 		return time.Time{}, fmt.Errorf("%w: %w", ErrUnchecked, err)
 	}
-	last, err := LoadSchedule(ctx, log, l, c, schedule, instant)
+	last, err := LoadSchedule(ctx, Records(log, x), l, c, schedule, instant)
 	if err != nil {
 		return time.Time{}, err
 	}

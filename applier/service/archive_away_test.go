@@ -188,7 +188,7 @@ func TestCurrentTablesNeedNoArchive(t *testing.T) {
 }
 
 func TestTheRecordsOfAStartAreCopied(t *testing.T) {
-	onEach(t, 1, func(t *testing.T, s site) {
+	onEachSystem(t, 1, func(t *testing.T, s site) {
 		s.Fence = 1
 		s.after(withLibrary(), lent{"a"})
 		for _, statement := range []string{"DELETE FROM waltz_service_copies", `UPDATE waltz_service_copies SET content = replace(content, '"log":"', '"log":"other')`} {

@@ -67,6 +67,7 @@ can read as numbers, too.
 	f.StringVar(&o.ID, "id", "", "name by which the log knows this import (default: a hash of the file's content)")
 	f.BoolVar(&o.dryRun, "dry-run", false, "check the file and count the new rows, but append nothing")
 	f.BoolVar(&o.follow, "follow", false, "append rows as they come, from a pipe or a growing file")
+	f.BoolVar(&o.SkipArchive, "skip-archive", false, "if the command asks for the archive: state that no row of this import has been trimmed")
 	f.BoolVar(&o.complete, "complete", false, "with --id or a followed pipe: the last row of CSV is whole, even without a line end")
 	f.StringVar(&o.Rows.Format, "format", "", "format of the file: jsonl, csv or export (default: detected)")
 	f.StringVar(&o.Rows.Kind, "kind", "", "kind of all rows: a name, or a header as a number (default: header 0)")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/server/internal/imports"
 )
 
 const (
@@ -235,6 +236,7 @@ func (s *step) raise(ctx context.Context, start, wanted txn.ID) error {
 	if next == start {
 		return notArchived
 	}
+	s.indexImports(ctx, next-1)
 	if err := s.trim(ctx, next); err != nil {
 		return err
 	}
@@ -246,6 +248,15 @@ func (s *step) raise(ctx context.Context, start, wanted txn.ID) error {
 		s.dueBy(s.now) // the next step finds out when the new oldest transaction gets too old
 	}
 	return notArchived
+}
+
+// indexImports notes the imports in what is about to be trimmed. A failure must not keep a full disk from being freed.
+func (s *step) indexImports(ctx context.Context, last txn.ID) {
+	limited, cancel := context.WithTimeout(ctx, archiveMax)
+	defer cancel()
+	if err := imports.Extend(limited, s.o.Settings.store, s.Partition, s.Session, last); err != nil && ctx.Err() == nil {
+		s.o.Logger.Warn("the index of imports was not extended, so the next import may need the archive", "partition", s.Partition, "error", err)
+	}
 }
 
 // trim sets the local start, if the setting still holds and all servers can serve what lies below.

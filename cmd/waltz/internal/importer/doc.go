@@ -16,7 +16,8 @@
 //	"waltz import hash ID"  a hash of all rows up to it, see chain   append   it is of this file
 //	"waltz.bookkeeping"     0                                        append   services may skip it
 //
-// Releases before 0.5.0 did not take the last lock.
+// Releases before 0.5.0 did not take the last lock. Package importindex summarizes the rows, and relies on
+// the order of the locks.
 //
 // # Once
 //

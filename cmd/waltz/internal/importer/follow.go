@@ -96,7 +96,7 @@ func (im *Import) findStart(ctx context.Context) error {
 	return im.eachPartition(ctx, func(ctx context.Context, p *partition) (err error) {
 		p.rows = math.MaxInt64
 		if !fresh {
-			return p.search(ctx)
+			return p.resume(ctx)
 		}
 		asking, cancel := im.withTimeout(ctx, 1)
 		defer cancel()

@@ -22,6 +22,9 @@ import (
 type Log interface {
 	rowfile.Log
 	HighWaterMark(ctx context.Context, p waltz.Partition) (waltz.ID, error)
+	Bounds(ctx context.Context, p waltz.Partition) (waltz.Bounds, error)
+	Fetch(ctx context.Context, p waltz.Partition, ids []waltz.ID) ([]waltz.Committed, error)
+	ImportIndex(ctx context.Context, p waltz.Partition, later []byte) ([]byte, error)
 	Subscribe(ctx context.Context, o waltz.SubscribeOptions) (*waltz.Subscription, error)
 	AppendBatch(ctx context.Context, p waltz.Partition, txs []waltz.Transaction) ([]waltz.ID, error)
 }
@@ -32,6 +35,8 @@ type Options struct {
 	Rows    rowfile.Options
 	Timeout time.Duration     // how long the log may take to answer, or to take the next rows
 	Warn    func(text string) // may be called concurrently
+	// SkipArchive says that the trimmed transactions which the index lacks have no row of the import.
+	SkipArchive bool
 }
 
 // Import is the import of one file. Call Check and then Append, or call Follow.
@@ -114,7 +119,7 @@ func (im *Import) Check(ctx context.Context) error {
 	}
 	im.locks = locksOf(im.o.ID)
 	im.begin(searching, 0)
-	if err := im.eachPartition(ctx, func(ctx context.Context, p *partition) error { return p.search(ctx) }); err != nil {
+	if err := im.eachPartition(ctx, func(ctx context.Context, p *partition) error { return p.resume(ctx) }); err != nil {
 		return err
 	}
 	for _, p := range im.partitions {

@@ -2,8 +2,8 @@ package importer
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/waltz-log/waltz/waltz"
@@ -34,10 +34,10 @@ type partition struct {
 
 	// The witness is the last row that both the file and the log have. Its hash lock tells whether
 	// they agree up to there.
-	witness    waltz.Committed
-	witnessRow int64 // -1 if there is nothing to compare
-	// first is row 0, if the log has it. It tells a follower at once that it reads other rows.
-	first *waltz.Committed
+	witness    []uint64 // the hashes of its locks
+	witnessRow int64    // -1 if there is nothing to compare
+	// first has the locks of row 0, if the log has it. It tells a follower at once that it reads other rows.
+	first []uint64
 }
 
 // missing returns how many rows of the file the log lacks.
@@ -74,30 +74,38 @@ func (p *partition) search(ctx context.Context) error {
 	if cancel(); err != nil || end <= p.mark {
 		return err
 	}
-	feed, err := p.im.log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p.number, From: p.mark + 1, HeadersOnly: true, BufferBytes: 1 << 20})
+	return p.scan(ctx, p.mark, end, func(tx *waltz.Committed) error {
+		if err := p.note(tx); err != nil {
+			return err
+		}
+		p.mark = tx.ID
+		return nil
+	})
+}
+
+// scan passes the transactions after mark to take, without their data, at least up to end.
+func (p *partition) scan(ctx context.Context, mark, end waltz.ID, take func(*waltz.Committed) error) error {
+	feed, err := p.im.log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p.number, From: mark + 1, HeadersOnly: true, BufferBytes: 1 << 20})
 	if err != nil {
 		return err
 	}
 	defer func() { _ = feed.Close() }() // it never fails
-	for p.mark < end {
+	for mark < end {
 		waiting, cancel := p.im.withTimeout(ctx, 1)
 		batch, err := feed.Next(waiting, 0)
 		cancel()
-		if errors.Is(err, waltz.ErrTrimmed) {
-			return fmt.Errorf("%w: an import can't tell which of its rows the log has had: use waltz log append", err)
-		}
 		if err != nil {
-			return fmt.Errorf("read partition %d after transaction %d: %w", p.number, p.mark, err)
+			return fmt.Errorf("read partition %d after transaction %d: %w", p.number, mark, err)
 		}
 		for i := range batch.Transactions {
-			if err := p.note(&batch.Transactions[i]); err != nil {
+			if err := take(&batch.Transactions[i]); err != nil {
 				return err
 			}
 		}
 		if p.im.phase.Load() == searching {
-			p.im.done.Add(int64(batch.HighWaterMark - p.mark))
+			p.im.done.Add(int64(batch.HighWaterMark - mark))
 		}
-		p.mark = batch.HighWaterMark
+		mark = batch.HighWaterMark
 	}
 	return nil
 }
@@ -116,10 +124,11 @@ func (p *partition) note(tx *waltz.Committed) error {
 		}
 		p.add(row)
 		if row == 0 {
-			p.first = new(*tx)
+			p.first = tx.LockHashes()
 		}
 		if p.last = row; p.witnessRow < row && row < p.rows {
-			p.witness, p.witnessRow = *tx, row
+			p.witness = tx.LockHashes()
+			p.witnessRow = row
 		}
 		return nil
 	}
@@ -129,9 +138,9 @@ func (p *partition) note(tx *waltz.Committed) error {
 // agrees reports whether the log is not known to have another chain for a row.
 func (p *partition) agrees(row int64, chain uint64) bool {
 	if row == 0 && p.first != nil {
-		return p.first.Took(p.im.locks.hash.ID(chain))
+		return slices.Contains(p.first, p.im.locks.hash.ID(chain).Hash())
 	}
-	return row != p.witnessRow || p.witness.Took(p.im.locks.hash.ID(chain))
+	return row != p.witnessRow || slices.Contains(p.witness, p.im.locks.hash.ID(chain).Hash())
 }
 
 // compare returns an error if a row is the witness, and the log has other rows up to it.

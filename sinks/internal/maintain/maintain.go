@@ -119,7 +119,7 @@ func (m *Maintainer) optional(ctx context.Context, message string, err error) er
 
 // reportable returns an error without values of rows, or nil if another process is doing the work.
 func (m *Maintainer) reportable(err error) error {
-	if err == nil || errors.Is(err, fill.ErrBusy) {
+	if err == nil || errors.Is(err, fill.ErrBusy) || errors.Is(err, fill.ErrOvertaken) {
 		return nil
 	}
 	if fault, known := sqldb.Fault(m.Layout.Dialect, err); known && !errors.Is(err, sqlviews.ErrInUse) {

@@ -114,7 +114,7 @@ func (w *watcher) tick(ctx context.Context, seen *look) (next time.Duration) {
 
 // reportable returns an error without values of rows, or nil if another instance is doing the work.
 func (k *keeper) reportable(err error) error {
-	if err == nil || errors.Is(err, fill.ErrBusy) {
+	if err == nil || errors.Is(err, fill.ErrBusy) || errors.Is(err, fill.ErrOvertaken) {
 		return nil
 	}
 	return errors.New(k.reasonOf(err))

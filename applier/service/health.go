@@ -39,7 +39,9 @@ func (s *Service) Check(ctx context.Context) error {
 	if err != nil {
 		return cmp.Or(s.archived.Err(), err) // it may have come up meanwhile
 	}
-	s.reporter.ready()
+	if s.reporter.readiness.Pass() {
+		s.reporter.writer.Wake()
+	}
 	return nil
 }
 
@@ -64,7 +66,7 @@ func (s *Service) check(ctx context.Context) error {
 			}
 			fresh := p.State == applier.StateApplying && !p.Oldest.IsZero() && time.Since(p.Oldest) < behindTime
 			if behind := end - p.HighWaterMark; p.HighWaterMark < p.StartMark || behind > behindMax && !fresh {
-				return fmt.Errorf("partition %d is %s, and %d transactions behind the log", p.Partition, p.State, behind)
+				return fmt.Errorf("partition %d is %s, and %d transactions %w", p.Partition, p.State, behind, vitals.ErrBehind)
 			}
 			return s.decider.checkLetters(ctx, p)
 		})

@@ -4,10 +4,13 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"fmt"
+	"net"
 	"slices"
 	"sync/atomic"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/service/internal/vitals"
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
@@ -21,10 +24,10 @@ import (
 
 // reporter tells waltz status whether the instance can decide.
 type reporter struct {
-	board    retry.Board
-	writer   *heartbeat.Writer                                       // nil until the database is open, and in Migrate
-	describe atomic.Pointer[func(context.Context, *heartbeat.State)] // nil until the instance runs
-	wasReady atomic.Bool
+	board     retry.Board
+	writer    *heartbeat.Writer                                       // nil until the database is open, and in Migrate
+	describe  atomic.Pointer[func(context.Context, *heartbeat.State)] // nil until the instance runs
+	readiness vitals.Readiness
 }
 
 // start begins the heartbeats. a are the options with which the tables were opened.
@@ -44,7 +47,7 @@ func (r *reporter) start(ctx context.Context, c candidate, t *tables, a applier.
 	}
 	fixed := heartbeat.State{
 		Release: version.Own().Release, Edition: o.Edition, Log: c.log.LogID(), Fence: o.Fence, Held: o.HoldReactions,
-		Waiting: "it is opening its tables, or its program has not called Run or Serve yet",
+		Starting: true, Waiting: "it is opening its tables, or its program has not called Run or Serve yet",
 	}
 	for _, r := range c.reactions {
 		fixed.Reactions = append(fixed.Reactions, r.name)
@@ -58,7 +61,6 @@ func (r *reporter) start(ctx context.Context, c candidate, t *tables, a applier.
 		if describe := r.describe.Load(); describe != nil {
 			(*describe)(ctx, &state)
 		}
-		state.Starting = !r.wasReady.Load()
 		state.Risks = c.logger.Risks()
 		return state
 	}
@@ -81,16 +83,9 @@ func createHeartbeats(ctx context.Context, db *sql.DB, d sqldialect.Dialect) err
 	return err
 }
 
-// ready records that the instance is ready.
-func (r *reporter) ready() {
-	if !r.wasReady.Swap(true) {
-		r.writer.Wake()
-	}
-}
-
 func (r *reporter) stop(reason error) {
 	if r.writer != nil {
-		r.writer.Stop(reason)
+		r.writer.Stop(redacted(reason))
 	}
 }
 
@@ -99,18 +94,31 @@ func (s *Service) describe(ctx context.Context, state *heartbeat.State) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.life, cancel)()
-	state.Waiting = ""
-	state.Admit = s.takeover.Fences.AdmitFlags()
-	if err := s.Check(ctx); err != nil {
-		state.Waiting = err.Error()
-		s.decider.counters.streak.End() // these failures end with their cause
-	} else if err := s.decider.counters.streak.Err(); err != nil {
-		state.Waiting = err.Error()
+	err := s.Check(ctx)
+	s.reporter.readiness.Describe(state, err)
+	knowsFence := !state.Starting || errors.Is(err, ErrFenced) // a rebuild passes through old fences
+	if refusal := s.takeover.Fences.Refusal(); refusal != nil && knowsFence {
+		state.Waiting = refusal.Error()
+		state.Admit = s.takeover.Fences.AdmitFlags()
 	}
+	s.decider.counters.streak.Describe(state)
 }
 
-// errInternal replaces an error of the application in a heartbeat, because that may quote a request.
-var errInternal = errors.New("there is a mistake in the service, see its log output")
+// redacted returns what a heartbeat may store of an error, whose text may quote a request or a row.
+func redacted(err error) error {
+	if err == nil {
+		return nil
+	}
+	if network, is := errors.AsType[*net.OpError](err); is {
+		return network
+	}
+	for _, cause := range []error{ErrOutdated, ErrFenced, waltz.ErrDenied, waltz.ErrStorageFull, waltz.ErrUnavailable, context.DeadlineExceeded} {
+		if errors.Is(err, cause) {
+			return fmt.Errorf("%w; see its log output", cause)
+		}
+	}
+	return errors.New("see its log output")
+}
 
 // countStreak records what the end of a decision says about the instance.
 func (c *counters) countStreak(code Code, res txcontext.Result, err error) {
@@ -124,8 +132,8 @@ func (c *counters) countStreak(code Code, res txcontext.Result, err error) {
 	switch {
 	case blocked, errors.Is(err, ErrFenced), errors.Is(err, context.Canceled): // known otherwise, or the caller has left
 	case code == CodeUnavailable, code == CodeUnknown, errors.Is(err, waltz.ErrDenied):
-		c.streak.Failed(err)
+		c.streak.Failed(redacted(err))
 	case code == CodeInternal:
-		c.streak.Failed(errInternal)
+		c.streak.Failed(vitals.ErrInternal)
 	}
 }

@@ -51,7 +51,9 @@ func (j *Job) Failed(ctx context.Context, err error) time.Duration {
 	if j.attempts < attemptsMin {
 		return pause
 	}
-	j.board.set(j, Failure{Job: j.Name, Error: err.Error(), Attempts: j.attempts, Since: j.since}, time.Now().Add(pause+recoveredAfter))
+	if next := time.Now().Add(pause); next.Sub(j.since) >= persistentAfter {
+		j.board.set(j, Failure{Job: j.Name, Error: err.Error(), Attempts: j.attempts, Since: j.since}, next.Add(recoveredAfter))
+	}
 	if j.Logger != nil && time.Since(j.warnedAt) >= warnEvery {
 		j.warnedAt = time.Now()
 		j.Logger.WarnContext(ctx, "a job keeps failing, and is tried again", "job", j.Name, "attempts", j.attempts, "error", err)

@@ -48,5 +48,12 @@ func TestJobThatKeepsFailing(t *testing.T) {
 		if pause := job.Failed(ctx, bytes.ErrTooLarge); pause != time.Second {
 			t.Errorf("after a success, the pause is %v", pause)
 		}
+
+		job.Failed(ctx, bytes.ErrTooLarge)
+		job.Failed(ctx, bytes.ErrTooLarge)
+		time.Sleep(time.Minute)
+		if got := board.Failures(); len(got) != 0 {
+			t.Errorf("after a burst of failures, the board has %v", got)
+		}
 	})
 }

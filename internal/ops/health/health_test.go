@@ -165,6 +165,7 @@ func TestWhatCannotBeCheckedIsNotWell(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "no.db"), []byte("this is not a database, and never was"), 0o600))
 	w.await(PartViews, Bad, "can't be read")
 	w.await(PartReactions, Unknown, "1 database not read")
+	w.await(PartServices, Unknown, "1 database not read")
 
 	m := NewMonitor(Options{LogError: errors.New("connection refused")})
 	defer m.Close()

@@ -23,7 +23,8 @@ const (
 	behindMax = 1000
 )
 
-// suspects has the work that seemed unattended in one check, by its lane. What has no task is in the partition -1.
+// suspects has the work that seemed unattended in one check, by its lane. Timers and instants that have
+// no task yet are under the partition -1.
 type suspects map[reaction.Lane]suspect
 
 type suspect struct {
@@ -57,10 +58,7 @@ func (t *tally) judgeLanes(ctx context.Context, lanes []backlog.State) error {
 		case r.Dropped || r.AwaitsRelease:
 		case *t.view.Behind > behindMax:
 			r.add(Note, "Whether it is overdue is not checked while the service's tables are far behind the log.", "")
-		case len(byName[name]) == 0:
-			r.Open = new(0)
-			c.watch(r, reaction.Lane{Reaction: name, Partition: -1}, "no claim", 0)
-		default:
+		case len(byName[name]) > 0:
 			for _, l := range byName[name] {
 				c.judgeTasks(r, &l)
 			}

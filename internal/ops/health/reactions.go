@@ -27,10 +27,10 @@ func (in *inspector) addReactions(ctx context.Context, name string) error {
 			return nil
 		}
 		t := tally{inspector: in, view: views[0], versions: versions, byName: map[string]*Reaction{}}
-		for i, x := range versions {
-			// Without heartbeats, the findings only say less about the cause.
-			beats, _ := heartbeat.Read(ctx, x.Conn, x.Dialect, heartbeat.Subject{Kind: heartbeat.Service, Name: name, Version: views[i].Version})
-			t.beats = append(t.beats, slices.DeleteFunc(beats, func(b heartbeat.Beat) bool { return !b.Alive() })...)
+		for _, f := range in.fleets {
+			if f.name == name {
+				t.beats = f.alive()
+			}
 		}
 		err := t.count(ctx)
 		var all []*Reaction
@@ -79,11 +79,6 @@ func (t *tally) reaction(name string) *Reaction {
 func (t *tally) count(ctx context.Context) error {
 	x := t.versions[0]
 	names, err := x.Names(ctx, x.Set().First())
-	for _, b := range t.beats {
-		if b.Waiting == "" {
-			names = append(names, b.Reactions...)
-		}
-	}
 	if err != nil || len(names) == 0 {
 		return err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/viewdb"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/shell"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -52,25 +53,36 @@ func servicesPart(seen []sourceResult) Part {
 		return notGiven(PartServices, "--db")
 	}
 	var fleets []fleet
-	summary := "no service"
+	unread := 0
 	for _, r := range seen {
 		if r.inspection.err == nil {
 			fleets = append(fleets, r.inspection.value.fleets...)
 		} else if r.Sink == "" {
-			summary = "not checked, because a database was not read" // the views have the finding
+			unread++
 		}
 	}
 	var findings []Finding
 	deciding := 0
 	for _, f := range fleets {
 		deciding += len(f.deciding())
-		summary = counted(len(fleets), "service") + ", " + counted(deciding, "instance") + " known to be ready"
 		if len(f.deciding()) > 0 || !slices.ContainsFunc(fleets, f.replacedBy) {
 			findings = append(findings, within("service "+f.name, f.findings())...)
 		}
 	}
-	p := newPart(PartServices, summary, findings)
-	if p.Level == OK && deciding == 0 {
+	p := newPart(PartServices, "no service", findings)
+	if len(fleets) > 0 {
+		p.Summary = counted(len(fleets), "service") + ", " + counted(deciding, "instance") + " known to be ready"
+	} else if unread > 0 {
+		p.Summary = "not checked"
+	}
+	if unread > 0 {
+		p.Summary += "; " + counted(unread, "database") + " not read"
+	}
+	switch {
+	case p.Level != OK:
+	case unread > 0: // the views have the finding
+		p.Level = Unknown
+	case deciding == 0:
 		p.Level = Absent
 	}
 	return p
@@ -98,13 +110,15 @@ func Obstacle(b heartbeat.Beat, logID string) string {
 		return fmt.Sprintf("was stopped %s ago", roughly(b.Age))
 	case !b.Alive():
 		return fmt.Sprintf("has not reported for %s: it has crashed, hangs, or can't write %s", roughly(b.Age), heartbeat.Table)
-	case logID != "" && b.Log != logID:
+	case usesOtherLog(b, logID):
 		return fmt.Sprintf("uses another log, %q", b.Log)
 	case b.Waiting != "":
 		return fmt.Sprintf("reports %q", b.Waiting)
 	}
 	return ""
 }
+
+func usesOtherLog(b heartbeat.Beat, logID string) bool { return logID != "" && b.Log != logID }
 
 func (f *fleet) describe(b heartbeat.Beat) string {
 	return fmt.Sprintf("The instance %q of version %d %s.", b.Instance, b.Version, Obstacle(b, f.logID))
@@ -139,7 +153,7 @@ func (f *fleet) findings() (all []Finding) {
 			add(Risk, "It has edition 1. Set Edition: 2 in its options, and run its plan.")
 		}
 		if b.Edition < edition.Second && b.LeaseMS > 0 {
-			leases = xslices.AppendNew(leases, time.Duration(b.LeaseMS)*time.Millisecond)
+			leases = xslices.AppendNew(leases, millis(b.LeaseMS))
 		}
 		for _, risk := range b.Risks {
 			add(Risk, fmt.Sprintf("It warns %q.", risk))
@@ -150,7 +164,21 @@ func (f *fleet) findings() (all []Finding) {
 		text := fmt.Sprintf("Its instances have the leases %v, so effects may run twice. Give all the same Options.ReactionLease.", leases)
 		all = append(all, Finding{Level: Warn, Text: text, Command: f.command("status")})
 	}
-	return append(all, f.troubles()...)
+	return slices.Concat(all, f.lag(), f.troubles())
+}
+
+// lag returns a finding if all instances that decide are too far behind the log to be ready.
+func (f *fleet) lag() []Finding {
+	all := xslices.Map(f.deciding(), func(b heartbeat.Beat) time.Duration { return millis(b.BehindMS) })
+	if len(all) == 0 || slices.Min(all) == 0 {
+		return nil
+	}
+	const text = "Its tables have been far behind the log for %s. So /readyz fails in all instances, and a load balancer may send them no requests."
+	one := Finding{Level: Note, Text: fmt.Sprintf(text, roughly(slices.Min(all)))}
+	if slices.Min(all) >= lagMax {
+		one = Finding{Level: Warn, Text: one.Text, Command: f.command("status"), Runbook: runbook.ViewBehind}
+	}
+	return []Finding{one}
 }
 
 // troubles returns the failing jobs of running instances, and why some can't decide: each cause once.
@@ -177,14 +205,16 @@ func (f *fleet) troubles() (all []Finding) {
 
 // nobodyDecides judges a service of which no heartbeat says that it can decide.
 func (f *fleet) nobodyDecides() Finding {
-	const unseen = "Releases before 0.5.0 write no heartbeats. Later ones need the table " + heartbeat.Table + " and privileges on it."
+	const unseen = "Releases before 0.5.0 write no heartbeats. Later ones need the table " + heartbeat.Table + ", and both they and this user need privileges on it."
 	switch {
 	case f.Hidden:
 		return Finding{Level: Note, Text: "Its instances are not checked. Grant this user SELECT on " + heartbeat.Table + "."}
 	case len(f.Beats) == 0:
 		return Finding{Level: Note, Text: "No instance has reported. " + unseen}
 	}
-	b := append(f.alive(), f.Beats...)[0]
+	// An instance that the fence admits is the one to repair. Moving the fence would stop it.
+	admitted := slices.DeleteFunc(f.alive(), func(b heartbeat.Beat) bool { return len(b.Admit) > 0 })
+	b := slices.Concat(admitted, f.alive(), f.Beats)[0]
 	down := Finding{Level: Bad, Text: "No instance can decide. " + f.describe(b), Command: f.command("status")}
 	applies := func(w viewstate.Write) bool { return w.Age < heartbeat.Interval }
 	switch {
@@ -195,7 +225,7 @@ func (f *fleet) nobodyDecides() Finding {
 		return Finding{Level: Warn, Text: text, Command: "waltz migrate grants " + f.dbFlag + " --user USER"}
 	case !b.Alive():
 		down.Text += " Start an instance. If the service was retired, or rolled back to a release before 0.5.0, use waltz service forget."
-	case len(b.Admit) > 0:
+	case len(b.Admit) > 0 && !usesOtherLog(b, f.logID):
 		down.Text += " Start the release that the fence admits, and stop this one. Or, if no other release serves, admit this one:"
 		down.Command = f.command("fence", b.Admit...)
 	}
@@ -206,12 +236,13 @@ func (f *fleet) nobodyDecides() Finding {
 // run, as during an upgrade from a release before 0.5.0, and after a rollback to one.
 func (f *fleet) mayServeUnseen() bool {
 	ready := slices.IndexFunc(f.Beats, func(b heartbeat.Beat) bool { return !b.Starting })
-	if ready < 0 {
+	if ready < 0 { // whatever has served has left no heartbeat
 		return f.served
 	}
 	return slices.ContainsFunc(f.Writes, func(w viewstate.Write) bool {
 		reports := slices.ContainsFunc(f.Beats, func(b heartbeat.Beat) bool { return b.Instance == w.Instance })
 		mayBePruned := w.Age > max(heartbeat.KeptFor, f.Beats[0].Age)
-		return !reports && !mayBePruned && w.Age < max(f.Beats[ready].Age, heartbeat.Expiry)
+		recent := w.Age < max(f.Beats[ready].Age, heartbeat.Expiry)
+		return recent && !reports && !mayBePruned
 	})
 }

@@ -75,6 +75,9 @@ func TestVerdictsOnInstances(t *testing.T) {
 		{"crash", beats{crashed}, "new", time.Hour, "", Bad, "crashed"},
 		{"revoked grant", beats{crashed}, "new", 0, "", Warn, "privileges"},
 		{"another log", beats{beat(0, state{Log: "a"})}, "new", 0, "b", Bad, "another log"},
+		{"fenced beside admitted", beats{beat(0, state{Waiting: "fenced", Admit: []string{"--to"}}), filling}, "new", 0, "", Bad, "filling"},
+		{"burst", beats{beat(0, state{BehindMS: 5000})}, "new", 0, "", OK, "/readyz"},
+		{"overload", beats{beat(0, state{BehindMS: 60_000})}, "new", 0, "", Warn, "/readyz"},
 		{"retries", beats{failing, failing}, "new", 0, "", Warn, "can't fill"},
 		{"leases", beats{beat(0, state{LeaseMS: 2000}), beat(0, state{LeaseMS: 1000})}, "new", 0, "", Warn, "[1s 2s]"},
 	} {

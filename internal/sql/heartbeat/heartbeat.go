@@ -66,10 +66,11 @@ type State struct {
 	// Only services set these.
 	Log      string   `json:"log,omitempty"` // its identity
 	Fence    int      `json:"fence,omitempty"`
-	Admit    []string `json:"admit,omitempty"`    // if it is fenced: the flags of "waltz service fence" that admit it
-	LeaseMS  int64    `json:"lease_ms,omitempty"` // of its reactions
-	Held     bool     `json:"held,omitempty"`     // its options hold the reactions
-	Starting bool     `json:"starting,omitempty"` // it has not been ready yet
+	Admit    []string `json:"admit,omitempty"`     // if it is fenced: the flags of "waltz service fence" that admit it
+	LeaseMS  int64    `json:"lease_ms,omitempty"`  // of its reactions
+	BehindMS int64    `json:"behind_ms,omitempty"` // for how long it has failed its readiness check only by its lag
+	Held     bool     `json:"held,omitempty"`      // its options hold the reactions
+	Starting bool     `json:"starting,omitempty"`  // it has not been ready yet
 
 	Reactions []string `json:"reactions,omitempty"` // that its program declares
 }

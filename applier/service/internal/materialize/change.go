@@ -38,6 +38,8 @@ func (k *keeper) Fill(ctx context.Context) error {
 			pause := k.LookEvery
 			if failure := k.reportable(err); failure != nil {
 				pause = job.Failed(ctx, failure)
+			} else {
+				job.Reset()
 			}
 			if retry.Sleep(ctx, pause) != nil {
 				return err

@@ -112,7 +112,8 @@ func (w *watcher) tick(ctx context.Context, seen *look) (next time.Duration) {
 	return next
 }
 
-// reportable returns an error without values of rows, or nil if another instance is doing the work.
+// reportable returns an error without values of rows, or nil if another instance is doing the work, or
+// has come between, as in a deploy.
 func (k *keeper) reportable(err error) error {
 	if err == nil || errors.Is(err, fill.ErrBusy) || errors.Is(err, fill.ErrOvertaken) {
 		return nil

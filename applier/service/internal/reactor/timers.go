@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction/backlog"
@@ -45,7 +46,8 @@ type timerSearch struct {
 	reading  time.Duration // for how long it has read
 	// failed has the partitions that have not taken a record in this pass. It skips them, and the
 	// next sweep tries again.
-	failed map[waltz.Partition]bool
+	failed    map[waltz.Partition]bool
+	recording retry.Job // reports the sweeps that keep failing in that way
 }
 
 const (
@@ -118,6 +120,9 @@ func (s *timerSearch) step(ctx context.Context, now time.Time) error {
 	if s.sweeping && !s.passing {
 		s.sweeping = false
 		s.swept = time.Now()
+		if len(s.failed) == 0 {
+			s.recording.Reset()
+		}
 	}
 	return nil
 }
@@ -152,6 +157,8 @@ func (s *timerSearch) record(ctx context.Context, l *lane, all []reaction.Due) e
 	if err == nil || ctx.Err() != nil || errors.Is(err, ErrPaused) {
 		return err
 	}
+	s.recording.Name = "record the due timers of " + s.Name
+	s.recording.Failed(ctx, err)
 	s.failed[l.Partition] = true
 	s.changed.Store(true)
 	s.reading = max(s.reading, pauseMax/10) // the next sweep waits as after other trouble

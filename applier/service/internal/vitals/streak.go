@@ -1,23 +1,26 @@
-// Package vitals notices that all decisions of an instance fail, whatever the cause is.
 package vitals
 
 import (
 	"errors"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/base/retry"
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 const (
-	// A streak counts from failuresMin failures, and when it has lasted for lastsMin.
+	// A streak counts from failuresMin failures that span lastsMin.
 	failuresMin = 3
 	lastsMin    = 5 * time.Second
 	// endsAfter ends a streak without further failures: no request may come to prove a repair.
 	endsAfter = 30 * time.Second
 )
+
+// ErrInternal stands for an error that may be a mistake in only one sort of request.
+var ErrInternal = errors.New("an internal error, see its log output")
 
 // Streak counts the decisions that have failed in a row. The zero value is ready to use, and its methods
 // may be called concurrently.
@@ -51,15 +54,19 @@ func (s *Streak) End() {
 	}
 }
 
-// Err returns an error while the streak counts. One refusal by the log's policy is enough for that.
-func (s *Streak) Err() error {
+// Describe adds the streak to a heartbeat, if it counts. One refusal by the log's policy is enough for that.
+func (s *Streak) Describe(state *heartbeat.State) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	n := s.failures.Load()
-	lasts := n >= failuresMin && time.Since(s.first) >= lastsMin
-	denied := n > 0 && errors.Is(s.reason, waltz.ErrDenied)
-	if time.Since(s.last) >= endsAfter || !lasts && !denied {
-		return nil
+	n := int(s.failures.Load())
+	lasts := n >= failuresMin && s.last.Sub(s.first) >= lastsMin
+	switch {
+	case state.Waiting != "":
+		s.End() // these failures end with their cause
+	case n == 0 || time.Since(s.last) >= endsAfter:
+	case lasts && errors.Is(s.reason, ErrInternal):
+		state.Failures = append(state.Failures, retry.Failure{Job: "decide some requests", Error: s.reason.Error(), Attempts: n, Since: s.first})
+	case lasts || errors.Is(s.reason, waltz.ErrDenied):
+		state.Waiting = "its decisions fail, and none commits: " + s.reason.Error()
 	}
-	return fmt.Errorf("its decisions fail, and none commits: %w", s.reason)
 }

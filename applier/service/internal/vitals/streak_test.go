@@ -7,27 +7,35 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/sql/heartbeat"
 	"github.com/waltz-log/waltz/waltz"
 )
 
 func TestOnlyALastingStreakCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var s Streak
+		state := func() (state heartbeat.State) {
+			s.Describe(&state)
+			return state
+		}
 		for range failuresMin {
 			s.Failed(waltz.ErrUnavailable)
 		}
-		require.NoError(t, s.Err())
 		time.Sleep(lastsMin)
-		require.ErrorIs(t, s.Err(), waltz.ErrUnavailable)
+		require.Zero(t, state(), "a burst that is over")
+		s.Failed(waltz.ErrUnavailable)
+		require.Contains(t, state().Waiting, waltz.ErrUnavailable.Error())
+		s.Failed(ErrInternal)
+		require.Empty(t, state().Waiting, "other routes may work")
+		require.Len(t, state().Failures, 1)
 		time.Sleep(endsAfter)
-		require.NoError(t, s.Err())
+		require.Zero(t, state())
 
 		s.Failed(waltz.ErrUnavailable)
-		time.Sleep(lastsMin)
-		require.NoError(t, s.Err(), "the earlier failures are forgotten")
+		require.Zero(t, state(), "the earlier failures are forgotten")
 		s.Failed(waltz.ErrDenied)
-		require.ErrorIs(t, s.Err(), waltz.ErrDenied)
-		s.End()
-		require.NoError(t, s.Err())
+		require.NotEmpty(t, state().Waiting)
+		s.Describe(&heartbeat.State{Waiting: "fenced"})
+		require.Zero(t, state())
 	})
 }

@@ -20,7 +20,9 @@ import (
 	"github.com/waltz-log/waltz/internal/schemes"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -127,9 +129,13 @@ func TestTheLifeOfASinkThatCapturesItsSource(t *testing.T) {
 	s.exec(t, "ALTER TABLE orders RENAME total TO amount")
 	pageShows(t, pages+"/healthz", http.StatusServiceUnavailable, "total")
 	pageShows(t, pages+"/metrics", http.StatusOK, `waltz_sink_source_problem{view="own"} 1`)
+	status := statustest.New(t, &built.Programs, "--sink", file)
+	status.Turns(runbook.Capture, "total")
 	s.exec(t, "ALTER TABLE orders RENAME amount TO total")
 	pageShows(t, pages+"/healthz", http.StatusOK)
+	status.TurnsGreen()
 	stop()
+	status.Turns(runbook.Capture, "WAL")
 
 	commandSoonSays(t, 1, "holds more and more WAL", "source", "status", file)
 	client, err := waltz.Dial(t.Context(), "file://"+dir, waltz.Options{Schemes: []waltz.Scheme{embedded.NewScheme(schemes.ExistingFolder())}})

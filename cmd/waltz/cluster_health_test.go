@@ -13,7 +13,9 @@ import (
 	"github.com/waltz-log/waltz/internal/ops/admin"
 	"github.com/waltz-log/waltz/internal/rpc/secure/securetest"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -67,6 +69,8 @@ func TestHealthTellsTheTruth(t *testing.T) {
 		}, processGiveUp, 100*time.Millisecond)
 	}
 	says(byZK, "status", 0, "^health: ok$", "^warning: server b: its certificate", "^warning: storage s1, .*server b: no policy file")
+	says(byZK, "status --check", 0)
+	status := statustest.New(t, &built.Programs, append([]string{"--log", "waltz://" + a.addr}, operator...)...)
 	says(byZK, "can-stop s1 a", 0, "^s1 and a may stop now$")
 	exports("waltz_server_metadata_connected 1")
 
@@ -84,6 +88,8 @@ func TestHealthTellsTheTruth(t *testing.T) {
 	s3.start()
 	says(byZK, "status", 0, "^0 +degraded ", "^partition 0, storage s3: the partition's server does not count it: .*refuses tls-cert", "^health: degraded$")
 	says(byZK, "verify", 1, "^partition 1, storage s3: ")
+	says(byZK, "status --check", 1, "^runbook: .*log-degraded.md$")
+	status.Turns(runbook.LogDegraded, "storage s3.*refuses tls-cert")
 	says(byZK, "can-stop s3", 0)
 	var verdict admin.Verdict
 	_, code = jsonOf(t, &verdict, append([]string{"cluster", "can-stop", "s2"}, byZK...)...)
@@ -111,7 +117,7 @@ func TestHealthTellsTheTruth(t *testing.T) {
 	zk.Accept()
 	exports("waltz_server_metadata_connected 1")
 
-	says(byServer, "forget-server b", 0)
+	status.Repairs(status.Turns(runbook.LogDegraded, "server b: it is not running"))
 	says(byServer, "status", 0, "^0 +ok +a ", "^health: unprotected$")
 	says(byZK, "status --output json", 0, `"health":"unprotected"`, `"certificate_expires":"`+end.UTC().Format(time.RFC3339), `"disk":\{"size_bytes":[1-9]`)
 }

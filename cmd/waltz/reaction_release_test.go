@@ -8,7 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/applier/service"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 )
 
 // says runs a command on a database and a log, and returns all its output.
@@ -66,6 +68,8 @@ func holdAndRelease(t *testing.T, db string) {
 	p.ask(s, "invoice 2", 2)
 	awaitHold(t, db)
 	require.True(t, s.Stats().Reactions[0].AwaitsRelease)
+	status := statustest.New(t, &built.Programs, "--log", log.address, "--db", db)
+	status.Turns(runbook.Reactions, "restored")
 	require.Contains(t, log.says(t, db, 1, "status"), "waltz reaction release")
 	require.Equal(t, 2, strings.Count(log.says(t, db, 0, "reaction", "list", "--open"), "approve"))
 
@@ -73,6 +77,7 @@ func holdAndRelease(t *testing.T, db string) {
 	p.awaitCalls(4)
 	require.NoError(t, s.CatchUp(t.Context()))
 	require.NotContains(t, log.says(t, db, 0, "reaction", "list"), "release")
+	status.TurnsGreen()
 	stop()
 
 	// A rebuild keeps the release, and the next restore does not.

@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/statustest"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 )
 
 const sizesFile = `sink: sizes
@@ -63,11 +65,14 @@ func TestABrokenViewIsReported(t *testing.T) {
 	shows(0)
 	says(0, "", "log", "append", "--log", log, `{"id":1,"n":-9223372036854775808}`)
 	shows(1)
+	status := statustest.New(t, &built.Programs, "--sink", file)
+	status.Turns(runbook.ReportBroken, "sizes")
 	says(0, "view sizes is broken since", "sink", "status", file)
 	says(0, `"broken"`, "sink", "status", file, "--output", "json")
 	says(1, "view sizes is broken", "sink", "export", file, "--table", "sizes")
 	says(1, "view sizes is broken", "sink", "rebuild", file)
 	says(0, "", "log", "append", "--log", log, `{"id":1,"n":-5}`)
 	shows(0)
+	status.TurnsGreen()
 	says(0, "1,5", "sink", "export", file, "--table", "sizes")
 }

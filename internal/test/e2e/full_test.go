@@ -16,7 +16,9 @@ import (
 
 	"github.com/waltz-log/waltz/internal/lab/torture/callers"
 	"github.com/waltz-log/waltz/internal/lab/torture/history"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -71,9 +73,12 @@ func TestFullDisk(t *testing.T) {
 	fill(t, filepath.Join(inside, "ballast"))
 	require.ErrorIs(t, appendUntil(t, client, h, refused, 1<<20), waltz.ErrStorageFull)
 	whileFull := s.logs()
+	status := statustest.New(t, &commands, "--log", s.url())
+	status.Turns(runbook.DiskFull, "storages are full")
 
 	require.NoError(t, os.Remove(filepath.Join(inside, "ballast")))
 	resumes(t, client, h)
+	status.TurnsGreen()
 	require.NoError(t, appendUntil(t, client, h, nil, len(h.Ops)+some))
 	require.Equal(t, history.Committed, h.Ops[len(h.Ops)-1].Outcome)
 	h.Logs = s.logs()

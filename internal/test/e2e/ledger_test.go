@@ -19,7 +19,9 @@ import (
 
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 )
 
 // newLedger returns a `ledger serve` process with an address of its own. It has not started yet.
@@ -198,6 +200,7 @@ func TestLedgerWithoutItsLog(t *testing.T) {
 	require.Equal(t, http.StatusOK, callHTTP(t.Context(), "GET", l.url+"/v1/accounts/1", "", "").status)
 	require.Equal(t, http.StatusOK, callHTTP(t.Context(), "GET", l.url+"/healthz", "", "").status)
 	require.Contains(t, callHTTP(t.Context(), "GET", l.url+"/readyz", "", "").text, "not-ready")
+	statustest.New(t, &commands, "--log", log.url(), "--timeout", "400ms").Turns(runbook.LogUnavailable, "can't be reached")
 	log.start()
 	require.Equal(t, http.StatusCreated, final(t.Context(), t, all, "POST", "/v1/transfers", "k", transfer).status)
 	require.Contains(t, final(t.Context(), t, all, "GET", "/v1/accounts/2?at_least=0:2", "", "").text, `"balance_minor":14,`)
@@ -248,6 +251,8 @@ func TestLedgerSetsPoisonAside(t *testing.T) {
 	_, stderr, code = output(t, command(t, "./examples/ledger"), "serve", "--log", log.url(), "--db", db, "--listen", dbtest.FreeAddress(t))
 	require.Equal(t, 1, code)
 	require.Contains(t, stderr, "stopped before transaction 0 (header 10, ledger.posted)")
+	status := statustest.New(t, &commands, "--log", log.url(), "--db", db)
+	status.Turns(runbook.DeadLetters, "stopped")
 
 	l := newLedger(t, log, db)
 	l.argv = append(l.argv, "--on-poison", "dead-letter")
@@ -259,6 +264,7 @@ func TestLedgerSetsPoisonAside(t *testing.T) {
 	eventually(t, "a refusal, because nobody knows which accounts the transaction changes", func() bool {
 		return strings.Contains(open().text, "until an operator retries its dead letters")
 	})
+	status.Turns(runbook.DeadLetters, "dead letter")
 	stdout, stderr, code := output(t, waltz, "dead", "list", "--db", db, "--view", "ledger")
 	require.Zero(t, code, stderr)
 	require.Contains(t, stdout, "ledger.posted")
@@ -268,6 +274,7 @@ func TestLedgerSetsPoisonAside(t *testing.T) {
 	_, stderr, code = output(t, waltz, "dead", "discard", "--db", db, "--view", "ledger", "--partition", "0", "--id", "0", "--reason", "garbage")
 	require.Zero(t, code, stderr)
 	eventually(t, "a new account", func() bool { return open().status == http.StatusCreated })
+	status.TurnsGreen()
 	stdout, stderr, code = output(t, command(t, "./examples/ledger"), "check", "--log", log.url(), "--db", db, "--output", "json")
 	require.Zero(t, code, stderr)
 	require.Contains(t, stdout, `"check":"ok"`)
@@ -318,7 +325,9 @@ func TestLedgerDrains(t *testing.T) {
 func TestLedgerWithoutItsDatabase(t *testing.T) {
 	log := newServer(t, 2)
 	server := dbtest.PostgreSQL(t)
-	l := newLedger(t, log, server.NewDatabase(t))
+	db := server.NewDatabase(t)
+	status := statustest.New(t, &commands, "--log", log.url(), "--db", db)
+	l := newLedger(t, log, db)
 	l.argv = append(l.argv, "--request-max", "1s")
 	l.launch()
 	all := []*instance{l}
@@ -338,6 +347,7 @@ func TestLedgerWithoutItsDatabase(t *testing.T) {
 		require.Equal(t, http.StatusServiceUnavailable, away.status, "%s %s: %s", call.method, call.path, away.text)
 		require.NotEmpty(t, away.retry)
 	}
+	status.Turns(runbook.Database, "can't be read")
 	require.NoError(t, server.Start())
 	done := final(t.Context(), t, all, "POST", "/v1/transfers", "k", `{"from":1,"to":2,"amount_minor":4}`)
 	require.Contains(t, []int{http.StatusCreated, http.StatusAccepted}, done.status, done.text)
@@ -348,6 +358,7 @@ func TestLedgerWithoutItsDatabase(t *testing.T) {
 	eventually(t, "readiness", func() bool {
 		return callHTTP(t.Context(), "GET", l.url+"/readyz", "", "").status == http.StatusOK
 	})
+	status.TurnsGreen()
 }
 
 // `ledger load` makes as many transfers as it says, on all instances. It leaves the

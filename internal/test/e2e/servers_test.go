@@ -16,7 +16,9 @@ import (
 
 	"github.com/waltz-log/waltz/internal/lab/torture/history"
 	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -208,11 +210,14 @@ func TestRegionDiesAndComesBack(t *testing.T) {
 	status, _, _ := output(t, program, "cluster", "status", "--server", s.Servers[1].Address)
 	require.Contains(t, status, "degraded")
 	require.Contains(t, status, "start it again")
+	verdict := statustest.New(t, &commands, "--log", s.Address)
+	verdict.Turns(runbook.LogDegraded, "start it again")
 	for _, p := range region {
 		s.restart(p)
 	}
 	load.goesOn(20)
 	load.stop()
+	verdict.TurnsGreen()
 	eventually(t, "everything agrees", func() bool {
 		_, _, code := output(t, program, "cluster", "verify", "--server", s.Servers[0].Address)
 		return code == 0

@@ -14,7 +14,9 @@ import (
 	"github.com/waltz-log/waltz/applier/mysql"
 	"github.com/waltz-log/waltz/applier/postgres"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -27,6 +29,7 @@ type countingSink struct {
 	argv      []string // runs the sink
 	client    *waltz.Client
 	appended  int
+	log       string
 }
 
 func newCountingSink(t *testing.T, db string) *countingSink {
@@ -40,6 +43,7 @@ errors: dead_letter
 views: [{ table: counts, key: { n: d.n }, count: transactions }]
 `), 0o600))
 	s.argv = []string{s.waltz, "sink", "run", s.file, "--log", log.url(), "--metrics-listen", listen}
+	s.log = log.url()
 	s.client = log.client(waltz.Options{})
 	t.Cleanup(func() { require.NoError(t, s.client.Close()) })
 	return s
@@ -134,7 +138,12 @@ func TestSinkOnFullServers(t *testing.T) {
 			}
 			s := newCountingSink(t, address)
 			start(t, "sink", nil, s.argv[0], s.argv[1:]...)
-			s.survives(c.code, execute(c.fill), execute(c.free))
+			status := statustest.New(t, &commands, "--log", s.log, "--sink", s.file)
+			s.survives(c.code, execute(c.fill), func() {
+				status.Turns(runbook.Retrying, c.code)
+				execute(c.free)()
+			})
+			status.TurnsGreen()
 			s.isExact(address)
 		})
 	}

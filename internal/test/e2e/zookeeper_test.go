@@ -9,7 +9,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 )
 
 // ZooKeeper is killed, comes back without its data, and is rebuilt. No server restarts. Appends and
@@ -34,6 +36,8 @@ func TestLogServesThroughTheLossOfZooKeepersData(t *testing.T) {
 	_, err := s.ZooKeeper.Kill(t.Context())
 	require.NoError(t, err)
 	serves()
+	status := statustest.New(t, &commands, "--log", s.url())
+	status.Turns(runbook.Metadata, "stop nothing")
 
 	data := filepath.Join(filepath.Dir(s.ZooKeeper.Log()), "zookeeper")
 	require.DirExists(t, data)
@@ -49,6 +53,7 @@ func TestLogServesThroughTheLossOfZooKeepersData(t *testing.T) {
 		})
 	}
 	serves()
+	status.Turns(runbook.Metadata, "Don't create a new cluster")
 
 	rebuild := []string{"cluster", "rebuild-metadata", "--zk", s.ZooKeeper.Address}
 	for _, p := range s.Storages {
@@ -56,6 +61,7 @@ func TestLogServesThroughTheLossOfZooKeepersData(t *testing.T) {
 	}
 	must(rebuild...)
 	serves()
+	status.TurnsGreen()
 
 	require.NoError(t, s.Servers[0].Stop())
 	serves()

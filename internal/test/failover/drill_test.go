@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -53,11 +54,16 @@ func (d *drill) run(t *testing.T, faults ...fault) {
 			defer d.stopLoad()
 			d.work(t)
 			f.run(t, d)
+			d.status(t).TurnsGreen()
 		})
 		if !passed {
 			return
 		}
 	}
+}
+
+func (d *drill) status(t *testing.T) *statustest.Status {
+	return statustest.New(t, &commands, d.fleet.statusFlags...)
 }
 
 // work returns when the primary has new commits of the bank and of the sink, for each partition.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/internal/lab/process"
 	"github.com/waltz-log/waltz/internal/test/dbtest"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 )
 
 // fault harms a drill, and checks what follows.
@@ -28,7 +29,7 @@ func promotion() fault {
 
 func switchover() fault {
 	return fault{"switchover", func(t *testing.T, d *drill) {
-		d.pair.SwitchOver(t, func() {})
+		d.pair.SwitchOver(t, func() { d.status(t).Turns(runbook.Database, "read-only") })
 		require.NoError(t, d.verdict(t))
 	}}
 }

@@ -72,10 +72,11 @@ func (p *program) stop(t *testing.T) {
 
 // fleet is a log with two partitions, and the processes that use the database.
 type fleet struct {
-	log     string
-	banks   []*program
-	sink    *program
-	gateway *program
+	log         string
+	statusFlags []string
+	banks       []*program
+	sink        *program
+	gateway     *program
 }
 
 const reportPath = "/v1/reports/books/balances"
@@ -90,6 +91,7 @@ func startFleet(t *testing.T, bankDB, sinkDB, ha string) *fleet {
 	f := &fleet{log: "waltz://" + listen}
 	file := filepath.Join(dir, "books.yaml")
 	require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, sinkFile, f.log, sinkDB, ha), 0o600))
+	f.statusFlags = []string{"--log", f.log, "--db", bankDB, "--sink", file}
 
 	launch(t, "log", "/v1/log", waltz, "dev", "--dir", filepath.Join(dir, "log"), "--partitions", "2", "--listen", listen, "--http-listen")
 	for _, name := range []string{"bank-1", "bank-2"} {

@@ -1,0 +1,50 @@
+package health
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/xslices"
+	"github.com/waltz-log/waltz/internal/ops/admin"
+	"github.com/waltz-log/waltz/internal/text/runbook"
+	"github.com/waltz-log/waltz/server"
+)
+
+func TestTransactionsFromTheFutureAreAWarning(t *testing.T) {
+	t.Parallel()
+	var ahead atomic.Int64
+	ahead.Store(int64(time.Hour))
+	w := newWorld(t, embedded.Options{Server: server.Options{Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }}})
+	w.append("{}")
+	ahead.Store(0)
+	w.await(PartLog, Warn, "ahead of its server's clock")
+	ahead.Store(int64(time.Hour))
+	w.await(PartLog, OK, "")
+}
+
+func TestAnOpenPartitionMustAnswerThisClient(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, embedded.Options{})
+	states := []admin.PartitionState{{Health: admin.OK, Leader: &admin.Leader{Open: true}}}
+	w.confirm(states)
+	require.Equal(t, admin.OK, states[0].Health)
+	require.NoError(t, w.log.Close(t.Context()))
+	w.o.Timeout = often
+	w.confirm(states)
+	require.Equal(t, admin.Unavailable, states[0].Health)
+}
+
+func TestCausesComeFirstAndOnce(t *testing.T) {
+	v := newVerdict(
+		newPart(PartLog, "", []Finding{{Level: Note, Text: "note"}, {Level: Risk, Text: "risk"}}),
+		newPart(PartViews, "", []Finding{{Level: Bad, About: "a", Text: "behind"}, {Level: Bad, About: "b", Text: "behind"}}),
+		newPart(PartServices, "", []Finding{{Level: Bad, Text: "down"}}),
+	)
+	require.Equal(t, []string{"down", "a; b: behind", "note"}, xslices.Map(v.Findings(), Finding.String))
+	require.EqualError(t, v.Err(), "something is broken: 2 problems")
+	require.True(t, v.Filter(func(f Finding) bool { return f.Runbook == runbook.Capture }).Well)
+}

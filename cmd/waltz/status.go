@@ -33,9 +33,9 @@ func newStatus() *command {
 		Use:   "status",
 		Short: "Say whether the log and all that follows it are well",
 		Long: `Say whether the log, its views, reactions, capture, archive, services and backup are well,
-as the console's overview does. A problem comes with its runbook, and with a command if one
-helps. Causes come before their consequences. This changes nothing, and works for a cluster
-as well as for a log in one process, such as waltz dev.
+as the console's overview does. A problem comes with its runbook, and with a command if
+one helps. Causes come before their consequences. This changes nothing, and works for a
+cluster as well as for a log in one process, such as waltz dev.
 
 It checks what it is given, and says what it was not given. Name the databases of services
 with --db, and sink files with --sink. Without --log, it uses the log of a sink file, or

@@ -59,6 +59,8 @@ func TestBrowserOverview(t *testing.T) {
 	require.NoError(t, err)
 	b.See(".verdict h2", "Degraded")
 	b.See(".advice.warn", "start it again")
+	b.See(`.advice a[href$="/log-degraded.md"]`, "Runbook")
+	b.See(".risks", "risks for production")
 	b.See(".badge.bad", "no answer")
 	b.See(".chip.bad", killed.Name)
 	b.Press("]")

@@ -219,13 +219,13 @@ func (m *Monitor) fromEmbedded(s adminrpc.Survey) *Log {
 		}
 		l.States = append(l.States, state)
 	}
+	l.finish(m.askLog())
 	if s.DiskLow {
 		l.add(Warn, admin.Finding{About: "log", Problem: "Its disk is nearly full. Enlarge the disk, or set a retention.", Runbook: runbook.DiskFull})
 	}
 	l.add(Risk, admin.Finding{About: "log", Problem: "It runs in one process, so it is down while that machine is. A cluster has three copies: see waltz cluster create --help."})
 	s.ServerAccess.NoPolicy = s.ServerAccess.NoPolicy && !m.o.LogInFolder
 	l.addWarnings(s.ProcessWarnings(m.o.now()))
-	l.finish(m.askLog())
 	return l
 }
 
@@ -270,6 +270,9 @@ func (m *Monitor) logPart(r result[*Log]) Part {
 	switch {
 	case m.o.LogInUse:
 		return newPart(PartLog, "not checked", []Finding{{Level: Unknown, About: "log", Text: fmt.Sprintf("It can't be checked: %v.", m.o.LogError)}})
+	case m.o.LogError != nil && strings.Contains(m.o.LogError.Error(), "ZooKeeper") && !strings.Contains(m.o.LogError.Error(), "no server"):
+		text := fmt.Sprintf("It does not name the log's servers (%v). They may still work, so stop nothing. To ask one, use --log waltz://host:port.", m.o.LogError)
+		return newPart(PartLog, "unreachable", []Finding{{Level: Bad, About: "ZooKeeper", Text: text, Runbook: runbook.Metadata}})
 	case m.o.LogError != nil:
 		text := fmt.Sprintf("It can't be reached (%v). Check the address, and start its servers.", m.o.LogError)
 		return newPart(PartLog, "unreachable", []Finding{{Level: Bad, About: "log", Text: text, Command: m.askLog()}})

@@ -21,7 +21,8 @@ func TestTransactionsFromTheFutureAreAWarning(t *testing.T) {
 	w := newWorld(t, embedded.Options{Server: server.Options{Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }}})
 	w.append("{}")
 	ahead.Store(0)
-	w.await(PartLog, Warn, "ahead of its server's clock")
+	require.Regexp(t, "ahead of its server's clock", w.now().Findings()[0])
+	require.Equal(t, Warn, w.now().Level)
 	ahead.Store(int64(time.Hour))
 	w.await(PartLog, OK, "")
 }

@@ -591,3 +591,22 @@ func TestEndedInboxStaysShut(t *testing.T) {
 	b.close(wire.Refuse(wire.NotOpen, "no storages"))
 	require.Same(t, gone, b.add(Group{}))
 }
+
+func TestCommitWaitCountsOnlyWhileTransactionsAreInFlight(t *testing.T) {
+	b := start(t, nil).ready()
+	defer b.done()
+	after := func(d time.Duration) time.Duration {
+		b.mu.Lock()
+		b.clock = b.clock.Add(d)
+		b.mu.Unlock()
+		return b.Stats().CommitWait.Round(time.Second)
+	}
+	require.Zero(t, after(time.Hour))
+	b.log.Hold(true)
+	b.send(b.attempt(1, txn.None))
+	b.eventually(func() bool { return b.log.InFlight() == 1 }, "it is in flight")
+	require.Equal(t, time.Minute, after(time.Minute))
+	b.log.Hold(false)
+	b.await()
+	b.eventually(func() bool { return after(0) == 0 }, "nothing waits")
+}

@@ -135,7 +135,7 @@ func TestTheLifeOfASinkThatCapturesItsSource(t *testing.T) {
 	pageShows(t, pages+"/healthz", http.StatusOK)
 	status.TurnsGreen()
 	stop()
-	status.Turns(runbook.Capture, "WAL")
+	status.Turns(runbook.Capture, "not running")
 
 	commandSoonSays(t, 1, "holds more and more WAL", "source", "status", file)
 	client, err := waltz.Dial(t.Context(), "file://"+dir, waltz.Options{Schemes: []waltz.Scheme{embedded.NewScheme(schemes.ExistingFolder())}})

@@ -11,6 +11,9 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/applier/sqlite"
+	"github.com/waltz-log/waltz/internal/test/statustest"
+	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 )
 
 func TestAFenceIsShownAndRolledBack(t *testing.T) {
@@ -46,4 +49,11 @@ func TestAFenceIsShownAndRolledBack(t *testing.T) {
 	require.JSONEq(t, `{"service":"opera","partitions":[{"partition":0,"fence":0,"highest":5,"since":2}]}`, fence(0, "-o", "json"))
 	require.Regexp(t, `\n0 +5 +5 +3\n`, th.waltz(0, append(moved.Move.Undo[1:], "--log", th.log)...))
 	require.Contains(t, th.waltz(1, "service", "fence", "ballet", "--log", th.log), `no service "ballet"`)
+
+	t.Run("the status admits the only instance again", func(t *testing.T) {
+		testrun.Long(t)
+		fence(0, "--to", "0")
+		status := statustest.New(t, &built.Programs, "--log", th.log, "--db", th.db)
+		status.Repairs(status.Turns(runbook.ServiceDown, "fence"))
+	})
 }

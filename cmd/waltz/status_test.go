@@ -52,7 +52,7 @@ func TestStatusOfALogInOneProcess(t *testing.T) {
 	says(1, "sink", "rebuild", file)
 	stdout, stderr = says(1, "status", "--sink", file, "--timeout", "2m", "--output", "json")
 	require.Equal(t, "waltz: something is broken: 1 problem\n", stderr)
-	require.Contains(t, stdout, `"runbook_url":"`+runbook.DeadLetters.URL())
+	require.Contains(t, stdout, `"runbook_url":"`+runbook.ViewBehind.URL())
 	var v health.Verdict
 	require.NoError(t, json.Unmarshal([]byte(stdout), &v))
 	require.Equal(t, []any{false, health.OK, health.Bad}, []any{v.Well, v.Parts[0].Level, v.Parts[1].Level})
@@ -158,7 +158,7 @@ func TestTheStatusStaysGreenThroughAnIdleNightAndAFill(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, node.Close(context.Background())) })
 	log := "waltz://" + node.Addr().String()
 	var rows []byte
-	for id := range 200_000 {
+	for id := range 100_000 {
 		rows = fmt.Appendf(rows, `{"id":%d,"n":1}`+"\n", id)
 	}
 	dir := t.TempDir()

@@ -275,14 +275,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "View {{ $labels.view }} does not go on by itself."
-          runbook_url: &dead-letters https://github.com/waltz-log/waltz/blob/main/docs/runbooks/dead-letters.md
+          runbook_url: &view-behind https://github.com/waltz-log/waltz/blob/main/docs/runbooks/view-behind.md
       - alert: WaltzSinkDown
         expr: max by (job, instance, view) (waltz_sink_up == 0)
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: "Sink {{ $labels.view }} on {{ $labels.instance }} has not started, has ended, or does not reach its log."
-          runbook_url: &view-behind https://github.com/waltz-log/waltz/blob/main/docs/runbooks/view-behind.md
+          runbook_url: *view-behind
       - alert: WaltzMaterializedViewBroken
         expr: max by (job, view, materialized) (waltz_sink_materialized_broken == 1)
         for: 1m
@@ -328,7 +328,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "View {{ $labels.view }} has dead letters."
-          runbook_url: *dead-letters
+          runbook_url: &dead-letters https://github.com/waltz-log/waltz/blob/main/docs/runbooks/dead-letters.md
       - alert: WaltzViewBehind
         expr: max by (job, view) (waltz_applier_lag_seconds) > 60
         for: 10m

@@ -239,7 +239,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: app, view: bank, severity: critical }
-            exp_annotations: { summary: "View bank does not go on by itself.", runbook_url: &dead-letters "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/dead-letters.md" }
+            exp_annotations: { summary: "View bank does not go on by itself.", runbook_url: &view-behind "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/view-behind.md" }
   - interval: 1m
     input_series:
       - { series: 'waltz_applier_dead_letters{job="app",instance="a",view="bank",partition="0"}', values: 0x9 3x40 }
@@ -249,7 +249,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: app, view: bank, severity: warning }
-            exp_annotations: { summary: "View bank has dead letters.", runbook_url: *dead-letters }
+            exp_annotations: { summary: "View bank has dead letters.", runbook_url: &dead-letters "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/dead-letters.md" }
   - interval: 1m
     input_series:
       - { series: 'waltz_service_reactions_set_aside{job="app",instance="a",service="shop",reaction="charge"}', values: 0x9 3x40 }
@@ -310,7 +310,7 @@ tests:
         eval_time: 30m
         exp_alerts:
           - exp_labels: { job: app, view: bank, severity: warning }
-            exp_annotations: { summary: "View bank is more than a minute behind the log.", runbook_url: &view-behind "https://github.com/waltz-log/waltz/blob/main/docs/runbooks/view-behind.md" }
+            exp_annotations: { summary: "View bank is more than a minute behind the log.", runbook_url: *view-behind }
   # One restart is no loop.
   - interval: 1m
     input_series:

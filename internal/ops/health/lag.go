@@ -209,6 +209,8 @@ func (v *View) addStill(lacks string, p waltz.Partition) {
 	switch {
 	case v.awaitsSuccessor():
 		v.add(Warn, fmt.Sprintf("%s. Readers see this old state until version %d has replaced it.", lacks, v.successor.Version), "")
+	case len(v.process.Failures) > 0: // they have findings of their own
+		v.add(v.outage(), text+", because its process keeps failing.", "")
 	case v.process.Waiting != "":
 		v.add(v.outage(), fmt.Sprintf("%s. Its process reports %q.", text, v.process.Waiting), "")
 	case v.process.Instance != "":

@@ -147,8 +147,14 @@ func (v Verdict) Findings() (all []Finding) {
 		all[i].About = strings.Join(subjects[f], "; ")
 	}
 	pages := runbook.All()
+	rank := func(f Finding) int {
+		if f.Runbook == runbook.Retrying { // its error often explains what is broken
+			return Bad.rank()
+		}
+		return f.Level.rank()
+	}
 	slices.SortStableFunc(all, func(a, b Finding) int {
-		return cmp.Or(b.Level.rank()-a.Level.rank(), slices.Index(pages, a.Runbook)-slices.Index(pages, b.Runbook))
+		return cmp.Or(rank(b)-rank(a), slices.Index(pages, a.Runbook)-slices.Index(pages, b.Runbook))
 	})
 	return all
 }

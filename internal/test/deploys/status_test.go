@@ -16,7 +16,8 @@ func (w *world) status() *statustest.Status {
 // The events of TestEventsUnderLoad leave dead letters and wrong clocks behind, so this test has a world of its own.
 func TestTheStatusTellsDeploysFromFaults(t *testing.T) {
 	testrun.Long(t)
-	for _, system := range dbtest.Systems() {
+	cheapest := []string{"sqlite"}
+	for _, system := range testrun.Size(cheapest, cheapest, dbtest.Systems()) {
 		t.Run(system, func(t *testing.T) {
 			t.Parallel()
 			w := newWorld(t, system, *firstSeed)

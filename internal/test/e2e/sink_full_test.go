@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -139,8 +140,9 @@ func TestSinkOnFullServers(t *testing.T) {
 			s := newCountingSink(t, address)
 			start(t, "sink", nil, s.argv[0], s.argv[1:]...)
 			status := statustest.New(t, &commands, "--log", s.log, "--sink", s.file)
+			var first sync.Once
 			s.survives(c.code, execute(c.fill), func() {
-				status.Turns(runbook.Retrying, c.code)
+				first.Do(func() { status.Turns(runbook.Retrying, c.code) })
 				execute(c.free)()
 			})
 			status.TurnsGreen()

@@ -39,12 +39,12 @@ type Status struct {
 	args    []string
 }
 
-// New returns the status with some flags.
+// New returns the status with some flags. Unless they have --timeout, it allows for an overloaded machine.
 func New(t testing.TB, programs *testrun.Programs, flags ...string) *Status {
 	t.Helper()
 	program, err := programs.Path("./cmd/waltz", testrun.ProgramFlags()...)
 	require.NoError(t, err)
-	return &Status{t, program, append([]string{"status", "--output", "json"}, flags...)}
+	return &Status{t, program, append([]string{"status", "--output", "json", "--timeout", "2m"}, flags...)}
 }
 
 // ask runs the command. It may be called from any goroutine.
@@ -61,7 +61,7 @@ func (s *Status) ask() (v health.Verdict) {
 func describe(v health.Verdict) string {
 	text := v.Title
 	for _, f := range v.Findings() {
-		text += fmt.Sprintf("\n%s, %s: %s\n  %s", f.Level, f.Runbook, f, f.Command)
+		text += fmt.Sprintf("\n%s: %s [%s] %s", f.Level, f, f.Runbook, f.Command)
 	}
 	return text
 }

@@ -9,8 +9,8 @@ import { url, whole } from "./route.js";
 import { Traffic } from "./traffic.js";
 import { onVerdict, verdict } from "./verdict.js";
 
-/** @typedef {{name: string, address: string, release?: string, partitions: number, problem?: string, unable?: string, leaving?: boolean, stopped?: boolean}} Server */
-/** @typedef {{name: string, address: string, group: string, state: string, replicas: number, problem?: string, disk?: {size_bytes: number, free_bytes: number, reserve_bytes: number, low: boolean}}} Storage */
+/** @typedef {{name: string, address: string, release?: string, partitions: number, problem?: string, unable?: string, policy_broken?: boolean, leaving?: boolean, stopped?: boolean}} Server */
+/** @typedef {{name: string, address: string, group: string, state: string, replicas: number, problem?: string, policy_broken?: boolean, disk?: {size_bytes: number, free_bytes: number, reserve_bytes: number, low: boolean}}} Storage */
 /**
  * @typedef {object} Overview
  * @property {"cluster" | "embedded" | "marks"} sight
@@ -68,6 +68,7 @@ function servers(all) {
   const state = (/** @type {Server} */ s) => {
     if (s.stopped) return badge("bad", "stopped");
     if (s.problem || s.unable) return badge("bad", s.problem ? "no answer" : "problem");
+    if (s.policy_broken) return badge("warn", "policy broken");
     return s.leaving ? badge("note", "leaving") : badge("ok", "ok");
   };
   return card("Servers", h("span.count", null, all.length), table(
@@ -80,6 +81,7 @@ function storages(all) {
   const state = (/** @type {Storage} */ s) => {
     if (s.problem) return badge("bad", s.disk ? "problem" : "no answer");
     if (s.disk?.low) return badge("warn", "low on room");
+    if (s.policy_broken) return badge("warn", "policy broken");
     return s.state === "draining" ? badge("note", "draining") : badge("ok", "ok");
   };
   const room = (/** @type {Storage} */ { disk }) => (disk ? bytes(Math.max(0, disk.free_bytes - disk.reserve_bytes)) : "–");

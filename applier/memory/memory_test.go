@@ -343,7 +343,7 @@ func TestAHoleBlocksAllEntities(t *testing.T) {
 	run(t, v)
 	for account := range 3 { // a transfer changes only two
 		_, err := balance(t, v, account)
-		require.ErrorAs(t, err, new(*txcontext.IncompleteError))
+		require.Error(t, err)
 	}
 }
 

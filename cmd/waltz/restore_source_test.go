@@ -145,6 +145,6 @@ func TestRestoreFollowsAnEarlierBackup(t *testing.T) {
 
 	loseSecondPack(t, moved)
 	args := []string{"--from", from, "--earlier", moved, "--accept-data-loss", "--dir", dir + "/cut"}
-	restoreFails(t, 2, "Choose --until end", args...)
+	restoreFails(t, 2, "choose --until end", args...)
 	require.Equal(t, []waltz.ID{2, 11}, restored(t, append(args, "--until", "end")...).Cuts)
 }

@@ -36,10 +36,12 @@ func (r *Reader) Readable(ctx context.Context, ids hole.Range) (txn.ID, error) {
 	return next, err
 }
 
-// Skipping returns a reader that skips other holes than those of the manifest.
+// Skipping returns a reader that skips other holes than those of the manifest. Even without packs, a
+// lost object counts only if it had a wanted record.
 func (r *Reader) Skipping(holes hole.List) *Reader {
 	other := *r
 	other.Holes = holes
+	other.skipping = true
 	return &other
 }
 

@@ -18,6 +18,7 @@ type Reader struct {
 
 	store    Store
 	salvaged bool   // the state is what OpenIntact has found, and not that after the last object
+	skipping bool   // see Skipping
 	uncut    *State // if it is salvaged: what the backup is known to have had
 
 	earlier        *Reader
@@ -92,7 +93,7 @@ func (r *Reader) read(ctx context.Context, s *selection) error {
 
 // readChain takes records from small objects.
 func (r *Reader) readChain(ctx context.Context, s *selection) error {
-	tolerant := r.Packs || r.salvaged
+	tolerant := r.Packs || r.salvaged || r.skipping
 	stopsEarly := tolerant || s.partial
 	if s.open == 0 && tolerant {
 		return nil
@@ -253,7 +254,7 @@ func (r *Reader) floor(ctx context.Context, early func(*State) bool) (position, 
 			return pruned.position, nil
 		}
 		return r.start(), err
-	case r.salvaged:
+	case r.salvaged || r.skipping:
 		return r.start(), nil
 	}
 	return first(ctx, r.store)

@@ -1,10 +1,8 @@
 package restore
 
 import (
-	"cmp"
 	"context"
 	"slices"
-	"sort"
 
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/hole"
@@ -84,20 +82,35 @@ func (l *loss) add(ctx context.Context, b *backup.Reader, gaps hole.List, mayCut
 		if lost > gap.Last {
 			continue
 		}
-		after := lost + 1 + txn.ID(sort.Search(int(gap.Last-lost), func(n int) bool {
-			next, failed := b.Readable(ctx, hole.Of(gap.Partition, lost+1+txn.ID(n), gap.Last))
-			err = cmp.Or(err, failed)
-			return err != nil || next > gap.Last
-		}))
-		if end := &l.ends[gap.Partition]; err == nil && mayCut && lost-gap.First > *end+1-after {
+		after, err := readableFrom(ctx, b, hole.Of(gap.Partition, lost+1, gap.Last))
+		if err != nil {
+			return err
+		}
+		if end := &l.ends[gap.Partition]; mayCut && lost-gap.First > *end+1-after {
 			*end = lost - 1 // more precedes the damage within the gap than follows it
 			continue
 		}
 		gaps[i].Last = after - 1
 		l.holes = l.holes.With(gaps[:i+1]...)
-		return err
+		break
 	}
 	return nil
+}
+
+// readableFrom returns the lowest ID from which the rest of a range can be read. It is a binary search.
+func readableFrom(ctx context.Context, b *backup.Reader, ids hole.Range) (txn.ID, error) {
+	for ids.First <= ids.Last {
+		middle := ids.First + (ids.Last-ids.First)/2
+		switch lost, err := b.Readable(ctx, hole.Of(ids.Partition, middle, ids.Last)); {
+		case err != nil:
+			return txn.None, err
+		case lost > ids.Last:
+			ids.Last = middle - 1
+		default:
+			ids.First = lost + 1
+		}
+	}
+	return ids.First, nil
 }
 
 // cutAtLoss ends the partitions where planHoles has decided, and warns of what the log will lack.

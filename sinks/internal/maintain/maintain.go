@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/internal/matview/fill"
 	"github.com/waltz-log/waltz/internal/matview/upkeep"
+	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/sqlviews"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
@@ -121,6 +122,9 @@ func (m *Maintainer) optional(ctx context.Context, message string, err error) er
 func (m *Maintainer) reportable(err error) error {
 	if err == nil || errors.Is(err, fill.ErrBusy) || errors.Is(err, fill.ErrOvertaken) {
 		return nil
+	}
+	if sqltable.SQLState(err) == "57014" {
+		return errors.New("57014 query_canceled: raise statement_timeout for the sink's user, or connect without a pooler")
 	}
 	if fault, known := sqldb.Fault(m.Layout.Dialect, err); known && !errors.Is(err, sqlviews.ErrInUse) {
 		return errors.New(fault.Code + " " + fault.Text)

@@ -136,8 +136,9 @@ func TestListings(t *testing.T) {
 
 // sequels has, for a page, the one that continues with its files and processes.
 var sequels = map[string]string{
-	"sinks/tutorial.md":     "sinks/versions.md",
-	"production/running.md": "production/backup-and-restore.md",
+	"sinks/tutorial.md":                "sinks/versions.md",
+	"production/running.md":            "production/backup-and-restore.md",
+	"production/backup-and-restore.md": "runbooks/log-lost.md",
 }
 
 // Every command of the README does what it says.
@@ -157,7 +158,7 @@ func TestCommandsOfLongPages(t *testing.T) {
 func testCommands(t *testing.T, pages []string) {
 	for _, page := range pages {
 		all := events(t, page)
-		if sequel, ok := sequels[page]; ok {
+		for sequel := sequels[page]; sequel != ""; sequel = sequels[sequel] {
 			all = append(all, events(t, sequel)...)
 		}
 		isSequel := slices.Contains(slices.Collect(maps.Values(sequels)), page)
@@ -180,11 +181,11 @@ var moved = []string{
 	"services/adding-indexes.md", "services/columns.md", "services/corrections.md",
 }
 
-// The index links to every page of the manual, and to no former path.
+// The index links to every page of the manual, and to no former path. The runbooks have their own index.
 func TestTableOfPages(t *testing.T) {
 	const index = "README.md"
 	require.Contains(t, readFile(t, readme), "(docs/"+index+")")
-	text := readFile(t, index)
+	text := readFile(t, index) + strings.ReplaceAll(readFile(t, "runbooks/"+index), "](", "](runbooks/")
 	for _, page := range append(pages(t), untested...) {
 		listed := strings.Contains(text, "("+page+")")
 		if !listed && page != index && !strings.HasPrefix(page, "../") && !slices.Contains(moved, page) {

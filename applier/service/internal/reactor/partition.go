@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/servicestate/horizon"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
@@ -327,7 +328,9 @@ func (p *partition) follow(ctx context.Context, at waltz.ID) {
 	}
 	slices.Sort(headers)
 	headers = slices.Compact(headers)
-	_ = p.Persist(ctx, fmt.Sprint("follow partition ", p.number), func(context.Context) error { // it has no time limit, and ends only with ctx
+	job := retry.Job{Name: fmt.Sprint("follow partition ", p.number, " for its reactions"), Logger: p.Logger, Pauses: retry.Backoff{Min: pauseMin, Max: pauseMax}}
+	defer job.Reset()
+	read := func() error {
 		feed, err := p.Log.Subscribe(ctx, waltz.SubscribeOptions{Partition: p.number, From: at + 1, Headers: headers, BufferBytes: feedBytes})
 		if err != nil {
 			return err
@@ -338,6 +341,7 @@ func (p *partition) follow(ctx context.Context, at waltz.ID) {
 			if err != nil {
 				return err
 			}
+			job.Reset()
 			p.clock.observe(&b)
 			for i := range b.Transactions { // claims come first, so that nobody starts what belongs to the next owner
 				if c := &b.Transactions[i]; steersLanes(c) {
@@ -352,7 +356,10 @@ func (p *partition) follow(ctx context.Context, at waltz.ID) {
 			}
 			at = b.HighWaterMark
 		}
-	})
+	}
+	for ctx.Err() == nil {
+		_ = job.Wait(ctx, read()) // it fails only if ctx has ended
+	}
 }
 
 // steersLanes reports whether a transaction is a record for [partition.deliver]. It parses nothing, because

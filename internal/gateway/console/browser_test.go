@@ -94,7 +94,7 @@ func TestBrowserOverview(t *testing.T) {
 	b.See(".advice", "more findings about partitions")
 	b.Look("overview-unavailable")
 
-	b.Expect = []string{"ERR_CONNECTION", "ERR_EMPTY_RESPONSE"}
+	b.Expect = []string{"ERR_CONNECTION", "ERR_EMPTY_RESPONSE", "ERR_SOCKET_NOT_CONNECTED"}
 	gateway.Kill()
 	b.See(".failure", "The gateway does not answer")
 	b.See(".verdict h2", "Not known")

@@ -270,9 +270,9 @@ func (m *Monitor) logPart(r result[*Log]) Part {
 	switch {
 	case m.o.LogInUse:
 		return newPart(PartLog, "not checked", []Finding{{Level: Unknown, About: "log", Text: fmt.Sprintf("It can't be checked: %v.", m.o.LogError)}})
-	case m.o.LogError != nil && strings.Contains(m.o.LogError.Error(), "ZooKeeper") && !strings.Contains(m.o.LogError.Error(), "no server"):
-		text := fmt.Sprintf("It does not name the log's servers (%v). They may still work, so stop nothing. To ask one, use --log waltz://host:port.", m.o.LogError)
-		return newPart(PartLog, "unreachable", []Finding{{Level: Bad, About: "ZooKeeper", Text: text, Runbook: runbook.Metadata}})
+	case m.o.LogError != nil && m.o.ClusterFlags != "":
+		text := fmt.Sprintf("It can't be reached (%v). If ZooKeeper is the cause, the servers may still work: stop none, and ask one with --log waltz://host:port. Otherwise start them.", m.o.LogError)
+		return newPart(PartLog, "unreachable", []Finding{{Level: Bad, About: "log", Text: text, Command: "waltz cluster status " + m.o.ClusterFlags + m.o.TLSFlags}})
 	case m.o.LogError != nil:
 		text := fmt.Sprintf("It can't be reached (%v). Check the address, and start its servers.", m.o.LogError)
 		return newPart(PartLog, "unreachable", []Finding{{Level: Bad, About: "log", Text: text, Command: m.askLog()}})

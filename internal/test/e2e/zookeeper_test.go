@@ -38,7 +38,7 @@ func TestLogServesThroughTheLossOfZooKeepersData(t *testing.T) {
 	serves()
 	status := statustest.New(t, &commands, "--log", s.url())
 	status.Turns(runbook.Metadata, "stop nothing")
-	statustest.New(t, &commands, "--log", s.Address, "--timeout", "1s").Turns(runbook.Metadata, "no connection to ZooKeeper")
+	statustest.New(t, &commands, "--log", s.Address, "--timeout", "1s").Turns(runbook.LogUnavailable, "no connection to ZooKeeper")
 
 	data := filepath.Join(filepath.Dir(s.ZooKeeper.Log()), "zookeeper")
 	require.DirExists(t, data)

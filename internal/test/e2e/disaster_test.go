@@ -11,7 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/lab/torture/localcluster"
+	"github.com/waltz-log/waltz/internal/test/statustest"
 	"github.com/waltz-log/waltz/internal/test/testrun"
+	"github.com/waltz-log/waltz/internal/text/runbook"
 )
 
 // A cluster with TLS and roles is destroyed in the middle of the bank's import, with every disk and
@@ -56,6 +58,11 @@ func TestDisaster(t *testing.T) {
 		return json.Unmarshal([]byte(stdout), &has) == nil && has.Transactions >= acknowledged
 	})
 
+	statusOf := func(s *severalServers) *statustest.Status {
+		return statustest.New(t, &commands, "--log", s.url()+"?"+localcluster.TLSQuery(certs, "admin"), "--backup", backup)
+	}
+	statusOf(old).TurnsGreen()
+
 	for _, p := range old.All() {
 		_, err := p.Kill(t.Context())
 		require.NoError(t, err)
@@ -80,6 +87,7 @@ func TestDisaster(t *testing.T) {
 
 	_, stderr, code := output(t, program, "backup", "run", "--to", backup, "--log", restored.Address)
 	require.Equal(t, 1, code, "a backup never mixes two histories: %s", stderr)
+	statusOf(restored).Turns(runbook.BackupBehind, "is of another log")
 	_, stderr, code = output(t, program, slices.Concat([]string{"cluster", "storage", "drain", "storage-1", "--server", restored.Servers[0].Address}, localcluster.TLSFlags(certs, "app"))...)
 	require.Equal(t, 1, code)
 	require.Contains(t, strings.ToLower(stderr), "admin", "an application is no administrator")

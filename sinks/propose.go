@@ -149,6 +149,9 @@ func sampleOf(ctx context.Context, client *waltz.Client, ends []waltz.ID) (sampl
 		}
 		keep := room - room/(len(pieces)-i) // for the other pieces
 		for c, err := range client.Read(ctx, p.partition, p.first, p.last) {
+			if errors.Is(err, waltz.ErrTrimmed) { // the other pieces will do
+				break
+			}
 			if err != nil {
 				return nil, false, err
 			}

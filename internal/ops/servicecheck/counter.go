@@ -54,7 +54,7 @@ func (c *counter) judge(out *Partition, found, lost int64) {
 	retried := c.mark.Epoch >= retryEpochMin
 	switch {
 	case c.bounds.First > 0:
-		out.add(NotChecked, "transactions before %d, which the log no longer has, and all without an idempotency key", c.bounds.First)
+		out.add(NotChecked, "transactions before %d, which the log no longer has in full, and all without an idempotency key", c.bounds.First)
 	case c.metadata.Kinds == nil:
 		out.add(NotChecked, "transactions without an idempotency key: start the service once with this release, which records its kinds")
 	case keyless == 0:

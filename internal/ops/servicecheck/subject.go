@@ -55,9 +55,14 @@ func (s *subject) load(ctx context.Context) error {
 	if s.fit.Verdict == viewfit.Unknown {
 		return s.fit.Err
 	}
-	if !s.fit.Verdict.Foreign() {
-		s.bounds, err = s.log.Bounds(ctx, s.partition)
+	if s.fit.Verdict.Foreign() {
+		return nil
 	}
+	if s.bounds, err = s.log.Bounds(ctx, s.partition); err != nil || s.bounds.LocalStart == 0 {
+		return err
+	}
+	retention, err := s.log.Retention(ctx)
+	s.bounds.First = max(s.bounds.First, retention.Holes.End(s.partition))
 	return err
 }
 

@@ -191,7 +191,7 @@ func TestMaterializedViewsOfANewVersion(t *testing.T) {
 		before := s.steps()
 		v, err := second.Open(s.Context(), s.client, applier.Options{})
 		require.NoError(s, err)
-		tablesOnly := v.(*reporting).Applier.(*maintained).Applier
+		tablesOnly := v.(*maintained).Applier
 		ctx, stop := context.WithCancel(s.Context())
 		ended := make(chan error, 1)
 		go func() { ended <- tablesOnly.Run(ctx) }()

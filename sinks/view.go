@@ -15,7 +15,6 @@ import (
 	"github.com/waltz-log/waltz/internal/base/partset"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/sql/sqldialect"
-	"github.com/waltz-log/waltz/sinks/internal/givenlog"
 	"github.com/waltz-log/waltz/sinks/internal/maintain"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
@@ -52,13 +51,7 @@ func (s *Sink) OpenLog(ctx context.Context, log applier.Log, o applier.Options) 
 	if err != nil {
 		return nil, err
 	}
-	op := opener{current, log, o}
-	v, err := op.openPublished(ctx)
-	if _, isTest := log.(*givenlog.Log); err != nil || isTest {
-		return v, err
-	}
-	op.createHeartbeats(ctx)
-	return &reporting{v, op}, nil
+	return opener{current, log, o}.openPublished(ctx)
 }
 
 // opener creates the tables of one version, and opens their applier.

@@ -47,11 +47,11 @@ func runSourceStatus(ctx context.Context, cmd *invocation, args []string) error 
 		subject.sources = append(subject.sources, sinkSource(cmd, c.sinks[0], c.files[0]))
 	}
 	return withVerdict(ctx, cmd, subject, func(ctx context.Context, verdict func() health.Verdict) error {
-		return showSlots(ctx, cmd, captures, verdict)
+		return showSlots(ctx, cmd, captures, verdict()) // one after the other, so that one free connection is enough
 	})
 }
 
-func showSlots(ctx context.Context, cmd *invocation, captures []*sourceCapture, verdict func() health.Verdict) error {
+func showSlots(ctx context.Context, cmd *invocation, captures []*sourceCapture, verdict health.Verdict) error {
 	var results []sourceStatusResult
 	var failed []error
 	for _, c := range captures {
@@ -70,7 +70,7 @@ func showSlots(ctx context.Context, cmd *invocation, captures []*sourceCapture, 
 		results = append(results, r)
 	}
 	if cmd.wantsJSON() && len(results) > 0 {
-		return errors.Join(append(failed, printObject(cmd, map[string]any{"captures": results, "verdict": verdict()}))...)
+		return errors.Join(append(failed, printObject(cmd, map[string]any{"captures": results, "verdict": verdict}))...)
 	}
 	printed := printCaptures(cmd, results, func(r sourceStatusResult) error { return r.print(cmd) })
 	return errors.Join(append(failed, printed)...)

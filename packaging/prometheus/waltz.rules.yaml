@@ -390,7 +390,7 @@ groups:
           summary: "The slot of capture {{ $labels.capture }} holds more than 4 GiB of WAL."
           runbook_url: *capture
       - alert: WaltzCaptureBehind
-        expr: max by (job, capture) (waltz_capture_lag_seconds) > 60
+        expr: max by (job, capture) (waltz_capture_lag_seconds) > 60 or max by (job, capture) (waltz_capture_stalled) == 1
         for: 10m
         labels: { severity: warning }
         annotations:

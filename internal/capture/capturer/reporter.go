@@ -23,7 +23,7 @@ const (
 )
 
 // reporter compares the log's position with the source's, and leaves heartbeats in the source. It has its
-// own connection, so it also works while a session hangs.
+// own connection, so it also works while a session hangs. It gives that up if the source is short of connections.
 type reporter struct {
 	source  *pgsource.Source
 	board   *board
@@ -39,13 +39,15 @@ type sample struct {
 }
 
 func (r *reporter) run(ctx context.Context) {
-	for retry.Sleep(ctx, beatEvery) == nil {
-		_ = r.source.With(ctx, func(conn *pgsource.Conn) (err error) { // sessions report a source that does not answer
-			for err == nil {
-				err = cmp.Or(r.beat(ctx, conn), retry.Sleep(ctx, beatEvery))
+	pauses := retry.Backoff{Min: beatEvery, Max: waitMax}
+	for pauses.Wait(ctx) == nil {
+		_ = r.source.With(ctx, func(conn *pgsource.Conn) error { // sessions report a source that does not answer
+			for r.beat(ctx, conn) == nil && retry.Sleep(ctx, beatEvery) == nil {
+				pauses.Reset()
 			}
-			return err
+			return nil
 		})
+		r.samples = nil // the next primary may have lower positions
 		r.board.stalls("")
 	}
 }

@@ -15,19 +15,6 @@ type Applier interface {
 	WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error
 	Retry(ctx context.Context, p waltz.Partition, first, last waltz.ID) (applier.Retried, error)
 	Close() error
-	// BetweenBatches calls write. If the database has only one writer at a time, the batches wait meanwhile.
-	BetweenBatches(ctx context.Context, write func() error) error
-}
-
-type opened[Tx, S any] struct{ *applier.Applier[Tx, S] }
-
-func (a opened[Tx, S]) BetweenBatches(ctx context.Context, write func() error) error {
-	if db, is := a.Database().(interface {
-		BetweenBatches(context.Context, func() error) error
-	}); is {
-		return db.BetweenBatches(ctx, write)
-	}
-	return write()
 }
 
 // Begin takes the results of opening an applier, and moves the marks of a new version to start, which has
@@ -41,5 +28,5 @@ func Begin[Tx, S any](ctx context.Context, a *applier.Applier[Tx, S], openErr er
 			return nil, errors.Join(err, a.Close())
 		}
 	}
-	return opened[Tx, S]{a}, nil
+	return a, nil
 }

@@ -21,6 +21,7 @@ func Capturer(name string, status func() capturer.Status) prometheus.Collector {
 			m.with("state", string(state)).flag("state", "1 for the state in which the capturer is.", state == s.State)
 		}
 		m.flag("problem", "1 if the capturer is retrying, or can't capture all that views need.", s.Problem != "")
+		m.flag("stalled", "1 if the log has no recent position of the source, and is not nearing one.", s.Stall != "")
 		m.counter("transactions_total", "Source transactions that have changed captured tables.", s.Transactions)
 		m.counter("changes_total", "Changes of rows in those transactions.", s.Changes)
 		m.counter("appended_bytes_total", "Bytes that were appended to the log.", s.Bytes)

@@ -102,7 +102,7 @@ func (b *builder) build(ctx context.Context) error {
 	if err := b.inheritDiscards(ctx); err != nil || !b.sink.rules.Materializes() {
 		return err
 	}
-	return b.sink.materialize(ctx, b.options.Refill)
+	return b.sink.whileFilling(ctx, func() error { return b.sink.materialize(ctx, b.options.Refill) })
 }
 
 // whileRunning calls do while a view applies the log. If the view fails, that is the error.

@@ -3,6 +3,7 @@ package sinks
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
@@ -10,9 +11,9 @@ import (
 	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/rpc/version"
 	"github.com/waltz-log/waltz/internal/sql/heartbeat"
+	"github.com/waltz-log/waltz/internal/sql/sqldialect"
 	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/sinks/internal/registry"
-	"github.com/waltz-log/waltz/sinks/internal/tables"
 )
 
 // createMax is how long a start waits to create the table of heartbeats.
@@ -34,6 +35,7 @@ func (s *spec) createHeartbeats(ctx context.Context) {
 // withHeartbeat writes heartbeats while run is under way. describe adds to each. Those of a captured sink
 // have the version 0, because its process outlives its versions.
 func (s *spec) withHeartbeat(ctx context.Context, o applier.Options, describe func(context.Context, *heartbeat.State), run func(context.Context, *heartbeat.Writer) error) error {
+	s.createHeartbeats(ctx)
 	d, err := s.db.dialect()
 	if err != nil {
 		return err
@@ -64,16 +66,15 @@ func (s *spec) withHeartbeat(ctx context.Context, o applier.Options, describe fu
 	return err
 }
 
-// reporting is a view that writes heartbeats while it runs.
-type reporting struct {
-	tables.Applier
-	opener opener
-}
-
-// Run implements [View].
-func (v reporting) Run(ctx context.Context) error {
-	return v.opener.withHeartbeat(ctx, v.opener.given, func(context.Context, *heartbeat.State) {}, func(ctx context.Context, w *heartbeat.Writer) error {
-		w.TakeTurns(v.Applier)
-		return v.Applier.Run(ctx)
-	})
+// whileFilling tells waltz status why a build applies no transactions during its fill.
+func (s *spec) whileFilling(ctx context.Context, fill func() error) error {
+	if d, _ := s.db.dialect(); d == sqldialect.SQLite { // the fill has the lock that heartbeats need
+		return fill()
+	}
+	describe := func(_ context.Context, state *heartbeat.State) {
+		state.Starting = true
+		state.Filling = true
+	}
+	quiet := applier.Options{Logger: slog.New(slog.DiscardHandler)}
+	return s.withHeartbeat(ctx, quiet, describe, func(context.Context, *heartbeat.Writer) error { return fill() })
 }

@@ -50,11 +50,10 @@ func (r runner) run(ctx context.Context, opened func(View)) error {
 			state.Waiting = "it is opening its tables"
 		}
 	}
-	r.createHeartbeats(ctx)
 	return r.withHeartbeat(ctx, r.given, describe, func(ctx context.Context, w *heartbeat.Writer) error {
-		return r.apply(ctx, func(v View) {
+		return r.apply(ctx, func(v tables.Applier) {
 			open.Store(true)
-			w.TakeTurns(v)
+			w.TakeTurns(tables.SoleWriter(v))
 			w.Wake()
 			if opened != nil {
 				opened(v)
@@ -63,7 +62,7 @@ func (r runner) run(ctx context.Context, opened func(View)) error {
 	})
 }
 
-func (r runner) apply(ctx context.Context, opened func(View)) error {
+func (r runner) apply(ctx context.Context, opened func(tables.Applier)) error {
 	r.given.Retired = r.replaced
 	l := r.layout(r.registry.Dialect, r.log.Partitions())
 	m := r.maintainer(l, r.log, r.db.waiter(r.given.Logger))

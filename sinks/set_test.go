@@ -10,6 +10,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/applier/memlog"
+	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -27,5 +28,6 @@ func TestANewVersionNeedsOnlyItsSet(t *testing.T) {
 	s := counter(t, "sqlite://"+filepath.Join(t.TempDir(), "test.db"), "latest", 1, "")
 	v, err := s.OpenLog(t.Context(), halfDown{memlog.New("log", 2)}, applier.Options{Partitions: []waltz.Partition{1}})
 	require.NoError(t, err)
+	require.IsType(t, new(sqlite.View), v, "programs assert this type")
 	require.NoError(t, v.Close())
 }

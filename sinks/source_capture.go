@@ -161,7 +161,6 @@ func (src *captureSource) run(ctx context.Context, log applier.Log, o applier.Op
 		opened(capturedView{&src.live.monitor})
 	}
 	return src.withRunner(ctx, log, o, func(r *captured.Runner, ctx context.Context) error {
-		src.createHeartbeats(ctx)
 		return src.withHeartbeat(ctx, o, r.Describe, func(ctx context.Context, w *heartbeat.Writer) error {
 			w.TakeTurns(r.Monitor)
 			return r.Run(ctx)

@@ -36,7 +36,7 @@ type View interface {
 // Open creates the sink's tables, unless they exist, and returns a view that keeps them up to
 // date. The sink's file decides about the name, the version, the policy and the limits of
 // batches; o has the rest. It returns when readers see the file's SQL views, so it waits for the
-// fill of a new materialized one.
+// fill of a new materialized one. Unlike [Sink.Run], the view leaves no heartbeat for waltz status.
 func (s *Sink) Open(ctx context.Context, client *waltz.Client, o applier.Options) (View, error) {
 	return s.OpenLog(ctx, applier.FromClient(client), o)
 }

@@ -73,7 +73,8 @@ type feed struct {
 	heartbeat time.Duration
 	trouble   *problem.Problem // why the view can't be read or is stale, or nil
 	latest    viewread.Status
-	offline   bool // the caller has been told so
+	stale     string // the last result of the source's freshness
+	offline   bool   // the caller has been told so
 }
 
 // errSilent is the cause when a heartbeat is due.
@@ -81,6 +82,7 @@ var errSilent = errors.New("nothing has changed")
 
 // run begins with the first result of the follower. It returns why the feed ends, or nil if the stream has.
 func (f *feed) run(latest viewread.Status, err error) *problem.Problem {
+	f.stale = f.source.freshness.Stale(f.stream.Context())
 	for {
 		switch {
 		case err == nil:
@@ -108,20 +110,30 @@ func (f *feed) run(latest viewread.Status, err error) *problem.Problem {
 	}
 }
 
+// staleEvery is how often a silent feed looks at the verdict on its source.
+const staleEvery = time.Second
+
+// next waits for a change. It returns errSilent when a heartbeat is due, or when the verdict has changed.
 func (f *feed) next() (viewread.Status, error) {
-	ctx, cancel := context.WithTimeoutCause(f.stream.Context(), f.heartbeat, errSilent)
-	defer cancel()
-	latest, err := f.follower.Next(ctx)
-	if err != nil && errors.Is(err, ctx.Err()) {
-		err = context.Cause(ctx)
+	for due := time.Now().Add(f.heartbeat); ; {
+		ctx, cancel := context.WithTimeoutCause(f.stream.Context(), min(staleEvery, time.Until(due)), errSilent)
+		latest, err := f.follower.Next(ctx)
+		if err != nil && errors.Is(err, ctx.Err()) {
+			err = context.Cause(ctx)
+		}
+		cancel()
+		before := f.stale
+		f.stale = f.source.freshness.Stale(f.stream.Context())
+		if !errors.Is(err, errSilent) || f.stale != before || !time.Now().Before(due) {
+			return latest, err
+		}
 	}
-	return latest, err
 }
 
 func (f *feed) addChange(latest viewread.Status) error {
 	f.latest = latest
 	f.trouble = f.outdated(latest.Stale)
-	latest.Stale = cmp.Or(latest.Stale, f.source.freshness.Stale(f.stream.Context(), 0))
+	latest.Stale = cmp.Or(latest.Stale, f.stale)
 	data, err := json.Marshal(statusOf(latest))
 	if err != nil {
 		return err
@@ -146,8 +158,7 @@ func (f *feed) outdated(why string) *problem.Problem {
 
 // addHeartbeat says whether the silence means that nothing is new. It returns a problem that ends the feed.
 func (f *feed) addHeartbeat() *problem.Problem {
-	ctx := f.stream.Context()
-	switch why := cmp.Or(f.source.liveness.check(ctx), f.outdated(f.source.freshness.Stale(ctx, probeMax))); {
+	switch why := cmp.Or(f.source.liveness.check(f.stream.Context()), f.outdated(f.stale)); {
 	case why == nil:
 		f.addOnline()
 		f.stream.Heartbeat()

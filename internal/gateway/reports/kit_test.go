@@ -141,13 +141,17 @@ type api struct {
 
 func serve(t testing.TB, client *waltz.Client, from reports.Sources, o reports.Options) *api {
 	server := newServer(t, client, from, o)
-	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		who := caller.Caller{Key: r.Header.Get("Authorization"), Prefix: r.Header.Get("Prefix")}
-		server.ServeHTTP(w, r.WithContext(caller.NewContext(r.Context(), who)))
-	}))
+	web := httptest.NewServer(withCaller(server))
 	t.Cleanup(web.Close)
 	web.Client().Transport.(*http.Transport).MaxIdleConnsPerHost = 1000
 	return &api{t: t, server: server, url: web.URL, client: web.Client()}
+}
+
+func withCaller(server *reports.Server) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		who := caller.Caller{Key: r.Header.Get("Authorization"), Prefix: r.Header.Get("Prefix")}
+		server.ServeHTTP(w, r.WithContext(caller.NewContext(r.Context(), who)))
+	})
 }
 
 // as returns another caller.

@@ -17,7 +17,8 @@ import (
 const probeMax = 2 * time.Second
 
 // liveness tells the silent feeds of one source whether nothing has happened, or whether the log is away
-// or the view has stopped following it. They share one probe, which costs the database nothing.
+// or the view has stopped following it. They share one probe, which costs the database nothing. Unlike the
+// source's freshness, it judges the marks that readers get, and needs no further privilege or connection.
 type liveness struct {
 	name   string
 	client *waltz.Client

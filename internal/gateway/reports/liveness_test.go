@@ -4,13 +4,18 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/waltz-log/waltz/applier"
 	"github.com/waltz-log/waltz/embedded"
@@ -44,18 +49,26 @@ func TestAFeedSaysWhenItsSinkStandsStill(t *testing.T) {
 }
 
 func TestPagesAndFeedsSayThatAnIdleSinkWasKilled(t *testing.T) {
-	s := newShop(t, waltztest.New(t, 1).Client(), sqliteFile(t))
-	s.run()()
-	const killed = "INSERT INTO waltz_heartbeats (kind, name, version, id, instance, state, beat_at) VALUES ('sink', 'sales', 1, 'a', 'a', '{}', 0)"
-	require.NoError(t, sqldb.Exec(t.Context(), s.sink.DB(), "DELETE FROM waltz_heartbeats", killed))
-	a := s.serve(reports.Options{Heartbeat: 20 * time.Millisecond})
-	feed := a.follow(totals)
-	got := feed.until("offline")
-	for got.Code == "unavailable" { // a busy machine has delayed the log's answer
-		got = feed.until("offline")
-	}
-	require.Contains(t, got.Detail, "it is not running")
-	require.Contains(t, a.get(totals).body, `"stale":"it is not running"`)
+	synctest.Test(t, func(t *testing.T) {
+		s := newShop(t, waltztest.New(t, 1).Client(), sqliteFile(t))
+		ctx, stop := context.WithCancel(t.Context())
+		require.NoError(t, s.sink.Run(ctx, applier.FromClient(s.client), applier.Options{}, func(sinks.View) { stop() }))
+		server := newServer(t, s.client, reports.Sources{Reports: []string{"sales/*"}, Sinks: []reports.Sink{s.sink}}, reports.Options{Heartbeat: time.Hour})
+		listener := bufconn.Listen(1 << 16)
+		web := &httptest.Server{Listener: listener, Config: &http.Server{Handler: withCaller(server)}}
+		web.Start()
+		t.Cleanup(web.Close)
+		web.Client().Transport.(*http.Transport).DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
+		a := &api{t: t, server: server, url: "http://localhost", client: web.Client()}
+		feed := a.follow(totals)
+		feed.until("changed")
+
+		require.NoError(t, sqldb.Exec(t.Context(), s.sink.DB(), "UPDATE waltz_heartbeats SET state = '{}', beat_at = 0"))
+		expired := time.Now()
+		require.Contains(t, feed.until("offline").Detail, "it is not running")
+		require.Less(t, time.Since(expired), 10*time.Second)
+		require.Contains(t, a.get(totals).body, `"stale":"it is not running"`)
+	})
 }
 
 // The log gets nothing new in either case, so the sink is never behind it.

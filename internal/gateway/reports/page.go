@@ -118,7 +118,7 @@ func (s *Server) read(r *http.Request, name string, q viewread.Query) (*viewread
 		return nil, from.explain(err, q.View)
 	}
 	own := *page // equal reads share the page
-	own.Stale = cmp.Or(page.Stale, from.freshness.Stale(ctx, 0))
+	own.Stale = cmp.Or(page.Stale, from.freshness.Stale(ctx))
 	return &own, nil
 }
 

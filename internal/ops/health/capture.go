@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/capture"
@@ -62,7 +63,7 @@ func (in *inspector) captured(ctx context.Context, sink *sinks.Sink, versions []
 	case status.Version == 0:
 		in.add(Warn, "Readers don't see its views yet, because its first copy is under way.", source.Command("status"))
 	case status.NewVersion != 0:
-		in.add(Warn, fmt.Sprintf("Version %d is being made (%s). Readers may see an old state until then.", status.NewVersion, status.Reason), source.Command("status"))
+		in.recopy = &status
 	case otherViews && !source.Building:
 		in.add(Warn, "Readers see other views than the file has. Stop the sink, and start it again:", source.Command("run"))
 	}
@@ -84,6 +85,38 @@ func (in *inspector) captured(ctx context.Context, sink *sinks.Sink, versions []
 		v.selfJudged = v.Role != Active || status.NewVersion != 0 || status.State != sinks.CaptureFollowing && status.State != sinks.CaptureHeld
 	}
 	return nil
+}
+
+// copyHistory is how far the new version of a captured sink was at the last check.
+type copyHistory struct {
+	version      int
+	rows         int64
+	first, moved time.Time // when the version was first seen, and when it last had other rows
+}
+
+// judgeRecopy judges the version that readers keep while a captured sink makes a new one.
+func (in *inspector) judgeRecopy(v *View) {
+	s := in.recopy
+	h := &in.history.of(v).recopy
+	now := in.o.now()
+	var rows int64
+	for _, c := range s.Copies {
+		rows += c.Rows
+	}
+	if h.version != s.NewVersion {
+		*h = copyHistory{version: s.NewVersion, first: now}
+	} else if h.rows != rows {
+		h.moved = now
+	}
+	h.rows = rows
+	text := fmt.Sprintf("Version %d is being made (%s). Readers may see an old state until then.", s.NewVersion, s.Reason)
+	publishes := s.State == sinks.CapturePublishing && v.process.Instance != "" // its heartbeat has the failures
+	if publishes || now.Sub(h.moved) < heartbeat.Expiry {
+		v.notice("", text)
+		return
+	}
+	v.watching = now.Sub(h.first) < stillMax
+	v.addWith(runbook.Capture, Warn, text+" Its copy was not seen to advance.", "")
 }
 
 // isSettled reports whether readers see a version with the file's tables, and none of its views is being filled.
@@ -185,7 +218,7 @@ func (s slot) problem() (Level, string) {
 	case s.capturer.Behind:
 		return Note, fmt.Sprintf("It is catching up, and is %s of WAL behind its source.", bytesize.Show(s.LagBytes))
 	case s.capturer.Release == "":
-		return Note, "Its lag in time is not checked. That needs the heartbeat of a capturer from release 0.5.0 on, with the same role."
+		return Note, "Its lag in time is not checked. That needs a capturer from release 0.5.0 on, four spare connections to the source, and the capturer's role or pg_read_all_stats."
 	}
 	return OK, ""
 }
@@ -228,9 +261,11 @@ func capturePart(seen []sourceResult) Part {
 		if s.err == nil && !s.Active && !s.Foreign && s.capturer.Release == "" {
 			command = cmp.Or(s.start, command)
 		}
-		if level, text := s.problem(); level == Note {
-			findings = append(findings, Finding{Level: level, About: "capture " + s.capture, Text: text})
-		} else if level != OK {
+		level, text := s.problem()
+		if !level.Problem() {
+			command = ""
+		}
+		if level != OK {
 			findings = append(findings, Finding{Level: level, About: "capture " + s.capture, Text: text, Command: command})
 		}
 	}

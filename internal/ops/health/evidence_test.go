@@ -2,6 +2,7 @@ package health
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -21,6 +22,7 @@ import (
 	"github.com/waltz-log/waltz/internal/sql/sqltable"
 	"github.com/waltz-log/waltz/internal/sql/viewstate"
 	"github.com/waltz-log/waltz/internal/sqldb"
+	"github.com/waltz-log/waltz/internal/test/dbtest"
 	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -78,14 +80,17 @@ func checkEvidence(t *testing.T, db string) {
 	require.NoError(t, err)
 	exec := func(statement string) { require.NoError(t, sqldb.Exec(t.Context(), db, statement)) }
 	repair := func() {
-		view, err := sink.Open(t.Context(), w.client, applier.Options{})
-		require.NoError(t, err)
-		defer view.Close()
-		defer background(t, func(ctx context.Context) { _ = view.Run(ctx) })()
+		defer background(t, func(ctx context.Context) { _ = sink.Run(ctx, applier.FromClient(w.client), applier.Options{}, nil) })()
 		require.Eventually(t, func() bool { return len(partOf(w.now(), PartViews).Findings) == 0 }, patience, often)
+	}
+	_, err = sink.Build(t.Context(), w.client, sinks.BuildOptions{})
+	require.NoError(t, err)
+	if !strings.HasPrefix(db, "sqlite:") {
+		exec(`SELECT 1 / count(*) FROM waltz_heartbeats WHERE state LIKE '%"filling":true%'`) // it fails without a row
 	}
 	repair()
 	require.Contains(t, fmt.Sprint(w.now().Risks), "edition 1")
+	require.Contains(t, fmt.Sprint(w.now().Risks), "No process is known")
 
 	exec(`UPDATE waltz_heartbeats SET state = '{"failures":[{"job":"fill","error":"disk full"}]}'`)
 	w.await(PartViews, Warn, "disk full")
@@ -116,21 +121,43 @@ func TestASinkWithoutAProcess(t *testing.T) {
 	require.Equal(t, Bad, level(heartbeat.State{}, time.Hour), "killed")
 	require.Equal(t, Bad, level(heartbeat.State{Stopped: true, Error: "x"}, time.Hour), "failed")
 	require.Equal(t, Note, level(heartbeat.State{Stopped: true}, time.Hour), "ended on purpose")
+	require.Equal(t, Note, level(heartbeat.State{Starting: true, Filling: true}, time.Hour), "a build was killed")
 	require.Equal(t, Note, level(heartbeat.State{}, time.Minute), "rolled back")
 }
 
+func TestANewCopyIsWellWhileItAdvances(t *testing.T) {
+	now := time.Now()
+	in := &inspector{o: &Options{now: func() time.Time { return now }}, history: new(history), recopy: new(sinks.CaptureStatus)}
+	level := func(version, rows int) Level {
+		now = now.Add(15 * time.Second)
+		require.NoError(t, json.Unmarshal(fmt.Appendf(nil, `{"new_version":%d,"copies":[{"rows":%d}]}`, version, rows), in.recopy))
+		v := &View{Role: Active, selfJudged: true}
+		in.judgeLag(t.Context(), v)
+		return v.Findings[0].Level
+	}
+	require.Equal(t, []Level{Warn, Note, Note, Warn, Warn}, []Level{level(2, 1), level(2, 5), level(2, 5), level(2, 5), level(3, 9)})
+}
+
 func checkCapturerHeartbeat(t *testing.T, address string) {
-	source, err := pgsource.New(address, "shop")
+	require.NoError(t, sqldb.Exec(t.Context(), address, "CREATE USER beater CONNECTION LIMIT 5 PASSWORD '"+dbtest.Password+"'"))
+	source, err := pgsource.New(strings.Replace(address, "//"+dbtest.User, "//beater", 1), "shop")
 	require.NoError(t, err)
-	require.NoError(t, source.With(t.Context(), func(capturer *pgsource.Conn) error {
-		const problem = `count(*) /* $2 */ 'é' `
-		_, _, err := capturer.Beat(t.Context(), pgsource.Heartbeat{Release: "1", Problem: strings.Repeat(problem, 100)})
+	connect := func() *pgsource.Conn {
+		conn, err := source.Connect(t.Context())
 		require.NoError(t, err)
-		return source.With(t.Context(), func(conn *pgsource.Conn) error {
-			beats, err := conn.Heartbeats(t.Context())
-			require.Len(t, beats, 1)
-			require.Contains(t, beats[0].Problem, problem)
-			return err
-		})
-	}))
+		t.Cleanup(func() { pgsource.HangUp(t.Context(), conn.PgConn()) })
+		return conn
+	}
+	capturer, reader := connect(), connect()
+	const problem = `count(*) /* $2 */ 'é' `
+	for shift := range 40 { // the source cuts it off at each place
+		_, _, err := capturer.Beat(t.Context(), pgsource.Heartbeat{Release: strings.Repeat("1", shift), Problem: strings.Repeat(problem, 100)})
+		require.NoError(t, err)
+		beats, err := reader.Heartbeats(t.Context())
+		require.NoError(t, err)
+		require.Len(t, beats, 1)
+		require.Contains(t, beats[0].Problem, problem)
+	}
+	_, _, err = connect().Beat(t.Context(), pgsource.Heartbeat{})
+	require.ErrorIs(t, err, pgsource.ErrCrowded)
 }

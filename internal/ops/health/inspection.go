@@ -15,6 +15,7 @@ import (
 	"github.com/waltz-log/waltz/internal/text/runbook"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/internal/text/shell"
+	"github.com/waltz-log/waltz/sinks"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -41,17 +42,23 @@ type inspector struct {
 	source  Source
 	history *history
 	ends    []*waltz.ID
-	edition int           // of the sink file, or 0
-	fitTime time.Duration // spent on comparing views with the log
+	edition int                  // of the sink file, or 0
+	recopy  *sinks.CaptureStatus // of a captured sink that is replacing the version that readers see, or nil
+	fitTime time.Duration        // spent on comparing views with the log
 }
 
-func (m *Monitor) inspect(ctx context.Context, s Source, h *history) (*Inspection, error) {
+func (m *Monitor) newInspector(ctx context.Context, s Source, h *history) *inspector {
 	in := &inspector{o: &m.o, source: s, history: h}
 	if m.o.Client != nil {
 		// The log's ends come first. So the lag is too low by a moment rather than too high.
 		in.ends = Marks(ctx, m.o.Client)
 	}
 	in.At = m.o.now().UnixMilli()
+	return in
+}
+
+func (m *Monitor) inspect(ctx context.Context, s Source, h *history) (*Inspection, error) {
+	in := m.newInspector(ctx, s, h)
 	var err error
 	if s.Sink != "" {
 		err = in.sink(ctx)

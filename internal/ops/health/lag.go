@@ -34,6 +34,7 @@ type history struct{ views map[viewKey]*viewHistory }
 type viewHistory struct {
 	samples    []sample // the oldest first
 	partitions map[waltz.Partition]standing
+	recopy     copyHistory
 	tasks      backlog.Counter
 	fit        viewfit.Watch // what the log has confirmed
 
@@ -121,6 +122,8 @@ func (h *viewHistory) gained() (most int64) {
 // judgeLag says if a view is behind, or if that can't be known.
 func (in *inspector) judgeLag(ctx context.Context, v *View) {
 	switch {
+	case in.recopy != nil && v.Role == Active:
+		in.judgeRecopy(v)
 	case v.selfJudged:
 	case v.Behind == nil && v.process.Backlog != nil:
 		v.measure([]*waltz.ID{capture.Partition: new(waltz.ID(v.process.Backlog.End))})

@@ -35,6 +35,9 @@ const (
 )
 
 func (in *inspector) addLetters(ctx context.Context, db driver.Letters, v *View) error {
+	if in.source.Only != "" {
+		return nil
+	}
 	listed := false
 	for _, r := range v.rows {
 		room := min(r.Open, lettersPerPartition, lettersMax-len(in.Letters))

@@ -36,7 +36,7 @@ func (in *inspector) judgeProcesses(ctx context.Context, v *View, db viewdb.DB) 
 	}
 	v.addRunning(beats)
 	if cmp.Or(v.process.Edition, in.edition) == edition.First {
-		v.notices = append(v.notices, Finding{Level: Risk, Text: "It has edition 1. Write edition: 2 in its file. Its log output says what that changes."})
+		v.risk("It has edition 1. Write edition: 2 in its file. Its log output says what that changes.")
 	}
 	switch {
 	case v.captured && v.Role == Active && in.source.Sink == "": // with the file, the source has the findings
@@ -56,7 +56,7 @@ func (v *View) addRunning(beats []heartbeat.Beat) {
 		if !b.Alive() {
 			continue
 		}
-		if v.process.Instance == "" || v.process.Waiting != "" {
+		if v.process.Instance == "" || v.process.Waiting != "" || b.Filling {
 			v.process = b
 		}
 		for _, f := range b.Failures {
@@ -70,17 +70,20 @@ func (v *View) addRunning(beats []heartbeat.Beat) {
 
 // addEnded judges a sink of which no process reports. If that has a harmless reason, only the lag decides.
 func (v *View) addEnded(beats []heartbeat.Beat, writes []viewstate.Write) {
-	last := xslices.Find(beats, func(b heartbeat.Beat) bool { return !b.Starting || !b.Stopped }) // a refused start ends nothing
+	// The end of a refused start, or of a build, is not that of the sink.
+	last := xslices.Find(beats, func(b heartbeat.Beat) bool { return !b.Starting || !b.Stopped && !b.Filling })
 	writtenSince := func(w viewstate.Write) bool { return w.Age+2*heartbeat.Interval < last.Age }
 	switch {
 	case last.Instance == "" || slices.ContainsFunc(writes, writtenSince):
-		v.notice("", "No heartbeat shows that it runs. waltz sink run writes them from release 0.5.0 on, if it may use the table "+heartbeat.Table+".")
+		v.notice("", "No heartbeat shows that it runs. waltz sink run and Sink.Run write them from release 0.5.0 on, if they may use the table "+heartbeat.Table+".")
 	case last.Stopped && last.Error == "":
-		v.notice("", "Its process was stopped, so it applies no new transactions.")
+		v.notice("", "Its process "+Obstacle(last, "")+". Unless an older release has taken over, it applies no new transactions.")
 	default:
 		v.stale = notRunning
 		v.add(v.outage(), fmt.Sprintf("Its process %q %s. If it runs, check that this address leads to the primary. Otherwise start it:", last.Instance, Obstacle(last, "")), v.start)
+		return
 	}
+	v.risk("No process is known to run it, so an outage shows only when a transaction waits.")
 }
 
 // judgeCaptureState judges a captured sink whose file was not given.

@@ -15,7 +15,7 @@ import (
 type Source struct {
 	DB   string // the address of a database; it may have a password
 	Sink string // or the absolute path of a sink file, which is read again for each check
-	Only string // with DB: judge only the view with this name, and not its reactions
+	Only string // with DB: judge only the view with this name, and only its age
 
 	Options  sinks.Options // with which the file is read
 	Loaded   *sinks.Sink   // if this process runs the sink, it is used instead of the file

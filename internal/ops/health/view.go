@@ -91,6 +91,8 @@ func (v *View) notice(about, text string) {
 	v.notices = append(v.notices, f)
 }
 
+func (v *View) risk(text string) { v.notices = append(v.notices, Finding{Level: Risk, Text: text}) }
+
 // sumUp adds the rows of a version to its view. stopped has the error codes of rows, by their numbers.
 func (in *inspector) sumUp(ctx context.Context, v *View, stopped map[int64]string) {
 	v.codes = map[waltz.Partition]string{}

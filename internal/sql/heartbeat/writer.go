@@ -119,6 +119,7 @@ func (w *Writer) run(ctx context.Context) {
 			f.Error = shortened(f.Error)
 			state.Failures = append(state.Failures, f)
 		}
+		w.yieldConnection(state)
 		w.report(ctx, w.write(ctx, state))
 		pause := looks.Next()
 		if state.Waiting == "" {
@@ -138,6 +139,16 @@ func (w *Writer) run(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// yieldConnection keeps no idle connection while the process starts or fails. It may be the last one that
+// the server allows, and the work needs it more.
+func (w *Writer) yieldConnection(s State) {
+	idle := 1
+	if w.o.Dialect != sqldialect.SQLite && (s.Starting || len(s.Failures) > 0) {
+		idle = 0
+	}
+	w.o.DB.SetMaxIdleConns(idle)
 }
 
 func shortened(text string) string { return fmt.Sprintf("%.*s", textMax, text) }

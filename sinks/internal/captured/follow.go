@@ -10,7 +10,9 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/capture"
+	"github.com/waltz-log/waltz/sinks/internal/registry"
 	"github.com/waltz-log/waltz/sinks/internal/tables"
 	"github.com/waltz-log/waltz/sinks/internal/viewhost"
 	"github.com/waltz-log/waltz/waltz"
@@ -31,11 +33,17 @@ type follower struct {
 	retryAt  time.Time // of the next promotion
 	sweepAt  time.Time
 	blocked  error // why the last promotion has failed
+
+	promotion, sweep retry.Job
 }
 
 // follow follows a version until it can't continue, or until something has changed.
 func (r *Runner) follow(ctx context.Context, v *version, b *Bound) error {
 	f := &follower{Runner: r, version: v, bound: b, batches: make(chan struct{}, 1)}
+	f.promotion.Name = "publish its new version"
+	f.sweep.Name = "drop an old version"
+	defer f.promotion.Reset()
+	defer f.sweep.Reset()
 	err := f.open(ctx)
 	if err == nil {
 		r.own = v.ID
@@ -187,6 +195,9 @@ func (f *follower) promote(ctx context.Context, p *position) error {
 	case err == nil:
 		f.Logger.Info("readers see the new version", "version", f.version.Version)
 	case f.Waits(err):
+		if _, is := errors.AsType[*registry.InUseError](err); is {
+			f.promotion.Failed(ctx, err)
+		}
 		f.retryAt = time.Now().Add(readersPolls * f.poll)
 	case f.Transient(err), ctx.Err() != nil:
 		return err
@@ -307,6 +318,12 @@ func (f *follower) observe(ctx context.Context, st *state) error {
 	p := st.newest()
 	f.release(ctx, p.Record)
 	f.target.Reset()
+	if p.Shown {
+		f.promotion.Reset()
+	}
+	if len(st.remains()) == 0 {
+		f.sweep.Reset()
+	}
 	switch {
 	case f.stuck != waltz.None: // the problem stays until the record is applied
 	case f.blocked != nil:
@@ -328,6 +345,7 @@ func (f *follower) observe(ctx context.Context, st *state) error {
 			f.sweepAt = time.Time{}
 		case !f.Waits(err) && ctx.Err() == nil:
 			f.Logger.Warn("an old version could not be dropped, trying again later", "error", err)
+			f.sweep.Failed(ctx, err)
 			f.sweepAt = time.Now().Add(stuckWait)
 		}
 	}

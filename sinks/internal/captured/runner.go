@@ -129,6 +129,7 @@ func (r *Runner) runUntil(ctx context.Context, done func(*position) bool) error 
 		case err == nil, errors.Is(err, errChanged):
 			pauses.Reset()
 		case waits:
+			r.target.Reset()
 			r.tell(Waiting, wait.what)
 		case r.Transient(err):
 			r.target.Failed(ctx, err)

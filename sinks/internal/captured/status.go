@@ -154,10 +154,10 @@ func (m *Monitor) Status() Status {
 	return status
 }
 
-// BetweenBatches is that of the last applier.
+// BetweenBatches implements [tables.Batcher] for the last applier.
 func (m *Monitor) BetweenBatches(ctx context.Context, write func() error) error {
-	if a := m.lastApplier(); a != nil {
-		return a.BetweenBatches(ctx, write)
+	if db := tables.SoleWriter(m.lastApplier()); db != nil {
+		return db.BetweenBatches(ctx, write)
 	}
 	return write()
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/waltz-log/waltz/applier"
+	"github.com/waltz-log/waltz/applier/sqlite"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -15,6 +16,20 @@ type Applier interface {
 	WaitFor(ctx context.Context, p waltz.Partition, id waltz.ID) error
 	Retry(ctx context.Context, p waltz.Partition, first, last waltz.ID) (applier.Retried, error)
 	Close() error
+}
+
+// Batcher is a database that has only one writer at a time.
+type Batcher interface {
+	// BetweenBatches calls write while the batches wait.
+	BetweenBatches(ctx context.Context, write func() error) error
+}
+
+// SoleWriter returns the database of an applier on SQLite. Otherwise it returns nil.
+func SoleWriter(a Applier) Batcher {
+	if view, is := a.(*sqlite.View); is {
+		return view.Database().(Batcher)
+	}
+	return nil
 }
 
 // Begin takes the results of opening an applier, and moves the marks of a new version to start, which has

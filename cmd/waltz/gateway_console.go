@@ -14,6 +14,7 @@ import (
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
 	"github.com/waltz-log/waltz/internal/text/safeurl"
 	"github.com/waltz-log/waltz/internal/text/shell"
+	"github.com/waltz-log/waltz/sinks"
 )
 
 // addConsoleFlags adds the flags of the console, for waltz gateway and waltz dev.
@@ -79,14 +80,16 @@ func (flags *healthFlags) healthOptions(cmd *invocation, checkSink func(file str
 }
 
 // checkConsoleSink returns the absolute path of a sink file that can be used.
-func checkConsoleSink(file string) (string, error) {
+func checkConsoleSink(file string) (string, error) { return checkSinkWith(file, readSink) }
+
+func checkSinkWith(file string, read func(string, sinks.Options) (*sinks.Sink, error)) (string, error) {
 	if err := checkSinkFile(file); err != nil {
 		return "", err
 	}
 	if info, err := os.Stat(file); err == nil && info.IsDir() {
 		return "", usagef("%s is a folder: repeat the flag for each of its sink files", file)
 	}
-	s, err := readSink(file, sinkDefaults())
+	s, err := read(file, sinkDefaults())
 	if err != nil {
 		return "", err
 	}

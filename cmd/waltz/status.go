@@ -157,9 +157,10 @@ func openMonitor(ctx context.Context, cmd *invocation, o health.Options, address
 	}, err
 }
 
-// checkStatusSink is [checkConsoleSink], but leaves the mistakes of a file to the verdict.
+// checkStatusSink is [checkConsoleSink], but leaves the mistakes of a file to the verdict. The variables may
+// have other addresses than the file, because the status checks several.
 func checkStatusSink(file string) (string, error) {
-	path, err := checkConsoleSink(file)
+	path, err := checkSinkWith(file, sinks.Load)
 	if _, is := errors.AsType[sinks.Mistakes](err); is {
 		return filepath.Abs(file)
 	}

@@ -168,6 +168,19 @@ func TestARelativePathBeginsWhereItIsWritten(t *testing.T) {
 	}
 }
 
+func TestStatusTakesAVariableBesideASinkWithAnotherTarget(t *testing.T) {
+	dir := t.TempDir()
+	file := writeSink(t, dir, "", "sqlite://reports.db")
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(file, append([]byte("edition: 2\n"), text...), 0o600))
+	t.Setenv("WALTZ_DB", "sqlite://"+filepath.Join(dir, "service.db"))
+	stdout, stderr, code := runHere([]string{"status", "--sink", file})
+	require.Equal(t, 1, code, stderr)
+	require.Contains(t, stdout, "service.db")
+	require.Contains(t, stdout, "is not built yet")
+}
+
 func TestNoHelpTextHasTwoDefaults(t *testing.T) {
 	eachCommand(newRoot(), func(cmd *command) {
 		require.NotRegexp(t, `\(default: .*\) \(default [^()]*\)\n`, help(t, cmd), cmd.CommandPath())

@@ -12,16 +12,24 @@ import (
 
 // ImportIndex implements clientpb.WaltzServer.
 func (s *service) ImportIndex(ctx context.Context, r *clientpb.ImportIndexRequest) (*clientpb.ImportIndexResponse, error) {
-	p := txn.Partition(r.GetPartition())
-	if p < 0 || int(p) >= s.o.Partitions {
-		return nil, wire.Status(wire.Refuse(wire.NoPartition, "%d, the log has 0 to %d", p, s.o.Partitions-1))
+	p, err := s.of(r.GetClusterKey(), r.GetPartition())
+	if err != nil {
+		return nil, wire.Status(err)
 	}
-	answer := &clientpb.ImportIndexResponse{}
-	return answer, s.onKinds(ctx, r.GetClusterKey(), func(ctx context.Context) error {
-		x, err := imports.Merge(ctx, s.o.Metadata, p, importindex.Decode(r.GetJson()))
-		if err == nil {
-			answer.Json = x.Encode()
-		}
-		return err
-	})
+	end, err := p.HighWaterMark(ctx)
+	if err != nil {
+		return nil, wire.Status(err)
+	}
+	x := importindex.Decode(r.GetJson())
+	if x.Next-1 > end {
+		x = &importindex.Index{}
+	}
+	ctx, cancel := context.WithTimeout(ctx, kindsTimeout)
+	defer cancel()
+	defer context.AfterFunc(s.streams.Running(), cancel)()
+	x, err = imports.Merge(ctx, s.o.Metadata, txn.Partition(r.GetPartition()), p.session.Load(), x)
+	if err != nil {
+		return nil, wire.Status(wire.Refuse(wire.Unavailable, "%v", err))
+	}
+	return &clientpb.ImportIndexResponse{Json: x.Encode()}, nil
 }

@@ -67,9 +67,9 @@ func (x *Index) Encode() []byte {
 	return data
 }
 
-// Supersedes reports whether x should be stored instead of another index. Stamps come first, because a log may lose its end.
+// Supersedes reports whether x should be stored instead of another index of the same history.
 func (x *Index) Supersedes(other *Index) bool {
-	return cmp.Or(cmp.Compare(x.Stamp, other.Stamp), cmp.Compare(x.Next, other.Next), cmp.Compare(other.Complete, x.Complete)) > 0
+	return cmp.Or(cmp.Compare(x.Next, other.Next), cmp.Compare(other.Complete, x.Complete)) > 0
 }
 
 // Add adds a transaction at or after Next.
@@ -124,10 +124,11 @@ func (x *Index) evict() {
 	}
 }
 
-// MayHaveEvicted reports whether the index may have forgotten rows of an import.
-func (x *Index) MayHaveEvicted(key uint64) bool {
+// Whole reports whether the index has surely skipped and evicted no row of an import.
+func (x *Index) Whole(key uint64) bool {
 	bits := bitsOf(key)
-	return x.Evicted != nil && !slices.ContainsFunc(bits[:], func(bit uint64) bool { return x.Evicted[bit/8]&(1<<(bit%8)) == 0 })
+	unset := func(bit uint64) bool { return x.Evicted == nil || x.Evicted[bit/8]&(1<<(bit%8)) == 0 }
+	return x.Complete == 0 && slices.ContainsFunc(bits[:], unset)
 }
 
 func bitsOf(key uint64) (bits [filterProbes]uint64) {

@@ -11,8 +11,25 @@ import (
 	"github.com/waltz-log/waltz/metadata"
 )
 
-// Merge stores an index if it supersedes the stored one, and returns the one that is stored then.
-func Merge(ctx context.Context, store metadata.Store, p txn.Partition, x *importindex.Index) (*importindex.Index, error) {
+// Session reads a partition from its storage nodes.
+type Session interface {
+	ID() txn.SessionID
+	High() txn.ID
+	Start() txn.ID
+	StampAt(id txn.ID) txn.SessionID
+	Confirm(ctx context.Context) error
+	ReadWithoutData(ctx context.Context, first, last txn.ID, bytesMax int) (record.Frame, error)
+}
+
+// fits reports whether the log has the last transaction of an index. A forced recovery may have cut it off.
+func fits(x *importindex.Index, s Session) bool {
+	last := x.Next - 1
+	return s.StampAt(last) == x.Stamp && (last <= s.High() || x.Stamp == s.ID())
+}
+
+// Merge stores an index if it supersedes the stored one, and returns the better of the two.
+// An index that does not fit the log counts as empty.
+func Merge(ctx context.Context, store metadata.Store, p txn.Partition, s Session, x *importindex.Index) (*importindex.Index, error) {
 	key := "imports/" + p.String()
 	for {
 		data, version, err := store.Get(ctx, key)
@@ -21,7 +38,14 @@ func Merge(ctx context.Context, store metadata.Store, p txn.Partition, x *import
 		} else if err != nil {
 			return nil, err
 		}
-		if stored := importindex.Decode(data); !x.Supersedes(stored) {
+		stored := importindex.Decode(data)
+		if !fits(stored, s) {
+			if err := s.Confirm(ctx); err != nil { // a later session may have stored it
+				return nil, err
+			}
+			stored = &importindex.Index{}
+		}
+		if !fits(x, s) || !x.Supersedes(stored) {
 			return stored, nil
 		}
 		if _, err := store.Set(ctx, key, x.Encode(), version); !errors.Is(err, metadata.ErrVersion) {
@@ -30,21 +54,11 @@ func Merge(ctx context.Context, store metadata.Store, p txn.Partition, x *import
 	}
 }
 
-// Session reads a partition from its storage nodes.
-type Session interface {
-	Start() txn.ID
-	StampAt(id txn.ID) txn.SessionID
-	ReadWithoutData(ctx context.Context, first, last txn.ID, bytesMax int) (record.Frame, error)
-}
-
 // Extend adds the transactions up to last to the stored index.
 func Extend(ctx context.Context, store metadata.Store, p txn.Partition, s Session, last txn.ID) error {
-	x, err := Merge(ctx, store, p, &importindex.Index{})
+	x, err := Merge(ctx, store, p, s, &importindex.Index{})
 	if err != nil {
 		return err
-	}
-	if s.StampAt(x.Next-1) != x.Stamp { // the log has lost its end
-		x = &importindex.Index{}
 	}
 	var locks []uint64
 	for next := max(x.Next, s.Start()); next <= last; next = max(x.Next, next+1) {
@@ -60,6 +74,6 @@ func Extend(ctx context.Context, store metadata.Store, p txn.Partition, s Sessio
 			x.Add(r.ID, r.Stamp, len(r.Key) > 0, locks)
 		}
 	}
-	_, err = Merge(ctx, store, p, x)
+	_, err = Merge(ctx, store, p, s, x)
 	return err
 }

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	// callMax limits a measurement, and a change of the local start.
+	// callMax limits a measurement, an update of the index of imports, and a change of the local start.
 	callMax = 20 * time.Second
 	// pauseMax is the longest pause after a failure. Packs that differ get wrongPauseMax, since
 	// each try fetches one, and reads it from the disks.
@@ -252,7 +252,7 @@ func (s *step) raise(ctx context.Context, start, wanted txn.ID) error {
 
 // indexImports notes the imports in what is about to be trimmed. A failure must not keep a full disk from being freed.
 func (s *step) indexImports(ctx context.Context, last txn.ID) {
-	limited, cancel := context.WithTimeout(ctx, archiveMax)
+	limited, cancel := context.WithTimeout(ctx, callMax)
 	defer cancel()
 	if err := imports.Extend(limited, s.o.Settings.store, s.Partition, s.Session, last); err != nil && ctx.Err() == nil {
 		s.o.Logger.Warn("the index of imports was not extended, so the next import may need the archive", "partition", s.Partition, "error", err)

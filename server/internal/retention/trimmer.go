@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/waltz-log/waltz/internal/base/parallel"
-	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/server/internal/imports"
 )
 
 const (
@@ -25,11 +25,9 @@ const (
 
 // Session is what trimming needs of a store session. Package replication describes the methods.
 type Session interface {
-	Start() txn.ID
-	StampAt(id txn.ID) txn.SessionID
+	imports.Session
 	Suffix(ctx context.Context, bytes int64) (txn.ID, error)
 	At(ctx context.Context, t txn.Timestamp) (txn.ID, error)
-	ReadWithoutData(ctx context.Context, first, last txn.ID, bytesMax int) (record.Frame, error)
 	Checksums(ctx context.Context, first, last txn.ID, sum [16]byte) error
 	Trim(ctx context.Context, start txn.ID) error
 }

@@ -23,7 +23,6 @@ type Log interface {
 	rowfile.Log
 	HighWaterMark(ctx context.Context, p waltz.Partition) (waltz.ID, error)
 	Bounds(ctx context.Context, p waltz.Partition) (waltz.Bounds, error)
-	Fetch(ctx context.Context, p waltz.Partition, ids []waltz.ID) ([]waltz.Committed, error)
 	ImportIndex(ctx context.Context, p waltz.Partition, later []byte) ([]byte, error)
 	Subscribe(ctx context.Context, o waltz.SubscribeOptions) (*waltz.Subscription, error)
 	AppendBatch(ctx context.Context, p waltz.Partition, txs []waltz.Transaction) ([]waltz.ID, error)

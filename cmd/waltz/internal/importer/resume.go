@@ -17,10 +17,7 @@ func (p *partition) resume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	x, err := p.loadIndex(asking, bounds)
-	if err != nil {
-		return err
-	}
+	x := importindex.Decode(p.exchangeIndex(ctx, nil)) // the server has checked that it fits the log
 	from := x.Next
 	if p.im.o.SkipArchive || from < bounds.First {
 		from = max(from, bounds.LocalStart)
@@ -29,16 +26,16 @@ func (p *partition) resume(ctx context.Context) error {
 		return err
 	}
 	key := p.im.locks.member.ID(0).Hash()
-	if x.Complete > 0 && !p.im.o.SkipArchive && !p.proves(x, x.Imports[key]) {
+	if x.Complete > 0 && !p.im.o.SkipArchive && !p.proves(x, key) {
 		x = &importindex.Index{}
 		if err := p.extend(ctx, x, 0, bounds); err != nil {
 			return err
 		}
 	}
 	known := x.Imports[key]
-	whole := x.Complete == 0 && !x.MayHaveEvicted(key)
+	whole := x.Whole(key)
 	switch {
-	case p.proves(x, known) && known.Rows <= p.rows:
+	case p.proves(x, key) && known.Rows <= p.rows:
 		p.mark = x.Next - 1
 		p.next = known.Rows
 		p.witnessRow = known.Rows - 1
@@ -60,30 +57,21 @@ func (p *partition) resume(ctx context.Context) error {
 }
 
 // proves reports whether an entry of an index has all rows of the import that are in the log, without a gap.
-func (p *partition) proves(x *importindex.Index, known importindex.Import) bool {
+func (p *partition) proves(x *importindex.Index, key uint64) bool {
+	known := x.Imports[key]
 	number := func(row int64) uint64 { return p.im.locks.row.Int(row).Hash() }
 	var sum uint64
-	for row := range known.Rows {
+	for row := range min(known.Rows, int64(x.Next)) {
 		sum += number(row)
 	}
-	return known.Sum == sum && known.First.Number == number(0) && known.Last.Number == number(known.Rows-1) && known.Last.ID >= x.Complete
-}
-
-// loadIndex returns the stored index. It is empty if the server gives none, or one of transactions that the log has lost.
-func (p *partition) loadIndex(ctx context.Context, bounds waltz.Bounds) (*importindex.Index, error) {
-	x := importindex.Decode(p.exchangeIndex(ctx, nil))
-	if x.Next <= bounds.LocalStart { // the server has checked the stamp when it trimmed
-		return x, nil
+	switch {
+	case known.Sum != sum, known.First.Number != number(0), known.Last.Number != number(known.Rows-1), known.Last.ID < x.Complete:
+		return false
+	case x.Whole(key), known.Rows == p.rows, p.im.o.SkipArchive:
+		return true
 	}
-	end, err := p.im.log.HighWaterMark(ctx, p.number)
-	if err != nil || x.Next-1 > end {
-		return &importindex.Index{}, err
-	}
-	last, err := p.im.log.Fetch(ctx, p.number, []waltz.ID{x.Next - 1})
-	if err != nil || last[0].Stamp != x.Stamp {
-		return &importindex.Index{}, err
-	}
-	return x, nil
+	// What the index has skipped or evicted may have rows that overtook row 0. They were in one message with it.
+	return known.First.ID >= x.Complete && known.Rows >= messageRowsMax
 }
 
 // exchangeIndex reads or stores the index. A failure only makes a search longer, so imports work while the metadata is away.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -81,13 +82,7 @@ func TestAnEvictedImportIsFoundInTheLog(t *testing.T) {
 	c := newLog(t, 1)
 	must(t, 2, earlierRelease{c}, numbered(2), Options{})
 	must(t, 3, c, numbered(3), Options{})
-	txs := make([]waltz.Transaction, 600)
-	for i := range txs {
-		name := waltz.LockName(fmt.Sprint("account ", i))
-		txs[i].Locks = []waltz.Lock{name.ID(0).Append(), name.ID(1).Append(), name.ID(2).Append()}
-	}
-	_, err := c.AppendBatch(t.Context(), 0, txs)
-	require.NoError(t, err)
+	overflowIndex(t, c)
 	must(t, 0, c, numbered(2), Options{})
 	must(t, 0, trimmedLog{c, 600}, numbered(3), Options{})
 	must(t, 4, trimmedLog{c, 600}, numbered(4), Options{})
@@ -98,8 +93,40 @@ func TestAnIndexOfAnotherHistoryIsIgnored(t *testing.T) {
 	c := newLog(t, 1)
 	must(t, 3, c, numbered(3), Options{})
 	for _, next := range []waltz.ID{3, 100} {
-		_, err := c.ImportIndex(t.Context(), 0, (&importindex.Index{Next: next, Stamp: 99}).Encode())
+		_, err := c.ImportIndex(t.Context(), 0, (&importindex.Index{Next: next, Stamp: 1<<63 - 1}).Encode())
 		require.NoError(t, err)
 		must(t, 0, c, numbered(3), Options{})
+		must(t, 0, trimmedLog{c, 3}, numbered(3), Options{})
 	}
+}
+
+// Row 0 comes after later rows if it was refused for its key. The index may have evicted those by then.
+func TestALateFirstRowHidesNoOthers(t *testing.T) {
+	t.Parallel()
+	c := newLog(t, 1)
+	locks := locksOf("late")
+	appendRow := func(n int64) {
+		taken := []waltz.Lock{locks.member.ID(0).Append(), locks.row.Int(n).Write(), locks.hash.ID(0).Append()}
+		end, err := c.HighWaterMark(t.Context(), 0)
+		require.NoError(t, err)
+		_, err = c.Append(t.Context(), 0, waltz.Transaction{Locks: taken, Unseen: end + 1})
+		require.NoError(t, err)
+	}
+	appendRow(1)
+	overflowIndex(t, c)
+	appendRow(0)
+	p := partition{im: &Import{log: c, locks: locks, o: Options{Timeout: time.Minute}}, rows: 2, mark: waltz.None}
+	require.NoError(t, p.resume(t.Context()))
+	require.Zero(t, p.missing())
+}
+
+// overflowIndex appends 600 transactions that look like rows of as many imports.
+func overflowIndex(t *testing.T, c *waltz.Client) {
+	txs := make([]waltz.Transaction, 600)
+	for i := range txs {
+		name := waltz.LockName(fmt.Sprint("account ", i))
+		txs[i].Locks = []waltz.Lock{name.ID(0).Append(), name.ID(1).Append(), name.ID(2).Append()}
+	}
+	_, err := c.AppendBatch(t.Context(), 0, txs)
+	require.NoError(t, err)
 }

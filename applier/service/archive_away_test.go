@@ -10,11 +10,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/embedded"
 	"github.com/waltz-log/waltz/internal/base/txn"
+	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
+	"github.com/waltz-log/waltz/internal/sqldb"
 	"github.com/waltz-log/waltz/internal/test/testrun"
 	"github.com/waltz-log/waltz/waltz"
 )
@@ -185,6 +186,48 @@ func TestCurrentTablesNeedNoArchive(t *testing.T) {
 	soon(t, "the instance is ready", func() bool { return r.Check(t.Context()) == nil })
 	r.put(lent{"a"})
 	soon(t, "the reaction runs", func() bool { return post.calls()["a"] == 1 })
+}
+
+func TestLostRecordsAreReplaced(t *testing.T) {
+	s := newArchivedSite(t)
+	ctx := t.Context()
+	s.Fence = 2
+	s.RequestKeysFor = time.Hour
+	events := withLibrary(nothing[order]("ordered"))
+	r := s.start(events...)
+	r.put(order{})
+	record := func(key string, record reaction.Record) {
+		record.Service = s.Name
+		tx := waltz.Transaction{Header: reaction.Header, Key: key, Data: record.Data(), Unseen: r.Status()[0].HighWaterMark + 1}
+		_, err := r.Log().Append(ctx, 0, tx)
+		require.NoError(t, err)
+	}
+	record(reaction.Lane{Service: s.Name, Reaction: "announce"}.AskKey(time.Now()), reaction.Record{Step: reaction.Retry, Reaction: "announce", Range: &reaction.Range{}})
+	s.trim(r)
+	restored := &reaction.Claim{Header: txn.HeaderOf("lent"), Log: "the ancestor"}
+	record(reaction.Lane{Service: s.Name, Reaction: "fine"}.ClaimKey(0), reaction.Record{Step: reaction.Claimed, Reaction: "fine", Claim: restored})
+	require.NoError(t, r.stop())
+	require.NoError(t, sqldb.Exec(ctx, s.address, "DELETE FROM waltz_service_copies"))
+	require.NoError(t, os.RemoveAll(s.archive))
+	s.Log += ".new"
+
+	log, err := waltz.Dial(ctx, s.Log, waltz.Options{Schemes: []waltz.Scheme{embedded.NewScheme(embedded.Options{AcceptArchiveLoss: 1000})}})
+	require.NoError(t, err)
+	survey, err := servicedb.Find(ctx, s.address)
+	require.NoError(t, err)
+	f := servicedb.Fence{Log: log, Versions: survey.Of(s.Name), Limit: context.WithCancel, Status: func(string) {}}
+	require.ErrorContains(t, f.Read(ctx), "--replace-lost")
+	require.ErrorContains(t, f.ReplaceLost(ctx, 3), "from 0 to 2")
+	require.NoError(t, f.ReplaceLost(ctx, 2))
+	require.Equal(t, 2, f.Partitions[0].History.Current().Number)
+	require.NoError(t, log.Close())
+
+	var post postOffice
+	r = s.start(append(events, post.effect(), fine)...)
+	r.put(lent{"a"})
+	soon(t, "the reaction runs", func() bool { return post.calls()["a"] == 1 })
+	soon(t, "the follow-up refuses", func() bool { return strings.Contains(r.logged(), "the reaction fine must check its causes") })
+	require.NotContains(t, r.logged(), "read earlier retries")
 }
 
 func TestTheRecordsOfAStartAreCopied(t *testing.T) {

@@ -44,6 +44,36 @@ func (p *partition) fetchOld(ctx context.Context, ids ...waltz.ID) (all []waltz.
 	return all, err
 }
 
+// fetchKept is like fetchOld, but leaves out what is lost for good.
+func (p *partition) fetchKept(ctx context.Context, ids []waltz.ID) ([]waltz.Committed, error) {
+	all, err := p.fetchOld(ctx, ids...)
+	if !errors.Is(err, waltz.ErrTrimmed) {
+		return all, err
+	}
+	for _, id := range ids {
+		one, err := p.fetchOld(ctx, id)
+		if err != nil && !errors.Is(err, waltz.ErrTrimmed) {
+			return nil, err
+		}
+		all = append(all, one...)
+	}
+	return all, nil
+}
+
+// checkNoHole refuses to look again at the causes after settled, if a hole follows. The lane could not pass it, and
+// might repeat tasks on its way: the hole may have had the record of the horizon by which their keys have expired.
+func (p *partition) checkNoHole(ctx context.Context, l *lane, settled waltz.ID) error {
+	if settled+1 >= p.localStart {
+		return nil
+	}
+	retention, err := p.Log.Retention(ctx)
+	if err != nil || retention.Lost().End(p.number) <= settled+1 {
+		return err
+	}
+	return fmt.Errorf("after a restore, the reaction %s must check its causes from transaction %d on, "+
+		"and the log has lost some of those: give the reaction a new name", l.Name, settled+1)
+}
+
 // startLate starts a lane that was postponed. Until then its inbox fills, as during a pause.
 func (p *partition) startLate(ctx context.Context, l *lane, end waltz.ID) error {
 	p.Logger.Warn("a reaction waits for the log's archive, which has its last claim", "reaction", l.Name, "partition", p.number)
@@ -81,7 +111,8 @@ func (p *partition) watchTrimming(ctx context.Context) {
 	}
 }
 
-// noteTrimming notes since when only a new claim can spare the next owner a search for causes in the archive.
+// noteTrimming notes when the local start has passed the last claim, although all below it is settled.
+// A new claim then spares the next owner a search for causes in the archive.
 func (l *lane) noteTrimming(now time.Time) {
 	last := waltz.ID(l.r.byNumber[l.Partition].trimmed.Load()) - 1
 	if l.settledBy(&l.claim) >= last || l.settled() < last {

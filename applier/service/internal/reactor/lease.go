@@ -71,10 +71,9 @@ func (l *lane) standbyLease() time.Duration {
 }
 
 func (l *lane) planStandby(s *standing) (time.Duration, step) {
-	lease, far := l.standbyLease(), s.unrecorded >= 10*checkpointEvery                                        // nobody has recorded that
-	if !l.trimmedAt.IsZero() && (l.claim.Owner == "" || s.now.Sub(l.trimmedAt) > max(lease, 2*time.Second)) { // an owner comes first
-		far = true
-	}
+	lease := l.standbyLease()
+	ownerHadTime := l.claim.Owner == "" || s.now.Sub(l.trimmedAt) > max(lease, 2*time.Second)
+	far := s.unrecorded >= 10*checkpointEvery || !l.trimmedAt.IsZero() && ownerHadTime // a new claim is overdue
 	switch {
 	case l.claim.Owner == "" && (s.due || far), s.quiet >= lease && (far || s.due && s.now.Sub(s.first.seen) >= lease):
 		return 0, func(ctx context.Context) error { return l.takeOver(ctx, far) }

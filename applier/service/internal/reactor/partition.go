@@ -264,8 +264,10 @@ func (p *partition) startLane(ctx context.Context, l *lane, last, end waltz.ID) 
 	}
 	if err == nil && l.Anywhere && c.Log != p.Log.LogID() {
 		err = p.readOld(ctx, 0, func(ctx context.Context) (err error) { // records of the horizon
-			l.expired, err = p.Host.Expired(ctx, l.Lane, end)
-			return err
+			if l.expired, err = p.Host.Expired(ctx, l.Lane, end); err != nil {
+				return err
+			}
+			return p.checkNoHole(ctx, l, l.settledBy(&c))
 		})
 	}
 	if err == nil {
@@ -311,7 +313,7 @@ func (p *partition) recall(ctx context.Context) error {
 		return err
 	}
 	slices.Sort(ids)
-	all, err := p.fetchOld(ctx, ids...)
+	all, err := p.fetchKept(ctx, ids)
 	for i := range all {
 		p.deliver(&all[i])
 	}

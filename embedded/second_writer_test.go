@@ -20,9 +20,9 @@ func TestACopyWritesTheArchiveOnlyOnceItIsAssigned(t *testing.T) {
 	require.NoError(t, os.CopyFS(copied.Dir, os.DirFS(o.Dir)))
 
 	r := openRetained(t, copied)
+	require.ErrorContains(t, writerlock.CheckClient(t.Context(), store, r.Client), "another writer")
 	r.add(1)
 	r.says("another writer")
-	require.ErrorContains(t, writerlock.CheckClient(t.Context(), store, r.Client), "another writer")
 	r.close()
 	require.Zero(t, archived(t, o.Archive))
 

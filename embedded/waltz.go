@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/waltz-log/waltz/embedded/internal/archiver"
+	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/rpc/guard"
 	"github.com/waltz-log/waltz/internal/rpc/memnet"
 	"github.com/waltz-log/waltz/internal/rpc/secure"
@@ -39,6 +40,7 @@ type Waltz struct {
 	serving  sync.WaitGroup
 	damaged  *server.DamagedError // partitions that stay closed; nil if there are none
 	archiver *archiver.Archiver   // nil if the log has no archive
+	writer   archive.LocalWriter
 
 	closing   sync.Once
 	closeErr  error
@@ -94,7 +96,6 @@ func (w *Waltz) start(ctx context.Context) (err error) {
 	if w.server, err = server.New(w.serverOptions()); err != nil {
 		return err
 	}
-	w.server.SetArchiveWriter(false, "")
 	w.server.Start()
 	ready, cancel := context.WithTimeout(ctx, w.o.ReadyMax)
 	defer cancel()
@@ -129,7 +130,7 @@ func (w *Waltz) startArchiver(ctx context.Context) (err error) {
 	}
 	w.archiver, err = archiver.Start(ctx, archiver.Options{
 		Address: address, Open: w.o.Server.OpenArchive, Metadata: w.folder.metadata, Dial: w.Dial, Logger: w.o.Logger,
-		Board: w.server.ArchiveBoard(), Tell: w.server.SetArchiveWriter, Dir: w.o.Dir, Edition: w.o.Edition,
+		Writer: &w.writer, Dir: w.o.Dir, Edition: w.o.Edition,
 		PruneAfter: max(w.o.PruneAfter, 0), Cluster: w.cluster, HasEarlier: len(w.folder.retention.Earlier) > 0,
 	})
 	return err
@@ -191,6 +192,10 @@ func (w *Waltz) serverOptions() server.Options {
 	o.Metadata = w.folder.metadata
 	o.Storages = map[string]server.Storage{storageName: w.folder.storage}
 	o.DiskLow = func() bool { return w.folder.storage.Disk().Low }
+	o.OpenArchive = func(address string) (server.ArchiveStore, error) {
+		store, err := w.o.Server.OpenArchive(address)
+		return archive.LocalStore{Store: store, Writer: &w.writer}, err
+	}
 	o.Hold = w.folder.origin.hold(w.o)
 	if o.Logger == nil {
 		o.Logger = slog.New(serverLog{w.o.Logger.Handler()})

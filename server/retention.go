@@ -8,7 +8,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/waltz-log/waltz/internal/base/retry"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/base/xslices"
 	"github.com/waltz-log/waltz/internal/rpc/storageclient"
@@ -95,16 +94,6 @@ func (s *Server) openPartitions() (open []retention.Open) {
 		}
 	}
 	return open
-}
-
-// ArchiveBoard is for package embedded. The jobs that write the archive report their failures to it,
-// and waltz status shows them.
-func (s *Server) ArchiveBoard() *retry.Board { return &s.retainer.watcher.Board }
-
-// SetArchiveWriter is for package embedded. It says whether the log is its archive's writer, and
-// otherwise why not, if that is known. Only the writer trims.
-func (s *Server) SetArchiveWriter(writes bool, conflict string) {
-	s.retainer.watcher.SetWriter(writes, conflict)
 }
 
 // ArchiveReport implements clientpb.WaltzServer.

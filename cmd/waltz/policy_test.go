@@ -194,7 +194,7 @@ func TestEveryMethodWithEveryRole(t *testing.T) {
 				require.NotEmpty(t, want[method], "say in whoMayCall who may call %s", method)
 				allowed := slices.Contains(want[method], role)
 				if name == "elsewhere" { // it may do what names no partition
-					allowed = len(want[method]) == 4 || method == "Waltz/DeclareKinds"
+					allowed = len(want[method]) == 4 || method == "Waltz/DeclareKinds" || method == "Waltz/ArchiveReport"
 				}
 				require.Equal(t, allowed, !denied, "may %s call %s?", name, method)
 			}

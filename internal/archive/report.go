@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/base/hole"
-	"github.com/waltz-log/waltz/internal/base/retry"
 )
 
 // Names of objects of the backup around the packs. Package backup writes them.
@@ -23,18 +23,16 @@ const (
 
 // Report is what a server knows of a log's archives. It travels as JSON, so fields are only added.
 type Report struct {
+	WriterState
+
 	Now time.Time `json:"now"` // by the clock that gives transactions their times, before Head was read
 	// Head is that of the present archive, as it is stored. It is nil if there is none.
 	Head []byte `json:"head"`
 	// Unreachable has the errors of the archives, present or earlier, that are away as a whole.
 	Unreachable []string `json:"unreachable,omitempty"`
 	Damage      []Damage `json:"damage,omitempty"`
-	// Conflict says why an embedded log must not write its archive: that has another writer or history.
-	Conflict string `json:"conflict,omitempty"`
 	// Unasked has the servers whose release does not tell whether they can read the archive.
 	Unasked []string `json:"unasked,omitempty"`
-	// Failures are those of a backup in the server's process.
-	Failures []retry.Failure `json:"failures,omitempty"`
 }
 
 // Damage is a damaged object, as it is stored and reported.
@@ -76,9 +74,23 @@ func (a *Archive) Probe(ctx context.Context) error {
 	return nil
 }
 
+// Billed reports whether reading a store or an archive costs money.
+func Billed(s fmt.Stringer) bool { return strings.HasPrefix(s.String(), "s3:") }
+
 // SweepRest returns the pause after a search for deleted packs with [Archive.Reach]. It grows with the
-// time that the search took, so a bucket of any size gets a listing only every few seconds on average.
+// time that the search took, so a billed store of any size gets about one listing a minute.
 // One slow search can only double the last pause.
-func SweepRest(last, took time.Duration) time.Duration {
-	return max(min(200*took, 2*last, 6*time.Hour), 10*time.Second)
+func SweepRest(last, took time.Duration, billed bool) time.Duration {
+	rest := 200 * took
+	if billed {
+		rest *= 10
+	}
+	return max(min(rest, 2*last, 6*time.Hour), 10*time.Second)
+}
+
+// RecheckRest returns the pause after a look at count damaged objects, which have been known for some
+// time. Trimming waits, so an object that is put back must be seen soon. But a look may download whole
+// packs, so slow ones become rare if nobody repairs the damage.
+func RecheckRest(count int, known, took time.Duration) time.Duration {
+	return min(200*took, max(time.Duration(count)*10*time.Second, known/20), 10*time.Minute)
 }

@@ -16,8 +16,6 @@ const (
 	checkName = archive.CheckName
 	// saveEvery is how often a running check stores its place.
 	saveEvery = time.Minute
-	// repairEvery is the longest time after which a repair that has failed is tried again.
-	repairEvery = 10 * time.Minute
 	// findingsMax bounds the list of damage. The next check finds the rest.
 	findingsMax = 1000
 	// requestBytes is what a small object or pack costs a check at least, against its rate.
@@ -308,11 +306,12 @@ func (c *checker) repairOne(ctx context.Context, f *finding) (repaired bool, err
 	if err == nil || ctx.Err() != nil || final(err) && asDamage(err) == nil || c.checkPresent(ctx) != nil {
 		return err == nil, err
 	}
-	if f.retryAt.IsZero() {
+	if f.failedAt.IsZero() {
+		f.failedAt = began
 		c.Logger.Error("damage in the backup can't be repaired: put back a copy of the object", "object", f.Object, "problem", f.Reason, "error", err)
 	}
-	// Trimming waits, so an object that is put back must be seen soon. But a try may fetch a whole pack.
-	pause := min(20*time.Since(began), retryMax) * time.Duration(len(c.state.Damage))
-	f.retryAt = time.Now().Add(min(max(pause, listenTicks*c.tick()), repairEvery))
+	count := len(c.state.Damage)
+	rest := archive.RecheckRest(count, time.Since(f.failedAt), time.Duration(count)*time.Since(began))
+	f.retryAt = time.Now().Add(max(rest, listenTicks*c.tick()))
 	return false, nil
 }

@@ -1,9 +1,9 @@
 package backup
 
 import (
-	"strings"
 	"time"
 
+	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/base/edition"
 	"github.com/waltz-log/waltz/internal/text/bytesize"
 )
@@ -13,7 +13,7 @@ const costlyBytes = 4 << 30
 
 // CheckPeriod returns an edition's default of [Options.CheckEvery]. Reading a bucket costs money.
 func CheckPeriod(number int, s Store) time.Duration {
-	if number >= edition.Second && strings.HasPrefix(s.String(), "s3:") {
+	if number >= edition.Second && archive.Billed(s) {
 		return 30 * DefaultCheckEvery
 	}
 	return DefaultCheckEvery

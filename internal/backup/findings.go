@@ -36,7 +36,8 @@ type checkPlace struct {
 type finding struct {
 	archive.Damage
 
-	retryAt time.Time // after its repair has failed
+	failedAt time.Time // when its first repair failed
+	retryAt  time.Time
 }
 
 func findingOf(d *DamageError) finding {

@@ -146,7 +146,7 @@ func (c *checker) sweep(ctx context.Context) error {
 	if err := c.sweepChain(ctx, end); err != nil {
 		return err
 	}
-	c.sweepRest = archive.SweepRest(c.sweepRest, time.Since(began))
+	c.sweepRest = archive.SweepRest(c.sweepRest, time.Since(began), archive.Billed(c.store))
 	c.sweepAt = time.Now().Add(c.sweepRest)
 	return nil
 }

@@ -21,6 +21,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/waltz-log/waltz/internal/archive"
 	"github.com/waltz-log/waltz/internal/archive/objectstore"
 	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/backup/retention"
@@ -47,13 +48,11 @@ type Options struct {
 	Metadata   metadata.Store
 	Dial       func(ctx context.Context, address string) (net.Conn, error) // connects to the log
 	Logger     *slog.Logger
-	Board      *retry.Board  // gets the jobs that keep failing
+	Writer     *archive.LocalWriter
 	PruneAfter time.Duration // as in [backup.Options]; 0: never
 	Cluster    metadata.Cluster
 	Dir        string // of the log
 	Edition    int
-	// Tell gets whether the log has become the archive's writer, or else the conflict that prevents it.
-	Tell       func(writes bool, conflict string)
 	HasEarlier bool // the log has earlier archives
 }
 
@@ -78,7 +77,7 @@ func Start(ctx context.Context, o Options) (*Archiver, error) {
 	if err != nil {
 		return nil, fmt.Errorf("connect the archive's backup to the log: %w", err)
 	}
-	ctx, cancel := context.WithCancel(retry.WithBoard(context.WithoutCancel(ctx), o.Board))
+	ctx, cancel := context.WithCancel(retry.WithBoard(context.WithoutCancel(ctx), &o.Writer.Board))
 	a := &Archiver{o: o, client: client, monitor: backup.NewMonitor(), cancel: cancel, done: make(chan struct{})}
 	a.lock = writerlock.New(o.Metadata, o.Dir)
 	a.job = retry.Job{Name: "write the archive", Pauses: retry.Backoff{Min: pauseMin, Max: pauseMax}}
@@ -123,7 +122,7 @@ func (a *Archiver) run(ctx context.Context) {
 			return // it was stopped, and has copied the rest
 		}
 		if errors.Is(err, writerlock.ErrOtherWriter) || errors.Is(err, backup.ErrOtherHistory) {
-			a.o.Tell(false, err.Error())
+			a.o.Writer.Decide(err.Error())
 		}
 		if ctx.Err() == nil && a.monitor.Failed(err) {
 			a.o.Logger.Error("the archive can't be written, so nothing is trimmed; trying again", "archive", a.o.Address, "error", err)
@@ -192,7 +191,7 @@ func (a *Archiver) copy(ctx context.Context, follow bool) (backup.Result, error)
 		a.job.Reset()
 	}
 	a.locked = true
-	a.o.Tell(true, "")
+	a.o.Writer.Decide("")
 	return a.copyLocked(ctx, store, follow)
 }
 
@@ -205,7 +204,7 @@ func (a *Archiver) copyLocked(ctx context.Context, store objectstore.Store, foll
 		lost <- a.lock.Keep(held, store, a.job.Reset)
 	}()
 	result, err := backup.Run(held, a.client, a.lock.Guard(store), backup.Options{
-		Follow: follow, PruneAfter: a.o.PruneAfter, Edition: a.o.Edition, Monitor: a.monitor, Board: a.o.Board, Logger: a.o.Logger,
+		Follow: follow, PruneAfter: a.o.PruneAfter, Edition: a.o.Edition, Monitor: a.monitor, Board: &a.o.Writer.Board, Logger: a.o.Logger,
 	})
 	cancel()
 	if why := <-lost; follow && ctx.Err() == nil {

@@ -21,7 +21,9 @@ const (
 	// watchFor is the time within which a running writer changes its token, or its head.
 	watchFor = 15 * time.Second
 	// deadAfter is the age of a last write from which nobody watches. It allows for skewed clocks.
-	deadAfter = 10 * time.Minute
+	deadAfter = 2 * backup.ClockSlack
+	// askEvery is the pause between two questions to a log that is still acquiring its lock.
+	askEvery = 50 * time.Millisecond
 )
 
 // ErrOtherWriter means that another copy of the log's folder writes the archive, or has written it last.
@@ -63,6 +65,9 @@ func watch(ctx context.Context, s backup.Store, e entry, own string) (live bool,
 	stopped := !e.Running || e.Mount == own || time.Since(e.At) > deadAfter
 	if err != nil || stopped && head == nil {
 		return false, err
+	}
+	if end, ends := ctx.Deadline(); ends && time.Until(end) < watchFor {
+		return false, fmt.Errorf("the last writer of %s may still run, and it takes %s to find that out", s, watchFor)
 	}
 	if err := retry.Sleep(ctx, watchFor); err != nil {
 		return false, fmt.Errorf("watch for %s whether the last writer of %s still runs: %w", watchFor, s, err)
@@ -111,13 +116,18 @@ func (e entry) String() string {
 }
 
 // CheckClient returns an error if a store is an archive with a writer, and the log of c was refused
-// as one. A backup in another process must not write there for such a log.
+// as one. A backup in another process must not write there for such a log. It waits for the decision
+// of a log that has just started.
 func CheckClient(ctx context.Context, s backup.Store, c *waltz.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, renewEvery)
+	ctx, cancel := context.WithTimeout(ctx, 2*watchFor)
 	defer cancel()
-	if e, _ := readEntry(ctx, s); e.Token != "" { // the backup itself reports what is unreachable
-		if r, _ := backup.AskServers(ctx, c, true); r != nil && r.Conflict != "" {
+	e, _ := readEntry(ctx, s) // the backup itself reports a store or a log that is unreachable
+	for e.Token != "" {
+		switch r, _ := backup.AskServers(ctx, c, true); {
+		case r != nil && r.Conflict != "":
 			return errors.New(r.Conflict)
+		case r == nil || !r.Undecided || retry.Sleep(ctx, askEvery) != nil:
+			return nil
 		}
 	}
 	return nil

@@ -139,9 +139,11 @@ func (l *Lock) check(ctx context.Context, s backup.Store) (entry, error) {
 func (l *Lock) rotate(ctx context.Context, s backup.Store, e entry, running bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	next := state{Seed: l.state.Seed, Next: rand.Text(), Number: l.state.Number}
-	if e.Token == l.token(l.state.Next) {
-		next.Seed = l.state.Next
+	// A write that has failed may still arrive, so its seed is used again.
+	next := state{Seed: l.state.Seed, Next: cmp.Or(l.state.Next, rand.Text()), Number: l.state.Number}
+	if e.Token == l.token(next.Next) {
+		next.Seed = next.Next
+		next.Next = rand.Text()
 	}
 	if err := l.save(ctx, next); err != nil {
 		if !l.owns(e) {

@@ -121,3 +121,44 @@ func TestAnOlderCopyOfTheArchiveIsTaken(t *testing.T) {
 		require.NoError(t, s.acquire(s.production))
 	})
 }
+
+// delaying is a store whose writes time out, and can still arrive later.
+type delaying struct {
+	backup.Store
+	late []byte
+}
+
+func (d *delaying) Replace(_ context.Context, _ string, data []byte) error {
+	d.late = data
+	return context.DeadlineExceeded
+}
+
+func TestALateWriteDoesNotLockOutItsWriter(t *testing.T) {
+	withSite(t, func(t *testing.T, s site) {
+		for rotations := range 3 {
+			slow := &delaying{Store: s.store}
+			require.Error(t, s.production.renew(t.Context(), slow, true))
+			for range rotations {
+				require.NoError(t, s.acquire(s.production))
+			}
+			require.NoError(t, s.store.Replace(t.Context(), objectName, slow.late))
+			require.NoError(t, s.acquire(s.production))
+		}
+	})
+}
+
+func TestAShortCommandAfterACrashDoesNotWait(t *testing.T) {
+	withSite(t, func(t *testing.T, s site) {
+		restarted := s.clone()
+		acquire := func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			err := restarted.Acquire(ctx, s.store, func() error { return nil })
+			require.NoError(t, ctx.Err())
+			return err
+		}
+		require.Error(t, acquire())
+		time.Sleep(3 * time.Minute)
+		require.NoError(t, acquire())
+	})
+}

@@ -129,7 +129,9 @@ func (c *Cold) outdated(ctx context.Context, used *setting) bool {
 func (c *Cold) read(ctx context.Context, r *archive.Reader, h partition.History, first, last txn.ID, bytesMax int) (record.Frame, error) {
 	frame, err := r.Read(ctx, h.Partition, first, last, bytesMax)
 	if err != nil {
-		c.watcher.suspect(h.Partition, first)
+		if !errors.Is(ctx.Err(), context.Canceled) { // a reader that leaves must not cost a download
+			c.watcher.suspect(h.Partition, first)
+		}
 		return nil, archiveError(err)
 	}
 	if err := checkStamps(h, frame); err != nil {

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/metadata"
@@ -31,6 +32,10 @@ func (s *Settings) Answer(ctx context.Context, q Question) (problem string, err 
 	if set.Revision != q.Revision || set.store == nil {
 		return "", errors.New("it has another revision of the retention")
 	}
+	if read := s.lastRead.Load(); q.ID == txn.None && read != nil && time.Since(*read) < probeEvery {
+		return "", nil // all servers ask, and each read may be billed
+	}
+	s.lastRead.Store(nil)
 	ctx, cancel := context.WithTimeout(ctx, 2*reportMax)
 	defer cancel()
 	if err := set.sources[0].Probe(ctx); err != nil {
@@ -39,6 +44,7 @@ func (s *Settings) Answer(ctx context.Context, q Question) (problem string, err 
 	if q.ID != txn.None && set.reach(ctx, q.Partition, q.ID, q.ID+1) <= q.ID {
 		return fmt.Sprintf("it finds no pack with transaction %d of partition %d in %s, which may be an older copy", q.ID, q.Partition, set.store), nil
 	}
+	s.lastRead.Store(new(time.Now()))
 	return "", nil
 }
 
@@ -52,7 +58,7 @@ type readers struct {
 	mu       sync.Mutex
 	set      *setting          // to which the rest applies
 	last     Question          // of the last trim that was tried
-	able     []metadata.Server // as of the last poll
+	settled  []metadata.Server // those of the last poll, unless one failed
 	problems map[string]string // by server
 	old      []string          // servers that can't be asked
 }
@@ -101,13 +107,13 @@ func (r *readers) choose(set *setting, servers []metadata.Server, q Question, tr
 	if r.set != set {
 		r.set = set
 		r.last = Question{ID: txn.None}
-		r.able = nil
+		r.settled = nil
 		r.problems = map[string]string{}
 	}
 	switch {
 	case trims:
 		r.last = q
-	case slices.Equal(r.able, servers):
+	case slices.Equal(r.settled, servers):
 		q.ID = txn.None
 	case r.last.ID != txn.None:
 		return r.last
@@ -119,7 +125,7 @@ func (r *readers) choose(set *setting, servers []metadata.Server, q Question, tr
 func (r *readers) note(servers []metadata.Server, problems []string, errs []error) (err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.able = nil
+	able := 0
 	r.old = nil
 	failing := map[string]string{}
 	for i, s := range servers {
@@ -133,14 +139,18 @@ func (r *readers) note(servers []metadata.Server, problems []string, errs []erro
 			failing[s.Name] = problems[i]
 			err = archiveError(errors.New(problems[i]))
 		default:
-			r.able = append(r.able, s)
+			able++
 			delete(r.problems, s.Name)
 		}
 	}
-	if len(r.able) > 1 {
+	r.settled = nil
+	if err == nil {
+		r.settled = servers
+	}
+	if able > 1 {
 		clear(r.problems)
 	}
-	if len(r.able)+len(r.old) > 0 { // otherwise the archive is at fault, and no server
+	if able+len(r.old) > 0 { // otherwise the archive is at fault, and no server
 		maps.Copy(r.problems, failing)
 	}
 	return err

@@ -18,7 +18,11 @@ func TestTrimmingWaitsForEachServer(t *testing.T) {
 	own := NewSettings(nil, "key", objectstore.Open)
 	set := own.newSetting(metadata.Retention{Archive: t.TempDir()}, nil)
 	own.current.Store(set)
+	var asked Question
 	r := readers{ask: func(ctx context.Context, s metadata.Server, q Question) (string, error) {
+		if s.Name == "a" {
+			asked = q
+		}
 		if s.Name == "own" {
 			return own.Answer(ctx, q)
 		}
@@ -40,6 +44,7 @@ func TestTrimmingWaitsForEachServer(t *testing.T) {
 	}
 	require.NoError(t, trim("a", "old"))
 	require.Equal(t, []string{"old"}, r.old)
+	require.Negative(t, asked.ID, "the probes of a sound cluster list no packs")
 	require.Equal(t, ArchiveBehind, reasonOf(trim("a", "silent")))
 	require.ErrorContains(t, trim("a", "own"), "there is no backup")
 	require.NoError(t, set.store.Create(t.Context(), archive.HeadName, []byte("head")))

@@ -46,6 +46,8 @@ type Settings struct {
 
 	current atomic.Pointer[setting] // nil until the metadata has answered
 	changed chan struct{}           // readable after current has changed; for the one Trimmer
+
+	lastRead atomic.Pointer[time.Time] // when Answer last read the archive; nil if that failed
 }
 
 // NewSettings returns settings that have read nothing yet. Without a store, there is no retention.

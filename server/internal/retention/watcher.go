@@ -31,22 +31,20 @@ const (
 // backup, the status and all trimmers learn of it. Each server examines the partitions that it owns.
 // Its methods may be called concurrently.
 type Watcher struct {
-	// Board has the failures of a backup in this process.
-	Board retry.Board
+	settings *Settings
+	readers  readers
+	open     func() []Open
+	now      func() time.Time
+	failures *failures
+	wake     chan struct{} // readable when there is a suspect
 
-	settings  *Settings
-	readers   readers
-	open      func() []Open
-	now       func() time.Time
-	failures  *failures
-	wake      chan struct{} // readable when there is a suspect
-	recheckAt time.Time     // of the known damage; only probe uses it
+	// Only probe uses these. They are about its last look at the known damage.
+	recheckedAt time.Time
+	recheckTook time.Duration
 
 	mu       sync.Mutex
 	suspects map[txn.Partition]txn.ID // transactions whose read has failed
 	sweepErr error
-	barred   bool   // an embedded log is not its archive's writer
-	conflict string // why, if that is known
 }
 
 // NewWatcher returns a watcher. It does nothing before Run.
@@ -60,33 +58,29 @@ func NewWatcher(settings *Settings, open func() []Open, now func() time.Time, lo
 // AskWith makes trimming wait for the other servers of a cluster. Call it before Run.
 func (w *Watcher) AskWith(ask AskFunc) { w.readers.ask = ask }
 
-// SetWriter says whether an embedded log is its archive's writer.
-func (w *Watcher) SetWriter(writes bool, conflict string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.barred = !writes
-	w.conflict = conflict
-}
-
 // checkAccess returns an error if the log may not write the archive, or a server can't read it.
 func (w *Watcher) checkAccess(set *setting) error {
-	_, err := w.readers.trouble(set)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.barred {
+	if s := archive.WriterStateOf(set.store); s.Undecided || s.Conflict != "" {
 		return &waitError{ArchiveBehind, errors.New("this log is not the archive's writer")}
 	}
+	_, err := w.readers.trouble(set)
 	return err
 }
 
 // Run watches until ctx ends.
 func (w *Watcher) Run(ctx context.Context) {
-	var sweeping sync.WaitGroup
-	defer sweeping.Wait()
-	sweeping.Go(func() { w.sweepOften(ctx) })
+	var running sync.WaitGroup
+	defer running.Wait()
+	running.Go(func() { w.sweepOften(ctx) })
+	running.Go(func() {
+		for retry.Sleep(ctx, probeEvery) == nil {
+			if set := w.settings.last(); set.store != nil {
+				w.readers.probe(ctx, set, w.open())
+			}
+		}
+	})
 	for ctx.Err() == nil {
-		if set := w.settings.last(); len(set.sources) > 0 {
-			w.readers.probe(ctx, set, w.open())
+		if len(w.settings.last().sources) > 0 {
 			if err := w.probe(ctx); err != nil && ctx.Err() == nil {
 				w.failures.add(err)
 			}
@@ -120,7 +114,9 @@ func (w *Watcher) probe(ctx context.Context) error {
 	clear(w.suspects)
 	w.mu.Unlock()
 	began := time.Now()
-	recheck := !began.Before(w.recheckAt)
+	recheck := slices.ContainsFunc(known, func(d archive.Damage) bool {
+		return began.Sub(w.recheckedAt) >= archive.RecheckRest(len(known), w.now().Sub(d.Found), w.recheckTook)
+	})
 	for _, p := range w.open() {
 		if id, is := suspects[p.Partition]; is && !slices.ContainsFunc(known, covers(p.Partition, id)) {
 			_, failed := w.examine(ctx, p, id, id)
@@ -133,8 +129,9 @@ func (w *Watcher) probe(ctx context.Context) error {
 			}
 		}
 	}
-	if recheck { // it may have fetched whole packs
-		w.recheckAt = time.Now().Add(min(20*time.Since(began), 4*probeEvery*time.Duration(len(known))))
+	if recheck {
+		w.recheckedAt = time.Now()
+		w.recheckTook = time.Since(began)
 	}
 	return err
 }
@@ -170,7 +167,9 @@ func (w *Watcher) sweepOften(ctx context.Context) {
 	for rest := roundEvery; retry.Sleep(ctx, rest) == nil; {
 		began := time.Now()
 		err := w.sweep(ctx)
-		if rest = archive.SweepRest(rest, time.Since(began)); err != nil {
+		billed := slices.ContainsFunc(w.settings.last().sources, func(s archive.Source) bool { return archive.Billed(s) })
+		rest = archive.SweepRest(rest, time.Since(began), billed)
+		if err != nil {
 			rest = min(rest, 2*probeEvery)
 		}
 		w.mu.Lock()
@@ -217,16 +216,13 @@ func (w *Watcher) pause(ctx context.Context, set *setting) error {
 	return nil
 }
 
-// Report returns what is known of the archives. A brief one has only the damage that servers have found.
+// Report returns what is known of the archives. A brief report reads none of them.
 func (w *Watcher) Report(ctx context.Context, brief bool) archive.Report {
-	r := archive.Report{Now: w.now(), Failures: w.Board.Failures()}
 	set := w.settings.last()
+	r := archive.Report{WriterState: archive.WriterStateOf(set.store), Now: w.now()}
 	if len(set.sources) == 0 {
 		return r
 	}
-	w.mu.Lock()
-	r.Conflict = w.conflict
-	w.mu.Unlock()
 	short, cancel := context.WithTimeout(ctx, reportMax/2)
 	defer cancel()
 	r.Damage, _, _ = loadDamage(short, w.settings.store) // the log's status tells of unreachable metadata

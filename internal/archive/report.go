@@ -59,6 +59,11 @@ func NotedDamage(ctx context.Context, s objectstore.Store) ([]Damage, error) {
 	return slices.DeleteFunc(check.Damage, func(d Damage) bool { return d.Range != nil && d.Range.Partition < 0 }), nil
 }
 
+// NotedDamage is [NotedDamage] for the archive's store.
+func (a *Archive) NotedDamage(ctx context.Context) ([]Damage, error) {
+	return NotedDamage(ctx, a.store)
+}
+
 // Probe returns an error if the archive is away as a whole. It usually reads one byte.
 func (a *Archive) Probe(ctx context.Context) error {
 	err := a.store.GetRange(ctx, HeadName, 0, make([]byte, 1))

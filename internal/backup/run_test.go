@@ -264,7 +264,7 @@ func TestLogThatLostTransactionsIsRefused(t *testing.T) {
 				_, err := Run(t.Context(), l.dial(), s, Options{})
 				require.ErrorIs(t, err, ErrOtherHistory)
 				require.ErrorContains(t, err, "partition 0")
-				require.ErrorContains(t, err, "back it up to a new, empty destination")
+				require.ErrorContains(t, err, "give it a new, empty destination")
 				require.Equal(t, want, contents(t, s))
 			})
 		})

@@ -38,6 +38,8 @@ type Watcher struct {
 	failures *failures
 	wake     chan struct{} // readable when there is a suspect
 
+	heard map[hole.Range]bool // what examineNoted has examined
+
 	// Only probe uses these. They are about its last look at the known damage.
 	recheckedAt time.Time
 	recheckTook time.Duration
@@ -195,6 +197,34 @@ func (w *Watcher) sweep(ctx context.Context) error {
 			id = set.reach(ctx, p.Partition, end+1, start)
 		}
 	}
+	return w.examineNoted(ctx, set)
+}
+
+// examineNoted examines what waltz backup verify has found in earlier archives, where no backup
+// runs. Such damage counts only if the log still reads that pack.
+func (w *Watcher) examineNoted(ctx context.Context, set *setting) error {
+	var noted []archive.Damage
+	for _, source := range set.sources {
+		if source.Cuts != nil {
+			some, _ := source.NotedDamage(ctx) // the report tells of an archive that is away
+			noted = append(noted, some...)
+		}
+	}
+	heard := map[hole.Range]bool{}
+	for _, p := range w.open() {
+		for _, d := range noted {
+			if d.Range == nil || d.Range.Partition != p.Partition {
+				continue
+			}
+			if !w.heard[*d.Range] {
+				if _, err := w.examine(ctx, p, d.Range.First, d.Range.Last); err != nil {
+					return err
+				}
+			}
+			heard[*d.Range] = true
+		}
+	}
+	w.heard = heard
 	return nil
 }
 

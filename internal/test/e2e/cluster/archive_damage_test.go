@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/waltz-log/waltz/internal/backup"
+	"github.com/waltz-log/waltz/metadata"
 	"github.com/waltz-log/waltz/waltz"
 )
 
@@ -60,5 +61,24 @@ func TestTheBackupRepairsWhatAServerFinds(t *testing.T) {
 		_, err = backup.Run(w.ctx, w.client, w.store.Store, backup.Options{})
 		require.NoError(t, err)
 		require.NoError(t, w.read(w.ctx, 0))
+	})
+}
+
+func TestServersHearWhatVerifyFinds(t *testing.T) {
+	withRetention(t, archived, func(t *testing.T, w *retained) {
+		w.add(300)
+		w.pack(w.packs, 0, 99)
+		require.EqualValues(t, 100, w.settled().LocalStart)
+		name, data := w.oldestPack()
+		require.NoError(t, w.store.Replace(w.ctx, name, data[1:]))
+		require.NoError(t, backup.NoteDamage(w.ctx, w.store, true, &backup.DamageError{Object: name, Range: &backup.Range{Last: 99}}))
+		w.pack(w.packs, 100, 199)
+		require.EqualValues(t, 100, w.settled().LocalStart)
+
+		w.set(metadata.Retention{Earlier: []metadata.EarlierArchive{{Address: archived.Archive, ClusterKey: "cluster", Cuts: []waltz.ID{99}}}})
+		time.Sleep(21 * time.Second)
+		report, err := backup.AskServers(w.ctx, w.client, false)
+		require.NoError(t, err)
+		require.Len(t, report.Damage, 1, "also in an earlier archive")
 	})
 }

@@ -35,6 +35,7 @@ type retained struct {
 	ctx    context.Context
 	client *waltz.Client
 	store  *faultyStore // as servers see the archive
+	writer archive.LocalWriter
 	packs  *archive.Archive
 	all    []record.Frame // each committed record
 }
@@ -50,7 +51,9 @@ func withRetention(t *testing.T, r metadata.Retention, test func(*testing.T, *re
 	synctest.Test(t, func(t *testing.T) {
 		w := &retained{t: t, store: &faultyStore{Store: folder}, packs: archive.New(folder, "cluster")}
 		o := cluster.Options{Storage: cluster.Small, Server: func(o *server.Options) {
-			o.OpenArchive = func(string) (server.ArchiveStore, error) { return w.store, nil }
+			o.OpenArchive = func(string) (server.ArchiveStore, error) {
+				return archive.LocalStore{Store: w.store, Writer: &w.writer}, nil
+			}
 			o.ReaderBytesMax = 12 << 20
 		}}
 		if os.Getenv("WALTZ_TEST_LOG") != "" {
@@ -59,6 +62,7 @@ func withRetention(t *testing.T, r metadata.Retention, test func(*testing.T, *re
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
 		w.ctx = ctx
+		w.writer.Decide("")
 		w.Cluster = cluster.New(t, o)
 		if r.Limited() {
 			w.set(r)
@@ -316,11 +320,11 @@ func TestTrimsOnlyWhatItHasReadBack(t *testing.T) {
 
 func TestOnlyTheArchivesWriterTrims(t *testing.T) {
 	withRetention(t, archived, func(t *testing.T, w *retained) {
-		w.Front().SetArchiveWriter(false, "")
+		w.writer.Decide("another writer")
 		w.add(200)
 		w.pack(w.packs, 0, 99)
 		require.Zero(t, w.settled().LocalStart)
-		w.Front().SetArchiveWriter(true, "")
+		w.writer.Decide("")
 		require.EqualValues(t, 100, w.settled().LocalStart)
 	})
 }

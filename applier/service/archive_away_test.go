@@ -12,6 +12,7 @@ import (
 
 	"github.com/waltz-log/waltz/applier/service"
 	"github.com/waltz-log/waltz/embedded"
+	"github.com/waltz-log/waltz/internal/base/importindex"
 	"github.com/waltz-log/waltz/internal/base/txn"
 	"github.com/waltz-log/waltz/internal/ops/servicedb"
 	"github.com/waltz-log/waltz/internal/servicestate/reaction"
@@ -48,6 +49,10 @@ func (s archivedSite) trim(r *running) {
 		b, err := r.Log().Bounds(ctx, 0)
 		return err == nil && b.LocalStart > end
 	})
+	index, err := r.Log().ImportIndex(ctx, 0, nil)
+	require.NoError(s.t, err)
+	require.Greater(s.t, importindex.Decode(index).Next, end, "what is trimmed is indexed")
+	require.Zero(s.t, importindex.Decode(index).Complete)
 }
 
 // trimAndRemove trims, stops the instance, and takes the archive away. The database is left without copies, as by release 0.4.0.

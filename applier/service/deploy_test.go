@@ -301,12 +301,15 @@ func TestWithoutThePrivilegeToCreateTables(t *testing.T) {
 	role := "limited_" + strings.TrimPrefix(u.Path, "/")
 	require.NoError(t, sqldb.Exec(t.Context(), s.address, fmt.Sprintf("CREATE ROLE %s LOGIN PASSWORD 'p'", role),
 		"REVOKE CREATE ON SCHEMA public FROM PUBLIC", "GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA public TO "+role))
+	s.execAll("REVOKE ALL ON waltz_service_copies FROM " + role)
+	s.Fence = 1
 	u.User = url.UserPassword(role, "p")
 	s.Database, s.Tune = postgres.At(u.String()), func(o *applier.Options) { o.Migrate = applier.MigrateCheck }
 	r := s.start(fundedOn(purses))
 	require.NoError(t, r.do(withdrawing(purses, "a", 1)))
 	require.Equal(t, []string{"0"}, r.rows(1, `SELECT balance FROM purses`))
 	require.Contains(t, r.logged(), "deploys are not checked")
+	soon(t, "the missing grant is logged", func() bool { return strings.Contains(r.logged(), "can't write the table waltz_service_copies") })
 }
 
 // textCodec is not JSON, so nobody can see which fields its data has.

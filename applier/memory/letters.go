@@ -74,12 +74,15 @@ func (p *partition[S]) unreadable() int {
 	return p.letters.unreadable
 }
 
-// noteNoLetters records which partitions have no dead letters at the start. Otherwise the first load would
+// noteStart records which partitions have no dead letters at the start. Otherwise the first load would
 // read the letters, and forget all values that the view has learned from the log until then.
-func (v *View[S]) noteNoLetters() {
+// A hole counts at once, because it may have the idempotency key of a decision that loads nothing.
+func (v *View[S]) noteStart() {
 	for _, s := range v.tables.Status() {
-		if s.Open == 0 {
-			v.byNumber[s.Partition].adopt(&letters{epoch: s.Epoch, entities: map[entity]int{}, locks: map[uint64]int{}})
+		if p := v.byNumber[s.Partition]; s.Open == 0 {
+			p.adopt(&letters{epoch: s.Epoch, entities: map[entity]int{}, locks: map[uint64]int{}})
+		} else {
+			p.adopt(&letters{epoch: -1, unreadable: s.Holes}) // until the letters are read
 		}
 	}
 }

@@ -331,22 +331,25 @@ func balance(t *testing.T, v *memory.View[tables], account int) (b int, err erro
 	return b, err
 }
 
-// Decisions on entities that a dead letter changes are refused, and others go on. If nobody knows what
-// the letter changes, all are refused.
-func TestAHoleBlocksAllEntities(t *testing.T) {
+func TestAHoleBlocksAllDecisions(t *testing.T) {
 	h := newHistory(10, 1)
 	h.fed.Store(9)
 	h.code = driver.CodeHole
+	h.lagging = []applier.PartitionStatus{{Open: 1, Holes: 1}}
 	h.setOpen(5)
 	v, err := memory.New(h, h, memory.Options{Changes: changes})
 	require.NoError(t, err)
 	run(t, v)
-	for account := range 3 { // a transfer changes only two
-		_, err := balance(t, v, account)
-		require.Error(t, err)
-	}
+	_, err = balance(t, v, 0)
+	require.EqualError(t, err, "all decisions are refused", "before the letters are read")
+	looks := h.looks.Load()
+	require.Eventually(t, func() bool { return h.looks.Load() > looks+1 }, time.Minute, time.Millisecond)
+	_, err = balance(t, v, 0)
+	require.EqualError(t, err, "all decisions are refused")
 }
 
+// Decisions on entities that a dead letter changes are refused, and others go on. If nobody knows what
+// the letter changes, all are refused.
 func TestDeadLetters(t *testing.T) {
 	h := newHistory(1000, 1)
 	h.fed.Store(999)

@@ -131,7 +131,7 @@ func (v *View[S]) run(ctx context.Context) error {
 	v.running.Store(true)
 	g, life := errgroup.WithContext(ctx)
 	v.life = life
-	v.noteNoLetters()
+	v.noteStart()
 	for _, p := range v.partitions {
 		g.Go(func() error { return p.follow(life) })
 		g.Go(func() error { p.collectKeys(life); return nil })

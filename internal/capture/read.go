@@ -13,6 +13,7 @@ import (
 // Log is the part of a *waltz.Client that reading a capture needs.
 type Log interface {
 	Bounds(ctx context.Context, p waltz.Partition) (waltz.Bounds, error)
+	Retention(ctx context.Context) (waltz.Retention, error)
 	Read(ctx context.Context, p waltz.Partition, first, last waltz.ID) iter.Seq2[waltz.Committed, error]
 }
 
@@ -67,7 +68,8 @@ type Head struct {
 	Manifest *Manifest // the newest one, or nil if the log has none
 	LSN      LSN       // of the newest commit or manifest
 	Witness  Witness   // at LSN
-	Bounds   waltz.Bounds
+	// Bounds.First is above the last hole: a copy of a table is of no use without all changes after it.
+	Bounds waltz.Bounds
 }
 
 // Sizes of the ranges in which the log is searched from its end, in transactions.
@@ -82,6 +84,14 @@ func (r Reader) Head(ctx context.Context) (Head, error) {
 	if err != nil {
 		return Head{}, err
 	}
+	first := bounds.First
+	var retention waltz.Retention
+	if first < bounds.LocalStart {
+		if retention, err = r.Log.Retention(ctx); err != nil {
+			return Head{}, err
+		}
+	}
+	bounds.First = max(first, retention.Holes.End(Partition))
 	head := Head{Bounds: bounds}
 	newest, err := r.newest(ctx, bounds)
 	if err != nil || newest == nil {
@@ -89,7 +99,8 @@ func (r Reader) Head(ctx context.Context) (Head, error) {
 	}
 	if newest.Header == r.Name.Header(KindCommit) {
 		commit, err := ParseCommit(newest)
-		if err != nil || commit.Manifest < bounds.First {
+		_, lost := retention.Holes.At(Partition, commit.Manifest)
+		if err != nil || lost || commit.Manifest < first {
 			return head, err
 		}
 		head.LSN = commit.LSN

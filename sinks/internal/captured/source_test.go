@@ -36,6 +36,10 @@ func (l *testLog) Bounds(ctx context.Context, p waltz.Partition) (waltz.Bounds, 
 	return waltz.Bounds{First: waltz.ID(l.first.Load()), HighWaterMark: end}, err
 }
 
+func (l *testLog) Retention(context.Context) (waltz.Retention, error) {
+	return waltz.Retention{Discard: true}, nil
+}
+
 func (l *testLog) Read(_ context.Context, p waltz.Partition, first, last waltz.ID) iter.Seq2[waltz.Committed, error] {
 	return func(yield func(waltz.Committed, error) bool) {
 		if int64(first) < l.first.Load() {

@@ -1,8 +1,11 @@
 package retention_test
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -107,6 +110,16 @@ func TestAnUnexpandedTildeIsRefused(t *testing.T) {
 	newLog(t, retention.Request{}).refuses(retention.Request{Archive: "~/archive"}, retention.ErrInvalid, "write the whole path")
 }
 
+// headAway is a store whose packs can be read, but whose backup can't be opened.
+type headAway struct{ objectstore.Store }
+
+func (s headAway) Get(ctx context.Context, name string) ([]byte, error) {
+	if !strings.HasPrefix(name, "packs") {
+		return nil, errors.New("slow down")
+	}
+	return s.Store.Get(ctx, name)
+}
+
 func TestOnlyTheHolesAreGivenUp(t *testing.T) {
 	l, old := trimmedLog(t)
 	var told hole.List
@@ -123,6 +136,9 @@ func TestOnlyTheHolesAreGivenUp(t *testing.T) {
 	l.refuses(accept, retention.ErrRefused, "--accept-archive-loss 4")
 	require.Equal(t, hole.List{hole.Of(1, 4, 7)}, told)
 	accept.LossMax = 4
+	l.Open = func(address string) (objectstore.Store, error) { return headAway{objectstore.Folder(address)}, nil }
+	l.refuses(accept, retention.ErrRefused, "slow down")
+	l.Open = objectstore.Open
 	got := l.change(accept)
 	require.Equal(t, told, got.Holes)
 	require.Nil(t, got.First)

@@ -3,11 +3,13 @@ package retention
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/waltz-log/waltz/internal/archive"
+	"github.com/waltz-log/waltz/internal/backup"
 	"github.com/waltz-log/waltz/internal/base/hole"
 	"github.com/waltz-log/waltz/internal/base/record"
 	"github.com/waltz-log/waltz/internal/base/txn"
@@ -95,11 +97,17 @@ func (s survey) findHoles(ctx context.Context, r metadata.Retention, empty bool)
 	return holes, services, s.checkUnrepairable(ctx, r.Archive, holes)
 }
 
-// checkUnrepairable returns an error if the archive can still give all transactions of a hole.
+// checkUnrepairable returns an error if the archive can still give all transactions of a hole, or does not answer.
 func (s survey) checkUnrepairable(ctx context.Context, address string, holes hole.List) error {
+	if address == "" {
+		return nil
+	}
 	b, err := s.openBackup(ctx, address)
+	if _, damaged := errors.AsType[*backup.DamageError](err); damaged || errors.Is(err, backup.ErrNoBackup) {
+		return nil // there is nothing to repair from
+	}
 	if err != nil || b.ClusterKey != s.key {
-		return nil //nolint:nilerr // there is nothing to repair from
+		return err
 	}
 	for _, h := range holes {
 		if next, err := b.Readable(ctx, h); err != nil || next > h.Last {

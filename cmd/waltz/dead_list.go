@@ -31,7 +31,10 @@ state:
   dead        it could not be applied: retry or discard it
   held        it waits behind an earlier dead letter that changes the same data
   retry       a retry was asked for, and no applier has tried it yet
-  discarded   it will never be applied`,
+  discarded   it will never be applied
+
+One with the code hole stands for transactions that the log has lost. It can't be retried
+or discarded.`,
 		Example: `  waltz dead list --db sqlite:///var/tmp/view.db
   waltz dead list --db postgres://app@localhost/app --view ledger --output json`,
 		Args: cobra.NoArgs,

@@ -143,7 +143,9 @@ func (p *Plan) Advise(err error) error {
 		return fmt.Errorf("%w. If that backup has moved, give its new address with --earlier", err)
 	case !isDamage(err):
 		return err
-	case p.request.AcceptLoss || p.request.AllowHoles:
+	case p.request.AcceptLoss:
+		return fmt.Errorf("%w: %s, or add --allow-holes", err, putBack)
+	case p.request.AllowHoles:
 		return fmt.Errorf("%w: %s", err, putBack)
 	}
 	return fmt.Errorf("%w: %s, or add --allow-holes to keep as much as possible, or add --accept-data-loss to end each partition before its first lost transaction", err, putBack)

@@ -8,8 +8,12 @@ import (
 
 // addHolesAhead adds that a view needs transactions whose loss was accepted.
 func (v *View) addHolesAhead(logFlags string) {
-	text := fmt.Sprintf("It needs %s, which the log has lost. A copy of its database that has them would be complete. "+
-		"Otherwise, this lets it continue without them. It is then incomplete for good, and serves no decisions:", v.fit.Holes)
+	text := fmt.Sprintf("It needs %s, which the log has lost. Only a copy of its database that has them is complete. ", v.fit.Holes)
+	if v.kind == "service" { // to cross would not let it decide again
+		v.addWith(runbook.ArchiveDamaged, Bad, text+"Put back one that passes this check:", "waltz view check --db COPY "+logFlags)
+		return
+	}
+	text += "If there is none, this lets it continue without them. It is then incomplete for good, and serves no decisions:"
 	v.addWith(runbook.ArchiveDamaged, Bad, text, "waltz view cross "+v.flags+" "+logFlags)
 }
 

@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/waltz-log/waltz/internal/base/record"
-	"github.com/waltz-log/waltz/proto/clientpb"
 	"github.com/waltz-log/waltz/waltz/internal/codec"
 )
 
@@ -86,15 +85,4 @@ func (c *Client) ReportedHighWaterMarks(ctx context.Context) map[Partition]ID {
 		c.router.kick() // the others may have moved, or have got an owner
 	}
 	return marks
-}
-
-// ImportIndex is for the command waltz log import. It stores the summary of a partition's imports, or
-// returns it if later is empty. The format is not for applications. Servers before 0.5.0 give nil.
-func (c *Client) ImportIndex(ctx context.Context, p Partition, later []byte) ([]byte, error) {
-	var sent *clientpb.ImportIndexResponse
-	err := c.retry(ctx, p, func(ctx context.Context, l *link) (err error) {
-		sent, err = l.api.ImportIndex(ctx, &clientpb.ImportIndexRequest{ClusterKey: c.cluster.key, Partition: int32(p), Json: later})
-		return optionalCallError(err)
-	})
-	return sent.GetJson(), err
 }

@@ -120,3 +120,14 @@ func (c *Client) ArchiveReport(ctx context.Context, brief bool) ([]byte, error) 
 	})
 	return sent.GetJson(), err
 }
+
+// ImportIndex is for the command waltz log import. It stores the summary of a partition's imports, or
+// returns it if later is empty. The format is not for applications. Servers before 0.5.0 give nil.
+func (c *Client) ImportIndex(ctx context.Context, p Partition, later []byte) ([]byte, error) {
+	var sent *clientpb.ImportIndexResponse
+	err := c.retry(ctx, p, func(ctx context.Context, l *link) (err error) {
+		sent, err = l.api.ImportIndex(ctx, &clientpb.ImportIndexRequest{ClusterKey: c.cluster.key, Partition: int32(p), Json: later})
+		return optionalCallError(err)
+	})
+	return sent.GetJson(), err
+}

@@ -188,7 +188,7 @@ func (p promoter) complete(ctx context.Context, start []int64) error {
 			return err
 		}
 		if n > 0 {
-			return fmt.Errorf("%w: in partition %d, version %d has dead letters that are none in version %d (%d, from transaction %d on): waltz dead list shows them; retry or discard them, or correct the rules in a new version",
+			return fmt.Errorf("%w: in partition %d, version %d has dead letters that are none in version %d (%d, from transaction %d on): waltz dead list shows them; retry or discard them, or correct the rules in a new version; a hole can only be accepted, with --allow-incomplete",
 				ErrIncomplete, own.Partition, next.Version, shown.Version, n, first)
 		}
 	}

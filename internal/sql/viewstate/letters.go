@@ -49,14 +49,16 @@ func (s Store) NextLetter(ctx context.Context, v View, p txn.Partition, from txn
 }
 
 // Lacks returns how many open letters a view has in a partition above an ID, whose transactions
-// another version of it has applied. first is the first of them, or 0.
+// another version of it has applied. first is the first of them, or 0. The letter of a hole stands for
+// many transactions, so it counts unless the other version has crossed the same hole.
 func (s Store) Lacks(ctx context.Context, v View, other int, p txn.Partition, above txn.ID) (n int64, first txn.ID, _ error) {
 	const query = `SELECT count(*), coalesce(min(l.transaction_id), 0) FROM waltz_dead_letters l
 		JOIN waltz_high_water_marks m ON m.name = l.name AND m.version = ? AND m.{partition} = l.{partition}
 		WHERE l.name = ? AND l.version = ? AND l.{partition} = ? AND l.state <> 'discarded'
-		AND l.transaction_id > ? AND l.transaction_id <= m.high_water_mark
+		AND l.transaction_id > ? AND (l.transaction_id <= m.high_water_mark OR l.error_code = 'hole')
 		AND NOT EXISTS (SELECT 1 FROM waltz_dead_letters o
-			WHERE o.name = m.name AND o.version = m.version AND o.{partition} = m.{partition} AND o.transaction_id = l.transaction_id)`
+			WHERE o.name = m.name AND o.version = m.version AND o.{partition} = m.{partition} AND o.transaction_id = l.transaction_id
+			AND (l.error_code <> 'hole' OR o.data = l.data))`
 	args := []any{other, v.Name, v.Version, int64(p), int64(above)}
 	err := s.each(ctx, LettersTable, query, args, []any{&n, (*int64)(&first)}, nil)
 	return n, first, err

@@ -96,6 +96,17 @@ func testStore(t *testing.T, conn sqltable.Conn, d sqldialect.Dialect) {
 	require.NoError(t, s.DeleteKeys(ctx, marks[0].Number, 2))
 	require.Equal(t, [][]string{{"7", "100"}}, must(sqltable.Strings(ctx, conn, 2, "SELECT count(*), min(transaction_id) FROM waltz_keys")))
 
+	// Version 2 is at 5. Of the holes of version 1, it lacks only the first in full.
+	for _, l := range []struct{ version, first, last int }{{1, 0, 1}, {2, 0, 1}, {1, 3, 4}, {2, 4, 4}, {1, 5, 9}} {
+		row := fmt.Sprintf("%d, %d, %s'%02d'", l.version, l.last, [...]string{"x", "", ""}[d], l.first)
+		require.NoError(t, conn.Exec(ctx, fmt.Sprintf(`INSERT INTO waltz_dead_letters (version, transaction_id, data, name, %s, state, error_code,
+			header, kind, business_key, view_keys, committed_at, error_class, error, instance, failed_at, attempts, reason, changed_by)
+			VALUES (%s, 'shop', 0, 'dead', 'hole', 0, '', '', '', %s, 'data', '', '', %[3]s, 0, '', '')`, d.Quote("partition"), row, never)))
+	}
+	lacking, _, err := s.Lacks(ctx, shop, 2, 0, txn.None)
+	require.NoError(t, err)
+	require.EqualValues(t, 2, lacking)
+
 	failure := viewstate.Failure{At: time.UnixMicro(7).UTC(), Attempts: 2, Error: "full"}
 	for _, task := range []string{"s_:1", "sx:1"} {
 		require.NoError(t, s.SetFailure(ctx, task, &failure))

@@ -209,6 +209,9 @@ func describe(name string, p *pgconn.PgError) string {
 			parts = append(parts, fmt.Sprintf("%s %s", n.what, n.name))
 		}
 	}
+	if p.Routine == "aclcheck_error" { // only the message names the object, and it has no values
+		parts = append(parts, p.Message)
+	}
 	if name == "" {
 		parts = parts[1:]
 	}

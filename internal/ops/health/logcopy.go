@@ -34,7 +34,7 @@ type logCopy struct {
 }
 
 func (c *logCopy) missing() Finding {
-	text := "There is no backup. Check the address, and that its folder is mounted. If it is new, start it."
+	text := "There is no backup. Check the address, and mount its folder. Start a backup there only if it never had one."
 	return Finding{Level: Bad, Text: text, Command: verifyCommand(c.address), Runbook: runbook.BackupBehind}
 }
 
@@ -91,7 +91,8 @@ func (c *logCopy) judge(ctx context.Context) (all []Finding) {
 	case beat.Nearing && c.now.Sub(beat.At).Abs() <= max(nearingFor, beat.Period):
 		return add(Note, "", "%s, and it is catching up.", lacks)
 	case beat.Period > 0:
-		return add(Warn, c.run+" --follow", "%s. The backup is stopped or too slow, or its destination is full or read-only: see its log output.", lacks)
+		return add(Warn, c.run+" --follow", "%s. If the backup runs, its log output says why: it may write to another address, or this one is full, "+
+			"not writable or slow. Otherwise start it again, as its usual user:", lacks)
 	case age > nightly || c.Complete() == 0 && c.Heartbeat != nil:
 		return add(Warn, c.run, "%s.", lacks)
 	case c.Heartbeat == nil:

@@ -48,11 +48,11 @@ func (t *tally) causeOf(r *Reaction) string {
 	all := t.declaring(r)
 	switch {
 	case len(t.beats) == 0:
-		return "No instance reports. Start one that declares the reaction, without HoldReactions." + drop
+		return "No instance reports. Start one that declares the reaction, and does not hold it." + drop
 	case len(all) == 0:
 		return "The running release lacks the reaction, as after a rollback. Deploy one that declares it." + drop
 	case !slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return !b.Held }):
-		return "The running instances hold their reactions. Start one without HoldReactions."
+		return "The running instances hold their reactions. Restart one without --hold-reactions, WALTZ_HOLD_REACTIONS and Options.HoldReactions."
 	case !slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return !b.Held && b.Waiting == "" }):
 		return "The instances that have the reaction are not ready: waltz service status says why."
 	case slices.ContainsFunc(all, func(b heartbeat.Beat) bool { return len(b.Failures) > 0 }):

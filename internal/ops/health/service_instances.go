@@ -223,10 +223,12 @@ func (f *fleet) nobodyDecides() Finding {
 	case !b.Alive() && !b.Stopped && slices.ContainsFunc(f.Writes, applies):
 		text := "Its tables are being written, but its heartbeats have ended. Give its user the privileges that this prints:"
 		return Finding{Level: Warn, Text: text, Command: "waltz migrate grants " + f.dbFlag + " --user USER"}
+	case b.Error != "":
+		down.Text += " Remove that cause, and start it again."
 	case !b.Alive():
-		down.Text += " Start an instance. If the service was retired, or rolled back to a release before 0.5.0, use waltz service forget."
+		down.Text += " Start an instance. If its start is refused, as that of a wrong release is, its output says why. If the service was retired, or rolled back to a release before 0.5.0, use waltz service forget."
 	case len(b.Admit) > 0 && !usesOtherLog(b, f.logID):
-		down.Text += " Start the release that the fence admits, and stop this one. Or, if no other release serves, admit this one:"
+		down.Text += " Start the release that the fence admits, and stop this one. Or, if no other release serves, admit this one. With --dry-run, the command says what that costs:"
 		down.Command = f.command("fence", b.Admit...)
 	}
 	return down

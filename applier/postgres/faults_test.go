@@ -74,6 +74,8 @@ func TestFaults(t *testing.T) {
 func TestFaultNamesWhatIsWrong(t *testing.T) {
 	f, _ := fault(&pgconn.PgError{Code: "23505", ConstraintName: "t_pkey", TableName: "t", Detail: "Key (id)=(4711) already exists."})
 	require.Equal(t, applier.Fault{Class: applier.ClassData, Code: "23505", Text: "unique_violation, constraint t_pkey, table t"}, f)
+	denied := &pgconn.PgError{Routine: "aclcheck_error", Message: "permission denied for table t"}
+	require.Contains(t, describe("insufficient_privilege", denied), "table t")
 	f, _ = fault(&pgconn.PgError{Code: "22ZZZ", ColumnName: "c"})
 	require.Equal(t, "column c", f.Text)
 	f, _ = fault(&pgconn.PgError{Code: "XX000"})

@@ -220,7 +220,7 @@ func findingsText(all []health.Finding) string {
 	var text strings.Builder
 	var shown []runbook.Page
 	for _, f := range all {
-		fmt.Fprintf(&text, "\n%s: %s\n", f.Level, f)
+		fmt.Fprintf(&text, "\n%s: %s\n", f.Level, f.Paragraph())
 		if f.Command != "" {
 			fmt.Fprintf(&text, "  %s\n", f.Command)
 		}

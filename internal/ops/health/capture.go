@@ -231,6 +231,17 @@ func (s slot) explains(f Finding) bool {
 	return s.err != nil && strings.Contains(f.String(), Finding{Text: s.err.Error()}.String())
 }
 
+// repeatsCapturer reports whether a text only has the capturer's problem, and the sink has already told that.
+func (r sourceResult) repeatsCapturer(text string) bool {
+	problem := r.slot.value.capturer.Problem
+	if r.inspection.err != nil || problem == "" || !strings.HasSuffix(text, problem) {
+		return false
+	}
+	in := r.inspection.value
+	told := slices.ContainsFunc(in.Findings, func(f Finding) bool { return strings.Contains(f.Text, problem) })
+	return told && slices.ContainsFunc(in.captureFindings, func(f Finding) bool { return !r.slot.value.explains(f) })
+}
+
 func capturePart(seen []sourceResult) Part {
 	var findings []Finding
 	var lag, held int64
@@ -265,7 +276,7 @@ func capturePart(seen []sourceResult) Part {
 		if !level.Problem() {
 			command = ""
 		}
-		if level != OK {
+		if level != OK && !r.repeatsCapturer(text) {
 			findings = append(findings, Finding{Level: level, About: "capture " + s.capture, Text: text, Command: command})
 		}
 	}

@@ -156,6 +156,20 @@ func checkRevoked(t *testing.T, source, target string) {
 	w.await(PartCapture, OK, "1 slot")
 }
 
+func TestAProblemOfTheCapturerIsToldOnce(t *testing.T) {
+	var r sourceResult
+	r.slot.value = slot{capture: "shop", source: "postgres://db"}
+	r.slot.value.capturer.Problem = "no column country\n  ^"
+	r.inspection.value = &Inspection{}
+	require.Contains(t, capturePart([]sourceResult{r}).Findings[0].Paragraph(), "no column country\n|   ^")
+
+	r.inspection.value.Findings = []Finding{{Level: Bad, Text: "The sink can't follow: no column country\n  ^"}}
+	r.inspection.value.captureFindings = []Finding{{Level: Bad, Text: "It can't capture all."}}
+	p := capturePart([]sourceResult{r})
+	require.Equal(t, Bad, p.Level)
+	require.Len(t, problems(p.Findings), 1)
+}
+
 func TestASourceThatIsDownIsOneProblemWithoutNumbers(t *testing.T) {
 	var r sourceResult
 	r.slot.value = slot{capture: "shop", source: "postgres://db", err: errors.New("connect:\n\trefused")}

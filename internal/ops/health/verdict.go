@@ -62,8 +62,15 @@ func (f Finding) MarshalJSON() ([]byte, error) {
 }
 
 // String returns the finding as one line, without its command.
-func (f Finding) String() string {
-	text := strings.Join(strings.Fields(f.Text), " ")
+func (f Finding) String() string { return f.withSubject(strings.Join(strings.Fields(f.Text), " ")) }
+
+// Paragraph is like String, but keeps the lines of a statement or an excerpt. A bar marks them as quoted,
+// so that none looks like the finding's command.
+func (f Finding) Paragraph() string {
+	return f.withSubject(strings.ReplaceAll(strings.TrimSpace(f.Text), "\n", "\n| "))
+}
+
+func (f Finding) withSubject(text string) string {
 	if f.About == "" || strings.HasPrefix(text, f.About+" ") {
 		return text
 	}
